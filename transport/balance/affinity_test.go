@@ -29,7 +29,8 @@ func TestCallsForAKeyStayTogether(t *testing.T) {
 	require.Same(t, second, s.PickFor("user.orders", false, nil))
 }
 
-// TestCallForAnInstanceProbesNoOther holds that the question about a job goes to where it runs, also when an ejected instance is due for a probe.
+// TestCallForAnInstanceProbesNoOther checks that a call for a specific instance, such as a query about a job, goes to that instance
+// even if an ejected one is due for a probe.
 func TestCallForAnInstanceProbesNoOther(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -8,27 +8,27 @@ import (
 	"time"
 )
 
-// Attempt is one call to an instance. Its Entry is nil if there was no instance to choose. An Attempt that a Guard has begun reports
-// to the guard as well as to the entry; one made of an Entry alone reports to the entry.
+// Attempt is one call to an instance. Its Entry is nil if no instance was available. An Attempt from Guard.Pick reports its outcome to
+// both the entry and the guard. An Attempt that the caller builds from an Entry reports only to the entry.
 type Attempt struct {
 	*Entry
 
 	guarded *guardedCall
 }
 
-// guardedCall is an attempt as its guard sees it.
+// guardedCall is the guard's state for one attempt.
 type guardedCall struct {
 	guard *Guard
-	// round is the guard's, and breaks the entry's, when the attempt began.
+	// round is the value of Guard.round, and breaks that of Entry.breaks, when the attempt began.
 	round, breaks int
 	began         time.Time
-	// block is nil where there was no other version to draw.
+	// block is nil if the pick had no choice between ready versions. Such a call is not used to compare versions.
 	block *block
-	// result is the result that the guard has so far. The guard's lock protects it.
+	// result is the result that the guard has counted so far. The guard's lock protects it.
 	result requestCounts
 }
 
-// minStreamAge is the age from which a call whose response has begun well is taken for a stream.
+// minStreamAge is the age at which a call whose response began successfully counts as a stream.
 const minStreamAge = time.Second
 
 func (c *guardedCall) isStream() bool {
@@ -37,27 +37,28 @@ func (c *guardedCall) isStream() bool {
 	return c.result.worked > 0 && time.Since(c.began) >= minStreamAge
 }
 
-// MarkHealthy says in the middle of a call that the instance works. The call may still fail.
+// MarkHealthy records during a long call that the instance works. The call may still fail later.
 func (a Attempt) MarkHealthy() {
 	a.Entry.MarkHealthy()
 	a.MarkResponding()
 }
 
-// MarkResponding tells the guard that the response has begun well, so that the call counts as a success unless it fails later.
+// MarkResponding records that the response has begun successfully. The guard counts the call as a success unless it fails later.
 func (a Attempt) MarkResponding() {
 	if a.guarded != nil {
 		a.guarded.guard.count(a, requestCounts{worked: 1})
 	}
 }
 
-// MarkErrorResponse tells the guard that the response has begun with an error of the application. However the call ends, it counts as a failure.
+// MarkErrorResponse records that the response has begun with an application error. The guard counts the call as a failure, however it
+// ends.
 func (a Attempt) MarkErrorResponse() {
 	if a.guarded != nil {
 		a.guarded.guard.count(a, requestCounts{failed: 1})
 	}
 }
 
-// Done ends the call.
+// Done ends the call and records its outcome. Call it exactly once.
 func (a Attempt) Done(o Outcome) {
 	if a.guarded == nil {
 		a.Entry.Done(o)
@@ -65,7 +66,7 @@ func (a Attempt) Done(o Outcome) {
 	}
 	judged := o
 	if o == Failed && a.guarded.isStream() {
-		judged = Broken // one fault ends all streams, and reaches one version a moment before the other
+		judged = Broken // a shared fault ends all streams, and may hit one version just before the other
 	}
 	blamesVersion := a.blamesVersion(judged, a.guarded.breaks)
 	a.end(o, o != Unreached)
@@ -77,7 +78,7 @@ func (a Attempt) Done(o Outcome) {
 	}
 }
 
-// Share is a version's part of the calls, and the set that has its instances.
+// Share is a version with its weight in the traffic, and the set that holds its instances.
 type Share struct {
 	Version string
 	Weight  int
@@ -93,7 +94,7 @@ func (sh Share) canPick(repeatable bool, exclude []*Entry, worstRank int) bool {
 	})
 }
 
-// pick is Set.pick among the instances of the version. It also returns the breaks of the instance.
+// pick is Set.pick restricted to the instances of this version. It also returns the entry's count of breaks.
 func (sh Share) pick(repeatable bool, exclude []*Entry, worstRank int) (_ *Entry, breaks int) {
 	s := sh.Set
 	s.mu.Lock()
@@ -111,14 +112,15 @@ func (sh Share) pick(repeatable bool, exclude []*Entry, worstRank int) (_ *Entry
 	return e, e.breaks
 }
 
-// newRandom returns a generator for use under a lock. Its seed is from crypto/rand, which a test can fix with testing/cryptotest.
+// newRandom returns a generator that the caller must protect with a lock. The seed comes from crypto/rand, so that tests can fix it
+// with testing/cryptotest.
 func newRandom() *rand.Rand {
 	var seed [16]byte
-	_, _ = crypto.Read(seed[:]) // it never fails
+	_, _ = crypto.Read(seed[:]) // crypto/rand never fails
 	return rand.New(rand.NewPCG(binary.BigEndian.Uint64(seed[:8]), binary.BigEndian.Uint64(seed[8:])))
 }
 
-// drawShare returns one of the shares at random, by their weights.
+// drawShare returns a random share, with a probability proportional to its weight.
 func drawShare(random *rand.Rand, shares []Share) Share {
 	sum := 0
 	for _, s := range shares {

@@ -5,26 +5,26 @@ import (
 	"time"
 )
 
-// A call is made again for one in callsPerRetry that are made, and where few are made up to minRetriesPerSecond a second: when
-// everything fails, repeating it all would double the load on what is left.
+// The budget allows one retry for every callsPerRetry calls, or minRetriesPerSecond if that is more. Without a limit, retries during
+// an outage would double the load on the remaining instances.
 const (
 	callsPerRetry       = 10
 	minRetriesPerSecond = 3
-	// maxSavedRetries bounds what may be saved up.
+	// maxSavedRetries limits how many unused retries accumulate.
 	maxSavedRetries = 100
 )
 
-// Budget bounds how many calls are made again. It is a token bucket that calls fill, in tenths of a call. The zero Budget is
-// ready for use.
+// Budget limits how many calls are retried. It is a token bucket that counts tenths of a retry, and each call adds to it. The zero
+// Budget is ready for use.
 type Budget struct {
 	mu     sync.Mutex
 	tenths int
-	// earned are the tenths since filled, when time was last counted.
+	// earned counts the tenths that calls have added since refilledAt, when the minimum rate was last applied.
 	earned     int
 	refilledAt time.Time
 }
 
-// Earn notes a call.
+// Earn adds one call's contribution to the budget.
 func (b *Budget) Earn() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -32,7 +32,7 @@ func (b *Budget) Earn() {
 	b.earned += 10 / callsPerRetry
 }
 
-// Take reports whether one more may be made again.
+// Take spends one retry, and returns false if the budget has none left.
 func (b *Budget) Take() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 	"holon/transport/balance"
 )
 
-// TestBudget allows a tenth of what is made, or three a second where that is more; both together never.
+// TestBudget checks that the budget allows a tenth of the calls or three a second, whichever is more, but not their sum.
 func TestBudget(t *testing.T) {
 	t.Parallel()
 	for name, row := range map[string]struct{ rate, least, most int }{"many": {1000, 5990, 6010}, "few": {10, 175, 185}, "none": {0, 175, 185}} {

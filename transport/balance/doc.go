@@ -1,23 +1,26 @@
-// Package balance chooses the instance of a module that a call goes to: it follows the set of instances, prefers those
-// that are less busy, and keeps away from those that have failed. It is used by calls between modules and by whoever
-// else sends requests to instances. It opens no connections (the go-kit sd.Factory it is given does) and decides nothing
-// about repeating a call.
+// Package balance picks the instance that receives a call. Calls between modules and the gateway's proxy both use it. It is holon's
+// machinery, and module authors do not need it.
 //
-// # The choice
+// A [Set] holds the instances of a module or service, each as an [Entry]. The caller picks an entry, makes the call, and reports the
+// [Outcome]. If there is no instance, it can [Wait] for one. The package opens no connections, and the caller decides on retries,
+// within a [Budget].
 //
-// Of the instances that are ready, two are looked at, and the one with fewer calls in flight is taken (the power of two
-// choices, Mitzenmacher 1996). Draining ones come last.
+// # Picking
+//
+// A set samples two ready instances and picks the one with fewer calls in flight (the power of two choices, Mitzenmacher 1996). It
+// picks a draining instance only if none is ready.
 //
 // # Ejection
 //
-// Five failures in a row eject an instance for a second, and each time it fails again for twice as long, up to 30 s. Then
-// one call that may be repeated is tried on it: it comes back, or goes for longer. Never more than half of several
-// instances are ejected, and the only one never is: an instance that may work is better than none.
+// Five consecutive failures eject an instance for one second. After that time, one repeatable call probes the instance. A success ends
+// the ejection, and a failure doubles it, up to 30 s. At most half of the instances are ejected, so a single instance never is: an
+// instance that may work is better than none.
 //
-// Who can try instances beside the calls says which cannot be reached (Params.Away). They are chosen last, however many
-// they are, and no call is spent on finding out whether they are back.
+// A caller that probes instances by itself can flag the unreachable ones through Params.Away. They are picked last, however many there
+// are, and no calls are used to probe them.
 //
 // # Guards
 //
-// A [Guard] chooses among versions, and takes the traffic from one that fails clearly more than another. docs/canary.md has its rules.
+// A [Guard] splits the traffic between versions. It pulls a version that fails clearly more often than another, which means that the
+// version receives no more traffic. evidence.go has the statistical test, and docs/canary.md has the rules.
 package balance

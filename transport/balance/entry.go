@@ -9,7 +9,7 @@ import (
 	"github.com/go-kit/kit/endpoint"
 )
 
-// Entry is an instance in a set, with what is known of it. Its fields are guarded by the set's lock.
+// Entry is an instance in a Set, with its load and its failures. The set's lock guards its fields.
 type Entry struct {
 	set      *Set
 	instance Instance
@@ -19,71 +19,76 @@ type Entry struct {
 	version string
 
 	inFlight int
-	// calls are those that tell how the instance does, failed those of them that failed, since the entry was made.
+	// calls counts all calls whose outcome was neither Unknown nor Late. failedCalls counts those that failed.
 	calls, failedCalls uint64
-	// consecutiveFailures are those in a row; ejections how often it was ejected without working in between.
+	// consecutiveFailures counts the failures since the last success or ejection. ejections counts the ejections since the last
+	// success.
 	consecutiveFailures, ejections int
-	// breaks are the rounds of calls that broke since the instance last answered: see blames.
+	// breaks counts the rounds of broken connections since the instance last responded. See blamesVersion.
 	breaks int
-	// ejectedUntil is when an ejected instance may be tried by a call that may be repeated, zero for one that is not ejected; anyway
-	// is when any call may. probing says that it is being tried, and probed since when.
+	// ejectedUntil is when a repeatable call may probe the ejected instance, and is zero if the instance is not ejected. anyProbeAt is
+	// when any call may probe it. probing is true while a probe runs, which began at probeStarted.
 	ejectedUntil, anyProbeAt, probeStarted time.Time
 	probing                                bool
 	removed                                bool
-	// unreachable is nil where nobody tries whether the instance can be reached.
+	// unreachable is the flag from Params.Away. It may be nil.
 	unreachable *atomic.Bool
-	// rank is read once for each pick. away changes without the lock, and a pick that read it for each rank could miss the entry.
+	// rank caches currentRank during one pick. unreachable changes without the lock, so a pick that computed the rank repeatedly could
+	// miss the entry.
 	rank int
 }
 
-// Unreachable reports whether the instance cannot be reached, as far as somebody knows.
+// Unreachable reports whether the flag from Params.Away marks the instance as unreachable.
 func (e *Entry) Unreachable() bool { return e.unreachable != nil && e.unreachable.Load() }
 
-// Instance returns where the entry is.
+// Instance returns the entry's ID, address and state.
 func (e *Entry) Instance() Instance {
 	e.set.mu.Lock()
 	defer e.set.mu.Unlock()
 	return e.instance
 }
 
-// Endpoint returns what calls the instance.
+// Endpoint returns the endpoint that Params.Factory created for the instance.
 func (e *Entry) Endpoint() endpoint.Endpoint { return e.endpoint }
 
-// Outcome is what a call tells of its instance.
+// Outcome classifies the end of a call, for the ejection of instances and the comparison of versions.
 type Outcome int
 
-// The outcomes. An instance that refuses a request for a good reason works; a caller that goes away tells nothing.
+// The outcomes. Worked includes a rejection for a valid reason. Failed counts against the instance and its version. Unknown counts for
+// nothing, as when the caller cancels.
 const (
 	Worked Outcome = iota
 	Failed
 	Unknown
-	// Erred is an error of the application. It counts against the version, but the instance works.
+	// Erred is an application error. It counts against the version, but shows that the instance works.
 	Erred
-	// Late is a timeout too short to be held against the instance. The other versions have the same, so it counts against the version.
+	// Late is a timeout that is too short to count against the instance. It counts against the version, because all versions get the
+	// same timeouts.
 	Late
-	// Broken is a connection that broke before the response was whole. The instance has failed, and perhaps its version.
+	// Broken is a connection that broke before the response was complete. It counts against the instance, and may count against the
+	// version.
 	Broken
-	// Unreached is a call that found no way to the instance. The instance has failed, its version has not.
+	// Unreached is a call that could not connect. It counts against the instance, but not against its version.
 	Unreached
 )
 
-// MarkHealthy says in the middle of a call that the instance works: a call may last for hours.
+// MarkHealthy records that the instance works, without ending the call. Use it for calls that may last for hours.
 func (e *Entry) MarkHealthy() {
 	e.set.mu.Lock()
 	defer e.set.mu.Unlock()
 	e.markHealthyLocked()
 }
 
-// markHealthyLocked forgets what was held against the instance. The caller holds the set's lock.
+// markHealthyLocked clears the instance's failures and ends its ejection. The caller holds the set's lock.
 func (e *Entry) markHealthyLocked() {
 	if !e.ejectedUntil.IsZero() {
-		e.set.changed.Send() // one more to choose from
+		e.set.changed.Send() // waiting calls can now pick this instance
 	}
 	e.endEjection()
 	e.consecutiveFailures, e.ejections, e.probing = 0, 0, false
 }
 
-// endEjection ends an ejection. The caller holds the set's lock.
+// endEjection returns an ejected instance to service, and updates the group's count. The caller holds the set's lock.
 func (e *Entry) endEjection() {
 	if !e.ejectedUntil.IsZero() && !e.removed {
 		e.set.params.Group.ejected.Add(-1)
@@ -91,10 +96,11 @@ func (e *Entry) endEjection() {
 	e.ejectedUntil = time.Time{}
 }
 
-// Done ends a call that Pick began.
+// Done ends a call that a pick has begun, and records its outcome. Call it exactly once.
 func (e *Entry) Done(o Outcome) { e.end(o, false) }
 
-// end ends a call. With spare it does not eject the last instance of a version: a guard judges the version, and needs calls for that.
+// end implements Done. With spareLast, it does not eject the last ready instance of a version, because a guard needs further calls to
+// judge that version.
 func (e *Entry) end(o Outcome, spareLast bool) {
 	s := e.set
 	s.mu.Lock()
@@ -110,7 +116,7 @@ func (e *Entry) end(o Outcome, spareLast bool) {
 		e.consecutiveFailures++
 		spared := spareLast && e.isLastOfVersion()
 		switch {
-		case spared && e.probing: // calls from before the ejection must not end it: the next one would last twice as long
+		case spared && e.probing: // only a probe ends the ejection: if an older call did, the next ejection would last twice as long
 			e.endEjection()
 		case !spared && (e.probing || e.ejectedUntil.IsZero() && e.consecutiveFailures >= failuresToEject && s.mayEject()):
 			ejected = s.eject(e)
@@ -126,7 +132,7 @@ func (e *Entry) end(o Outcome, spareLast bool) {
 	}
 }
 
-// mayProbe reports whether a call may try the ejected instance. The caller holds mu.
+// mayProbe reports whether the instance is ejected and due for a probe by this call. The caller holds the set's lock.
 func (e *Entry) mayProbe(now time.Time, repeatable bool) bool {
 	if e.ejectedUntil.IsZero() || e.probing && now.Sub(e.probeStarted) < maxProbeDuration || e.Unreachable() {
 		return false
@@ -134,6 +140,7 @@ func (e *Entry) mayProbe(now time.Time, repeatable bool) bool {
 	return repeatable && !now.Before(e.ejectedUntil) || !now.Before(e.anyProbeAt)
 }
 
+// currentRank returns how much the instance is preferred now. The caller holds the set's lock.
 func currentRank(e *Entry) int {
 	switch {
 	case e.Unreachable():
@@ -152,12 +159,15 @@ func (e *Entry) isLastOfVersion() bool {
 	return !slices.ContainsFunc(e.set.entries, func(o *Entry) bool { return o != e && o.version == e.version && currentRank(o) == rankReady })
 }
 
-// maxBreaksPerCrash is how many rounds of broken connections an instance that dies may cause before it refuses new ones.
+// maxBreaksPerCrash is how many rounds of broken connections a crashing instance can cause before it refuses new connections.
 const maxBreaksPerCrash = 3
 
-// blamesVersion reports whether an outcome counts against the instance's version. A handler that panics breaks its connection. So does an
-// instance that dies, for all its calls at once: calls that break together count as one, until that has happened more than
-// maxBreaksPerCrash times in a row. Before is the entry's breaks when the call began.
+// blamesVersion reports whether an outcome counts against the instance's version. breaksAtStart is the value of e.breaks when the call
+// began.
+//
+// A broken connection is ambiguous. A handler that panics breaks its own connection, but a crashing instance breaks all of its
+// connections at once. Calls that break together therefore count as one failure, until that has happened more than maxBreaksPerCrash
+// times in a row.
 func (e *Entry) blamesVersion(o Outcome, breaksAtStart int) bool {
 	e.set.mu.Lock()
 	defer e.set.mu.Unlock()

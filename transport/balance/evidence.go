@@ -7,29 +7,37 @@ import (
 	"time"
 )
 
-// The test of a guard. Requests are sorted into blocks in the order in which they begin. Within a block, each request's version is
-// drawn with the same weights. So if two versions are equal, chance alone decides which of them gets the block's failures, whenever
-// those happen and whatever causes them. The evidence of a block is the log of the likelihood ratio of the split that was seen
-// (Fisher's noncentral against the central hypergeometric distribution), and the evidence of blocks adds up. A guard looks for the
-// stretch of blocks with the most evidence (Page's CUSUM), so what came before that stretch does not count.
+// This file has the statistical test with which a guard compares two versions.
+//
+// Requests are grouped into blocks in the order in which they begin. Within a block, the version of each request is drawn with the
+// same weights. If two versions are equally good, chance alone therefore decides how the block's failures are split between them,
+// whatever their time and cause.
+//
+// The evidence of a block is the log likelihood ratio of the observed split (Fisher's noncentral against the central hypergeometric
+// distribution). The evidence of several blocks adds up. The guard finds the range of blocks with the most evidence (Page's CUSUM), so
+// that earlier results do not dilute it.
 const (
-	// falseAlarmRate is the chance of a wrong pull that the test spends in each alarmPeriod: see doubt.
+	// falseAlarmRate is the accepted probability of a wrong pull in each alarmPeriod. See failureCounter.
 	falseAlarmRate = 1e-5
 	alarmPeriod    = 24 * time.Hour
-	// minFailures and minRateDifference are the floor: a version needs so many failures, and a failure rate so far above the other's.
+	// A version is pulled only if it has at least minFailures failures, and a failure rate that exceeds the other's by
+	// minRateDifference.
 	minFailures       = 10
 	minRateDifference = 0.05
 
-	// A block has about minShareRequests requests of its smallest version, and minBlockSize requests or more.
+	// A block is sized so that its version with the lowest weight gets about minShareRequests requests. It holds at least minBlockSize
+	// requests.
 	minShareRequests = 4
 	minBlockSize     = 16
-	// A result is judged with the blocks that are up to nearBlocks from its own. A guard has maxBlocks for results that come late.
+	// A result is judged together with the blocks within nearBlocks of its own. A guard keeps maxBlocks blocks, because results may
+	// arrive late.
 	nearBlocks = 128
 	maxBlocks  = 4096
 )
 
-// failureCounter counts the failures of about the last alarmPeriod. Each failure is one more occasion for a wrong pull, so they share
-// falseAlarmRate among them. That keeps wrong pulls rare at any rate of requests, and a quiet service needs less evidence.
+// failureCounter counts the failures of about the last alarmPeriod, with exponential decay. Each failure is another chance for a wrong
+// pull, so falseAlarmRate is divided among them. Wrong pulls thus stay rare at any request rate, and a quiet service needs less
+// evidence.
 type failureCounter struct {
 	failures  float64
 	updatedAt time.Time
@@ -39,15 +47,16 @@ func (c *failureCounter) add(now time.Time) {
 	c.failures, c.updatedAt = 1+c.failures*math.Exp(-now.Sub(c.updatedAt).Seconds()/alarmPeriod.Seconds()), now
 }
 
-// evidenceThreshold returns how much evidence a pull needs. Equal versions reach evidence x with a chance of exp(-x) at most.
+// evidenceThreshold returns how much evidence a pull needs. Equally good versions reach evidence x with a probability of at most
+// exp(-x).
 func (c *failureCounter) evidenceThreshold() float64 {
 	return math.Log(max(c.failures, minFailures) / falseAlarmRate)
 }
 
-// oddsRatios are how much worse the test supposes a version to be. Each is tested by itself.
+// oddsRatios are the test's hypotheses of how much higher a bad version's odds of failure are. Each is tested separately.
 var oddsRatios = [...]float64{4, 16, 256}
 
-// comparison is the requests of a suspect and of another version.
+// comparison holds the request counts of a suspect version and of the version that it is compared with.
 type comparison struct{ suspect, other requestCounts }
 
 func (c *comparison) add(o comparison) {
@@ -55,7 +64,7 @@ func (c *comparison) add(o comparison) {
 	c.other.add(o.other)
 }
 
-// differs reports whether the suspect's failure rate is minRateDifference above the other's.
+// differs reports whether the suspect's failure rate exceeds the other's by at least minRateDifference.
 func (c comparison) differs() bool {
 	return c.suspect.begun > 0 && c.other.begun > 0 && c.suspect.minFailureRate()-c.other.maxFailureRate() >= minRateDifference
 }
@@ -67,28 +76,29 @@ type blockEvidence struct {
 	evidence [len(oddsRatios)]float64
 }
 
-// requestCounts counts requests. Those that have neither worked nor failed are still running, or told nothing.
+// requestCounts counts requests by result. A request that has neither worked nor failed is still running, or had an outcome that does
+// not count.
 type requestCounts struct{ begun, worked, failed int }
 
 func (c *requestCounts) add(o requestCounts) {
 	c.begun, c.worked, c.failed = c.begun+o.begun, c.worked+o.worked, c.failed+o.failed
 }
 
-// minFailureRate and most bound the failure rate: a request without a result may have gone either way.
+// minFailureRate and maxFailureRate bound the failure rate, because a request without a result could count either way.
 func (c requestCounts) minFailureRate() float64 { return float64(c.failed) / float64(c.begun) }
 func (c requestCounts) maxFailureRate() float64 { return float64(c.begun-c.worked) / float64(c.begun) }
 
 func (c requestCounts) results() int { return c.worked + c.failed }
 
-// block is requests whose version was drawn with the same weights. Its guard's lock protects it.
+// block counts a group of requests whose versions were drawn with the same weights. The guard's lock protects it.
 type block struct {
-	// number counts the blocks of the guard.
+	// number is the block's sequence number within its guard.
 	number int
 	shares []Share
-	// capacityLeft is how many more requests it takes, failed how many of its requests have failed.
+	// capacityLeft is how many more requests the block takes. failed counts its failed requests.
 	capacityLeft, failed int
 	countsByEntry        map[*Entry]*requestCounts
-	// evidenceCache caches the evidence for a suspect and another version, until a tally changes.
+	// evidenceCache holds the evidence for each pair of suspect and other version, until a count changes.
 	evidenceCache map[[2]string]blockEvidence
 }
 
@@ -101,7 +111,7 @@ func newBlock(number int, shares []Share) *block {
 		countsByEntry: make(map[*Entry]*requestCounts), evidenceCache: make(map[[2]string]blockEvidence)}
 }
 
-// count changes the tally of an instance.
+// count adds change to the counts of an instance.
 func (b *block) count(e *Entry, change requestCounts) {
 	if b.countsByEntry[e] == nil {
 		b.countsByEntry[e] = new(requestCounts)
@@ -120,8 +130,8 @@ func (b *block) versionCounts(version string) (sum requestCounts) {
 	return sum
 }
 
-// evidence returns the evidence that suspect fails more than other. A request without a result counts in the suspect's favour on both
-// sides. Else a version that fails fast would look worse than one that hangs.
+// evidence returns the block's evidence that suspect fails more often than other. A request without a result counts in the suspect's
+// favor for both versions. Otherwise a version that fails fast would appear worse than one that hangs.
 func (b *block) evidence(suspect, other string) blockEvidence {
 	pair := [2]string{suspect, other}
 	w, known := b.evidenceCache[pair]
@@ -136,7 +146,7 @@ func (b *block) evidence(suspect, other string) blockEvidence {
 	return w
 }
 
-// hasEvidence reports whether the block has any evidence that suspect fails more than other.
+// hasEvidence reports whether the block has any evidence that suspect fails more often than other.
 func (b *block) hasEvidence(suspect, other string) bool {
 	if b.failed == 0 {
 		return false
@@ -145,12 +155,12 @@ func (b *block) hasEvidence(suspect, other string) bool {
 	return w.suspect.failed > 0 && slices.Max(w.evidence[:]) > 0
 }
 
-// logRatio is the log of how much likelier it is that x of n requests fail and y of m, given x+y, if the odds of the first are ratio
-// times those of the second than if they are equal.
+// logRatio returns the log likelihood ratio for x failures in n requests and y failures in m requests, given the total x+y. It
+// compares the hypothesis that the first group's odds of failure are ratio times the second's with the hypothesis that they are equal.
 func logRatio(n, x, m, y int, ratio float64) float64 {
 	failed := x + y
 	first, last := max(0, failed-m), min(n, failed)
-	// The chance of each split follows from the one before. Logs keep large blocks from overflowing.
+	// The probability of each split is computed from the previous one. Logarithms keep large blocks from overflowing.
 	var chance, equal, worse float64
 	step := math.Log(ratio)
 	for k := first; k < last; k++ {
@@ -163,7 +173,7 @@ func logRatio(n, x, m, y int, ratio float64) float64 {
 // logSum is log(exp(a) + exp(b)).
 func logSum(a, b float64) float64 { return max(a, b) + math.Log1p(math.Exp(-math.Abs(a-b))) }
 
-// blockRange is blocks that follow each other, with the sums of their comparisons and of their evidence.
+// blockRange is a range of consecutive blocks, with the sums of their counts and of their evidence.
 type blockRange struct {
 	comparison
 
@@ -171,8 +181,9 @@ type blockRange struct {
 	evidence float64
 }
 
-// strongestRange returns the stretch with the most evidence that suspect fails more than other, among those that are above the floor. A
-// stretch ends when it falls below the floor. Else the successes after one stray failure would hide the failures that come later.
+// strongestRange returns the range with the most evidence that suspect fails more often than other, among the ranges that meet
+// minFailures and minRateDifference. A range ends when its difference falls below minRateDifference. Otherwise the successes after one
+// stray failure would hide later failures.
 func strongestRange(blocks []*block, suspect, other string) (best blockRange) {
 	var open [len(oddsRatios)]blockRange
 	for at, b := range blocks {
@@ -192,7 +203,7 @@ func strongestRange(blocks []*block, suspect, other string) (best blockRange) {
 	return best
 }
 
-// pullReason says why suspect is to be pulled in favour of other, or "" if it is not.
+// pullReason returns the reason to pull suspect in favor of other, or "" if suspect should stay.
 func pullReason(blocks []*block, suspect, other string, threshold float64) string {
 	best := strongestRange(blocks, suspect, other)
 	if best.evidence <= threshold {
@@ -216,7 +227,8 @@ func pullReason(blocks []*block, suspect, other string, threshold float64) strin
 		suspect, s.failed, s.results(), failurePercent(s), other, o.failed, o.results(), failurePercent(o))
 }
 
-// explainedByOneInstance reports whether one instance explains the suspect's failures: others are ready, and show less than half of the difference.
+// explainedByOneInstance reports whether a single bad instance explains the suspect's failures. That is so if the version has other
+// ready instances, and they show at most half of the difference in failure rate.
 func explainedByOneInstance(instances map[*Entry]requestCounts, suspect, other requestCounts) bool {
 	var worst *Entry
 	for e, t := range instances {

@@ -8,21 +8,21 @@ import (
 	"time"
 )
 
-// Guard compares the versions of one route or module, and takes the traffic from one that fails clearly more than another. It is
-// safe for concurrent use.
+// Guard splits the traffic of one route or module between its versions, and pulls a version that fails clearly more often than
+// another. It is safe for concurrent use.
 type Guard struct {
 	kind, name string
 	onPull     func(Pull)
 
 	mu       sync.Mutex
 	versions map[string]*VersionState
-	// sources say which versions have instances, for each user of the guard.
+	// sources has, for each user of the guard, the function that lists the versions with instances.
 	sources map[any]func() []Share
-	// blocks are the latest ones, the oldest first.
+	// blocks are the most recent blocks, oldest first.
 	blocks         []*block
 	recentFailures failureCounter
 	random         *rand.Rand
-	// round counts the retries. An attempt that began before the last one is not counted.
+	// round increases each time that retry restores a version. Attempts from an earlier round are not counted.
 	round int
 }
 
@@ -31,7 +31,8 @@ func newGuard(kind, name string, onPull func(Pull)) *Guard {
 		versions: make(map[string]*VersionState), sources: make(map[any]func() []Share)}
 }
 
-// Follow has the guard list the versions that shares returns. It replaces the function of the same user, and nil removes that.
+// Follow registers a function that lists the versions which have instances, for Guards.States. user identifies the caller: a second
+// call replaces that caller's function, and a nil function removes it.
 func (g *Guard) Follow(user any, shares func() []Share) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -40,8 +41,8 @@ func (g *Guard) Follow(user any, shares func() []Share) {
 	}
 }
 
-// pickOrder are where Pick looks, in this order: ready instances, draining ones, those of pulled versions, and at last those that
-// are ejected or cannot be reached.
+// pickOrder is the order in which Pick considers instances: ready ones, draining ones, those of pulled versions, and finally ejected
+// and unreachable ones.
 var pickOrder = [...]struct {
 	pulled bool
 	ranks  int
@@ -64,7 +65,7 @@ func (g *Guard) Pick(shares []Share, repeatable bool, exclude []*Entry) Attempt 
 		}
 		e, breaks := drawShare(g.random, candidates).pick(repeatable, exclude, p.ranks)
 		if e == nil {
-			continue // it has changed in this moment
+			continue // the set has changed since canPick
 		}
 		t := &guardedCall{guard: g, round: g.round, breaks: breaks, began: time.Now()}
 		if i == 0 && len(candidates) > 1 {
@@ -76,10 +77,11 @@ func (g *Guard) Pick(shares []Share, repeatable bool, exclude []*Entry) Attempt 
 	return Attempt{}
 }
 
-// maxOpenBlocks is how many of the latest blocks may still take requests. Retries and routes of one module draw with different shares.
+// maxOpenBlocks is how many of the most recent blocks may take further requests. Several are open at once, because retried calls and
+// the different routes of a module draw from different shares.
 const maxOpenBlocks = 4
 
-// blockFor returns a block with room for a request that was drawn from these shares. The caller holds mu.
+// blockFor returns a block with free capacity for a request that was drawn from these shares. The caller holds mu.
 func (g *Guard) blockFor(shares []Share) *block {
 	for _, b := range g.blocks[max(len(g.blocks)-maxOpenBlocks, 0):] {
 		if b.capacityLeft > 0 && slices.EqualFunc(b.shares, shares, sameShare) {
@@ -95,8 +97,8 @@ func (g *Guard) blockFor(shares []Share) *block {
 	return b
 }
 
-// blocksNear returns the blocks of about the time of b, or none if b is too old. So a timeout is compared with the requests of its own time.
-// The caller holds mu.
+// blocksNear returns the blocks around b, or nil if b is no longer kept. A late result, such as a timeout, is thus compared with
+// requests that began at about the same time. The caller holds mu.
 func (g *Guard) blocksNear(b *block) []*block {
 	at := b.number - g.blocks[0].number
 	if at < 0 {
@@ -107,7 +109,7 @@ func (g *Guard) blocksNear(b *block) []*block {
 
 func sameShare(a, b Share) bool { return a.Version == b.Version && a.Weight == b.Weight }
 
-// count makes result the result of an attempt, and pulls the versions that it convicts.
+// count records the result of an attempt, and pulls any version against which the evidence is now sufficient.
 func (g *Guard) count(a Attempt, result requestCounts) {
 	var pulls []Pull
 	g.mu.Lock()
@@ -120,7 +122,8 @@ func (g *Guard) count(a Attempt, result requestCounts) {
 	}
 }
 
-// record counts a result, and reports whether it has changed a block. The caller holds mu.
+// record counts a result, and reports whether it changed a block. A failure replaces an earlier success of the same attempt, and is
+// final. The caller holds mu.
 func (g *Guard) record(a Attempt, result requestCounts) bool {
 	t := a.guarded
 	if t.round != g.round || t.result == result || t.result.failed > 0 {
@@ -143,8 +146,8 @@ func (g *Guard) record(a Attempt, result requestCounts) bool {
 	return true
 }
 
-// judge follows a result of a version in block b. A failure is evidence against that version. A success is evidence against the
-// others, which may have failed long before. The last version is never pulled. The caller holds mu.
+// judge compares the versions after a new result in block b. A failure is evidence against its own version. A success is evidence
+// against the other versions, whose failures may be much older. The last remaining version is never pulled. The caller holds mu.
 func (g *Guard) judge(b *block, version string, failed bool) (pulls []Pull) {
 	for _, share := range b.shares {
 		suspect, other := share.Version, version
@@ -163,7 +166,7 @@ func (g *Guard) judge(b *block, version string, failed bool) (pulls []Pull) {
 	return pulls
 }
 
-// Pulled reports whether a version has lost its traffic. A nil Guard pulls none.
+// Pulled reports whether the guard has taken the traffic away from a version. For a nil Guard it returns false.
 func (g *Guard) Pulled(version string) bool {
 	if g == nil {
 		return false
@@ -179,7 +182,7 @@ func (g *Guard) pulledLocked(version string) bool {
 	return v != nil && !v.Pulled.IsZero()
 }
 
-// state lists the versions that have an instance or are pulled, and forgets the others.
+// state returns the versions that have an instance or are pulled, and deletes the records of all others.
 func (g *Guard) state() GuardState {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -200,7 +203,7 @@ func (g *Guard) state() GuardState {
 	return s
 }
 
-// versionState returns the record of a version, which it makes at first sight. The caller holds mu.
+// versionState returns the record of a version, and creates it if necessary. The caller holds mu.
 func (g *Guard) versionState(name string) *VersionState {
 	if g.versions[name] == nil {
 		g.versions[name] = &VersionState{Version: name}
@@ -208,7 +211,7 @@ func (g *Guard) versionState(name string) *VersionState {
 	return g.versions[name]
 }
 
-// retry ends the pull of a version, or of all versions for "".
+// retry restores a pulled version, or all of them if version is "", and returns the pulls that it has ended.
 func (g *Guard) retry(version string) (ended []Pull) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -15,33 +15,33 @@ import (
 	"holon/transport/versions"
 )
 
-// The kinds of what a guard watches.
+// The kinds of guards.
 const (
 	KindRoute  = "route"
 	KindModule = "module"
 )
 
-// GuardState is what one node has seen of a guarded route or module.
+// GuardState describes one node's guard for a route or module.
 type GuardState struct {
 	// Kind is KindRoute or KindModule.
 	Kind string `json:"kind"`
 	Name string `json:"name"`
-	// Versions are those that have an instance or are pulled, sorted by name.
+	// Versions lists the versions that have an instance or are pulled, sorted by name.
 	Versions []VersionState `json:"versions"`
 }
 
-// VersionState is one version of a guarded route or module.
+// VersionState describes one version of a guarded route or module.
 type VersionState struct {
 	Version string `json:"version"`
-	// Requests are those that the version answered or failed since the guard first saw it, or since its last retry.
+	// Requests counts the version's successes and failures since the guard first saw the version or last restored it.
 	Requests uint64 `json:"requests"`
 	Failures uint64 `json:"failures"`
-	// Pulled is when the version lost its traffic, and zero while it has it. Why is one sentence with the numbers.
+	// Pulled is when the version was pulled, or zero. Why gives the reason in one sentence, with the counts.
 	Pulled time.Time `json:"pulled,omitzero"`
 	Why    string    `json:"why,omitempty"`
 }
 
-// Pull says that a guard has taken the traffic from a version.
+// Pull records that a guard has taken the traffic away from a version.
 type Pull struct {
 	Kind    string    `json:"kind"`
 	Name    string    `json:"name"`
@@ -50,7 +50,7 @@ type Pull struct {
 	Why     string    `json:"why"`
 }
 
-// Guards are all guards of a node: those of the gateway's routes, and those of modules. It is safe for concurrent use.
+// Guards holds all guards of a node, for the gateway's routes and for modules. It is safe for concurrent use.
 type Guards struct {
 	log     *slog.Logger
 	modules map[string]*Guard
@@ -59,7 +59,7 @@ type Guards struct {
 	routes map[string]*Guard
 }
 
-// NewGuards returns the guards of a node that guards these modules.
+// NewGuards returns a node's Guards, with one guard for each of the given modules.
 func NewGuards(log *slog.Logger, modules ...string) *Guards {
 	gs := &Guards{log: log, modules: make(map[string]*Guard), routes: make(map[string]*Guard)}
 	for _, name := range modules {
@@ -68,12 +68,12 @@ func NewGuards(log *slog.Logger, modules ...string) *Guards {
 	return gs
 }
 
-// logPull writes the log line of a pull, which is also that of the audit log.
+// logPull logs a pull. The same message serves as the entry in the audit log.
 func (gs *Guards) logPull(p Pull) {
 	gs.log.Warn("version pulled, because it fails more than another", "audit", "canary", "kind", p.Kind, "name", p.Name, "version", p.Version, "why", p.Why)
 }
 
-// Module returns the guard of a module, or nil if it has none. Nil Guards have none.
+// Module returns the guard of a module, or nil if the module has none or gs is nil.
 func (gs *Guards) Module(name string) *Guard {
 	if gs == nil {
 		return nil
@@ -81,7 +81,8 @@ func (gs *Guards) Module(name string) *Guard {
 	return gs.modules[name]
 }
 
-// Routes sets which routes have a guard, and returns their guards by name. A route that had one keeps it, with its pulls.
+// Routes sets which routes have a guard, and returns their guards by name. A route that already had a guard keeps it, including its
+// pulls.
 func (gs *Guards) Routes(names []string) map[string]*Guard {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
@@ -107,7 +108,7 @@ func (gs *Guards) all() []*Guard {
 	return all
 }
 
-// States returns the state of every guard, sorted by name. Nil Guards have none.
+// States returns the state of every guard, sorted by name. gs may be nil.
 func (gs *Guards) States() []GuardState {
 	var out []GuardState
 	for _, g := range gs.all() {
@@ -116,9 +117,9 @@ func (gs *Guards) States() []GuardState {
 	return out
 }
 
-// Retry gives a pulled version of a route or module its traffic back, and judges it afresh. An empty version means all that are
-// pulled. It returns the pulls that it has ended: none if nothing was pulled. It fails with NotFound and the reason "no_such_guard"
-// or "no_such_version".
+// Retry gives a pulled version of a route or module its traffic back, and discards the evidence against it. An empty version selects
+// all pulled versions. Retry returns the pulls that it has ended, which may be none. It fails with NotFound and the reason
+// "no_such_guard" or "no_such_version".
 func (gs *Guards) Retry(name, version string) ([]Pull, error) {
 	var ended []Pull
 	var names, known []string
@@ -142,7 +143,7 @@ func (gs *Guards) Retry(name, version string) ([]Pull, error) {
 	return ended, nil
 }
 
-// sameVersion takes v1.2 for 1.2.0.
+// sameVersion compares versions in their canonical form, so that v1.2 equals 1.2.0.
 func sameVersion(a, b string) bool {
 	a, _ = versions.Canonical(a)
 	b, _ = versions.Canonical(b)
@@ -163,14 +164,14 @@ var (
 		"1 while a guard keeps the traffic from a version, else 0.", guardLabels, nil)
 )
 
-// Describe is that of a prometheus.Collector.
+// Describe implements prometheus.Collector.
 func (gs *Guards) Describe(to chan<- *prometheus.Desc) {
 	to <- guardRequests
 	to <- guardFailures
 	to <- guardPulled
 }
 
-// Collect is that of a prometheus.Collector. A node without guards has no series.
+// Collect implements prometheus.Collector. A node without guards has no series.
 func (gs *Guards) Collect(to chan<- prometheus.Metric) {
 	for _, g := range gs.States() {
 		for _, v := range g.Versions {

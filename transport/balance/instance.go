@@ -5,17 +5,17 @@ import (
 	"strings"
 )
 
-// Instance is where a module runs, as service discovery tells it.
+// Instance is a process that runs a module or service, as service discovery reports it.
 type Instance struct {
-	// ID is "<node>~<boot>": a process that is started again is another instance.
+	// ID is "<node>~<boot>", so a restarted process is a new instance.
 	ID string
 	// Addr is host:port of the node's port.
 	Addr string
-	// Draining instances work and want to go: they are chosen last.
+	// Draining is true if the instance still works but is shutting down. It is picked only if no instance is ready.
 	Draining bool
 }
 
-// The states of an instance that is told of. Those that start are left out.
+// The states that service discovery reports. It omits instances that are still starting.
 const (
 	stateReady    = "ready"
 	stateDraining = "draining"
@@ -30,7 +30,7 @@ func (i Instance) String() string {
 	return i.ID + "@" + i.Addr + ";" + state
 }
 
-// Parse reads an instance as service discovery writes it.
+// Parse parses an instance in the form that String returns.
 func Parse(text string) (Instance, error) {
 	rest, state, ok := strings.Cut(text, ";")
 	id, addr, found := strings.Cut(rest, "@")
@@ -43,13 +43,13 @@ func Parse(text string) (Instance, error) {
 	return Instance{ID: id, Addr: addr, Draining: state == stateDraining}, nil
 }
 
-// Boot returns the part of the ID behind the node.
+// Boot returns the part of the ID after the tilde, which identifies one start of the node.
 func (i Instance) Boot() string {
 	_, boot, _ := strings.Cut(i.ID, "~")
 	return boot
 }
 
-// Node returns the part of the ID before the boot.
+// Node returns the node's name, which is the part of the ID before the tilde.
 func (i Instance) Node() string {
 	node, _, _ := strings.Cut(i.ID, "~")
 	return node

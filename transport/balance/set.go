@@ -19,9 +19,10 @@ import (
 )
 
 const (
-	// failuresToEject eject an instance.
+	// failuresToEject is how many consecutive failures eject an instance.
 	failuresToEject = 5
-	// maxProbeDuration is how long a probe keeps others from beginning. It may be a stream that stays quiet for hours.
+	// maxProbeDuration is how long a running probe blocks further probes. The limit is needed because a probe may be a stream that
+	// stays silent for hours.
 	maxProbeDuration = 30 * time.Second
 )
 
@@ -36,35 +37,35 @@ const (
 	rankUnreachable
 )
 
-// Params are what a set needs.
+// Params configure a Set.
 type Params struct {
-	// Factory makes the endpoint of an instance, and what closes it when the instance is gone. It is called under the set's
-	// lock and does not dial.
+	// Factory creates the endpoint of an instance, and a closer for when the instance is removed. It runs under the set's lock, so it
+	// must not dial.
 	Factory sd.Factory
-	// Self is the ID of an instance to leave out; it may be empty.
+	// Self is the ID of an instance that the set ignores. It may be empty.
 	Self string
-	// Ejected is told of every ejection, and how long it lasts; it may be nil.
+	// Ejected is called for each ejection with its duration, outside the set's lock. It may be nil.
 	Ejected func(Instance, time.Duration)
-	// Away returns what says that an instance cannot be reached, as far as somebody tries it beside its calls: it is then chosen
-	// last, and no call is spent on trying it. It is asked once for each instance; it and what it returns may be nil.
+	// Away returns a flag that the caller sets while its own probes cannot reach the instance. The set then picks the instance last,
+	// and uses no calls to probe it. Away is called once for each instance. Both the function and its result may be nil.
 	Away func(Instance) *atomic.Bool
-	// Version returns an instance's version, for a Guard. It is asked once for each instance, and may be nil.
+	// Version returns an instance's version, which a Guard needs. It is called once for each instance, and may be nil.
 	Version func(Instance) string
-	// Group counts the instances of sets that stand for each other; nil for a set that stands alone.
+	// Group is shared by sets that can take each other's calls. It is nil for an independent set.
 	Group *Group
 }
 
-// Group is sets of which one can take another's calls: never more than half of the instances of all are ejected.
+// Group applies the limit on ejections to several sets together: at most half of all their instances are ejected.
 type Group struct{ total, ejected atomic.Int64 }
 
-// Set is the instances of one module. It is safe for concurrent use.
+// Set holds the instances of one module or service, and picks one for each call. It is safe for concurrent use.
 type Set struct {
 	params Params
 
 	mu      sync.Mutex
 	entries []*Entry
 	random  *rand.Rand
-	// changed tells when there may be more to choose from.
+	// changed is signaled when an instance may have become available.
 	changed wake.Signal
 }
 
@@ -76,8 +77,9 @@ func NewSet(p Params) *Set {
 	return &Set{params: p, random: newRandom()}
 }
 
-// Update makes these the instances. What is known of those that stay is kept. It returns what closes those that went,
-// which may wait for their calls, and the texts that could not be read, which are passed over.
+// Update replaces the set's instances with these, given in the form of Instance.String. An instance that stays keeps its state. Update
+// returns the closers of the removed instances, whose Close may wait for running calls, and an error for each instance that it had to
+// skip.
 func (s *Set) Update(instances []string) (closers []io.Closer, errs []error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -125,10 +127,11 @@ func (s *Set) Update(instances []string) (closers []io.Closer, errs []error) {
 	return closers, errs
 }
 
-// Changed is closed when there may be more to choose from than at this moment. Ask before Pick, to miss nothing.
+// Changed returns a channel that is closed when an instance may have become available. Call it before Pick, so that no change is
+// missed.
 func (s *Set) Changed() <-chan struct{} { return s.changed.Next() }
 
-// Instances returns those that there are.
+// Instances returns all instances of the set.
 func (s *Set) Instances() []Instance {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -139,25 +142,28 @@ func (s *Set) Instances() []Instance {
 	return out
 }
 
-// Pick chooses an instance and begins a call on it, which Done ends; nil when there is none but those to leave out. A
-// repeatable call may be a probe of an ejected instance whose time has come. Where nobody makes such calls any call
-// is one after twice the time.
+// Pick chooses an instance that is not in exclude, and begins a call on it, which the caller ends with Done. It returns nil if there
+// is no such instance.
+//
+// A repeatable call may be used to probe an ejected instance whose ejection has expired. If no repeatable call comes, any call is used
+// after twice the ejection's length.
 func (s *Set) Pick(repeatable bool, exclude []*Entry) *Entry {
 	return s.pick("", repeatable, exclude, rankUnreachable)
 }
 
-// PickFor is Pick that gives the same instance for a key on every node, however busy it is, as long as no other is wanted more. An
-// instance's ID is a key for that instance. With an empty key it is Pick.
+// PickFor is like Pick, but returns the same instance for the same key on every node, regardless of load. It chooses among the
+// instances of the best available rank. If the key is the ID of such an instance, it returns that instance. An empty key makes it
+// equal to Pick.
 func (s *Set) PickFor(key string, repeatable bool, exclude []*Entry) *Entry {
 	return s.pick(key, repeatable, exclude, rankUnreachable)
 }
 
-// PickHealthy is Pick that takes no ejected instance, but for a probe, and none that cannot be reached.
+// PickHealthy is like Pick, but never returns an unreachable instance, and returns an ejected one only for a probe.
 func (s *Set) PickHealthy(repeatable bool, exclude []*Entry) *Entry {
 	return s.pick("", repeatable, exclude, rankDraining)
 }
 
-// pick chooses among those that are wanted so much.
+// pick chooses among the instances whose rank is worstRank or better.
 func (s *Set) pick(key string, repeatable bool, exclude []*Entry, worstRank int) *Entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -176,8 +182,7 @@ func (s *Set) pickLocked(key string, repeatable bool, exclude []*Entry, worstRan
 		}
 		e.rank = currentRank(e)
 	}
-	// By how much they are wanted: ready ones, draining ones, and when there is nothing else ejected ones and those that cannot
-	// be reached.
+	// Take an instance of the best rank that has one.
 	for rank := range worstRank + 1 {
 		if e := s.choose(key, rank, exclude); e != nil {
 			e.inFlight++
@@ -187,7 +192,7 @@ func (s *Set) pickLocked(key string, repeatable bool, exclude []*Entry, worstRan
 	return nil
 }
 
-// choose returns one of the instances that are wanted so much, nil for none. The caller holds mu.
+// choose returns an instance of this rank, or nil. The caller holds mu.
 func (s *Set) choose(key string, rank int, exclude []*Entry) *Entry {
 	if key == "" {
 		one, other := s.sampleTwo(rank, exclude)
@@ -208,7 +213,7 @@ func (s *Set) choose(key string, rank int, exclude []*Entry) *Entry {
 	return byID[rendezvous.Owner("affinity", key, slices.Collect(maps.Keys(byID)))]
 }
 
-// PickAt is Pick for a call to the instance on one node, whatever is known of it: ejected ones too.
+// PickAt begins a call on the instance on a given node, even if it is ejected. It returns nil if the node has no instance.
 func (s *Set) PickAt(node string) *Entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -221,15 +226,14 @@ func (s *Set) PickAt(node string) *Entry {
 	return nil
 }
 
-// sampleTwo returns up to two different instances at random of those that are wanted so much, nil for those that are not
-// there. The caller holds mu.
+// sampleTwo returns two different random instances of this rank. If there are fewer, the missing results are nil. The caller holds mu.
 func (s *Set) sampleTwo(rank int, exclude []*Entry) (one, other *Entry) {
 	seen := 0
 	for _, e := range s.entries {
 		if e.rank != rank || slices.Contains(exclude, e) {
 			continue
 		}
-		// Each pair is as likely as any other: reservoir sampling of two (Vitter's algorithm R).
+		// Reservoir sampling (Vitter's algorithm R) makes every pair equally likely.
 		seen++
 		switch seen {
 		case 1:
@@ -246,17 +250,17 @@ func (s *Set) sampleTwo(rank int, exclude []*Entry) (one, other *Entry) {
 		}
 	}
 	if other != nil && s.random.IntN(2) == 0 {
-		one, other = other, one // of two that are equally busy either may be first
+		one, other = other, one // the first one wins a tie, so the order must be random
 	}
 	return one, other
 }
 
-// mayEject reports whether one more may be ejected. The caller holds mu.
+// mayEject reports whether the group's limit allows another ejection. The caller holds mu.
 func (s *Set) mayEject() bool {
 	return s.params.Group.ejected.Load()+1 <= s.params.Group.total.Load()/2
 }
 
-// eject keeps calls away from an instance for a while and returns how long. The caller holds mu.
+// eject ejects an instance, and returns the duration of the ejection. The caller holds mu.
 func (s *Set) eject(e *Entry) time.Duration {
 	duration := ejectionBackoff.Delay(e.ejections)
 	if e.ejectedUntil.IsZero() && !e.removed {
@@ -269,8 +273,7 @@ func (s *Set) eject(e *Entry) time.Duration {
 	return duration
 }
 
-// Endpoint chooses as Pick does for calls that may not be repeated, for those who know go-kit's lb.Balancer. How the
-// call ends tells nothing of the instance.
+// Endpoint implements go-kit's lb.Balancer. It picks an instance as for a call that is not repeatable, and records no outcome.
 func (s *Set) Endpoint() (endpoint.Endpoint, error) {
 	e := s.Pick(false, nil)
 	if e == nil {
@@ -282,7 +285,7 @@ func (s *Set) Endpoint() (endpoint.Endpoint, error) {
 
 var _ lb.Balancer = (*Set)(nil)
 
-// Shares returns the versions in a set, each weighted by its ready instances, and by 1 if it has none.
+// Shares returns the versions in the set. The weight of each is its number of ready instances, and at least 1.
 func (s *Set) Shares() (shares []Share) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -301,9 +304,11 @@ func (s *Set) Shares() (shares []Share) {
 	return shares
 }
 
-// Follow keeps the set as the instancer tells it, until stop is called, which returns when nothing runs any more. While
-// the instancer has nothing but an error to tell, the set stays: what was known last may still be there. tell is given
-// what could not be used; it may be nil. Connections to instances that went are closed in the background.
+// Follow updates the set with the events of an instancer until stop is called. stop empties the set, and waits until all endpoints are
+// closed.
+//
+// An event with an error leaves the set unchanged, because the known instances may still exist. Endpoints of removed instances are
+// closed in the background. onError receives the errors, and may be nil.
 func (s *Set) Follow(instancer sd.Instancer, onError func(error)) (stop func()) {
 	events := make(chan sd.Event, 1)
 	stopped := make(chan struct{})
@@ -343,20 +348,20 @@ func (s *Set) Follow(instancer sd.Instancer, onError func(error)) (stop func()) 
 	}
 }
 
-// State is what is known of an instance at one moment.
+// State is a snapshot of an instance's load and failures.
 type State struct {
 	Instance Instance
-	// InFlight are the calls under way, Failures those that failed in a row.
+	// InFlight counts the running calls, and Failures the consecutive failures.
 	InFlight, Failures int
-	// Calls are those that have told how it does since it was known, Failed those of them that failed.
+	// Calls counts all calls whose outcome was neither Unknown nor Late. Failed counts those that failed.
 	Calls, Failed uint64
-	// Until is when an ejected instance may be tried again, zero for one that is not ejected.
+	// Until is when an ejected instance may be probed. It is zero if the instance is not ejected.
 	Until time.Time
-	// Away says that it cannot be reached, as far as somebody tries it.
+	// Away is true if the flag from Params.Away marks the instance as unreachable.
 	Away bool
 }
 
-// States returns what is known of every instance. It changes nothing.
+// States returns the state of every instance.
 func (s *Set) States() []State {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -367,13 +372,13 @@ func (s *Set) States() []State {
 	return out
 }
 
-// Load is how many calls an instance has had, as State has them.
+// Load is the number of calls to the instance on one node. Calls and Failed are the same as in State.
 type Load struct {
 	Node          string
 	Calls, Failed uint64
 }
 
-// AppendLoads adds those of the instances that were called.
+// AppendLoads appends the Load of each instance that has had a call.
 func (s *Set) AppendLoads(to []Load) []Load {
 	s.mu.Lock()
 	defer s.mu.Unlock()

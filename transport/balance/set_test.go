@@ -120,7 +120,7 @@ func TestFiveFailuresEject(t *testing.T) {
 		fail(t, s, "a", 4)
 		callNode(t, s, "a", balance.Unknown)
 		require.Positive(t, countPicks(s, 100)["a"], "not five in a row")
-		fail(t, s, "a", 5) // share's calls worked
+		fail(t, s, "a", 5) // the calls of countPicks succeeded
 		require.Equal(t, map[string]int{"b": 100}, countPicks(s, 100))
 
 		lasts := time.Second
@@ -145,7 +145,7 @@ func TestFiveFailuresEject(t *testing.T) {
 	})
 }
 
-// TestAnyCallIsAProbeInTheEnd where nobody makes calls that may be repeated.
+// TestAnyCallIsAProbeInTheEnd covers a set that receives no repeatable calls.
 func TestAnyCallIsAProbeInTheEnd(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -167,7 +167,7 @@ func TestAnyCallIsAProbeInTheEnd(t *testing.T) {
 	})
 }
 
-// TestEjectedIsCalledOutsideTheLock holds that whoever is told may look at the set.
+// TestEjectedIsCalledOutsideTheLock checks that the callback may use the set.
 func TestEjectedIsCalledOutsideTheLock(t *testing.T) {
 	t.Parallel()
 	var s *balance.Set
@@ -192,10 +192,10 @@ func picked(s *balance.Set, repeatable bool) string {
 	return e.Instance().Node()
 }
 
-// idle is for a set that only chooses.
+// idle is the factory for a set that only picks.
 func idle(string) (endpoint.Endpoint, io.Closer, error) { return nil, nil, nil }
 
-// TestMarkHealthyDuringACall holds that a call that goes on for hours says at once that its instance works.
+// TestMarkHealthyDuringACall checks that a long call can end an ejection before the call ends.
 func TestMarkHealthyDuringACall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := balance.NewSet(balance.Params{Factory: idle})
@@ -217,7 +217,7 @@ func TestMarkHealthyDuringACall(t *testing.T) {
 	})
 }
 
-// TestGroups holds that sets of which one stands for another are counted together.
+// TestGroups checks that the limit on ejections applies to the sets of a group together.
 func TestGroups(t *testing.T) {
 	var g balance.Group
 	one, other := balance.NewSet(balance.Params{Factory: idle, Group: &g}), balance.NewSet(balance.Params{Factory: idle, Group: &g})
@@ -281,7 +281,7 @@ func TestInvalidInstances(t *testing.T) {
 	require.Empty(t, s.Instances())
 }
 
-// instancer tells whoever registers.
+// instancer is an sd.Instancer whose events the test sends.
 type instancer struct {
 	mu sync.Mutex
 	ch chan<- sd.Event
@@ -324,7 +324,7 @@ func TestFollow(t *testing.T) {
 
 func factory(string) (endpoint.Endpoint, io.Closer, error) { return nil, nil, nil }
 
-// TestPickWhileAnInstanceComesBack: the only instance is chosen whether it is away or not, so also while that changes.
+// TestPickWhileAnInstanceComesBack checks that the only instance is always picked, even while its unreachable flag changes.
 func TestPickWhileAnInstanceComesBack(t *testing.T) {
 	var away, done atomic.Bool
 	s := balance.NewSet(balance.Params{Factory: factory, Away: func(balance.Instance) *atomic.Bool { return &away }})

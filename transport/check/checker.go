@@ -11,24 +11,26 @@ import (
 	"holon/transport/wake"
 )
 
-// maxConcurrentProbes is how many instances are asked at the same time.
+// maxConcurrentProbes limits how many instances are probed at once.
 const maxConcurrentProbes = 64
 
-// Params are what a checker needs.
+// Params configure a Checker.
 type Params[K, V comparable] struct {
-	// Mine reports whether an instance is this node's to ask. It is asked before each check; nil is always.
+	// Mine reports whether this node is responsible for probing an instance. It is called before each probe. If it is nil, the node
+	// probes all instances.
 	Mine func(K) bool
-	// Found is told when an instance's health is another one, and of which version of the instance that is.
+	// Found is called when the health of an instance changes, with the version that was passed to Watch.
 	Found func(k K, version V, h Health)
-	// Control may refuse addresses; it may be nil.
+	// Control can refuse addresses before they are dialed. It may be nil.
 	Control Control
-	// Roots are the authorities whose certificates are good; nil is those of the system.
+	// Roots are the trusted certificate authorities. If it is nil, the system's are used.
 	Roots *x509.CertPool
-	// Probe is for tests; nil asks for real.
+	// Probe replaces the real probe in tests. It may be nil.
 	Probe func(context.Context, Target) error
 }
 
-// Checker asks instances while it runs. K names an instance, V the version in which it is to be asked. It is safe for concurrent use.
+// Checker probes instances periodically, and reports changes of their health. K identifies an instance, and V a version of its
+// registration. A Checker is safe for concurrent use.
 type Checker[K, V comparable] struct {
 	params  Params[K, V]
 	mu      sync.Mutex
@@ -40,7 +42,7 @@ type Checker[K, V comparable] struct {
 	cancel  context.CancelFunc
 }
 
-// New returns a checker that asks nobody until Start.
+// New returns a checker. It probes nothing until Start is called.
 func New[K, V comparable](p Params[K, V]) *Checker[K, V] {
 	if p.Probe == nil {
 		p.Probe = newProber(p.Control, p.Roots).probe
@@ -51,7 +53,8 @@ func New[K, V comparable](p Params[K, V]) *Checker[K, V] {
 	return &Checker[K, V]{params: p, targets: make(map[K]*watchedTarget[K, V]), wakeup: make(chan struct{}, 1), slots: make(chan struct{}, maxConcurrentProbes)}
 }
 
-// Watch has an instance asked, or says how it is now as others found where that version of it is asked already.
+// Watch starts probing an instance, whose current health is h. If the checker already has the same version and target, Watch only
+// adopts h, which another node may have found.
 func (c *Checker[K, V]) Watch(k K, version V, target Target, h Health) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -64,13 +67,13 @@ func (c *Checker[K, V]) Watch(k K, version V, target Target, h Health) {
 	}
 	c.forget(k)
 	t = &watchedTarget[K, V]{Target: target, key: k, version: version, health: h}
-	t.due = time.Now().Add(rand.N(min(t.Every, 2*time.Second))) // soon: until then nobody knows
+	t.due = time.Now().Add(rand.N(min(t.Every, 2*time.Second))) // early, because the health may be unknown until the first probe
 	c.targets[k] = t
 	heap.Push(&c.queue, t)
 	wake.Notify(c.wakeup)
 }
 
-// Forget ends that an instance is asked.
+// Forget stops probing an instance.
 func (c *Checker[K, V]) Forget(k K) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -88,20 +91,21 @@ func (c *Checker[K, V]) forget(k K) {
 	}
 }
 
-// Start begins to ask. Stop ends it.
+// Start starts probing in the background. Only Stop ends that, not the end of ctx.
 func (c *Checker[K, V]) Start(ctx context.Context) {
 	ctx, c.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	c.group.Go(func() { c.run(ctx) })
 }
 
-// Stop returns when nobody is being asked any more.
+// Stop cancels the running probes and waits for them.
 func (c *Checker[K, V]) Stop() {
-	if c.cancel != nil { // else it was never started
+	if c.cancel != nil { // nil if Start was never called
 		c.cancel()
 	}
 	c.group.Wait()
 }
 
+// run starts each probe when it is due and a slot is free.
 func (c *Checker[K, V]) run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -129,10 +133,10 @@ func (c *Checker[K, V]) run(ctx context.Context) {
 	}
 }
 
-// idleSleep is how long a checker without targets rests.
+// idleSleep is how long run sleeps if no target is queued. Watch wakes it earlier.
 const idleSleep = time.Minute
 
-// nextDue takes the target that is due, or says for how long there is none.
+// nextDue removes and returns the target that is due. If none is due, it returns nil and the time to wait.
 func (c *Checker[K, V]) nextDue() (*watchedTarget[K, V], time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -145,7 +149,7 @@ func (c *Checker[K, V]) nextDue() (*watchedTarget[K, V], time.Duration) {
 	return heap.Pop(&c.queue).(*watchedTarget[K, V]), 0
 }
 
-// probe asks a target, where it is this node's part, and puts it back.
+// probe probes a target if this node is responsible for it, and queues the target for its next probe.
 func (c *Checker[K, V]) probe(ctx context.Context, t *watchedTarget[K, V]) {
 	var err error
 	mine := c.params.Mine(t.key)
@@ -168,21 +172,21 @@ func (c *Checker[K, V]) probe(ctx context.Context, t *watchedTarget[K, V]) {
 	}
 }
 
-// watchedTarget is a target that is asked now and then.
+// watchedTarget is a target with its health and its place in the schedule.
 type watchedTarget[K, V comparable] struct {
 	Target
 	key     K
 	version V
 	health  Health
-	// successes and bad count answers in a row.
+	// successes and failures count consecutive results.
 	successes, failures int
-	// due is when it is asked next; at is its place in the queue, -1 while it is being asked.
+	// due is the time of the next probe. heapIndex is the position in the queue, or -1 while the target is being probed.
 	due       time.Time
 	heapIndex int
 }
 
-// recordResult takes what a check found, and reports whether its health is another one now. The first good answer is enough for one
-// that nobody had asked: it would get no requests until then, or get them in vain.
+// recordResult applies the result of a probe, and reports whether the health has changed. An instance of unknown health passes after
+// one success, so that a new instance does not have to wait for Rise probes.
 func (t *watchedTarget[K, V]) recordResult(err error, now time.Time) bool {
 	previous := t.health
 	if err == nil {
@@ -202,7 +206,7 @@ func (t *watchedTarget[K, V]) recordResult(err error, now time.Time) bool {
 	return t.health != previous
 }
 
-// dueQueue has targets in the order in which they are due, for container/heap.
+// dueQueue is a heap of targets, with the one that is due first on top.
 type dueQueue[K, V comparable] []*watchedTarget[K, V]
 
 func (q dueQueue[K, V]) Len() int { return len(q) }
@@ -214,14 +218,14 @@ func (q dueQueue[K, V]) Swap(i, j int) {
 	q[i].heapIndex, q[j].heapIndex = i, j
 }
 
-// Push is of heap.Interface.
+// Push implements heap.Interface.
 func (q *dueQueue[K, V]) Push(x any) {
 	t := x.(*watchedTarget[K, V])
 	t.heapIndex = len(*q)
 	*q = append(*q, t)
 }
 
-// Pop is of heap.Interface.
+// Pop implements heap.Interface.
 func (q *dueQueue[K, V]) Pop() any {
 	old := *q
 	t := old[len(old)-1]

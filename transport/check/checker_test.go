@@ -19,7 +19,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const shop = "shop/1"
 
-// fakeService is a service that is asked in a bubble, where a second costs nothing.
+// fakeService is a service for probes in a synctest bubble, where waiting takes no real time.
 type fakeService struct {
 	mu     sync.Mutex
 	err    error
@@ -107,7 +107,8 @@ func TestRiseAndFall(t *testing.T) {
 	})
 }
 
-// TestResponsibilityMovesBetweenNodes holds that a node asks nobody whose check is not its part, and goes on where another one stopped.
+// TestResponsibilityMovesBetweenNodes checks that a node probes only the instances that it is responsible for, and continues from the
+// health that another node found.
 func TestResponsibilityMovesBetweenNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &fakeService{err: errors.New(": down")}
@@ -125,7 +126,7 @@ func TestResponsibilityMovesBetweenNodes(t *testing.T) {
 	})
 }
 
-// TestForgotten holds that nobody asks what is gone, and that a new registration counts at once.
+// TestForgotten checks that a forgotten instance is not probed, and that a new registration takes effect at once.
 func TestForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &fakeService{mine: true}

@@ -1,4 +1,7 @@
-// Package check finds out whether instances of services outside do their work, by asking them now and then over HTTP or by a
-// connection. It knows neither leases nor routes nor other nodes: it is told whom to ask, whether that is this node's part, and
-// tells what it found.
+// Package check runs periodic health checks of outside services, by HTTP, gRPC or a plain TCP connection. The gateway and the registry
+// use it. It is holon's machinery, and module authors do not need it.
+//
+// A [Checker] (checker.go) schedules the probes of each [Target], and turns their results into a [Health]. A prober (probe.go) makes
+// one probe. The package is independent of leases, routes and the cluster: the caller supplies the targets, and decides which of them
+// this node probes.
 package check

@@ -24,17 +24,17 @@ import (
 )
 
 const (
-	// probeTimeout bounds one check.
+	// probeTimeout limits the duration of one probe.
 	probeTimeout = 5 * time.Second
-	// maxResponseBytes is how much of an answer is looked at, in bytes, before the connection is closed.
+	// maxResponseBytes is how much of a response body is read before the connection is closed.
 	maxResponseBytes = 4 << 10
 )
 
-// Control is that of a net.Dialer. Its error is the reason that is told.
+// Control has the signature of net.Dialer.Control. Its error becomes the reason in the instance's Health.
 type Control func(network, address string, c syscall.RawConn) error
 
-// prober asks instances. It goes where it is told and no further: it follows no redirection, asks no proxy of the environment, and
-// passes on nothing of what it read.
+// prober makes single probes. It contacts only the target: it follows no redirects, and ignores the proxy variables of the
+// environment. It never reports the body of a response.
 type prober struct {
 	http   *http.Client
 	http2  *http.Transport
@@ -51,7 +51,7 @@ func newProber(control Control, roots *x509.CertPool) *prober {
 			return nil
 		}
 	}
-	// Each check makes a connection of its own: whether one can be made is part of the question.
+	// Each probe opens a new connection, because it must also show that the instance accepts connections.
 	transport := func() *http.Transport {
 		return &http.Transport{DialContext: p.dialer.DialContext, TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
 			DisableKeepAlives: true, DisableCompression: true, MaxResponseHeaderBytes: 64 << 10}
@@ -64,7 +64,7 @@ func newProber(control Control, roots *x509.CertPool) *prober {
 	return p
 }
 
-// probe asks once. Its error says in a few words what is wrong.
+// probe probes a target once. Its error is a short reason for people to read.
 func (p *prober) probe(ctx context.Context, t Target) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -86,7 +86,7 @@ func (p *prober) probe(ctx context.Context, t Target) error {
 	if err != nil {
 		return noResponseReason(err, "it accepts connections, but sends no HTTP/1.1 response (a gRPC service needs a grpc check)")
 	}
-	defer func() { _ = resp.Body.Close() }() // it was only looked at
+	defer func() { _ = resp.Body.Close() }() // only the status matters
 	_, _ = io.CopyN(io.Discard, resp.Body, maxResponseBytes)
 	if resp.StatusCode < 200 || resp.StatusCode > 299 {
 		return fmt.Errorf("it answers %d to GET %s", resp.StatusCode, t.HTTP)
@@ -94,7 +94,7 @@ func (p *prober) probe(ctx context.Context, t Target) error {
 	return nil
 }
 
-// newRequest is for a path as it is written, with its query if it has one. Host names no default port.
+// newRequest returns a request that sends path, including its query, exactly as written. The Host header omits a default port.
 func (t Target) newRequest(ctx context.Context, method, path string, body io.Reader) (*http.Request, error) {
 	target, defaultPort := url.URL{Scheme: "http", Host: t.Address}, ":80"
 	if t.TLS {
@@ -110,10 +110,11 @@ func (t Target) newRequest(ctx context.Context, method, path string, body io.Rea
 	return req, nil
 }
 
-// forbiddenError is what Control says.
+// forbiddenError wraps the error with which Control refused an address.
 type forbiddenError struct{ error }
 
-// failureReason is why an instance was not reached, in words that stay the same while the cause does.
+// failureReason describes why an instance was not reached. The same cause always gives the same text, because a new text counts as a
+// change of health.
 func failureReason(err error) error {
 	var timeoutErr interface{ Timeout() bool }
 	_, noName := errors.AsType[*net.DNSError](err)
@@ -135,11 +136,11 @@ func failureReason(err error) error {
 	}
 }
 
-// errBroken is the reason where no other is known.
+// errBroken is the reason for a network error that has no more specific description.
 var errBroken = errors.New("the connection could not be opened, or broke")
 
-// noResponseReason is the reason for a request that got no response. Wrong is that for an instance that took the connection and then failed: the
-// error varies with timing when it speaks another protocol.
+// noResponseReason describes why a request got no response. If the instance accepted the connection and then failed, the reason is
+// wrongProtocol. The actual error is not used, because it varies with timing when the instance uses another protocol.
 func noResponseReason(err error, wrongProtocol string) error {
 	op, ok := errors.AsType[*net.OpError](err)
 	if why := failureReason(err); !errors.Is(why, errBroken) || ok && op.Op == "dial" {
@@ -148,7 +149,7 @@ func noResponseReason(err error, wrongProtocol string) error {
 	return errors.New(wrongProtocol)
 }
 
-// messagePrefixSize is the size of what comes before a gRPC message: a byte for compression, and four for the length.
+// messagePrefixSize is the size of the prefix of a gRPC message: one byte for compression, and four for the length.
 const messagePrefixSize = 5
 
 // probeGRPC calls grpc.health.v1.Health/Check.
@@ -168,7 +169,7 @@ func (p *prober) probeGRPC(ctx context.Context, t Target) error {
 	if err != nil {
 		return noResponseReason(err, "it accepts connections, but sends no HTTP/2 response (check the port, and whether it needs https)")
 	}
-	defer func() { _ = resp.Body.Close() }() // it has been read
+	defer func() { _ = resp.Body.Close() }() // the body has been read by then
 	if body, err = io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes)); err != nil {
 		return failureReason(err)
 	}
@@ -192,7 +193,7 @@ func (p *prober) probeGRPC(ctx context.Context, t Target) error {
 	return nil
 }
 
-// TLSFailureReason says why there was no agreement on how to speak securely, before anything was sent; "" where that is not what went wrong.
+// TLSFailureReason describes why a TLS handshake failed, in which case no request was sent. It returns "" if err is no such failure.
 func TLSFailureReason(err error) string {
 	_, noTLS := errors.AsType[tls.RecordHeaderError](err)
 	_, alert := errors.AsType[tls.AlertError](err)

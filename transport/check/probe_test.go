@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// probeResult is what a prober finds at an address, "" when all is well.
+// probeResult returns the reason why a probe of the target fails, or "".
 func probeResult(t *testing.T, p *prober, target Target) string {
 	t.Helper()
 	if err := p.probe(t.Context(), target); err != nil {
@@ -53,7 +53,7 @@ func TestProbes(t *testing.T) {
 	}
 }
 
-// TestProbesOfHTTPS holds that a service with a certificate is asked by HTTPS, and what is told where that is no good.
+// TestProbesOfHTTPS checks probes over HTTPS, and the reasons for TLS failures.
 func TestProbesOfHTTPS(t *testing.T) {
 	quiet := func(s *httptest.Server) string {
 		s.Config.ErrorLog = log.New(io.Discard, "", 0)
@@ -77,7 +77,7 @@ func TestProbesOfHTTPS(t *testing.T) {
 	require.Equal(t, "it answers 400 to GET /", probeResult(t, newProber(nil, own), Target{Address: at, HTTP: "/"}))
 }
 
-// TestForbiddenAddressesAreNotProbed holds that nobody learns from a check whether such an address answers, by whichever name.
+// TestForbiddenAddressesAreNotProbed checks that a probe does not reveal whether a forbidden address responds, under any host name.
 func TestForbiddenAddressesAreNotProbed(t *testing.T) {
 	var asked atomic.Int32
 	admin := httptest.NewUnstartedServer(nil)

@@ -6,25 +6,25 @@ import (
 	"time"
 )
 
-// Target is whom to ask, and how.
+// Target describes where and how to probe an instance.
 type Target struct {
 	// Address is host:port.
 	Address string
-	// TLS says that it speaks HTTPS.
+	// TLS is true if the instance uses HTTPS.
 	TLS bool
-	// HTTP is a path that answers 2xx when all is well; where it is "", a connection is enough.
+	// HTTP is a path that responds with 2xx while the instance is healthy. If it is "", the probe only opens a TCP connection.
 	HTTP string
-	// GRPC asks grpc.health.v1 instead, about GRPCService or, where that is "", about the whole server.
+	// GRPC selects a probe by grpc.health.v1 instead. The probe is for GRPCService, or for the whole server if that is "".
 	GRPC        bool
 	GRPCService string
-	// Every is the time between two checks.
+	// Every is the interval between two probes.
 	Every time.Duration
-	// Rise is after how many good ones in a row an instance is passing, Fall after how many bad ones it is failing.
+	// Rise is how many consecutive successes make an instance pass, and Fall how many consecutive failures make it fail.
 	Rise, Fall int
 }
 
-// ValidPath reports whether a path can be asked for, with a query or without. Two slashes at its beginning would make a host of what
-// follows.
+// ValidPath reports whether p is a valid value for Target.HTTP: an absolute path with an optional query. It must not start with two
+// slashes, which would introduce a host.
 func ValidPath(p string) bool {
 	if !strings.HasPrefix(p, "/") || strings.HasPrefix(p, "//") || strings.ContainsFunc(p, func(r rune) bool { return r <= ' ' || r > '~' || r == '#' }) {
 		return false
@@ -33,20 +33,20 @@ func ValidPath(p string) bool {
 	return err == nil
 }
 
-// Health is what checks have found of an instance.
+// Health is the result of an instance's health checks.
 type Health struct {
 	// Status is Passing, Failing or Unknown.
 	Status string
-	// Reason says why it is failing.
+	// Reason explains a Failing status.
 	Reason string
-	// Since is when the status became so.
+	// Since is when Status last changed.
 	Since time.Time
 }
 
-// How an instance is.
+// The values of Health.Status.
 const (
 	Passing = "passing"
 	Failing = "failing"
-	// Unknown is what nobody has checked yet.
+	// Unknown means that the probes have not decided yet.
 	Unknown = "unknown"
 )

@@ -14,31 +14,33 @@ import (
 )
 
 const (
-	// maxBufferedBody is the largest body, in bytes, that is kept so that it can be sent twice.
+	// maxBufferedBody is the largest request body, in bytes, that is held in memory so that a retry can send it again.
 	maxBufferedBody = 64 << 10
-	// maxBufferedTotal bounds all that are kept at one time, in bytes.
+	// maxBufferedTotal limits the bytes of all buffered request bodies together. Further bodies are streamed.
 	maxBufferedTotal = 64 << 20
 )
 
-// requestBody is a request's body on its way. One that is kept can be sent twice; of another it is known whether any was taken.
+// requestBody is the client's request body. A buffered body can be sent to several instances. Any other body is streamed, and can be
+// sent again only if no attempt has read from it.
 type requestBody struct {
 	source   io.ReadCloser
 	buffer   []byte
 	buffered bool
-	// unread says that nothing has been read yet, so that a client may be waiting for 100 Continue.
+	// unread is true if newRequestBody has read nothing, so that the client may still be waiting for 100 Continue.
 	unread bool
-	// reader is the one attempt that has read from it, failed why the client's body did not come to its end.
+	// reader is the only attempt that has read from source. readErr is the error that ended the client's body early.
 	reader  atomic.Pointer[streamingBody]
 	readErr atomic.Pointer[clientError]
-	// idleTimer is the upstream's, which stands still while the client is waited for.
+	// idleTimer is the upstream's timeout. It is paused while the gateway waits for the client's bytes.
 	idleTimer     *idleTimer
 	bufferedBytes *atomic.Int64
-	// reserved is what the body has of the pool.
+	// reserved is how many bytes this body has added to bufferedBytes.
 	reserved int64
 }
 
-// newRequestBody prepares a body for the way, nil for none. It waits for one that is short, unless the route streams; of one whose
-// length is not known it waits for so much.
+// newRequestBody wraps the body of r, and returns nil if there is none. It reads a short body into memory, unless the route streams or
+// the memory limit is reached. If the length is unknown, it reads just over maxBufferedBody bytes to find out whether the body is
+// short.
 func newRequestBody(r *http.Request, bufferedBytes *atomic.Int64, streams bool) (*requestBody, error) {
 	if r.Body == nil || r.Body == http.NoBody || r.ContentLength == 0 {
 		return nil, nil
@@ -64,7 +66,7 @@ func newRequestBody(r *http.Request, bufferedBytes *atomic.Int64, streams bool) 
 	case err != nil:
 		b.release()
 		return nil, &clientError{err}
-	case buffer.Len() > maxBufferedBody: // there is more
+	case buffer.Len() > maxBufferedBody: // too long: stream it, starting with the bytes already read
 		b.source = struct {
 			io.Reader
 			io.Closer
@@ -75,7 +77,7 @@ func newRequestBody(r *http.Request, bufferedBytes *atomic.Int64, streams bool) 
 	return b, nil
 }
 
-// release gives the room of a body back.
+// release returns the body's share of the memory limit. b may be nil.
 func (b *requestBody) release() {
 	if b != nil {
 		b.bufferedBytes.Add(-b.reserved)
@@ -83,10 +85,10 @@ func (b *requestBody) release() {
 	}
 }
 
-// isConsumed reports whether the body cannot be sent once more.
+// isConsumed reports whether an attempt has read from a streamed body, which then cannot be sent again.
 func (b *requestBody) isConsumed() bool { return !b.buffered && b.reader.Load() != nil }
 
-// clientErr is why the body could not be read from the client, nil if nothing has failed.
+// clientErr returns the error with which reading the client's body failed, or nil. b may be nil.
 func (b *requestBody) clientErr() error {
 	if b == nil || b.readErr.Load() == nil {
 		return nil
@@ -94,33 +96,33 @@ func (b *requestBody) clientErr() error {
 	return b.readErr.Load()
 }
 
-// allowEarlyResponse lets the body go on arriving after the response has begun, when net/http would discard a part of it and not
-// send 100 Continue any more.
+// allowEarlyResponse lets a streamed body keep arriving after the response has begun. By default, net/http would then discard a part
+// of the body and no longer send 100 Continue.
 func (b *requestBody) allowEarlyResponse(w http.ResponseWriter, r *http.Request) {
 	if b == nil || b.buffered {
 		return
 	}
-	_ = http.NewResponseController(w).EnableFullDuplex() // a writer that lacks it discards nothing
+	_ = http.NewResponseController(w).EnableFullDuplex() // a writer without this feature discards nothing
 	if b.unread && r.Header.Get("Expect") != "" && r.ProtoAtLeast(1, 1) {
 		w.WriteHeader(http.StatusContinue)
 	}
 }
 
-// attachTo gives the body to one attempt. The transport closes what it is given; the client's own stays open. Of one that is
-// kept it may take another copy, where a connection turned out to be closed.
+// attachTo sets the body of one attempt. The transport closes only a wrapper, so the client's body stays open. For a buffered body,
+// the transport can get a fresh copy if it finds that its connection was closed.
 func (b *requestBody) attachTo(req *http.Request) {
 	if !b.buffered {
 		req.Body = &streamingBody{b}
 		return
 	}
 	req.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(b.buffer)), nil }
-	req.Body, _ = req.GetBody() // it does not fail
+	req.Body, _ = req.GetBody() // this GetBody cannot fail
 }
 
-// errBodyConsumed ends an attempt that would send the rest of a body as if it were all.
+// errBodyConsumed fails an attempt that would otherwise send the remainder of a body as if it were the whole body.
 var errBodyConsumed = errors.New("an earlier attempt has sent a part of the request body")
 
-// streamingBody hands a body through to one attempt.
+// streamingBody passes an unbuffered request body to one attempt. The first attempt that reads becomes the body's only reader.
 type streamingBody struct{ *requestBody }
 
 func (p *streamingBody) Read(b []byte) (int, error) {
@@ -140,16 +142,17 @@ func (p *streamingBody) Read(b []byte) (int, error) {
 
 func (p *streamingBody) Close() error { return nil }
 
-// responseBody tells the balancer when an answer has been read, and whether all of it came.
+// responseBody wraps an upstream's response body. It runs the idle timer during reads, and Close reports the outcome of the attempt to
+// the balancer.
 type responseBody struct {
 	body    io.ReadCloser
 	attempt balance.Attempt
-	// ctx ends when the client has gone, or the instance was silent for too long by the clock.
+	// ctx ends when the client disconnects or the idle timer expires.
 	ctx       context.Context
 	idleTimer *idleTimer
-	// requestBody is the request body, whose failure breaks the response too and is not the instance's.
+	// requestBody is checked at the end: if the client's upload failed, the broken response is not the instance's fault.
 	requestBody *requestBody
-	// paused says that the clock stands still, as it does between two reads.
+	// paused is true once Read has paused the idle timer, which stays paused between two reads.
 	paused     bool
 	readFailed bool
 	closed     bool
@@ -168,7 +171,7 @@ func (b *responseBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Write is for connections that became another protocol.
+// Write lets httputil.ReverseProxy write to a connection that has switched protocols.
 func (b *responseBody) Write(p []byte) (int, error) {
 	w, ok := b.body.(io.Writer)
 	if !ok {
@@ -196,19 +199,19 @@ func (b *responseBody) Close() error {
 	return b.body.Close()
 }
 
-// errUpstreamTimeout says that an upstream was silent for longer than the route lets it be.
+// errUpstreamTimeout means that an upstream was silent for longer than the route's timeout.
 var errUpstreamTimeout = errors.New("the service was silent for too long")
 
-// idleTimer measures the silence of an upstream alone, until its answer begins and within it: it stands still while the client is
-// waited for, which has a time of its own, and begins anew with each piece that came or went.
+// idleTimer cancels a request when the upstream is silent for too long, before or during its response. Each chunk that is sent or
+// received restarts the timer. It is paused while the gateway waits for the client, which has its own timeouts.
 type idleTimer struct {
 	timeout time.Duration
 	cancel  context.CancelCauseFunc
 	created time.Time
-	// lastActivity is when the upstream got its turn, counted from began. The timer looks at it when it fires, so that a piece costs next
-	// to nothing.
+	// lastActivity is the time of the last restart, in nanoseconds since created. fire compares it with the timeout, so that a chunk
+	// costs one atomic store and no timer reset.
 	lastActivity atomic.Int64
-	// pauses is in how many directions the client is waited for: the request body and the response may flow at once.
+	// pauses counts the directions in which the gateway waits for the client. The request body and the response may flow at once.
 	pauses atomic.Int32
 
 	mu      sync.Mutex
@@ -224,7 +227,7 @@ func newIdleTimer(timeout time.Duration, cancel context.CancelCauseFunc) *idleTi
 	return t
 }
 
-// fire ends the request, or comes back when its time may be over.
+// fire cancels the request if the timeout has passed. Otherwise it sets the timer to the earliest time at which that can happen.
 func (t *idleTimer) fire() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -242,19 +245,19 @@ func (t *idleTimer) fire() {
 	t.cancel(errUpstreamTimeout)
 }
 
-// pause stops it while the client is waited for, until resume.
+// pause suspends the timeout until resume is called.
 func (t *idleTimer) pause() { t.pauses.Add(1) }
 
-// resume ends one pause.
+// resume ends one pause, and restarts the timeout.
 func (t *idleTimer) resume() {
 	t.restart()
 	t.pauses.Add(-1)
 }
 
-// restart gives the upstream its whole time again.
+// restart gives the upstream its full timeout again.
 func (t *idleTimer) restart() { t.lastActivity.Store(int64(time.Since(t.created))) }
 
-// stop ends it.
+// stop ends the timer for good.
 func (t *idleTimer) stop() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -12,7 +12,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestCheckedUpstreams holds that an upstream which fails its check gets no requests while another one is well, and gets them again.
+// TestCheckedUpstreams checks that an upstream gets no requests while it fails its health check and another passes, and gets them
+// again after it recovers.
 func TestCheckedUpstreams(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

@@ -14,13 +14,13 @@ import (
 
 const page = "https://shop.example"
 
-// preflight is what a browser asks before a page sends something.
+// preflight sends a CORS preflight request as a browser does.
 func (f *front) preflight(path, method string, more ...string) response {
 	f.t.Helper()
 	return f.request("OPTIONS", path, "", append([]string{"Origin", page, "Access-Control-Request-Method", method}, more...)...)
 }
 
-// TestErrorsHaveCORSHeaders: also those that the gateway makes, before and behind the service.
+// TestErrorsHaveCORSHeaders includes the errors that the gateway generates, before and after it contacts the service.
 func TestErrorsHaveCORSHeaders(t *testing.T) {
 	t.Parallel()
 	gone := newUpstream(t, echo)
@@ -37,7 +37,7 @@ func TestErrorsHaveCORSHeaders(t *testing.T) {
 	}
 }
 
-// TestPreflightMatchesRequestedMethod: two routes may share a path, and each says what pages may do there.
+// TestPreflightMatchesRequestedMethod uses two routes with the same path, each with its own CORS policy.
 func TestPreflightMatchesRequestedMethod(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t, echo)
@@ -59,7 +59,7 @@ func TestPreflightMatchesRequestedMethod(t *testing.T) {
 	}
 }
 
-// countingAdmission notes who is admitted.
+// countingAdmission records the admitted principals.
 type countingAdmission struct {
 	admitAll
 	who  []contract.Principal
@@ -74,10 +74,11 @@ func (c *countingAdmission) AdmitOut(_ http.Header, _ *http.Request, _ *routes.C
 	return nil
 }
 
-// TestPreflightGoesToTheService that lets pages in by itself. Nothing else gets by without a token, and nothing else comes back.
+// TestPreflightGoesToTheService uses a service that handles CORS itself. Only preflight requests pass without a token, and only CORS
+// headers come back.
 func TestPreflightGoesToTheService(t *testing.T) {
 	t.Parallel()
-	u := newUpstream(t, func(w http.ResponseWriter, _ *http.Request) { // it takes no notice of methods
+	u := newUpstream(t, func(w http.ResponseWriter, _ *http.Request) { // ignores the method
 		w.Header().Set("Access-Control-Allow-Origin", page)
 		w.Header().Set("Set-Cookie", "secret=1")
 		w.Header().Set("X-Secret", "1")

@@ -23,8 +23,8 @@ import (
 	"holon/transport/web"
 )
 
-// FuzzRawRequests: whatever bytes a client sends, the upstream gets no more requests than a strict reader finds in them, the
-// same bodies in the same order, and no word of the client about who it is or where it comes from.
+// FuzzRawRequests sends arbitrary bytes to the gateway. The upstream must get no more requests than a strict parser finds in them,
+// with the same bodies in the same order. It must get no header in which the client claims an identity or an address.
 func FuzzRawRequests(f *testing.F) {
 	g := newRawFront(f)
 	for i, raw := range rawSeeds() {
@@ -32,12 +32,12 @@ func FuzzRawRequests(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, raw []byte, piece uint16) {
 		if bytes.Contains(bytes.ToLower(raw), []byte("100-c")) {
-			return // the upstream says no 100, so each would wait a second
+			return // the upstream sends no 100 Continue, so each such request would wait a second
 		}
 		want := parseStrictly(raw)
 		g.send(t, raw, int(piece))
 		got := g.up.takeRequests()
-		if len(got) > 0 { // what is left on the upstream's connection comes before this
+		if len(got) > 0 { // bytes left on the upstream's connection would precede this request
 			g.send(t, []byte("GET /flat/last HTTP/1.1\r\nHost: gw\r\nConnection: close\r\n\r\n"), 0)
 			got = append(got, g.up.takeRequests()...)
 			last := got[len(got)-1]
@@ -56,12 +56,12 @@ func FuzzRawRequests(f *testing.F) {
 // strictRequest is a request as a strict reader sees it.
 type strictRequest struct{ method, body string }
 
-// parseStrictly returns the whole requests in the bytes, up to what is none. It takes heads as net/http does, and looks by itself
-// for where the bodies end.
+// parseStrictly returns the complete requests in raw, up to the first invalid one. It parses headers with net/http, and finds the end
+// of each body by itself.
 func parseStrictly(raw []byte) (all []strictRequest) {
 	rest := raw
 	for method := ""; ; {
-		if method == http.MethodPost { // net/http passes over some behind the body of a POST
+		if method == http.MethodPost { // net/http skips some line breaks after the body of a POST
 			rest = rest[len(rest[:min(4, len(rest))])-len(bytes.TrimLeft(rest[:min(4, len(rest))], "\r\n")):]
 		}
 		source := bytes.NewReader(rest)
@@ -81,7 +81,8 @@ func parseStrictly(raw []byte) (all []strictRequest) {
 	}
 }
 
-// bodyAt returns the body behind a head and how many bytes it takes, -1 where it does not end or ends in two places.
+// bodyAt returns the body that follows a request's headers, and its encoded length. The length is -1 if the body is incomplete or its
+// end is ambiguous.
 func bodyAt(head, behind []byte) (string, int) {
 	var lengths, encodings []string
 	text := strings.ReplaceAll(string(head), "\r\n", "\n")
@@ -145,7 +146,7 @@ func chunksAt(raw []byte) (body string, n int) {
 	}
 }
 
-// rawFront is a gateway whose clients are made of bytes.
+// rawFront is a gateway whose clients are scripted byte sequences.
 type rawFront struct {
 	ln *scriptListener
 	up *rawService
@@ -170,7 +171,7 @@ func newRawFront(f *testing.F) *rawFront {
 	return g
 }
 
-// send sends bytes on a connection of their own and returns when the gateway has had enough of it.
+// send sends bytes on a new connection, and returns when the gateway has closed it.
 func (g *rawFront) send(t *testing.T, raw []byte, piece int) {
 	t.Helper()
 	s := &scriptedConn{unread: raw, piece: piece, over: make(chan struct{}), wake: make(chan struct{})}
@@ -182,7 +183,7 @@ func (g *rawFront) send(t *testing.T, raw []byte, piece int) {
 	}
 }
 
-// checkRequest checks what is so of every request that the upstream gets.
+// checkRequest checks the properties that every request to the upstream must have.
 func (g *rawFront) checkRequest(t *testing.T, r rawRequest) {
 	t.Helper()
 	require.Equal(t, []string{g.up.Addr().String()}, r.headerValues("host"), "%q", r.head)
@@ -216,7 +217,7 @@ func (g *rawFront) checkRequest(t *testing.T, r rawRequest) {
 	require.Empty(t, said)
 }
 
-// scriptListener is a listener whose connections are given to it.
+// scriptListener is a listener that accepts the connections which the test supplies.
 type scriptListener struct {
 	next   chan *scriptedConn
 	closed chan struct{}
@@ -242,7 +243,7 @@ func (s *scriptListener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127,
 // scriptedConn is a connection of a client that sends bytes, reads all answers and then leaves.
 type scriptedConn struct {
 	piece int
-	over  chan struct{} // closed when the server has had enough
+	over  chan struct{} // closed when the server closes the connection
 
 	mu     sync.Mutex
 	unread []byte
@@ -251,8 +252,8 @@ type scriptedConn struct {
 	done   bool
 }
 
-// Read hands the bytes out, and then the end. Who reads a single byte is net/http, which watches for the end during an
-// answer: to it the client is still there.
+// Read returns the scripted bytes, and then io.EOF. A read of one byte is net/http watching for a disconnect during a response, so
+// that read blocks as if the client were still connected.
 func (s *scriptedConn) Read(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -302,7 +303,7 @@ func (s *scriptedConn) Close() error {
 	return nil
 }
 
-// CloseWrite is the end of all answers. The server may wait a while before it closes the rest.
+// CloseWrite marks the end of all responses. The server may wait a while before it calls Close.
 func (s *scriptedConn) CloseWrite() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -331,7 +332,7 @@ func (r rawRequest) headerLines() []string {
 	return strings.Split(strings.TrimSuffix(r.head, "\r\n\r\n"), "\r\n")[1:]
 }
 
-// headerValues returns the values of the lines of a name, which is in small letters.
+// headerValues returns the values of the header with this lowercase name.
 func (r rawRequest) headerValues(name string) (values []string) {
 	for _, line := range r.headerLines() {
 		if n, value, _ := strings.Cut(line, ":"); strings.ToLower(n) == name {
@@ -409,7 +410,7 @@ func (u *rawService) serve(c net.Conn) {
 	}
 }
 
-// takeRequests returns what came since it was asked last.
+// takeRequests returns the requests that arrived since the last call.
 func (u *rawService) takeRequests() []rawRequest {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -418,7 +419,7 @@ func (u *rawService) takeRequests() []rawRequest {
 	return got
 }
 
-// rawSeeds are the ideas of the corpus of cmd/holon: every line with every body.
+// rawSeeds combines every request line with every body, like the corpus of cmd/holon.
 func rawSeeds() (all []string) {
 	const inner = "GET /flat/inner HTTP/1.1\r\nHost: inner\r\n\r\n"
 	bodies := map[string]string{

@@ -11,23 +11,24 @@ import (
 )
 
 const (
-	// responseGrace is how long a write error waits for the response that the service has sent before it hung up.
+	// responseGrace is how long a write error is held back, so that the transport can read a response that the upstream sent before it
+	// closed the connection.
 	responseGrace = time.Second
-	// flushGrace is how long a connection stays open for the last bytes of a body: the transport reports that it has written a
-	// request before it flushes them.
+	// flushGrace is how long a connection stays open for the last bytes of a request body. The transport reports that it has written a
+	// request before it flushes those bytes.
 	flushGrace = time.Second
 )
 
-// duplexConn is a connection of net/http's transport whose two directions end independently. The transport drops the response when
-// the request cannot be written, and the rest of the request 50 ms after the response has ended.
+// duplexConn lets the two directions of a connection end independently. Without it, net/http's transport drops the response when the
+// request cannot be written, and drops the remainder of the request 50 ms after the response has ended.
 type duplexConn struct {
 	net.Conn
-	// readDone is closed when the transport will read no more.
+	// readDone is closed when the transport has stopped reading.
 	readDone    chan struct{}
 	stopReading func()
 
 	mu sync.Mutex
-	// held says that a request body is being written, closing that the transport has called Close meanwhile.
+	// held is true while a request body is being written. closeRequested is true once the transport has called Close.
 	held, closeRequested bool
 }
 
@@ -41,12 +42,13 @@ func (c *duplexConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if err != nil {
 		c.stopReading()
-		c.release(0) // the service has hung up
+		c.release(0) // the upstream has closed the connection
 	}
 	return n, err
 }
 
-// Write returns an error only when the transport has read what there is: a service may refuse an upload and hang up.
+// Write holds an error back until the transport has read everything, or for responseGrace. An upstream may reject an upload and close
+// the connection, and its response must still arrive.
 func (c *duplexConn) Write(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
 	if err != nil {
@@ -58,7 +60,7 @@ func (c *duplexConn) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Close takes effect when no request body holds the connection.
+// Close closes the connection at once, unless a request body is still being written. In that case release closes it.
 func (c *duplexConn) Close() error {
 	c.stopReading()
 	c.mu.Lock()
@@ -71,7 +73,7 @@ func (c *duplexConn) Close() error {
 	return c.Conn.Close()
 }
 
-// hold keeps the connection open until ctx ends or release is called.
+// hold defers the effect of Close until ctx ends or the returned function is called.
 func (c *duplexConn) hold(ctx context.Context) (release func(grace time.Duration)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -84,21 +86,22 @@ func (c *duplexConn) hold(ctx context.Context) (release func(grace time.Duration
 	}
 }
 
-// release closes the connection after a grace, if the transport has asked for that.
+// release ends a hold. If the transport has called Close in the meantime, the connection is closed after grace.
 func (c *duplexConn) release(grace time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.held && c.closeRequested {
-		time.AfterFunc(grace, func() { _ = c.Conn.Close() }) // nobody is left to tell
+		time.AfterFunc(grace, func() { _ = c.Conn.Close() }) // no caller is left to receive the error
 	}
 	c.held = false
 }
 
-// roundTripDuplex sends a request whose body may take longer than the response. A success on a connection that the service keeps open means
-// that the service reads on (RFC 9110, section 10.1.1): such a response ends for the client only when all of the body has been sent.
+// roundTripDuplex sends a request whose body may outlast the response. If the upstream responds with 2xx and keeps the connection
+// open, it intends to read the whole body (RFC 9110, section 10.1.1). Such a response therefore ends for the client only after the
+// whole body has been sent.
 func roundTripDuplex(transport http.RoundTripper, out *http.Request, body *requestBody) (*http.Response, error) {
 	ctx := out.Context()
-	// Both are of the last connection: the transport tries a second one only when it has ended its writes to the first.
+	// Both variables belong to the latest connection. The transport tries a second one only after it has stopped writing to the first.
 	var written chan struct{}
 	var release func(time.Duration)
 	resp, err := transport.RoundTrip(out.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
@@ -120,7 +123,7 @@ func roundTripDuplex(transport http.RoundTripper, out *http.Request, body *reque
 	wait := sync.OnceValue(func() error {
 		select {
 		case <-written:
-			return body.clientErr() // an error of the connection is none here: the service has answered, and wants no more
+			return body.clientErr() // a write error is ignored: the upstream has responded and needs no more
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -133,7 +136,7 @@ func roundTripDuplex(transport http.RoundTripper, out *http.Request, body *reque
 	return resp, nil
 }
 
-// delayedEOFBody is a response body that keeps its end back until wait returns, and fails if that does.
+// delayedEOFBody is a response body that returns io.EOF only after wait has returned. If wait fails, Read returns that error.
 type delayedEOFBody struct {
 	io.ReadCloser
 	wait func() error

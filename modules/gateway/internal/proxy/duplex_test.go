@@ -109,21 +109,21 @@ func (u *uploader) whole() (int, string) {
 	return resp.StatusCode, string(body)
 }
 
-// noise is a body in which no part equals another.
+// noise returns a body without repeated parts.
 func noise(size int) []byte {
 	body := make([]byte, size)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(body)
 	return body
 }
 
-// digest says what a reader has, and how it ends.
+// digest summarizes the content of a reader and the error that ends it.
 func digest(r io.Reader) string {
 	sum := sha256.New()
 	n, err := io.Copy(sum, r)
 	return fmt.Sprintf("%d bytes, %x, error %v", n, sum.Sum(nil)[:8], err)
 }
 
-// firstPart is more than the gateway waits for before it passes a request on.
+// firstPart is more than the gateway buffers before it forwards a request.
 const firstPart = 100_000
 
 // respondThenRead is an application that begins its response, and then reads the request body.

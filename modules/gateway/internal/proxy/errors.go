@@ -20,13 +20,13 @@ import (
 	"holon/transport/web"
 )
 
-// errGatewayStopping says that the gateway is about to stop: what has no end in sight ends then, and clients come back to another.
+// errGatewayStopping ends streams when the gateway drains. Their clients can reconnect to another gateway.
 var errGatewayStopping = errors.New("the gateway is stopping")
 
-// accessRevokedError says that the caller might ask when the request began, and may not any more.
+// accessRevokedError ends a running request whose caller is no longer authorized.
 type accessRevokedError struct{ error }
 
-// accessRevoked returns why a request was ended whose caller may not ask any more, nil for others.
+// accessRevoked returns the authorization error if ctx was canceled by an accessRevokedError, and otherwise nil.
 func accessRevoked(ctx context.Context) error {
 	if d, ok := errors.AsType[*accessRevokedError](context.Cause(ctx)); ok {
 		return d.error
@@ -34,12 +34,12 @@ func accessRevoked(ctx context.Context) error {
 	return nil
 }
 
-// clientError is what went wrong with what the client sends.
+// clientError is a failure to read from the client or to write to it. It does not count against the upstream.
 type clientError struct{ error }
 
 func (e *clientError) Unwrap() error { return e.error }
 
-// noInstanceError says that no instance could be asked; last is why the last one was not.
+// noInstanceError means that no instance accepted the request. lastErr is the error of the last attempt, or nil if there was none.
 type noInstanceError struct{ lastErr error }
 
 func (e *noInstanceError) Error() string {
@@ -51,25 +51,26 @@ func (e *noInstanceError) Error() string {
 
 func (e *noInstanceError) Unwrap() error { return e.lastErr }
 
-// errServeLocally says that nobody else can be asked, and that this process can.
+// errServeLocally makes the forwarder call the handler in this process, because no other instance is left.
 var errServeLocally = errors.New("only the handler in this process is left to serve the request")
 
-// refusedError says that a node did not ask its handler.
+// refusedError means that an instance refused a request without processing it, so that another instance can safely be tried.
 type refusedError struct{ reason string }
 
 func (e refusedError) Error() string { return e.reason }
 
-// errUpstreamFailed says that an instance answered that it has failed.
+// errUpstreamFailed means that an instance responded with a server error, or that a local handler panicked.
 var errUpstreamFailed = errors.New("the upstream responded with a server error")
 
-// errorWriter turns the failures of a route's requests into error responses. They never contain an upstream's address or bytes.
+// errorWriter turns the failures of a route's requests into error responses, which never contain an upstream's address or its
+// response.
 type errorWriter struct {
 	route   *routes.Compiled
 	service *Service
 	log     *slog.Logger
 }
 
-// write responds with the problem that stands for err. It passes on nothing that the upstream has sent.
+// write sends the error response for err. If the request's context has ended, its cause takes precedence over most errors.
 func (ew *errorWriter) write(w http.ResponseWriter, r *http.Request, err error) {
 	noInstance, isNoInstance := errors.AsType[*noInstanceError](err)
 	_, tooLarge := errors.AsType[*http.MaxBytesError](err)
@@ -84,7 +85,7 @@ func (ew *errorWriter) write(w http.ResponseWriter, r *http.Request, err error) 
 	case errors.Is(cause, errUpstreamTimeout), errors.Is(cause, context.DeadlineExceeded):
 		web.WriteProblem(w, r, status.New(status.DeadlineExceeded, "upstream_timeout", "service %s did not answer within %s (%s): the request may have taken effect",
 			ew.route.Name, ew.route.Timeout, ew.timeoutSetting()))
-	case cause != nil: // err alone may be the cancellation of another request, which had the connection before
+	case cause != nil: // the context decides: err may be the cancellation of an earlier request on the same connection
 		web.WriteProblem(w, r, status.New(status.Canceled, "", "the client went away"))
 	case isClient:
 		web.WriteProblem(w, r, status.New(status.Malformed, "", "the request body could not be read"))
@@ -98,7 +99,8 @@ func (ew *errorWriter) write(w http.ResponseWriter, r *http.Request, err error) 
 	}
 }
 
-// unavailableError says why a request reached no instance. Last is what the last attempt failed with, nil where there was nothing to try.
+// unavailableError returns the 503 for a request that reached no instance. lastErr is the error of the last attempt, or nil if there
+// was no instance to try.
 func (ew *errorWriter) unavailableError(lastErr error) error {
 	detail := ew.service.noInstanceReason()
 	switch {
@@ -115,7 +117,7 @@ func (ew *errorWriter) unavailableError(lastErr error) error {
 		With(status.DetailRetryAfter, "1")
 }
 
-// tooLargeError says that a body is over the limit, and what sets it.
+// tooLargeError returns the error for a request body over the limit, with a hint that names the setting.
 func (ew *errorWriter) tooLargeError() error {
 	setting := "max_body of route " + ew.route.Name
 	if ew.route.Implicit {
@@ -124,18 +126,18 @@ func (ew *errorWriter) tooLargeError() error {
 	return status.New(status.TooLarge, "", "the request body is over %s", ew.route.MaxBody).With(status.DetailHint, "the limit is "+setting)
 }
 
-// reportTruncated gives the client what there is of an answer that will not be whole: else it would look like a connection that had been
-// closed before the request, which clients send again.
+// reportTruncated handles a response that is about to be aborted. It records a timeout as the reason, and flushes the part that
+// exists. Without the flush, the client would see a connection that closed before any response, and would send the request again.
 func (ew *errorWriter) reportTruncated(w *statusWriter, r *http.Request) {
 	if errors.Is(context.Cause(r.Context()), errUpstreamTimeout) {
 		web.Cut(w, "upstream_timeout", fmt.Sprintf("service %s was silent for %s in the middle of its answer (%s)", ew.route.Name, ew.route.Timeout, ew.timeoutSetting()))
 	}
-	if w.status >= http.StatusOK && r.ProtoAtLeast(1, 1) { // to others the end of the connection may be that of the answer
-		_ = http.NewResponseController(w).Flush() // nobody may be there
+	if w.status >= http.StatusOK && r.ProtoAtLeast(1, 1) { // an HTTP/1.0 client could mistake the end of the connection for the end of the response
+		_ = http.NewResponseController(w).Flush() // the client may have disconnected
 	}
 }
 
-// timeoutSetting is what gives the service its time.
+// timeoutSetting names the setting that holds the route's timeout.
 func (ew *errorWriter) timeoutSetting() string {
 	if ew.route.Implicit {
 		return "gateway.request_timeout, or the module's own Timeout"
@@ -143,8 +145,8 @@ func (ew *errorWriter) timeoutSetting() string {
 	return "timeout of route " + ew.route.Name
 }
 
-// describeBadResponse says what was wrong with a service's response, to follow "service NAME". It quotes nothing: an error may have the service's
-// address in it, or its bytes. net/http has no types for most of these errors, so their texts decide.
+// describeBadResponse returns the words that follow "service NAME" in a 502. It never quotes err, which may contain the upstream's
+// address or its bytes. It matches error texts, because net/http has no types for most of these errors.
 func (ew *errorWriter) describeBadResponse(err error) string {
 	text := err.Error()
 	has := func(part string) bool { return strings.Contains(text, part) }
@@ -180,7 +182,8 @@ func (ew *errorWriter) describeBadResponse(err error) string {
 	return "closed the connection before it answered"
 }
 
-// isUnreached reports whether an error came before anything was sent.
+// isUnreached reports whether err proves that the upstream did not process the request: the dial or the TLS handshake failed, or the
+// instance refused the request.
 func isUnreached(err error) bool {
 	if _, refused := errors.AsType[refusedError](err); refused {
 		return true
@@ -189,7 +192,7 @@ func isUnreached(err error) bool {
 	return ok && op.Op == "dial" || check.TLSFailureReason(err) != ""
 }
 
-// unreachedReason is why an instance was not reached, in words that name no address.
+// unreachedReason describes why an instance was not reached, without revealing its address.
 func unreachedReason(err error) string {
 	var timeout interface{ Timeout() bool }
 	_, noName := errors.AsType[*net.DNSError](err)

@@ -17,8 +17,8 @@ import (
 	"holon/modules/gateway/internal/routes"
 )
 
-// TestIdleConnectionsAreCheckedBeforeReuse holds that a connection on which something has happened since its last answer is not used again, so
-// that no client meets what was not for it: the service has closed it, or has said something unasked.
+// TestIdleConnectionsAreCheckedBeforeReuse checks that an idle connection is not reused after the service has closed it or has sent
+// unrequested bytes on it.
 func TestIdleConnectionsAreCheckedBeforeReuse(t *testing.T) {
 	t.Parallel()
 	const answer = "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\n"
@@ -43,7 +43,7 @@ func TestIdleConnectionsAreCheckedBeforeReuse(t *testing.T) {
 						in := bufio.NewReader(c)
 						r, err := http.ReadRequest(in)
 						if err != nil {
-							return // it was only tried whether one can be made
+							return // this connection was only a probe
 						}
 						_, _ = io.Copy(io.Discard, r.Body)
 						_, _ = io.WriteString(c, answer+"good")
@@ -98,7 +98,7 @@ func TestSmallBodiesComeWithTheirHeaders(t *testing.T) {
 	require.True(t, strings.HasSuffix(<-first, "\r\n\r\n"+body))
 }
 
-// shrinkReceiveBuffer has a connection take little of what nobody reads yet.
+// shrinkReceiveBuffer makes a connection accept few unread bytes.
 func shrinkReceiveBuffer(_, _ string, c syscall.RawConn) error {
 	return c.Control(func(fd uintptr) {
 		_ = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_SNDBUF, 1)
@@ -106,7 +106,7 @@ func shrinkReceiveBuffer(_, _ string, c syscall.RawConn) error {
 	})
 }
 
-// newRawUpstream is a service that has serve talk on each connection.
+// newRawUpstream returns a service that calls serve for each connection.
 func newRawUpstream(t *testing.T, serve func(ln net.Listener, c net.Conn)) *upstream {
 	t.Helper()
 	ln, err := (&net.ListenConfig{Control: shrinkReceiveBuffer}).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -131,8 +131,8 @@ func newRawUpstream(t *testing.T, serve func(ln net.Listener, c net.Conn)) *upst
 	return &upstream{Server: &httptest.Server{URL: "http://" + ln.Addr().String()}}
 }
 
-// TestInstanceDiesAfterReceivingRequest holds that 503, which says that nothing was done, is no answer to what an instance has got by a connection that
-// was kept, also where it cannot be reached any more when the request is made again.
+// TestInstanceDiesAfterReceivingRequest has an instance receive a request on a reused connection, and become unreachable before the
+// retry. The response must not be 503, which promises that nothing was done.
 func TestInstanceDiesAfterReceivingRequest(t *testing.T) {
 	t.Parallel()
 	for name, size := range map[string]int{"wire": 1 << 10, "net/http": 20 << 10} {
@@ -159,7 +159,8 @@ func TestInstanceDiesAfterReceivingRequest(t *testing.T) {
 	}
 }
 
-// TestResponseToPartlyReadRequest holds that a client gets the answer of a service that reads the beginning of a request and hangs up.
+// TestResponseToPartlyReadRequest checks that the client gets the response of a service that reads only the start of a request and
+// closes the connection.
 func TestResponseToPartlyReadRequest(t *testing.T) {
 	t.Parallel()
 	u := newRawUpstream(t, func(_ net.Listener, c net.Conn) {
@@ -174,7 +175,7 @@ func TestResponseToPartlyReadRequest(t *testing.T) {
 	}
 }
 
-// TestSubjectsThatAreInvalidInHeaders holds that a service is told of nobody whose name would arrive as another one.
+// TestSubjectsThatAreInvalidInHeaders checks that no request is forwarded if the subject would arrive altered.
 func TestSubjectsThatAreInvalidInHeaders(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t, echo)

@@ -20,7 +20,7 @@ import (
 	"holon/transport/web"
 )
 
-// foreignProxy is a proxy of somebody else's, which passes on what it gets with all its headers.
+// foreignProxy is a third-party proxy that forwards each request with all its headers.
 func foreignProxy(t *testing.T, to string) *upstream {
 	t.Helper()
 	at, err := url.Parse(to)
@@ -28,8 +28,8 @@ func foreignProxy(t *testing.T, to string) *upstream {
 	return newUpstream(t, (&httputil.ReverseProxy{Rewrite: func(p *httputil.ProxyRequest) { p.SetURL(at) }}).ServeHTTP)
 }
 
-// TestLoopsAreDetected holds that a request that its service sends back ends at the second visit, and that one that passes several gateways, or
-// comes back for something else, does not.
+// TestLoopsAreDetected checks that a request is rejected when it reaches the same route twice, but not when it passes several gateways
+// or returns to another route.
 func TestLoopsAreDetected(t *testing.T) {
 	t.Parallel()
 	service := newUpstream(t, echo)
@@ -47,7 +47,7 @@ func TestLoopsAreDetected(t *testing.T) {
 	require.Regexp(t, `^1\.1 page\.holon-\w{8},1\.1 shop\.holon-\w{8},1\.1 shop\.holon-\w{8}$`, strings.Join(service.last().Header.Values("Via"), ","))
 }
 
-// TestTrustedProxy holds what a service is told of the way before a trusted proxy, whose word others cannot have.
+// TestTrustedProxy checks that the X-Forwarded headers of a trusted proxy reach the service, and that those of other clients do not.
 func TestTrustedProxy(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t, echo)
@@ -72,7 +72,7 @@ func TestTrustedProxy(t *testing.T) {
 	}
 }
 
-// TestUnixSocket holds that clients behind a Unix socket, which has no address, are told apart where its other end is trusted.
+// TestUnixSocket checks that clients behind a trusted proxy on a Unix socket are distinguished by their forwarded addresses.
 func TestUnixSocket(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t, echo)
@@ -113,8 +113,7 @@ func TestUnixSocket(t *testing.T) {
 	}
 }
 
-// TestUntracedGatewayKeepsClientTrace holds that a service keeps its own traces where this process keeps none: it gets what the client has sent, or
-// nothing.
+// TestUntracedGatewayKeepsClientTrace checks that a gateway which records no spans sends the client's trace headers, or none.
 func TestUntracedGatewayKeepsClientTrace(t *testing.T) {
 	t.Parallel()
 	const good = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
@@ -138,7 +137,8 @@ func TestUntracedGatewayKeepsClientTrace(t *testing.T) {
 	}
 }
 
-// TestEncodedSlashes go on byte for byte where the route says that its service means them, and nothing unclear beside them.
+// TestEncodedSlashes checks that a route which allows encoded slashes forwards them unchanged, and still rejects other ambiguous
+// paths.
 func TestEncodedSlashes(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t, echo)

@@ -43,19 +43,20 @@ func (f *forwarder) newReverseProxy(log *slog.Logger) *httputil.ReverseProxy {
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
 	if f.route.Streams || f.route.ToHandler {
-		p.FlushInterval = -1 // what a handler flushes goes on
+		p.FlushInterval = -1 // pass on each write at once
 	}
 	return p
 }
 
-// contextTransport finds the trip of a request.
+// contextTransport is the transport of httputil.ReverseProxy. It delegates to the upstreamRequest in the request's context.
 type contextTransport struct{}
 
 func (contextTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return requestStateFrom(r.Context()).upstream.RoundTrip(r)
 }
 
-// serve lets the request go and brings its answer back.
+// serve forwards an admitted request and writes its response. It uses the fast path if it can, and otherwise a handler in this process
+// or httputil.ReverseProxy.
 func (f *forwarder) serve(w *statusWriter, r *http.Request, st *requestState, body *requestBody) {
 	st.requestID = w.Header().Get(web.RequestIDHeader)
 	st.upstream = &upstreamRequest{service: f.service, repeatable: isRepeatable(f.route, r), body: body, clientCtx: r.Context(), isStream: isStream(f.route, r), remoteAddr: r.RemoteAddr}
@@ -93,13 +94,13 @@ func (f *forwarder) serve(w *statusWriter, r *http.Request, st *requestState, bo
 	}
 }
 
-// isStream reports whether the answer to a request may go on for hours.
+// isStream reports whether the response to r may last for hours.
 func isStream(c *routes.Compiled, r *http.Request) bool {
 	return (c.Streams || c.Upgrade && r.Header.Get("Upgrade") != "") && !web.Preflight(r)
 }
 
-// isRepeatable reports whether a request may be made again when it is not known what came of it. An Idempotency-Key is a word between
-// the client and the service: the gateway cannot know that the second instance has heard of what the first has done.
+// isRepeatable reports whether r may be sent again although an instance may have processed it. An Idempotency-Key counts only if the
+// route opts in, because the gateway cannot know whether the instances share the keys that they have seen.
 func isRepeatable(c *routes.Compiled, r *http.Request) bool {
 	switch retry := c.Retry; {
 	case retry.Off, r.Header.Get("Upgrade") != "":
@@ -111,8 +112,9 @@ func isRepeatable(c *routes.Compiled, r *http.Request) bool {
 	}
 }
 
-// withCancellation has the answer begin in time, counted from when the request has been sent, and not be silent for longer than that. One that
-// streams only has to begin. Whatever lasts ends when its caller may not ask any more.
+// withCancellation returns the context for the upstream request, and starts the idle timer. The context ends when the upstream is
+// silent for the route's timeout, or when the caller is no longer authorized. For a stream, the timeout applies only until the
+// response begins, and the context also ends when the gateway drains.
 func (f *forwarder) withCancellation(r *http.Request, st *requestState) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(r.Context())
 	st.idleTimer = newIdleTimer(f.route.Timeout, cancel)
@@ -132,14 +134,15 @@ func (f *forwarder) withCancellation(r *http.Request, st *requestState) (context
 	}
 }
 
-// canUseFastPath reports whether a request can go by a wire, as most can: all of it is there, and what comes back is one answer.
+// canUseFastPath reports whether package http1 can send the request, which is true for most. The body must be small and buffered, the
+// response must be no stream or upgrade, and no instance may need TLS.
 func (f *forwarder) canUseFastPath(r *http.Request, body *requestBody) bool {
 	return http1.Supported && f.service.snapshot.Load().allPlaintext && !f.route.Streams && r.Header["Upgrade"] == nil &&
 		(body == nil || body.buffered && r.ContentLength > 0 && r.ContentLength <= http1.MaxBodySize)
 }
 
-// fitsInHeaders reports whether headers can say who asks. Other issuers put into tokens what they like; net/http's transport sends no request
-// where they cannot, and a wire would say something else.
+// fitsInHeaders reports whether the principal's fields are valid header values. Tokens of other issuers can contain any character.
+// net/http's transport refuses such a request, but the fast path would silently change the value.
 func fitsInHeaders(principal contract.Principal) bool {
 	return httpguts.ValidHeaderFieldValue(principal.Subject) && httpguts.ValidHeaderFieldValue(principal.Key) &&
 		!slices.ContainsFunc(principal.Roles, isInvalidHeaderValue) && !slices.ContainsFunc(principal.Scopes, isInvalidHeaderValue)
@@ -147,23 +150,23 @@ func fitsInHeaders(principal contract.Principal) bool {
 
 func isInvalidHeaderValue(text string) bool { return !httpguts.ValidHeaderFieldValue(text) }
 
-// forwardFast does for a plain request what httputil.ReverseProxy does for the others, without a goroutine of its own.
+// forwardFast does for the fast path what httputil.ReverseProxy does for other requests, without starting a goroutine.
 func (f *forwarder) forwardFast(w *statusWriter, r *http.Request, st *requestState) {
-	out := f.rewriter.outgoingRequest(r, r.Header) // nobody needs them as they came any more
+	out := f.rewriter.outgoingRequest(r, r.Header) // no copy: the original headers are not needed again
 	resp, err := st.upstream.RoundTrip(out)
 	if err == nil {
 		if err = f.checkResponse(resp); err != nil {
-			_ = resp.Body.Close() // nobody wants it
+			_ = resp.Body.Close() // the response is discarded
 		}
 	}
 	if err != nil {
 		f.handleError(w, out, err)
 		return
 	}
-	defer func() { _ = resp.Body.Close() }() // all that matters of it has been read
+	defer func() { _ = resp.Body.Close() }() // an error here cannot affect the client
 	header := w.Header()
 	adapter.DropHop(resp.Header)
-	delete(resp.Header, "Trailer") // net/http has read it
+	delete(resp.Header, "Trailer") // net/http has parsed this header into resp.Trailer
 	addHeaders(header, resp.Header)
 	announced := len(resp.Trailer)
 	if announced > 0 {
@@ -171,12 +174,12 @@ func (f *forwarder) forwardFast(w *statusWriter, r *http.Request, st *requestSta
 	}
 	w.WriteHeader(resp.StatusCode)
 	if err := copyResponseBody(w, resp); err != nil {
-		panic(http.ErrAbortHandler) // half an answer must not look whole
+		panic(http.ErrAbortHandler) // a truncated response must not appear complete
 	}
 	if len(resp.Trailer) == 0 {
 		return
 	}
-	_ = http.NewResponseController(w).Flush() // else net/http could give the answer a length, and then it has no trailers
+	_ = http.NewResponseController(w).Flush() // otherwise net/http might set Content-Length, which rules out trailers
 	for name, values := range resp.Trailer {
 		if len(resp.Trailer) != announced {
 			name = http.TrailerPrefix + name
@@ -185,7 +188,7 @@ func (f *forwarder) forwardFast(w *statusWriter, r *http.Request, st *requestSta
 	}
 }
 
-// addHeaders adds headers that nobody else uses.
+// addHeaders appends the values of from to those of to. It may share the slices of from, so the caller must not use them afterwards.
 func addHeaders(to, from http.Header) {
 	for name, values := range from {
 		if existing := to[name]; len(existing) > 0 {
@@ -195,7 +198,8 @@ func addHeaders(to, from http.Header) {
 	}
 }
 
-// copyResponseBody copies the body of an answer. What has no length may be made while it is sent, so the client gets each piece when it comes.
+// copyResponseBody copies the response body to the client. A body of unknown length or an event stream may be produced gradually, so
+// each chunk of it is flushed.
 func copyResponseBody(w *statusWriter, resp *http.Response) error {
 	if resp.Body == http.NoBody {
 		return nil
@@ -225,16 +229,16 @@ func copyResponseBody(w *statusWriter, resp *http.Response) error {
 	}
 }
 
-// errUnrequestedUpgrade says that an upstream changed to a protocol that nobody had asked for.
+// errUnrequestedUpgrade means that the upstream switched to a protocol that the client did not request.
 var errUnrequestedUpgrade = errors.New("the upstream switched protocols although no upgrade was requested")
 
-// errInvalidStatus says that an upstream answered with a status that none can have.
+// errInvalidStatus means that the upstream responded with a status code below 100.
 var errInvalidStatus = errors.New("the response has an invalid status code")
 
-// checkResponse looks at an answer before it is passed on.
+// checkResponse validates an upstream's response and calls beginResponse. After an error, the response must not reach the client.
 func (f *forwarder) checkResponse(resp *http.Response) error {
 	if resp.StatusCode < 100 {
-		return errInvalidStatus // net/http would panic
+		return errInvalidStatus // WriteHeader would panic
 	}
 	requested := resp.Request.Header.Get("Upgrade")
 	if resp.StatusCode == http.StatusSwitchingProtocols && (requested == "" || !strings.EqualFold(resp.Header.Get("Upgrade"), requested)) {
@@ -244,23 +248,25 @@ func (f *forwarder) checkResponse(resp *http.Response) error {
 	return nil
 }
 
-// beginResponse notes that an answer has begun, and takes out of its headers what is the gateway's to say.
+// beginResponse runs just before a response is sent to the client. It frees the concurrency slot, records the call, rewrites
+// redirects, and removes the headers that only the gateway may set.
 func (f *forwarder) beginResponse(st *requestState, code int, header http.Header) {
 	st.stopStreamTimeout()
 	st.releaseSlot(code)
 	st.recordCall(code, header)
 	redirectRewriter{route: f.route, service: f.service, table: f.table, in: st.in, upstream: st.upstream.target, forwardedPrefix: st.forwardedPrefix}.rewriteHeaders(header)
 	if _, present := header["X-Accel-Buffering"]; !present && strings.HasPrefix(header.Get("Content-Type"), "text/event-stream") {
-		header.Set("X-Accel-Buffering", "no") // nginx would keep the events until there are many
+		header.Set("X-Accel-Buffering", "no") // otherwise nginx would buffer the events
 	}
 	f.rewriter.dropGatewayHeaders(header)
 }
 
-// maxLocalRefusals is how often a handler of this process may refuse a request although it serves. One that has restarted in
-// that moment takes it the next time; one that has no room refuses each time.
+// maxLocalRefusals limits how often a running handler in this process may refuse one request. A handler that was just restarting
+// accepts the next try, but one without free capacity refuses every time.
 const maxLocalRefusals = 5
 
-// handleError answers in the place of the upstream. What that said is not passed on.
+// handleError is the error handler of both httputil.ReverseProxy and the fast path. For errServeLocally it calls the handler in this
+// process, and for any other error it writes an error response.
 func (f *forwarder) handleError(w http.ResponseWriter, r *http.Request, err error) {
 	if errors.Is(err, errServeLocally) {
 		st := requestStateFrom(r.Context())
@@ -270,7 +276,7 @@ func (f *forwarder) handleError(w http.ResponseWriter, r *http.Request, err erro
 		if f.service.servesLocally() {
 			st.upstream.localRefusals++
 		}
-		if st.upstream.localRefusals < maxLocalRefusals { // a handler that has just stopped is waited for again
+		if st.upstream.localRefusals < maxLocalRefusals { // start over, which waits for a handler that has just stopped
 			f.proxy.ServeHTTP(w, st.in)
 			return
 		}
@@ -279,31 +285,33 @@ func (f *forwarder) handleError(w http.ResponseWriter, r *http.Request, err erro
 	f.errors.write(w, r, err)
 }
 
-// requestState is what a request has on its way, under its context.
+// requestState is the state of one proxied request. It travels in the request's context, where the callbacks of httputil.ReverseProxy
+// and the dialers find it.
 type requestState struct {
 	principal contract.Principal
 	requestID string
 	upstream  *upstreamRequest
 	idleTimer *idleTimer
-	// in is the request as it came.
+	// in is the client's request.
 	in     *http.Request
 	writer *statusWriter
-	// forwardedPrefix is what the service is told in X-Forwarded-Prefix.
+	// forwardedPrefix is the X-Forwarded-Prefix that was sent upstream.
 	forwardedPrefix string
-	// releaseSlot says how the answer began: the request takes no place any more.
+	// releaseSlot frees the request's slot in the concurrency limit, and reports the status to the limiter. Only its first call
+	// counts.
 	releaseSlot func(httpStatus int)
-	// endCallRecord ends the request's call of a module's handler. It is nil for other services.
+	// endCallRecord ends the record of a call to a handler module. It is nil for outside services.
 	endCallRecord func(remote bool, httpStatus int, response http.Header)
 }
 
 type requestStateKey struct{}
 
-// requestStateFrom is set by ServeHTTP for all that happens to the request.
+// requestStateFrom returns the state that the forwarder has put into ctx. It panics for any other context.
 func requestStateFrom(ctx context.Context) *requestState {
 	return ctx.Value(requestStateKey{}).(*requestState)
 }
 
-// recordCall notes the call of a module's handler in the request's journal. The header is nil if the handler gave no response.
+// recordCall records a call to a handler module in the request's journal. response is nil if the handler did not respond.
 func (st *requestState) recordCall(httpStatus int, response http.Header) {
 	if st.endCallRecord != nil {
 		st.endCallRecord(st.upstream.target != nil || !st.upstream.service.prefersLocal(), httpStatus, response)
@@ -325,7 +333,8 @@ func (st *requestState) IdleTimeout() time.Duration {
 // Repeatable implements http1.Options.
 func (st *requestState) Repeatable() bool { return st.upstream.repeatable }
 
-// Interim passes on a provisional answer. What the gateway says stays for the one that follows.
+// Interim implements http1.Options. It sends a 1xx response to the client, and then restores the gateway's own headers for the final
+// response.
 func (st *requestState) Interim(interim *http.Response) {
 	w := st.writer
 	h := w.Header()
@@ -337,13 +346,14 @@ func (st *requestState) Interim(interim *http.Response) {
 	maps.Copy(h, gatewayHeader)
 }
 
-// statusWriter knows the status of an answer.
+// statusWriter is the client's ResponseWriter. It records the status, and corrects the headers around 1xx responses.
 type statusWriter struct {
 	http.ResponseWriter
 	status int
-	// gatewayHeader is what the gateway says: the proxy forgets it behind each provisional answer.
+	// gatewayHeader holds the headers that the gateway has set. httputil.ReverseProxy clears the header map after each 1xx response,
+	// so WriteHeader restores them.
 	gatewayHeader http.Header
-	// idleTimer is the service's: an interim response restarts it.
+	// idleTimer is the upstream's timeout, which each 1xx response restarts.
 	idleTimer *idleTimer
 }
 
@@ -352,7 +362,7 @@ func (w *statusWriter) WriteHeader(code int) {
 		w.idleTimer.restart()
 	}
 	if code == http.StatusContinue {
-		return // the gateway has told the client
+		return // the gateway sends its own 100 Continue
 	}
 	if h := w.Header(); code >= 200 || code == http.StatusSwitchingProtocols {
 		for name, values := range w.gatewayHeader {
@@ -371,7 +381,7 @@ func (w *statusWriter) WriteHeader(code int) {
 		w.status = code
 	}
 	if _, present := w.Header()["Content-Type"]; !present {
-		w.Header()["Content-Type"] = nil // the server would guess one, where the upstream has said none
+		w.Header()["Content-Type"] = nil // keeps net/http from guessing a type that the upstream did not send
 	}
 	w.ResponseWriter.WriteHeader(code)
 }
@@ -383,7 +393,7 @@ func (w *statusWriter) Write(p []byte) (int, error) {
 	return w.ResponseWriter.Write(p)
 }
 
-// Hijack hands the connection over to another protocol.
+// Hijack records the switch of protocols as status 101.
 func (w *statusWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	c, rw, err := http.NewResponseController(w.ResponseWriter).Hijack()
 	if err == nil {
@@ -395,7 +405,7 @@ func (w *statusWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 // Unwrap lets http.ResponseController find the connection.
 func (w *statusWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// buffers has the buffers through which response bodies are copied.
+// buffers is the pool of the buffers through which response bodies are copied.
 var buffers = &bufferPool{sync.Pool{New: func() any { return new(make([]byte, copyBufferSize)) }}}
 
 // bufferPool implements httputil.BufferPool.

@@ -34,7 +34,8 @@ type grpcForwarder struct {
 	unaryMethods unaryMethods
 }
 
-// serve serves a call that has passed authentication and the rate limits.
+// serve forwards a call that has passed authentication and the rate limits. It applies the client's deadline and the concurrency
+// limit.
 func (g *grpcForwarder) serve(w http.ResponseWriter, r *http.Request, principal contract.Principal) {
 	c := &grpcCall{forwarder: g, unary: g.unaryMethods.has(r.URL.Path)}
 	ctx, cancel := context.WithCancelCause(context.WithValue(r.Context(), requestStateKey{}, &c.state))
@@ -69,11 +70,12 @@ func (g *grpcForwarder) serve(w http.ResponseWriter, r *http.Request, principal 
 	c.forward(w, r.WithContext(ctx))
 }
 
-// maxUnaryMethods bounds how many unary methods a route remembers.
+// maxUnaryMethods limits how many methods a route remembers as unary.
 const maxUnaryMethods = 1024
 
-// unaryMethods are the gRPC methods of a route whose last successful call had one message in each direction. A request does not show its kind,
-// and only such calls may count towards the service's concurrency limit: a few dozen quiet streams would use it up.
+// unaryMethods is the set of a route's gRPC methods whose last successful call had one message in each direction. Only calls of these
+// methods hold a slot in the concurrency limit, because a few dozen idle streams would exhaust it. The set has to be learned, since a
+// request does not show whether it is unary.
 type unaryMethods struct {
 	mu    sync.RWMutex
 	paths map[string]struct{}
@@ -99,27 +101,28 @@ func (u *unaryMethods) set(path string, unary bool) {
 	}
 }
 
-// grpcCall is one gRPC call on its way through a route.
+// grpcCall is the state of one proxied gRPC call.
 type grpcCall struct {
 	forwarder *grpcForwarder
 	state     requestState
 	upstream  upstreamRequest
 	watcher   callWatcher
 	ctx       context.Context
-	// deadline is the client's, zero for none.
+	// deadline comes from the client's grpc-timeout. It is zero if the client set none.
 	deadline time.Time
-	// slack is how long before the deadline a cancellation counts as the deadline: the client's timer starts first.
+	// slack is how long before the deadline a cancellation already counts as an expired deadline. The client's timer starts earlier
+	// than the gateway's.
 	slack time.Duration
-	// unary says that the method is known to be so.
+	// unary is true if the method was in unaryMethods when the call began.
 	unary bool
 	body  *replayBody
-	// headersSent says that the headers of the current attempt were written.
+	// headersSent is true once the headers of the current attempt have been written.
 	headersSent atomic.Bool
-	// attempt is the instance that has responded.
+	// attempt is the attempt whose response goes to the client.
 	attempt balance.Attempt
 }
 
-// forward sends the call, passes its response on, and reports the outcome.
+// forward sends the call upstream, copies the response to the client, and reports the outcome to the balancer and the limiter.
 func (c *grpcCall) forward(w http.ResponseWriter, r *http.Request) {
 	out := c.forwarder.rewriter.outgoingRequest(r, r.Header)
 	out.Header["Te"] = []string{"trailers"}
@@ -127,11 +130,11 @@ func (c *grpcCall) forward(w http.ResponseWriter, r *http.Request) {
 	resp, err := c.upstream.RoundTrip(out)
 	code := codes.Unknown
 	if err == nil {
-		outcome := balance.Unknown // if a middleware's writer panics
+		outcome := balance.Unknown // reported if a middleware's writer panics
 		defer func() { c.attempt.Done(outcome) }()
-		reset := sync.OnceFunc(func() { _ = resp.Body.Close() }) // a stream that has ended stays so
+		reset := sync.OnceFunc(func() { _ = resp.Body.Close() }) // resets the stream, unless it has ended
 		defer reset()
-		defer context.AfterFunc(c.ctx, reset)() // net/http does not watch the context while it sends the request
+		defer context.AfterFunc(c.ctx, reset)() // net/http does not watch the context while it sends the request body
 		code, err = c.copyResponse(w, resp)
 		outcome = c.outcome(code, err)
 	}
@@ -146,10 +149,12 @@ func (c *grpcCall) forward(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// maxGRPCRefusals is how often a call is sent to one instance that says that it did nothing of it.
+// maxGRPCRefusals is how many times a call is sent to the same instance while the instance refuses it unprocessed.
 const maxGRPCRefusals = 3
 
-// send sends the call to the instance that it names. A connection that the service gives up is no reason to choose another instance.
+// send sends the call to the instance in out.URL. If the instance refuses the stream or is closing the connection, send tries the same
+// instance again. sent is true if the call must not be treated as unsent. If the instance is slow to respond, send starts a check of
+// whether it is frozen.
 func (c *grpcCall) send(out *http.Request) (resp *http.Response, sent bool, err error) {
 	out = out.WithContext(httptrace.WithClientTrace(c.ctx, &httptrace.ClientTrace{WroteHeaders: func() { c.headersSent.Store(true) }}))
 	target := c.upstream.target
@@ -188,7 +193,8 @@ func (c *grpcCall) send(out *http.Request) (resp *http.Response, sent bool, err 
 	return nil, false, refusedError{"it takes no new calls"}
 }
 
-// metadataError returns a refusal if net/http has not sent a call because of its metadata, else nil. It has no types for these errors.
+// metadataError returns the error for the client if net/http refused to send a call because of its metadata, and otherwise nil. It
+// matches error texts, because net/http has no types for these errors.
 func (c *grpcCall) metadataError(err error) *gatewayError {
 	switch {
 	case err == nil, c.headersSent.Load():
@@ -201,13 +207,14 @@ func (c *grpcCall) metadataError(err error) *gatewayError {
 	return nil
 }
 
-// errRefusedNoReplay says that an instance did nothing of a call of which the gateway no longer has the beginning.
+// errRefusedNoReplay means that an instance refused a call unprocessed, but the start of the request is no longer buffered, so the
+// call cannot be sent elsewhere.
 var errRefusedNoReplay = errors.New("it takes no new calls")
 
-// handleResponse takes the response of an instance, or has another one asked in its place.
+// handleResponse accepts an instance's response, or returns true if the instance has failed and the call is to be retried on another.
 func (c *grpcCall) handleResponse(attempt balance.Attempt, resp *http.Response) (retry bool) {
 	if code, _ := parseGRPCStatus(resp.Header); code == codes.Unavailable || isServerFailure(resp.StatusCode) {
-		_ = resp.Body.Close() // the headers say it all, and the body must not change any more
+		_ = resp.Body.Close() // the headers hold the result, and closing stops the transport from reading more of the request
 		resp.Body = http.NoBody
 		if !c.body.isConsumed() && c.upstream.takeRetry(c.ctx) {
 			attempt.Done(balance.Failed)
@@ -221,7 +228,8 @@ func (c *grpcCall) handleResponse(attempt balance.Attempt, resp *http.Response) 
 	return false
 }
 
-// gatewayError is a refusal that is ready to be sent. The HTTP status decides on the grpc-status, and on whether the instance has failed.
+// gatewayError is an error response that is ready to be sent. Its HTTP status determines the grpc-status, and whether the error counts
+// against the instance.
 type gatewayError struct {
 	httpStatus   int
 	code, detail string
@@ -229,12 +237,13 @@ type gatewayError struct {
 
 func (e *gatewayError) Error() string { return e.detail }
 
-// notGRPCError is for a response that gRPC clients cannot read.
+// notGRPCError returns the error for an upstream response that is not valid gRPC.
 func (c *grpcCall) notGRPCError(httpStatus int, format string, args ...any) error {
 	return &gatewayError{httpStatus, "bad_gateway", "service " + c.forwarder.route.Name + " " + fmt.Sprintf(format, args...)}
 }
 
-// copyResponse passes a response on, and returns its status. After an error the client has got none.
+// copyResponse copies the response to the client and returns its grpc-status. After an error, the client has not received a status
+// yet.
 func (c *grpcCall) copyResponse(w http.ResponseWriter, resp *http.Response) (codes.Code, error) {
 	code, trailersOnly := parseGRPCStatus(resp.Header)
 	switch mediaType := resp.Header.Get("Content-Type"); {
@@ -248,12 +257,12 @@ func (c *grpcCall) copyResponse(w http.ResponseWriter, resp *http.Response) (cod
 	delete(header, "X-Content-Type-Options")
 	adapter.DropHop(resp.Header)
 	c.forwarder.rewriter.dropGatewayHeaders(resp.Header)
-	header["Date"] = nil // clients would take it, and a length, for metadata
+	header["Date"] = nil // clients would treat Date and Content-Length as metadata
 	addHeaders(header, resp.Header)
 	header["Content-Length"] = nil
 	w.WriteHeader(http.StatusOK)
 	if trailersOnly {
-		return code, nil // without a flush, the headers end the stream
+		return code, nil // without a flush, the HEADERS frame ends the stream
 	}
 	if err := c.copyMessages(w, resp.Body); err != nil {
 		return code, err
@@ -269,7 +278,7 @@ func (c *grpcCall) copyResponse(w http.ResponseWriter, resp *http.Response) (cod
 	return code, nil
 }
 
-// copyMessages sends the headers, and then each piece as it comes.
+// copyMessages flushes the headers, and then copies and flushes each chunk as it arrives.
 func (c *grpcCall) copyMessages(w http.ResponseWriter, body io.Reader) error {
 	control := http.NewResponseController(w)
 	buffer := buffers.pool.Get().(*[]byte)
@@ -294,19 +303,20 @@ func (c *grpcCall) copyMessages(w http.ResponseWriter, body io.Reader) error {
 	}
 }
 
-// maxDeadlineSlack bounds a call's slack.
+// maxDeadlineSlack is the upper limit of grpcCall.slack.
 const maxDeadlineSlack = 50 * time.Millisecond
 
-// deadlineExpired reports whether the call has ended at its deadline, whoever noticed first.
+// deadlineExpired reports whether the call has reached its deadline, or is so close to it that the client may have canceled for that
+// reason.
 func (c *grpcCall) deadlineExpired() bool {
 	return !c.deadline.IsZero() && time.Until(c.deadline) <= c.slack
 }
 
-// minBlamedWait is how long a service must have owed a message for a missed deadline to count against its version. Clients choose their deadlines,
-// and a stream often lasts until its deadline by design.
+// minBlamedWait is how long the gateway must have waited for the first message before a missed deadline counts against the upstream's
+// version. Clients choose their own deadlines, and many streams run until their deadline by design.
 const minBlamedWait = 100 * time.Millisecond
 
-// outcome is what a call tells of its instance. It ended with the service's code, or else with err.
+// outcome classifies the end of a call for the balancer. The call ended with err or, if err is nil, with the upstream's code.
 func (c *grpcCall) outcome(code codes.Code, err error) balance.Outcome {
 	_, client := errors.AsType[*clientError](err)
 	gatewayErr, isGatewayErr := errors.AsType[*gatewayError](err)
@@ -317,7 +327,7 @@ func (c *grpcCall) outcome(code codes.Code, err error) balance.Outcome {
 		switch waited := c.watcher.firstResponseWait(c.deadline); {
 		case waited >= c.forwarder.route.Timeout:
 			return balance.Failed
-		case waited >= minBlamedWait, time.Until(c.deadline) >= minBlamedWait: // the second is a timeout of the service's own
+		case waited >= minBlamedWait, time.Until(c.deadline) >= minBlamedWait: // in the second case, the upstream hit a timeout of its own
 			return balance.Late
 		}
 		return balance.Unknown
@@ -338,7 +348,8 @@ func (c *grpcCall) outcome(code codes.Code, err error) balance.Outcome {
 	}
 }
 
-// statusForLimiter is the status for the service's concurrency limit, which 503 and 504 lower. What the service is not to blame for must not.
+// statusForLimiter returns the status to report to the concurrency limiter, which lowers its limit after 503 and 504. It returns the
+// neutral 0 if a short client deadline or the gateway's shutdown caused the status.
 func (c *grpcCall) statusForLimiter(httpStatus int, err error) int {
 	if httpStatus == http.StatusGatewayTimeout && !c.deadline.IsZero() && c.watcher.firstResponseWait(c.deadline) < c.forwarder.route.Timeout || errors.Is(err, errGatewayStopping) {
 		return 0
@@ -346,9 +357,9 @@ func (c *grpcCall) statusForLimiter(httpStatus int, err error) int {
 	return httpStatus
 }
 
-// resetCode returns the code with which a stream was reset, NO_ERROR for other errors.
+// resetCode returns the code with which an HTTP/2 stream was reset, or NO_ERROR if err is no reset.
 func resetCode(err error) http2.ErrCode {
-	if err == nil { // this saves the allocation of reset
+	if err == nil { // avoids allocating reset
 		return http2.ErrCodeNo
 	}
 	var reset http2.StreamError
@@ -356,7 +367,7 @@ func resetCode(err error) http2.ErrCode {
 	return reset.Code
 }
 
-// writeError ends the call with a status of the gateway's, and returns the HTTP status that stands for it.
+// writeError ends the call with the gateway's own grpc-status for err, and returns the equivalent HTTP status.
 func (c *grpcCall) writeError(w http.ResponseWriter, r *http.Request, err error) int {
 	name := c.forwarder.route.Name
 	refusal := func(httpStatus int, code, detail string) int {

@@ -11,13 +11,13 @@ import (
 	"google.golang.org/grpc/codes"
 )
 
-// The headers of gRPC, as net/http spells them.
+// The gRPC header names, in net/http's canonical form.
 const (
 	grpcStatusHeader  = "Grpc-Status"
 	grpcTimeoutHeader = "Grpc-Timeout"
 )
 
-// timeoutUnits are those of grpc-timeout, the smallest first. A value has up to 8 digits.
+// timeoutUnits are the units of grpc-timeout, smallest first, in the order of timeoutLetters.
 var timeoutUnits = [...]time.Duration{time.Nanosecond, time.Microsecond, time.Millisecond, time.Second, time.Minute, time.Hour}
 
 const (
@@ -40,7 +40,7 @@ func parseTimeout(text string) (time.Duration, bool) {
 	return min(time.Duration(n), math.MaxInt64/timeoutUnits[unit]) * timeoutUnits[unit], true
 }
 
-// formatTimeout writes a grpc-timeout. It rounds down.
+// formatTimeout formats d as a grpc-timeout value, rounding down.
 func formatTimeout(d time.Duration) string {
 	d = max(d, time.Nanosecond)
 	unit := 0
@@ -50,7 +50,7 @@ func formatTimeout(d time.Duration) string {
 	return strconv.FormatInt(int64(d/timeoutUnits[unit]), 10) + timeoutLetters[unit:unit+1]
 }
 
-// parseGRPCStatus returns the grpc-status of headers or trailers. A value that is not a code is Unknown, as it is to clients.
+// parseGRPCStatus returns the grpc-status in headers or trailers. Like gRPC clients, it treats an invalid value as Unknown.
 func parseGRPCStatus(h http.Header) (code codes.Code, found bool) {
 	values := h[grpcStatusHeader]
 	if len(values) == 0 {
@@ -63,19 +63,22 @@ func parseGRPCStatus(h http.Header) (code codes.Code, found bool) {
 	return codes.Code(n), true
 }
 
-// messageCounter follows the messages in a body. Each has a prefix of one byte for compression and four for its length.
+// messageCounter tracks the message boundaries in a gRPC body. Each message has a prefix of one byte for compression and four bytes
+// for its length.
 type messageCounter struct {
 	complete int
 	prefix   [5]byte
-	// prefixRead is how much of the prefix has passed, left how much of the message behind it has not.
+	// prefixRead counts the bytes of the current prefix that were seen. payloadLeft counts the bytes of its message that are still to
+	// come.
 	prefixRead  int
 	payloadLeft int64
 }
 
-// atBoundary reports whether no message has passed in part.
+// atBoundary reports whether the bytes so far end between two messages.
 func (m *messageCounter) atBoundary() bool { return m.prefixRead == 0 }
 
-// advance counts the next bytes and returns their number. With finish, it takes only those that complete the current message.
+// advance consumes the next bytes of the body and returns how many it consumed. If finish is true, it stops at the end of the current
+// message.
 func (m *messageCounter) advance(p []byte, finish bool) (n int) {
 	for n < len(p) && (!finish || !m.atBoundary()) {
 		if m.prefixRead < len(m.prefix) {

@@ -11,32 +11,34 @@ import (
 	"holon/transport/web"
 )
 
-// reviewInterval is the time between two reviews of a call that goes on. Most calls end before the first.
+// reviewInterval is how often callWatcher.review runs. Most calls end before the first review.
 const reviewInterval = time.Second
 
-// callWatcher watches a gRPC call, which may be a stream that lasts for days. It frees what only short calls may hold, and ends the call
-// between two messages: after a part of one, clients report an internal error in the place of the status.
+// callWatcher supervises a gRPC call, which may be a stream that lasts for days. It frees the concurrency slot of a call that turns
+// out to be long. When the call has to stop, the watcher ends it between two messages, because after a partial message clients report
+// an internal error and not the status.
 type callWatcher struct {
 	clientCtx context.Context
 	body      *replayBody
-	// timeout is the route's.
+	// timeout is the route's timeout.
 	timeout time.Duration
 	cancel  context.CancelCauseFunc
 
 	mu    sync.Mutex
 	timer *time.Timer
 	ended bool
-	// release frees the call's place in the concurrency limit; it is nil afterwards.
+	// release frees the call's slot in the concurrency limit. It is nil once it has been called.
 	release func(httpStatus int)
-	// attempt is the instance that has responded, until it has been told that it works.
+	// attempt is the attempt that has received a response. It is cleared after its instance has been marked healthy.
 	attempt   balance.Attempt
 	responses messageCounter
-	// wasStream says that the call looked like a stream at the last review.
+	// wasStream is true if the call appeared to be a stream at the last review.
 	wasStream bool
-	// drainStarted is when the gateway began to stop, zero while it has not. Unwatch is nil before the first review.
+	// drainStarted is when the gateway began to drain, or zero. stopOnDrain unregisters the callback that sets it, and is nil before
+	// the first review.
 	drainStarted time.Time
 	stopOnDrain  func() bool
-	// stopCause is why the call ends after the current message.
+	// stopCause, if not nil, ends the call after the current message.
 	stopCause error
 }
 
@@ -47,6 +49,8 @@ func (w *callWatcher) start(client context.Context, body *replayBody, timeout ti
 	w.timer = time.AfterFunc(reviewInterval, w.review)
 }
 
+// review runs periodically during a long call. It frees the slot of a stream, marks the stream's instance healthy, and stops the call
+// if the gateway drains.
 func (w *callWatcher) review() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -54,7 +58,7 @@ func (w *callWatcher) review() {
 		return
 	}
 	if w.stopCause != nil {
-		w.cancel(w.stopCause) // the message has had its time
+		w.cancel(w.stopCause) // the current message did not complete in time
 		return
 	}
 	if w.stopOnDrain == nil {
@@ -70,10 +74,11 @@ func (w *callWatcher) review() {
 		w.releaseSlotLocked(0)
 	}
 	if w.wasStream && streams && w.attempt.Entry != nil {
-		w.attempt.MarkHealthy() // its end may be hours away
+		w.attempt.MarkHealthy() // the stream may not end for hours
 		w.attempt = balance.Attempt{}
 	}
-	// A unary call gets the time that a request would. It looks like a stream for a moment, before its trailers.
+	// During a drain, a unary call gets the route's timeout to finish. It resembles a stream just before its trailers, so a call
+	// counts as a stream only after two reviews in a row.
 	if !w.drainStarted.IsZero() && (w.wasStream && streams || time.Since(w.drainStarted) >= w.timeout) {
 		w.stopLocked(errGatewayStopping)
 	}
@@ -81,14 +86,14 @@ func (w *callWatcher) review() {
 	w.timer.Reset(reviewInterval)
 }
 
-// setAttempt notes that the response has begun.
+// setAttempt records the attempt whose response has begun.
 func (w *callWatcher) setAttempt(e balance.Attempt) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.attempt = e
 }
 
-// forwardable returns how many of the next bytes of the response go to the client, and why the call ends behind them, if it does.
+// forwardable returns how many bytes of p may go to the client. If the call has to stop after these bytes, it also returns the cause.
 func (w *callWatcher) forwardable(p []byte) (n int, stopped error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -100,15 +105,15 @@ func (w *callWatcher) forwardable(p []byte) (n int, stopped error) {
 	return n, nil
 }
 
-// responseCount returns how many the service has sent.
+// responseCount returns the number of complete messages that the upstream has sent.
 func (w *callWatcher) responseCount() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.responses.complete
 }
 
-// firstResponseWait returns for how long before the deadline the service has owed its first message: 0 while the client may still send, and after
-// that message.
+// firstResponseWait returns how long the gateway has waited for the first response message since the client ended its request, up to
+// the deadline. It returns 0 if the request is still open or a message has arrived.
 func (w *callWatcher) firstResponseWait(deadline time.Time) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -119,7 +124,7 @@ func (w *callWatcher) firstResponseWait(deadline time.Time) time.Duration {
 	return min(time.Since(ended), deadline.Sub(ended))
 }
 
-// stop ends the call after the current message, or at the next review.
+// stop ends the call after the current message, or at the next review if that comes first.
 func (w *callWatcher) stop(cause error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -132,7 +137,7 @@ func (w *callWatcher) stopLocked(cause error) {
 	}
 }
 
-// releaseSlot frees the call's place in the concurrency limit. Status 0 says nothing about the service.
+// releaseSlot frees the call's slot in the concurrency limit. Status 0 leaves the limit unchanged.
 func (w *callWatcher) releaseSlot(httpStatus int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -146,6 +151,7 @@ func (w *callWatcher) releaseSlotLocked(httpStatus int) {
 	}
 }
 
+// end stops the watcher when the call is over.
 func (w *callWatcher) end() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -157,23 +163,26 @@ func (w *callWatcher) end() {
 	}
 }
 
-// initialReplayBuffer is the size, in bytes, with which the buffer of a replay starts. Most calls send less.
+// initialReplayBuffer is the initial size, in bytes, of a replayBody's buffer. Most calls send less.
 const initialReplayBuffer = 512
 
-// replayBody is the request body of a gRPC call. It passes each piece on as it arrives, and keeps up to maxBufferedBody bytes for another attempt.
-// A goroutine of its own reads from the client: net/http ends an attempt only when its Read has returned, and a client may be idle for hours.
+// replayBody is the request body of a gRPC call. It passes each chunk on as it arrives, and keeps up to maxBufferedBody bytes for a
+// retry.
+//
+// A separate goroutine reads from the client. net/http ends an attempt only after the attempt's Read has returned, and a client may be
+// idle for hours.
 type replayBody struct {
 	source  io.ReadCloser
 	filling sync.WaitGroup
 
 	mu      sync.Mutex
 	changed sync.Cond
-	// buffer[requestBody:] is what the current attempt has not read. Only fill moves the bytes.
+	// buffer[sent:] holds the bytes that the current attempt has not read yet. Only fill moves or overwrites bytes.
 	buffer []byte
 	sent   int
-	// replayable says that the buffer still starts with the first byte, and that another attempt may be made.
+	// replayable is true while the buffer starts with the body's first byte and commit has not been called.
 	replayable bool
-	// err is io.EOF at the end of the body, and ended is when that came.
+	// err ends the body, and is io.EOF at its regular end. endedAt is when io.EOF arrived.
 	err      error
 	endedAt  time.Time
 	messages messageCounter
@@ -187,6 +196,7 @@ func newReplayBody(from io.ReadCloser) *replayBody {
 	return b
 }
 
+// fill reads the client's body into the buffer until the body ends or is closed.
 func (b *replayBody) fill() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -213,7 +223,8 @@ func (b *replayBody) fill() {
 	}
 }
 
-// ensureSpace reports false while the buffer is full of what the service has not taken.
+// ensureSpace grows or reuses the buffer if it is full. It returns false if the buffer has its maximum size and the current attempt
+// has not read all of it. The caller holds mu.
 func (b *replayBody) ensureSpace() bool {
 	switch size := cap(b.buffer); {
 	case len(b.buffer) < size:
@@ -230,7 +241,8 @@ func (b *replayBody) ensureSpace() bool {
 	return true
 }
 
-// newAttempt returns the body from its first byte, and ends the attempt before. It returns nil if that is no longer possible.
+// newAttempt ends the previous attempt's reader, and returns one that starts at the first byte. It returns nil if the body cannot be
+// replayed.
 func (b *replayBody) newAttempt() io.ReadCloser {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -242,28 +254,28 @@ func (b *replayBody) newAttempt() io.ReadCloser {
 	return b.current
 }
 
-// commit says that there will be no other attempt.
+// commit rules out further attempts, so that the buffer can be reused.
 func (b *replayBody) commit() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.replayable = false
 }
 
-// isConsumed reports whether the body cannot be sent once more.
+// isConsumed reports whether the body can no longer be replayed.
 func (b *replayBody) isConsumed() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return !b.replayable
 }
 
-// state returns how many messages the client has sent, and when it ended the request: zero if it has not.
+// state returns the number of messages that the client has sent, and the time when it ended its request, or zero.
 func (b *replayBody) state() (messages int, ended time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.messages.complete, b.endedAt
 }
 
-// close returns when the client's body is not read any more.
+// close stops reading from the client, and waits for the reading goroutine.
 func (b *replayBody) close(w http.ResponseWriter) {
 	b.mu.Lock()
 	open := b.err == nil
@@ -273,14 +285,14 @@ func (b *replayBody) close(w http.ResponseWriter) {
 	b.changed.Broadcast()
 	b.mu.Unlock()
 	if open {
-		// Each ends the Read that waits. A middleware may have hidden one of them.
+		// Either call interrupts a blocked Read. Both are made, because a middleware may have disabled one of them.
 		_ = b.source.Close()
 		_ = http.NewResponseController(w).SetReadDeadline(time.Now())
 	}
 	b.filling.Wait()
 }
 
-// replayReader is the body of one attempt.
+// replayReader reads a replayBody for one attempt.
 type replayReader struct{ *replayBody }
 
 // Read returns io.EOF together with the last bytes if it can, which saves a frame.
@@ -301,7 +313,7 @@ func (r *replayReader) Read(p []byte) (int, error) {
 	return n, r.err
 }
 
-// Close ends a Read that waits.
+// Close interrupts a blocked Read. It leaves the client's body open.
 func (r *replayReader) Close() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -44,7 +44,7 @@ import (
 type grpcService struct {
 	*grpc.Server
 	addr string
-	// waiting and canceled are told of each call of Hang.
+	// waiting and canceled are notified for each call of Hang.
 	waiting, canceled chan struct{}
 }
 
@@ -236,7 +236,7 @@ func TestGRPCByTLS(t *testing.T) {
 	requireStatus(t, err, codes.Unavailable, "unknown authority")
 }
 
-// refusingAdmission refuses the calls of two routes, and tells with which status the others leave.
+// refusingAdmission rejects the calls of two routes, and reports the status with which other calls release their slots.
 type refusingAdmission struct{ left chan int }
 
 func (refusingAdmission) AdmitOut(_ http.Header, _ *http.Request, c *routes.Compiled, _ contract.Principal) error {

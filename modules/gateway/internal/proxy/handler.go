@@ -15,13 +15,13 @@ import (
 	"holon/transport/web"
 )
 
-// Admission lets requests to a route in.
+// Admission applies the gateway's rate limits and concurrency limits to proxied requests.
 type Admission interface {
-	// AdmitOut is asked once it is known who asks, and before the body is read. It returns an error of the closed set for a
-	// request that may not go on, and may set headers of the answer.
+	// AdmitOut applies the rate limits. The handler calls it after authentication and before it reads the body. It returns a status
+	// error to reject the request, and may set response headers in h.
 	AdmitOut(h http.Header, r *http.Request, c *routes.Compiled, principal contract.Principal) error
-	// EnterOut is asked when all of the request is there, as far as it is waited for. It returns what is to be called with
-	// the answer's status.
+	// EnterOut takes a slot in the concurrency limit. The handler calls it after it has buffered the body, if it buffers one. The
+	// caller must call done with the status of the response.
 	EnterOut(ctx context.Context, r *http.Request, c *routes.Compiled, principal contract.Principal) (done func(httpStatus int), err error)
 }
 
@@ -69,7 +69,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // admit is the sequence of admission: it authenticates and authorizes the caller, and then applies the rate limits. The concurrency
-// limit follows later, in receive or grpcForwarder.serve.
+// limit follows later, in receiveAndForward or grpcForwarder.serve.
 func (h *handler) admit(w http.ResponseWriter, r *http.Request, preflight bool) (principal contract.Principal, err error) {
 	if preflight {
 		return principal, h.admission.AdmitOut(w.Header(), r, h.route, principal)
@@ -89,7 +89,8 @@ func (h *handler) admit(w http.ResponseWriter, r *http.Request, preflight bool) 
 	return principal, h.admission.AdmitOut(w.Header(), r, h.route, principal)
 }
 
-// receiveAndForward waits for a body that is short, and asks for room then: a client that sends slowly takes nobody's place.
+// receiveAndForward buffers a short request body, takes a slot in the concurrency limit, and forwards the request. In this order, a
+// client that sends slowly does not occupy a slot.
 func (h *handler) receiveAndForward(w http.ResponseWriter, r *http.Request, principal contract.Principal) {
 	c := h.route
 	if limit := int64(c.MaxBody); limit > 0 && r.ContentLength != 0 {
@@ -110,7 +111,7 @@ func (h *handler) receiveAndForward(w http.ResponseWriter, r *http.Request, prin
 		web.WriteProblem(w, r, err)
 		return
 	}
-	w.Header().Del("X-Content-Type-Options") // of what the upstream says it says so itself
+	w.Header().Del("X-Content-Type-Options") // the upstream decides this header for its own responses
 	body.allowEarlyResponse(w, r)
 	writer := &statusWriter{ResponseWriter: w}
 	var once sync.Once
@@ -125,7 +126,8 @@ type authorizer struct {
 	auth  web.Authenticator
 }
 
-// authorize finds out who asks, and whether they may. It returns whom it knows also where they may not.
+// authorize authenticates the caller and checks the caller's permissions. If only the permissions are lacking, it returns the
+// principal together with the error.
 func (a *authorizer) authorize(ctx context.Context, authorization []string) (contract.Principal, error) {
 	c := a.route
 	if c.Auth == routes.AuthNone {
@@ -147,7 +149,7 @@ func (a *authorizer) authorize(ctx context.Context, authorization []string) (con
 	return principal, nil
 }
 
-// checkPermissions says what somebody lacks who may not use a route, nil for nothing.
+// checkPermissions returns an error that names the role or scope which the principal lacks for the route, or nil.
 func checkPermissions(c *routes.Compiled, principal contract.Principal) *status.Error {
 	switch {
 	case !principal.Covers("service", c.Name) && (!c.ToHandler || !principal.Covers("module", c.Service)):
@@ -165,7 +167,7 @@ func checkPermissions(c *routes.Compiled, principal contract.Principal) *status.
 	return nil
 }
 
-// reauthorize has a request ended when its caller may not ask any more, until stop is called.
+// reauthorize repeats the authorization periodically until stop is called, and calls cancel if the caller has lost access.
 func (a *authorizer) reauthorize(r *http.Request, cancel func(why error)) (stop func()) {
 	if a.route.Auth == routes.AuthNone || web.Preflight(r) {
 		return func() {}
@@ -177,10 +179,11 @@ func (a *authorizer) reauthorize(r *http.Request, cancel func(why error)) (stop 
 	}, func(err error) { cancel(&accessRevokedError{err}) })
 }
 
-// preflightWriter passes on of an answer whether a page may send something. A service that takes no notice of methods would tell everybody more.
+// preflightWriter passes on only the status and the CORS headers of a response. Preflight requests are not authenticated, and an
+// upstream that ignores the method would otherwise reveal its data to anyone.
 type preflightWriter struct{ http.ResponseWriter }
 
-// WriteHeader keeps what is for browsers, and what the gateway says of its limits.
+// WriteHeader removes all headers except those for CORS, the rate limits and the request ID.
 func (w preflightWriter) WriteHeader(code int) {
 	for name := range w.Header() {
 		switch name {
@@ -194,14 +197,13 @@ func (w preflightWriter) WriteHeader(code int) {
 	w.ResponseWriter.WriteHeader(code)
 }
 
-// Write takes the body, which no browser reads.
+// Write discards the body, which browsers do not read.
 func (w preflightWriter) Write(p []byte) (int, error) { return len(p), nil }
 
 // Unwrap lets http.ResponseController find the connection.
 func (w preflightWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// moduleHandler is a route whose service is a module: its public routes serve it, under another name. They find out by themselves
-// who asks.
+// moduleHandler serves a route that exposes a module's public routes under another path. Those routes do their own authentication.
 type moduleHandler struct {
 	route     *routes.Compiled
 	sanitizer *sanitizer
@@ -215,6 +217,6 @@ func (h *moduleHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	out := r.Clone(routes.WithVia(r.Context(), h.route.Name))
 	routes.SetPath(out.URL, h.route.UpstreamPath(r.URL))
-	out.URL.Opaque = "" // it is not sent anywhere
+	out.URL.Opaque = "" // Opaque matters only for a request that is sent over the network
 	h.serve(w, out, h.route.Service)
 }

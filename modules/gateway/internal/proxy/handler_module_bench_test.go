@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// BenchmarkAdapted asks an application by itself, behind a gateway in its process, and behind one on another node.
+// BenchmarkAdapted measures an application alone, behind a gateway in the same process, and behind a gateway on another node.
 func BenchmarkAdapted(b *testing.B) {
 	app := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "hello") })
 	for name, start := range map[string]func(testing.TB) string{

@@ -26,12 +26,13 @@ import (
 	"holon/transport/contract"
 )
 
-// shop is an application that knows nothing of holon: it does what net/http lets it do.
+// shop is a plain net/http application that uses as many features of net/http as it can.
 type shop struct {
 	*http.ServeMux
-	// release ends requests to /shop/deaf, which take no notice of anything.
+	// release ends the requests to /shop/deaf, which ignore their context.
 	release chan struct{}
-	// endReasons has why requests to /shop/wait are over; late writes when /shop/late has returned.
+	// endReasons receives the reason why each request to /shop/wait ended. late triggers a write after the handler of /shop/late has
+	// returned.
 	endReasons    chan error
 	late          sync.WaitGroup
 	mu            sync.Mutex
@@ -40,7 +41,7 @@ type shop struct {
 	unhealthy     bool
 }
 
-// count is how often a path was asked for, set how its health is.
+// count returns the number of requests for a path.
 func (s *shop) count(path string) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -53,7 +54,7 @@ func (s *shop) setUnhealthy(ill bool) {
 	s.unhealthy = ill
 }
 
-// newChecked has the shop's health asked for.
+// newChecked returns an adapter that checks the shop's health.
 func newChecked(t testing.TB, s *shop) *adapter.Adapter {
 	t.Helper()
 	a := adapter.New(adapter.Params{Log: slog.New(slog.DiscardHandler)})
@@ -213,7 +214,7 @@ func (s *shop) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.ServeMux.ServeHTTP(w, r)
 }
 
-// dump answers with all that it was given.
+// dump responds with a description of the whole request.
 func (s *shop) dump(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	principal := contract.PrincipalOf(r.Context())
@@ -243,7 +244,7 @@ func shopRoute(edit ...func(*routes.Route)) routes.Route {
 	return r
 }
 
-// local is a gateway beside the shop.
+// local returns a gateway in the same process as the shop.
 func local(t testing.TB, s http.Handler, edit ...func(*routes.Route)) *front {
 	t.Helper()
 	a := adapter.New(adapter.Params{Log: slog.New(slog.DiscardHandler)})
@@ -297,7 +298,7 @@ func remote(t testing.TB, s http.Handler, edit ...func(*routes.Route)) *front {
 	return f
 }
 
-// clientView is all that a client learns of an answer.
+// clientView is everything that a client can observe of a response.
 type clientView struct {
 	Code        int
 	Header      http.Header
@@ -308,10 +309,10 @@ type clientView struct {
 	Broke       bool
 }
 
-// observe asks and writes down all of the answer, but for what is another each time.
+// observe sends a request and records the response, except for the parts that differ each time.
 func (f *front) observe(r *http.Request) clientView {
 	f.t.Helper()
-	// Of a client that says close, net/http leaves unread what the handler has not read, and resets the connection.
+	// If a client sends Connection: close, net/http does not read the remainder of the body, and resets the connection.
 	transport := &http.Transport{DisableCompression: true}
 	defer transport.CloseIdleConnections()
 	return f.observeWith(transport, r)
@@ -341,7 +342,7 @@ func (f *front) observeWith(transport *http.Transport, r *http.Request) (out cli
 	return out
 }
 
-// upgradeAndEcho upgrades and says a line.
+// upgradeAndEcho upgrades a connection and sends one line of text.
 func (f *front) upgradeAndEcho() (string, string) {
 	f.t.Helper()
 	c, err := net.Dial("tcp", f.addr)

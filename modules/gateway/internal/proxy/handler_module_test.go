@@ -22,7 +22,7 @@ import (
 	"holon/transport/adapter"
 )
 
-// shopRequests are what the shop is asked in both modes.
+// shopRequests returns the requests that are sent to the shop in both modes.
 func shopRequests(t *testing.T) map[string]func() *http.Request {
 	t.Helper()
 	all := make(map[string]func() *http.Request)
@@ -52,7 +52,7 @@ func shopRequests(t *testing.T) map[string]func() *http.Request {
 				continue // there is nothing to break off
 			}
 			if method == "HEAD" && path == "trailer" {
-				continue // a proxy's client does not see what would come behind a body
+				continue // the client of a proxy does not see trailers here
 			}
 			add(method+" "+path, method, "/shop/"+path, "")
 		}
@@ -74,11 +74,11 @@ func shopRequests(t *testing.T) map[string]func() *http.Request {
 	return all
 }
 
-// varyingPattern is another in each request.
+// varyingPattern matches the values that differ in each request.
 var varyingPattern = regexp.MustCompile(`[0-9a-f]{32}-[0-9a-f]{16}|"X-Request-Id":\["[^"]*"\]|"trace_id":"[0-9a-f]+"|"instance":"[^"]*"|127\.0\.0\.1:\d+`)
 
-// TestBothModes asks an unmodified application in the gateway's process and on another node: neither it nor its clients can
-// tell the difference.
+// TestBothModes runs an unmodified application in the gateway's process and on another node. Neither the application nor its clients
+// may see a difference.
 func TestBothModes(t *testing.T) {
 	t.Parallel()
 	here, there := local(t, newShop()), remote(t, newShop())
@@ -87,7 +87,7 @@ func TestBothModes(t *testing.T) {
 			one, other := here.observe(ask()), there.observe(ask())
 			for _, a := range []*clientView{&one, &other} {
 				a.Body = varyingPattern.ReplaceAllString(a.Body, "…")
-				if a.Broke { // how much had come until then is the network's doing
+				if a.Broke { // how much arrived before the break depends on the network
 					*a = clientView{Broke: true}
 				}
 				if len(a.Body) > 1000 {
@@ -104,7 +104,8 @@ func TestBothModes(t *testing.T) {
 	}
 }
 
-// TestHandlerModuleBodyTooLarge has a body turn out to be too large: what the handler makes of a part of it is no answer.
+// TestHandlerModuleBodyTooLarge sends a body that exceeds the limit midway. The handler's response to the truncated body must not
+// reach the client.
 func TestHandlerModuleBodyTooLarge(t *testing.T) {
 	t.Parallel()
 	for _, start := range bothModes {
@@ -126,7 +127,7 @@ func TestHandlerModuleUpgrade(t *testing.T) {
 	}
 }
 
-// TestHandlerModuleReceivesPrincipal says who asks, and refuses who may not.
+// TestHandlerModuleReceivesPrincipal checks that the handler receives the principal, and that unauthorized callers are rejected.
 func TestHandlerModuleReceivesPrincipal(t *testing.T) {
 	t.Parallel()
 	var bodies []string
@@ -145,10 +146,10 @@ func TestHandlerModuleReceivesPrincipal(t *testing.T) {
 	require.Equal(t, bodies[0], bodies[1])
 }
 
-// bothModes are the two modes.
+// bothModes runs the handler in the gateway's process and on another node.
 var bothModes = []func(testing.TB, http.Handler, ...func(*routes.Route)) *front{local, remote}
 
-// TestHandlerModuleStripAndForwardToken are what a module says of itself: its prefix cut off, and the client's token left in.
+// TestHandlerModuleStripAndForwardToken checks two options of a module: stripping its prefix, and forwarding the client's token.
 func TestHandlerModuleStripAndForwardToken(t *testing.T) {
 	t.Parallel()
 	app := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -160,7 +161,7 @@ func TestHandlerModuleStripAndForwardToken(t *testing.T) {
 	}
 }
 
-// TestHandlerModuleWritesAfterReturn has something of a handler's write on when that has returned: it lands in nobody's answer.
+// TestHandlerModuleWritesAfterReturn checks that a write after the handler has returned reaches no response.
 func TestHandlerModuleWritesAfterReturn(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -182,7 +183,7 @@ func TestHandlerModuleWritesAfterReturn(t *testing.T) {
 	}
 }
 
-// TestHandlerModuleUploadLeavesNoFile leaves no file behind.
+// TestHandlerModuleUploadLeavesNoFile checks that the temporary file of a multipart upload is removed.
 func TestHandlerModuleUploadLeavesNoFile(t *testing.T) {
 	t.Parallel()
 	for _, start := range bothModes {
@@ -190,7 +191,7 @@ func TestHandlerModuleUploadLeavesNoFile(t *testing.T) {
 		form := multipart.NewWriter(&body)
 		part, err := form.CreateFormFile("f", "f.txt")
 		require.NoError(t, err)
-		_, _ = part.Write(bytes.Repeat([]byte("x"), 11<<20)) // what is smaller than ten more MiB stays in memory
+		_, _ = part.Write(bytes.Repeat([]byte("x"), 11<<20)) // a smaller upload would stay in memory
 		require.NoError(t, form.Close())
 		a := start(t, newShop(), func(r *routes.Route) { r.MaxBody = 20 << 20 }).request("POST", "/shop/upload", body.String(), "Content-Type", form.FormDataContentType())
 		require.Equal(t, http.StatusOK, a.code, a.body)
@@ -198,7 +199,8 @@ func TestHandlerModuleUploadLeavesNoFile(t *testing.T) {
 	}
 }
 
-// TestHandlerModuleSeesCancellation has handlers hear that nobody waits for them any more, also when they have not read what was sent.
+// TestHandlerModuleSeesCancellation checks that the handler's context ends with the request, even if the handler has not read the
+// body.
 func TestHandlerModuleSeesCancellation(t *testing.T) {
 	t.Parallel()
 	for _, start := range bothModes {
@@ -213,7 +215,7 @@ func TestHandlerModuleSeesCancellation(t *testing.T) {
 	}
 }
 
-// TestHandlerModuleRequestIsNotRepeated has the way to a handler break behind the request, where nothing may be made again.
+// TestHandlerModuleRequestIsNotRepeated breaks the connection after a request that is not repeatable has been sent.
 func TestHandlerModuleRequestIsNotRepeated(t *testing.T) {
 	t.Parallel()
 	for _, start := range bothModes {
@@ -233,7 +235,7 @@ func TestHandlerModuleRequestIsNotRepeated(t *testing.T) {
 	}
 }
 
-// TestHandlerModuleStreamsEndAtDrain has a node go that serves something without an end.
+// TestHandlerModuleStreamsEndAtDrain drains a node that is serving an endless response.
 func TestHandlerModuleStreamsEndAtDrain(t *testing.T) {
 	t.Parallel()
 	s := newShop()
@@ -248,7 +250,7 @@ func TestHandlerModuleStreamsEndAtDrain(t *testing.T) {
 	require.Equal(t, http.StatusOK, <-answered)
 }
 
-// TestHandlerModuleThatIgnoresItsTimeout has a handler that takes no notice of its time: its client is told all the same.
+// TestHandlerModuleThatIgnoresItsTimeout checks that the client still gets the timeout response.
 func TestHandlerModuleThatIgnoresItsTimeout(t *testing.T) {
 	t.Parallel()
 	for _, start := range bothModes {
@@ -263,7 +265,8 @@ func TestHandlerModuleThatIgnoresItsTimeout(t *testing.T) {
 	}
 }
 
-// TestHandlerModuleFailsOver has nodes that refuse, are another process or are gone: a request that nobody has begun goes on.
+// TestHandlerModuleFailsOver uses nodes that refuse the request, have restarted or are gone. A request that no handler has begun must
+// go to the next node.
 func TestHandlerModuleFailsOver(t *testing.T) {
 	t.Parallel()
 	s := newShop()
@@ -286,7 +289,7 @@ func TestHandlerModuleFailsOver(t *testing.T) {
 	require.Equal(t, 20, s.requestCounts, "a request was begun twice")
 }
 
-// TestHandlerModuleIsWaitedFor has a module that runs nowhere and comes while a request waits.
+// TestHandlerModuleIsWaitedFor starts the module while a request waits for an instance.
 func TestHandlerModuleIsWaitedFor(t *testing.T) {
 	t.Parallel()
 	s := newShop()
@@ -302,7 +305,7 @@ func TestHandlerModuleIsWaitedFor(t *testing.T) {
 	require.Equal(t, "service_unavailable", a.problem())
 }
 
-// TestHandlerModuleDrains has a node go while it is at work: what it has begun is finished.
+// TestHandlerModuleDrains checks that a draining node finishes the requests that it has begun.
 func TestHandlerModuleDrains(t *testing.T) {
 	t.Parallel()
 	s := newShop()
@@ -311,7 +314,7 @@ func TestHandlerModuleDrains(t *testing.T) {
 	f.router.SetModuleInstances("shop", []routes.Target{n.at})
 	answered := make(chan response)
 	go func() { answered <- f.request("POST", "/shop/deaf", "x") }()
-	// The port counts what a node greets another with, too.
+	// The port also counts the request with which a node opens a connection.
 	require.Eventually(t, func() bool { return s.count("/shop/deaf") == 1 }, 5*time.Second, time.Millisecond)
 	drained := make(chan error)
 	go func() { drained <- n.port.Drain(context.WithoutCancel(t.Context())) }()
@@ -320,7 +323,7 @@ func TestHandlerModuleDrains(t *testing.T) {
 	require.NoError(t, <-drained)
 }
 
-// TestHandlerModuleVersions has routes to versions of the application: the gateway's own process is asked where it is of one.
+// TestHandlerModuleVersions checks that the handler in the gateway's process serves only the routes that select its version.
 func TestHandlerModuleVersions(t *testing.T) {
 	t.Parallel()
 	own, other := newShop(), newShop()
@@ -346,7 +349,8 @@ func TestHandlerModuleVersions(t *testing.T) {
 	require.ErrorContains(t, err, "are not for a module")
 }
 
-// TestHandlerModulePrefersHealthyInstance has a gateway beside a handler that is not well ask another node, and its own where there is none.
+// TestHandlerModulePrefersHealthyInstance checks that a gateway with an unhealthy local handler uses another node, and the local
+// handler only if there is none.
 func TestHandlerModulePrefersHealthyInstance(t *testing.T) {
 	t.Parallel()
 	own, others := newShop(), newShop()

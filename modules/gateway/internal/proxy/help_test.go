@@ -27,7 +27,7 @@ import (
 	"holon/transport/web"
 )
 
-// upstream is a service outside that writes down what it got.
+// upstream is an outside service that records the requests that it receives.
 type upstream struct {
 	*httptest.Server
 	mu   sync.Mutex
@@ -64,7 +64,7 @@ func (u *upstream) last() *http.Request {
 
 func echo(w http.ResponseWriter, r *http.Request) { _, _ = io.Copy(w, r.Body) }
 
-// tokens knows a few.
+// tokens is an authenticator with a fixed set of tokens.
 type tokens map[string]contract.Principal
 
 func (k tokens) Authenticate(_ context.Context, token string) (contract.Principal, error) {
@@ -90,7 +90,7 @@ type front struct {
 	api    *web.API
 	addr   string
 	server *web.Server
-	// recorder keeps what failed.
+	// recorder records the failed requests.
 	recorder *web.Recorder
 	// handlers are the routes of modules that are handlers.
 	handlers []routes.Route
@@ -108,13 +108,13 @@ func newFront(t testing.TB, all ...routes.Route) *front {
 	return newFrontFor(t, nil, nil, all...)
 }
 
-// newFrontFor is a gateway with routes of handlers, of which some run beside it.
+// newFrontFor returns a gateway with routes to handler modules, some of which run in its process.
 func newFrontFor(t testing.TB, here *adapter.Adapter, handlers []routes.Route, all ...routes.Route) *front {
 	t.Helper()
 	return makeFront(t, func(p *proxy.Params) { p.Handlers = here }, handlers, all...)
 }
 
-// newFrontWith is a gateway with a change to its door.
+// newFrontWith returns a gateway whose router has modified parameters.
 func newFrontWith(t testing.TB, change func(*proxy.Params), all ...routes.Route) *front {
 	t.Helper()
 	return makeFront(t, change, nil, all...)
@@ -185,7 +185,7 @@ func (f *front) table(all ...routes.Route) *routes.Table {
 	return table
 }
 
-// to is a route for everybody to upstreams.
+// to returns a public route to the upstreams.
 func to(name, path string, upstreams ...*upstream) routes.Route {
 	r := routes.Route{Name: name, Path: path}
 	r.Defaults()
@@ -207,7 +207,7 @@ type response struct {
 	body   string
 }
 
-// problem is the code of the answer's problem.
+// problem returns the error code in the response body.
 func (a response) problem() string {
 	var p web.Problem
 	if json.Unmarshal([]byte(a.body), &p) != nil {

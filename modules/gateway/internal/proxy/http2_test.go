@@ -15,7 +15,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestHTTP2ClientsGetTheSameResponses as those of HTTP/1.1, and so does the application: here, on another node, and as a service.
+// TestHTTP2ClientsGetTheSameResponses compares HTTP/2 with HTTP/1.1, as the client and the application see them. The application runs
+// locally, on another node, and as an outside service.
 func TestHTTP2ClientsGetTheSameResponses(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -59,7 +60,7 @@ func TestHTTP2ClientsGetTheSameResponses(t *testing.T) {
 					if a.Broke {
 						*a = clientView{Broke: true}
 					}
-					// Each protocol finds lengths, and says 100 Continue, by rules of its own.
+					// Each protocol has its own rules for lengths and for 100 Continue.
 					a.Length, a.Provisional = 0, slices.DeleteFunc(a.Provisional, func(p string) bool { return strings.HasPrefix(p, "100") })
 					a.Provisional = append(a.Provisional, "")
 					a.Header.Del("Content-Length")

@@ -18,26 +18,29 @@ import (
 )
 
 const (
-	// http2IdleTimeout is how long an HTTP/2 connection without calls is kept. A service announces that it closes one, so no call is lost then.
+	// http2IdleTimeout is how long an HTTP/2 connection without calls is kept. The upstream may close it earlier without losing a
+	// call, because it sends GOAWAY first.
 	http2IdleTimeout = 90 * time.Second
-	// pingAfter is the silence after which a connection is pinged. gRPC servers hang up on clients that ping more often than every 5 minutes.
+	// pingAfter is how long a connection may be silent before it is pinged. gRPC servers disconnect clients that ping more often than
+	// every 5 minutes.
 	pingAfter = 5*time.Minute + 10*time.Second
-	// tcpUserTimeout is how long a service's machine may leave bytes or TCP keep-alive probes unacknowledged.
+	// tcpUserTimeout is how long the upstream's machine may leave data or TCP keep-alive probes unacknowledged.
 	tcpUserTimeout = 20 * time.Second
-	// settingsTimeout is how long a service may take to begin HTTP/2 on a new connection.
+	// settingsTimeout is how long an upstream may take to send its SETTINGS frame on a new connection.
 	settingsTimeout = 2 * time.Second
-	// streamWindow is how much of a response the gateway holds for a client that reads slowly.
+	// streamWindow is how many bytes of a response the gateway buffers for a client that reads slowly.
 	streamWindow = 1 << 20
 )
 
-// errNoHTTP2 says that a service accepts connections, but cannot take gRPC calls on them.
+// errNoHTTP2 means that an upstream accepts connections but cannot take gRPC calls on them.
 var errNoHTTP2 = errors.New("it does not speak HTTP/2 (check the port, and whether it needs https)")
 
-// http2Pool keeps the HTTP/2 connections to services. It opens one at a time to an address, and another when all have as many streams as
-// the service allows. net/http's own pool would dial once for each waiting call, and repeat calls on the same address for a minute.
+// http2Pool holds the HTTP/2 connections to gRPC upstreams. It dials one connection at a time for each address, and adds another only
+// when all have reached the upstream's stream limit. net/http's own pool would dial once for each waiting call, and would retry calls
+// on the same address for a minute.
 type http2Pool struct {
 	dialPlain, dialTLS dialFunc
-	// ctx ends the dials.
+	// ctx is canceled by close, which aborts the running dials.
 	ctx     context.Context
 	cancel  context.CancelFunc
 	dialing sync.WaitGroup
@@ -47,10 +50,10 @@ type http2Pool struct {
 	dials map[origin]*pendingDial
 }
 
-// origin is what calls must have in common to share a connection.
+// origin is the key under which calls share connections.
 type origin struct{ scheme, host string }
 
-// pendingDial is a connection that is being opened. Err is set when done is closed.
+// pendingDial is a connection that is being opened. Read err only after done is closed.
 type pendingDial struct {
 	done chan struct{}
 	err  error
@@ -69,7 +72,7 @@ func newHTTP2Pool(dial dialFunc, roots *x509.CertPool) *http2Pool {
 	return p
 }
 
-// reserve returns a connection that has room for one call of RoundTrip.
+// reserve returns a connection on which one stream is reserved for the caller's RoundTrip.
 func (p *http2Pool) reserve(ctx context.Context, target *url.URL) (*http.ClientConn, error) {
 	key := origin{target.Scheme, target.Host}
 	for waited := 0; ; waited++ {
@@ -99,11 +102,12 @@ func (p *http2Pool) reserve(ctx context.Context, target *url.URL) (*http.ClientC
 	}
 }
 
-// maxDialsPerCall is how many new connections a call waits for that others fill, or that the service closes at once.
+// maxDialsPerCall limits how many new connections one call waits for. Other calls may fill each of them first, or the upstream may
+// close each at once.
 const maxDialsPerCall = 64
 
-// dial starts a connection or joins the one that is being opened. It returns nil if the connections are no longer those that were full.
-// The dial outlasts the call that starts it: others wait for it too.
+// dial starts a new connection, or joins the dial in progress. full lists the connections that the caller found full, and dial returns
+// nil if the pool has changed since. The dial is not canceled with the call that starts it, because other calls wait for it too.
 func (p *http2Pool) dial(ctx context.Context, key origin, address string, full []*http.ClientConn) *pendingDial {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -135,7 +139,8 @@ func (p *http2Pool) dial(ctx context.Context, key origin, address string, full [
 	return d
 }
 
-// open returns a connection on which the service has sent its settings. Until then nothing of a call is sent, so that it can go elsewhere.
+// open returns a new connection after the upstream has sent its settings. No call is sent before that, so that a call can safely go to
+// another instance if the handshake fails.
 func (p *http2Pool) open(ctx context.Context, scheme, address string) (*http.ClientConn, error) {
 	dial := p.dialPlain
 	if scheme == "https" {
@@ -151,7 +156,7 @@ func (p *http2Pool) open(ctx context.Context, scheme, address string) (*http.Cli
 		Protocols:   new(http.Protocols), IdleConnTimeout: http2IdleTimeout, DisableCompression: true, MaxResponseHeaderBytes: maxResponseHeaderBytes,
 		HTTP2: &http.HTTP2Config{SendPingTimeout: pingAfter, MaxReceiveBufferPerStream: streamWindow},
 	}
-	t.Protocols.SetUnencryptedHTTP2(true) // TLS, if any, is below
+	t.Protocols.SetUnencryptedHTTP2(true) // dial has already added TLS, if any
 	ctx, cancel := context.WithTimeout(ctx, settingsTimeout)
 	defer cancel()
 	c, err := t.NewClientConn(ctx, "http", address)
@@ -163,21 +168,23 @@ func (p *http2Pool) open(ctx context.Context, scheme, address string) (*http.Cli
 		}
 	}
 	if err != nil {
-		_ = conn.Close() // which also ends c
+		_ = conn.Close() // this also closes c
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: raw.RemoteAddr(), Err: err}
 	}
 	return c, nil
 }
 
-// checkHandshake returns when the service has begun HTTP/2 on a new connection. A ping would be cheaper, but gRPC servers hang up on frequent ones.
+// checkHandshake opens and closes a connection to see whether the upstream responds. A ping would be cheaper, but gRPC servers
+// disconnect clients that ping often.
 func (p *http2Pool) checkHandshake(ctx context.Context, target *url.URL) error {
 	c, err := p.open(ctx, target.Scheme, dialAddress(target))
 	if err == nil {
-		_ = c.Close() // it has no calls
+		_ = c.Close() // the connection has no calls
 	}
 	return err
 }
 
+// forgetClosed removes c from the pool if it is closed. net/http calls it at each change of the connection's state.
 func (p *http2Pool) forgetClosed(key origin, c *http.ClientConn) {
 	if c.Err() == nil {
 		return
@@ -190,7 +197,7 @@ func (p *http2Pool) forgetClosed(key origin, c *http.ClientConn) {
 	}
 }
 
-// close ends all connections.
+// close aborts the dials and closes all connections, including those with running calls.
 func (p *http2Pool) close() {
 	p.mu.Lock()
 	p.cancel()
@@ -202,27 +209,28 @@ func (p *http2Pool) close() {
 	p.mu.Unlock()
 	for _, conns := range all {
 		for _, c := range conns {
-			_ = c.Close() // nobody is left to tell
+			_ = c.Close() // no caller is left to receive the error
 		}
 	}
 }
 
-// settingsConn reports when net/http has applied the SETTINGS frame with which every HTTP/2 server begins, or why there is none.
+// settingsConn watches for the SETTINGS frame with which every HTTP/2 server begins. It sends nil on result once net/http has applied
+// the frame, or an error if the frame does not come.
 type settingsConn struct {
 	net.Conn
 	result   chan error
 	reported bool
-	// head has the length and the type of the first frame; seen counts the bytes that were read.
+	// head holds the length and the type of the first frame.
 	head      [4]byte
 	bytesRead int
 }
 
-// frameHeaderSize is the size of a frame without its payload.
+// frameHeaderSize is the size, in bytes, of an HTTP/2 frame without its payload.
 const frameHeaderSize = 9
 
 func (c *settingsConn) Read(p []byte) (int, error) {
 	if !c.reported && c.bytesRead >= frameHeaderSize+int(binary.BigEndian.Uint32(c.head[:])>>8) {
-		c.report(nil) // net/http reads on only when it has handled what it has
+		c.report(nil) // net/http reads again only after it has processed the frame
 	}
 	n, err := c.Conn.Read(p)
 	if c.reported {
@@ -243,18 +251,18 @@ func (c *settingsConn) report(err error) {
 	c.result <- err
 }
 
-// isUnprocessed reports whether a service has said that it did nothing of a call: by REFUSED_STREAM, or by a GOAWAY that leaves it out.
-// net/http does not export the error for the second.
+// isUnprocessed reports whether the upstream has guaranteed that it did not process a call, by REFUSED_STREAM or by a GOAWAY that
+// excludes the stream. net/http does not export the error for the second case.
 func isUnprocessed(err error) bool {
 	return resetCode(err) == http2.ErrCodeRefusedStream ||
 		err.Error() == "http2: Transport received Server's graceful shutdown GOAWAY"
 }
 
-// maxBatchSize is how many bytes may wait for the next write before Write blocks.
+// maxBatchSize is how many bytes may be pending before batchedConn.Write blocks.
 const maxBatchSize = 64 << 10
 
-// batchedConn joins the writes of concurrent calls. net/http's HTTP/2 client makes a system call for each frame, and so does
-// the service that reads them.
+// batchedConn combines the writes of concurrent calls. Without it, net/http's HTTP/2 client makes one system call for each frame, and
+// so does the upstream that reads them.
 type batchedConn struct {
 	net.Conn
 	writing sync.WaitGroup
@@ -272,7 +280,7 @@ func newBatchedConn(c net.Conn) *batchedConn {
 	return b
 }
 
-// Write returns the error of an earlier write, if there was one.
+// Write queues p for writeLoop. An error belongs to an earlier write.
 func (b *batchedConn) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -290,18 +298,18 @@ func (b *batchedConn) Write(p []byte) (int, error) {
 func (b *batchedConn) writeLoop() {
 	var batch []byte
 	for b.waitForData() {
-		runtime.Gosched() // calls that are ready to run add their frames
+		runtime.Gosched() // lets runnable calls add their frames to this batch
 		b.mu.Lock()
 		batch, b.pending = b.pending, batch[:0]
 		b.changed.Broadcast()
 		b.mu.Unlock()
 		if _, err := b.Conn.Write(batch); err != nil {
-			b.fail(err) // the reader still gets what the service has sent, and then the same error
+			b.fail(err) // Read still returns the data that has arrived, and then fails too
 		}
 	}
 }
 
-// waitForData reports whether there is something to write, and false at the end.
+// waitForData blocks until bytes are pending. It returns false once the connection has failed or is closed.
 func (b *batchedConn) waitForData() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -318,7 +326,7 @@ func (b *batchedConn) fail(err error) {
 	b.changed.Broadcast()
 }
 
-// Close drops what waits: the calls have ended, or end with the connection.
+// Close discards the pending bytes. Their calls have already ended, or end with the connection.
 func (b *batchedConn) Close() error {
 	b.fail(net.ErrClosed)
 	err := b.Conn.Close()

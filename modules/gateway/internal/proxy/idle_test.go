@@ -14,7 +14,7 @@ import (
 	"holon/modules/gateway/internal/routes"
 )
 
-// neverClosingUpstream is a service that never closes a connection, and says when the gateway has closed one.
+// neverClosingUpstream returns a service that never closes a connection, and a channel that reports when the gateway closes one.
 func neverClosingUpstream(t *testing.T, keepAlive string) (u *upstream, closed <-chan struct{}) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -44,7 +44,8 @@ func neverClosingUpstream(t *testing.T, keepAlive string) (u *upstream, closed <
 	return &upstream{Server: &httptest.Server{URL: "http://" + ln.Addr().String()}}, ended
 }
 
-// TestIdleConnectionsAreClosedFirst holds that the gateway closes first: what meets a connection that the service closes is lost.
+// TestIdleConnectionsAreClosedFirst checks that the gateway closes an idle connection before the service would. A request on a closing
+// connection is lost.
 func TestIdleConnectionsAreClosedFirst(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
@@ -62,7 +63,7 @@ func TestIdleConnectionsAreClosedFirst(t *testing.T) {
 			t.Parallel()
 			u, closed := neverClosingUpstream(t, test.says)
 			f := newFront(t, with(to("s", "/s", u), test.edit))
-			for range test.requests { // the first answer says how long the connections behind it may rest
+			for range test.requests { // the first response sets the idle timeout for later connections
 				require.Equal(t, 200, f.request("POST", "/s", "x").code)
 			}
 			select {
@@ -74,7 +75,7 @@ func TestIdleConnectionsAreClosedFirst(t *testing.T) {
 	}
 }
 
-// TestBusyServicesKeepTheirConnections holds that who is asked all the time is not dialled each time.
+// TestBusyServicesKeepTheirConnections checks that connections to a busy service are reused.
 func TestBusyServicesKeepTheirConnections(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t, func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Keep-Alive", "timeout=5") })

@@ -29,8 +29,8 @@ func toService(name, path, service string) routes.Route {
 	return with(to(name, path), func(r *routes.Route) { r.Service = service })
 }
 
-// TestLeasedServices holds that requests go to the instances that lease, as soon as a registry tells of them, and where they
-// went last while nobody tells anything.
+// TestLeasedServices checks that requests go to leased instances as soon as the registry reports them, and keep going there while it
+// reports nothing.
 func TestLeasedServices(t *testing.T) {
 	t.Parallel()
 	one, two := newUpstream(t, echo), newUpstream(t, echo)
@@ -70,7 +70,7 @@ func TestLeasedServices(t *testing.T) {
 	require.Equal(t, 503, f.request("GET", "/other", "").code)
 }
 
-// TestLeasedWeights holds that shares are by version, whoever comes and goes.
+// TestLeasedWeights checks that the weights apply to versions, whichever instances come and go.
 func TestLeasedWeights(t *testing.T) {
 	t.Parallel()
 	old, canary, gone := newUpstream(t, echo), newUpstream(t, echo), newUpstream(t, echo)
@@ -88,7 +88,7 @@ func TestLeasedWeights(t *testing.T) {
 	require.InDelta(t, 180, old.count(), 20)
 }
 
-// TestLeasesCannotReachForbiddenAddresses holds that a lease does not make a gateway ask what no service is.
+// TestLeasesCannotReachForbiddenAddresses checks that a lease cannot direct the gateway to an address that the registry forbids.
 func TestLeasesCannotReachForbiddenAddresses(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t, echo)
@@ -100,7 +100,7 @@ func TestLeasesCannotReachForbiddenAddresses(t *testing.T) {
 	require.Zero(t, u.count())
 }
 
-// TestOwnPortsAreNoUpstreams holds that a name which comes to stand for a port of the gateway's node brings nobody there.
+// TestOwnPortsAreNoUpstreams checks that the gateway does not connect to a host name that resolves to a port of its own node.
 func TestOwnPortsAreNoUpstreams(t *testing.T) {
 	t.Parallel()
 	admin, shop := newUpstream(t, echo), newUpstream(t, echo)

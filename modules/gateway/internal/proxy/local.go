@@ -14,12 +14,13 @@ import (
 	"sync/atomic"
 )
 
-// serveLocally has a handler of this process answer, and reports false where it takes no requests. The handler is given what it
-// would get on another node. It has a goroutine of its own, so that its client is told when its time is over, whatever it does.
+// serveLocally calls the handler module in this process. It returns false, without having responded, if the handler does not accept
+// the request. The handler sees the same request as it would on another node. It runs in its own goroutine, so that the client gets a
+// timeout response even if the handler ignores its context.
 func (f *forwarder) serveLocally(w *statusWriter, r *http.Request, st *requestState) bool {
 	out := f.rewriter.outgoingRequest(r, r.Header.Clone())
 	out.RequestURI = out.URL.RequestURI()
-	if u, err := url.ParseRequestURI(out.RequestURI); err == nil { // as a server reads it
+	if u, err := url.ParseRequestURI(out.RequestURI); err == nil { // parsed as a server would parse it
 		out.URL = u
 	}
 	if agent := out.Header["User-Agent"]; len(agent) == 1 && agent[0] == "" {
@@ -36,17 +37,17 @@ func (f *forwarder) serveLocally(w *statusWriter, r *http.Request, st *requestSt
 	type result struct {
 		served   bool
 		panicked any
-		// late is why the request had ended before the handler did, nil if it had not.
+		// late is the cause with which the request's context ended before the handler returned, or nil.
 		late error
 	}
 	ended := make(chan result, 1)
-	go func() { // Adapter.Wait waits for it
+	go func() { // Adapter.Wait waits for the handler
 		var res result
 		defer func() {
 			res.panicked, res.late = recover(), context.Cause(r.Context())
 			ended <- res
 		}()
-		res.served = true // unless it says otherwise: a panic is an answer too
+		res.served = true // stays true if the handler panics
 		res.served = f.service.handlerModule.handlers.ServeHere(writer, out, f.service.handlerModule.name)
 	}()
 	var err error
@@ -56,7 +57,7 @@ func (f *forwarder) serveLocally(w *statusWriter, r *http.Request, st *requestSt
 			return false
 		}
 		select {
-		case err = <-localBody.readErr: // what it has made of half a body is no answer
+		case err = <-localBody.readErr: // a response to a truncated request body must not be sent
 		default:
 			if res.panicked == nil && res.late == nil {
 				writer.finish()
@@ -72,39 +73,42 @@ func (f *forwarder) serveLocally(w *statusWriter, r *http.Request, st *requestSt
 		writer.closeHijacked()
 	}
 	if w.status = writer.detach(); w.status != 0 {
-		panic(http.ErrAbortHandler) // half an answer must not look whole
+		panic(http.ErrAbortHandler) // a truncated response must not appear complete
 	}
 	f.errors.write(w, r, err)
 	return true
 }
 
-// localWriter is what a handler of this process writes its answer to: the client's connection, for as long as somebody waits for the answer.
+// localWriter is the ResponseWriter of a handler in this process. It writes to the client until the request is abandoned, and rejects
+// writes after that. It buffers the start of a response, so that the gateway can still replace the response with an error.
 type localWriter struct {
 	forwarder *forwarder
 	request   *requestState
 	client    http.ResponseWriter
-	// header is the handler's own until the answer begins.
+	// header is the handler's own map. It is copied when the response starts.
 	header http.Header
 
 	mu     sync.Mutex
 	status int
-	// pendingHeader and unsent are the headers and the beginning of an answer that the gateway can still replace; said is nil otherwise.
+	// pendingHeader and pendingBody hold a response that has started but was not sent yet. At all other times pendingHeader is nil.
 	pendingHeader http.Header
 	pendingBody   []byte
 	detached      bool
-	// hijacked is the connection where the handler has taken it over.
+	// hijacked is the client's connection if the handler has hijacked it.
 	hijacked net.Conn
 }
 
-// maxPendingBody is how many bytes of an answer are held back until the handler flushes or returns, as net/http does on another node.
+// maxPendingBody is how many bytes of a response are buffered until the handler flushes or returns. On another node, net/http buffers
+// the same amount.
 const maxPendingBody = 2 << 10
 
-// isAbandoned reports whether nobody waits for the answer any more. A handler may see its context end before the gateway has left.
+// isAbandoned reports whether the response is no longer wanted. It checks the context too, because a handler may see its context end
+// before serveLocally has called detach. The caller holds mu.
 func (w *localWriter) isAbandoned() bool { return w.detached || w.request.in.Context().Err() != nil }
 
 func (w *localWriter) Header() http.Header { return w.header }
 
-// WriteHeader begins the answer.
+// WriteHeader sends a 1xx response at once, and buffers a final one.
 func (w *localWriter) WriteHeader(code int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -118,15 +122,15 @@ func (w *localWriter) WriteHeader(code int) {
 	w.startResponse(code)
 }
 
-// writeInterim passes an answer on that is not the last.
+// writeInterim sends a 1xx response, and then restores the gateway's own headers. The caller holds mu.
 func (w *localWriter) writeInterim(code int) {
 	w.request.idleTimer.restart()
 	if code == http.StatusContinue {
-		return // the gateway has told the client
+		return // the gateway sends its own 100 Continue
 	}
 	h := w.client.Header()
 	gatewayHeader := h.Clone()
-	defer func() { // also where there is no such status, of which net/http panics
+	defer func() { // deferred, because net/http panics on an invalid status
 		clear(h)
 		maps.Copy(h, gatewayHeader)
 	}()
@@ -134,15 +138,15 @@ func (w *localWriter) writeInterim(code int) {
 	w.client.WriteHeader(code)
 }
 
-// startResponse is called with mu held.
+// startResponse fixes the status and the headers of the response. The caller holds mu.
 func (w *localWriter) startResponse(code int) {
 	w.status, w.pendingHeader = code, w.header.Clone()
 	if w.request.upstream.isStream || code < 200 || code > 599 {
-		w.sendPending() // a stream may be silent from now on, and of an odd status net/http has something to say
+		w.sendPending() // this stops a stream's timeout, and lets net/http handle an unusual status at once
 	}
 }
 
-// sendPending gives the client what was held back. It is called with mu held.
+// sendPending sends the buffered part of the response to the client. The caller holds mu.
 func (w *localWriter) sendPending() {
 	if w.status == 0 {
 		w.startResponse(http.StatusOK)
@@ -156,17 +160,18 @@ func (w *localWriter) sendPending() {
 	w.mergeHeader(header)
 	w.client.WriteHeader(w.status)
 	if len(w.pendingBody) > 0 {
-		_, _ = w.client.Write(w.pendingBody) // it goes into a buffer: whoever flushes that gets the error
+		_, _ = w.client.Write(w.pendingBody) // the write is buffered, so an error shows at the flush
 	}
 }
 
-// canBuffer reports whether more bytes can be held back. Where net/http may refuse them, the handler has to get its error.
+// canBuffer reports whether that many further bytes may be buffered. Nothing is buffered if net/http might reject the write, because
+// the handler must receive that error.
 func (w *localWriter) canBuffer(more int) bool {
 	return w.pendingHeader != nil && len(w.pendingBody)+more <= maxPendingBody && w.pendingHeader["Content-Length"] == nil &&
 		w.status != http.StatusNoContent && w.status != http.StatusNotModified
 }
 
-// mergeHeader adds what the handler says to what the gateway has said.
+// mergeHeader adds the handler's headers to those that the gateway has set.
 func (w *localWriter) mergeHeader(header http.Header) {
 	h := w.client.Header()
 	for name, values := range header {
@@ -174,12 +179,12 @@ func (w *localWriter) mergeHeader(header http.Header) {
 		case len(values) > 0:
 			h[name] = append(h[name], values...)
 		case name == "Content-Type":
-			h[name] = nil // it wants none, and no guess either
+			h[name] = nil // the handler wants no Content-Type, not even a guessed one
 		}
 	}
 }
 
-// Write begins the answer with 200 where nothing else did.
+// Write starts the response with status 200 if it has not started yet.
 func (w *localWriter) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -199,7 +204,7 @@ func (w *localWriter) Write(p []byte) (int, error) {
 	return w.client.Write(p)
 }
 
-// FlushError sends what there is.
+// FlushError sends the buffered response and flushes the client's connection.
 func (w *localWriter) FlushError() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -212,7 +217,7 @@ func (w *localWriter) FlushError() error {
 	return http.NewResponseController(w.client).Flush()
 }
 
-// Hijack hands the client's connection over.
+// Hijack gives the client's connection to the handler.
 func (w *localWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -233,7 +238,7 @@ func (w *localWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return c, rw, err
 }
 
-// finish ends an answer whose handler has returned: one that has said nothing says 200, and trailers are known only now.
+// finish completes the response after the handler has returned. It sends 200 if the handler wrote nothing, and copies the trailers.
 func (w *localWriter) finish() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -258,16 +263,17 @@ func (w *localWriter) finish() {
 	w.detached = true
 }
 
-// closeHijacked ends the connection that the handler has taken over, which may take no notice of anything else.
+// closeHijacked closes the connection if the handler has hijacked it. Such a handler may ignore its context.
 func (w *localWriter) closeHijacked() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.hijacked != nil {
-		_ = w.hijacked.Close() // the handler may have closed it
+		_ = w.hijacked.Close() // the handler may have closed it already
 	}
 }
 
-// detach has nothing of the handler's come to the client any more, and returns the status that it has got, 0 for none.
+// detach keeps further output of the handler from reaching the client. It returns the status that the client has received, or 0 if
+// none was sent.
 func (w *localWriter) detach() (sent int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -278,11 +284,12 @@ func (w *localWriter) detach() (sent int) {
 	return w.status
 }
 
-// localRequestBody is a request's body in the hands of a handler of this process, which may still read when nobody waits for it any more.
+// localRequestBody is the request body for a handler in this process. It guards the client's body against a handler that still reads
+// after the request has ended.
 type localRequestBody struct {
 	source io.Reader
-	// readErr is told, once, when the body cannot be read to its end: the gateway answers then. Before its reader knows of it,
-	// stop has been called, so that the reader's answer is not the one.
+	// readErr receives the first error from the client's body, so that serveLocally can respond with it. Read calls detachWriter
+	// before it returns the error, so that the handler's response to a truncated body never reaches the client.
 	readErr      chan error
 	detachWriter func()
 	closed       atomic.Bool
@@ -299,12 +306,12 @@ func (b *localRequestBody) Read(p []byte) (int, error) {
 		case b.readErr <- err:
 		default:
 		}
-		err = io.ErrUnexpectedEOF // as a handler on another node sees it
+		err = io.ErrUnexpectedEOF // the error that a handler on another node would see
 	}
 	return n, err
 }
 
-// Close leaves the client's body open: the server sees to the rest of it, and ends a Read that waits.
+// Close leaves the client's body open. The server deals with its remainder, and interrupts a blocked Read.
 func (b *localRequestBody) Close() error {
 	b.closed.Store(true)
 	return nil

@@ -18,8 +18,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestResponsesAreNotMixedUp has clients ask by kept connections for answers of all kinds, of which some are not read to the end: each gets
-// its own.
+// TestResponsesAreNotMixedUp requests responses of all kinds over reused connections, and abandons some of them. Each client must get
+// its own response.
 func TestResponsesAreNotMixedUp(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -54,7 +54,7 @@ func TestResponsesAreNotMixedUp(t *testing.T) {
 			_, _ = io.WriteString(w, r.Header.Get("X-Id"))
 		},
 		"old": func(w http.ResponseWriter, r *http.Request) {
-			_, _ = io.Copy(io.Discard, r.Body) // else the system could take back what has been said
+			_, _ = io.Copy(io.Discard, r.Body) // closing with unread data would reset the connection and discard the response
 			if c, _, err := http.NewResponseController(w).Hijack(); err == nil {
 				_, _ = io.WriteString(c, "HTTP/1.0 200 OK\r\nX-Id: "+r.Header.Get("X-Id")+"\r\n\r\n"+r.Header.Get("X-Id"))
 				_ = c.Close()
@@ -117,8 +117,9 @@ func TestResponsesAreNotMixedUp(t *testing.T) {
 	require.Eventually(t, func() bool { return f.router.Services()[0].Instances[0].InFlight == 0 }, 5e9, 1e6)
 }
 
-// TestCancelOfAnotherClient is not blamed on the client that it hits. net/http's transport lends a connection again just before it hands
-// over a response without a body. If the first request is canceled in between, the second fails with the first one's error.
+// TestCancelOfAnotherClient checks that a client is not blamed for another client's cancellation. net/http's transport reuses a
+// connection just before it delivers a response without a body. If the first request is canceled in between, the second fails with the
+// first one's error.
 func TestCancelOfAnotherClient(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())

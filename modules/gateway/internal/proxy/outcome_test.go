@@ -19,7 +19,7 @@ import (
 	"holon/transport/web"
 )
 
-// deadUpstream is an upstream whose address refuses.
+// deadUpstream returns an upstream that refuses connections.
 func deadUpstream(t *testing.T) *upstream {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -32,8 +32,8 @@ func fails(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusIn
 
 func breaks(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
 
-// TestUnavailableMeansNothingDone holds that 503 is never the answer to what an instance has got, also where another one was
-// asked after it.
+// TestUnavailableMeansNothingDone checks that a request which an instance has received never gets 503, even if another instance was
+// tried afterwards.
 func TestUnavailableMeansNothingDone(t *testing.T) {
 	t.Parallel()
 	for _, h := range []http.HandlerFunc{fails, breaks} {
@@ -48,7 +48,7 @@ func TestUnavailableMeansNothingDone(t *testing.T) {
 	}
 }
 
-// TestRetriesAreCounted holds that what was not made again is no retry.
+// TestRetriesAreCounted checks that only a request that was really sent again counts as a retry.
 func TestRetriesAreCounted(t *testing.T) {
 	t.Parallel()
 	f := newFront(t, to("broke", "/broke", newUpstream(t, breaks)), to("five", "/five", newUpstream(t, fails)))
@@ -76,7 +76,7 @@ func TestEjectionLimitSpansVersions(t *testing.T) {
 	require.NotEqual(t, gateway.Closed, f.router.Services()[0].Instances[0].Breaker, "open, or half-open a second later")
 }
 
-// TestTLSFailureFailsOver holds that another instance is asked where one's certificate is not good.
+// TestTLSFailureFailsOver checks that a request goes to another instance if the first has an invalid certificate.
 func TestTLSFailureFailsOver(t *testing.T) {
 	t.Parallel()
 	secure := httptest.NewUnstartedServer(http.HandlerFunc(echo))
@@ -111,7 +111,7 @@ func TestHandshakeThatTimesOut(t *testing.T) {
 	require.True(t, failed(), "the silent instance was never chosen")
 }
 
-// TestUnrequestedUpgrade holds that an upstream that changes to another protocol by itself keeps no place.
+// TestUnrequestedUpgrade checks that a request does not stay in flight if the upstream switches protocols without being requested to.
 func TestUnrequestedUpgrade(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t, func(w http.ResponseWriter, _ *http.Request) {
@@ -128,7 +128,7 @@ func TestUnrequestedUpgrade(t *testing.T) {
 	require.Zero(t, f.router.Services()[0].Instances[0].InFlight)
 }
 
-// TestMetricsCountFinalStatus holds that metrics have the answer: not what came before it, and 101 for another protocol.
+// TestMetricsCountFinalStatus checks that metrics count the final status and not interim ones, and 101 for an upgrade.
 func TestMetricsCountFinalStatus(t *testing.T) {
 	t.Parallel()
 	early := newUpstream(t, func(w http.ResponseWriter, _ *http.Request) {
@@ -156,7 +156,7 @@ func TestMetricsCountFinalStatus(t *testing.T) {
 	require.Eventually(t, func() bool { return errors("early") == 1 && errors("talk") == 0 }, web.DefaultLimits().IdleGrace, 1e6)
 }
 
-// TestRouteCORSReplacesUpstreamCORS holds that what an upstream lets browsers do neither doubles nor widens what the route does.
+// TestRouteCORSReplacesUpstreamCORS checks that the upstream's CORS headers neither duplicate nor widen those of the route.
 func TestRouteCORSReplacesUpstreamCORS(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t, func(w http.ResponseWriter, _ *http.Request) {
@@ -170,7 +170,7 @@ func TestRouteCORSReplacesUpstreamCORS(t *testing.T) {
 	require.Empty(t, f.request("GET", "/s", "", "Origin", "https://evil.example").header["Access-Control-Allow-Origin"])
 }
 
-// TestForwardedWithAPort holds that a proxy that names ports too says who asks.
+// TestForwardedWithAPort checks that the client's address is found in an X-Forwarded-For entry with a port.
 func TestForwardedWithAPort(t *testing.T) {
 	t.Parallel()
 	trusted := proxy.TrustedProxies{netip.MustParsePrefix("192.0.2.0/24")}

@@ -45,7 +45,7 @@ func TestRequestsAreForwarded(t *testing.T) {
 	require.Equal(t, "no_route", f.request("GET", "/elsewhere", "").problem())
 }
 
-// TestOtherMethods holds that a path that a route has for other methods is one that is there.
+// TestOtherMethods checks that a path which a route serves only for other methods is not reported as missing.
 func TestOtherMethods(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t, echo)
@@ -109,7 +109,7 @@ func TestAuthorization(t *testing.T) {
 	require.Equal(t, "Bearer ada", u.last().Header.Get("Authorization"))
 }
 
-// TestFailuresHaveDistinctErrors tells no route, no instance, a broken and a late answer apart.
+// TestFailuresHaveDistinctErrors distinguishes a missing route, a missing instance, a broken response and a timeout.
 func TestFailuresHaveDistinctErrors(t *testing.T) {
 	t.Parallel()
 	wait := make(chan struct{})
@@ -147,7 +147,7 @@ func TestFailuresHaveDistinctErrors(t *testing.T) {
 	require.Equal(t, "too_large", f.request("POST", "/late", strings.Repeat("x", 11)).problem())
 }
 
-// TestRetryOnAnotherInstance is asked where the first was not reached, and once more where that does no harm.
+// TestRetryOnAnotherInstance checks failover from an unreachable instance, and one retry of a repeatable request.
 func TestRetryOnAnotherInstance(t *testing.T) {
 	t.Parallel()
 	var bad atomic.Int32
@@ -197,7 +197,7 @@ func TestRetryOnAnotherInstance(t *testing.T) {
 	require.Equal(t, "closed false", state(instances("bad")[good.URL]))
 }
 
-// TestPostsAreNotRepeated unless they carry a key that the service honours, which is for the route to say.
+// TestPostsAreNotRepeated checks that a POST is retried only if it has an Idempotency-Key and the route opts in.
 func TestPostsAreNotRepeated(t *testing.T) {
 	t.Parallel()
 	var asked atomic.Int32
@@ -267,7 +267,7 @@ func TestStreams(t *testing.T) {
 	line, err := in.ReadString('\n')
 	require.NoError(t, err)
 	require.Equal(t, "data: one\n", line)
-	<-time.After(timeout + 100*time.Millisecond) // longer than an answer may take to begin
+	<-time.After(timeout + 100*time.Millisecond) // longer than the timeout for the start of a response
 	next <- "two"
 	_, _ = in.ReadString('\n')
 	line, err = in.ReadString('\n')
@@ -333,7 +333,7 @@ func TestCORS(t *testing.T) {
 	require.Empty(t, ask("/closed", "https://a.example").Get("Access-Control-Allow-Origin"))
 }
 
-// TestReload exchanges the table while requests are under way.
+// TestReload replaces the table while requests are in flight.
 func TestReload(t *testing.T) {
 	t.Parallel()
 	hold := make(chan struct{})
@@ -379,7 +379,7 @@ func TestModuleAsAService(t *testing.T) {
 	require.Equal(t, "no_route", f.request("GET", "/bad", "").problem())
 }
 
-// TestClientThatHangsUp is nobody's failure.
+// TestClientThatHangsUp checks that a client's disconnect does not count against the instance.
 func TestClientThatHangsUp(t *testing.T) {
 	t.Parallel()
 	came := make(chan struct{}, 10)

@@ -8,7 +8,8 @@ import (
 	"holon/modules/gateway/internal/routes"
 )
 
-// TestTokenInTheAddressOfAStream: pages cannot give an EventSource or a WebSocket a header. The service sees nothing of the token.
+// TestTokenInTheAddressOfAStream covers tokens in the query, which browsers need because EventSource and WebSocket cannot set headers.
+// The token is removed from the forwarded URL.
 func TestTokenInTheAddressOfAStream(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t, func(w http.ResponseWriter, _ *http.Request) {

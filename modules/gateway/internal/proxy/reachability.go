@@ -16,19 +16,22 @@ import (
 )
 
 const (
-	// slowDialThreshold is how long a connection may take before it is looked for elsewhere, or asked for once more.
+	// slowDialThreshold is the least time after which a dial counts as slow. connect then gives up or starts a second dial.
 	slowDialThreshold = 250 * time.Millisecond
-	// maxConcurrentProbes bounds how many addresses are tried at the same time; the others wait.
+	// maxConcurrentProbes limits how many addresses are probed at once. Further probes wait.
 	maxConcurrentProbes = 256
-	// minFreezeCheckInterval is the least time between two greetings of a service that answers them.
+	// minFreezeCheckInterval is the least time between two freeze checks of an upstream that responds.
 	minFreezeCheckInterval = 5 * time.Second
 )
 
 // probeBackoff spaces the probes of an address that stays unreachable.
 var probeBackoff = wake.Backoff{Min: time.Second, Max: 10 * time.Second}
 
-// addrMonitor know of addresses whether connections to them can be made. Who cannot be reached is asked last, and tried beside the
-// requests until it can: no client waits for a machine that is gone.
+// addrMonitor dials upstream addresses, and tracks which of them accept connections. An unreachable address is picked last, and is
+// probed in the background until it recovers, so that clients do not wait for a machine that is gone.
+//
+// Unlike check.Checker, it sends nothing to an address that works. It probes only an address that is new or has failed, with backoff,
+// and the dials of requests count as probes too.
 type addrMonitor struct {
 	dialer *net.Dialer
 	log    *slog.Logger
@@ -37,33 +40,33 @@ type addrMonitor struct {
 
 	mu    sync.Mutex
 	addrs map[string]*upstreamAddr
-	// ctx is nil before start.
+	// ctx is nil before start, and is canceled by close.
 	ctx    context.Context
 	cancel context.CancelFunc
 	group  sync.WaitGroup
 }
 
-// upstreamAddr is the way to one address.
+// upstreamAddr is the state of one upstream address. All services of a connPool that use the address share it.
 type upstreamAddr struct {
 	address string
-	// unreachable says that no connection could be made last, or that nobody has tried yet.
+	// unreachable is true if the last dial failed or was slow, or if the first probe has not finished.
 	unreachable atomic.Bool
-	// frozen says that connections are made, but that the service says nothing on them.
+	// frozen is true if the upstream accepts connections but sends nothing on them.
 	frozen atomic.Bool
-	// loggedUnreachable says that operators know of it.
+	// loggedUnreachable is true if the last log message about the address reported it as unreachable.
 	loggedUnreachable atomic.Bool
-	// lastDialDuration is how long the last connection took to make.
+	// lastDialDuration is how long the last successful dial took, in nanoseconds.
 	lastDialDuration atomic.Int64
 
 	// fastTransport sends the requests of the fast path, and keeps their idle connections.
 	fastTransport *http1.Transport
 
-	// refs counts who may send requests there. It is guarded by the lock of lines, as are the others.
+	// refs counts the snapshots of services that use the address. addrMonitor.mu guards this field and the following ones.
 	refs int
-	// probeTimer is when it is tried again, nil where it is not; rest how long the last wait was.
+	// probeTimer is not nil while a probe is scheduled or running. failedProbes counts the probes that have failed in a row.
 	probeTimer   *time.Timer
 	failedProbes int
-	// checkingFrozen says that checkFrozen is at work; greeted is when it last ended.
+	// checkingFrozen is true while checkFrozen runs, and frozenCheckedAt is when its last check ended.
 	checkingFrozen  bool
 	frozenCheckedAt time.Time
 }
@@ -72,7 +75,7 @@ func newAddrMonitor(d *net.Dialer, log *slog.Logger) *addrMonitor {
 	return &addrMonitor{dialer: d, log: log, probeSlots: make(chan struct{}, maxConcurrentProbes), addrs: make(map[string]*upstreamAddr)}
 }
 
-// start begins to try addresses. Before, nobody may know yet which of them are forbidden.
+// start begins probing. Nothing is probed earlier, because the dialer's Control may not yet have the list of forbidden addresses.
 func (m *addrMonitor) start() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -82,7 +85,8 @@ func (m *addrMonitor) start() {
 	}
 }
 
-// probeNew has an address tried of which nothing is known. Until that has an answer, others are better. It is called with mu held.
+// probeNew schedules the first probe of an address, and treats the address as unreachable until the probe succeeds. The caller holds
+// mu.
 func (m *addrMonitor) probeNew(addr *upstreamAddr) {
 	if m.isRunning() {
 		addr.unreachable.Store(true)
@@ -92,7 +96,7 @@ func (m *addrMonitor) probeNew(addr *upstreamAddr) {
 
 func (m *addrMonitor) isRunning() bool { return m.ctx != nil && m.ctx.Err() == nil }
 
-// acquire returns the line to an address, which is kept until leave.
+// acquire returns the shared state of an address. The caller must call release when it no longer uses the address.
 func (m *addrMonitor) acquire(address string) *upstreamAddr {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -113,6 +117,7 @@ func (m *addrMonitor) acquire(address string) *upstreamAddr {
 	return addr
 }
 
+// release undoes one acquire. After the last one, it stops probing the address and closes the idle connections of its fast path.
 func (m *addrMonitor) release(addr *upstreamAddr) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -126,7 +131,7 @@ func (m *addrMonitor) release(addr *upstreamAddr) {
 	}
 }
 
-// scheduleProbe has an address tried after a while that has failed a request.
+// scheduleProbe probes an address after delay, unless a probe is already scheduled.
 func (m *addrMonitor) scheduleProbe(addr *upstreamAddr, delay time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -135,12 +140,12 @@ func (m *addrMonitor) scheduleProbe(addr *upstreamAddr, delay time.Duration) {
 	}
 }
 
-// startProbeTimer is called with mu held.
+// startProbeTimer schedules a probe unconditionally. The caller holds mu.
 func (m *addrMonitor) startProbeTimer(addr *upstreamAddr, delay time.Duration) {
 	addr.probeTimer = time.AfterFunc(delay, func() { m.probe(addr) })
 }
 
-// probe finds out whether a connection can be made, and goes on until one can.
+// probe dials an address once, and schedules another probe if the dial fails.
 func (m *addrMonitor) probe(addr *upstreamAddr) {
 	m.mu.Lock()
 	wanted := m.isRunning() && addr.refs > 0
@@ -160,7 +165,7 @@ func (m *addrMonitor) probe(addr *upstreamAddr) {
 	conn, err := m.connect(m.ctx, "tcp", addr.address, addr, func() bool { addr.unreachable.Store(true); return false })
 	<-m.probeSlots
 	if err == nil {
-		_ = conn.Close() // it was only to be seen
+		_ = conn.Close() // only the dial mattered
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -174,8 +179,9 @@ func (m *addrMonitor) probe(addr *upstreamAddr) {
 	}
 }
 
-// checkFrozen finds out in the background whether a service is slow or frozen. The kernel of a frozen process still accepts connections and
-// acknowledges bytes. Greet waits for the service to speak on a new connection, and the address is chosen last for as long as that times out.
+// checkFrozen checks in the background whether a slow upstream is frozen. A dial cannot show that, because the kernel of a frozen
+// process still accepts connections and acknowledges data. handshake therefore waits for the upstream to send something on a new
+// connection. While that times out, the check is repeated and the address is picked last.
 func (m *addrMonitor) checkFrozen(addr *upstreamAddr, handshake func(context.Context) error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -199,23 +205,23 @@ func (m *addrMonitor) checkFrozen(addr *upstreamAddr, handshake func(context.Con
 	})
 }
 
-// dial makes a connection for a request. It gives up early where somebody else can be asked.
+// dial opens a connection for a request. It abandons a slow dial if the request has another instance to try.
 func (m *addrMonitor) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	m.mu.Lock()
 	addr := m.addrs[address]
 	m.mu.Unlock()
 	st, ok := ctx.Value(requestStateKey{}).(*requestState)
-	if addr == nil || !ok { // its route is just gone
+	if addr == nil || !ok { // the address has just been removed from its route
 		return m.dialer.DialContext(ctx, network, address)
 	}
 	return m.connect(ctx, network, address, addr, st.upstream.hasUntried.Load)
 }
 
-// errSlowDial says that another instance is asked, because this one lets wait.
+// errSlowDial means that a slow dial was abandoned in favor of another instance.
 var errSlowDial = &net.OpError{Op: "dial", Net: "tcp", Err: os.ErrDeadlineExceeded}
 
-// connect makes a connection, and notes whether one can be made. When it takes long, leave says whether to give up; otherwise it is
-// asked for once more beside the first time, because what asks may have been lost.
+// connect dials an address and records the result. If the dial is slow, connect calls giveUp. If that returns false, connect starts a
+// second dial in parallel, because the first SYN packet may have been lost.
 func (m *addrMonitor) connect(ctx context.Context, network, address string, addr *upstreamAddr, giveUp func() bool) (net.Conn, error) {
 	type dialResult struct {
 		conn net.Conn
@@ -234,7 +240,7 @@ func (m *addrMonitor) connect(ctx context.Context, network, address string, addr
 		close(results)
 		for d := range results {
 			if d.err == nil {
-				_ = d.conn.Close() // the other one was quicker
+				_ = d.conn.Close() // the other dial won, or the result is no longer wanted
 			}
 		}
 	}()
@@ -251,7 +257,7 @@ func (m *addrMonitor) connect(ctx context.Context, network, address string, addr
 			if d.err == nil {
 				addr.lastDialDuration.Store(int64(time.Since(began)))
 			}
-			if ctx.Err() == nil { // else it is not known
+			if ctx.Err() == nil { // a canceled dial proves nothing about the address
 				m.recordResult(addr, d.err)
 			}
 			return d.conn, d.err
@@ -266,7 +272,7 @@ func (m *addrMonitor) connect(ctx context.Context, network, address string, addr
 	}
 }
 
-// recordResult notes whether an address was reached, and says so where that is news.
+// recordResult records whether an address was reached, schedules a probe if it was not, and logs each change.
 func (m *addrMonitor) recordResult(addr *upstreamAddr, err error) {
 	if err == nil && addr.frozen.Load() {
 		return
@@ -276,7 +282,7 @@ func (m *addrMonitor) recordResult(addr *upstreamAddr, err error) {
 		m.scheduleProbe(addr, 0)
 	}
 	if errors.Is(err, errSlowDial) || addr.loggedUnreachable.Swap(err != nil) == (err != nil) {
-		return // of one that is slow it is found out at once
+		return // a slow dial is not logged, because the probe that follows decides
 	}
 	if err != nil {
 		m.log.Warn("upstream cannot be reached, so it is chosen last", "addr", addr.address, "err", err)
@@ -285,7 +291,7 @@ func (m *addrMonitor) recordResult(addr *upstreamAddr, err error) {
 	m.log.Info("upstream can be reached again", "addr", addr.address)
 }
 
-// close returns when nothing is tried any more.
+// close stops all probes and waits for them, and closes the idle connections of the fast path.
 func (m *addrMonitor) close() {
 	m.mu.Lock()
 	if m.cancel != nil {

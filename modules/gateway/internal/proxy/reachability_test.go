@@ -17,8 +17,8 @@ import (
 	"holon/modules/registry"
 )
 
-// silentUpstream is an address where nobody answers whoever wants to connect, as that of a machine that has gone: a socket's queue of
-// connections is full. Wake has it answer.
+// silentUpstream returns an address that does not respond to connection attempts, like a machine that is gone. It fills a socket's
+// accept queue. After wake, the address accepts connections.
 func silentUpstream(t *testing.T) (u *upstream, wake func()) {
 	t.Helper()
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
@@ -48,7 +48,7 @@ func silentUpstream(t *testing.T) (u *upstream, wake func()) {
 	}
 }
 
-// instanceAt is what the gateway knows of an instance of its first route.
+// instanceAt returns the gateway's state of an instance of its first route.
 func (f *front) instanceAt(u *upstream) gateway.Instance {
 	for _, i := range f.router.Services()[0].Instances {
 		if i.Address == u.URL {
@@ -58,7 +58,7 @@ func (f *front) instanceAt(u *upstream) gateway.Instance {
 	return gateway.Instance{}
 }
 
-// TestSilentInstancesDelayNoRequest holds that who has gone is found out beside the requests, and is back by itself.
+// TestSilentInstancesDelayNoRequest checks that background probes detect both the loss and the return of an instance.
 func TestSilentInstancesDelayNoRequest(t *testing.T) {
 	t.Parallel()
 	one, wake := silentUpstream(t)
@@ -83,7 +83,7 @@ func TestSilentInstancesDelayNoRequest(t *testing.T) {
 	require.Eventually(t, func() bool { return !f.instanceAt(one).Away }, 30*time.Second, time.Millisecond)
 }
 
-// TestInstanceThatFallsSilent holds that the first request which finds out goes to another instance before it has waited long.
+// TestInstanceThatFallsSilent checks that the first request to a silent instance fails over quickly.
 func TestInstanceThatFallsSilent(t *testing.T) {
 	t.Parallel()
 	gone, _ := silentUpstream(t)
@@ -96,7 +96,7 @@ func TestInstanceThatFallsSilent(t *testing.T) {
 	require.Equal(t, 10, good.count())
 }
 
-// TestAllInstancesSilent holds that an answer comes soon also where all are silent.
+// TestAllInstancesSilent checks that the client gets an error quickly even if all instances are silent.
 func TestAllInstancesSilent(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -112,7 +112,7 @@ func TestAllInstancesSilent(t *testing.T) {
 	require.Contains(t, got.body, "connection attempt timed out")
 }
 
-// TestForbiddenAddressesAreNotTried holds that nothing is tried where Control refuses.
+// TestForbiddenAddressesAreNotTried checks that an address which Control refuses is not probed.
 func TestForbiddenAddressesAreNotTried(t *testing.T) {
 	t.Parallel()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")

@@ -10,7 +10,7 @@ import (
 	"holon/modules/gateway/internal/routes"
 )
 
-// refreshURLPattern finds the address in a header such as "5; url=/next".
+// refreshURLPattern finds the URL in a Refresh header such as "5; url=/next".
 var refreshURLPattern = regexp.MustCompile(`(?i)^[\d.\s]*[;,]\s*(?:url\s*=\s*)?['"]?([^'"]*)`)
 
 // redirectRewriter translates the URLs in the headers of one response from the upstream's view to the client's.
@@ -26,7 +26,7 @@ type redirectRewriter struct {
 	forwardedPrefix string
 }
 
-// rewriteHeaders translates the addresses in a response's headers from the service's view to the client's.
+// rewriteHeaders rewrites Location, Content-Location and Refresh, unless the route keeps redirects as they are.
 func (rr redirectRewriter) rewriteHeaders(header http.Header) {
 	if rr.route.KeepRedirects {
 		return
@@ -43,8 +43,8 @@ func (rr redirectRewriter) rewriteHeaders(header http.Header) {
 	}
 }
 
-// rewriteURL returns the gateway's path for an address of the service. Other hosts, relative paths and paths that are already
-// the gateway's stay as they are.
+// rewriteURL returns the gateway's path for a URL that points at the upstream. URLs of other hosts, relative paths, and paths that are
+// already the gateway's stay unchanged.
 func (rr redirectRewriter) rewriteURL(address string) string {
 	path, suffix := address, ""
 	if i := strings.IndexAny(address, "?#"); i >= 0 {
@@ -65,18 +65,19 @@ func (rr redirectRewriter) rewriteURL(address string) string {
 		if !absolute {
 			return address
 		}
-		outer, inner = "", "" // no path of this route leads there, but one of another may
+		outer, inner = "", "" // this route does not cover the path, but another route may
 	} else if absolute && rr.hasPublicPrefix(path) {
 		outer = ""
 	}
 	path = cmp.Or(outer+path[len(inner):], "/")
 	if strings.HasPrefix(path, "//") || strings.HasPrefix(path, `/\`) || strings.HasPrefix(path, "/\t") {
-		path = "/." + path // a browser would take it for another host
+		path = "/." + path // otherwise a browser would read the start of the path as a host
 	}
 	return path + suffix
 }
 
-// isUpstreamHost reports whether a URL names an instance of the service, and not the gateway. The scheme is "" in a URL such as //host/path.
+// isUpstreamHost reports whether host is an instance of the service, and not the gateway itself. scheme is "" for a URL such as
+// //host/path.
 func (rr redirectRewriter) isUpstreamHost(scheme, host string) bool {
 	upstream := rr.upstream
 	if upstream == nil || rr.route.ToHandler || scheme != "" && scheme != "http" && scheme != "https" {
@@ -86,13 +87,13 @@ func (rr redirectRewriter) isUpstreamHost(scheme, host string) bool {
 	if strings.EqualFold(host, withoutDefaultPort(cmp.Or(scheme, upstream.Scheme), rr.in.Host)) {
 		return false
 	}
-	// With keep_host, nginx and Apache join the client's host name to their own port.
+	// With keep_host, nginx and Apache combine the client's host name with their own port.
 	if named := (&url.URL{Host: host}); rr.route.KeepHost && named.Port() == upstream.Port() {
 		if strings.EqualFold(named.Hostname(), (&url.URL{Host: rr.in.Host}).Hostname()) {
 			return true
 		}
 	}
-	// A service that heeds X-Forwarded-Proto writes the client's scheme before its own host.
+	// An upstream that honors X-Forwarded-Proto puts the client's scheme before its own host.
 	matches := func(upstream *url.URL) bool {
 		return strings.EqualFold(host, withoutDefaultPort(upstream.Scheme, upstream.Host))
 	}
@@ -104,21 +105,23 @@ func (rr redirectRewriter) isUpstreamHost(scheme, host string) bool {
 	return matches(upstream)
 }
 
-// hasPublicPrefix reports whether the service has put the route's prefix before a path itself, as those do that heed X-Forwarded-Prefix or
-// know their public address.
+// hasPublicPrefix reports whether the upstream has already put the route's public prefix before path. Upstreams do that if they honor
+// X-Forwarded-Prefix or are configured with their public URL.
 func (rr redirectRewriter) hasPublicPrefix(path string) bool {
 	outer, inner := rr.prefixes()
 	for _, prefix := range [...]string{outer, rr.forwardedPrefix} {
 		if prefix == "" || !hasPathPrefix(path, prefix) || hasPathPrefix(path, inner) && len(inner) >= len(prefix) {
 			continue
 		}
-		return !hasPathPrefix(rr.upstreamPath(), prefix) || hasPathPrefix(path[len(prefix):], prefix) // the service's own paths may begin like it
+		// the upstream's own paths may start with the same prefix
+		return !hasPathPrefix(rr.upstreamPath(), prefix) || hasPathPrefix(path[len(prefix):], prefix)
 	}
 	return false
 }
 
-// isGatewayPath reports whether a path without a host is meant for the gateway, as when an API sends the browser to a page of another route.
-// A path below the one that the service was asked for is the service's own, and so is one with the beginning that the route has added.
+// isGatewayPath reports whether a path without a host is meant for the gateway, as when an API redirects the browser to a page of
+// another route. A path belongs to the upstream if it is below the requested path, or if the route adds a prefix on the upstream's
+// side.
 func (rr redirectRewriter) isGatewayPath(path string) bool {
 	if _, inner := rr.prefixes(); inner != "" || strings.HasPrefix(path, rr.upstreamPath()+"/") {
 		return false
@@ -127,18 +130,18 @@ func (rr redirectRewriter) isGatewayPath(path string) bool {
 	return table.HasMatch(http.MethodGet, rr.in.Host, path) || table.HasMatch(rr.in.Method, rr.in.Host, path)
 }
 
-// upstreamPath returns the path that the service was asked for.
+// upstreamPath returns the path of the request that the upstream received.
 func (rr redirectRewriter) upstreamPath() string {
 	return basePath(rr.upstream) + rr.route.UpstreamPath(rr.in.URL)
 }
 
-// prefixes returns how the paths of the route begin for the client, and for the service.
+// prefixes returns the route's path prefix as the client sees it (outer) and as the upstream sees it (inner).
 func (rr redirectRewriter) prefixes() (outer, inner string) {
 	outer, inner = rr.route.Prefixes(rr.in.URL)
 	return outer, basePath(rr.upstream) + inner
 }
 
-// hasPathPrefix reports whether a path begins with the segments of a prefix.
+// hasPathPrefix reports whether path starts with prefix and the match ends at a segment boundary.
 func hasPathPrefix(path, prefix string) bool {
 	rest, ok := strings.CutPrefix(path, prefix)
 	return ok && (rest == "" || rest[0] == '/')

@@ -19,7 +19,7 @@ import (
 	"holon/modules/gateway/internal/routes"
 )
 
-// cannedServer is a service that answers each request with the same bytes and hangs up.
+// cannedServer responds to each request with the same bytes, and closes the connection.
 type cannedServer struct {
 	net.Listener
 	mu       sync.Mutex
@@ -60,10 +60,10 @@ func (r *cannedServer) serve(c net.Conn) {
 	r.mu.Unlock()
 	_, _ = io.WriteString(c, says)
 	_ = c.(*net.TCPConn).CloseWrite()
-	_, _ = io.Copy(io.Discard, c) // else the system could take back what has been said
+	_, _ = io.Copy(io.Discard, c) // closing with unread data would reset the connection and discard the response
 }
 
-// receivedResponse is an answer as a client has it: provisional ones, the head, the body, what came behind it, and whether it broke off.
+// receivedResponse is a response as the client received it: interim responses, headers, body, trailers, and whether it was truncated.
 type receivedResponse struct {
 	early   []int
 	code    int
@@ -73,7 +73,7 @@ type receivedResponse struct {
 	broke   bool
 }
 
-// rawResponse asks on a connection of its own.
+// rawResponse sends a request on a new connection.
 func (f *front) rawResponse(t *testing.T, method, path string) (h receivedResponse) {
 	t.Helper()
 	c, err := net.Dial("tcp", f.addr)
@@ -107,19 +107,21 @@ func (f *front) rawResponse(t *testing.T, method, path string) (h receivedRespon
 	}
 }
 
-// FuzzResponses: whatever bytes a service answers with, a client gets the same of them by a wire and by net/http's proxy.
+// FuzzResponses has a service respond with arbitrary bytes. The client must get the same response from the fast path and from
+// httputil.ReverseProxy.
 func FuzzResponses(f *testing.F) {
 	for _, text := range responseSeeds() {
 		f.Add(text, false)
 		f.Add(text, true)
 	}
-	log.SetOutput(io.Discard) // net/http writes down what comes unasked
+	log.SetOutput(io.Discard) // net/http logs unrequested responses
 	f.Cleanup(func() { log.SetOutput(os.Stderr) })
 	r := newCannedServer(f)
 	to := func(name string, edit func(*routes.Route)) routes.Route {
 		return with(to(name, "/"+name, &upstream{Server: &httptest.Server{URL: "http://" + r.Addr().String()}}), edit)
 	}
-	// net/http may use a connection once more before it sees what came on it unasked, and then answers 502. So it keeps none here.
+	// net/http may reuse a connection before it notices unrequested bytes on it, which gives 502. So this route keeps no idle
+	// connections.
 	g := newFront(f, to("wire", func(*routes.Route) {}), to("proxy", func(r *routes.Route) { r.Streams, r.IdleTimeout = true, 0 }))
 	f.Fuzz(func(t *testing.T, text string, head bool) {
 		r.mu.Lock()

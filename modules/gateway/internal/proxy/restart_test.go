@@ -13,7 +13,7 @@ import (
 	"holon/transport/adapter"
 )
 
-// TestRequestsWaitWhileAHandlerRestarts never tells the gateway that the module is back.
+// TestRequestsWaitWhileAHandlerRestarts checks that waiting requests find the restarted handler, although the gateway is not notified.
 func TestRequestsWaitWhileAHandlerRestarts(t *testing.T) {
 	t.Parallel()
 	elsewhere := func(last bool) func(*testing.T, *shop) (*front, *adapter.Adapter) {
@@ -45,7 +45,7 @@ func TestRequestsWaitWhileAHandlerRestarts(t *testing.T) {
 				for _, body := range bodies {
 					go func() { answers <- f.request("POST", "/shop/echo", body) }()
 				}
-				<-time.After(100 * time.Millisecond) // the gap is the subject
+				<-time.After(100 * time.Millisecond) // the test is about this gap
 				require.NoError(t, a.Register("shop", s, ""))
 				a.Serve("shop")
 				var echoed []string

@@ -21,7 +21,7 @@ import (
 	"holon/transport/contract"
 )
 
-// mutableTokens are tokens that change.
+// mutableTokens is an authenticator whose tokens the test can change.
 type mutableTokens struct {
 	mu    sync.Mutex
 	known tokens
@@ -33,7 +33,7 @@ func (s *mutableTokens) Authenticate(ctx context.Context, token string) (contrac
 	return s.known.Authenticate(ctx, token)
 }
 
-// endlessApp is an application whose requests go on until somebody ends them; over is told of each.
+// endlessApp returns an application whose requests run until they are canceled. It reports the end of each on over.
 func endlessApp(over chan<- string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch kind := r.URL.Path[strings.LastIndex(r.URL.Path, "/")+1:]; kind {
@@ -50,15 +50,15 @@ func endlessApp(over chan<- string) http.Handler {
 				return
 			}
 			_, _ = io.WriteString(c, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\nbegun\n")
-			_, _ = io.Copy(io.Discard, rw) // it takes notice of nothing but its connection
+			_, _ = io.Copy(io.Discard, rw) // ignores the context, and ends only with its connection
 			_ = c.Close()
 			over <- kind
 		}
 	})
 }
 
-// TestRevokedAccessEndsRequests holds that what goes on ends when its caller may not ask any more: streams, answers that have not begun, and
-// connections that have become another protocol, of services outside and of handlers here and on other nodes.
+// TestRevokedAccessEndsRequests checks that running requests end when the caller loses access. It covers streams, responses that have
+// not begun and upgraded connections, for outside services and for local and remote handler modules.
 func TestRevokedAccessEndsRequests(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -113,7 +113,7 @@ func TestRevokedAccessEndsRequests(t *testing.T) {
 	s.known["chief"] = contract.Principal{Subject: "u2"}
 	s.mu.Unlock()
 	for _, v := range visits {
-		rest, _ := io.ReadAll(v.in) // a connection that breaks is what is wanted
+		rest, _ := io.ReadAll(v.in) // the connection is expected to break
 		path, kind, _ := strings.Cut(v.what, " ")
 		switch {
 		case kind != "silent":

@@ -28,7 +28,8 @@ type rewriter struct {
 	traced bool
 }
 
-// outgoingRequest is the request as httputil.ReverseProxy would send it, without its body. It gets the headers, which are those of r.
+// outgoingRequest returns the request that httputil.ReverseProxy would send for r, without a body. header is r.Header or a copy of it,
+// and is modified in place.
 func (rw *rewriter) outgoingRequest(r *http.Request, header http.Header) *http.Request {
 	out := *r
 	target := *r.URL
@@ -38,12 +39,12 @@ func (rw *rewriter) outgoingRequest(r *http.Request, header http.Header) *http.R
 	return &out
 }
 
-// rewrite makes the request that is sent on.
+// rewrite sets the path, the host and the gateway's headers on the outgoing request.
 func (rw *rewriter) rewrite(p *httputil.ProxyRequest) {
 	c, out := rw.route, p.Out
 	st := requestStateFrom(p.In.Context())
 	routes.SetPath(out.URL, c.UpstreamPath(p.In.URL))
-	out.URL.RawQuery = p.In.URL.RawQuery // as it is: its upstream knows what it means
+	out.URL.RawQuery = p.In.URL.RawQuery // passed on unparsed, because only the upstream defines its meaning
 	out.Host = ""
 	if c.KeepHost || c.ToHandler {
 		out.Host = p.In.Host
@@ -52,9 +53,9 @@ func (rw *rewriter) rewrite(p *httputil.ProxyRequest) {
 		adapter.Streams(out.Header)
 	}
 	out.Trailer = nil
-	out.Header.Del("Expect") // the gateway has told the client to continue
+	out.Header.Del("Expect") // the gateway sends its own 100 Continue
 	if values := p.In.Header["Forwarded"]; values != nil {
-		out.Header["Forwarded"] = values // pass_headers has let it through, and ReverseProxy has removed it
+		out.Header["Forwarded"] = values // pass_headers has allowed it, but ReverseProxy has removed it
 	}
 	rw.trusted.setForwardedHeaders(p.In, out.Header, c.Strip)
 	if prefix := out.Header["X-Forwarded-Prefix"]; prefix != nil {
@@ -70,12 +71,13 @@ func (rw *rewriter) rewrite(p *httputil.ProxyRequest) {
 	adapter.Introduce(out.Header, st.principal)
 	rw.propagateTrace(p.In.Context(), out.Header)
 	if _, named := out.Header["User-Agent"]; !named {
-		out.Header.Set("User-Agent", "") // else the transport would give its own
+		out.Header.Set("User-Agent", "") // otherwise the transport would add its own
 	}
 }
 
-// propagateTrace joins the upstream to the request's trace. Where nobody here keeps spans, a service outside gets what the client has sent, or
-// nothing: one that keeps them would take ids of ours for a trace that nobody wants.
+// propagateTrace sets the trace headers, so that the upstream joins the request's trace. If this process records no spans, an outside
+// service receives the client's trace headers or none. The gateway's own IDs would mark the trace as not sampled, and the service
+// would drop its spans.
 func (rw *rewriter) propagateTrace(ctx context.Context, out http.Header) {
 	if !rw.traced && !rw.route.ToHandler && len(out["Traceparent"]) == 1 && trace.SpanContextFromContext(ctx).IsRemote() {
 		return
@@ -87,36 +89,36 @@ func (rw *rewriter) propagateTrace(ctx context.Context, out http.Header) {
 	}
 }
 
-// dropGatewayHeaders removes the headers of a response that only the gateway may set.
+// dropGatewayHeaders removes from an upstream's response the headers that only the gateway may set.
 func (rw *rewriter) dropGatewayHeaders(header http.Header) {
 	header.Del(web.RequestIDHeader)
 	for name := range header {
-		// What browsers may is said once.
+		// If the route has a CORS policy, that policy replaces the upstream's.
 		if strings.HasPrefix(name, holonHeaderPrefix) || len(rw.route.CORS.Origins) > 0 && strings.HasPrefix(name, "Access-Control-") {
 			delete(header, name)
 		}
 	}
 }
 
-// isLoop reports whether a request has passed this route before.
+// isLoop reports whether the Via header shows that r has already passed through this route of this gateway.
 func (rw *rewriter) isLoop(r *http.Request) bool {
 	return slices.ContainsFunc(r.Header["Via"], func(line string) bool { return strings.Contains(line, rw.via.receivedBy) })
 }
 
-// viaEntry is a route's entry in Via: without the protocol by which a request came, and with each.
+// viaEntry is a route's entry in the Via header. http1 and http2 are the complete entries for each protocol of the client.
 type viaEntry struct{ receivedBy, http1, http2 string }
 
-// newPseudonym names a gateway in Via, where its address is nobody's business.
+// newPseudonym returns a random name for this gateway in the Via header, which must not reveal its address.
 func newPseudonym() string { return fmt.Sprintf("%s%08x", adapter.Gateway, rand.Uint32()) }
 
-// newViaEntry is what a route adds to Via (RFC 9110, 7.6.3). It names the route too: a service may well ask this gateway for something
-// else with the headers that it got, and only what comes to the same route again goes in a circle.
+// newViaEntry returns the entry that a route adds to Via (RFC 9110, section 7.6.3). The entry includes the route's name, because a
+// service may call another route of this gateway with the headers that it received. Only a return to the same route is a loop.
 func newViaEntry(route, pseudonym string) viaEntry {
 	receivedBy := " " + route + pseudonym
 	return viaEntry{receivedBy: receivedBy, http1: "1.1" + receivedBy, http2: "2" + receivedBy}
 }
 
-// forRequest returns the entry for a request.
+// forRequest returns the entry for the protocol of r.
 func (v viaEntry) forRequest(r *http.Request) string {
 	if r.ProtoMajor == 2 {
 		return v.http2
@@ -124,7 +126,8 @@ func (v viaEntry) forRequest(r *http.Request) string {
 	return v.http1
 }
 
-// withUpstreamURL addresses a request to an upstream, whose path goes before that of the request.
+// withUpstreamURL returns a copy of req that is addressed to the upstream. The path of the upstream's URL is put before the request's
+// path.
 func withUpstreamURL(req *http.Request, upstream *url.URL) *http.Request {
 	out, target := *req, *req.URL
 	target.Scheme, target.Host = upstream.Scheme, upstream.Host
@@ -135,7 +138,7 @@ func withUpstreamURL(req *http.Request, upstream *url.URL) *http.Request {
 	return &out
 }
 
-// basePath returns the path of an upstream's URL. At is nil for a handler of this process.
+// basePath returns the path of an upstream's URL, without a trailing slash. upstream is nil for a handler in this process.
 func basePath(upstream *url.URL) string {
 	if upstream == nil {
 		return ""
@@ -143,7 +146,7 @@ func basePath(upstream *url.URL) string {
 	return strings.TrimSuffix(upstream.EscapedPath(), "/")
 }
 
-// withoutDefaultPort returns a host as browsers send it. Some services compare or sign the Host header.
+// withoutDefaultPort removes the scheme's default port from host, as browsers do. Some services compare or sign the Host header.
 func withoutDefaultPort(scheme, host string) string {
 	if scheme == "https" {
 		return strings.TrimSuffix(host, ":443")

@@ -15,7 +15,7 @@ import (
 	"holon/modules/registry"
 )
 
-// TestCustomCertificateAuthorities holds that services may have certificates of those, and no others of unknown authorities.
+// TestCustomCertificateAuthorities checks that certificates from the configured authorities are accepted, and others are not.
 func TestCustomCertificateAuthorities(t *testing.T) {
 	t.Parallel()
 	secure := httptest.NewUnstartedServer(http.HandlerFunc(echo))
@@ -43,11 +43,11 @@ func TestCustomCertificateAuthorities(t *testing.T) {
 	}
 }
 
-// TestSecureInstanceComesLate holds that a request is made again by TLS where no instance wanted that when it came.
+// TestSecureInstanceComesLate checks that a retry uses TLS for an instance that was added after the request began on the fast path.
 func TestSecureInstanceComesLate(t *testing.T) {
 	t.Parallel()
 	secure := httptest.NewUnstartedServer(http.HandlerFunc(echo))
-	secure.Config.ErrorLog = log.New(io.Discard, "", 0) // some connections are only tried
+	secure.Config.ErrorLog = log.New(io.Discard, "", 0) // probes close their connections without a handshake
 	secure.StartTLS()
 	t.Cleanup(secure.Close)
 	own := x509.NewCertPool()

@@ -20,7 +20,7 @@ import (
 	"holon/transport/web"
 )
 
-// Params are what a door needs.
+// Params are the dependencies of a Router.
 type Params struct {
 	Auth           web.Authenticator
 	Admission      Admission
@@ -28,48 +28,50 @@ type Params struct {
 	Log            *slog.Logger
 	// ServeModule serves a request on the public routes of a module.
 	ServeModule func(w http.ResponseWriter, r *http.Request, module string)
-	// OnRouteRemoved is told of passages that are no more; it may be nil.
+	// OnRouteRemoved is called for each route that a new table no longer has. It may be nil.
 	OnRouteRemoved func(*web.ProxyRoute)
-	// Handlers are those of this node, nil for none; Versions are theirs, by module.
+	// Handlers runs the handler modules of this node, and may be nil. Versions maps each of those modules to its version.
 	Handlers *adapter.Adapter
 	Versions map[string]string
-	// PeerAuth opens connections to other nodes; nil asks them for no proof.
+	// PeerAuth authenticates connections to other nodes. If it is nil, they are not authenticated.
 	PeerAuth *trust.PeerAuth
-	// Control is that of a net.Dialer which refuses this node's own ports; nil refuses none.
+	// Control refuses connections to this node's own ports. If it is nil, no port is refused.
 	Control Control
-	// Roots are the authorities whose certificates services may have; nil is those of the system.
+	// Roots are the certificate authorities that are trusted for upstreams. If it is nil, the system's are used.
 	Roots *x509.CertPool
-	// Guards are the canary guards of this node; nil where nobody else looks at them.
+	// Guards are the canary guards of this node. If it is nil, the router creates its own.
 	Guards *balance.Guards
-	// Traced says that this process keeps spans of requests.
+	// Traced is true if this process records spans of requests.
 	Traced bool
 }
 
-// Router is all routes to services outside. Its table is exchanged as a whole: requests under way go on by the old one.
+// Router holds the gateway's route table and the handler of each route. Load replaces the table atomically, and requests in flight
+// finish with the old one.
 type Router struct {
 	params Params
-	// pseudonym is this gateway's in Via.
+	// pseudonym is this gateway's name in the Via header.
 	pseudonym string
-	// staticPool goes to upstreams that the configuration names, outward to services that lease, whose addresses are somebody else's
-	// word.
+	// staticPool connects to the upstreams in the configuration. leasedPool connects to instances that hold a lease in the registry.
+	// Their addresses come from the services themselves, so that pool checks them more strictly.
 	staticPool, leasedPool *connPool
 	leases                 leasedTargets
 	healthChecks           healthChecks
-	// nodePools go to handlers on other nodes; places are where those are. Both are by module.
+	// nodePools connect to handler modules on other nodes, and moduleInstances lists those nodes. The key of both maps is the module.
 	nodePools       map[string]*connPool
 	moduleInstances map[string][]routes.Target
 	bufferedBytes   atomic.Int64
 
-	mu    sync.Mutex // held while a table is exchanged
+	mu    sync.Mutex // guards leases, healthChecks and both maps, and serializes changes of state
 	state atomic.Pointer[routerState]
 }
 
-// routerState is one table with what serves it.
+// routerState is a route table with the handler and the service of each route, in the table's order. It is immutable once it is
+// published. The service is nil for a route to a module's public routes.
 type routerState struct {
 	table       *routes.Table
 	proxyRoutes []*web.ProxyRoute
 	services    []*Service
-	// indexByName has the place of each route, by its name.
+	// indexByName maps a route's name to its index in the slices.
 	indexByName map[string]int
 }
 
@@ -78,7 +80,7 @@ func (s *routerState) add(p *web.ProxyRoute, service *Service) {
 	s.proxyRoutes, s.services = append(s.proxyRoutes, p), append(s.services, service)
 }
 
-// New returns a door without routes.
+// New returns a router without routes.
 func New(p Params) *Router {
 	if p.Guards == nil {
 		p.Guards = balance.NewGuards(p.Log)
@@ -92,10 +94,10 @@ func New(p Params) *Router {
 	return rt
 }
 
-// Table is the table by which requests go at this moment.
+// Table returns the current route table.
 func (rt *Router) Table() *routes.Table { return rt.state.Load().table }
 
-// Find returns what serves a request, nil where no route of the table takes it.
+// Find returns the route that serves r, or nil if no route matches.
 func (rt *Router) Find(r *http.Request) *web.ProxyRoute {
 	s := rt.state.Load()
 	if c := s.table.Find(r); c != nil {
@@ -104,14 +106,15 @@ func (rt *Router) Find(r *http.Request) *web.ProxyRoute {
 	return nil
 }
 
-// Start begins to try which upstreams can be reached and to check them, now that Control knows what is forbidden. Close ends it.
+// Start begins the reachability probes and health checks, which run until Close. Call it only when Params.Control has the list of
+// forbidden ports.
 func (rt *Router) Start() {
 	rt.healthChecks.checker.Start(context.Background())
 	rt.staticPool.monitor.start()
 	rt.leasedPool.monitor.start()
 }
 
-// Close ends the connections to upstreams that are not in use.
+// Close stops the probes and health checks, and closes the idle HTTP/1.1 connections and all HTTP/2 connections.
 func (rt *Router) Close() {
 	rt.healthChecks.checker.Stop()
 	rt.staticPool.close()
@@ -123,7 +126,7 @@ func (rt *Router) Close() {
 	}
 }
 
-// Load exchanges the table. What is known of instances stays where a route's upstreams are the same.
+// Load replaces the route table and returns the differences. A route whose upstreams are unchanged keeps the state of its instances.
 func (rt *Router) Load(table *routes.Table) routes.Diff {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
@@ -169,7 +172,7 @@ func (rt *Router) Load(table *routes.Table) routes.Diff {
 	return routes.Compare(before.table, table)
 }
 
-// sameUpstreams reports whether two routes ask the same instances.
+// sameUpstreams reports whether two routes lead to the same instances.
 func sameUpstreams(a, b *routes.Compiled) bool {
 	return a.ToModule == b.ToModule && a.ToHandler == b.ToHandler && reflect.DeepEqual([]any{a.Service, a.Upstreams}, []any{b.Service, b.Upstreams})
 }
@@ -191,7 +194,7 @@ func (rt *Router) newService(c *routes.Compiled) *Service {
 	return s
 }
 
-// newProxyRoute makes what serves a route.
+// newProxyRoute builds the handler of a route. s is nil for a route to a module's public routes.
 func (rt *Router) newProxyRoute(c *routes.Compiled, s *Service) *web.ProxyRoute {
 	p := &web.ProxyRoute{Name: c.Name, Timeout: c.Timeout, Streams: c.Streams, Upgrades: c.Upgrade, MaxBody: int64(c.MaxBody), Vital: c.Priority == routes.PriorityCritical, CORS: corsPolicy(c),
 		Token: s == nil || c.Auth != routes.AuthNone || c.ForwardToken, Module: c.ToHandler, Owner: c.Service, GRPC: c.GRPC}
@@ -210,7 +213,7 @@ func (rt *Router) newProxyRoute(c *routes.Compiled, s *Service) *web.ProxyRoute 
 	return p
 }
 
-// corsPolicy is what pages of other origins may on a route, nil where its service says so itself.
+// corsPolicy returns the route's CORS policy, or nil if the route leaves CORS to its upstream.
 func corsPolicy(c *routes.Compiled) *web.CORS {
 	policy := c.CORS.Web()
 	if policy != nil && len(policy.Methods) == 0 {
@@ -240,7 +243,7 @@ func (rt *Router) refresh(affected func(*routes.Compiled) bool) {
 	}
 }
 
-// ApplyLeaseChanges takes what a registry tells of instances.
+// ApplyLeaseChanges updates the instances of leased services with changes from the registry.
 func (rt *Router) ApplyLeaseChanges(changes []registry.Change) {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
@@ -248,12 +251,12 @@ func (rt *Router) ApplyLeaseChanges(changes []registry.Change) {
 	rt.refresh(func(c *routes.Compiled) bool { return c.Leased() && slices.Contains(services, c.Service) })
 }
 
-// HasLeasedRoutes reports whether a route goes to a service that leases.
+// HasLeasedRoutes reports whether any route gets its instances from leases in the registry.
 func (rt *Router) HasLeasedRoutes() bool {
 	return slices.ContainsFunc(rt.Table().Routes(), (*routes.Compiled).Leased)
 }
 
-// SetModuleInstances says where a handler that has become a module runs on other nodes.
+// SetModuleInstances sets the other nodes on which a handler module runs.
 func (rt *Router) SetModuleInstances(module string, targets []routes.Target) {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
@@ -263,13 +266,14 @@ func (rt *Router) SetModuleInstances(module string, targets []routes.Target) {
 	}
 }
 
-// onHealthChange takes what a check has found.
+// onHealthChange records the result of a health check. If an upstream starts or stops failing, it updates the routes that use the
+// upstream.
 func (rt *Router) onHealthChange(key checkKey, _ struct{}, h check.Health) {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
 	previous, watched := rt.healthChecks.health[key]
 	if !watched {
-		return // no route has it any more
+		return // the last route with this check was removed
 	}
 	rt.healthChecks.health[key] = h
 	switch {
@@ -283,18 +287,18 @@ func (rt *Router) onHealthChange(key checkKey, _ struct{}, h check.Health) {
 	rt.refresh(func(c *routes.Compiled) bool { return slices.Contains(rt.healthChecks.routes[key], c) })
 }
 
-// ServiceState is a route's service as people see it.
+// ServiceState describes a route's service for status output and metrics.
 type ServiceState struct {
 	Route string `json:"route"`
-	// Retried counts requests that were made again, Ejected how often an instance was left alone.
+	// Retried counts the requests that were retried, and Ejected counts the ejections of instances.
 	Retried   uint64             `json:"retried"`
 	Ejected   uint64             `json:"ejected"`
 	Instances []gateway.Instance `json:"instances"`
-	// Why says why there is no instance.
+	// Why is the reason if Instances is empty.
 	Why string `json:"why,omitempty"`
 }
 
-// Services are those of the routes that have one outside.
+// Services returns the state of each route that has a service, which excludes routes to a module's public routes.
 func (rt *Router) Services() []ServiceState {
 	out := []ServiceState{}
 	for _, s := range rt.state.Load().services {
@@ -309,8 +313,8 @@ func (rt *Router) Services() []ServiceState {
 	return out
 }
 
-// Loads returns how many requests went to each node by the routes of modules that are handlers, by route. Those that stayed in this process
-// are not among them.
+// Loads returns, for each route to a handler module, how many requests went to each other node. Requests that were served in this
+// process are not counted.
 func (rt *Router) Loads() map[string][]balance.Load {
 	out := make(map[string][]balance.Load)
 	for _, s := range rt.state.Load().services {

@@ -17,31 +17,31 @@ import (
 	"holon/transport/status"
 )
 
-// holonHeaderPrefix begins the names of headers by which a gateway speaks to upstreams; clients cannot.
+// holonHeaderPrefix starts the names of the headers that only a gateway may send to an upstream.
 const holonHeaderPrefix = adapter.Ours
 
-// endToEndHeaders are headers that a client may not have dropped on the way by naming them in Connection.
+// endToEndHeaders are the headers that a client must not name in Connection, which would make a proxy remove them.
 var endToEndHeaders = map[string]bool{
 	"Authorization": true, "Cookie": true, "Host": true, "Content-Length": true, "Content-Type": true, "Idempotency-Key": true,
 	"X-Request-Id": true, "Forwarded": true, "Traceparent": true, "Tracestate": true, "Origin": true,
 }
 
-// sanitizer decides what of a request may reach the service of one route.
+// sanitizer checks the requests of one route. It rejects or removes whatever could mislead the upstream.
 type sanitizer struct {
 	route   *routes.Compiled
 	table   func() *routes.Table
 	trusted TrustedProxies
 	log     *slog.Logger
-	// loggedHeaders has the names of the removed headers that the log has mentioned, count how many.
+	// loggedHeaders is the set of removed header names that have been logged, and loggedCount is its size.
 	loggedHeaders sync.Map
 	loggedCount   atomic.Int32
 }
 
-// maxLoggedHeaders bounds how many names of removed headers a route logs: clients can invent them.
+// maxLoggedHeaders limits how many names of removed headers a route logs, because clients can invent any number of them.
 const maxLoggedHeaders = 16
 
-// sanitize refuses a request that its upstream could read in another way than this gateway, and takes out of it what only a
-// gateway may say.
+// sanitize rejects a request that the upstream could interpret differently from the gateway, and removes the headers that only a
+// gateway may set.
 func (s *sanitizer) sanitize(r *http.Request) error {
 	if r.Method == http.MethodConnect || r.Method == http.MethodTrace {
 		return status.New(status.Malformed, "", "%s is not passed on", r.Method)
@@ -67,13 +67,13 @@ func (s *sanitizer) sanitize(r *http.Request) error {
 			}
 		}
 	}
-	r.Trailer = nil // nobody has looked at what comes behind a body
+	r.Trailer = nil // trailers would bypass these checks
 	delete(r.Header, "Trailer")
 	return nil
 }
 
-// classifyHeader is routes.KindOf within one request. A trusted proxy may set a header of any name, such as Remote-Groups, and leave the
-// client's Remote_Groups beside it.
+// classifyHeader is routes.ClassifyHeader with one more rule for requests from a trusted proxy. Such a proxy may set any header, such
+// as Remote-Groups, and pass on a client's look-alike, such as Remote_Groups. The look-alike then counts as a proxy header.
 func (s *sanitizer) classifyHeader(r *http.Request, name string) routes.HeaderKind {
 	kind := routes.ClassifyHeader(name)
 	if kind == routes.OrdinaryHeader && len(s.trusted) > 0 && r.Header[routes.ResembledHeader(name)] != nil && s.trusted.contains(parseRemoteAddr(r.RemoteAddr)) {
@@ -82,8 +82,8 @@ func (s *sanitizer) classifyHeader(r *http.Request, name string) routes.HeaderKi
 	return kind
 }
 
-// filterHeader passes, removes or refuses a header that a service might believe. What a client means is refused, so that it is not lost
-// unnoticed. What proxies add is removed, so that their requests work.
+// filterHeader passes, removes or rejects a header that the upstream might trust. A header that the client set on purpose is rejected,
+// so that it is not lost unnoticed. A header that proxies add is removed, so that requests through those proxies still work.
 func (s *sanitizer) filterHeader(r *http.Request, name string, kind routes.HeaderKind) error {
 	switch c := s.route; {
 	case kind == routes.ReservedHeader, c.ToModule: // a module's typed routes ignore these headers
@@ -100,7 +100,8 @@ func (s *sanitizer) filterHeader(r *http.Request, name string, kind routes.Heade
 	return nil
 }
 
-// checkMethodOverride lets a header replace POST by a method that the client could also have sent to this route.
+// checkMethodOverride accepts a method override header only if the route passes it, and it replaces POST with a method that the client
+// could have sent to this route directly.
 func (s *sanitizer) checkMethodOverride(r *http.Request, name string) error {
 	several := len(effectiveMethods(r)) > 2
 	for _, value := range r.Header[name] {
@@ -122,7 +123,7 @@ func (s *sanitizer) checkMethodOverride(r *http.Request, name string) error {
 	return nil
 }
 
-// effectiveMethods returns the methods that a service may run for a request: its own, and those of its overrides.
+// effectiveMethods returns the methods that an upstream might apply for r: the request's own, and those in its override headers.
 func effectiveMethods(r *http.Request) []string {
 	methods := []string{r.Method}
 	for name, values := range r.Header {
@@ -143,7 +144,7 @@ func (s *sanitizer) refusedHeaderError(name, why string) error {
 		With(status.DetailHint, "leave the header out, or "+s.passHeaderHint(name))
 }
 
-// passHeaderHint says how to let a header through.
+// passHeaderHint returns advice on which setting lets the header through.
 func (s *sanitizer) passHeaderHint(name string) string {
 	if s.route.Implicit {
 		return "add " + name + " to PassHeaders of module " + s.route.Service
@@ -151,7 +152,7 @@ func (s *sanitizer) passHeaderHint(name string) string {
 	return "add " + name + " to pass_headers of route " + s.route.Name
 }
 
-// logRemoved tells the operator of a removed header, once.
+// logRemoved logs the first removal of each header name.
 func (s *sanitizer) logRemoved(ctx context.Context, name string) {
 	if _, logged := s.loggedHeaders.Load(name); logged || s.loggedCount.Load() >= maxLoggedHeaders {
 		return
@@ -163,8 +164,9 @@ func (s *sanitizer) logRemoved(ctx context.Context, name string) {
 	}
 }
 
-// sanitizeUpgrade decides on an offer to change to another protocol, which a server may pass over (RFC 9110, 7.8): clients that would
-// like HTTP/2 make one with each first request, and are answered by HTTP/1.1. Who offers a WebSocket can do nothing without one.
+// sanitizeUpgrade checks a request to switch protocols. It removes a request for a protocol that is not allowed, which RFC 9110,
+// section 7.8 permits: some clients offer HTTP/2 with each first request, and accept a response in HTTP/1.1. A WebSocket client cannot
+// fall back, so it gets an error on a route without upgrades.
 func sanitizeUpgrade(r *http.Request, c *routes.Compiled) error {
 	protocols := r.Header.Get("Upgrade")
 	requestsUpgrade := httpguts.HeaderValuesContainsToken(r.Header["Connection"], "upgrade")
@@ -190,8 +192,8 @@ func sanitizeUpgrade(r *http.Request, c *routes.Compiled) error {
 	return nil
 }
 
-// allowedUpgrade returns the first of the offered protocols that may be passed on, "" for none: WebSocket, or any for a handler of ours
-// that says so. HTTP itself never is: requests would follow that nobody has looked at.
+// allowedUpgrade returns the first offered protocol that may be passed on, or "". WebSocket is allowed, and with anyProtocol so are
+// others. HTTP itself and TLS never are, because they would carry further requests that the gateway has not checked.
 func allowedUpgrade(values []string, anyProtocol bool) string {
 	for _, line := range values {
 		for p := range strings.SplitSeq(line, ",") {
@@ -205,7 +207,7 @@ func allowedUpgrade(values []string, anyProtocol bool) string {
 	return ""
 }
 
-// isUnambiguousPath reports whether all servers see the same segments in an escaped path, as they do in nearly all.
+// isUnambiguousPath reports whether all servers split an escaped path into the same segments. That is true for nearly all paths.
 func isUnambiguousPath(path string) bool {
 	if strings.ContainsAny(path, `\;`) || strings.Contains(path, "//") {
 		return false
@@ -222,8 +224,8 @@ func isUnambiguousPath(path string) bool {
 	}
 }
 
-// checkAmbiguousPath refuses a path in which a server may see other segments than the gateway, unless the route allows that. No route allows a
-// path that could climb out of it.
+// checkAmbiguousPath rejects a path that a server might split into other segments than the gateway does, unless the route allows such
+// paths. A path that could escape from the route's prefix is always rejected.
 func checkAmbiguousPath(path string, c *routes.Compiled) error {
 	if isUnambiguousPath(path) {
 		return nil
@@ -265,13 +267,14 @@ func ambiguousPathError(part, setting string, c *routes.Compiled) error {
 	return err.With(status.DetailHint, "if the service expects it, set "+setting+": true for route "+c.Name)
 }
 
-// checkRouteBypass refuses a path that the service may read as one of another route, if that route would not admit the client.
+// checkRouteBypass rejects a path that the upstream might interpret as a path of another route, if that route would not admit the
+// caller.
 func (s *sanitizer) checkRouteBypass(r *http.Request, principal contract.Principal) error {
 	path, c := routes.RequestPath(r.URL), s.route
 	if isUnambiguousPath(path) {
 		return nil
 	}
-	interpretations, _ := routes.PathInterpretations(path) // clean has refused a path with too many
+	interpretations, _ := routes.PathInterpretations(path) // sanitize has already rejected a path with too many
 	methods := effectiveMethods(r)
 	for _, interpretation := range interpretations {
 		for _, method := range methods {
@@ -287,7 +290,7 @@ func (s *sanitizer) checkRouteBypass(r *http.Request, principal contract.Princip
 	return nil
 }
 
-// sameService reports whether two routes are known to reach one service.
+// sameService reports whether two routes name the same service or share an upstream host.
 func sameService(a, b *routes.Compiled) bool {
 	return a.Service != "" && a.Service == b.Service || slices.ContainsFunc(a.StaticTargets(), func(x routes.Target) bool {
 		return slices.ContainsFunc(b.StaticTargets(), func(y routes.Target) bool { return x.URL.Host == y.URL.Host })

@@ -23,7 +23,7 @@ import (
 	"holon/transport/web"
 )
 
-// mirror tells in its body what it got, and sends the query as headers.
+// mirror describes the request in its response body, and returns the query parameters as headers.
 func mirror(w http.ResponseWriter, r *http.Request) {
 	for name, values := range r.URL.Query() {
 		w.Header().Set(name, strings.ReplaceAll(values[0], "SELF", r.Host))
@@ -38,7 +38,7 @@ type routeClient struct {
 	transport *http.Transport
 }
 
-// forEachPlacement runs a test for each way to a service or a handler, whose route is that of /shop/.
+// forEachPlacement runs a test for each way in which the route /shop/ can reach a service or a handler module.
 func forEachPlacement(t *testing.T, edit func(*routes.Route), test func(*testing.T, routeClient)) {
 	t.Helper()
 	service := func(t *testing.T, streams bool) *front {

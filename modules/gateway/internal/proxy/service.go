@@ -23,40 +23,42 @@ import (
 	"holon/transport/trust"
 )
 
-// Service is the instances that serve a route, with what is known of each. It is safe for concurrent use.
+// Service holds the instances that serve one route, with their load and health. It is safe for concurrent use. Requests read an
+// immutable snapshot, which update replaces.
 type Service struct {
 	name      string
 	keepAlive *keepAlivePolicy
 	log       *slog.Logger
 	budget    balance.Budget
 
-	// handlerModule is there for a module that is a handler.
+	// handlerModule is nil unless the route leads to a handler module.
 	handlerModule *handlerModule
 
 	retries, ejections atomic.Uint64
 
-	// group counts the instances of all versions: each may stand for another.
+	// group makes the limit on ejections apply across all versions, because any version can take the requests of another.
 	group balance.Group
-	mu    sync.Mutex // held while the members change
-	// nextAddrs are those of the members that are being made.
+	mu    sync.Mutex // serializes updates, and guards nextAddrs and guard
+	// nextAddrs are the addresses of the snapshot that update is building.
 	nextAddrs map[string]*upstreamAddr
-	// guard is that of the members that are made next, nil for none.
+	// guard is the canary guard for the next snapshot. It may be nil.
 	guard    *balance.Guard
 	snapshot atomic.Pointer[instanceSnapshot]
 }
 
-// handlerModule is a module that is a handler: it may run in this process, and on other nodes.
+// handlerModule describes a module that was made from an http.Handler. It may run in this process, on other nodes, or both.
 type handlerModule struct {
-	// version is that of the handler in this process.
+	// version is the version of the module in this process.
 	name, version string
 	handlers      *adapter.Adapter
-	// peerAuth has other nodes believe who asks; nil where nobody wants proof.
+	// peerAuth signs the principal for other nodes. It is nil if nodes do not authenticate each other.
 	peerAuth *trust.PeerAuth
-	// drainingTransport is for instances that are chosen last: what meets a connection that is being closed may have run.
+	// drainingTransport opens a new connection for each request to a draining instance. If the instance closed a reused connection,
+	// the gateway could not tell whether the handler had run.
 	drainingTransport *http.Transport
 }
 
-// localInstanceID is the handler of this process among the targets.
+// localInstanceID is the target ID that stands for the handler in this process.
 const localInstanceID = "here"
 
 // newService returns the service of a route without instances.
@@ -66,8 +68,8 @@ func newService(name string, p *connPool, log *slog.Logger) *Service {
 	return s
 }
 
-// pick chooses an instance: a version by its share, then the less busy of two. Where a version has none left, the others
-// are asked, and ejected instances at the very last. The URL is nil for none.
+// pick chooses an instance that is not in tried: first a version by its weight, then the less busy of two instances. If that version
+// has none left, it tries the other versions, and ejected instances last. The URL is nil if there is no instance.
 func (s *Service) pick(repeatable bool, tried []*balance.Entry) (balance.Attempt, *url.URL) {
 	m := s.snapshot.Load()
 	if m.guard == nil {
@@ -82,13 +84,12 @@ func (s *Service) pick(repeatable bool, tried []*balance.Entry) (balance.Attempt
 		if target := m.urls[a.Instance().ID]; target != nil {
 			return a, target
 		}
-		a.Done(balance.Unknown) // the members are changing
+		a.Done(balance.Unknown) // an update has just added or removed the instance
 		tried = append(slices.Clip(tried), a.Entry)
 	}
 }
 
-// update exchanges the instances for those of the targets that the route chooses. What is known of one stays as long as it is
-// among them.
+// update replaces the service's instances with the targets that the route selects from all. An instance that stays keeps its state.
 func (s *Service) update(r *routes.Compiled, all []routes.Target) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -122,7 +123,7 @@ func (s *Service) update(r *routes.Compiled, all []routes.Target) {
 		if set == nil {
 			set = s.newSet(share.Version)
 		}
-		set.Update(instancesByVersion[share.Version]) // they were made just now, and can be read
+		set.Update(instancesByVersion[share.Version]) // cannot fail: the strings come from Instance.String
 		next.versions = append(next.versions, balance.Share{Version: share.Version, Weight: share.Weight, Set: set})
 		if share.Weight > 0 {
 			next.eligibleCount += len(instancesByVersion[share.Version])
@@ -141,16 +142,18 @@ func (s *Service) update(r *routes.Compiled, all []routes.Target) {
 	close(before.replaced)
 }
 
+// newSet returns an empty set for the instances of one version.
 func (s *Service) newSet(version string) *balance.Set {
 	versionFunc := func(balance.Instance) string { return version }
 	return balance.NewSet(balance.Params{Factory: noEndpoint, Group: &s.group, Away: s.unreachableFlag, Version: versionFunc, Ejected: func(in balance.Instance, duration time.Duration) {
 		s.ejections.Add(1)
 		s.log.Warn("upstream ejected, because requests to it failed", "route", s.name, "addr", in.Addr, "for", duration)
-		s.scheduleProbe(in.Addr, duration/2) // no client is to find out that it has gone meanwhile
+		s.scheduleProbe(in.Addr, duration/2) // so that a probe, not a client's request, finds out if the instance is gone
 	}})
 }
 
-// unreachableFlag is called while the members change.
+// unreachableFlag returns the flag that the address monitor keeps for an instance, or nil. The sets call it during update, which holds
+// mu.
 func (s *Service) unreachableFlag(in balance.Instance) *atomic.Bool {
 	if addr := s.nextAddrs[in.Addr]; addr != nil {
 		return &addr.unreachable
@@ -158,10 +161,10 @@ func (s *Service) unreachableFlag(in balance.Instance) *atomic.Bool {
 	return nil
 }
 
-// noEndpoint is for a set that only chooses.
+// noEndpoint is the factory for sets that only pick instances. The proxy opens its own connections.
 func noEndpoint(string) (endpoint.Endpoint, io.Closer, error) { return nil, nil, nil }
 
-// setGuard gives the service another guard, or none for nil. The next update puts it to work.
+// setGuard replaces the canary guard, which takes effect with the next update. g may be nil.
 func (s *Service) setGuard(g *balance.Guard) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -173,7 +176,8 @@ func (s *Service) setGuard(g *balance.Guard) {
 	}
 }
 
-// acquireAddrs takes the ways to targets.
+// acquireAddrs registers the targets with the address monitor, and returns their addresses by host. It returns nil for a handler
+// module, whose nodes are not monitored here.
 func (s *Service) acquireAddrs(targets []routes.Target) map[string]*upstreamAddr {
 	monitor := s.keepAlive.pool.monitor
 	if monitor == nil {
@@ -188,7 +192,7 @@ func (s *Service) acquireAddrs(targets []routes.Target) map[string]*upstreamAddr
 	return addrs
 }
 
-// dialAddress is the address that net/http dials for a URL with a port.
+// dialAddress returns the address that net/http dials for a URL with a port.
 func dialAddress(target *url.URL) string {
 	if address, err := httpguts.PunycodeHostPort(target.Host); err == nil {
 		return address
@@ -196,14 +200,14 @@ func dialAddress(target *url.URL) string {
 	return target.Host
 }
 
-// releaseAddrs gives back what members have taken.
+// releaseAddrs undoes acquireAddrs for a snapshot.
 func (s *Service) releaseAddrs(m *instanceSnapshot) {
 	for _, addr := range m.addrs {
 		s.keepAlive.pool.monitor.release(addr)
 	}
 }
 
-// close ends that instances are tried for a service that no route has any more. Requests under way go on.
+// close detaches a service that no route uses any more from its guard and from the address monitor. Requests in flight continue.
 func (s *Service) close() {
 	s.setGuard(nil)
 	s.mu.Lock()
@@ -211,27 +215,28 @@ func (s *Service) close() {
 	s.releaseAddrs(s.snapshot.Load())
 }
 
-// scheduleProbe has an instance tried beside the requests after a while, because one has failed: it may have gone.
+// scheduleProbe has the address monitor probe a host after a delay. Call it when a request to the host has failed.
 func (s *Service) scheduleProbe(host string, after time.Duration) {
 	if addr := s.snapshot.Load().addrs[host]; addr != nil {
 		s.keepAlive.pool.monitor.scheduleProbe(addr, after)
 	}
 }
 
-// checkFrozen has a gRPC instance checked that has let a call wait.
+// checkFrozen starts a freeze check of a gRPC instance that was slow to respond.
 func (s *Service) checkFrozen(target *url.URL) {
 	if addr, p := s.snapshot.Load().addrs[target.Host], s.keepAlive.pool; addr != nil {
 		p.monitor.checkFrozen(addr, func(ctx context.Context) error { return p.http2.checkHandshake(ctx, target) })
 	}
 }
 
-// prefersLocal reports whether requests are for this process: it takes them, and it is well or nobody else is.
+// prefersLocal reports whether a request should go to the handler in this process. That is so if the handler is running, and either it
+// is healthy or no remote instance is.
 func (s *Service) prefersLocal() bool {
 	live, healthy := s.localState()
 	return live && (healthy || !s.hasHealthyRemote())
 }
 
-// localState reports whether this process takes requests that go by the route, and whether it is well.
+// localState reports whether the handler in this process serves the route, and whether it is healthy.
 func (s *Service) localState() (live, healthy bool) {
 	if s.handlerModule == nil || s.handlerModule.handlers == nil || !s.snapshot.Load().includesLocal {
 		return false, false
@@ -239,18 +244,18 @@ func (s *Service) localState() (live, healthy bool) {
 	return s.handlerModule.handlers.Serves(s.handlerModule.name)
 }
 
-// servesLocally reports whether this process could be asked, well or not.
+// servesLocally reports whether the handler in this process serves the route, healthy or not.
 func (s *Service) servesLocally() bool {
 	live, _ := s.localState()
 	return live
 }
 
-// hasHealthyRemote reports whether another node would be chosen gladly.
+// hasHealthyRemote reports whether an instance on another node is neither draining nor ejected.
 func (s *Service) hasHealthyRemote() bool {
 	return s.snapshot.Load().anyServing(func(st balance.State) bool { return !st.Instance.Draining && st.Until.IsZero() })
 }
 
-// Instances returns what is known of each instance.
+// Instances returns the state of each instance, for status output.
 func (s *Service) Instances() []gateway.Instance {
 	now, m := time.Now(), s.snapshot.Load()
 	out := s.localInstance()
@@ -263,7 +268,7 @@ func (s *Service) Instances() []gateway.Instance {
 	return out
 }
 
-// localInstance is this process as an instance, where it takes requests.
+// localInstance returns the state of the handler in this process, or nil if it does not serve the route.
 func (s *Service) localInstance() []gateway.Instance {
 	live, healthy := s.localState()
 	if !live {
@@ -283,35 +288,35 @@ func breakerState(s balance.State, now time.Time) gateway.Breaker {
 	}
 }
 
-// noInstanceReason says why there is no instance.
+// noInstanceReason explains why the service has no instance.
 func (s *Service) noInstanceReason() string {
 	return cmp.Or(s.snapshot.Load().emptyReason, reasonNoInstance)
 }
 
 const reasonNoInstance = "it has no instance"
 
-// instanceSnapshot are the instances of one moment.
+// instanceSnapshot is the immutable list of a service's instances at one moment.
 type instanceSnapshot struct {
 	versions []balance.Share
 	// replaced is closed when the service has a newer snapshot.
 	replaced chan struct{}
-	// guard chooses among the shares, which are those of the versions. Both are nil on a route without a guard.
+	// guard picks among the versions. It is nil on a route without a canary guard.
 	guard *balance.Guard
-	// urls is where instances are, by their ID.
+	// urls maps the ID of each instance to its URL.
 	urls map[string]*url.URL
-	// eligibleCount counts those that requests may go to.
+	// eligibleCount is the number of instances whose version has a weight above 0.
 	eligibleCount int
-	// includesLocal says that the handler of this process is one that the route chooses.
+	// includesLocal is true if the route selects the version of the handler in this process.
 	includesLocal bool
-	// addrs are the ways to them, by their addresses; none to nodes.
+	// addrs maps the host of each instance to its monitored address. It is nil for a handler module.
 	addrs map[string]*upstreamAddr
-	// allPlaintext says that none of them wants TLS.
+	// allPlaintext is true if the instances belong to an outside service and none of them uses TLS.
 	allPlaintext bool
-	// emptyReason says why there is none, where the reason is not that there is none at all.
+	// emptyReason explains why the route cannot use any instance. It is "" if there is one, or if an outside service has none at all.
 	emptyReason string
 }
 
-// pick is that of a service without a guard.
+// pick implements Service.pick for a route without a guard.
 func (m *instanceSnapshot) pick(repeatable bool, tried []*balance.Entry) (*balance.Entry, *url.URL) {
 	var sum int
 	for _, v := range m.versions {
@@ -330,7 +335,8 @@ func (m *instanceSnapshot) pick(repeatable bool, tried []*balance.Entry) (*balan
 			if v.Weight == 0 {
 				continue
 			}
-			if e := pick(v.Set, repeatable, tried); e != nil && m.urls[e.Instance().ID] != nil { // else it has gone this moment
+			// without a URL, an update has just added or removed the instance
+			if e := pick(v.Set, repeatable, tried); e != nil && m.urls[e.Instance().ID] != nil {
 				return e, m.urls[e.Instance().ID]
 			} else if e != nil {
 				e.Done(balance.Unknown)
@@ -340,7 +346,7 @@ func (m *instanceSnapshot) pick(repeatable bool, tried []*balance.Entry) (*balan
 	return nil, nil
 }
 
-// address is where an instance is, as far as it is still among the members.
+// address returns the URL of an instance, or only its host and port if the instance is not in this snapshot.
 func (m *instanceSnapshot) address(in balance.Instance) string {
 	if at := m.urls[in.ID]; at != nil {
 		return at.String()
@@ -355,6 +361,7 @@ func (m *instanceSnapshot) anyServing(match func(balance.State) bool) bool {
 	})
 }
 
+// versionSet returns the set of a version, or nil.
 func (m *instanceSnapshot) versionSet(name string) *balance.Set {
 	for _, v := range m.versions {
 		if v.Version == name {

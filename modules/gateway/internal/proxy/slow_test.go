@@ -17,7 +17,7 @@ import (
 	"holon/transport/web"
 )
 
-// drip sends pieces at a pace until the other side has had enough.
+// drip writes pieces slowly, until it has written all or a write fails.
 func drip(w io.Writer, piece string, times int) {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
@@ -29,8 +29,8 @@ func drip(w io.Writer, piece string, times int) {
 	}
 }
 
-// TestSlowUploadsDoNotCountAgainstUpstream holds that a client that sends slowly says nothing about its upstream, and has the time
-// that its body takes: the route's is the upstream's.
+// TestSlowUploadsDoNotCountAgainstUpstream checks that a slow upload neither counts against the upstream nor uses up the route's
+// timeout.
 func TestSlowUploadsDoNotCountAgainstUpstream(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -62,8 +62,7 @@ func TestSlowUploadsDoNotCountAgainstUpstream(t *testing.T) {
 	}
 }
 
-// TestUnfinishedBodiesEnd holds that whoever announces a body and sends no more of it is told so and cut off, whatever the route lets
-// others do and whoever was to get it.
+// TestUnfinishedBodiesEnd checks that a client which stops sending its body gets an error and is disconnected, on every kind of route.
 func TestUnfinishedBodiesEnd(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -126,12 +125,12 @@ func everywhere(t *testing.T, app http.HandlerFunc, edit func(*routes.Route)) ma
 	}
 }
 
-// TestActiveResponseOutlastsTimeout holds that a route's time is for silence: an answer that goes on arrives whole, also where its client rests
-// for longer than its service may.
+// TestActiveResponseOutlastsTimeout checks that the route's timeout limits only the upstream's silence. A response that keeps flowing
+// arrives complete, even if the client pauses for longer than the timeout.
 func TestActiveResponseOutlastsTimeout(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	const size = 32 << 20 // more than connections hold
+	const size = 32 << 20 // more than the connections can buffer
 	for name, f := range everywhere(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/shop/drips" {
 			drip(flushed{w}, "x", 40)
@@ -153,7 +152,7 @@ func TestActiveResponseOutlastsTimeout(t *testing.T) {
 	}
 }
 
-// open asks for something whose body the test reads as it likes.
+// open sends a request, and leaves the response body to the test.
 func (f *front) open(t *testing.T, path string) *http.Response {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+f.addr+path, nil)
@@ -171,12 +170,12 @@ func (f flushed) Write(p []byte) (int, error) {
 	return n, errors.Join(err, http.NewResponseController(f.ResponseWriter).Flush())
 }
 
-// endless is a body of nothing.
+// endless is a body that never ends.
 type endless struct{}
 
 func (endless) Read(p []byte) (int, error) { return len(p), nil }
 
-// TestSilentUpstreamTimesOut before an answer and in the middle of it, and whoever looks learns which setting did it.
+// TestSilentUpstreamTimesOut covers silence before and during a response. The error must name the setting.
 func TestSilentUpstreamTimesOut(t *testing.T) {
 	t.Parallel()
 	for name, f := range everywhere(t, func(w http.ResponseWriter, r *http.Request) {

@@ -12,10 +12,10 @@ import (
 	"holon/transport/check"
 )
 
-// leasedTargets are the instances of services that lease, as a registry told last.
+// leasedTargets holds the instances that have a lease in the registry, by service and then by instance ID. Router.mu guards it.
 type leasedTargets map[string]map[string]routes.Target
 
-// apply notes changes and returns the services that they are of.
+// apply stores changes from the registry, and returns the services that they affect.
 func (l leasedTargets) apply(changes []registry.Change) (services []string) {
 	for _, c := range changes {
 		t, ok := leaseTarget(c)
@@ -25,7 +25,7 @@ func (l leasedTargets) apply(changes []registry.Change) (services []string) {
 		case ok:
 			l[c.Service][c.ID] = t
 		case l[c.Service] == nil:
-			continue // a module, or nothing that was there
+			continue // the change concerns a module, or a service that never had a lease here
 		default:
 			delete(l[c.Service], c.ID)
 		}
@@ -36,12 +36,13 @@ func (l leasedTargets) apply(changes []registry.Change) (services []string) {
 	return services
 }
 
-// targets are the instances of a service, in the order of their IDs.
+// targets returns the instances of a service, sorted by ID.
 func (l leasedTargets) targets(service string) []routes.Target {
 	return slices.SortedFunc(maps.Values(l[service]), func(a, b routes.Target) int { return strings.Compare(a.ID, b.ID) })
 }
 
-// leaseTarget is where a lease's instance takes requests. One that fails its checks is asked last: it may do more than nobody.
+// leaseTarget returns the target for a change, or false if the change describes no live lease with an address. An instance that fails
+// its health check is kept as a last resort, because it may still be better than none.
 func leaseTarget(c registry.Change) (routes.Target, bool) {
 	i := c.Instance
 	if i == nil || i.Kind != registry.KindLease || i.Address == "" {
@@ -56,7 +57,7 @@ func leaseTarget(c registry.Change) (routes.Target, bool) {
 	}, true
 }
 
-// checkKey is a check of an upstream. Routes that ask the same have the same answer.
+// checkKey identifies the health check of an upstream. Routes with the same upstream and the same check settings share one check.
 type checkKey struct {
 	scheme, host string
 	routes.Check
@@ -64,11 +65,11 @@ type checkKey struct {
 
 func newCheckKey(t routes.Target) checkKey { return checkKey{t.URL.Scheme, t.URL.Host, t.Check} }
 
-// healthChecks are how upstreams are that the configuration names, as far as they have a check. They are guarded by the lock of their door.
+// healthChecks tracks the health of the configured upstreams that have a health check. Router.mu guards it.
 type healthChecks struct {
 	checker *check.Checker[checkKey, struct{}]
 	health  map[checkKey]check.Health
-	// routes are those of the door's table that have each check.
+	// routes lists, for each check, the routes of the current table that use it.
 	routes map[checkKey][]*routes.Compiled
 }
 
@@ -79,7 +80,7 @@ func newHealthChecks(control Control, roots *x509.CertPool, onChange func(checkK
 	}
 }
 
-// watchTable has the upstreams of a table checked, and no others.
+// watchTable starts the checks that a table needs, and stops all others.
 func (c *healthChecks) watchTable(table *routes.Table) {
 	c.routes = make(map[checkKey][]*routes.Compiled)
 	for _, r := range table.Routes() {
@@ -105,7 +106,8 @@ func (c *healthChecks) watchTable(table *routes.Table) {
 	}
 }
 
-// staticTargets are the upstreams that a route names. Those that fail their check are asked last: they may do more than nobody.
+// staticTargets returns the configured upstreams of a route. An upstream that fails its check is kept as a last resort, because it may
+// still be better than none.
 func (c *healthChecks) staticTargets(r *routes.Compiled) []routes.Target {
 	all := r.StaticTargets()
 	for i, t := range all {

@@ -12,8 +12,8 @@ import (
 	"holon/transport/web"
 )
 
-// TestHandlerThatHeedsItsTimeout has handlers react when their time is over. The gateway's 504 is the response in both placements,
-// and a response of which a part was sent does not look whole.
+// TestHandlerThatHeedsItsTimeout uses handlers that react when their context ends. The client must get the gateway's 504 in both
+// placements, and a response that was partly sent must not appear complete.
 func TestHandlerThatHeedsItsTimeout(t *testing.T) {
 	t.Parallel()
 	app := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -22,29 +22,30 @@ import (
 )
 
 const (
-	// dialTimeout has room for a system to ask a second time by itself, which it does after a second.
+	// dialTimeout leaves time for the kernel to resend a lost SYN packet, which it does after one second.
 	dialTimeout = 1500 * time.Millisecond
-	// nodeDialTimeout is that for other nodes.
+	// nodeDialTimeout is the dial timeout for other nodes.
 	nodeDialTimeout     = time.Second
 	tlsHandshakeTimeout = 2 * time.Second
-	// nodeIdleTimeout is for connections to other nodes, which keep theirs for longer.
+	// nodeIdleTimeout is how long an idle connection to another node is kept. The other node waits longer, so this side closes first.
 	nodeIdleTimeout = 30 * time.Second
-	// maxIdleConnsPerHost bounds the connections that are kept to one instance.
+	// maxIdleConnsPerHost limits the idle connections to one instance.
 	maxIdleConnsPerHost = 512
-	// maxResponseHeaderBytes bounds an answer's headers, in bytes.
+	// maxResponseHeaderBytes limits the response headers of an outside service.
 	maxResponseHeaderBytes = 64 << 10
-	// maxNodeHeaderBytes is for handlers of ours on other nodes: here they have no bound.
+	// maxNodeHeaderBytes limits the response headers of a handler module on another node. It is generous, because the same handler has
+	// no limit in this process.
 	maxNodeHeaderBytes = 1 << 20
 	copyBufferSize     = 32 << 10
 )
 
-// Control is that of a net.Dialer.
+// Control has the signature of net.Dialer.Control. It returns an error for an address that must not be dialed.
 type Control func(network, address string, c syscall.RawConn) error
 
-// errOwnPort is the answer for an address that is this gateway's own.
+// errOwnPort means that an upstream's address resolves to a port of this node.
 var errOwnPort = errors.New("its address is a port of this holon node itself")
 
-// checkStatic has nobody reach this node's own ports by a route: names may come to stand for one at any time.
+// checkStatic refuses this node's own ports. It runs at each dial, because a host name can resolve to one of them at any time.
 func (c Control) checkStatic(network, address string, raw syscall.RawConn) error {
 	if c != nil && c(network, address, raw) != nil {
 		return errOwnPort
@@ -52,7 +53,8 @@ func (c Control) checkStatic(network, address string, raw syscall.RawConn) error
 	return nil
 }
 
-// checkLeased is for addresses that are somebody else's word.
+// checkLeased checks an address that a service has registered itself. In addition to checkStatic, it refuses the addresses that the
+// registry forbids.
 func (c Control) checkLeased(network, address string, raw syscall.RawConn) error {
 	if err := registry.Reachable(network, address, raw); err != nil {
 		return err
@@ -60,8 +62,8 @@ func (c Control) checkLeased(network, address string, raw syscall.RawConn) error
 	return c.checkStatic(network, address, raw)
 }
 
-// newUpstreamPool speaks to services where control, which may be nil, has nothing against the address. It asks no proxy of the
-// environment and unpacks nothing.
+// newUpstreamPool returns a pool for outside services, which dials only the addresses that control allows. control may be nil. The
+// pool ignores the proxy variables of the environment, and does not decompress responses.
 func newUpstreamPool(control Control, roots *x509.CertPool, log *slog.Logger) *connPool {
 	monitor := newAddrMonitor(&net.Dialer{Timeout: dialTimeout, KeepAlive: 15 * time.Second, Control: control}, log)
 	p := newConnPool(monitor, func(idle time.Duration) *http.Transport {
@@ -73,10 +75,11 @@ func newUpstreamPool(control Control, roots *x509.CertPool, log *slog.Logger) *c
 	return p
 }
 
-// dialFunc opens connections.
+// dialFunc has the signature of net.Dialer.DialContext.
 type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
-// withTLS adds TLS, and offers the protocols by ALPN. The transport could do that itself, but not below a duplexConn.
+// withTLS adds a TLS handshake to dial, and offers protocols by ALPN. net/http's transport could do the handshake, but a duplexConn
+// must wrap the TLS connection.
 func withTLS(dial dialFunc, roots *x509.CertPool, protocols ...string) dialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		host, _, err := net.SplitHostPort(address)
@@ -91,14 +94,14 @@ func withTLS(dial dialFunc, roots *x509.CertPool, protocols ...string) dialFunc 
 		defer cancel()
 		c := tls.Client(plain, &tls.Config{ServerName: host, RootCAs: roots, NextProtos: protocols, MinVersion: tls.VersionTLS12})
 		if err := c.HandshakeContext(ctx); err != nil {
-			_ = plain.Close() // it was never open
+			_ = plain.Close() // the handshake error is the one to report
 			return nil, &net.OpError{Op: "dial", Net: network, Addr: plain.RemoteAddr(), Err: err}
 		}
 		return c, nil
 	}
 }
 
-// withDuplex makes each connection a duplexConn.
+// withDuplex wraps each connection from dial in a duplexConn.
 func withDuplex(dial dialFunc) dialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		c, err := dial(ctx, network, address)
@@ -109,7 +112,8 @@ func withDuplex(dial dialFunc) dialFunc {
 	}
 }
 
-// newNodePool speaks to the ports of nodes, which have to prove that they may run the module where proofs is not nil.
+// newNodePool returns a pool for a handler module on other nodes. If peerAuth is not nil, each node must prove that it may run the
+// module.
 func newNodePool(peerAuth *trust.PeerAuth, module string) *connPool {
 	connect := (&net.Dialer{Timeout: nodeDialTimeout, KeepAlive: 15 * time.Second}).DialContext
 	if peerAuth != nil {
@@ -123,7 +127,7 @@ func newNodePool(peerAuth *trust.PeerAuth, module string) *connPool {
 	})
 }
 
-// newTransport returns a transport that keeps idle connections for so long, none for 0.
+// newTransport returns a transport with this idle timeout. With 0 it keeps no idle connections.
 func newTransport(dial dialFunc, idle time.Duration) *http.Transport {
 	return &http.Transport{
 		DialContext: withDuplex(dial), MaxIdleConns: 0, MaxIdleConnsPerHost: maxIdleConnsPerHost, IdleConnTimeout: idle, DisableKeepAlives: idle <= 0,
@@ -132,11 +136,12 @@ func newTransport(dial dialFunc, idle time.Duration) *http.Transport {
 	}
 }
 
-// connPool has a transport for each time that idle connections are kept: net/http knows one for all its connections.
+// connPool holds the connections to one kind of upstream. It has one http.Transport for each idle timeout in use, because a transport
+// applies one timeout to all its connections.
 type connPool struct {
-	// monitor are nil for nodes, of which the cluster tells.
+	// monitor is nil in a pool for nodes, whose reachability the cluster tracks.
 	monitor *addrMonitor
-	// http2 has the connections of gRPC routes; it is nil for nodes too.
+	// http2 holds the connections of gRPC routes. It is nil in a pool for nodes.
 	http2        *http2Pool
 	newTransport func(idle time.Duration) *http.Transport
 	mu           sync.Mutex
@@ -147,7 +152,7 @@ func newConnPool(monitor *addrMonitor, newTransport func(idle time.Duration) *ht
 	return &connPool{monitor: monitor, newTransport: newTransport, transports: map[time.Duration]*http.Transport{}}
 }
 
-// transport returns the one that keeps idle connections for so long, none for 0.
+// transport returns the transport with this idle timeout, and creates it on first use.
 func (p *connPool) transport(idle time.Duration) *http.Transport {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -157,7 +162,7 @@ func (p *connPool) transport(idle time.Duration) *http.Transport {
 	return p.transports[idle]
 }
 
-// close ends the connections that are not in use, and what is tried.
+// close stops the probes, and closes the idle HTTP/1.1 connections and all HTTP/2 connections.
 func (p *connPool) close() {
 	if p.monitor != nil {
 		p.http2.close()
@@ -170,18 +175,20 @@ func (p *connPool) close() {
 	}
 }
 
-// keepAlivePolicy is how the requests of a service travel: by connections that are given up before the service closes them. What meets
-// one that is being closed is lost, and may not be sent once more.
+// keepAlivePolicy chooses the idle timeout for a service's connections, and the transport that has this timeout. The gateway must
+// close an idle connection before the upstream does. A request that is sent on a connection as it closes is lost, and may not be safe
+// to repeat.
 type keepAlivePolicy struct {
 	pool      *connPool
 	transport atomic.Pointer[http.Transport]
-	// effectiveTimeout is for how long a connection may rest, in nanoseconds.
+	// effectiveTimeout is the idle timeout in nanoseconds: the lower of routeTimeout and upstreamTimeout.
 	effectiveTimeout atomic.Int64
-	// upstreamTimeout is the shortest time, in nanoseconds, that the service has allowed: one address may have several servers behind it.
+	// upstreamTimeout is the lowest timeout, in nanoseconds, that was derived from a Keep-Alive header. The lowest one counts, because
+	// several servers may share an address.
 	upstreamTimeout atomic.Int64
 
 	mu sync.Mutex
-	// routeTimeout is for how long the route wants idle connections kept.
+	// routeTimeout is the idle timeout that the route is configured with.
 	routeTimeout time.Duration
 }
 
@@ -191,7 +198,7 @@ func newKeepAlivePolicy(p *connPool) *keepAlivePolicy {
 	return k
 }
 
-// setRouteTimeout has idle connections kept for as long as the route wants, where the service allows it.
+// setRouteTimeout sets the route's idle timeout, and switches to the transport for the resulting effective timeout.
 func (k *keepAlivePolicy) setRouteTimeout(idle time.Duration) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -201,12 +208,12 @@ func (k *keepAlivePolicy) setRouteTimeout(idle time.Duration) {
 	k.transport.Store(k.pool.transport(idle))
 }
 
-// idleTimeout is for how long a connection may rest, 0 for none.
+// idleTimeout returns the effective idle timeout. With 0, connections are not reused.
 func (k *keepAlivePolicy) idleTimeout() time.Duration {
 	return time.Duration(k.effectiveTimeout.Load())
 }
 
-// applyHeader takes what a service says of its idle connections, such as "timeout=5, max=100".
+// applyHeader lowers the idle timeout to fit an upstream's Keep-Alive header, such as "timeout=5, max=100".
 func (k *keepAlivePolicy) applyHeader(keepAlive []string) {
 	for _, line := range keepAlive {
 		for param := range strings.SplitSeq(line, ",") {
@@ -223,15 +230,15 @@ func (k *keepAlivePolicy) lowerTimeout(idle time.Duration) {
 	if int64(idle) >= k.upstreamTimeout.Load() {
 		return
 	}
-	k.upstreamTimeout.Store(int64(idle)) // of two at once either will do: the next answer says it again
+	k.upstreamTimeout.Store(int64(idle)) // a race is harmless, because the next response repeats the header
 	k.mu.Lock()
 	routeTimeout := k.routeTimeout
 	k.mu.Unlock()
 	k.setRouteTimeout(routeTimeout)
 }
 
-// safeIdleTimeout is when to give up a connection that is closed after a time: when half of that is left, or more. It has few answers,
-// because each makes a transport.
+// safeIdleTimeout returns the idle timeout to use for an upstream that closes connections after timeout: at most half of it. The
+// result is 500 ms times a power of two, because each distinct value needs its own transport.
 func safeIdleTimeout(timeout time.Duration) time.Duration {
 	if timeout <= 0 {
 		return 0

@@ -10,13 +10,13 @@ import (
 	"holon/transport/web"
 )
 
-// TrustedProxies are the networks of proxies in front of this gateway, whose X-Forwarded headers are believed.
+// TrustedProxies lists the networks of the proxies in front of this gateway. Only their X-Forwarded headers are trusted.
 type TrustedProxies []netip.Prefix
 
-// UnixSocket stands among networks for the other end of a Unix socket, which has no address.
+// UnixSocket is the entry of TrustedProxies for the peer of a Unix socket, which has no IP address.
 var UnixSocket netip.Prefix
 
-// ParseNetwork takes a network, an address or "unix", the word for Socket.
+// ParseNetwork parses a network in CIDR notation, a single address, or "unix" for UnixSocket.
 func ParseNetwork(text string) (netip.Prefix, error) {
 	if text == "unix" {
 		return UnixSocket, nil
@@ -31,8 +31,8 @@ func (t TrustedProxies) contains(a netip.Addr) bool {
 	return slices.ContainsFunc(t, func(p netip.Prefix) bool { return p.Contains(a) || p == UnixSocket && !a.IsValid() })
 }
 
-// ClientAddr is the address of whoever asks: the sender, or, behind trusted proxies, the last of those named before them that is
-// none of theirs. Whoever comes further left in the header may be made up.
+// ClientAddr returns the IP address of the client. That is the connection's peer, unless the peer is a trusted proxy. Then it is the
+// rightmost address in X-Forwarded-For that is not a trusted proxy. Entries further left may be forged.
 func (t TrustedProxies) ClientAddr(r *http.Request) netip.Addr {
 	sender := parseRemoteAddr(r.RemoteAddr)
 	if len(t) == 0 || !t.contains(sender) {
@@ -41,11 +41,11 @@ func (t TrustedProxies) ClientAddr(r *http.Request) netip.Addr {
 	hops := forwardedFor(r)
 	for _, hop := range slices.Backward(hops) {
 		if hop == "unix:" && t.contains(netip.Addr{}) {
-			continue // nginx says so of a socket in front of it
+			continue // nginx writes this for a peer on a Unix socket
 		}
 		a, err := netip.ParseAddr(hop)
 		if withPort, portErr := netip.ParseAddrPort(hop); err != nil && portErr == nil {
-			a, err = withPort.Addr(), nil // some proxies name the port
+			a, err = withPort.Addr(), nil // some proxies include the port
 		}
 		if err != nil {
 			break
@@ -57,7 +57,7 @@ func (t TrustedProxies) ClientAddr(r *http.Request) netip.Addr {
 	return sender
 }
 
-// forwardedFor are the addresses of X-Forwarded-For, the nearest last.
+// forwardedFor returns the entries of X-Forwarded-For. The nearest hop is last.
 func forwardedFor(r *http.Request) (hops []string) {
 	for _, line := range r.Header.Values("X-Forwarded-For") {
 		for hop := range strings.SplitSeq(line, ",") {
@@ -72,7 +72,8 @@ func parseRemoteAddr(hostPort string) netip.Addr {
 	return a.Addr().Unmap()
 }
 
-// setForwardedHeaders puts into a request what its upstream may know of the way it came. Strip is what has been cut from its path.
+// setForwardedHeaders sets the X-Forwarded headers in out. It builds on the incoming ones only if they come from a trusted proxy.
+// strip is the prefix that the route removes from the path.
 func (t TrustedProxies) setForwardedHeaders(in *http.Request, out http.Header, strip string) {
 	sender := parseRemoteAddr(in.RemoteAddr)
 	chain := ""
@@ -99,8 +100,8 @@ func (t TrustedProxies) setForwardedHeaders(in *http.Request, out http.Header, s
 	setOrDelete(out, "X-Forwarded-Prefix", prefix)
 }
 
-// parseForwardedProto reads what a proxy says of the client's scheme. Some name that of a WebSocket, which is the same on the way. Where
-// each of several proxies has added the scheme it was asked by, the first is the client's.
+// parseForwardedProto returns the client's scheme from an X-Forwarded-Proto value, or fallback. Some proxies write ws or wss, which
+// count as http and https. If several proxies have added a scheme, the first is the client's.
 func parseForwardedProto(value, fallback string) string {
 	first, _, _ := strings.Cut(value, ",")
 	switch strings.ToLower(strings.TrimSpace(first)) {
@@ -113,7 +114,7 @@ func parseForwardedProto(value, fallback string) string {
 	}
 }
 
-// setOrDelete leaves a header out that would say nothing.
+// setOrDelete sets a header, or deletes it if value is empty.
 func setOrDelete(h http.Header, name, value string) {
 	if value == "" {
 		h.Del(name)

@@ -11,7 +11,7 @@ import (
 	"holon/modules/gateway/internal/proxy"
 )
 
-// TestClientBehindProxies: of what the header names, only what trusted proxies have written counts.
+// TestClientBehindProxies checks that only the X-Forwarded-For entries from trusted proxies count.
 func TestClientBehindProxies(t *testing.T) {
 	t.Parallel()
 	trusted := proxy.TrustedProxies{netip.MustParsePrefix("10.0.0.0/8"), netip.MustParsePrefix("2001:db8::/32")}

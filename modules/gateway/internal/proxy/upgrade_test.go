@@ -10,8 +10,8 @@ import (
 	"holon/modules/gateway/internal/routes"
 )
 
-// TestUpgradeToHTTP2IsIgnored holds that clients that would like HTTP/2, as curl --http2 and Java's do, are answered by HTTP/1.1 and that no
-// service hears of it, also where WebSockets are passed on.
+// TestUpgradeToHTTP2IsIgnored checks that a client which offers HTTP/2, as curl --http2 and Java do, gets HTTP/1.1. The service must
+// not see the offer, even on a route that allows WebSockets.
 func TestUpgradeToHTTP2IsIgnored(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t, func(w http.ResponseWriter, r *http.Request) {

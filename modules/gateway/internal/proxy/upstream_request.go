@@ -24,51 +24,52 @@ import (
 	"holon/transport/balance"
 )
 
-// upstreamRequest is one request on its way through a service.
+// upstreamRequest sends one client request to the instances of a service, in one or more attempts. It decides on failover and retries,
+// and reports the outcome of failed attempts to the balancer.
 type upstreamRequest struct {
 	service *Service
-	// repeatable says that it may be made again when it is not known what came of it.
+	// repeatable is true if the request may be sent again although an instance may have processed it.
 	repeatable bool
-	// body is nil for none.
+	// body is nil for a request without a body, and for a gRPC call.
 	body *requestBody
-	// clientCtx ends when the client has gone.
+	// clientCtx ends when the client disconnects.
 	clientCtx context.Context
 	// grpcCall is nil unless the request is a gRPC call, which has its own transport, body and outcome.
 	grpcCall *grpcCall
-	// fastPath says that it may go by a wire.
+	// fastPath is true if package http1 may send the request.
 	fastPath bool
-	// isStream says that the answer may go on for hours.
+	// isStream is true if the response may last for hours.
 	isStream bool
-	// remoteAddr is the client's address, for a handler of ours.
+	// remoteAddr is the client's address, which a handler module receives.
 	remoteAddr string
-	// maxWait is how long an instance is waited for where there is none.
+	// maxWait is how long the request waits if there is no instance. It is 0 except for handler modules.
 	maxWait time.Duration
-	// repeated says that it was made again.
+	// repeated is true once the request has used its one retry.
 	repeated bool
-	// localRefusals is how often the handler of this process has refused it although it serves.
+	// localRefusals counts how often the running handler in this process has refused the request.
 	localRefusals int
-	// hasUntried says that there are instances which were not tried.
+	// hasUntried is true if the service has instances that this request has not tried. A slow dial is then abandoned.
 	hasUntried atomic.Bool
-	// target is the instance that was asked last.
+	// target is the URL of the instance of the latest attempt.
 	target *url.URL
-	// tried are the instances that were asked; ran is why it is not known of one what it has done, nil where none can have
-	// done anything.
+	// tried lists the instances of the attempts so far. maybeProcessedErr is the error of an attempt that an instance may have
+	// processed, or nil if there was no such attempt.
 	tried             []*balance.Entry
 	maybeProcessedErr error
 }
 
-// maxUnreachableSearch is how long a request looks for an instance among those that cannot be reached.
+// maxUnreachableSearch limits how long a request keeps trying instances that are marked unreachable.
 const maxUnreachableSearch = time.Second
 
 // drainingRetryInterval replaces balance.RetryInterval for a request that has tried a draining instance, because each such attempt
 // opens a new connection.
 const drainingRetryInterval = 250 * time.Millisecond
 
-// maxDiscardBytes is how much of an answer that nobody wants is read.
+// maxDiscardBytes is how much of a failed response is read before a retry, so that its connection can be reused.
 const maxDiscardBytes = 4 << 10
 
-// RoundTrip sends the request to an instance, and to another where the first was not reached or the request may be made
-// again.
+// RoundTrip sends the request to an instance. If the instance certainly did not process the request, RoundTrip fails over to the next.
+// If the instance may have processed it, RoundTrip retries at most once, and only a repeatable request.
 func (u *upstreamRequest) RoundTrip(req *http.Request) (*http.Response, error) {
 	s := u.service
 	var lastErr error
@@ -79,7 +80,7 @@ func (u *upstreamRequest) RoundTrip(req *http.Request) (*http.Response, error) {
 		if target == nil {
 			switch {
 			case u.maybeProcessedErr != nil:
-				return nil, u.maybeProcessedErr // it cannot be said that nothing was done
+				return nil, u.maybeProcessedErr // not a 503, which would promise that nothing was done
 			case s.servesLocally():
 				return nil, errServeLocally
 			case !u.waitForInstance(req.Context(), changed, waitDeadline):
@@ -88,7 +89,8 @@ func (u *upstreamRequest) RoundTrip(req *http.Request) (*http.Response, error) {
 			u.tried = u.tried[:0]
 			continue
 		}
-		if attempt.Unreachable() && lastErr != nil && time.Since(waitDeadline) > maxUnreachableSearch { // patience is for handlers, which are never away
+		// only outside services get here, and their waitDeadline is the start of the request
+		if attempt.Unreachable() && lastErr != nil && time.Since(waitDeadline) > maxUnreachableSearch {
 			attempt.Done(balance.Unknown)
 			return nil, &noInstanceError{lastErr}
 		}
@@ -110,7 +112,7 @@ func (u *upstreamRequest) RoundTrip(req *http.Request) (*http.Response, error) {
 		resp, sent, err := u.sendTraced(transport, out, attempt.Entry)
 		if err == nil && s.handlerModule != nil {
 			if reason, refused := adapter.Refusal(resp); refused {
-				_ = resp.Body.Close() // it is empty
+				_ = resp.Body.Close() // a refusal has no body
 				attempt.Done(balance.Unknown)
 				if u.body != nil && u.body.isConsumed() {
 					return nil, &noInstanceError{refusedError{reason}}
@@ -145,7 +147,7 @@ func (u *upstreamRequest) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 }
 
-// waitForInstance returns true when there may be an instance to choose, false when nobody is waited for any longer.
+// waitForInstance waits until it is worth picking again. It returns false if the deadline has passed or ctx has ended.
 func (u *upstreamRequest) waitForInstance(ctx context.Context, changed <-chan struct{}, deadline time.Time) bool {
 	retryAfter := balance.RetryInterval
 	if slices.ContainsFunc(u.tried, func(e *balance.Entry) bool { return e.Instance().Draining }) {
@@ -154,8 +156,8 @@ func (u *upstreamRequest) waitForInstance(ctx context.Context, changed <-chan st
 	return ctx.Err() == nil && balance.Wait(ctx, deadline, retryAfter, changed, nil) == nil
 }
 
-// addressToNode has a request find a handler of ours on another node. Of a body that can be sent only once, nothing is sent before
-// the node takes the request.
+// addressToNode adds the headers that direct a request to a handler module on another node. A streamed body waits for 100 Continue, so
+// that it is still unread if the node refuses the request.
 func (u *upstreamRequest) addressToNode(out *http.Request, e *balance.Entry) {
 	out.Header = out.Header.Clone()
 	adapter.Address(out.Header, u.service.handlerModule.name, e.Instance().ID, u.remoteAddr, out.Host)
@@ -165,14 +167,14 @@ func (u *upstreamRequest) addressToNode(out *http.Request, e *balance.Entry) {
 	}
 }
 
-// sendTraced is carry within a client span, if the request's own span is recorded. The span names the instance, and ends when the response
-// begins.
+// sendTraced calls send, inside a client span if the request's own span is being recorded. The span names the instance, and ends when
+// the response begins.
 func (u *upstreamRequest) sendTraced(transport http.RoundTripper, out *http.Request, e *balance.Entry) (resp *http.Response, sent bool, err error) {
 	parent := trace.SpanFromContext(out.Context())
 	if !parent.IsRecording() {
 		return u.send(transport, out)
 	}
-	port, _ := strconv.Atoi(out.URL.Port()) // every instance has one
+	port, _ := strconv.Atoi(out.URL.Port()) // every instance URL has a port
 	name, version := u.instanceName(e)
 	ctx, span := parent.TracerProvider().Tracer("holon/modules/gateway").Start(out.Context(), "proxy "+u.service.name,
 		trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(
@@ -185,7 +187,7 @@ func (u *upstreamRequest) sendTraced(transport http.RoundTripper, out *http.Requ
 	if resends := len(u.tried) - 1; resends > 0 {
 		span.SetAttributes(attribute.Int("http.request.resend_count", resends))
 	}
-	out.Header = out.Header.Clone() // an earlier attempt may still read them
+	out.Header = out.Header.Clone() // an earlier attempt may still be reading the headers
 	propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(out.Header))
 	resp, sent, err = u.send(transport, out)
 	if err != nil {
@@ -199,8 +201,8 @@ func (u *upstreamRequest) sendTraced(transport http.RoundTripper, out *http.Requ
 	return resp, sent, nil
 }
 
-// instanceName returns what people call an instance: the id of its lease or its index in upstreams, and its version, if it has one.
-// The instance of a module keeps the id that the cluster knows it by.
+// instanceName returns the name and the version of an instance, for spans and records. The name is the ID of its lease, or its index
+// in the route's upstreams. For a handler module it is the instance's ID in the cluster, without a version.
 func (u *upstreamRequest) instanceName(e *balance.Entry) (name, version string) {
 	id := e.Instance().ID
 	if i := strings.LastIndexByte(id, '~'); i >= 0 && u.service.handlerModule == nil {
@@ -209,13 +211,14 @@ func (u *upstreamRequest) instanceName(e *balance.Entry) (name, version string) 
 	return id, ""
 }
 
-// send sends the request to the instance that it names. Sent says that the instance may have it.
+// send makes one attempt, with the client that suits the request. With an error, sent is true if the instance may have received the
+// request, even if the error is that of a later dial.
 func (u *upstreamRequest) send(transport http.RoundTripper, out *http.Request) (resp *http.Response, sent bool, err error) {
 	if u.grpcCall != nil {
 		return u.grpcCall.send(out)
 	}
-	if u.fastPath && out.URL.Scheme == "http" { // an instance that wants TLS may have come meanwhile
-		if addr := u.service.snapshot.Load().addrs[out.URL.Host]; addr != nil { // else it has just gone
+	if u.fastPath && out.URL.Scheme == "http" { // an instance with TLS may have been added since the request began
+		if addr := u.service.snapshot.Load().addrs[out.URL.Host]; addr != nil { // nil if the instance has just been removed
 			out.Close = u.service.keepAlive.idleTimeout() <= 0
 			resp, err = addr.fastTransport.RoundTrip(out)
 			_, sent = errors.AsType[http1.SentError](err)
@@ -225,16 +228,15 @@ func (u *upstreamRequest) send(transport http.RoundTripper, out *http.Request) (
 	return u.sendGuarded(transport, out)
 }
 
-// errWouldResend ends an attempt that would be made twice.
+// errWouldResend aborts an attempt in which net/http's transport is about to resend a request that is not repeatable.
 var errWouldResend = errors.New("the connection broke after the request was sent")
 
-// maxAtomicBody is the size of a body, in bytes, that goes out at once with its headers: of one that could not be written, nothing
-// has arrived.
+// maxAtomicBody is the largest body, in bytes, that goes out in one write with its headers. If that write fails, nothing has arrived.
 const maxAtomicBody = 4 << 10
 
-// sendGuarded sends the request, once where it may not be made again: net/http's transport sends some once more by itself, where a
-// connection that was used before is closed, and cannot know. Sent says, of those that are watched for it, that the instance may
-// have it.
+// sendGuarded sends the request with net/http's transport, and keeps the transport from resending a request that is not repeatable.
+// The transport resends some requests by itself when a reused connection turns out to be closed. Only for those requests does sent
+// report whether they were written.
 func (u *upstreamRequest) sendGuarded(transport http.RoundTripper, out *http.Request) (resp *http.Response, sent bool, err error) {
 	if !transportMayResend(out) {
 		resp, err = u.sendStandard(transport, out)
@@ -262,7 +264,8 @@ func (u *upstreamRequest) sendGuarded(transport http.RoundTripper, out *http.Req
 	return resp, wrote.Load(), err
 }
 
-// sendStandard gives the request to the transport. Any connection takes a short body at once.
+// sendStandard passes the request to net/http's transport. Only a large or streamed body needs roundTripDuplex, because any connection
+// accepts a short one at once.
 func (u *upstreamRequest) sendStandard(transport http.RoundTripper, out *http.Request) (*http.Response, error) {
 	if u.body == nil || u.body.buffered && len(u.body.buffer) <= http1.MaxBodySize {
 		return transport.RoundTrip(out)
@@ -270,7 +273,7 @@ func (u *upstreamRequest) sendStandard(transport http.RoundTripper, out *http.Re
 	return roundTripDuplex(transport, out, u.body)
 }
 
-// transportMayResend reports whether net/http's transport may send a request once more by itself (see http.Transport).
+// transportMayResend reports whether net/http's transport considers r idempotent, and so may resend it (see http.Transport).
 func transportMayResend(r *http.Request) bool {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace:
@@ -279,14 +282,15 @@ func transportMayResend(r *http.Request) bool {
 	return r.Header["Idempotency-Key"] != nil || r.Header["X-Idempotency-Key"] != nil
 }
 
-// handleResponse decides on an answer: whether it counts against the instance, and whether another one is asked in its place.
+// handleResponse decides whether a response counts against the instance. It returns true if it has discarded the response, so that the
+// request is retried on another instance.
 func (u *upstreamRequest) handleResponse(attempt balance.Attempt, resp *http.Response) (retry bool) {
 	if u.grpcCall != nil {
 		return u.grpcCall.handleResponse(attempt, resp)
 	}
-	if !isServerFailure(resp.StatusCode) || u.service.handlerModule != nil { // what a module of ours answers is its answer
+	if !isServerFailure(resp.StatusCode) || u.service.handlerModule != nil { // every response of a handler module is final
 		if u.isStream {
-			attempt.MarkHealthy() // its end may be hours away
+			attempt.MarkHealthy() // the stream may not end for hours
 		}
 		if isServerFailure(resp.StatusCode) {
 			attempt.MarkErrorResponse()
@@ -300,17 +304,17 @@ func (u *upstreamRequest) handleResponse(attempt balance.Attempt, resp *http.Res
 	if !u.takeRetry(resp.Request.Context()) {
 		return false
 	}
-	_, _ = io.CopyN(io.Discard, resp.Body, maxDiscardBytes) // so that the connection can be used again
-	_ = resp.Body.Close()                                   // its answer is of no interest any more
+	_, _ = io.CopyN(io.Discard, resp.Body, maxDiscardBytes) // so that the connection can be reused
+	_ = resp.Body.Close()                                   // the response is discarded
 	return true
 }
 
-// isServerFailure reports whether a status is a fault of the instance. 501 and 505 are answers to what was asked.
+// isServerFailure reports whether a status means that the instance has failed. 501 and 505 do not, because the request causes them.
 func isServerFailure(code int) bool {
 	return code >= 500 && code != http.StatusNotImplemented && code != http.StatusHTTPVersionNotSupported
 }
 
-// outcome is what an attempt that got no response tells of its instance.
+// outcome classifies, for the balancer, an attempt that ended without a response.
 func (u *upstreamRequest) outcome(ctx context.Context, err error, elapsed time.Duration) balance.Outcome {
 	if u.grpcCall != nil {
 		return u.grpcCall.outcome(codes.Unknown, err)
@@ -331,12 +335,12 @@ func (u *upstreamRequest) outcome(ctx context.Context, err error, elapsed time.D
 	}
 }
 
-// isUnsent reports whether nobody can have got the request: there was no connection, and no body was taken either.
+// isUnsent reports whether the attempt left no trace: the instance was not reached, and no part of a streamed body was consumed.
 func (u *upstreamRequest) isUnsent(err error) bool {
 	return isUnreached(err) && (u.body == nil || !u.body.isConsumed())
 }
 
-// takeRetry reports whether the request may be made once more, and counts it.
+// takeRetry reports whether the request may be retried. If so, it counts the retry and charges it to the service's budget.
 func (u *upstreamRequest) takeRetry(ctx context.Context) bool {
 	if !u.repeatable || u.repeated || ctx.Err() != nil || u.body != nil && u.body.isConsumed() || !u.hasAlternative() || !u.service.budget.Take() {
 		return false
@@ -346,7 +350,7 @@ func (u *upstreamRequest) takeRetry(ctx context.Context) bool {
 	return true
 }
 
-// hasAlternative reports whether there is an instance that was not tried, of a version that is meant to get requests.
+// hasAlternative reports whether an untried instance exists in a version that is meant to receive requests.
 func (u *upstreamRequest) hasAlternative() bool {
 	return u.service.snapshot.Load().anyServing(func(s balance.State) bool {
 		return !slices.ContainsFunc(u.tried, func(e *balance.Entry) bool { return e.Instance().ID == s.Instance.ID })

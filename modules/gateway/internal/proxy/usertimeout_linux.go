@@ -8,14 +8,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// limitUnacknowledged has the kernel end a connection whose peer has acknowledged nothing for so long. By default it tries for 15 minutes.
+// limitUnacknowledged makes the kernel close a connection whose peer has left data unacknowledged for limit. By default, the kernel
+// retransmits for about 15 minutes.
 func limitUnacknowledged(c net.Conn, limit time.Duration) {
 	socket, ok := c.(syscall.Conn)
 	if !ok {
 		return
 	}
 	if raw, err := socket.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) { // without it, pings find the dead connection
+		_ = raw.Control(func(fd uintptr) { // if this fails, pings still detect the dead connection
 			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(limit.Milliseconds()))
 		})
 	}

@@ -7,5 +7,5 @@ import (
 	"time"
 )
 
-// limitUnacknowledged does nothing here: TCP keep-alive and pings find a dead connection.
+// limitUnacknowledged does nothing on this system. TCP keep-alive and pings detect a dead connection.
 func limitUnacknowledged(net.Conn, time.Duration) {}
