@@ -32,11 +32,11 @@ type moduleHealth struct {
 	Since  time.Time `json:"since"`
 }
 
-type healthRequest struct {
+type healthIn struct {
 	Ready bool `query:"ready" doc:"Answer 503 while the node is not to get requests: it drains, stops or cannot do its work."`
 }
 
-type healthResponse struct {
+type healthOut struct {
 	Body struct {
 		Status  string                  `json:"status" enum:"healthy,degraded" doc:"healthy when every module of this node is."`
 		Service string                  `json:"service" example:"holon"`
@@ -50,10 +50,10 @@ type healthResponse struct {
 const healthTimeout = 2 * time.Second
 
 // get tells how the modules are and not why, which is for the node's owner: holon describe.
-func (h *healthHandler) get(ctx context.Context, in *healthRequest) (*healthResponse, error) {
+func (h *healthHandler) get(ctx context.Context, in *healthIn) (*healthOut, error) {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
-	out := &healthResponse{}
+	out := &healthOut{}
 	b := &out.Body
 	b.Status, b.Service, b.Version, b.Node = "healthy", "holon", h.node.Version, h.node.Name
 	b.Modules = make(map[string]moduleHealth)
