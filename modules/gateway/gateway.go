@@ -1,5 +1,6 @@
-// Package gateway is the contract of the gateway module, which answers the public. No other module calls it; gateways behind one
-// name tell each other what they have from an issuer of certificates.
+// Package gateway is the contract of the gateway module, which serves the public HTTP API. Other modules do not call it. Gateways use
+// its one method to share ACME certificates with each other, and status.go has the types in which they report their state to
+// operators.
 package gateway
 
 import (
@@ -8,32 +9,32 @@ import (
 	"holon/transport/contract"
 )
 
-// Certificates gives another gateway what this one has from an issuer, private keys among it.
+// Certificates returns a gateway's ACME account and certificates, including their private keys, to another gateway.
 var Certificates = contract.Method[CertificatesRequest, CertificatesReply]{Name: "gateway.certificates", Idempotent: true,
 	Callers: []contract.Caller{contract.Gateway}}
 
-// Contract is all that the module promises.
+// Contract lists the module's methods.
 var Contract = contract.Contract{Module: "gateway", Major: 1, Methods: []contract.Described{Certificates}}
 
-// CertificatesRequest says what the gateway has that asks.
+// CertificatesRequest describes the certificates that the calling gateway already has.
 type CertificatesRequest struct {
-	// Directory is the address of the issuer's ACME directory.
+	// Directory is the URL of the issuer's ACME directory.
 	Directory string `json:"directory"`
-	// Until is when the certificates end that it has, by host.
+	// Until has the expiry of the caller's certificate for each host.
 	Until map[string]time.Time `json:"until"`
-	// Since is when they begin. Earlier releases leave it out.
+	// Since has the start of each certificate's validity. Earlier releases omit it.
 	Since map[string]time.Time `json:"since,omitempty"`
 }
 
-// CertificatesReply is empty where a gateway has nothing to do with the issuer.
+// CertificatesReply holds the ACME state of the called gateway. It is empty if that gateway does not use the same issuer.
 type CertificatesReply struct {
-	// Hosts are those that the gateway gets certificates for.
+	// Hosts lists the hosts that the gateway obtains certificates for.
 	Hosts []string `json:"hosts"`
-	// Account is the key of the account at the issuer, as PEM.
+	// Account is the key of the ACME account, as PEM.
 	Account []byte `json:"account,omitempty"`
-	// Certificates are those that are newer than the asker's, by host: a key and its chain as PEM.
+	// Certificates has the certificates that are newer than the caller's, by host. Each is a private key and a chain, as PEM.
 	Certificates map[string][]byte `json:"certificates,omitempty"`
-	// Proofs are what the issuer is to be shown by whoever it asks, for the hosts that a certificate is being ordered for. They
-	// have the form of certificates, and are empty as long as the issuer has not said what it wants to see.
+	// Proofs has the tls-alpn-01 challenge certificate for each host with a running order, in the same format as Certificates. Any
+	// gateway that the issuer connects to must present it. The value is empty until the issuer has sent the challenge.
 	Proofs map[string][]byte `json:"proofs,omitempty"`
 }

@@ -2,36 +2,36 @@ package gateway
 
 import "time"
 
-// RouteState is a route as `routes ls` shows it.
+// RouteState is the status of a route, as `routes ls` shows it.
 type RouteState struct {
 	Name    string   `json:"name"`
 	Hosts   []string `json:"hosts,omitempty"`
 	Methods []string `json:"methods,omitempty"`
 	Path    string   `json:"path"`
-	// Module is whose public routes serve it, where it goes to a module; Service is who leases, where that is a service, or a
-	// module that is a handler, which Handler says.
+	// Module is set if the route leads to a module's typed routes. Service is set if it leads to a service in the registry, or to a
+	// module that is an http.Handler. Handler is true in the last case.
 	Module  string `json:"module,omitempty"`
 	Service string `json:"service,omitempty"`
 	Handler bool   `json:"handler,omitempty"`
-	// GRPC says that the route takes gRPC calls, and nothing else.
+	// GRPC is true if the route accepts only gRPC calls.
 	GRPC bool `json:"grpc,omitempty"`
-	// Own says that the route is that of a handler's prefix, and of no configuration.
+	// Own is true for the route that the gateway creates for a handler module's prefix. Such a route is not in the configuration.
 	Own  bool   `json:"own,omitempty"`
 	Auth string `json:"auth"`
-	// Scope is what an API key needs for it.
+	// Scope is the scope that an API key needs for the route.
 	Scope string `json:"scope,omitempty"`
-	// RateLimit and Priority are as the route has them, Roles and Scopes what is needed beside Auth.
+	// RateLimit names the rate limits that apply to the route. Priority, Roles and Scopes are the route's settings.
 	RateLimit string   `json:"rate_limit,omitempty"`
 	Priority  string   `json:"priority"`
 	Roles     []string `json:"roles,omitempty"`
 	Scopes    []string `json:"scopes,omitempty"`
-	// Retried and Ejected count since the upstreams are what they are, Limited and Shed since the gateway started.
+	// Retried and Ejected count since the route's upstreams last changed. Limited and Shed count since the gateway started.
 	Retried   uint64     `json:"retried"`
 	Ejected   uint64     `json:"ejected"`
 	Limited   uint64     `json:"limited"`
 	Shed      uint64     `json:"shed"`
 	Instances []Instance `json:"instances,omitempty"`
-	// Why says why there is no instance.
+	// Why explains why the route has no instance.
 	Why string `json:"why,omitempty"`
 }
 
@@ -42,13 +42,15 @@ type Instance struct {
 	Weight   int    `json:"weight"`
 	InFlight int    `json:"in_flight"`
 	Failures int    `json:"failures_in_a_row"`
-	// Here is this process, which is asked directly.
+	// Here is true if the instance runs in this process, and is called directly.
 	Here bool `json:"here,omitempty"`
-	// Last says that it fails its checks or drains, and is asked when no other is left.
+	// Last is true if the instance fails its health checks or is draining. It gets requests only when no other instance is available.
 	Last bool `json:"last,omitempty"`
-	// Away says that no connection to it can be made. It is tried beside the requests, and asked when no other is left.
+	// Away is true if the gateway cannot connect to the instance. The gateway keeps trying in the background, and sends requests there
+	// only when no other instance is available.
 	Away bool `json:"away,omitempty"`
-	// Pulled says that a guard has taken the traffic from its version. It is asked when no other version can be reached.
+	// Pulled is true if a canary guard has taken the traffic away from the instance's version. It gets requests only when no other
+	// version is reachable.
 	Pulled  bool      `json:"pulled,omitempty"`
 	Breaker Breaker   `json:"breaker"`
 	Until   time.Time `json:"open_until,omitzero"`
@@ -59,43 +61,43 @@ type Breaker string
 
 // The states of a breaker.
 const (
-	// Closed: requests go through.
+	// Closed means that requests pass.
 	Closed Breaker = "closed"
-	// Open: it has failed too often, and none go through.
+	// Open means that the instance has failed too often, and no requests pass.
 	Open Breaker = "open"
-	// HalfOpen: its time is over, and one request at a time tries whether it works.
+	// HalfOpen means that the open period is over, and one request at a time tests the instance.
 	HalfOpen Breaker = "half-open"
 )
 
 // Crowd is the load on one module or service, and its concurrency limit.
 type Crowd struct {
 	Target string `json:"target"`
-	// Limit is how many requests it may have at once, by what it bears; 0 is any number.
+	// Limit is the current limit on requests in flight, which adapts to the target's capacity. Zero means no limit.
 	Limit    int `json:"limit"`
 	InFlight int `json:"in_flight"`
 	Queued   int `json:"queued"`
-	// Shed is how many requests were not let in.
+	// Shed counts the requests that were rejected because of overload.
 	Shed uint64 `json:"shed"`
 }
 
 // IssuerState is the status of an external token issuer.
 type IssuerState struct {
 	Name string `json:"name"`
-	// Keys is how many keys are good now, and Skipped how many of the last answer were of no use.
+	// Keys is the number of valid keys, and Skipped the number of unusable keys in the issuer's last response.
 	Keys    int `json:"keys"`
 	Skipped int `json:"keys_of_no_use,omitempty"`
-	// Asked is when the answer in use was asked for, zero without one.
+	// Asked is when the current keys were fetched. It is zero if there are none.
 	Asked time.Time `json:"asked,omitzero"`
 }
 
 // Certificate is the status of a certificate of the public port.
 type Certificate struct {
 	Hosts []string `json:"hosts"`
-	// File is where it is from, empty for one that comes from an issuer.
+	// File is the path of the certificate. It is empty for a certificate from an ACME issuer.
 	File string `json:"file,omitempty"`
-	// Until is when it ends, zero before there is one.
+	// Until is when the certificate expires. It is zero while there is no certificate.
 	Until time.Time `json:"until,omitzero"`
-	// Fault is why a new one could not be ordered; the next order is made at NextOrder.
+	// Fault is the error of the last order, if it failed. NextOrder is then the time of the next attempt.
 	Fault     string    `json:"fault,omitempty"`
 	NextOrder time.Time `json:"next_order,omitzero"`
 }

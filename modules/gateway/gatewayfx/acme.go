@@ -15,7 +15,7 @@ import (
 	"holon/modules/gateway/internal/acme"
 )
 
-// ACME says for which hosts certificates come from an issuer by themselves.
+// ACME configures the hosts for which the gateway obtains certificates automatically.
 type ACME struct {
 	Hosts       []string `yaml:"hosts" help:"host names that get a certificate by themselves, with the proof tls-alpn-01; those that tls.cert_file is for keep that one"`
 	AcceptTerms bool     `yaml:"accept_terms" help:"true accepts the issuer's terms of service, which it requires"`
@@ -27,7 +27,7 @@ type ACME struct {
 	EABHMACKeyFile string `yaml:"eab_hmac_key_file" help:"file with that HMAC key; it is read at the start"`
 }
 
-// binding returns nil if the settings have none.
+// binding returns the external account binding, or nil if none is configured.
 func (a *ACME) binding() (_ *acme.Binding, err error) {
 	if len(a.Hosts) == 0 || a.EABKeyID == "" {
 		return nil, nil
@@ -48,13 +48,14 @@ func (a *ACME) binding() (_ *acme.Binding, err error) {
 
 const invalidHMACKeyMessage = "must have the HMAC key in base64url: copy it as the issuer shows it"
 
-// decodeHMACKey takes both alphabets of base64, with or without padding.
+// decodeHMACKey accepts both base64 alphabets, with or without padding.
 func decodeHMACKey(text string) ([]byte, bool) {
 	key, err := base64.RawURLEncoding.DecodeString(strings.NewReplacer("+", "-", "/", "_").Replace(strings.TrimRight(strings.TrimSpace(text), "=")))
 	return key, err == nil && len(key) > 0
 }
 
-// validateBinding reads no file: a node without the gateway may have the same settings.
+// validateBinding checks the settings for external account binding. It does not read the key file, because a node without the gateway
+// may share these settings.
 func (a *ACME) validateBinding() error {
 	_, valid := decodeHMACKey(a.EABHMACKey)
 	switch {
@@ -70,7 +71,7 @@ func (a *ACME) validateBinding() error {
 
 var hostNamePattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?(\.[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?)*$`)
 
-// validate refuses what no issuer takes.
+// validate rejects settings that no issuer would accept.
 func (a *ACME) validate() error {
 	if len(a.Hosts) == 0 {
 		return nil

@@ -1,5 +1,6 @@
-// Package gatewayfx declares the gateway module and its settings. Put [Module] into a program's list of modules, or [With] to fit the
-// gateway to your own API: see docs/own-api.md. The other names are the operator's settings, and what the kernel shows of a gateway.
+// Package gatewayfx declares the gateway module and its settings. Put [Module] into a program's list of modules, or use [With] to
+// adapt the gateway to your own API: see docs/own-api.md. The other exported names are the operator's settings, and the status that
+// holon's own commands read.
 package gatewayfx
 
 import (
@@ -61,6 +62,7 @@ func With(o Options) modules.Module {
 	}
 }
 
+// newAccounts returns the client of the user module, or a stand-in if the program has no such module.
 func newAccounts(in struct {
 	fx.In
 
@@ -91,7 +93,7 @@ func newIssuers(n modules.Node, settings *Settings, log *slog.Logger) (*auth.Iss
 	})
 }
 
-// maxAPIKeyChecks is how many API keys are asked for at once.
+// maxAPIKeyChecks limits the concurrent calls that check API keys with the user module.
 const maxAPIKeyChecks = 32
 
 func newAPIKeys(s edge.Accounts, settings *Settings, log *slog.Logger) *auth.APIKeys {
@@ -128,7 +130,7 @@ func newCertificateManager(p certificateManagerParams) (_ *acme.Manager, err err
 	return acme.New(acme.Params{
 		Hosts: s.Hosts, Directory: s.Directory, Issuer: acme.NewDirectory(s.Directory, s.Email, binding, p.Node.Roots),
 		File: file, FilePath: p.Settings.TLS.CertFile, DataDir: p.Node.DataDir,
-		HandshakeWait: p.Settings.ReadHeaderTimeout * 4 / 5, // a handshake has no longer
+		HandshakeWait: p.Settings.ReadHeaderTimeout * 4 / 5, // a handshake must finish within ReadHeaderTimeout
 		Self:          p.Node.Name, Peers: edge.PeerGateways(p.Cluster), CallPeer: rpc.BindAt(p.Link, gateway.Certificates),
 		PublicAddr: func() string { return p.Node.Ports.All()["http"] }, Log: p.Log,
 	}), nil
@@ -152,7 +154,7 @@ type edgeParams struct {
 	Settings     *Settings
 	Placement    modules.Placement
 	Handlers     *adapter.Adapter
-	// These are there where the program or the node has them.
+	// These are nil if the program or the node does not provide them.
 	Tracer   trace.TracerProvider `optional:"true"`
 	Registry registry.Service     `optional:"true"`
 	Cluster  *cluster.Cluster     `optional:"true"`

@@ -12,7 +12,7 @@ import (
 	"holon/transport/web"
 )
 
-// Options fit the gateway to a program's own API. The zero value is Module. docs/own-api.md has examples.
+// Options adapts the gateway to a program's own API. The zero value gives the same gateway as Module. docs/own-api.md has examples.
 type Options struct {
 	// Title names the API in the OpenAPI document, on /docs and on the front page. The default is the program's name.
 	Title string
@@ -24,20 +24,20 @@ type Options struct {
 	Schemes []string
 	// Cookie lets browsers send their token in a cookie.
 	Cookie web.Cookie
-	// Authenticator is a constructor in fx's form that returns a web.Authenticator, which then checks all tokens. It may take the clients of
-	// Needs, and a web.Authenticator: that is the built-in one, to fall back on.
+	// Authenticator is an fx constructor that returns a web.Authenticator, which then checks all tokens. Its parameters may include
+	// the clients of the modules in Needs, and a web.Authenticator, which is the built-in one to fall back on.
 	Authenticator any
 	// Needs are the modules whose clients Authenticator takes. They may run on other nodes.
 	Needs []string
 	// Errors is the body of error responses, made by web.ErrorsAs. The default is an RFC 9457 problem.
 	Errors web.ErrorFormat
-	// Lenient has all typed routes ignore unknown query parameters and unknown members of JSON bodies, which they refuse by default.
+	// Lenient makes all typed routes ignore unknown query parameters and unknown members of JSON bodies. By default they are rejected.
 	Lenient bool
 	// Middleware wraps the whole gateway, the first outermost. It runs before routing, CORS, authentication and rate limits.
 	Middleware []func(http.Handler) http.Handler
 }
 
-// authentication provides the edge.Authenticator.
+// authentication provides the edge.Authenticator: the program's own if it has one, or else the built-in one.
 func (o Options) authentication() fx.Option {
 	if o.Authenticator == nil {
 		return fx.Provide(func(g *auth.Authenticator) edge.Authenticator { return g }, fx.Private)

@@ -7,18 +7,18 @@ import (
 	"holon/modules/gateway/internal/edge"
 )
 
-// Routes are a gateway's routes to services outside, for those who operate it.
+// Routes lets holon's admin API inspect and reload the routes of a running gateway.
 type Routes struct {
 	*edge.Routes
 	keys         *auth.Keyring
 	certificates *acme.Manager
 }
 
-// HasKeys reports whether the gateway can check the user module's tokens without asking that module first.
+// HasKeys reports whether the gateway can verify the user module's tokens without calling that module first.
 func (r *Routes) HasKeys() bool { return r.keys.HasKeys() }
 
-// Reload exchanges routes and rate limits for those of the settings: all of them, or none and an error. Requests under way go
-// on as they began. A reload also makes the gateway repeat failed orders of certificates at once.
+// Reload replaces the routes and rate limits with those in s. If it returns an error, nothing has changed. Requests in flight finish
+// with the old settings. A successful reload also retries failed certificate orders at once.
 func (r *Routes) Reload(s *Settings) (Diff, error) {
 	diff, err := r.Routes.Reload(s.routing())
 	if err == nil {
@@ -30,7 +30,7 @@ func (r *Routes) Reload(s *Settings) (Diff, error) {
 // HasCertificate reports whether the public port has a certificate for a host, or requests one. The host is in lower case, without a port.
 func (r *Routes) HasCertificate(host string) bool { return r.certificates.Serves(host) }
 
-// What a gateway tells those who operate it.
+// These types describe the status of a gateway to operators.
 type (
 	Status      = edge.Status
 	RouteState  = gateway.RouteState

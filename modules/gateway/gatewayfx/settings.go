@@ -71,7 +71,7 @@ func defaults() *Settings {
 	return s
 }
 
-// Validate refuses what would not work.
+// Validate returns an error for each invalid setting.
 func (s *Settings) Validate() error {
 	return errors.Join(
 		configs.Between("request_timeout", s.RequestTimeout, 10*time.Millisecond, time.Hour),
@@ -98,7 +98,7 @@ func (s *Settings) Validate() error {
 	)
 }
 
-// validateExternal refuses what cannot be of issuers, proxies, certificates and routes.
+// validateExternal checks the settings for issuers, trusted proxies, certificates and routes.
 func (s *Settings) validateExternal() error {
 	var errs []error
 	for i := range s.Issuers {
@@ -126,11 +126,11 @@ func (s *Settings) limits() web.Limits {
 		MaxHeaderBytes: int(s.MaxHeaderSize), MaxHeaderFields: s.MaxHeaderFields, MaxURL: int(s.MaxURL),
 		MaxBody: int64(s.MaxBody), MaxConns: s.MaxConnections, MaxConnsPerAddress: s.MaxConnectionsPerAddress,
 		HTTP2: s.HTTP2, MaxStreams: s.MaxStreams,
-		IdleGrace: web.DefaultLimits().IdleGrace, // nobody needs to know it
+		IdleGrace: web.DefaultLimits().IdleGrace, // deliberately not a setting
 	}
 }
 
-// routing is what a reload exchanges.
+// routing returns the settings that a reload can change.
 func (s *Settings) routing() edge.Routing {
 	to := edge.Routing{Routes: s.Routes, CORS: s.CORS}
 	for _, r := range s.RateLimits {
@@ -139,7 +139,7 @@ func (s *Settings) routing() edge.Routing {
 	return to
 }
 
-// trustedProxies are the networks of TrustedProxies; Validate has seen to it that they can be.
+// trustedProxies parses TrustedProxies. Validate has already rejected invalid entries.
 func (s *Settings) trustedProxies() (networks proxy.TrustedProxies) {
 	for _, text := range s.TrustedProxies {
 		if p, err := proxy.ParseNetwork(text); err == nil {
@@ -169,7 +169,7 @@ type RateLimit struct {
 	By       string        `yaml:"by" help:"which requests are counted together: client means by API key, else by user, else by address; address means by address"`
 }
 
-// Defaults sets what a rate limit has that says nothing.
+// Defaults sets the default values, before the configuration is read.
 func (r *RateLimit) Defaults() { r.Per, r.By = time.Minute, byClient }
 
 const (

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/crypto/acme"
 )
 
-// TLSConfig is that of the public port, nil for one without TLS.
+// TLSConfig returns the configuration of the public port, or nil if the port does not use TLS.
 func (m *Manager) TLSConfig() *tls.Config {
 	switch {
 	case len(m.hosts) > 0:
@@ -22,13 +22,14 @@ func (m *Manager) TLSConfig() *tls.Config {
 	}
 }
 
-// Serves reports whether a host is one of the settings, or of the file's certificate.
+// Serves reports whether a host is in Params.Hosts, or is covered by the certificate file.
 func (m *Manager) Serves(host string) bool { return m.hosts[host] != nil || m.coveredByFile(host) }
 
-// challengeConfig tells the issuer, who looks for a proof, from clients.
+// challengeConfig returns the configuration for an issuer that validates a tls-alpn-01 challenge. For ordinary clients it returns nil,
+// which keeps the default configuration.
 func (m *Manager) challengeConfig(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	if !slices.Equal(hello.SupportedProtos, []string{acme.ALPNProto}) {
-		return nil, nil //nolint:nilnil // this one
+		return nil, nil //nolint:nilnil // nil keeps the default configuration
 	}
 	host := strings.ToLower(hello.ServerName)
 	proof := m.challengeCertificate(hello.Context(), host)
@@ -38,8 +39,9 @@ func (m *Manager) challengeConfig(hello *tls.ClientHelloInfo) (*tls.Config, erro
 	return &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{proof.Certificate}, NextProtos: []string{acme.ALPNProto}}, nil
 }
 
-// getCertificate returns the file's certificate where there is one that is for the host, or for no other either. A client that says
-// no host gets the certificate of the first.
+// getCertificate selects the certificate for a handshake. The certificate file is used for the hosts that it covers, and for unknown
+// hosts. Without a file, a client that sends no server name gets the certificate of the first host. A handshake may wait for a host's
+// first certificate.
 func (m *Manager) getCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	host := strings.ToLower(hello.ServerName)
 	if m.params.File != nil && (m.hosts[host] == nil || m.coveredByFile(host)) {
@@ -50,7 +52,7 @@ func (m *Manager) getCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, 
 	}
 	h := m.hosts[host]
 	if h == nil {
-		return nil, nil //nolint:nilnil // the client is told that nobody of this name is here
+		return nil, nil //nolint:nilnil // crypto/tls then sends the alert unrecognized_name
 	}
 	if p, soon := m.currentCertificate(h); p != nil || !soon {
 		return certificateOrError(p, host)
@@ -65,7 +67,7 @@ func (m *Manager) getCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, 
 	return certificateOrError(p, host)
 }
 
-// currentCertificate returns the certificate of a name, and whether one may come soon where there is none.
+// currentCertificate returns the certificate of a host, or nil. soon is true if the backoff allows an order within HandshakeWait.
 func (m *Manager) currentCertificate(h *hostState) (p *keyPair, soon bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -21,36 +21,37 @@ import (
 	"golang.org/x/crypto/acme"
 )
 
-// LetsEncrypt is the directory of an issuer that everybody believes and that costs nothing.
+// LetsEncrypt is the directory URL of Let's Encrypt, a free and widely trusted issuer.
 const LetsEncrypt = acme.LetsEncryptURL
 
 const userAgent = "holon"
 
 // Issuer signs certificates.
 type Issuer interface {
-	// Order returns a certificate for a host. Before the issuer looks whether the host is the account's, it gives show what is to be
-	// seen there.
+	// Order obtains a certificate for a host. Before the issuer validates the host, Order passes the challenge certificate to
+	// presentChallenge.
 	Order(ctx context.Context, account crypto.Signer, host string, presentChallenge func(tls.Certificate) error) (tls.Certificate, error)
-	// Window returns when a certificate is to be renewed. With an error, only its RetryAfter may be set.
+	// Window returns the period in which a certificate should be renewed. If there is an error, only RetryAfter may be set in the
+	// result.
 	Window(ctx context.Context, leaf *x509.Certificate) (Window, error)
 }
 
-// Binding ties a new account to one that the operator has with the issuer (RFC 8555, section 7.3.4).
+// Binding links a new ACME account to the operator's existing account at the issuer (RFC 8555, section 7.3.4).
 type Binding = acme.ExternalAccountBinding
 
-// Directory is an issuer that speaks ACME. Its proof is tls-alpn-01, which needs no port beside that of the certificate.
+// Directory is the Issuer for an ACME server. It uses the tls-alpn-01 challenge, which needs no port besides the public one.
 type Directory struct {
 	address, email string
 	binding        *Binding
 	http           *http.Client
 
 	mu sync.Mutex
-	// client is that of the account that was used last, registered with the issuer.
+	// client belongs to the account that was registered last. mu guards it.
 	client *acme.Client
 }
 
-// NewDirectory returns the issuer with a directory at an https address. The user has agreed to its terms. The binding may be nil.
-// Roots are as in tls.Config.
+// NewDirectory returns the Issuer for an ACME directory at an https URL. The operator must have accepted its terms of service. binding
+// may be nil, and roots is used as in tls.Config.RootCAs.
 func NewDirectory(address, email string, binding *Binding, roots *x509.CertPool) *Directory {
 	dialer := net.Dialer{Timeout: 10 * time.Second}
 	return &Directory{address: address, email: email, binding: binding, http: &http.Client{
@@ -60,8 +61,8 @@ func NewDirectory(address, email string, binding *Binding, roots *x509.CertPool)
 	}}
 }
 
-// requestRetryDelay is how long a request waits that the issuer could not answer, 0 for one that is not to be repeated. An issuer that has had
-// too many, or wants more than a short wait, is left alone until the next order.
+// requestRetryDelay returns the delay before a failed request to the issuer is retried, or 0 to give up. If the issuer is
+// rate-limiting, or demands more than a short wait, the order fails and the backoff applies.
 func requestRetryDelay(n int, _ *http.Request, response *http.Response) time.Duration {
 	wait := retryAfter(response.Header)
 	if n > 4 || response.StatusCode == http.StatusTooManyRequests || wait > 10*time.Second {
@@ -70,7 +71,7 @@ func requestRetryDelay(n int, _ *http.Request, response *http.Response) time.Dur
 	return max(250*time.Millisecond<<n, wait)
 }
 
-// retryAfterFromError is the Retry-After of the response that made an order fail.
+// retryAfterFromError returns the Retry-After of the response that caused err, or 0.
 func retryAfterFromError(err error) time.Duration {
 	if e, ok := errors.AsType[*acme.Error](err); ok {
 		return retryAfter(e.Header)
@@ -78,7 +79,7 @@ func retryAfterFromError(err error) time.Duration {
 	return 0
 }
 
-// retryAfter is 0 without a valid header.
+// retryAfter parses the Retry-After header. It returns 0 if the header is missing or invalid.
 func retryAfter(h http.Header) time.Duration {
 	text := h.Get("Retry-After")
 	if seconds, err := strconv.ParseUint(text, 10, 32); err == nil {
@@ -90,12 +91,12 @@ func retryAfter(h http.Header) time.Duration {
 	return 0
 }
 
-// reachabilityHint is what has to be so for an issuer to find its proof, where the public port is at an address.
+// reachabilityHint explains to the operator how the issuer must reach the public port at the given address.
 func reachabilityHint(port string) string {
 	return fmt.Sprintf("the issuer connects to port 443 of each host: that must lead to %s, with nothing in between that ends TLS", port)
 }
 
-// failureHint says what can be done about an order that failed, empty where only the error tells.
+// failureHint returns advice for the operator about a failed order, or "" if there is none.
 func failureHint(err error, port string) string {
 	if _, ok := errors.AsType[*acme.AuthorizationError](err); ok {
 		return reachabilityHint(port)
@@ -106,7 +107,7 @@ func failureHint(err error, port string) string {
 	return ""
 }
 
-// registeredClient returns a client whose account the issuer knows.
+// registeredClient returns a client for an account, and registers the account if necessary.
 func (d *Directory) registeredClient(ctx context.Context, account crypto.Signer) (*acme.Client, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -131,7 +132,7 @@ func (d *Directory) register(ctx context.Context, c *acme.Client) error {
 		contact = []string{"mailto:" + d.email}
 	}
 	if d.binding != nil || issuer.ExternalAccountRequired {
-		// An account that exists needs no binding, and some issuers accept each binding only once.
+		// An existing account needs no binding, and some issuers accept each binding only once.
 		switch existing, err := c.GetReg(ctx, ""); {
 		case err == nil:
 			c.KID = acme.KeyID(existing.URI)
@@ -158,7 +159,7 @@ func (d *Directory) register(ctx context.Context, c *acme.Client) error {
 	}
 }
 
-// updateContact tells the issuer the email address of an existing account, because it may be a new one.
+// updateContact sends the email address for an existing account, because the operator may have changed it.
 func updateContact(ctx context.Context, c *acme.Client, contact []string) (err error) {
 	if contact != nil {
 		_, err = c.UpdateReg(ctx, &acme.Account{Contact: contact})
@@ -171,7 +172,7 @@ func (d *Directory) Window(ctx context.Context, leaf *x509.Certificate) (Window,
 	return fetchWindow(ctx, d.http, d.address, leaf)
 }
 
-// discardClient has the account registered anew: the issuer may have lost it.
+// discardClient makes the next order register the account again, in case the issuer has lost it.
 func (d *Directory) discardClient(c *acme.Client) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -218,7 +219,7 @@ func (d *Directory) Order(ctx context.Context, account crypto.Signer, host strin
 	return tls.Certificate{Certificate: chain, PrivateKey: key}, nil
 }
 
-// authorize shows the issuer what it wants to see, unless it has seen it of late.
+// authorize completes the tls-alpn-01 challenge of an authorization, unless the authorization is still valid.
 func authorize(ctx context.Context, c *acme.Client, address, host string, presentChallenge func(tls.Certificate) error) error {
 	authz, err := c.GetAuthorization(ctx, address)
 	if err != nil || authz.Status == acme.StatusValid {

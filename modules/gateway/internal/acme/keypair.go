@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// keyPair is a certificate with its key.
+// keyPair is a certificate chain with its private key.
 type keyPair struct {
 	tls.Certificate
-	// pem is both as PEM, the form in which a pair is kept and told.
+	// pem has the key and the chain in the form that is saved and sent to other gateways.
 	pem []byte
 }
 
-// newKeyPair returns what an issuer has signed.
+// newKeyPair encodes and validates a certificate from the issuer.
 func newKeyPair(c tls.Certificate) (*keyPair, error) {
 	key, err := x509.MarshalPKCS8PrivateKey(c.PrivateKey)
 	if err != nil {
@@ -28,7 +28,7 @@ func newKeyPair(c tls.Certificate) (*keyPair, error) {
 	return parseKeyPair(text)
 }
 
-// parseKeyPair refuses a key that is of another certificate.
+// parseKeyPair parses a key and a chain from PEM. It fails if the key does not match the certificate.
 func parseKeyPair(text []byte) (*keyPair, error) {
 	c, err := tls.X509KeyPair(text, text)
 	if err != nil {
@@ -37,10 +37,10 @@ func parseKeyPair(text []byte) (*keyPair, error) {
 	return &keyPair{Certificate: c, pem: text}, nil
 }
 
-// notAfter is when the certificate ends.
+// notAfter returns when the certificate expires.
 func (p *keyPair) notAfter() time.Time { return p.Leaf.NotAfter }
 
-// serial is empty for a nil pair.
+// serial returns the serial number in hexadecimal, or "" if p is nil.
 func (p *keyPair) serial() string {
 	if p == nil {
 		return ""
@@ -48,8 +48,9 @@ func (p *keyPair) serial() string {
 	return p.Leaf.SerialNumber.Text(16)
 }
 
-// newerThan reports whether the certificate is newer than one that is valid between these times. The newer one may end earlier: issuers
-// shorten their lifetimes, and revoke. So once either has ended, only the end counts.
+// newerThan reports whether the certificate is newer than one that is valid from since to until. The start decides, because a newer
+// certificate may expire earlier: issuers shorten lifetimes and revoke certificates. If either certificate has expired, only the end
+// counts.
 func (p *keyPair) newerThan(since, until time.Time) bool {
 	if now := time.Now(); now.After(until) || now.After(p.notAfter()) {
 		return p.notAfter().After(until)
@@ -57,7 +58,7 @@ func (p *keyPair) newerThan(since, until time.Time) bool {
 	return cmp.Or(p.Leaf.NotBefore.Compare(since), p.notAfter().Compare(until)) > 0
 }
 
-// replaces reports whether the certificate is newer than another, which may be nil.
+// replaces reports whether the certificate is newer than old, which may be nil.
 func (p *keyPair) replaces(old *keyPair) bool {
 	return old == nil || p.newerThan(old.Leaf.NotBefore, old.notAfter())
 }

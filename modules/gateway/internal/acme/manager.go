@@ -19,52 +19,55 @@ import (
 )
 
 const (
-	// busyInterval is the time between two rounds while a certificate is missing or due, seldom otherwise.
+	// The manager reconciles every busyInterval while a certificate is missing or due, and otherwise every idleInterval.
 	busyInterval, idleInterval = time.Second, 10 * time.Second
-	// orderTimeout bounds an order.
+	// orderTimeout limits the duration of one order.
 	orderTimeout = 2 * time.Minute
-	// maxConcurrentOrders is how many orders are made at once.
+	// maxConcurrentOrders limits how many hosts are processed at once.
 	maxConcurrentOrders = 4
-	// retryHint tells an operator how to end a backoff.
+	// retryHint explains to the operator how to end a backoff.
 	retryHint = "when you have fixed the cause, holon routes reload or SIGHUP tries again at once"
 )
 
-// Params are what a keeper needs.
+// Params configures New.
 type Params struct {
-	// Hosts are those to get certificates for; without any a keeper does nothing.
+	// Hosts lists the hosts that need certificates. If it is empty, the manager orders nothing.
 	Hosts []string
-	// Directory is the issuer's address: certificates of another one are not used.
+	// Directory is the URL of the issuer. Certificates from another issuer are not used.
 	Directory string
 	Issuer    Issuer
-	// File is the certificate that goes first, nil for none.
+	// File is the operator's own certificate, which takes precedence for its hosts. It may be nil.
 	File *web.Certificate
 	// FilePath is where File was loaded from.
 	FilePath string
 	// DataDir is the node's data dir, which other gateways may share.
 	DataDir string
-	// HandshakeWait is how long a client may wait for the first certificate of a host.
+	// HandshakeWait is how long a handshake may wait for the first certificate of a host.
 	HandshakeWait time.Duration
-	// Self is the node's name.
+	// Self is the name of this node.
 	Self string
-	// Peers returns the other gateways that are alive, and whether clients reach this one yet.
+	// Peers returns the other live gateways, and whether clients can reach this gateway yet.
 	Peers func() (names []string, serving bool)
-	// CallPeer asks another gateway for what it has.
+	// CallPeer requests the certificates of another gateway.
 	CallPeer func(ctx context.Context, node string, r gateway.CertificatesRequest) (gateway.CertificatesReply, error)
-	// PublicAddr returns where the public port is, for people.
+	// PublicAddr returns the address of the public port, for log messages.
 	PublicAddr func() string
 	Log        *slog.Logger
 }
 
-// Manager has the certificates of the public port, and gets new ones while it runs.
+// Manager holds the certificates of the public port, and renews them between Start and Stop.
+//
+// mu guards account and the fields of each hostState. The hosts map does not change after New. A goroutine that also needs the lock
+// for polling peers takes that lock first.
 type Manager struct {
 	params Params
 	store  diskStore
 
 	group  sync.WaitGroup
 	cancel context.CancelFunc
-	// stopped is closed when nobody is to wait any more.
+	// stopped is closed by Stop, and releases the waiting handshakes.
 	stopped chan struct{}
-	// retryNow is told when an operator wants failed orders to be made again.
+	// retryNow wakes the loop when an operator wants failed orders to be retried.
 	retryNow chan struct{}
 
 	peers peerState
@@ -74,22 +77,24 @@ type Manager struct {
 	hosts   map[string]*hostState
 }
 
-// hostState is a host with its certificate, nil before the first one.
+// hostState holds the certificate of one host, which is nil until the first one arrives, and the state of its orders.
 type hostState struct {
 	host string
 	cert *keyPair
-	// firstCertReady is closed when the first certificate is there.
+	// firstCertReady is closed when the host gets its first certificate.
 	firstCertReady chan struct{}
-	// ordering says that this gateway has an order under way, for which the issuer is to see proof once there is one.
+	// ordering is true while this gateway runs an order. challenge is the certificate to present to the issuer, and is nil until the
+	// order reaches that step.
 	ordering  bool
 	challenge *keyPair
 	renewal   renewalPlan
-	// backoff is a copy of the one on the shelf, unless it is unsaved.
+	// backoff is a copy of the backoff on disk, unless backoffUnsaved is set.
 	backoff        backoff
 	backoffUnsaved bool
 }
 
-// setCertificate gives a name its certificate. Who calls it has the lock, or is alone.
+// setCertificate installs a certificate, and resets the renewal plan and the backoff. The caller holds Manager.mu, or runs during
+// Start.
 func (h *hostState) setCertificate(p *keyPair) {
 	if h.cert == nil {
 		close(h.firstCertReady)
@@ -97,17 +102,17 @@ func (h *hostState) setCertificate(p *keyPair) {
 	h.cert, h.renewal, h.backoff, h.backoffUnsaved = p, renewalPlan{}, backoff{}, false
 }
 
-// orderDue reports whether a certificate is to be ordered.
+// orderDue reports whether the host needs a new certificate and the backoff allows an order.
 func (h *hostState) orderDue(now time.Time) bool {
 	return !now.Before(h.backoff.Next) && (h.cert == nil || !now.Before(h.renewal.renewAt(h.cert.Leaf)))
 }
 
-// windowPollDue reports whether the issuer is to be asked for the window. Nobody may ask about an expired certificate.
+// windowPollDue reports whether it is time to request the renewal window. Clients must not request it for an expired certificate.
 func (h *hostState) windowPollDue(now time.Time) bool {
 	return h.cert != nil && now.Before(h.cert.notAfter()) && !now.Before(h.renewal.nextPollAt)
 }
 
-// New returns a keeper that has nothing before Start.
+// New returns a Manager that has no certificates until Start is called.
 func New(p Params) *Manager {
 	m := &Manager{params: p, store: newDiskStore(p.DataDir, p.Directory), hosts: make(map[string]*hostState)}
 	m.stopped, m.retryNow, m.peers.pollLock = make(chan struct{}), make(chan struct{}, 1), make(chan struct{}, 1)
@@ -117,7 +122,7 @@ func New(p Params) *Manager {
 	return m
 }
 
-// Start takes up what was there at the last stop, and begins to get what is missing.
+// Start loads the saved certificates, and begins to order missing ones in the background.
 func (m *Manager) Start(ctx context.Context) error {
 	ctx, m.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	if len(m.hosts) == 0 {
@@ -140,7 +145,7 @@ func (m *Manager) Start(ctx context.Context) error {
 	return nil
 }
 
-// Stop ends an order that is under way.
+// Stop cancels running orders and waits until the loop has ended.
 func (m *Manager) Stop() {
 	m.cancel()
 	close(m.stopped)
@@ -176,6 +181,7 @@ func (m *Manager) States() (all []gateway.Certificate) {
 	return all
 }
 
+// run reconciles periodically until ctx ends.
 func (m *Manager) run(ctx context.Context) {
 	for {
 		wait := idleInterval
@@ -192,12 +198,12 @@ func (m *Manager) run(ctx context.Context) {
 	}
 }
 
-// reconcile hears what others have, and orders what is then missing where that is this gateway's to do. It reports whether
-// something is left to do.
+// reconcile copies certificates from the other gateways, and then orders those that are still due and are this gateway's
+// responsibility. It reports whether work is left.
 func (m *Manager) reconcile(ctx context.Context) (workLeft bool) {
 	others, serving := m.params.Peers()
 	if !serving {
-		return true // the issuer would knock in vain, and a node may be ready a moment before it knows of the others
+		return true // the issuer could not reach this gateway yet, and the list of peers may be incomplete
 	}
 	if m.anyCertificateMissing() {
 		m.reloadSharedStore()
@@ -210,7 +216,7 @@ func (m *Manager) reconcile(ctx context.Context) (workLeft bool) {
 	}
 	if len(m.selectHosts(polled, (*hostState).orderDue)) > 0 {
 		if unlock, ok := m.store.lock(); ok {
-			m.reloadSharedStore() // the last holder of the lock may have ordered them
+			m.reloadSharedStore() // the previous holder of the lock may have ordered these certificates
 			forEachHost(ctx, m.selectHosts(polled, (*hostState).orderDue), m.order)
 			unlock()
 		}
@@ -219,7 +225,7 @@ func (m *Manager) reconcile(ctx context.Context) (workLeft bool) {
 	return len(m.selectHosts(polled, (*hostState).orderDue)) > 0
 }
 
-// selectHosts are those that this gateway orders for and that something is due for now, in the order of the settings.
+// selectHosts returns the hosts that this gateway is responsible for and for which due returns true, in the order of the settings.
 func (m *Manager) selectHosts(polled pollResult, due func(*hostState, time.Time) bool) (hosts []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -243,12 +249,12 @@ func (m *Manager) anyCertificateMissing() bool {
 	return false
 }
 
-// coveredByFile reports whether the file's certificate is for a host.
+// coveredByFile reports whether the certificate file is valid for a host.
 func (m *Manager) coveredByFile(host string) bool {
 	return m.params.File != nil && m.params.File.Leaf().VerifyHostname(host) == nil
 }
 
-// forEachHost calls do for a few hosts at a time, until the context ends.
+// forEachHost calls do for up to maxConcurrentOrders hosts at a time, until ctx ends.
 func forEachHost(ctx context.Context, hosts []string, do func(context.Context, string)) {
 	for batch := range slices.Chunk(hosts, maxConcurrentOrders) {
 		if ctx.Err() != nil {
@@ -262,6 +268,7 @@ func forEachHost(ctx context.Context, hosts []string, do func(context.Context, s
 	}
 }
 
+// order orders a certificate for a host, and records the result and the backoff.
 func (m *Manager) order(ctx context.Context, host string) {
 	callCtx, done := context.WithTimeout(ctx, orderTimeout)
 	defer done()
@@ -294,7 +301,7 @@ func (m *Manager) order(ctx context.Context, host string) {
 	}
 }
 
-// obtainCertificate gets a certificate and looks whether it is what was asked for.
+// obtainCertificate gets a certificate from the issuer, and verifies that it is valid for the host.
 func (m *Manager) obtainCertificate(ctx context.Context, host string) (*keyPair, error) {
 	a, err := m.accountKey()
 	if err != nil {
@@ -320,7 +327,7 @@ func (m *Manager) obtainCertificate(ctx context.Context, host string) (*keyPair,
 	return p, nil
 }
 
-// accountKey returns the key of the account at the issuer, a new one where there is none.
+// accountKey returns the key of the ACME account, and creates one if there is none.
 func (m *Manager) accountKey() (crypto.Signer, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -335,7 +342,7 @@ func (m *Manager) accountKey() (crypto.Signer, error) {
 	return m.account.key, nil
 }
 
-// pollRenewalWindow asks the issuer when the certificate of a host is to be renewed.
+// pollRenewalWindow requests the renewal window for a host's certificate from the issuer.
 func (m *Manager) pollRenewalWindow(ctx context.Context, host string) {
 	callCtx, done := context.WithTimeout(ctx, windowTimeout)
 	defer done()
@@ -357,7 +364,8 @@ func (m *Manager) pollRenewalWindow(ctx context.Context, host string) {
 	}
 }
 
-// loadFromDisk reads the shelf. What is damaged is ordered again.
+// loadFromDisk loads the saved account and certificates. A damaged file is skipped, so that its content is created again, but an
+// unreadable file is an error.
 func (m *Manager) loadFromDisk() error {
 	var err error
 	if m.account, err = m.store.readAccount(); isFileError(err) {
@@ -387,8 +395,8 @@ func (m *Manager) loadFromDisk() error {
 	return nil
 }
 
-// importLegacyStore copies the account from the shelf of an earlier release, if there is none yet, and each newer certificate. The originals
-// stay, for a node that goes back to that release. What cannot be read there is skipped.
+// importLegacyStore copies newer certificates from the store of an earlier release, and the account if the manager has none. It skips
+// unreadable files. The originals stay, so that the node can be rolled back to that release.
 func (m *Manager) importLegacyStore(old diskStore) {
 	if a, _ := old.readAccount(); a != nil && m.account == nil {
 		m.account = a
@@ -402,7 +410,7 @@ func (m *Manager) importLegacyStore(old diskStore) {
 	}
 }
 
-// reloadSharedStore takes over what other gateways of the data dir have put on the shelf. What cannot be read changes nothing.
+// reloadSharedStore loads the files that other gateways with the same data dir have saved. It ignores unreadable files.
 func (m *Manager) reloadSharedStore() {
 	a, _ := m.store.readAccount()
 	m.mu.Lock()
@@ -423,7 +431,7 @@ func (m *Manager) reloadSharedStore() {
 	}
 }
 
-// setBackoff sets and saves the backoff of a name. The caller has the lock.
+// setBackoff sets and saves the backoff of a host. The caller holds mu.
 func (m *Manager) setBackoff(h *hostState, b backoff) {
 	err := m.store.writeBackoff(h.host, h.cert, b)
 	if h.backoff, h.backoffUnsaved = b, err != nil; h.backoffUnsaved {
@@ -431,7 +439,7 @@ func (m *Manager) setBackoff(h *hostState, b backoff) {
 	}
 }
 
-// clearBackoffs does what Retry asks for.
+// clearBackoffs carries out a call of Retry.
 func (m *Manager) clearBackoffs() {
 	m.reloadSharedStore()
 	m.mu.Lock()
@@ -448,7 +456,8 @@ func (m *Manager) clearBackoffs() {
 	}
 }
 
-// save puts something on the shelf. A keeper without goes on: it lacks it only after the next start.
+// save writes the account or a certificate to disk. A failure is only logged, because the value stays in memory until the next
+// restart.
 func (m *Manager) save(name string, text []byte) {
 	if err := m.store.write(name, text); err != nil {
 		m.params.Log.Warn("could not save a certificate: the next start requests a new one", "file", m.store.path(name), "err", err)
@@ -456,8 +465,8 @@ func (m *Manager) save(name string, text []byte) {
 	m.saveLegacyCopy(name, text)
 }
 
-// saveLegacyCopy updates the shelf that this node has from an earlier release, if it has one. So the node can go back to that release
-// without an order.
+// saveLegacyCopy updates this node's store from an earlier release, if it has one. The node can then be rolled back without a new
+// order.
 func (m *Manager) saveLegacyCopy(name string, text []byte) {
 	old := m.store.legacyStore(m.params.DataDir, m.params.Self)
 	if err := old.updateIfExists(name, text); err != nil {

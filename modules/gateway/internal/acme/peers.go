@@ -10,28 +10,29 @@ import (
 )
 
 const (
-	// peerCallTimeout bounds a question to another gateway.
+	// peerCallTimeout limits a call to another gateway.
 	peerCallTimeout = 3 * time.Second
-	// minPeerPollInterval is the time between two questions, however many clients want to see a proof.
+	// minPeerPollInterval is the minimum time between two polls for a challenge, however many clients request one.
 	minPeerPollInterval = 100 * time.Millisecond
-	// unreachablePeerTimeout is how long an order waits for gateways that do not answer: they may have the certificate, or be
-	// of a release that gets none.
+	// unreachablePeerTimeout is how long an order waits for gateways that do not respond. They may already have the certificate, but
+	// they may also run a release without ACME.
 	unreachablePeerTimeout = 15 * time.Second
 )
 
-// peerState is what a keeper has heard of others. One question is asked at a time.
+// peerState holds the results of polling the other gateways. Only one poll runs at a time.
 type peerState struct {
-	// pollLock has a token while a question is asked. Unlike a mutex it can be waited for while testing/synctest moves the clock.
+	// pollLock holds a token during a poll. It is a channel, because testing/synctest cannot advance its clock while a goroutine waits
+	// for a mutex.
 	pollLock chan struct{}
 
 	mu sync.Mutex
-	// lastPollAt is when the last question was, silent since when not everybody answers, zero while all do.
+	// lastPollAt is when the last poll began. unreachableSince is when a peer began to fail, and is zero while all peers respond.
 	lastPollAt, unreachableSince time.Time
-	// challenges are those of others' orders.
+	// challenges has the challenge certificates of the peers' orders, by host.
 	challenges map[string]*keyPair
 }
 
-// lockPoll waits until no other question is asked.
+// lockPoll waits until no other poll runs, and returns the function that releases the lock.
 func (s *peerState) lockPoll() (done func()) {
 	s.pollLock <- struct{}{}
 	return func() { <-s.pollLock }
@@ -49,15 +50,16 @@ func (s *peerState) challenge(host string) *keyPair {
 	return s.challenges[host]
 }
 
-// pollResult is what came of a question to all others.
+// pollResult holds the replies of the other gateways to one poll.
 type pollResult struct {
 	self    string
 	replies map[string]gateway.CertificatesReply
-	// mayOrder says that nobody is to be waited for.
+	// mayOrder is true if all peers replied, or if unreachablePeerTimeout has passed.
 	mayOrder bool
 }
 
-// peerOrders reports whether a host is another's to order for: of the first by name, or of one that is at it.
+// peerOrders reports whether another gateway is responsible for a host. That is a gateway with a running order for the host, or one
+// that serves the host and whose name sorts before this node's.
 func (p pollResult) peerOrders(host string) bool {
 	for node, r := range p.replies {
 		if _, ordering := r.Proofs[host]; ordering || node < p.self && slices.Contains(r.Hosts, host) {
@@ -67,7 +69,7 @@ func (p pollResult) peerOrders(host string) bool {
 	return false
 }
 
-// pollPeers is called by one goroutine at a time.
+// pollPeers calls all other gateways, and imports their certificates and challenges. The caller holds the lock from lockPoll.
 func (m *Manager) pollPeers(ctx context.Context, others []string) pollResult {
 	began, replies := time.Now(), make([]gateway.CertificatesReply, len(others))
 	errs := make([]error, len(others))
@@ -110,7 +112,7 @@ func (m *Manager) pollPeers(ctx context.Context, others []string) pollResult {
 	return result
 }
 
-// peerRequest tells others which certificates this gateway has.
+// peerRequest builds the request that lists this gateway's certificates.
 func (m *Manager) peerRequest() gateway.CertificatesRequest {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -123,7 +125,8 @@ func (m *Manager) peerRequest() gateway.CertificatesRequest {
 	return r
 }
 
-// peerNeeds reports whether a certificate is newer than that of the gateway which asks. Earlier releases only say when theirs ends.
+// peerNeeds reports whether p is newer than the certificate of the requesting gateway. Earlier releases send only the expiry of their
+// certificates.
 func peerNeeds(r gateway.CertificatesRequest, host string, p *keyPair) bool {
 	if since, known := r.Since[host]; known {
 		return p.newerThan(since, r.Until[host])
@@ -131,7 +134,8 @@ func peerNeeds(r gateway.CertificatesRequest, host string, p *keyPair) bool {
 	return p.notAfter().After(r.Until[host])
 }
 
-// importFromPeer keeps what another gateway has and this one lacks. All come to have the account of the first by name.
+// importFromPeer installs and saves a peer's newer certificates. It also takes the account of a peer whose name sorts first, so that
+// all gateways end up with the same account.
 func (m *Manager) importFromPeer(node string, r gateway.CertificatesReply) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -153,7 +157,7 @@ func (m *Manager) importFromPeer(node string, r gateway.CertificatesReply) {
 	}
 }
 
-// HandlePeerRequest answers another gateway.
+// HandlePeerRequest returns this gateway's account, challenges and newer certificates to another gateway.
 func (m *Manager) HandlePeerRequest(_ context.Context, r gateway.CertificatesRequest) (gateway.CertificatesReply, error) {
 	if len(m.hosts) == 0 || r.Directory != m.params.Directory {
 		return gateway.CertificatesReply{}, nil
@@ -182,7 +186,8 @@ func (m *Manager) HandlePeerRequest(_ context.Context, r gateway.CertificatesReq
 	return out, nil
 }
 
-// challengeCertificate returns what the issuer is to see for a host, nil for a host that nobody orders a certificate for.
+// challengeCertificate returns the certificate to present to the issuer for a host, or nil if no gateway is ordering one. It polls the
+// peers if this gateway has no challenge of its own.
 func (m *Manager) challengeCertificate(ctx context.Context, host string) *keyPair {
 	arrivedAt, h := time.Now(), m.hosts[host]
 	if h == nil {

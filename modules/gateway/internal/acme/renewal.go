@@ -17,33 +17,35 @@ import (
 )
 
 const (
-	// shortLifetime certificates are renewed at half of their lifetime, others at two thirds.
+	// Without a renewal window, a certificate is renewed after two thirds of its lifetime, or after half if its lifetime is below
+	// shortLifetime.
 	shortLifetime = 10 * 24 * time.Hour
-	// An issuer is asked for a window again after its Retry-After, within these bounds, or else after defaultWindowPollInterval.
+	// The renewal window is requested again after the issuer's Retry-After, clamped to this range. Without that header, the default
+	// applies.
 	minWindowPollInterval, defaultWindowPollInterval, maxWindowPollInterval = time.Minute, 6 * time.Hour, 12 * time.Hour
-	// windowTimeout bounds the request for a window, and maxResponseSize the size of a response.
+	// windowTimeout limits the request for a renewal window, and maxResponseSize limits the size of a response.
 	windowTimeout   = 10 * time.Second
 	maxResponseSize = 64 << 10
 )
 
-// Window is when an issuer wants a certificate to be renewed (RFC 9773). It is in the past for a revoked certificate, and zero if
-// the issuer gives none.
+// Window is the period in which the issuer recommends renewing a certificate (RFC 9773). It lies in the past for a revoked
+// certificate, and is zero if the issuer provides none.
 type Window struct {
 	Start, End time.Time
-	// Explanation is the address of a page that says why. It may be empty.
+	// Explanation is the URL of a page that explains the window. It may be empty.
 	Explanation string
-	// RetryAfter is when to ask again, 0 if the issuer does not say.
+	// RetryAfter is the delay before the window should be requested again, or 0 if the issuer gives none.
 	RetryAfter time.Duration
 }
 
-// renewalPlan plans when one certificate is replaced.
+// renewalPlan determines when one certificate is renewed.
 type renewalPlan struct {
-	// window is the last one that the issuer gave. It is asked again at poll.
+	// window is the last window from the issuer, and nextPollAt is when to request it again.
 	window     Window
 	nextPollAt time.Time
 }
 
-// renewAt is when it is time for the next certificate.
+// renewAt returns when the next certificate should be ordered.
 func (r renewalPlan) renewAt(leaf *x509.Certificate) time.Time {
 	life := leaf.NotAfter.Sub(leaf.NotBefore)
 	switch {
@@ -61,7 +63,7 @@ func (r renewalPlan) renewAt(leaf *x509.Certificate) time.Time {
 	return at
 }
 
-// update takes the issuer's response. The last window stays if there is no new one.
+// update records the issuer's response. If the response has no window, the previous window stays.
 func (r *renewalPlan) update(now time.Time, w Window) {
 	r.nextPollAt = now.Add(min(max(cmp.Or(w.RetryAfter, defaultWindowPollInterval), minWindowPollInterval), maxWindowPollInterval))
 	if !w.End.IsZero() {
@@ -69,7 +71,8 @@ func (r *renewalPlan) update(now time.Time, w Window) {
 	}
 }
 
-// fetchWindow asks the issuer with this directory. golang.org/x/crypto/acme cannot, and hides the field of the directory.
+// fetchWindow requests a certificate's renewal window from an issuer. golang.org/x/crypto/acme does not support RFC 9773, and does not
+// expose the directory's renewalInfo field.
 func fetchWindow(ctx context.Context, client *http.Client, directory string, leaf *x509.Certificate) (w Window, err error) {
 	var endpoints struct {
 		RenewalInfo string `json:"renewalInfo"`
@@ -98,7 +101,7 @@ func fetchWindow(ctx context.Context, client *http.Client, directory string, lea
 	return w, nil
 }
 
-// certificateID names a certificate to its issuer (RFC 9773, section 4.1).
+// certificateID returns the identifier of a certificate at its issuer (RFC 9773, section 4.1).
 func certificateID(leaf *x509.Certificate) (string, error) {
 	var serial asn1.RawValue
 	der, err := asn1.Marshal(leaf.SerialNumber)
@@ -108,7 +111,7 @@ func certificateID(leaf *x509.Certificate) (string, error) {
 	return base64.RawURLEncoding.EncodeToString(leaf.AuthorityKeyId) + "." + base64.RawURLEncoding.EncodeToString(serial.Bytes), err
 }
 
-// getJSON returns the Retry-After of the response, also with an error.
+// getJSON downloads and decodes a JSON document. It returns the response's Retry-After, even together with an error.
 func getJSON(ctx context.Context, client *http.Client, address string, into any) (time.Duration, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
@@ -119,7 +122,7 @@ func getJSON(ctx context.Context, client *http.Client, address string, into any)
 	if err != nil {
 		return 0, err
 	}
-	defer func() { _ = response.Body.Close() }() // it was only read
+	defer func() { _ = response.Body.Close() }() // closing a response body cannot lose data
 	if response.StatusCode != http.StatusOK {
 		return retryAfter(response.Header), fmt.Errorf("the issuer responded with status %d", response.StatusCode)
 	}

@@ -22,14 +22,15 @@ import (
 	"holon/transport/formats"
 )
 
-// diskStore is the folder where the keys and certificates of one issuer are between starts, each in a PEM file. All gateways of a data dir
-// share it.
+// diskStore is the directory that holds the account and the certificates of one issuer, each in a PEM file. All gateways with the same
+// data dir share it.
 type diskStore string
 
-// accountFile has the key of the account, and lockFile is locked during orders. No host is called so.
+// accountFile holds the account key, and lockFile is locked during orders. The underscore keeps these names distinct from host names.
 const accountFile, lockFile = "_account", "_lock"
 
-// newDiskStore returns the folder of an issuer: who goes from a trial to the real one needs new certificates.
+// newDiskStore returns the store for an issuer. Each issuer has its own, so a switch from a staging issuer to the production one
+// causes new orders.
 func newDiskStore(dir, directory string) diskStore {
 	_, address, _ := strings.Cut(directory, "://")
 	return diskStore(filepath.Join(dir, "acme", strings.Map(func(r rune) rune {
@@ -40,14 +41,14 @@ func newDiskStore(dir, directory string) diskStore {
 	}, strings.Trim(address, "/"))))
 }
 
-// legacyStore returns the shelf for the same issuer that earlier releases keep in the folder of a node.
+// legacyStore returns the store for the same issuer that earlier releases keep in a node's directory.
 func (s diskStore) legacyStore(dataDir, node string) diskStore {
 	return diskStore(filepath.Join(dataDir, "nodes", node, "acme", filepath.Base(string(s))))
 }
 
-// legacyStores returns the former shelves of all nodes, first that of the node self.
+// legacyStores returns the legacy stores of all nodes, starting with that of the node self.
 func (s diskStore) legacyStores(dataDir, self string) (all []diskStore) {
-	nodes, _ := os.ReadDir(filepath.Join(dataDir, "nodes")) // where none can be read, none is known
+	nodes, _ := os.ReadDir(filepath.Join(dataDir, "nodes")) // an unreadable directory counts as empty
 	for _, node := range nodes {
 		old := s.legacyStore(dataDir, node.Name())
 		if node.Name() == self {
@@ -59,10 +60,10 @@ func (s diskStore) legacyStores(dataDir, self string) (all []diskStore) {
 	return all
 }
 
-// lock keeps other gateways of the data dir from ordering. It reports false if one of them has the lock. Where no lock can be
-// made, as on a full disk, it reports true: two certificates are better than none.
+// lock prevents other gateways with the same data dir from ordering. It returns false if one of them holds the lock. If the lock file
+// cannot be created, as on a full disk, it returns true, because a duplicate certificate is better than none.
 func (s diskStore) lock() (unlock func(), ok bool) {
-	_ = os.MkdirAll(string(s), 0o700) // then the file cannot be opened either
+	_ = os.MkdirAll(string(s), 0o700) // if this fails, OpenFile fails too
 	f, err := os.OpenFile(filepath.Join(string(s), lockFile), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return func() {}, true
@@ -75,7 +76,7 @@ func (s diskStore) lock() (unlock func(), ok bool) {
 	return unlock, true
 }
 
-// readAccount returns nil if there is none.
+// readAccount returns the saved account, or nil if there is none.
 func (s diskStore) readAccount() (*account, error) {
 	text, err := s.read(accountFile)
 	if text == nil || err != nil {
@@ -84,7 +85,7 @@ func (s diskStore) readAccount() (*account, error) {
 	return parseAccount(text)
 }
 
-// readKeyPair returns nil if there is none.
+// readKeyPair returns the saved certificate of a host, or nil if there is none.
 func (s diskStore) readKeyPair(host string) (*keyPair, error) {
 	text, err := s.read(host)
 	if text == nil || err != nil {
@@ -97,7 +98,8 @@ func (s diskStore) backoffPath(host string) string {
 	return filepath.Join(string(s), host+".backoff.json")
 }
 
-// readBackoff returns the zero value if there is none that can be read, or if it is from before the current certificate, which may be nil.
+// readBackoff returns the saved backoff of a host. It returns the zero value if the file is missing or unreadable, or belongs to a
+// certificate other than current, which may be nil.
 func (s diskStore) readBackoff(host string, current *keyPair) (b backoff) {
 	text, err := os.ReadFile(s.backoffPath(host))
 	if err != nil || formats.Decode(s.backoffPath(host), text, backoffFormat, &b) != nil || b.Replaces != current.serial() {
@@ -117,7 +119,7 @@ func (s diskStore) writeBackoff(host string, current *keyPair, b backoff) error 
 
 func (s diskStore) path(name string) string { return filepath.Join(string(s), name+".pem") }
 
-// read returns nil for what is not there.
+// read returns the content of a PEM file, or nil if the file does not exist.
 func (s diskStore) read(name string) ([]byte, error) {
 	text, err := os.ReadFile(s.path(name))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -128,12 +130,12 @@ func (s diskStore) read(name string) ([]byte, error) {
 
 func (s diskStore) write(name string, text []byte) error { return s.writeFile(s.path(name), text) }
 
-// updateIfExists writes a text unless the shelf has it. It creates no shelf.
+// updateIfExists writes a PEM file if its content differs. It does nothing if the store's directory does not exist.
 func (s diskStore) updateIfExists(name string, text []byte) error {
 	if _, err := os.Stat(string(s)); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if old, _ := s.read(name); bytes.Equal(old, text) { // what cannot be read is replaced
+	if old, _ := s.read(name); bytes.Equal(old, text) { // an unreadable file is replaced
 		return nil
 	}
 	return s.write(name, text)
@@ -146,7 +148,7 @@ func (s diskStore) writeFile(path string, text []byte) error {
 	return formats.Replace(path, text)
 }
 
-// account is a key with its text as PEM.
+// account is the key of an ACME account, with its PEM encoding.
 type account struct {
 	key crypto.Signer
 	pem []byte
@@ -180,9 +182,10 @@ func parseAccount(text []byte) (*account, error) {
 	return &account{signer, text}, nil
 }
 
-// ephemeralStorageKind names the storage of a folder if it does not outlast a container, and is empty if it does or nobody can tell.
+// ephemeralStorageKind returns the kind of storage that dir is on, if that storage is lost with the container. It returns "" for
+// persistent or unknown storage.
 func ephemeralStorageKind(dir string) string {
-	mounts, _ := procfs.GetMounts() // only Linux has them
+	mounts, _ := procfs.GetMounts() // available only on Linux
 	if abs, err := filepath.Abs(dir); err == nil {
 		dir = abs
 	}

@@ -13,10 +13,10 @@ import (
 //go:embed front.html
 var frontPageTemplate string
 
-// FrontPage is what the page shows: the API's title, and the name and version of the program.
+// FrontPage is the data for the front page: the API's title, and the program's name and version.
 type FrontPage struct{ Title, Program, Version string }
 
-// NewFrontPageHandler is the page for people who open the public port in a browser while no module takes /.
+// NewFrontPageHandler returns the handler for the page that a browser shows at /, unless a module serves that path.
 func NewFrontPageHandler(data FrontPage) (http.Handler, error) {
 	t, err := template.New("front").Parse(frontPageTemplate)
 	if err != nil {
@@ -26,7 +26,7 @@ func NewFrontPageHandler(data FrontPage) (http.Handler, error) {
 	if err := t.Execute(&page, data); err != nil {
 		return nil, err
 	}
-	// The policy allows the page its own style sheet and nothing else.
+	// The Content-Security-Policy allows the page's own style sheet and nothing else.
 	_, style, _ := strings.Cut(page.String(), "<style>")
 	style, _, _ = strings.Cut(style, "</style>")
 	sum := sha256.Sum256([]byte(style))
@@ -35,7 +35,7 @@ func NewFrontPageHandler(data FrontPage) (http.Handler, error) {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Security-Policy", policy)
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
-		w.Header().Set("Cache-Control", "no-cache") // a module may take the path tomorrow
-		_, _ = w.Write(page.Bytes())                // the client hung up: nobody is left to tell
+		w.Header().Set("Cache-Control", "no-cache") // a module may serve this path after the next deployment
+		_, _ = w.Write(page.Bytes())                // fails only if the client has disconnected
 	}), nil
 }

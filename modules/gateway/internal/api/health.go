@@ -1,4 +1,5 @@
-// Package api puts the gateway's own answers on HTTP.
+// Package api has the gateway's own HTTP code: the /health route, the front page, and the client that downloads the keys of external
+// issuers. It is holon's machinery.
 package api
 
 import (
@@ -11,7 +12,7 @@ import (
 	"holon/transport/web"
 )
 
-// NewSurface returns the gateway's own route.
+// NewSurface returns the gateway's own surface, which has the /health route.
 func NewSurface(n modules.Node, b *modules.StatusTable) web.Surface {
 	h := &healthHandler{node: n, statuses: b}
 	return web.Surface{Module: "gateway", Routes: func(a *web.API) {
@@ -32,6 +33,7 @@ type moduleHealth struct {
 	Since  time.Time `json:"since"`
 }
 
+// The names of healthIn, healthOut and moduleHealth determine the names of schemas in the OpenAPI document.
 type healthIn struct {
 	Ready bool `query:"ready" doc:"Answer 503 while the node is not to get requests: it drains, stops or cannot do its work."`
 }
@@ -46,10 +48,11 @@ type healthOut struct {
 	}
 }
 
-// healthTimeout is how long the modules' stores have to say how they are.
+// healthTimeout limits how long the modules' stores may take to report their health.
 const healthTimeout = 2 * time.Second
 
-// get tells how the modules are and not why, which is for the node's owner: holon describe.
+// get returns the state of each module. The route is public, so it omits the reasons for failures; the operator finds them with holon
+// describe.
 func (h *healthHandler) get(ctx context.Context, in *healthIn) (*healthOut, error) {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()

@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// maxKeySetSize bounds what is read of an issuer's answer, in bytes.
+// maxKeySetSize limits the bytes read from an issuer's response. It is one more than package auth accepts, so that auth detects an
+// oversized key set.
 const maxKeySetSize = 64<<10 + 1
 
 // NewFetcher returns a function that downloads the key set of an external issuer. It follows no redirects, because the operator
@@ -38,7 +39,7 @@ func fetch(ctx context.Context, client *http.Client, url string) ([]byte, error)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = resp.Body.Close() }() // it only read
+	defer func() { _ = resp.Body.Close() }() // closing a response body cannot lose data
 	if resp.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("%s responded with %s", url, resp.Status)
 	}

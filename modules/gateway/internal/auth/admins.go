@@ -11,20 +11,22 @@ import (
 	"holon/transport/status"
 )
 
-// adminCheckTimeout bounds the question whether somebody still is an admin.
+// adminCheckTimeout limits one call that checks whether a user is still an admin.
 const adminCheckTimeout = time.Second
 
-// maxCachedAdmins is how many are remembered.
+// maxCachedAdmins limits the cache of an AdminChecker. A full cache is emptied.
 const maxCachedAdmins = 1024
 
-// AccountGetter is what Admins asks of the user module.
+// AccountGetter is the part of the user module that an AdminChecker calls.
 type AccountGetter interface {
 	Get(ctx context.Context, r user.GetRequest) (user.User, error)
 }
 
-// AdminChecker tells whether who was an admin when a token was issued still is one. It asks the user module, and remembers the answer for as
-// long as those about API keys. Revocations do not replace it: a user node of an earlier release demotes and deletes without one, also
-// as a replica beside later ones.
+// AdminChecker checks whether a user whose token has the admin role is still an admin. It calls the user module and caches the reply
+// for replyTTL.
+//
+// Revocations cannot replace this check. A user node of an earlier release demotes and deletes accounts without recording a
+// revocation, even when it runs as a replica beside newer nodes.
 type AdminChecker struct {
 	accounts AccountGetter
 	now      func() time.Time
@@ -33,20 +35,22 @@ type AdminChecker struct {
 	statuses map[string]*adminStatus
 }
 
-// adminStatus is what was found out last. Its lock is held while somebody asks: the others need the answer too.
+// adminStatus is the result of the last check of one user. Its lock is held during a check, so that concurrent requests wait for the
+// same reply.
 type adminStatus struct {
 	mu        sync.Mutex
 	checkedAt time.Time
 	isAdmin   bool
 }
 
-// NewAdminChecker returns one that remembers nobody yet.
+// NewAdminChecker returns an AdminChecker with an empty cache.
 func NewAdminChecker(a AccountGetter, now func() time.Time) *AdminChecker {
 	return &AdminChecker{accounts: a, now: now, statuses: make(map[string]*adminStatus)}
 }
 
-// dropStaleAdminRole returns the principal without the admin role, where the account of the token is none any more or is gone. While the user
-// module does not answer, what was known last holds, and before that the token: nobody can be demoted meanwhile either.
+// dropStaleAdminRole removes the admin role from a principal whose account was demoted or deleted. While the user module is
+// unreachable, the last result stays valid, or else the token is trusted. That is safe, because no admin can be demoted during the
+// outage either.
 func (a *AdminChecker) dropStaleAdminRole(ctx context.Context, p contract.Principal) contract.Principal {
 	if a == nil || !p.Admin() || p.External() {
 		return p
@@ -67,7 +71,8 @@ func (a *AdminChecker) isAdmin(ctx context.Context, subject string) bool {
 		return entry.isAdmin
 	}
 	entry.checkedAt = now
-	// The account asks about itself, which needs no role. The answer is for all, so it does not end with the one request.
+	// The call runs as the account itself, which needs no role. Other requests share the reply, so the call must not end with this
+	// request.
 	ctx, cancel := context.WithTimeout(contract.WithPrincipal(context.WithoutCancel(ctx), contract.Principal{Subject: subject}), adminCheckTimeout)
 	defer cancel()
 	switch u, err := a.accounts.Get(ctx, user.GetRequest{ID: subject}); {

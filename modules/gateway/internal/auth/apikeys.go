@@ -17,37 +17,37 @@ import (
 	"holon/transport/wake"
 )
 
-// How long what was said of an API key is believed, from when it was asked: a revocation holds everywhere by then.
+// The user module's reply about an API key is trusted for replyTTL, counted from the start of the call. A revocation therefore takes
+// effect on all gateways within that time.
 const (
 	replyTTL        = 5 * time.Second
-	renewAfter      = replyTTL / 2           // so that a key in use is asked for again before anybody waits
-	renewRetryDelay = 250 * time.Millisecond // when that could not be told
+	renewAfter      = replyTTL / 2           // a key in use is checked again before any request has to wait
+	renewRetryDelay = 250 * time.Millisecond // the minimum time between two attempts to renew
 )
 
-// rejectedKeyCacheSize is how many refused keys are remembered, to the nearest doubling, apart from good ones: anybody can make
-// up as many as they like.
+// rejectedKeyCacheSize is the size of the cache of rejected keys. That cache is separate, so that invented keys cannot evict valid
+// ones.
 const rejectedKeyCacheSize = 4096
 
-// APIKeyChecker is what Programs asks of the user module.
+// APIKeyChecker is the part of the user module that APIKeys calls.
 type APIKeyChecker interface {
 	CheckAPIKey(ctx context.Context, r user.CheckAPIKeyRequest) (user.CheckAPIKeyReply, error)
 }
 
-// APIKeysParams are what NewAPIKeys needs.
+// APIKeysParams configures NewAPIKeys.
 type APIKeysParams struct {
 	Users APIKeyChecker
-	// CacheSize is how many good keys are remembered, to the nearest doubling.
+	// CacheSize is the number of valid keys to cache. The cache may hold up to twice as many.
 	CacheSize int
-	// MaxChecks is how many keys are asked for at once, at least 2. A quarter of that, at least one, is kept for keys
-	// that have been good before.
+	// MaxChecks limits the concurrent calls to the user module, and is raised to at least 2. A quarter of the calls, and at least one,
+	// are reserved for keys that were valid before.
 	MaxChecks int
 	Log       *slog.Logger
 	Now       func() time.Time
 }
 
-// APIKeys tells whom API keys stand for. It asks the user module and remembers the answer for moments.
-//
-// Its goroutines ask, between Start and Stop; whoever needs an answer waits for it as long as the own request lasts.
+// APIKeys authenticates API keys. It checks each key with the user module and caches the reply for replyTTL. Concurrent requests with
+// the same key share one call, and each request waits only until its own context ends.
 type APIKeys struct {
 	users APIKeyChecker
 	log   *slog.Logger
@@ -69,22 +69,22 @@ type APIKeys struct {
 	cancel context.CancelFunc
 }
 
-// validKey is a key that was good when it was asked for.
+// validKey is the cache entry of a key that the user module accepted.
 type validKey struct {
 	principal contract.Principal
-	expiresAt time.Time // zero for never
+	expiresAt time.Time // zero if the key never expires
 	checkedAt time.Time
-	// renewAtAge is at which age the next use has it asked for again.
+	// renewAtAge is the age of the entry, as a time.Duration, from which the next request starts a renewal.
 	renewAtAge atomic.Int64
 }
 
-// rejectedKey is a key that was not good when it was asked for.
+// rejectedKey is the cache entry of a key that the user module rejected.
 type rejectedKey struct {
 	err       error
 	checkedAt time.Time
 }
 
-// NewAPIKeys returns programs that nobody asks for until Start.
+// NewAPIKeys returns an APIKeys with empty caches. Call Start before you use it.
 func NewAPIKeys(p APIKeysParams) *APIKeys {
 	slots := max(p.MaxChecks, 2)
 	reserved := max(slots/4, 1)
@@ -113,10 +113,10 @@ func (a *APIKeys) Stop() {
 	<-a.running.Idle()
 }
 
-// Authenticate answers Unauthenticated "invalid_api_key" or "api_key_expired" for a key that is not good, and
-// Unavailable "api_keys_unchecked" while nobody can tell.
+// Authenticate returns the principal of an API key. A bad key gets Unauthenticated, with the reason "invalid_api_key" or
+// "api_key_expired". If the user module cannot be reached, the error is Unavailable with "api_keys_unchecked".
 func (a *APIKeys) Authenticate(ctx context.Context, text string) (contract.Principal, error) {
-	d := tokenDigest(text) // as the user module does it, so that what is remembered need not be taken apart
+	d := tokenDigest(text) // the same digest as user.ParseAPIKey returns, so a cached key needs no parsing
 	now := a.now()
 	k, wasValid := a.validKeys.get(d)
 	if wasValid && now.Sub(k.checkedAt) < replyTTL {
@@ -140,7 +140,8 @@ func (a *APIKeys) Authenticate(ctx context.Context, text string) (contract.Princ
 	return k.principalAt(a.now())
 }
 
-// principalAt returns the principal at a time: an expiry holds at once, however young the answer is.
+// principalAt returns the key's principal, or an error if the key has expired. An expiry takes effect at once, even for a fresh cache
+// entry.
 func (k *validKey) principalAt(now time.Time) (contract.Principal, error) {
 	if !k.expiresAt.IsZero() && !now.Before(k.expiresAt) {
 		return contract.Principal{}, errAPIKeyExpired
@@ -148,7 +149,7 @@ func (k *validKey) principalAt(now time.Time) (contract.Principal, error) {
 	return k.principal, nil
 }
 
-// What the user module would say of such keys.
+// These errors match those that the user module returns for such keys.
 var (
 	errInvalidAPIKey = status.New(status.Unauthenticated, "invalid_api_key", "the API key is not valid").
 				With(status.DetailHint, "it was revoked or is incomplete; the operator can create another: holon apikey create")
@@ -156,8 +157,8 @@ var (
 				With(status.DetailHint, "the operator can create another: holon apikey create")
 )
 
-// apiKeysUnavailable is what those get whose key nobody can tell about. It is never Unauthenticated, which has clients throw good
-// keys away.
+// apiKeysUnavailable returns the error for a key that could not be checked. It is not Unauthenticated, because clients would then
+// discard valid keys.
 func apiKeysUnavailable(cause error) error {
 	return status.New(status.Unavailable, "api_keys_unchecked", "API keys cannot be checked: module user does not answer").
 		With(status.DetailRetryAfter, "1").WithCause(cause)
@@ -239,7 +240,8 @@ func (r checkResult) addToJournal(ctx context.Context, began time.Time) {
 	}
 }
 
-// cacheReply remembers an answer and hands it to those who wait. An answer that comes too late to be believed is none.
+// cacheReply caches the user module's reply and returns the result for the waiting requests. A reply that is already older than
+// replyTTL counts as a failed call.
 func (a *APIKeys) cacheReply(id string, d digest, checkedAt time.Time, reply user.CheckAPIKeyReply, err error) (*validKey, error) {
 	late := a.now().Sub(checkedAt) >= replyTTL
 	switch {

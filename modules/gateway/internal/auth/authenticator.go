@@ -10,14 +10,16 @@ import (
 	"holon/transport/contract"
 )
 
-// maxTokenSize is in bytes: as many as there may be in all headers by default. Tokens with a role for each of many clients have 10 KiB.
+// maxTokenSize limits a token, in bytes. It equals the default limit for all headers together. Real tokens with roles for many clients
+// reach 10 KiB.
 const maxTokenSize = 32 << 10
 
-// Authenticator tells who a token speaks for, after RFC 8725: the token's iss picks who may say so, and with that the
-// algorithms, the audience and the keys, among which one is chosen by id and by nothing else the token says. What begins
-// as an API key is one.
+// Authenticator turns a JWT or an API key into a principal. A token that starts with user.APIKeyPrefix is treated as an API key.
+//
+// For JWTs it follows RFC 8725. The iss claim selects a verifier, which fixes the algorithms, the audience and the keys. The token can
+// only select one of those keys by its ID.
 type Authenticator struct {
-	verifiers   map[string]*verifier // by iss
+	verifiers   map[string]*verifier // by the iss claim
 	apiKeys     *APIKeys
 	admins      *AdminChecker
 	revocations *Revocations
@@ -25,24 +27,24 @@ type Authenticator struct {
 	now         func() time.Time
 }
 
-// Params are what New needs.
+// Params configures New.
 type Params struct {
-	// Keys are of holon's own tokens.
+	// Keys verifies the tokens of the user module.
 	Keys *Keyring
-	// Issuers are those outside, nil for none.
+	// Issuers verifies the tokens of external issuers. It may be nil.
 	Issuers *Issuers
-	// APIKeys are those that come with API keys, nil where none are taken.
+	// APIKeys checks API keys. If it is nil, API keys are rejected.
 	APIKeys *APIKeys
-	// Admins confirms who is one; nil believes the tokens.
+	// Admins checks the admin role against the user module. If it is nil, the token's roles are trusted.
 	Admins *AdminChecker
-	// Revocations are those of holon's own tokens, nil for none.
+	// Revocations rejects revoked tokens of the user module. It may be nil.
 	Revocations *Revocations
-	// CacheSize is how many tokens that were checked are remembered, to the nearest doubling.
+	// CacheSize is the number of verified tokens to cache. The cache may hold up to twice as many.
 	CacheSize int
 	Now       func() time.Time
 }
 
-// New returns a gatekeeper. It starts and stops nothing of what it is given.
+// New returns an Authenticator. The caller starts and stops the components in p.
 func New(p Params) *Authenticator {
 	a := &Authenticator{apiKeys: p.APIKeys, admins: p.Admins, revocations: p.Revocations, cache: newCache[verifiedToken](p.CacheSize), now: p.Now,
 		verifiers: make(map[string]*verifier)}
@@ -51,12 +53,13 @@ func New(p Params) *Authenticator {
 			a.verifiers[issuer.Issuer.Issuer] = issuer.newVerifier(p.Now)
 		}
 	}
-	a.verifiers[user.Issuer] = newUserModuleVerifier(p.Keys, p.Now) // last: nobody may stand in its place
+	a.verifiers[user.Issuer] = newUserModuleVerifier(p.Keys, p.Now) // added last, so that no external issuer can replace it
 	return a
 }
 
-// Authenticate answers Unauthenticated "invalid_token", "token_expired" or "token_revoked" for a token that is not good,
-// "invalid_api_key" or "api_key_expired" for an API key that is not, and Unavailable while nothing can be checked.
+// Authenticate returns the principal of a token or an API key. A bad token gets Unauthenticated, with the reason "invalid_token",
+// "token_expired" or "token_revoked". A bad API key gets "invalid_api_key" or "api_key_expired". The error is Unavailable while the
+// gateway cannot check the credential.
 func (a *Authenticator) Authenticate(ctx context.Context, token string) (contract.Principal, error) {
 	if len(token) > maxTokenSize {
 		return contract.Principal{}, invalidToken("the token is over %d bytes", maxTokenSize)
@@ -85,6 +88,7 @@ func (a *Authenticator) Authenticate(ctx context.Context, token string) (contrac
 	return a.admins.dropStaleAdminRole(ctx, p), nil
 }
 
+// verify passes a token that is not cached to the verifier of its issuer.
 func (a *Authenticator) verify(ctx context.Context, token string) (verifiedToken, error) {
 	iss, err := unverifiedIssuer(token)
 	if err != nil {

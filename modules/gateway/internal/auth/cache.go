@@ -8,32 +8,34 @@ import (
 	"holon/transport/contract"
 )
 
-// digest stands for a token in a cache: a dump of the process's memory should not hold a list of good tokens.
+// digest identifies a token in a cache. Caches do not hold the tokens themselves, so a memory dump does not reveal a list of valid
+// tokens.
 type digest [sha256.Size]byte
 
-// tokenDigest copies the token to where it costs nothing, unless it is a long one.
+// tokenDigest hashes a token. The buffer on the stack avoids an allocation for tokens of up to 1 KiB.
 func tokenDigest(token string) digest {
 	var b [1 << 10]byte
 	return sha256.Sum256(append(b[:0], token...))
 }
 
-// verifiedToken is a token that was checked. It is good until its time or until its issuer's ring has its key no more.
+// verifiedToken is the cache entry of a token. It is valid until validUntil, and only while the issuer still publishes the signing
+// key.
 type verifiedToken struct {
 	principal  contract.Principal
 	keys       *keyCache
 	keyID      string
 	key        *publicKey
 	validUntil time.Time
-	// origin is nil for the tokens of other issuers, which cannot be revoked.
+	// origin is nil for tokens of external issuers, which cannot be revoked.
 	origin *tokenOrigin
 }
 
-// cache remembers what was found out, because that costs more than everything else the gateway does. It is two maps:
-// when the young one is full it becomes the old one and the old one is forgotten, so that memory is bounded and what is
-// used stays.
+// cache is a bounded map for the results of authentication, which costs more than all the gateway's other work on a request. It has
+// two generations. When the current one has size entries, it replaces the previous one. A read copies an entry to the current
+// generation, so entries in use survive.
 //
-// An LRU such as hashicorp/golang-lru takes an exclusive lock for every read. With two goroutines, a token lookup took 1.7 times as
-// long there.
+// The gateway does not use an LRU such as hashicorp/golang-lru, because an LRU takes an exclusive lock for every read. With two
+// goroutines, a token lookup took 1.7 times as long.
 type cache[V any] struct {
 	size int
 
@@ -60,7 +62,8 @@ func (c *cache[V]) get(d digest) (V, bool) {
 	return v, false
 }
 
-// promote looks again, under the lock: in between it may have been dropped or replaced.
+// promote copies an entry to the current generation. It reads the entry again under the write lock, because another goroutine may have
+// removed or replaced it.
 func (c *cache[V]) promote(d digest) (V, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -14,14 +14,15 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 )
 
-// claims are a token's. Those with a meaning of our own are read from all by their exact names.
+// claims holds the claims of a token. The JWT library reads the registered ones, and the gateway reads the others from raw by their
+// exact names.
 type claims struct {
 	jwt.RegisteredClaims
 	raw map[string]json.RawMessage
 }
 
-// UnmarshalJSON reads the claims. Times must be numbers: the JWT library takes texts for numbers, too, and
-// what it makes of numbers beyond all times differs from machine to machine.
+// UnmarshalJSON decodes the claims and validates their timestamps. The JWT library alone would accept strings as timestamps, and its
+// result for huge numbers differs between machines.
 func (c *claims) UnmarshalJSON(raw []byte) error {
 	if err := json.Unmarshal(raw, &c.RegisteredClaims); err != nil {
 		return err
@@ -37,22 +38,24 @@ func (c *claims) UnmarshalJSON(raw []byte) error {
 	return nil
 }
 
-// isValidTimestamp reports whether a value is a number from 0 to the year 33658. It may have a fraction and an exponent.
+// isValidTimestamp reports whether a value is a number of seconds between 1970 and the year 33658. Fractions and exponents are
+// allowed.
 func isValidTimestamp(value json.RawMessage) bool {
 	seconds, err := strconv.ParseFloat(string(value), 64)
 	return err == nil && !math.Signbit(seconds) && seconds < 1e12
 }
 
-// find returns a claim by its name or, where there is none of that name, by its path: realm_access.roles is roles in
-// realm_access. It is nil for a claim that is not there.
+// find returns the claim with this name, or nil. If no claim has the exact name, the name is read as a path: realm_access.roles is the
+// member roles of the claim realm_access.
 func (c *claims) find(name string) json.RawMessage {
 	return findByPath(c.raw, name, maxClaimDepth)
 }
 
-// maxClaimDepth is how deep a claim may lie.
+// maxClaimDepth limits how deeply a claim may be nested.
 const maxClaimDepth = 5
 
-// findByPath finds a claim by its path in an object. A name on the way may have dots itself, as clients of Keycloak do.
+// findByPath resolves a dotted path in a JSON object. It tries every dot as the separator, because member names may contain dots, as
+// the names of Keycloak clients do.
 func findByPath(object map[string]json.RawMessage, path string, maxDepth int) json.RawMessage {
 	if raw, ok := object[path]; ok || maxDepth == 0 {
 		return raw
@@ -72,7 +75,7 @@ func findByPath(object map[string]json.RawMessage, path string, maxDepth int) js
 	return nil
 }
 
-// stringList returns the texts of a claim that is a list or one text, none for a claim that is not there.
+// stringList returns a claim that is a string or a list of strings. It returns nil for a missing claim.
 func (c *claims) stringList(name string) ([]string, error) {
 	items, err := c.items(name)
 	if items == nil {
@@ -89,7 +92,7 @@ func (c *claims) stringList(name string) ([]string, error) {
 	return texts, nil
 }
 
-// items decodes a claim as a list. A single value becomes a list of one, and a missing or null claim an empty list.
+// items decodes a claim as a list. A single value becomes a list of one, and a missing or null claim becomes nil.
 func (c *claims) items(name string) ([]any, error) {
 	raw := c.find(name)
 	if raw == nil {
@@ -105,7 +108,7 @@ func (c *claims) items(name string) ([]any, error) {
 	return []any{value}, nil
 }
 
-// roles returns the roles of a claim: a text, an object with roles as its keys, or a list of either.
+// roles returns the roles in a claim. The claim is a string, an object whose keys are roles, or a list of those.
 func (c *claims) roles(name string) (roles []string, err error) {
 	items, err := c.items(name)
 	for _, item := range items {
@@ -125,7 +128,8 @@ func (c *claims) roles(name string) (roles []string, err error) {
 	return roles, err
 }
 
-// grantsRole reports whether the value under a role's name gives the role: true, or the organisations that have granted it.
+// grantsRole reports whether the value under a role's name grants the role. It does if it is true, or a non-empty collection of the
+// organisations that granted it.
 func grantsRole(value any) bool {
 	switch v := value.(type) {
 	case bool:
@@ -138,8 +142,8 @@ func grantsRole(value any) bool {
 	return false
 }
 
-// scopes returns the scopes of a claim: a list, or a text with blanks between (RFC 6749, 3.3). A scope of a list that
-// has a blank inside would become two as soon as somebody writes them all in one line.
+// scopes returns the scopes in a claim, which is a list or a space-separated string (RFC 6749, section 3.3). A list item with a space
+// is rejected, because it would turn into two scopes when the scopes are joined into one header.
 func (c *claims) scopes(name string) ([]string, error) {
 	texts, err := c.stringList(name)
 	if err != nil {
@@ -159,20 +163,21 @@ func (c *claims) scopes(name string) ([]string, error) {
 	return texts, nil
 }
 
-// isPrintableASCII reports whether a text is of printable ASCII alone, which means the same in every header, log and name.
+// isPrintableASCII reports whether text has only printable ASCII characters, which mean the same in every header and log.
 func isPrintableASCII(text string) bool {
 	return !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' })
 }
 
-// registeredClaims are the claims that the JWT library reads. The JSON decoder would take them in capitals too; a JWT's names
-// mean something only as they are.
+// registeredClaims names the claims that the JWT library reads. encoding/json would match them in any case, but claim names are
+// case-sensitive.
 var registeredClaims = map[string]bool{
 	"iss": true, "sub": true, "aud": true, "exp": true, "nbf": true, "iat": true, "jti": true,
 }
 
-// unverifiedIssuer refuses what the parser lets pass and other programs may read in another way: line breaks inside the
-// base64 and, in header and claims, anything but a JSON object with distinct names. It returns what the claims say in
-// iss, in which nobody is to believe yet.
+// unverifiedIssuer returns the iss claim of a token without checking the signature, so the caller must not trust it.
+//
+// It also rejects tokens that the JWT library accepts but other programs may read differently. These have line breaks in their base64,
+// or a header or payload that is not a JSON object with distinct member names.
 func unverifiedIssuer(token string) (iss string, err error) {
 	if strings.ContainsAny(token, "\r\n") {
 		return "", errors.New("it contains line breaks")
@@ -195,7 +200,8 @@ func unverifiedIssuer(token string) (iss string, err error) {
 	return c.Issuer, err
 }
 
-// checkMemberNames looks at the names of an object; whether all of it is JSON is seen when it is decoded.
+// checkMemberNames rejects a JSON object with a duplicate name, or with a registered claim in the wrong case. The rest of the syntax
+// is checked when the token is decoded.
 func checkMemberNames(raw []byte) error {
 	d := json.NewDecoder(bytes.NewReader(raw))
 	if first, err := d.Token(); err != nil || first != json.Delim('{') {

@@ -13,20 +13,20 @@ import (
 	"holon/modules/user"
 )
 
-// Bounds of an issuer's settings.
+// Limits for the settings of an issuer.
 const (
-	maxIssuerNameLength = 32 // it is in every subject, and in a file's name
+	maxIssuerNameLength = 32 // the name is part of every subject and of a file name
 	minLifetimeLimit    = time.Minute
-	maxLifetimeLimit    = 31 * 24 * time.Hour // what is good for longer is a key, and cannot be taken back
+	maxLifetimeLimit    = 31 * 24 * time.Hour // a longer-lived token is in effect an API key that cannot be revoked
 )
 
-// Issuer is somebody outside whose tokens the gateway takes, on these terms.
+// Issuer configures an external identity provider whose tokens the gateway accepts.
 type Issuer struct {
-	// Name stands before the issuer's subjects: "acme|ada" is the subject ada of the issuer acme.
+	// Name is the prefix of the issuer's subjects: "acme|ada" is the subject ada of the issuer acme.
 	Name     string `yaml:"name" help:"its name, which stands before its subjects (NAME|subject); unique and not holon"`
 	Issuer   string `yaml:"issuer" help:"what its tokens say in iss, exactly"`
 	Audience string `yaml:"audience" help:"what its tokens say in aud when they are for this service"`
-	// AudienceClaim is for issuers whose access tokens have no aud; "" is aud.
+	// AudienceClaim names the claim with the audience, for issuers whose access tokens have no aud. Empty means aud.
 	AudienceClaim string        `yaml:"audience_claim" help:"claim that names the audience, where it is not aud: client_id for Amazon Cognito, azp for Keycloak without an audience mapper"`
 	JWKS          string        `yaml:"jwks" help:"https address of its public keys (JWKS)"`
 	InsecureJWKS  bool          `yaml:"insecure_jwks" help:"whether jwks may be an http address: anyone on the network path can then replace the keys"`
@@ -37,7 +37,7 @@ type Issuer struct {
 	MaxLifetime   time.Duration `yaml:"max_lifetime" help:"longest accepted lifetime of its tokens, 1m to 744h"`
 }
 
-// Defaults sets what an issuer has that says nothing.
+// Defaults sets the default values, before the configuration is read.
 func (i *Issuer) Defaults() {
 	i.Algorithms = []string{algEdDSA, algES256, algRS256}
 	i.AudienceClaim, i.RolesClaim, i.ScopesClaim = defaultAudienceClaim, "roles", "scope"
@@ -46,7 +46,7 @@ func (i *Issuer) Defaults() {
 
 var issuerNamePattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]*[a-z0-9])?$`)
 
-// Validate refuses what would not work, each fault with the setting's name in front.
+// Validate returns all errors in the settings. Each error starts with the name of its setting.
 func (i *Issuer) Validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
@@ -84,7 +84,7 @@ func (i *Issuer) Validate() error {
 	return errors.Join(errs...)
 }
 
-// ValidateDistinct refuses a list in which two issuers could be taken for each other.
+// ValidateDistinct returns an error if two issuers have the same name or the same iss value.
 func ValidateDistinct(list []Issuer) error {
 	names, issuers := make(map[string]bool), make(map[string]bool)
 	for _, i := range list {
@@ -99,10 +99,11 @@ func ValidateDistinct(list []Issuer) error {
 	return nil
 }
 
-// defaultAudienceClaim is the claim of RFC 7519.
+// defaultAudienceClaim is the audience claim that RFC 7519 defines.
 const defaultAudienceClaim = "aud"
 
-// validateJWKSURL holds that nobody on the way can change the keys, unless the operator trusts everybody there.
+// validateJWKSURL requires https, so that an attacker on the network cannot replace the keys. It allows http for loopback addresses,
+// or if insecure is set.
 func validateJWKSURL(text string, insecure bool) error {
 	u, err := url.Parse(text)
 	switch {

@@ -17,47 +17,47 @@ import (
 	"holon/transport/wake"
 )
 
-// How outside issuers are asked.
+// Timing for the download of an external issuer's keys.
 const (
 	fetchTimeout       = 5 * time.Second
-	minFetchRetryDelay = time.Second      // after the first failure, then twice that, and so on
-	maxFetchRetryDelay = 30 * time.Second // after many failures
-	maxIssuerKeyAge    = 24 * time.Hour   // while the issuer is down: its keys may have been taken back since
+	minFetchRetryDelay = time.Second // doubles after each further failure
+	maxFetchRetryDelay = 30 * time.Second
+	maxIssuerKeyAge    = 24 * time.Hour // keys expire during a longer outage, because the issuer may have withdrawn them
 )
 
-// Bounds of IssuersParams.Every: issuers are not ours to pester, and a key they take back should not be good for long.
+// Limits for IssuersParams.RefreshInterval. The gateway must not overload an issuer, and must stop accepting a withdrawn key soon.
 const (
 	MinRefreshInterval = 10 * time.Second
 	MaxRefreshInterval = 12 * time.Hour
 )
 
-// FetchFunc gets what is at an address, and gives it away. No more than 64 KiB are of use; it need not read on beyond that.
-// It is called by one goroutine of each issuer, and ends with ctx.
+// FetchFunc downloads a URL. The caller owns the returned bytes, and rejects more than 64 KiB, so the function can stop reading beyond
+// that. Each issuer calls it from its own goroutine. It must return when ctx ends.
 type FetchFunc func(ctx context.Context, url string) ([]byte, error)
 
-// IssuersParams are what NewIssuers needs.
+// IssuersParams configures NewIssuers.
 type IssuersParams struct {
-	// List has issuers that are valid and distinct.
+	// List has the issuers, which must be valid and distinct.
 	List  []Issuer
 	Fetch FetchFunc
-	// Dir is where keys are kept between starts, a file for each issuer.
+	// Dir is the directory where the keys are saved between starts, in one file per issuer.
 	Dir string
-	// RefreshInterval is how often keys are asked for, up to a tenth sooner.
+	// RefreshInterval is the time between two downloads of the keys. Jitter shortens it by up to a tenth.
 	RefreshInterval time.Duration
 	Log             *slog.Logger
 	Now             func() time.Time
 }
 
-// Issuers holds the public keys of all outside issuers.
+// Issuers holds the public keys of all external issuers.
 type Issuers struct{ all []*externalIssuer }
 
-// externalIssuer is an issuer with its keys.
+// externalIssuer combines the settings of an issuer with its keys.
 type externalIssuer struct {
 	Issuer
 	keys *keyCache
 }
 
-// NewIssuers returns issuers without keys until Start. It refuses those that are not valid.
+// NewIssuers validates the issuers. They have no keys until Start is called.
 func NewIssuers(p IssuersParams) (*Issuers, error) {
 	errs := []error{ValidateDistinct(p.List)}
 	is := &Issuers{}
@@ -92,7 +92,7 @@ func newExternalIssuer(i Issuer, p IssuersParams) *externalIssuer {
 	return &externalIssuer{i, newKeyCache(policy, file, p.Log.With("issuer", i.Name), p.Now)}
 }
 
-// Start reads the keys of the last run and begins to ask for new ones in the background.
+// Start loads the saved keys and begins to refresh them in the background.
 func (is *Issuers) Start(ctx context.Context) error {
 	for _, i := range is.all {
 		i.keys.start(ctx)
@@ -100,14 +100,14 @@ func (is *Issuers) Start(ctx context.Context) error {
 	return nil
 }
 
-// Stop ends the asking, in the middle of a question too.
+// Stop ends the refreshing and cancels running downloads.
 func (is *Issuers) Stop() {
 	for _, i := range is.all {
 		i.keys.stop()
 	}
 }
 
-// States returns a state for each issuer, as they were listed.
+// States returns the status of each issuer, in the order of the settings.
 func (is *Issuers) States() []gateway.IssuerState {
 	states := make([]gateway.IssuerState, 0, len(is.all))
 	for _, i := range is.all {
@@ -120,14 +120,14 @@ func (is *Issuers) States() []gateway.IssuerState {
 	return states
 }
 
-// maxSubjectLength bounds a subject of an outside issuer, as OpenID Connect does.
+// maxSubjectLength limits the sub claim of an external issuer, as OpenID Connect does.
 const maxSubjectLength = 255
 
-// externalTokenTypes are those of access tokens (RFC 9068) and of tokens that say no more than that they are JWTs. The same
-// keys sign other things, such as the news that somebody has signed out, and those sign nobody in (RFC 8725, 3.11).
+// externalTokenTypes lists the accepted values of the typ header: access tokens (RFC 9068) and plain JWTs. An issuer signs other
+// tokens with the same keys, such as logout tokens, and those must not authenticate a user (RFC 8725, section 3.11).
 var externalTokenTypes = []string{"jwt", "at+jwt", "application/at+jwt"}
 
-// newVerifier is the issuer as the gatekeeper sees it.
+// newVerifier returns the verifier for this issuer's tokens.
 func (e *externalIssuer) newVerifier(now func() time.Time) *verifier {
 	audience := e.Audience
 	if e.hasCustomAudienceClaim() {
@@ -140,12 +140,13 @@ func (e *externalIssuer) newVerifier(now func() time.Time) *verifier {
 	}
 }
 
-// hasCustomAudienceClaim reports whether the issuer's tokens name their audience in another claim than aud.
+// hasCustomAudienceClaim reports whether the issuer's tokens have their audience in a claim other than aud.
 func (e *externalIssuer) hasCustomAudienceClaim() bool {
 	return e.AudienceClaim != "" && e.AudienceClaim != defaultAudienceClaim
 }
 
-// principalFromClaims takes over no more than what the operator has said.
+// principalFromClaims validates the claims and builds the principal. The principal gets only roles that the operator has listed for
+// this issuer.
 func (e *externalIssuer) principalFromClaims(c *claims, now time.Time) (contract.Principal, error) {
 	if !isValidSubject(c.Subject) {
 		return contract.Principal{}, invalidToken("the token has no valid subject: it must be 1 to %d printable ASCII characters", maxSubjectLength)
@@ -178,7 +179,7 @@ func (e *externalIssuer) principalFromClaims(c *claims, now time.Time) (contract
 	return p, nil
 }
 
-// tokenLifetime is how long the token was made for, or, where it does not say when that was, how long it is good from now on.
+// tokenLifetime returns the time from iat to exp. For a token without iat, it returns the remaining lifetime.
 func (e *externalIssuer) tokenLifetime(c *claims, now time.Time) time.Duration {
 	if c.IssuedAt != nil {
 		return c.ExpiresAt.Sub(c.IssuedAt.Time)
@@ -186,20 +187,21 @@ func (e *externalIssuer) tokenLifetime(c *claims, now time.Time) time.Duration {
 	return c.ExpiresAt.Sub(now) - clockLeeway
 }
 
-// isValidSubject reports whether a text can be a subject everywhere: in logs and in headers. It may contain | (Auth0's do): what
-// stands before the first one is the issuer's name, which has none.
+// isValidSubject reports whether sub is safe to use in logs and headers. It may contain |, as Auth0's subjects do. That is
+// unambiguous, because the issuer's name, which comes first, has no |.
 func isValidSubject(sub string) bool {
 	return sub != "" && len(sub) <= maxSubjectLength && isPrintableASCII(sub) && sub == strings.TrimSpace(sub)
 }
 
-// issuerKeyFile is where an outside issuer's keys are kept between starts, as they came.
+// issuerKeyFile saves the key set of an external issuer between starts, as it was downloaded.
 type issuerKeyFile struct {
 	path   string
 	issuer Issuer
 	now    func() time.Time
 }
 
-// savedIssuerKeys is the file's content. It says whose keys they are, because a name may be given to another issuer.
+// savedIssuerKeys is the content of an issuerKeyFile. It records the issuer and the URL, because the operator may reuse a name for
+// another issuer.
 type savedIssuerKeys struct {
 	Issuer    string          `json:"issuer"`
 	JWKS      string          `json:"jwks"`
@@ -207,7 +209,7 @@ type savedIssuerKeys struct {
 	Set       json.RawMessage `json:"set"`
 }
 
-// read takes the file's keys as if they had just come, except for their age.
+// read validates the saved keys like downloaded ones. They keep their original fetch time.
 func (f issuerKeyFile) read() (keySet, error) {
 	var saved savedIssuerKeys
 	if err := readJSONFile(f.path, &saved); err != nil || saved.Set == nil {
@@ -216,7 +218,7 @@ func (f issuerKeyFile) read() (keySet, error) {
 	switch {
 	case saved.Issuer != f.issuer.Issuer || saved.JWKS != f.issuer.JWKS:
 		return keySet{}, fmt.Errorf("%s: the keys belong to issuer %q at %s", f.path, saved.Issuer, saved.JWKS)
-	case saved.FetchedAt.Sub(f.now()) > clockLeeway: // nobody can say how old they are
+	case saved.FetchedAt.Sub(f.now()) > clockLeeway: // the age of the keys is unknown
 		return keySet{}, fmt.Errorf("%s: the keys have a fetch time in the future: %s", f.path, saved.FetchedAt)
 	}
 	s, err := parseJWKS(saved.Set, f.issuer.Algorithms)

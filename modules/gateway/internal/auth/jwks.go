@@ -16,14 +16,14 @@ import (
 	"filippo.io/edwards25519"
 )
 
-// Bounds of a set of keys.
+// Limits for a key set.
 const (
 	maxJWKSSize = 64 << 10 // bytes
 	maxJWKSKeys = 100
 )
 
-// parseJWKS reads a set of keys (RFC 7517) for an issuer that signs by these algorithms. Keys that are of no use are
-// skipped, as the RFC wants it; a set with no other is refused, so that whoever has a better one keeps it.
+// parseJWKS parses the key set (RFC 7517) of an issuer that signs with the given algorithms. It skips unusable keys, as the RFC
+// recommends. A set without any usable key is an error, so that the caller keeps its previous keys.
 func parseJWKS(raw []byte, algorithms []string) (keySet, error) {
 	if len(raw) > maxJWKSSize {
 		return keySet{}, fmt.Errorf("the key set is over %d bytes", maxJWKSSize)
@@ -42,7 +42,7 @@ func parseJWKS(raw []byte, algorithms []string) (keySet, error) {
 	for _, rawKey := range set.Keys {
 		id, k, err := parseJWK(rawKey)
 		if id == "" && err == nil {
-			id = "unnamed " + string(k.kind) // there may be one of each kind
+			id = "unnamed " + string(k.kind) // this allows one key without an ID for each kind
 		}
 		switch {
 		case err != nil:
@@ -66,14 +66,17 @@ func parseJWKS(raw []byte, algorithms []string) (keySet, error) {
 	return s, nil
 }
 
-// Bounds of RSA: a short modulus can be factored, a long one makes every token a burden.
+// Limits for RSA keys. A short modulus can be factored, and a long one makes every verification slow.
 const (
-	minModulusBits = 2048 // bits
+	minModulusBits = 2048
 	maxModulusBits = 8192
 	maxExponent    = 1<<31 - 1
 )
 
-// jwk is a key as RFC 7517 writes it, with the parameters of RFC 7518 and 8037.
+// jwk is a JSON Web Key (RFC 7517), with the parameters of RFC 7518 and RFC 8037.
+//
+// The gateway parses keys itself, because go-jose would change which keys are accepted. That library decodes base64 leniently, and
+// fails on certificate members such as x5c, which are ignored here.
 type jwk struct {
 	Type      string   `json:"kty"`
 	ID        string   `json:"kid"`
@@ -85,11 +88,11 @@ type jwk struct {
 	Y         string   `json:"y"`
 	N         string   `json:"n"`
 	E         string   `json:"e"`
-	// D is of a private key: one that is published proves nothing any more.
+	// D is the private part of the key. If an issuer publishes it, anybody can sign with the key.
 	D json.RawMessage `json:"d"`
 }
 
-// parseJWK returns a key that may check signatures, with its id.
+// parseJWK parses one key and its ID. It returns an error for a key that must not be used to verify signatures.
 func parseJWK(raw []byte) (id string, k *publicKey, err error) {
 	var j jwk
 	if err := json.Unmarshal(raw, &j); err != nil {
@@ -110,7 +113,7 @@ func parseJWK(raw []byte) (id string, k *publicKey, err error) {
 		k, err = j.ecdsaKey(kindP384, elliptic.P384(), 48)
 	case j.Type == "RSA":
 		k, err = j.rsaKey()
-	default: // shared secrets (oct) among others
+	default: // this includes shared secrets (oct)
 		err = fmt.Errorf("unsupported key type %.16q with curve %.16q", j.Type, j.Curve)
 	}
 	if err != nil {
@@ -137,7 +140,7 @@ func (j *jwk) ecdsaKey(k keyKind, curve elliptic.Curve, size int) (*publicKey, e
 	if err := errors.Join(errX, errY); err != nil {
 		return nil, err
 	}
-	public, err := ecdsa.ParseUncompressedPublicKey(curve, slices.Concat([]byte{4}, x, y)) // refuses what is not on the curve
+	public, err := ecdsa.ParseUncompressedPublicKey(curve, slices.Concat([]byte{4}, x, y)) // rejects points that are not on the curve
 	if err != nil {
 		return nil, err
 	}
@@ -155,13 +158,14 @@ func (j *jwk) rsaKey() (*publicKey, error) {
 	switch {
 	case bits < minModulusBits || bits > maxModulusBits || modulus.Bit(0) == 0:
 		return nil, fmt.Errorf("the modulus has %d bits, but must be odd and have %d to %d", bits, minModulusBits, maxModulusBits)
-	case exponent.Cmp(big.NewInt(3)) < 0 || exponent.Cmp(big.NewInt(maxExponent)) > 0 || exponent.Bit(0) == 0: // 1 signs by itself
+	case exponent.Cmp(big.NewInt(3)) < 0 || exponent.Cmp(big.NewInt(maxExponent)) > 0 || exponent.Bit(0) == 0:
+		// with an exponent of 1, anybody can sign
 		return nil, fmt.Errorf("the exponent must be odd and from 3 to %d", maxExponent)
 	}
 	return &publicKey{public: &rsa.PublicKey{N: modulus, E: int(exponent.Int64())}, kind: kindRSA}, nil
 }
 
-// decodeParameter decodes a parameter, of a size where one is given.
+// decodeParameter decodes a base64url parameter. If size is not 0, the result must have that many bytes.
 func decodeParameter(text string, size int) ([]byte, error) {
 	raw, err := base64.RawURLEncoding.Strict().DecodeString(text)
 	if err != nil {

@@ -2,7 +2,7 @@ package auth
 
 import "crypto"
 
-// The algorithms that tokens of outside issuers may be signed by. None of them has a shared secret.
+// The signature algorithms that external issuers may use. All of them are asymmetric.
 const (
 	algEdDSA = "EdDSA"
 	algES256 = "ES256"
@@ -11,10 +11,10 @@ const (
 	algPS256 = "PS256"
 )
 
-// Algorithms returns all that an issuer's list may name.
+// Algorithms returns the values that Issuer.Algorithms may contain.
 func Algorithms() []string { return []string{algEdDSA, algES256, algES384, algRS256, algPS256} }
 
-// keyKind is what a key is: a curve, or RSA.
+// keyKind is the type of a key: the name of its curve, or RSA.
 type keyKind string
 
 const (
@@ -27,21 +27,21 @@ const (
 // keyKinds has the only kind of key that each algorithm may be used with.
 var keyKinds = map[string]keyKind{algEdDSA: kindEd25519, algES256: kindP256, algES384: kindP384, algRS256: kindRSA, algPS256: kindRSA}
 
-// publicKey is a public key. It is never changed, and a ring gives out the same one for as long as its issuer publishes it.
+// publicKey is an immutable verification key. A keyCache returns the same pointer for as long as the issuer publishes the key.
 type publicKey struct {
 	public crypto.PublicKey
 	kind   keyKind
-	// alg is the one algorithm the key is for, "" for any of its kind.
+	// alg is the only algorithm that the key may be used with. If it is empty, any algorithm for the key's kind is allowed.
 	alg string
 }
 
-// allowsAlgorithm reports whether a token of this algorithm may be checked by the key. The algorithm is the token's own word, so
-// nothing but this may choose how a key is used (RFC 8725, 3.1).
+// allowsAlgorithm reports whether the key may verify a token that claims this algorithm. The sender controls that claim, so the key
+// must decide how it is used (RFC 8725, section 3.1).
 func (k *publicKey) allowsAlgorithm(alg string) bool {
 	return keyKinds[alg] == k.kind && (k.alg == "" || k.alg == alg)
 }
 
-// equal reports whether both are the same key for the same use.
+// equal reports whether both keys have the same value, kind and algorithm.
 func (k *publicKey) equal(other *publicKey) bool {
 	same, ok := k.public.(interface{ Equal(crypto.PublicKey) bool })
 	return ok && k.kind == other.kind && k.alg == other.alg && same.Equal(other.public)

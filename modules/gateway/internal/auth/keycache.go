@@ -16,28 +16,28 @@ import (
 	"holon/transport/wake"
 )
 
-// unknownKeyFetchInterval is how often, at the most, an unknown key id makes a ring ask again: such ids are free to invent.
+// unknownKeyFetchInterval is the minimum time between two fetches that are caused by unknown key IDs, which any client can invent.
 const unknownKeyFetchInterval = 30 * time.Second
 
-// errStopped is what those get who wait for an answer of somebody who asks no more.
+// errStopped is returned to requests that wait for a background goroutine which has been stopped.
 var errStopped = errors.New("the gateway is stopping")
 
-// maxSavedTimeLag is how far the time on a shelf may lag behind that of the last answer, where an answer's age matters.
+// maxSavedTimeLag limits how far the fetch time on disk may lag behind the last fetch. It applies only to keys that expire.
 const maxSavedTimeLag = time.Minute
 
-// keySet is an answer to the question for an issuer's keys.
+// keySet is the result of one fetch of an issuer's keys.
 type keySet struct {
 	keys map[string]*publicKey
-	// fetchedAt is when the question was put: a key taken back since then may still be among them.
+	// fetchedAt is when the fetch began. The set may contain keys that the issuer has withdrawn since.
 	fetchedAt time.Time
-	// skipped is how many keys were of no use.
+	// skipped counts the unusable keys in the response.
 	skipped int
-	// raw is the answer as it came, for a shelf that keeps that.
+	// raw is the response of an external issuer, which issuerKeyFile saves.
 	raw []byte
 }
 
-// reuseKeysOf returns the set as it follows another, and whether it has the same keys. A key that is in both stays the very
-// same one, by which tokens that were checked know it again.
+// reuseKeysOf returns a copy of s in which unchanged keys keep their pointers from old, and reports whether all keys are unchanged.
+// Cached tokens compare these pointers, so they stay valid across a refresh.
 func (s keySet) reuseKeysOf(old *keySet) (next *keySet, same bool) {
 	if old == nil {
 		return &s, false
@@ -55,36 +55,38 @@ func (s keySet) reuseKeysOf(old *keySet) (next *keySet, same bool) {
 	return &s, same
 }
 
-// keyStore is where a ring keeps its last good answer between starts.
+// keyStore saves the last fetched keys of a keyCache between starts.
 type keyStore interface {
-	// read returns an empty set where nothing was kept.
+	// read returns an empty set if nothing was saved.
 	read() (keySet, error)
-	// write replaces what was kept in one step.
+	// write replaces the saved keys atomically.
 	write(s keySet) error
 }
 
-// fetchPolicy are in what rings differ.
+// fetchPolicy holds the settings in which the caches for the user module and for external issuers differ.
 type fetchPolicy struct {
 	fetch    func(context.Context) (keySet, error)
-	interval time.Duration // from one question to the next; asking sooner is up to jitter
-	jitter   bool          // nodes that started together are not to ask together
-	timeout  time.Duration // of a question
-	// backoff is when a question that failed is asked again.
+	interval time.Duration // between two successful fetches
+	jitter   bool          // shortens each delay by up to a tenth, so that nodes do not fetch together
+	timeout  time.Duration // for one fetch
+	// backoff gives the delay after failed fetches, which never exceeds interval.
 	backoff wake.Backoff
-	// alwaysFetchWhenEmpty lets whoever brings a token to an empty ring make it ask, however often.
+	// alwaysFetchWhenEmpty lifts unknownKeyFetchInterval while the cache has no keys.
 	alwaysFetchWhenEmpty bool
-	// maxAge is how long an answer is good while no other comes, 0 for ever.
+	// maxAge is how long keys stay valid without a successful fetch. Zero means forever.
 	maxAge time.Duration
-	// verbose has failures logged for the operator.
+	// verbose logs outages as warnings, and logs changes of the keys.
 	verbose bool
-	// errNoKeys is what those get whose token cannot be checked.
+	// errNoKeys is returned for a token while the cache has no keys.
 	errNoKeys *status.Error
 }
 
-// keyCache holds the public keys of an issuer. It asks for them at start and from time to time, and keeps the last answer on
-// a shelf, so that tokens are still recognised while nobody answers.
+// keyCache holds the public keys of one issuer. It fetches them at the start and then periodically. It also saves them to disk, so
+// that the gateway can verify tokens while the issuer is down.
 //
-// One goroutine asks, between Start and Stop; whoever needs an answer waits for it as long as the own request lasts.
+// One goroutine does all fetches, between start and stop. A request that needs a missing key waits for that goroutine until its own
+// context ends. The cache does not use singleflight, because it must decide under one lock whether a request joins a fetch or is
+// rate-limited.
 type keyCache struct {
 	fetchPolicy
 	store keyStore
@@ -92,15 +94,15 @@ type keyCache struct {
 	now   func() time.Time
 
 	set atomic.Pointer[keySet]
-	// fetchedOnce is closed when the issuer has sent keys for the first time since the start.
+	// fetchedOnce is closed after the first successful fetch since the start.
 	fetchedOnce chan struct{}
-	// fetchNow tells the goroutine that somebody waits.
+	// fetchNow wakes the goroutine when a request waits for a fetch.
 	fetchNow chan struct{}
-	// saved says that the shelf has the keys, and savedAt as of when; they belong to the goroutine.
+	// saved is true if the store has the current keys, and savedAt is the fetch time in the store. Only the goroutine uses them.
 	saved   bool
 	savedAt time.Time
 
-	// mu guards what follows up to the next comment.
+	// mu guards fetching, lastErr and lastUnknownKeyFetch.
 	mu sync.Mutex
 	// fetching is true from the request for a fetch until the end of that fetch.
 	fetching bool
@@ -113,7 +115,7 @@ type keyCache struct {
 	done   chan struct{}
 }
 
-// newKeyCache returns a ring that is empty until Start.
+// newKeyCache returns a cache that is empty until start is called.
 func newKeyCache(h fetchPolicy, s keyStore, log *slog.Logger, now func() time.Time) *keyCache {
 	return &keyCache{
 		fetchPolicy: h, store: s, log: log, now: now,
@@ -121,8 +123,7 @@ func newKeyCache(h fetchPolicy, s keyStore, log *slog.Logger, now func() time.Ti
 	}
 }
 
-// start reads the keys of the last run and begins to ask for new ones in the background. A shelf that cannot be read is
-// as good as an empty one.
+// start loads the saved keys and begins to refresh them in the background. An unreadable store counts as empty.
 func (c *keyCache) start(ctx context.Context) {
 	if s, err := c.store.read(); err != nil {
 		c.log.Warn("could not read the saved keys, fetching them again", "err", err)
@@ -134,14 +135,14 @@ func (c *keyCache) start(ctx context.Context) {
 	go c.run(ctx)
 }
 
-// stop ends the asking, in the middle of a question too.
+// stop cancels a running fetch and waits until the goroutine has ended.
 func (c *keyCache) stop() {
 	c.cancel()
 	<-c.done
 }
 
-// keyByID returns the key of an id. Without any keys it answers Unavailable; an id that is unknown even after asking is
-// Unauthenticated.
+// keyByID returns the key with this ID, and may fetch the keys to find it. The error is Unavailable if the cache has no keys at all,
+// and Unauthenticated if the ID is unknown.
 func (c *keyCache) keyByID(ctx context.Context, id string) (*publicKey, error) {
 	if k, ok := c.currentKeys()[id]; ok {
 		return k, nil
@@ -161,7 +162,7 @@ func (c *keyCache) keyByID(ctx context.Context, id string) (*publicKey, error) {
 		WithCause(fmt.Errorf("its kid is %.40q, and the known keys are %.200q", id, slices.Sorted(maps.Keys(keys))))
 }
 
-// soleKeyID returns the id of the one key that fits an algorithm, for tokens that name none.
+// soleKeyID returns the ID of the only key that allows an algorithm. It is used for tokens without a kid header.
 func (c *keyCache) soleKeyID(ctx context.Context, alg string) (string, error) {
 	var err error
 	ids := c.keyIDsFor(alg)
@@ -188,19 +189,20 @@ func (c *keyCache) keyIDsFor(alg string) (ids []string) {
 	return ids
 }
 
-// keyWasReplaced reports whether an issuer that does not name its keys has another one by now in the place of this.
+// keyWasReplaced fetches the keys, if the rate limit allows it, and reports whether k is gone. For tokens without a kid header, a
+// wrong signature is the only sign that the issuer has rotated its key.
 func (c *keyCache) keyWasReplaced(ctx context.Context, id string, k *publicKey) bool {
 	fetched, _ := c.fetchForMissingKey(ctx)
 	return fetched && !c.hasKey(id, k, c.now())
 }
 
-// hasKey reports whether this very key is good now under the id, without asking.
+// hasKey reports whether k is still the valid key with this ID. It never fetches.
 func (c *keyCache) hasKey(id string, k *publicKey, now time.Time) bool {
 	s := c.set.Load()
 	return s != nil && s.keys[id] == k && !c.expired(s, now)
 }
 
-// currentKeys are the keys that are good now.
+// currentKeys returns the keys by ID, or nil if they have expired.
 func (c *keyCache) currentKeys() map[string]*publicKey {
 	s := c.set.Load()
 	if s == nil || c.expired(s, c.now()) {
@@ -244,7 +246,7 @@ func (c *keyCache) fetchForMissingKey(ctx context.Context) (fetched bool, err er
 	}
 }
 
-// run is the ring's goroutine.
+// run fetches the keys periodically, and whenever a request needs them, until ctx ends.
 func (c *keyCache) run(ctx context.Context) {
 	defer close(c.done)
 	for failures := 0; ; {
@@ -261,7 +263,7 @@ func (c *keyCache) run(ctx context.Context) {
 	}
 }
 
-// beginFetch makes the question that follows the one that everybody waits for.
+// beginFetch marks a fetch as running. It discards a pending wake-up, because this fetch serves that request too.
 func (c *keyCache) beginFetch() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -272,7 +274,7 @@ func (c *keyCache) beginFetch() {
 	}
 }
 
-// refresh asks for the keys. Who is asked is foreign to this package, and a panic there must not end the process.
+// refresh fetches the keys once and puts them into use.
 func (c *keyCache) refresh(ctx context.Context) error {
 	fetchedAt := c.now()
 	s, err := callSafely(ctx, c.timeout, c.fetch)
@@ -284,8 +286,8 @@ func (c *keyCache) refresh(ctx context.Context) error {
 	return nil
 }
 
-// useAndSave puts new keys into use, then on the shelf. That they could not be kept is no reason not to use them; keeping them
-// is tried again with the next answer.
+// useAndSave puts fetched keys into use and then saves them. If saving fails, the keys stay in use, and the next fetch saves them
+// again.
 func (c *keyCache) useAndSave(s keySet) {
 	next, same := s.reuseKeysOf(c.set.Load())
 	if !same {
@@ -295,7 +297,7 @@ func (c *keyCache) useAndSave(s keySet) {
 		}
 	}
 	if !isClosed(c.fetchedOnce) {
-		close(c.fetchedOnce) // first: whoever finds a key of this answer sees that
+		close(c.fetchedOnce) // before the keys are published, so that a request which uses them also sees this
 	}
 	c.set.Store(next)
 	if c.saved && (c.maxAge == 0 || next.fetchedAt.Sub(c.savedAt) < maxSavedTimeLag) {
@@ -308,7 +310,7 @@ func (c *keyCache) useAndSave(s keySet) {
 	c.saved, c.savedAt = true, next.fetchedAt
 }
 
-// endFetch hands the answer to those who wait and makes room for the next.
+// endFetch passes the result of a fetch to the waiting requests.
 func (c *keyCache) endFetch(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -316,7 +318,8 @@ func (c *keyCache) endFetch(err error) {
 	c.fetched.Send()
 }
 
-// logResult counts failures in a row. Only the first and the last are news.
+// logResult logs the result of a fetch and returns the new number of consecutive failures. Only the start and the end of an outage are
+// logged above the debug level.
 func (c *keyCache) logResult(ctx context.Context, err error, failures int) int {
 	switch {
 	case ctx.Err() != nil:
@@ -333,7 +336,7 @@ func (c *keyCache) logResult(ctx context.Context, err error, failures int) int {
 	return 0
 }
 
-// nextFetchDelay is how long the goroutine waits before it asks by itself.
+// nextFetchDelay returns the time until the next periodic fetch or retry.
 func (c *keyCache) nextFetchDelay(failures int) time.Duration {
 	d := c.interval
 	if failures > 0 {

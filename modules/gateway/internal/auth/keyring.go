@@ -17,14 +17,14 @@ import (
 	"holon/transport/wake"
 )
 
-// userRetryDelay is when the user module is asked again after a failure: at a node's start it is mostly late by milliseconds,
-// and until the ring has its keys on disk a crash would leave it without.
+// userRetryDelay is the delay after a failed fetch from the user module. It is short, because at a node's start that module is usually
+// only milliseconds late. Until the keys are saved, a crash would leave the gateway without any.
 const userRetryDelay = 250 * time.Millisecond
 
-// userCallTimeout bounds one question to the user module.
+// userCallTimeout limits one call to the user module.
 const userCallTimeout = 3 * time.Second
 
-// KeySource is what the keyring asks of the user module.
+// KeySource is the part of the user module that a Keyring calls.
 type KeySource interface {
 	Keys(ctx context.Context, r user.KeysRequest) (user.KeySet, error)
 }
@@ -32,7 +32,7 @@ type KeySource interface {
 // Keyring holds the public keys of holon's own access tokens, which the user module publishes.
 type Keyring struct{ keys *keyCache }
 
-// NewKeyring returns a ring that is empty until Start. path is where the keys are kept between starts.
+// NewKeyring returns a Keyring that is empty until Start is called. It saves its keys in the file at path.
 func NewKeyring(s KeySource, path string, refreshInterval time.Duration, log *slog.Logger, now func() time.Time) *Keyring {
 	return &Keyring{newKeyCache(fetchPolicy{
 		fetch:    func(ctx context.Context) (keySet, error) { return fetchUserKeys(ctx, s) },
@@ -44,7 +44,7 @@ func NewKeyring(s KeySource, path string, refreshInterval time.Duration, log *sl
 	}, userKeyFile(path), log, now)}
 }
 
-// fetchUserKeys asks for the keys. An empty answer is refused: it would log everybody out.
+// fetchUserKeys gets the keys from the user module. An empty reply is an error, because using it would sign out all users.
 func fetchUserKeys(ctx context.Context, s KeySource) (keySet, error) {
 	set, err := s.Keys(ctx, user.KeysRequest{})
 	if err != nil {
@@ -66,23 +66,23 @@ func newEd25519Key(public ed25519.PublicKey) *publicKey {
 	return &publicKey{public: public, kind: kindEd25519}
 }
 
-// Start reads the keys of the last run and begins to ask for new ones in the background. A file that cannot be read
-// is as good as none.
+// Start loads the saved keys and begins to refresh them in the background. An unreadable file counts as missing.
 func (k *Keyring) Start(ctx context.Context) error {
 	k.keys.start(ctx)
 	return nil
 }
 
-// Stop ends the asking, in the middle of a question too.
+// Stop ends the refreshing and cancels a running call.
 func (k *Keyring) Stop() { k.keys.stop() }
 
-// HasKeys reports whether the ring has any keys, without asking.
+// HasKeys reports whether the keyring has any keys. It does not call the user module.
 func (k *Keyring) HasKeys() bool { return len(k.keys.currentKeys()) > 0 }
 
-// userKeyFile is where holon's own public keys are kept between starts: a JSON object of key id to base64.
+// userKeyFile is the path of the file that saves the user module's public keys between starts. The file is a JSON object that maps key
+// IDs to base64.
 type userKeyFile string
 
-// read returns no keys for a file that does not exist.
+// read returns an empty set if the file does not exist.
 func (f userKeyFile) read() (keySet, error) {
 	var saved map[string]ed25519.PublicKey
 	if err := readJSONFile(string(f), &saved); err != nil {
@@ -106,7 +106,7 @@ func (f userKeyFile) write(s keySet) error {
 	return writeJSONFile(string(f), saved)
 }
 
-// readJSONFile reads a JSON file into v, and leaves v as it is when there is no file.
+// readJSONFile decodes a JSON file into v. If the file does not exist, v stays unchanged.
 func readJSONFile(path string, v any) error {
 	raw, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -121,7 +121,7 @@ func readJSONFile(path string, v any) error {
 	return nil
 }
 
-// writeJSONFile replaces a file with v as JSON.
+// writeJSONFile atomically replaces a file with v as JSON.
 func writeJSONFile(path string, v any) error {
 	raw, err := json.Marshal(v)
 	if err != nil {

@@ -15,47 +15,50 @@ import (
 )
 
 const (
-	// pollInterval and pollTimeout leave time for a second replica within five seconds, if the first one hangs.
+	// pollInterval and pollTimeout are chosen so that a revocation arrives within five seconds, even if the first replica of the user
+	// module hangs and a second one must be called.
 	pollInterval = time.Second
 	pollTimeout  = 2 * time.Second
-	// maxInitialPolls is how often a gateway tries for the list before it checks tokens without it.
+	// maxInitialPolls is how often a starting gateway tries to get the list, before it checks tokens with the saved list alone.
 	maxInitialPolls = 3
-	// startGrace is how long a gateway that starts waits for the user module, before it relies on the saved list.
+	// startGrace is how long a starting gateway waits for the user module, before it relies on the saved list.
 	startGrace = 2 * time.Second
-	// minCompactionInterval is how many revocations may come before any are dropped.
+	// minCompactionInterval is the minimum number of new revocations between two compactions, unless the list is nearly full.
 	minCompactionInterval = 1024
 )
 
-// RevocationsParams are what NewRevocations needs.
+// RevocationsParams configures NewRevocations.
 type RevocationsParams struct {
 	// List calls the user module. It is nil in a program without one.
 	List func(context.Context, user.ListRevocationsRequest) (user.RevocationPage, error)
-	// Keys tell whether the user module answers at all: an earlier release or a fake has keys, but no list.
+	// Keys shows whether the user module is reachable. List cannot show that, because earlier releases and fakes have keys but no
+	// list.
 	Keys *Keyring
-	// Path is where the list is kept between starts.
+	// Path is the file that saves the list between starts.
 	Path string
-	// MaxEntries is how many revocations are kept; 0 means maxRevocations.
+	// MaxEntries limits the number of stored revocations. Zero means maxRevocations.
 	MaxEntries int
 	Log        *slog.Logger
 	Now        func() time.Time
 }
 
-// Revocations knows which of holon's own tokens have ended early. One goroutine polls the user module, between Start and Stop, so
-// a request costs no call. While the module does not answer, the last list holds.
+// Revocations holds the user module's list of revoked tokens. Between Start and Stop, one goroutine polls the module, so a request
+// needs no call. While the module is unreachable, the last list stays in effect.
 type Revocations struct {
 	params RevocationsParams
 	file   revocationFile
 
-	// mu guards known. Only the goroutine writes it.
+	// mu guards set. Only the polling goroutine writes set, so it reads it without the lock.
 	mu  sync.RWMutex
 	set *revocationSet
 
-	// addsUntilCompaction is how many revocations may come until the next compaction. saved says that the file has all of known, and failing that
-	// the last write of it failed. They belong to the goroutine.
+	// addsUntilCompaction counts down the revocations until the next compaction. saved is true if the file has all of set, and
+	// saveFailing if the last rewrite failed. Only the polling goroutine uses these fields.
 	addsUntilCompaction int
 	saved, saveFailing  bool
 
-	// firstPollDone is closed, and ready set, when the first poll is over. late is closed when startGrace is.
+	// After the first poll, firstPollDone is closed and ready is set. graceOver is closed if startGrace passes without a reply from
+	// the user module.
 	firstPollDone, graceOver chan struct{}
 	ready                    atomic.Bool
 
@@ -63,7 +66,7 @@ type Revocations struct {
 	done   chan struct{}
 }
 
-// NewRevocations returns revocations that are empty until Start.
+// NewRevocations returns a list that is empty until Start is called.
 func NewRevocations(p RevocationsParams) *Revocations {
 	p.MaxEntries = cmp.Or(p.MaxEntries, maxRevocations)
 	return &Revocations{
@@ -72,7 +75,7 @@ func NewRevocations(p RevocationsParams) *Revocations {
 	}
 }
 
-// Start reads the list of the last run, and begins to poll in the background.
+// Start loads the saved list and begins to poll in the background.
 func (r *Revocations) Start(ctx context.Context) error {
 	list, err := r.file.read()
 	if err != nil {
@@ -84,13 +87,14 @@ func (r *Revocations) Start(ctx context.Context) error {
 	return nil
 }
 
-// Stop ends the polling, in the middle of a call too.
+// Stop ends the polling and cancels a running call.
 func (r *Revocations) Stop() {
 	r.cancel()
 	<-r.done
 }
 
-// apply returns the principal of a verified token as it is now. o is nil for the tokens of other issuers.
+// apply rejects a revoked token, and removes revoked roles from the principal of a valid one. o is nil for tokens of external issuers,
+// which pass unchanged.
 func (r *Revocations) apply(ctx context.Context, p contract.Principal, o *tokenOrigin) (contract.Principal, error) {
 	if r == nil || o == nil {
 		return p, nil
@@ -106,15 +110,16 @@ func (r *Revocations) apply(ctx context.Context, p contract.Principal, o *tokenO
 	return r.set.apply(p, o)
 }
 
-// keyRevoked reports whether the list has the API key of a principal. After a restore, the user module may accept such a key.
+// keyRevoked reports whether the principal's API key is on the list. After a restore from a backup, the user module may accept such a
+// key again.
 func (r *Revocations) keyRevoked(p contract.Principal) bool {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return r.set.byTarget[revocationTarget{user: p.Subject, session: user.APIKeyPrefix + p.Key}].Seq != 0
 }
 
-// awaitFirstPoll waits for the first poll, because tokens may have ended while this gateway was down. It does not wait beyond startGrace for
-// a user module that is away.
+// awaitFirstPoll waits for the first poll, because tokens may have been revoked while this gateway was down. If the user module is
+// unreachable, it waits only until startGrace has passed.
 func (r *Revocations) awaitFirstPoll(ctx context.Context) error {
 	for late := r.graceOver; ; late = nil {
 		select {
@@ -141,6 +146,7 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
+// run waits until the user module has sent its keys, and then polls for revocations until ctx ends.
 func (r *Revocations) run(ctx context.Context) {
 	defer close(r.done)
 	for grace := time.After(startGrace); !isClosed(r.params.Keys.keys.fetchedOnce); {
@@ -172,7 +178,8 @@ func (r *Revocations) run(ctx context.Context) {
 	}
 }
 
-// poll fetches what is new. After a reset the old list holds until the new one is complete, and what a restore has lost holds on.
+// poll fetches the new revocations. If the user module resets the list, the old list stays in effect until the new one is complete.
+// Revocations that the user module has lost in a restore are kept.
 func (r *Revocations) poll(ctx context.Context) error {
 	var reloaded *revocationSet
 	for more := r.params.List != nil; more; {
@@ -205,7 +212,7 @@ func (r *Revocations) poll(ctx context.Context) error {
 	return nil
 }
 
-// add puts revocations into effect, and then into the file.
+// add puts revocations into effect, and then appends them to the file.
 func (r *Revocations) add(list []revocation) {
 	r.mu.Lock()
 	r.set.add(list)
@@ -215,11 +222,11 @@ func (r *Revocations) add(list []revocation) {
 	}
 }
 
-// compact puts what is still needed of a list into effect, and rewrites the file.
+// compact makes the pruned source the current set, and rewrites the file.
 func (r *Revocations) compact(source *revocationSet) {
 	list := r.prune(source)
 	set := newRevocationSet(list)
-	set.lastSeq = source.lastSeq // its entry may have been merged into a lost one
+	set.lastSeq = source.lastSeq // the last entry may have been merged into a lost one
 	r.replace(set)
 	r.addsUntilCompaction = min(max(minCompactionInterval, len(list)), r.params.MaxEntries-len(list))
 	err := r.file.replace(list)
@@ -229,7 +236,8 @@ func (r *Revocations) compact(source *revocationSet) {
 	r.saved, r.saveFailing = err == nil, err != nil
 }
 
-// prune leaves a tenth of the room free, so that a full list is not compacted at every poll.
+// prune returns the revocations that are still needed. It leaves a tenth of MaxEntries free, so that a full list is not compacted at
+// every poll.
 func (r *Revocations) prune(source *revocationSet) []revocation {
 	list, merged := source.prune(r.params.Now(), r.params.MaxEntries*9/10)
 	if merged > 0 {

@@ -21,56 +21,57 @@ import (
 	"holon/transport/status"
 )
 
-// maxRevocations is how many revocations a gateway keeps, at about 300 bytes each.
+// maxRevocations is the default limit for stored revocations, which take about 300 bytes each.
 const maxRevocations = 100_000
 
-// lostRevocationTTL is how long a gateway keeps a revocation that the user module has lost. It is the default lifetime of a session, because
-// the session is back and can be refreshed.
+// lostRevocationTTL is how long a gateway keeps a revocation that the user module has lost in a restore. The restore also brings back
+// the session, which can be refreshed, so this is the default lifetime of a session.
 const lostRevocationTTL = 30 * 24 * time.Hour
 
 var errRevoked = status.New(status.Unauthenticated, "token_revoked", "the token was revoked").
 	With(status.DetailHint, "refresh the session, or sign in again if it has ended")
 
-// tokenOrigin is where one of holon's own tokens stands in the list of revocations.
+// tokenOrigin records when a token of the user module was issued, relative to the list of revocations.
 type tokenOrigin struct {
-	// seq is the last revocation before the token.
+	// seq is the Seq of the last revocation before the token was issued.
 	seq     int64
 	session string
-	// issuedAt and opened are the times of the token and of its session, in microseconds since 1970. Only lost revocations need them.
+	// issuedAt and sessionOpenedAt are in microseconds since 1970. Only lost revocations are compared with them.
 	issuedAt, sessionOpenedAt int64
 }
 
-// originFromClaims reads the origin from a verified token. Earlier releases wrote none, so the time of issue stands in. It is rounded
-// down: a revocation in the same second applies.
+// originFromClaims reads the origin from a verified token. Tokens of earlier releases have no rev claim, so their time of issue is
+// used. That time is rounded down, so a revocation in the same second applies to the token.
 func originFromClaims(c *claims) *tokenOrigin {
 	o := &tokenOrigin{}
 	if json.Unmarshal(c.raw["rev"], &o.seq) != nil {
 		o.seq = c.IssuedAt.UnixMicro()
 	}
-	_ = json.Unmarshal(c.raw["sid"], &o.session) // a token may have none
+	_ = json.Unmarshal(c.raw["sid"], &o.session) // the claim is optional
 	o.issuedAt = max(o.seq, c.IssuedAt.UnixMicro())
 	o.sessionOpenedAt = o.issuedAt
 	if id, err := uuid.Parse(o.session); err == nil {
-		// A UUIDv7 has milliseconds. Round up: a change of the password opens a session just after its revocation.
+		// A UUIDv7 has a precision of milliseconds. Round up, because a password change opens a new session just after its revocation.
 		o.sessionOpenedAt = time.Unix(id.Time().UnixTime()).Add(time.Millisecond).UnixMicro()
 	}
 	return o
 }
 
-// revocationTarget is what a revocation is about. The zero target is every token.
+// revocationTarget identifies the tokens that a revocation applies to. The zero value means all tokens.
 type revocationTarget struct{ user, session, role string }
 
-// revocation is an entry of the user module's list, as a gateway keeps it.
+// revocation is an entry of the user module's list, with the gateway's own flags.
 type revocation struct {
 	user.Revocation
-	// Lost says that the user module no longer has it, because its data was restored.
+	// Lost is true if the user module no longer has the entry, because its data was restored from a backup.
 	Lost bool `json:"lost,omitempty"`
-	// Merged says that it stands for the oldest entries of a full list, and ends no session.
+	// Merged is true if the entry replaces the oldest entries of a full list. It revokes access tokens, but does not end sessions.
 	Merged bool `json:"merged,omitempty"`
 }
 
-// isAfter reports whether the revocation came after a token. Restored data gives new sessions a low seq, and may give a high one to a
-// session that is back. So for a lost revocation the time decides, and a refresh does not get around it.
+// isAfter reports whether the revocation happened after a token was issued. After a restore, seq is unreliable: new sessions get a low
+// one, and a restored session may get a high one. A lost revocation is therefore compared by time, in a way that refreshing the
+// session cannot evade.
 func (v revocation) isAfter(o *tokenOrigin) bool {
 	switch {
 	case !v.Lost:
@@ -81,10 +82,10 @@ func (v revocation) isAfter(o *tokenOrigin) bool {
 	return v.Session != "" || o.sessionOpenedAt < v.Seq
 }
 
-// revocationSet holds the last revocation of each target.
+// revocationSet holds the latest revocation for each target.
 type revocationSet struct {
 	byTarget map[revocationTarget]revocation
-	// lastSeq is the highest Seq that is not lost. hasLost says that any is.
+	// lastSeq is the highest Seq of an entry that is not lost. hasLost is true if any entry is lost.
 	lastSeq int64
 	hasLost bool
 }
@@ -95,7 +96,7 @@ func newRevocationSet(list []revocation) *revocationSet {
 	return r
 }
 
-// add takes revocations in the order of their Seq.
+// add inserts revocations, which must be sorted by Seq.
 func (r *revocationSet) add(list []revocation) {
 	for _, v := range list {
 		r.byTarget[revocationTarget{v.User, v.Session, v.Role}], r.hasLost = v, r.hasLost || v.Lost
@@ -105,21 +106,21 @@ func (r *revocationSet) add(list []revocation) {
 	}
 }
 
-// keepLost adds the revocations of an earlier list that r lacks, although they have not expired.
+// keepLost copies the unexpired revocations that only the earlier set has, and marks them as lost.
 func (r *revocationSet) keepLost(earlier *revocationSet, now time.Time) {
 	for t, v := range earlier.byTarget {
 		if v.Seq <= r.byTarget[t].Seq || now.After(v.Until.Add(clockLeeway)) {
 			continue
 		}
 		if !v.Lost {
-			// Seq is capped, or a clock that was ahead would end sessions that are yet to be opened.
+			// Seq is capped at the current time. Otherwise a clock that was ahead would revoke sessions that are opened later.
 			v.Lost, v.Seq, v.Until = true, min(v.Seq, now.UnixMicro()), now.Add(lostRevocationTTL)
 		}
 		r.add([]revocation{v})
 	}
 }
 
-// apply refuses a token that was revoked, and takes revoked roles from the principal of another.
+// apply rejects a revoked token, and removes revoked roles from the principal of a valid one.
 func (r *revocationSet) apply(p contract.Principal, o *tokenOrigin) (contract.Principal, error) {
 	if o.seq >= r.lastSeq && !r.hasLost {
 		return p, nil
@@ -138,8 +139,9 @@ func (r *revocationSet) apply(p contract.Principal, o *tokenOrigin) (contract.Pr
 	return p, nil
 }
 
-// prune returns, in order, the revocations whose tokens may still be valid, and the last one. If they are more than most, a
-// revocation of every token takes the place of the oldest: forgetting must not bring a token back, and the others can refresh.
+// prune returns the revocations whose tokens may still be valid, and the latest revocation, sorted by Seq. If there are more than
+// maxEntries, it merges the oldest into one entry that revokes all tokens up to that point. Dropping them would make revoked tokens
+// valid again, whereas the other users only have to refresh.
 func (r *revocationSet) prune(now time.Time, maxEntries int) (list []revocation, merged int) {
 	list = slices.SortedFunc(maps.Values(r.byTarget), func(a, b revocation) int { return cmp.Compare(a.Seq, b.Seq) })
 	list = slices.DeleteFunc(list, func(v revocation) bool { return v.Seq != r.lastSeq && now.After(v.Until.Add(clockLeeway)) })
@@ -152,10 +154,10 @@ func (r *revocationSet) prune(now time.Time, maxEntries int) (list []revocation,
 	return list[merged-1:], merged
 }
 
-// revocationFile keeps revocations between starts, in their order, as one JSON object a line.
+// revocationFile is the path of the file that saves revocations between starts, in order, with one JSON object per line.
 type revocationFile string
 
-// read returns nothing for a file that does not exist. For a damaged one it returns an error and the lines before the damage.
+// read returns nothing if the file does not exist. For a damaged file it returns the entries before the damage, and an error.
 func (f revocationFile) read() (list []revocation, err error) {
 	raw, err := os.ReadFile(string(f))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -181,7 +183,7 @@ func (f revocationFile) replace(list []revocation) error {
 	return formats.Replace(string(f), raw)
 }
 
-// append fails if the file is gone: a list with a gap must not pass for the whole.
+// append adds entries to the file. It fails if the file is gone, because a new file with only the latest entries would look complete.
 func (f revocationFile) append(list []revocation) error {
 	raw, err := encodeJSONLines(list)
 	if err != nil {

@@ -15,33 +15,32 @@ import (
 	"holon/transport/status"
 )
 
-// clockLeeway is how far clocks may be apart.
+// clockLeeway is the tolerated difference between the clocks of an issuer and the gateway.
 const clockLeeway = 30 * time.Second
 
-// verifier is somebody who may say who a token speaks for, with what is insisted on: their own algorithms, their own
-// keys, one audience.
+// verifier checks the tokens of one issuer against that issuer's algorithms, keys and audience.
 type verifier struct {
-	// name is what operators know the issuer by.
+	// name is the issuer's name in the settings and in logs.
 	name string
-	// audience and algorithms are what its tokens have to have.
+	// audience and algorithms are required of every token.
 	audience   string
 	algorithms []string
 	keys       *keyCache
 	parser     *jwt.Parser
 	now        func() time.Time
-	// expiredHint is the hint for who has an expired token.
+	// expiredHint explains to a client how to replace an expired token.
 	expiredHint string
-	// allowMissingKeyID takes tokens that name no key, where the issuer has only one.
+	// allowMissingKeyID accepts tokens without a kid header, if the issuer has only one key for their algorithm.
 	allowMissingKeyID bool
-	// allowedTypes are what a token's header may name as its type, in lower case; nil means anything.
+	// allowedTypes lists the accepted typ headers, in lower case. Nil allows any type.
 	allowedTypes []string
-	// revocable says that the issuer is the user module.
+	// revocable is true for the user module, whose tokens can be revoked.
 	revocable bool
-	// principalFromClaims makes a principal of claims that are good so far, or says what they lack.
+	// principalFromClaims does the issuer's own checks after the parser has accepted the token, and builds the principal.
 	principalFromClaims func(c *claims, now time.Time) (contract.Principal, error)
 }
 
-// newParser insists on an audience; "" leaves it to principalFromClaims.
+// newParser returns a strict JWT parser. If audience is empty, principalFromClaims must check the audience.
 func newParser(iss, audience string, algorithms []string, now func() time.Time) *jwt.Parser {
 	options := []jwt.ParserOption{jwt.WithValidMethods(algorithms), jwt.WithIssuer(iss),
 		jwt.WithExpirationRequired(), jwt.WithIssuedAt(), jwt.WithLeeway(clockLeeway), jwt.WithTimeFunc(now), jwt.WithStrictDecoding()}
@@ -51,7 +50,7 @@ func newParser(iss, audience string, algorithms []string, now func() time.Time) 
 	return jwt.NewParser(options...)
 }
 
-// verify tells who a well-formed token speaks for.
+// verify checks the signature and the claims of a token that unverifiedIssuer has accepted.
 func (v *verifier) verify(ctx context.Context, token string) (verifiedToken, error) {
 	var c claims
 	e, keyIDInferred := verifiedToken{keys: v.keys}, false
@@ -95,7 +94,8 @@ func (v *verifier) verify(ctx context.Context, token string) (verifiedToken, err
 	return e, nil
 }
 
-// checkHeader ignores jku, jwk, x5u and x5c: keys come only from the configured address, never from a token.
+// checkHeader rejects critical extensions and wrong token types. It ignores jku, jwk, x5u and x5c, because keys come only from the
+// configured URL and never from a token.
 func (v *verifier) checkHeader(header map[string]any) error {
 	if _, ok := header["crit"]; ok {
 		return invalidToken("the token's header has a crit parameter, which is not supported")
@@ -108,7 +108,7 @@ func (v *verifier) checkHeader(header map[string]any) error {
 	return nil
 }
 
-// newUserModuleVerifier is the user module.
+// newUserModuleVerifier returns the verifier for holon's own access tokens.
 func newUserModuleVerifier(k *Keyring, now func() time.Time) *verifier {
 	return &verifier{
 		name: user.Issuer, audience: user.Audience, algorithms: []string{algEdDSA},
@@ -117,7 +117,7 @@ func newUserModuleVerifier(k *Keyring, now func() time.Time) *verifier {
 	}
 }
 
-// maxUserTokenLifetime is from iat to exp: the user module issues no longer ones.
+// maxUserTokenLifetime limits the time from iat to exp. The user module never issues tokens with a longer lifetime.
 const maxUserTokenLifetime = 24 * time.Hour
 
 func principalFromUserClaims(c *claims, _ time.Time) (contract.Principal, error) {
@@ -135,8 +135,8 @@ func principalFromUserClaims(c *claims, _ time.Time) (contract.Principal, error)
 	return contract.Principal{Subject: c.Subject, Roles: roles}, nil
 }
 
-// A refusal tells the client what kind of fault its token has. What exactly was found and wanted is its cause, which is
-// for the operator: it names audiences and keys.
+// The message of such an error gives the client only the kind of problem. Details such as audiences and key IDs go into the cause,
+// which only the operator sees.
 var (
 	errMalformed     = invalidToken("the token is malformed, was changed, or has a wrong signature")
 	errWrongAudience = invalidToken("the token is not for this service")
@@ -146,7 +146,7 @@ func invalidToken(format string, args ...any) *status.Error {
 	return status.New(status.Unauthenticated, "invalid_token", format, args...)
 }
 
-// withIssuerName adds to the refusal of a token of this issuer whose it is.
+// withIssuerName adds the issuer's name to the cause of an Unauthenticated error.
 func (v *verifier) withIssuerName(err error) error {
 	e := status.From(err)
 	if e.Code != status.Unauthenticated {
@@ -158,7 +158,8 @@ func (v *verifier) withIssuerName(err error) error {
 	return e.WithCause(fmt.Errorf("issuer %s", v.name))
 }
 
-// translateError says what kind of fault the parser has found, and why. What we said ourselves on the way stays as it is.
+// translateError turns an error of the JWT parser into a status error with a cause. Status errors from the key callback pass
+// unchanged.
 func (v *verifier) translateError(err error, t *jwt.Token, c *claims) error {
 	if e, ok := errors.AsType[*status.Error](err); ok {
 		return e
@@ -190,7 +191,7 @@ func (v *verifier) timeUntil(t *jwt.NumericDate) time.Duration {
 	return t.Sub(v.now()).Round(time.Second)
 }
 
-// audienceMismatch says for whom a token is.
+// audienceMismatch describes a wrong or missing audience for the operator.
 func audienceMismatch(claim string, found []string, wanted string) error {
 	if len(found) == 0 {
 		return fmt.Errorf("it has no %s, which should be %q; if another claim has it, set the issuer's audience_claim", claim, wanted)
@@ -198,7 +199,7 @@ func audienceMismatch(claim string, found []string, wanted string) error {
 	return fmt.Errorf("its %s is %.200q, not %q", claim, found, wanted)
 }
 
-// withKeyID says of a refused API key which it was.
+// withKeyID adds the ID of a rejected API key to the error's cause.
 func withKeyID(err error, text string) error {
 	if status.CodeOf(err) != status.Unauthenticated {
 		return err

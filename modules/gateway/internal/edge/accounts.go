@@ -10,14 +10,14 @@ import (
 	"holon/transport/status"
 )
 
-// Accounts are what the gateway asks of the module user.
+// Accounts is the part of the user module that the gateway calls.
 type Accounts interface {
 	auth.KeySource
 	auth.APIKeyChecker
 	auth.AccountGetter
 }
 
-// NoAccounts returns what stands in for the module user in a program without it.
+// NoAccounts returns a stand-in for the user module, for programs that do not include it.
 func NoAccounts() (Accounts, error) {
 	public, _, err := ed25519.GenerateKey(nil)
 	if err != nil {
@@ -26,7 +26,8 @@ func NoAccounts() (Accounts, error) {
 	return noAccounts(public), nil
 }
 
-// noAccounts has no accounts, no API keys, and no tokens but those of outside issuers. Its one key has signed nothing, and nobody has the other half.
+// noAccounts has no accounts and no API keys, so only tokens of external issuers are accepted. It publishes one public key, whose
+// private key was discarded.
 type noAccounts ed25519.PublicKey
 
 func (n noAccounts) Keys(context.Context, user.KeysRequest) (user.KeySet, error) {

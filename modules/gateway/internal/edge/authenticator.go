@@ -17,10 +17,10 @@ import (
 // Authenticator checks the tokens of all routes.
 type Authenticator interface{ web.Authenticator }
 
-// CustomAuthenticator is the one that a program brings.
+// CustomAuthenticator is the authenticator that a program supplies in gatewayfx.Options.
 type CustomAuthenticator interface{ web.Authenticator }
 
-// WrapCustomAuthenticator guards against the mistakes of a program's authenticator.
+// WrapCustomAuthenticator protects the gateway from mistakes in a program's authenticator.
 func WrapCustomAuthenticator(custom CustomAuthenticator, log *slog.Logger) (Authenticator, error) {
 	if custom == nil {
 		return nil, errors.New("the constructor in gatewayfx.Options.Authenticator returned nil")
@@ -28,6 +28,7 @@ func WrapCustomAuthenticator(custom CustomAuthenticator, log *slog.Logger) (Auth
 	return safeAuthenticator{custom, log}, nil
 }
 
+// safeAuthenticator validates the principals and errors that a program's authenticator returns.
 type safeAuthenticator struct {
 	custom web.Authenticator
 	log    *slog.Logger
@@ -35,7 +36,8 @@ type safeAuthenticator struct {
 
 var errInvalidToken = status.New(status.Unauthenticated, "invalid_token", "the token is not valid")
 
-// Authenticate recovers from a panic, since streams also call it from a timer.
+// Authenticate calls the program's authenticator. It recovers from a panic, because streams also call it from a timer, where a panic
+// would end the process.
 func (c safeAuthenticator) Authenticate(ctx context.Context, token string) (principal contract.Principal, err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -54,7 +56,8 @@ func (c safeAuthenticator) Authenticate(ctx context.Context, token string) (prin
 	return principal.WithSignature(contract.Signature{}), nil
 }
 
-// translateError turns an error into one that clients understand: a token that a module does not find is invalid, and the route is still there.
+// translateError turns an error of the authenticator into one for the client. For example, NotFound becomes an invalid token, because
+// a 404 would suggest that the route does not exist.
 func (c safeAuthenticator) translateError(ctx context.Context, err error) error {
 	e := status.From(err)
 	if raised, ok := errors.AsType[huma.StatusError](err); ok && e.Code == status.Internal {

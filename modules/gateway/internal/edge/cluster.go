@@ -11,7 +11,8 @@ import (
 	"holon/transport/mesh"
 )
 
-// gatewayCounter counts those that are alive; each view is counted once.
+// gatewayCounter returns a function that counts the live gateways, and caches the count for each view of the cluster. It returns nil
+// without a cluster.
 func gatewayCounter(c *cluster.Cluster) func() int {
 	if c == nil {
 		return nil
@@ -32,26 +33,26 @@ func gatewayCounter(c *cluster.Cluster) func() int {
 	}
 }
 
-// PeerGateways returns the other gateways that run, and whether clients reach this one.
+// PeerGateways returns a function that lists the other running gateways, and reports whether clients can reach this one.
 func PeerGateways(c *cluster.Cluster) func() ([]string, bool) {
 	return func() (names []string, serving bool) {
 		if c == nil {
 			return nil, true
 		}
 		v := c.View()
-		for _, n := range v.Nodes { // those that are lost are nobody to wait for
+		for _, n := range v.Nodes { // lost nodes are not listed, so no order waits for them
 			if _, runs := n.Module(gateway.Contract.Module); runs && n.Name != v.Self.Name && n.State != cluster.Starting {
 				names = append(names, n.Name)
 			}
 		}
-		// A node may be ready while it still looks for its cluster, and would order what the others have.
+		// A node may be ready before it has found its cluster. It would then order certificates that the other gateways already have.
 		return names, v.Self.State != cluster.Starting && (c.Joined() || c.Tried())
 	}
 }
 
-// handlerFollower tells a door where handler modules run on other nodes.
+// handlerFollower keeps the router informed about the instances of handler modules on other nodes.
 type handlerFollower struct {
-	// mesh is nil where a node is by itself.
+	// mesh is nil on a node without a cluster.
 	mesh      *mesh.Node
 	router    *proxy.Router
 	unfollows []func()

@@ -1,5 +1,9 @@
-// Package edge puts the public API and the routes to services together, and keeps them as the configuration, the modules, the
-// registry and the cluster have them.
+// Package edge assembles a gateway from the web API, the proxy and the guard. It is holon's machinery, and package gatewayfx provides
+// its dependencies.
+//
+// [New] builds the parts. [Routes] starts and stops them, reloads the configuration (routes.go) and reports their status (status.go).
+// A leaseFollower and a handlerFollower pass changes in the registry and the cluster to the proxy. A runQueueProbe measures the CPU
+// load for the guard.
 package edge
 
 import (
@@ -33,7 +37,7 @@ import (
 	"holon/transport/web"
 )
 
-// APIOptions is what a program has chosen of its API; gatewayfx.Options describes the fields.
+// APIOptions holds a program's choices for its API. gatewayfx.Options describes the fields.
 type APIOptions struct {
 	Title, Description, License string
 	Schemes                     []string
@@ -43,7 +47,7 @@ type APIOptions struct {
 	Middleware                  []func(http.Handler) http.Handler
 }
 
-// Params are what a gateway's edge needs.
+// Params configures New.
 type Params struct {
 	Surfaces     []web.Surface
 	Auth         web.Authenticator
@@ -51,35 +55,35 @@ type Params struct {
 	Issuers      *auth.Issuers
 	Certificates *acme.Manager
 	Node         modules.Node
-	// Modules are all of this program.
+	// Modules lists all modules of the program, including those that run on other nodes.
 	Modules  []modules.Module
 	Log      *slog.Logger
 	Metrics  prometheus.Registerer
 	Recorder *web.Recorder
 	Limits   web.Limits
-	// MaxUpload is the size of a request's body to a module that is a handler and has no MaxBody.
+	// MaxUpload limits the request body for a handler module that sets no MaxBody.
 	MaxUpload      configs.Bytes
 	TrustedProxies proxy.TrustedProxies
-	// MaxClients is how many clients the rate limits count.
+	// MaxClients is the number of clients that the rate limits can track.
 	MaxClients int
-	// Shed is whose overload is answered with 503.
+	// Shed is one of the Shed constants.
 	Shed    string
 	Routing Routing
-	// Tracer is nil where no traces are wanted.
+	// Tracer is nil if tracing is off.
 	Tracer trace.TracerProvider
-	// Registry is nil in a binary without that module; then no service leases.
+	// Registry is nil in a program without the registry module. Services then cannot register.
 	Registry registry.Service
-	// Cluster and Mesh are nil where a node is by itself.
+	// Cluster and Mesh are nil on a node without a cluster.
 	Cluster  *cluster.Cluster
 	Mesh     *mesh.Node
 	Handlers *adapter.Adapter
-	// PeerAuth proves who other nodes are, nil where there are none.
+	// PeerAuth authenticates other nodes. It is nil on a node without a cluster.
 	PeerAuth *trust.PeerAuth
-	// Guards are the node's canary guards, nil where it has none.
+	// Guards holds the node's canary guards. It may be nil.
 	Guards *balance.Guards
 }
 
-// New returns the public API, and the routes behind it.
+// New builds the public API and the proxy, and loads the configured routes.
 func New(p Params) (*web.API, *Routes, error) {
 	g, probe, err := newGuard(p)
 	if err != nil {
@@ -143,7 +147,8 @@ func New(p Params) (*web.API, *Routes, error) {
 const defaultDescription = "Any route may answer 414 or 431 to a request whose URL or headers are too large, 429 to a client that is over its " +
 	"rate limit, and 500 to a failure of the server."
 
-// For which targets a gateway looks after itself.
+// The values of the setting gateway.shed, which selects where the gateway sheds load. ShedNode includes services, and ShedAll adds
+// each module.
 const (
 	ShedServices = "services"
 	ShedNode     = "node"
@@ -151,7 +156,7 @@ const (
 	ShedNone     = "none"
 )
 
-// newGuard also returns the pulse of a node that protects itself, nil for one that does not.
+// newGuard builds the guard. It also returns the probe for the node's own load, which is nil if Shed does not include the node.
 func newGuard(p Params) (*guard.Guard, *runQueueProbe, error) {
 	metrics, err := guard.NewMetrics(p.Metrics)
 	if err != nil {
@@ -170,18 +175,18 @@ func newGuard(p Params) (*guard.Guard, *runQueueProbe, error) {
 	return g, probe, err
 }
 
-// concurrencyParams begins with more than most targets need at once, and learns: a limit that has to grow first would refuse a crowd
-// that can be served.
+// concurrencyParams returns the settings for each target's concurrency limit. The limit starts higher than most targets need, because
+// a limit that had to grow first would reject a burst that the target could serve.
 func concurrencyParams() *limit.Params {
 	p := limit.DefaultParams()
 	p.Start = 256
 	return &p
 }
 
-// Runners start one after the other and stop the other way.
+// Runners starts its elements in order, and stops them in reverse order.
 type Runners []modules.Runner
 
-// Start stops those that it started when one fails.
+// Start starts all runners. If one fails, Start stops those that have already started.
 func (r Runners) Start(ctx context.Context) error {
 	for i, runner := range r {
 		if err := runner.Start(ctx); err != nil {
@@ -192,7 +197,7 @@ func (r Runners) Start(ctx context.Context) error {
 	return nil
 }
 
-// Stop waits until all have ended.
+// Stop stops all runners and waits for them.
 func (r Runners) Stop() {
 	for _, runner := range slices.Backward(r) {
 		runner.Stop()

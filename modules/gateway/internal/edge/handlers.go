@@ -11,7 +11,7 @@ import (
 	"holon/transport/web"
 )
 
-// handlerRoutes are the routes of modules that are handlers, one for the prefix of each.
+// handlerRoutes returns a route for the prefix of each module that is an http.Handler.
 func handlerRoutes(all []modules.Module, timeout time.Duration, maxUpload configs.Bytes) (implicit []routes.Route) {
 	for _, m := range all {
 		if m.HTTP == nil {
@@ -39,8 +39,8 @@ func handlerRoutes(all []modules.Module, timeout time.Duration, maxUpload config
 	return implicit
 }
 
-// checkPrefixCollisions says which routes of modules lie below a handler's prefix: half of its requests would go astray in silence. A
-// handler of everything has what is left.
+// checkPrefixCollisions returns an error if a module's typed route lies below a handler's prefix, where it would silently take some of
+// the handler's requests. The prefix / is exempt, because such a handler is meant to get only the remaining requests.
 func checkPrefixCollisions(handlers []routes.Route, moduleRoutes []routes.ModuleRoute) error {
 	for _, h := range handlers {
 		prefix := strings.TrimSuffix(h.Path, "{rest...}")

@@ -8,7 +8,7 @@ import (
 	"holon/modules/gateway/internal/proxy"
 )
 
-// collector shows Prometheus what the door knows of its services, and when certificates end.
+// collector exports the state of the proxied services and the expiry of the certificates to Prometheus.
 type collector struct {
 	router       *proxy.Router
 	certificates *acme.Manager
@@ -25,7 +25,7 @@ var (
 		"When the certificate of a host of the public port ends; 0 for a host that has none yet.", []string{"host"}, nil)
 )
 
-// Describe says what there is.
+// Describe implements prometheus.Collector.
 func (c collector) Describe(to chan<- *prometheus.Desc) {
 	to <- retriedDesc
 	to <- ejectedDesc
@@ -33,7 +33,7 @@ func (c collector) Describe(to chan<- *prometheus.Desc) {
 	to <- certificateEndDesc
 }
 
-// Collect looks at every service and certificate.
+// Collect implements prometheus.Collector.
 func (c collector) Collect(to chan<- prometheus.Metric) {
 	for _, s := range c.router.Services() {
 		to <- prometheus.MustNewConstMetric(retriedDesc, prometheus.CounterValue, float64(s.Retried), s.Route)

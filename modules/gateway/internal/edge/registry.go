@@ -9,22 +9,22 @@ import (
 	"holon/modules/registry"
 )
 
-// leaseFollower keeps a door's leased services as the registry has them, from the first route to one of them on. While no registry
-// answers, requests go where they went last.
+// leaseFollower passes changes in the registry to the router. It starts once a route leads to a registered service. While the registry
+// is unreachable, requests go to the last known instances.
 type leaseFollower struct {
 	service registry.Service
 	router  *proxy.Router
 	log     *slog.Logger
 
 	mu sync.Mutex
-	// ctx is that of a gateway that runs, nil before and after.
+	// ctx is set while the gateway runs, and is nil before and after.
 	ctx     context.Context
 	cancel  context.CancelFunc
 	running bool
 	group   sync.WaitGroup
 }
 
-// startIfNeeded begins to follow where there is a reason to.
+// startIfNeeded starts to follow the registry, if the gateway runs and a route needs it.
 func (f *leaseFollower) startIfNeeded() {
 	f.mu.Lock()
 	defer f.mu.Unlock()

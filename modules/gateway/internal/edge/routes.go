@@ -21,39 +21,39 @@ import (
 	"holon/transport/web"
 )
 
-// Routes are a gateway's routes to services outside, for those who operate it.
+// Routes controls the proxied routes of a running gateway: it starts, stops and reloads them, and reports their status.
 type Routes struct {
 	api    *web.API
 	router *proxy.Router
 	guard  *guard.Guard
-	// issuers are those outside.
+	// issuers is used only for status reports.
 	issuers      *auth.Issuers
 	certificates *acme.Manager
-	// ports are this node's, of which there are none before it starts.
+	// ports has this node's ports. It is empty until the node starts.
 	ports           *modules.Ports
 	leaseFollower   *leaseFollower
 	handlerFollower *handlerFollower
-	// probe is nil where the node does not protect itself.
+	// probe is nil if the node does not shed its own load.
 	probe *runQueueProbe
-	// majorVersions are the modules' by name, handlers the routes of those that are handlers.
+	// majorVersions has the major version of each module's contract. handlerRoutes has the implicit routes of the handler modules.
 	majorVersions map[string]int
 	handlerRoutes []routes.Route
 }
 
-// Routing is what a reload exchanges.
+// Routing holds the settings that a reload can change.
 type Routing struct {
 	Routes []routes.Route
 	Limits []guard.Rule
 	CORS   routes.CORS
 }
 
-// Validate refuses routes that cannot be.
+// Validate checks the routes, without comparing them with the modules' routes.
 func (r Routing) Validate() error {
 	_, err := r.buildTable(nil)
 	return err
 }
 
-// buildTable checks the routes, beside those of modules where these are given.
+// buildTable validates the routes and builds their table. program may be nil.
 func (r Routing) buildTable(program *routes.ProgramRoutes) (*routes.Table, error) {
 	var policies []string
 	for _, l := range r.Limits {
@@ -62,10 +62,11 @@ func (r Routing) buildTable(program *routes.ProgramRoutes) (*routes.Table, error
 	return routes.New(r.Routes, policies, program)
 }
 
-// Diff is what a reload has changed, by names of routes.
+// Diff lists the routes that a reload has changed.
 type Diff = routes.Diff
 
-// Reload exchanges routes and rate limits: all of them, or none and an error. Requests under way go on as they began.
+// Reload replaces the routes and rate limits. If it returns an error, nothing has changed. Requests in flight finish with the old
+// settings.
 func (r *Routes) Reload(to Routing) (Diff, error) {
 	table, err := to.buildTable(&routes.ProgramRoutes{ModuleRoutes: r.moduleRoutes(), Handlers: r.handlerRoutes, CORS: to.CORS})
 	if err != nil {
@@ -80,7 +81,7 @@ func (r *Routes) Reload(to Routing) (Diff, error) {
 	return r.router.Load(table), nil
 }
 
-// validateSelectors refuses rate limits for what is not there.
+// validateSelectors rejects rate limits that name an unknown module, route or service.
 func (r *Routes) validateSelectors(limits []guard.Rule, table *routes.Table) error {
 	known := map[string][]string{"module": nil, "route": nil, "service": nil}
 	for _, route := range r.handlerRoutes {
@@ -105,7 +106,7 @@ func (r *Routes) validateSelectors(limits []guard.Rule, table *routes.Table) err
 	return errors.Join(errs...)
 }
 
-// moduleRoutes are the routes of modules beside which others stand.
+// moduleRoutes returns the typed routes of all modules, and the gateway's routes for the API documentation.
 func (r *Routes) moduleRoutes() (all []routes.ModuleRoute) {
 	for _, info := range r.api.Routes() {
 		all = append(all, routes.ModuleRoute{Method: info.Method, Path: info.Path, Module: info.Module, Version: strconv.Itoa(r.majorVersions[info.Module]) + ".0.0", Yields: info.Yields})
@@ -114,7 +115,8 @@ func (r *Routes) moduleRoutes() (all []routes.ModuleRoute) {
 		routes.ModuleRoute{Method: http.MethodGet, Path: "/docs", Module: "gateway"}, routes.ModuleRoute{Method: http.MethodGet, Path: "/docs/{rest...}", Module: "gateway"})
 }
 
-// Find returns the route that takes a request, nil for none and for one that goes to a module's own. Path is as in a request.
+// Find returns the status of the route that matches a request. It returns nil if none matches, or if a module's typed route wins. path
+// is escaped, as in a request line.
 func (r *Routes) Find(method, host, path string) *gateway.RouteState {
 	u, err := url.ParseRequestURI(path)
 	if err != nil {
@@ -127,7 +129,7 @@ func (r *Routes) Find(method, host, path string) *gateway.RouteState {
 	return &r.List()[c.Index]
 }
 
-// Start begins to follow the registry, where a route goes to a service that leases. The node has its ports by now.
+// Start starts the proxy's background work, and follows the registry and the cluster. The node's ports must be open by now.
 func (r *Routes) Start(ctx context.Context) error {
 	if err := r.CheckPorts(ctx, r.ports); err != nil {
 		return err
@@ -141,7 +143,7 @@ func (r *Routes) Start(ctx context.Context) error {
 	return nil
 }
 
-// Stop ends that, and the connections to upstreams that are not in use.
+// Stop ends the background work, and closes idle connections to upstreams.
 func (r *Routes) Stop() {
 	r.leaseFollower.stop()
 	r.handlerFollower.stop()
@@ -149,8 +151,8 @@ func (r *Routes) Stop() {
 	r.probe.Stop()
 }
 
-// CheckPorts refuses routes to ports of the gateway's own node: they would go in a circle, or bring everybody to what is for
-// operators and other nodes. Its error has a *modules.OwnPortError.
+// CheckPorts rejects routes whose upstream is a port of this node. Such a route would loop, or would expose a port for operators or
+// other nodes to the public. The error wraps a *modules.OwnPortError.
 func (r *Routes) CheckPorts(ctx context.Context, ports *modules.Ports) error {
 	return checkPorts(ctx, ports, r.router.Table())
 }
@@ -160,7 +162,7 @@ func checkPorts(ctx context.Context, ports *modules.Ports, table *routes.Table) 
 	implicit := 0
 	for _, c := range table.Routes() {
 		if c.Implicit {
-			implicit++ // the configuration has them not
+			implicit++ // implicit routes have no index in the configuration
 			continue
 		}
 		for _, t := range c.StaticTargets() {

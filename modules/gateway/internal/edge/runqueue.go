@@ -9,22 +9,27 @@ import (
 	"time"
 )
 
-// runQueueProbe is safe for concurrent use. A nil one measures nothing.
+// runQueueProbe detects when this process has caught up with its work, which ends a round of limit.Node. It sends a byte to itself
+// through a pipe. Like a request, that byte waits for a core, for other readable connections and for runnable goroutines. Slow disks
+// and services do not delay it.
+//
+// It is safe for concurrent use. Start and Stop do nothing on a nil probe.
 type runQueueProbe struct {
 	onResult func(runnable int, now time.Time)
-	// pipe is nil before Start.
+	// pipe is the write end of the pipe. It is nil before Start and after Stop.
 	pipe atomic.Pointer[os.File]
-	// pending says that a byte is on its way.
+	// pending is true while a byte is in the pipe.
 	pending atomic.Bool
 	done    chan struct{}
 }
 
-// New returns a pulse that calls tell when a byte has arrived, with how many goroutines still wait for a core.
+// newRunQueueProbe returns a probe that calls onResult whenever a byte arrives, with the number of goroutines that still wait for a
+// core.
 func newRunQueueProbe(onResult func(runnable int, now time.Time)) *runQueueProbe {
 	return &runQueueProbe{onResult: onResult, done: make(chan struct{})}
 }
 
-// Start lets it begin.
+// Start opens the pipe and starts the goroutine that reads it.
 func (p *runQueueProbe) Start() error {
 	if p == nil {
 		return nil
@@ -46,14 +51,14 @@ func (p *runQueueProbe) readLoop(in *os.File) {
 		if _, err := in.Read(one); err != nil {
 			return // Stop has closed the other end
 		}
-		runtime.Gosched() // what arrived together with it is looked at first
+		runtime.Gosched() // let the requests that arrived together with the byte run first
 		metrics.Read(runnable)
 		p.pending.Store(false)
 		p.onResult(int(runnable[0].Value.Uint64()), time.Now())
 	}
 }
 
-// Beat begins a measurement, unless there is one.
+// trigger starts a measurement, unless one is running.
 func (p *runQueueProbe) trigger() {
 	out := p.pipe.Load()
 	if out == nil || p.pending.Load() || p.pending.Swap(true) {
@@ -62,7 +67,7 @@ func (p *runQueueProbe) trigger() {
 	_, _ = out.Write([]byte{0}) // it fails only after Stop
 }
 
-// Stop ends it, where it was started, and waits for that.
+// Stop closes the pipe and waits for the goroutine, if the probe was started.
 func (p *runQueueProbe) Stop() {
 	if p == nil {
 		return

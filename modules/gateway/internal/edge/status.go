@@ -9,24 +9,24 @@ import (
 	"holon/transport/web"
 )
 
-// Status is how a gateway is.
+// Status is the state of a gateway, as operators see it.
 type Status struct {
-	// Traffic is what was asked for, by route and method.
+	// Traffic has the request statistics by route and method.
 	Traffic []web.Traffic `json:"traffic"`
-	// Routes are those to services outside, with the state of what is behind them.
+	// Routes lists the proxied routes, with the state of their instances.
 	Routes  []gateway.RouteState  `json:"routes"`
 	Crowds  []gateway.Crowd       `json:"crowds"`
 	Issuers []gateway.IssuerState `json:"issuers"`
-	// Certificates are those of the public port.
+	// Certificates lists the certificates of the public port.
 	Certificates []gateway.Certificate `json:"certificates,omitempty"`
 }
 
-// Status looks at all of it.
+// Status returns the current state of the gateway.
 func (r *Routes) Status() Status {
 	return Status{Traffic: r.api.Traffic(), Routes: r.List(), Crowds: r.Crowds(), Issuers: r.issuers.States(), Certificates: r.certificates.States()}
 }
 
-// List returns all routes in their order.
+// List returns the status of all routes, in the order of the table.
 func (r *Routes) List() []gateway.RouteState {
 	services := make(map[string]proxy.ServiceState)
 	for _, s := range r.router.Services() {
@@ -47,19 +47,19 @@ func (r *Routes) List() []gateway.RouteState {
 	return out
 }
 
-// Crowds are the targets that were asked so far.
+// Crowds returns the load on each target that has had a request.
 func (r *Routes) Crowds() []gateway.Crowd { return r.guard.Crowds() }
 
-// Handled is what clients have asked of a module that is a handler since the gateway started.
+// Handled holds the request statistics of one handler module since the gateway started.
 type Handled struct {
 	Module           string
 	Requests, Errors uint64
 	Took             time.Duration
-	// Elsewhere are the requests that went to each other node.
+	// Elsewhere counts the requests that were forwarded to other nodes, by node.
 	Elsewhere map[string]uint64
 }
 
-// Handled returns it for each such module that was asked for.
+// Handled returns the statistics of each handler module that has had a request.
 func (r *Routes) Handled() (out []Handled) {
 	loads := r.router.Loads()
 	if len(loads) == 0 {
@@ -73,7 +73,7 @@ func (r *Routes) Handled() (out []Handled) {
 			continue
 		}
 		index := slices.IndexFunc(out, func(h Handled) bool { return h.Module == c.Service })
-		if index < 0 { // the first of its routes
+		if index < 0 { // this is the module's first route
 			index = len(out)
 			out = append(out, Handled{Module: c.Service, Elsewhere: make(map[string]uint64)})
 		}

@@ -20,37 +20,37 @@ import (
 	"holon/transport/web"
 )
 
-// Params are what a guard needs.
+// Params configures New.
 type Params struct {
-	// MaxClients is how many clients are counted, see limit.NewRates.
+	// MaxClients is the number of clients that the rate limits can track. See limit.NewRates.
 	MaxClients int
-	// Gateways is how many gateways share the clients; nil means one.
+	// Gateways returns the number of gateways that share the rate limits. Nil means one.
 	Gateways func() int
-	// ClientAddr is the address of whoever asks.
+	// ClientAddr returns the address of a request's client.
 	ClientAddr func(*http.Request) netip.Addr
-	// Concurrency bounds the requests that one target has at once; nil bounds none.
+	// Concurrency configures the limit on requests in flight to each target. Nil disables that limit.
 	Concurrency *limit.Params
-	// LimitModules says that modules are bounded too, not only services outside.
+	// LimitModules applies the concurrency limit to modules too, and not only to upstreams.
 	LimitModules bool
-	// Node bounds all requests together by what this process can do; nil bounds none.
+	// Node protects this process from CPU overload. If it is nil, Busy and Come must not be called.
 	Node *limit.Node
-	// Now may be nil.
+	// Now returns the current time. Nil means time.Now.
 	Now     func() time.Time
 	Metrics *Metrics
 }
 
-// Guard is safe for concurrent use.
+// Guard decides whether to admit each request. It is safe for concurrent use.
 type Guard struct {
 	params Params
 	rates  *limit.Rates
 	rules  atomic.Pointer[ruleSet]
-	// limiters are *limit.Concurrency by module or service.
+	// limiters maps a target, "module:NAME" or "service:NAME", to its *limit.Concurrency.
 	limiters sync.Map
-	// rejections are *refused by the name of a place, and of a target.
+	// rejections maps the name of a route or of a target to its *rejectionCounts.
 	rejections sync.Map
 }
 
-// New returns a guard without rules. Its error is that of Params.Crowd.
+// New returns a Guard without rate limits. It fails if p.Concurrency is invalid.
 func New(p Params) (*Guard, error) {
 	if p.Concurrency != nil {
 		if err := p.Concurrency.Validate(); err != nil {
@@ -68,21 +68,22 @@ func New(p Params) (*Guard, error) {
 	return g, nil
 }
 
-// SetRules exchanges the rules.
+// SetRules replaces all rate limits.
 func (g *Guard) SetRules(all []Rule) { g.rules.Store(newRuleSet(all)) }
 
-// Busy reports whether a request has to Come. One that need not has been admitted.
+// Busy implements web.Admission. It admits a request if the node has capacity, and otherwise reports that the request must wait in
+// Come.
 func (g *Guard) Busy() bool { return !g.params.Node.TryEnter() }
 
-// Come is asked first of all, when nobody knows yet who asks.
+// Come implements web.Admission. It waits until the node admits or rejects a request, before the request is authenticated.
 func (g *Guard) Come(claim web.Claim, leaving <-chan struct{}) (at int64, ok bool) {
 	return 0, g.params.Node.Enter(claimedClass(claim), time.Now(), leaving)
 }
 
-// Leave has nothing to give back: a request takes room only while it waits for a core.
+// Leave implements web.Admission. It does nothing, because a request holds no slot once it runs.
 func (g *Guard) Leave(int64) {}
 
-// Admit is for the routes of modules.
+// Admit checks the scopes of an API key and the rate limit, for a module's route.
 func (g *Guard) Admit(h http.Header, r *http.Request, route *web.RouteInfo, principal contract.Principal) error {
 	via := routes.Via(r.Context())
 	if !principal.Covers("module", route.Module) && !principal.Covers("route", route.ID) && (via == "" || !principal.Covers("service", via)) &&
@@ -97,7 +98,7 @@ func (g *Guard) Admit(h http.Header, r *http.Request, route *web.RouteInfo, prin
 	return g.checkRateLimit(h, r, &destination{module: route.Module, route: route.ID, class: requestClass(r, principal)}, principal)
 }
 
-// Enter is for the routes of modules. Those that ask no module take no room of any.
+// Enter applies the concurrency limit to a module's route. Routes that call no module are exempt.
 func (g *Guard) Enter(ctx context.Context, r *http.Request, route *web.RouteInfo, principal contract.Principal) (func(int), error) {
 	if route.Alone || !g.params.LimitModules {
 		return func(int) {}, nil
@@ -105,12 +106,12 @@ func (g *Guard) Enter(ctx context.Context, r *http.Request, route *web.RouteInfo
 	return g.acquire(ctx, "module:"+route.Module, requestClass(r, principal))
 }
 
-// AdmitOut is for routes to services outside, and to modules that are handlers.
+// AdmitOut checks the rate limit for a route to an upstream or to a handler module.
 func (g *Guard) AdmitOut(h http.Header, r *http.Request, c *routes.Compiled, principal contract.Principal) error {
 	return g.checkRateLimit(h, r, proxyDestination(c, proxyRequestClass(r, c, principal)), principal)
 }
 
-// EnterOut is like AdmitOut.
+// EnterOut applies the concurrency limit to a route to an upstream or to a handler module.
 func (g *Guard) EnterOut(ctx context.Context, r *http.Request, c *routes.Compiled, principal contract.Principal) (func(int), error) {
 	if c.ToHandler && !g.params.LimitModules {
 		return func(int) {}, nil
@@ -118,7 +119,7 @@ func (g *Guard) EnterOut(ctx context.Context, r *http.Request, c *routes.Compile
 	return g.acquire(ctx, c.Scope(), proxyRequestClass(r, c, principal))
 }
 
-// checkRateLimit counts a request against its client's limit.
+// checkRateLimit counts a request against its client's limit, and sets the RateLimit headers of the response.
 func (g *Guard) checkRateLimit(h http.Header, r *http.Request, p *destination, principal contract.Principal) error {
 	rules := g.rules.Load()
 	i := rules.indexFor(p)
@@ -143,7 +144,7 @@ func (g *Guard) checkRateLimit(h http.Header, r *http.Request, p *destination, p
 		With(status.DetailRetryAfter, limit.RetryAfter(v.RetryAfter))
 }
 
-// acquire asks whether the target has room.
+// acquire takes a slot of the target's concurrency limit. The caller must pass the response's status to the returned function.
 func (g *Guard) acquire(ctx context.Context, target string, class limit.Class) (func(int), error) {
 	if g.params.Concurrency == nil {
 		return func(int) {}, nil
@@ -167,13 +168,13 @@ func (g *Guard) limiterFor(name string) *limit.Concurrency {
 	}
 	c, err := limit.NewConcurrency(*g.params.Concurrency)
 	if err != nil {
-		panic(err) // New has checked the parameters
+		panic(err) // New has validated the parameters
 	}
 	stored, _ := g.limiters.LoadOrStore(name, c)
 	return stored.(*limit.Concurrency)
 }
 
-// outcomeFromStatus is what an answer's status says of its target.
+// outcomeFromStatus classifies a response for the concurrency limit.
 func outcomeFromStatus(ctx context.Context, code int) limit.Outcome {
 	switch {
 	case code == 0, code == 499, code == http.StatusBadGateway, ctx.Err() != nil && code != http.StatusGatewayTimeout:
@@ -191,7 +192,8 @@ var (
 	_ proxy.Admission = (*Guard)(nil)
 )
 
-// RateLimitNames names the rate limits that requests of a route come under, by what kind of requests they are.
+// RateLimitNames returns the names of the rate limits that apply to a route, separated by commas. There may be several, because the
+// limit can depend on the request's class.
 func (g *Guard) RateLimitNames(c *routes.Compiled) (names string) {
 	rules := g.rules.Load()
 	var seen []string
@@ -203,7 +205,7 @@ func (g *Guard) RateLimitNames(c *routes.Compiled) (names string) {
 	return strings.Join(seen, ", ")
 }
 
-// clientKey is whose requests are counted together.
+// clientKey identifies the client for a rate limit: by API key, else by user, else by address.
 func (g *Guard) clientKey(byAddress bool, principal contract.Principal, r *http.Request) limit.Key {
 	switch {
 	case byAddress:

@@ -11,26 +11,26 @@ import (
 	"holon/transport/web"
 )
 
-// Rule limits how often each client may ask for certain routes.
+// Rule is a rate limit and the requests that it applies to.
 type Rule struct {
 	Policy limit.Policy
-	// For are what it is for: module:NAME, route:ID, service:NAME, where a name may end in *, or a class: write, read,
-	// anonymous. None means everything.
+	// For selects the requests: module:NAME, route:ID or service:NAME, where the name may end in *, or one of the classes write, read
+	// and anonymous. An empty list selects all requests.
 	For []string
-	// ByAddress counts by the client's address, also where it is known who asks.
+	// ByAddress counts requests by the client's address, even if the client is authenticated.
 	ByAddress bool
 }
 
-// destination is what a request is for.
+// destination describes where a request goes, for matching it against rules.
 type destination struct {
-	// module and route are a module's, service is a route's to somewhere outside.
+	// module and route identify a module's route. service is the name of a proxied route.
 	module, route, service string
-	// policy is the name of a rule that the route asks for, "" for the first that is for it.
+	// policy names the rule that the route is configured with. If it is empty, the first matching rule applies.
 	policy string
 	class  limit.Class
 }
 
-// matches reports whether a rule's word means the place.
+// matches reports whether a selector from Rule.For applies to the destination.
 func (p *destination) matches(selector string) bool {
 	kind, pattern, named := strings.Cut(selector, ":")
 	if !named {
@@ -49,7 +49,7 @@ func (p *destination) matches(selector string) bool {
 	return name != "" && (name == pattern || wildcard && strings.HasPrefix(name, prefix))
 }
 
-// ruleSet are those of one moment, with the header of each.
+// ruleSet is an immutable list of rules, with the RateLimit-Policy header of each.
 type ruleSet struct {
 	rules   []Rule
 	headers []string
@@ -63,7 +63,7 @@ func newRuleSet(all []Rule) *ruleSet {
 	return r
 }
 
-// indexFor returns the index of the rule for a place, -1 for none.
+// indexFor returns the index of the rule for a destination, or -1 if no rule applies.
 func (r *ruleSet) indexFor(p *destination) int {
 	for i := range r.rules {
 		rule := &r.rules[i]
@@ -80,14 +80,14 @@ func (r *ruleSet) indexFor(p *destination) int {
 	return -1
 }
 
-// writeMethods are the methods that change something.
+// writeMethods lists the HTTP methods that change data.
 var writeMethods = []string{http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}
 
-// requestClass is how important a request is that says nothing of it.
+// requestClass derives the priority of a request from its principal, its method and its idempotency key.
 func requestClass(r *http.Request, principal contract.Principal) limit.Class {
 	switch {
 	case principal.Subject == "":
-		return limit.Anonymous // whatever else it says: a class is not for its client to choose
+		return limit.Anonymous // regardless of the headers, so that a client cannot choose its class
 	case r.Header.Get("Idempotency-Key") != "" && slices.Contains(writeMethods, r.Method):
 		return limit.Write
 	default:
@@ -95,8 +95,8 @@ func requestClass(r *http.Request, principal contract.Principal) limit.Class {
 	}
 }
 
-// claimedClass is how important a request says it is. To look at its token would cost more than to refuse it, and with a wrong one
-// it comes no further than to where tokens are looked at.
+// claimedClass derives the priority of a request from its unverified headers. Verifying the token would cost more than rejecting the
+// request, and a request with a false token gets no further than authentication.
 func claimedClass(claim web.Claim) limit.Class {
 	switch {
 	case !claim.Known:
@@ -108,7 +108,7 @@ func claimedClass(claim web.Claim) limit.Class {
 	}
 }
 
-// ValidSelector reports whether a word of Rule.For says anything.
+// ValidSelector reports whether a selector has a syntax that Rule.For allows.
 func ValidSelector(selector string) bool {
 	kind, name, named := strings.Cut(selector, ":")
 	if !named {
@@ -117,7 +117,7 @@ func ValidSelector(selector string) bool {
 	return slices.Contains([]string{"module", "route", "service"}, kind) && name != ""
 }
 
-// proxyDestination is what requests of a route are for.
+// proxyDestination returns the destination of a request to a proxied route.
 func proxyDestination(c *routes.Compiled, class limit.Class) *destination {
 	p := &destination{service: c.Name, policy: c.RateLimit, class: class}
 	if c.ToHandler {
@@ -126,7 +126,7 @@ func proxyDestination(c *routes.Compiled, class limit.Class) *destination {
 	return p
 }
 
-// metricLabel is what metrics call the place.
+// metricLabel returns the value of the route label in metrics.
 func (p *destination) metricLabel() string {
 	if p.service != "" {
 		return p.service
@@ -134,7 +134,7 @@ func (p *destination) metricLabel() string {
 	return p.route
 }
 
-// proxyRequestClass is how important a request to a service outside is.
+// proxyRequestClass returns the priority that a proxied route configures, or else derives one from the request.
 func proxyRequestClass(r *http.Request, c *routes.Compiled, principal contract.Principal) limit.Class {
 	switch c.Priority {
 	case routes.PriorityCritical:

@@ -13,7 +13,7 @@ import (
 	"holon/transport/capacity"
 )
 
-// rejectionCounts counts those who were not let in.
+// rejectionCounts counts the requests that a rate limit rejected, and those that were shed under overload.
 type rejectionCounts struct{ limited, shed atomic.Uint64 }
 
 func (g *Guard) rejectionsFor(name string) *rejectionCounts {
@@ -24,20 +24,21 @@ func (g *Guard) rejectionsFor(name string) *rejectionCounts {
 	return r.(*rejectionCounts)
 }
 
-// RateLimitedCount is how many requests to a route, or to a service outside, came too often.
+// RateLimitedCount returns how many requests to a route a rate limit has rejected.
 func (g *Guard) RateLimitedCount(name string) uint64 { return g.rejectionsFor(name).limited.Load() }
 
-// ShedCount is how many requests were not let in because there was no room at a target, as Crowds names it.
+// ShedCount returns how many requests were rejected because a target was overloaded. The target is named as in Crowds.
 func (g *Guard) ShedCount(target string) uint64 { return g.rejectionsFor(target).shed.Load() }
 
-// RemoveService ends what is known of a service outside that is no more.
+// RemoveService deletes the limiter and the counters of a proxied route that no longer exists.
 func (g *Guard) RemoveService(service string) {
 	g.limiters.Delete("service:" + service)
 	g.rejections.Delete("service:" + service)
 	g.rejections.Delete(service)
 }
 
-// Crowds are the targets that were asked so far, by name.
+// Crowds returns the load on each target that has had a request, sorted by name. It includes the node if requests wait for it or were
+// shed by it.
 func (g *Guard) Crowds() []gateway.Crowd {
 	out := []gateway.Crowd{}
 	if n := g.params.Node; n != nil {
@@ -54,7 +55,7 @@ func (g *Guard) Crowds() []gateway.Crowd {
 	return out
 }
 
-// Usage are the limits of requests: of the node, and of each target that has had a request.
+// Usage returns the use of the request limits, for the node and for each target that has had a request.
 func (g *Guard) Usage() (all []capacity.Use) {
 	if n := g.params.Node; n != nil {
 		waiting, round := n.Usage()
@@ -68,12 +69,12 @@ func (g *Guard) Usage() (all []capacity.Use) {
 	return all
 }
 
-// Metrics count whom a guard did not let in. The zero value counts for nobody.
+// Metrics holds the Prometheus counters for rejected requests.
 type Metrics struct {
 	rateLimited, shed *prometheus.CounterVec
 }
 
-// NewMetrics registers them.
+// NewMetrics creates the counters and registers them with r.
 func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
 	m := &Metrics{
 		rateLimited: prometheus.NewCounterVec(prometheus.CounterOpts{

@@ -6,26 +6,25 @@ import (
 )
 
 const (
-	// latencyTolerance is how many times as long answers may take under load as without, slack how much longer they always may:
-	// two milliseconds harm nobody, and a scheduler alone may take them.
+	// Under load, the latency may rise to latencyTolerance times the unloaded latency. It may always rise by latencySlack, because the
+	// scheduler alone can add two milliseconds.
 	latencyTolerance = 1.5
 	latencySlack     = float64(2 * time.Millisecond)
-	// fastGrowthThreshold is the part of the tolerated latency below which nobody can be waiting, and the limit grows by half.
+	// Below this fraction of the tolerated latency, no request can be queueing in the target, and the limit grows by half.
 	fastGrowthThreshold = 0.8
-	// suddenSlowdownRatio is how many times the tolerated latency says that the target has changed, rather than that there are a few
-	// requests too many.
+	// Above this multiple of the tolerated latency, the cause is probably a change in the target, and not a few requests too many.
 	suddenSlowdownRatio = 1.5
-	// slowerSampleWeight and shorter are the weights of a new latency without load, by which way it differs.
+	// These weights smooth the unloaded latency. A faster sample changes it more than a slower one.
 	slowerSampleWeight = 0.1
 	fasterSampleWeight = 0.5
 )
 
-// adaptiveLimit is the limit and how it moves: arithmetic only, under the lock of its Concurrency. Latencies are averages in
-// nanoseconds.
+// adaptiveLimit computes the concurrency limit of one target from its latencies and drops. The lock of its Concurrency guards it.
+// Latencies are averages in nanoseconds.
 type adaptiveLimit struct {
 	min, max, limit float64
-	// latency is that of the last window and off how far it may be off by chance. unloaded is the one without load as far
-	// as is known, 0 before anything is.
+	// latency is the average of the last window, and stdErr its standard error. unloadedLatency estimates the latency without load,
+	// and is 0 before the first window ends.
 	latency, stdErr, unloadedLatency float64
 
 	window   window
@@ -41,24 +40,24 @@ func newAdaptiveLimit(p Params, now time.Time) adaptiveLimit {
 	return a
 }
 
-// intLimit is the limit as a number of requests.
+// intLimit returns the limit as a whole number of requests.
 func (a *adaptiveLimit) intLimit() int { return int(a.limit) }
 
-// startWindow begins a window while there are so many requests.
+// startWindow begins the next window, with inFlight requests already running.
 func (a *adaptiveLimit) startWindow(inFlight int, now time.Time) {
 	a.window = window{number: a.window.number + 1, start: now, peakInFlight: inFlight}
 }
 
-// admit begins a request beside so many others, and returns what its ticket has to remember.
+// admit records a new request beside inFlight others, and returns the values for its ticket.
 func (a *adaptiveLimit) admit(inFlight int, now time.Time) (window uint64, sampled bool) {
 	return a.window.number, a.window.begin(inFlight, a.intLimit(), now)
 }
 
-// recordOutcome ends a request, one of so many, and reports whether the limit may have changed.
+// recordOutcome records the end of a request, which inFlight still includes. It reports whether the limit may have changed.
 func (a *adaptiveLimit) recordOutcome(t *Ticket, o Outcome, inFlight int, now time.Time) bool {
 	w := &a.window
 	if t.sampled && t.window == w.number {
-		// An answer that did not come in time has taken at least that long. One that was refused at once has taken nothing.
+		// A request that timed out counts with the time that it waited. A request that was rejected at once gives no latency sample.
 		late := o == Dropped && float64(now.Sub(t.began)) > a.unloadedLatency
 		w.end(t.began, now, o == Served || late)
 	}
@@ -79,7 +78,7 @@ func (a *adaptiveLimit) recordOutcome(t *Ticket, o Outcome, inFlight int, now ti
 	return true
 }
 
-// updateLimit moves the limit by what the window saw.
+// updateLimit adjusts the limit at the end of a window.
 func (a *adaptiveLimit) updateLimit(now time.Time) {
 	a.latency, a.stdErr = a.window.latency(now)
 	if a.unloadedLatency == 0 {
@@ -100,7 +99,7 @@ func (a *adaptiveLimit) updateLimit(now time.Time) {
 	a.limit = min(max(a.limit, a.min), a.max)
 }
 
-// learnWhileIdle learns from a target that is not busy: however long it takes, that is its nature, and no limit would change it.
+// learnWhileIdle updates the unloaded latency from a target that is not busy. No limit could improve the latency of such a target.
 func (a *adaptiveLimit) learnWhileIdle() {
 	weight := slowerSampleWeight
 	if a.latency < a.unloadedLatency {
@@ -109,12 +108,13 @@ func (a *adaptiveLimit) learnWhileIdle() {
 	a.unloadedLatency += weight * (a.latency - a.unloadedLatency)
 }
 
-// toleratedLatency is the longest that answers may take.
+// toleratedLatency returns the highest average latency that does not count as overload.
 func (a *adaptiveLimit) toleratedLatency() float64 {
 	return max(a.unloadedLatency*latencyTolerance, a.unloadedLatency+latencySlack)
 }
 
-// adjustUnderLoad moves the limit of a target that is busy. What may be chance counts neither for it nor against it.
+// adjustUnderLoad adjusts the limit of a busy target. It allows for the standard error in both directions, so that noise neither
+// lowers the unloaded latency nor counts as overload.
 func (a *adaptiveLimit) adjustUnderLoad(tick, probeTick bool) {
 	a.unloadedLatency = min(a.unloadedLatency, a.latency+a.stdErr)
 	ratio := (a.latency - a.stdErr) / a.toleratedLatency()
@@ -122,7 +122,7 @@ func (a *adaptiveLimit) adjustUnderLoad(tick, probeTick bool) {
 	case ratio > fastGrowthThreshold && probeTick, ratio > suddenSlowdownRatio && tick:
 		a.startProbe()
 	case ratio > suddenSlowdownRatio:
-		// Load or nature: the next tick will tell. To cut now would be to starve a target that has only become slower.
+		// The probe at the next tick shows whether load is the cause. A cut now would starve a target that has only become slower.
 	case ratio > 1:
 		a.limit = a.limit/ratio + a.growthStep()
 	case ratio > fastGrowthThreshold:
@@ -132,12 +132,13 @@ func (a *adaptiveLimit) adjustUnderLoad(tick, probeTick bool) {
 	}
 }
 
-// growthStep is what the limit grows by where requests have begun to wait. It grows with the limit, but slower: of gateways that
-// share a target the one with the smaller limit gains on the other.
+// growthStep returns the increase of the limit once requests begin to queue in the target. It grows more slowly than the limit, so
+// among gateways that share a target, the one with the smaller limit catches up.
 func (a *adaptiveLimit) growthStep() float64 { return math.Sqrt(a.limit) * 2 / 3 }
 
-// recordDrop counts a request that the target dropped, one of so many it has, and reports whether the limit has changed. It does
-// not wait for the window: who drops does so at once. A target that drops while there are few of ours has them of others.
+// recordDrop counts a request that the target dropped, and reports whether it cut the limit. It does not wait for the end of the
+// window, because drops are an immediate signal. If this gateway has few requests in flight, other clients cause the overload, and the
+// limit stays.
 func (a *adaptiveLimit) recordDrop(inFlight int, now time.Time) bool {
 	a.window.drops++
 	if !a.window.overloaded() || float64(inFlight) < a.limit/2 {
@@ -154,7 +155,7 @@ func (a *adaptiveLimit) recordDrop(inFlight int, now time.Time) bool {
 	return true
 }
 
-// startProbe begins a measurement.
+// startProbe begins to measure the unloaded latency.
 func (a *adaptiveLimit) startProbe() {
 	a.probe = probe{running: true, limitBefore: a.limit, latencyBefore: a.latency - a.stdErr}
 	a.halveLimit()
@@ -165,9 +166,9 @@ func (a *adaptiveLimit) halveLimit() {
 	a.limit = max(a.limit/2, a.min)
 }
 
-// continueProbe takes the next step of a measurement. Its end sets the limit to what the target bears in the tolerated time: the
-// requests it had, divided by the time they took, are its throughput (Little's law), and that times the tolerated time
-// is how many there may be.
+// continueProbe takes the next step of a probe. The last step sets the limit to the number of requests that the target can serve
+// within the tolerated latency. By Little's law, the throughput is the old limit divided by the old latency, and the new limit is that
+// throughput times the tolerated latency.
 func (a *adaptiveLimit) continueProbe() {
 	p := &a.probe
 	switch {
@@ -182,35 +183,35 @@ func (a *adaptiveLimit) continueProbe() {
 	}
 }
 
-// probeImprovementRatio is the part that the latency has to fall to for halving the limit to have been of use.
+// probeImprovementRatio is the fraction below which the latency must fall for a probe to halve the limit again.
 const probeImprovementRatio = 0.8
 
-// probe is a measurement of the latency without load, under load. The limit is halved; where requests wait in the target,
-// half as many wait half as long, and it is halved again. When that has been of no use, what is measured is the target's
-// own time. This finds the knee of the curve (Kleinrock, Power and Deterministic Rules of Thumb, 1979) by trying.
+// probe measures the unloaded latency of a target that is under load. It halves the limit, which shortens the latency if requests were
+// queueing in the target. It repeats this until the latency stops falling, and the result is the target's own service time. This finds
+// the knee of the curve by experiment (Kleinrock, Power and Deterministic Rules of Thumb, 1979).
 type probe struct {
 	running bool
-	// warmedUp is set after the first window, in which other gateways may not have begun yet.
+	// warmedUp is set after the first window, which is ignored because other gateways may not have begun their probes yet.
 	warmedUp bool
-	// limitBefore and latency are those before the measurement, last is the latency before its last step.
+	// limitBefore and latencyBefore are the values before the probe. previousLatency is the latency before its last step.
 	limitBefore, latencyBefore, previousLatency float64
 }
 
-// dropCeiling remembers where the target dropped requests, as TCP does where packets were lost (ssthresh, RFC 5681): up to
-// there the limit comes back fast, and then by one in each window.
+// dropCeiling records the load at which the target dropped requests, like TCP's ssthresh (RFC 5681). The limit recovers quickly to
+// just below that load, and then grows by one per window.
 type dropCeiling struct {
-	// inFlight is how many requests there were, 0 if none were dropped of late; cuts how often in a row. since is the first window
-	// after the last time: what was admitted before tells nothing new.
+	// inFlight is the load at the last cut, or 0 if there was no recent cut. consecutiveCuts counts the cuts without a healthy window
+	// in between. sinceWindow is the first window after the last cut; drops of older requests are ignored.
 	inFlight        float64
 	consecutiveCuts int
 	sinceWindow     uint64
 }
 
-// allowedGrowth returns how much of a step the limit may grow.
+// allowedGrowth returns how much of step the limit may grow by.
 func (c *dropCeiling) allowedGrowth(limit, step float64) float64 {
 	near := (1 - firstCutRatio) * c.inFlight
 	switch {
-	case limit > (1+firstCutRatio)*c.inFlight: // there is more room than there was
+	case limit > (1+firstCutRatio)*c.inFlight: // the target can now handle more than before
 		c.inFlight = 0
 		return step
 	case limit+step <= near:
@@ -221,20 +222,20 @@ func (c *dropCeiling) allowedGrowth(limit, step float64) float64 {
 }
 
 const (
-	// tickSeconds is how often the unloaded latency may be measured under load.
+	// tickSeconds is the minimum interval between two probes.
 	tickSeconds = 5
-	// minLatenciesBetweenProbes is the number of latencies that lie between two measurements at least, so that they cost a slow target no
-	// more than a fast one. A measurement takes about six.
+	// minLatenciesBetweenProbes spaces out the probes of a slow target, so that they cost it no more capacity than a fast one. A probe
+	// lasts about six latencies.
 	minLatenciesBetweenProbes = 40
 )
 
-// probeSchedule says when to measure, by the clock on the wall: several gateways that load one target have to hold back together,
-// or each measures what the others make it wait. They see about the same latency, and so come to the same moments as long
-// as their clocks are within some ten milliseconds.
+// probeSchedule times probes by the wall clock. Gateways that share a target must reduce their load together, or each would measure
+// the queueing that the others cause. They see about the same latency, so they choose the same ticks if their clocks agree within some
+// tens of milliseconds.
 type probeSchedule struct{ ticks int64 }
 
-// advance reports whether there has been a tick since it was last asked, and whether it was one of the long ones, of which
-// there is every one, every second, every fourth, and so on, by the latency.
+// advance reports whether a tick has passed since the last call, and whether a regular probe is due. Depending on the latency, a probe
+// is due at every tick, every second tick, every fourth, and so on.
 func (c *probeSchedule) advance(latency float64, now time.Time) (tick, probeTick bool) {
 	last := c.ticks
 	c.ticks = now.Unix() / tickSeconds

@@ -2,25 +2,25 @@ package limit
 
 import "strconv"
 
-// Class is how important a request is.
+// Class is the priority of a request under overload.
 type Class uint8
 
 // The classes, most important first.
 const (
-	// Critical is what keeps the system alive and lets people look at it: health, administration.
+	// Critical is for requests that keep the system running and observable, such as health checks and administration.
 	Critical Class = iota
-	// Write changes something, and carries a key that makes it safe to repeat.
+	// Write is for requests that change data and have an idempotency key.
 	Write
-	// Read is asked by somebody who is known.
+	// Read is for the other requests of authenticated clients.
 	Read
-	// Anonymous is asked by nobody in particular.
+	// Anonymous is for requests without credentials.
 	Anonymous
 
-	// Classes is how many there are.
+	// Classes is the number of classes.
 	Classes = 4
 )
 
-// String returns the name as metrics have it: "critical", "write", "read", "anonymous".
+// String returns the name of the class in metrics: "critical", "write", "read" or "anonymous".
 func (c Class) String() string {
 	if c >= Classes {
 		return "class " + strconv.Itoa(int(c))
@@ -28,5 +28,5 @@ func (c Class) String() string {
 	return [Classes]string{Critical: "critical", Write: "write", Read: "read", Anonymous: "anonymous"}[c]
 }
 
-// clamped takes a class that there is none of for the least important.
+// clamped maps an unknown class to Anonymous.
 func (c Class) clamped() Class { return min(c, Anonymous) }

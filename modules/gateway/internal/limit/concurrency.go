@@ -9,20 +9,20 @@ import (
 	"time"
 )
 
-// Concurrency limits how many requests one target, a module or a service, has at once, by what the target bears: see the
-// package comment. It is safe for concurrent use and starts nothing.
+// Concurrency limits the requests in flight to one target, which is a module or a service. The limit adapts to the target's capacity,
+// as the package comment explains. It is safe for concurrent use and starts no goroutine.
 type Concurrency struct {
 	params Params
 
 	mu       sync.Mutex
 	adaptive adaptiveLimit
-	// classLimits is how many there may be at once for a request of the class to join them; it follows the limit.
+	// classLimits has each class's share of the limit. A request is admitted while inFlight is below the value for its class.
 	classLimits [Classes]int
 	inFlight    int
 	queue       waitQueue
 }
 
-// NewConcurrency returns a limit that nobody has used. Its error is that of Params.Validate.
+// NewConcurrency returns a limiter with no requests in flight. It fails if p is invalid.
 func NewConcurrency(p Params) (*Concurrency, error) {
 	if err := p.Validate(); err != nil {
 		return nil, err
@@ -32,9 +32,11 @@ func NewConcurrency(p Params) (*Concurrency, error) {
 	return c, nil
 }
 
-// Acquire asks for a request to be made. It returns a ticket, whose Done must be called, at once where there is room for
-// the class, or after waiting for it up to Params.Wait. The error is a *Refused, or wraps that of a context that ended first;
-// ctx is not looked at where there is nothing to wait for. A class that there is none of is Anonymous.
+// Acquire admits a request and returns its ticket. The caller must call Done on the ticket. If the limit for the class is reached,
+// Acquire waits for up to Params.Wait.
+//
+// The error is a *RejectedError, or wraps the error of ctx if ctx ends during the wait. A request that need not wait ignores ctx. An
+// unknown class counts as Anonymous.
 func (c *Concurrency) Acquire(ctx context.Context, class Class) (Ticket, error) {
 	class = class.clamped()
 	now := time.Now()
@@ -56,7 +58,7 @@ func (c *Concurrency) Acquire(ctx context.Context, class Class) (Ticket, error) 
 	return c.wait(ctx, w)
 }
 
-// wait waits for the turn of a request that is in the queue, or was.
+// wait blocks until a queued request is admitted, is evicted, or gives up.
 func (c *Concurrency) wait(ctx context.Context, w *waiter) (Ticket, error) {
 	timer := time.NewTimer(c.params.Wait)
 	defer timer.Stop()
@@ -71,7 +73,7 @@ func (c *Concurrency) wait(ctx context.Context, w *waiter) (Ticket, error) {
 	defer c.mu.Unlock()
 	c.queue.remove(w)
 	if w.ticket.limiter != nil {
-		return w.ticket, nil // its turn may have come together with its end
+		return w.ticket, nil // the request may have been admitted just as its wait ended
 	}
 	if err != nil {
 		return Ticket{}, err
@@ -85,7 +87,7 @@ func (c *Concurrency) rejection(class Class) error {
 	return &RejectedError{Class: class, Limit: c.adaptive.intLimit(), RetryAfter: time.Second + rand.N(spread)}
 }
 
-// admit begins a request. The caller holds mu.
+// admit counts a new request in flight and returns its ticket. The caller holds mu.
 func (c *Concurrency) admit(class Class, now time.Time) Ticket {
 	t := Ticket{limiter: c, began: now}
 	t.window, t.sampled = c.adaptive.admit(c.inFlight, now)
@@ -93,14 +95,14 @@ func (c *Concurrency) admit(class Class, now time.Time) Ticket {
 	return t
 }
 
-// updateClassLimits has the rooms follow the limit. The caller holds mu.
+// updateClassLimits recomputes classLimits after the limit has changed. The caller holds mu.
 func (c *Concurrency) updateClassLimits() {
 	for class, share := range c.params.Shares {
 		c.classLimits[class] = max(int(c.adaptive.limit*share), 1)
 	}
 }
 
-// admitWaiters has those who wait begin, as far as there is room. The caller holds mu.
+// admitWaiters admits queued requests while the limit allows it. The caller holds mu.
 func (c *Concurrency) admitWaiters(now time.Time) {
 	for w := c.queue.next(); w != nil && c.inFlight < c.classLimits[w.class]; w = c.queue.next() {
 		c.queue.remove(w)
@@ -109,24 +111,24 @@ func (c *Concurrency) admitWaiters(now time.Time) {
 	}
 }
 
-// Outcome is what a request tells of its target.
+// Outcome is the result of a request, as far as it shows the load on the target.
 type Outcome uint8
 
-// The outcomes. What counts is whether the target worked: an answer that says no for a good reason is one it worked for.
+// The outcomes. An error response also counts as Served, if the target processed the request.
 const (
-	// Served is an answer, whatever it says of the request.
+	// Served means that the target responded, with any result.
 	Served Outcome = iota
-	// Dropped is a sign of overload: the target said so (503), or its answer was not there in time.
+	// Dropped is a sign of overload: the target responded with 503, or timed out.
 	Dropped
-	// Ignored tells nothing: the caller went away, the request could not be sent.
+	// Ignored gives no information about the target: the client disconnected, or the request could not be sent.
 	Ignored
 )
 
-// Ticket is a request that may be made. It is a value and not safe for concurrent use. Done on the zero Ticket does
-// nothing, nor does a second one on the same Ticket; of copies only one may be done.
+// Ticket represents an admitted request. It is not safe for concurrent use. Done has no effect on the zero Ticket or the second time,
+// but must be called on only one of several copies.
 //
-// It is held for as long as the target works for the request. Whoever passes on a stream is done at its first byte: how
-// long it is told nothing of the target.
+// Hold the ticket while the target works on the request. For a stream, call Done at the first byte, because the length of a stream
+// does not show the target's load.
 type Ticket struct {
 	limiter *Concurrency
 	began   time.Time
@@ -134,7 +136,7 @@ type Ticket struct {
 	sampled bool
 }
 
-// Done ends the request and tells what came of it.
+// Done records the outcome of the request and frees its slot.
 func (t *Ticket) Done(o Outcome) {
 	c := t.limiter
 	if c == nil {
@@ -152,52 +154,51 @@ func (t *Ticket) Done(o Outcome) {
 	c.admitWaiters(now)
 }
 
-// RejectedError is the error of a request that the target should not be asked now. Nothing of it has been done: it may be
-// repeated, whatever it is.
+// RejectedError is returned for a request that exceeds the limit. The request has not reached the target, so it is always safe to
+// retry.
 type RejectedError struct {
-	// Class is the request's, Limit what the limit was.
+	// Class is the class of the request, and Limit the limit at that time.
 	Class Class
 	Limit int
-	// RetryAfter is when to come back. It is a hint: at least a second, later the less important the class, and random, so
-	// that those who were refused together do not come back together.
+	// RetryAfter suggests when to retry. It is at least a second, and longer for less important classes. It is random, so that
+	// rejected clients do not all return together.
 	RetryAfter time.Duration
 }
 
-// Error is for logs.
+// Error describes the rejection for logs.
 func (r *RejectedError) Error() string {
 	return fmt.Sprintf("%s request refused at a limit of %d at once", r.Class, r.Limit)
 }
 
-// Snapshot is a Concurrency at one moment, for people and metrics.
+// Snapshot is the state of a Concurrency or a Node, for status reports and metrics.
 type Snapshot struct {
-	// Limit is how many there may be at once, InFlight how many there are, Queued how many wait.
+	// Limit is the current limit, InFlight counts the running requests, and Queued the waiting ones.
 	Limit, InFlight, Queued int
 	// Shed is how many requests a Node has rejected. A Concurrency leaves the counting to its caller.
 	Shed uint64
 }
 
-// Snapshot returns what is known at this moment. It changes nothing.
+// Snapshot returns the current state.
 func (c *Concurrency) Snapshot() Snapshot {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return Snapshot{Limit: c.adaptive.intLimit(), InFlight: c.inFlight, Queued: len(c.queue)}
 }
 
-// waiter is a request that waits for its turn. Its fields are guarded by the lock of its Concurrency until done is closed,
-// and never change after that.
+// waiter is a queued request. The lock of its Concurrency guards its fields until done is closed, and they do not change afterwards.
 type waiter struct {
 	class  Class
 	done   chan struct{}
-	ticket Ticket // the zero one where it was refused
+	ticket Ticket // zero unless the request was admitted
 }
 
-// waitQueue are the requests that wait, the next one last: by class, and in a class the newest is next. Under a load that
-// does not end the oldest have waited so long that their answer is worth least (adaptive LIFO, Maurer, Fail at Scale,
-// ACM Queue 2015).
+// waitQueue holds the waiting requests, sorted so that the last one is admitted next. More important classes go first, and within a
+// class the newest request does. Under sustained load, the response to the oldest request is worth the least (adaptive LIFO; Maurer,
+// Fail at Scale, ACM Queue 2015).
 type waitQueue []*waiter
 
-// add puts a request into the queue, and returns whom it takes the place of when there are no more than size: the
-// oldest of the least important, which may be nobody but itself.
+// add inserts a request. If the queue already has size entries, add evicts and returns the oldest request of the least important
+// class, which may be w itself.
 func (q *waitQueue) add(w *waiter, size int) (evicted *waiter) {
 	at, _ := slices.BinarySearchFunc(*q, w.class, func(other *waiter, class Class) int {
 		if other.class >= class {
@@ -210,7 +211,7 @@ func (q *waitQueue) add(w *waiter, size int) (evicted *waiter) {
 		return nil
 	}
 	if at == 0 {
-		return w // all are more important, or there is no queue
+		return w // all queued requests are more important, or size is 0
 	}
 	evicted = (*q)[0]
 	copy((*q)[:at-1], (*q)[1:at])
@@ -218,7 +219,7 @@ func (q *waitQueue) add(w *waiter, size int) (evicted *waiter) {
 	return evicted
 }
 
-// next returns who is next, nil when nobody waits.
+// next returns the request to admit next, or nil if the queue is empty.
 func (q waitQueue) next() *waiter {
 	if len(q) == 0 {
 		return nil

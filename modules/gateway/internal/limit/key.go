@@ -5,22 +5,21 @@ import (
 	"net/netip"
 )
 
-// Key is whose requests are counted together. It is a value that costs no allocation to make. The zero Key is one like
-// any other.
+// Key identifies a client whose requests are counted together. Creating a Key does not allocate. The zero Key is an ordinary key.
 type Key struct {
 	kind, id string
 	network  netip.Prefix
 }
 
-// NamedKey returns the key of something that has an identifier: Named("user", id).
+// NamedKey returns the key of a client with an identifier, for example NamedKey("user", id).
 func NamedKey(kind, id string) Key { return Key{kind: kind, id: id} }
 
-// NetworkKey returns the key of all requests from around an address, as Address sees it.
+// NetworkKey returns the key of all clients in the ClientNetwork of an address.
 func NetworkKey(a netip.Addr) Key { return Key{kind: "addr", network: ClientNetwork(a)} }
 
-// ClientNetwork returns the network that is taken for one client: an IPv4 address alone, also one written as IPv6, and of an
-// IPv6 address the /64, because a host takes new ones out of it as it likes (RFC 8981). Zones are left out. Of the zero Addr it
-// is the zero Prefix.
+// ClientNetwork returns the network that counts as one client. For IPv4, including IPv4-mapped addresses, that is the single address.
+// For IPv6 it is the /64, because a host can pick new addresses in it at will (RFC 8981). Zones are ignored, and the zero Addr gives
+// the zero Prefix.
 func ClientNetwork(a netip.Addr) netip.Prefix {
 	a = a.Unmap().WithZone("")
 	bits := 64
@@ -31,12 +30,12 @@ func ClientNetwork(a netip.Addr) netip.Prefix {
 	return p
 }
 
-// hash returns what the table knows of a key under a policy, never 0. Hashes are 64 bits under a secret seed: that two of
-// 100,000 keys share one has a chance of 1 in 4 billion, and nobody outside can look for such a pair.
+// hash identifies a key and a policy in the table, and is never 0. It has 64 bits, so the chance of any collision among 100,000 keys
+// is 1 in 4 billion. The seed is secret, so a client cannot search for a collision.
 func (k Key) hash(seed maphash.Seed, policy string) uint64 {
 	var h maphash.Hash
 	h.SetSeed(seed)
-	// Neither writes fail (their documentation). The zero bytes keep ("a", "bc") from being ("ab", "c").
+	// Writes to a maphash.Hash never fail. The zero bytes separate ("a", "bc") from ("ab", "c").
 	_, _ = h.WriteString(policy)
 	_ = h.WriteByte(0)
 	_, _ = h.WriteString(k.kind)

@@ -7,67 +7,69 @@ import (
 )
 
 const (
-	// A round admits between fewest and most requests for each core: as many as the cores begin within work.
+	// A round admits as many requests as the cores can start within roundDuration, but between minRoundPerCore and maxRoundPerCore for
+	// each core.
 	minRoundPerCore = 4
 	maxRoundPerCore = 64
 	roundDuration   = 8 * time.Millisecond
-	// maxRequestCost is the most that one request counts for. A longer time until the next one begins may have gone to a password hash
-	// or to another program, and smaller rounds would only give requests less of the CPU.
+	// maxRequestCost caps the measured cost of one request. A longer gap between two starts may be due to a password hash or another
+	// program, and smaller rounds would then only leave requests less of the CPU.
 	maxRequestCost = time.Millisecond
-	// One turn of every is for who has waited longest, the others are for the newest.
+	// One turn in oldestTurnInterval goes to the request that has waited longest.
 	oldestTurnInterval = 8
-	// maxNodeWait is how long a request has waited when it is refused.
+	// maxNodeWait is how long a request may wait before it is rejected.
 	maxNodeWait = 2 * time.Second
 )
 
-// Node admits requests in rounds. A round ends when the process has run what was ready to run, which takes microseconds while a core
-// is free. So a request waits only while the CPU has other work, and one that waits for anything else takes no room. It is safe for
-// concurrent use.
+// Node protects this process from CPU overload by admitting requests in rounds. A round ends when the process has run all goroutines
+// that were ready, which takes microseconds while a core is free. A request therefore waits only while the CPU is busy, and a request
+// that waits for I/O uses no slot. Node is safe for concurrent use.
 type Node struct {
 	requestNextRound func()
 	cores            int
-	// freeSlots is how many more requests the present round admits; below zero it means none. It is none while anybody waits.
+	// freeSlots is how many more requests the current round admits. It may be negative, and is never positive while requests wait.
 	freeSlots atomic.Int64
 
 	mu sync.Mutex
-	// roundSize is how many requests the present round admits.
+	// roundSize is the total number of requests that the current round admits.
 	roundSize int
-	// started is how many requests have begun in it after waiting, took how long that took, last when the last one did.
+	// started counts the queued requests that have started in this round, startCost sums their cost, and lastStartAt is the time of
+	// the last start.
 	started     int
 	startCost   time.Duration
 	lastStartAt time.Time
-	// queues are those who wait, by class, the newest last; waiting is how many they are.
+	// queues holds the waiting requests by class, oldest first. waiting is their total number.
 	queues  [Classes][]nodeWaiter
 	waiting int
 	turns   int
 	shed    uint64
 }
 
-// nodeWaiter is a request that waits to be told whether it is admitted.
+// nodeWaiter is a request that waits for a round. It receives true if it is admitted, and false if it is rejected.
 type nodeWaiter struct {
 	admitted  chan bool
 	arrivedAt time.Time
 }
 
-// NewNode returns the limit of a process with so many cores. It calls measure, which returns at once, when a round should end;
-// the answer goes to NextRound.
+// NewNode returns the limiter for a process with the given number of cores. The Node calls requestNextRound when the current round
+// should end. That function must not block, and must arrange for a call of NextRound once the process has caught up.
 func NewNode(cores int, requestNextRound func()) *Node {
 	n := &Node{requestNextRound: requestNextRound, cores: max(cores, 1)}
 	n.NextRound(0, time.Time{})
 	return n
 }
 
-// TryEnter admits a request if the present round has room for it.
+// TryEnter admits a request if the current round has a free slot.
 func (n *Node) TryEnter() bool {
 	left := n.freeSlots.Add(-1)
 	if left < int64(maxRoundPerCore*n.cores/2) {
-		n.requestNextRound() // early, so that below capacity the next round begins before this one is full
+		n.requestNextRound() // early, so that under normal load the next round begins before this one is full
 	}
 	return left >= 0
 }
 
-// Enter waits for a request's turn, and reports whether there is one; if not, the client had better ask again. When leaving is
-// closed, all go in.
+// Enter waits until a request is admitted or rejected, and reports whether it was admitted. Closing shutdown admits all waiting
+// requests.
 func (n *Node) Enter(class Class, now time.Time, shutdown <-chan struct{}) bool {
 	turn := n.enqueue(class.clamped(), now)
 	if turn == nil {
@@ -79,14 +81,14 @@ func (n *Node) Enter(class Class, now time.Time, shutdown <-chan struct{}) bool 
 		if admitted {
 			n.recordStart(time.Now())
 		}
-		n.requestNextRound() // behind this one and those who came in with it
+		n.requestNextRound() // the next round begins after the requests of this round have run
 		return admitted
 	case <-shutdown:
-		return true // whatever turn it gets is forgotten
+		return true // the queue entry stays, and its turn goes unused
 	}
 }
 
-// enqueue returns nil for a request that need not wait.
+// enqueue adds a request to its queue and returns the channel for the decision. It returns nil if the request was admitted at once.
 func (n *Node) enqueue(class Class, now time.Time) <-chan bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -99,7 +101,8 @@ func (n *Node) enqueue(class Class, now time.Time) <-chan bool {
 	return w.admitted
 }
 
-// recordStart notes that a request has got a core. The time between two of them is what a request costs until it waits for something.
+// recordStart records that an admitted request has begun to run. The gap between two starts estimates the CPU time that a request uses
+// before it first blocks.
 func (n *Node) recordStart(now time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -108,7 +111,8 @@ func (n *Node) recordStart(now time.Time) {
 	n.lastStartAt = now
 }
 
-// NextRound begins a round. Goroutines that still wait for a core take the places of requests.
+// NextRound begins a round and admits waiting requests. runnable is the number of goroutines that still wait for a core, and the round
+// shrinks by that number.
 func (n *Node) NextRound(runnable int, now time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -125,7 +129,7 @@ func (n *Node) NextRound(runnable int, now time.Time) {
 	n.freeSlots.Store(int64(free))
 }
 
-// Snapshot returns what is known at this moment. The limit is the size of the round, and 0 while no request waits.
+// Snapshot returns the current state. Limit is the size of the round, or 0 while no request waits.
 func (n *Node) Snapshot() Snapshot {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -136,14 +140,14 @@ func (n *Node) Snapshot() Snapshot {
 	return s
 }
 
-// Usage returns how many requests wait, and how many a round admits.
+// Usage returns the number of waiting requests and the size of the round.
 func (n *Node) Usage() (waiting, round int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.waiting, n.roundSize
 }
 
-// rejectExpired refuses those who have waited for too long.
+// rejectExpired rejects the requests that have waited longer than maxNodeWait. The caller holds mu.
 func (n *Node) rejectExpired(now time.Time) {
 	for class := range n.queues {
 		for q := &n.queues[class]; len(*q) > 0 && now.Sub((*q)[0].arrivedAt) > maxNodeWait; *q = (*q)[1:] {
@@ -154,9 +158,9 @@ func (n *Node) rejectExpired(now time.Time) {
 	}
 }
 
-// admitNext gives one turn. As long as no more wait than two rounds admit, they take turns. In a crowd the newest request of the most
-// important class is first: it has waited least, and so those who are answered are answered soon. So that few are refused, some
-// turns are for who has waited longest.
+// admitNext admits one waiting request, from the most important class that has any. While at most two rounds' worth of requests wait,
+// the oldest goes first. Beyond that the newest goes first, so that the served requests stay fast. To keep rejections rare, some turns
+// go to the oldest request of any class. The caller holds mu.
 func (n *Node) admitNext() {
 	n.turns++
 	q, overloaded := n.highestPriorityQueue(), n.waiting > 2*n.roundSize
@@ -173,7 +177,7 @@ func (n *Node) admitNext() {
 	*q = (*q)[1:]
 }
 
-// highestPriorityQueue returns the queue of the most important who wait; there are some.
+// highestPriorityQueue returns the non-empty queue of the most important class. At least one request must be waiting.
 func (n *Node) highestPriorityQueue() *[]nodeWaiter {
 	class := 0
 	for len(n.queues[class]) == 0 {
@@ -182,7 +186,7 @@ func (n *Node) highestPriorityQueue() *[]nodeWaiter {
 	return &n.queues[class]
 }
 
-// oldestClass returns the class of who has waited longest; there is somebody.
+// oldestClass returns the class of the request that has waited longest. At least one request must be waiting.
 func (n *Node) oldestClass() (class int) {
 	class = -1
 	for c, q := range n.queues {

@@ -5,39 +5,39 @@ import (
 	"time"
 )
 
-// Params are what a Concurrency needs.
+// Params configures a Concurrency.
 type Params struct {
-	// Min, Start and Max bound the limit, in requests at once: 1 <= Min <= Start <= Max. Below Min too few answers come to
-	// learn anything from.
+	// Min, Start and Max are the lowest, the initial and the highest limit: 1 <= Min <= Start <= Max. Below Min, there would be too
+	// few responses to adapt the limit.
 	Min, Start, Max int
-	// Queue is how many may wait when the limit is reached, 0 for none, and Wait how long each.
+	// Queue is how many requests may wait when the limit is reached, and Wait is how long each may wait. Zero disables waiting.
 	Queue int
 	Wait  time.Duration
-	// Shares are the parts of the limit that requests of a class may bring the whole to, over 0 up to 1, and none greater
-	// than that of a more important class.
+	// Shares has a fraction of the limit for each class. A request is admitted only while the total in flight is below that fraction.
+	// Each share is above 0, at most 1, and no greater than that of a more important class.
 	Shares [Classes]float64
 }
 
-// DefaultParams returns what suits a module or a service of which nothing is known.
+// DefaultParams returns settings for a module or a service of unknown capacity.
 func DefaultParams() Params {
 	return Params{
-		Min:    8,                     // a few slow ones do not lock the others out
-		Start:  32,                    // more than most need before anything is known
-		Max:    1024,                  // what a connection and its memory bear
-		Queue:  16,                    // a burst that arrives in one packet
-		Wait:   50 * time.Millisecond, // later an answer comes sooner from a retry
+		Min:    8,                     // a few slow requests must not block all others
+		Start:  32,                    // enough for most targets before the first measurement
+		Max:    1024,                  // bounded by what a connection and its memory can handle
+		Queue:  16,                    // enough for a burst that arrives in one packet
+		Wait:   50 * time.Millisecond, // beyond this, a retry is faster than waiting
 		Shares: [Classes]float64{Critical: 1, Write: 0.95, Read: 0.85, Anonymous: 0.70},
 	}
 }
 
-// The bounds of Params.
+// The upper limits for Params.
 const (
 	maxLimit     = 100_000
 	maxQueue     = 1024
 	maxQueueWait = 10 * time.Second
 )
 
-// Validate says what is wrong, naming the field and what it may be.
+// Validate returns an error that names the first invalid field and its allowed range.
 func (p Params) Validate() error {
 	if p.Min < 1 || p.Start < p.Min || p.Max < p.Start || p.Max > maxLimit {
 		return fmt.Errorf("concurrency: min %d, start %d, max %d are not in this order between 1 and %d", p.Min, p.Start, p.Max, maxLimit)
@@ -50,7 +50,7 @@ func (p Params) Validate() error {
 	}
 	maxShare := 1.0
 	for class, share := range p.Shares {
-		// Written so that NaN is refused too.
+		// The negated condition also rejects NaN.
 		if !(share > 0 && share <= maxShare) {
 			return fmt.Errorf("concurrency: the share %v of %s is not over 0 and up to %v", share, Class(class), maxShare)
 		}

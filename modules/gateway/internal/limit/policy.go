@@ -8,33 +8,33 @@ import (
 	"time"
 )
 
-// The bounds of a policy. They keep one request worth at least a microsecond, so that counting in nanoseconds is exact to
-// a tenth of a percent, and every time well inside an int64.
+// The limits for a Policy. They keep the interval between two requests at a microsecond or more, so rounding to nanoseconds changes a
+// rate by at most 0.1 %. They also keep all times well within an int64.
 const (
-	// MaxRequests is the most of Policy.Requests and Policy.Burst.
+	// MaxRequests is the highest value of Policy.Requests and Policy.Burst.
 	MaxRequests = 1_000_000
-	// MinPer and MaxPer bound Policy.Per, which is whole seconds: the header that tells clients of it knows no others.
+	// MinPer and MaxPer limit Policy.Per. Per must be whole seconds, because the RateLimit-Policy header cannot express fractions.
 	MinPer = time.Second
 	MaxPer = 24 * time.Hour
-	// MaxRefill is the longest that an empty bucket may take until it is full: Burst / Requests * Per.
+	// MaxRefill limits the time that an empty bucket takes to fill, which is Burst / Requests * Per.
 	MaxRefill = 7 * 24 * time.Hour
 
 	maxPolicyNameLength = 40
 )
 
-// Policy is how many requests a key may make: Requests in every Per on average, and up to Burst at once after a rest.
+// Policy is a rate limit. Each key may make Requests requests per Per on average, and up to Burst at once after a pause.
 type Policy struct {
-	// Name tells policies apart, here and for clients: 1 to 40 of a-z, 0-9 and "-". A policy under the same name with other
-	// numbers is the same policy, changed.
+	// Name identifies the policy, also to clients. It has 1 to 40 characters from a-z, 0-9 and "-". A policy keeps its buckets when
+	// its numbers change but its name does not.
 	Name string
-	// Requests in Per are what a key may make for ever: 1 to MaxRequests.
+	// Requests per Per is the sustained rate. Requests is between 1 and MaxRequests.
 	Requests int
 	Per      time.Duration
-	// Burst is how many may come at once, 0 for as many as Requests.
+	// Burst is how many requests may arrive at once. Zero means the value of Requests.
 	Burst int
 }
 
-// Validate says what is wrong with a policy, naming the field and what it may be.
+// Validate returns an error that names the first invalid field and its allowed range.
 func (p Policy) Validate() error {
 	switch {
 	case p.Name == "" || len(p.Name) > maxPolicyNameLength || strings.Trim(p.Name, "abcdefghijklmnopqrstuvwxyz0123456789-") != "":
@@ -51,17 +51,16 @@ func (p Policy) Validate() error {
 	return nil
 }
 
-// bucketParams are a policy as one of several gateways applies it.
+// bucketParams is one gateway's share of a policy. Times are in nanoseconds.
 type bucketParams struct {
-	// interval is the time that one request is worth, the inverse of the rate.
+	// interval is the time in which the bucket gains one request.
 	interval int64
-	// burst are the requests a full bucket holds, room the time they are worth: how long an empty one takes to fill.
+	// burst is the number of requests in a full bucket, and fillTime is how long an empty bucket takes to fill.
 	burst, fillTime int64
 }
 
-// bucketParams divides the policy among the gateways. A time is rounded up, so that a rate is never higher than it should be.
-// Numbers that Validate refuses are brought into its bounds: what is wrong with a policy is said where it is read, and
-// here it must not bring a request down.
+// bucketParams divides the policy among the gateways. It rounds the interval up, so the rate is never too high. It clamps invalid
+// numbers, because Validate reports them when the settings are read, and they must not make a request panic.
 func (p Policy) bucketParams(gateways int) bucketParams {
 	requests := uint64(min(max(p.Requests, 1), MaxRequests))
 	per := uint64(min(max(p.Per, MinPer), MaxPer))
@@ -70,7 +69,7 @@ func (p Policy) bucketParams(gateways int) bucketParams {
 		burst = int64(requests)
 	}
 	gateways = max(gateways, 1)
-	// One in Per is the least: a share greater than Requests divides no further.
+	// Each gateway allows at least one request per Per, even if there are more gateways than Requests.
 	hi, lo := bits.Mul64(per, min(uint64(gateways), requests))
 	interval, remainder := bits.Div64(hi, lo, requests)
 	if remainder > 0 {
@@ -82,28 +81,28 @@ func (p Policy) bucketParams(gateways int) bucketParams {
 	return t
 }
 
-// Decision is what came of a request.
+// Decision is the result of checking one request against a rate limit.
 type Decision struct {
-	// Allowed says that it may be made.
+	// Allowed is true if the request may proceed.
 	Allowed bool
-	// Limit is the most that Remaining can be, the burst of this gateway; Remaining are the requests that may be made now.
+	// Limit is this gateway's burst, and Remaining is how many more requests are allowed right now.
 	Limit, Remaining int
-	// Reset is when Remaining is Limit again if none is made, Next when it is one more.
+	// Reset is the time until Remaining is back at Limit, and Next the time until it grows by one. Both assume no further requests.
 	Reset, Next time.Duration
-	// RetryAfter is when a refused request would be allowed, to the nanosecond, if none is made until then; 0 for one that
-	// was allowed.
+	// RetryAfter is the exact time until a rejected request would be allowed, if no other request arrives. It is 0 for an allowed
+	// request.
 	RetryAfter time.Duration
 }
 
-// Header returns the policy as a member of the RateLimit-Policy field: `"default";q=100;w=60`
-// (draft-ietf-httpapi-ratelimit-headers-10). It tells of the whole policy, not of a gateway's share, because it should
-// be the same in all answers; make it once. Several members are joined by ", ".
+// Header formats the policy for the RateLimit-Policy header, for example `"default";q=100;w=60`
+// (draft-ietf-httpapi-ratelimit-headers-10). It describes the whole policy and not this gateway's share, so the value is the same in
+// all responses and can be computed once.
 func (p Policy) Header() string {
 	return fmt.Sprintf(`"%s";q=%d;w=%d`, p.Name, p.Requests, ceilSeconds(p.Per))
 }
 
-// Header returns the verdict under the policy of that name as a member of the RateLimit field: `"default";r=42;t=17`. Where nothing
-// remains, t is when there is something again, as in Retry-After: clients wait for it.
+// Header formats the decision for the RateLimit header, for example `"default";r=42;t=17`. If no requests remain, t is the time until
+// the next one is allowed, as in Retry-After, because clients wait that long.
 func (v Decision) Header(policy string) string {
 	b := make([]byte, 0, 80)
 	b = append(b, '"')
@@ -119,10 +118,10 @@ func (v Decision) Header(policy string) string {
 	return string(b)
 }
 
-// RetryAfter returns a wait as the Retry-After field has it (RFC 9110, 10.2.3): whole seconds, rounded up, at least 1.
+// RetryAfter formats a delay for the Retry-After header (RFC 9110, section 10.2.3): whole seconds, rounded up, and at least 1.
 func RetryAfter(d time.Duration) string {
 	return strconv.FormatInt(max(ceilSeconds(d), 1), 10)
 }
 
-// ceilSeconds rounds up: who waits that long has waited long enough.
+// ceilSeconds rounds up to whole seconds, so that a client does not retry too early.
 func ceilSeconds(d time.Duration) int64 { return int64((d + time.Second - 1) / time.Second) }

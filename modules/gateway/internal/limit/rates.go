@@ -8,47 +8,44 @@ import (
 )
 
 const (
-	// DefaultKeys is how many keys a table holds where nothing else is said: 3.2 MB.
+	// DefaultKeys is the default capacity of a Rates, which takes 3.2 MB.
 	DefaultKeys = 100_000
-	// MinKeys is the least a table holds, one set in every shard.
+	// MinKeys is the smallest capacity of a Rates: one set in every shard.
 	MinKeys = shardCount * slotsPerSet
 )
 
-// Rates limits how often each key comes, under any number of policies. It is a table of fixed size, 32 bytes a key,
-// whatever the keys are. It is safe for concurrent use and starts nothing.
+// Rates limits the request rate of each key, under any number of policies. It is a table of fixed size with 32 bytes per key, which
+// golang.org/x/time/rate does not offer. It is safe for concurrent use and starts no goroutine.
 //
-// # What the bound costs
-//
-// When more keys are busy than the table holds, a new key takes the place of the one in its set that has used the least
-// part of its burst. A flood of new keys therefore displaces itself: each has used one request, and goes before any key
-// that is near its limit or over it. To make the table forget a key that is over its limit somebody must bring fifteen
-// others of its set, that is nearly all of the table, as far as that. What it then gets is one more burst. The price: a
-// key that comes seldom enough to be forgotten in between is not limited during a flood, by as much as it is forgotten.
+// When a set of the table is full, a new key evicts the key that has used the smallest part of its burst. A flood of new keys
+// therefore evicts its own keys, each of which has used only one request. To evict a key that is over its limit, an attacker must
+// exhaust fifteen other keys in the same set, which means nearly the whole table, and gains only one more burst. The drawback is that
+// during a flood, a key with little traffic may be evicted between its requests, and is limited less strictly.
 type Rates struct {
 	seed   maphash.Seed
 	start  time.Time
 	shards [shardCount]shard
 }
 
-// NewRates returns a table for so many keys, rounded down to a multiple of MinKeys and at least that. A key under two
-// policies counts as two. The memory is had at once.
+// NewRates allocates a table for the given number of keys. The number is rounded down to a multiple of MinKeys, and is at least
+// MinKeys. A key that is used with two policies counts twice.
 func NewRates(keys int) *Rates {
 	r := &Rates{seed: maphash.MakeSeed(), start: time.Now()}
 	slotsPerShard := max(keys, MinKeys) / MinKeys * slotsPerSet
-	slots := make([]bucket, shardCount*slotsPerShard) // in one piece: pieces would be rounded up
+	slots := make([]bucket, shardCount*slotsPerShard) // one allocation, because each separate one would be rounded up
 	for i := range r.shards {
 		r.shards[i].slots = slots[i*slotsPerShard : (i+1)*slotsPerShard : (i+1)*slotsPerShard]
 	}
 	return r
 }
 
-// Take counts a request of the key under the policy, and says whether it may be made; one that may not costs nothing.
-// Share is the number of gateways that are alive, each of which allows its part of Requests and Burst, at least one of
-// each. The price of not asking each other: a key that comes to one of them alone has that one's part, not the whole.
-// Policy and share are those of this call, so that a change of either takes effect with it.
+// Take checks a request of a key against a policy, and counts the request if it is allowed. A change of the policy or of gateways
+// takes effect with the same call.
 //
-// Who takes under several policies takes under the strictest first: what an earlier one has counted stays counted when a
-// later one refuses.
+// gateways is the number of live gateways. Each allows its share of Requests and Burst, and at least one of each. Gateways do not
+// coordinate, so a client that reaches only one of them gets only that share.
+//
+// To apply several policies, apply the strictest first. A request stays counted under one policy when a later one rejects it.
 func (r *Rates) Take(p Policy, k Key, gateways int, now time.Time) Decision {
 	t := p.bucketParams(gateways)
 	hash := k.hash(r.seed, p.Name)
@@ -61,23 +58,23 @@ func (r *Rates) Take(p Policy, k Key, gateways int, now time.Time) Decision {
 
 const (
 	shardCount = 64
-	// slotsPerSet are the places a key has to choose from. Sixteen lie in eight cache lines and overflow seldom: of a table that
-	// is 60 % full about one set in fifty.
+	// slotsPerSet is the number of slots that a key can occupy. Sixteen slots span eight cache lines and rarely overflow: in a table
+	// that is 60 % full, about one set in fifty does.
 	slotsPerSet = 16
 )
 
-// shard is a part of the table under a lock of its own: sets of ways places each. A key has one set, and is in any of its
-// places. That is the layout of a processor's cache: all memory is had at once, none is ever moved, no collector
-// looks at it, and whoever is to be evicted is among sixteen neighbours.
+// shard is a part of the table with its own lock. It is set-associative like a CPU cache: a key hashes to one set, and may use any
+// slot in it. The slots are allocated once, never move and have no pointers for the garbage collector to scan. An eviction compares
+// only sixteen neighbours.
 type shard struct {
 	mu    sync.Mutex
 	slots []bucket
-	// earlyEvictions counts the keys that were evicted before their bucket had refilled. Tests judge the eviction by it.
+	// earlyEvictions counts the keys that were evicted before their bucket had refilled. Tests use it to check the choice of victims.
 	earlyEvictions uint64
 	_              [64]byte // keeps the lock of the next shard in another cache line
 }
 
-// setFor returns the places of a hash. The upper six bits have chosen the shard, the others spread evenly over the sets
+// setFor returns the slots for a hash. The upper six bits have selected the shard, and the others are mapped evenly to its sets
 // (Lemire, Fast Random Integer Generation in an Interval, 2019).
 func (s *shard) setFor(hash uint64) []bucket {
 	sets := uint64(len(s.slots) / slotsPerSet)
@@ -85,10 +82,7 @@ func (s *shard) setFor(hash uint64) []bucket {
 	return s.slots[at*slotsPerSet : at*slotsPerSet+slotsPerSet : at*slotsPerSet+slotsPerSet]
 }
 
-// find returns the bucket of a hash, a full one where it is new. The caller holds mu.
-//
-// A new key in a set without a free place takes that of the fullest bucket. One that is full again says no more than
-// none would. If there is none, what is forgotten is the least that any of the sixteen keys has used of its burst.
+// find returns the bucket for a hash, and creates a full one for a new key. The caller holds mu.
 func (s *shard) find(hash uint64, now int64) *bucket {
 	set := s.setFor(hash)
 	var free *bucket
@@ -107,7 +101,8 @@ func (s *shard) find(hash uint64, now int64) *bucket {
 	return free
 }
 
-// evict chooses the place to take. The caller holds mu.
+// evict returns the fullest bucket of a set, for reuse. A completely full bucket holds no information, and otherwise this choice loses
+// the least. The caller holds mu.
 func (s *shard) evict(set []bucket, now int64) *bucket {
 	victim, least := &set[0], set[0].usedRatio(now)
 	for i := range set[1:] {
@@ -121,26 +116,26 @@ func (s *shard) evict(set []bucket, now int64) *bucket {
 	return victim
 }
 
-// bucket is the state of one key under one policy: 32 bytes without a pointer.
+// bucket is the state of one key under one policy. It takes 32 bytes and has no pointers.
 //
-// It is the generic cell rate algorithm (GCRA, ITU-T I.371 annex A, "virtual scheduling"), a token bucket of which only a
-// time is kept, so that nothing ever has to be refilled: here the time at which it was empty, there the theoretical
-// arrival time, which is later by a full bucket. What it holds is what has run in since, and no more than a full one.
+// It implements the generic cell rate algorithm (GCRA; ITU-T I.371, annex A, "virtual scheduling"). This is a token bucket that stores
+// only a time, and so never needs refilling. The standard stores the theoretical arrival time; this code stores the time at which the
+// bucket was empty, which is one fill time earlier.
 type bucket struct {
-	// hash is the key's, 0 for a place that is free.
+	// hash identifies the key. It is 0 in a free slot.
 	hash uint64
-	// emptyAt is in nanoseconds of the table's clock; each and burst are the terms under which it was written.
+	// emptyAt is in nanoseconds since the table was created. interval and burst are the bucketParams of the last request.
 	emptyAt, interval, burst int64
 }
 
-// newBucket is one that is full, whatever the terms.
+// newBucket returns a bucket that is full under any policy.
 func newBucket(hash uint64, now int64) bucket {
 	return bucket{hash: hash, emptyAt: now - int64(MaxRefill), interval: 1, burst: 1}
 }
 
-// credit is the time that the bucket holds, each of which is a request. Under other terms than its own it holds as many
-// requests as it did, up to a full bucket: a change gives nobody anything but another rate. A clock that went back
-// leaves it empty at worst.
+// credit returns the content of the bucket as a time, in which each t.interval is worth one request. If the policy has changed, the
+// bucket keeps its number of requests, up to the new burst, so a change affects only the rate. If the clock went back, the bucket is
+// at worst empty.
 func (b *bucket) credit(now int64, t bucketParams) int64 {
 	h := max(now-b.emptyAt, 0)
 	if b.interval != t.interval {
@@ -148,13 +143,13 @@ func (b *bucket) credit(now int64, t bucketParams) int64 {
 			return t.fillTime
 		}
 		hi, lo := bits.Mul64(uint64(h), uint64(t.interval))
-		q, _ := bits.Div64(hi, lo, uint64(b.interval)) // no overflow: it is less than t.room
+		q, _ := bits.Div64(hi, lo, uint64(b.interval)) // cannot overflow, because the quotient is less than t.fillTime
 		h = int64(q)
 	}
 	return min(h, t.fillTime)
 }
 
-// take counts a request, if there is one left.
+// take removes one request from the bucket, if it holds one.
 func (b *bucket) take(now int64, t bucketParams) Decision {
 	h := b.credit(now, t)
 	v := Decision{Allowed: h >= t.interval, Limit: int(t.burst)}
@@ -169,7 +164,7 @@ func (b *bucket) take(now int64, t bucketParams) Decision {
 	return v
 }
 
-// usedRatio is the part of a full bucket that is missing, from 0 to 1.
+// usedRatio returns how much of the burst is used, from 0 to 1.
 func (b *bucket) usedRatio(now int64) float64 {
 	fillTime := b.interval * b.burst
 	return 1 - float64(min(max(now-b.emptyAt, 0), fillTime))/float64(fillTime)

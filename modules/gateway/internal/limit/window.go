@@ -6,51 +6,50 @@ import (
 )
 
 const (
-	// minWindowDuration is the least a window watches for, minWindowSamples the fewest it watches: together they make an average mean
-	// something, at ten requests a second and at ten thousand.
+	// A window samples requests for at least minWindowDuration, and at least minWindowSamples of them. Together these give a
+	// meaningful average both at ten and at ten thousand requests per second.
 	minWindowDuration = 100 * time.Millisecond
 	minWindowSamples  = 20
-	// stragglerRatio is the part of the requests that is not waited for, and maxWindowWait how long the others are: a request that
-	// hangs must not hold up what all can learn.
+	// A window can end while stragglerRatio of its samples are pending, or maxWindowWait after its last sample began. A request that
+	// hangs must not stop the limit from adapting.
 	stragglerRatio = 0.05
 	maxWindowWait  = 5 * time.Second
 )
 
 const (
-	// minOverloadDrops in a window that are overloadDropRatio of its answers say overload. Fewer have other reasons, which no limit helps
-	// against.
+	// A target counts as overloaded if it drops at least minOverloadDrops requests in a window, and at least overloadDropRatio of all.
+	// Fewer drops have other causes, which a lower limit would not fix.
 	minOverloadDrops  = 5
 	overloadDropRatio = 0.1
-	// firstCutRatio is the part of the limit taken away at first; it doubles for every further time without a good window in
-	// between, up to maxCutRatio.
+	// firstCutRatio is the fraction that the first cut removes from the limit. It doubles with each consecutive cut, up to
+	// maxCutRatio.
 	firstCutRatio = 0.1
 	maxCutRatio   = 0.5
 )
 
-// window watches some requests that begin one after the other under one limit, until they are answered. Those admitted
-// under another limit tell of that one. Waiting for the slow ones too is what makes it fair: the answers that come in any
-// tenth of a second are mostly the fast ones.
+// window measures the latency of consecutive requests that began under the same limit. It waits for their responses, including the
+// slow ones. Sampling the responses that arrive in a fixed interval would favour fast requests.
 type window struct {
 	number uint64
 	start  time.Time
-	// sampled are the requests, open those of them without an answer, newest when the last of them began.
+	// sampled counts the sampled requests, and pending those without a response. lastSampleAt is when the last one began.
 	sampled, pending int
 	lastSampleAt     time.Time
-	// latencySum is how long the answered ones took together, squares the same of the squares, offsets when the open ones began,
-	// from start, together.
+	// latencySum and latencySquareSum cover the finished samples. pendingOffsetSum adds up the start times of the pending ones,
+	// relative to start.
 	latencySum, pendingOffsetSum time.Duration
 	latencySquareSum             float64
-	// peakInFlight is the most requests there were at once, answers and drops what became of any that ended.
+	// peakInFlight is the highest number of concurrent requests. served and drops count the outcomes of all requests, sampled or not.
 	peakInFlight, served, drops int
 }
 
-// wantsSamples reports whether more requests are wanted: as many as there are at once, so that one that comes when the limit
-// has just been raised weighs no more than one that meets the others.
+// wantsSamples reports whether the window samples further requests. It takes at least as many samples as there are concurrent
+// requests. Otherwise the first requests after a raise of the limit, which meet less load, would weigh too much.
 func (w *window) wantsSamples(limit int, now time.Time) bool {
 	return w.sampled < max(minWindowSamples, min(w.peakInFlight, limit)) || now.Sub(w.start) < minWindowDuration
 }
 
-// begin takes a request in, beside so many others, and reports whether it is watched.
+// begin records a new request beside inFlight others, and reports whether the window samples it.
 func (w *window) begin(inFlight, limit int, now time.Time) bool {
 	w.peakInFlight = max(w.peakInFlight, inFlight+1)
 	if !w.wantsSamples(limit, now) {
@@ -63,7 +62,7 @@ func (w *window) begin(inFlight, limit int, now time.Time) bool {
 	return true
 }
 
-// end ends a watched request. One that does not count is as if it had never been.
+// end records the end of a sampled request. If counts is false, the sample is discarded.
 func (w *window) end(began, now time.Time, counts bool) {
 	w.pending--
 	w.pendingOffsetSum -= began.Sub(w.start)
@@ -76,7 +75,7 @@ func (w *window) end(began, now time.Time, counts bool) {
 	}
 }
 
-// complete reports whether there is enough to tell something.
+// complete reports whether the window has enough finished samples to update the limit.
 func (w *window) complete(limit int, now time.Time) bool {
 	if w.sampled == 0 || w.wantsSamples(limit, now) {
 		return false
@@ -84,8 +83,8 @@ func (w *window) complete(limit int, now time.Time) bool {
 	return float64(w.pending) <= stragglerRatio*float64(w.sampled) || now.Sub(w.lastSampleAt) > maxWindowWait
 }
 
-// latency is the average, in which an open request has taken what it has taken so far, and by how much it may be off by
-// chance (its standard error). The average is never 0, which stands for nothing known.
+// latency returns the average latency and its standard error. A pending request counts with the time that it has taken so far. The
+// average is never 0, because 0 means unknown.
 func (w *window) latency(now time.Time) (average, stdErr float64) {
 	open := time.Duration(w.pending)*now.Sub(w.start) - w.pendingOffsetSum
 	n := float64(w.sampled)
@@ -95,7 +94,7 @@ func (w *window) latency(now time.Time) (average, stdErr float64) {
 	return average, math.Sqrt(max(variance, 0) / n)
 }
 
-// overloaded reports whether the target drops so much that it must have too much.
+// overloaded reports whether the target drops enough requests to count as overloaded.
 func (w *window) overloaded() bool {
 	return w.drops >= minOverloadDrops && float64(w.drops) >= overloadDropRatio*float64(w.drops+w.served)
 }

@@ -11,22 +11,22 @@ import (
 	"holon/transport/versions"
 )
 
-// Compiled is a route that was checked. Its Index is its place in the table.
+// Compiled is a validated route. Index is its position in the table.
 type Compiled struct {
 	Route
 	Index int
-	// ToModule says that the service is a module with routes of its own, Adapted that it is a handler that has become one; what
-	// is neither leases.
+	// ToModule is true if Service names a module with typed routes, and ToHandler if it names a module that is an http.Handler. Any
+	// other Service is resolved through the registry.
 	ToModule, ToHandler bool
-	// Implicit says that the route is that of a handler's prefix, and of no configuration.
+	// Implicit is true for the route that the gateway creates for a handler module's prefix. Such a route is not in the configuration.
 	Implicit bool
 	pattern  pattern
 }
 
-// Leased reports whether instances come from leases.
+// Leased reports whether the route's instances come from leases in the registry.
 func (c *Compiled) Leased() bool { return c.Service != "" && !c.ToModule && !c.ToHandler }
 
-// Scope is what an API key needs for it.
+// Scope returns the scope that an API key needs for the route. The guard also names the route's target by it.
 func (c *Compiled) Scope() string {
 	if c.ToHandler {
 		return "module:" + c.Service
@@ -34,13 +34,13 @@ func (c *Compiled) Scope() string {
 	return "service:" + c.Name
 }
 
-// UpstreamPath is the escaped path that an upstream gets for a request that the route takes.
+// UpstreamPath returns the escaped path that the upstream receives for a matching request.
 func (c *Compiled) UpstreamPath(u *url.URL) string {
 	return c.pattern.rewritePath(RequestPath(u), c.Strip, c.Rewrite)
 }
 
-// Prefixes returns the beginning of a request's path that the route replaces, and what it puts there. Both are "" for a rewrite that
-// does not end with the rest of the path: that cannot be undone for other paths.
+// Prefixes returns the prefix that the route removes from a request's path, and the prefix that it adds instead. Both are empty for a
+// rewrite that does not end with the rest of the path, because such a rewrite cannot be reversed for other paths.
 func (c *Compiled) Prefixes(u *url.URL) (outer, inner string) {
 	last := len(c.pattern.segments) - 1
 	before, same := strings.CutSuffix(c.Rewrite, "/"+c.pattern.segments[last])
@@ -52,7 +52,7 @@ func (c *Compiled) Prefixes(u *url.URL) (outer, inner string) {
 	return outer, strings.TrimSuffix(c.pattern.rewritePath(path, "", before+"/"), "/")
 }
 
-// explainAddError says why a route's pattern cannot be added.
+// explainAddError turns an error from tree.add into a message for the operator.
 func (c *Compiled) explainAddError(err error) error {
 	hit, collides := errors.AsType[collisionError](err)
 	switch {
@@ -69,17 +69,17 @@ func (c *Compiled) explainAddError(err error) error {
 
 // Target is an instance that may serve a route.
 type Target struct {
-	// ID is the instance's among those of its route.
+	// ID identifies the target among the targets of its route.
 	ID      string
 	URL     *url.URL
 	Version string
-	// Check is how the gateway checks it, the zero value for not at all.
+	// Check is the target's health check. The zero value means no check.
 	Check Check
-	// LastResort says that it is asked when no other is left.
+	// LastResort is true if the target gets requests only when no other target is available.
 	LastResort bool
 }
 
-// StaticTargets are the upstreams of a route that names them.
+// StaticTargets returns the upstreams in the route's configuration as targets.
 func (c *Compiled) StaticTargets() (targets []Target) {
 	for i, u := range c.Upstreams {
 		if at, err := u.parseURL(); err == nil {
@@ -94,12 +94,12 @@ func (c *Compiled) StaticTargets() (targets []Target) {
 	return targets
 }
 
-// ChooseTargets returns the targets whose versions serve the route, and the share of each version, each once. Without weights a
-// version has as many as it has targets that are not last, unless all are.
+// ChooseTargets returns the targets whose version the route allows, and one weight for each of those versions. If the route has no
+// weights, a version's weight is its number of targets, not counting last-resort targets unless there are no others.
 func (c *Compiled) ChooseTargets(all []Target) (chosen []Target, shares []Weight) {
 	choice, err := versions.Parse(c.Version)
 	if err != nil {
-		return nil, nil // New has refused it
+		return nil, nil // New has already rejected such a route
 	}
 	names := make([]string, len(all))
 	for i, t := range all {
@@ -131,7 +131,7 @@ func (c *Compiled) versionWeights(chosen []Target) (shares []Weight) {
 	for i := range shares {
 		switch s := &shares[i]; {
 		case ready && count[s.Version] == 0:
-			s.Weight = 0 // another version has somebody who is well
+			s.Weight = 0 // another version has a healthy target
 		case len(c.Weights) == 0:
 			s.Weight = max(count[s.Version], 1)
 		}
@@ -139,7 +139,7 @@ func (c *Compiled) versionWeights(chosen []Target) (shares []Weight) {
 	return shares
 }
 
-// canonicalVersion spells a version as targets have it, so that v1.2 and 1.2.0 are one version.
+// canonicalVersion normalizes a version, so that v1.2 and 1.2.0 compare equal.
 func canonicalVersion(version string) string {
 	version, _ = versions.Canonical(version)
 	return version
@@ -147,12 +147,12 @@ func canonicalVersion(version string) string {
 
 type viaKey struct{}
 
-// WithVia notes the route by which a request comes to a module.
+// WithVia records in ctx that a request reaches a module through the named route.
 func WithVia(ctx context.Context, route string) context.Context {
 	return context.WithValue(ctx, viaKey{}, route)
 }
 
-// Via returns its name, "" for a request that came to the module's own route.
+// Via returns the route name that WithVia recorded. It is empty if the request matched the module's own route.
 func Via(ctx context.Context) string {
 	route, _ := ctx.Value(viaKey{}).(string)
 	return route

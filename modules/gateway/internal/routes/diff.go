@@ -6,17 +6,17 @@ import (
 	"slices"
 )
 
-// Diff is what sets a table apart from the one before, by names of routes.
+// Diff lists the differences between two tables, by route name.
 type Diff struct {
 	Added   []string `json:"added"`
 	Removed []string `json:"removed"`
 	Changed []string `json:"changed"`
 	Same    int      `json:"same"`
-	// Warnings are about routes of the new table that are valid, but probably a mistake.
+	// Warnings describes routes of the new table that are valid, but probably a mistake.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// Compare tells what became of the routes.
+// Compare returns the routes that were added, removed and changed between two tables.
 func Compare(before, after *Table) Diff {
 	d := Diff{Added: []string{}, Removed: []string{}, Changed: []string{}}
 	previous := make(map[string]Route)

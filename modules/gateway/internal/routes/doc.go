@@ -1,3 +1,7 @@
-// Package routes is what an operator says of services outside: which requests go where, and on what terms. It reads and
-// checks that, finds the route of a request and tells two tables apart. It sends nothing; that is package proxy's.
+// Package routes defines the gateway's configured routes and matches requests against them. It is holon's machinery; package proxy
+// forwards the requests.
+//
+// [Route] is one item of the configuration. [New] validates all routes (validate.go) and builds an immutable [Table] of [Compiled]
+// routes, with one tree of patterns per host (tree.go, pattern.go). [Compare] lists the changes of a reload. headers.go and path.go
+// describe how an upstream might misread a request, so that the proxy can prevent that.
 package routes

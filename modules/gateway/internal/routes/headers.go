@@ -11,23 +11,23 @@ import (
 	"holon/transport/adapter"
 )
 
-// HeaderKind says what a service may take a request header for.
+// HeaderKind classifies a request header by the meaning that an upstream may give it.
 type HeaderKind uint8
 
 const (
-	// OrdinaryHeader headers are passed on.
+	// An OrdinaryHeader is forwarded.
 	OrdinaryHeader HeaderKind = iota
-	// ReservedHeader headers are never passed on: the gateway writes them, or they look like one that frames the request.
+	// A ReservedHeader is never forwarded. Either the gateway sets it, or it resembles a header that frames the request.
 	ReservedHeader
-	// ProxyHeader headers are those in which a proxy names the client, or the address that the client asked for.
+	// A ProxyHeader is one in which a proxy reports the client, or the URL that the client requested.
 	ProxyHeader
-	// UserHeader headers name a user. Clients send them as well as proxies.
+	// A UserHeader names a user. Both clients and proxies send such headers.
 	UserHeader
-	// MethodOverrideHeader headers replace the method.
+	// A MethodOverrideHeader replaces the request's method.
 	MethodOverrideHeader
 )
 
-// headerKinds are by the names as net/http spells them.
+// headerKinds maps canonical header names to their kinds.
 var headerKinds = map[string]HeaderKind{
 	"X-Holon": ReservedHeader,
 
@@ -42,21 +42,24 @@ var headerKinds = map[string]HeaderKind{
 	"X-Http-Method-Override": MethodOverrideHeader, "X-Http-Method": MethodOverrideHeader, "X-Method-Override": MethodOverrideHeader,
 }
 
-// lookAlikeKinds are names whose look-alikes have another kind than they have themselves.
+// lookAlikeKinds has the kind of a header that only resembles one of these names, such as Content_Length. The header with the exact
+// name has a different kind.
 var lookAlikeKinds = map[string]HeaderKind{
 	"X-Forwarded-For": ReservedHeader, "X-Forwarded-Proto": ReservedHeader, "X-Forwarded-Host": ReservedHeader, "X-Forwarded-Prefix": ReservedHeader,
 	"Content-Length": ReservedHeader, "Transfer-Encoding": ReservedHeader, "Keep-Alive": ReservedHeader, "Proxy-Connection": ReservedHeader,
 	"Proxy-Authorization": ReservedHeader, "Http2-Settings": ReservedHeader,
 	"Content-Type": ProxyHeader, "Idempotency-Key": ProxyHeader, "X-Request-Id": ProxyHeader,
-	// With _, these are variables that servers take from their proxy. By SCRIPT_NAME, gunicorn cuts the beginning off the path.
+	// Spelled with _, these are variables that servers accept from their proxy. For example, gunicorn strips SCRIPT_NAME from the
+	// path.
 	"Script-Name": ProxyHeader, "Path-Info": ProxyHeader, "Remote-Addr": ProxyHeader, "Auth-User": ProxyHeader, "Sm-User": ProxyHeader,
 }
 
-// proxyVariablePrefixes begin the names in which a proxy describes a client's certificate or login. They are written with _.
+// proxyVariablePrefixes lists the prefixes of headers in which a proxy describes a client's certificate or login. Proxies spell these
+// headers with _.
 var proxyVariablePrefixes = []string{"Ssl-", "Oidc-"}
 
-// ClassifyHeader returns the kind of a header, whose name is canonical. CGI and its heirs read X_User and X.User as X-User, so a look-alike
-// has the kind of the name that it resembles.
+// ClassifyHeader returns the kind of a header, given its canonical name. CGI-style servers read X_User and X.User as X-User, so such a
+// look-alike gets the kind of the name that it resembles.
 func ClassifyHeader(name string) HeaderKind {
 	if like := ResembledHeader(name); like != "" {
 		name = like
@@ -76,7 +79,8 @@ func ClassifyHeader(name string) HeaderKind {
 	return headerKinds[name]
 }
 
-// ResembledHeader returns the canonical name that a look-alike may be read as, and "" for a name of only letters, digits and dashes.
+// ResembledHeader returns the canonical name that a server may confuse this name with. It returns "" if the name has only letters,
+// digits and dashes.
 func ResembledHeader(name string) string {
 	if !strings.ContainsFunc(name, isSpecialChar) {
 		return ""
@@ -95,7 +99,7 @@ func specialCharToDash(c rune) rune {
 	return c
 }
 
-// validatePassHeader refuses a name that pass_headers cannot let through.
+// validatePassHeader returns an error for a name that pass_headers must not contain.
 func validatePassHeader(name string) error {
 	switch canonical := http.CanonicalHeaderKey(name); {
 	case !httpguts.ValidHeaderFieldName(name) || strings.Contains(name, "*"):

@@ -8,24 +8,25 @@ import (
 	"strings"
 )
 
-// RequestPath returns the path of a request as its client sent it. Only spaces, # and bytes outside ASCII are escaped: at those, a server may
-// see the end of the path. URL.EscapedPath encodes the whole path anew if it has a sign such as {, and then %2F is lost.
+// RequestPath returns the path of a request as the client sent it. It escapes only spaces, # and bytes that are not printable ASCII,
+// because a server may take those for the end of the path. URL.EscapedPath is not enough: it re-encodes the whole path if that has a
+// character such as {, and then loses %2F.
 func RequestPath(u *url.URL) string {
-	if u.RawPath == "" || unescapeOrKeep(u.RawPath) != u.Path { // a middleware may have changed Path alone
+	if u.RawPath == "" || unescapeOrKeep(u.RawPath) != u.Path { // a middleware may have changed Path without RawPath
 		return u.EscapedPath()
 	}
 	return escape(u.RawPath, " #")
 }
 
-// SetPath gives a URL an escaped path, which net/http then sends as it is.
+// SetPath sets an escaped path on u, in such a way that net/http sends it unchanged.
 func SetPath(u *url.URL, path string) {
 	u.Path, u.RawPath, u.Opaque = unescapeOrKeep(path), escape(path, "\"<>\\^`{|}"), ""
-	if u.RawPath != path && !strings.HasPrefix(path, "//") { // an Opaque that begins with // is sent as a host
+	if u.RawPath != path && !strings.HasPrefix(path, "//") { // net/http would send an Opaque that starts with // as a host
 		u.Opaque = path
 	}
 }
 
-// escape encodes the signs, and all bytes that are not printable ASCII.
+// escape percent-encodes the characters in chars, and all bytes that are not printable ASCII.
 func escape(path, chars string) string {
 	var out []byte
 	for i := range len(path) {
@@ -45,19 +46,19 @@ func escape(path, chars string) string {
 	return string(out)
 }
 
-// HasDotSegment reports whether a path has a segment . or .., as it is spelled.
+// HasDotSegment reports whether a path has a literal . or .. segment.
 func HasDotSegment(path string) bool {
 	return strings.Contains(path, "/.") && slices.ContainsFunc(strings.Split(path, "/"), func(s string) bool { return s == "." || s == ".." })
 }
 
-// maxInterpretations bounds the work for one path. A path that has every oddity and is encoded twice has fewer.
+// maxInterpretations limits the work for one path. Even a path that has every special character and is encoded twice stays below it.
 const maxInterpretations = 128
 
 // segmentEscaper escapes a decoded segment so that it stays one segment.
 var segmentEscaper = strings.NewReplacer("%", "%25", "/", "%2f")
 
-// serverNormalizations are what some servers do to a path before they route it. They use no regular expressions, because any client can have them
-// run hundreds of times for one request.
+// serverNormalizations lists the changes that some servers make to a path before they route it. The functions avoid regular
+// expressions, because any client can make them run hundreds of times for one request.
 var serverNormalizations = []func(string) string{
 	func(p string) string { return strings.ReplaceAll(p, "%2f", "/") },
 	func(p string) string { return strings.ReplaceAll(p, `\`, "/") },
@@ -65,6 +66,7 @@ var serverNormalizations = []func(string) string{
 	dropParams, mergeSlashes, decodeAgain,
 }
 
+// dropParams removes the ;parameters from each segment.
 func dropParams(path string) string {
 	out, dropping := make([]byte, 0, len(path)), false
 	for _, c := range []byte(path) {
@@ -82,7 +84,7 @@ func mergeSlashes(path string) string {
 	return path
 }
 
-// decodeAgain decodes the escapes that the first decoding has brought out, and leaves % and / escaped.
+// decodeAgain decodes a path a second time, but leaves % and / escaped.
 func decodeAgain(path string) string {
 	out := make([]byte, 0, len(path))
 	for i := 0; i < len(path); i++ {
@@ -100,8 +102,8 @@ func decodeAgain(path string) string {
 	return string(out)
 }
 
-// PathInterpretations returns the paths that servers may take an escaped path for, with only % and / escaped in their segments. The first is the
-// gateway's own reading. Complete is false if there are too many.
+// PathInterpretations returns the ways in which servers may interpret an escaped path, starting with the gateway's own. Only % and /
+// are escaped in their segments. complete is false if there are too many to list.
 func PathInterpretations(path string) (all []string, complete bool) {
 	segments := strings.Split(path, "/")
 	for i, s := range segments {

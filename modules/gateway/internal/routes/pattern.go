@@ -7,13 +7,15 @@ import (
 	"strings"
 )
 
-// pattern is a path as Go's ServeMux has it: literal segments, {name} for one segment, {name...} for all that follow.
+// pattern is a path pattern in the syntax of http.ServeMux: literal segments, {name} for one segment, and {name...} for all remaining
+// ones.
 type pattern struct {
 	text     string
-	segments []string // without the first slash; names keep their braces
+	segments []string // without the leading slash; wildcards keep their braces
 }
 
-// parsePattern takes apart what ServeMux will check once more.
+// parsePattern splits a pattern into segments and checks its basic syntax. ServeMux checks the rest when the pattern is added to a
+// tree.
 func parsePattern(text string) (pattern, error) {
 	if !strings.HasPrefix(text, "/") || strings.ContainsAny(text, " \t?#") {
 		return pattern{}, fmt.Errorf("must begin with / and have no spaces, ? or #, not %s", quote(text))
@@ -35,14 +37,14 @@ func parsePattern(text string) (pattern, error) {
 	return p, nil
 }
 
-// wildcardName returns what is between the braces of a segment.
+// wildcardName returns the text between the braces of a segment, and whether the segment is a wildcard.
 func wildcardName(segment string) (name string, wild bool) {
 	inner, open := strings.CutPrefix(segment, "{")
 	name, closed := strings.CutSuffix(inner, "}")
 	return name, open && closed && name != ""
 }
 
-// wildcardNames are those that a rewrite may use.
+// wildcardNames returns the names that a rewrite may use.
 func (p pattern) wildcardNames() (names []string) {
 	for _, s := range p.segments {
 		if name, wild := wildcardName(s); wild && name != "$" {
@@ -52,7 +54,8 @@ func (p pattern) wildcardNames() (names []string) {
 	return names
 }
 
-// parentPattern returns a second pattern for the same requests, "" for none: a pattern that takes all below a path takes the path too.
+// parentPattern returns /a for the pattern /a/{rest...}, because such a route also matches the parent path. It returns "" for other
+// patterns.
 func (p pattern) parentPattern() string {
 	last := p.segments[len(p.segments)-1]
 	if name, wild := wildcardName(last); !wild || !strings.HasSuffix(name, "...") || len(p.segments) == 1 {
@@ -61,7 +64,7 @@ func (p pattern) parentPattern() string {
 	return strings.TrimSuffix(p.text, "/"+last)
 }
 
-// wildcardValues are the escaped segments that stand at the place of each name in an escaped path that the pattern takes.
+// wildcardValues returns the escaped text that each wildcard matches. The path must be escaped and must match the pattern.
 func (p pattern) wildcardValues(path string) map[string]string {
 	rest := strings.TrimPrefix(path, "/")
 	values := make(map[string]string)
@@ -80,7 +83,7 @@ func (p pattern) wildcardValues(path string) map[string]string {
 	return values
 }
 
-// validateRewrite looks at how the path is changed on the way.
+// validateRewrite validates a route's strip and rewrite settings against its pattern.
 func (p pattern) validateRewrite(strip, rewrite string) error {
 	switch {
 	case strip != "" && rewrite != "":
@@ -105,12 +108,12 @@ func (p pattern) validateRewrite(strip, rewrite string) error {
 	return nil
 }
 
-// rewritePath is the escaped path that is sent on.
+// rewritePath applies strip or rewrite to an escaped path.
 func (p pattern) rewritePath(path, strip, rewrite string) string {
 	switch {
 	case strip != "":
 		rest := path
-		for range strings.Count(strip, "/") { // by segments, which may be spelled in several ways
+		for range strings.Count(strip, "/") { // strip whole segments, because the client may have escaped them differently
 			_, rest, _ = strings.Cut(strings.TrimPrefix(rest, "/"), "/")
 		}
 		return "/" + rest
@@ -123,7 +126,7 @@ func (p pattern) rewritePath(path, strip, rewrite string) string {
 			}
 			out += "/" + s
 		}
-		path = escape(out, "") // a rewrite may have letters outside ASCII
+		path = escape(out, "") // a rewrite may contain non-ASCII letters
 	}
 	return path
 }

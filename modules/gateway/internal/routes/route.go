@@ -13,7 +13,7 @@ import (
 	"holon/transport/web"
 )
 
-// Route is one item of gateway.routes: requests that look like this go to that service, on these terms.
+// Route is one item of gateway.routes. It defines which requests match, where they go, and which rules apply to them.
 type Route struct {
 	Name    string   `yaml:"name" help:"its name in metrics, scopes (service:NAME) and every listing; unique"`
 	Hosts   []string `yaml:"hosts" help:"host names it is for, *.example.com for all below; none means any host"`
@@ -30,12 +30,12 @@ type Route struct {
 
 	Strip   string `yaml:"strip" help:"beginning that is cut from the path before it is sent on; the upstream is told of it in X-Forwarded-Prefix"`
 	Rewrite string `yaml:"rewrite" help:"path that is sent on, with {names} of the pattern; not together with strip"`
-	// EncodedSlashes are refused without it: to some servers they separate segments.
+	// EncodedSlashes allows %2F in paths. It is rejected by default, because some servers treat it as a separator.
 	EncodedSlashes bool     `yaml:"encoded_slashes" help:"whether the service means %2F in a path, as RabbitMQ, GitLab and npm do; it gets it as it was sent"`
 	RawPaths       bool     `yaml:"raw_paths" help:"whether the service also gets paths with //, backslashes, ;/ or twice-encoded slashes, as they were sent; includes encoded_slashes"`
 	PassHeaders    []string `yaml:"pass_headers" help:"headers that reach the service although a client could forge them, such as X-HTTP-Method-Override, X-User or X-Real-IP"`
 	KeepRedirects  bool     `yaml:"keep_redirects" help:"whether Location, Content-Location and Refresh stay as the service wrote them, instead of being changed to the gateway's paths"`
-	// KeepHost sends the client's Host on; without it the upstream sees its own.
+	// KeepHost forwards the client's Host header. By default the upstream receives its own host name.
 	KeepHost bool `yaml:"keep_host" help:"whether the upstream gets the client's Host instead of its own"`
 
 	Timeout time.Duration `yaml:"timeout" help:"how long the service may be silent, from the end of the request until its answer begins and within the answer"`
@@ -55,14 +55,14 @@ type Route struct {
 	CORS      CORS   `yaml:"cors"`
 }
 
-// Upstream is one instance of a service outside.
+// Upstream is one instance of a proxied service.
 type Upstream struct {
 	URL     string `yaml:"url" help:"http://host:port of it, by default port 80, or 443 with https; h2c:// is http:// for a route with grpc; a path is put before that of requests"`
 	Version string `yaml:"version" help:"its version, as semver has it"`
 	Check   Check  `yaml:"check" like:"health,health_check,healthcheck"`
 }
 
-// Check is how a gateway finds out whether an upstream does its work. One without http, tcp and grpc is none.
+// Check configures the health check of an upstream. Without HTTP, TCP or GRPC, the upstream is not checked.
 type Check struct {
 	HTTP        string        `yaml:"http" help:"path on the upstream that answers 2xx when all is well"`
 	TCP         bool          `yaml:"tcp" help:"whether a connection is enough, in the place of http"`
@@ -73,27 +73,27 @@ type Check struct {
 	Fall        int           `yaml:"fall" help:"after how many failed checks in a row it is chosen last"`
 }
 
-// defaultCheck is the check of an upstream that says nothing of it.
+// defaultCheck has the default timing of a health check, and enables none.
 var defaultCheck = Check{Every: 10 * time.Second, Rise: 2, Fall: 3}
 
-// Defaults sets what an upstream has that says nothing.
+// Defaults sets the default values, before the configuration is read.
 func (u *Upstream) Defaults() { u.Check = defaultCheck }
 
-// Weight is a version's share.
+// Weight is the share of a route's requests that one version receives.
 type Weight struct {
 	Version string `yaml:"version" help:"version"`
 	Weight  int    `yaml:"weight" help:"share, beside the sum of all; 0 gets no requests"`
 }
 
-// Retry says when a request that may have reached an upstream is made once more, on another one. What nobody has got
-// is sent to another in any case.
+// Retry configures when the gateway repeats a request on another upstream, although the first may have received it. A request that
+// reached no upstream is always repeated.
 type Retry struct {
 	Methods []string `yaml:"methods" help:"methods that may be repeated"`
 	Keys    bool     `yaml:"keys" help:"whether the service handles a request with an Idempotency-Key only once, so that it may be repeated"`
 	Off     bool     `yaml:"off" help:"whether requests that an upstream may have received are never repeated"`
 }
 
-// CORS is what browsers are told that come from another origin.
+// CORS configures which cross-origin requests browsers may make.
 type CORS struct {
 	Origins     []string      `yaml:"origins" help:"origins that may, exactly as browsers send them; none means that no other may"`
 	Methods     []string      `yaml:"methods" help:"methods that they may use; none means those of the route"`
@@ -103,7 +103,7 @@ type CORS struct {
 	MaxAge      time.Duration `yaml:"max_age" help:"how long a browser may remember what it was told"`
 }
 
-// Defaults sets what a route has that says nothing.
+// Defaults sets the default values, before the configuration is read.
 func (r *Route) Defaults() {
 	r.Timeout = 10 * time.Second
 	r.IdleTimeout = time.Second
@@ -114,10 +114,10 @@ func (r *Route) Defaults() {
 	r.CORS.Defaults()
 }
 
-// Defaults sets what holds where nothing is said.
+// Defaults sets the default values, before the configuration is read.
 func (c *CORS) Defaults() { c.MaxAge = 10 * time.Minute }
 
-// Web is what the edge is told, nil where no origins are named.
+// Web converts the settings for package web. It returns nil if no origins are allowed.
 func (c CORS) Web() *web.CORS {
 	if len(c.Origins) == 0 {
 		return nil
@@ -125,13 +125,13 @@ func (c CORS) Web() *web.CORS {
 	return new(web.CORS(c))
 }
 
-// Who may.
+// The values of Route.Auth.
 const (
 	AuthNone = "none"
 	AuthAny  = "any"
 )
 
-// What goes first.
+// The values of Route.Priority.
 const (
 	PriorityAuto      = "auto"
 	PriorityCritical  = "critical"
@@ -140,15 +140,15 @@ const (
 	PriorityAnonymous = "anonymous"
 )
 
-// Passes reports whether pass_headers names a header.
+// Passes reports whether a header is listed in pass_headers.
 func (r *Route) Passes(name string) bool {
 	return slices.ContainsFunc(r.PassHeaders, func(own string) bool { return strings.EqualFold(own, name) })
 }
 
-// Warning returns what is valid and probably a mistake in a route, or "".
+// Warning describes a setting of the route that is valid but probably a mistake. It returns "" if there is none.
 func (r *Route) Warning() string { return cmp.Or(r.pathWarning(), r.grpcWarning(), r.guardWarning()) }
 
-// grpcWarning returns a sentence about a path that names a gRPC service and no method, or "".
+// grpcWarning warns of a path that names a gRPC service but no method.
 func (r *Route) grpcWarning() string {
 	service := strings.Trim(r.Path, "/")
 	if !r.GRPC || service == "" || strings.Contains(service, "/") || strings.HasSuffix(service, "...}") {
@@ -157,14 +157,14 @@ func (r *Route) grpcWarning() string {
 	return fmt.Sprintf("route %s: no gRPC call has the path %s, which lacks the method: write /%s/{method}", r.Name, r.Path, service)
 }
 
-// guardWarning returns a sentence about a guard that has nothing to compare, or "". That is normal at the end of a rollout.
+// guardWarning warns of a canary guard that has fewer than two versions to compare. That is normal at the end of a rollout.
 func (r *Route) guardWarning() string {
 	if !r.Guard {
 		return ""
 	}
 	c := &Compiled{Route: *r}
 	targets := c.StaticTargets()
-	if r.Service != "" { // any version may take a lease
+	if r.Service != "" { // instances of any version may register later
 		if _, exact := versions.Canonical(r.Version); len(r.Weights) == 0 && !exact && r.Version != "latest" {
 			return ""
 		}
@@ -179,8 +179,7 @@ func (r *Route) guardWarning() string {
 	return fmt.Sprintf("route %s: guard has no effect until two versions get requests: give each a weight above 0, and a version setting that admits both", r.Name)
 }
 
-// pathWarning returns a sentence about a path that is written for another router, or "". Such a path is valid, but * and :id match only
-// themselves.
+// pathWarning warns of a path in the syntax of another router. Such a path is valid, but * and :id match only literally.
 func (r *Route) pathWarning() string {
 	segments := strings.Split(r.Path, "/")
 	i := slices.IndexFunc(segments, func(s string) bool { return strings.Contains(s, "*") || len(s) > 1 && s[0] == ':' })

@@ -11,28 +11,28 @@ import (
 	"holon/configs"
 )
 
-// ModuleRoute is a route of a module, which stands beside those of a table. Version is the module's.
+// ModuleRoute is a typed route of a module, which configured routes must not collide with. Version is the module's version.
 type ModuleRoute struct {
 	Method, Path, Module, Version string
-	// Yields says that a route of the table goes first, unless it is one for all paths.
+	// Yields gives a configured route precedence over this one, unless the configured route matches all paths.
 	Yields bool
 }
 
-// Table is a set of routes that was checked as a whole. It never changes.
+// Table is an immutable set of validated routes.
 type Table struct {
 	routes []*Compiled
-	// hosts has the patterns by host, as routes write it. Those for any host are under "", with the modules' routes among them, so that
-	// the more specific of two wins.
+	// hosts maps each host pattern to its tree of paths. The key "" has the routes for any host. It also has the modules' routes, so
+	// that the more specific of two patterns wins.
 	hosts map[string]*tree
 }
 
-// ProgramRoutes is what the binary has of itself, beside which routes stand.
+// ProgramRoutes describes the routes that the program's modules define.
 type ProgramRoutes struct {
-	// ModuleRoutes are the routes of modules.
+	// ModuleRoutes lists the typed routes of all modules.
 	ModuleRoutes []ModuleRoute
-	// Handlers are the routes of handlers that have become modules; their Service is the module.
+	// Handlers has one route for each module that is an http.Handler. Its Service is the module's name.
 	Handlers []Route
-	// CORS is that of routes to modules which say nothing of it.
+	// CORS applies to routes to modules that have no CORS settings of their own.
 	CORS CORS
 }
 
@@ -44,8 +44,9 @@ func (p *ProgramRoutes) isHandler(name string) bool {
 	return slices.ContainsFunc(p.Handlers, func(route Route) bool { return route.Service == name })
 }
 
-// New checks routes by themselves and beside each other and the binary's own, which may be nil for not known. All that is wrong comes back in one error, made
-// of configs.Invalid with keys below "routes".
+// New validates the routes and builds their table. It checks them against each other and against program, which is nil if the
+// program's routes are unknown. policies lists the names of the rate limits. The error joins one configs.Invalid for each problem,
+// with keys below "routes".
 func New(all []Route, policies []string, program *ProgramRoutes) (*Table, error) {
 	t := &Table{hosts: map[string]*tree{"": new(tree)}}
 	if program == nil {
@@ -58,11 +59,11 @@ func New(all []Route, policies []string, program *ProgramRoutes) (*Table, error)
 	}
 	var errs []error
 	names := make(map[string]int)
-	for n, r := range slices.Concat(program.Handlers, all) { // what is wrong beside a handler's is the configuration's fault
+	for n, r := range slices.Concat(program.Handlers, all) { // handlers first, so that a collision is reported for the configured route
 		i := n - len(program.Handlers)
 		prefix, implicit := configs.Item("routes", i), i < 0
 		if implicit {
-			prefix = "routes of module " + r.Service // the configuration has them not
+			prefix = "routes of module " + r.Service // this route is not in the configuration
 		}
 		if err := errors.Join(r.validate(prefix, policies), r.validateModuleService(prefix, program)); err != nil {
 			errs = append(errs, err)
@@ -77,7 +78,7 @@ func New(all []Route, policies []string, program *ProgramRoutes) (*Table, error)
 			continue
 		}
 		names[r.Name] = i
-		p, _ := parsePattern(r.Path) // check has accepted it
+		p, _ := parsePattern(r.Path) // validate has accepted the path
 		c := &Compiled{Route: r, Index: len(t.routes), pattern: p, Implicit: implicit}
 		c.ToHandler = r.Service != "" && program.isHandler(r.Service)
 		c.ToModule = r.Service != "" && !c.ToHandler && program.indexOfModule(r.Service) >= 0
@@ -97,7 +98,7 @@ func New(all []Route, policies []string, program *ProgramRoutes) (*Table, error)
 	return t, nil
 }
 
-// addYieldingRoutes adds the modules' routes that yield, where they take no requests from a route of the table.
+// addYieldingRoutes adds the module routes with Yields, unless a configured route other than a catch-all matches their path.
 func (t *Table) addYieldingRoutes(moduleRoutes []ModuleRoute) {
 	for _, b := range moduleRoutes {
 		if !b.Yields {
@@ -111,10 +112,10 @@ func (t *Table) addYieldingRoutes(moduleRoutes []ModuleRoute) {
 }
 
 func (t *Table) addModuleRoute(b ModuleRoute) {
-	_ = t.hosts[""].add(&leaf{method: b.Method, path: b.Path, moduleRoute: b}) // only one that yields can collide, and then it yields too
+	_ = t.hosts[""].add(&leaf{method: b.Method, path: b.Path, moduleRoute: b}) // only a yielding route can collide, and it is then left out
 }
 
-// add puts a route where its requests are looked for.
+// add inserts a route's patterns into the tree of each of its hosts.
 func (t *Table) add(c *Compiled) error {
 	paths := []string{c.Path}
 	if parent := c.pattern.parentPattern(); parent != "" {
@@ -133,7 +134,7 @@ func (t *Table) add(c *Compiled) error {
 	return nil
 }
 
-// orAny returns "", which stands for any, in the place of an empty list.
+// orAny returns list, or the single wildcard "" if list is empty.
 func orAny(list []string) []string {
 	if len(list) == 0 {
 		return []string{""}
@@ -141,11 +142,11 @@ func orAny(list []string) []string {
 	return list
 }
 
-// Routes are those of the table in the order in which they were given.
+// Routes returns the implicit routes of handler modules, and then the configured routes in their order.
 func (t *Table) Routes() []*Compiled { return t.routes }
 
-// Find returns the route that takes a request. It returns nil for none, for a request that goes to a module, and for a path that is
-// redirected to its clean form.
+// Find returns the route for a request. It returns nil if no route matches, if a module's route wins, or if the path needs a redirect
+// to its clean form.
 func (t *Table) Find(r *http.Request) *Compiled {
 	if len(t.routes) == 0 {
 		return nil
@@ -160,8 +161,8 @@ func (t *Table) Find(r *http.Request) *Compiled {
 	return nil
 }
 
-// Match returns the route whose pattern takes an escaped path, or nil. The routes of the host itself go first, then those of the
-// longest *.name, and then those for any host.
+// Match returns the route that matches an escaped path, or nil. It tries the routes for the exact host first, then those for wildcard
+// hosts from the longest to the shortest, and then those for any host.
 func (t *Table) Match(method, host, path string) *Compiled {
 	if len(t.hosts) > 1 {
 		host = normalizeHost(host)
@@ -178,16 +179,16 @@ func (t *Table) Match(method, host, path string) *Compiled {
 	return t.hosts[""].find(method, path)
 }
 
-// HasMatch reports whether a route or a module takes an escaped path.
+// HasMatch reports whether a configured route or a module's route matches an escaped path.
 func (t *Table) HasMatch(method, host, path string) bool {
 	l, _ := t.hosts[""].match(method, path)
 	return l != nil || t.Match(method, host, path) != nil
 }
 
-// maxHostLength is more than the length of any name in DNS. It bounds the work for a Host header with thousands of dots.
+// maxHostLength exceeds the length of any DNS name. It limits the work for a Host header with thousands of dots.
 const maxHostLength = 256
 
-// normalizeHost is the host of a request as routes have it.
+// normalizeHost removes the port and a trailing dot from a Host header, and converts it to lower case.
 func normalizeHost(host string) string {
 	if h, _, err := net.SplitHostPort(host); err == nil {
 		host = h
@@ -195,7 +196,7 @@ func normalizeHost(host string) string {
 	return strings.ToLower(strings.TrimSuffix(host, "."))
 }
 
-// GuardedRoutes returns the names of the routes that have a guard.
+// GuardedRoutes returns the names of the routes that have a canary guard.
 func (t *Table) GuardedRoutes() (names []string) {
 	for _, c := range t.Routes() {
 		if c.Guard {

@@ -9,29 +9,30 @@ import (
 	"strings"
 )
 
-// tree holds patterns by their segments, and matches requests as ServeMux does. ServeMux itself compares each new pattern with all
-// {rest...} patterns, which takes seconds for thousands of routes. The tree asks it only about patterns whose paths overlap.
+// tree stores patterns by segment, and matches requests as http.ServeMux does. A single ServeMux would take seconds to load thousands
+// of routes, because it compares each new pattern with all {rest...} patterns. The tree uses ServeMux only to check patterns that
+// overlap.
 type tree struct {
 	literal map[string]*tree
-	// wildcard is below {name}.
+	// wildcard is the subtree for a {name} segment.
 	wildcard *tree
-	// end are the patterns that end here, slash those that go on with /{$}, and rest those that take all paths below.
+	// end has the patterns that end at this node, slash those that end with /{$} here, and rest those that match all paths below it.
 	end, slash, rest []*leaf
 }
 
-// leaf is one pattern, of a route of the table or else of a module.
+// leaf is one pattern. It belongs to route, or to moduleRoute if route is nil.
 type leaf struct {
 	method, path string
 	route        *Compiled
 	moduleRoute  ModuleRoute
 }
 
-// collisionError is the error for a pattern that takes some requests of another, while neither is the more specific.
+// collisionError reports that two patterns match some of the same requests, and neither is more specific.
 type collisionError struct{ other *leaf }
 
 func (c collisionError) Error() string { return "it collides with " + c.other.path }
 
-// add adds a pattern, unless ServeMux would refuse it.
+// add inserts a pattern. It returns an error if ServeMux would reject the pattern.
 func (t *tree) add(l *leaf) error {
 	if err := checkWithServeMux(l); err != nil {
 		return err
@@ -57,7 +58,7 @@ func (t *tree) add(l *leaf) error {
 	return nil
 }
 
-// checkWithServeMux returns the error for which a new ServeMux panics on the patterns.
+// checkWithServeMux registers the patterns with a new ServeMux, and returns its panic as an error.
 func checkWithServeMux(all ...*leaf) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -74,7 +75,7 @@ func checkWithServeMux(all ...*leaf) (err error) {
 
 func matchesRest(segment string) bool { return segment == "" || strings.HasSuffix(segment, "...}") }
 
-// child returns the tree below a segment of a pattern, which it makes if necessary.
+// child returns the subtree for a segment of a pattern, and creates it if necessary.
 func (t *tree) child(segment string) *tree {
 	if _, wild := wildcardName(segment); wild {
 		t.wildcard = cmp.Or(t.wildcard, new(tree))
@@ -88,7 +89,7 @@ func (t *tree) child(segment string) *tree {
 	return t.literal[key]
 }
 
-// overlapping appends the patterns that may have a path in common with the segments of another.
+// overlapping appends to found all patterns that may match a path which the given segments also match.
 func (t *tree) overlapping(segments []string, found []*leaf) []*leaf {
 	if t == nil {
 		return found
@@ -122,8 +123,8 @@ func (t *tree) appendAll(found []*leaf) []*leaf {
 	return t.overlapping([]string{""}, t.overlapping(nil, found))
 }
 
-// find returns the route that takes an escaped path. It returns nil for a module's pattern, and where ServeMux would redirect to the
-// path with a slash at its end.
+// find returns the route that matches an escaped path. It returns nil if a module's pattern wins, or if ServeMux would redirect to the
+// path with a trailing slash.
 func (t *tree) find(method, path string) *Compiled {
 	l, exact := t.match(method, path)
 	if !exact && !strings.HasSuffix(path, "/") {
@@ -137,7 +138,7 @@ func (t *tree) find(method, path string) *Compiled {
 	return l.route
 }
 
-// match returns the most specific pattern for a request. Exact says that the pattern has a segment for each one of the path.
+// match returns the most specific pattern for a request. exact is true if the pattern has one segment for each segment of the path.
 func (t *tree) match(method, path string) (l *leaf, exact bool) {
 	if l, exact = t.walk(method, path); l == nil && method == http.MethodHead {
 		l, exact = t.walk(http.MethodGet, path)
@@ -148,7 +149,7 @@ func (t *tree) match(method, path string) (l *leaf, exact bool) {
 	return l, exact
 }
 
-// walk is match among the patterns that name exactly this method. Only {rest...} takes an empty segment.
+// walk is like match, but considers only patterns with exactly this method. Only {rest...} matches an empty segment.
 func (t *tree) walk(method, path string) (l *leaf, exact bool) {
 	switch {
 	case t == nil:
@@ -177,7 +178,7 @@ func leafForMethod(all []*leaf, method string) *leaf {
 	return nil
 }
 
-// unescapeOrKeep decodes a segment, unless it has an invalid escape.
+// unescapeOrKeep decodes a segment. A segment with an invalid escape is returned unchanged.
 func unescapeOrKeep(segment string) string {
 	if !strings.Contains(segment, "%") {
 		return segment

@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	// maxNameLength bounds a route's name: it is a label of metrics.
+	// maxNameLength limits a route's name, which is a label in metrics.
 	maxNameLength = 64
-	// maxWeight bounds a version's share.
+	// maxWeight limits the weight of a version.
 	maxWeight = 1_000_000
-	// MaxTimeout bounds how long a service may be silent.
+	// MaxTimeout is the highest value of Route.Timeout.
 	MaxTimeout = time.Hour
 )
 
@@ -30,7 +30,7 @@ var (
 	validHeader = regexp.MustCompile("^[A-Za-z0-9!#$%&'*+.^`|~-]+$")
 )
 
-// validate reports what is wrong with a route by itself, each fault under the key of its setting below at.
+// validate checks a route on its own. Each error has the key of its setting, below prefix.
 func (r *Route) validate(prefix string, policies []string) error {
 	invalid := func(key, format string, args ...any) error { return configs.Invalid(prefix+"."+key, format, args...) }
 	var errs []error
@@ -81,7 +81,7 @@ func (r *Route) validate(prefix string, policies []string) error {
 	return errors.Join(errs...)
 }
 
-// validateTarget looks at where requests go. The route's settings are below at.
+// validateTarget checks the settings for the service, the upstreams and their versions.
 func (r *Route) validateTarget(prefix string, invalid func(key, format string, args ...any) error) error {
 	var errs []error
 	add := func(err error) { errs = append(errs, err) }
@@ -130,7 +130,7 @@ func (r *Route) validateTarget(prefix string, invalid func(key, format string, a
 	return errors.Join(errs...)
 }
 
-// validateGRPC looks at the settings that depend on whether the route is for gRPC.
+// validateGRPC checks the settings that depend on whether the route is for gRPC.
 func (r *Route) validateGRPC(invalid func(key, format string, args ...any) error) error {
 	switch {
 	case !r.GRPC && slices.ContainsFunc(r.Upstreams, func(u Upstream) bool { return strings.HasPrefix(strings.ToLower(u.URL), "h2c:") }):
@@ -143,10 +143,10 @@ func (r *Route) validateGRPC(invalid func(key, format string, args ...any) error
 	return nil
 }
 
-// enabled reports whether there is a check.
+// enabled reports whether a health check is configured.
 func (c Check) enabled() bool { return c.HTTP != "" || c.TCP || c.GRPC }
 
-// validate reports what is wrong with a check, whose settings are below at.
+// validate checks the settings of a health check. Each error has the key of its setting, below prefix.
 func (c Check) validate(prefix string) error {
 	switch {
 	case c == defaultCheck, c == Check{}:
@@ -170,7 +170,7 @@ func (c Check) validate(prefix string) error {
 		configs.Between(prefix+".rise", c.Rise, 1, 10), configs.Between(prefix+".fall", c.Fall, 1, 10))...)
 }
 
-// upstreamVersions are those of the upstreams.
+// upstreamVersions returns the canonical version of each upstream.
 func (r *Route) upstreamVersions() (all []string) {
 	for _, u := range r.Upstreams {
 		all = append(all, canonicalVersion(u.Version))
@@ -178,7 +178,8 @@ func (r *Route) upstreamVersions() (all []string) {
 	return all
 }
 
-// validateModuleService looks at a route whose service is a module. What is no module leases, sooner or later.
+// validateModuleService checks a route whose service is a module. Any other service name is accepted, because the service may register
+// later.
 func (r *Route) validateModuleService(prefix string, program *ProgramRoutes) error {
 	i := program.indexOfModule(r.Service)
 	switch {
@@ -188,7 +189,7 @@ func (r *Route) validateModuleService(prefix string, program *ProgramRoutes) err
 		return configs.Invalid(prefix+".guard", "is not for a route to a module: leave it out, and add %s to guarded_modules", r.Service)
 	case r.Service != "" && program.isHandler(r.Service) && len(r.Weights) > 0:
 		return configs.Invalid(prefix+".weights", "are not for a module: requests go to wherever %s runs, and only version can restrict that", r.Service)
-	case i < 0 || r.Service == "" || program.isHandler(r.Service): // a handler's module has routes too, if it has webhook inlets
+	case i < 0 || r.Service == "" || program.isHandler(r.Service): // a handler module also has typed routes if it has webhook inlets
 		return nil
 	case r.Upgrade || r.Streams || r.EncodedSlashes || r.RawPaths || len(r.Weights) > 0:
 		return configs.Invalid(prefix+".service", "is a module: its routes neither stream nor upgrade nor take encoded slashes or raw paths, and there is one version of it")
@@ -200,16 +201,18 @@ func (r *Route) validateModuleService(prefix string, program *ProgramRoutes) err
 	return nil
 }
 
-// VersionMatches reports whether a version is one that the text chooses, as far as one version alone can say.
+// VersionMatches reports whether a version satisfies the version setting in text. The version is checked on its own, so it also counts
+// as the latest.
 func VersionMatches(text, version string) bool {
 	choice, err := versions.Parse(text)
 	return err == nil && len(choice.Of([]string{version})) == 1
 }
 
+// parseURL validates the upstream's URL, adds the default port and removes a trailing slash.
 func (u Upstream) parseURL() (*url.URL, error) {
 	parsed, err := url.Parse(u.URL)
 	if err == nil && parsed.Scheme == "h2c" {
-		parsed.Scheme = "http" // the route says how to speak
+		parsed.Scheme = "http" // Route.GRPC selects the protocol
 	}
 	if err != nil || parsed.Scheme != "http" && parsed.Scheme != "https" || parsed.Host == "" || parsed.User != nil || parsed.RawQuery != "" || parsed.Fragment != "" {
 		return nil, errors.New("must have urls such as http://10.0.0.1:9000, not " + quote(u.URL))
@@ -221,7 +224,7 @@ func (u Upstream) parseURL() (*url.URL, error) {
 	return parsed, nil
 }
 
-// Validate looks at one that is no route's.
+// Validate checks the gateway's global CORS settings.
 func (c CORS) Validate() error { return c.validateFields(configs.Invalid) }
 
 func (c CORS) validateFields(invalid func(key, format string, args ...any) error) error {
@@ -247,6 +250,7 @@ func (c CORS) validateFields(invalid func(key, format string, args ...any) error
 	return errors.Join(errs...)
 }
 
+// quote puts s in quotes for an error message, and shortens it if it is long.
 func quote(s string) string {
 	if len(s) > 80 {
 		s = s[:80] + "…"
