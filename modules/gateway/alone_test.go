@@ -20,7 +20,7 @@ import (
 	"holon/transport/web"
 )
 
-// tokenFromUnknownKey is a token that is well made, by someone whose keys no gateway can know.
+// tokenFromUnknownKey returns a well-formed token that is signed with a key no gateway has.
 func tokenFromUnknownKey(t *testing.T) string {
 	t.Helper()
 	token := jwt.NewWithClaims(jwt.SigningMethodEdDSA, jwt.MapClaims{
@@ -33,8 +33,8 @@ func tokenFromUnknownKey(t *testing.T) string {
 	return signed
 }
 
-// A gateway that has never heard of the user module cannot tell a good token from a bad one. It must not say that a
-// token is bad: clients throw those away.
+// A gateway that has never reached the user module cannot verify tokens. It must not report them as invalid, because clients would
+// discard them.
 func TestGatewayWithoutUserModule(t *testing.T) {
 	t.Parallel()
 	modulestest.Each(t, []modules.Module{gatewayfx.Module()}, func(t *testing.T, n *modulestest.Node) {
@@ -52,7 +52,7 @@ func TestGatewayWithoutUserModule(t *testing.T) {
 		for _, route := range routes {
 			name := route.Method + " " + route.Path
 			t.Run(name, func(t *testing.T) {
-				t.Parallel() // each waits for a node that may come
+				t.Parallel() // each subtest waits for a user node to appear
 				r := modulestest.Request{Method: route.Method, Path: route.Path, Token: tokenFromUnknownKey(t)}
 				if body := bodies[name]; body != "" {
 					r.Body = body
@@ -76,7 +76,7 @@ func TestGatewayWithoutUserModule(t *testing.T) {
 	}, modulestest.Elsewhere(orderfx.Module(), registryfx.Module(), userfx.Module()))
 }
 
-// With the keys of its last run a gateway goes on by itself.
+// A restarted gateway verifies tokens with its saved keys.
 func TestGatewayUsesSavedKeys(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

@@ -16,7 +16,7 @@ import (
 	"holon/transport/web"
 )
 
-// TestWaitForAnAPIKeyCountsAsACall has a key that the gateway must check with user for the first request, and knows for the second.
+// The gateway checks an API key with the user module for the first request, and has it cached for the second.
 func TestWaitForAnAPIKeyCountsAsACall(t *testing.T) {
 	t.Parallel()
 	modulestest.Each(t, []modules.Module{gatewayfx.Module(), userfx.Module(), orderfx.Module()}, func(t *testing.T, n *modulestest.Node) {

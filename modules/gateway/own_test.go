@@ -105,7 +105,7 @@ func ownOptions() gatewayfx.Options {
 	}
 }
 
-// echoCredentials tells what a handler or a service gets of the client's credentials.
+// echoCredentials responds with the credentials that a handler or a service receives.
 func echoCredentials(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case strings.HasSuffix(r.URL.Path, "/refuse"):

@@ -22,7 +22,7 @@ import (
 	"holon/transport/web"
 )
 
-// TestPrefixes below which other modules have routes are refused; a handler of everything has what is left.
+// A handler's prefix must not cover another module's routes. The prefix / is exempt.
 func TestPrefixes(t *testing.T) {
 	t.Parallel()
 	gateway := gatewayfx.Module()
@@ -44,8 +44,7 @@ func TestPrefixes(t *testing.T) {
 	}
 }
 
-// TestFailedRequestIsRecordedAndTraced: a request that fails, because the module behind it runs nowhere, is in the recorder of the graph
-// and in the traces of whoever wants them.
+// A request that fails, because its module runs on no node, appears in the recorder and in the traces.
 func TestFailedRequestIsRecordedAndTraced(t *testing.T) {
 	t.Parallel()
 	spans := tracetest.NewInMemoryExporter()

@@ -10,8 +10,8 @@ import (
 	"holon/modules/user/userfx"
 )
 
-// A rotation logs nobody out because every gateway knows the next key before it signs. No two settings that are valid
-// by themselves may break that: the two modules read their own sections and cannot look at each other's.
+// A key rotation signs no user out, because every gateway has the next key before it is used. No combination of valid settings may
+// break that, because each of the two modules validates only its own section.
 func TestKeyRefreshIsShorterThanKeyLead(t *testing.T) {
 	t.Parallel()
 	for d := time.Second; d <= 2*time.Minute; d += time.Second {

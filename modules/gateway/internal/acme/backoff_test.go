@@ -17,7 +17,7 @@ import (
 	"holon/modules/gateway/internal/acme"
 )
 
-// TestCrashLoop: a node that starts every 30 s orders about as rarely as one that runs, whether its orders fail or never end.
+// A node that restarts every 30 s orders about as rarely as one that keeps running, whether its orders fail or never finish.
 func TestCrashLoop(t *testing.T) {
 	t.Parallel()
 	for fault, want := range map[error][]int{errors.New("closed"): {0, 120, 360}, nil: {0, 30, 150, 390}} {
@@ -46,7 +46,7 @@ func TestCrashLoop(t *testing.T) {
 	}
 }
 
-// TestRestartsWithWrongWindow: an issuer that wants every certificate replaced at once gets no order from each start, only from an operator.
+// If the issuer wants every certificate replaced at once, restarts cause no new order. Only an operator's retry does.
 func TestRestartsWithWrongWindow(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -66,7 +66,7 @@ func TestRestartsWithWrongWindow(t *testing.T) {
 	})
 }
 
-// TestRetryAfter holds across a restart, and against an operator's retry.
+// The issuer's Retry-After survives a restart and an operator's retry.
 func TestRetryAfter(t *testing.T) {
 	t.Parallel()
 	for status, header := range map[int]string{http.StatusTooManyRequests: "300", http.StatusServiceUnavailable: "Sat, 01 Jan 2000 00:05:00 GMT"} {

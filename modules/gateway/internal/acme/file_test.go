@@ -10,7 +10,7 @@ import (
 	"holon/modules/gateway/internal/acme"
 )
 
-// TestFile goes first for the hosts that it is for, and stands in for those that nobody has named.
+// The certificate file takes precedence for its own hosts, and is also served for unknown hosts.
 func TestFile(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -38,26 +38,26 @@ const (
 	certLifetime = 3 * 24 * time.Hour
 )
 
-// order is one that came to an issuer.
+// order is an order that the fake issuer has received.
 type order struct {
 	host    string
 	account crypto.PublicKey
 	at      time.Time
 }
 
-// issuer signs for who shows it a proof at one of the gateways.
+// issuer is a fake acme.Issuer that can validate the challenge at one of the gateways.
 type issuer struct {
 	key *ecdsa.PrivateKey
-	// orderDuration is how long an order takes, looks at which gateway the issuer looks for a proof, nil for none.
+	// validatesAt returns the gateway at which the issuer validates the challenge. Nil skips the validation.
 	orderDuration time.Duration
 	validatesAt   func() *acme.Manager
 
 	mu     sync.Mutex
 	orders []order
 	fault  error
-	// New certificates have been valid for age, and stay so for lasts.
+	// A new certificate has been valid for age, and stays valid for lifetime.
 	age, lifetime time.Duration
-	// window answers the requests for one, which are in polls. Nil means that the issuer has no windows.
+	// window handles requests for a renewal window, whose times are recorded in polls. Nil means that the issuer has no windows.
 	window func(*x509.Certificate) (acme.Window, error)
 	polls  []time.Time
 }
@@ -137,7 +137,7 @@ func (i *issuer) sign(host string, serial *big.Int) (none tls.Certificate, err e
 	return tls.Certificate{Certificate: [][]byte{raw}, PrivateKey: i.key}, err
 }
 
-// failWith has later orders fail, or succeed again.
+// failWith makes later orders fail with err, or succeed if err is nil.
 func (i *issuer) failWith(err error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -150,7 +150,7 @@ func (i *issuer) receivedOrders() []order {
 	return slices.Clone(i.orders)
 }
 
-// handshake has a client shake hands with a gateway, and returns what it was shown.
+// handshake connects to a gateway and returns the certificate that it presents.
 func handshake(k *acme.Manager, c *tls.Config) (*x509.Certificate, error) {
 	here, there := net.Pipe()
 	defer here.Close()
@@ -170,14 +170,14 @@ func handshakeFor(k *acme.Manager, host string) (*x509.Certificate, error) {
 	return handshake(k, &tls.Config{ServerName: host})
 }
 
-// gatewayGroup has gateways behind one name.
+// gatewayGroup is a set of gateways that serve the same host.
 type gatewayGroup struct {
 	t      *testing.T
 	issuer *issuer
 
 	mu    sync.Mutex
 	alive map[string]*acme.Manager
-	// unreachable are those that live and do not answer.
+	// unreachable marks the gateways that are alive but do not respond.
 	unreachable map[string]bool
 }
 
@@ -193,7 +193,7 @@ func newGatewayGroup(t *testing.T) *gatewayGroup {
 	return s
 }
 
-// start starts a gateway, whose folder is there from its last run or is not.
+// start starts a gateway in dir, which may hold the files of an earlier run.
 func (s *gatewayGroup) start(name, dir string, change func(*acme.Params)) *acme.Manager {
 	s.t.Helper()
 	p := acme.Params{

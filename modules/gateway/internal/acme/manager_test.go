@@ -14,7 +14,7 @@ import (
 	"holon/modules/gateway/internal/acme"
 )
 
-// TestFirstClient waits for the order that is under way; who asks for another host is told at once, and nobody orders for it.
+// The first client waits for the running order. A client of an unknown host fails at once, and causes no order.
 func TestFirstClient(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -62,8 +62,7 @@ func TestNoCertificateInTime(t *testing.T) {
 	})
 }
 
-// TestRenewal comes at half of a short lifetime. Until it succeeds, the old certificate is shown, and the issuer is asked less
-// and less.
+// A short-lived certificate is renewed at half of its lifetime. Until that succeeds, the old one is served, and the retries slow down.
 func TestRenewal(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -100,8 +99,8 @@ func TestRenewal(t *testing.T) {
 	})
 }
 
-// TestRestart goes on with what is in the folder, which only its owner reads. What is broken there is ordered again, as is what another
-// issuer gave.
+// A restart reuses the saved files, which only their owner can read. Damaged certificates, and those of another issuer, are ordered
+// again.
 func TestRestart(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

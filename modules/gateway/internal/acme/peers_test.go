@@ -12,14 +12,14 @@ import (
 	"holon/modules/gateway/internal/acme"
 )
 
-// TestSeveralGateways have one account and one certificate, which the first by name orders. The issuer may look at any of them.
+// Several gateways share one account and one certificate, which the first by name orders. The issuer may validate at any of them.
 func TestSeveralGateways(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newGatewayGroup(t)
 		s.issuer.orderDuration = 5 * time.Second
 		began := time.Now()
-		together := func(p *acme.Params) { // none serves before it knows of the others
+		together := func(p *acme.Params) { // no gateway serves before it has found the others
 			others := p.Peers
 			p.Peers = func() ([]string, bool) {
 				names, _ := others()
@@ -54,7 +54,7 @@ func TestSeveralGateways(t *testing.T) {
 	})
 }
 
-// TestNewLeaderReusesCertificate: a gateway that comes to be the first by name takes what there is, and waits for who is at it or does not answer.
+// A new gateway whose name sorts first reuses the existing certificate. It waits for a peer that is ordering or does not respond.
 func TestNewLeaderReusesCertificate(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -83,7 +83,7 @@ func TestNewLeaderReusesCertificate(t *testing.T) {
 	})
 }
 
-// TestExpiredCertificateReplacesNoValidOne replaces no valid one, although it was issued later.
+// An expired certificate does not replace a valid one, even if it was issued later.
 func TestExpiredCertificateReplacesNoValidOne(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -103,7 +103,7 @@ func TestExpiredCertificateReplacesNoValidOne(t *testing.T) {
 	})
 }
 
-// TestChallengeWithoutOrder: who looks for a proof that there is not, is sent away, also while others cannot be asked.
+// A challenge handshake fails if no order is running, also while the peers are unreachable.
 func TestChallengeWithoutOrder(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -118,7 +118,7 @@ func TestChallengeWithoutOrder(t *testing.T) {
 	})
 }
 
-// TestDifferentIssuersShareNothing: gateways with another issuer, or with none, have nothing to do with each other.
+// Gateways with different issuers, or without one, exchange no certificates.
 func TestDifferentIssuersShareNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"holon/modules/gateway/internal/acme"
 )
 
-// TestRenewalTime says between which minutes the second order comes.
+// TestRenewalTime checks in which range of minutes the second order happens.
 func TestRenewalTime(t *testing.T) {
 	t.Parallel()
 	const day = 24 * time.Hour
@@ -55,7 +55,7 @@ func TestRenewalTime(t *testing.T) {
 	}
 }
 
-// TestWindow asks for the certificate of the example in RFC 9773, whose serial number needs a leading zero.
+// TestWindow uses the example certificate of RFC 9773, whose serial number needs a leading zero.
 func TestWindow(t *testing.T) {
 	t.Parallel()
 	responses := make(chan string, 1)
@@ -88,7 +88,8 @@ func TestWindow(t *testing.T) {
 	}
 }
 
-// TestRevoked is replaced on all gateways, also by a certificate that ends earlier. One gateway asks, as often as the issuer says.
+// A revoked certificate is replaced on all gateways, even by one that expires earlier. Only one gateway polls the window, as often as
+// the issuer specifies.
 func TestRevoked(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

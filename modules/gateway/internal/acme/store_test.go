@@ -24,8 +24,7 @@ func servedCertificate(t *testing.T, k *acme.Manager) *x509.Certificate {
 	return c
 }
 
-// TestOneDataDir has one account and one certificate, whatever its nodes are called, also if they run at once and do not know of
-// each other.
+// Nodes that share a data dir share one account and one certificate, even if they run at once and are not in one cluster.
 func TestOneDataDir(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -73,8 +72,8 @@ func onlyFile(t *testing.T, pattern ...string) []byte {
 	return text
 }
 
-// TestEarlierRelease left an account and a certificate for each of three containers, of which "two" was the last. The newest
-// certificate stays in use, and the account of the node's own name if there is one. Another issuer gets neither.
+// An earlier release left an account and a certificate for each of three containers, of which "two" was the last. The newest
+// certificate stays in use, with the node's own account if it has one. Neither is used for another issuer.
 func TestEarlierRelease(t *testing.T) {
 	t.Parallel()
 	for name, accountOf := range map[string]string{"new": "one", "three": "three"} {
@@ -104,7 +103,7 @@ func TestEarlierRelease(t *testing.T) {
 	}
 }
 
-// TestLegacyStoreStaysCurrent: a node that has a folder from an earlier release keeps it current, whoever orders.
+// A node that has a store from an earlier release keeps it up to date, whichever gateway orders.
 func TestLegacyStoreStaysCurrent(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

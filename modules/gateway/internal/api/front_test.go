@@ -12,7 +12,7 @@ import (
 	"holon/modules/gateway/internal/api"
 )
 
-// TestFrontPageIsSelfContained holds that a browser shows the page with its style, and is sent to no other host by it.
+// A browser shows the page with its style, and loads nothing from other hosts.
 func TestFrontPageIsSelfContained(t *testing.T) {
 	t.Parallel()
 	front, err := api.NewFrontPageHandler(api.FrontPage{Title: "holon", Program: "holon", Version: `1.0.0 <script>`})

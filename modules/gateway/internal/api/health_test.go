@@ -89,7 +89,7 @@ func TestHealthFollowsModuleStatus(t *testing.T) {
 	}
 }
 
-// ready asks as a load balancer does that sees the public port alone.
+// ready checks readiness like a load balancer that can reach only the public port.
 func ready(t *testing.T, a *web.API) bool {
 	t.Helper()
 	w := httptest.NewRecorder()

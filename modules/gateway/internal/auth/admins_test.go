@@ -14,7 +14,7 @@ import (
 	"holon/transport/status"
 )
 
-// accounts answers as the user module does, to the account itself.
+// accounts is a fake user module that lets an account read only itself.
 type accounts struct {
 	respond func() (user.User, error)
 	calls   int
@@ -28,7 +28,7 @@ func (a *accounts) Get(ctx context.Context, r user.GetRequest) (user.User, error
 	return a.respond()
 }
 
-// TestDemotedAdminLosesRole loses the role within five seconds, with the token that has it.
+// A demoted or deleted admin loses the role within five seconds, although the token still has it.
 func TestDemotedAdminLosesRole(t *testing.T) {
 	t.Parallel()
 	is := func() (user.User, error) { return user.User{Roles: []string{contract.RoleAdmin}}, nil }

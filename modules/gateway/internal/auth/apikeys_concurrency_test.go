@@ -36,7 +36,7 @@ func TestConcurrentUsesShareOneCheck(t *testing.T) {
 	})
 }
 
-// There are no more questions at once than allowed, and who finds no room waits as long as the own request lasts.
+// The number of concurrent checks is limited, and a request waits for a slot until its own deadline.
 func TestConcurrentChecksAreBounded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -46,7 +46,7 @@ func TestConcurrentChecksAreBounded(t *testing.T) {
 		}
 		d := newKeyChecker(numbers...)
 		d.respondWith(time.Second, nil)
-		p := newAPIKeys(t, d, 8) // 6 of them for keys that are new
+		p := newAPIKeys(t, d, 8) // 6 of the slots are open to new keys
 		ctx, cancel := context.WithTimeout(t.Context(), 10500*time.Millisecond)
 		defer cancel()
 		var served, turnedAway atomic.Int32
@@ -74,8 +74,7 @@ func TestConcurrentChecksAreBounded(t *testing.T) {
 	})
 }
 
-// Who made up keys by the thousand takes nothing away from those who have one: neither memory, nor their places among
-// the remembered, nor time.
+// A flood of invented keys uses bounded memory, and neither evicts nor delays valid keys.
 func TestFloodOfMadeUpKeys(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -91,7 +90,7 @@ func TestFloodOfMadeUpKeys(t *testing.T) {
 		defer cancel()
 		var all sync.WaitGroup
 		made := 1000
-		for range 1000 { // 10 s, 1,000 keys a second, of which 300 find an answer
+		for range 1000 { // 1,000 keys per second for 10 s, of which 300 per second are checked
 			for range 10 {
 				made++
 				n := made
@@ -138,7 +137,7 @@ func TestRefusedKeysAreBounded(t *testing.T) {
 	})
 }
 
-// Good keys are bounded, too, and those in use stay.
+// The cache of valid keys is bounded too, and keeps the keys that are in use.
 func TestGoodKeysAreBounded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -157,7 +156,7 @@ func TestGoodKeysAreBounded(t *testing.T) {
 	})
 }
 
-// A key that is renewed takes no place but its own.
+// Renewing a key does not evict another one.
 func TestRenewalEvictsNoOtherKey(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -174,7 +173,7 @@ func TestRenewalEvictsNoOtherKey(t *testing.T) {
 	})
 }
 
-// A key that finds nobody free to ask for it is asked for by a later use.
+// A renewal that finds no free slot succeeds later.
 func TestRenewalWithoutFreeSlot(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -193,7 +192,7 @@ func TestRenewalWithoutFreeSlot(t *testing.T) {
 	})
 }
 
-// Who stands in line for a key may go; others who wait for the same key are asked for nonetheless.
+// If the request that started a check ends, other requests for the same key still get a result.
 func TestCheckSurvivesFirstCaller(t *testing.T) {
 	t.Parallel()
 	for what, patience := range map[string]time.Duration{"in line": 500 * time.Millisecond, "in the middle of the question": 2500 * time.Millisecond} {
@@ -202,7 +201,7 @@ func TestCheckSurvivesFirstCaller(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				d := newKeyChecker(1, 2)
 				d.respondWith(2*time.Second, nil)
-				p := newAPIKeys(t, d, 2) // one of them for keys that are new
+				p := newAPIKeys(t, d, 2) // one of the slots is open to new keys
 				go func() { _, _ = authenticateKey(t.Context(), p, 1) }()
 				synctest.Wait()
 				ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -244,7 +243,7 @@ func TestStopCancelsChecks(t *testing.T) {
 	})
 }
 
-// Many keys, many users, a small memory and revocations: nobody is taken for another.
+// With many keys, a small cache and revocations, no key gets the principal of another.
 func TestAPIKeysConcurrentUse(t *testing.T) {
 	t.Parallel()
 	d := newKeyChecker()

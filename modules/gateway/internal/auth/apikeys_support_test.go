@@ -17,21 +17,21 @@ import (
 	"holon/transport/status"
 )
 
-// apiKey is the text of a key, always the same for a number.
+// apiKey returns the same API key for each number.
 func apiKey(n int) string {
 	return fmt.Sprintf("holon_%016d_%040d", n, n)
 }
 
-// keyID is the id in it.
+// keyID returns the ID of apiKey(n).
 func keyID(n int) string { return fmt.Sprintf("%016d", n) }
 
-// fakeKeyChecker is a user module with keys: it tells, after a while, what was so when the question came.
+// fakeKeyChecker is a fake user module. After a delay, it replies with the state that a key had when the call arrived.
 type fakeKeyChecker struct {
 	mu      sync.Mutex
 	good    map[string]user.CheckAPIKeyReply // by digest
 	delay   time.Duration
 	failing error
-	// calls counts all questions, of counts them by key; most is how many were under way at once, of all and of one key.
+	// The counters are for all calls and by key. peak and peakPerKey are the highest numbers of concurrent calls.
 	calls, running, peak, peakPerKey int
 	callsByKey, runningByKey         map[string]int
 }
@@ -49,7 +49,7 @@ func tokenDigest(text string) string {
 	return string(sum[:])
 }
 
-// issue makes a key good, until it expires.
+// issue makes a key valid until it expires.
 func (d *fakeKeyChecker) issue(n int, expires time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -62,7 +62,7 @@ func (d *fakeKeyChecker) revoke(n int) {
 	delete(d.good, tokenDigest(apiKey(n)))
 }
 
-// respondWith sets how long an answer takes, and how all of them fail, nil for not.
+// respondWith sets the delay of all calls, and their error, which may be nil.
 func (d *fakeKeyChecker) respondWith(takes time.Duration, failing error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -75,14 +75,14 @@ func (d *fakeKeyChecker) callCount() int {
 	return d.calls
 }
 
-// callsFor is how many of them were about a key.
+// callsFor returns the number of calls for one key.
 func (d *fakeKeyChecker) callsFor(n int) int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.callsByKey[keyID(n)]
 }
 
-// peakCalls is how many were under way at once, at most, of all and of any one key.
+// peakCalls returns the highest number of concurrent calls, in total and for a single key.
 func (d *fakeKeyChecker) peakCalls() (all, ofOne int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -121,13 +121,13 @@ func (d *fakeKeyChecker) CheckAPIKey(ctx context.Context, r user.CheckAPIKeyRequ
 	return k, nil
 }
 
-// newAPIKeys returns programs that ask so many questions at once and run until the test ends.
+// newAPIKeys returns an APIKeys with the given limit of concurrent checks, which runs until the test ends.
 func newAPIKeys(t testing.TB, users auth.APIKeyChecker, questions int) *auth.APIKeys {
 	t.Helper()
 	return startForTest(t, auth.NewAPIKeys(auth.APIKeysParams{Users: users, CacheSize: 100, MaxChecks: questions, Log: discard, Now: time.Now}))
 }
 
-// authenticateKey asks for a program and how long that took.
+// authenticateKey authenticates apiKey(n), and returns how long that took.
 func authenticateKey(ctx context.Context, p *auth.APIKeys, n int) (time.Duration, error) {
 	began := time.Now()
 	who, err := p.Authenticate(ctx, apiKey(n))

@@ -48,7 +48,7 @@ func TestAPIKeyPrincipal(t *testing.T) {
 	})
 }
 
-// A key in use waits once, for its first answer. From then on answers are renewed behind its back, one at a time.
+// A key in use waits only for its first check. After that it is renewed in the background, one call at a time.
 func TestBusyKeyNeverWaits(t *testing.T) {
 	t.Parallel()
 	for _, takes := range []time.Duration{0, time.Millisecond, 800 * time.Millisecond, 2400 * time.Millisecond} {
@@ -75,7 +75,7 @@ func TestBusyKeyNeverWaits(t *testing.T) {
 	}
 }
 
-// However a revocation meets the questions under way, five seconds later the key is good nowhere.
+// A revoked key is rejected within five seconds, however the revocation overlaps with running checks.
 func TestRevocationHoldsWithinFiveSeconds(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -108,7 +108,7 @@ func TestRevocationHoldsWithinFiveSeconds(t *testing.T) {
 	}
 }
 
-// Of an answer the age counts from when it was asked for, not from when it came.
+// The age of a reply counts from the start of the call, and not from its end.
 func TestReplyAgeCountsFromRequest(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -225,14 +225,14 @@ func TestExpiryIsExact(t *testing.T) {
 	})
 }
 
-// keyCheckerFunc answers as it is told.
+// keyCheckerFunc adapts a function to auth.APIKeyChecker.
 type keyCheckerFunc func(ctx context.Context, r user.CheckAPIKeyRequest) (user.CheckAPIKeyReply, error)
 
 func (o keyCheckerFunc) CheckAPIKey(ctx context.Context, r user.CheckAPIKeyRequest) (user.CheckAPIKeyReply, error) {
 	return o(ctx, r)
 }
 
-// An answer that cannot be right is none.
+// An inconsistent or late reply counts as a failed check.
 func TestInvalidRepliesAreRejected(t *testing.T) {
 	t.Parallel()
 	for what, o := range map[string]keyCheckerFunc{
@@ -252,7 +252,7 @@ func TestInvalidRepliesAreRejected(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				p := newAPIKeys(t, o, 2)
-				for range 5 { // more than there are goroutines to lose
+				for range 5 { // more than there are slots, in case a slot leaks
 					who, err := p.Authenticate(t.Context(), apiKey(1))
 					modulestest.Refused(t, err, status.Unavailable, "api_keys_unchecked")
 					require.Equal(t, contract.Principal{}, who)

@@ -11,7 +11,7 @@ import (
 	"holon/transport/status"
 )
 
-// badTokens are the malformed ones and those that are well made and say something wrong.
+// badTokens returns malformed tokens, and well-formed tokens with invalid claims.
 func badTokens() map[string]string {
 	bad := malformed()
 	for what, token := range map[string]tokenBuilder{

@@ -11,8 +11,7 @@ import (
 	"holon/modules/user"
 )
 
-// BenchmarkAuthenticate measures what every request pays whose token or key has been seen before, and what the first
-// one pays.
+// BenchmarkAuthenticate measures the cost of cached tokens and API keys, and of the first use of a token.
 func BenchmarkAuthenticate(b *testing.B) {
 	now := time.Now()
 	is := startForTest(b, newIssuers(b, returnBody(published(allKeys()...)), b.TempDir(), time.Now, acme()))

@@ -16,7 +16,7 @@ import (
 	"holon/transport/status"
 )
 
-// tokenOf is a good token of somebody.
+// tokenOf returns a valid token for a subject.
 func tokenOf(subject string) string { return validToken().claim("sub", subject).signed() }
 
 func TestCacheIsBoundedAndKeepsWhatIsUsed(t *testing.T) {
@@ -86,7 +86,7 @@ func TestCacheFollowsTheKeys(t *testing.T) {
 	})
 }
 
-// A small cache, many tokens and a key that comes and goes: whatever the order, nobody is taken for another.
+// With a small cache, many tokens and a key that comes and goes, no token gets the principal of another.
 func TestCacheConcurrentUse(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -122,7 +122,7 @@ func TestCacheConcurrentUse(t *testing.T) {
 	require.LessOrEqual(t, g.CacheLen(), 10)
 }
 
-// What is known of a token does not depend on whether the user module is there.
+// Without keys, every token gets Unavailable, whether it is valid or not.
 func TestNoKeysIsUnavailable(t *testing.T) {
 	t.Parallel()
 	ring, _ := newKeyring(t, newKeySource(returnUnavailable), time.Now)

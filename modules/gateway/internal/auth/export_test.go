@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// NewUserTokenAuthenticator returns a gatekeeper for holon's own tokens alone.
+// NewUserTokenAuthenticator returns an Authenticator for the user module's tokens only.
 func NewUserTokenAuthenticator(keys *Keyring, remembered int, now func() time.Time) *Authenticator {
 	return New(Params{Keys: keys, CacheSize: remembered, Now: now})
 }
 
-// IsCached reports whether a token would be looked up and not checked.
+// IsCached reports whether a token is in the cache.
 func (a *Authenticator) IsCached(token string) bool {
 	c, d := a.cache, tokenDigest(token)
 	c.mu.RLock()
@@ -22,7 +22,7 @@ func (a *Authenticator) IsCached(token string) bool {
 	return young || old
 }
 
-// SkipsVerification reports whether a token would not be checked again: it is remembered and its key is what it was.
+// SkipsVerification reports whether a token is cached and its key is unchanged.
 func (a *Authenticator) SkipsVerification(token string) bool {
 	e, ok := a.cache.get(tokenDigest(token))
 	return ok && e.keys.hasKey(e.keyID, e.key, a.now())
@@ -37,12 +37,12 @@ func (c *cache[V]) len() int {
 	return len(c.current) + len(c.previous)
 }
 
-// Sizes is how many good and refused keys are remembered, and how many questions are pending.
+// Sizes returns the numbers of cached valid and rejected keys, and of running checks.
 func (a *APIKeys) Sizes() (good, refused, pending int) {
 	return a.validKeys.len(), a.rejectedKeys.len(), a.running.Count()
 }
 
-// ParseJWKS is parseJWKS with what matters of its answer.
+// ParseJWKS calls parseJWKS, and returns the public keys by ID.
 func ParseJWKS(raw []byte, algorithms []string) (keys map[string]crypto.PublicKey, skipped int, err error) {
 	s, err := parseJWKS(raw, algorithms)
 	keys = make(map[string]crypto.PublicKey)
@@ -52,11 +52,10 @@ func ParseJWKS(raw []byte, algorithms []string) (keys map[string]crypto.PublicKe
 	return keys, s.skipped, err
 }
 
-// ClearCache empties the gatekeeper's cache.
+// ClearCache empties the token cache.
 func (a *Authenticator) ClearCache() { a.cache = newCache[verifiedToken](a.cache.size) }
 
-// Key returns the public key of an id. Without any keys it asks, and answers Unavailable when nobody can tell;
-// an id that is unknown even after asking is Unauthenticated.
+// Key returns the public key with this ID, as keyCache.keyByID does.
 func (k *Keyring) Key(ctx context.Context, id string) (ed25519.PublicKey, error) {
 	found, err := k.keys.keyByID(ctx, id)
 	if err != nil {
@@ -65,7 +64,7 @@ func (k *Keyring) Key(ctx context.Context, id string) (ed25519.PublicKey, error)
 	return found.public.(ed25519.PublicKey), nil
 }
 
-// HasKey reports whether the key is good now, without asking.
+// HasKey reports whether the keyring has a key. It never fetches.
 func (k *Keyring) HasKey(id string) bool {
 	_, ok := k.keys.currentKeys()[id]
 	return ok

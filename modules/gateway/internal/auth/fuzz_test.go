@@ -14,8 +14,8 @@ import (
 	"holon/transport/contract"
 )
 
-// FuzzAuthenticate takes any text for a token: it must not panic, and only what the key has signed may pass. Then it
-// signs the text's two halves as header and claims: who passes must be exactly who the claims say.
+// FuzzAuthenticate passes any text as a token. That must not panic, and only tokens signed with the key may pass. It then signs the
+// two halves of the text as header and claims: an accepted token's principal must match its claims.
 func FuzzAuthenticate(f *testing.F) {
 	ring := auth.NewKeyring(newKeySource(returnKeys(userKey)), f.TempDir()+"/keys.json", keyRefreshInterval, discard, (&clock{}).now)
 	require.NoError(f, ring.Start(f.Context()))
@@ -54,8 +54,8 @@ func FuzzAuthenticate(f *testing.F) {
 	})
 }
 
-// FuzzOutside takes any text's two halves as header and claims and signs them with an outside issuer's key: who passes
-// must be exactly who the claims say, behind the issuer's name, with no role that was not to be taken over.
+// FuzzOutside signs the two halves of any text as header and claims, with an external issuer's key. An accepted token's principal must
+// match its claims, have the issuer's name as a prefix, and have only listed roles.
 func FuzzOutside(f *testing.F) {
 	is := startForTest(f, newIssuers(f, returnBody(published(edKey)), f.TempDir(), (&clock{}).now, acme()))
 	g := authenticatorFor(f, is, (&clock{}).now)

@@ -10,7 +10,7 @@ import (
 	"holon/transport/contract"
 )
 
-// newAuthenticator returns one that knows key, on a clock that stands at start.
+// newAuthenticator returns an Authenticator that has userKey, with a clock set to start.
 func newAuthenticator(t *testing.T) (*auth.Authenticator, *clock) {
 	t.Helper()
 	c := &clock{}

@@ -52,7 +52,7 @@ func TestRestartDuringAnOutage(t *testing.T) {
 	})
 }
 
-// A restart makes keys no younger, however often there is one.
+// Restarts do not reset the age of saved keys.
 func TestRestartsDoNotResetKeyAge(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -68,7 +68,7 @@ func TestRestartsDoNotResetKeyAge(t *testing.T) {
 	})
 }
 
-// What is kept is taken only if it is this issuer's, whole, and of a time that can be told.
+// Saved keys are used only if they belong to this issuer, are complete and have a plausible fetch time.
 func TestInvalidSavedKeysAreIgnored(t *testing.T) {
 	t.Parallel()
 	rewrite := func(change func(object)) func(t *testing.T, path string) {

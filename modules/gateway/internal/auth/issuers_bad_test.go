@@ -29,18 +29,18 @@ func hs256(f tokenBuilder, secret []byte) string {
 	return token + "." + encode(string(mac.Sum(nil)))
 }
 
-// tokenWithExtraClaims signs a good token's claims with more of them in front, by hand.
+// tokenWithExtraClaims signs valid claims with additional raw JSON members in front.
 func tokenWithExtraClaims(more string) string {
 	return edKey.sign(text(acmeToken(edKey, start).header), "{"+more+","+text(acmeToken(edKey, start).claims)[1:])
 }
 
-// tokenWithRawTime signs a good token with a time written as it stands.
+// tokenWithRawTime signs a valid token in which one timestamp is the given raw JSON.
 func tokenWithRawTime(claim, value string) string {
 	f := acmeToken(edKey, start).claim(claim, nil)
 	return edKey.sign(text(f.header), `{"`+claim+`":`+value+","+text(f.claims)[1:])
 }
 
-// algorithmConfusionTokens are tokens that hope for a key to be used in another way than it is for.
+// algorithmConfusionTokens returns tokens that use a key with an algorithm that it is not meant for.
 func algorithmConfusionTokens() map[string]string {
 	ed, rs, ec := acmeToken(edKey, start), acmeToken(rsaKey(), start), acmeToken(ecKey(), start)
 	der := must(x509.MarshalPKIXPublicKey(rsaKey().private.Public()))
@@ -94,7 +94,7 @@ func ecInDER(f tokenBuilder) string {
 	return signed + "." + encode(string(must(ecdsa.SignASN1(rand.Reader, ecKey().private.(*ecdsa.PrivateKey), sum[:]))))
 }
 
-// tokensWithBadClaims are tokens of acme's own key that say something they must not.
+// tokensWithBadClaims returns tokens that are signed with acme's key but have invalid claims.
 func tokensWithBadClaims() map[string]string {
 	ok := acmeToken(edKey, start)
 	bad := map[string]string{}
@@ -261,7 +261,7 @@ func TestBadTokensOfAnOutsideIssuer(t *testing.T) {
 	t.Logf("%d bad tokens", len(distinct)-1)
 }
 
-// What an issuer's list leaves out is refused, although the key is there and would fit.
+// An algorithm that the issuer's settings omit is rejected, even if a suitable key exists.
 func TestAlgorithmsAreTheIssuersOwn(t *testing.T) {
 	t.Parallel()
 	beta := acme()
@@ -281,7 +281,7 @@ func TestAlgorithmsAreTheIssuersOwn(t *testing.T) {
 	}
 }
 
-// A key that says its algorithm is for no other, although its kind would fit.
+// A key that names its algorithm is not used with another one, even if its kind would allow that.
 func TestAlgorithmOfAKey(t *testing.T) {
 	t.Parallel()
 	only := set(rsaKey().jwk(), "alg", "PS256")

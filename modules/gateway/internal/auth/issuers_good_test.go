@@ -91,7 +91,7 @@ func TestClaimsAreNamedByTheOperator(t *testing.T) {
 	require.Equal(t, contract.Principal{Subject: "acme|ada", Roles: []string{"clerk"}, Scopes: []string{"a"}}, p)
 }
 
-// A claim may be inside others, as Keycloak's are. Its own name goes first, and what is on the way need not be an object.
+// Claims may be nested, as in Keycloak. An exact name takes precedence over a path, and a path through a non-object finds nothing.
 func TestClaimsInsideOthers(t *testing.T) {
 	t.Parallel()
 	i := acme()
@@ -115,7 +115,7 @@ func TestClaimsInsideOthers(t *testing.T) {
 	}
 }
 
-// Who takes over no roles does not even look at what the claim says.
+// If the issuer's settings list no roles, the roles claim is not read at all.
 func TestNoRolesUnlessListed(t *testing.T) {
 	t.Parallel()
 	i := acme()
@@ -128,7 +128,7 @@ func TestNoRolesUnlessListed(t *testing.T) {
 	}
 }
 
-// Two issuers with keys of the same id, and holon's own with it: each token is of one of them.
+// Two external issuers and the user module use the same key ID, and each token is verified with its own issuer's key.
 func TestIssuersSideBySide(t *testing.T) {
 	t.Parallel()
 	beta := acme()
@@ -161,7 +161,7 @@ func TestIssuersSideBySide(t *testing.T) {
 	}
 }
 
-// TestAudienceOfAnotherClaim takes access tokens that have no aud, as some issuers write them, and holds on to the audience all the same.
+// Some issuers write access tokens without aud. The audience is then checked in another claim.
 func TestAudienceOfAnotherClaim(t *testing.T) {
 	t.Parallel()
 	i := acme()
@@ -177,7 +177,7 @@ func TestAudienceOfAnotherClaim(t *testing.T) {
 	}
 }
 
-// TestClockThatIsWrong is told with by how much.
+// The error for a token from the future states how far the clocks differ.
 func TestClockThatIsWrong(t *testing.T) {
 	t.Parallel()
 	g := newExternalAuthenticator(t, newIDP(returnBody(published(edKey))), (&clock{}).now)
@@ -187,7 +187,7 @@ func TestClockThatIsWrong(t *testing.T) {
 	}
 }
 
-// TestRolesOfAClientWithADot finds them where Keycloak puts them.
+// Roles are found under a Keycloak client whose name contains a dot.
 func TestRolesOfAClientWithADot(t *testing.T) {
 	t.Parallel()
 	i := acme()

@@ -25,8 +25,8 @@ func authenticate(t testing.TB, g *auth.Authenticator, s signer) error {
 	return err
 }
 
-// The issuer rotates its keys again and again while tokens come: it publishes the next one, signs with it at once, and
-// takes the former one back when its last tokens have expired. Nobody with a good token is turned away.
+// The issuer rotates its keys repeatedly under load. It publishes the next key, signs with it at once, and withdraws the old one when
+// its last tokens have expired. No valid token is rejected.
 func TestRotationUnderLoad(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -118,7 +118,7 @@ func TestUnknownKeysOfAnOutsideIssuer(t *testing.T) {
 	})
 }
 
-// While the server hangs or is down, invented ids have it asked no more often either.
+// Invented key IDs cause no extra fetches while the issuer hangs or is down.
 func TestUnknownKeysWhileTheIssuerIsDown(t *testing.T) {
 	t.Parallel()
 	for what, f := range map[string]auth.FetchFunc{"down": down, "hanging": delayedFetch(time.Hour, down)} {
@@ -173,7 +173,7 @@ func TestOutageOfAnOutsideIssuer(t *testing.T) {
 	})
 }
 
-// A token that was checked is good no longer than the keys are.
+// A cached token expires together with the issuer's keys.
 func TestCachedTokensExpireWithKeys(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -199,7 +199,7 @@ func (f tokenBuilder) lastingFrom(now time.Time, d time.Duration) tokenBuilder {
 	return f.claim("iat", now.Unix()).claim("exp", now.Add(d).Unix())
 }
 
-// As long as the issuer publishes a key, tokens by it are checked once.
+// A token is verified only once, as long as the issuer publishes its key.
 func TestRefreshForgetsNoTokens(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -217,7 +217,7 @@ func TestRefreshForgetsNoTokens(t *testing.T) {
 	})
 }
 
-// A key that is exchanged under its id takes the tokens with it that the former one has signed.
+// If a key is replaced under the same ID, the tokens of the old key are rejected.
 func TestKeyExchangedUnderItsID(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -271,7 +271,7 @@ func TestFetchThatPanics(t *testing.T) {
 	})
 }
 
-// At start nobody hammers an issuer that is not there, however many tokens come, and soon after it is there they pass.
+// Tokens do not cause a flood of fetches while the issuer is down at the start. They pass soon after it is up.
 func TestIssuerThatIsNotThereYet(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -292,7 +292,7 @@ func TestIssuerThatIsNotThereYet(t *testing.T) {
 	})
 }
 
-// The first token waits for the first answer.
+// The first token waits for the first fetch.
 func TestFirstTokenWaits(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -357,7 +357,7 @@ func TestStopEndsAFetch(t *testing.T) {
 	})
 }
 
-// TestIssuerThatNamesNoKeys has a key of each kind, and new ones after a restart, as small issuers do.
+// A small issuer has one key of each kind, without IDs, and new keys after each restart.
 func TestIssuerThatNamesNoKeys(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -378,7 +378,7 @@ func TestIssuerThatNamesNoKeys(t *testing.T) {
 		require.NoError(t, try(ecKey()))
 		next := edSigner("next")
 		server.respondWith(unnamed(next, ecKey()))
-		advanceTime(30 * time.Second) // nobody may ask more often
+		advanceTime(30 * time.Second) // the minimum interval between such fetches
 		require.NoError(t, try(next), "it is asked at once")
 		require.NoError(t, try(ecKey()))
 		asked := server.fetched.Load()

@@ -28,7 +28,7 @@ const (
 	acmeAud = "https://holon.example"
 )
 
-// acme is an issuer that may do all that any may.
+// acme returns the settings of an issuer that may use all algorithms.
 func acme() auth.Issuer {
 	i := auth.Issuer{Name: "acme", Issuer: acmeIss, Audience: acmeAud, JWKS: "https://id.acme.example/jwks.json", Roles: []string{"admin", "clerk"}}
 	i.Defaults()
@@ -106,7 +106,7 @@ func published(signers ...signer) []byte {
 	return jwks(keys...)
 }
 
-// acmeToken is a good token of acme's, of ada's, from now on for an hour.
+// acmeToken returns a token of the issuer acme for ada, which is valid for an hour from now.
 func acmeToken(s signer, now time.Time) tokenBuilder {
 	return tokenBuilder{
 		header: object{"alg": s.alg, "typ": "JWT", "kid": s.id},
@@ -116,7 +116,7 @@ func acmeToken(s signer, now time.Time) tokenBuilder {
 
 func (f tokenBuilder) by(s signer) string { return s.sign(text(f.header), text(f.claims)) }
 
-// idp is an outside issuer's server; it counts how often it was asked.
+// idp is the fake server of an external issuer. It counts its requests.
 type idp struct {
 	fetched atomic.Int32
 	does    atomic.Pointer[auth.FetchFunc]
@@ -126,12 +126,12 @@ var errDown = errors.New("dial tcp: connection refused")
 
 func down(context.Context, string) ([]byte, error) { return nil, errDown }
 
-// returnBody answers at once.
+// returnBody responds at once with raw.
 func returnBody(raw []byte) auth.FetchFunc {
 	return func(context.Context, string) ([]byte, error) { return raw, nil }
 }
 
-// delayedFetch answers after a while.
+// delayedFetch calls f after a delay.
 func delayedFetch(after time.Duration, f auth.FetchFunc) auth.FetchFunc {
 	return func(ctx context.Context, url string) ([]byte, error) {
 		select {
@@ -167,7 +167,7 @@ func newIssuers(t testing.TB, f auth.FetchFunc, dir string, now func() time.Time
 	return is
 }
 
-// startForTest starts issuers or programs until the test ends.
+// startForTest starts a component, and stops it when the test ends.
 func startForTest[R interface {
 	Start(context.Context) error
 	Stop()
@@ -178,7 +178,7 @@ func startForTest[R interface {
 	return r
 }
 
-// newExternalAuthenticator is a gatekeeper that knows acme beside holon, and remembers few tokens. Holon's own ring is not started.
+// newExternalAuthenticator returns an Authenticator with a small cache for the issuer acme. Its Keyring is not started.
 func newExternalAuthenticator(t testing.TB, i *idp, now func() time.Time, list ...auth.Issuer) *auth.Authenticator {
 	t.Helper()
 	if list == nil {

@@ -95,7 +95,7 @@ func uselessKeys() map[string]string {
 	return texts
 }
 
-// setPaddingBit sets a bit that says nothing, in the last character of 32 bytes.
+// setPaddingBit sets an unused bit in the last base64 character of 32 bytes.
 func setPaddingBit(s string) string { return s[:len(s)-1] + string(s[len(s)-1]+1) }
 
 func hexToBase64(s string) string {
@@ -133,7 +133,7 @@ func TestUselessKeysAreSkipped(t *testing.T) {
 	}
 }
 
-// Ed25519 keys are points, and every second text of 32 bytes is one: the check must not take those away.
+// The check for weak keys must not reject generated Ed25519 keys.
 func TestValidPointsAreAccepted(t *testing.T) {
 	t.Parallel()
 	for i := range 200 {
@@ -180,8 +180,7 @@ func TestRefusedSets(t *testing.T) {
 	}
 }
 
-// FuzzJWKS takes any text for a key set: it must not panic, and every key that is taken must be a sound one that Go's own
-// library can write and read again.
+// FuzzJWKS passes any text as a key set. That must not panic, and crypto/x509 must be able to encode and decode every accepted key.
 func FuzzJWKS(f *testing.F) {
 	f.Add(published(allKeys()...))
 	for _, one := range uselessKeys() {
@@ -208,7 +207,7 @@ func FuzzJWKS(f *testing.F) {
 			require.NoError(t, err)
 			require.Equal(t, public, again)
 		}
-		// What is kept on disk must come back as it was.
+		// The set must survive saving and loading.
 		var saved struct{ Set json.RawMessage }
 		require.NoError(t, json.Unmarshal(must(json.Marshal(object{"set": json.RawMessage(raw)})), &saved))
 		again, _, err := auth.ParseJWKS(saved.Set, auth.Algorithms())

@@ -50,7 +50,7 @@ func TestKeysAreKeptBetweenStarts(t *testing.T) {
 	})
 }
 
-// A file that cannot be read is as good as none: the ring says so, asks, and writes a good one.
+// An unreadable file counts as missing: the keyring logs it, fetches the keys and writes a new file.
 func TestDamagedKeyFile(t *testing.T) {
 	t.Parallel()
 	for what, content := range map[string]string{
@@ -105,7 +105,7 @@ func TestKeyFileIsWrittenOnlyOnChange(t *testing.T) {
 	})
 }
 
-// Keys that cannot be kept are used all the same, and kept as soon as that works.
+// Keys that cannot be saved are still used, and are saved as soon as that works.
 func TestKeyFileThatCannotBeWritten(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

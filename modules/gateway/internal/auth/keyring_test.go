@@ -22,7 +22,7 @@ func returnUnavailable(context.Context) (user.KeySet, error) {
 	return user.KeySet{}, errUserUnavailable
 }
 
-// blockUntilCanceled answers before its caller gives up.
+// blockUntilCanceled returns only when ctx ends.
 func blockUntilCanceled(ctx context.Context) (user.KeySet, error) {
 	<-ctx.Done()
 	return user.KeySet{}, ctx.Err()

@@ -31,13 +31,13 @@ func (c *clock) advance(d time.Duration) { c.passed.Add(int64(d)) }
 // advanceTime lets time pass in a synctest bubble, where that takes none.
 func advanceTime(d time.Duration) { <-time.After(d) }
 
-// fakeKeySource is a user module with its one method; it counts how often it was asked.
+// fakeKeySource is a fake user module that counts its calls.
 type fakeKeySource struct {
 	calls   atomic.Int32
 	respond atomic.Pointer[keysFunc]
 }
 
-// keysFunc is what a source does when it is asked.
+// keysFunc is the behaviour of a fakeKeySource.
 type keysFunc func(context.Context) (user.KeySet, error)
 
 func newKeySource(a keysFunc) *fakeKeySource {
@@ -46,7 +46,7 @@ func newKeySource(a keysFunc) *fakeKeySource {
 	return s
 }
 
-// respondWith changes the source's mind.
+// respondWith changes the behaviour of later calls.
 func (s *fakeKeySource) respondWith(a keysFunc) { s.respond.Store(&a) }
 
 func (s *fakeKeySource) Keys(ctx context.Context, _ user.KeysRequest) (user.KeySet, error) {
@@ -54,7 +54,7 @@ func (s *fakeKeySource) Keys(ctx context.Context, _ user.KeysRequest) (user.KeyS
 	return (*s.respond.Load())(ctx)
 }
 
-// returnKeys answers at once with these keys.
+// returnKeys responds at once with these keys.
 func returnKeys(pairs ...pair) keysFunc {
 	return func(context.Context) (user.KeySet, error) { return setOf(pairs...), nil }
 }
@@ -82,17 +82,17 @@ func setOf(pairs ...pair) user.KeySet {
 	return set
 }
 
-// keyRefreshInterval is how often the tests' rings ask by themselves.
+// keyRefreshInterval is the refresh interval of the tests' keyrings.
 const keyRefreshInterval = 15 * time.Second
 
-// newKeyring returns a ring that is not started, and the path of its file.
+// newKeyring returns a Keyring that is not started, and the path of its file.
 func newKeyring(t *testing.T, s auth.KeySource, now func() time.Time) (*auth.Keyring, string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "keys.json")
 	return auth.NewKeyring(s, path, keyRefreshInterval, slog.New(slog.DiscardHandler), now), path
 }
 
-// started runs a ring until the test ends.
+// started runs a Keyring until the test ends.
 func started(t *testing.T, k *auth.Keyring) *auth.Keyring {
 	t.Helper()
 	require.NoError(t, k.Start(t.Context()))

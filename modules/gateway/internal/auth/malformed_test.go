@@ -15,7 +15,7 @@ func hmacSigned() string {
 	return token + "." + base64.RawURLEncoding.EncodeToString(mac.Sum(nil))
 }
 
-// standardBase64Token is a token in the base64 of elsewhere, which tells itself apart only in two characters.
+// standardBase64Token returns a token in standard base64, which differs from base64url in two characters.
 func standardBase64Token() string {
 	token := validToken()
 	for !strings.ContainsAny(token.signed(), "-_") {
@@ -71,7 +71,7 @@ func malformed() map[string]string {
 	}
 }
 
-// flip changes one bit of what a segment says.
+// flip changes one bit of a segment's content.
 func flip(s string) string {
 	raw, err := base64.RawURLEncoding.DecodeString(s)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"holon/transport/status"
 )
 
-// TestWhyATokenIsRefused: the client learns the kind of fault, and the operator what was found, of whom, and what was wanted.
+// The client sees the kind of problem. The operator also sees the issuer, and the actual and the expected value.
 func TestWhyATokenIsRefused(t *testing.T) {
 	t.Parallel()
 	elsewhere := acme()

@@ -20,7 +20,7 @@ import (
 	"holon/transport/status"
 )
 
-// revocationList answers as the user module does, in pages of 500.
+// revocationList is a fake of the user module's list, with pages of 500 entries.
 type revocationList struct {
 	mu    sync.Mutex
 	all   []user.Revocation
@@ -66,7 +66,7 @@ func (l *revocationList) list(ctx context.Context, r user.ListRevocationsRequest
 	return page, nil
 }
 
-// revocationFixture is a gateway that can be restarted, and the user module that it asks.
+// revocationFixture is a gateway that can be restarted, together with its user module.
 type revocationFixture struct {
 	revocationList
 	t    *testing.T
@@ -204,7 +204,7 @@ func TestRevocationsAfterARestart(t *testing.T) {
 		g.add(user.Revocation{User: "ada", Session: "3"})
 		g.change(func() { g.before = func(context.Context) error { advanceTime(1500 * time.Millisecond); return nil } })
 		g.restart()
-		g.refuses(third) // it ended while the gateway was down, and the answer is slow
+		g.refuses(third) // revoked while the gateway was down, and the reply is slow
 
 		g.userGoesAway()
 		advanceTime(time.Minute)
@@ -231,7 +231,7 @@ func TestSavedRevocations(t *testing.T) {
 	})
 }
 
-// TestNewGatewayWaitsForRevocations has neither keys nor a list while user is away. When user is back it needs both.
+// A new gateway has neither keys nor a list while the user module is down. Once the module is back, it waits for both.
 func TestNewGatewayWaitsForRevocations(t *testing.T) {
 	withRevocations(t, func(t *testing.T, g *revocationFixture) {
 		token := g.token("ada", "1")
@@ -251,7 +251,7 @@ func TestNewGatewayWaitsForRevocations(t *testing.T) {
 	})
 }
 
-// TestUserWithoutRevocations is an earlier release or a fake. Tokens work without a delay, and end once it is upgraded.
+// The user module is an earlier release or a fake, and has no list. Tokens work without delay, and revocations apply after an upgrade.
 func TestUserWithoutRevocations(t *testing.T) {
 	withRevocations(t, func(t *testing.T, g *revocationFixture) {
 		g.change(func() { g.before = func(context.Context) error { return errUserUnavailable } })
@@ -285,7 +285,7 @@ func TestRevocationBehindAReplicaThatHangs(t *testing.T) {
 	})
 }
 
-// TestRevocationsAfterARestore follows the restored data: its new tokens are older in the list than what the gateway has seen.
+// After a restore, the gateway uses the restored list, although new tokens have a lower rev than entries it has seen.
 func TestRevocationsAfterARestore(t *testing.T) {
 	withRevocations(t, func(_ *testing.T, g *revocationFixture) {
 		bob := g.token("bob", "1")
@@ -437,7 +437,7 @@ func TestRevocationsAreBounded(t *testing.T) {
 			advanceTime(10 * time.Second)
 			require.LessOrEqual(t, saved(), g.most)
 		}
-		g.accepts(idle) // expired revocations made room
+		g.accepts(idle) // expired revocations were pruned
 
 		var ended []string
 		var recent string

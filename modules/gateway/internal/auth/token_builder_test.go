@@ -49,7 +49,7 @@ func set(o object, name string, value any) object {
 	return o
 }
 
-// userKey signs what the tests' rings know; stranger signs what they do not.
+// The tests' keyrings have userKey, but not unknownKey.
 var userKey, unknownKey = newPair("key-1"), newPair("stranger")
 
 // signed returns the token with the good key's signature.

@@ -15,7 +15,7 @@ import (
 	"holon/transport/status"
 )
 
-// idleKeyring is a ring on the bubble's time that holds key and has just asked, so that nothing is due for a while.
+// idleKeyring returns a Keyring that has just fetched its keys, so that no refresh is due for a long time.
 func idleKeyring(t *testing.T, s *fakeKeySource) *auth.Keyring {
 	t.Helper()
 	k := started(t, auth.NewKeyring(s, t.TempDir()+"/keys.json", 24*time.Hour, discard, time.Now))
@@ -61,8 +61,7 @@ func TestUnknownKeyMayBeNew(t *testing.T) {
 	})
 }
 
-// Of many who bring a new key at once only one may ask. The others must not be told that it is unknown while the
-// answer is on its way: their clients would throw good tokens away.
+// Many requests with a new key share one fetch. They must all wait for it, because their clients would discard a rejected token.
 func TestUnknownKeyIsWaitedForByAll(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

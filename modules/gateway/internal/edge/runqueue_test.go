@@ -14,7 +14,7 @@ func TestRunQueueProbe(t *testing.T) {
 	t.Parallel()
 	told := make(chan int)
 	p := newRunQueueProbe(func(runnable int, _ time.Time) { told <- runnable })
-	p.trigger() // nobody listens yet
+	p.trigger() // has no effect before Start
 	require.NoError(t, p.Start())
 	for range 3 {
 		p.trigger()

@@ -46,7 +46,7 @@ func newGuard(t *testing.T, crowd *limit.Params, rules ...guard.Rule) *fixture {
 	return b
 }
 
-// request admits a request and lets it go at once. It returns the refusal's name, "" for none.
+// request admits a request and ends it at once. It returns the reason of a rejection, or "".
 func (b *fixture) request(route *web.RouteInfo, principal contract.Principal, edit ...func(*http.Request)) (string, http.Header) {
 	b.t.Helper()
 	r := httptest.NewRequest(route.Method, "http://h"+route.Path, nil)
@@ -84,7 +84,7 @@ func TestKeysHaveScopes(t *testing.T) {
 	}
 }
 
-// TestKeyForARouteToAModule is good for that route, and for no other way to the module.
+// An API key for a route to a module is valid for that route, and for no other path to the module.
 func TestKeyForARouteToAModule(t *testing.T) {
 	t.Parallel()
 	b := newGuard(t, nil)
@@ -128,7 +128,7 @@ func TestRates(t *testing.T) {
 	require.Empty(t, h)
 }
 
-// TestGatewaysShare the limit of a client.
+// Gateways divide a client's rate limit among them.
 func TestGatewaysShare(t *testing.T) {
 	t.Parallel()
 	b := newGuard(t, nil, rule("default", 6))
@@ -158,7 +158,7 @@ func TestProxyRoutes(t *testing.T) {
 	require.Empty(t, enter(routes.Route{Name: "free"}))
 }
 
-// TestLoadShedding: what a target cannot bear is refused, the less important first; what asks nobody is not counted.
+// Requests beyond a target's capacity are rejected, the less important first. Routes that call no module are exempt.
 func TestLoadShedding(t *testing.T) {
 	t.Parallel()
 	crowd := limit.DefaultParams()
@@ -198,7 +198,7 @@ func TestLoadShedding(t *testing.T) {
 	require.Equal(t, "module:order", b.Crowds()[0].Target)
 }
 
-// TestClassesAreNotForTheClient holds that what a client says of its request lets it escape no limit.
+// A client cannot escape a limit by the headers that it sends.
 func TestClassesAreNotForTheClient(t *testing.T) {
 	t.Parallel()
 	b := newGuard(t, nil, rule("anonymous", 2, "anonymous"), rule("read", 2, "read"))

@@ -89,7 +89,7 @@ func TestDoneOnce(t *testing.T) {
 	require.Zero(t, s.InFlight)
 }
 
-// waiting is requests that wait, and the order in which they came to an end.
+// waiting starts queued requests, and records the order in which they are admitted or rejected.
 type waiting struct {
 	t       *testing.T
 	limit   *limit.Concurrency
@@ -99,7 +99,7 @@ type waiting struct {
 	refused []string
 }
 
-// enqueue has a request wait.
+// enqueue starts a request that has to wait.
 func (w *waiting) enqueue(ctx context.Context, name string, class limit.Class) {
 	w.running.Go(func() {
 		_, err := w.limit.Acquire(ctx, class)
@@ -152,7 +152,7 @@ func TestQueueOrder(t *testing.T) {
 	})
 }
 
-// Room for a less important class is not room for what waits of it as long as it is over its share.
+// A queued request is admitted only when the load is below the share of its class.
 func TestTheQueueKeepsShares(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -199,7 +199,7 @@ func TestWaitingEnds(t *testing.T) {
 	})
 }
 
-// Whatever happens at the same time, nothing is lost and the limit is kept.
+// Under concurrent use, the limit holds and no slot is lost.
 func TestConcurrencyTogether(t *testing.T) {
 	t.Parallel()
 	c := newLimit(t, func(p *limit.Params) { p.Min, p.Start, p.Max, p.Queue, p.Wait = 4, 4, 4, 2, 100*time.Microsecond })

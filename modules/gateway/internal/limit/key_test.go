@@ -25,7 +25,7 @@ func TestAddress(t *testing.T) {
 	require.Zero(t, limit.ClientNetwork(netip.Addr{}))
 }
 
-// Of one request each all are allowed if they are different.
+// With a limit of one request, each distinct key is allowed once.
 func TestKeysAreDifferent(t *testing.T) {
 	t.Parallel()
 	one := limit.Policy{Name: "one", Requests: 1, Per: time.Hour}

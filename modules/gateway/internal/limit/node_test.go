@@ -11,11 +11,11 @@ import (
 	"holon/modules/gateway/internal/limit"
 )
 
-// node is a limit for one core whose rounds a test begins. It runs in a bubble, where time passes only when all wait.
+// node is a limit.Node for one core whose rounds the test starts. It runs in a synctest bubble.
 type node struct {
 	*limit.Node
 	asked atomic.Int64
-	// in are the names of those who were admitted, out counts those who were refused.
+	// in has the names of the admitted requests, and out counts the rejected ones.
 	in  chan string
 	out atomic.Int64
 	// leaving is closed when the server stops.
@@ -37,7 +37,7 @@ func withNode(t *testing.T, test func(*testing.T, *node)) {
 	})
 }
 
-// enter has so many requests come, after those before.
+// enter queues count more requests.
 func (n *node) enter(name string, class limit.Class, count int) {
 	<-time.After(time.Millisecond)
 	for range count {
@@ -52,7 +52,7 @@ func (n *node) enter(name string, class limit.Class, count int) {
 	synctest.Wait()
 }
 
-// round begins one, and counts whom it admits. The first of them begins after a delay.
+// round starts a round and counts the admitted requests by name. The first of them starts after the delay.
 func (n *node) round(runnable int, delay time.Duration) map[string]int {
 	n.NextRound(runnable, time.Now().Add(-delay))
 	synctest.Wait()
@@ -63,7 +63,7 @@ func (n *node) round(runnable int, delay time.Duration) map[string]int {
 	return count
 }
 
-// TestNodeWithAFreeCore admits any number of requests, though none ends: each measurement comes back at once.
+// With a free core, each probe returns at once, so any number of requests is admitted although none ends.
 func TestNodeWithAFreeCore(t *testing.T) {
 	t.Parallel()
 	var due bool
@@ -98,7 +98,7 @@ func TestOverloadedNode(t *testing.T) {
 	})
 }
 
-// TestCostlyRequestsMakeSmallRounds, and one long computation between cheap requests does not.
+// Costly requests make the rounds smaller. One long computation between cheap requests does not.
 func TestCostlyRequestsMakeSmallRounds(t *testing.T) {
 	t.Parallel()
 	withNode(t, func(t *testing.T, n *node) {
@@ -112,7 +112,7 @@ func TestCostlyRequestsMakeSmallRounds(t *testing.T) {
 	})
 }
 
-// TestImportantRequestsGoFirst, and of those who are as important the newest; but nobody is forgotten.
+// Important requests go first, and within a class the newest. The oldest requests still get some turns.
 func TestImportantRequestsGoFirst(t *testing.T) {
 	t.Parallel()
 	withNode(t, func(t *testing.T, n *node) {
@@ -124,7 +124,7 @@ func TestImportantRequestsGoFirst(t *testing.T) {
 	})
 }
 
-// TestShortQueueIsFIFO: while at most two rounds' worth of requests wait, who came first is first.
+// While at most two rounds' worth of requests wait, the oldest goes first.
 func TestShortQueueIsFIFO(t *testing.T) {
 	t.Parallel()
 	withNode(t, func(t *testing.T, n *node) {
@@ -134,7 +134,7 @@ func TestShortQueueIsFIFO(t *testing.T) {
 	})
 }
 
-// TestExpiredWaitersAreRejected, all of them and no other.
+// Exactly the requests that have waited too long are rejected.
 func TestExpiredWaitersAreRejected(t *testing.T) {
 	t.Parallel()
 	withNode(t, func(t *testing.T, n *node) {
@@ -149,7 +149,7 @@ func TestExpiredWaitersAreRejected(t *testing.T) {
 	})
 }
 
-// TestWaitersAreAdmittedAtShutdown, without a round.
+// At shutdown, waiting requests are admitted without a round.
 func TestWaitersAreAdmittedAtShutdown(t *testing.T) {
 	t.Parallel()
 	withNode(t, func(t *testing.T, n *node) {

@@ -60,7 +60,7 @@ func TestOverloadByClasses(t *testing.T) {
 	})
 }
 
-// A class that has only a part of the limit is not held to that part of what the target can do.
+// A class with a small share of the limit can still use the target's whole capacity.
 func TestOverloadByOneClass(t *testing.T) {
 	testenv.SkipIfShort(t)
 	simulate(t, slots, always(service), func(s *simulation) {
@@ -71,7 +71,7 @@ func TestOverloadByOneClass(t *testing.T) {
 	})
 }
 
-// Requests that take unlike times are no sign of anything.
+// Varied latencies are not mistaken for overload.
 func TestOverloadWithVariedLatency(t *testing.T) {
 	testenv.SkipIfShort(t)
 	for name, takes := range map[string]func(*simulation, time.Duration) time.Duration{
@@ -157,7 +157,7 @@ func TestATargetThatGetsSlow(t *testing.T) {
 	}
 }
 
-// A target that answers nothing for five seconds: what waits in it is bounded, and it is back within two.
+// The target hangs for five seconds. Its queue stays bounded, and it recovers within two seconds.
 func TestATargetThatHangs(t *testing.T) {
 	simulate(t, slots, func(_ *simulation, after time.Duration) time.Duration {
 		if after > seconds(5) && after < seconds(10) {
@@ -187,7 +187,7 @@ func TestLittleLoad(t *testing.T) {
 	}
 }
 
-// Nine tenths of what the target can do, by requests that take unlike times: hardly anything is refused.
+// At nine tenths of the capacity, with varied latencies, hardly any request is rejected.
 func TestLoadNearCapacity(t *testing.T) {
 	testenv.SkipIfShort(t)
 	simulate(t, slots, exponential(service), func(s *simulation) {
@@ -212,7 +212,7 @@ func TestSuddenLoad(t *testing.T) {
 	})
 }
 
-// A hundred clients of a target with room for all of them, whose time is just what it takes.
+// The target is slow but has capacity for all of its hundred clients.
 func TestSlowIsNoOverload(t *testing.T) {
 	testenv.SkipIfShort(t)
 	for name, row := range map[string]struct {
@@ -237,7 +237,7 @@ func TestSlowIsNoOverload(t *testing.T) {
 	}
 }
 
-// Three gateways load one target, none of which knows of the others: they find the target's own time, and none starves.
+// Three independent gateways load one target. They measure its unloaded latency, and none starves.
 func TestGatewaysTogether(t *testing.T) {
 	testenv.SkipIfShort(t)
 	setUpSimulation(t)

@@ -47,7 +47,7 @@ func waits(p limit.Policy) *rapid.Generator[time.Duration] {
 	), func(ns int64) time.Duration { return time.Duration(ns) })
 }
 
-// In no time more is allowed than a burst and what the rate is worth in it.
+// requireWithinRate checks that no period allows more than the burst plus the rate for that period.
 func requireWithinRate(t *rapid.T, allowed []time.Time, burst int, rate *big.Rat) {
 	for i, from := range allowed {
 		for j, to := range allowed[i:] {
@@ -114,7 +114,7 @@ func TestRatesAsTheModel(t *testing.T) {
 	})
 }
 
-// Whatever policy and share turn into, together they allow no more than the most generous would.
+// However the policy and the number of gateways change, no more is allowed than under the most generous combination.
 func TestChangesAsTheModel(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

@@ -74,7 +74,7 @@ func TestAChangeGivesNothingAway(t *testing.T) {
 	})
 }
 
-// A clock that goes back forgives what it must, and no more than a burst.
+// A clock that goes back grants at most one extra burst.
 func TestTheClockGoesBack(t *testing.T) {
 	t.Parallel()
 	r, now := limit.NewRates(0), time.Now()
@@ -112,7 +112,7 @@ func TestOneClientTooMany(t *testing.T) {
 	require.InDelta(t, 600, allowed[0], 1)
 }
 
-// A flood of new keys displaces itself, not who is over its limit.
+// A flood of new keys evicts its own keys, and not a key that is over its limit.
 func TestAFloodOfKeys(t *testing.T) {
 	t.Parallel()
 	r, start := limit.NewRates(limit.MinKeys), time.Now()
@@ -132,7 +132,7 @@ func TestAFloodOfKeys(t *testing.T) {
 	require.Greater(t, c.Forgotten, uint64(100_000))
 }
 
-// Keys that are as they were in the beginning go before all others.
+// Full buckets are evicted first.
 func TestFullBucketsAreEvicted(t *testing.T) {
 	t.Parallel()
 	r, start := limit.NewRates(limit.MinKeys), time.Now()
@@ -168,7 +168,7 @@ func TestRatesTogether(t *testing.T) {
 	}
 }
 
-// What a table keeps does not depend on how many keys there are, or how long. Not parallel: it looks at the heap.
+// The table's memory does not depend on the number or the length of keys. The test is not parallel, because it measures the heap.
 func TestMemory(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

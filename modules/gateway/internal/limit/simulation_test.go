@@ -51,8 +51,8 @@ func simulate(t *testing.T, slots int, takes func(s *simulation, after time.Dura
 	})
 }
 
-// setUpSimulation marks a test that simulates. The race detector takes ten times as long for it, and learns nothing that
-// TestConcurrencyTogether does not tell it.
+// setUpSimulation prepares a simulation test. The race detector would make it ten times slower, and TestConcurrencyTogether already
+// covers races.
 func setUpSimulation(t *testing.T) {
 	t.Helper()
 	if raceDetector {
@@ -71,19 +71,19 @@ func newSimulation(t *testing.T, u *upstream) *simulation {
 	}
 }
 
-// always is a service that takes as long for everybody.
+// always returns a constant service time.
 func always(d time.Duration) func(*simulation, time.Duration) time.Duration {
 	return func(*simulation, time.Duration) time.Duration { return d }
 }
 
-// exponential is one that takes so long on average, some far longer (no memory).
+// exponential returns exponentially distributed service times.
 func exponential(mean time.Duration) func(*simulation, time.Duration) time.Duration {
 	return func(s *simulation, _ time.Duration) time.Duration {
 		return time.Duration(s.exp() * float64(mean))
 	}
 }
 
-// bimodal is one in which every tenth request takes long.
+// bimodal returns service times of which every tenth is long.
 func bimodal(short, long time.Duration) func(*simulation, time.Duration) time.Duration {
 	return func(s *simulation, _ time.Duration) time.Duration {
 		if s.intN(10) == 0 {
@@ -93,7 +93,7 @@ func bimodal(short, long time.Duration) func(*simulation, time.Duration) time.Du
 	}
 }
 
-// from is one that takes another time from one moment to another.
+// from returns the service time then between begin and end, and otherwise at other times.
 func from(begin, end, then, otherwise time.Duration) func(*simulation, time.Duration) time.Duration {
 	return func(_ *simulation, after time.Duration) time.Duration {
 		if after >= begin && after < end {
@@ -103,7 +103,7 @@ func from(begin, end, then, otherwise time.Duration) func(*simulation, time.Dura
 	}
 }
 
-// mixed is the class of a request among many of all.
+// mixed returns a random class.
 func (s *simulation) mixed() limit.Class {
 	switch n := s.intN(100); {
 	case n < 5:
@@ -132,8 +132,7 @@ func (s *simulation) intN(n int) int {
 
 func after(d time.Duration) { <-time.After(d) }
 
-// offer lets requests come at a rate for a while, whatever becomes of them, at times that know nothing of each other
-// (a Poisson process).
+// offer sends requests at a rate for a while, regardless of their results, as a Poisson process.
 func (s *simulation) offer(rate float64, lasts time.Duration) {
 	end := time.Now().Add(lasts)
 	for {
@@ -146,7 +145,7 @@ func (s *simulation) offer(rate float64, lasts time.Duration) {
 	}
 }
 
-// clients are so many who each make one request after the other for a while, and wait when refused.
+// clients runs n clients that each send one request after another, and pause after a rejection.
 func (s *simulation) clients(n int, pause, lasts time.Duration) {
 	end := time.Now().Add(lasts)
 	for range n {

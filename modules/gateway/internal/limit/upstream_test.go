@@ -5,12 +5,11 @@ import (
 	"time"
 )
 
-// upstream is a target of so many slots, and a queue without bound in front of them: what a real server has. Who gives up
-// waiting leaves his request in it.
+// upstream simulates a server with a number of slots and an unbounded queue. A request stays in the queue when its caller gives up.
 type upstream struct {
-	// service is how long a request takes that begins after so much of the simulation.
+	// service returns the service time of a request that starts at the given time of the simulation.
 	service func(after time.Duration) time.Duration
-	// failsFast is a target without the queue: it drops what it has no slot for.
+	// failsFast makes the target drop requests instead of queueing them.
 	failsFast bool
 
 	mu    sync.Mutex
@@ -22,7 +21,7 @@ func newUpstream(slots int) *upstream {
 	return &upstream{start: time.Now(), free: make([]time.Time, slots)}
 }
 
-// responseTime returns when a request that comes now is answered, false if it is dropped.
+// responseTime returns when a request that arrives now is completed, or false if it is dropped.
 func (u *upstream) responseTime() (at time.Time, ok bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

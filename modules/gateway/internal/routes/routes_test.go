@@ -173,7 +173,7 @@ func TestRefusals(t *testing.T) {
 	require.ErrorContains(t, err, "routes[1].path", "all of it at once")
 }
 
-// TestChoose holds which of a service's instances get requests, and in which shares.
+// TestChoose checks which instances of a service get requests, and with which weights.
 func TestChoose(t *testing.T) {
 	t.Parallel()
 	all := []routes.Target{{ID: "a", Version: "1.0.0"}, {ID: "b", Version: "1.0.0"}, {ID: "c", Version: "1.1.0"}, {ID: "d", Version: "2.0.0", LastResort: true}, {ID: "e"}}
@@ -240,7 +240,7 @@ func TestVersions(t *testing.T) {
 	}
 }
 
-// TestYieldingModuleRoutes leave a configuration that is older than they are as it was, but go before a route for all paths.
+// A yielding module route does not break an older configuration, but takes precedence over a catch-all route.
 func TestYieldingModuleRoutes(t *testing.T) {
 	t.Parallel()
 	program := &routes.ProgramRoutes{ModuleRoutes: []routes.ModuleRoute{{Method: "POST", Path: "/sessions/refresh", Module: "user", Yields: true}}}
