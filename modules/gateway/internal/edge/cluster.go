@@ -46,7 +46,7 @@ func PeerGateways(c *cluster.Cluster) func() ([]string, bool) {
 			}
 		}
 		// A node may be ready before it has found its cluster. It would then order certificates that the other gateways already have.
-		return names, v.Self.State != cluster.Starting && (c.Joined() || c.Tried())
+		return names, v.Self.State != cluster.Starting && (c.Joined() || c.JoinAttempted())
 	}
 }
 

@@ -119,11 +119,11 @@ func New(p Params) (*web.API, *Routes, error) {
 		Auth: p.Auth, Admission: g, TrustedProxies: p.TrustedProxies, Log: p.Log, ServeModule: public.ServeModule, Handlers: p.Handlers, PeerAuth: p.PeerAuth,
 		Versions: versions, Control: p.Node.Ports.Control, Roots: p.Node.Roots, Traced: p.Tracer != nil, Guards: p.Guards,
 		OnRouteRemoved: func(p *web.ProxyRoute) {
-			public.Forget(p)
+			public.RemoveProxyRoute(p)
 			g.RemoveService(p.Name)
 		},
 	})
-	public.GoOutside(router)
+	public.SetProxyRouter(router)
 	r := &Routes{
 		api: public, probe: probe, router: router, guard: g, issuers: p.Issuers, certificates: p.Certificates, ports: p.Node.Ports,
 		leaseFollower:   &leaseFollower{service: p.Registry, router: router, log: p.Log},

@@ -76,7 +76,7 @@ func (r *Routes) Reload(to Routing) (Diff, error) {
 		return Diff{}, err
 	}
 	r.guard.SetRules(to.Limits)
-	r.api.LetIn(to.CORS.Web())
+	r.api.SetCORS(to.CORS.Web())
 	defer r.leaseFollower.startIfNeeded()
 	return r.router.Load(table), nil
 }

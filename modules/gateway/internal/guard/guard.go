@@ -76,7 +76,7 @@ func (g *Guard) SetRules(all []Rule) { g.rules.Store(newRuleSet(all)) }
 func (g *Guard) Busy() bool { return !g.params.Node.TryEnter() }
 
 // Come implements web.Admission. It waits until the node admits or rejects a request, before the request is authenticated.
-func (g *Guard) Come(claim web.Claim, leaving <-chan struct{}) (at int64, ok bool) {
+func (g *Guard) Come(claim web.AdmissionHints, leaving <-chan struct{}) (at int64, ok bool) {
 	return 0, g.params.Node.Enter(claimedClass(claim), time.Now(), leaving)
 }
 

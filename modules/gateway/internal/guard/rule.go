@@ -97,7 +97,7 @@ func requestClass(r *http.Request, principal contract.Principal) limit.Class {
 
 // claimedClass derives the priority of a request from its unverified headers. Verifying the token would cost more than rejecting the
 // request, and a request with a false token gets no further than authentication.
-func claimedClass(claim web.Claim) limit.Class {
+func claimedClass(claim web.AdmissionHints) limit.Class {
 	switch {
 	case !claim.Known:
 		return limit.Anonymous
