@@ -48,6 +48,7 @@ type order struct {
 // issuer is a fake acme.Issuer that can validate the challenge at one of the gateways.
 type issuer struct {
 	key *ecdsa.PrivateKey
+	// orderDuration is how long an order takes.
 	// validatesAt returns the gateway at which the issuer validates the challenge. Nil skips the validation.
 	orderDuration time.Duration
 	validatesAt   func() *acme.Manager
