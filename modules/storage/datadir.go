@@ -81,7 +81,7 @@ func MakeReplacedDir(dataDir string) (name string, err error) {
 		case err == nil:
 			return name, SyncDir(dataDir)
 		case !errors.Is(err, fs.ErrExist):
-			return "", fmt.Errorf("make a folder for what is replaced: %w", err)
+			return "", fmt.Errorf("create a folder for the replaced files: %w", err)
 		}
 		name = fmt.Sprint(stamp, "-", n)
 	}

@@ -151,7 +151,7 @@ func (d *DB) Validate(ctx context.Context) error {
 	if !ok {
 		return nil
 	}
-	return d.whileNew(ctx, "vet", func() error { return s.validate(ctx) })
+	return d.whileNew(ctx, "validate", func() error { return s.validate(ctx) })
 }
 
 // Open makes the data dir, takes the module's lock, opens the file or makes it, checks that it belongs to this

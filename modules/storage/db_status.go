@@ -89,6 +89,6 @@ func (d *DB) ClearPlaced() {
 		return
 	}
 	if err := d.store.writeRecord(false); err != nil {
-		d.log.Warn("it is not noted that the store was taken", "err", err) // it is taken for new once more, and no worse
+		d.log.Warn("cannot record that the cluster has accepted the store", "err", err) // it is taken for new once more, and no worse
 	}
 }

@@ -133,7 +133,7 @@ func (s *diskFullState) fullError(cause error) error {
 // recovered records that a commit has reached the disk.
 func (s *diskFullState) recovered() {
 	if s.wasFull.Load() && s.wasFull.CompareAndSwap(true, false) {
-		s.log.Info("the disk has room again: writes are taken")
+		s.log.Info("the disk has free space again: writes are accepted")
 	}
 }
 

@@ -117,7 +117,7 @@ func (s *migrationSet) setRequirement(ctx context.Context, db *sql.DB, owner, pa
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("note which releases may write: %w", err)
+		return fmt.Errorf("record which releases may write: %w", err)
 	}
 	return nil
 }

@@ -138,7 +138,7 @@ func warnAboutIgnoredFiles(log *slog.Logger, p part) {
 	_ = fs.WalkDir(p.migrations, ".", func(name string, entry fs.DirEntry, readErr error) error { // it returns no error
 		switch {
 		case readErr != nil:
-			log.Warn("a folder of migrations cannot be read, so none in it runs", "folder", name, "of", p.name, "err", readErr)
+			log.Warn("a folder of migrations cannot be read, so its migrations do not run", "folder", name, "of", p.name, "err", readErr)
 		case entry.IsDir() || !sqlFilePattern.MatchString(name):
 		case migrationVersion(name) == 0 || path.Dir(name) != "." && path.Dir(name) != postgresFolder:
 			log.Warn("an SQL file among the migrations never runs, because of its name or folder", "file", name, "of", p.name,
@@ -188,7 +188,7 @@ func (s *migrationSet) warnAboutEdits(ctx context.Context, db *sql.DB, part stri
 		case !isRecorded:
 			_, err := db.ExecContext(ctx, `INSERT INTO holon_migrations (part, version, digest) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING`, key, source.Version, current)
 			if err != nil {
-				return fmt.Errorf("note the digest of migration %s: %w", source.Path, err)
+				return fmt.Errorf("record the digest of migration %s: %w", source.Path, err)
 			}
 		case recorded != current:
 			s.log.Warn("a migration was changed after it had run here, so the change has no effect", "file", source.Path, "of", part,

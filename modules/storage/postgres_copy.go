@@ -59,7 +59,7 @@ func CompleteCopy(ctx context.Context, tx DBTX, module, storeID string) error {
 	done, err := tx.ExecContext(ctx, `UPDATE holon_store SET module = replace(module, $1, $2), store_id = $3 WHERE starts_with(module, $1)`,
 		module+unfinishedCopySuffix, module, storeID)
 	if err != nil {
-		return fmt.Errorf("give the copy its identity: %w", err)
+		return fmt.Errorf("set the store id of the copy: %w", err)
 	}
 	if n, err := done.RowsAffected(); err != nil || n != 1 {
 		return errors.Join(err, errors.New("another copy has been made there meanwhile"))

@@ -170,7 +170,7 @@ func (e *postgresEngine) retryUntilReachable(ctx context.Context, work func() er
 		_ = e.release() // its connections are lost, or better left to other nodes
 		switch {
 		case kind != postgres.Away:
-			e.log.Info("another session was in the way of the start, trying again", "err", err)
+			e.log.Info("another session blocked the start, trying again", "err", err)
 		case !logged && sqlState(err) == "53300":
 			e.log.Warn("the database server has no free connection, waiting for it", "at", e.schema.database.Where(), "err", err,
 				"hint", "lower database_connections on the other nodes, or raise the server's limit")
@@ -268,13 +268,13 @@ func (e *postgresEngine) translateError(err error) error {
 // explainStartError adds what to do to an error that keeps a node from starting.
 func (e *postgresEngine) explainStartError(err error) error {
 	if _, explained := errors.AsType[*GrantError](err); !explained && postgres.KindOf(err) == postgres.Refused {
-		return fmt.Errorf("the database at %s does not let this node in: %w", e.schema.database.Where(), err)
+		return fmt.Errorf("the database at %s refuses this node's connection: %w", e.schema.database.Where(), err)
 	}
 	return err
 }
 
 // errNoLocalDisk is the error of asking for the disk of a server.
-var errNoLocalDisk = errors.New("the data is on a server, whose disk is not known here")
+var errNoLocalDisk = errors.New("the data is on a database server, whose free disk space is unknown")
 
 func (e *postgresEngine) internalQuerier() querier { return e.pools.internal }
 

@@ -44,7 +44,7 @@ func (m *postgresMigrator) namesForeignObjects(ctx context.Context, file, text s
 	}
 	var others string
 	if err := m.pool.QueryRowContext(ctx, selectForeignObjects, names, quoteName(m.schema.name)).Scan(&others); err != nil {
-		return false, fmt.Errorf("look for the names in %s: %w", file, err)
+		return false, fmt.Errorf("resolve the names in %s: %w", file, err)
 	}
 	if others != "" {
 		m.log.Info("a migration names what another schema has too, so it sees only its own schema", "file", file, "names", others,

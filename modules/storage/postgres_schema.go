@@ -79,7 +79,7 @@ func (s *postgresSchema) lockHolders(ctx context.Context, db querier, among map[
 		}
 	})
 	if err != nil {
-		return nil, fmt.Errorf("look for transactions that hold locks: %w", err)
+		return nil, fmt.Errorf("list the transactions that hold locks: %w", err)
 	}
 	return found, nil
 }
@@ -91,7 +91,7 @@ func (s *postgresSchema) dropInvalidIndexes(ctx context.Context, db *sql.DB, mig
 	err := db.QueryRowContext(ctx, `SELECT coalesce(string_agg(relname::text, ' '), '') FROM pg_index JOIN pg_class c ON c.oid = indexrelid
 		WHERE relnamespace = to_regnamespace($1) AND relkind = 'i' AND NOT indisvalid`, quoteName(s.name)).Scan(&names)
 	if err != nil {
-		return fmt.Errorf("look for invalid indexes: %w", err)
+		return fmt.Errorf("list invalid indexes: %w", err)
 	}
 	for name := range strings.FieldsSeq(names) {
 		if !regexp.MustCompile(`(?i)INDEX\s+CONCURRENTLY\s+(IF\s+NOT\s+EXISTS\s+)?"?` + regexp.QuoteMeta(name) + `"?\s+ON\b`).MatchString(migration) {
@@ -233,7 +233,7 @@ func inspectSchema(ctx context.Context, db querier, schema string) (info schemaI
 		info.programs = strings.FieldsFunc(programs, func(r rune) bool { return r == '\n' })
 	}
 	if err != nil {
-		return info, fmt.Errorf("look at schema %s: %w", schema, err)
+		return info, fmt.Errorf("inspect schema %s: %w", schema, err)
 	}
 	return info, nil
 }

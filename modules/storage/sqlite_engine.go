@@ -142,7 +142,7 @@ func (e *sqliteEngine) prepareFile(ctx context.Context) (err error) {
 		return err
 	}
 	if e.openedFile, err = os.Stat(e.file.path); err != nil {
-		return fmt.Errorf("look at database file: %w", err)
+		return fmt.Errorf("stat database file: %w", err)
 	}
 	migrator := sqliteMigrator{file: e.file, migrations: e.migrations, pool: e.writePool}
 	if err := migrator.migrate(ctx); err != nil {
@@ -167,7 +167,7 @@ func (e *sqliteEngine) newWriter(ctx context.Context) (*sqliteWriter, error) {
 	}
 	var vacuumMode int
 	if err := conn.QueryRowContext(ctx, "PRAGMA auto_vacuum").Scan(&vacuumMode); err != nil {
-		return nil, fmt.Errorf("ask whether the file can give space back: %w", err)
+		return nil, fmt.Errorf("read the auto_vacuum mode: %w", err)
 	}
 	if err := e.space.start(ctx, e.writeConn, e.file.path); err != nil {
 		return nil, err
@@ -247,7 +247,7 @@ func (e *sqliteEngine) check(ctx context.Context) error {
 	}
 	switch info, err := os.Stat(e.file.path); {
 	case err != nil:
-		return fmt.Errorf("look at database file: %w", err)
+		return fmt.Errorf("stat database file: %w", err)
 	case !os.SameFile(info, e.openedFile):
 		return errors.New("database file " + e.file.path + " was replaced while open")
 	}

@@ -96,7 +96,7 @@ func (f *sqliteFile) checkRestoreFinished() error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("look for an unfinished restore: %w", err)
+		return fmt.Errorf("check for an unfinished restore: %w", err)
 	}
 	var s Swap
 	if err := formats.Decode(SwapFile(f.dir), text, SwapFormat, &s); err != nil {
@@ -150,7 +150,7 @@ func (f *sqliteFile) checkAfterCrash(ctx context.Context, bytes int64) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("look at journal: %w", err)
+		return fmt.Errorf("stat journal: %w", err)
 	}
 	bytes += journal.Size()
 	if bytes > largeFileSize {
@@ -186,7 +186,7 @@ func (f *sqliteFile) checkStopped(ctx context.Context) error {
 
 func (f *sqliteFile) peek(ctx context.Context, fn func(context.Context, *sql.DB) error) error {
 	if _, err := os.Stat(f.path); err != nil {
-		return fmt.Errorf("look at database file: %w", err)
+		return fmt.Errorf("stat database file: %w", err)
 	}
 	record, err := readRecord(f.dir, f.module)
 	if err != nil {
@@ -229,7 +229,7 @@ func (f *sqliteFile) checkpointAfterSnapshot(ctx context.Context) {
 	dsn := sqlitefile.DSN(f.path, url.Values{"mode": {"rw"}, "_synchronous": {"FULL"}, "_pragma": {"wal_autocheckpoint(0)"}})
 	err := sqlitefile.Exec(ctx, dsn, "PRAGMA wal_checkpoint(PASSIVE)")
 	if err != nil {
-		f.log.Debug("journal not moved into the database file after a snapshot", "err", err)
+		f.log.Debug("cannot checkpoint the journal after a snapshot", "err", err)
 	}
 }
 
@@ -237,7 +237,7 @@ func (f *sqliteFile) checkpointAfterSnapshot(ctx context.Context) {
 func (f *sqliteFile) useSpillDir(ctx context.Context) error {
 	dir := filepath.Join(f.dir, spillDir)
 	if err := disk.MkdirForOwner(dir); err != nil && !errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("make a folder for large sorts: %w", err)
+		return fmt.Errorf("create the folder for temporary files: %w", err)
 	}
 	return SpillTo(ctx, dir)
 }
@@ -256,18 +256,18 @@ const (
 func SpillTo(ctx context.Context, dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return fmt.Errorf("look into the folder for large sorts: %w", err)
+		return fmt.Errorf("read the folder for temporary files: %w", err)
 	}
 	for _, e := range entries {
 		if !IsSpill(e.Name()) {
 			continue
 		}
 		if err := os.Remove(filepath.Join(dir, e.Name())); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("remove what a crash left in the folder for large sorts: %w", err)
+			return fmt.Errorf("remove an old temporary file: %w", err)
 		}
 	}
 	if err := sqlitefile.Exec(ctx, "file::memory:", "PRAGMA temp_store_directory = '"+strings.ReplaceAll(dir, "'", "''")+"'"); err != nil {
-		return fmt.Errorf("have large sorts done in %s: %w", dir, err)
+		return fmt.Errorf("use %s for temporary files: %w", dir, err)
 	}
 	return nil
 }

@@ -67,7 +67,7 @@ func (f *Follower) Continue(ctx context.Context, d *DB) error {
 	closed, followerClosed := f.closedStamp, errors.Is(f.err, errFollowerClosed)
 	f.readMu.Unlock()
 	if closed == "" || followerClosed || d.module != f.module {
-		return fmt.Errorf("follow the storage of %s: the follower is not one of its last run", d.module)
+		return fmt.Errorf("follow the storage of %s: the follower does not belong to the module's previous run", d.module)
 	}
 	return f.attach(ctx, d, closed)
 }
@@ -112,7 +112,7 @@ func (f *Follower) start(ctx context.Context, closed string) (err error) {
 		f.pageSize = pageSize
 		f.changed.Init(uint32(sqlitefile.Size(f.file.path) / int64(pageSize)))
 	} else if f.pageSize != pageSize {
-		return fmt.Errorf("its pages have %d bytes, and had %d", pageSize, f.pageSize)
+		return fmt.Errorf("the page size is %d bytes, but was %d", pageSize, f.pageSize)
 	}
 	if err := f.set.add(f); err != nil {
 		return err
@@ -229,7 +229,7 @@ func (f *Follower) keepLastPages(ctx context.Context) {
 
 func (f *Follower) readLastPages(ctx context.Context) (err error) {
 	if bytes, _ := f.Pending(); bytes > maxBytesKeptAtClose {
-		return fmt.Errorf("they have %d MiB, and %d are kept at most", bytes>>20, maxBytesKeptAtClose>>20)
+		return fmt.Errorf("the unread pages take %d MiB, and at most %d MiB are kept", bytes>>20, maxBytesKeptAtClose>>20)
 	}
 	defer f.endRead(ctx)
 	if f.lastSize, err = f.beginRead(ctx); err != nil {

@@ -50,7 +50,7 @@ func (c *checkpointer) truncateJournal(ctx context.Context) {
 		return
 	}
 	if _, err := c.conn.ExecContext(context.WithoutCancel(ctx), "PRAGMA wal_checkpoint(TRUNCATE)"); err != nil {
-		c.file.log.Warn("journal not moved into the database file", "err", err)
+		c.file.log.Warn("cannot checkpoint the journal", "err", err)
 	}
 }
 
@@ -64,7 +64,7 @@ func (c *checkpointer) setNearFull(ctx context.Context, nearFull bool) {
 		pages = checkpointPagesNearFull
 	}
 	if _, err := c.conn.ExecContext(ctx, fmt.Sprintf("PRAGMA wal_autocheckpoint = %d", pages)); err != nil {
-		c.file.log.Debug("it stays as it was when the journal is moved", "err", err)
+		c.file.log.Debug("cannot change the checkpoint interval", "err", err)
 		return
 	}
 	c.nearFull = nearFull
@@ -84,7 +84,7 @@ func (c *checkpointer) limitJournal(ctx context.Context, now time.Time) {
 	wait := restartBackoff.Delay(c.failures)
 	busy, err := c.restartJournal(ctx, wait)
 	if err != nil {
-		c.file.log.Debug("journal not started over", "err", err)
+		c.file.log.Debug("cannot restart the journal", "err", err)
 	}
 	if !busy && err == nil {
 		c.failures = 0
@@ -119,7 +119,7 @@ const (
 	nearFullThreshold = 64 << 20
 )
 
-var errReserved = errors.New("what is left is for writes that make room")
+var errReserved = errors.New("the remaining space is reserved for writes that free space")
 
 // freeSpaceWatcher measures the free space on the disk and in an SQLite file, and rejects writes that would use the disk's reserve.
 type freeSpaceWatcher struct {
@@ -161,7 +161,7 @@ func (s *freeSpaceWatcher) checkIfDue(ctx context.Context, now time.Time) (nearF
 	}
 	if s.nearFull.Load() { // free pages that were used meanwhile must not count as room
 		if _, err := s.countFreePages(ctx); err != nil {
-			s.log.Debug("free pages not counted", "err", err)
+			s.log.Debug("cannot count the free pages", "err", err)
 		}
 	}
 	s.checkDisk()
@@ -257,14 +257,14 @@ func (v *vacuumer) step(ctx context.Context) {
 	}
 	switch {
 	case err != nil:
-		v.tx.file.log.Debug("space not given back", "err", err)
+		v.tx.file.log.Debug("cannot return free space to the disk", "err", err)
 	case freed:
 		delay, v.needsCheckpoint = vacuumStepPause, true
 	case v.needsCheckpoint:
 		// The file itself gets shorter when the journal is moved into it.
 		v.needsCheckpoint = false
 		if _, err := v.tx.conn.ExecContext(ctx, "PRAGMA wal_checkpoint(PASSIVE)"); err != nil {
-			v.tx.file.log.Debug("journal not moved into the database file", "err", err)
+			v.tx.file.log.Debug("cannot checkpoint the journal", "err", err)
 		}
 	}
 }

@@ -83,7 +83,7 @@ func (m *sqliteMigrator) histories() (all []migrationHistory, err error) {
 func (m *sqliteMigrator) newHistory(p part) (migrationHistory, error) {
 	versions, err := database.NewStore(goose.DialectSQLite3, p.table)
 	if err != nil {
-		return migrationHistory{}, fmt.Errorf("note the migrations of %s: %w", p.name, err)
+		return migrationHistory{}, fmt.Errorf("set up the version table of %s: %w", p.name, err)
 	}
 	h := migrationHistory{name: p.name, migrations: p.migrations, versions: versions, allowsOutOfOrder: func(source *goose.Source) bool {
 		// A rebuild that comes late would drop the columns that the migrations after it have added.
@@ -191,7 +191,7 @@ func (m *sqliteMigrator) checkReferences(ctx context.Context) error {
 
 func (m *sqliteMigrator) setUnchecked(ctx context.Context, unchecked bool) error {
 	if _, err := m.pool.ExecContext(ctx, `UPDATE holon_store SET unchecked = $1`, unchecked); err != nil {
-		return fmt.Errorf("note the state of references: %w", err)
+		return fmt.Errorf("record whether foreign keys were checked: %w", err)
 	}
 	return nil
 }

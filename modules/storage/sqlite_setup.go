@@ -50,7 +50,7 @@ type sqliteSetup struct {
 func (s *sqliteSetup) checkOrCreateFile(ctx context.Context) error {
 	info, err := os.Stat(s.file.path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("look at database file: %w", err)
+		return fmt.Errorf("stat database file: %w", err)
 	}
 	if err == nil && info.Size() > 1 { // a single byte, too, is an empty file to the database
 		if err := s.checkExistingFile(ctx); err != nil {
@@ -128,7 +128,7 @@ func (s *sqliteSetup) loadIdentity(ctx context.Context, pool *sql.DB) error {
 		err = tx.Commit()
 	}
 	if err != nil {
-		return fmt.Errorf("give the database file its identity: %w", err)
+		return fmt.Errorf("write the identity of the database file: %w", err)
 	}
 	s.store.identity.Store(id)
 	return nil

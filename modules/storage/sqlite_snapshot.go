@@ -250,7 +250,7 @@ func (s *Snapshot) copyTo(ctx context.Context, driver any, f *os.File, progress 
 		NewBackup(uri string) (*sqlite.Backup, error)
 	})
 	if !ok {
-		return fmt.Errorf("the driver's connection %T makes no copies", driver)
+		return fmt.Errorf("the driver's connection %T has no backup API", driver)
 	}
 	b, err := source.NewBackup(sqlitefile.CopyDSN(f.Name()))
 	if err != nil {

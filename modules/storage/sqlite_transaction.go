@@ -14,7 +14,7 @@ import (
 )
 
 // errTransactionLost is the error of a member whose transaction the database gave up.
-var errTransactionLost = errors.New("the database gave up the transaction")
+var errTransactionLost = errors.New("the database rolled back the whole transaction")
 
 // sqliteTransaction is the writer's connection and the statements that frame its work, prepared once.
 //

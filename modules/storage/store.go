@@ -52,7 +52,7 @@ func (t *storeTracker) updateRecord() error {
 	}
 	err := t.writeRecord(t.placed.Load())
 	if err != nil && (same || record == nil && readErr == nil) {
-		t.log.Warn("if the database file vanishes the next start will not notice", "err", err)
+		t.log.Warn("cannot record the store, so the next start will not notice a missing database file", "err", err)
 		return nil
 	}
 	return err
@@ -105,7 +105,7 @@ type LostStoreError struct {
 func (e *LostStoreError) Error() string {
 	if e.Server != "" {
 		return fmt.Sprintf("%s %s: the data of module %s has been on the database server at %s since %s (store %s): "+
-			"start with --database, or have a new store made, which is empty",
+			"start with --database, or create a new, empty store",
 			e.Path, e.What, e.Module, e.Server, e.Since.Format(time.RFC3339), e.StoreID)
 	}
 	put := "put the file back (is its disk mounted?)"
@@ -113,7 +113,7 @@ func (e *LostStoreError) Error() string {
 		put = "put the file back beside its journal, which holds what was committed last"
 	}
 	return fmt.Sprintf("%s %s, and this data dir has held store %s of module %s since %s: "+
-		"%s, restore a backup, or have a new store made, which is empty",
+		"%s, restore a backup, or create a new, empty store",
 		e.Path, e.What, e.StoreID, e.Module, e.Since.Format(time.RFC3339), put)
 }
 
@@ -136,7 +136,7 @@ func (e *OtherStoreError) Error() string {
 			e.Path, e.Module, e.Known, e.Since.Format(time.RFC3339))
 	}
 	return fmt.Sprintf("%s is store %s of module %s, and this data dir has held store %s since %s: "+
-		"put that one's file back, restore a backup, or have the store that is there taken as it is",
+		"put the original file back, restore a backup, or accept the store that is there",
 		e.Path, e.StoreID, e.Module, e.Known, e.Since.Format(time.RFC3339))
 }
 

@@ -80,7 +80,7 @@ func saveRecord(dataDir string, n storeRecord) error {
 		err = SyncDir(dataDir)
 	}
 	if err != nil {
-		return fmt.Errorf("note the store of module %s in %s: %w", module, path, err)
+		return fmt.Errorf("record the store of module %s in %s: %w", module, path, err)
 	}
 	return nil
 }
@@ -128,12 +128,12 @@ func readRecord(dataDir, module string) (*storeRecord, error) {
 		return nil, newer
 	case err != nil:
 	case n.Module != module:
-		err = fmt.Errorf("it is a note of module %q", n.Module)
+		err = fmt.Errorf("it is the record of module %q", n.Module)
 	case n.StoreID == "":
 		err = errors.New("it names no store")
 	default:
 		return n, nil
 	}
-	return nil, fmt.Errorf("%s, which remembers the store of module %s, cannot be read: %w: "+
-		"if %s is the right file, remove the note and it is written anew", path, module, err, FileOf(module))
+	return nil, fmt.Errorf("%s, which records the store of module %s, cannot be read: %w: "+
+		"if %s is the right file, remove the record, and the next start writes it again", path, module, err, FileOf(module))
 }

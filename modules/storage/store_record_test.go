@@ -121,7 +121,7 @@ func TestUnreadableRecord(t *testing.T) {
 			err := newStore(t, p).Open(t.Context())
 			require.NotErrorIs(t, err, storage.ErrCorrupt, "the data may be well")
 			require.ErrorContains(t, err, path)
-			require.ErrorContains(t, err, "if order.db is the right file, remove the note")
+			require.ErrorContains(t, err, "if order.db is the right file, remove the record")
 			require.Equal(t, before, contents(t, p.Dir))
 
 			require.NoError(t, os.Remove(path))
@@ -158,7 +158,7 @@ func TestRecordThatCannotBeWritten(t *testing.T) {
 
 	require.NoError(t, os.WriteFile(filepath.Join(p.Dir, "order.store"), []byte(`{"module":"order","store_id":"other"}`), 0o600))
 	p.NewStore = true
-	require.ErrorContains(t, newStore(t, p).Open(t.Context()), "note the store of module order")
+	require.ErrorContains(t, newStore(t, p).Open(t.Context()), "record the store of module order")
 	require.NoError(t, os.RemoveAll(filepath.Dir(inTheWay)))
 	require.Equal(t, id, reopenAndClose(t, p))
 	require.Equal(t, id, recordedID(t, p.Dir))

@@ -28,7 +28,7 @@ func (t *Tally[T]) Within(ctx context.Context) (T, error) {
 	var none T
 	r := currentRequest(ctx)
 	if r == nil {
-		return none, fmt.Errorf("add up for the end of a write: %w", errNoTransaction)
+		return none, fmt.Errorf("use a tally: %w", errNoTransaction)
 	}
 	for i := r.sealedTallies; i < len(r.tallies); i++ {
 		if r.tallies[i].tally == t {

@@ -20,7 +20,7 @@ type FileOwner struct {
 func FileOwnerOf(dir string) (FileOwner, error) {
 	var s syscall.Stat_t
 	if err := syscall.Stat(dir, &s); err != nil {
-		return FileOwner{}, fmt.Errorf("look whose %s is: %w", dir, err)
+		return FileOwner{}, fmt.Errorf("read the owner of %s: %w", dir, err)
 	}
 	if os.Geteuid() != 0 || s.Uid == 0 {
 		return FileOwner{}, nil

@@ -50,7 +50,7 @@ func freeBytes(s syscall.Statfs_t) int64 {
 
 func statfs(dir string) (s syscall.Statfs_t, err error) {
 	if err := syscall.Statfs(dir, &s); err != nil {
-		return s, fmt.Errorf("ask for the free space below %s: %w", dir, err)
+		return s, fmt.Errorf("read the free space of %s: %w", dir, err)
 	}
 	return s, nil
 }
