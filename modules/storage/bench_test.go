@@ -17,8 +17,8 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// BenchmarkWrite measures durable writes of one row of about 300 bytes, in transactions of up to
-// 128 writes and, as the bound of what sharing gains, of one.
+// BenchmarkWrite measures durable writes of one row of about 300 bytes. It compares batches of up to 128 writes with one write per
+// transaction.
 func BenchmarkWrite(b *testing.B) {
 	for _, batch := range []int{128, 1} {
 		for _, callers := range []int{1, 16, 64, 128} {

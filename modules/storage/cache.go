@@ -8,11 +8,13 @@ import (
 	"holon/transport/contract"
 )
 
-// Cache keeps what a query found for a key until a write changes it, because a query costs more than most answers do besides.
-// A reader gets what it would read: a write that has returned is seen, and one that was undone never. On a server, where other nodes
-// write too, nothing is remembered.
+// Cache keeps the result of a query for each key in memory, until a write changes that key. It is for data that most requests read,
+// because a query costs more than the rest of a typical response.
+//
+// The cache returns the same value as the query would: it shows every write that has returned, and no write that was rolled back. On
+// PostgreSQL it caches nothing, because other nodes write too.
 type Cache[V any] struct {
-	// endedTransactions counts the transactions of the only writer, and is nil where there are others.
+	// endedTransactions counts the transactions that the SQLite writer has ended. It is nil on PostgreSQL.
 	endedTransactions *atomic.Uint64
 	maxKeys           int
 
@@ -20,21 +22,22 @@ type Cache[V any] struct {
 	entries map[string]*cacheEntry[V]
 }
 
-// cacheEntry is what is known of a key: its value; or that it is being read, or changed by a transaction. It never changes once it is in
-// the map: another takes its place.
+// cacheEntry holds the value of a key. An entry that is not valid is a placeholder: a reader is loading the key, or a transaction is
+// changing it. An entry in the map is never modified, only replaced.
 type cacheEntry[V any] struct {
 	value V
 	valid bool
-	// changedBy is the number of the transaction that changes the key, 0 for none.
+	// changedBy is the number of the transaction that changes the key, or 0 if there is none.
 	changedBy uint64
 }
 
-// NewCache makes room for what was found for a number of keys.
+// NewCache returns a cache for db that holds about size keys.
 func NewCache[V any](db *DB, size int) *Cache[V] {
 	return &Cache[V]{endedTransactions: db.engine.transactionCounter(), maxKeys: size, entries: make(map[string]*cacheEntry[V])}
 }
 
-// Get returns what find finds for the key. All who ask for it get the same value, so nobody may change it.
+// Get returns the cached value for key, or calls find to load it. Inside a transaction it always calls find. All callers share the
+// returned value, so they must not modify it.
 func (c *Cache[V]) Get(ctx context.Context, key string, find func(ctx context.Context, key string) (V, error)) (V, error) {
 	if c.endedTransactions == nil || contract.InTransaction(ctx) {
 		return find(ctx, key)
@@ -53,7 +56,7 @@ func (c *Cache[V]) Get(ctx context.Context, key string, find func(ctx context.Co
 	return value, err
 }
 
-// Changed is called by a write function that changes what is found for a key, in the same transaction.
+// Changed invalidates key. A write function that changes the key's data must call it inside its transaction.
 func (c *Cache[V]) Changed(key string) {
 	if c.endedTransactions == nil {
 		return
@@ -63,12 +66,13 @@ func (c *Cache[V]) Changed(key string) {
 	c.put(key, &cacheEntry[V]{changedBy: c.endedTransactions.Load() + 1})
 }
 
-// put is called with mu held. Where there is no room it drops others, any will do: the map begins somewhere else each time.
+// put stores an entry. If the cache is full it evicts arbitrary keys, relying on the random order of map iteration. It keeps the keys
+// that a running transaction is changing. The caller holds mu.
 func (c *Cache[V]) put(key string, entry *cacheEntry[V]) {
 	delete(c.entries, key)
 	scanned := 0
 	for other, entry := range c.entries {
-		if scanned++; len(c.entries) < c.maxKeys || scanned > 10 { // one transaction may change more than there is room for
+		if scanned++; len(c.entries) < c.maxKeys || scanned > 10 { // one transaction may change more keys than fit
 			break
 		}
 		if !c.isChanging(entry) {
@@ -78,8 +82,8 @@ func (c *Cache[V]) put(key string, entry *cacheEntry[V]) {
 	c.entries[key] = entry
 }
 
-// beginRead notes that the key is being read, and returns nil when what is read now must not be kept: another reader is at it, or a
-// transaction that changes it has not ended.
+// beginRead stores a placeholder for a key that is about to be loaded. It returns nil if the result must not be cached, because
+// another reader is loading the key, or because a transaction that changes the key is still running.
 func (c *Cache[V]) beginRead(key string) *cacheEntry[V] {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -91,7 +95,7 @@ func (c *Cache[V]) beginRead(key string) *cacheEntry[V] {
 	return entry
 }
 
-// endRead keeps what was read, unless the key was changed or dropped meanwhile.
+// endRead replaces the placeholder with the loaded value, unless the key was changed or evicted in the meantime.
 func (c *Cache[V]) endRead(key string, placeholder *cacheEntry[V], value V, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

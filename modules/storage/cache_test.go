@@ -14,7 +14,7 @@ import (
 	"holon/modules/storage"
 )
 
-// counts are notes whose body is a number, remembered by their id.
+// counts is a cache of notes whose body is a number, by id.
 type counts struct {
 	store
 	known *storage.Cache[int]
@@ -65,7 +65,7 @@ func TestCacheReadsOnce(t *testing.T) {
 	require.EqualValues(t, 1, c.asked.Load())
 }
 
-// TestCacheIsBounded holds that writes that nobody reads take no memory for good.
+// TestCacheIsBounded checks that writes to keys which are never read do not use memory permanently.
 func TestCacheIsBounded(t *testing.T) {
 	t.Parallel()
 	c := newCounts(t, params(t.TempDir()), 10)
@@ -75,7 +75,8 @@ func TestCacheIsBounded(t *testing.T) {
 	require.LessOrEqual(t, storage.CachedKeys(c.known), 10)
 }
 
-// TestCacheMatchesTheDatabase has readers ask while writers change the same keys, more than are remembered, and undo every other change.
+// TestCacheMatchesTheDatabase reads while writers change the same keys and roll back every second change. There are more keys than the
+// cache holds.
 func TestCacheMatchesTheDatabase(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

@@ -71,7 +71,7 @@ func TestRecordHomeKeepsTheFirstTime(t *testing.T) {
 	require.Equal(t, id, s.StoreID())
 }
 
-// A good answer must not hold longer because the clock was set back meanwhile.
+// TestCheckGoesByTheMonotonicClock checks that setting the wall clock back does not prolong a cached success.
 func TestCheckGoesByTheMonotonicClock(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, params(t.TempDir()))
@@ -79,7 +79,7 @@ func TestCheckGoesByTheMonotonicClock(t *testing.T) {
 	require.Contains(t, storage.LastProbe(s.DB).String(), " m=")
 }
 
-// TestFileFromBeforeMarks opens a file that has no marks: it goes on as the store that it was.
+// TestFileFromBeforeMarks checks that a file without the table holon_marks opens as the same store.
 func TestFileFromBeforeMarks(t *testing.T) {
 	t.Parallel()
 	p := params(t.TempDir())

@@ -17,8 +17,8 @@ import (
 	"holon/transport/status"
 )
 
-// runChild is the life of a child process: it opens the store in the dir it is given and then holds it, or writes
-// to it until it is killed, printing the id of every row it was told is committed.
+// runChild is the main function of a child process. It opens the store in the given dir, and then either holds it or writes to it until it
+// is killed. It prints the id of every row whose write has succeeded.
 func runChild(part string, args []string) int {
 	p := params(args[0])
 	p.Node = "child-node"
@@ -42,7 +42,7 @@ func runChild(part string, args []string) int {
 	return 0
 }
 
-// writeAndPrint writes a row and prints what came of it, until the parent is gone.
+// writeAndPrint writes a row and prints the result. It returns false when the parent is gone.
 func writeAndPrint(s store) bool {
 	code := "ok"
 	if err := s.insert(context.Background(), uuid.NewString(), "body"); err != nil {
@@ -96,7 +96,7 @@ func startChild(t *testing.T, part, dir string) *child {
 	return c
 }
 
-// kill ends the child as a crash would, and returns the whole lines it had printed by then and that nobody has read.
+// kill ends the child as a crash would, and returns the complete lines of its output that were not read yet.
 func (c *child) kill(t *testing.T) (rest []string) {
 	t.Helper()
 	require.NoError(t, c.Process.Kill())

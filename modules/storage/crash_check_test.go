@@ -90,7 +90,7 @@ func TestDamageAfterAnUncleanStop(t *testing.T) {
 	}
 }
 
-// What the machine had not synced when its power went is no damage: nobody was told that it is there.
+// TestTornJournal checks that a journal's unsynced end does not count as damage, because no caller was told that it is committed.
 func TestTornJournal(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {

@@ -109,7 +109,8 @@ func TestCloseWaitsForSnapshots(t *testing.T) {
 	require.Equal(t, status.Unavailable, status.From(err).Code)
 }
 
-// Stores are closed one after the other, and the first waits for a snapshot that waits for the copy of the second.
+// TestCloseEndsTheCopyOfAnotherStore closes stores one after the other. The first waits for its snapshot, which waits for the copy of the
+// second.
 func TestCloseEndsTheCopyOfAnotherStore(t *testing.T) {
 	t.Parallel()
 	a, b := openTwoStores(t)
@@ -125,8 +126,8 @@ func TestCloseEndsTheCopyOfAnotherStore(t *testing.T) {
 	require.NoError(t, a.Close(t.Context()))
 }
 
-// What the journal has gathered while a snapshot was open is moved by whoever ends it, beside a busy writer. A journal
-// of which everything was moved is written again from its beginning.
+// TestSnapshotCheckpointsOnClose checks that closing a snapshot checkpoints the journal while the writer is busy. SQLite then writes the
+// journal from its beginning again.
 func TestSnapshotCheckpointsOnClose(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, params(t.TempDir()))
@@ -148,8 +149,8 @@ func TestSnapshotCheckpointsOnClose(t *testing.T) {
 	require.Len(t, s.all(t, t.Context()), 22)
 }
 
-// BenchmarkCommitAfterSnapshot ends snapshots during which the journal has grown by 512 MiB: how long that takes, the
-// slowest commit beside it and the first one after it.
+// BenchmarkCommitAfterSnapshot closes snapshots during which the journal has grown by 512 MiB. It measures the close, the slowest
+// concurrent commit, and the first commit afterwards.
 func BenchmarkCommitAfterSnapshot(b *testing.B) {
 	s := openStore(b, params(b.TempDir()))
 	var ended, beside, first time.Duration
@@ -211,8 +212,8 @@ func TestCutOfABusyStore(t *testing.T) {
 	}
 }
 
-// While one writer is still busy the others stand still already: what the last holds because of what the first
-// committed meanwhile would be in the cut, and its cause would not.
+// TestCutIsOneInstant checks that the other writers stay paused while one is still busy. Otherwise the cut could contain the effect of a
+// commit without that commit.
 func TestCutIsOneInstant(t *testing.T) {
 	t.Parallel()
 	p := params(t.TempDir())
@@ -230,7 +231,7 @@ func TestCutIsOneInstant(t *testing.T) {
 		c, err = cut(t, t.Context(), stores...)
 		cuts <- err
 	}()
-	second.awaitQueued(t, 1) // it was asked to stand still, and so was the first before it
+	second.awaitQueued(t, 1) // its pause was requested, and that of the first before it
 	written := make(chan error, 1)
 	go func() {
 		err := first.insert(t.Context(), "cause", "")

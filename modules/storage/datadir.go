@@ -14,18 +14,19 @@ import (
 	"holon/transport/formats"
 )
 
-// FileOf returns the name of a module's file in the data dir. Its journal has the same with one of Suffixes.
+// FileOf returns the name of a module's SQLite file in the data dir. The names of its journal files add one of [Suffixes].
 func FileOf(module string) string { return module + ".db" }
 
 func databasePath(dataDir, module string) string { return filepath.Join(dataDir, FileOf(module)) }
 
-// Suffixes are what the names of the files end in that belong to a database file and are nothing without it.
+// Suffixes are appended to the name of an SQLite file to form the names of its journal files, which are useless without that file.
 var Suffixes = [...]string{"-wal", "-shm", "-journal"}
 
-// LockFile returns the path of the lock that is held by whoever has the module's file.
+// LockFile returns the path of a module's lock. A process holds this lock while it uses the module's SQLite file.
 func LockFile(dataDir, module string) string { return filepath.Join(dataDir, module+".lock") }
 
-// IsModule reports whether name could be a module's: see contract.IsModuleName. A name in snake_case may have 63 characters here.
+// IsModule reports whether name is valid for a module; see contract.IsModuleName. It also accepts names in snake_case of up to 63
+// characters.
 func IsModule(name string) bool {
 	return contract.IsModuleName(name) || snakeCasePattern.MatchString(name)
 }
@@ -69,10 +70,11 @@ func Free(dir string) (int64, error) {
 	return free, err
 }
 
-// ReplacedPrefix is what the names of the folders begin with that Aside makes.
+// ReplacedPrefix begins the name of each folder that [MakeReplacedDir] creates.
 const ReplacedPrefix = "replaced-"
 
-// MakeReplacedDir makes a folder in a data dir for files that something else takes the place of, and returns its name.
+// MakeReplacedDir creates a new folder in a data dir, into which the caller can move the files that it replaces. It returns the
+// folder's name, which contains the current time.
 func MakeReplacedDir(dataDir string) (name string, err error) {
 	stamp := ReplacedPrefix + time.Now().UTC().Format("20060102T150405Z")
 	name = stamp
@@ -87,33 +89,33 @@ func MakeReplacedDir(dataDir string) (name string, err error) {
 	}
 }
 
-// Swap is what a restore writes down before it exchanges the first file, and removes after the last. Until then the
-// files of its modules are of two times and belong to nobody.
+// Swap marks a restore that is exchanging files. The restore writes it before it exchanges the first file, and removes it after the
+// last. While it exists, the listed modules have a mix of old and restored files, and must not be opened.
 type Swap struct {
 	formats.Mark
-	// From is the backup.
+	// From names the backup that is being restored.
 	From    string   `json:"from"`
 	Modules []string `json:"modules"`
-	// Replaced is where the files go that were there before, "" when there were none.
+	// Replaced is the folder that receives the old files. It is empty if there were none.
 	Replaced string `json:"replaced,omitempty"`
 }
 
-// SwapFormat is the newest format of a Swap that is read, and the one written.
+// SwapFormat is the format version with which a Swap is written, and the newest one that this release reads.
 const SwapFormat = 1
 
-// RestoreDir returns the folder in a data dir where a restore keeps its work.
+// RestoreDir returns the working folder of a restore in a data dir.
 func RestoreDir(dataDir string) string { return filepath.Join(dataDir, "restoring") }
 
-// SwapFile returns where in a data dir a restore's Swap is, as JSON, while it exchanges files.
+// SwapFile returns the path of the JSON file that holds a restore's [Swap].
 func SwapFile(dataDir string) string { return filepath.Join(RestoreDir(dataDir), "swap.json") }
 
-// UnfinishedRestoreError says that a restore was interrupted while it exchanged files. Running it again finishes it.
+// UnfinishedRestoreError reports that a restore was interrupted while it exchanged files. Running the restore again finishes it.
 type UnfinishedRestoreError struct {
 	Dir string
 	Swap
 }
 
-// Error says what is between two states, and where the files are.
+// Error names the affected modules, the backup and the folder with the old files.
 func (e *UnfinishedRestoreError) Error() string {
 	text := fmt.Sprintf("restore of %s in %s from the backup %s was interrupted while it exchanged files",
 		strings.Join(e.Modules, ", "), e.Dir, e.From)

@@ -16,36 +16,36 @@ import (
 	"holon/transport/wake"
 )
 
-// Params are what New needs.
+// Params are the parameters of [New].
 type Params struct {
-	// Module is the module's name, and the file's: <Dir>/<Module>.db.
+	// Module is the module's name. Its SQLite file is <Dir>/<Module>.db.
 	Module string
-	// Dir is the data dir. It is made on Open, readable by its owner only, when it is not there.
+	// Dir is the data dir. If it is missing, Open creates it, readable only by its owner.
 	Dir string
 	// Migrations holds goose SQL migrations at its root, named 00001_what.sql and so on.
 	Migrations fs.FS
-	// Node is this node's name, told to those who find the file locked. It may be empty.
+	// Node is this node's name. It appears in the error of a process that finds the file locked. It may be empty.
 	Node string
-	// Release is the program's version. A store that older binaries must not write to names it. It may be empty.
+	// Release is the program's version. The store records it when a migration locks older releases out. It may be empty.
 	Release string
 	Log     *slog.Logger
-	// NewStore has Open accept what is in the data dir, whatever it remembers: a file that is gone is made anew, and
-	// another store is taken as it is. From then on that one is remembered.
+	// NewStore makes Open ignore which store the data dir has recorded. Open then creates a missing file, or accepts a different
+	// store, and records the store that it has opened.
 	NewStore bool
-	// Metrics is where the module's storage metrics are registered, until Close; nil registers them nowhere.
+	// Metrics is the registry that holds the module's storage metrics until Close. It may be nil.
 	Metrics prometheus.Registerer
-	// Server keeps the data in place of a file. Several nodes may have it open at once. Nil is for a file.
+	// Server selects the PostgreSQL engine, on which several nodes can have the store open at once. Nil selects SQLite.
 	Server *Server
-	// Twice runs each write function a second time, with what the first run wrote undone before. A server does so when others come first:
-	// it finds functions that leave something behind, such as a value that they add to outside.
+	// Twice makes the SQLite engine run each write function, roll it back, and run it again, as PostgreSQL does after a conflict. This
+	// exposes functions with side effects, such as one that appends to an outer variable.
 	Twice bool
 }
 
-// DB is one module's database. A constructor can take it if the module has modules.Storage, and passes it to [SQL] or [Bind]. It is safe
-// for concurrent use.
+// DB is one module's database. A constructor can take it if the module has modules.Storage, and passes it to [SQL] or [Bind]. It is
+// safe for concurrent use.
 //
-// The kernel makes it with New, and calls its methods. It works between Open and Close. After Close a new DB can open the same data, also
-// in the same process.
+// holon's kernel creates the DB with [New] and calls its methods. Reads and writes work between Open and Close. After Close, a new DB
+// can open the same data, also in the same process.
 type DB struct {
 	module string
 	log    *slog.Logger
@@ -63,11 +63,13 @@ type DB struct {
 	// inFlight counts the running reads, writes and snapshots. It accepts new ones only between Open and Close.
 	inFlight wake.InFlight
 
-	// lifecycleLock is held, as a token, by whoever opens or closes. It guards phase, and what the engine opens.
+	// lifecycleLock is a mutex whose wait can be cancelled: a send locks it. Claim, Validate, Open and Close hold it. It guards phase,
+	// and the engine's connections and file lock.
 	lifecycleLock chan struct{}
 	phase         phase
 }
 
+// phase is the stage of a DB's life. It only moves forward, and a failed Open leaves it at phaseNew.
 type phase int
 
 const (
@@ -76,8 +78,8 @@ const (
 	phaseClosed
 )
 
-// New returns a database that Open will open. It touches no file; it fails on a missing parameter, on a module name
-// that IsModule refuses, and when the metrics of this module are registered already.
+// New returns a database that is not open yet, and touches no file. It fails if a parameter is missing, if [IsModule] rejects the
+// module's name, or if the module's metrics are already registered.
 func New(p Params) (*DB, error) {
 	switch {
 	case !IsModule(p.Module):
@@ -90,7 +92,7 @@ func New(p Params) (*DB, error) {
 		return nil, errors.New("storage of " + p.Module + ": no logger is given")
 	}
 	if p.Server != nil {
-		p.Server = new(*p.Server) // the caller may change its own
+		p.Server = new(*p.Server) // a copy, because the caller may modify its Server later
 		if _, err := p.Server.Schema(p.Module); err != nil {
 			return nil, fmt.Errorf("storage of %s: %w", p.Module, err)
 		}
@@ -123,17 +125,19 @@ func newDB(p Params) *DB {
 	return d
 }
 
-// LimitCache sets how many bytes of memory all connections together take to keep pages of the file. It must be called before
-// Open. Go does not count that memory.
+// LimitCache sets the total size in bytes of the page caches of all SQLite connections. Go's runtime does not count that memory.
+// LimitCache must be called before Open.
 func (d *DB) LimitCache(bytes int64) { d.engine.limitCache(bytes) }
 
-// SetOwnershipCheck has every outcome confirmed before anybody is told of it, and every transaction before it begins: with returns an error once
-// this store is not the module's any more, because another one has taken its place elsewhere. From then on reads and writes get
-// Unavailable, and nothing is written. It is called for each transaction and each read, so it must be quick while all is well.
+// SetOwnershipCheck sets a function that returns an error once another node's store has replaced this one. The SQLite engine calls
+// check before and after each transaction, and after each read. If check fails, the caller gets Unavailable and no further transaction
+// begins. check must be fast when it succeeds.
 func (d *DB) SetOwnershipCheck(check func(context.Context) error) { d.ownership.fn.Store(&check) }
 
-// Claim takes the module's lock before Open does, so that a node learns at once whether another has its data. It makes the data
-// dir. Close gives the lock back. Errors: *LockedError and those of the file system.
+// Claim creates the data dir and takes the module's lock ahead of Open, so that a node finds out early if another process uses its
+// data. Close releases the lock.
+//
+// Errors: *LockedError, and errors of the file system.
 func (d *DB) Claim(ctx context.Context) error { return d.whileNew(ctx, "claim", d.claim) }
 
 func (d *DB) claim() error {
@@ -143,9 +147,9 @@ func (d *DB) claim() error {
 	return d.engine.claim()
 }
 
-// Validate returns the error with which Open would refuse what a server has of the module, and changes nothing there. A node with several
-// modules calls it for all before it opens the first, so that a refusal leaves no new schemas behind. It waits for a server as Open
-// does. For a file it does nothing.
+// Validate returns the error with which Open would reject the module's PostgreSQL schema, and changes nothing. A node validates all
+// its modules before it opens the first, so that a rejected start leaves no new schemas behind. Like Open, Validate waits for a server
+// that is unreachable. On SQLite it does nothing.
 func (d *DB) Validate(ctx context.Context) error {
 	s, ok := d.engine.(*postgresEngine)
 	if !ok {
@@ -154,19 +158,21 @@ func (d *DB) Validate(ctx context.Context) error {
 	return d.whileNew(ctx, "validate", func() error { return s.validate(ctx) })
 }
 
-// Open makes the data dir, takes the module's lock, opens the file or makes it, checks that it belongs to this
-// module, migrates it, prepares the bound queries and starts the writer. On an error everything is as before, but for
-// migrations that were applied.
+// Open creates the data dir, takes the module's lock, opens or creates the store, checks that the store belongs to this module,
+// migrates it, prepares the bound queries and starts the writer. If Open fails, only the migrations that it has applied remain.
 //
-// After a process that did not close the file, all of it is read once before anything may write to it.
+// If the last process did not close the SQLite file, Open first reads the whole file to check it for damage.
 //
-// The data dir remembers which store it holds. When that one is gone or another is in its place, Open touches nothing
-// and says so, unless Params.NewStore allows it.
+// The data dir records which store it holds. If that store is missing or was replaced, Open fails and changes nothing, unless
+// Params.NewStore is set.
 //
-// Errors: *LockedError when another process has the module, *UnfinishedRestoreError when a restore has exchanged some
-// of its files and not all, *ForeignError for a file of another module, *CorruptError for a damaged one,
-// *LostStoreError and *OtherStoreError for a store that is not there any more, the three with ErrCorrupt in their chain,
-// StorageFull, and those of the file system and of migrations.
+// Errors:
+//   - *LockedError if another process has the module open
+//   - *UnfinishedRestoreError if a restore has exchanged only some of the module's files
+//   - *ForeignError for the file of another module
+//   - *CorruptError for a damaged file, *LostStoreError for a missing store and *OtherStoreError for a replaced one; all three match
+//     ErrCorrupt
+//   - StorageFull, and errors of the file system and of migrations
 func (d *DB) Open(ctx context.Context) error {
 	return d.whileNew(ctx, "open", func() error {
 		if err := d.start(ctx); err != nil {
@@ -190,9 +196,9 @@ func (d *DB) start(ctx context.Context) error {
 	return d.migrations.explainCollision(d.engine.start(ctx, d.bindings))
 }
 
-// Admit decides on a schema of another program, which Open leaves undecided for Server.Joining. shared says that a node of the same
-// cluster has this store open: then the two programs are parts of one system. Otherwise the error is an *OtherProgramError, and the
-// caller closes the database. For all other stores it does nothing.
+// Admit decides whether the node may use a schema of another program, which Open has accepted provisionally because of Server.Joining.
+// The caller sets shared if another node of the same cluster has this store open, because the two programs then form one system.
+// Otherwise Admit returns an *OtherProgramError, and the caller must close the database. For all other stores Admit does nothing.
 func (d *DB) Admit(ctx context.Context, shared bool) error {
 	s, ok := d.engine.(*postgresEngine)
 	switch {
@@ -204,8 +210,8 @@ func (d *DB) Admit(ctx context.Context, shared bool) error {
 	return d.whileOpen(func() error { return s.setup.admitProgram(ctx) })
 }
 
-// submit hands r to the engine and waits for its outcome. It reports whether r may be used again: not when the caller left while r
-// was queued, because then the writer still meets it.
+// submit passes r to the engine and waits for the result. It reports whether r can be reused. That is not so if the caller gave up
+// while r was queued, because the queue still refers to r.
 func (d *DB) submit(ctx context.Context, r *writeRequest) (reusable bool, err error) {
 	if contract.InTransaction(ctx) {
 		return true, fmt.Errorf("write to the storage of %s: %w", d.module, ErrInTransaction)
@@ -222,8 +228,9 @@ func (d *DB) submit(ctx context.Context, r *writeRequest) (reusable bool, err er
 	return d.engine.submit(ctx, r)
 }
 
-// Follow returns a follower of an open store in a file. All pages count as changed, unless closed is the Changes.Closed of the store's
-// last run and the file is still as it was then. That holds from Open until some megabytes are written.
+// Follow returns a [Follower] of an open SQLite store. At first all pages count as changed. To resume instead, pass the Changes.Closed
+// of the store's previous run as closed. That works only while the database file is unchanged, which it is from Open until some
+// megabytes have been written.
 func (d *DB) Follow(ctx context.Context, closed string) (*Follower, error) {
 	f := &Follower{module: d.module}
 	if err := f.attach(ctx, d, closed); err != nil {
@@ -232,9 +239,11 @@ func (d *DB) Follow(ctx context.Context, closed string) (*Follower, error) {
 	return f, nil
 }
 
-// Close refuses new work, finishes what was begun or queued, moves the journal into the file, closes it, gives the
-// lock back and unregisters the metrics. When ctx ends before the work does, Close returns its error with the database
-// shut but still held, and may be called again. Closing twice does nothing; a closed database stays closed.
+// Close rejects new work, waits for running and queued work, checkpoints the journal, closes the store, releases the lock or the
+// lease, and unregisters the metrics.
+//
+// If ctx ends while work still runs, Close returns ctx's error. The database then rejects work but keeps its lock, and Close may be
+// called again. Closing twice does nothing, and a closed DB cannot be reopened.
 func (d *DB) Close(ctx context.Context) error {
 	if err := d.lockLifecycle(ctx); err != nil {
 		return err
@@ -243,7 +252,7 @@ func (d *DB) Close(ctx context.Context) error {
 	if d.phase != phaseOpen {
 		d.sql.stop((*sqldriver.Handle).Shutdown)
 		d.markClosed()
-		return d.engine.release() // of what was only claimed
+		return d.engine.release() // Claim may have taken the lock
 	}
 	d.inFlight.Close()
 	d.sql.stop((*sqldriver.Handle).Stop)
@@ -255,7 +264,6 @@ func (d *DB) Close(ctx context.Context) error {
 	return d.engine.stop(ctx)
 }
 
-// markClosed makes the database a closed one.
 func (d *DB) markClosed() {
 	d.phase = phaseClosed
 	d.metrics.unregister()
@@ -286,8 +294,8 @@ func (d *DB) whileOpen(work func() error) error {
 	return work()
 }
 
-// lockLifecycle waits until nobody else opens or closes. One who comes with an ended ctx gets the token if it is free: a
-// late Close must still refuse new work.
+// lockLifecycle locks lifecycleLock. If the lock is free, it succeeds even when ctx has ended, because a late Close must still stop
+// new work.
 func (d *DB) lockLifecycle(ctx context.Context) error {
 	select {
 	case d.lifecycleLock <- struct{}{}:
@@ -302,7 +310,7 @@ func (d *DB) lockLifecycle(ctx context.Context) error {
 	}
 }
 
-// notOpenError is the error of every use before Open and after Close.
+// notOpenError returns the error for any use of the database before Open or after Close.
 func (d *DB) notOpenError() error {
 	text := fmt.Sprintf("the storage of module %s is not open", d.module)
 	if now := d.Progress(); now != "" {

@@ -10,13 +10,15 @@ import (
 	"holon/modules/storage/internal/portable"
 )
 
-// Attach gives a part, such as an event log, tables of its own in the module's file. migrations are goose SQL
-// migrations as in Params; what was applied of them is noted in the table <name>_version, so that the part and the
-// module number theirs apart. Like Bind it must be called before Open, and not by two goroutines at once. A name that
-// is not lower-case snake_case, or is given twice, fails Open.
+// Attach adds a part to the module's database. A part is a component with its own tables and migrations, such as the event log.
+// migrations has the same form as Params.Migrations. The table <name>_version records which of them have run, so the part and the
+// module number their migrations independently.
 //
-// Parts are migrated in the order they were attached, and before the module: a module knows its parts and may build
-// on their tables, a part knows no module.
+// Like Bind, Attach must be called before Open, and not by two goroutines at once. Open fails if name is not lower-case snake_case, or
+// is attached twice.
+//
+// Parts are migrated in the order in which they were attached, and before the module. So a module may use the tables of its parts, but
+// a part cannot depend on the module.
 func (d *DB) Attach(name string, migrations fs.FS) {
 	p := part{name, name + versionSuffix, portable.InUTF8(migrations)}
 	if name == d.module {
@@ -25,7 +27,7 @@ func (d *DB) Attach(name string, migrations fs.FS) {
 	d.migrations.parts = append(d.migrations.parts, p)
 }
 
-// Versions returns the last migration that this binary has of the module and of each part, by name. It may be called before Open.
+// Versions returns the number of this binary's last migration for the module and for each part, by name. It may be called before Open.
 func (d *DB) Versions() (map[string]int64, error) {
 	versions := make(map[string]int64)
 	for _, p := range d.migrations.partsAndModule() {
@@ -34,9 +36,10 @@ func (d *DB) Versions() (map[string]int64, error) {
 	return versions, nil
 }
 
-// LaterSchemaError says that a later release has migrated a database further than this one knows.
+// LaterSchemaError reports that a later release has run migrations that this release does not have.
 type LaterSchemaError struct {
-	// Part is the module, or one of its parts such as the event log.
+	// Part is the name of the module, or of one of its parts such as the event log. Has is that part's schema version in the database,
+	// and Knows is the number of its last migration in this binary.
 	Module, Part, Path string
 	Has, Knows         int64
 }
@@ -47,8 +50,8 @@ func (e *LaterSchemaError) Error() string {
 		e.Part, e.Path, e.Has, e.Knows)
 }
 
-// CheckSchema returns a *LaterSchemaError when a later release has migrated the open database. This one can work with it, but does not
-// know all that it holds.
+// CheckSchema returns a *LaterSchemaError if a later release has migrated the open database. This release can still use such a
+// database, but may be unaware of some of its tables and columns.
 func (d *DB) CheckSchema(ctx context.Context) error {
 	return d.whileOpen(func() error {
 		_, err := d.migrations.needsMigration(ctx, d.engine.internalQuerier())
@@ -56,12 +59,13 @@ func (d *DB) CheckSchema(ctx context.Context) error {
 	})
 }
 
-// NeedsMigration reports whether Open would migrate the store that db reads, or returns the error of CheckSchema. The DB need not be open.
+// NeedsMigration reports whether Open would run a migration on the store that db reads. Like CheckSchema, it returns a
+// *LaterSchemaError for a newer schema. The DB need not be open.
 func (d *DB) NeedsMigration(ctx context.Context, db DBTX) (bool, error) {
 	return d.migrations.needsMigration(ctx, db)
 }
 
-// Problems returns what Open has found in the schema of a file, and has logged as warnings. It returns nil on a server.
+// Problems returns the problems that Open has found in the SQLite schema and logged as warnings. It returns nil on PostgreSQL.
 func (d *DB) Problems() []Problem {
 	if found := d.migrations.problems.Load(); found != nil {
 		return slices.Clone(*found)
@@ -69,10 +73,10 @@ func (d *DB) Problems() []Problem {
 	return nil
 }
 
-// Rehearse runs all migrations that a server gets in a transaction on an empty schema, so that the caller can see which tables they make.
-// The caller must roll the transaction back. The database need not be open.
+// Rehearse runs all PostgreSQL migrations in tx, on an empty schema, so that the caller can inspect the tables that they create. The
+// caller must roll tx back. The DB need not be open.
 func (d *DB) Rehearse(ctx context.Context, tx DBTX) error {
-	// This breaks a constraint that is checked at the commit, so a COMMIT in a migration keeps nothing.
+	// These rows violate a deferred constraint, so that a COMMIT inside a migration fails and keeps nothing.
 	_, err := tx.ExecContext(ctx, `CREATE TABLE holon_rehearsal (n int CONSTRAINT "a check must not commit" UNIQUE DEFERRABLE INITIALLY DEFERRED);
 		INSERT INTO holon_rehearsal VALUES (1), (1)`)
 	var path string
@@ -98,5 +102,5 @@ func (d *DB) Rehearse(ctx context.Context, tx DBTX) error {
 	return nil
 }
 
-// concurrentIndexPattern matches a word that a transaction does not allow.
+// concurrentIndexPattern matches INDEX CONCURRENTLY, which PostgreSQL does not allow in a transaction.
 var concurrentIndexPattern = regexp.MustCompile(`(?i)\b(INDEX)\s+CONCURRENTLY\b`)

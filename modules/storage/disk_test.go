@@ -29,7 +29,7 @@ func smallDisk(t *testing.T, bytes int, options ...string) string {
 	return dir
 }
 
-// fillDisk takes all that is left and returns what gives it back.
+// fillDisk takes all free space, and returns a function that frees it again.
 func fillDisk(t *testing.T, dir string) (free func()) {
 	t.Helper()
 	path := filepath.Join(dir, "filler")

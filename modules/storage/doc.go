@@ -1,43 +1,68 @@
 // Package storage gives a module its own database: an SQLite file, or a schema on a PostgreSQL server. Begin with [SQL], which returns a
 // *sql.DB, and [Transact]; or use [Bind] for prepared queries, such as sqlc's. docs/sql.md explains the column types, and docs/reference.md
-// lists the names that an author needs. The other names are the kernel's.
+// lists the names that a module author needs. All other names are holon's machinery.
 //
-// A commit is durable, only one process opens a file, and a full disk causes an error and never a loss. The package knows nothing of what
-// is stored, and builds no queries.
+// A commit is durable, only one process opens an SQLite file, and a full disk causes an error but never a loss. The package does not
+// interpret the stored data, and builds no queries.
 //
-// # Engines
+// # Rules for write functions
 //
-// DB has what does not depend on where the data is: the bound queries, the parts, the store's identity, the metrics, and the steps
-// from New to Close (life.go). It leaves the rest to its engine (engine.go), which is file for SQLite (file.go) or server for
-// PostgreSQL (server*.go). The sections below describe the file; Server and Queries.Write say what differs on a server.
+// Each write function has its own outcome, even if it shares a transaction: one that fails or panics is rolled back alone. A write that
+// has returned nil is on disk, and visible to every read that starts afterwards.
 //
-// A DB is opened once. After Close, a new DB may open the same data in the same process.
+// On SQLite a write function runs on a goroutine of this package, and blocks all other writes of its module. It must wait for nothing but
+// its own statements, must not keep the queries that it was given, and must close the rows that it opens. Do not declare constraints that
+// are checked only at the commit (DEFERRABLE INITIALLY DEFERRED), because they also fail the other writes of the transaction.
 //
-// # Writing
+// # Structure
 //
-// All writes of a module pass through one goroutine. It takes all queued writes, runs them in one transaction and commits them with one
-// sync. So they share the cost of the sync, and no write waits for others to arrive. Each function keeps its own outcome: one that fails or
-// panics is rolled back alone. A write that returned nil is on disk, and visible to every read that starts afterwards.
+// A store is one module's database, with an id that it keeps for life. A [DB] opens a store for one run of its module (db.go). The DB holds
+// everything that is the same on both databases: the bound queries (queries.go), the migrations (migrationSet), the store's identity
+// (storeTracker) and the metrics. It leaves the rest to an engine (engine.go).
 //
-// A write function blocks every other writer of its module. It must wait for nothing but its own statements, must not keep the queries that
-// it was given, and must close the rows that it opens. It runs on a goroutine of this package. Do not declare constraints that are checked
-// only at the commit (DEFERRABLE INITIALLY DEFERRED): they also fail the other writes of the transaction.
+// sqliteEngine is in the files sqlite_*.go. At Open, sqliteSetup checks or creates the sqliteFile, and sqliteMigrator migrates it. Then
+// sqliteWriter runs all writes, and a pool of connections serves the reads. Between its transactions the writer runs the checkpointer, the
+// freeSpaceWatcher and the vacuumer, which keep the files small.
+//
+// postgresEngine is in the files postgres_*.go. At Open, postgresSetup checks or creates the postgresSchema, and postgresMigrator migrates it
+// under the migrationLock. The node then holds a schemaLease for as long as it may write. postgresWriter runs the writes.
+//
+// # The path of a write
+//
+// [Queries.Write] wraps its function in a writeRequest. DB.submit counts the request as in flight, so that Close waits for it, and passes it
+// to the engine.
+//
+// On SQLite:
+//
+//  1. sqliteEngine.submit rejects the write if the disk is full. Otherwise writeQueue.submit queues it, and the caller waits.
+//  2. sqliteWriter.loop takes all queued writes as one batch. It never waits for more writes to arrive.
+//  3. sqliteWriter.runBatch begins a transaction, and sqliteTransaction.runWrite runs each function inside a savepoint. If all writes of the
+//     batch may repeat, the writer skips the savepoints, and runs the writes again with savepoints if one fails.
+//  4. sqliteWriter.finishTransaction commits with one sync, calls the [AfterCommit] functions, and wakes each caller.
+//
+// On PostgreSQL the function runs on the caller's goroutine:
+//
+//  1. postgresWriter.write runs the next steps under the conflictRetrier, which repeats them after a conflict with another transaction.
+//  2. postgresWriter.transact checks the lease. runFunction then takes a free writeSlot and runs the function in a SERIALIZABLE transaction.
+//  3. If the function may repeat, the driver holds its statements back and speculates on their results. groupCommitter sends the held
+//     statements of many writes in one transaction, and verifies the results. Any other function goes to postgresWriter.finishTransaction.
+//  4. In both cases postgresWriter.commit checks the lease again and commits. If the response is lost, resolveCommit finds out whether the
+//     commit took effect.
 //
 // # Files
 //
-// For a module m, the data dir has m.db with its journal m.db-wal and m.db-shm, m.store, and m.lock, which the operating system holds for
-// the process that has the module open. The folder tmp is for data that does not fit into memory. No other code may open m.db while the
-// module is open: closing that file would release the database's own locks for the whole process. A file that is damaged or belongs to
-// another module is refused and left unchanged. A file that the last process did not close is checked for damage before it is used.
+// For a module m on SQLite, the data dir has m.db with its journal (m.db-wal and m.db-shm), m.store and m.lock. The process that has the
+// module open holds the operating system's lock on m.lock. The folder tmp is for data that does not fit into memory. No other code in the
+// process may open m.db while the module is open, because closing that file would release SQLite's own locks. Open rejects a file that is
+// damaged or belongs to another module, and leaves it unchanged. It checks a file for damage if the last process did not close it.
 //
-// The writer keeps the files small between its transactions. It restarts the journal when that has grown (journal.go), and returns space
-// that has long been free to the disk (space.go).
+// m.store records which store the module uses, as a JSON object with module, store_id and since, and for PostgreSQL with server. If that
+// store is missing, empty or replaced, Open fails and creates nothing, unless Params.NewStore is set. Open writes m.store after the database
+// file is on disk; after a crash between the two, the next Open writes it. If m.store is unreadable, the module does not open. It is safe to
+// remove m.store if m.db is the right file.
 //
-// m.store is a JSON object with module, store_id and since. It records which store m.db is; its member server names the database server, if
-// one has the data. If the store's file is missing, empty or another store's, Open fails and creates nothing, unless Params.NewStore asks
-// for that. m.store is written after the file is on disk; after a crash between the two, the next Open writes it. If m.store cannot be
-// read, the module does not open. It may be removed if m.db is the right file.
+// # Copies
 //
-// The database itself makes copies, from a Cut. Package backup uses them to make and restore whole backups. A Follower reads the pages
-// that have changed, for the continuous backup and for moves (follow.go, tail.go).
+// [TakeCut] takes a [Snapshot] of several SQLite stores at one instant, from which package backup makes its copies. A [Follower] reads the
+// pages that have changed, for the continuous backup and for moves. The functions in sqlite_offline.go work on files from outside a node.
 package storage

@@ -12,7 +12,7 @@ import (
 	"holon/modules/storage"
 )
 
-// TestEditedMigration warns at each start until the file is again what has run. Comments and blanks may change.
+// TestEditedMigration checks that every start warns until the edit is undone. Changes to comments and white space cause no warning.
 func TestEditedMigration(t *testing.T) {
 	t.Parallel()
 	p := params(t.TempDir())
@@ -35,7 +35,8 @@ func TestEditedMigration(t *testing.T) {
 	require.NotContains(t, start("-- What people write down.\n"+strings.ReplaceAll(first, "\n", "\r\n\n")), "WARN")
 }
 
-// TestStoreWithoutDigests is one of an earlier release, which remembers no migration: it opens, and remembers from then on.
+// TestStoreWithoutDigests opens a store of an earlier release, which has no digests of migrations, and checks that they are recorded from
+// then on.
 func TestStoreWithoutDigests(t *testing.T) {
 	t.Parallel()
 	p := params(t.TempDir())

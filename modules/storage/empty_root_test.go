@@ -23,8 +23,7 @@ import (
 	"holon/modules/storage/eventlog"
 )
 
-// manyRows returns how many rows the stores hold that are migrated and restored where there is nothing but their folder.
-// The fewer are still several times what the database sorts in memory.
+// manyRows returns the number of rows for TestEmptyRoot. Even the smaller number is several times what SQLite sorts in memory.
 func manyRows() int64 {
 	if testenv.Proving() {
 		return 1_000_000
@@ -32,10 +31,10 @@ func manyRows() int64 {
 	return 200_000
 }
 
-// bareMemory is what a node needs by docs/limits.md, in bytes.
+// bareMemory is the memory in bytes that a node needs according to docs/limits.md.
 const bareMemory = 64 << 20
 
-// bareChildren are what is done in an empty root, by a user who may write to /data alone.
+// bareChildren are the jobs that a child process runs in an empty root, as a user who can write only to /data.
 var bareChildren = map[string]func(ctx context.Context) error{
 	"migrate": func(ctx context.Context) error {
 		p := params("/data")
@@ -67,8 +66,8 @@ var bareChildren = map[string]func(ctx context.Context) error{
 	},
 }
 
-// TestEmptyRoot migrates and restores a million rows, or fewer when nothing is to be proven, where there is no folder but the data dir, and no more memory than
-// the smallest node has, as in the container image.
+// TestEmptyRoot migrates and restores up to a million rows under the conditions of the container image: no folder but the data dir, and
+// only the memory of the smallest node.
 func TestEmptyRoot(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -124,7 +123,7 @@ func dirOnDisk(t *testing.T) string {
 
 const nobody = 65534
 
-// runBare runs a part with root as its root and little memory.
+// runBare runs a job in a child process, with root as its root folder and with little memory.
 func runBare(t *testing.T, part, root string) {
 	t.Helper()
 	require.NoError(t, os.Chmod(root, 0o755))
@@ -159,7 +158,7 @@ func runBare(t *testing.T, part, root string) {
 	require.Empty(t, left)
 }
 
-// runBareChild gives up everything but root, once the parent has limited the memory.
+// runBareChild confines the child process to root, once the parent has limited its memory.
 func runBareChild(play func(context.Context) error, root string) int {
 	_, err := bufio.NewReader(os.Stdin).ReadByte()
 	for _, step := range []func() error{
@@ -181,7 +180,7 @@ func runBareChild(play func(context.Context) error, root string) int {
 	return 0
 }
 
-// limitMemory puts a process into a cgroup of its own with so many bytes, and returns what tells how many it used.
+// limitMemory puts a process into its own cgroup with a memory limit. The returned function reports the process's peak use.
 func limitMemory(t *testing.T, pid, bytes int) (most func() int) {
 	t.Helper()
 	group, limit, peak := "/sys/fs/cgroup/memory", "memory.limit_in_bytes", "memory.max_usage_in_bytes"

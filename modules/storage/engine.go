@@ -12,43 +12,46 @@ import (
 	"holon/modules/storage/internal/sqldriver"
 )
 
-// engine keeps the data of a DB: it is a *file for SQLite and a *server for PostgreSQL. The errors that its writes, reads and checks
-// return have their meaning for callers already.
+// engine is the part of a DB that depends on the database product: a *sqliteEngine or a *postgresEngine. The errors of submit and
+// check are already translated for callers.
 type engine interface {
-	// claim takes what keeps other processes out. A second call does nothing.
+	// claim takes the lock that keeps other processes out. A second call does nothing.
 	claim() error
-	// start migrates the data and prepares the bound queries. explain gives its error a meaning for callers.
+	// start migrates the store and prepares the bound queries. translateError converts a database error, such as one from start, into
+	// the error that callers get.
 	start(context.Context, []binding) error
 	translateError(error) error
-	// stop closes a started engine that nobody uses any more. release gives back what claim or a failed start has taken.
+	// stop closes a started engine after all reads and writes have ended. release frees whatever claim or a failed start has acquired.
 	stop(context.Context) error
 	release() error
 
-	// submit runs a write, as DB.submit says, and check is DB.Check. The caller is inside the gate.
+	// submit implements DB.submit, and check implements DB.Check. The caller is counted in DB.inFlight.
 	submit(context.Context, *writeRequest) (reusable bool, err error)
 	check(context.Context) error
-	// internalQuerier reads this package's own tables. The caller is inside the gate.
+	// internalQuerier returns a pool for reading this package's own tables. The caller is counted in DB.inFlight.
 	internalQuerier() querier
-	// sqlWriter is the connection of a running write function, and sqlReaders are the readers and their pool, for the handle of SQL.
+	// sqlWriter returns the connection of a running write function, and sqlReaders returns the read connections and their pool. Both
+	// serve the *sql.DB that [SQL] returns.
 	sqlWriter(*writeRequest) sqldriver.Conn
 	sqlReaders() (sqldriver.Conn, *sql.DB)
-	// recordHome is DB.Settle.
+	// recordHome implements DB.RecordHome.
 	recordHome(ctx context.Context, since time.Time, mark string) error
-	// transactionCounter counts those that have ended. It is nil where other nodes write too.
+	// transactionCounter returns the counter of ended transactions. It returns nil on PostgreSQL, where other nodes write too.
 	transactionCounter() *atomic.Uint64
 
 	limitCache(bytes int64)
 
 	stats() Stats
-	// writeLoad is the limit beyond which a write waits: the queue of a file's writer, or the write functions that run at once on a server.
+	// writeLoad returns how much of the write capacity is in use: places in the queue on SQLite, write slots on PostgreSQL. At the
+	// limit a new write waits.
 	writeLoad() (used, limit int)
-	// diskFree is DB.Free, and reusableBytes DB.Reusable.
+	// diskFree implements DB.Free, and reusableBytes implements DB.Reusable.
 	diskFree() (int64, error)
 	reusableBytes() int64
 }
 
-// runRead runs reads. It is not a method of engine, because a function that is passed to an interface moves to the heap with all that it
-// captures: every read would allocate.
+// runRead runs work as a read on e. It is not a method of the interface, because a closure that is passed through an interface escapes
+// to the heap, and every read would then allocate.
 func runRead(ctx context.Context, e engine, work func(context.Context) error) error {
 	if s, ok := e.(*postgresEngine); ok {
 		return s.translateError(s.read(ctx, work))
@@ -56,10 +59,10 @@ func runRead(ctx context.Context, e engine, work func(context.Context) error) er
 	return e.(*sqliteEngine).read(ctx, work)
 }
 
-// ownershipCheck runs the function that was passed to DB.Confirm, which fails once another node has taken over the module.
+// ownershipCheck runs the function that was passed to DB.SetOwnershipCheck, which fails once another node has taken over the module.
 type ownershipCheck struct {
 	module string
-	// fn is nil until DB.Confirm is called.
+	// fn is nil until DB.SetOwnershipCheck is called.
 	fn atomic.Pointer[func(context.Context) error]
 }
 
@@ -74,14 +77,14 @@ func (o *ownershipCheck) run(ctx context.Context) error {
 	return nil
 }
 
-// querier is a database or a transaction, to read from.
+// querier is a pool, a connection or a transaction that is used only for reading.
 type querier interface {
 	QueryContext(context.Context, string, ...any) (*sql.Rows, error)
 	QueryRowContext(context.Context, string, ...any) *sql.Row
 }
 
-// pinnedConn is the writer's connection. It remembers the statements prepared on it: database/sql closes those of a pool
-// by itself but not those of a connection, and a connection with an open statement stays open, file and all.
+// pinnedConn is a connection that a writer keeps for its whole life. It tracks its prepared statements so that Close can close them.
+// database/sql does that only for the statements of a pool, and an open statement would keep the connection and its file open.
 type pinnedConn struct {
 	*sql.Conn
 
@@ -101,7 +104,7 @@ func (p *pinnedConn) PrepareContext(ctx context.Context, query string) (*sql.Stm
 	return s, nil
 }
 
-// Close closes the statements and gives the connection back to its pool.
+// Close closes the statements and returns the connection to its pool.
 func (p *pinnedConn) Close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -113,6 +116,7 @@ func (p *pinnedConn) Close() error {
 	return errors.Join(append(errs, p.Conn.Close())...)
 }
 
+// quoteName quotes an SQL identifier for both engines.
 func quoteName(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
 
 // forEachRow runs a query. For each row it scans the columns into dest, and then calls fn.

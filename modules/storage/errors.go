@@ -19,24 +19,24 @@ import (
 	"holon/transport/status"
 )
 
-// ErrCorrupt is in the chain of every error that says the database file is damaged, no database or not there any more:
-// *CorruptError, *LostStoreError and *OtherStoreError, which name the module. From the first one on, writes are refused with it: the file stays as it is for whoever repairs or restores it.
+// ErrCorrupt matches every error that reports a damaged, missing or replaced database file: *CorruptError, *LostStoreError and
+// *OtherStoreError. After the first such error all writes fail with it, so that the file stays unchanged for a repair or a restore.
 var ErrCorrupt = errors.New("database file is corrupt")
 
-// CorruptError says which file is damaged. ErrCorrupt is in its chain.
+// CorruptError reports that a module's SQLite file is damaged. It matches ErrCorrupt.
 type CorruptError struct {
 	Module, Path string
-	// Err is what was found.
+	// Err describes the damage.
 	Err error
 }
 
-// Error names the file and what was found.
+// Error names the file and the damage.
 func (e *CorruptError) Error() string { return fmt.Sprintf("%v: %s: %v", ErrCorrupt, e.Path, e.Err) }
 
-// Unwrap returns ErrCorrupt and what was found.
+// Unwrap returns ErrCorrupt and Err.
 func (e *CorruptError) Unwrap() []error { return []error{ErrCorrupt, e.Err} }
 
-// asCorruptError makes a *CorruptError of an error that says the module's file at path is damaged, and leaves others alone.
+// asCorruptError wraps err in a *CorruptError if it reports damage to the module's file at path. It returns other errors unchanged.
 func asCorruptError(module, path string, err error) error {
 	c := sqlitefile.PrimaryCode(err)
 	_, found := errors.AsType[*sqlitefile.DamageError](err)
@@ -46,19 +46,19 @@ func asCorruptError(module, path string, err error) error {
 	return &CorruptError{Module: module, Path: path, Err: err}
 }
 
-// ErrInTransaction is in the chain of the error that Write and Read return when they are called from within a write
-// function. A second writer would wait for the first for ever, and a reader would not see what it wrote.
+// ErrInTransaction matches the error that Write and Read return when they are called inside a write function. A nested write would
+// wait forever for the outer one, and a nested read would not see the outer write's changes.
 var ErrInTransaction = errors.New("already inside a transaction: use the queries the write function was given")
 
-// ForeignError says that the file at Path holds something other than the data of Module.
+// ForeignError reports that the file or schema at Path holds something other than the data of Module.
 type ForeignError struct {
 	Path   string
 	Module string
-	// Owner is the module the file belongs to, "" when it is no store of this program at all.
+	// Owner is the module that the data belongs to. It is empty if the data is not a holon store at all.
 	Owner string
 }
 
-// Error names both sides.
+// Error names the expected and the actual owner.
 func (e *ForeignError) Error() string {
 	if e.Owner == "" {
 		return fmt.Sprintf("%s is a database of some other program, not the store of module %s", e.Path, e.Module)
@@ -110,7 +110,7 @@ var (
 	sqliteKeyPattern = regexp.MustCompile(`unique constraint failed: (?:index '(.+)'|([^.]+)\.(.+)) \(\d+\)`)
 )
 
-// fullRetryAfter is how long a client should leave a full disk alone: nobody makes room faster.
+// fullRetryAfter is how long a client should wait after the disk was full. Space is unlikely to be freed sooner.
 const fullRetryAfter = 30 * time.Second
 
 // diskFullState creates the errors for a full disk. It logs once when the disk becomes full, and once when it has space again.
@@ -120,6 +120,7 @@ type diskFullState struct {
 	wasFull atomic.Bool
 }
 
+// fullError returns the StorageFull error for a write that failed with cause.
 func (s *diskFullState) fullError(cause error) error {
 	if s.wasFull.CompareAndSwap(false, true) {
 		s.log.Error("the disk is full: writes are refused until there is space", "err", cause)

@@ -15,8 +15,7 @@ import (
 	"holon/transport/events"
 )
 
-// TestFullOfExpiredEvents has a store fill its disk to the last byte with events, and forget them there: it needs nobody
-// who makes room.
+// TestFullOfExpiredEvents fills a disk completely with events, and checks that the store can delete them without an operator's help.
 func TestFullOfExpiredEvents(t *testing.T) {
 	testenv.LongProof(t)
 	testenv.SkipIfRace(t)
@@ -39,7 +38,8 @@ func TestFullOfExpiredEvents(t *testing.T) {
 	}
 }
 
-// TestReserveOutlastsFreePages has a store use up the free pages of its file at once. They are no room any more, so the reserve stays.
+// TestReserveOutlastsFreePages uses up the free pages of a file at once. They must no longer count as free space, so that the reserve
+// stays.
 func TestReserveOutlastsFreePages(t *testing.T) {
 	testenv.SkipIfShort(t)
 	disk := smallDisk(t, 48<<20)
@@ -64,7 +64,7 @@ func TestReserveOutlastsFreePages(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// logOn opens a store with an event log, and returns with them what announces an event of about one page.
+// logOn opens a store with an event log. It also returns a function that publishes an event of about one page.
 func logOn(t *testing.T, disk string) (*storage.DB, *eventlog.Log, func() error) {
 	t.Helper()
 	db, err := storage.New(params(filepath.Join(disk, "data")))

@@ -13,10 +13,10 @@ func SetBatch(db *DB, n int) { db.engine.(*sqliteEngine).queue.batchSize = n }
 // Queued returns how many writes wait in the queue of db.
 func Queued(db *DB) int { return len(db.engine.(*sqliteEngine).queue.requests) }
 
-// QueueLimit is how many may.
+// QueueLimit is the capacity of the write queue.
 const QueueLimit = maxQueuedWrites
 
-// CheckAfterCrash looks for damage in the file of db, of which it is told the size.
+// CheckAfterCrash checks the file of db for damage, as if the file had the given size.
 func CheckAfterCrash(db *DB, ctx context.Context, bytes int64) error {
 	return db.engine.(*sqliteEngine).file.checkAfterCrash(ctx, bytes)
 }
@@ -27,17 +27,17 @@ func LastProbe(db *DB) time.Time { return *db.engine.(*sqliteEngine).lastProbe.L
 // JournalLimit is how large a journal may become.
 const JournalLimit = sqlitefile.MaxJournalSize
 
-// Shrinks reports whether the file of db can give space back.
+// Shrinks reports whether the file of db can return free space to the disk.
 func Shrinks(db *DB) bool { return db.engine.(*sqliteEngine).writer.vacuumer.canShrink }
 
-// CachedKeys returns for how many keys k has something.
+// CachedKeys returns the number of entries in k.
 func CachedKeys[V any](k *Cache[V]) int {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return len(k.entries)
 }
 
-// AgeLease has db find that its lease has run out, as after a freeze.
+// AgeLease makes the lease of db look expired, as after a freeze.
 func AgeLease(db *DB) {
 	then := time.Now().Add(-leaseCommitWindow)
 	db.engine.(*postgresEngine).lease.renewedAt.Store(&then)

@@ -15,7 +15,7 @@ import (
 	"holon/modules/storage"
 )
 
-// schema is the one migration of the module that the tests play.
+// schema is the only migration of the module that the tests use.
 var schema = fstest.MapFS{"00001_notes.sql": migration(`
 	CREATE TABLE notes (id TEXT PRIMARY KEY, body TEXT NOT NULL) STRICT;
 	CREATE TABLE tags (note TEXT NOT NULL REFERENCES notes (id) ON DELETE CASCADE, tag TEXT NOT NULL) STRICT;`),
@@ -139,8 +139,7 @@ func (s store) blockWriter(t testing.TB) (release func()) {
 	}
 }
 
-// writeTogether queues the given write functions in their order behind a busy writer, lets it go, and returns what each
-// was told.
+// writeTogether queues the write functions in order behind a blocked writer, unblocks it, and returns the result of each.
 func (s store) writeTogether(t testing.TB, fns ...func(context.Context, *notes) error) []error {
 	t.Helper()
 	release := s.blockWriter(t)

@@ -21,7 +21,7 @@ import (
 	"holon/transport/status"
 )
 
-// mirror is a file that is made of nothing but what a follower tells.
+// mirror is a copy of a database file that is built only from a follower's changes.
 type mirror struct {
 	*storage.Follower
 	content []byte
@@ -78,7 +78,7 @@ func (s store) exec(ctx context.Context, statement string, then error) error {
 	})
 }
 
-// fill inserts so many notes of 4 KB.
+// fill returns a statement that inserts n notes of 4 KB.
 func fill(name string, n int) string {
 	return fmt.Sprintf(`WITH RECURSIVE c(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM c WHERE i < %d)
 		INSERT INTO notes SELECT '%s-' || i, hex(randomblob(2000)) FROM c`, n, name)
@@ -234,7 +234,7 @@ func TestCloseKeepsOnlySoManyChanges(t *testing.T) {
 	require.ErrorIs(t, storage.ReadChanges(t.Context(), []*storage.Follower{m.Follower}, 0, nil), storage.ErrChangesLost)
 }
 
-// TestLargeReadGivesWayToARestart has user start again while the many changes of order are read.
+// TestLargeReadGivesWayToARestart restarts the module user during a large read of the changes of order.
 func TestLargeReadGivesWayToARestart(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t)

@@ -12,7 +12,7 @@ import (
 	"holon/transport/status"
 )
 
-// limitPages lets the database grow by so many pages and no further; it then has no room as on a full disk.
+// limitPages lets the database grow by only so many pages. After that it behaves as on a full disk.
 func (s store) limitPages(t *testing.T, more int) {
 	t.Helper()
 	require.NoError(t, s.Write(t.Context(), func(ctx context.Context, q *notes) error {

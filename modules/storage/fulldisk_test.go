@@ -53,7 +53,7 @@ func TestFullDisk(t *testing.T) {
 
 	free = fillDisk(t, root)
 	s = newStore(t, p)
-	if err := s.Open(t.Context()); err != nil { // or Close had no room to move the journal, and nothing is to be made
+	if err := s.Open(t.Context()); err != nil { // unless Close had no space to checkpoint the journal
 		requireFull(t, err)
 	} else {
 		require.Equal(t, want, s.all(t, t.Context()))
@@ -66,7 +66,7 @@ func TestFullDisk(t *testing.T) {
 	require.NoError(t, s.Close(t.Context()))
 }
 
-// After a crash nothing can be read before the journal was, which takes a file that may be gone.
+// TestFullDiskAfterACrash covers the journal's index: after a crash SQLite must rebuild that file before it can read anything.
 func TestFullDiskAfterACrash(t *testing.T) {
 	root := smallDisk(t, 8<<20)
 	p := params(filepath.Join(root, "data"))
@@ -86,7 +86,7 @@ func TestFullDiskAfterACrash(t *testing.T) {
 	require.NoError(t, s.Close(t.Context()))
 }
 
-// Some file systems run out of files and not of space; the database cannot say so.
+// TestDiskWithoutFiles uses a file system that runs out of inodes instead of space, which SQLite does not report as a full disk.
 func TestDiskWithoutFiles(t *testing.T) {
 	root := smallDisk(t, 8<<20, "nr_inodes=16")
 	p := params(filepath.Join(root, "data"))

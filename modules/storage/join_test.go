@@ -13,7 +13,7 @@ import (
 	"holon/transport/contract"
 )
 
-// tagger is a part of the module that tags notes, and knows nothing of how they are written.
+// tagger is a part of the module that tags notes, independently of the code that writes them.
 type tagger struct {
 	queries *storage.Queries[storage.DBTX]
 }
@@ -66,7 +66,7 @@ func TestPartsWriteTogether(t *testing.T) {
 	})
 }
 
-// TestErrorOfAPartUndoesAll has the part fail after others have written.
+// TestErrorOfAPartUndoesAll makes the part fail after other code has written in the same transaction.
 func TestErrorOfAPartUndoesAll(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, p storage.Params) {
 		s, g := openTagged(t, p)
@@ -113,7 +113,7 @@ func TestWithinWithoutATransaction(t *testing.T) {
 	}))
 }
 
-// TestAfterCommit is when readers see the write, before Write returns, in the order of asking, once.
+// TestAfterCommit checks that each function runs once, in order, after readers can see the write and before Write returns.
 func TestAfterCommit(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, p storage.Params) {
 		s, _ := openTagged(t, p)
@@ -136,7 +136,7 @@ func TestAfterCommit(t *testing.T) {
 	})
 }
 
-// TestAfterCommitOfWhatIsUndone is never.
+// TestAfterCommitOfWhatIsUndone checks that the functions of a write that was rolled back never run.
 func TestAfterCommitOfWhatIsUndone(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(context.Context, *notes) error{
@@ -171,7 +171,7 @@ func TestAfterCommitOfWhatIsUndone(t *testing.T) {
 	}
 }
 
-// TestAfterCommitOfWhatIsNotBegun is never, either.
+// TestAfterCommitOfWhatIsNotBegun checks that the functions of a write that never began do not run.
 func TestAfterCommitOfWhatIsNotBegun(t *testing.T) {
 	t.Parallel()
 	s, _ := openTagged(t, params(t.TempDir()))
@@ -190,8 +190,7 @@ func TestAfterCommitOfWhatIsNotBegun(t *testing.T) {
 	require.NoError(t, s.insert(t.Context(), "a", "1"))
 }
 
-// TestAfterCommitOfAGroup has several writes share a transaction, of which some fail: only the others' calls are made,
-// in the order of the writes.
+// TestAfterCommitOfAGroup lets some writes of a shared transaction fail. Only the functions of the others run, in the order of the writes.
 func TestAfterCommitOfAGroup(t *testing.T) {
 	t.Parallel()
 	s, _ := openTagged(t, params(t.TempDir()))
@@ -223,7 +222,7 @@ func TestAfterCommitOfAGroup(t *testing.T) {
 	require.Len(t, s.all(t, t.Context()), 3)
 }
 
-// TestAfterCommitOfALostGroup has one write take its neighbours' transaction along.
+// TestAfterCommitOfALostGroup lets one write cause the rollback of the whole shared transaction.
 func TestAfterCommitOfALostGroup(t *testing.T) {
 	t.Parallel()
 	s, _ := openTagged(t, params(t.TempDir()))
@@ -250,7 +249,7 @@ func TestAfterCommitOfALostGroup(t *testing.T) {
 	require.Equal(t, []string{"c"}, calls)
 }
 
-// TestAfterCommitIsInTheOrderOfCommits also when many write at once.
+// TestAfterCommitIsInTheOrderOfCommits checks the order of the calls with many concurrent writers.
 func TestAfterCommitIsInTheOrderOfCommits(t *testing.T) {
 	t.Parallel()
 	s, _ := openTagged(t, params(t.TempDir()))

@@ -17,7 +17,7 @@ import (
 	"holon/modules/storage"
 )
 
-// beginRead begins a read and returns what ends it.
+// beginRead begins a read, and returns a function that ends it.
 func (s store) beginRead(t *testing.T) (end func()) {
 	t.Helper()
 	begun, let := make(chan struct{}), make(chan struct{})
@@ -56,7 +56,7 @@ func (s store) fill(t *testing.T, round string, mib int) {
 	}
 }
 
-// TestJournalIsBoundedWhileReadsNeverPause has reads at work at every moment, of some milliseconds each.
+// TestJournalIsBoundedWhileReadsNeverPause keeps overlapping reads of some milliseconds running all the time.
 func TestJournalIsBoundedWhileReadsNeverPause(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -88,7 +88,7 @@ func TestJournalIsBoundedWhileReadsNeverPause(t *testing.T) {
 	require.InDelta(t, s.Stats().Journal, gatherMetrics(t, metrics)["holon_storage_journal_bytes module=order"], 0)
 }
 
-// A read that goes on and on keeps the journal, and nobody waits for it; the journal starts over when it has ended.
+// TestJournalOfALongRead checks that a long read blocks no write, and that the journal restarts when the read has ended.
 func TestJournalOfALongRead(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

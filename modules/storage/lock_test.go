@@ -87,7 +87,8 @@ func TestSecondProcessIsRefused(t *testing.T) {
 	require.NoError(t, s.Close(t.Context()))
 }
 
-// A holder that removes the file takes the name from the lock, so who waited for it has not got that of the next.
+// TestLockFollowsItsPath lets a holder remove the lock file. A process that has opened the old file must not count as the holder of the new
+// one.
 func TestLockFollowsItsPath(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "node.lock")

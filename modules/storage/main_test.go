@@ -7,7 +7,7 @@ import (
 	"go.uber.org/goleak"
 )
 
-// childEnv makes this test binary play another process; its value says which part.
+// childEnv makes this test binary act as a child process. Its value selects the job.
 const childEnv = "HOLON_STORAGE_TEST_CHILD"
 
 func TestMain(m *testing.M) {

@@ -11,55 +11,56 @@ import (
 	"holon/transport/capacity"
 )
 
-// metrics are one module's, with the children bound so that a write looks none up.
+// metrics holds one module's storage metrics. The labelled counters are resolved in advance, so that a write needs no lookup.
 type metrics struct {
 	commits prometheus.Counter
-	// One of these for every write that was queued.
+	// Each submitted write increments exactly one of these counters.
 	committed, failed, lost, abandoned prometheus.Counter
-	// retries are those of a server.
+	// retries counts the retries on PostgreSQL.
 	retries prometheus.Counter
 
-	// The histograms count every write, but have series only once the module is used: from its first write that is not upkeep.
+	// The histograms observe every write, but are exported only once used is set. The first write that is not upkeep sets it.
 	batchSize, commitDuration, queueWait prometheus.Histogram
 	used                                 atomic.Bool
 
 	all collectors
-	// unregister takes all out of the registry. Only its first call does: later the series may be those of the module's next DB.
+	// unregister removes the metrics from the registry. Only its first call has an effect, because later the same series may belong to
+	// the module's next DB.
 	unregister func()
 }
 
-// collectors are registered as one, so that a registry has all of them or none.
+// collectors combines several collectors into one, so that a registry has either all of them or none.
 type collectors []prometheus.Collector
 
-// Describe is for the registry.
+// Describe implements prometheus.Collector.
 func (all collectors) Describe(to chan<- *prometheus.Desc) {
 	for _, c := range all {
 		c.Describe(to)
 	}
 }
 
-// Collect is for the registry.
+// Collect implements prometheus.Collector.
 func (all collectors) Collect(to chan<- prometheus.Metric) {
 	for _, c := range all {
 		c.Collect(to)
 	}
 }
 
-// lazyCollector is a collector that has no series while the module is unused.
+// lazyCollector exports no series until the module is used.
 type lazyCollector struct {
 	prometheus.Collector
 
 	used *atomic.Bool
 }
 
-// Collect is for the registry.
+// Collect implements prometheus.Collector.
 func (l lazyCollector) Collect(to chan<- prometheus.Metric) {
 	if l.used.Load() {
 		l.Collector.Collect(to)
 	}
 }
 
-// markUsed is told of each write. One that makes room is upkeep too.
+// markUsed is called for each write, and sets used unless the write is upkeep. A write that frees space counts as upkeep.
 func (m *metrics) markUsed(ctx context.Context) {
 	if !m.used.Load() && !upkeep.Is(ctx) && ctx.Value(freeingKey{}) == nil {
 		m.used.Store(true)
@@ -111,7 +112,8 @@ func newMetrics(d *DB) *metrics {
 	}
 	m.all = collectors{
 		prometheus.WrapCollectorWith(prometheus.Labels{"module": d.module}, own),
-		capacity.Of("writes", d.module, func() (used, limit int) { return d.engine.writeLoad() }), // no label module, as it shares its families with other packages
+		// no module label: other packages share these metric families
+		capacity.Of("writes", d.module, func() (used, limit int) { return d.engine.writeLoad() }),
 	}
 	return m
 }

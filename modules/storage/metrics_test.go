@@ -48,7 +48,7 @@ func TestMetrics(t *testing.T) {
 	cancel()
 	require.Error(t, <-told)
 	release()
-	s.awaitQueued(t, 0) // what was abandoned is met in its turn
+	s.awaitQueued(t, 0) // the writer skips the abandoned write when it reaches it
 
 	stats := s.Stats()
 	require.Equal(t, map[string]float64{

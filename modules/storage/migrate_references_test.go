@@ -41,7 +41,7 @@ func library(p storage.Params, actions string, further ...string) storage.Params
 	return p
 }
 
-// queryOnWriter opens a store, and returns the rows of a query on its writer, with blanks between them, or the error of Open.
+// queryOnWriter opens a store and runs a query on its writer. It returns the rows separated by spaces, or the error of Open.
 func queryOnWriter(t *testing.T, p storage.Params, query string) (string, error) {
 	t.Helper()
 	db, err := storage.New(p)
@@ -78,7 +78,8 @@ func requireBooks(t *testing.T, p storage.Params, want string) {
 	require.Equal(t, want, books)
 }
 
-// referenceCase is a migration of library. It leaves the books that want names, or without want it is refused and changes nothing.
+// referenceCase is a migration for the schema of library. want lists the books that remain. If want is empty, the migration must fail and
+// change nothing.
 type referenceCase struct{ actions, migration, want string }
 
 func (c referenceCase) run(t *testing.T, p storage.Params) {
@@ -138,7 +139,7 @@ func TestMigrationOfParentRowsInAFile(t *testing.T) {
 	}
 }
 
-// TestLaterMigrationRepairsReferences has folders that start on release 0.3, which checks the references after the last migration.
+// TestLaterMigrationRepairsReferences uses migrations that work on release 0.3, which checks foreign keys only after the last migration.
 func TestLaterMigrationRepairsReferences(t *testing.T) {
 	t.Parallel()
 	const addBook = "INSERT INTO books SELECT max(id) + 1, 2 FROM books;" // shows a migration that runs twice
@@ -169,7 +170,7 @@ func TestLaterMigrationRepairsReferences(t *testing.T) {
 	}
 }
 
-// TestErrorOfALockedOutStoreHasTheRemedy has the file that release 0.3 left after a migration that deleted an author.
+// TestErrorOfALockedOutStoreHasTheRemedy uses the file that release 0.3 left after a migration had deleted an author.
 func TestErrorOfALockedOutStoreHasTheRemedy(t *testing.T) {
 	t.Parallel()
 	for actions, want := range map[string]string{"ON DELETE CASCADE": "3:2 4:0", "ON DELETE SET NULL": "1:0 2:0 3:2 4:0"} {

@@ -32,7 +32,7 @@ func TestModuleBeginsWithHolonsPragmas(t *testing.T) {
 	}
 }
 
-// TestSessionSettingEndsWithItsMigration also behind a pooler, whose one session all migrations and the module get.
+// TestSessionSettingEndsWithItsMigration also runs behind a pooler, where all migrations and the module share one session.
 func TestSessionSettingEndsWithItsMigration(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -57,7 +57,7 @@ func TestSessionSettingEndsWithItsMigration(t *testing.T) {
 	}
 }
 
-// TestTemporaryTableLastsItsMigrationBehindAPooler has a file without a transaction, whose statements commit one by one.
+// TestTemporaryTableLastsItsMigrationBehindAPooler uses a migration without a transaction, whose statements commit one by one.
 func TestTemporaryTableLastsItsMigrationBehindAPooler(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

@@ -71,7 +71,7 @@ func TestRebuiltTableKeepsItsReferences(t *testing.T) {
 	}))
 }
 
-// TestMigrationThatBreaksReferences cannot be rolled back, because VACUUM needs to be outside a transaction.
+// TestMigrationThatBreaksReferences uses a migration that cannot be rolled back, because VACUUM must run outside a transaction.
 func TestMigrationThatBreaksReferences(t *testing.T) {
 	t.Parallel()
 	p := library(params(t.TempDir()), "", noTransaction+"DROP TABLE authors;\nCREATE TABLE authors (id bigint PRIMARY KEY);\nVACUUM;")

@@ -38,7 +38,7 @@ func TestFilesThatNeverRunAreNamed(t *testing.T) {
 		for name := range files {
 			require.Contains(t, text.String(), "file="+name+" ")
 		}
-		requireBooks(t, withFiles(p, nil), allBooks) // they demand no release either
+		requireBooks(t, withFiles(p, nil), allBooks) // they add no requirement either
 	})
 }
 

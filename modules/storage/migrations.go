@@ -19,8 +19,8 @@ import (
 	"holon/modules/storage/internal/pgdriver"
 )
 
-// migrationSet is all migrations that this binary has for one store: those of the module and those of its parts. Both engines use it
-// to compare a database with this binary.
+// migrationSet holds all migrations that this binary has for one store: those of the module and those of its parts. Both engines use
+// it to compare a database with this binary.
 type migrationSet struct {
 	module, release string
 	// moduleFiles are the migrations of the module itself.
@@ -28,7 +28,7 @@ type migrationSet struct {
 	parts       []part
 	onPostgres  bool
 	log         *slog.Logger
-	// location returns where the store is, for error messages.
+	// location returns the path or address of the store, for error messages.
 	location func() string
 	// isPortable reports whether a migration has portable.Directive. Then both engines return the same Go values.
 	isPortable func() bool
@@ -36,24 +36,26 @@ type migrationSet struct {
 	problems atomic.Pointer[[]Problem]
 }
 
-// part is something with tables of its own in a module's database.
+// part is a component with its own tables and migrations in a module's database; see DB.Attach. Where both are treated alike, a part
+// also stands for the module itself.
 type part struct {
-	// name differs from the module's. table notes which migrations were applied.
+	// name identifies the part, and table is where goose records the migrations that have run.
 	name, table string
 	migrations  fs.FS
 }
 
-// partPrefix begins the name of a part that is called like its module.
+// partPrefix is put before the name of a part that has the same name as its module, to keep the two apart.
 const partPrefix = "part "
 
+// versionSuffix ends the name of each table in which goose records migrations.
 const versionSuffix = "_version"
 
-// partsAndModule returns all that has migrations, in the order in which they run.
+// partsAndModule returns the parts and then the module, which is the order in which they are migrated.
 func (s *migrationSet) partsAndModule() []part {
 	return append(slices.Clone(s.parts), part{s.module, goose.DefaultTablename, s.moduleFiles})
 }
 
-// forEngine returns the migrations of a part that the store's engine runs.
+// forEngine selects, from all migrations of a part, those that the store's engine runs.
 func (s *migrationSet) forEngine(all fs.FS) fs.FS {
 	if s.onPostgres {
 		return postgresMigrations(all)
@@ -61,7 +63,7 @@ func (s *migrationSet) forEngine(all fs.FS) fs.FS {
 	return all
 }
 
-// latestVersion returns the number of the last migration that this binary has of the module or a part, 0 for a part that it lacks.
+// latestVersion returns the number of this binary's last migration for a part or for the module. It returns 0 for an unknown part.
 func (s *migrationSet) latestVersion(part string) (last int64) {
 	for _, p := range s.partsAndModule() {
 		if p.name == part {
@@ -73,11 +75,12 @@ func (s *migrationSet) latestVersion(part string) (last int64) {
 	return last
 }
 
+// needsMigration implements DB.NeedsMigration.
 func (s *migrationSet) needsMigration(ctx context.Context, db querier) (behind bool, err error) {
 	for _, h := range s.partsAndModule() {
 		binaryVersion := s.latestVersion(h.name)
 		if binaryVersion == 0 {
-			continue // a module that only listens has no tables of its own
+			continue // a module that only subscribes to events has no tables of its own
 		}
 		var dbVersion int64
 		if err := db.QueryRowContext(ctx, `SELECT coalesce(max(version_id), 0) FROM `+quoteName(h.table)).Scan(&dbVersion); err != nil {
@@ -91,27 +94,29 @@ func (s *migrationSet) needsMigration(ctx context.Context, db querier) (behind b
 	return behind, nil
 }
 
-// migrationHistory is the migrations of the module or of a part, and what the database has of them.
+// migrationHistory combines the migrations of the module or of one part with the database's record of those that have run.
 type migrationHistory struct {
 	name       string
 	migrations fs.FS
 	provider   *goose.Provider
 	// versions is the table of the migrations that have run.
 	versions database.Store
-	// allowsOutOfOrder reports whether a migration may run after one with a higher number. A part with a folder for the server needs that,
-	// to add what warnMissingForPostgres asks for.
+	// allowsOutOfOrder reports whether a migration may run after one with a higher number. A part with a postgres folder needs this,
+	// so that its author can add the files that warnMissingForPostgres lists.
 	allowsOutOfOrder func(*goose.Source) bool
 }
 
-// newProvider returns goose's runner of migrations. Their order is left to history.pending, whose error names the file.
+// newProvider returns goose's migration runner. The order of migrations is checked by migrationHistory.pending instead of goose, so
+// that the error can name the file.
 func newProvider(db *sql.DB, migrations fs.FS, versions database.Store) (*goose.Provider, error) {
 	p, err := goose.NewProvider(goose.DialectCustom, db, migrations, goose.WithStore(versions), goose.WithDisableGlobalRegistry(true))
 	return p, withRemedy(err)
 }
 
-// pending returns the migrations that have not run, in order, and the highest number that has run.
+// pending returns the migrations that have not run, in order, and the highest number that has run. It fails if a pending migration has
+// a lower number than that and may not run out of order.
 func (h migrationHistory) pending(ctx context.Context, db *sql.DB) (pending []*goose.Source, dbVersion int64, err error) {
-	if _, err := h.provider.GetDBVersion(ctx); err != nil { // this makes the table
+	if _, err := h.provider.GetDBVersion(ctx); err != nil { // creates the version table if it is missing
 		return nil, 0, err
 	}
 	applied, err := h.versions.ListMigrations(ctx, db)
@@ -131,7 +136,7 @@ func (h migrationHistory) pending(ctx context.Context, db *sql.DB) (pending []*g
 	return pending, dbVersion, nil
 }
 
-// runPending calls run with each migration that has not run, and with its text. An error names the file.
+// runPending calls run for each pending migration, with the migration's text. It adds the file name to an error.
 func (h migrationHistory) runPending(ctx context.Context, db *sql.DB, log *slog.Logger, run func(m *goose.Source, text string) error) error {
 	pending, dbVersion, err := h.pending(ctx, db)
 	for _, m := range pending {
@@ -145,7 +150,7 @@ func (h migrationHistory) runPending(ctx context.Context, db *sql.DB, log *slog.
 			err = run(m, string(text))
 		}
 		if partial, ok := errors.AsType[*goose.PartialError](err); ok {
-			err = partial.Err // it only adds the number
+			err = partial.Err // PartialError adds only the migration's number
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", m.Path, withRemedy(err))
@@ -155,7 +160,8 @@ func (h migrationHistory) runPending(ctx context.Context, db *sql.DB, log *slog.
 	return err
 }
 
-// runAndReset runs a migration on the one connection of pool, and then removes what the migration has left on the session.
+// runAndReset runs a PostgreSQL migration on the single connection of pool, and then resets any session state that the migration has
+// left.
 func (h migrationHistory) runAndReset(ctx context.Context, pool *sql.DB, m *goose.Source) error {
 	provider, err := newProvider(pool, h.migrations, h.versions)
 	if err == nil {
@@ -167,7 +173,7 @@ func (h migrationHistory) runAndReset(ctx context.Context, pool *sql.DB, m *goos
 	return withSession(ctx, pool, func(session *pgdriver.Session) error { return session.Reset(ctx) })
 }
 
-// postgresFolder is where migrations have those for a server, when their SQL is not the same.
+// postgresFolder is the subfolder with the PostgreSQL versions of the migrations, for modules whose SQL differs between the engines.
 const postgresFolder = "postgres"
 
 func hasPostgresFolder(migrations fs.FS) bool {
@@ -175,10 +181,10 @@ func hasPostgresFolder(migrations fs.FS) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// postgresMigrations returns the migrations that a server gets.
+// postgresMigrations returns the migrations for PostgreSQL: those in postgresFolder if it exists, and otherwise the shared ones.
 func postgresMigrations(migrations fs.FS) fs.FS {
 	if hasPostgresFolder(migrations) {
-		migrations, _ = fs.Sub(migrations, postgresFolder) // it fails only for an invalid name
+		migrations, _ = fs.Sub(migrations, postgresFolder) // Sub fails only for an invalid name
 	}
 	return migrations
 }
@@ -197,7 +203,7 @@ func sortedMigrations(migrations fs.FS) []string {
 	return names
 }
 
-// remedies say what to do about the errors of goose and of the databases that do not say it. The first that matches is given.
+// remedies pairs patterns for unhelpful errors of goose and the databases with advice for the author. The first match wins.
 var remedies = [...][2]string{
 	{`(?s)duplicate migration version.*\.down\.sql`, `holon reads goose's format: remove the .down.sql files, and begin each other file with the line "-- +goose Up"`},
 	{`duplicate migration version`, "give the file that has not run a higher number than all others"},
@@ -207,7 +213,7 @@ var remedies = [...][2]string{
 	{`inside a transaction|within a transaction`, `put the statement into a file of its own, with the line "-- +goose NO TRANSACTION"`},
 }
 
-// withRemedy adds what to do to an error of reading or running migrations.
+// withRemedy appends the matching advice from remedies to an error from reading or running migrations.
 func withRemedy(err error) error {
 	for _, r := range remedies {
 		if err != nil && regexp.MustCompile(r[0]).MatchString(err.Error()) {

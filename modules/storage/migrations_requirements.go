@@ -11,36 +11,39 @@ import (
 	"holon/modules/storage/internal/portable"
 )
 
-// Format is the layout of this package's own tables, and the newest that it reads and writes.
+// Format is the version of the layout of this package's own tables. It is also the newest version that this release can read and
+// write.
 const Format = 1
 
-// formatPart is the name under which holon_needs keeps the format; parts and modules have others.
+// formatPart is the key of the row in holon_needs that holds the store's Format. No part or module has this name.
 const formatPart = ""
 
-// createRequirementsTable says what a binary must know before it writes to the store: the format, and for the module and each part the
-// last migration that older binaries cannot work with. release is the program's version that demanded it. Early files lack the
-// table, which means format 1 and nothing else.
+// createRequirementsTable creates holon_needs in an SQLite file. Early files lack the table, which means format 1 and no other
+// requirement.
 const createRequirementsTable = `CREATE TABLE holon_needs (
 	part    TEXT PRIMARY KEY,
 	version INTEGER NOT NULL,
 	release TEXT NOT NULL
 ) STRICT`
 
-// requirement is a row of it.
+// requirement is a row of the table holon_needs. A binary may write to a store only if it meets all requirements. For the module or a
+// part, version is the last breaking migration, which the binary must have. For formatPart it is the store's Format. release is the
+// version of the program that added the requirement.
 type requirement struct {
 	part    string
 	version int64
 	release string
 }
 
-// NewerStoreError says that a later release has changed a store so that this one must not write to it. The store is as it was.
+// NewerStoreError reports that a later release has changed a store so that this release must not write to it. This release has left
+// the store unchanged.
 type NewerStoreError struct {
 	Module, Path string
-	// Part is what was changed: the module's own schema or that of a part of it, "" for the layout of the store itself.
+	// Part names the module or part whose schema was changed. It is empty if the store's own [Format] was changed.
 	Part string
-	// Needs is the version that a binary must know, Knows the one that this binary does.
+	// Needs is the version that the store requires, and Knows is the latest version that this binary has.
 	Needs, Knows int64
-	// Release made the change, This is the one that runs.
+	// Release is the release that made the change, and This is the running release.
 	Release, This string
 }
 
@@ -60,10 +63,10 @@ func (e *NewerStoreError) Error() string {
 		release, e.Path, this, what, e.Needs, e.Knows, release)
 }
 
-// checkRequirements refuses a store that needs a later binary than this one.
+// checkRequirements returns a *NewerStoreError if this binary lacks a migration that the store requires.
 func (s *migrationSet) checkRequirements(requirements []requirement) error {
 	for _, n := range requirements {
-		if binaryVersion := s.latestVersion(n.part); n.part != formatPart && n.version > binaryVersion { // readRequirements has checked the layout
+		if binaryVersion := s.latestVersion(n.part); n.part != formatPart && n.version > binaryVersion { // scanRequirements has checked the format
 			return &NewerStoreError{
 				Module: s.module, Path: s.location(), Part: n.part, Needs: n.version, Knows: binaryVersion, Release: n.release, This: s.release,
 			}
@@ -72,7 +75,8 @@ func (s *migrationSet) checkRequirements(requirements []requirement) error {
 	return nil
 }
 
-// updateRequirement notes what a binary must know of the schema as it is, or as it will be with all migrations.
+// updateRequirement records the last breaking migration of h that has run. With includePending it also counts the migrations that are
+// about to run.
 func (s *migrationSet) updateRequirement(ctx context.Context, db *sql.DB, owner string, h migrationHistory, includePending bool) error {
 	dbVersion, binaryVersion, err := h.provider.GetVersions(ctx)
 	if err != nil {
@@ -82,7 +86,7 @@ func (s *migrationSet) updateRequirement(ctx context.Context, db *sql.DB, owner 
 		dbVersion = binaryVersion
 	}
 	if dbVersion > binaryVersion {
-		return nil // a later binary has said it, and this one may write
+		return nil // a later release has set the requirement, and this one meets it
 	}
 	version, err := h.lastBreakingVersion(dbVersion)
 	if err != nil {
@@ -91,10 +95,10 @@ func (s *migrationSet) updateRequirement(ctx context.Context, db *sql.DB, owner 
 	return s.setRequirement(ctx, db, owner, h.name, version)
 }
 
-// setRequirement notes what a binary must know of a part from now on, 0 for nothing.
+// setRequirement records that a binary must have the given migration of a part. Version 0 removes the requirement.
 //
-// Release 0.1 does not look at holon_needs, nor does 0.2 on a server, but they refuse a store that is
-// another module's. So while anything is demanded, the release follows the owner's name. An empty owner leaves the name as it is.
+// Release 0.1 ignores holon_needs, and so does 0.2 on PostgreSQL, but both reject the store of another module. To lock them out, the
+// release is appended to the owner's name in holon_store while any requirement exists. If owner is empty, that name stays unchanged.
 func (s *migrationSet) setRequirement(ctx context.Context, db *sql.DB, owner, part string, version int64) error {
 	var current int64
 	err := db.QueryRowContext(ctx, `SELECT coalesce(max(version), 0) FROM holon_needs WHERE part = $1`, part).Scan(&current)
@@ -122,10 +126,11 @@ func (s *migrationSet) setRequirement(ctx context.Context, db *sql.DB, owner, pa
 	return nil
 }
 
-// releaseSeparator is between a module's name and the release in the owner of a store that release 0.1 must not write.
+// releaseSeparator separates the module's name from the release in holon_store.module; see setRequirement.
 const releaseSeparator = " of release "
 
-// lastBreakingVersion returns the last breaking migration that is not above a version, 0 for none.
+// lastBreakingVersion returns the number of the last migration up to version that is marked as breaking older releases, or 0 if there
+// is none. It fails on a misspelt holon directive.
 func (h migrationHistory) lastBreakingVersion(version int64) (last int64, err error) {
 	for _, s := range h.provider.ListSources() {
 		text, err := fs.ReadFile(h.migrations, s.Path)
@@ -137,7 +142,7 @@ func (h migrationHistory) lastBreakingVersion(version int64) (last int64, err er
 			last = max(last, s.Version)
 		}
 		for _, line := range unknown {
-			if strings.HasPrefix(line, "-- +holon ") { // other spellings only get a warning: programs with them have been released
+			if strings.HasPrefix(line, "-- +holon ") { // other spellings only cause a warning, because released programs contain them
 				return 0, fmt.Errorf("%s: unknown line %q: %s", s.Path, line, directivesHint)
 			}
 		}
@@ -145,7 +150,8 @@ func (h migrationHistory) lastBreakingVersion(version int64) (last int64, err er
 	return last, nil
 }
 
-// readRequirements returns what a store demands in its table. It refuses a store of a later format, of which nothing else can be read either.
+// readRequirements reads the requirements from table. It returns a *NewerStoreError for a store of a later Format, because nothing
+// else in such a store can be interpreted.
 func readRequirements(ctx context.Context, db querier, table, path, module string) ([]requirement, error) {
 	rows, err := db.QueryContext(ctx, `SELECT part, version, release FROM `+table+` ORDER BY part`)
 	if err != nil {
@@ -154,9 +160,9 @@ func readRequirements(ctx context.Context, db querier, table, path, module strin
 	return scanRequirements(rows, path, module)
 }
 
-// scanRequirements reads and closes rows of part, version and release.
+// scanRequirements implements readRequirements for rows with the columns part, version and release. It closes rows.
 func scanRequirements(rows *sql.Rows, path, module string) (requirements []requirement, err error) {
-	defer func() { _ = rows.Close() }() // rows.Err has told
+	defer func() { _ = rows.Close() }() // rows.Err reports any error
 	for rows.Next() {
 		var n requirement
 		if err := rows.Scan(&n.part, &n.version, &n.release); err != nil {

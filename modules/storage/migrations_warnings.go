@@ -18,13 +18,13 @@ import (
 	"holon/modules/storage/internal/portable"
 )
 
-// Problem is a part of a module's schema that goes wrong in a file, on PostgreSQL or in db copy.
+// Problem describes a table or column of a module that will misbehave on SQLite, on PostgreSQL or in the command db copy.
 type Problem struct {
 	// Column is empty when the table's name is the problem.
 	Table, Column string
 	// Type is the column's type as the migration declares it.
 	Type string
-	// Effect says what happens, and Remedy what to write instead.
+	// Effect describes what goes wrong, and Remedy what to write instead.
 	Effect, Remedy string
 }
 
@@ -36,7 +36,8 @@ func (p Problem) String() string {
 	return fmt.Sprintf("column %s.%s (%s): %s; %s", p.Table, p.Column, p.Type, p.Effect, p.Remedy)
 }
 
-// warnAboutProblems looks at the module's tables in a migrated file. It refuses nothing: the module may never meet the problem.
+// warnAboutProblems checks the module's tables in a migrated SQLite file, and logs each Problem. It rejects nothing, because the
+// problem may never affect the module.
 func (s *migrationSet) warnAboutProblems(ctx context.Context, db querier) error {
 	found, err := s.columnProblems(ctx, db)
 	if err != nil {
@@ -55,6 +56,7 @@ func (s *migrationSet) warnAboutProblems(ctx context.Context, db querier) error 
 	return nil
 }
 
+// columnProblems returns the module's columns whose types behave differently on the two engines.
 func (s *migrationSet) columnProblems(ctx context.Context, db querier) (found []Problem, err error) {
 	const query = `SELECT t.name, c.name, lower(c.type),
 			c.pk = 1 AND NOT t.wr AND NOT EXISTS (SELECT 1 FROM pragma_index_list(t.name) WHERE origin = 'pk')
@@ -73,7 +75,8 @@ func (s *migrationSet) columnProblems(ctx context.Context, db querier) (found []
 	return found, err
 }
 
-// holonTables returns those that holon keeps among the module's on either engine, except those whose names begin with holon_.
+// holonTables returns the names of the tables that holon adds to a module's database on either engine. It leaves out those that begin
+// with holonTablePrefix.
 func (s *migrationSet) holonTables() (names []string) {
 	for _, p := range s.partsAndModule() {
 		names = append(names, p.table)
@@ -88,10 +91,11 @@ func (s *migrationSet) holonTables() (names []string) {
 	return slices.DeleteFunc(names, func(name string) bool { return strings.HasPrefix(name, holonTablePrefix) })
 }
 
-// holonTablePrefix begins the names of the tables that belong to one store, so that db copy leaves them out.
+// holonTablePrefix begins the names of the tables that describe one particular store. The command db copy does not copy them.
 const holonTablePrefix = "holon_"
 
-// nameCollisions returns the tables of the module that have the name of one of holon's. Some of those exist only on a server.
+// nameCollisions returns a Problem for each table of the module that has the same name as one of holon's. Some of holon's tables exist
+// only on PostgreSQL.
 func (s *migrationSet) nameCollisions() (found []Problem) {
 	taken := s.holonTables()
 	for _, table := range portable.Tables(s.moduleFiles, ".", postgresFolder) {
@@ -105,7 +109,7 @@ func (s *migrationSet) nameCollisions() (found []Problem) {
 	return found
 }
 
-// explainCollision adds to the error of a migration whose table holon has made before.
+// explainCollision adds the name collisions to the error of a migration that failed because a table already exists.
 func (s *migrationSet) explainCollision(err error) error {
 	if err == nil || !strings.Contains(err.Error(), "already exists") {
 		return err
@@ -116,8 +120,9 @@ func (s *migrationSet) explainCollision(err error) error {
 	return err
 }
 
-// warnMissingForPostgres names the module's migrations that have no counterpart in the server's folder. It does so with files too, where the
-// author sees it first. It can neither refuse nor run them: the folder may have their changes under another number.
+// warnMissingForPostgres logs the module's migrations that have no counterpart in postgresFolder. It also runs on SQLite, where the
+// author sees the warning first. Such migrations can be neither rejected nor run, because the folder may contain their changes under
+// another number.
 func (s *migrationSet) warnMissingForPostgres() {
 	missing := sortedMigrations(s.moduleFiles)
 	for _, name := range sortedMigrations(postgresMigrations(s.moduleFiles)) {
@@ -129,13 +134,13 @@ func (s *migrationSet) warnMissingForPostgres() {
 	}
 }
 
-// sqlFilePattern matches the names of files that their author may take for migrations.
+// sqlFilePattern matches the names of files that an author may have meant as migrations.
 var sqlFilePattern = regexp.MustCompile(`(?i)\.\w*sql(\.|$)`)
 
-// warnAboutIgnoredFiles names the SQL files of a part that never run, and the lines for holon that have no effect. It neither runs nor refuses
-// them, because databases were made without them.
+// warnAboutIgnoredFiles logs a part's SQL files that never run, and its holon directives that have no effect. It does not run or
+// reject them, because existing databases were created without them.
 func warnAboutIgnoredFiles(log *slog.Logger, p part) {
-	_ = fs.WalkDir(p.migrations, ".", func(name string, entry fs.DirEntry, readErr error) error { // it returns no error
+	_ = fs.WalkDir(p.migrations, ".", func(name string, entry fs.DirEntry, readErr error) error { // the callback never returns an error
 		switch {
 		case readErr != nil:
 			log.Warn("a folder of migrations cannot be read, so its migrations do not run", "folder", name, "of", p.name, "err", readErr)
@@ -144,7 +149,7 @@ func warnAboutIgnoredFiles(log *slog.Logger, p part) {
 			log.Warn("an SQL file among the migrations never runs, because of its name or folder", "file", name, "of", p.name,
 				"hint", "name it like 00002_add_books.sql, with a higher number than all that have run, and put it beside the others; or remove it")
 		default:
-			text, _ := fs.ReadFile(p.migrations, name) // a migration that cannot be read fails when it is run
+			text, _ := fs.ReadFile(p.migrations, name) // an unreadable migration fails later, when it runs
 			if _, unknown := portable.Directives(string(text)); len(unknown) > 0 {
 				log.Warn("a migration has lines that holon does not know", "file", name, "of", p.name, "lines", unknown, "hint", directivesHint)
 			}
@@ -155,12 +160,13 @@ func warnAboutIgnoredFiles(log *slog.Logger, p part) {
 
 const directivesHint = `use "` + portable.Breaks + `" or "` + portable.Directive + `"`
 
-// migrationsColumns are those of holon_migrations, which remembers the text of each migration that has run, as a digest. Early stores lack
-// the table: for them, the first start that makes it takes the files as they are then.
+// migrationsColumns defines the table holon_migrations, which holds a digest of each migration that has run. Early stores lack the
+// table. The start that creates it records the digests of the files as they are at that time.
 const migrationsColumns = `part TEXT NOT NULL, version BIGINT NOT NULL, digest TEXT NOT NULL, PRIMARY KEY (part, version)`
 
-// warnAboutEdits warns of migrations that were changed after they had run: the change has no effect on this database, and the module fails
-// where it counts on it. The store opens nevertheless, as it may be what an earlier release has left.
+// warnAboutEdits logs the migrations that were edited after they had run, and records the digests of new ones. An edit has no effect
+// on this database, so code that relies on it will fail. The store still opens, because an earlier release may have left it in this
+// state.
 func (s *migrationSet) warnAboutEdits(ctx context.Context, db *sql.DB, part string, migrations fs.FS, p *goose.Provider) error {
 	dbVersion, _, err := p.GetVersions(ctx)
 	if err != nil {
@@ -198,7 +204,8 @@ func (s *migrationSet) warnAboutEdits(ctx context.Context, db *sql.DB, part stri
 	return nil
 }
 
-// digestKey is the name under which digests are kept. Under the name that a module shares with a part, earlier releases have mixed those of both.
+// digestKey returns the key of a part or module in holon_migrations. A module with the same name as a part gets a new key, because
+// earlier releases mixed the digests of both under the plain name.
 func (s *migrationSet) digestKey(name string) string {
 	if slices.ContainsFunc(s.parts, func(p part) bool { return p.name == partPrefix+name }) {
 		return "module " + name
@@ -206,7 +213,7 @@ func (s *migrationSet) digestKey(name string) string {
 	return name
 }
 
-// migrationDigest is the same for texts that differ in blanks and in lines of comment.
+// migrationDigest returns a hash of a migration that ignores white space and comment lines, apart from directives.
 func migrationDigest(migration string) string {
 	var tokens []string
 	for line := range strings.Lines(migration) {

@@ -33,8 +33,8 @@ func drawPlan(t *rapid.T) plan {
 	}
 }
 
-// TestWritersAgainstModel lets writers that fail in all ways run at once, and expects exactly the rows of those that
-// were told committed, also after the store was closed and opened again.
+// TestWritersAgainstModel runs concurrent writes that fail in every way. It expects exactly the rows of the successful writes, also after
+// the store is reopened.
 func TestWritersAgainstModel(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

@@ -143,7 +143,7 @@ func TestOpenWithAnEndedContext(t *testing.T) {
 	require.NoError(t, s.Close(t.Context()))
 }
 
-// makeFile makes a database file with another hand than ours.
+// makeFile creates a database file without using package storage.
 func makeFile(t *testing.T, path string, statements ...string) {
 	t.Helper()
 	db, err := sql.Open("sqlite", path)
@@ -162,7 +162,7 @@ func mustRead(t *testing.T, path string) []byte {
 	return b
 }
 
-// bufferLogger returns a logger and the text it was given.
+// bufferLogger returns a logger and the buffer to which it writes.
 func bufferLogger() (*slog.Logger, *bytes.Buffer) {
 	var text bytes.Buffer
 	return slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{Level: slog.LevelDebug})), &text

@@ -12,14 +12,14 @@ import (
 	"holon/transport/status"
 )
 
-// TestStoreThatLostOwnership tells nobody anything, whenever that is found out, and writes nothing from then on.
+// TestStoreThatLostOwnership checks that a store returns no result once its ownership check fails, and writes nothing afterwards.
 func TestStoreThatLostOwnership(t *testing.T) {
 	t.Parallel()
 	p := params(t.TempDir())
 	s := openStore(t, p)
 	require.NoError(t, s.insert(t.Context(), "a", "1"))
 	replaced := errors.New("replaced")
-	var left atomic.Int32 // how often it is still confirmed
+	var left atomic.Int32 // how many more checks succeed
 	s.SetOwnershipCheck(func(context.Context) error {
 		if left.Add(-1) < 0 {
 			return replaced

@@ -11,7 +11,8 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// TestBindAndSQLReadQuestionMarksAlike on a server, where they must tell parameters from texts and operators.
+// TestBindAndSQLReadQuestionMarksAlike runs on PostgreSQL, where both must distinguish parameters from question marks in texts and
+// operators.
 func TestBindAndSQLReadQuestionMarksAlike(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

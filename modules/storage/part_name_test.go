@@ -11,7 +11,8 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// TestModuleWithTheNameOfAPart is a module called eventlog or schedule. Each keeps its own digests, demands and versions.
+// TestModuleWithTheNameOfAPart uses modules called eventlog and schedule. Module and part must each keep their own digests, requirements
+// and versions.
 func TestModuleWithTheNameOfAPart(t *testing.T) {
 	t.Parallel()
 	run := func(t *testing.T, p storage.Params) {

@@ -21,7 +21,7 @@ func portableMigration(up string) *fstest.MapFile {
 	return &fstest.MapFile{Data: []byte("-- +holon portable\n-- +goose Up\n" + up)}
 }
 
-// openWithEventLog has an event log, as every module has. run gives a function the writer's connection.
+// openWithEventLog opens a store with an event log, as every module has. run calls a function with the writer's connection.
 func openWithEventLog(t *testing.T, p storage.Params) (db *storage.DB, run func(func(context.Context, storage.DBTX)), err error) {
 	t.Helper()
 	db, err = storage.New(p)
@@ -99,7 +99,7 @@ func TestPortableColumns(t *testing.T) {
 	})
 }
 
-// TestPortableColumnsRefuse what would sort wrongly in a file, or what the server refuses.
+// TestPortableColumnsRefuse checks that values are rejected which would sort wrongly on SQLite, or which PostgreSQL rejects.
 func TestPortableColumnsRefuse(t *testing.T) {
 	t.Parallel()
 	p := params(t.TempDir())

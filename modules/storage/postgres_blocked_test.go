@@ -37,7 +37,7 @@ func requireEventually(t *testing.T, what string, holds func() bool) {
 	require.Eventually(t, holds, 30*time.Second, 5*time.Millisecond, what)
 }
 
-// withoutTransaction is a release with a second migration that has none.
+// withoutTransaction returns the parameters of a release whose second migration runs without a transaction.
 func withoutTransaction(t *testing.T, p storage.Params, statements string) storage.Params {
 	t.Helper()
 	p = serverRelease(t, p, "0.2.0")
@@ -80,7 +80,7 @@ func TestMigrationBehindALongReader(t *testing.T) {
 	}
 }
 
-// TestIndexThatWasInterrupted is built again, although IF NOT EXISTS would keep the invalid one.
+// TestIndexThatWasInterrupted checks that an invalid index is built again, although IF NOT EXISTS would keep it.
 func TestIndexThatWasInterrupted(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -95,7 +95,7 @@ func TestIndexThatWasInterrupted(t *testing.T) {
 	require.Equal(t, "true", queryValue(t, p, "SELECT indisvalid FROM pg_index WHERE indexrelid = 'by_body'::regclass"))
 }
 
-// TestMigrationThatLosesItsLock commits nothing: one that ends at once is refused, and a long one is cancelled.
+// TestMigrationThatLosesItsLock checks that such a migration commits nothing: a short one is rejected, and a long one is cancelled.
 func TestMigrationThatLosesItsLock(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

@@ -13,7 +13,7 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// TestBytewiseColumns get their collation at each start, and only on a database that needs it.
+// TestBytewiseColumns checks that the listed columns get their collation at each start, and only on a database that needs it.
 func TestBytewiseColumns(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

@@ -8,10 +8,10 @@ import (
 	"strings"
 )
 
-// unfinishedCopySuffix follows the module's name in the owner of a schema as long as a copy is made into it.
+// unfinishedCopySuffix is appended to the module's name in holon_store while db copy is filling the schema, so that no node opens it.
 const unfinishedCopySuffix = " (unfinished copy)"
 
-// UnfinishedCopyError says that a server has a part of a module's data: a copy is being made, or was interrupted.
+// UnfinishedCopyError reports that a schema holds only some of a module's data, because a copy is still running or was interrupted.
 type UnfinishedCopyError struct {
 	Module, Where string
 }
@@ -21,21 +21,21 @@ func (e *UnfinishedCopyError) Error() string {
 	return fmt.Sprintf(`the copy of module %s to the database at %s is not complete: wait for "db copy", or type it again if it was interrupted`, e.Module, e.Where)
 }
 
-// SchemaState is what a database on a server has of a module.
+// SchemaState describes what a PostgreSQL database holds for a module.
 type SchemaState struct {
-	// Schema says that there is a schema for it.
+	// Schema reports whether the module's schema exists.
 	Schema bool
-	// StoreID is the id of the store in it, "" where there is none, or a copy that is not complete.
+	// StoreID is the id of the store in the schema. It is empty if there is no store, or only an unfinished copy.
 	StoreID string
 }
 
-// SchemaStateOf looks for a module's data on a server, in the schema of the module's name. It returns a *ForeignError when the schema holds
-// something else.
+// SchemaStateOf inspects the schema that has the module's name. It returns a *ForeignError if the schema holds other data. where is
+// the database's address, for that error.
 func SchemaStateOf(ctx context.Context, db DBTX, where, module string) (SchemaState, error) {
 	return readSchemaState(ctx, db, where, module, module)
 }
 
-// SchemaStateOf is the function of that name for the schemas of this server. db is a session in its database.
+// SchemaStateOf is like the function [SchemaStateOf], but applies the server's Prefix. db must be connected to the server's database.
 func (p Server) SchemaStateOf(ctx context.Context, db DBTX, module string) (SchemaState, error) {
 	return readSchemaState(ctx, db, p.Database.Where(), module, p.Prefix+module)
 }
@@ -54,7 +54,8 @@ func readSchemaState(ctx context.Context, db DBTX, where, module, schema string)
 	return s, nil
 }
 
-// CompleteCopy has nodes take a schema that Server.Copy has made for the store that it is a copy of. tx is the transaction that has filled it.
+// CompleteCopy finishes a schema that was created with Server.Copy. It gives the schema the id of the copied store, and lets nodes
+// open it. tx is the transaction that has filled the schema.
 func CompleteCopy(ctx context.Context, tx DBTX, module, storeID string) error {
 	done, err := tx.ExecContext(ctx, `UPDATE holon_store SET module = replace(module, $1, $2), store_id = $3 WHERE starts_with(module, $1)`,
 		module+unfinishedCopySuffix, module, storeID)
@@ -67,8 +68,9 @@ func CompleteCopy(ctx context.Context, tx DBTX, module, storeID string) error {
 	return nil
 }
 
-// ReplacedSchema returns the name for a module's schema that is moved out of the way. aside is that of a folder as Aside names it.
-// The end of a name that does not fit is replaced by a checksum, so that names which begin alike stay apart.
+// ReplacedSchema returns the new name for a module's schema that is set aside. replacedDir is a folder name as [MakeReplacedDir]
+// returns it. If the module's name is too long, its end is replaced by a checksum, so that names with the same beginning stay
+// distinct.
 func ReplacedSchema(module, replacedDir string) string {
 	if len(module) > maxReplacedNameLength {
 		sum := fmt.Sprintf("_%08x", crc32.ChecksumIEEE([]byte(module)))
@@ -77,5 +79,6 @@ func ReplacedSchema(module, replacedDir string) string {
 	return module + "_" + strings.ToLower(strings.ReplaceAll(replacedDir, "-", "_"))
 }
 
-// maxReplacedNameLength is how much of a module's name fits: a server's names have 63 bytes at most, and those of folders 25.
+// maxReplacedNameLength is how many bytes of a module's name fit into the result of ReplacedSchema. A PostgreSQL name has at most 63
+// bytes, of which the separator takes 1 and the folder name 25.
 const maxReplacedNameLength = 63 - 1 - 25

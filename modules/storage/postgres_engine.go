@@ -19,27 +19,28 @@ import (
 	"holon/transport/wake"
 )
 
-// Server is a PostgreSQL server that keeps the data of modules. Each module has a schema of its own there.
+// Server describes the PostgreSQL database that holds the data of modules. Each module has its own schema there.
 type Server struct {
-	// Database says how to reach it.
+	// Database is the address of the database and the settings for connecting to it.
 	Database postgres.Config
-	// Writers is how many write functions of one module run at once on one node; 0 is 16.
+	// Writers is the maximum number of write functions of one module that run at once on one node. 0 means 16.
 	Writers int
-	// Copy makes a schema for a copy of another store. Nobody else opens it until CompleteCopy.
+	// Copy makes Open create a schema that will receive a copy of another store. No node can open that schema until [CompleteCopy].
 	Copy bool
-	// Prefix stands before a module's name in the name of its schema, so that several programs can use one database.
+	// Prefix is put before a module's name to form the name of its schema, so that several programs can use one database.
 	Prefix string
-	// Program identifies the program across its releases. A schema of another program is refused, unless the data dir remembers its
-	// store. Empty takes any schema.
+	// Program identifies the program across its releases. Open rejects a schema of another program, unless the data dir has a record
+	// of that store. If Program is empty, Open accepts any schema.
 	Program string
-	// Joining has Open accept another program's schema that needs no migration. DB.Admit decides on it, when the node knows its cluster.
+	// Joining makes Open provisionally accept another program's schema that needs no migration. The node calls DB.Admit to decide,
+	// once it has joined its cluster.
 	Joining bool
 }
 
-// maxSchemaNameLength is how many bytes of a name the server keeps. It cuts off the rest without an error.
+// maxSchemaNameLength is PostgreSQL's limit for a name, in bytes. PostgreSQL silently truncates longer names.
 const maxSchemaNameLength = 63
 
-// Schema returns the name of a module's schema, and an error if the server does not allow it.
+// Schema returns the name of a module's schema, or an error if PostgreSQL does not allow that name.
 func (p Server) Schema(module string) (string, error) {
 	name := p.Prefix + module
 	if len(name) > maxSchemaNameLength {
@@ -51,15 +52,16 @@ func (p Server) Schema(module string) (string, error) {
 	return name, nil
 }
 
-// postgresEngine is the engine for PostgreSQL: a database on a server, as one module of one node has it. All transactions are in one order,
-// as if there were one writer; the server refuses what would break it, and then the work is run again.
+// postgresEngine keeps a module's data in a PostgreSQL schema, which other nodes may use at the same time. Transactions are
+// SERIALIZABLE, so they behave as if there were a single writer. When PostgreSQL aborts one because of a conflict, the engine runs it
+// again.
 type postgresEngine struct {
-	// These belong to the DB.
+	// The engine shares these fields with its DB.
 	log      *slog.Logger
 	progress *openProgress
 	diskFull *diskFullState
 
-	// id names this node in its lease and in the lock for migrations.
+	// id is a random token that identifies this run in the lease and in the migration lock. node is the node's name.
 	id, node string
 	schema   *postgresSchema
 	pools    postgresPools
@@ -67,7 +69,7 @@ type postgresEngine struct {
 	lease    schemaLease
 	writer   postgresWriter
 	retrier  conflictRetrier
-	// serving says that start has succeeded: from then on errors go to clients.
+	// serving is set when start has succeeded. From then on errors go to clients instead of the operator.
 	serving atomic.Bool
 }
 
@@ -85,13 +87,14 @@ func newPostgresEngine(d *DB, p Params) *postgresEngine {
 	return e
 }
 
-// connectRetryDelay is the pause between two tries to reach a server when a node starts.
+// connectRetryDelay is the pause between two attempts to reach the server when a node starts. Other waits for the server derive from
+// it.
 const connectRetryDelay = time.Second
 
-// claim takes nothing: other nodes of this data dir may have the module too.
+// claim takes no lock, because several nodes may have the module open, even with the same data dir.
 func (*postgresEngine) claim() error { return nil }
 
-// validate implements DB.Vet.
+// validate implements DB.Validate.
 func (e *postgresEngine) validate(ctx context.Context) error {
 	record, err := e.setup.store.expectedStore()
 	if err == nil {
@@ -103,7 +106,7 @@ func (e *postgresEngine) validate(ctx context.Context) error {
 	return errors.Join(e.translateError(err), e.release())
 }
 
-// start makes the schema ready for this binary, and the node one of those that have it open.
+// start creates and migrates the schema, takes the node's lease on it, and prepares the bound queries.
 func (e *postgresEngine) start(ctx context.Context, binds []binding) error {
 	record, err := e.setup.store.expectedStore()
 	if err != nil {
@@ -124,17 +127,17 @@ func (e *postgresEngine) start(ctx context.Context, binds []binding) error {
 		}
 		return e.setup.warnIfFsyncOff(ctx, e.pools.internal)
 	})
-	if err == nil && e.setup.pendingAdmission == nil { // what the data dir remembers counts as admitted
+	if err == nil && e.setup.pendingAdmission == nil { // a recorded store would count as admitted at the next start
 		err = e.setup.store.updateRecord()
 	}
 	e.serving.Store(err == nil)
 	return err
 }
 
-// prepareSchema makes and migrates the schema, on one connection.
+// prepareSchema creates and migrates the schema, on a connection of its own.
 func (e *postgresEngine) prepareSchema(ctx context.Context, record *storeRecord) error {
 	pool := e.schema.database.Open(e.schema.migrationRole(), 1)
-	defer func() { _ = pool.Close() }() // its work is done
+	defer func() { _ = pool.Close() }() // a failure to close loses nothing
 	if err := e.setup.loadIdentity(ctx, pool, record); err != nil {
 		return err
 	}
@@ -145,7 +148,7 @@ func (e *postgresEngine) prepareSchema(ctx context.Context, record *storeRecord)
 	return migrator.migrate(ctx)
 }
 
-// bind prepares the module's queries.
+// bind connects the write slots, and prepares the bound queries on them and on the read pools.
 func (e *postgresEngine) bind(ctx context.Context, binds []binding) error {
 	writers, err := e.writer.connect(ctx)
 	for i := 0; err == nil && i < len(binds); i++ {
@@ -154,20 +157,21 @@ func (e *postgresEngine) bind(ctx context.Context, binds []binding) error {
 	return err
 }
 
-// retryUntilReachable opens the sessions and runs work, and does both again for as long as the server is away, full or busy: after a power cut the
-// node may be the first to be back. The sessions are open when it returns.
+// retryUntilReachable opens the pools and runs work. It repeats both while the server is unreachable, out of connections or busy,
+// because after a power cut the node may start before the server. The pools stay open after the last run of work, unless ctx ends
+// during a pause.
 func (e *postgresEngine) retryUntilReachable(ctx context.Context, work func() error) error {
 	waiting := "waiting for the database server at " + e.schema.database.Where()
-	e.progress.setStep(waiting, 0) // a server that is full or silent gives no error for some seconds
+	e.progress.setStep(waiting, 0) // a server that is overloaded or silent returns no error for some seconds
 	for logged := false; ; {
 		e.pools.open(e.schema, e.node, len(e.writer.slots))
 		err := work()
 		kind := postgres.KindOf(err)
-		busy := kind == postgres.Busy && sqlState(err) != "57014" // a migration that was cancelled is not to run again
+		busy := kind == postgres.Busy && sqlState(err) != "57014" // 57014 is query_canceled: a cancelled migration must not run again
 		if ctx.Err() != nil || kind != postgres.Away && kind != postgres.Again && !busy && !errors.Is(err, errLockLost) {
 			return e.explainStartError(e.schema.explainPermissionError(ctx, e.pools.internal, err))
 		}
-		_ = e.release() // its connections are lost, or better left to other nodes
+		_ = e.release() // the connections are broken, or other nodes need them more
 		switch {
 		case kind != postgres.Away:
 			e.log.Info("another session blocked the start, trying again", "err", err)
@@ -186,20 +190,17 @@ func (e *postgresEngine) retryUntilReachable(ctx context.Context, work func() er
 	}
 }
 
-// A write function runs on its caller's goroutine. If it may repeat, its transaction guesses (see package pgdriver). When such a function
-// returns without having needed the server, its statements are committed in a group. After a wrong guess it runs again, without guesses and
-// in a transaction of its own, as all other functions do.
-
 func (e *postgresEngine) submit(ctx context.Context, r *writeRequest) (reusable bool, err error) {
 	return true, e.translateError(e.writer.write(ctx, r))
 }
 
-// read runs reads, and once more if their connection was lost.
+// read runs work. It runs work again after a conflict, and once more after a lost connection.
 func (e *postgresEngine) read(ctx context.Context, work func(context.Context) error) error {
 	read := func() error {
 		watched, seen := postgres.Watch(ctx)
 		err := work(watched)
-		if driverErr := seen.Err(); err != nil && postgres.KindOf(driverErr) != postgres.Other && !errors.Is(err, driverErr) { // work may have hidden it
+		// work may have replaced the driver's error with its own
+		if driverErr := seen.Err(); err != nil && postgres.KindOf(driverErr) != postgres.Other && !errors.Is(err, driverErr) {
 			return driverErr
 		}
 		return err
@@ -217,7 +218,7 @@ func (e *postgresEngine) check(ctx context.Context) error {
 
 func (e *postgresEngine) stop(context.Context) error { return e.release() }
 
-// release ends the node's use of the schema.
+// release gives up the lease and closes all sessions.
 func (e *postgresEngine) release() error {
 	if e.lease.release != nil {
 		e.lease.release()
@@ -225,10 +226,10 @@ func (e *postgresEngine) release() error {
 	return errors.Join(e.writer.disconnect(), e.pools.close())
 }
 
-// postgresRetryAfter is when to come back to a server that is away, in seconds.
+// postgresRetryAfter is how many seconds a client should wait while the server is unavailable.
 const postgresRetryAfter = 2
 
-// translateError gives the server's errors the meaning they have outside this package.
+// translateError converts an error of PostgreSQL or of the driver into a status error for callers. It returns other errors unchanged.
 func (e *postgresEngine) translateError(err error) error {
 	if err == nil {
 		return nil
@@ -265,7 +266,7 @@ func (e *postgresEngine) translateError(err error) error {
 	return err
 }
 
-// explainStartError adds what to do to an error that keeps a node from starting.
+// explainStartError adds the database's address to an error with which the server has rejected the node.
 func (e *postgresEngine) explainStartError(err error) error {
 	if _, explained := errors.AsType[*GrantError](err); !explained && postgres.KindOf(err) == postgres.Refused {
 		return fmt.Errorf("the database at %s refuses this node's connection: %w", e.schema.database.Where(), err)
@@ -273,12 +274,13 @@ func (e *postgresEngine) explainStartError(err error) error {
 	return err
 }
 
-// errNoLocalDisk is the error of asking for the disk of a server.
+// errNoLocalDisk is the error of DB.Free on PostgreSQL.
 var errNoLocalDisk = errors.New("the data is on a database server, whose free disk space is unknown")
 
 func (e *postgresEngine) internalQuerier() querier { return e.pools.internal }
 
-// The server has the files and the cache, and takes writes from all nodes: none of them is the module's home.
+// The next five methods concern only SQLite. The PostgreSQL server manages its own disk and cache, and takes writes from all nodes, so
+// no node is the module's home.
 
 func (*postgresEngine) diskFree() (int64, error) { return 0, errNoLocalDisk }
 
@@ -305,7 +307,7 @@ func (e *postgresEngine) stats() Stats {
 	return Stats{Free: -1, Server: &ServerStats{At: e.schema.database.Where(), Schema: e.schema.name, Writers: writers, Busy: busy, Retries: e.retrier.retries.Load()}}
 }
 
-// sqlState returns the code of a server's error, "" for other errors.
+// sqlState returns the SQLSTATE code of a PostgreSQL error, or "" for any other error.
 func sqlState(err error) string {
 	var e interface{ SQLState() string }
 	if errors.As(err, &e) {

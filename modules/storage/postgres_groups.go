@@ -12,32 +12,33 @@ import (
 )
 
 const (
-	// maxConcurrentGroups is how many groups of a module are under way: one is sent while the other waits for the disk.
+	// maxConcurrentGroups is how many groups of a module are in flight at once: one is sent while the other waits for the disk.
 	maxConcurrentGroups = 2
-	// groupLockTimeout is how long one write may keep its group waiting for a lock. It also ends a deadlock between groups.
+	// groupLockTimeout is how long one write may make its group wait for a lock. It also resolves deadlocks between groups.
 	groupLockTimeout = 100 * time.Millisecond
-	// maxGroupAttempts is how often the statements of a group are sent before each write is left to itself.
+	// maxGroupAttempts is how often a group's statements are sent before each write falls back to its own transaction.
 	maxGroupAttempts = 4
 )
 
-// groupCommitter commits the statements of write functions that have returned, many in one transaction and with two messages. They run one write
-// after the other, and each guess is checked before the commit: so each function has seen what it would have seen in that order.
+// groupCommitter commits many speculative writes in one transaction, with two round trips. The write functions have already returned,
+// and their statements were held back. The statements run write by write, and every speculated result is verified before the commit.
+// So each function has seen exactly what it would have seen if the functions had run in that order.
 type groupCommitter struct {
 	module string
 	pools  *postgresPools
-	// commitSession is postgresWriter.commit.
+	// commitSession is the method postgresWriter.commit.
 	commitSession func(ctx context.Context, session *pgdriver.Session, last []pgdriver.Last, writes int) error
 	running       sync.WaitGroup
 
 	mu      sync.Mutex
 	waiting []*pendingWrite
-	// senders is how many goroutines commit groups.
+	// senders is the number of goroutines that are committing groups. Like waiting and maxGroupSize, it is guarded by mu.
 	senders int
-	// maxGroupSize is how many writes a group has at most. A conflict halves it, and each commit raises it by one.
+	// maxGroupSize is the current limit of writes in a group. A conflict halves it, and any other outcome raises it by one.
 	maxGroupSize int
 }
 
-// pendingWrite is a write that waits for its group.
+// pendingWrite is a write that waits to be committed in a group.
 type pendingWrite struct {
 	statements       *pgdriver.Held
 	commitStatements []pgdriver.Last
@@ -45,7 +46,8 @@ type pendingWrite struct {
 	done             chan error
 }
 
-// commit commits a write with those that wait at the same time. pgdriver.ErrGuess says that it needs a transaction of its own.
+// commit commits the statements of one write, together with the other waiting writes. If it returns pgdriver.ErrGuess, the write must
+// run again in its own transaction. If ctx ends, the write is withdrawn, unless a group has already taken it.
 func (g *groupCommitter) commit(ctx context.Context, held *pgdriver.Held, last []pgdriver.Last) error {
 	w := &pendingWrite{statements: held, commitStatements: last, queuedAt: time.Now(), done: make(chan error, 1)}
 	g.mu.Lock()
@@ -72,7 +74,8 @@ func (g *groupCommitter) commit(ctx context.Context, held *pgdriver.Held, last [
 	return <-w.done
 }
 
-// maxSenders is one after a conflict, as the node's own groups may be in each other's way. The caller holds mu.
+// maxSenders returns how many groups may be in flight. After a conflict that is only one, because the node's own groups may be
+// conflicting with each other. The caller holds mu.
 func (g *groupCommitter) maxSenders() int {
 	if g.maxGroupSize < maxBatchSize {
 		return 1
@@ -82,12 +85,12 @@ func (g *groupCommitter) maxSenders() int {
 
 // runSender commits groups as long as writes wait.
 func (g *groupCommitter) runSender() {
-	ctx := context.Background() // the server bounds the time of each step
+	ctx := context.Background() // the server limits the duration of each statement
 	for g.keepSending() {
 		var group []*pendingWrite
 		err := withSession(ctx, g.pools.grouping, func(session *pgdriver.Session) (err error) {
 			session.Begin(false, true)
-			err = session.Reserve(ctx) // more writes come meanwhile
+			err = session.Reserve(ctx) // more writes can arrive while this waits for a connection
 			if group = g.takeGroup(); err == nil && len(group) > 0 {
 				group, err = g.commitGroup(ctx, session, group)
 			}
@@ -99,7 +102,7 @@ func (g *groupCommitter) runSender() {
 	}
 }
 
-// keepSending reports whether a sender goes on.
+// keepSending reports whether the calling sender should commit another group. If not, it removes the sender from the count.
 func (g *groupCommitter) keepSending() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -110,7 +113,7 @@ func (g *groupCommitter) keepSending() bool {
 	return true
 }
 
-// takeGroup returns the next group. It refuses writes that have waited too long.
+// takeGroup removes the next group from the waiting writes. It fails the writes that have waited longer than retryTimeout.
 func (g *groupCommitter) takeGroup() []*pendingWrite {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -123,8 +126,8 @@ func (g *groupCommitter) takeGroup() []*pendingWrite {
 	return group
 }
 
-// commitGroup returns the writes that it has not answered, and their outcome. A write whose guess was wrong leaves the group, and the
-// statements of the others are sent again: their functions need not run for that.
+// commitGroup sends and commits a group. It returns the writes that have no result yet, and the error that they all get. A write whose
+// speculation was wrong leaves the group. The statements of the others are then sent again, without running their functions again.
 func (g *groupCommitter) commitGroup(ctx context.Context, session *pgdriver.Session, group []*pendingWrite) ([]*pendingWrite, error) {
 	for try := 0; try < maxGroupAttempts && len(group) > 0; try++ {
 		session.Begin(false, true)
@@ -145,7 +148,7 @@ func (g *groupCommitter) commitGroup(ctx context.Context, session *pgdriver.Sess
 		}
 		if rollbackErr := session.Rollback(ctx); kind == postgres.Away {
 			return group, err
-		} else if rollbackErr != nil || flushed { // the last statements run once at most
+		} else if rollbackErr != nil || flushed { // commit statements must not be sent twice
 			break
 		}
 		if kind != postgres.Again {
@@ -161,7 +164,7 @@ func (g *groupCommitter) commitGroup(ctx context.Context, session *pgdriver.Sess
 	return group, pgdriver.ErrGuess
 }
 
-// adjustGroupSize sets the size of the next groups by what became of one.
+// adjustGroupSize adapts the size of later groups to the outcome of one attempt.
 func (g *groupCommitter) adjustGroupSize(conflict bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -43,7 +43,7 @@ const (
 	deleteNote = `DELETE FROM notes WHERE id = $1`
 )
 
-// TestWritesShareRoundTrips and commits. The one whose guess is wrong runs again, and its neighbours do not.
+// TestWritesShareRoundTrips checks that writes share round trips and commits. Only the write whose speculation is wrong runs again.
 func TestWritesShareRoundTrips(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -76,7 +76,8 @@ func TestWritesShareRoundTrips(t *testing.T) {
 	require.Len(t, s.all(t, t.Context()), writes)
 }
 
-// TestOutcomesAreTrue when two nodes add and remove the same few notes in all ways: what the callers were told adds up to what is there.
+// TestOutcomesAreTrue lets two nodes add and remove the same few notes in every way. The results that the callers get must add up to the
+// table's contents.
 func TestOutcomesAreTrue(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -144,8 +145,8 @@ func TestOutcomesAreTrue(t *testing.T) {
 	require.Empty(t, got)
 }
 
-// TestWhatIsNotSpeculated are the results of a function that has not said that it may repeat, of a statement that is often wrong, and after a
-// savepoint. A loop that waits for no rows ends.
+// TestWhatIsNotSpeculated checks that results are real for a function without MayRepeat, for a statement whose speculation often fails, and
+// after a savepoint. A loop that runs until no row changes must end.
 func TestWhatIsNotSpeculated(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -183,7 +184,7 @@ func TestWhatIsNotSpeculated(t *testing.T) {
 	require.Empty(t, s.all(t, t.Context()))
 }
 
-// TestArgumentsAreCopied when a statement is held back.
+// TestArgumentsAreCopied checks that a statement which is held back keeps a copy of its arguments.
 func TestArgumentsAreCopied(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -197,7 +198,7 @@ func TestArgumentsAreCopied(t *testing.T) {
 	require.Equal(t, map[string]string{"a": "", "b": ""}, s.all(t, t.Context()))
 }
 
-// TestWriteThatWaitsForALock leaves its group, which does not wait with it.
+// TestWriteThatWaitsForALock checks that such a write leaves its group, so that the group does not wait.
 func TestWriteThatWaitsForALock(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -223,7 +224,7 @@ func TestWriteThatWaitsForALock(t *testing.T) {
 	require.Len(t, s.all(t, t.Context()), 53)
 }
 
-// TestQueriesThatMayNotRepeat see true results, also when they join a write that guesses.
+// TestQueriesThatMayNotRepeat checks that such queries see real results, even when they join a speculative write.
 func TestQueriesThatMayNotRepeat(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -242,7 +243,8 @@ func TestQueriesThatMayNotRepeat(t *testing.T) {
 	require.Equal(t, []int64{0}, seen)
 }
 
-// TestCommitStatements follow their own write at once. If one cannot read its row, the write is not made a second time.
+// TestCommitStatements checks that commit statements run directly after their own write. If one cannot read its row, the write is not made
+// twice.
 func TestCommitStatements(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

@@ -83,7 +83,7 @@ func TestMigrationOutlastsTheRolesTimeout(t *testing.T) {
 	})
 }
 
-// TestColumnChangesItsType does so under a running node, whose connections have prepared statements that return the column.
+// TestColumnChangesItsType changes a column's type under a running node, whose prepared statements return that column.
 func TestColumnChangesItsType(t *testing.T) {
 	directAndPooled(t, func(t *testing.T, address string, admin func(string)) {
 		s := openStore(t, postgresParams(t, address))

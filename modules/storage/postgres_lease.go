@@ -13,40 +13,43 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-// A node holds a lease on each schema that it has open, and commits only while the lease is valid. Breaking migrations and db copy
-// wait until no lease is left.
-
 const (
 	leaseRenewInterval = presence.Lease / 3
-	// leaseCommitWindow is how long after a renewal began the node starts commits. The rest of the lease is for them to reach the server.
+	// leaseCommitWindow is for how long after the start of a renewal the node may begin commits. The rest of the lease gives these
+	// commits time to reach the server.
 	leaseCommitWindow = presence.Lease - 2*time.Second
-	// leaseRenewTimeout bounds a renewal, leaseCheckTimeout the wait of a health check for one, and leaseReleaseTimeout the wait for the server at a stop.
+	// leaseCheckTimeout limits how long a health check waits for a renewal, leaseRenewTimeout limits the renewal itself, and
+	// leaseReleaseTimeout limits how long a stop waits for the server.
 	leaseCheckTimeout   = 250 * time.Millisecond
 	leaseRenewTimeout   = 15 * time.Second
 	leaseReleaseTimeout = time.Second
 )
 
-// localCommit has the statement that calls it commit without the synchronous standby, which may be down while the node is healthy.
+// localCommit is an SQL expression that makes its statement commit without waiting for the synchronous standby, which may be down
+// while the node is healthy.
 const localCommit = `set_config('synchronous_commit', 'local', true)`
 
-// schemaLease is a node's row in presence.Table. One goroutine renews it.
+// schemaLease is a node's lease on a schema that it has open: a row in presence.Table, which one goroutine renews. The node commits
+// only while its lease is valid. Breaking migrations and db copy wait until no lease is left.
 type schemaLease struct {
 	schema   *postgresSchema
 	pools    *postgresPools
 	id, node string
 
-	// renewedAt is when the last renewal began that succeeded. allowed is the same if that found no demand above this binary, else nil.
+	// renewedAt is when the last successful renewal began. writableAt is the same for the last renewal that also found this binary
+	// allowed to write. It is nil after a renewal has found the opposite.
 	renewedAt, writableAt atomic.Pointer[time.Time]
-	// serverFailed says that the server was found to be away since then.
+	// serverFailed is set if a statement or renewal has failed to reach the server since the last successful renewal.
 	serverFailed atomic.Bool
-	// renewRequests takes the channels of those who wait for a renewal.
+	// renewRequests receives a result channel from each goroutine that waits for a renewal.
 	renewRequests chan chan error
-	// release returns the lease, and waits for the goroutine, which closes ended.
+	// release gives up the lease and waits for the renewing goroutine, which closes stopped. It is nil while that goroutine does not
+	// run.
 	release func()
 	stopped chan struct{}
 }
 
-// acquire starts the renewals, and waits for the first. server.release ends them, also after an error.
+// acquire starts the renewals and waits for the first one. The caller must call release if that is set, even after an error.
 func (l *schemaLease) acquire(ctx context.Context) error {
 	if err := l.deleteOwnAndExpired(ctx); err != nil {
 		return fmt.Errorf("remove the leases of nodes that have gone: %w", err)
@@ -66,11 +69,13 @@ func (l *schemaLease) acquire(ctx context.Context) error {
 	go func() { //nolint:contextcheck // it outlives the start
 		defer close(l.stopped)
 		l.renewLoop(renewCtx, stop)
-		_ = l.deleteOwnAndExpired(renewCtx) // else the lease runs out
+		_ = l.deleteOwnAndExpired(renewCtx) // if this fails, the lease expires by itself
 	}()
 	return l.requestRenewal(ctx)
 }
 
+// renewLoop renews the lease at each interval and on request, until stop is closed. All requests that wait share the result of one
+// renewal.
 func (l *schemaLease) renewLoop(ctx context.Context, stop <-chan struct{}) {
 	due := time.NewTicker(leaseRenewInterval)
 	defer due.Stop()
@@ -97,10 +102,11 @@ func (l *schemaLease) renewLoop(ctx context.Context, stop <-chan struct{}) {
 	}
 }
 
-// renew extends the lease, and notes whether the node may write.
+// renew extends the lease, and records whether the node may write.
 //
-// A statement reads the demands before its own row is committed, so a migration could miss the row while the statement misses the
-// demand. The demands therefore count only if the lease before lasted until the statement was done.
+// The statement reads the requirements before its own row is committed. So a migrating node could miss the row while the statement
+// misses the new requirement. The requirements therefore count only if the previous lease lasted until the statement was done.
+// Otherwise renew runs the statement again.
 func (l *schemaLease) renew(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, leaseRenewTimeout)
 	defer cancel()
@@ -115,7 +121,7 @@ func (l *schemaLease) renew(ctx context.Context) error {
 			err = l.schema.migrations.checkRequirements(requirements)
 		case errors.Is(ctx.Err(), context.DeadlineExceeded):
 			err = fmt.Errorf("renew the node's lease: %w", os.ErrDeadlineExceeded)
-		case !retried && postgres.Lost(err) && postgres.WasConnected(err): // an idle connection to a server that has restarted
+		case !retried && postgres.Lost(err) && postgres.WasConnected(err): // the connection was idle while the server restarted
 			retried = true
 			continue
 		case sqlState(err) == "42P01": // undefined_table
@@ -124,14 +130,14 @@ func (l *schemaLease) renew(ctx context.Context) error {
 		l.serverFailed.Store(err != nil)
 		if err == nil {
 			l.writableAt.Store(&began)
-		} else if postgres.KindOf(err) == postgres.Other { // a demand, or the schema is gone
+		} else if postgres.KindOf(err) == postgres.Other { // a requirement is not met, or the schema is gone
 			l.writableAt.Store(nil)
 		}
 		return err
 	}
 }
 
-// extend writes the node's row and returns the demands.
+// extend inserts or updates the node's row, and returns the schema's requirements.
 func (l *schemaLease) extend(ctx context.Context) ([]requirement, error) {
 	rows, err := l.pools.internal.QueryContext(ctx, `WITH renewed AS (
 			INSERT INTO `+l.schema.table(presence.Table)+` (id, node, release, until) VALUES ($1, $2, $3, clock_timestamp() + make_interval(secs => $4))
@@ -144,14 +150,15 @@ func (l *schemaLease) extend(ctx context.Context) ([]requirement, error) {
 	return scanRequirements(rows, l.schema.database.Where(), l.schema.module)
 }
 
-// deleteOwnAndExpired removes this node's lease and those that have run out.
+// deleteOwnAndExpired deletes this node's lease and all expired leases.
 func (l *schemaLease) deleteOwnAndExpired(ctx context.Context) error {
 	_, err := l.pools.internal.ExecContext(ctx, `DELETE FROM `+l.schema.table(presence.Table)+`
 		WHERE (id = $1 OR until < clock_timestamp()) AND `+localCommit+` IS NOT NULL`, l.id)
 	return err
 }
 
-// checkWritable returns an error when this node must not commit. It asks the server only when the lease has run out or a demand was found.
+// checkWritable returns an error if this node must not commit. It contacts the server only if the commit window has passed, or if the
+// last renewal found the node not allowed to write.
 func (l *schemaLease) checkWritable(ctx context.Context) error {
 	if isRecent(l.writableAt.Load(), leaseCommitWindow) {
 		return nil
@@ -159,7 +166,8 @@ func (l *schemaLease) checkWritable(ctx context.Context) error {
 	return l.requestRenewal(ctx)
 }
 
-// checkHealth reports whether the server takes this node's writes. A renewal is such a write, so the last one answers while it is recent.
+// checkHealth returns an error if the server does not accept this node's writes. A renewal is a write, so a recent successful one is
+// proof enough.
 func (l *schemaLease) checkHealth(ctx context.Context) error {
 	if isRecent(l.writableAt.Load(), leaseRenewInterval+time.Second) && !l.serverFailed.Load() {
 		return nil
@@ -169,7 +177,8 @@ func (l *schemaLease) checkHealth(ctx context.Context) error {
 	if err := l.requestRenewal(checkCtx); !errors.Is(err, context.DeadlineExceeded) && postgres.KindOf(err) != postgres.Busy {
 		return err
 	}
-	// Writes that wait for the standby or for a lock may have all connections that write. The node still serves reads then.
+	// Writes that wait for the standby or for a lock may occupy all write connections. The node can still serve reads then, so check
+	// with a read.
 	var readOnly bool
 	err := l.pools.readCommitted.QueryRowContext(ctx, `SELECT pg_is_in_recovery() OR current_setting('default_transaction_read_only')::bool`).Scan(&readOnly)
 	if err != nil {
@@ -181,7 +190,7 @@ func (l *schemaLease) checkHealth(ctx context.Context) error {
 	return l.schema.checkRequirements(ctx, l.pools.readCommitted)
 }
 
-// requestRenewal returns the result of the renewal that is under way, or of a new one.
+// requestRenewal waits for the result of the running renewal, or starts a new one.
 func (l *schemaLease) requestRenewal(ctx context.Context) error {
 	result := make(chan error, 1)
 	select {
@@ -199,7 +208,8 @@ func (l *schemaLease) requestRenewal(ctx context.Context) error {
 	}
 }
 
-// isRecent reports whether less than d has passed since a time. The monotonic clock stops while a machine is suspended, so both count.
+// isRecent reports whether since is set and less than d ago. It checks the wall clock too, because the monotonic clock stops while a
+// machine is suspended.
 func isRecent(since *time.Time, d time.Duration) bool {
 	now := time.Now()
 	return since != nil && now.Sub(*since) < d && now.Round(0).Sub(*since) < d

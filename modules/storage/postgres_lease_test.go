@@ -14,7 +14,8 @@ import (
 	"holon/transport/status"
 )
 
-// TestMigrationsBehindAPooler wait for a node although the server's connections do not name it, and do not wait for a name that they keep.
+// TestMigrationsBehindAPooler checks that migrations wait for a node that the server's sessions do not name, and do not wait for a stale
+// session name.
 func TestMigrationsBehindAPooler(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -31,7 +32,7 @@ func TestMigrationsBehindAPooler(t *testing.T) {
 	require.Equal(t, "true", queryValue(t, p, "SELECT indisvalid FROM pg_index WHERE indexrelid = 'by_body'::regclass"))
 }
 
-// TestBreakingMigrationWaitsForANodeWithoutALease knows it by the name that earlier releases give their sessions.
+// TestBreakingMigrationWaitsForANodeWithoutALease checks that a node of an earlier release is recognized by the name of its sessions.
 func TestBreakingMigrationWaitsForANodeWithoutALease(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -46,7 +47,8 @@ func TestBreakingMigrationWaitsForANodeWithoutALease(t *testing.T) {
 	require.NoError(t, <-opened)
 }
 
-// TestNodeWhoseWritesAllWait is healthy and serves reads, although it cannot renew its lease. Afterwards it writes at once.
+// TestNodeWhoseWritesAllWait checks that a node stays healthy and serves reads while it cannot renew its lease, and writes again at once
+// afterwards.
 func TestNodeWhoseWritesAllWait(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -83,7 +85,7 @@ func TestServerThatIsMadeReadOnly(t *testing.T) {
 	}
 }
 
-// TestNodeWhoseSchemaIsGone does not write to the table of the same name in public.
+// TestNodeWhoseSchemaIsGone checks that the node does not write to a table of the same name in the schema public.
 func TestNodeWhoseSchemaIsGone(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

@@ -14,13 +14,10 @@ import (
 	"holon/transport/wake"
 )
 
-// One node at a time migrates a schema. The lock is a row in the table of goose's locker, which earlier releases use. That locker
-// goes on when it has lost the row, so this file has its own.
-
 const (
 	lockColumns = `lock_id bigint NOT NULL PRIMARY KEY, locked boolean NOT NULL DEFAULT false, locked_at timestamptz, locked_by text,
 		lease_expires_at timestamptz, updated_at timestamptz`
-	// lockDuration is how long the lock outlasts a node that has vanished.
+	// lockDuration is how long the lock stays valid after its last renewal, for example when its node has crashed.
 	lockDuration      = 30 * time.Second
 	lockRenewInterval = time.Second
 	lockRetryStep     = 50 * time.Millisecond
@@ -28,7 +25,8 @@ const (
 
 var errLockLost = errors.New("this node has lost the lock for migrations")
 
-// migrationLock lets one node at a time migrate a schema.
+// migrationLock lets one node at a time migrate a schema. The lock is a row in the table of goose's locker, which earlier releases
+// use. goose's locker itself is not used, because it continues after it has lost the row.
 type migrationLock struct {
 	table, id string
 	// renewPool is the pool on which the lock is renewed, because the migration occupies its own connection.
@@ -54,11 +52,11 @@ func (l *migrationLock) runLocked(ctx context.Context, pool *sql.DB, work func(c
 	cleanupCtx, cancelCleanup := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 	defer cancelCleanup()
 	_, _ = pool.ExecContext(cleanupCtx, `UPDATE `+l.table+` SET locked = false, locked_by = NULL
-		WHERE locked_by = $1 AND `+localCommit+` IS NOT NULL`, l.id) // else the lock runs out
+		WHERE locked_by = $1 AND `+localCommit+` IS NOT NULL`, l.id) // if this fails, the lock expires by itself
 	return err
 }
 
-// acquire waits for as long as another node renews the lock.
+// acquire takes the lock. It waits for as long as another node keeps renewing the lock.
 func (l *migrationLock) acquire(ctx context.Context, pool *sql.DB) error {
 	for pause := lockRetryStep; ; pause = min(pause+lockRetryStep, connectRetryDelay) {
 		got, err := execAffectsRows(ctx, pool, `INSERT INTO `+l.table+` AS l (lock_id, locked, locked_by, lease_expires_at)
@@ -75,7 +73,8 @@ func (l *migrationLock) acquire(ctx context.Context, pool *sql.DB) error {
 	}
 }
 
-// renewLoop renews the lock until done is closed. It returns errLockLost when another node has the lock, or soon could.
+// renewLoop renews the lock until done is closed. It returns errLockLost when another node has taken the lock, or when the lock is
+// about to expire.
 func (l *migrationLock) renewLoop(ctx context.Context, done <-chan struct{}) error {
 	due := time.NewTicker(lockRenewInterval)
 	defer due.Stop()
@@ -99,7 +98,8 @@ func (l *migrationLock) renewLoop(ctx context.Context, done <-chan struct{}) err
 	}
 }
 
-// extend extends the lock if this node has it. In a transaction, no other node can take the lock before that ends.
+// extend renews the lock, or returns errLockLost if this node no longer holds it. condition is added to the WHERE clause. If db is a
+// transaction, no other node can take the lock until that transaction ends.
 func (l *migrationLock) extend(ctx context.Context, db database.DBTxConn, condition string) error {
 	held, err := execAffectsRows(ctx, db, `UPDATE `+l.table+`
 		SET lease_expires_at = clock_timestamp() + make_interval(secs => $2) WHERE locked_by = $1 AND `+condition, l.id, lockDuration.Seconds())
@@ -109,6 +109,7 @@ func (l *migrationLock) extend(ctx context.Context, db database.DBTxConn, condit
 	return err
 }
 
+// execAffectsRows runs a statement, and reports whether it changed any row.
 func execAffectsRows(ctx context.Context, db database.DBTxConn, statement string, args ...any) (bool, error) {
 	result, err := db.ExecContext(ctx, statement, args...)
 	if err != nil {
@@ -118,18 +119,20 @@ func execAffectsRows(ctx context.Context, db database.DBTxConn, statement string
 	return n > 0, err
 }
 
-// fencedVersions is goose's table of the migrations that have run, by a name with the schema in it.
+// fencedVersions is goose's table of applied migrations, with a schema-qualified name. It records a migration only while the node
+// holds the lock.
 type fencedVersions struct {
 	database.Store
 	lock *migrationLock
 }
 
-// TableExists replaces goose's own, which cannot read a quoted name.
+// TableExists replaces goose's implementation, which cannot handle a quoted name.
 func (v fencedVersions) TableExists(ctx context.Context, db database.DBTxConn) (bool, error) {
 	return tableExists(ctx, db, v.Tablename())
 }
 
-// Insert is the last step in a migration's transaction. So a node that has lost the lock cannot commit, however late it finds out.
+// Insert checks the lock before it records a migration. goose calls it as the last step of the migration's transaction, so a node that
+// has lost the lock cannot commit, even if it has not noticed the loss yet.
 func (v fencedVersions) Insert(ctx context.Context, db database.DBTxConn, r database.InsertRequest) error {
 	if err := v.lock.extend(ctx, db, "true"); err != nil {
 		return err

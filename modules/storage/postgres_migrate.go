@@ -21,8 +21,8 @@ import (
 	"holon/transport/wake"
 )
 
-// While a statement waits for a lock on a table, all later statements on that table wait behind it. So a migration waits only briefly,
-// and leaves the table to the running nodes between its tries.
+// migrationLockTimeout is how long a migration waits for a table lock. It is short because all later statements on that table queue
+// behind the waiting one. Between the attempts the running nodes can use the table.
 const migrationLockTimeout = 500 * time.Millisecond
 
 var (
@@ -40,11 +40,12 @@ type postgresMigrator struct {
 	lock     migrationLock
 	log      *slog.Logger
 	progress *openProgress
-	// pendingAdmission is postgresSetup.undecided. If it is set, the schema must not be changed.
+	// pendingAdmission is a copy of postgresSetup.pendingAdmission. If it is set, the schema belongs to another program and must not
+	// be migrated.
 	pendingAdmission *OtherProgramError
 }
 
-// migrate brings the schema up to what this binary knows. Of several nodes that start at once one does it, and the others wait.
+// migrate runs all pending migrations of the parts and the module. If several nodes start at once, one runs them and the others wait.
 func (m *postgresMigrator) migrate(ctx context.Context) error {
 	for _, p := range m.schema.migrations.partsAndModule() {
 		err := m.apply(ctx, p)
@@ -59,6 +60,7 @@ func (m *postgresMigrator) migrate(ctx context.Context) error {
 	return nil
 }
 
+// apply runs the pending migrations of one part. It takes the migration lock only if there is something to do.
 func (m *postgresMigrator) apply(ctx context.Context, p part) error {
 	files := postgresMigrations(p.migrations)
 	h := migrationHistory{name: p.name, migrations: files}
@@ -94,9 +96,10 @@ func (m *postgresMigrator) apply(ctx context.Context, p part) error {
 	return m.schema.migrations.warnAboutEdits(ctx, m.pool, h.name, files, h.provider)
 }
 
-// needsUpgrade reports whether upgrade has something to do. It writes nothing.
+// needsUpgrade reports whether upgrade has work to do. It writes nothing.
 func (m *postgresMigrator) needsUpgrade(ctx context.Context, h migrationHistory) (bool, error) {
-	if exists, err := tableExists(ctx, m.pool, h.versions.Tablename()); err != nil || !exists { // goose would make it, without the lock
+	// goose would create the table without holding the lock
+	if exists, err := tableExists(ctx, m.pool, h.versions.Tablename()); err != nil || !exists {
 		return true, err
 	}
 	if pending, _, err := h.pending(ctx, m.pool); err != nil || len(pending) > 0 {
@@ -106,7 +109,8 @@ func (m *postgresMigrator) needsUpgrade(ctx context.Context, h migrationHistory)
 	return required > 0, err
 }
 
-// newRequirement returns the last breaking migration of h, or 0 if there is none or the schema demands as much already.
+// newRequirement returns the number of the last breaking migration of h. It returns 0 if there is none, or if the schema already
+// requires it.
 func (m *postgresMigrator) newRequirement(ctx context.Context, h migrationHistory) (int64, error) {
 	version, err := h.lastBreakingVersion(math.MaxInt64)
 	if err != nil || version == 0 {
@@ -138,8 +142,8 @@ func (m *postgresMigrator) retryWhileOlderNodesRun(ctx context.Context, work fun
 	}
 }
 
-// upgrade runs the pending migrations of h, and notes what they demand. It returns an *olderNodesError if they must wait.
-// The caller is the only one that migrates.
+// upgrade runs the pending migrations of h, and records the requirement that they add. It returns an *olderNodesError if a breaking
+// migration must wait for other nodes to stop. The caller holds the migration lock.
 func (m *postgresMigrator) upgrade(ctx context.Context, h migrationHistory) error {
 	if err := m.schema.checkRequirements(ctx, m.pool); err != nil {
 		return err
@@ -156,10 +160,12 @@ func (m *postgresMigrator) upgrade(ctx context.Context, h migrationHistory) erro
 		return m.runPending(ctx, h)
 	}
 	owner, noOlderNodes := m.schema.owner, func() error { return m.schema.checkUnused(ctx, m.pool) }
-	if breaking <= dbVersion { // if nothing demands it yet, a release that ignores demands has run it, and another owner would keep that one out
+	// if no requirement records it yet, a release that ignores requirements has run it, and a changed owner would lock that release
+	// out
+	if breaking <= dbVersion {
 		owner, noOlderNodes = "", func() error { return nil }
 	}
-	if err := noOlderNodes(); err != nil { // before the demand too, which would turn them away while this node only waits
+	if err := noOlderNodes(); err != nil { // check before the requirement is set too, or it would lock out the nodes that this one waits for
 		return err
 	}
 	if err = m.schema.migrations.setRequirement(ctx, m.pool, owner, h.name, breaking); err == nil {
@@ -171,15 +177,15 @@ func (m *postgresMigrator) upgrade(ctx context.Context, h migrationHistory) erro
 	if err == nil {
 		return nil
 	}
-	cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second) // also when ctx has ended: demand only what has run
+	cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second) // even if ctx has ended, require only what has run
 	defer cancel()
-	if m.lock.extend(cleanupCtx, m.pool, "true") == nil { // else the demand may be another node's by now
+	if m.lock.extend(cleanupCtx, m.pool, "true") == nil { // without the lock, the requirement may be another node's by now
 		err = errors.Join(err, m.schema.migrations.updateRequirement(cleanupCtx, m.pool, owner, h, false))
 	}
 	return err
 }
 
-// runPending runs the migrations of h that have not run, in order. Each begins with the settings of a new session.
+// runPending runs the pending migrations of h in order. Each one begins with the settings of a new session.
 func (m *postgresMigrator) runPending(ctx context.Context, h migrationHistory) error {
 	return h.runPending(ctx, m.pool, m.log, func(source *goose.Source, text string) (err error) {
 		m.progress.setStep("migrating "+h.name, 0)
@@ -199,7 +205,8 @@ func (m *postgresMigrator) runPending(ctx context.Context, h migrationHistory) e
 	})
 }
 
-// retryWhileBlocked runs a migration that is one transaction, again and again until it gets its locks in time.
+// retryWhileBlocked repeats run until it gets its table locks in time. run must be safe to repeat, as a migration in one transaction
+// is.
 func (m *postgresMigrator) retryWhileBlocked(ctx context.Context, file string, run func() error) error {
 	var lastLogged string
 	for attempt := 0; ; attempt++ {
@@ -221,8 +228,9 @@ func (m *postgresMigrator) retryWhileBlocked(ctx context.Context, file string, r
 	}
 }
 
-// runWithoutTransaction runs a migration that has no transaction, and so cannot be undone and tried again. It has no lock timeout, which would also
-// leave the index of a CREATE INDEX CONCURRENTLY invalid. Instead it begins when the transactions that use the schema now have ended.
+// runWithoutTransaction runs a migration that has no transaction, and so cannot be rolled back and retried. It sets no lock timeout,
+// which would also leave the index of a CREATE INDEX CONCURRENTLY invalid. Instead it first waits until the transactions that
+// currently use the schema have ended.
 func (m *postgresMigrator) runWithoutTransaction(ctx context.Context, h migrationHistory, source *goose.Source, text string, role postgres.Role) error {
 	holders, err := m.schema.lockHolders(ctx, m.pool, nil)
 	for lastLogged, attempt := "", 0; err == nil && len(holders) > 0; attempt++ {
@@ -244,16 +252,17 @@ func (m *postgresMigrator) runWithoutTransaction(ctx context.Context, h migratio
 	return m.runInOwnSession(ctx, h, source, role)
 }
 
-// runInOwnSession runs a migration in a session of its own.
+// runInOwnSession runs a migration on a new connection with the settings of role.
 func (m *postgresMigrator) runInOwnSession(ctx context.Context, h migrationHistory, source *goose.Source, role postgres.Role) error {
-	m.pool.SetMaxIdleConns(0) // one connection is enough at a time
+	m.pool.SetMaxIdleConns(0) // close the idle connection, so that only one is open at a time
 	defer m.pool.SetMaxIdleConns(1)
 	own := m.schema.database.Open(role, 1)
-	defer func() { _ = own.Close() }() // its work is done
+	defer func() { _ = own.Close() }() // a failure to close loses nothing
 	return h.runAndReset(ctx, own, source)
 }
 
-// reportBlocked tells who is in a migration's way, unless it has said the same before. It returns what it has said.
+// reportBlocked reports which transactions block a migration. It logs them only if their description differs from lastLogged, and
+// returns the description.
 func (m *postgresMigrator) reportBlocked(file string, holders map[string]string, lastLogged string) string {
 	blockedBy := cmp.Or(strings.Join(slices.Sorted(maps.Values(holders)), "; "), "autovacuum, or a transaction that began meanwhile")
 	m.progress.setStep("waiting to run migration "+file+", blocked by "+blockedBy, 0)
@@ -264,7 +273,7 @@ func (m *postgresMigrator) reportBlocked(file string, holders map[string]string,
 	return blockedBy
 }
 
-// isBlocked reports whether a lock was not granted in time, or the server has ended a deadlock.
+// isBlocked reports whether err is a lock timeout (55P03), or a deadlock or conflict that the server has resolved.
 func isBlocked(err error) bool {
 	return sqlState(err) == "55P03" || postgres.KindOf(err) == postgres.Again
 }

@@ -14,16 +14,18 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-// Names are looked for in the module's schema, and then where psql would look, so that extensions are found. A migration names only tables
-// that its schema has, except after IF EXISTS: DROP TABLE IF EXISTS users would drop the table of another application in the schema public.
+// The search path has the module's schema first and then the server's default schemas, so that extensions are found. A migration
+// normally names only tables of its own schema. The exception is IF EXISTS: DROP TABLE IF EXISTS users could drop another
+// application's table in the schema public.
 
 var (
 	ifExistsPattern = regexp.MustCompile(`(?is)\bIF\s+EXISTS\b([^;]*)`)
-	// sqlNamePattern finds a name with its schema, if it has one.
+	// sqlNamePattern matches an identifier, which may be quoted or qualified with a schema.
 	sqlNamePattern = regexp.MustCompile(`(?:"[^"]+"|[\pL_][\pL\d_$]*)(?:\.(?:"[^"]+"|[\pL_][\pL\d_$]*))*`)
 )
 
-// selectForeignObjects finds which names lead out of the schema $2, to something that is neither the server's nor an extension's.
+// selectForeignObjects returns those of the names $1 that resolve to an object outside the schema $2. It ignores objects of PostgreSQL
+// itself and of extensions.
 const selectForeignObjects = `SELECT coalesce(string_agg(DISTINCT format('%s.%I', space::regnamespace, name), ', '), '') FROM (
 		SELECT oid, relname, relnamespace FROM pg_class WHERE relname = ANY($1) AND pg_table_is_visible(oid)
 		UNION ALL SELECT oid, typname, typnamespace FROM pg_type WHERE typname = ANY($1) AND pg_type_is_visible(oid)
@@ -31,7 +33,8 @@ const selectForeignObjects = `SELECT coalesce(string_agg(DISTINCT format('%s.%I'
 	) AS found (id, name, space)
 	WHERE space NOT IN (to_regnamespace($2), 'pg_catalog'::regnamespace) AND NOT EXISTS (SELECT FROM pg_depend WHERE objid = id AND deptype = 'e')`
 
-// namesForeignObjects reports whether a migration could take something of another application for its own, so that it must see its schema alone.
+// namesForeignObjects reports whether a name after IF EXISTS in a migration resolves to another application's object. Such a migration
+// must run with only its own schema in the search path.
 func (m *postgresMigrator) namesForeignObjects(ctx context.Context, file, text string) (bool, error) {
 	var names []string
 	for _, statement := range ifExistsPattern.FindAllStringSubmatch(portable.Up(text), -1) {
@@ -56,7 +59,7 @@ func (m *postgresMigrator) namesForeignObjects(ctx context.Context, file, text s
 var (
 	// targetTablePattern finds the tables that a migration creates, alters or fills, also in the body of a function.
 	targetTablePattern = regexp.MustCompile(`(?i)\b(?:TABLE|INTO|SEQUENCE|MATERIALIZED\s+VIEW|RENAME\s+TO)\s+(?:IF\s+NOT\s+EXISTS\s+)?(` + sqlNamePattern.String() + `)`)
-	// otherSchemaPattern matches a migration after which a name without a schema may be in another one than the module's.
+	// otherSchemaPattern matches a migration that can make an unqualified name refer to a schema other than the module's.
 	otherSchemaPattern = regexp.MustCompile(`(?i)search_path|\bSET\s+(LOCAL\s+|SESSION\s+)?SCHEMA\b|\bCREATE\s+SCHEMA\b`)
 )
 
@@ -69,14 +72,15 @@ const selectTablesOutside = `SELECT coalesce(string_agg(DISTINCT format('%I.%I',
 		AND NOT EXISTS (SELECT FROM pg_class WHERE relnamespace = n.oid AND relname = 'holon_store')
 		AND NOT EXISTS (SELECT FROM pg_depend WHERE objid = c.oid AND deptype = 'e')`
 
-// warnOutsideSchema names the tables that migrations have put outside the module's schema. It looks at each start, as they stay there.
+// warnOutsideSchema logs the tables that migrations have created outside the module's schema. It runs at every start, because the
+// tables stay there.
 func (m *postgresMigrator) warnOutsideSchema(ctx context.Context) {
 	var names []string
 	var unqualified bool
 	for _, p := range m.schema.migrations.partsAndModule() {
 		files := postgresMigrations(p.migrations)
 		for _, file := range sortedMigrations(files) {
-			text, _ := fs.ReadFile(files, file) // apply has read them all
+			text, _ := fs.ReadFile(files, file) // apply has already read every file
 			up := portable.Up(string(text))
 			unqualified = unqualified || otherSchemaPattern.MatchString(up)
 			for _, found := range targetTablePattern.FindAllStringSubmatch(up, -1) {
@@ -93,12 +97,13 @@ func (m *postgresMigrator) warnOutsideSchema(ctx context.Context) {
 	}
 }
 
-// bytewiseFile lies beside migrations and names the text columns that must sort by their bytes, as they do in a file: one TABLE.COLUMN
-// a line, or TABLE for all of its columns. # begins a comment.
+// bytewiseFile is an optional file beside the migrations. It lists the text columns that must sort by their bytes, as they do on
+// SQLite. Each line has TABLE.COLUMN, or TABLE for all columns of a table. # begins a comment.
 const bytewiseFile = "bytewise.txt"
 
-// applyBytewiseCollation gives the columns that a part names the collation "C", unless the database sorts by bytes anyway. It looks at each start.
-// A migration would run only once, and a dump takes its record along to a database with another collation.
+// applyBytewiseCollation sets the collation "C" on the columns in a part's bytewiseFile, unless the database sorts by bytes anyway. It
+// runs at every start. A migration could not do this, because a dump carries the record of applied migrations into a database with
+// another collation.
 func (m *postgresMigrator) applyBytewiseCollation(ctx context.Context, p part) error {
 	list, err := fs.ReadFile(p.migrations, bytewiseFile)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -122,7 +127,7 @@ func (m *postgresMigrator) applyBytewiseCollation(ctx context.Context, p part) e
 	if len(unknown) > 0 { // a later release may have dropped them
 		m.log.Warn(bytewiseFile+" names tables or text columns that the schema does not have", "part", p.name, "names", unknown)
 	}
-	// One table at a time, so that nodes which start at once cannot deadlock. Doing it twice changes nothing.
+	// Alter one table at a time, so that nodes which start at once cannot deadlock. Repeating the statement is harmless.
 	for _, table := range slices.Sorted(maps.Keys(changes)) {
 		m.progress.setStep("changing the collation of table "+table, 0)
 		statement := "ALTER TABLE " + quoteName(m.schema.name) + "." + quoteName(table) + " " + strings.Join(changes[table], ", ")

@@ -10,7 +10,8 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// TestMigrationLeavesOtherTablesAlone although it sees the schema that they are in, for its extensions.
+// TestMigrationLeavesOtherTablesAlone checks that a migration does not touch other applications' tables, although their schema is in its
+// search path.
 func TestMigrationLeavesOtherTablesAlone(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

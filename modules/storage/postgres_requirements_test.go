@@ -21,7 +21,7 @@ import (
 
 const breaking = "-- +holon breaks older releases\n"
 
-// serverRelease is release for a node of its own on a server.
+// serverRelease is like release, for a separate node on PostgreSQL.
 func serverRelease(t *testing.T, p storage.Params, version string, more ...string) storage.Params {
 	t.Helper()
 	p = release(p, version, more...)
@@ -101,7 +101,8 @@ func TestBreakingMigrationThatFailsOnAServer(t *testing.T) {
 	require.ErrorContains(t, newStore(t, misspelt).Open(t.Context()), "unknown line")
 }
 
-// TestMigrationThatTheServerLacks is named, and runs when it is added to the server's folder, also after later ones.
+// TestMigrationThatTheServerLacks checks that such a migration is logged, and runs once it is added to the postgres folder, even after
+// later ones.
 func TestMigrationThatTheServerLacks(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, p storage.Params) {
 		t.Helper()
@@ -125,7 +126,7 @@ func TestMigrationThatTheServerLacks(t *testing.T) {
 	})
 }
 
-// TestTextThatAServerCannotKeep is the client's error.
+// TestTextThatAServerCannotKeep checks that text which PostgreSQL cannot store is reported as the client's error.
 func TestTextThatAServerCannotKeep(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

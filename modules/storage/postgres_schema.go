@@ -16,30 +16,31 @@ import (
 type postgresSchema struct {
 	database     postgres.Config
 	module, name string
-	// owner is whom the schema must belong to.
+	// owner is the value that holon_store.module must have: the module's name, with unfinishedCopySuffix during a copy.
 	owner      string
 	migrations *migrationSet
 }
 
-// table returns the name of a table in the schema, as SQL takes it.
+// table returns the quoted, schema-qualified name of a table.
 func (s *postgresSchema) table(name string) string { return quoteName(s.name) + "." + quoteName(name) }
 
-// migrationRole is the role of what changes the schema. Only its wait for a lock has a limit.
+// migrationRole returns the session settings for changing the schema. Such a session has no time limit, except when it waits for a
+// lock.
 func (s *postgresSchema) migrationRole() postgres.Role {
 	name := presence.SessionName(s.name, "schema")
 	return postgres.Role{Schema: s.name, Name: name, Loose: true, Patient: true, LockTimeout: migrationLockTimeout}
 }
 
-// A file has one process, so an older release has stopped before a breaking migration runs. On a server the migrating node sees to that:
-// it notes the demand, and then runs the migration only if no other node has a lease. A node reads the demands whenever it has renewed
-// its lease. So one of the two always sees the other, and a write pays nothing for it.
+// An SQLite file has only one process, so an older release has stopped before a breaking migration runs. On PostgreSQL the migrating
+// node must ensure that. It first records the requirement, and then runs the migration only if no other node has a lease. Every node
+// reads the requirements when it renews its lease. So at least one of the two nodes sees the other, at no cost to writes.
 
-// requirements returns what the schema demands.
+// requirements reads the schema's requirements.
 func (s *postgresSchema) requirements(ctx context.Context, db querier) ([]requirement, error) {
 	return readRequirements(ctx, db, s.table("holon_needs"), s.database.Where(), s.module)
 }
 
-// checkRequirements refuses a schema that needs a later binary than this one.
+// checkRequirements returns a *NewerStoreError if the schema requires a later release.
 func (s *postgresSchema) checkRequirements(ctx context.Context, db querier) error {
 	requirements, err := s.requirements(ctx, db)
 	if err != nil {
@@ -48,12 +49,13 @@ func (s *postgresSchema) checkRequirements(ctx context.Context, db querier) erro
 	return s.migrations.checkRequirements(requirements)
 }
 
-// olderNodesError says that nodes which lack a breaking migration use the schema.
+// olderNodesError reports that nodes which lack a breaking migration are still using the schema.
 type olderNodesError struct{ nodes string }
 
 func (e *olderNodesError) Error() string { return "nodes of an older release are running: " + e.nodes }
 
-// checkUnused returns an *olderNodesError if a node has the module open. Those that only start or copy do not count.
+// checkUnused returns an *olderNodesError if any node has the module open. A node that is still starting, or is copying data, does not
+// count.
 func (s *postgresSchema) checkUnused(ctx context.Context, db querier) error {
 	nodes, err := presence.Nodes(ctx, db, s.name)
 	if err == nil && len(nodes) > 0 {
@@ -62,8 +64,8 @@ func (s *postgresSchema) checkUnused(ctx context.Context, db querier) error {
 	return err
 }
 
-// lockHolders describes the transactions of clients that have locks in the schema, by their ids. Unless among is nil, only those count that
-// are in it.
+// lockHolders returns a description of each client transaction that holds a table lock in the schema, by transaction id. If among is
+// not nil, it returns only transactions that are also in among.
 func (s *postgresSchema) lockHolders(ctx context.Context, db querier, among map[string]string) (map[string]string, error) {
 	const query = `SELECT virtualtransaction, format('process %s of role %s (%s) on %s', pid, usename,
 			coalesce(nullif(application_name, ''), 'unnamed'), string_agg(DISTINCT relname::text, ', '))
@@ -84,8 +86,8 @@ func (s *postgresSchema) lockHolders(ctx context.Context, db querier, among map[
 	return found, nil
 }
 
-// dropInvalidIndexes drops the indexes that an interrupted run of a migration has left invalid. With them, the next run would fail, or with
-// IF NOT EXISTS succeed without a usable index.
+// dropInvalidIndexes drops the invalid indexes that an interrupted run of migration has left. Otherwise the next run would fail, or
+// with IF NOT EXISTS would succeed without a usable index.
 func (s *postgresSchema) dropInvalidIndexes(ctx context.Context, db *sql.DB, migration string) error {
 	var names string
 	err := db.QueryRowContext(ctx, `SELECT coalesce(string_agg(relname::text, ' '), '') FROM pg_index JOIN pg_class c ON c.oid = indexrelid
@@ -104,7 +106,8 @@ func (s *postgresSchema) dropInvalidIndexes(ctx context.Context, db *sql.DB, mig
 	return nil
 }
 
-// collationChanges returns, by table, the clauses for the named columns that have the database's collation, and the names that match no column.
+// collationChanges returns the ALTER clauses, by table, for the named columns that still have the database's default collation. It
+// also returns the names that match no text column.
 func (s *postgresSchema) collationChanges(ctx context.Context, pool *sql.DB, names []string) (changes map[string][]string, unknown []string, err error) {
 	const query = `SELECT c.relname::text, a.attname::text, format_type(a.atttypid, a.atttypmod), l.collprovider = 'd'
 		FROM pg_namespace n JOIN pg_class c ON c.relnamespace = n.oid JOIN pg_attribute a ON a.attrelid = c.oid
@@ -122,16 +125,16 @@ func (s *postgresSchema) collationChanges(ctx context.Context, pool *sql.DB, nam
 	return changes, unknown, err
 }
 
-// GrantError says that the node's role lacks a right in a module's schema.
+// GrantError reports that the node's database role lacks a privilege in a module's schema.
 type GrantError struct {
 	Module, Where string
-	// Grant is the SQL that gives the role what it lacks.
+	// Grant is the SQL that grants the missing privileges.
 	Grant string
 	// Err is the server's error; it may be nil.
 	Err error
 }
 
-// Error names the statement.
+// Error includes the SQL that an administrator must run.
 func (e *GrantError) Error() string {
 	why := ""
 	if e.Err != nil {
@@ -143,9 +146,9 @@ func (e *GrantError) Error() string {
 // Unwrap returns the server's error.
 func (e *GrantError) Unwrap() error { return e.Err }
 
-// grantStatements are the statements for the rights that the role lacks in the schema, "" where it lacks none.
+// grantStatements holds the SQL that grants the role the privileges that it lacks in the schema. A field is empty if none are missing.
 type grantStatements struct {
-	// forRows is for working with the rows, and change for running migrations.
+	// forRows grants reading and writing rows, and forMigrations grants changing the schema.
 	forRows, forMigrations string
 }
 
@@ -167,8 +170,8 @@ func (s *postgresSchema) missingGrants(ctx context.Context, db querier) (g grant
 	return g, err
 }
 
-// copyGrants gives each role the rights on a new table that it has on holon_store. Otherwise the role that starts a new release first
-// would lock all others out, also the schema's owner.
+// copyGrants gives every role the same privileges on a new table as it has on holon_store. Otherwise the first role to start a new
+// release would lock out all others, including the schema's owner.
 func (s *postgresSchema) copyGrants(ctx context.Context, tx DBTX, table string) error {
 	var statements string
 	err := tx.QueryRowContext(ctx, `SELECT coalesce(string_agg(format('GRANT %s ON %s TO %s', privilege_type, $2::text,
@@ -181,7 +184,8 @@ func (s *postgresSchema) copyGrants(ctx context.Context, tx DBTX, table string) 
 	return err
 }
 
-// explainPermissionError turns "permission denied" and "must be owner" into a *GrantError, if it finds the right that is missing.
+// explainPermissionError converts "permission denied" and "must be owner" (42501) into a *GrantError, if it can find the missing
+// privilege.
 func (s *postgresSchema) explainPermissionError(ctx context.Context, db querier, err error) error {
 	if sqlState(err) != "42501" {
 		return err
@@ -197,11 +201,12 @@ func (s *postgresSchema) explainPermissionError(ctx context.Context, db querier,
 	}
 }
 
-// schemaInfo is what a database has of a module.
+// schemaInfo describes the current state of a module's schema. usable reports whether the role has the USAGE privilege on it.
 type schemaInfo struct {
 	exists, usable bool
 	tables         []string
-	// replacedSchema is the last schema whose data was moved to files, and grant the SQL that the role needs to create a schema; "" for none.
+	// replacedSchema is the latest schema that was set aside when the module's data moved to SQLite. createGrant is the SQL that the
+	// role needs in order to create a schema. Each is empty if it does not apply.
 	replacedSchema, createGrant string
 	// owner and storeID are empty before a node has used the schema.
 	owner, storeID string
@@ -210,10 +215,11 @@ type schemaInfo struct {
 
 func (s schemaInfo) hasTable(table string) bool { return slices.Contains(s.tables, table) }
 
-// inspectSchema reads what a schema holds. It names the schema everywhere: the search path goes on to the schemas of other applications.
+// inspectSchema reads the state of a schema. It qualifies every table name, because the search path also covers the schemas of other
+// applications.
 func inspectSchema(ctx context.Context, db querier, schema string) (info schemaInfo, err error) {
 	var tables, programs string
-	truncated := schema[:min(len(schema), maxReplacedNameLength)] // earlier releases named a replaced schema so
+	truncated := schema[:min(len(schema), maxReplacedNameLength)] // earlier releases truncated the name of a replaced schema without a checksum
 	err = db.QueryRowContext(ctx, `SELECT n.oid IS NOT NULL, coalesce(has_schema_privilege(n.oid, 'USAGE'), false),
 			(SELECT coalesce(string_agg(relname::text, '/'), '') FROM pg_class WHERE relnamespace = n.oid AND relkind IN ('r', 'p')),
 			(SELECT coalesce(max(nspname::text), '') FROM pg_namespace WHERE starts_with(nspname, $2) OR starts_with(nspname, $3)),
@@ -238,7 +244,7 @@ func inspectSchema(ctx context.Context, db querier, schema string) (info schemaI
 	return info, nil
 }
 
-// tableExists takes a name with the schema in it.
+// tableExists reports whether a table exists. name must be schema-qualified.
 func tableExists(ctx context.Context, db querier, name string) (exists bool, err error) {
 	err = db.QueryRowContext(ctx, `SELECT to_regclass($1) IS NOT NULL`, name).Scan(&exists)
 	return exists, err

@@ -21,33 +21,36 @@ import (
 
 const (
 	defaultWriters = 16
-	// maxPostgresReaders is how many reads of a module run or wait for a connection at once. Further ones wait in no order.
+	// maxPostgresReaders is how many reads of a module can run or queue for a connection at once. Further reads wait in no particular
+	// order.
 	maxPostgresReaders = 256
 )
 
-// postgresPools are a module's ways to its server. None has a connection of its own: they borrow those of the node's pool.
+// postgresPools holds a module's session pools, one for each kind of work. A session has no connection of its own: it borrows one from
+// the node's pool for each transaction.
 type postgresPools struct {
-	// See postgres.Role for what these differ in.
+	// writing and reading are SERIALIZABLE. readCommitted is for reads that need no serializable order.
 	writing, reading, readCommitted *sql.DB
-	// internal is for this package's own rows. Each statement commits by itself.
+	// internal is for this package's own tables. Each statement commits by itself.
 	internal *sql.DB
-	// grouping is for the groups of writes.
+	// grouping is for groupCommitter.
 	grouping *sql.DB
 }
 
+// open creates the pools, which connect when they are first used.
 func (p *postgresPools) open(schema *postgresSchema, node string, writers int) {
 	open := func(r postgres.Role, size int) *sql.DB {
 		r.Schema, r.Name, r.Shared, r.UTC = schema.name, presence.SessionName(schema.name, presence.Leased+node), true, schema.migrations.isPortable()
 		return schema.database.Open(r, size)
 	}
-	p.writing = open(postgres.Role{}, 2*writers) // half of them for resolveCommit
+	p.writing = open(postgres.Role{}, 2*writers) // half of the sessions are for resolveCommit
 	p.reading = open(postgres.Role{Reads: true}, maxPostgresReaders)
 	p.readCommitted = open(postgres.Role{Reads: true, Loose: true}, maxPostgresReaders)
 	p.internal = open(postgres.Role{Loose: true}, writers)
 	p.grouping = open(postgres.Role{LockTimeout: groupLockTimeout}, maxConcurrentGroups)
 }
 
-// close ends all sessions. Nobody uses them any more.
+// close closes all pools, if they are open. No session may be in use.
 func (p *postgresPools) close() error {
 	if p.writing == nil {
 		return nil
@@ -57,20 +60,20 @@ func (p *postgresPools) close() error {
 	return err
 }
 
-// withSession runs work with a session of a pool, and ends its transaction.
+// withSession runs work with a session from pool, and then ends the session's transaction.
 func withSession(ctx context.Context, pool *sql.DB, work func(*pgdriver.Session) error) error {
 	conn, err := pool.Conn(ctx)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = conn.Close() }() // which only puts it back
+	defer func() { _ = conn.Close() }() // Close only returns the session to the pool
 	return pgdriver.SessionOf(conn, func(session *pgdriver.Session) error {
 		defer session.End()
 		return work(session)
 	})
 }
 
-// retryTimeout is how long work that others have come before is run again, when its caller has no less.
+// retryTimeout is the longest time for which work is retried after conflicts. A caller's earlier deadline shortens it.
 const retryTimeout = 10 * time.Second
 
 // conflictBackoff is the mean delay before a retry after a conflict.
@@ -79,11 +82,11 @@ var conflictBackoff = wake.Backoff{Min: time.Millisecond, Max: 250 * time.Millis
 // conflictRetrier runs a read or a write again when PostgreSQL has aborted it because of a conflict with another transaction.
 type conflictRetrier struct {
 	metric prometheus.Counter
-	// retries is how often work was run again.
+	// retries counts the same as metric, for DB.Stats.
 	retries atomic.Int64
 }
 
-// run runs work, and once more when the server says that others have come first.
+// run calls work until it ends without a conflict, or until retryDeadline. It never repeats a commit whose outcome is unknown.
 func (r *conflictRetrier) run(ctx context.Context, work func() error) error {
 	deadline := retryDeadline(ctx)
 	for attempt := 0; ; attempt++ {
@@ -109,7 +112,7 @@ func (r *conflictRetrier) countRetry() {
 	r.retries.Add(1)
 }
 
-// retryDeadline returns until when a caller waits.
+// retryDeadline returns the time after retryTimeout, or the deadline of ctx if that is earlier.
 func retryDeadline(ctx context.Context) time.Time {
 	deadline := time.Now().Add(retryTimeout)
 	if end, ok := ctx.Deadline(); ok && end.Before(deadline) {
@@ -118,7 +121,7 @@ func retryDeadline(ctx context.Context) time.Time {
 	return deadline
 }
 
-// numberingConn gives parameters that a statement writes as question marks the numbers that a server knows them by.
+// numberingConn rewrites the ? parameters of each statement to $1, $2 and so on, as PostgreSQL requires.
 type numberingConn struct{ DBTX }
 
 func (n numberingConn) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
@@ -137,10 +140,11 @@ func (n numberingConn) QueryRowContext(ctx context.Context, query string, args .
 	return n.DBTX.QueryRowContext(ctx, numberParameters(query, len(args) > 0), args...)
 }
 
-// numberedQueries remembers what number has made of statements, of which a program has a fixed number.
+// numberedQueries caches the results of numberParameters. It stays small, because a program has a fixed set of statements.
 var numberedQueries sync.Map
 
-// numberParameters leaves a statement without arguments as it is: a question mark in it can only be an operator.
+// numberParameters rewrites ? parameters to $1, $2 and so on. It leaves a statement without arguments unchanged, because a question
+// mark there can only be an operator.
 func numberParameters(query string, hasArgs bool) string {
 	if !hasArgs || !strings.Contains(query, "?") {
 		return query

@@ -19,7 +19,8 @@ import (
 	"holon/transport/wake"
 )
 
-// postgresTables are this package's own, with their columns. Each is made only if it is missing: IF NOT EXISTS needs the right to create.
+// postgresTables lists this package's own tables, each with its columns. A table is created only if it is missing, because even CREATE
+// TABLE IF NOT EXISTS needs the CREATE privilege.
 var postgresTables = [...][2]string{
 	{"holon_store", `id bigint PRIMARY KEY CHECK (id = 1), module text NOT NULL, store_id text NOT NULL, created_at bigint NOT NULL, release text NOT NULL`},
 	{"holon_needs", `part text PRIMARY KEY, version bigint NOT NULL, release text NOT NULL`},
@@ -29,9 +30,8 @@ var postgresTables = [...][2]string{
 	{lock.DefaultLockTableName, lockColumns},
 }
 
-// A schema records the programs that use it. Two programs that each have a module of one name would otherwise share its data, such as
-// accounts, without anybody's knowledge.
-
+// programsTable records which programs use a schema. Without it, two programs that each have a module of the same name would silently
+// share its data, such as user accounts.
 const programsTable = "holon_programs"
 
 // postgresSetup makes sure at a start that a schema holds the store that the node expects, and that this program may use it. It creates
@@ -41,17 +41,17 @@ type postgresSetup struct {
 	pools  *postgresPools
 	store  *storeTracker
 	log    *slog.Logger
-	// program and joining are those of Server.
+	// program and joining are Server.Program and Server.Joining.
 	program string
 	joining bool
-	// pendingAdmission is set while Admit has to decide.
+	// pendingAdmission is set from Open until DB.Admit, if the schema belongs to another program.
 	pendingAdmission *OtherProgramError
 }
 
-// loadIdentity makes the schema and this package's tables where they are missing, and reads the identity of the store.
+// loadIdentity creates the schema and this package's tables if they are missing, and reads the store's identity.
 func (s *postgresSetup) loadIdentity(ctx context.Context, db *sql.DB, record *storeRecord) error {
 	var info schemaInfo
-	err := retryOnCreateRace(ctx, func() (err error) { // nodes that start at once make the same things at once
+	err := retryOnCreateRace(ctx, func() (err error) { // nodes that start at once try to create the same tables
 		if info, err = s.validate(ctx, db, record); err != nil || s.isComplete(info) {
 			return err
 		}
@@ -71,7 +71,7 @@ func (s *postgresSetup) loadIdentity(ctx context.Context, db *sql.DB, record *st
 	return s.recordAdditionalProgram(ctx, db, info.programs)
 }
 
-// retryOnCreateRace repeats work that another node has come before.
+// retryOnCreateRace repeats do, up to 20 times, while it fails because another node is creating the same objects.
 func retryOnCreateRace(ctx context.Context, do func() error) error {
 	for tries := 0; ; tries++ {
 		err := do()
@@ -82,7 +82,7 @@ func retryOnCreateRace(ctx context.Context, do func() error) error {
 	}
 }
 
-// validate returns what the database has of the module, or why this node must not use that. It changes nothing.
+// validate inspects the schema, and returns an error if this node must not use it. It changes nothing.
 func (s *postgresSetup) validate(ctx context.Context, db querier, record *storeRecord) (schemaInfo, error) {
 	info, err := inspectSchema(ctx, db, s.schema.name)
 	if err == nil {
@@ -97,6 +97,8 @@ func (s *postgresSetup) validate(ctx context.Context, db querier, record *storeR
 	return info, err
 }
 
+// checkSchemaUsable returns an error if the schema holds the wrong data or is out of the role's reach. record is the store that the
+// data dir expects, or nil.
 func (s *postgresSetup) checkSchemaUsable(ctx context.Context, db querier, info schemaInfo, record *storeRecord) error {
 	module, where, path := s.schema.module, s.schema.database.Where(), databasePath(s.store.dir, s.schema.module)
 	isOtherStore := record != nil && record.StoreID != info.storeID
@@ -122,7 +124,8 @@ func (s *postgresSetup) checkSchemaUsable(ctx context.Context, db querier, info 
 	return s.checkProgram(info, record)
 }
 
-// checkSessions refuses a server, or a pooler before it, that does not give the module's transactions what they ask for.
+// checkSessions returns an error if the module's sessions do not get their isolation level and search path. A pooler or proxy may drop
+// these settings.
 func (s *postgresSetup) checkSessions(ctx context.Context, hasSchema bool) error {
 	var schema, isolation string
 	err := s.pools.writing.QueryRowContext(ctx, `SELECT coalesce(current_schema(), ''), current_setting('transaction_isolation')`).Scan(&schema, &isolation)
@@ -143,13 +146,13 @@ func (s *postgresSetup) droppedSettingError(setting, want, got string) error {
 		"use the address of the server itself", s.schema.database.Where(), setting, got, want)
 }
 
-// isComplete reports whether furnish has nothing to do.
+// isComplete reports whether createMissing has nothing to do.
 func (s *postgresSetup) isComplete(info schemaInfo) bool {
 	return info.storeID != "" && (s.program == "" || len(info.programs) > 0) &&
 		!slices.ContainsFunc(postgresTables[:], func(t [2]string) bool { return !info.hasTable(t[0]) })
 }
 
-// createMissing makes what is missing, all of it or nothing.
+// createMissing creates the schema, tables and rows that info lacks, in tx.
 func (s *postgresSetup) createMissing(ctx context.Context, tx *sql.Tx, info schemaInfo) error {
 	id, err := uuid.NewV7()
 	if err != nil {
@@ -190,8 +193,8 @@ func (s *postgresSetup) createMissing(ctx context.Context, tx *sql.Tx, info sche
 	return err
 }
 
-// checkProgram returns an *OtherProgramError if the schema is another program's and this node has not used it before. known is what the data
-// dir remembers, which is this store or nil.
+// checkProgram returns an *OtherProgramError if the schema belongs to another program and this node has not used it before. record is
+// the data dir's record of this store, or nil.
 func (s *postgresSetup) checkProgram(info schemaInfo, record *storeRecord) error {
 	if s.program == "" || len(info.programs) == 0 || slices.Contains(info.programs, s.program) || record != nil || s.store.newStore {
 		return nil
@@ -199,7 +202,8 @@ func (s *postgresSetup) checkProgram(info schemaInfo, record *storeRecord) error
 	return &OtherProgramError{Module: s.schema.module, Where: s.schema.database.Where(), Schema: s.schema.name, Program: s.program, Others: info.programs}
 }
 
-// recordFirstProgram records this program if the schema has none. Of two programs that start at once, one does.
+// recordFirstProgram records this program if the schema has no program yet. If two programs start at once, the table lock lets only
+// one of them do so.
 func (s *postgresSetup) recordFirstProgram(ctx context.Context, tx *sql.Tx) error {
 	table := s.schema.table(programsTable)
 	_, err := tx.ExecContext(ctx, `LOCK TABLE `+table+` IN SHARE ROW EXCLUSIVE MODE`)
@@ -209,7 +213,8 @@ func (s *postgresSetup) recordFirstProgram(ctx context.Context, tx *sql.Tx) erro
 	return err
 }
 
-// recordAdditionalProgram records this program in a schema that has others, which Params.NewStore removes.
+// recordAdditionalProgram records this program in a schema that other programs use. With Params.NewStore it removes the other
+// programs.
 func (s *postgresSetup) recordAdditionalProgram(ctx context.Context, db *sql.DB, programs []string) error {
 	others := slices.DeleteFunc(slices.Clone(programs), func(p string) bool { return p == s.program })
 	switch {
@@ -233,7 +238,7 @@ func (s *postgresSetup) recordAdditionalProgram(ctx context.Context, db *sql.DB,
 	return nil
 }
 
-// admitProgram records that this program shares the schema with the programs that undecided names.
+// admitProgram records that this program shares the schema with the programs in pendingAdmission.
 func (s *postgresSetup) admitProgram(ctx context.Context) error {
 	if err := s.recordAdditionalProgram(ctx, s.pools.internal, s.pendingAdmission.Others); err != nil {
 		return err
@@ -242,7 +247,8 @@ func (s *postgresSetup) admitProgram(ctx context.Context) error {
 	return s.store.updateRecord()
 }
 
-// warnAboutMissingGrants names the rights that requests may lack. It does not refuse: an administrator may have withheld them on purpose.
+// warnAboutMissingGrants logs the privileges that requests may lack. It does not fail the start, because an administrator may have
+// withheld them on purpose.
 func (s *postgresSetup) warnAboutMissingGrants(ctx context.Context, db querier) error {
 	g, err := s.schema.missingGrants(ctx, db)
 	if g.forRows != "" {
@@ -251,7 +257,7 @@ func (s *postgresSetup) warnAboutMissingGrants(ctx context.Context, db querier) 
 	return err
 }
 
-// warnIfFsyncOff names a setting of the server that no session can make up for.
+// warnIfFsyncOff logs a warning if the server runs with fsync=off, which no session setting can compensate for.
 func (s *postgresSetup) warnIfFsyncOff(ctx context.Context, db querier) error {
 	var syncs bool
 	err := db.QueryRowContext(ctx, `SELECT current_setting('fsync')::bool`).Scan(&syncs)
@@ -262,16 +268,16 @@ func (s *postgresSetup) warnIfFsyncOff(ctx context.Context, db querier) error {
 	return err
 }
 
-// NoSchemaError says that the database has no schema for a module, and that the node must not or may not create one.
+// NoSchemaError reports that the database has no schema for a module, and that the node must not or cannot create one.
 type NoSchemaError struct {
 	Module, Where string
-	// Replaced is the schema under the name that it got when its data was moved to files, "" when it never had any.
+	// Replaced is the name that the schema got when its data was moved to SQLite. It is empty if the module never had a schema here.
 	Replaced string
 	// Grant is the SQL that lets the role create the schema; it may be empty.
 	Grant string
 }
 
-// Error says whether there was a schema.
+// Error says whether the module had a schema before.
 func (e *NoSchemaError) Error() string {
 	if e.Replaced != "" {
 		return fmt.Sprintf("the data of module %s was moved from the database at %s to files; what was there is in schema %s", e.Module, e.Where, e.Replaced)
@@ -279,25 +285,27 @@ func (e *NoSchemaError) Error() string {
 	return fmt.Sprintf("the database at %s was not made ready for module %s, and this role may not create its schema", e.Where, e.Module)
 }
 
-// InFileError says that a module's data is in a file of the data dir, and that the database which was asked for has none of it.
+// InFileError reports that a module's data is in an SQLite file in the data dir, and not in the configured PostgreSQL database.
 type InFileError struct {
 	Module, Path, Where string
 }
 
-// Error names both places.
+// Error names the file and the database.
 func (e *InFileError) Error() string {
 	return fmt.Sprintf("the data of module %s is in the file %s, and not in the database at %s", e.Module, e.Path, e.Where)
 }
 
-// OtherProgramError says that a module's schema belongs to another program. Params.NewStore takes it over.
+// OtherProgramError reports that a module's schema belongs to another program. With Params.NewStore, Open takes the schema over
+// instead.
 type OtherProgramError struct {
 	Module, Where, Schema string
-	// Program is the one that runs, and Others are those that the schema records.
+	// Program is the running program, and Others are the programs that the schema records.
 	Program string
 	Others  []string
 }
 
-// Error names both programs. In brackets, the command line does not take "holon" for its own name and replace it.
+// Error names the programs. It puts them in brackets, because the command line would replace a bare "holon" with the name of its own
+// binary.
 func (e *OtherProgramError) Error() string {
 	return fmt.Sprintf("schema %s in the database at %s has the data of module %s of the program %v, and this program is [%s]",
 		e.Schema, e.Where, e.Module, e.Others, e.Program)

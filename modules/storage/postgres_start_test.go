@@ -26,7 +26,7 @@ func serverAt(t *testing.T, address string) *storage.Server {
 	return &storage.Server{Database: database, Writers: 1}
 }
 
-// nodeAt are the parameters of a new node, for a database that nobody has made ready.
+// nodeAt returns the parameters of a new node, for a database that was not prepared.
 func nodeAt(t *testing.T, address string) storage.Params {
 	t.Helper()
 	p := params(t.TempDir())
@@ -93,7 +93,7 @@ func openInBackground(t *testing.T, p storage.Params) (store, <-chan error) {
 	return s, opened
 }
 
-// TestNodesMakeTheirSchema at once, beside another application whose tables in public have the same names.
+// TestNodesMakeTheirSchema starts nodes at once, beside another application whose tables in public have the same names.
 func TestNodesMakeTheirSchema(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -155,7 +155,7 @@ func TestRefusalLeavesNoSchema(t *testing.T) {
 	require.Equal(t, "auth order_replaced_1 public", asAdmin(t, address, allSchemas))
 }
 
-// TestRoleWithFewRights starts after each GRANT that an error names was run.
+// TestRoleWithFewRights runs each GRANT that an error names, until the node starts.
 func TestRoleWithFewRights(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -189,7 +189,7 @@ func TestRoleWithFewRights(t *testing.T) {
 	openAndClose(t, next)
 }
 
-// TestUpgradeByAnotherRole makes tables that the schema's owner can use too.
+// TestUpgradeByAnotherRole checks that the schema's owner can use the tables that another role has created.
 func TestUpgradeByAnotherRole(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

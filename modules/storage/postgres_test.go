@@ -20,7 +20,7 @@ import (
 	"holon/transport/status"
 )
 
-// postgresParams are parameters for a new database on a server.
+// postgresParams returns the parameters for a new database on PostgreSQL.
 func postgresParams(t testing.TB, url string) storage.Params {
 	t.Helper()
 	p := params(t.TempDir())
@@ -33,7 +33,7 @@ func postgresParams(t testing.TB, url string) storage.Params {
 	return p
 }
 
-// onBothEngines runs a test with a file and with a server.
+// onBothEngines runs a test on SQLite and on PostgreSQL.
 func onBothEngines(t *testing.T, test func(*testing.T, storage.Params)) {
 	t.Helper()
 	t.Parallel()
@@ -99,7 +99,8 @@ func TestNodesShareAServer(t *testing.T) {
 	require.Equal(t, map[string]string{"sum": fmt.Sprint(len(nodes) * 2 * each)}, nodes[1].all(t, t.Context()))
 }
 
-// TestAnErrorThatIsSwallowed must not pass for a commit: the server reports success for one that it has turned into a rollback.
+// TestAnErrorThatIsSwallowed checks that a write fails if its function ignores a failed statement. PostgreSQL reports success for a commit
+// that it has turned into a rollback.
 func TestAnErrorThatIsSwallowed(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -114,7 +115,7 @@ func TestAnErrorThatIsSwallowed(t *testing.T) {
 	require.Equal(t, map[string]string{"a": "1"}, s.all(t, t.Context()))
 }
 
-// TestServerThatDies has callers told to come back while it is away, and the store go on by itself when it is there again.
+// TestServerThatDies checks that callers are told to retry while the server is down, and that the store recovers by itself.
 func TestServerThatDies(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -161,7 +162,7 @@ func TestServerThatGoesSilent(t *testing.T) {
 	require.Eventually(t, func() bool { return s.insert(t.Context(), "later", "") == nil }, 20*time.Second, 10*time.Millisecond)
 }
 
-// TestServerThatIsLate is waited for by a node that starts.
+// TestServerThatIsLate checks that a starting node waits for the server.
 func TestServerThatIsLate(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -191,7 +192,7 @@ func TestDatabasesThatAreRefused(t *testing.T) {
 	require.ErrorAs(t, newStore(t, other).Open(t.Context()), &another, "the data dir remembers the first one")
 }
 
-// TestFunctionThatEndsItsGoroutineOnAServer leaves no transaction open.
+// TestFunctionThatEndsItsGoroutineOnAServer checks that runtime.Goexit leaves no transaction open.
 func TestFunctionThatEndsItsGoroutineOnAServer(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -211,7 +212,7 @@ func TestFunctionThatEndsItsGoroutineOnAServer(t *testing.T) {
 	require.Equal(t, map[string]string{"b": "2"}, s.all(t, t.Context()))
 }
 
-// TestErrorOfAFunctionThatRanAgain is the function's own, not the loss of the connection that it ran on first.
+// TestErrorOfAFunctionThatRanAgain checks that the caller gets the function's own error, not the lost connection of its first run.
 func TestErrorOfAFunctionThatRanAgain(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -235,7 +236,7 @@ func TestErrorOfAFunctionThatRanAgain(t *testing.T) {
 	}), errTaken)
 }
 
-// TestConnectionThatTakesNoWrites is given up for another one, as after a switch to a standby.
+// TestConnectionThatTakesNoWrites checks that a read-only connection is replaced, as after a switch to a standby.
 func TestConnectionThatTakesNoWrites(t *testing.T) {
 	testenv.SkipIfShort(t)
 	if os.Getenv("HOLON_TEST_POOLER") != "" {

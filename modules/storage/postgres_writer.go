@@ -12,7 +12,11 @@ import (
 	"holon/transport/wake"
 )
 
-// postgresWriter runs write functions on PostgreSQL, each on its caller's goroutine, and commits them alone or in groups.
+// postgresWriter runs write functions on PostgreSQL, each on its caller's goroutine.
+//
+// A function that may repeat runs speculatively: package pgdriver holds its statements back, and reports one changed row for each. If
+// the function returns without having needed the server, groupCommitter commits its statements together with those of other writes.
+// After a wrong speculation the function runs again in its own transaction, as all other functions do.
 type postgresWriter struct {
 	module  string
 	pools   *postgresPools
@@ -21,18 +25,19 @@ type postgresWriter struct {
 	metrics *metrics
 
 	slots []*writeSlot
-	// free are the slots that no write function has now.
+	// free holds the slots that no write function is using.
 	free   chan *writeSlot
 	groups groupCommitter
 }
 
-// writeSlot is a session that writes, and the number of the queries that are bound to it.
+// writeSlot is a session on which one write function runs at a time. index selects the queries that were prepared on it, in
+// Queries.writers.
 type writeSlot struct {
 	index int
 	conn  *pinnedConn
 }
 
-// use runs work with the slot's session, while database/sql does nothing with it.
+// use runs work with exclusive access to the slot's driver session. It fails if the session is closed.
 func (slot *writeSlot) use(work func(*pgdriver.Session)) error {
 	return pgdriver.SessionOf(slot.conn.Conn, func(session *pgdriver.Session) error {
 		work(session)
@@ -80,7 +85,7 @@ func (w *postgresWriter) disconnect() (err error) {
 	return err
 }
 
-// write runs a request, and again as long as others come first.
+// write runs a request, retries it after conflicts, and updates the metrics.
 func (w *postgresWriter) write(ctx context.Context, r *writeRequest) error {
 	m := w.metrics
 	r.speculative, r.queuedAt, r.begunAt = r.mayRepeat, time.Now(), time.Time{}
@@ -108,7 +113,8 @@ func (w *postgresWriter) write(ctx context.Context, r *writeRequest) error {
 	return err
 }
 
-// attempt runs a request; once more without guesses if they did not hold, and once more if its connection was lost and nothing was kept.
+// attempt runs a request. It runs the request again without speculation if the speculation was wrong. It also runs it once more if the
+// connection was lost and nothing was committed.
 func (w *postgresWriter) attempt(ctx context.Context, r *writeRequest) error {
 	for reconnected := false; ; {
 		speculated := r.speculative
@@ -128,14 +134,14 @@ func (w *postgresWriter) attempt(ctx context.Context, r *writeRequest) error {
 			r.speculative = false
 			w.retrier.countRetry()
 		case kind == postgres.Away && postgres.WasConnected(err) && !reconnected && !r.runOnce:
-			reconnected, r.speculative = true, false // statements that travel together may have been too slow for one answer
+			reconnected, r.speculative = true, false // the combined statements may have taken too long for one response
 		default:
 			return err
 		}
 	}
 }
 
-// transact runs a request's function once, and commits what it has written.
+// transact runs a request's function once, and commits its changes.
 func (w *postgresWriter) transact(ctx context.Context, r *writeRequest) error {
 	if err := w.lease.checkWritable(ctx); err != nil {
 		return err
@@ -147,7 +153,8 @@ func (w *postgresWriter) transact(ctx context.Context, r *writeRequest) error {
 	return w.groups.commit(ctx, held, r.commitStatements)
 }
 
-// runFunction runs a request's function. It returns the function's statements if a group can commit them, and else the outcome.
+// runFunction runs a request's function on a free slot. If the function has sent nothing to the server, runFunction returns the held
+// statements for a group to commit. Otherwise it ends the transaction and returns the result.
 func (w *postgresWriter) runFunction(ctx context.Context, r *writeRequest) (held *pgdriver.Held, err error) {
 	var slot *writeSlot
 	select {
@@ -155,8 +162,8 @@ func (w *postgresWriter) runFunction(ctx context.Context, r *writeRequest) (held
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	defer func() { // also when the function ends this goroutine
-		_ = slot.use((*pgdriver.Session).End) // a session that is closed has ended
+	defer func() { // also runs if the function calls runtime.Goexit
+		_ = slot.use((*pgdriver.Session).End) // a closed session has no transaction to end
 		w.free <- slot
 	}()
 	readCommitted := ctx.Value(freeingKey{}) != nil
@@ -173,7 +180,7 @@ func (w *postgresWriter) runFunction(ctx context.Context, r *writeRequest) (held
 	}
 	clear(r.afterCommit)
 	clear(r.commitStatements)
-	ctx = context.WithoutCancel(ctx) // a statement that is cut short would cost the connection; the server bounds its time
+	ctx = context.WithoutCancel(ctx) // cancelling a statement would cost the connection; the server limits its duration
 	r.afterCommit, r.commitStatements, r.ctx = r.afterCommit[:0], r.commitStatements[:0], withTransaction(ctx, r)
 	r.slot, r.session = slot.index, slot
 	err = r.call()
@@ -188,7 +195,7 @@ func (w *postgresWriter) runFunction(ctx context.Context, r *writeRequest) (held
 	return held, cmp.Or(sessionErr, err)
 }
 
-// finishTransaction ends the transaction of one function, which has returned own.
+// finishTransaction commits or rolls back the transaction of a single write function, which has returned writeErr.
 func (w *postgresWriter) finishTransaction(ctx context.Context, session *pgdriver.Session, last []pgdriver.Last, writeErr error) error {
 	err := writeErr
 	if flushErr := session.Flush(ctx); writeErr == nil || errors.Is(flushErr, pgdriver.ErrGuess) {
@@ -200,23 +207,25 @@ func (w *postgresWriter) finishTransaction(ctx context.Context, session *pgdrive
 	if _, unknown := errors.AsType[*unconfirmedCommitError](err); err == nil || unknown {
 		return err
 	}
-	if driverErr := session.Err(); postgres.KindOf(driverErr) != postgres.Other { // the function may have hidden it
+	if driverErr := session.Err(); postgres.KindOf(driverErr) != postgres.Other { // the function may have replaced the driver's error with its own
 		err = driverErr
 	}
 	if postgres.KindOf(err) != postgres.Other || errors.Is(err, pgdriver.ErrGuess) {
-		_ = session.Rollback(ctx) // else the connection is lost, and the transaction with it
+		_ = session.Rollback(ctx) // if this fails, the connection is lost, and the transaction with it
 		return err
 	}
-	// A caller may take "it is there already" for success, so a failover must not be able to change what the function has read.
+	// A caller may treat an error such as "already exists" as success. So wait for the standby, to make sure that a failover cannot
+	// undo what the function has read.
 	if confirmErr := session.Confirm(ctx); confirmErr != nil {
 		return confirmErr
 	}
 	return err
 }
 
-// commit commits the transaction of a number of writes.
+// commit checks the lease and commits the session's transaction. writes is the number of writes in it, for the metrics.
 func (w *postgresWriter) commit(ctx context.Context, session *pgdriver.Session, last []pgdriver.Last, writes int) error {
-	// The node may have been frozen since the function began. This must not wait long, as the write holds its locks.
+	// The node may have been frozen since the function began, so check the lease again. The wait must be short, because the
+	// transaction holds its locks.
 	leaseCtx, cancel := context.WithTimeout(ctx, connectRetryDelay)
 	defer cancel()
 	if err := w.lease.checkWritable(leaseCtx); err != nil {
@@ -236,10 +245,11 @@ func (w *postgresWriter) commit(ctx context.Context, session *pgdriver.Session, 
 	return err
 }
 
-// unconfirmedCommitError is a commit that was not confirmed: the connection was lost, or the wait for the standby was cancelled.
+// unconfirmedCommitError reports a commit whose outcome is unknown: the connection was lost, or the wait for the standby was
+// cancelled.
 type unconfirmedCommitError struct {
 	cause error
-	// transactionID is that of the transaction.
+	// transactionID is the key of the advisory lock that the transaction holds until it ends.
 	transactionID int64
 }
 
@@ -249,7 +259,7 @@ func (e *unconfirmedCommitError) Error() string {
 
 func (e *unconfirmedCommitError) Unwrap() error { return e.cause }
 
-// commitOutcome is what became of a transaction whose commit was not answered.
+// commitOutcome is the result of resolveCommit.
 type commitOutcome int
 
 const (
@@ -258,14 +268,15 @@ const (
 	outcomeRolledBack
 )
 
-// resolveCommit asks the server, once it is back, what became of a write. One without a statement that proves it stays unknown, and so
-// does one that the primary has and its synchronous standby does not confirm.
+// resolveCommit finds out whether an unconfirmed commit took effect, once the server is reachable again. It waits for the transaction
+// to end, and then runs the proof of one of its commit statements: a unique violation means that the transaction was committed. The
+// outcome stays unknown if the write has no proof, or if the synchronous standby does not confirm what the primary has.
 func (w *postgresWriter) resolveCommit(ctx context.Context, transactionID int64, last []pgdriver.Last) commitOutcome {
 	proof := slices.IndexFunc(last, func(l pgdriver.Last) bool { return l.Proof != "" })
 	if proof < 0 {
 		return outcomeUnknown
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Until(retryDeadline(ctx))*9/10) // the rest is for telling the caller that it is unknown
+	ctx, cancel := context.WithTimeout(ctx, time.Until(retryDeadline(ctx))*9/10) // leave time to tell the caller that the outcome is unknown
 	defer cancel()
 	for {
 		outcome := outcomeUnknown
@@ -277,7 +288,7 @@ func (w *postgresWriter) resolveCommit(ctx context.Context, transactionID int64,
 			switch _, err := session.Exec(ctx, last[proof].Proof, last[proof].Proven); {
 			case err == nil:
 				outcome = outcomeRolledBack
-				_ = session.Rollback(ctx) // else the connection is lost, and the transaction with it
+				_ = session.Rollback(ctx) // if this fails, the connection is lost, and the transaction with it
 			case !postgres.IsUnique(err):
 				return err
 			case session.Confirm(ctx) == nil:

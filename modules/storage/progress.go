@@ -14,18 +14,18 @@ type openProgress struct {
 	step atomic.Pointer[openStep]
 }
 
-// openStep is a step of Open. What the database does in it is one statement that tells nothing until it has ended, so how far
-// it is shows in what the process has read and written since.
+// openStep is one step of Open. A step is often a single SQL statement that reports no progress, so progress is estimated from the
+// bytes that the process has read and written since the step began.
 type openStep struct {
 	name string
-	// bytesToCheck is how many bytes a check goes through, 0 for other steps.
+	// bytesToCheck is the size of the file and its journal if the step is an integrity check, and 0 otherwise.
 	bytesToCheck int64
 	ioAtStart    ioCounters
 }
 
-// setStep notes the step that Open begins.
+// setStep records that Open begins a new step.
 func (o *openProgress) setStep(step string, bytesToCheck int64) {
-	before, _ := readIOCounters() // without it Progress does without, too
+	before, _ := readIOCounters() // without counters, String reports only the step
 	o.step.Store(&openStep{name: step, bytesToCheck: bytesToCheck, ioAtStart: before})
 }
 
@@ -39,7 +39,7 @@ func (o *openProgress) String() string {
 	read, written := uint64(now.read-p.ioAtStart.read), uint64(now.written-p.ioAtStart.written)
 	switch {
 	case p.bytesToCheck > 0 && available:
-		// It reads all pages, and then nearly all of them again for their rows.
+		// The check reads all pages once, and then nearly all of them again for their rows.
 		return fmt.Sprintf("%s %s of %s", p.name, humanize.IBytes(min(read/2, uint64(p.bytesToCheck))), humanize.IBytes(uint64(p.bytesToCheck)))
 	case p.bytesToCheck > 0:
 		return p.name + " " + humanize.IBytes(uint64(p.bytesToCheck))
@@ -50,10 +50,10 @@ func (o *openProgress) String() string {
 	}
 }
 
-// ioCounters is how many bytes this process has read and written, from and to anything.
+// ioCounters counts all bytes that this process has read and written, on any file or socket.
 type ioCounters struct{ read, written int64 }
 
-// readIOCounters asks Linux; others do not tell.
+// readIOCounters returns the process's counters. They are available only on Linux.
 func readIOCounters() (t ioCounters, available bool) {
 	raw, err := os.ReadFile("/proc/self/io")
 	if err != nil {

@@ -43,8 +43,7 @@ func TestProgressOfACheck(t *testing.T) {
 	require.Regexp(t, `^checking ([\d.]+ [KM]iB of )?8.0 GiB$`, progress)
 }
 
-// TestProgressOfAMigration has one that never ends, and ends with the start that is given up. What it would have broken for
-// older releases it has not.
+// TestProgressOfAMigration cancels a start during a migration that never ends. The migration must not lock older releases out.
 func TestProgressOfAMigration(t *testing.T) {
 	t.Parallel()
 	p := params(t.TempDir())

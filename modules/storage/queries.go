@@ -14,7 +14,7 @@ var (
 	_ DBTX = (*sql.DB)(nil)
 )
 
-// DBTX is what generated code prepares its statements on.
+// DBTX is the interface on which generated code, such as sqlc's, prepares and runs its statements.
 type DBTX interface {
 	ExecContext(context.Context, string, ...any) (sql.Result, error)
 	PrepareContext(context.Context, string) (*sql.Stmt, error)
@@ -22,30 +22,30 @@ type DBTX interface {
 	QueryRowContext(context.Context, string, ...any) *sql.Row
 }
 
-// Queries are generated queries bound to a database.
+// Queries is a set of prepared queries of type Q, bound to a database by [Bind].
 type Queries[Q any] struct {
 	db      *DB
 	prepare func(context.Context, DBTX) (Q, error)
-	// readCommitted has Read look beside the one order that transactions of a server are in.
+	// readCommitted makes Read use READ COMMITTED instead of SERIALIZABLE on PostgreSQL.
 	readCommitted bool
-	// mayRepeat says that write functions may run more than once.
+	// mayRepeat is set by MayRepeat. calls is a pool of *writeCall[Q].
 	mayRepeat bool
 	calls     sync.Pool
 
-	// Set by Open, before the gate opens. There is one of writers for each connection that writes.
+	// Open sets these fields before it accepts any read or write. writers has one Q for each connection that writes.
 	bound   bool
 	writers []Q
 	readers Q
 }
 
-// binding is any Queries, as Open sees them.
+// binding is a Queries of any type, as the engines use it.
 type binding interface {
 	// bind prepares the queries on each connection that writes, and on one of the two pools that read.
 	bind(ctx context.Context, writers []DBTX, readers, loose DBTX) error
 }
 
-// Bind makes queries usable on db. Open calls prepare twice: with the writer's connection and with the read pool,
-// whose connections refuse to write. Bind must be called before Open, and not by two goroutines at once.
+// Bind makes queries usable on db. Open calls prepare once for each connection that writes, and once for the read pool, whose
+// connections cannot write. Bind must be called before Open, and not by two goroutines at once.
 func Bind[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Queries[Q] {
 	q := &Queries[Q]{db: db, prepare: prepare}
 	q.calls.New = func() any { return newWriteCall(q) }
@@ -53,19 +53,20 @@ func Bind[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Querie
 	return q
 }
 
-// BindReadCommitted is Bind for what a part keeps for itself, such as an event log: on a server its reads see what was committed when
-// they began, keep no writer from committing, and never have to run again. A module whose rules depend on what it reads uses Bind.
+// BindReadCommitted is like [Bind], for the bookkeeping of a part such as the event log. On PostgreSQL its reads are READ COMMITTED:
+// they see what was committed when they began, never cause a conflict, and never run again. A module whose rules depend on what it
+// reads must use Bind.
 func BindReadCommitted[Q any](db *DB, prepare func(context.Context, DBTX) (Q, error)) *Queries[Q] {
 	q := Bind(db, prepare)
 	q.readCommitted = true
 	return q
 }
 
-// MayRepeat declares that a write function of these queries may run more than once before its outcome counts, as it may on a server. The
-// function must have no effect outside the database, or reset that effect each time. Writes that share a transaction then cost less.
-// MayRepeat must be called before Open.
+// MayRepeat declares that a write function of these queries may run more than once before its outcome counts, as it may on PostgreSQL
+// in any case. The function must have no effect outside the database, or reset that effect each time. Writes that share a transaction
+// then cost less. MayRepeat must be called before Open.
 //
-// On a server, an INSERT, UPDATE or DELETE is then not sent at once, and reports one changed row. If that turns out to be wrong, the
+// On PostgreSQL an INSERT, UPDATE or DELETE is then not sent at once, and reports one changed row. If that turns out to be wrong, the
 // function runs again with the true results. This also applies to event handlers, as long as they join only queries that may repeat.
 func (q *Queries[Q]) MayRepeat() *Queries[Q] {
 	q.mayRepeat = true
@@ -75,15 +76,16 @@ func (q *Queries[Q]) MayRepeat() *Queries[Q] {
 // Write runs fn in a transaction, and returns when its outcome is durable. Several writes may share one transaction, each with its own
 // outcome: if fn returns an error or panics, only its own writes are rolled back.
 //
-// The context of fn has the values of ctx and is never cancelled, because an interrupted statement would also roll back the other writes.
-// If ctx ends while fn is still queued, Write returns ctx's error and fn never runs. Once fn has begun, Write waits for the outcome.
+// The context of fn has the values of ctx and is never cancelled, because an interrupted statement would also roll back the other
+// writes. If ctx ends while fn is still queued, Write returns ctx's error and fn never runs. Once fn has begun, Write waits for the
+// outcome.
 //
-// On a server with a synchronous standby, Write returns nil or fn's own error only when the standby has all that fn has read. Read does not
-// guarantee that. So use Write to look up the result of an earlier request, if your response will say that it was done.
+// On PostgreSQL with a synchronous standby, Write returns nil or fn's own error only when the standby has all that fn has read. Read
+// does not guarantee that. So use Write to look up the result of an earlier request, if your response will say that it was done.
 //
-// Errors: fn's own, unchanged; ErrInTransaction inside a write function; StorageFull when there is no room; Unavailable when the database
-// is not open or another program holds it; ErrCorrupt; and Internal for a panic or a failed commit. After any of them, nothing that fn
-// wrote is visible. Only after Internal may it reappear, if the machine crashes.
+// Errors: fn's own, unchanged; ErrInTransaction inside a write function; StorageFull when the disk is full; Unavailable when the
+// database is not open or another program holds it; ErrCorrupt; and Internal for a panic or a failed commit. After any of them,
+// nothing that fn wrote is visible. Only after Internal may it reappear, if the machine crashes.
 func (q *Queries[Q]) Write(ctx context.Context, fn func(ctx context.Context, q Q) error) error {
 	c := q.calls.Get().(*writeCall[Q])
 	c.fn = fn
@@ -95,14 +97,14 @@ func (q *Queries[Q]) Write(ctx context.Context, fn func(ctx context.Context, q Q
 	return err
 }
 
-// Read runs fn with queries that cannot write. There is no transaction around them: each query sees all that was committed when it began,
-// including every Write that has returned. Read waits for no writer, and every statement honours ctx.
+// Read runs fn with queries that cannot write. There is no transaction around them: each query sees all that was committed when it
+// began, including every Write that has returned. Read waits for no writer, and every statement honours ctx.
 //
-// Read takes a function so that Close can wait for readers, and so that it can recognise a damaged file. It fails inside a write function,
-// whose writes it would not see.
+// Read takes a function so that Close can wait for readers, and so that Read can detect a damaged file. It fails inside a write
+// function, whose writes it would not see.
 //
-// Errors: fn's own, ErrInTransaction, Unavailable when the database is not open, StorageFull when the disk has no room even for what a read
-// needs, ErrCorrupt.
+// Errors: fn's own, ErrInTransaction, Unavailable when the database is not open, StorageFull when the disk is too full even for a
+// read, and ErrCorrupt.
 func (q *Queries[Q]) Read(ctx context.Context, fn func(ctx context.Context, q Q) error) error {
 	if contract.InTransaction(ctx) {
 		return fmt.Errorf("read from the storage of %s: %w", q.db.module, ErrInTransaction)
@@ -155,7 +157,7 @@ func (q *Queries[Q]) unboundError() error {
 	return fmt.Errorf("storage of %s: queries of type %T were bound after Open", q.db.module, q.readers)
 }
 
-// writeCall is a request with its typed half. Calls are reused, so that a write allocates none of this.
+// writeCall is a writeRequest together with its typed function. Write reuses calls from a pool, so that it does not allocate them.
 type writeCall[Q any] struct {
 	writeRequest
 	queries *Queries[Q]
@@ -177,23 +179,23 @@ func (c *writeCall[Q]) invoke(ctx context.Context) error {
 	return c.fn(ctx, c.queries.writers[c.slot])
 }
 
-// Rows runs bound queries through a type R of the module's own, such as the store interface that its core declares.
+// Rows wraps bound queries in a type R that the module defines, such as the store interface that its core declares.
 type Rows[Q, R any] struct {
 	queries *Queries[Q]
 	convert func(Q) R
 }
 
-// As returns Rows that convert the queries with as before each use.
+// As returns Rows that call as to convert the queries to an R before each use.
 func As[Q, R any](q *Queries[Q], as func(Q) R) *Rows[Q, R] {
 	return &Rows[Q, R]{queries: q, convert: as}
 }
 
-// View is [Queries.Read] with an R.
+// View is like [Queries.Read], but passes an R to fn.
 func (r *Rows[Q, R]) View(ctx context.Context, fn func(context.Context, R) error) error {
 	return r.queries.Read(ctx, func(ctx context.Context, q Q) error { return fn(ctx, r.convert(q)) })
 }
 
-// Update is [Queries.Write] with an R.
+// Update is like [Queries.Write], but passes an R to fn.
 func (r *Rows[Q, R]) Update(ctx context.Context, fn func(context.Context, R) error) error {
 	return r.queries.Write(ctx, func(ctx context.Context, q Q) error { return fn(ctx, r.convert(q)) })
 }

@@ -9,7 +9,7 @@ import (
 	"holon/modules/storage"
 )
 
-// TestRepeatedWrites has writes share a transaction without savepoints until one fails: the outcome of each is as if they had them.
+// TestRepeatedWrites lets one write fail in a batch without savepoints. Each write must have the same outcome as with savepoints.
 func TestRepeatedWrites(t *testing.T) {
 	t.Parallel()
 	s := newStore(t, params(t.TempDir()))

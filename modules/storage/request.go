@@ -17,58 +17,65 @@ import (
 	"holon/transport/status"
 )
 
-// writeRequest is one write on its way to the writer and back. Whoever moves it out of waiting decides its fate: the
-// writer by claiming it, the caller by leaving.
+// writeRequest is one call of a write function, with its state and its result. Both engines use it.
+//
+// On SQLite the caller and the writer race to move state out of requestWaiting. Either the writer claims the request and runs it, or
+// the caller abandons it.
 type writeRequest struct {
 	db    *DB
-	ctx   context.Context // what run gets: marked as a transaction's and without an end
+	ctx   context.Context // the context that run gets: it refers to the transaction and is never cancelled
 	run   func(context.Context) error
 	state atomic.Int32
-	// mayRepeat says that run may be called again, and guesses that its next run on a server does so (see server.write).
+	// mayRepeat is set if run may be called again; see Queries.MayRepeat. speculative is set while run executes speculatively on
+	// PostgreSQL; see postgresWriter.
 	mayRepeat, speculative bool
-	// runOnce says that run must not be called again, not even in strict mode or after a conflict.
+	// runOnce is set if run must never be called again, not even in strict mode or after a conflict.
 	runOnce bool
-	// queuedAt is set by the caller, begun and err by the writer before it signals done.
+	// The caller sets queuedAt. The writer sets begunAt and err before it signals done.
 	queuedAt, begunAt time.Time
 	err               error
 	done              chan struct{}
-	// generation counts how often run has ended: a context of an earlier turn belongs to no transaction any more.
+	// generation counts how often run has returned. A context from an earlier generation no longer belongs to a transaction.
 	generation atomic.Uint64
-	// endMu is held to change turn or sql. sql is what statements of the handle of SQL share of this turn, nil before the first.
+	// endMu is held to change generation or sqlRun. sqlRun is the state that the statements of the [SQL] handle share during one run.
+	// It is nil before the first such statement.
 	endMu  sync.Mutex
 	sqlRun *sqldriver.Run
-	// tallies are what run has added up for its end. The first sealed ones are older than a savepoint, and nothing is added to them.
+	// tallies are written when run returns. The first sealedTallies of them were begun before the latest savepoint, and take no more
+	// changes.
 	tallies       []tallyEntry
 	sealedTallies int
-	// afterCommit is what run wants done once it is committed.
+	// afterCommit holds the functions that were passed to AfterCommit.
 	afterCommit []func()
-	// commitStatements are statements that go with the commit, on a server.
+	// commitStatements holds the statements that were passed to WithCommit.
 	commitStatements []pgdriver.Last
-	// slot is the connection that run writes on, and session that connection on a server.
+	// slot is the index of the connection on which run writes, and session is that connection on PostgreSQL. On SQLite slot is always
+	// 0.
 	slot    int
 	session *writeSlot
-	// runFirst has it run before the others of its transaction, on a file: see package interruptible.
+	// runFirst makes the SQLite writer run this request before the others in its batch; see package interruptible.
 	runFirst bool
 }
 
+// The values of writeRequest.state.
 const (
 	requestWaiting int32 = iota
 	requestClaimed
 	requestAbandoned
 )
 
-// claim reports whether the request is the writer's to run.
+// claim reserves the request for the writer. It returns false if the caller has abandoned the request.
 func (r *writeRequest) claim() bool { return r.state.CompareAndSwap(requestWaiting, requestClaimed) }
 
-// abandon reports whether the caller may leave: the writer has not claimed the request and never will.
+// abandon withdraws the request, so that the writer never runs it. It returns false if the writer has already claimed the request.
 func (r *writeRequest) abandon() bool {
 	return r.state.CompareAndSwap(requestWaiting, requestAbandoned)
 }
 
-// signalDone tells the caller; the request is the caller's again.
+// signalDone wakes the caller. The writer must not touch the request afterwards.
 func (r *writeRequest) signalDone() { r.done <- struct{}{} }
 
-// call runs the function and turns a panic into its error.
+// call runs the write function and then writes its tallies. It converts a panic into an error.
 func (r *writeRequest) call() (err error) {
 	defer func() {
 		if endErr := r.endRun(); err == nil {
@@ -86,9 +93,9 @@ func (r *writeRequest) call() (err error) {
 	return r.writeTallies()
 }
 
-// writeTallies ends a write function that went well.
+// writeTallies writes the tallies of a write function that has succeeded.
 func (r *writeRequest) writeTallies() error {
-	for i := 0; i < len(r.tallies); i++ { // one may begin another
+	for i := 0; i < len(r.tallies); i++ { // writing a tally may append another
 		if err := r.tallies[i].write(r.ctx); err != nil {
 			return err
 		}
@@ -96,7 +103,7 @@ func (r *writeRequest) writeTallies() error {
 	return nil
 }
 
-// endRun makes the function's context one of no transaction. It returns an error if what the function has written must not be committed.
+// endRun detaches the function's context from the transaction. It returns an error if the function's changes must not be committed.
 func (r *writeRequest) endRun() error {
 	r.endMu.Lock()
 	run := r.sqlRun
@@ -109,7 +116,8 @@ func (r *writeRequest) endRun() error {
 	return run.End()
 }
 
-// savepoint is called at a savepoint. undo drops what the function has asked to be done at its end or at its commit since then.
+// savepoint is called when the write function sets a savepoint. The returned function, called at a rollback to that savepoint, drops
+// the tallies, commit statements and AfterCommit functions that were added since.
 func (r *writeRequest) savepoint() (undo func()) {
 	after, last, tallies := len(r.afterCommit), len(r.commitStatements), len(r.tallies)
 	r.sealedTallies = tallies
@@ -119,21 +127,21 @@ func (r *writeRequest) savepoint() (undo func()) {
 	}
 }
 
-// resetForRerun makes the request ready for another call, after what the one before wrote was undone.
+// resetForRerun prepares the request for another run, after the previous run was rolled back.
 func (r *writeRequest) resetForRerun() {
 	clear(r.afterCommit)
 	r.afterCommit, r.ctx = r.afterCommit[:0], withTransaction(r.ctx, r)
 }
 
-// stopSpeculating has the rest of a write function see only true results.
+// stopSpeculating makes the rest of the write function see real results from PostgreSQL.
 func (r *writeRequest) stopSpeculating() {
 	if r.speculative {
 		r.speculative = false
-		_ = r.session.use((*pgdriver.Session).StopGuessing) // the next statement tells that it is closed
+		_ = r.session.use((*pgdriver.Session).StopGuessing) // if the session is closed, the next statement fails
 	}
 }
 
-// runAfterCommit calls what waits for the commit, when there was one.
+// runAfterCommit calls the AfterCommit functions if the write has succeeded, and clears them in any case.
 func (r *writeRequest) runAfterCommit() {
 	if r.err == nil {
 		for _, fn := range r.afterCommit {
@@ -144,18 +152,20 @@ func (r *writeRequest) runAfterCommit() {
 	r.afterCommit = r.afterCommit[:0]
 }
 
-// transactionRef is how a write function is known by its context, as long as it runs: requests are used again.
+// transactionRef is the context value that links a write function to its request. Requests are reused, so the reference is valid only
+// for one generation.
 type transactionRef struct {
 	request    *writeRequest
 	generation uint64
 }
 
-// withTransaction marks a context as that of a request's write function, for its next run.
+// withTransaction returns a context that belongs to the next run of r's write function.
 func withTransaction(ctx context.Context, r *writeRequest) context.Context {
 	return contract.WithinTransaction(ctx, transactionRef{r, r.generation.Load()})
 }
 
-// currentRequest returns the request whose write function ctx belongs to, nil when there is none or it has ended.
+// currentRequest returns the request whose write function ctx belongs to. It returns nil if there is none, or if the function has
+// returned.
 func currentRequest(ctx context.Context) *writeRequest {
 	if m, ok := contract.TransactionOf(ctx).(transactionRef); ok && m.generation == m.request.generation.Load() {
 		return m.request
@@ -163,11 +173,11 @@ func currentRequest(ctx context.Context) *writeRequest {
 	return nil
 }
 
-// errNoTransaction is the error of joining a transaction that is not there.
+// errNoTransaction is returned by functions that need the context of a running write function.
 var errNoTransaction = errors.New("not inside a transaction of this database")
 
-// AfterCommit calls fn when the transaction that ctx belongs to is on disk, and never after a rollback. fn must not block. With a file, the
-// calls come in the order of the writes, on the writer's goroutine. With a server they have no order.
+// AfterCommit calls fn when the transaction that ctx belongs to is on disk, and never after a rollback. fn must not block. On SQLite
+// the calls come in the order of the writes, on the writer's goroutine. On PostgreSQL they have no order.
 func AfterCommit(ctx context.Context, fn func()) error {
 	r := currentRequest(ctx)
 	if r == nil {
@@ -177,14 +187,14 @@ func AfterCommit(ctx context.Context, fn func()) error {
 	return nil
 }
 
-// WithCommit has a statement sent together with the commit of the transaction that ctx belongs to, which saves a message there and back.
-// The database must be one that a server keeps.
+// WithCommit sends a statement together with the commit of the transaction that ctx belongs to, which saves a round trip. It works
+// only on PostgreSQL.
 func WithCommit(ctx context.Context, last postgres.Last) error {
 	r := currentRequest(ctx)
 	if r == nil || r.session == nil {
 		return fmt.Errorf("write with a commit: %w", errNoTransaction)
 	}
-	if !pgdriver.IsInAnyOrder(ctx) { // in a group, the statements of other writes would come between
+	if !pgdriver.IsInAnyOrder(ctx) { // in a group, other writes would run between this write's statements and this one
 		r.stopSpeculating()
 	}
 	r.commitStatements = append(r.commitStatements, pgdriver.Last(last))
@@ -193,13 +203,13 @@ func WithCommit(ctx context.Context, last postgres.Last) error {
 
 type freeingKey struct{}
 
-// Freeing marks the writes of ctx as ones that make room: they remove more than they add. When a disk is full they are
-// still taken, so that a store which has filled it by itself gets out of that by itself.
+// Freeing marks the writes of ctx as ones that free space: they delete more than they add. Such writes are accepted even when only the
+// disk's reserve is left, so that a store which has filled the disk can recover without help.
 //
-// On PostgreSQL these writes are READ COMMITTED and not SERIALIZABLE: what one has read may change before it commits.
+// On PostgreSQL these writes are READ COMMITTED and not SERIALIZABLE, so data that such a write has read may change before it commits.
 func Freeing(ctx context.Context) context.Context { return context.WithValue(ctx, freeingKey{}, true) }
 
-// notBegunError wraps the context error of a caller whose function has not run.
+// notBegunError wraps the context error of a caller that gave up before its write began.
 func notBegunError(module string, err error) error {
 	return fmt.Errorf("write to the storage of %s was not begun: %w", module, err)
 }

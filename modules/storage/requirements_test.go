@@ -23,7 +23,7 @@ func release(p storage.Params, version string, more ...string) storage.Params {
 	return p
 }
 
-// owner reads which module a closed file says it belongs to, as releases do that look at nothing else.
+// owner reads the module name in a closed file, which is all that early releases check.
 func owner(t *testing.T, p storage.Params) (module string) {
 	t.Helper()
 	db, err := sql.Open("sqlite", filepath.Join(p.Dir, storage.FileOf(p.Module)))
@@ -69,7 +69,7 @@ func TestOlderReleaseMustNotWrite(t *testing.T) {
 	require.EqualValues(t, 4, has.Schema[first.Module])
 }
 
-// TestBreakingMigrationThatFails leaves the store to the releases before.
+// TestBreakingMigrationThatFails checks that earlier releases can still open the store afterwards.
 func TestBreakingMigrationThatFails(t *testing.T) {
 	t.Parallel()
 	first := release(params(t.TempDir()), "0.1.0")
@@ -93,7 +93,7 @@ func openAndClose(t *testing.T, p storage.Params) {
 	require.NoError(t, s.Close(t.Context()))
 }
 
-// TestRecordsOfALaterFormat beside a store are refused as they are.
+// TestRecordsOfALaterFormat checks that files of a later format beside a store are rejected and left unchanged.
 func TestRecordsOfALaterFormat(t *testing.T) {
 	t.Parallel()
 	for name, file := range map[string]func(storage.Params) string{

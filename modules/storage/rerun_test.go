@@ -25,7 +25,7 @@ import (
 	"holon/transport/status"
 )
 
-// runWithoutTransaction does with a store what a node does for one run of its module. The run leaves a row and a run of its schedule.
+// runOnce uses a store as a node does for one run of its module. The run leaves a row and a run of its schedule.
 func runOnce(t *testing.T, p storage.Params, row string) weak.Pointer[storage.DB] {
 	t.Helper()
 	ctx, ran := t.Context(), make(chan struct{}, 1)

@@ -18,7 +18,7 @@ import (
 	"holon/transport/status"
 )
 
-// share is a folder as a server gives it: without locks, and for a while without more room for this user.
+// share is a folder that behaves like a network share: it has no locks, and can report an exceeded quota.
 type share struct {
 	fs.LoopbackNode
 	full *atomic.Bool
@@ -28,7 +28,7 @@ func (s *share) WrapChild(_ context.Context, ops fs.InodeEmbedder) fs.InodeEmbed
 	return &share{LoopbackNode: fs.LoopbackNode{RootData: ops.(*fs.LoopbackNode).RootData}, full: s.full}
 }
 
-// shared is a file that the kernel asks the server about each time, instead of using the one below it.
+// shared is a file for which the kernel sends every operation to the FUSE server, instead of passing it through.
 type shared struct{ *fs.LoopbackFile }
 
 func (shared) PassthroughFd() (int, bool) { return 0, false }
@@ -64,7 +64,7 @@ func (s *share) Write(ctx context.Context, f fs.FileHandle, data []byte, off int
 	return f.(fs.FileWriter).Write(ctx, data, off)
 }
 
-// mountShare mounts one, with locks of this machine alone or with the server's, which refuses them.
+// mountShare mounts a share. It has either local locks, or the server's locks, which are always refused.
 func mountShare(t *testing.T, locks bool) (dir string, full *atomic.Bool) {
 	t.Helper()
 	dir, full = t.TempDir(), &atomic.Bool{}
@@ -110,7 +110,7 @@ func TestBackupToAShareWithoutLocks(t *testing.T) {
 	require.Equal(t, map[string]string{"a": "1"}, openStore(t, params(elsewhere)).all(t, t.Context()))
 }
 
-// TestQuota has the user of a store reach what he may store. The disk has room, and the database speaks of a broken one.
+// TestQuota lets a store exceed its user's quota. The disk has free space, and SQLite reports only an I/O error.
 func TestQuota(t *testing.T) {
 	t.Parallel()
 	dir, full := mountShare(t, false)

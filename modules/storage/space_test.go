@@ -23,8 +23,8 @@ func (s store) clear(t *testing.T) {
 	}))
 }
 
-// TestFreeSpaceReturnsToTheDisk fills a store and empties it: the module may use again what is free at once, and most of it goes
-// back to the disk though nobody writes any more.
+// TestFreeSpaceReturnsToTheDisk fills a store and empties it. The free space must be reusable at once, and most of it must return to the
+// disk without further writes.
 func TestFreeSpaceReturnsToTheDisk(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -39,7 +39,7 @@ func TestFreeSpaceReturnsToTheDisk(t *testing.T) {
 	require.Equal(t, map[string]string{"kept": "1"}, s.all(t, t.Context()))
 }
 
-// TestCompact makes the file of an early release smaller, which has never given anything back.
+// TestCompact shrinks the file of an early release, which never returns space by itself.
 func TestCompact(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

@@ -17,11 +17,11 @@ import (
 // SQL returns the module's database as a *sql.DB, for database/sql, sqlx, GORM and the like. Call it in a constructor, and use the
 // handle once the module has started. It is closed with the module: do not close it, and do not limit its connections.
 //
-// A statement whose context belongs to a transaction of the module runs in that transaction, and BeginTx sets a savepoint there. Such
-// a context is what the function of [Transact], Write or Update gets, and an event handler. Any other statement commits by itself.
+// A statement whose context belongs to a transaction of the module runs in that transaction, and BeginTx sets a savepoint there. Event
+// handlers get such a context, and so do the functions passed to [Transact], Write and Update. Any other statement commits by itself.
 //
-// BeginTx with any other context starts a transaction of the module. It is rolled back after 10 s without a statement. [InTx]
-// announces events in it. On PostgreSQL it can lose a conflict with another transaction, and fail as Unavailable: prefer [Transact].
+// BeginTx with any other context starts a transaction of the module, which is rolled back after 10 s without a statement. Use [InTx]
+// to publish events in it. On PostgreSQL it can lose a conflict with another transaction, and fail as Unavailable: prefer [Transact].
 //
 // Parameters are written $1, $2 or ?, on both engines. A write that has waited 5 s for other transactions fails as Unavailable.
 func SQL(db *DB) *sql.DB { return db.sql.get(db).DB }
@@ -40,9 +40,9 @@ func Transact(ctx context.Context, handle *sql.DB, fn func(ctx context.Context) 
 	return h.Transact(ctx, fn)
 }
 
-// InTx calls fn once, with a context that belongs to tx. Events that fn announces with it are committed or rolled back with tx.
-// tx is a transaction of the handle that [SQL] has returned: a *sql.Tx, a *sqlx.Tx, or tx.Statement.ConnPool of GORM. If InTx returns an
-// error, roll tx back.
+// InTx calls fn once, with a context that belongs to tx. Events that fn publishes with that context are committed or rolled back with
+// tx. tx is a transaction of the handle that [SQL] has returned: a *sql.Tx, a *sqlx.Tx, or tx.Statement.ConnPool of GORM. If InTx
+// returns an error, roll tx back.
 func InTx(ctx context.Context, tx interface {
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
 }, fn func(ctx context.Context) error,
@@ -50,7 +50,7 @@ func InTx(ctx context.Context, tx interface {
 	return sqldriver.Within(ctx, tx.ExecContext, fn)
 }
 
-// sqlHandle is what SQL returns, made when it is first asked for.
+// sqlHandle holds the handle that [SQL] returns, and creates it on first use.
 type sqlHandle struct {
 	mu     sync.Mutex
 	handle *sqldriver.Handle
@@ -70,7 +70,7 @@ func (s *sqlHandle) get(d *DB) *sqldriver.Handle {
 	return s.handle
 }
 
-// stop stops the handle or shuts it down, if there is one.
+// stop applies stop to the handle, if one exists. A handle that is created later is shut down at once.
 func (s *sqlHandle) stop(stop func(*sqldriver.Handle)) {
 	s.mu.Lock()
 	h := s.handle
@@ -81,7 +81,7 @@ func (s *sqlHandle) stop(stop func(*sqldriver.Handle)) {
 	}
 }
 
-// sqlStore is a DB as the driver behind SQL uses it.
+// sqlStore adapts a DB to the interface that package sqldriver needs.
 type sqlStore struct{ db *DB }
 
 func (s sqlStore) Opened() bool { return s.db.sql.opened.Load() }

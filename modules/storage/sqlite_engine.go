@@ -20,20 +20,21 @@ import (
 	"holon/modules/storage/internal/wal"
 )
 
-// sqliteReaders is how many reads of one module run at once. It is the same on every machine: each has a connection with a cache and
-// files of its own, and a few keep many cores busy.
+// sqliteReaders is how many reads of one module run at once. It does not grow with the machine, because each reader has its own cache
+// and open files, and a few readers keep many cores busy.
 const sqliteReaders = 8
 
-// MaxOpenFiles is how many files a database has open at most: two for each connection, its lock and the index of the journal, and
-// those of a backup.
+// MaxOpenFiles is the most files that one SQLite database has open: two for each connection, two for the lock and the journal's index,
+// and two for a backup.
 const MaxOpenFiles = 2*(sqliteReaders+1) + 2 + 2
 
-// defaultCacheSize is for a database by itself, in bytes.
+// defaultCacheSize is the total page cache in bytes, unless DB.LimitCache sets another size.
 const defaultCacheSize = 48 << 20
 
-// sqliteEngine is the engine for SQLite: a database in one file, with one writer.
+// sqliteEngine keeps a module's data in one SQLite file, with a single writer and a pool of readers. It opens, connects and closes the
+// parts that do the work.
 type sqliteEngine struct {
-	// These belong to the DB.
+	// The engine shares these fields with its DB.
 	migrations *migrationSet
 	store      *storeTracker
 	ownership  *ownershipCheck
@@ -48,21 +49,21 @@ type sqliteEngine struct {
 	followers       followerSet
 	internalQueries *Queries[DBTX]
 
-	// DB.life guards the fields up to the next comment.
+	// The fields from here to openedFile are set and cleared under DB.lifecycleLock, while no read or write runs.
 	lock      *Lock
 	writePool *sql.DB
 	writeConn *pinnedConn
 	readPool  *sql.DB
 	writer    *sqliteWriter
-	// preparedWrite and preparedRead are conn and read for the handle of SQL.
+	// preparedWrite and preparedRead wrap writeConn and readPool for the [SQL] handle.
 	preparedWrite, preparedRead sqldriver.Conn
-	// openedFile is the opened file.
+	// openedFile identifies the file that was opened, so that check can detect a replacement.
 	openedFile os.FileInfo
 
-	// endedTransactions is how many transactions of the writer have been committed or undone.
+	// endedTransactions counts the writer's transactions that were committed or rolled back.
 	endedTransactions atomic.Uint64
-	// lastProbe is when Check last saw a write reach the disk. It carries the monotonic clock: after the other was set back
-	// a good answer must not hold for as long.
+	// lastProbe is when check last saw a write reach the disk. It is a time.Time with a monotonic reading, so that setting the wall
+	// clock back does not prolong a cached success.
 	lastProbe atomic.Pointer[time.Time]
 }
 
@@ -80,7 +81,7 @@ func newSQLiteEngine(d *DB, p Params) *sqliteEngine {
 }
 
 func (e *sqliteEngine) limitCache(bytes int64) {
-	// The writer has a third of it, and the readers share the rest.
+	// The writer gets a third, and the readers share the rest.
 	e.writerCache, e.readerCache = sqlitefile.CacheSize(bytes/3), sqlitefile.CacheSize(bytes*2/3/sqliteReaders)
 }
 
@@ -110,7 +111,7 @@ func (e *sqliteEngine) start(ctx context.Context, binds []binding) (err error) {
 	if err := e.writer.tx.prepare(ctx); err != nil {
 		return err
 	}
-	// Last: the file is on disk with its identity, and was taken for what it is.
+	// Record the store last, when the file and its identity are on disk and have passed all checks.
 	if err := e.store.updateRecord(); err != nil {
 		return err
 	}
@@ -120,7 +121,7 @@ func (e *sqliteEngine) start(ctx context.Context, binds []binding) (err error) {
 
 // prepareFile checks or creates the file, opens it for writing, and migrates it.
 func (e *sqliteEngine) prepareFile(ctx context.Context) (err error) {
-	e.file.corruption.Store(nil) // by an earlier attempt; the file may have been restored since
+	e.file.corruption.Store(nil) // an earlier attempt may have set it, and the file may have been restored since
 	e.file.progress.setStep("reading its journal", 0)
 	if err := e.file.checkRestoreFinished(); err != nil {
 		return err
@@ -158,8 +159,9 @@ func (e *sqliteEngine) newWriter(ctx context.Context) (*sqliteWriter, error) {
 		return nil, fmt.Errorf("take the writer's connection: %w", err)
 	}
 	e.writeConn = &pinnedConn{Conn: conn}
-	// Until now runMigration has turned foreign keys on or off for each migration, and temporary data went to files because migrations sort
-	// more than fits into memory. From now on SQLite would create such a file for the savepoints of every large transaction.
+	// Until now runMigration has turned foreign keys on or off for each migration, and temporary data went to files, because
+	// migrations sort more than fits into memory. From now on it stays in memory: otherwise SQLite would create a file for the
+	// savepoints of every large batch.
 	for _, pragma := range []string{"foreign_keys = ON", "temp_store = MEMORY", e.writerCache.Pragma(), "wal_autocheckpoint = " + strconv.Itoa(checkpointPages)} {
 		if _, err := conn.ExecContext(ctx, "PRAGMA "+pragma); err != nil {
 			return nil, fmt.Errorf("set up the writer's connection: PRAGMA %s: %w", pragma, err)
@@ -180,7 +182,8 @@ func (e *sqliteEngine) newWriter(ctx context.Context) (*sqliteWriter, error) {
 	}, nil
 }
 
-// openForModule opens connections that the module's own statements run on.
+// openForModule opens a pool for the module's own statements. If the migrations ask for portable columns, its connections convert
+// their values.
 func (e *sqliteEngine) openForModule(dsn string, size int) (*sql.DB, error) {
 	if e.migrations.isPortable() {
 		return sqlitefile.OpenPool(dsn, size, portable.Wrap)
@@ -196,17 +199,16 @@ func (e *sqliteEngine) submit(ctx context.Context, r *writeRequest) (reusable bo
 	return reusable, e.translateError(err)
 }
 
-// No server is involved, and no other program.
-
-// read runs reads.
+// read runs work, and then checks that the store still belongs to this node.
 func (e *sqliteEngine) read(ctx context.Context, work func(context.Context) error) error {
 	err := work(ctx)
 	if ownershipErr := e.ownership.run(ctx); ownershipErr != nil {
-		return ownershipErr // also where nothing was found: the other store may have it
+		return ownershipErr // even if work found nothing: the new store may have the row
 	}
 	return e.translateError(err)
 }
 
+// stop lets the writer drain its queue, lets the followers save their unread pages, checkpoints the journal and closes the file.
 func (e *sqliteEngine) stop(ctx context.Context) error {
 	close(e.queue.requests)
 	<-e.writer.stopped
@@ -217,8 +219,8 @@ func (e *sqliteEngine) stop(ctx context.Context) error {
 	return nil
 }
 
-// release gives back all that start took, readers first: the last connection to close tidies up, and only the
-// writer's can.
+// release closes the connections and releases the lock. The readers close first, because the last connection to close removes the
+// journal files, and only the writer's connection can do that.
 func (e *sqliteEngine) release() error {
 	var errs []error
 	if e.readPool != nil {
@@ -237,7 +239,7 @@ func (e *sqliteEngine) release() error {
 	return errors.Join(errs...)
 }
 
-// probeInterval is for how long a probe answers for those that follow, so that eager probers cost one sync a second.
+// probeInterval is how long check caches a success, so that frequent health checks cost at most one sync a second.
 const probeInterval = time.Second
 
 func (e *sqliteEngine) check(ctx context.Context) error {
@@ -263,7 +265,7 @@ func (e *sqliteEngine) check(ctx context.Context) error {
 	return nil
 }
 
-// maxTenureMarks is how many are kept.
+// maxTenureMarks is how many Tenure.Marks a store keeps.
 const maxTenureMarks = 1000
 
 func (e *sqliteEngine) recordHome(ctx context.Context, since time.Time, mark string) error {
@@ -322,12 +324,12 @@ func (e *sqliteEngine) diskFree() (int64, error) {
 
 func (e *sqliteEngine) reusableBytes() int64 { return e.space.reusableBytes.Load() }
 
-// unnumberingConn prepares statements with their parameters $1, $2, … as plain question marks where they come in that order,
-// each once. The database takes $1 for a name, and the driver looks every named parameter up at every execution, which
-// is a tenth of a short statement. PostgreSQL, for which the text is written, knows no other form.
+// unnumberingConn prepares a statement with ? in place of $1, $2 and so on, if each parameter occurs once and in order. SQLite treats
+// $1 as a name, and the driver looks up named parameters at every execution, which takes a tenth of a short statement's time. Modules
+// write $1 because PostgreSQL has no other form.
 type unnumberingConn struct{ DBTX }
 
-// PrepareContext prepares the statement.
+// PrepareContext rewrites the parameters and prepares the statement.
 func (u unnumberingConn) PrepareContext(ctx context.Context, query string) (*sql.Stmt, error) {
 	return u.DBTX.PrepareContext(ctx, sqlscan.Unnumbered(query))
 }

@@ -25,22 +25,22 @@ import (
 	"holon/transport/status"
 )
 
-// sqliteFile is the SQLite file of a module on disk. It checks the file, records damage, and translates SQLite's errors. It keeps no
-// connection, so it also serves commands that work on the data of a stopped node.
+// sqliteFile represents a module's SQLite file on disk. It checks the file, records damage, and translates SQLite's errors. It keeps
+// no connection, so it also serves the commands that work on the data of a stopped node.
 type sqliteFile struct {
 	module, dir, path string
 	log               *slog.Logger
 	progress          *openProgress
 	diskFull          *diskFullState
 
-	// corruption is set once by the first error that says the file is damaged.
+	// corruption holds the first error that reported the file as damaged, lost or replaced. While it is set, nothing is written.
 	corruption atomic.Pointer[error]
-	// openSnapshots is how many are open. Each keeps the journal.
+	// openSnapshots counts the open snapshots and running ReadChanges calls. Each of them prevents a restart of the journal.
 	openSnapshots atomic.Int32
 }
 
-// translateError gives the database's errors the meaning they have outside this package. Errors of others, those that a
-// store has put into the closed set already among them, are returned as they are.
+// translateError converts an SQLite error into the error that callers get: StorageFull, a *CorruptError or a permission error. It
+// returns other errors unchanged, and never reports a status error as StorageFull again.
 func (f *sqliteFile) translateError(err error) error {
 	var full bool
 	switch sqlitefile.PrimaryCode(err) {
@@ -54,7 +54,7 @@ func (f *sqliteFile) translateError(err error) error {
 	case codes.SQLITE_FULL:
 		full = true
 	case codes.SQLITE_IOERR, codes.SQLITE_CANTOPEN:
-		// Some of the files are made and grown in ways that report no reason, that of the readers' index among them.
+		// SQLite reports no cause when it fails to create or grow some of its files, such as the journal's index. So check the disk.
 		if full = disk.IsFull(filepath.Dir(sqlitefile.Resolve(f.path)), spillPrefix); !full {
 			return cmp.Or(f.permissionError(), err)
 		}
@@ -67,7 +67,8 @@ func (f *sqliteFile) translateError(err error) error {
 	return err
 }
 
-// permissionError finds out which of the files this user may not write to, nil for none: the database says only that it could not.
+// permissionError returns an error that names the file or folder that this user cannot write to, or nil if all are writable. SQLite's
+// own error does not name it.
 func (f *sqliteFile) permissionError() error {
 	for _, path := range []string{filepath.Dir(f.path), f.path, f.path + "-wal", f.path + "-shm"} {
 		if err := unix.Access(path, unix.W_OK); errors.Is(err, fs.ErrPermission) || errors.Is(err, unix.EROFS) {
@@ -77,19 +78,19 @@ func (f *sqliteFile) permissionError() error {
 	return nil
 }
 
-// markCorrupt remembers that the file is damaged, so that nothing is written to it any more.
+// markCorrupt records that the file is damaged, which stops all further writes. It returns err as a *CorruptError.
 func (f *sqliteFile) markCorrupt(err error) error {
 	return f.markUnusable(asCorruptError(f.module, f.path, err))
 }
 
-// markUnusable remembers what is wrong with the file.
+// markUnusable records err as the reason why the file must not be written, unless a reason is already recorded. It returns err.
 func (f *sqliteFile) markUnusable(err error) error {
 	f.corruption.CompareAndSwap(nil, &err)
 	return err
 }
 
-// checkRestoreFinished refuses a module whose restore did not come to its end. One that had not exchanged a file yet has
-// changed nothing. The caller holds the module's lock, so no restore is running.
+// checkRestoreFinished returns an *UnfinishedRestoreError if a restore of the module was interrupted while it exchanged files. A
+// restore that was interrupted earlier has changed nothing. The caller holds the module's lock, so no restore is running.
 func (f *sqliteFile) checkRestoreFinished() error {
 	text, err := os.ReadFile(SwapFile(f.dir))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -108,7 +109,8 @@ func (f *sqliteFile) checkRestoreFinished() error {
 	return &UnfinishedRestoreError{Dir: f.dir, Swap: s}
 }
 
-// checkStoreID refuses a file that is not the store that is remembered. id is nil for one that nobody has used yet.
+// checkStoreID returns an error if the file is not the store in record. A nil record accepts any store, and id is nil for an unused
+// file.
 func (f *sqliteFile) checkStoreID(record *storeRecord, id *identity) error {
 	switch {
 	case record == nil:
@@ -123,6 +125,7 @@ func (f *sqliteFile) checkStoreID(record *storeRecord, id *identity) error {
 	return nil
 }
 
+// markLost records and returns a *LostStoreError. condition describes the state of the file, such as "is missing".
 func (f *sqliteFile) markLost(record *storeRecord, condition string, hasJournal bool) error {
 	return f.markUnusable(&LostStoreError{
 		Module: f.module, Path: f.path, StoreID: record.StoreID, Since: record.Since, What: condition, Journal: hasJournal,
@@ -131,19 +134,21 @@ func (f *sqliteFile) markLost(record *storeRecord, condition string, hasJournal 
 }
 
 const (
-	// largeFileSize is how many bytes a check reads without a word about it, and longCheckDuration how long it may take: what an
-	// operator sees of it is a start that takes longer than others.
+	// A check after a crash is logged if the file is larger than largeFileSize bytes, or if it takes longer than longCheckDuration.
+	// The log then explains to the operator why the start is slow.
 	largeFileSize     = 64 << 20
 	longCheckDuration = time.Second
 )
 
-// checkAfterCrash looks for damage in a file that the last process did not close: with the power may have gone what the
-// disk had promised, and the first write to a damaged page makes it worse. A journal that is not empty tells, as Close
-// leaves none.
+// checkAfterCrash checks the file for damage if the last process did not close it. A power loss can destroy data that the disk had
+// reported as written, and writing to a damaged page makes the damage worse. A journal that is not empty shows the crash, because
+// Close leaves none. bytes is the size of the file.
 //
-// It is the quick check: it reads every page and row, but does not compare indexes with their tables, so an index that
-// lacks a row or has one too many is found by backups alone. The journal is read as far as it is whole. What follows
-// was not synced and so confirmed to nobody; damage amid what was synced cannot be told from that, and cuts it short.
+// It runs SQLite's quick_check, which reads every page and row but does not compare indexes with their tables. Only a backup finds an
+// index with a missing or extra row.
+//
+// SQLite reads the journal up to its first invalid frame. Normally the rest was never synced, so no caller was told that it was
+// committed. Damage inside the synced part looks the same, and also cuts the journal short.
 func (f *sqliteFile) checkAfterCrash(ctx context.Context, bytes int64) error {
 	journal, err := os.Stat(sqlitefile.JournalPath(f.path))
 	if errors.Is(err, fs.ErrNotExist) || err == nil && journal.Size() == 0 {
@@ -162,7 +167,7 @@ func (f *sqliteFile) checkAfterCrash(ctx context.Context, bytes int64) error {
 		return sqlitefile.FindDamage(ctx, db, "quick_check")
 	})
 	if sqlitefile.PrimaryCode(err) == codes.SQLITE_READONLY {
-		return nil // as in checkExistingFile
+		return nil // a rollback journal is left; see checkExistingFile
 	}
 	if elapsed := time.Since(began); err == nil && (bytes > largeFileSize || elapsed > longCheckDuration) {
 		f.log.Info("database checked", "bytes", bytes, "took", elapsed.String())
@@ -173,7 +178,7 @@ func (f *sqliteFile) checkAfterCrash(ctx context.Context, bytes int64) error {
 	return err
 }
 
-// checkStopped refuses a file that a node would refuse at its start, whatever the node's release.
+// checkStopped checks the file of a stopped node. It returns the errors with which a node of any release would refuse to start.
 func (f *sqliteFile) checkStopped(ctx context.Context) error {
 	if err := f.checkRestoreFinished(); err != nil {
 		return err
@@ -184,6 +189,7 @@ func (f *sqliteFile) checkStopped(ctx context.Context) error {
 	return f.checkAfterCrash(ctx, sqlitefile.Size(f.path))
 }
 
+// peek checks that the file is the module's recorded store, and then runs fn with a read-only connection to it.
 func (f *sqliteFile) peek(ctx context.Context, fn func(context.Context, *sql.DB) error) error {
 	if _, err := os.Stat(f.path); err != nil {
 		return fmt.Errorf("stat database file: %w", err)
@@ -207,8 +213,8 @@ func (f *sqliteFile) peek(ctx context.Context, fn func(context.Context, *sql.DB)
 	})
 }
 
-// readOnlyDSN opens the file in a way that changes nothing about it and, where there is no journal, makes no files beside
-// one that may be refused.
+// readOnlyDSN returns the settings for a connection that changes nothing in the file. If there is no journal, the connection also
+// creates no journal files, which would be left beside a file that is then rejected.
 func (f *sqliteFile) readOnlyDSN() string {
 	if sqlitefile.Size(sqlitefile.JournalPath(f.path)) == 0 && sqlitefile.Size(sqlitefile.Resolve(f.path)+"-journal") == 0 {
 		return sqlitefile.ImmutableDSN(f.path)
@@ -216,12 +222,12 @@ func (f *sqliteFile) readOnlyDSN() string {
 	return sqlitefile.ReaderDSN(f.path, sqlitefile.ScanCacheSize)
 }
 
-// checkpointAfterSnapshot moves into the file what the journal holds, beside the writer and on a connection of its own. While a snapshot
-// was open none of it could move, and left alone the next commit would move all of it, for seconds, with every write
-// behind it. What is written meanwhile stays for that commit. The caller is inside the gate, so this is never the last
-// connection, which would remove the journal when it closes.
+// checkpointAfterSnapshot checkpoints the journal on a separate connection, while the writer continues. No checkpoint was possible
+// while the snapshot was open. Without this call the next commit would checkpoint everything, and would block all writes for seconds.
+// Pages that are written in the meantime are left to that commit.
 //
-// A failure changes nothing but the time of that commit.
+// The caller is counted in DB.inFlight, so this is never the last connection, which would remove the journal when it closes. A failure
+// only makes the next commit slower.
 func (f *sqliteFile) checkpointAfterSnapshot(ctx context.Context) {
 	if f.corruption.Load() != nil {
 		return
@@ -233,7 +239,7 @@ func (f *sqliteFile) checkpointAfterSnapshot(ctx context.Context) {
 	}
 }
 
-// useSpillDir makes the folder in the data dir and has it used.
+// useSpillDir creates spillDir in the data dir, and makes SQLite use it for temporary files.
 func (f *sqliteFile) useSpillDir(ctx context.Context) error {
 	dir := filepath.Join(f.dir, spillDir)
 	if err := disk.MkdirForOwner(dir); err != nil && !errors.Is(err, fs.ErrExist) {
@@ -243,16 +249,17 @@ func (f *sqliteFile) useSpillDir(ctx context.Context) error {
 }
 
 const (
-	// spillDir is the folder in a data dir for what the databases cannot keep in memory.
+	// spillDir is the folder in a data dir for SQLite's temporary files.
 	spillDir = "tmp"
-	// spillPrefix is what the database begins the names of such files with.
+	// spillPrefix begins the names that SQLite gives to temporary files.
 	spillPrefix = "etilqs_"
 )
 
-// SpillTo has the databases of this process put what does not fit into memory into dir, which is there: large sorts, and
-// what they need to undo a large statement. By themselves they look for a folder of the system, and a container has none.
-// The last call holds for the whole process. Such a file loses its name as soon as it is made, so that it goes with the
-// process; one that a crash caught in between is removed here.
+// SpillTo makes all SQLite databases of this process keep their temporary files in dir, which must exist. SQLite needs such files for
+// large sorts, and to undo large statements. By default it uses a system folder, which a container may lack. The last call applies to
+// the whole process.
+//
+// SQLite unlinks a temporary file right after creating it. SpillTo removes any file that a crash has left between these two steps.
 func SpillTo(ctx context.Context, dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -272,5 +279,5 @@ func SpillTo(ctx context.Context, dir string) error {
 	return nil
 }
 
-// IsSpill reports whether a file of this name is one that SpillTo speaks of.
+// IsSpill reports whether name is that of one of SQLite's temporary files; see [SpillTo].
 func IsSpill(name string) bool { return strings.HasPrefix(name, spillPrefix) }

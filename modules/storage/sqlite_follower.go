@@ -28,39 +28,40 @@ const (
 	followerCacheSize sqlitefile.CacheSize = 512 << 10
 )
 
-// ErrChangesLost says that a store was closed before its follower could read or keep its last changes.
+// ErrChangesLost reports that a store was closed before its follower could read or save the last changes.
 var ErrChangesLost = errors.New("the store was closed before its last changes were read")
 
 var errFollowerClosed = errors.New("the follower is closed")
 
-// Follower knows which pages of a module's file have changed since [ReadChanges] read them last. It takes one bit for each page, however
-// long nobody reads. It is the kernel's, for backups and moves.
+// Follower tracks which pages of a module's SQLite file have changed since [ReadChanges] last read them. It uses one bit for each
+// page, no matter how long the pages stay unread. holon uses it for the continuous backup and for moves.
 type Follower struct {
 	module   string
 	pageSize int
 	changed  wal.PageSet
-	// storeWaiting is set while the store waits for a read to end, to close or to start again.
+	// storeWaiting is set while a store waits for a running read, in order to close or to begin its next run.
 	storeWaiting atomic.Bool
 
-	// readMu is held during a read, and guards the fields below.
+	// readMu is held during a read, and guards the fields below. It is locked before the lock of the wal.Tail.
 	readMu sync.Mutex
 	db     *DB
 	file   *sqliteFile
 	set    *followerSet
-	// internalQueries are the queries with which an empty write is made.
+	// internalQueries lets ReadChanges make the writer run an empty transaction.
 	internalQueries *Queries[DBTX]
 	// pool is nil once the store or the follower is closed.
 	pool *sql.DB
 	conn *sql.Conn
-	// closedStamp describes the file of a closed store. last has its unread pages, lastSize its size in pages, and lost why they are missing.
+	// These fields are set when the store closes. closedStamp is the fileStamp of the closed file, lastPages holds its unread pages,
+	// and lastSize is its size in pages. err is set if the follower can no longer be read.
 	closedStamp string
 	lastPages   map[uint32][]byte
 	lastSize    uint32
 	err         error
 }
 
-// Continue goes on with the module's next run, after the store of f has closed. What had changed still counts as changed, and so does
-// every page unless the file is as it was closed. After an error f can only be closed.
+// Continue attaches the follower to d, the module's next run, after the previous store has closed. Unread pages stay unread. If the
+// file has changed since it was closed, all pages count as changed. After an error the follower can only be closed.
 func (f *Follower) Continue(ctx context.Context, d *DB) error {
 	f.storeWaiting.Store(true)
 	f.readMu.Lock()
@@ -72,6 +73,7 @@ func (f *Follower) Continue(ctx context.Context, d *DB) error {
 	return f.attach(ctx, d, closed)
 }
 
+// attach connects the follower to the open store d. closed is the fileStamp with which the file's pages count as already read.
 func (f *Follower) attach(ctx context.Context, d *DB, closed string) error {
 	e, ok := d.engine.(*sqliteEngine)
 	if !ok {
@@ -108,7 +110,7 @@ func (f *Follower) start(ctx context.Context, closed string) (err error) {
 	}
 	defer f.set.tail.Unlock()
 	if f.pageSize == 0 {
-		// The pages of the file itself are the known ones. Those beyond it are in the journal.
+		// Begin with the pages of the database file. Pages beyond its end are in the journal, which add reads.
 		f.pageSize = pageSize
 		f.changed.Init(uint32(sqlitefile.Size(f.file.path) / int64(pageSize)))
 	} else if f.pageSize != pageSize {
@@ -123,9 +125,10 @@ func (f *Follower) start(ctx context.Context, closed string) (err error) {
 	return nil
 }
 
+// unknownStamp is the fileStamp of a file that cannot be examined. It never counts as a match.
 const unknownStamp = "unknown"
 
-// fileStamp changes when a file is written to or replaced.
+// fileStamp returns a string that changes whenever the file is written to or replaced.
 func fileStamp(path string) string {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -138,8 +141,8 @@ func fileStamp(path string) string {
 	return fmt.Sprintf("%d-%d-%d", inode.Ino, info.Size(), info.ModTime().UnixNano())
 }
 
-// Pending returns how many bytes of pages have changed and are not read yet, and the time of the oldest such change. The time is zero
-// while only [DB.Check] has written.
+// Pending returns the size in bytes of the changed pages that are not read yet, and the time of the oldest such change. The time is
+// zero if only [DB.Check] has written.
 func (f *Follower) Pending() (bytes int64, since time.Time) {
 	count, since := f.changed.Pending()
 	if count == 0 {
@@ -148,7 +151,7 @@ func (f *Follower) Pending() (bytes int64, since time.Time) {
 	return int64(count) * int64(f.pageSize), since
 }
 
-// Close ends the follower. It may come before or after the Close of its store.
+// Close stops the follower. It may be called before or after its store is closed.
 func (f *Follower) Close() error {
 	f.readMu.Lock()
 	defer f.readMu.Unlock()
@@ -178,10 +181,10 @@ func (f *Follower) beginRead(ctx context.Context) (pages uint32, err error) {
 }
 
 func (f *Follower) endRead(ctx context.Context) {
-	_, _ = f.conn.ExecContext(ctx, "ROLLBACK") // it fails where none has begun
+	_, _ = f.conn.ExecContext(ctx, "ROLLBACK") // fails harmlessly if no transaction has begun
 }
 
-// readPages calls each for these pages. A page is valid until each returns.
+// readPages calls each for every page in numbers. The page's bytes are valid until each returns.
 func (f *Follower) readPages(ctx context.Context, numbers []uint32, each func(number uint32, page []byte) error) error {
 	if f.conn == nil {
 		for _, n := range numbers {
@@ -200,7 +203,7 @@ func (f *Follower) readPages(ctx context.Context, numbers []uint32, each func(nu
 	if err != nil {
 		return f.file.translateError(err)
 	}
-	defer func() { _ = rows.Close() }() // rows.Err has told
+	defer func() { _ = rows.Close() }() // rows.Err reports any error
 	var page sql.RawBytes
 	for _, n := range numbers {
 		if !rows.Next() {
@@ -216,7 +219,7 @@ func (f *Follower) readPages(ctx context.Context, numbers []uint32, each func(nu
 	return nil
 }
 
-// keepLastPages reads the pages that are left when the store closes. The caller holds reading.
+// keepLastPages copies the unread pages into memory and disconnects, because the store is closing. The caller holds readMu.
 func (f *Follower) keepLastPages(ctx context.Context) {
 	f.storeWaiting.Store(false)
 	if f.conn == nil {
@@ -246,7 +249,7 @@ func (f *Follower) readLastPages(ctx context.Context) (err error) {
 	return nil
 }
 
-// followerSet is the followers of one open database file.
+// followerSet holds the followers of one open database file.
 type followerSet struct {
 	tail *wal.Tail
 	// followers is guarded by the lock of tail.
@@ -269,7 +272,8 @@ func (s *followerSet) remove(f *Follower) {
 	s.tail.Remove(&f.changed)
 }
 
-// closeStore is called after the writer's last transaction. It has the followers keep their last pages while checkpoint moves the journal.
+// closeStore is called after the writer's last transaction. It makes each follower save its unread pages, runs checkpoint, and then
+// gives each follower the stamp of the final file.
 func (s *followerSet) closeStore(ctx context.Context, checkpoint func(context.Context)) {
 	s.tail.Lock()
 	s.tail.End()
@@ -289,15 +293,15 @@ func (s *followerSet) closeStore(ctx context.Context, checkpoint func(context.Co
 	}
 }
 
-// Changes are the pages of one file that have changed, as they were at one instant. They can be read until ReadChanges returns.
+// Changes holds the changed pages of one file, as they were at one instant. The pages can be read until ReadChanges returns.
 type Changes struct {
-	// At is the instant, and Since the time of the oldest change. Since is zero if there is none but those of [DB.Check].
+	// At is that instant, and Since is the time of the oldest change. Since is zero if only [DB.Check] has written.
 	At, Since time.Time
-	// PageSize is in bytes. Pages is the size of the file, and Count how many pages Each gives.
+	// PageSize is in bytes. Pages is the size of the file in pages, and Count is the number of pages that Each yields.
 	PageSize int
 	Pages    uint32
 	Count    int
-	// Closed is empty unless the store is closed and no pages follow these. Follow takes it to go on from here.
+	// Closed is set only if the store is closed and these are its last pages. Pass it to [DB.Follow] to resume from here.
 	Closed string
 
 	each func(func(number uint32, page []byte) error) error
@@ -307,19 +311,21 @@ type Changes struct {
 func (c Changes) Each(fn func(number uint32, page []byte) error) error { return c.each(fn) }
 
 const (
-	// lockPageOffset is where the page begins that SQLite uses only for locks.
+	// lockPageOffset is the byte offset of the page that SQLite uses only for locks.
 	lockPageOffset = 1 << 30
-	// initialCommitWait is how long the commits of one file wait at first for a commit of another to end. Then they go on, and the instant is tried
-	// again with twice the wait: on a slow disk, busy files would never be between commits together.
+	// initialCommitWait is how long blockCommits at first holds up some files while it waits for another file's commit. It then
+	// releases them, and tries again with twice the wait. With a fixed wait, busy files on a slow disk might never be between commits
+	// at the same time.
 	initialCommitWait = 20 * time.Millisecond
 )
 
-// ReadChanges calls read with the changes of each follower, in their order, all as of one instant. If read returns an error, the pages
-// still count as changed. With a limit above 0 each follower gives at most so many bytes, and the next call goes on behind them.
+// ReadChanges calls read with the changes of each follower, in the order of followers, all as of one instant. If read returns an
+// error, the pages still count as changed. If limit is above 0, each follower yields at most that many bytes, and the next call
+// continues after them.
 //
-// Journals grow and stores cannot close while read runs, so it must not wait for the network.
+// While read runs, journals grow and stores cannot close. So read must not wait for the network.
 //
-// Errors: ErrChangesLost, Unavailable when a store closes or starts again during a large read, ErrCorrupt, read's and ctx's.
+// Errors: ErrChangesLost; Unavailable if a store closes or restarts during a large read; ErrCorrupt; and the errors of read and ctx.
 func ReadChanges(ctx context.Context, followers []*Follower, limit int64, read func([]Changes) error) (err error) {
 	sorted := slices.SortedFunc(slices.Values(followers), func(a, b *Follower) int { return cmp.Compare(a.module, b.module) })
 	r := changesRead{followers: followers, limit: limit}
@@ -346,7 +352,7 @@ func ReadChanges(ctx context.Context, followers []*Follower, limit int64, read f
 	return err
 }
 
-// changesRead is one call of ReadChanges.
+// changesRead holds the state of one call of ReadChanges.
 type changesRead struct {
 	followers []*Follower
 	// open are the followers whose store is open.
@@ -355,7 +361,7 @@ type changesRead struct {
 	changes []Changes
 }
 
-// begin fixes the instant.
+// begin starts a read transaction in every open store at one instant, and takes the changed pages as of that instant.
 func (r *changesRead) begin(ctx context.Context) error {
 	for {
 		if err := r.blockCommits(ctx); err != nil {
@@ -368,7 +374,8 @@ func (r *changesRead) begin(ctx context.Context) error {
 		if stale == nil || err != nil {
 			return err
 		}
-		// Only a transaction of the writer can tell for sure what another program has committed.
+		// Another program has written to the file. Only the writer can read those commits reliably, so make it run an empty
+		// transaction, and try again.
 		r.end(ctx)
 		if err := stale.internalQueries.Write(Freeing(upkeep.Mark(ctx)), func(context.Context, DBTX) error { return nil }); err != nil {
 			return err
@@ -376,7 +383,8 @@ func (r *changesRead) begin(ctx context.Context) error {
 	}
 }
 
-// blockCommits takes the turn of every tail. A transaction that is under way holds up nobody, but a slow commit would.
+// blockCommits locks the tail of every open store, so that none can commit. It waits only for running commits, not for whole
+// transactions. If a commit is slow, it unlocks the other stores and starts again.
 func (r *changesRead) blockCommits(ctx context.Context) error {
 	for held, timeout := 0, initialCommitWait; held < len(r.open); {
 		waitCtx, cancel := ctx, func() {}
@@ -395,15 +403,16 @@ func (r *changesRead) blockCommits(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		r.open[0], r.open[held], held = r.open[held], r.open[0], 0 // the slow one first
+		r.open[0], r.open[held], held = r.open[held], r.open[0], 0 // wait for the slow store first
 		timeout *= 2
 	}
 	return nil
 }
 
-// takePages begins the transactions and takes the changed pages, unless it returns a file that another program has written to.
+// takePages begins the read transactions and takes the changed pages. If another program has written to a file, it takes nothing and
+// returns that file's follower.
 func (r *changesRead) takePages(ctx context.Context) (stale *Follower, err error) {
-	noCancel := context.WithoutCancel(ctx) // a context that can end costs a goroutine for each statement
+	noCancel := context.WithoutCancel(ctx) // a cancellable context costs a goroutine for each statement
 	sizes := make([]uint32, len(r.followers))
 	for i, f := range r.followers {
 		if sizes[i] = f.lastSize; f.conn == nil {
@@ -450,7 +459,7 @@ func (r *changesRead) takeChanges(ctx context.Context, f *Follower, at time.Time
 	return c
 }
 
-// abortIfStoreWaits ends a read of so many bytes if it is a large one and a store waits for it.
+// abortIfStoreWaits returns an error if a store is waiting for this read, and the read's size in bytes is too large to finish first.
 func (r *changesRead) abortIfStoreWaits(bytes int) error {
 	for _, f := range r.followers {
 		if bytes > maxBytesKeptAtClose/4 && f.storeWaiting.Load() {

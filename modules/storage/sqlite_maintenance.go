@@ -16,18 +16,21 @@ import (
 )
 
 const (
-	// checkpointPages is after how many pages, of 4 KiB each, its content is moved. The database's own 1000 would write pages that change all
-	// the time to the file three times as often.
+	// checkpointPages is the number of journal pages, of 4 KiB each, after which SQLite checkpoints. With SQLite's default of 1000,
+	// frequently changed pages would be written to the file three times as often.
 	checkpointPages = 3000
-	// checkpointPagesNearFull is that where the disk is nearly full: what is moved takes room in the file, and no more than the reserve is left.
+	// checkpointPagesNearFull replaces checkpointPages on a nearly full disk. A checkpoint can grow the file, and must fit into the
+	// reserve.
 	checkpointPagesNearFull = 1000
-	// sizeCheckInterval is how often the writer looks how large it is, while it writes.
+	// sizeCheckInterval is how often a busy writer checks the size of the journal and the free space on the disk.
 	sizeCheckInterval = 100 * time.Millisecond
-	// restartPauseFactor is for how many times as long as they have waited writes do their work after a reset has failed.
+	// restartPauseFactor sets the pause after a failed restart of the journal, as a multiple of the time for which writes were
+	// blocked.
 	restartPauseFactor = 20
 )
 
-// restartBackoff is how long writes wait for the reads that use the journal.
+// restartBackoff is how long a restart of the journal blocks writes while it waits for older reads. The wait doubles after each
+// failure.
 var restartBackoff = wake.Backoff{Min: 50 * time.Millisecond, Max: 400 * time.Millisecond}
 
 // checkpointer keeps the journal of an SQLite file small. It runs on the writer's goroutine, between transactions.
@@ -35,16 +38,16 @@ type checkpointer struct {
 	file        *sqliteFile
 	conn        *pinnedConn
 	journalPath string
-	// nextCheck is when to look again.
+	// nextCheck is the earliest time at which limitJournal checks the journal's size again.
 	nextCheck time.Time
-	// failures counts the resets in a row that did not succeed.
+	// failures counts the consecutive failed restarts of the journal.
 	failures int
-	// nearFull says that it is moved after checkpointPagesNearFull.
+	// nearFull is set while checkpointPagesNearFull is in effect.
 	nearFull bool
 }
 
-// truncateJournal moves the journal's content into the file, so that the file by itself is whole. What it cannot move
-// stays safe in the journal, so a failure is no error of Close.
+// truncateJournal checkpoints and empties the journal at Close, so that the database file is complete by itself. A failure is only
+// logged, because the data stays safe in the journal.
 func (c *checkpointer) truncateJournal(ctx context.Context) {
 	if c.file.corruption.Load() != nil {
 		return
@@ -54,7 +57,7 @@ func (c *checkpointer) truncateJournal(ctx context.Context) {
 	}
 }
 
-// setNearFull has the journal moved as often as the room on the disk asks for. The caller is between two transactions.
+// setNearFull makes checkpoints more frequent while the disk is nearly full, and restores the normal interval afterwards.
 func (c *checkpointer) setNearFull(ctx context.Context, nearFull bool) {
 	if nearFull == c.nearFull {
 		return
@@ -70,9 +73,8 @@ func (c *checkpointer) setNearFull(ctx context.Context, nearFull bool) {
 	c.nearFull = nearFull
 }
 
-// limitJournal has the journal start over when it has become too large. Reads go on: those that begin once all of it is
-// in the file do not use it any more, so only the writer waits, for those that began before. The caller is between two
-// transactions, and now may be a little while ago.
+// limitJournal restarts the journal if it has grown too large. Reads are not blocked: a read that begins after the checkpoint does not
+// use the journal. Only the writer waits, for the reads that began earlier. now may be slightly in the past.
 func (c *checkpointer) limitJournal(ctx context.Context, now time.Time) {
 	if now.Before(c.nextCheck) {
 		return
@@ -94,7 +96,8 @@ func (c *checkpointer) limitJournal(ctx context.Context, now time.Time) {
 	c.nextCheck = time.Now().Add(restartPauseFactor * wait)
 }
 
-// restartJournal reports whether a read still uses the journal.
+// restartJournal checkpoints the journal, and makes the next write start at its beginning. It returns busy if a read still uses the
+// journal after wait.
 func (c *checkpointer) restartJournal(ctx context.Context, wait time.Duration) (busy bool, err error) {
 	if err := c.setBusyTimeout(ctx, wait); err != nil {
 		return false, err
@@ -104,18 +107,19 @@ func (c *checkpointer) restartJournal(ctx context.Context, wait time.Duration) (
 	return busy, cmp.Or(err, c.setBusyTimeout(ctx, sqlitefile.BusyTimeout))
 }
 
-// setBusyTimeout sets how long the writer's connection waits for locks of others.
+// setBusyTimeout sets how long the writer's connection waits for the locks of other connections.
 func (c *checkpointer) setBusyTimeout(ctx context.Context, d time.Duration) error {
 	var set int
 	return c.conn.QueryRowContext(ctx, fmt.Sprintf("PRAGMA busy_timeout = %d", d.Milliseconds())).Scan(&set)
 }
 
 const (
-	// maxReserve is how many bytes of the disk are left to writes that make room, or a sixteenth of a small disk. Removing rows
-	// takes some first: for the journal, and for what it still has to move into the file.
+	// The reserve is the disk space that only writes marked with Freeing may use. It is maxReserve bytes, or 1/reserveDivisor of a
+	// small disk. It is needed because deleting rows first takes space, for the journal and for the next checkpoint.
 	maxReserve     = 4 << 20
 	reserveDivisor = 16
-	// nearFullThreshold is how many bytes may be written between two looks at the disk.
+	// nearFullThreshold is the free space in bytes below which the disk is checked after every transaction. That much could be written
+	// within one sizeCheckInterval.
 	nearFullThreshold = 64 << 20
 )
 
@@ -125,14 +129,15 @@ var errReserved = errors.New("the remaining space is reserved for writes that fr
 type freeSpaceWatcher struct {
 	log      *slog.Logger
 	diskFull *diskFullState
-	// conn is the writer's connection, and disk the folder that holds the file. Both are set by start.
+	// conn is the writer's connection, and dir is the folder that holds the file. Both are set by start.
 	conn *pinnedConn
 	dir  string
-	// nextCheck is when to look at the disk again.
+	// nextCheck is the earliest time at which checkIfDue checks the disk again. Only the writer's goroutine uses it.
 	nextCheck time.Time
-	// onlyReserveLeft says that nothing was left there but the reserve, nearFullThreshold that it was not far.
+	// onlyReserveLeft is set if the last check found no space beyond the reserve, and nearFull if it found less than
+	// nearFullThreshold.
 	onlyReserveLeft, nearFull atomic.Bool
-	// reusableBytes is how many bytes were free in the file when the writer last looked.
+	// reusableBytes is the size of the file's free pages at the last count.
 	reusableBytes atomic.Int64
 }
 
@@ -146,7 +151,7 @@ func (s *freeSpaceWatcher) start(ctx context.Context, conn *pinnedConn, path str
 	return nil
 }
 
-// admit refuses a write that would take what is reserved.
+// admit returns StorageFull if only the reserve is left, unless ctx is marked with Freeing. It runs on the caller's goroutine.
 func (s *freeSpaceWatcher) admit(ctx context.Context) error {
 	if !s.onlyReserveLeft.Load() || ctx.Value(freeingKey{}) != nil || !s.checkDisk() {
 		return nil
@@ -154,12 +159,13 @@ func (s *freeSpaceWatcher) admit(ctx context.Context) error {
 	return s.diskFull.fullError(errReserved)
 }
 
-// checkIfDue is called by the writer after each transaction. The closer the reserve is the more often it looks.
+// checkIfDue is called by the writer after each transaction. It checks the disk once per sizeCheckInterval, or every time if the disk
+// is nearly full.
 func (s *freeSpaceWatcher) checkIfDue(ctx context.Context, now time.Time) (nearFull, checked bool) {
 	if now.Before(s.nextCheck) {
 		return false, false
 	}
-	if s.nearFull.Load() { // free pages that were used meanwhile must not count as room
+	if s.nearFull.Load() { // free pages that were used since the last count must not count as free space
 		if _, err := s.countFreePages(ctx); err != nil {
 			s.log.Debug("cannot count the free pages", "err", err)
 		}
@@ -171,12 +177,12 @@ func (s *freeSpaceWatcher) checkIfDue(ctx context.Context, now time.Time) (nearF
 	return nearFull, true
 }
 
-// checkDisk reports whether nothing is left but the reserve. What the file has free is room too, as long as the journal
-// has some.
+// checkDisk measures the free space, and reports whether only the reserve is left. The file's free pages count as free space, as long
+// as the disk has some space left for the journal.
 func (s *freeSpaceWatcher) checkDisk() bool {
 	free, size, err := disk.Space(s.dir)
 	if err != nil {
-		return false // the write itself will tell
+		return false // let the write itself fail
 	}
 	reserve := min(maxReserve, size/reserveDivisor)
 	onlyReserveLeft := free+s.reusableBytes.Load() < reserve || free < reserve/4
@@ -185,14 +191,15 @@ func (s *freeSpaceWatcher) checkDisk() bool {
 	return onlyReserveLeft
 }
 
-// recordCommit notes that something reached the disk.
+// recordCommit is called after a successful commit. It ends the disk-full state, unless only the reserve is left.
 func (s *freeSpaceWatcher) recordCommit() {
 	if !s.onlyReserveLeft.Load() {
 		s.diskFull.recovered()
 	}
 }
 
-// countFreePages notes what is free in the file, and returns how much of that is more than it should keep.
+// countFreePages updates reusableBytes. It returns by how many bytes the free pages exceed what the file should keep, which may be
+// negative.
 func (s *freeSpaceWatcher) countFreePages(ctx context.Context) (excess int64, err error) {
 	var free, pages, size int64
 	err = s.conn.QueryRowContext(ctx,
@@ -206,38 +213,39 @@ func (s *freeSpaceWatcher) countFreePages(ctx context.Context) (excess int64, er
 }
 
 const (
-	// vacuumInterval is how often the writer looks how much of its file is free, and vacuumStepPause how long it rests between two
-	// pieces when it gives some of it back: others write meanwhile.
+	// vacuumInterval is how often the vacuumer counts the free pages. vacuumStepPause is its pause between two steps, during which
+	// writes run.
 	vacuumInterval  = time.Second
 	vacuumStepPause = 20 * time.Millisecond
-	// maxVacuumStep bounds a piece: every other write of the module waits for it.
+	// maxVacuumStep limits the duration of one step, because all writes of the module wait for it.
 	maxVacuumStep = 5 * time.Millisecond
-	// minKeptFree is what a file keeps free in bytes, and one keptFreeDivisor-th of it when that is more. Most files take in again
-	// what they have given up, and a page that comes back from the disk costs more than one that was kept.
+	// A file keeps minKeptFree bytes of free pages, or 1/keptFreeDivisor of its size if that is more. Most files grow again, and
+	// reusing a free page is cheaper than extending the file.
 	minKeptFree     = 16 << 20
 	keptFreeDivisor = 8
 )
 
-// autoVacuumIncremental is what a file says of itself that can give space back.
+// autoVacuumIncremental is the value of PRAGMA auto_vacuum for a file that can shrink step by step.
 const autoVacuumIncremental = 2
 
-// space is what the writer knows of the free pages in its file.
+// vacuumer returns the excess free pages of an SQLite file to the disk, in short steps. It runs on the writer's goroutine, between
+// transactions, when timer fires.
 type vacuumer struct {
 	tx           *sqliteTransaction
 	checkpointer *checkpointer
 	space        *freeSpaceWatcher
-	// canShrink is whether the file can give space back.
+	// canShrink is false for the files of early releases, which only Compact can shrink.
 	canShrink bool
 
 	timer *time.Timer
-	// needsCheckpoint says that pages were given back and that the file does not show it yet.
+	// needsCheckpoint is set if pages were freed but the file has not been truncated yet.
 	needsCheckpoint bool
-	// idle says that there was nothing to give back, and no write has come since. Counting again would find the same.
+	// idle is set if the last count found no excess and no write has run since, so that counting again is pointless.
 	idle bool
 }
 
-// step gives the disk a piece of what is free in the file beyond what it should keep. It does nothing to the file of
-// an early release, which only Compact makes smaller. The caller is between two transactions.
+// step returns some of the excess free pages to the disk, and sets the timer for the next step. It also limits the journal of an idle
+// writer.
 func (v *vacuumer) step(ctx context.Context) {
 	delay := vacuumInterval
 	defer func() { v.timer.Reset(delay) }()
@@ -251,7 +259,7 @@ func (v *vacuumer) step(ctx context.Context) {
 	excess, err := v.space.countFreePages(ctx)
 	v.idle = err == nil && excess <= 0
 	var freed bool
-	// What is moved goes through the journal, which only grows while a backup holds it.
+	// Vacuuming writes to the journal. Skip it while the journal is too large, for example because a backup prevents its restart.
 	if err == nil && excess > 0 && v.canShrink && sqlitefile.Size(v.checkpointer.journalPath) <= sqlitefile.MaxJournalSize {
 		freed, err = v.vacuum(ctx)
 	}
@@ -261,7 +269,7 @@ func (v *vacuumer) step(ctx context.Context) {
 	case freed:
 		delay, v.needsCheckpoint = vacuumStepPause, true
 	case v.needsCheckpoint:
-		// The file itself gets shorter when the journal is moved into it.
+		// The file shrinks only at a checkpoint.
 		v.needsCheckpoint = false
 		if _, err := v.tx.conn.ExecContext(ctx, "PRAGMA wal_checkpoint(PASSIVE)"); err != nil {
 			v.tx.file.log.Debug("cannot checkpoint the journal", "err", err)
@@ -269,8 +277,7 @@ func (v *vacuumer) step(ctx context.Context) {
 	}
 }
 
-// vacuum moves pages from the end of the file to free ones for as long as a piece may take, and reports whether there
-// were any.
+// vacuum moves pages from the end of the file into free pages, for at most maxVacuumStep. It reports whether it freed any page.
 func (v *vacuumer) vacuum(ctx context.Context) (freed bool, err error) {
 	if err := v.tx.beginChecked(ctx); err != nil {
 		return false, err
@@ -278,7 +285,7 @@ func (v *vacuumer) vacuum(ctx context.Context) (freed bool, err error) {
 	began := time.Now()
 	rows, err := v.tx.conn.QueryContext(ctx, "PRAGMA incremental_vacuum")
 	if err == nil {
-		for rows.Next() { // each is a page
+		for rows.Next() { // each row is one freed page
 			freed = true
 			if time.Since(began) > maxVacuumStep {
 				break

@@ -27,9 +27,9 @@ type sqliteMigrator struct {
 	pool *sql.DB
 }
 
-// migrate brings the schema up to what this binary knows. A file that a newer binary has migrated further is
-// accepted: releases first add and only later remove, so the one before can still work on it. Where it cannot, the file says so
-// (see needs.go) and was refused before.
+// migrate runs all pending migrations of the parts and the module. It accepts a file that a later release has migrated further,
+// because a release first adds to the schema and removes only later, so that the previous release still works. If that is not so, the
+// file has a requirement, and sqliteSetup has already rejected it.
 func (m *sqliteMigrator) migrate(ctx context.Context) error {
 	histories, err := m.histories()
 	if err != nil {
@@ -61,7 +61,7 @@ func (m *sqliteMigrator) migrate(ctx context.Context) error {
 	return nil
 }
 
-// histories returns those of the parts and then the module's.
+// histories returns the migration histories of the parts and then of the module. It validates the names of the parts.
 func (m *sqliteMigrator) histories() (all []migrationHistory, err error) {
 	tables := map[string]bool{goose.DefaultTablename: true}
 	for _, p := range m.migrations.partsAndModule() {
@@ -73,7 +73,7 @@ func (m *sqliteMigrator) histories() (all []migrationHistory, err error) {
 		switch h, err := m.newHistory(p); {
 		case err == nil:
 			all = append(all, h)
-		case !isModule || !errors.Is(err, goose.ErrNoMigrations): // a module that only listens keeps no tables but those of its parts
+		case !isModule || !errors.Is(err, goose.ErrNoMigrations): // a module that only subscribes to events has no migrations of its own
 			return nil, err
 		}
 	}
@@ -86,7 +86,7 @@ func (m *sqliteMigrator) newHistory(p part) (migrationHistory, error) {
 		return migrationHistory{}, fmt.Errorf("set up the version table of %s: %w", p.name, err)
 	}
 	h := migrationHistory{name: p.name, migrations: p.migrations, versions: versions, allowsOutOfOrder: func(source *goose.Source) bool {
-		// A rebuild that comes late would drop the columns that the migrations after it have added.
+		// A migration that rebuilds a table must not run late: it would drop the columns that later migrations have added.
 		text, err := fs.ReadFile(p.migrations, source.Path)
 		return err == nil && hasPostgresFolder(p.migrations) && !foreignkeys.NeedsOff(portable.Up(string(text)))
 	}}
@@ -97,12 +97,13 @@ func (m *sqliteMigrator) newHistory(p part) (migrationHistory, error) {
 	return h, nil
 }
 
+// apply runs the pending migrations of h, and keeps the store's requirement in step with them.
 func (m *sqliteMigrator) apply(ctx context.Context, h migrationHistory) error {
 	pending, _, err := h.pending(ctx, m.pool)
 	if err == nil && len(pending) > 0 {
 		err = m.setUnchecked(ctx, true)
 	}
-	if err == nil { // before the migrations, so that no older binary finds a store that is migrated and does not say so
+	if err == nil { // record the requirement first, so that an older release never finds a migrated store without it
 		err = m.migrations.updateRequirement(ctx, m.pool, m.migrations.module, h, len(pending) > 0)
 	}
 	if err != nil || len(pending) == 0 {
@@ -112,18 +113,18 @@ func (m *sqliteMigrator) apply(ctx context.Context, h migrationHistory) error {
 	err = h.runPending(ctx, m.pool, m.file.log, func(source *goose.Source, _ string) error {
 		m.file.progress.setStep(fmt.Sprintf("migration %d of %d of %s", slices.Index(all, source.Path)+1, len(all), h.name), 0)
 		if _, err := h.versions.GetMigration(ctx, m.pool, source.Version); !errors.Is(err, database.ErrVersionNotFound) {
-			return err // nil if runUntilRepaired has run it
+			return err // nil if runUntilRepaired has already run the migration
 		}
 		return m.runMigration(ctx, h, source, pending, true)
 	})
-	if err != nil { // also when ctx has ended: nothing breaking was done
+	if err != nil { // even if ctx has ended, require only what has run
 		err = errors.Join(err, m.migrations.updateRequirement(context.WithoutCancel(ctx), m.pool, m.migrations.module, h, false))
 	}
 	return err
 }
 
-// runMigration runs a migration, with foreign keys on if enforce is set and the migration allows it; see package foreignkeys.
-// A migration that violates a foreign key is tried again with foreign keys off, because only the state at its end has to be consistent.
+// runMigration runs one migration. Foreign keys are enforced if enforce is set and the migration allows it; see package foreignkeys. A
+// migration that violates a foreign key is retried without enforcement, because only its final state has to be consistent.
 func (m *sqliteMigrator) runMigration(ctx context.Context, h migrationHistory, source *goose.Source, pending []*goose.Source, enforce bool) error {
 	files := portable.ForFile(h.migrations)
 	text, err := fs.ReadFile(files, source.Path)
@@ -147,7 +148,7 @@ func (m *sqliteMigrator) runMigration(ctx context.Context, h migrationHistory, s
 	if err == nil {
 		_, err = provider.ApplyVersion(ctx, source.Version, true)
 	}
-	if err != nil || connectionStatePattern.MatchString(up) { // a commit that has failed leaves its transaction open
+	if err != nil || connectionStatePattern.MatchString(up) { // a failed commit leaves its transaction open
 		err = cmp.Or(err, m.reconnect(ctx))
 	}
 	if err != nil && enforce && atomic && foreignKeyErrorPattern.MatchString(err.Error()) {
@@ -158,14 +159,15 @@ func (m *sqliteMigrator) runMigration(ctx context.Context, h migrationHistory, s
 
 // reconnect closes the writer's connection, so that the next statement gets a new one with the settings of sqlitefile.WriterDSN.
 func (m *sqliteMigrator) reconnect(ctx context.Context) error {
-	_, err := m.pool.ExecContext(context.WithoutCancel(ctx), "PRAGMA synchronous = FULL") // closing moves the journal into the file
+	_, err := m.pool.ExecContext(context.WithoutCancel(ctx), "PRAGMA synchronous = FULL") // closing checkpoints the journal, which must be synced
 	m.pool.SetMaxIdleConns(0)
 	m.pool.SetMaxIdleConns(1)
 	return err
 }
 
-// checkReferences looks for what migrations may have left behind, if they could not be rolled back or an earlier release ran them.
-// It looks again at every start until all is well, and then not before the next migration, because it reads every row that refers.
+// checkReferences checks all foreign keys after migrations. Violations can remain if a migration could not be rolled back, or if an
+// earlier release ran it. The check reads every referencing row, so it runs only after a migration, and then at every start until it
+// passes.
 func (m *sqliteMigrator) checkReferences(ctx context.Context) error {
 	m.file.progress.setStep("checking references", 0)
 	var unchecked bool
@@ -189,6 +191,7 @@ func (m *sqliteMigrator) checkReferences(ctx context.Context) error {
 	return m.setUnchecked(ctx, false)
 }
 
+// setUnchecked records in the file whether checkReferences still has to run.
 func (m *sqliteMigrator) setUnchecked(ctx context.Context, unchecked bool) error {
 	if _, err := m.pool.ExecContext(ctx, `UPDATE holon_store SET unchecked = $1`, unchecked); err != nil {
 		return fmt.Errorf("record whether foreign keys were checked: %w", err)
@@ -197,13 +200,14 @@ func (m *sqliteMigrator) setUnchecked(ctx context.Context, unchecked bool) error
 }
 
 var (
-	// connectionStatePattern matches each migration that may leave something on its connection, and some that do not.
+	// connectionStatePattern matches every migration that may change the state of its connection. False matches only cost a reconnect.
 	connectionStatePattern = regexp.MustCompile(`(?i)\b(PRAGMA|TEMP|TEMPORARY|ATTACH)\b`)
-	// foreignKeyErrorPattern matches the errors that SQLite gives only with foreign keys on.
+	// foreignKeyErrorPattern matches the errors that SQLite returns only while foreign keys are enforced.
 	foreignKeyErrorPattern = regexp.MustCompile(`(?i)foreign key|REFERENCES column|no such table: main\.`)
 )
 
-// guardedVersions checks the references when it records a migration, which is the last step in the migration's transaction.
+// guardedVersions is goose's version table for a migration that runs without foreign key enforcement. It checks the foreign keys when
+// goose records the migration, which is the last step of the migration's transaction.
 type guardedVersions struct {
 	database.Store
 	guard   foreignkeys.Guard
@@ -223,8 +227,9 @@ func (v guardedVersions) Insert(ctx context.Context, db database.DBTxConn, r dat
 	return nil
 }
 
-// runUntilRepaired runs the migrations after one that has broken references, in the same transaction, and reports whether one of them has
-// repaired the references. Release 0.3 checked only after the last migration, so existing folders may rely on that.
+// runUntilRepaired is called when migration after has violated a foreign key. It runs the following migrations in the same transaction
+// until one repairs the violation, and reports whether one did. Release 0.3 checked only after the last migration, so existing modules
+// may rely on this.
 func (v guardedVersions) runUntilRepaired(ctx context.Context, db database.DBTxConn, after int64) bool {
 	for _, m := range v.pending[slices.IndexFunc(v.pending, func(m *goose.Source) bool { return m.Version == after })+1:] {
 		text, err := fs.ReadFile(v.files, m.Path)

@@ -17,36 +17,39 @@ import (
 	"holon/modules/storage/internal/sqlitefile"
 )
 
-// newOfflineDB returns a DB for a module's file that is never opened, and its engine.
+// newOfflineDB returns a DB that is never opened, and its engine. The functions in this file use it to work on a module's file from
+// outside a node.
 func newOfflineDB(dataDir, module string) (*DB, *sqliteEngine) {
 	d := newDB(Params{Module: module, Dir: dataDir, Log: slog.New(slog.DiscardHandler)})
 	return d, d.engine.(*sqliteEngine)
 }
 
-// Peek runs fn on the file of a module in a data dir, with all that was committed to it. A node may have the file open, or may have
-// been killed. fn cannot write.
+// Peek runs fn with a read-only connection to a module's SQLite file, and sees everything that was committed. A node may have the file
+// open, or may have been killed.
 //
-// Errors: fs.ErrNotExist when the module has no file there, *ForeignError, *OtherStoreError, *CorruptError, fn's and ctx's.
+// Errors: fs.ErrNotExist if the data dir has no such file, *ForeignError, *OtherStoreError, *CorruptError, and the errors of fn and
+// ctx.
 func Peek(ctx context.Context, dataDir, module string, fn func(context.Context, DBTX) error) error {
 	_, e := newOfflineDB(dataDir, module)
 	return e.file.peek(ctx, func(ctx context.Context, db *sql.DB) error { return fn(ctx, db) })
 }
 
-// ViewLocked runs fn on a module's file in a data dir, with what its journal holds; fn cannot write. The caller holds the module's lock.
+// ViewLocked runs fn with a read-only connection to a module's SQLite file, including the commits in its journal. Unlike [Peek], it
+// does not check which store the file holds. The caller holds the module's lock.
 func ViewLocked(ctx context.Context, dataDir, module string, fn func(context.Context, DBTX) error) error {
 	_, e := newOfflineDB(dataDir, module)
 	return withFile(e.file.readOnlyDSN(), e.file.path, module, func(db *sql.DB) error { return fn(ctx, db) })
 }
 
-// View runs fn on a file as Examine takes it; fn cannot write.
+// View runs fn with a read-only connection to the SQLite file at path. The file must not be open elsewhere, and must have no journal.
 func View(ctx context.Context, path, module string, fn func(context.Context, DBTX) error) error {
 	return withFile(sqlitefile.ImmutableDSN(path), path, module, func(db *sql.DB) error { return fn(ctx, db) })
 }
 
-// Examine reads all of a module's file that nobody has open and that has no journal, such as a copy, finds what is
-// wrong with it, and returns what it holds. It writes nothing and looks at nothing but the file itself.
+// Examine checks a whole SQLite file for damage and for violated foreign keys, and returns a summary of its contents. The file,
+// usually a copy, must not be open elsewhere and must have no journal. Examine writes nothing and reads no other file.
 //
-// Errors: *CorruptError, *ForeignError when it is not the module's, ctx's, and those of the file system.
+// Errors: *CorruptError, *ForeignError if the file is not the module's, and errors of ctx and the file system.
 func Examine(ctx context.Context, path, module string) (c Contents, err error) {
 	err = withFile(sqlitefile.ImmutableDSN(path), path, module, func(db *sql.DB) (err error) {
 		if err := sqlitefile.FindDamage(ctx, db, "integrity_check"); err != nil {
@@ -61,8 +64,8 @@ func Examine(ctx context.Context, path, module string) (c Contents, err error) {
 	return c, err
 }
 
-// Edit runs fn in one transaction on a module's file that nobody has open and that has no journal. It is on disk when
-// Edit returns nil; else nothing of fn is.
+// Edit runs fn in one transaction on the SQLite file at path, which must not be open elsewhere and must have no journal. If Edit
+// returns nil, the changes are on disk. Otherwise none of them are.
 func Edit(ctx context.Context, path, module string, fn func(context.Context, DBTX) error) error {
 	dsn := sqlitefile.DSN(path, url.Values{"mode": {"rw"}, "_txlock": {"immediate"}, "_synchronous": {"FULL"}, "_foreign_keys": {"1"}})
 	return withFile(dsn, path, module, func(db *sql.DB) error {
@@ -75,13 +78,14 @@ func Edit(ctx context.Context, path, module string, fn func(context.Context, DBT
 	})
 }
 
-// Fill has fn write the data of another store to a new file of a module that nobody has open, and gives it that store's id. References
-// between rows are not looked at: Examine does so afterwards. The file is on disk when Fill returns nil; else it is of no more use.
+// Fill lets fn copy the data of another store into a module's new SQLite file, and gives the file that store's id. The file must not
+// be open elsewhere. Fill does not check foreign keys: call [Examine] afterwards. If Fill returns nil, the file is on disk. Otherwise
+// it is unusable.
 func Fill(ctx context.Context, dataDir, module, storeID string, fn func(context.Context, DBTX) error) (err error) {
 	path := databasePath(dataDir, module)
 	dsn := sqlitefile.DSN(path, url.Values{
 		"mode": {"rw"}, "_txlock": {"immediate"}, "_foreign_keys": {"0"}, "_journal_mode": {"OFF"}, "_synchronous": {"OFF"},
-		"_pragma": {"cache_size(-65536)"}, // of which each index takes a part
+		"_pragma": {"cache_size(-65536)"}, // 64 MiB, shared by all indexes
 	})
 	err = sqlitefile.WithPool(dsn, func(db *sql.DB) error {
 		return withTx(ctx, db, func(tx *sql.Tx) error {
@@ -102,7 +106,8 @@ func Fill(ctx context.Context, dataDir, module, storeID string, fn func(context.
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// AssignNewID makes a copy of a store another store: it gets an id of its own and was never a home. It returns the id.
+// AssignNewID turns a copy of a store into an independent store: it sets a new store id, and clears the [Tenure]. It returns the new
+// id.
 func AssignNewID(ctx context.Context, path, module string, tx DBTX) (storeID string, err error) {
 	old, err := requireIdentity(ctx, tx, path, module)
 	switch {
@@ -121,19 +126,19 @@ func AssignNewID(ctx context.Context, path, module string, tx DBTX) (storeID str
 	return id.String(), err
 }
 
-// Compacted is what Compact has done to a file, which had Before bytes with its journal and has After now.
+// Compacted is the result of [Compact]. Before is the size in bytes of the file and its journal before, and After is the file's new
+// size.
 type Compacted struct {
 	Module string `json:"module"`
 	Before int64  `json:"before_bytes"`
 	After  int64  `json:"after_bytes"`
 }
 
-// Compact writes the file of a module anew, without what is free in it, and has it give space back by itself from then
-// on, which files of early releases do not. Meanwhile the disk needs room for two copies of what the module has. A crash
-// leaves the file as it was.
+// Compact rewrites a module's SQLite file without its free pages. It also enables automatic shrinking, which the files of early
+// releases lack. While it runs, the disk needs space for two copies of the module's data. A crash leaves the file unchanged.
 //
-// Errors: *LockedError when a node has the module open, *UnfinishedRestoreError, *ForeignError, *CorruptError,
-// StorageFull, ctx's, and those of the file system.
+// Errors: *LockedError if a node has the module open, *UnfinishedRestoreError, *ForeignError, *CorruptError, StorageFull, and errors
+// of ctx and the file system.
 func Compact(ctx context.Context, dataDir, module string) (c Compacted, err error) {
 	_, e := newOfflineDB(dataDir, module)
 	f := e.file
@@ -169,12 +174,12 @@ func Compact(ctx context.Context, dataDir, module string) (c Compacted, err erro
 	return c, nil
 }
 
-// CutStopped is TakeCut for modules of a data dir that no node has open. It holds their locks while use runs, so no node can start
-// with them meanwhile, and closes the cut afterwards. What a killed node had committed is in the cut. The databases that use gets
-// tell where the files are, and cannot be read or written.
+// CutStopped is like [TakeCut], for modules that no node has open. It holds their locks while use runs, so that no node can start with
+// them, and closes the cut afterwards. The cut includes everything that a killed node had committed. The DBs passed to use only
+// identify the files, and cannot be read or written.
 //
-// Errors: *LockedError when a node has a module open, *UnfinishedRestoreError, *ForeignError, *OtherStoreError, *CorruptError,
-// use's, ctx's, and those of the file system.
+// Errors: *LockedError if a node has a module open, *UnfinishedRestoreError, *ForeignError, *OtherStoreError, *CorruptError, and
+// errors of use, ctx and the file system.
 func CutStopped(ctx context.Context, dataDir string, modules []string, use func([]*DB, *Cut) error) (err error) {
 	c := &Cut{}
 	var files []*sqliteEngine
@@ -209,20 +214,19 @@ func CutStopped(ctx context.Context, dataDir string, modules []string, use func(
 	return use(c.dbs, c)
 }
 
-// moduleVersionPrefix is what the name of the table begins with that notes the migrations of the module, as "<part>" does for
-// those of a part.
+// moduleVersionPrefix begins the name of the module's version table, where a part's table has the part's name.
 const moduleVersionPrefix = "goose_db"
 
-// Contents is what a file says of itself, enough to tell a copy from its original.
+// Contents summarizes an SQLite file, in enough detail to compare a copy with its original.
 type Contents struct {
 	StoreID string
-	// Schema holds the schema versions of the module, under its name, and of its parts.
+	// Schema holds the schema versions of the module and of its parts, by name.
 	Schema map[string]int64
 	// Rows counts the rows of every table.
 	Rows map[string]int64
 }
 
-// readContents reads every table once. It fails on a file that is not the module's.
+// readContents counts the rows of every table and reads the schema versions. It fails if the file is not the module's.
 func readContents(ctx context.Context, db DBTX, path, module string) (Contents, error) {
 	id, err := requireIdentity(ctx, db, path, module)
 	if err != nil {
@@ -249,7 +253,7 @@ func readContents(ctx context.Context, db DBTX, path, module string) (Contents, 
 	return c, nil
 }
 
-// readVersion notes the version that a table of goose's holds, and passes over other tables.
+// readVersion adds the schema version in table to c, if table is one of goose's version tables.
 func (c *Contents) readVersion(ctx context.Context, db DBTX, table, module string) error {
 	part, ok := strings.CutSuffix(table, versionSuffix)
 	if !ok {

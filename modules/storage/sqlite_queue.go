@@ -8,12 +8,12 @@ import (
 	"holon/modules/storage/internal/interruptible"
 )
 
-// maxQueuedWrites is how many writes may wait before the next waits for room: far more than there are callers in a healthy
-// node, and few enough that a stuck disk shows as waiting callers and not as memory.
+// maxQueuedWrites is the capacity of the queue. It is far above the number of callers in a healthy node, and low enough that a stuck
+// disk blocks callers instead of filling memory.
 const maxQueuedWrites = 1024
 
-// maxBatchSize is how many writes share one transaction at most. It bounds how long the first of them waits for the
-// last; the gain of sharing a sync has flattened long before.
+// maxBatchSize is the most writes that share one transaction. It limits how long the first write waits for the last. Larger batches
+// would gain almost nothing from sharing the sync.
 const maxBatchSize = 128
 
 // writeQueue passes writes, and requests to pause, from their callers to the writer of an SQLite file.
@@ -21,22 +21,22 @@ type writeQueue struct {
 	module   string
 	metrics  *metrics
 	requests chan *writeRequest
-	// batchSize is how many writes the writer takes for one transaction at most.
+	// batchSize is maxBatchSize, except in tests.
 	batchSize int
-	// pause is what asks the writer to stand still, nil when nobody does.
+	// pause is the current request to pause the writer, or nil.
 	pause atomic.Pointer[pauseRequest]
 }
 
-// submit queues r for the writer.
+// submit queues r and waits for its result. If ctx ends before the writer has claimed r, submit abandons r and returns at once.
 func (q *writeQueue) submit(ctx context.Context, r *writeRequest) (reusable bool, err error) {
-	// The transaction outlives the caller's patience, so it must not feel it.
+	// Other writes share the transaction, so the caller's cancellation must not interrupt it.
 	r.ctx = withTransaction(context.WithoutCancel(ctx), r)
 	r.afterCommit, r.runFirst = r.afterCommit[:0], interruptible.Is(ctx)
 	r.state.Store(requestWaiting)
 	r.queuedAt = time.Now()
 	select {
 	case q.requests <- r:
-	default: // full
+	default: // the queue is full
 		select {
 		case q.requests <- r:
 		case <-ctx.Done():
@@ -57,19 +57,19 @@ func (q *writeQueue) submit(ctx context.Context, r *writeRequest) (reusable bool
 	return true, r.err
 }
 
-// pauseRequest asks a writer to stand still between two transactions.
+// pauseRequest makes the writer pause between two transactions.
 type pauseRequest struct {
-	paused chan struct{} // closed by the writer when it stands still
-	resume chan struct{} // closed by whoever asked when the writer may go on
+	paused chan struct{} // closed by the writer once it has paused
+	resume chan struct{} // closed by the requester to let the writer continue
 }
 
-// requestPause asks the writer to stand still before its next transaction, and reports false when another has asked
-// already. The caller is inside the gate and calls endPause, whether or not the writer stands still by then.
+// requestPause makes the writer pause before its next transaction. It returns false if another pause is already requested. The caller
+// must be counted in DB.inFlight. After a success it must call endPause, whether or not the writer has paused by then.
 func (q *writeQueue) requestPause(p *pauseRequest) bool {
 	if !q.pause.CompareAndSwap(nil, p) {
 		return false
 	}
-	// A writer without work is woken by a request that it has nothing to do for. With a full queue it is not without.
+	// Wake an idle writer with an abandoned request, which it skips. If the queue is full, the writer is not idle.
 	wakeUp := &writeRequest{}
 	wakeUp.state.Store(requestAbandoned)
 	select {
@@ -80,11 +80,11 @@ func (q *writeQueue) requestPause(p *pauseRequest) bool {
 }
 
 func (q *writeQueue) endPause(p *pauseRequest) {
-	q.pause.Store(nil) // first, so that the writer does not meet the same pause again
+	q.pause.Store(nil) // clear it first, so that the writer cannot see the same request again
 	close(p.resume)
 }
 
-// pauseIfRequested is called by the writer between its transactions. It costs one load when nobody asks.
+// pauseIfRequested blocks the writer while a pause is requested. Without a request it costs one atomic load.
 func (q *writeQueue) pauseIfRequested() {
 	if p := q.pause.Load(); p != nil {
 		close(p.paused)

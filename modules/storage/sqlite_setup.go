@@ -17,8 +17,8 @@ import (
 	"holon/modules/storage/internal/sqlitefile"
 )
 
-// createIdentityTable holds one row. Times are microseconds since 1970. unchecked is 1 from before a migration until the
-// references between rows were found whole.
+// createIdentityTable creates holon_store, which has one row. Its times are microseconds since 1970. unchecked is 1 from the start of
+// a migration until the foreign keys have been verified.
 const createIdentityTable = `CREATE TABLE holon_store (
 	id         INTEGER PRIMARY KEY CHECK (id = 1),
 	module     TEXT NOT NULL,
@@ -29,7 +29,7 @@ const createIdentityTable = `CREATE TABLE holon_store (
 	probed_at  INTEGER
 ) STRICT`
 
-// createMarksTable holds what the store was marked with. Early files lack it.
+// createMarksTable creates holon_marks, which holds Tenure.Marks. Early files lack it.
 const createMarksTable = `CREATE TABLE holon_marks (
 	id   INTEGER PRIMARY KEY,
 	mark TEXT NOT NULL UNIQUE
@@ -45,14 +45,14 @@ type sqliteSetup struct {
 	expected *storeRecord
 }
 
-// checkOrCreateFile looks at the file before anything may write to it, and makes it when it is not there and never was. It
-// refuses a damaged file, another module's and another store than the one that is known.
+// checkOrCreateFile checks the file before anything can write to it. It rejects a damaged file, another module's file and an
+// unexpected store. It creates a missing file only if the data dir expects no store.
 func (s *sqliteSetup) checkOrCreateFile(ctx context.Context) error {
 	info, err := os.Stat(s.file.path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("stat database file: %w", err)
 	}
-	if err == nil && info.Size() > 1 { // a single byte, too, is an empty file to the database
+	if err == nil && info.Size() > 1 { // SQLite treats a file of one byte as empty too
 		if err := s.checkExistingFile(ctx); err != nil {
 			return err
 		}
@@ -62,7 +62,7 @@ func (s *sqliteSetup) checkOrCreateFile(ctx context.Context) error {
 	if err == nil {
 		condition = "is empty"
 	}
-	// The database would take a journal without its file for rubbish and remove it: commits would be gone for good.
+	// SQLite would delete a journal whose database file is missing, and the commits in it would be lost.
 	hasJournal := sqlitefile.Size(sqlitefile.JournalPath(s.file.path)) > 0
 	switch {
 	case s.expected != nil:
@@ -78,12 +78,13 @@ func (s *sqliteSetup) checkOrCreateFile(ctx context.Context) error {
 	return errors.Join(created.Close(), SyncDir(filepath.Dir(sqlitefile.Resolve(s.file.path))))
 }
 
+// checkExistingFile validates the file's identity on a read-only connection.
 func (s *sqliteSetup) checkExistingFile(ctx context.Context) error {
 	return sqlitefile.WithPool(s.file.readOnlyDSN(), func(db *sql.DB) error {
 		id, err := readIdentity(ctx, db, s.file.path, s.file.module)
 		switch {
 		case sqlitefile.PrimaryCode(err) == codes.SQLITE_READONLY:
-			return nil // a crash left a rollback journal that only a writer can play back; identify looks again
+			return nil // a crash left a rollback journal that only a writer can replay; loadIdentity checks again
 		case err != nil:
 			return err
 		}
@@ -100,13 +101,13 @@ func (s *sqliteSetup) validate(id *identity) error {
 	return errors.Join(err, s.migrations.checkRequirements(id.requirements))
 }
 
-// loadIdentity gives a new file its identity, or reads that of a file that has one.
+// loadIdentity reads and validates the file's identity. It gives a new file an identity, and adds the tables that an early file lacks.
 func (s *sqliteSetup) loadIdentity(ctx context.Context, pool *sql.DB) error {
 	tx, err := pool.BeginTx(ctx, nil)
 	if err != nil {
 		return fmt.Errorf("open database file: %w", err)
 	}
-	defer func() { _ = tx.Rollback() }() // after a commit there is nothing to roll back
+	defer func() { _ = tx.Rollback() }() // does nothing after a commit
 	id, err := readIdentity(ctx, tx, s.file.path, s.file.module)
 	if err == nil {
 		err = s.validate(id)
@@ -147,7 +148,7 @@ func (s *sqliteSetup) writeIdentity(ctx context.Context, tx *sql.Tx) (*identity,
 	return &identity{storeID: id.String(), lacksMarks: true, lacksRequirements: true}, err
 }
 
-// writeFormat gives a file its format.
+// writeFormat creates the requirements table, and records the file's Format in it.
 func (s *sqliteSetup) writeFormat(ctx context.Context, tx *sql.Tx) error {
 	if _, err := tx.ExecContext(ctx, createRequirementsTable); err != nil {
 		return err
@@ -156,7 +157,8 @@ func (s *sqliteSetup) writeFormat(ctx context.Context, tx *sql.Tx) error {
 	return err
 }
 
-// readIdentity returns nil for a file that nobody has used yet, and a *ForeignError for one that is not the module's.
+// readIdentity reads the identity of an SQLite file. It returns nil for an unused file, and a *ForeignError for a file that is not the
+// module's.
 func readIdentity(ctx context.Context, db querier, path, module string) (*identity, error) {
 	var tables, identityTables, marksTables, requirementsTables int
 	err := db.QueryRowContext(ctx, `SELECT count(*), count(*) FILTER (WHERE name = 'holon_store'),

@@ -15,14 +15,14 @@ import (
 	"holon/modules/storage/internal/sqlitefile"
 )
 
-// pauseTimeout is how long a cut waits until all writers stand still. Those that do wait with it, so it is well below what
-// callers wait for their writes; a transaction takes some milliseconds.
+// pauseTimeout is how long a cut waits for all writers to pause. Writers that have already paused are blocked that long, so it is well
+// below the usual timeout of a write. A transaction normally takes some milliseconds.
 const pauseTimeout = 2 * time.Second
 
-// Cut is several databases as they all were at one instant: what one holds because of what another had committed is
-// never there without it.
+// Cut is a consistent view of several SQLite databases at one instant. If one database contains the effect of another's commit, the
+// cut also contains that commit.
 type Cut struct {
-	// At is the instant, and Held how long the writers stood still for it at most.
+	// At is the instant, and Held is the longest time for which a writer was paused.
 	At   time.Time
 	Held time.Duration
 	// Snapshots are in the order of their modules' names.
@@ -31,12 +31,11 @@ type Cut struct {
 	dbs []*DB
 }
 
-// TakeCut has the writers of all the databases stand still, begins a read transaction in each, and lets the writers
-// go on. Close must be called, and each Snapshot may be closed before: as long as one is open the journal of its
-// database grows.
+// TakeCut pauses the writers of all the databases, begins a read transaction in each, and resumes the writers. The caller must close
+// the Cut, and may close each Snapshot earlier. A database's journal grows for as long as its snapshot is open.
 //
-// Errors: Unavailable when a database is not open, when one is being cut already, and when a writer does not stand
-// still within two seconds; ErrCorrupt, and ctx's.
+// Errors: Unavailable if a database is not open, is being cut by another caller, or does not pause within two seconds; ErrCorrupt; and
+// ctx's error.
 func TakeCut(ctx context.Context, dbs []*DB) (_ *Cut, err error) {
 	c := &Cut{}
 	defer func() {
@@ -45,7 +44,7 @@ func TakeCut(ctx context.Context, dbs []*DB) (_ *Cut, err error) {
 		}
 	}()
 	for _, d := range slices.SortedFunc(slices.Values(dbs), func(a, b *DB) int { return cmp.Compare(a.module, b.module) }) {
-		s, err := newSnapshot(ctx, d) // all that takes time is done before anybody is held up
+		s, err := newSnapshot(ctx, d) // do the slow work before any writer is paused
 		if err != nil {
 			return nil, err
 		}
@@ -67,8 +66,8 @@ func (c *Cut) Close(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// beginSnapshots asks all writers at once and waits for one after the other: none waits for another, so there is no order in
-// which they could wait for each other for ever.
+// beginSnapshots pauses all writers, begins the snapshots, and resumes the writers. It requests all pauses before it waits for any. No
+// writer waits for another, so they cannot deadlock.
 func (c *Cut) beginSnapshots(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, pauseTimeout)
 	defer cancel()
@@ -103,7 +102,7 @@ func (c *Cut) beginSnapshots(ctx context.Context) error {
 	return nil
 }
 
-// Snapshot is a database as it was when its Cut was taken, whatever is written since. It is for one goroutine.
+// Snapshot is a read-only view of one database at the instant of its Cut. It is not safe for concurrent use.
 type Snapshot struct {
 	db    *DB
 	file  *sqliteFile
@@ -113,7 +112,7 @@ type Snapshot struct {
 	conn  *sql.Conn
 }
 
-// connect lets the snapshot into the gate and prepares its connection.
+// newSnapshot connects a snapshot that has not begun yet. The snapshot is counted in d.inFlight until it is closed.
 func newSnapshot(ctx context.Context, d *DB) (_ *Snapshot, err error) {
 	e, ok := d.engine.(*sqliteEngine)
 	if !ok {
@@ -136,14 +135,14 @@ func newSnapshot(ctx context.Context, d *DB) (_ *Snapshot, err error) {
 	if s.conn, err = s.pool.Conn(ctx); err != nil {
 		return nil, fmt.Errorf("connect to the storage of %s: %w", d.module, err)
 	}
-	// Reads the schema, which would take time later.
+	// Load the schema now, so that begin is fast while the writers are paused.
 	if err := s.readSchema(ctx); err != nil {
 		return nil, err
 	}
 	return s, nil
 }
 
-// begin begins the transaction. It is the first read and not BEGIN that fixes what is seen.
+// begin starts the read transaction. SQLite fixes the view at the first read and not at BEGIN, so begin also reads.
 func (s *Snapshot) begin(ctx context.Context) error {
 	if _, err := s.conn.ExecContext(ctx, "BEGIN"); err != nil {
 		return s.file.translateError(fmt.Errorf("begin a snapshot of %s: %w", s.db.module, err))
@@ -163,13 +162,13 @@ func (s *Snapshot) readSchema(ctx context.Context) error {
 	return nil
 }
 
-// Module returns the name of the module whose data this is.
+// Module returns the name of the module that owns the database.
 func (s *Snapshot) Module() string { return s.db.module }
 
 // Dir returns the data dir that holds the database.
 func (s *Snapshot) Dir() string { return s.file.dir }
 
-// Size returns how many bytes a copy takes.
+// Size returns the size in bytes of a copy of the snapshot.
 func (s *Snapshot) Size(ctx context.Context) (bytes int64, err error) {
 	err = s.Read(ctx, func(ctx context.Context, db DBTX) error {
 		return db.QueryRowContext(ctx, "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size").Scan(&bytes)
@@ -182,8 +181,8 @@ func (s *Snapshot) Read(ctx context.Context, fn func(context.Context, DBTX) erro
 	return s.file.translateError(fn(ctx, s.conn))
 }
 
-// Close ends the snapshot, and has what the journal has gathered because of it moved into the file, also when ctx has
-// ended. Closing twice does nothing.
+// Close ends the snapshot, and checkpoints the journal that has grown because of it, even if ctx has ended. Closing twice does
+// nothing.
 func (s *Snapshot) Close(ctx context.Context) error {
 	if s.db == nil {
 		return nil
@@ -193,7 +192,7 @@ func (s *Snapshot) Close(ctx context.Context) error {
 		errs = append(errs, s.conn.Close())
 	}
 	if s.pool != nil {
-		errs = append(errs, s.pool.Close()) // and with the connection its transaction
+		errs = append(errs, s.pool.Close()) // closing the connection also ends its transaction
 	}
 	s.file.openSnapshots.Add(-1)
 	s.file.checkpointAfterSnapshot(context.WithoutCancel(ctx))
@@ -203,19 +202,19 @@ func (s *Snapshot) Close(ctx context.Context) error {
 }
 
 const (
-	// pagesPerCopyStep is how many pages are copied between two looks at the context: 1 MiB.
+	// pagesPerCopyStep is how many pages are copied between two checks of the context: 1 MiB.
 	pagesPerCopyStep = 256
-	// stepsPerCopySync is how many steps are between two syncs of the copy. One sync of all of it at the end could keep the
-	// disk from the commits of the others for seconds.
+	// stepsPerCopySync is the number of steps between two syncs of the copy. A single sync at the end could block the commits of other
+	// databases on the same disk for seconds.
 	stepsPerCopySync = 32
 )
 
-// Copy writes the snapshot to a new file at path, which becomes whole by itself, without a journal, and is on disk
-// when Copy returns. progress, which may be nil, is told of bytes every MiB; an error of it ends the copy. What is left
-// of the file after an error is the caller's to remove.
+// Copy writes the snapshot to a new file at path. The file needs no journal, and is on disk when Copy returns. After each MiB Copy
+// calls progress, unless that is nil, with the bytes copied and the total. An error from progress ends the copy. After an error the
+// caller must remove the partial file.
 //
-// A database of the same cut that is told to close ends the copy with Unavailable: it waits for its snapshot, which
-// stays open as long as the cut does, and a stop must not wait for a copy.
+// Copy fails with Unavailable if any database of the same cut begins to close. That database waits for its snapshot, which stays open
+// as long as the cut, and a shutdown must not wait for a copy.
 func (s *Snapshot) Copy(ctx context.Context, path string, progress func(done, total int64) error) error {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
@@ -238,7 +237,7 @@ func (s *Snapshot) Copy(ctx context.Context, path string, progress func(done, to
 	if err == nil {
 		err = f.Sync()
 	}
-	// Closed last: it would take the database's locks along.
+	// Close f last, because closing any descriptor of a file releases SQLite's locks on it.
 	if err = errors.Join(err, f.Close()); err != nil {
 		return fmt.Errorf("copy the storage of %s: %w", s.db.module, asCorruptError(s.db.module, s.file.path, err))
 	}
@@ -279,8 +278,8 @@ func (s *Snapshot) copyTo(ctx context.Context, driver any, f *os.File, progress 
 	}
 }
 
-// A file says at formatVersionsOffset how it is to be written and read. The source's header says that it has a journal, which the
-// copy does without.
+// formatVersionsOffset is the offset of the write and read versions in an SQLite file's header. The source's header selects WAL mode.
+// Copy overwrites the two bytes with rollbackJournalVersions, so that the copy opens without a WAL file.
 const formatVersionsOffset = 18
 
 var rollbackJournalVersions = []byte{1, 1}

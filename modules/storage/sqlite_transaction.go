@@ -13,15 +13,16 @@ import (
 	"holon/modules/storage/internal/wal"
 )
 
-// errTransactionLost is the error of a member whose transaction the database gave up.
+// errTransactionLost is the error of a write whose shared transaction SQLite has rolled back.
 var errTransactionLost = errors.New("the database rolled back the whole transaction")
 
-// sqliteTransaction is the writer's connection and the statements that frame its work, prepared once.
+// sqliteTransaction begins and ends the transactions and savepoints on the writer's connection, with statements that are prepared
+// once.
 //
-// The database may give up a transaction in the middle of a statement: no room, no memory, an error of the disk. From
-// then on it commits every statement by itself, without a word, and a savepoint would begin a transaction of its own.
-// So its own hooks are asked instead of its error codes: one says that a rollback happened, the other forbids every
-// commit but ours, those a write function might attempt among them.
+// SQLite may roll back a whole transaction in the middle of a statement, for example on a full disk, out of memory or after an I/O
+// error. It then silently commits each further statement by itself, and a savepoint would begin a new transaction. So this type relies
+// on SQLite's hooks instead of error codes. The rollback hook reports every rollback. The commit hook rejects every commit that does
+// not come from the method commit, including one that a write function attempts.
 type sqliteTransaction struct {
 	conn      *pinnedConn
 	file      *sqliteFile
@@ -31,11 +32,11 @@ type sqliteTransaction struct {
 
 	tail       *wal.Tail
 	runTwice   bool // see Params.Twice
-	rolledBack bool // a rollback happened since begin
-	committing bool // the commit that comes is ours
+	rolledBack bool // set by the rollback hook, cleared by begin
+	committing bool // set while the commit hook must allow the commit
 }
 
-// hookRegistry is the part of the driver's connection that is used here.
+// hookRegistry is the part of the driver's connection that registers hooks.
 type hookRegistry interface {
 	RegisterCommitHook(sqlite.CommitHookFn)
 	RegisterRollbackHook(sqlite.RollbackHookFn)
@@ -66,7 +67,7 @@ func (t *sqliteTransaction) prepare(ctx context.Context) error {
 			if t.committing {
 				return 0
 			}
-			return 1 // roll back instead
+			return 1 // turns the commit into a rollback
 		})
 		return nil
 	})
@@ -87,7 +88,7 @@ func (t *sqliteTransaction) beginChecked(ctx context.Context) error {
 	return err
 }
 
-// begin begins a transaction. One that an earlier rollback could not end is ended first.
+// begin begins a transaction. If an earlier rollback has failed and left a transaction open, begin rolls that back first.
 func (t *sqliteTransaction) begin(ctx context.Context) error {
 	_, err := t.beginStmt.ExecContext(ctx)
 	if err != nil {
@@ -102,8 +103,8 @@ func (t *sqliteTransaction) begin(ctx context.Context) error {
 	return err
 }
 
-// runWrite runs r within the transaction and undoes it alone when it fails. The first error is r's own; the second says
-// why the transaction cannot go on.
+// runWrite runs r in the open transaction. If r fails, it rolls back to a savepoint that it has set before r, unless noSavepoint is
+// set. writeErr is r's own error, and fatal is set if the whole transaction cannot continue.
 func (t *sqliteTransaction) runWrite(ctx context.Context, r *writeRequest, noSavepoint bool) (writeErr, fatal error) {
 	t.tail.Writes++
 	twice := t.runTwice && !r.runOnce
@@ -136,8 +137,7 @@ func (t *sqliteTransaction) runWrite(ctx context.Context, r *writeRequest, noSav
 	return writeErr, nil
 }
 
-// commit commits, or rolls back and returns an error. There is no third way: a commit that failed for a reason that
-// leaves the transaction open is rolled back here.
+// commit commits the transaction. If that fails, it rolls back and returns the error, so that no transaction stays open.
 func (t *sqliteTransaction) commit(ctx context.Context) error {
 	return t.tail.Finish(func() error {
 		t.committing = true
@@ -151,7 +151,7 @@ func (t *sqliteTransaction) commit(ctx context.Context) error {
 	})
 }
 
-// rollback ends the transaction if it still is one. An error is left to the next begin, which tries again.
+// rollback rolls back the transaction if it is still open. It ignores a failure, because the next begin tries again.
 func (t *sqliteTransaction) rollback(ctx context.Context) {
 	_ = t.tail.Finish(func() error { t.rollbackIfActive(ctx); return nil })
 }
@@ -162,7 +162,8 @@ func (t *sqliteTransaction) rollbackIfActive(ctx context.Context) {
 	}
 }
 
-// transactionLostError keeps of a member's error only what concerns its neighbours: what the database said.
+// transactionLostError returns the error for the other writes of a lost transaction. It keeps only SQLite's part of err, because the
+// rest belongs to the write that failed.
 func transactionLostError(err error) error {
 	if e, ok := errors.AsType[*sqlite.Error](err); ok {
 		return fmt.Errorf("%w: %w", errTransactionLost, e)

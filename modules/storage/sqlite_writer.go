@@ -9,31 +9,32 @@ import (
 	"time"
 )
 
-// errGoexit is the error of the members of a transaction whose last function called runtime.Goexit, which a failed
-// assertion does in a test.
+// errGoexit is the error of all writes in a transaction in which a write function has called runtime.Goexit, as a failed test
+// assertion does.
 var errGoexit = errors.New("a write function ended its goroutine")
 
-// sqliteWriter is the one goroutine that writes to a database.
+// sqliteWriter is the single goroutine that writes to an SQLite file. It takes a batch of writes from the queue, runs them in one
+// transaction, and commits them with one sync. Between transactions it runs the checkpointer, the free-space watcher and the vacuumer.
 type sqliteWriter struct {
 	queue        *writeQueue
 	tx           *sqliteTransaction
 	checkpointer *checkpointer
 	space        *freeSpaceWatcher
 	vacuumer     *vacuumer
-	// endedTransactions counts those that have ended.
+	// endedTransactions points to sqliteEngine.endedTransactions.
 	endedTransactions *atomic.Uint64
 
-	// gathered[nextCheck:] wait for their turn; members are in the present transaction.
+	// batch[next:] are the writes that have not run yet. running are the writes in the open transaction.
 	batch, running []*writeRequest
 	next           int
-	// savepointsLeft is how many transactions still get savepoints because one without had to be repeated.
+	// savepointsLeft is how many more transactions must use savepoints, because one without them had to be run again.
 	savepointsLeft int
 	beganAt        time.Time
 	drained        bool
-	stopped        chan struct{} // closed when the queue is closed and all its writes are settled
+	stopped        chan struct{} // closed when the queue is closed and all its writes have their results
 }
 
-// loop runs transactions until the queue is closed and empty. ctx must not end before.
+// loop runs transactions until the queue is closed and empty. ctx must not end before that.
 func (w *sqliteWriter) loop(ctx context.Context) {
 	defer func() {
 		if w.drained {
@@ -41,7 +42,7 @@ func (w *sqliteWriter) loop(ctx context.Context) {
 			close(w.stopped)
 			return
 		}
-		// This goroutine is being ended by the function it ran; another takes over.
+		// A write function has called runtime.Goexit. Fail its transaction, and continue on a new goroutine.
 		w.finishTransaction(ctx, errGoexit)
 		go w.loop(ctx)
 	}()
@@ -56,9 +57,11 @@ func (w *sqliteWriter) loop(ctx context.Context) {
 	w.drained = true
 }
 
-// collectBatch waits for a request, takes all others that are there, and reports false at the end of the queue. It never
-// waits for a second, but lets those that were just settled run first: most come back with their next write, and at
-// 16 callers that makes the transactions twice as large.
+// collectBatch waits for one request, and adds all others that are already queued. It returns false when the queue is closed and
+// empty.
+//
+// It never waits for a second request, but first yields to the callers of the previous batch. Most of them submit their next write at
+// once, which doubles the batch size with 16 callers.
 func (w *sqliteWriter) collectBatch(ctx context.Context) bool {
 	if w.next < len(w.batch) {
 		return true
@@ -83,7 +86,7 @@ func (w *sqliteWriter) collectBatch(ctx context.Context) bool {
 	return true
 }
 
-// addToBatch gathers a request: last, or if it is early, behind the other early ones.
+// addToBatch appends r to the batch. A runFirst request goes before all requests that are not runFirst.
 func (w *sqliteWriter) addToBatch(r *writeRequest) {
 	at := len(w.batch)
 	for r.runFirst && at > 0 && !w.batch[at-1].runFirst {
@@ -92,7 +95,7 @@ func (w *sqliteWriter) addToBatch(r *writeRequest) {
 	w.batch = slices.Insert(w.batch, at, r)
 }
 
-// nextRequest returns the next request, and reports false at the end of the queue. It looks after the file meanwhile.
+// nextRequest waits for the next request, and runs the vacuumer while it waits. It returns false when the queue is closed and empty.
 func (w *sqliteWriter) nextRequest(ctx context.Context) (*writeRequest, bool) {
 	for {
 		select {
@@ -105,20 +108,20 @@ func (w *sqliteWriter) nextRequest(ctx context.Context) (*writeRequest, bool) {
 	}
 }
 
-// runBatch runs the gathered requests in one transaction. Those it did not come to, because the transaction was lost
-// before, are left for the next.
+// runBatch runs the batch in one transaction. If the transaction is lost, the writes that have not run yet stay in the batch for the
+// next one.
 func (w *sqliteWriter) runBatch(ctx context.Context) {
 	r := w.claimNext()
 	if r == nil {
 		return
 	}
-	// A single member is undone with the whole transaction and needs no savepoint.
+	// A single write needs no savepoint, because the whole transaction can be rolled back.
 	alone := w.next == len(w.batch)
 	skipSavepoints := !alone && w.canSkipSavepoints(r)
 	w.beganAt = time.Now()
 	fatal := w.tx.beginChecked(ctx)
 	if fatal != nil {
-		for w.claimNext() != nil { // what keeps one from beginning keeps all
+		for w.claimNext() != nil { // the transaction cannot begin, so all writes of the batch fail
 		}
 	}
 	for fatal == nil && r != nil {
@@ -134,11 +137,11 @@ func (w *sqliteWriter) runBatch(ctx context.Context) {
 	w.finishTransaction(ctx, fatal)
 }
 
-// transactionsWithSavepoints is how many transactions get savepoints after one member had failed where there were none.
+// transactionsWithSavepoints is how many transactions use savepoints after a write has failed in a transaction without them.
 const transactionsWithSavepoints = 64
 
-// canSkipSavepoints reports whether a transaction can do without savepoints, for which the database copies each page that a write changes: when one
-// member fails, all are undone and run again. first is the one that is a member already.
+// canSkipSavepoints reports whether the batch can run without savepoints, which cost a copy of each page that a write changes. All its
+// writes must be able to repeat, because if one fails, all are rolled back and run again. first is the write that is already claimed.
 func (w *sqliteWriter) canSkipSavepoints(first *writeRequest) bool {
 	if w.savepointsLeft > 0 {
 		w.savepointsLeft--
@@ -147,7 +150,7 @@ func (w *sqliteWriter) canSkipSavepoints(first *writeRequest) bool {
 	return !w.tx.runTwice && first.mayRepeat && !slices.ContainsFunc(w.batch[w.next:], func(r *writeRequest) bool { return !r.mayRepeat })
 }
 
-// rerunWithSavepoints undoes what the members have written and runs them again, each with a savepoint.
+// rerunWithSavepoints rolls the transaction back, and runs its writes again in a new one, each with a savepoint.
 func (w *sqliteWriter) rerunWithSavepoints(ctx context.Context) (fatal error) {
 	w.tx.rollback(ctx)
 	fatal = w.tx.begin(ctx)
@@ -159,7 +162,7 @@ func (w *sqliteWriter) rerunWithSavepoints(ctx context.Context) (fatal error) {
 	return fatal
 }
 
-// claimNext makes the next request whose caller still waits a member, and returns nil when there is none.
+// claimNext claims the next write of the batch that is not abandoned, and adds it to running. It returns nil at the end of the batch.
 func (w *sqliteWriter) claimNext() *writeRequest {
 	for w.next < len(w.batch) {
 		r := w.batch[w.next]
@@ -173,8 +176,8 @@ func (w *sqliteWriter) claimNext() *writeRequest {
 	return nil
 }
 
-// finishTransaction ends the transaction and tells its members. With a fatal error, or when no member succeeded, it is rolled
-// back; members without an error of their own share the error of the transaction.
+// finishTransaction commits the transaction, and passes each write its result. It rolls back instead if fatal is set or no write has
+// succeeded. A write without an error of its own gets the transaction's error.
 func (w *sqliteWriter) finishTransaction(ctx context.Context, fatal error) {
 	succeeded := 0
 	for _, r := range w.running {
@@ -190,7 +193,7 @@ func (w *sqliteWriter) finishTransaction(ctx context.Context, fatal error) {
 	}
 	w.endedTransactions.Add(1)
 	if err == nil {
-		// This process may have stood still meanwhile. What was written or found then is of no use to anybody.
+		// The process may have been frozen while another node took over the module. Then no result from this store is valid.
 		if err = w.tx.ownership.run(ctx); err != nil {
 			for _, r := range w.running {
 				r.err = err

@@ -9,7 +9,7 @@ import (
 	"holon/modules/storage"
 )
 
-// TestStaleContext joins nothing: requests are used again, and its transaction is over.
+// TestStaleContext checks that the context of an ended write function joins no transaction, although its request is reused.
 func TestStaleContext(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, params(t.TempDir()))

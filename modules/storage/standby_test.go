@@ -17,8 +17,8 @@ import (
 	"holon/transport/status"
 )
 
-// TestStandbyThatIsAway leaves commits on the primary that the standby lacks. No write takes its outcome from them: not on the node that
-// made them, not on another, and not after a restart of the primary.
+// TestStandbyThatIsAway leaves commits on the primary that the standby lacks. No write may base its result on them: not on the node that
+// made them, not on another node, and not after a restart of the primary.
 func TestStandbyThatIsAway(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -101,7 +101,7 @@ func TestStandbyThatIsAway(t *testing.T) {
 	requireDone(true, first, "late")
 }
 
-// TestCommitsAreSynchronous whatever the database's default is, and a stronger setting stays.
+// TestCommitsAreSynchronous checks that commits are synchronous whatever the database's default is, and that a stronger setting is kept.
 func TestCommitsAreSynchronous(t *testing.T) {
 	testenv.SkipIfShort(t)
 	if os.Getenv("HOLON_TEST_POOLER") != "" {

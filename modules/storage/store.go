@@ -10,13 +10,13 @@ import (
 	"holon/transport/formats"
 )
 
-// identity is what a file says of itself.
+// identity is the data that a store keeps about itself. On PostgreSQL only storeID is set.
 type identity struct {
 	storeID string
 	tenure  Tenure
-	// requirements are what a binary must know to write here.
+	// requirements are the conditions that a binary must meet to write to the store.
 	requirements []requirement
-	// lacksMarks is a file from before stores had marks, unasking one from before they had needs.
+	// lacksMarks and lacksRequirements are set for an early SQLite file without the table holon_marks or holon_needs.
 	lacksMarks, lacksRequirements bool
 }
 
@@ -33,7 +33,7 @@ type storeTracker struct {
 	placed   atomic.Bool
 }
 
-// expectedStore returns what the data dir remembers and Open has to find, nil when anything will do.
+// expectedStore returns the record of the store that Open must find, or nil if any store is acceptable.
 func (t *storeTracker) expectedStore() (*storeRecord, error) {
 	if t.newStore {
 		return nil, nil
@@ -41,8 +41,9 @@ func (t *storeTracker) expectedStore() (*storeRecord, error) {
 	return readRecord(t.dir, t.module)
 }
 
-// updateRecord notes which store this is when the data dir does not know. A disk without room for that keeps no node from
-// starting, unless another store is noted: then the next Open would refuse what this one takes.
+// updateRecord records the open store in the data dir, unless the record is already correct. A failed write, as on a full disk, is
+// only logged, so that the node can start. But if the existing record names another store or is unreadable, updateRecord fails,
+// because the next Open would reject this store.
 func (t *storeTracker) updateRecord() error {
 	record, readErr := readRecord(t.dir, t.module)
 	same := record != nil && record.StoreID == t.current().storeID
@@ -86,22 +87,23 @@ func (t *storeTracker) writeRecord(placed bool) error {
 	})
 }
 
-// LostStoreError says that a store that was in the data dir is not there any more. Opening would make an empty one, and
-// to its users everything would have vanished. ErrCorrupt is in its chain; Params.NewStore makes the new one.
+// LostStoreError reports that the store which the data dir has recorded is missing. Open does not create an empty store in its place,
+// because users would find all their data gone. Params.NewStore overrides that. The error matches ErrCorrupt.
 type LostStoreError struct {
 	Module, Path string
-	// StoreID is the store that was there, and Since when it was first.
+	// StoreID is the id of the missing store, and Since is when the data dir first recorded it.
 	StoreID string
 	Since   time.Time
-	// What is left: "is missing", for one.
+	// What describes the state of the file, such as "is missing" or "is empty".
 	What string
-	// Journal says that the file's journal is there. It holds what was committed last, and no new store is made beside it.
+	// Journal reports whether the file's journal still exists. The journal holds the last commits, so no new store is created beside
+	// it.
 	Journal bool
-	// Server is the database server that has the store, "" when a file had it.
+	// Server is the address of the PostgreSQL database that holds the store. It is empty for a store on SQLite.
 	Server string
 }
 
-// Error says what was there and what to do.
+// Error names the missing store and says what to do.
 func (e *LostStoreError) Error() string {
 	if e.Server != "" {
 		return fmt.Sprintf("%s %s: the data of module %s has been on the database server at %s since %s (store %s): "+
@@ -117,14 +119,15 @@ func (e *LostStoreError) Error() string {
 		e.Path, e.What, e.StoreID, e.Module, e.Since.Format(time.RFC3339), put)
 }
 
-// Is has a lost store be a damaged one.
+// Is makes the error match ErrCorrupt.
 func (e *LostStoreError) Is(target error) bool { return target == ErrCorrupt }
 
-// OtherStoreError says that the file in the data dir is a store of the module and not the one that was there. ErrCorrupt
-// is in its chain; Params.NewStore takes the file as it is.
+// OtherStoreError reports that the file or schema holds a different store of the module than the data dir has recorded. With
+// Params.NewStore, Open accepts that store instead. The error matches ErrCorrupt.
 type OtherStoreError struct {
 	Module, Path string
-	// StoreID is the store in the file or on the server, "" for a server that has none. Known is the one that was there, and Since when it was first.
+	// StoreID is the id of the store that was found, or "" if the PostgreSQL database has none. Known is the id of the recorded store,
+	// and Since is when the data dir first recorded it.
 	StoreID, Known string
 	Since          time.Time
 }
@@ -140,5 +143,5 @@ func (e *OtherStoreError) Error() string {
 		e.Path, e.StoreID, e.Module, e.Known, e.Since.Format(time.RFC3339))
 }
 
-// Is has another store be a damaged one.
+// Is makes the error match ErrCorrupt.
 func (e *OtherStoreError) Is(target error) bool { return target == ErrCorrupt }

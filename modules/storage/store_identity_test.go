@@ -20,7 +20,7 @@ const (
 	isBroken = "corrupt"
 )
 
-// What becomes of every combination of what is remembered, what is there, and what is allowed.
+// TestLostAndOtherStores covers every combination of the record, the file on disk and Params.NewStore.
 func TestLostAndOtherStores(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -108,7 +108,7 @@ func requireOutcome(t *testing.T, p storage.Params, id, want string) {
 	require.Equal(t, before, contents(t, p.Dir), "nothing is made and nothing is touched")
 }
 
-// The journal of a store that vanished holds what was committed last: no new store is made beside it by any means.
+// TestLostStoreWithItsJournal checks that no new store is ever created beside the journal of a lost one, which holds the last commits.
 func TestLostStoreWithItsJournal(t *testing.T) {
 	t.Parallel()
 	p, path := requestAbandoned(t)
@@ -148,7 +148,7 @@ func TestLostStoreBehindALink(t *testing.T) {
 	openStore(t, p)
 }
 
-// Another store whose process was killed has its identity in the journal, perhaps.
+// TestOtherStoreThatWasNotClosed uses another store whose process was killed, so that its identity may be only in the journal.
 func TestOtherStoreThatWasNotClosed(t *testing.T) {
 	t.Parallel()
 	p := params(t.TempDir())
@@ -167,7 +167,7 @@ func TestOtherStoreThatWasNotClosed(t *testing.T) {
 	require.Contains(t, openStore(t, p).all(t, t.Context()), "journalled")
 }
 
-// A rollback journal hides the identity until a writer has played it back, and the writer looks again.
+// TestOtherStoreBehindARollbackJournal uses a rollback journal, which hides the identity until the writer has replayed it and checks again.
 func TestOtherStoreBehindARollbackJournal(t *testing.T) {
 	t.Parallel()
 	_, path := filledStore(t)
@@ -181,7 +181,7 @@ func TestOtherStoreBehindARollbackJournal(t *testing.T) {
 	require.Len(t, openStore(t, p).all(t, t.Context()), 300)
 }
 
-// A start may be killed at any point: what it leaves is never taken for a loss.
+// TestFirstStartThatIsKilled kills a first start at any point. The files that it leaves must never be reported as a lost store.
 func TestFirstStartThatIsKilled(t *testing.T) {
 	t.Parallel()
 	for name, leave := range map[string]func(t *testing.T, dir string){

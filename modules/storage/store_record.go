@@ -12,50 +12,50 @@ import (
 	"holon/transport/formats"
 )
 
-// storeRecord is what a data dir remembers of the store of a module, in a file of its own: a database that vanished cannot
-// say that it was there.
+// storeRecord is the content of the file <module>.store, in which a data dir records which store it uses for a module. It is a
+// separate file, so that the loss of the database can be detected.
 type storeRecord struct {
 	formats.Mark
 	Module  string `json:"module"`
 	StoreID string `json:"store_id"`
-	// Since is when the store was first noted here.
+	// Since is when the record was written.
 	Since time.Time `json:"since"`
-	// Placed says that somebody put the store here on purpose, by a restore or with NewStore, and that it was no home since:
-	// who remembers another store of the module is wrong.
+	// Placed is set if an operator has deliberately put the store here, by a restore or with NewStore, and the cluster has not
+	// accepted it as the home yet. Such a store takes precedence over any other store that nodes remember for the module.
 	Placed bool `json:"placed,omitempty"`
-	// Server is where the database server is that has the store, "" for one that has a file in the data dir.
+	// Server is the address of the PostgreSQL database that holds the store. It is empty for a store on SQLite.
 	Server string `json:"server,omitempty"`
 }
 
-// recordFormat is the newest format of notes that is read, and the one written.
+// recordFormat is the format version with which a storeRecord is written, and the newest one that this release reads.
 const recordFormat = 1
 
-// tempRecordSuffix is what the name of a note ends in until all of it is on disk.
+// tempRecordSuffix ends the name of a record file until it is completely on disk.
 const tempRecordSuffix = ".new"
 
-// RecordFileOf returns the name of the file in the data dir that remembers the module's store.
+// RecordFileOf returns the name of the file in which a data dir records a module's store.
 func RecordFileOf(module string) string { return module + ".store" }
 
-// RecordStore notes that the module's file in the data dir is the store with this id, put there on purpose in the place of any
-// other, on disk when it returns. The file itself is on disk by then: a note without one would keep the module from opening. The
-// caller holds the module's lock.
+// RecordStore records that the module's SQLite file holds the store with this id, and marks the store as [DB.Placed]. The record is on
+// disk when RecordStore returns. The database file must already be on disk, because a record without its file prevents the module from
+// opening. The caller holds the module's lock.
 func RecordStore(dataDir, module, storeID string) error {
 	return saveRecord(dataDir, storeRecord{Module: module, StoreID: storeID, Placed: true})
 }
 
-// RecordServerStore notes that a database server has the module's store, which was a file in the data dir until now. The caller holds the
-// module's lock.
+// RecordServerStore records that the module's store has moved from its SQLite file to the PostgreSQL database at the address server.
+// The caller holds the module's lock.
 func RecordServerStore(dataDir, module, storeID, server string) error {
 	return saveRecord(dataDir, storeRecord{Module: module, StoreID: storeID, Server: server})
 }
 
-// RecordedStoreID returns the id of the store that a data dir holds of a module, or has held last, "" for none.
+// RecordedStoreID returns the id of the store that a data dir has recorded for a module, or "" if there is no record.
 func RecordedStoreID(dataDir, module string) (storeID string, err error) {
 	storeID, _, err = RecordedStore(dataDir, module)
 	return storeID, err
 }
 
-// RecordedStore is Remembered, and also returns the database server that has the store, "" for a file.
+// RecordedStore is like [RecordedStoreID], but also returns the address of the store's PostgreSQL database, or "" for SQLite.
 func RecordedStore(dataDir, module string) (storeID, server string, err error) {
 	record, err := readRecord(dataDir, module)
 	if record == nil || err != nil {
@@ -64,6 +64,7 @@ func RecordedStore(dataDir, module string) (storeID, server string, err error) {
 	return record.StoreID, record.Server, nil
 }
 
+// saveRecord replaces a module's record file atomically and durably.
 func saveRecord(dataDir string, n storeRecord) error {
 	module := n.Module
 	n.Format = recordFormat
@@ -85,8 +86,8 @@ func saveRecord(dataDir string, n storeRecord) error {
 	return nil
 }
 
-// writeRecordFile makes a file that only the data dir's owner reads. What a crash left of one goes first; through a link of
-// that name root would write to what anybody chose.
+// writeRecordFile creates and syncs a file that only the data dir's owner can read. It first removes any file that a crash has left at
+// path. That could also be a symbolic link, through which root would write to a file of someone else's choice.
 func writeRecordFile(path string, text []byte) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -111,7 +112,7 @@ func writeRecordFile(path string, text []byte) error {
 	return nil
 }
 
-// readRecord returns nil when nothing is remembered.
+// readRecord reads a module's record. It returns nil if there is none.
 func readRecord(dataDir, module string) (*storeRecord, error) {
 	path := filepath.Join(dataDir, RecordFileOf(module))
 	text, err := os.ReadFile(path)

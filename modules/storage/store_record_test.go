@@ -14,7 +14,7 @@ import (
 	"holon/modules/storage"
 )
 
-// recordedID returns the id of the store that the data dir remembers, "" when it remembers none.
+// recordedID returns the id of the store that the data dir has recorded, or "" if there is none.
 func recordedID(t *testing.T, dir string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(dir, "order.store"))
@@ -72,7 +72,7 @@ func TestStoreIsRecorded(t *testing.T) {
 	require.Equal(t, before["order.store"], contents(t, p.Dir)["order.store"])
 }
 
-// What a crash amid the writing left is replaced, and nothing is written through a link of that name.
+// TestLeftoverOfARecord checks that a temporary record file from a crash is replaced, and that a link of that name is not followed.
 func TestLeftoverOfARecord(t *testing.T) {
 	t.Parallel()
 	for name, leave := range map[string]func(t *testing.T, path, other string){
@@ -93,7 +93,8 @@ func TestLeftoverOfARecord(t *testing.T) {
 	}
 }
 
-// A store is remembered when it was opened to the end: one that failed at its first start may be made anew.
+// TestFailedOpenRecordsNothing checks that only a successful Open records the store, so that a store whose first start failed can be
+// created again.
 func TestFailedOpenRecordsNothing(t *testing.T) {
 	t.Parallel()
 	p := params(t.TempDir())
@@ -135,7 +136,7 @@ func TestUnreadableRecord(t *testing.T) {
 	}
 }
 
-// reopenAndClose opens and closes a store that is there, and returns its id.
+// reopenAndClose opens and closes an existing store, and returns its id.
 func reopenAndClose(t *testing.T, p storage.Params) string {
 	t.Helper()
 	s := newStore(t, p)
@@ -144,7 +145,7 @@ func reopenAndClose(t *testing.T, p storage.Params) string {
 	return s.StoreID()
 }
 
-// A data dir that cannot be noted in still works, unless its note is of another store.
+// TestRecordThatCannotBeWritten checks that Open succeeds without writing the record, unless the existing record names another store.
 func TestRecordThatCannotBeWritten(t *testing.T) {
 	t.Parallel()
 	p := params(t.TempDir())

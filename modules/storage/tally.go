@@ -11,19 +11,20 @@ type Tally[T any] struct {
 	write func(ctx context.Context, t T) error
 }
 
-// NewTally returns a Tally. begin makes the value for each write function that asks for one. If the function succeeds, write is called at
-// its end, in its transaction. An error of write rolls the function back. A savepoint of [SQL] begins a new value.
+// NewTally returns a Tally. begin creates the value for each write function that calls Within. If the function succeeds, write is
+// called at its end, in its transaction. An error of write rolls the function back. After a savepoint of [SQL], Within begins a new
+// value.
 func NewTally[T any](begin func() T, write func(ctx context.Context, t T) error) *Tally[T] {
 	return &Tally[T]{begin, write}
 }
 
-// tallyEntry is a tally of one write function.
+// tallyEntry is the value of one Tally in one write function.
 type tallyEntry struct {
 	tally, value any
 	write        func(context.Context) error
 }
 
-// Within returns the tally of the write function that ctx belongs to.
+// Within returns the tally's value for the write function that ctx belongs to.
 func (t *Tally[T]) Within(ctx context.Context) (T, error) {
 	var none T
 	r := currentRequest(ctx)

@@ -181,7 +181,7 @@ func TestBoundAfterOpen(t *testing.T) {
 	})
 }
 
-// TestTwice has a function run again as on a server: what it keeps outside shows, and what it writes is there once.
+// TestTwice checks that Params.Twice exposes a function's side effects, and stores its writes only once.
 func TestTwice(t *testing.T) {
 	t.Parallel()
 	p := params(t.TempDir())

@@ -13,7 +13,8 @@ import (
 	"time"
 )
 
-// Owner says who holds a lock. It is a courtesy to whoever finds the file locked: the kernel decides, not this text.
+// Owner describes the process that holds a lock. It is written into the lock file only for error messages: the operating system
+// decides who holds the lock.
 type Owner struct {
 	PID     int       `json:"pid"`
 	Host    string    `json:"host"`
@@ -21,7 +22,7 @@ type Owner struct {
 	Started time.Time `json:"started"`
 }
 
-// ThisProcess returns this process as an owner from now on, under the given node name.
+// ThisProcess describes the current process as the owner of a lock that it takes now.
 func ThisProcess(node string) Owner {
 	host, err := os.Hostname()
 	if err != nil {
@@ -30,14 +31,14 @@ func ThisProcess(node string) Owner {
 	return Owner{PID: os.Getpid(), Host: host, Node: node, Started: time.Now().UTC().Truncate(time.Millisecond)}
 }
 
-// LockedError says that another process has the file, or this one by another Acquire.
+// LockedError reports that a lock is held by another process, or by an earlier Acquire in this one.
 type LockedError struct {
 	Path string
-	// Owner is what the holder wrote about itself, the zero Owner when that could not be read.
+	// Owner is the holder's description from the lock file. It is zero if the file could not be read.
 	Owner Owner
 }
 
-// Error names the holder as far as it is known, and what to do.
+// Error names the lock and, if known, its holder.
 func (e *LockedError) Error() string {
 	who := "another process"
 	if o := e.Owner; o.PID != 0 {
@@ -50,25 +51,27 @@ func (e *LockedError) Error() string {
 	return fmt.Sprintf("%s is locked by %s", e.Path, who)
 }
 
-// maxLockFileSize bounds what is read of a lock file, in bytes.
+// maxLockFileSize is how many bytes of a lock file are read at most.
 const maxLockFileSize = 4096
 
-// Lock is a file held by this process until Release or until the process ends in whatever way.
+// Lock is an exclusive lock on a file. The process holds it until Release, or until it ends in any way.
 type Lock struct {
 	mu sync.Mutex
 	f  *os.File
 }
 
-// Acquire takes the lock at path at once or fails at once, with a *LockedError when another has it. The file is made
-// when it is not there, and it stays; only one in a folder that goes with it is removed, by its holder. One that root
-// makes belongs to the owner of its folder, whose node has to take it next.
+// Acquire takes the lock at path without waiting, or returns a *LockedError. It creates a missing lock file. If root creates the file,
+// it gets the owner of its folder, so that this user's node can lock it later.
+//
+// The file stays after Release. Only the holder may remove it, together with its folder.
 func Acquire(path string, o Owner) (*Lock, error) {
 	for {
 		l, err := tryAcquire(path, o)
 		if err != nil {
 			return nil, err
 		}
-		// Between open and lock the holder may have removed the file or moved it, and this is not the lock of that name.
+		// The previous holder may have removed or moved the file between the open and the lock. Then the locked file is no longer the
+		// one at path.
 		if l.isAt(path) {
 			return l, nil
 		}
@@ -84,20 +87,21 @@ func tryAcquire(path string, o Owner) (*Lock, error) {
 		return nil, fmt.Errorf("open lock file: %w", err)
 	}
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		defer func() { _ = f.Close() }() // it only read
+		defer func() { _ = f.Close() }() // the file is only read
 		if errors.Is(err, syscall.EWOULDBLOCK) {
 			return nil, &LockedError{Path: path, Owner: readOwner(f)}
 		}
 		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}
-	// Without the text the lock is as good: a full disk must not keep a node from starting.
+	// Ignore a failure to write the description: the lock works without it, and a full disk must not keep a node from starting.
 	if text, err := json.Marshal(o); err == nil && f.Truncate(0) == nil {
 		_, _ = f.WriteAt(append(text, '\n'), 0)
 	}
 	return &Lock{f: f}, nil
 }
 
-// openLock opens the file or makes it. Through a link root would write to what anybody chose.
+// openLock opens or creates the lock file. It follows no symbolic link, through which root would write to a file of someone else's
+// choice.
 func openLock(path string) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {
@@ -107,19 +111,19 @@ func openLock(path string) (*os.File, error) {
 		return nil, err
 	}
 	if owner, err := FileOwnerOf(filepath.Dir(path)); err == nil {
-		_ = owner.Give(f) // the lock is as good for whoever has it now
+		_ = owner.Give(f) // the lock works for this process in any case
 	}
 	return f, nil
 }
 
-// isAt reports whether the lock is the file of that name.
+// isAt reports whether the locked file is still the file at path.
 func (l *Lock) isAt(path string) bool {
 	own, err := l.f.Stat()
 	atPath, pathErr := os.Lstat(path)
 	return err == nil && pathErr == nil && os.SameFile(own, atPath)
 }
 
-// Release gives the lock back. Releasing twice does nothing.
+// Release releases the lock. Releasing twice does nothing.
 func (l *Lock) Release() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 )
 
-// networkFileSystems are the file systems of other machines, by the numbers of statfs(2).
+// networkFileSystems names the network and user-space file systems, by their type numbers in statfs(2).
 var networkFileSystems = map[uint32]string{
 	0x6969:     "NFS",
 	0x517b:     "SMB",
@@ -22,8 +22,8 @@ var networkFileSystems = map[uint32]string{
 	0x786f4256: "VirtualBox",
 }
 
-// NetworkOf returns what kind of network disk, or disk that a program provides, holds dir or will, "" for one of this
-// machine.
+// NetworkOf returns the kind of network or FUSE file system that holds dir, or "" for a local disk. If dir does not exist, it checks
+// the nearest parent that does.
 func NetworkOf(dir string) string {
 	for {
 		s, err := statfs(dir)
@@ -32,7 +32,7 @@ func NetworkOf(dir string) string {
 			continue
 		}
 		if err != nil {
-			return "" // opening the data will tell
+			return "" // opening the data will report the error
 		}
 		return networkFileSystems[uint32(s.Type)] //nolint:gosec // some systems keep the number as a signed one
 	}

@@ -2,5 +2,5 @@
 
 package disk
 
-// NetworkOf returns what kind of network disk holds dir, which only Linux tells.
+// NetworkOf returns "", because network file systems are detected only on Linux.
 func NetworkOf(string) string { return "" }

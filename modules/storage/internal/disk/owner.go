@@ -8,15 +8,15 @@ import (
 	"syscall"
 )
 
-// FileOwner is to whom files belong that are made in a data dir. When root restores for a node that runs as somebody else,
-// the node has to open them. The zero Heir leaves all as it is.
+// FileOwner is the user who must own the files that are created in a data dir. When root restores data for a node that runs as another
+// user, the node must be able to open the files. The zero FileOwner changes nothing.
 type FileOwner struct {
 	isSet    bool
 	uid, gid int
 }
 
-// FileOwnerOf returns the heir of what this process makes in dir: its owner when this is root, else nobody, as only root can
-// give files away.
+// FileOwnerOf returns the owner of dir if this process runs as root. Otherwise it returns the zero FileOwner, because only root can
+// change the owner of a file.
 func FileOwnerOf(dir string) (FileOwner, error) {
 	var s syscall.Stat_t
 	if err := syscall.Stat(dir, &s); err != nil {
@@ -28,7 +28,7 @@ func FileOwnerOf(dir string) (FileOwner, error) {
 	return FileOwner{isSet: true, uid: int(s.Uid), gid: int(s.Gid)}, nil
 }
 
-// Give gives a file that this process has made.
+// Give makes o the owner of a file that this process has created.
 func (o FileOwner) Give(f *os.File) error {
 	if !o.isSet {
 		return nil
@@ -39,7 +39,7 @@ func (o FileOwner) Give(f *os.File) error {
 	return nil
 }
 
-// GiveDir gives a folder that this process has made. It goes through no link that was put there since.
+// GiveDir makes o the owner of a folder that this process has created. It fails if a symbolic link has replaced the folder since.
 func (o FileOwner) GiveDir(dir string) error {
 	if !o.isSet {
 		return nil

@@ -17,7 +17,7 @@ func Space(dir string) (free, size int64, err error) {
 	return freeBytes(s), int64(s.Blocks) * int64(s.Bsize), err //nolint:unconvert // the types differ between systems
 }
 
-// fullThreshold is the free space, in bytes, under which an unexplained error is taken for a full disk.
+// fullThreshold is the free space in bytes below which IsFull treats a disk as full.
 const fullThreshold = 1 << 20
 
 // IsFull reports whether the disk that holds dir has no more space or no more inodes for this user. The free space does not show a
@@ -32,14 +32,15 @@ func IsFull(dir, tempPrefix string) bool {
 	}
 	trial, err := os.CreateTemp(dir, tempPrefix+"*")
 	if err == nil {
-		err = os.Remove(trial.Name()) // first: so nothing is left of it in whatever way this ends
+		err = os.Remove(trial.Name()) // unlink first, so that even a crash leaves nothing behind
 		_, writeErr := trial.Write(make([]byte, fullThreshold))
-		// Shares say so late: when it is synced, or closed.
+		// A network share may report the quota only at the sync or the close.
 		err = errors.Join(err, writeErr, trial.Sync(), trial.Close())
 	}
 	return IsFullError(err)
 }
 
+// IsFullError reports whether err means that the disk is full or the user's quota is used up.
 func IsFullError(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }

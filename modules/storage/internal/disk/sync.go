@@ -21,8 +21,7 @@ func SyncDir(dir string) error {
 	return nil
 }
 
-// MkdirAllSynced makes a folder that only its owner reads, and those above it that are not there, and has all of them
-// survive a loss of power.
+// MkdirAllSynced creates dir and its missing parents, readable only by their owner, and makes them survive a power loss.
 func MkdirAllSynced(dir string) error {
 	dir = filepath.Clean(dir)
 	switch info, err := os.Stat(dir); {
@@ -40,11 +39,11 @@ func MkdirAllSynced(dir string) error {
 		}
 	}
 	if err := os.Mkdir(dir, 0o700); errors.Is(err, fs.ErrExist) {
-		return nil // another was faster, or it is a link to nothing, which its first use will tell
+		return nil // another process has just created it, or it is a dangling link, which fails at its first use
 	} else if err != nil {
 		return err
 	}
-	// One may make a folder in another that one may not read, and such a one cannot be synced.
+	// A user can be allowed to create a folder in a parent without being allowed to read the parent. Such a parent cannot be synced.
 	if err := SyncDir(parent); !errors.Is(err, fs.ErrPermission) {
 		return err
 	}

@@ -20,9 +20,10 @@ import (
 	"holon/modules/storage/internal/portable"
 )
 
-// BusyTimeout is how long a statement waits for another program that looks into the file.
+// BusyTimeout is how long a statement waits for a lock that another program holds on the file.
 const BusyTimeout = 5 * time.Second
 
+// OpenPool returns a pool of up to size connections, which stay open when idle. Each wrapper is applied to the driver's connector.
 func OpenPool(dsn string, size int, wrappers ...func(driver.Connector) driver.Connector) (*sql.DB, error) {
 	portable.Register()
 	c, err := sqlite.NewConnector(dsn)
@@ -56,36 +57,37 @@ func Exec(ctx context.Context, dsn, statement string) error {
 	})
 }
 
+// DSN returns the data source name for the file at path. It adds the settings that all connections share to v.
 func DSN(path string, v url.Values) string {
 	v.Set("_busy_timeout", strconv.FormatInt(BusyTimeout.Milliseconds(), 10))
-	v.Set("_dqs", "0")      // a misspelt column in double quotes is an error and not a string
-	v.Set("_error_rc", "1") // an error's text is its own and not that of the one before
+	v.Set("_dqs", "0")      // a misspelt column name in double quotes is an error, not a string
+	v.Set("_error_rc", "1") // never report the text of an earlier error
 	file := url.URL{Scheme: "file", OmitHost: true, Path: path}
-	// SQLite reads the query too, and knows %20 but not +.
+	// SQLite parses the query too, and decodes %20 but not +.
 	return file.String() + "?" + strings.ReplaceAll(v.Encode(), "+", "%20")
 }
 
-// WriterDSN describes the one connection that writes, as it is while it migrates; settled is what changes
-// afterwards. The file is not made here: one that vanished must not come back empty.
+// WriterDSN returns the settings for the one connection that writes, as they are during migrations. The connection does not create the
+// file, because a file that has vanished must not come back empty.
 func WriterDSN(path string) string {
 	v := url.Values{
 		"mode":          {"rw"},
 		"_txlock":       {"immediate"},
 		"_journal_mode": {"WAL"},
-		"_synchronous":  {"FULL"}, // NORMAL would lose the last commits with the machine's power
+		"_synchronous":  {"FULL"}, // with NORMAL, a power loss would lose the last commits
 		"_foreign_keys": {"0"},
 		"_pragma": {
-			"cache_size(-4096)", // 4 MiB, and as much for each sort
-			"journal_size_limit(" + strconv.Itoa(MaxJournalSize) + ")", // of one that a long read made grow beyond
+			"cache_size(-4096)", // 4 MiB, and as much again for each sort
+			"journal_size_limit(" + strconv.Itoa(MaxJournalSize) + ")", // truncates a journal that has grown during a long read
 		},
 	}
-	if Size(path) <= 1 { // one that holds something keeps what it has, and would be written to
+	if Size(path) <= 1 { // only for a new file: on an existing one this would write, without changing the mode
 		v.Set("_auto_vacuum", "INCREMENTAL")
 	}
 	return DSN(path, v)
 }
 
-// ReaderDSN describes the connections that read; they cannot write by their mode and by their own refusal.
+// ReaderDSN returns the settings for a read-only connection. Both the open mode and query_only prevent writes.
 func ReaderDSN(path string, cache CacheSize) string {
 	return DSN(path, url.Values{
 		"mode":        {"ro"},
@@ -94,7 +96,7 @@ func ReaderDSN(path string, cache CacheSize) string {
 	})
 }
 
-// ImmutableDSN describes a connection to a file that does not change, perhaps on a disk that cannot be written to.
+// ImmutableDSN returns the settings for reading a file that does not change. It ignores any journal, and works on a read-only disk.
 func ImmutableDSN(path string) string {
 	return DSN(path, url.Values{
 		"mode":        {"ro"},
@@ -104,19 +106,20 @@ func ImmutableDSN(path string) string {
 	})
 }
 
-// CopyDSN describes a connection to a copy that nobody else has yet, so that it needs no locks: many shares have none.
-// What it writes is synced by its user.
+// CopyDSN returns the settings for writing a new copy that no other process uses yet. The connection takes no locks, which many
+// network shares lack. The caller must sync the file.
 func CopyDSN(path string) string {
 	return DSN(path, url.Values{"mode": {"rw"}, "nolock": {"1"}, "_journal_mode": {"OFF"}, "_synchronous": {"OFF"}})
 }
 
-// CacheSize is how many bytes a connection takes for its pages.
+// CacheSize is the memory in bytes that a connection uses for its page cache.
 type CacheSize int64
 
-// ScanCacheSize is for a connection that reads every page once, and gains nothing by keeping it.
+// ScanCacheSize is for a connection that reads every page once, and gains nothing from caching.
 const ScanCacheSize CacheSize = 4 << 20
 
-// Pragma counts a page twice: SQLite keeps 4 KiB and a little, for which the allocator takes 8.
+// Pragma returns the pragma that sets the cache size. It halves the size, because SQLite needs a little over 4 KiB for a page, and the
+// allocator rounds that up to 8 KiB.
 func (c CacheSize) Pragma() string { return fmt.Sprintf("cache_size(-%d)", c/2/1024) }
 
 // MaxJournalSize is the size in bytes above which the writer restarts the journal. SQLite checkpoints the journal after every 12 MiB,

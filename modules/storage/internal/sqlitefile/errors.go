@@ -9,7 +9,7 @@ import (
 	"modernc.org/sqlite"
 )
 
-// Code returns the database's extended result code, 0 when err has none.
+// Code returns SQLite's extended result code in err, or 0 if err is not an SQLite error.
 func Code(err error) int {
 	if e, ok := errors.AsType[*sqlite.Error](err); ok {
 		return e.Code()
@@ -20,12 +20,13 @@ func Code(err error) int {
 // PrimaryCode returns the result code of err without its extended part, or 0 if err is not an SQLite error.
 func PrimaryCode(err error) int { return Code(err) & 0xff }
 
-// DamageError is what the database's own check found wrong with a file.
+// DamageError describes damage that one of SQLite's checks has found in a file.
 type DamageError struct{ message string }
 
 func (e *DamageError) Error() string { return e.message }
 
-// FindDamage runs one of the database's own checks, which reads all of the file. What it finds is a *damage.
+// FindDamage runs check, which is "quick_check" or "integrity_check", and reads the whole file. It returns the first damage as a
+// *DamageError.
 func FindDamage(ctx context.Context, db *sql.DB, check string) error {
 	var found string
 	if err := db.QueryRowContext(ctx, "PRAGMA "+check+"(1)").Scan(&found); err != nil {
@@ -37,7 +38,7 @@ func FindDamage(ctx context.Context, db *sql.DB, check string) error {
 	return nil
 }
 
-// FindOrphans looks for rows that refer to others that are not there.
+// FindOrphans returns a *DamageError if any row violates a foreign key.
 func FindOrphans(ctx context.Context, db *sql.DB) error {
 	var table, parent string
 	err := db.QueryRowContext(ctx, `SELECT "table", "parent" FROM pragma_foreign_key_check LIMIT 1`).Scan(&table, &parent)

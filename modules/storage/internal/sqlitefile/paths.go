@@ -5,13 +5,13 @@ import (
 	"path/filepath"
 )
 
-// Resolve returns where a database file is in truth. One that is a link to another disk has its journal there too:
-// that is where the database keeps it.
+// Resolve follows the symbolic links in the path of a database file. SQLite keeps the journal beside the real file, which may be on
+// another disk.
 func Resolve(path string) string {
 	if full, err := filepath.EvalSymlinks(path); err == nil {
 		return full
 	}
-	to, err := os.Readlink(path) // to a file that is not there yet
+	to, err := os.Readlink(path) // the link's target may not exist yet
 	switch {
 	case err != nil:
 		return path
@@ -22,9 +22,11 @@ func Resolve(path string) string {
 	}
 }
 
+// JournalPath returns the path of the write-ahead log of the database file at path.
 func JournalPath(path string) string { return Resolve(path) + "-wal" }
 
-// Size asks for the file by its name: opening and closing it would drop the database's locks.
+// Size returns the size of a file in bytes, or 0 on any error. It does not open the file, because closing it again would release
+// SQLite's locks.
 func Size(path string) int64 {
 	info, err := os.Stat(path)
 	if err != nil {

@@ -6,24 +6,25 @@ import (
 	"time"
 )
 
-// PageSet has the numbers of the pages that a follower has still to read: one bit for each page of the file.
+// PageSet holds the numbers of the pages that a follower has not read yet, with one bit for each page of the file. After Init it is
+// safe for concurrent use.
 type PageSet struct {
 	mu     sync.Mutex
 	bitmap []uint64
 	count  int
-	// pages is the size of the file, and next the page at which a partial take goes on.
+	// pages is the size of the file in pages, and next is the page at which a Take with a limit continues.
 	pages, next uint32
-	// since is the time of the oldest change in the set that matters.
+	// since is the time of the oldest change in the set. The writes of health probes do not count.
 	since time.Time
-	// taken are the pages that are being read, and takenSince their oldest change. They return unless the read succeeds.
+	// taken are the pages between Take and Finish, and takenSince is the time of their oldest change.
 	taken      []uint32
 	takenSince time.Time
 }
 
-// Init makes it the empty set of a file with so many pages.
+// Init prepares an empty set for a file with the given number of pages.
 func (s *PageSet) Init(pages uint32) { s.pages, s.bitmap = pages, make([]uint64, pages/64+1) }
 
-// add notes a commit that has left the file with so many pages.
+// add adds the pages of a commit, after which the file has the given number of pages.
 func (s *PageSet) add(numbers []uint32, pages uint32, countsAsChange bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -42,6 +43,7 @@ func (s *PageSet) recordChangeTime() {
 	}
 }
 
+// AddAll adds every page of the file.
 func (s *PageSet) AddAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -51,7 +53,8 @@ func (s *PageSet) AddAll() {
 	s.recordChangeTime()
 }
 
-// resize counts new pages as changed: a free page is added to the file without being written.
+// resize adapts the set to a new file size. New pages count as changed, because SQLite can add a free page to the file without writing
+// it.
 func (s *PageSet) resize(pages uint32) {
 	for n := s.pages; n > pages; n-- {
 		s.clear(n)
@@ -79,7 +82,7 @@ func (s *PageSet) clear(n uint32) {
 	}
 }
 
-// nextFrom returns the first page of the set from n on, 0 for none.
+// nextFrom returns the lowest page number in the set that is at least n, or 0 if there is none.
 func (s *PageSet) nextFrom(n uint32) uint32 {
 	for ; int(n/64) < len(s.bitmap); n = (n/64 + 1) * 64 {
 		if bitsFromN := s.bitmap[n/64] >> (n % 64); bitsFromN != 0 {
@@ -89,8 +92,11 @@ func (s *PageSet) nextFrom(n uint32) uint32 {
 	return 0
 }
 
-// Take removes pages of a file of that size from the set, until finish. With a limit it goes round the file, so that pages that change
-// all the time do not keep the others from their turn. It returns them in ascending order, and how many are left.
+// Take removes pages from the set, and returns them in ascending order, with the time of the oldest change and the number of pages
+// left. pages is the current size of the file. The caller must call Finish afterwards.
+//
+// If limit is above 0, Take returns at most that many pages, and the next call continues after them. So frequently changed pages
+// cannot starve the others.
 func (s *PageSet) Take(pages uint32, limit int) (numbers []uint32, since time.Time, left int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -109,7 +115,7 @@ func (s *PageSet) Take(pages uint32, limit int) (numbers []uint32, since time.Ti
 	return s.taken, s.takenSince, s.count
 }
 
-// Finish ends a take.
+// Finish ends a Take. If the read has not succeeded, the taken pages return to the set.
 func (s *PageSet) Finish(succeeded bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -122,13 +128,14 @@ func (s *PageSet) Finish(succeeded bool) {
 	s.taken, s.takenSince = nil, time.Time{}
 }
 
+// Pending returns the number of unread pages, including taken ones, and the time of their oldest change.
 func (s *PageSet) Pending() (count int, since time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.count + len(s.taken), s.oldestChange()
 }
 
-// oldestChange includes the pages that are being read.
+// oldestChange returns the time of the oldest unread change, including the taken pages. The caller holds mu.
 func (s *PageSet) oldestChange() time.Time {
 	if s.takenSince.IsZero() {
 		return s.since

@@ -6,41 +6,45 @@ import (
 	"io"
 )
 
-// The format of SQLite's journal: a header, and then frames, each a header and a page. https://sqlite.org/fileformat2.html#the_write_ahead_log
+// A journal consists of a header and frames, and each frame of a header and one page. See
+// https://sqlite.org/fileformat2.html#the_write_ahead_log.
 const (
 	journalHeaderSize = 32
 	frameHeaderSize   = 24
-	// framesPerRead is how many frames one read takes. Most commits have fewer.
+	// framesPerRead is how many frames one system call reads. Most commits have fewer.
 	framesPerRead = 16
 )
 
-// Reader reads the commits in a journal, and remembers how far it has come. It is a value, so a copy can look ahead.
+// Reader reads the commits in a journal, and keeps its position between calls. A copy of a Reader can read ahead without moving the
+// original.
 type Reader struct {
 	journal  io.ReaderAt
 	pageSize int
-	// salt changes whenever the journal starts over. It is 0 for an empty one.
+	// salt is the value from the journal's header, which changes whenever the journal restarts. It is 0 for an empty journal.
 	salt uint64
-	// end is the offset behind the last commit that was read, and sum the checksum there.
+	// end is the offset after the last commit that was read, and endSum is the checksum at that offset.
 	end    int64
 	endSum frameSum
-	// begin and beginSum are the same before that commit.
+	// begin and beginSum are the offset and the checksum before that commit.
 	begin    int64
 	beginSum frameSum
-	// commitFailed says that a commit has failed.
+	// commitFailed is set once a commit has failed; see TransactionEnded.
 	commitFailed bool
 
 	buffer      []byte
 	pageNumbers []uint32
 }
 
+// NewReader returns a Reader at the beginning of journal.
 func NewReader(journal io.ReaderAt, pageSize int) Reader {
 	return Reader{journal: journal, pageSize: pageSize, buffer: make([]byte, framesPerRead*(frameHeaderSize+pageSize))}
 }
 
-// Read calls commit for each commit since the last call, with the pages that it wrote and the size of the file after it, in pages. It
-// reports whether the journal has started over.
+// Read calls commit for each commit since the last call, with the numbers of the written pages and the file's new size in pages. It
+// reports whether the journal has restarted.
 //
-// The checksums say where the commits end. A transaction that was undone leaves frames behind that look right without them.
+// Read verifies the checksums to find the end of the valid commits. A transaction that was rolled back leaves frames that otherwise
+// look valid.
 func (r *Reader) Read(commit func(numbers []uint32, pages uint32)) (restarted bool, err error) {
 	var header [journalHeaderSize]byte
 	if _, err := r.readAt(header[:], 0); err != nil {
@@ -57,8 +61,10 @@ func (r *Reader) Read(commit func(numbers []uint32, pages uint32)) (restarted bo
 	return restarted, r.readFrames(header[3]&1 == 1, commit)
 }
 
-// TransactionEnded is called after each transaction of the writer, before read. A commit whose sync has failed looks whole in the journal, and a
-// shorter one may replace it and leave its last frame in place. So after a failure, read tells the last commit again.
+// TransactionEnded must be called after each transaction of the writer, before Read.
+//
+// A commit whose sync has failed looks complete in the journal. A shorter commit may overwrite it and leave its last frame in place,
+// which lastFrameUnchanged cannot detect. So once a commit has failed, Read always reports the last commit again.
 func (r *Reader) TransactionEnded(failed bool) {
 	if r.commitFailed {
 		r.end, r.endSum = r.begin, r.beginSum
@@ -66,7 +72,8 @@ func (r *Reader) TransactionEnded(failed bool) {
 	r.commitFailed = r.commitFailed || failed
 }
 
-// lastFrameUnchanged reports whether the last frame that was read is still there. The frames of a commit that failed are written over.
+// lastFrameUnchanged reports whether the last frame that was read is still in the journal. SQLite overwrites the frames of a failed
+// commit.
 func (r *Reader) lastFrameUnchanged() (bool, error) {
 	if r.end <= journalHeaderSize {
 		return false, nil
@@ -79,7 +86,7 @@ func (r *Reader) lastFrameUnchanged() (bool, error) {
 func (r *Reader) readFrames(bigEndian bool, commit func([]uint32, uint32)) error {
 	size, at, sum := frameHeaderSize+r.pageSize, r.end, r.endSum
 	r.pageNumbers = r.pageNumbers[:0]
-	// One frame first: often there is none.
+	// Read a single frame first, because often there is no new one.
 	for buffer := r.buffer[:size]; ; buffer = r.buffer {
 		n, err := r.readAt(buffer, at)
 		if err != nil {
@@ -105,7 +112,7 @@ func (r *Reader) readFrames(bigEndian bool, commit func([]uint32, uint32)) error
 	}
 }
 
-// readAt takes the end of the journal for no error.
+// readAt is ReadAt on the journal, but does not treat the end of the file as an error.
 func (r *Reader) readAt(into []byte, at int64) (int, error) {
 	n, err := r.journal.ReadAt(into, at)
 	if errors.Is(err, io.EOF) {
@@ -114,7 +121,7 @@ func (r *Reader) readAt(into []byte, at int64) (int, error) {
 	return n, err
 }
 
-// frameSum is the checksum of a frame and all before it.
+// frameSum is the running checksum over a frame and everything before it.
 type frameSum [2]uint32
 
 func decodeSum(b []byte) frameSum {
@@ -123,7 +130,7 @@ func decodeSum(b []byte) frameSum {
 
 func (s frameSum) add(b []byte, bigEndian bool) frameSum {
 	x, y := s[0], s[1]
-	for ; !bigEndian && len(b) >= 32; b = b[32:] { // each commit pays for this loop, which is three times as fast as the next
+	for ; !bigEndian && len(b) >= 32; b = b[32:] { // unrolled, because it runs for every commit: three times as fast as the loop below
 		x += binary.LittleEndian.Uint32(b) + y
 		y += binary.LittleEndian.Uint32(b[4:]) + x
 		x += binary.LittleEndian.Uint32(b[8:]) + y

@@ -13,28 +13,35 @@ import (
 	"slices"
 )
 
-// Tail tells the followers of a file which pages its commits write. The journal starts over only with a write, so reading it after each
-// transaction misses nothing, whoever moves it into the file. Without followers it reads nothing.
+// Tail adds the pages of each commit to the page sets of a file's followers. It reads the journal after every transaction. That misses
+// no commit, whichever connection checkpoints, because the journal restarts only with a write. Without followers it reads nothing.
 type Tail struct {
-	// lock is held, as a token, during a commit, and by whoever needs a moment without one. It guards the other fields.
+	// lock is a mutex whose wait can be cancelled: a send locks it. It guards the unexported fields. The writer holds it during each
+	// commit, so any other holder blocks commits.
 	lock chan struct{}
-	// writing says that the writer has a transaction, so that no other program can commit.
+	// writing is set while the writer has a transaction open. No other program can commit during that time.
 	writing bool
 	ended   bool
 	sets    []*PageSet
 	journal *os.File
 	reader  Reader
 
-	// The writer counts the members of its transaction, and notes whether the probe of Check is one. It needs no turn for that.
+	// Writes counts the writes in the open transaction, and HasProbe is set if one of them is a health probe. Only the writer's
+	// goroutine uses these fields, so they need no lock.
 	Writes   int
 	HasProbe bool
 }
 
+// NewTail returns a Tail without followers.
 func NewTail() *Tail { return &Tail{lock: make(chan struct{}, 1)} }
 
-func (t *Tail) Lock()   { t.lock <- struct{}{} }
+// Lock waits for a running commit, and blocks further commits until Unlock.
+func (t *Tail) Lock() { t.lock <- struct{}{} }
+
+// Unlock lets commits continue.
 func (t *Tail) Unlock() { <-t.lock }
 
+// LockContext is like Lock, but returns ctx's error if ctx ends first.
 func (t *Tail) LockContext(ctx context.Context) error {
 	select {
 	case t.lock <- struct{}{}:
@@ -44,7 +51,8 @@ func (t *Tail) LockContext(ctx context.Context) error {
 	}
 }
 
-// Began is called when the writer has begun a transaction. What it finds in the journal, another program has written.
+// Began must be called when the writer has begun a transaction. Any new commit that it finds in the journal comes from another
+// program.
 func (t *Tail) Began() {
 	t.Lock()
 	defer t.Unlock()
@@ -52,7 +60,7 @@ func (t *Tail) Began() {
 	t.writing, t.Writes, t.HasProbe = true, 0, false
 }
 
-// Finish runs the writer's commit or rollback.
+// Finish runs end, which is the writer's commit or rollback, under the lock. It then reads the new commit.
 func (t *Tail) Finish(end func() error) error {
 	t.Lock()
 	defer t.Unlock()
@@ -63,7 +71,8 @@ func (t *Tail) Finish(end func() error) error {
 	return err
 }
 
-// readCommits notes the new commits. Those of a probe hold nothing that anybody would miss.
+// readCommits adds the pages of new commits to all sets. With onlyProbe they do not count as a change, because a probe writes no data
+// that matters.
 func (t *Tail) readCommits(onlyProbe bool) {
 	if len(t.sets) == 0 {
 		return
@@ -73,27 +82,30 @@ func (t *Tail) readCommits(onlyProbe bool) {
 			set.add(numbers, pages, !onlyProbe)
 		}
 	})
-	if err != nil || restarted && !t.writing { // what is not known may have changed
+	if err != nil || restarted && !t.writing { // commits may have been missed, so any page may have changed
 		for _, set := range t.sets {
 			set.AddAll()
 		}
 	}
 }
 
-// HasUnreadCommit reports whether another program has written since the writer's last transaction. The caller has the turn.
+// HasUnreadCommit reports whether another program has committed since the writer's last transaction. After End it returns false. The
+// caller holds the lock.
 func (t *Tail) HasUnreadCommit() bool {
 	if t.writing || t.ended {
 		return false
 	}
 	ahead, found := t.reader, false
-	restarted, _ := ahead.Read(func([]uint32, uint32) { found = true }) // the writer meets an error too, and deals with it
+	restarted, _ := ahead.Read(func([]uint32, uint32) { found = true }) // the writer will hit the same error, and handles it
 	return found || restarted
 }
 
-// Add gives a follower the pages of all commits in the journal, and of each later one. The caller has the turn.
+// Add adds the pages of all commits in the journal to set, and registers set for all later commits. The caller holds the lock, and
+// must call Remove even after an error.
 func (t *Tail) Add(set *PageSet, journalPath string, pageSize int) (err error) {
 	if t.journal == nil {
-		// Unlike the database and its index, the journal has no locks that closing it would release.
+		// It is safe to open and close the journal here. Unlike the database and its index, it has no locks that a close would
+		// release.
 		if t.journal, err = os.Open(journalPath); err != nil {
 			return fmt.Errorf("open the journal: %w", err)
 		}
@@ -108,10 +120,11 @@ func (t *Tail) Add(set *PageSet, journalPath string, pageSize int) (err error) {
 	return err
 }
 
+// Remove unregisters set, and closes the journal if no set is left. The caller holds the lock.
 func (t *Tail) Remove(set *PageSet) {
 	t.sets = slices.DeleteFunc(t.sets, func(other *PageSet) bool { return other == set })
 	if len(t.sets) == 0 && t.journal != nil {
-		_ = t.journal.Close() // it was only read
+		_ = t.journal.Close() // the file was only read
 		t.journal, t.reader = nil, Reader{commitFailed: t.reader.commitFailed}
 	}
 }
