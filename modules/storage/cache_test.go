@@ -18,7 +18,7 @@ import (
 type counts struct {
 	store
 	known *storage.Cache[int]
-	asked atomic.Int64
+	loads atomic.Int64
 }
 
 func newCounts(t *testing.T, p storage.Params, remembered int) *counts {
@@ -38,7 +38,7 @@ func (c *counts) set(ctx context.Context, id string, n int, end error) error {
 func (c *counts) get(ctx context.Context, id string) (n int, err error) {
 	err = c.Read(ctx, func(ctx context.Context, q *notes) (err error) {
 		n, err = c.known.Get(ctx, id, func(ctx context.Context, id string) (int, error) {
-			c.asked.Add(1)
+			c.loads.Add(1)
 			body, err := q.Body(ctx, id)
 			if err != nil {
 				return 0, err
@@ -56,13 +56,13 @@ func TestCacheReadsOnce(t *testing.T) {
 	_, err := c.get(t.Context(), "a")
 	require.Error(t, err)
 	require.NoError(t, c.set(t.Context(), "a", 1, nil), "what was not there is not remembered as missing")
-	c.asked.Store(0)
+	c.loads.Store(0)
 	for range 3 {
 		n, err := c.get(t.Context(), "a")
 		require.NoError(t, err)
 		require.Equal(t, 1, n)
 	}
-	require.EqualValues(t, 1, c.asked.Load())
+	require.EqualValues(t, 1, c.loads.Load())
 }
 
 // TestCacheIsBounded checks that writes to keys which are never read do not use memory permanently.

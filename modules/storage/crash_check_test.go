@@ -18,7 +18,7 @@ import (
 
 const pageSize = 4096
 
-// requestAbandoned returns the parameters of a store whose process ended without closing it: 300 rows in the file and one
+// crashedStore returns the parameters of a store whose process ended without closing it: 300 rows in the file and one
 // more in the journal.
 func requestAbandoned(t *testing.T) (storage.Params, string) {
 	t.Helper()

@@ -151,11 +151,11 @@ func (d *DB) claim() error {
 // its modules before it opens the first, so that a rejected start leaves no new schemas behind. Like Open, Validate waits for a server
 // that is unreachable. On SQLite it does nothing.
 func (d *DB) Validate(ctx context.Context) error {
-	s, ok := d.engine.(*postgresEngine)
+	e, ok := d.engine.(*postgresEngine)
 	if !ok {
 		return nil
 	}
-	return d.whileNew(ctx, "validate", func() error { return s.validate(ctx) })
+	return d.whileNew(ctx, "validate", func() error { return e.validate(ctx) })
 }
 
 // Open creates the data dir, takes the module's lock, opens or creates the store, checks that the store belongs to this module,
@@ -200,14 +200,14 @@ func (d *DB) start(ctx context.Context) error {
 // The caller sets shared if another node of the same cluster has this store open, because the two programs then form one system.
 // Otherwise Admit returns an *OtherProgramError, and the caller must close the database. For all other stores Admit does nothing.
 func (d *DB) Admit(ctx context.Context, shared bool) error {
-	s, ok := d.engine.(*postgresEngine)
+	e, ok := d.engine.(*postgresEngine)
 	switch {
-	case !ok || s.setup.pendingAdmission == nil:
+	case !ok || e.setup.pendingAdmission == nil:
 		return nil
 	case !shared:
-		return s.setup.pendingAdmission
+		return e.setup.pendingAdmission
 	}
-	return d.whileOpen(func() error { return s.setup.admitProgram(ctx) })
+	return d.whileOpen(func() error { return e.setup.admitProgram(ctx) })
 }
 
 // submit passes r to the engine and waits for the result. It reports whether r can be reused. That is not so if the caller gave up

@@ -76,22 +76,22 @@ func (s *migrationSet) latestVersion(part string) (last int64) {
 }
 
 // needsMigration implements DB.NeedsMigration.
-func (s *migrationSet) needsMigration(ctx context.Context, db querier) (behind bool, err error) {
-	for _, h := range s.partsAndModule() {
-		binaryVersion := s.latestVersion(h.name)
+func (s *migrationSet) needsMigration(ctx context.Context, db querier) (pending bool, err error) {
+	for _, p := range s.partsAndModule() {
+		binaryVersion := s.latestVersion(p.name)
 		if binaryVersion == 0 {
 			continue // a module that only subscribes to events has no tables of its own
 		}
 		var dbVersion int64
-		if err := db.QueryRowContext(ctx, `SELECT coalesce(max(version_id), 0) FROM `+quoteName(h.table)).Scan(&dbVersion); err != nil {
-			return false, fmt.Errorf("read schema version of %s: %w", h.name, err)
+		if err := db.QueryRowContext(ctx, `SELECT coalesce(max(version_id), 0) FROM `+quoteName(p.table)).Scan(&dbVersion); err != nil {
+			return false, fmt.Errorf("read schema version of %s: %w", p.name, err)
 		}
 		if dbVersion > binaryVersion {
-			return false, &LaterSchemaError{Module: s.module, Part: h.name, Path: s.location(), Has: dbVersion, Knows: binaryVersion}
+			return false, &LaterSchemaError{Module: s.module, Part: p.name, Path: s.location(), Has: dbVersion, Knows: binaryVersion}
 		}
-		behind = behind || dbVersion < binaryVersion
+		pending = pending || dbVersion < binaryVersion
 	}
-	return behind, nil
+	return pending, nil
 }
 
 // migrationHistory combines the migrations of the module or of one part with the database's record of those that have run.

@@ -65,10 +65,10 @@ func (e *NewerStoreError) Error() string {
 
 // checkRequirements returns a *NewerStoreError if this binary lacks a migration that the store requires.
 func (s *migrationSet) checkRequirements(requirements []requirement) error {
-	for _, n := range requirements {
-		if binaryVersion := s.latestVersion(n.part); n.part != formatPart && n.version > binaryVersion { // scanRequirements has checked the format
+	for _, r := range requirements {
+		if binaryVersion := s.latestVersion(r.part); r.part != formatPart && r.version > binaryVersion { // scanRequirements has checked the format
 			return &NewerStoreError{
-				Module: s.module, Path: s.location(), Part: n.part, Needs: n.version, Knows: binaryVersion, Release: n.release, This: s.release,
+				Module: s.module, Path: s.location(), Part: r.part, Needs: r.version, Knows: binaryVersion, Release: r.release, This: s.release,
 			}
 		}
 	}
@@ -164,14 +164,14 @@ func readRequirements(ctx context.Context, db querier, table, path, module strin
 func scanRequirements(rows *sql.Rows, path, module string) (requirements []requirement, err error) {
 	defer func() { _ = rows.Close() }() // rows.Err reports any error
 	for rows.Next() {
-		var n requirement
-		if err := rows.Scan(&n.part, &n.version, &n.release); err != nil {
+		var r requirement
+		if err := rows.Scan(&r.part, &r.version, &r.release); err != nil {
 			return nil, fmt.Errorf("read which releases may write: %w", err)
 		}
-		if n.part == formatPart && n.version > Format {
-			return nil, &NewerStoreError{Module: module, Path: path, Needs: n.version, Knows: Format, Release: n.release}
+		if r.part == formatPart && r.version > Format {
+			return nil, &NewerStoreError{Module: module, Path: path, Needs: r.version, Knows: Format, Release: r.release}
 		}
-		requirements = append(requirements, n)
+		requirements = append(requirements, r)
 	}
 	return requirements, rows.Err()
 }

@@ -107,7 +107,7 @@ func (e *postgresEngine) validate(ctx context.Context) error {
 }
 
 // start creates and migrates the schema, takes the node's lease on it, and prepares the bound queries.
-func (e *postgresEngine) start(ctx context.Context, binds []binding) error {
+func (e *postgresEngine) start(ctx context.Context, bindings []binding) error {
 	record, err := e.setup.store.expectedStore()
 	if err != nil {
 		return err
@@ -119,7 +119,7 @@ func (e *postgresEngine) start(ctx context.Context, binds []binding) error {
 		if err := e.lease.acquire(ctx); err != nil {
 			return err
 		}
-		if err := e.bind(ctx, binds); err != nil {
+		if err := e.bind(ctx, bindings); err != nil {
 			return err
 		}
 		if err := e.setup.warnAboutMissingGrants(ctx, e.pools.internal); err != nil {
@@ -149,10 +149,10 @@ func (e *postgresEngine) prepareSchema(ctx context.Context, record *storeRecord)
 }
 
 // bind connects the write slots, and prepares the bound queries on them and on the read pools.
-func (e *postgresEngine) bind(ctx context.Context, binds []binding) error {
+func (e *postgresEngine) bind(ctx context.Context, bindings []binding) error {
 	writers, err := e.writer.connect(ctx)
-	for i := 0; err == nil && i < len(binds); i++ {
-		err = binds[i].bind(ctx, writers, numberingConn{e.pools.reading}, numberingConn{e.pools.readCommitted})
+	for i := 0; err == nil && i < len(bindings); i++ {
+		err = bindings[i].bind(ctx, writers, numberingConn{e.pools.reading}, numberingConn{e.pools.readCommitted})
 	}
 	return err
 }

@@ -48,8 +48,8 @@ type pendingWrite struct {
 
 // commit commits the statements of one write, together with the other waiting writes. If it returns pgdriver.ErrGuess, the write must
 // run again in its own transaction. If ctx ends, the write is withdrawn, unless a group has already taken it.
-func (g *groupCommitter) commit(ctx context.Context, held *pgdriver.Held, last []pgdriver.Last) error {
-	w := &pendingWrite{statements: held, commitStatements: last, queuedAt: time.Now(), done: make(chan error, 1)}
+func (g *groupCommitter) commit(ctx context.Context, held *pgdriver.Held, commitStatements []pgdriver.Last) error {
+	w := &pendingWrite{statements: held, commitStatements: commitStatements, queuedAt: time.Now(), done: make(chan error, 1)}
 	g.mu.Lock()
 	g.waiting = append(g.waiting, w)
 	if g.senders < g.maxSenders() {
@@ -131,15 +131,15 @@ func (g *groupCommitter) takeGroup() []*pendingWrite {
 func (g *groupCommitter) commitGroup(ctx context.Context, session *pgdriver.Session, group []*pendingWrite) ([]*pendingWrite, error) {
 	for try := 0; try < maxGroupAttempts && len(group) > 0; try++ {
 		session.Begin(false, true)
-		var last []pgdriver.Last
+		var commitStatements []pgdriver.Last
 		for _, w := range group {
 			session.Attach(w.statements)
-			last = append(last, w.commitStatements...)
+			commitStatements = append(commitStatements, w.commitStatements...)
 		}
 		err := session.Flush(ctx)
 		flushed := err == nil
 		if flushed {
-			err = g.commitSession(ctx, session, last, len(group))
+			err = g.commitSession(ctx, session, commitStatements, len(group))
 		}
 		kind := postgres.KindOf(err)
 		g.adjustGroupSize(kind == postgres.Again || kind == postgres.Busy)

@@ -78,14 +78,14 @@ func (m *postgresMigrator) apply(ctx context.Context, p part) error {
 		return fmt.Errorf("read migrations: %w", err)
 	}
 	m.progress.setStep("migrating "+h.name, 0)
-	switch behind, err := m.needsUpgrade(ctx, h); {
+	switch needed, err := m.needsUpgrade(ctx, h); {
 	case err != nil:
 		return err
-	case behind && m.pendingAdmission != nil:
+	case needed && m.pendingAdmission != nil:
 		return m.pendingAdmission
 	case m.pendingAdmission != nil:
 		return nil
-	case behind:
+	case needed:
 		err := m.retryWhileOlderNodesRun(ctx, func() error {
 			return m.lock.runLocked(ctx, m.pool, func(ctx context.Context) error { return m.upgrade(ctx, h) })
 		})
@@ -117,7 +117,7 @@ func (m *postgresMigrator) newRequirement(ctx context.Context, h migrationHistor
 		return 0, err
 	}
 	requirements, err := m.schema.requirements(ctx, m.pool)
-	if slices.ContainsFunc(requirements, func(n requirement) bool { return n.part == h.name && n.version >= version }) {
+	if slices.ContainsFunc(requirements, func(r requirement) bool { return r.part == h.name && r.version >= version }) {
 		return 0, err
 	}
 	return version, err
@@ -256,9 +256,9 @@ func (m *postgresMigrator) runWithoutTransaction(ctx context.Context, h migratio
 func (m *postgresMigrator) runInOwnSession(ctx context.Context, h migrationHistory, source *goose.Source, role postgres.Role) error {
 	m.pool.SetMaxIdleConns(0) // close the idle connection, so that only one is open at a time
 	defer m.pool.SetMaxIdleConns(1)
-	own := m.schema.database.Open(role, 1)
-	defer func() { _ = own.Close() }() // a failure to close loses nothing
-	return h.runAndReset(ctx, own, source)
+	pool := m.schema.database.Open(role, 1)
+	defer func() { _ = pool.Close() }() // a failure to close loses nothing
+	return h.runAndReset(ctx, pool, source)
 }
 
 // reportBlocked reports which transactions block a migration. It logs them only if their description differs from lastLogged, and

@@ -119,12 +119,12 @@ func (w *postgresWriter) attempt(ctx context.Context, r *writeRequest) error {
 	for reconnected := false; ; {
 		speculated := r.speculative
 		err := w.transact(ctx, r)
-		if lost, unknown := errors.AsType[*unconfirmedCommitError](err); unknown {
-			switch w.resolveCommit(ctx, lost.transactionID, r.commitStatements) {
+		if unconfirmed, unknown := errors.AsType[*unconfirmedCommitError](err); unknown {
+			switch w.resolveCommit(ctx, unconfirmed.lockKey, r.commitStatements) {
 			case outcomeCommitted:
 				return nil
 			case outcomeRolledBack:
-				err = lost.cause
+				err = unconfirmed.cause
 			case outcomeUnknown:
 				return err
 			}
@@ -196,13 +196,13 @@ func (w *postgresWriter) runFunction(ctx context.Context, r *writeRequest) (held
 }
 
 // finishTransaction commits or rolls back the transaction of a single write function, which has returned writeErr.
-func (w *postgresWriter) finishTransaction(ctx context.Context, session *pgdriver.Session, last []pgdriver.Last, writeErr error) error {
+func (w *postgresWriter) finishTransaction(ctx context.Context, session *pgdriver.Session, commitStatements []pgdriver.Last, writeErr error) error {
 	err := writeErr
 	if flushErr := session.Flush(ctx); writeErr == nil || errors.Is(flushErr, pgdriver.ErrGuess) {
 		err = flushErr
 	}
 	if err == nil {
-		err = w.commit(ctx, session, last, 1)
+		err = w.commit(ctx, session, commitStatements, 1)
 	}
 	if _, unknown := errors.AsType[*unconfirmedCommitError](err); err == nil || unknown {
 		return err
@@ -223,7 +223,7 @@ func (w *postgresWriter) finishTransaction(ctx context.Context, session *pgdrive
 }
 
 // commit checks the lease and commits the session's transaction. writes is the number of writes in it, for the metrics.
-func (w *postgresWriter) commit(ctx context.Context, session *pgdriver.Session, last []pgdriver.Last, writes int) error {
+func (w *postgresWriter) commit(ctx context.Context, session *pgdriver.Session, commitStatements []pgdriver.Last, writes int) error {
 	// The node may have been frozen since the function began, so check the lease again. The wait must be short, because the
 	// transaction holds its locks.
 	leaseCtx, cancel := context.WithTimeout(ctx, connectRetryDelay)
@@ -234,7 +234,7 @@ func (w *postgresWriter) commit(ctx context.Context, session *pgdriver.Session, 
 		}
 		return err
 	}
-	unconfirmed, err := session.Commit(ctx, last, true)
+	unconfirmed, err := session.Commit(ctx, commitStatements, true)
 	if unconfirmed {
 		return &unconfirmedCommitError{err, session.Mark()}
 	}
@@ -249,8 +249,8 @@ func (w *postgresWriter) commit(ctx context.Context, session *pgdriver.Session, 
 // cancelled.
 type unconfirmedCommitError struct {
 	cause error
-	// transactionID is the key of the advisory lock that the transaction holds until it ends.
-	transactionID int64
+	// lockKey is the key of the advisory lock that the transaction holds until it ends.
+	lockKey int64
 }
 
 func (e *unconfirmedCommitError) Error() string {
@@ -271,8 +271,8 @@ const (
 // resolveCommit finds out whether an unconfirmed commit took effect, once the server is reachable again. It waits for the transaction
 // to end, and then runs the proof of one of its commit statements: a unique violation means that the transaction was committed. The
 // outcome stays unknown if the write has no proof, or if the synchronous standby does not confirm what the primary has.
-func (w *postgresWriter) resolveCommit(ctx context.Context, transactionID int64, last []pgdriver.Last) commitOutcome {
-	proof := slices.IndexFunc(last, func(l pgdriver.Last) bool { return l.Proof != "" })
+func (w *postgresWriter) resolveCommit(ctx context.Context, lockKey int64, commitStatements []pgdriver.Last) commitOutcome {
+	proof := slices.IndexFunc(commitStatements, func(l pgdriver.Last) bool { return l.Proof != "" })
 	if proof < 0 {
 		return outcomeUnknown
 	}
@@ -282,10 +282,10 @@ func (w *postgresWriter) resolveCommit(ctx context.Context, transactionID int64,
 		outcome := outcomeUnknown
 		err := withSession(ctx, w.pools.writing, func(session *pgdriver.Session) error {
 			session.Begin(true, false)
-			if err := session.Await(ctx, transactionID); err != nil {
+			if err := session.Await(ctx, lockKey); err != nil {
 				return err
 			}
-			switch _, err := session.Exec(ctx, last[proof].Proof, last[proof].Proven); {
+			switch _, err := session.Exec(ctx, commitStatements[proof].Proof, commitStatements[proof].Proven); {
 			case err == nil:
 				outcome = outcomeRolledBack
 				_ = session.Rollback(ctx) // if this fails, the connection is lost, and the transaction with it

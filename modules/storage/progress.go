@@ -54,11 +54,11 @@ func (o *openProgress) String() string {
 type ioCounters struct{ read, written int64 }
 
 // readIOCounters returns the process's counters. They are available only on Linux.
-func readIOCounters() (t ioCounters, available bool) {
+func readIOCounters() (counters ioCounters, available bool) {
 	raw, err := os.ReadFile("/proc/self/io")
 	if err != nil {
-		return t, false
+		return counters, false
 	}
-	n, _ := fmt.Sscanf(string(raw), "rchar: %d\nwchar: %d\n", &t.read, &t.written)
-	return t, n == 2
+	n, _ := fmt.Sscanf(string(raw), "rchar: %d\nwchar: %d\n", &counters.read, &counters.written)
+	return counters, n == 2
 }

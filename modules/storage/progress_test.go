@@ -17,12 +17,12 @@ import (
 type logHook struct {
 	slog.Handler
 	message string
-	ask     func()
+	fn      func()
 }
 
 func (a logHook) Handle(_ context.Context, r slog.Record) error {
 	if r.Message == a.message {
-		a.ask()
+		a.fn()
 	}
 	return nil
 }
@@ -36,7 +36,7 @@ func TestProgressOfACheck(t *testing.T) {
 	p, _ := requestAbandoned(t)
 	var s store
 	var progress string
-	p.Log = slog.New(logHook{Handler: slog.DiscardHandler, message: "database checked", ask: func() { progress = s.Progress() }})
+	p.Log = slog.New(logHook{Handler: slog.DiscardHandler, message: "database checked", fn: func() { progress = s.Progress() }})
 	s = newStore(t, p)
 	require.Empty(t, s.Progress())
 	require.NoError(t, storage.CheckAfterCrash(s.DB, t.Context(), 8<<30))

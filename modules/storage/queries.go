@@ -41,7 +41,7 @@ type Queries[Q any] struct {
 // binding is a Queries of any type, as the engines use it.
 type binding interface {
 	// bind prepares the queries on each connection that writes, and on one of the two pools that read.
-	bind(ctx context.Context, writers []DBTX, readers, loose DBTX) error
+	bind(ctx context.Context, writers []DBTX, readers, readCommitted DBTX) error
 }
 
 // Bind makes queries usable on db. Open calls prepare once for each connection that writes, and once for the read pool, whose

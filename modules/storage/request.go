@@ -167,8 +167,8 @@ func withTransaction(ctx context.Context, r *writeRequest) context.Context {
 // currentRequest returns the request whose write function ctx belongs to. It returns nil if there is none, or if the function has
 // returned.
 func currentRequest(ctx context.Context) *writeRequest {
-	if m, ok := contract.TransactionOf(ctx).(transactionRef); ok && m.generation == m.request.generation.Load() {
-		return m.request
+	if ref, ok := contract.TransactionOf(ctx).(transactionRef); ok && ref.generation == ref.request.generation.Load() {
+		return ref.request
 	}
 	return nil
 }

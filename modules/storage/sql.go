@@ -103,15 +103,15 @@ func (s sqlStore) Stream() (done func(), ok bool) {
 }
 
 func (s sqlStore) Join(ctx context.Context) (*sqldriver.Run, error) {
-	m, inside := contract.TransactionOf(ctx).(transactionRef)
+	ref, inside := contract.TransactionOf(ctx).(transactionRef)
 	if !inside {
 		return nil, nil
 	}
-	r := m.request
+	r := ref.request
 	r.endMu.Lock()
 	defer r.endMu.Unlock()
 	switch {
-	case m.generation != r.generation.Load():
+	case ref.generation != r.generation.Load():
 		return nil, sqldriver.ErrEnded
 	case r.db != s.db:
 		return nil, fmt.Errorf("use the storage of %s in a transaction of %s: %w", s.db.module, r.db.module, ErrInTransaction)

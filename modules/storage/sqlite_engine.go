@@ -92,7 +92,7 @@ func (e *sqliteEngine) claim() (err error) {
 	return err
 }
 
-func (e *sqliteEngine) start(ctx context.Context, binds []binding) (err error) {
+func (e *sqliteEngine) start(ctx context.Context, bindings []binding) (err error) {
 	if err := e.prepareFile(ctx); err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (e *sqliteEngine) start(ctx context.Context, binds []binding) (err error) {
 	if e.readPool, err = e.openForModule(sqlitefile.ReaderDSN(e.file.path, e.readerCache), sqliteReaders); err != nil {
 		return err
 	}
-	for _, b := range binds {
+	for _, b := range bindings {
 		if err := b.bind(ctx, []DBTX{unnumberingConn{e.writeConn}}, unnumberingConn{e.readPool}, unnumberingConn{e.readPool}); err != nil {
 			return err
 		}
@@ -175,10 +175,10 @@ func (e *sqliteEngine) newWriter(ctx context.Context) (*sqliteWriter, error) {
 		return nil, err
 	}
 	tx := &sqliteTransaction{conn: e.writeConn, file: e.file, ownership: e.ownership, tail: e.followers.tail, runTwice: e.runTwice}
-	journal := &checkpointer{file: e.file, conn: e.writeConn, journalPath: sqlitefile.JournalPath(e.file.path)}
+	cp := &checkpointer{file: e.file, conn: e.writeConn, journalPath: sqlitefile.JournalPath(e.file.path)}
 	return &sqliteWriter{
-		queue: &e.queue, tx: tx, checkpointer: journal, space: &e.space, endedTransactions: &e.endedTransactions, stopped: make(chan struct{}),
-		vacuumer: &vacuumer{tx: tx, checkpointer: journal, space: &e.space, canShrink: vacuumMode == autoVacuumIncremental, timer: time.NewTimer(vacuumInterval)},
+		queue: &e.queue, tx: tx, checkpointer: cp, space: &e.space, endedTransactions: &e.endedTransactions, stopped: make(chan struct{}),
+		vacuumer: &vacuumer{tx: tx, checkpointer: cp, space: &e.space, canShrink: vacuumMode == autoVacuumIncremental, timer: time.NewTimer(vacuumInterval)},
 	}, nil
 }
 

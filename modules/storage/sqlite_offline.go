@@ -182,24 +182,24 @@ func Compact(ctx context.Context, dataDir, module string) (c Compacted, err erro
 // errors of use, ctx and the file system.
 func CutStopped(ctx context.Context, dataDir string, modules []string, use func([]*DB, *Cut) error) (err error) {
 	c := &Cut{}
-	var files []*sqliteEngine
+	var engines []*sqliteEngine
 	defer func() {
 		err = errors.Join(err, c.Close(ctx))
-		for _, f := range files {
-			err = errors.Join(err, f.release())
+		for _, e := range engines {
+			err = errors.Join(err, e.release())
 		}
 	}()
 	for _, module := range slices.Compact(slices.Sorted(slices.Values(modules))) {
-		d, f := newOfflineDB(dataDir, module)
-		if err := f.claim(); err != nil {
+		d, e := newOfflineDB(dataDir, module)
+		if err := e.claim(); err != nil {
 			return err
 		}
-		files, c.dbs = append(files, f), append(c.dbs, d)
+		engines, c.dbs = append(engines, e), append(c.dbs, d)
 	}
 	c.At = time.Now().UTC()
-	for i, f := range files {
-		if err := f.file.checkStopped(ctx); err != nil {
-			return f.translateError(err)
+	for i, e := range engines {
+		if err := e.file.checkStopped(ctx); err != nil {
+			return e.translateError(err)
 		}
 		c.dbs[i].inFlight.Open()
 		s, err := newSnapshot(ctx, c.dbs[i])

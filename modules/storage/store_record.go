@@ -65,12 +65,12 @@ func RecordedStore(dataDir, module string) (storeID, server string, err error) {
 }
 
 // saveRecord replaces a module's record file atomically and durably.
-func saveRecord(dataDir string, n storeRecord) error {
-	module := n.Module
-	n.Format = recordFormat
-	n.Since = time.Now().UTC().Truncate(time.Second)
+func saveRecord(dataDir string, record storeRecord) error {
+	module := record.Module
+	record.Format = recordFormat
+	record.Since = time.Now().UTC().Truncate(time.Second)
 	path := filepath.Join(dataDir, RecordFileOf(module))
-	text, err := json.Marshal(n)
+	text, err := json.Marshal(record)
 	if err == nil {
 		err = writeRecordFile(path+tempRecordSuffix, append(text, '\n'))
 	}
@@ -119,21 +119,21 @@ func readRecord(dataDir, module string) (*storeRecord, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	n := &storeRecord{}
+	record := &storeRecord{}
 	if err == nil {
-		err = formats.Decode(path, text, recordFormat, n)
+		err = formats.Decode(path, text, recordFormat, record)
 	}
 	newer, isNewer := errors.AsType[*formats.NewerError](err)
 	switch {
 	case isNewer:
 		return nil, newer
 	case err != nil:
-	case n.Module != module:
-		err = fmt.Errorf("it is the record of module %q", n.Module)
-	case n.StoreID == "":
+	case record.Module != module:
+		err = fmt.Errorf("it is the record of module %q", record.Module)
+	case record.StoreID == "":
 		err = errors.New("it names no store")
 	default:
-		return n, nil
+		return record, nil
 	}
 	return nil, fmt.Errorf("%s, which records the store of module %s, cannot be read: %w: "+
 		"if %s is the right file, remove the record, and the next start writes it again", path, module, err, FileOf(module))
