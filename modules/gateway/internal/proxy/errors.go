@@ -80,8 +80,8 @@ func (ew *errorWriter) write(w http.ResponseWriter, r *http.Request, err error) 
 		web.WriteProblem(w, r, accessRevoked(r.Context()))
 	case tooLarge:
 		web.WriteProblem(w, r, ew.tooLargeError())
-	case web.LateBody(r):
-		web.WriteLateBody(w, r)
+	case web.BodyTimedOut(r):
+		web.WriteBodyTimeout(w, r)
 	case errors.Is(cause, errUpstreamTimeout), errors.Is(cause, context.DeadlineExceeded):
 		web.WriteProblem(w, r, status.New(status.DeadlineExceeded, "upstream_timeout", "service %s did not answer within %s (%s): the request may have taken effect",
 			ew.route.Name, ew.route.Timeout, ew.timeoutSetting()))
@@ -130,7 +130,7 @@ func (ew *errorWriter) tooLargeError() error {
 // exists. Without the flush, the client would see a connection that closed before any response, and would send the request again.
 func (ew *errorWriter) reportTruncated(w *statusWriter, r *http.Request) {
 	if errors.Is(context.Cause(r.Context()), errUpstreamTimeout) {
-		web.Cut(w, "upstream_timeout", fmt.Sprintf("service %s was silent for %s in the middle of its answer (%s)", ew.route.Name, ew.route.Timeout, ew.timeoutSetting()))
+		web.SetAbortReason(w, "upstream_timeout", fmt.Sprintf("service %s was silent for %s in the middle of its answer (%s)", ew.route.Name, ew.route.Timeout, ew.timeoutSetting()))
 	}
 	if w.status >= http.StatusOK && r.ProtoAtLeast(1, 1) { // an HTTP/1.0 client could mistake the end of the connection for the end of the response
 		_ = http.NewResponseController(w).Flush() // the client may have disconnected

@@ -90,13 +90,13 @@ func (f *forwarder) serve(w *statusWriter, r *http.Request, st *requestState, bo
 		if _, version := st.upstream.instanceName(tried[len(tried)-1]); version != "" {
 			instance += " (version " + version + ")"
 		}
-		web.Explain(w, instance+" answered with this status: see the service's log")
+		web.SetFailureReason(w, instance+" answered with this status: see the service's log")
 	}
 }
 
 // isStream reports whether the response to r may last for hours.
 func isStream(c *routes.Compiled, r *http.Request) bool {
-	return (c.Streams || c.Upgrade && r.Header.Get("Upgrade") != "") && !web.Preflight(r)
+	return (c.Streams || c.Upgrade && r.Header.Get("Upgrade") != "") && !web.IsPreflight(r)
 }
 
 // isRepeatable reports whether r may be sent again although an instance may have processed it. An Idempotency-Key counts only if the
@@ -120,7 +120,7 @@ func (f *forwarder) withCancellation(r *http.Request, st *requestState) (context
 	st.idleTimer = newIdleTimer(f.route.Timeout, cancel)
 	stopOnDrain := func() bool { return true }
 	if st.upstream.isStream {
-		stopOnDrain = web.OnLeaving(r.Context(), func() { cancel(errGatewayStopping) })
+		stopOnDrain = web.OnDrain(r.Context(), func() { cancel(errGatewayStopping) })
 	}
 	stopReauthorizing := f.authorizer.reauthorize(r, cancel)
 	if body := st.upstream.body; body != nil {

@@ -47,7 +47,7 @@ func (g *grpcForwarder) serve(w http.ResponseWriter, r *http.Request, principal 
 			return
 		}
 		var stop context.CancelFunc
-		c.deadline, c.slack = web.Arrived(w).Add(timeout), min(timeout/10, maxDeadlineSlack)
+		c.deadline, c.slack = web.ArrivalTime(w).Add(timeout), min(timeout/10, maxDeadlineSlack)
 		ctx, stop = context.WithDeadline(ctx, c.deadline)
 		defer stop()
 	}
@@ -142,7 +142,7 @@ func (c *grpcCall) forward(w http.ResponseWriter, r *http.Request) {
 		c.watcher.releaseSlot(c.statusForLimiter(c.writeError(w, r, err), err))
 		return
 	}
-	c.watcher.releaseSlot(c.statusForLimiter(web.NoteGRPC(w, uint32(code)), nil))
+	c.watcher.releaseSlot(c.statusForLimiter(web.SetGRPCStatus(w, uint32(code)), nil))
 	requests, _ := c.body.state()
 	if unary := requests == 1 && c.watcher.responseCount() == 1; code == codes.OK && unary != c.unary {
 		c.forwarder.unaryMethods.set(r.URL.Path, unary)

@@ -62,7 +62,7 @@ func (w *callWatcher) review() {
 		return
 	}
 	if w.stopOnDrain == nil {
-		w.stopOnDrain = web.OnLeaving(w.clientCtx, func() {
+		w.stopOnDrain = web.OnDrain(w.clientCtx, func() {
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			w.drainStarted = time.Now()

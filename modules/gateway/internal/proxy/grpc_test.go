@@ -579,7 +579,7 @@ func TestGRPCStreamsEnd(t *testing.T) {
 	duplex := c.stream(ctx, "/s/Greet")
 	require.NoError(t, duplex.RecvMsg(new(wrapperspb.StringValue)))
 	auth.revoked.Store(true)
-	stopping.server.Lame()
+	stopping.server.StartDrain()
 	requireStatus(t, endOf(idle), codes.Unavailable, "the gateway is stopping")
 	requireStatus(t, endOf(duplex), codes.Unavailable, "the gateway is stopping")
 	requireStatus(t, endOf(flood), codes.Unavailable, "the gateway is stopping")

@@ -51,7 +51,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	// Browsers send a CORS preflight request without a token. If the gateway has not responded to it already, it goes to the service
 	// anonymously, and the client receives only the CORS headers of the response.
-	preflight := h.route.Auth != routes.AuthNone && web.Preflight(r)
+	preflight := h.route.Auth != routes.AuthNone && web.IsPreflight(r)
 	if preflight {
 		r.Header.Del("Authorization")
 		r.Header.Del("Cookie")
@@ -74,14 +74,14 @@ func (h *handler) admit(w http.ResponseWriter, r *http.Request, preflight bool) 
 	if preflight {
 		return principal, h.admission.AdmitOut(w.Header(), r, h.route, principal)
 	}
-	if h.route.Auth != routes.AuthNone && web.TokenOfPage(r) {
+	if h.route.Auth != routes.AuthNone && web.MoveStreamToken(r) {
 		w.Header().Set("Cache-Control", "private") // without an Authorization header, a cache would share the response
 	}
 	if principal, err = h.authorizer.authorize(r.Context(), r.Header["Authorization"]); err == nil {
 		err = h.sanitizer.checkRouteBypass(r, principal)
 	}
 	if principal.Subject != "" {
-		web.Note(w, principal.Subject)
+		web.SetSubject(w, principal.Subject)
 	}
 	if err != nil { // a rejected request counts against the limit of its address, which slows down the guessing of tokens
 		return principal, cmp.Or(h.admission.AdmitOut(w.Header(), r, h.route, contract.Principal{}), err)
@@ -169,11 +169,11 @@ func checkPermissions(c *routes.Compiled, principal contract.Principal) *status.
 
 // reauthorize repeats the authorization periodically until stop is called, and calls cancel if the caller has lost access.
 func (a *authorizer) reauthorize(r *http.Request, cancel func(why error)) (stop func()) {
-	if a.route.Auth == routes.AuthNone || web.Preflight(r) {
+	if a.route.Auth == routes.AuthNone || web.IsPreflight(r) {
 		return func() {}
 	}
 	authorization := r.Header["Authorization"]
-	return web.Confirm(r.Context(), func(ctx context.Context) error {
+	return web.RecheckAccess(r.Context(), func(ctx context.Context) error {
 		_, err := a.authorize(ctx, authorization)
 		return err
 	}, func(err error) { cancel(&accessRevokedError{err}) })

@@ -137,10 +137,10 @@ func makeFront(t testing.TB, change func(*proxy.Params), handlers []routes.Route
 	require.NoError(t, err)
 	f := &front{t: t, api: api, recorder: recorder, handlers: handlers}
 	p := proxy.Params{Auth: knownTokens, Admission: admitAll{}, TrustedProxies: proxy.TrustedProxies{netip.MustParsePrefix("192.0.2.0/24")}, Log: slog.New(slog.DiscardHandler),
-		ServeModule: api.ServeModule, OnRouteRemoved: api.Forget, Versions: map[string]string{"shop": "1.0.0"}}
+		ServeModule: api.ServeModule, OnRouteRemoved: api.RemoveProxyRoute, Versions: map[string]string{"shop": "1.0.0"}}
 	change(&p)
 	f.router = proxy.New(p)
-	api.GoOutside(f.router)
+	api.SetProxyRouter(f.router)
 	f.load(all...)
 	f.router.Start()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")

@@ -330,4 +330,4 @@ func (rt *Router) Loads() map[string][]balance.Load {
 	return out
 }
 
-var _ web.Outside = (*Router)(nil)
+var _ web.ProxyRouter = (*Router)(nil)

@@ -81,7 +81,7 @@ func (t TrustedProxies) setForwardedHeaders(in *http.Request, out http.Header, s
 		chain = sender.String()
 	}
 	proto, host, prefix := "http", in.Host, strip
-	if web.Secured(in) {
+	if web.IsTLS(in) {
 		proto = "https"
 	}
 	if t.contains(sender) {
