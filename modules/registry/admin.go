@@ -5,7 +5,7 @@ import "context"
 // Admin is the registry of one node, as the admin API of that node uses it. Other modules cannot call it.
 type Admin interface {
 	State() State
-	// Release ends the overdue leases that the guards keep, on all registry nodes.
+	// Release removes the overdue leases that the guards keep, on all registry nodes.
 	Release(context.Context) Released
 }
 
@@ -28,7 +28,8 @@ type PeerState struct {
 	Behind bool `json:"behind"`
 }
 
-// Released is the result of a release: how many leases ended on each registry node, and which nodes could not be reached.
+// Released is the result of a release: how many leases were removed on each registry node (Ended), and which nodes could not be
+// reached, with the error (Unasked).
 type Released struct {
 	Ended   map[string]int    `json:"ended"`
 	Unasked map[string]string `json:"unasked,omitempty"`

@@ -1,50 +1,52 @@
 package registry
 
-// ChangesRequest asks what has changed since a mark. The zero value asks for everything.
+// ChangesRequest requests the changes that followed an earlier reply. The zero value requests a snapshot of all instances.
 type ChangesRequest struct {
-	// Boot and Seq are those of the reply before.
+	// Boot and Seq are copied from the previous reply. Together they are the caller's position in the registry node's changes.
 	Boot string `json:"boot,omitempty"`
 	Seq  uint64 `json:"seq,omitempty"`
-	// Wait is for how many milliseconds a reply may be kept back while there is no change, MaxWait at most.
+	// Wait is for how many milliseconds the registry may delay its reply while there is no change. It is capped at MaxWait.
 	Wait int `json:"wait_ms,omitempty"`
-	// Recall gives leases back to a node that was started without them. Only a node that is learning takes them.
+	// Recall returns leases to a registry node that restarted and lost them. A node accepts them only while it is learning.
 	Recall *Recall `json:"recall,omitempty"`
 }
 
-// Recall has leases that a follower knows from before the registry was started. The registry lists each until it is registered again or
-// its time is over. The records have no stamp, owner or check.
+// Recall holds leases that a follower remembers from before the registry restarted. The registry lists each of them until the instance
+// registers again or the lease expires. The records have no stamp, owner or check.
 type Recall struct {
 	Records []Record `json:"records"`
 }
 
-// MaxWait bounds how long a reply is kept back, in milliseconds.
+// MaxWait is the longest time for which the registry delays a ChangesReply, in milliseconds.
 const MaxWait = 20_000
 
-// Change is how an instance is now.
+// Change is the current state of one instance that was added, changed or removed.
 type Change struct {
 	Service string `json:"service"`
 	ID      string `json:"id"`
-	// Instance is nil when it is gone.
+	// Instance is nil if the instance was removed.
 	Instance *Instance `json:"instance,omitempty"`
 }
 
-// ChangesReply holds changes, the latest last; each instance is there once.
+// ChangesReply holds changes, with the most recent one last. Each instance occurs at most once.
 type ChangesReply struct {
-	// Node is who answered; ask it again.
+	// Node is the registry node that replied. Send the next request to the same node, because Seq is valid only there.
 	Node string `json:"node"`
 	Boot string `json:"boot"`
 	Seq  uint64 `json:"seq"`
-	// Snapshot says that what was known before is void: this reply, and those that follow while there is More, are all there is.
+	// Snapshot is true if the caller must discard its copy. This reply, and the replies that follow while More is true, list all
+	// instances.
 	Snapshot bool     `json:"snapshot,omitempty"`
 	Changes  []Change `json:"changes,omitempty"`
-	// Recalled says how long those of the Changes last that were given back, so that another start makes none of them longer.
+	// Recalled has the remaining time of each lease in Changes that came from a Recall. Followers keep that time, so that another
+	// restart of the registry does not extend the lease.
 	Recalled []Pulse `json:"recalled,omitempty"`
-	// Learning says that the node was started a short while ago and may not know all leases yet: what it does not tell of may
-	// be there all the same.
+	// Learning is true if the node started recently and may not have all leases yet. An instance that is missing from its replies may
+	// still exist.
 	Learning bool `json:"learning,omitempty"`
-	// Hears is for how many seconds the node has been told of leases, 0 for one that knows all: a lease of a longer TTL that it does
-	// not tell of may be there all the same.
+	// Hears is for how many seconds the node has been receiving leases, or 0 if it has all of them. A lease with a longer TTL may
+	// exist even though the node does not list it.
 	Hears int `json:"hears_seconds,omitempty"`
-	// More says that there are others, to be asked for at once.
+	// More is true if there are further changes, which the caller should request at once.
 	More bool `json:"more,omitempty"`
 }

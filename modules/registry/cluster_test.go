@@ -17,14 +17,14 @@ import (
 	"holon/transport/contract"
 )
 
-// clusteredRegistry is a registry on a node that is part of a cluster.
+// clusteredRegistry returns the registry module for a node that is part of a cluster.
 func clusteredRegistry(c *cluster.Cluster) modules.Module {
 	m := registryfx.Module()
 	m.Offer = fx.Options(m.Offer, fx.Supply(fx.Private, c))
 	return m
 }
 
-// TestServicesOfTheCluster run where the view says, each in its node's state.
+// TestServicesOfTheCluster checks that modules are listed on the nodes that gossip reports, each with its node's state.
 func TestServicesOfTheCluster(t *testing.T) {
 	fleet := clustertest.NewFleet(t)
 	own := fleet.Add(func(p *cluster.Params) {
@@ -56,7 +56,7 @@ func TestServicesOfTheCluster(t *testing.T) {
 		return states
 	}
 	elsewhere := modulestest.Elsewhere(userfx.Module())
-	for _, mode := range modulestest.Modes()[:2] { // a cluster is one node's, however calls reach it
+	for _, mode := range modulestest.Modes()[:2] { // The cluster belongs to one node, however calls reach that node.
 		n := modulestest.Start(t, mode, []modules.Module{clusteredRegistry(own.Cluster)}, elsewhere)
 		s := modulestest.Client[registry.Service](n, "registry", contract.Gateway)
 		require.Equal(t, map[string]string{"test": "ready", "other": "starting"}, ask(t, s, "registry"))

@@ -7,34 +7,36 @@ import (
 	"time"
 )
 
-// Follower keeps a copy of a registry's catalogue by asking for changes. While no registry node answers it knows what it knew
-// last, and it gives the leases back to a registry that was started without them. It belongs to one goroutine.
+// Follower keeps a copy of the registry's catalog by polling for changes. While no registry node responds, the follower keeps its last
+// copy. If the registry restarts and loses its leases, the follower sends them back (see [Recall]). A Follower must be used by one
+// goroutine only.
 type Follower struct {
-	// Service is asked.
+	// Service is the registry to poll.
 	Service Service
-	// Told gets changes in their order, each instance once and none that is as it was. First says that they are all there is, for
-	// somebody who knew nothing.
+	// Told is called with each batch of changes, in order. A batch has each instance at most once, and leaves out instances that did
+	// not change. In the first call, first is true and the batch lists all instances.
 	Told func(changes []Change, first bool)
-	// Failed is told why nobody answered, each time; it may be nil.
+	// Failed is called with the error of each failed poll. It may be nil.
 	Failed func(error)
 
 	known map[instanceKey]*Instance
-	// cursor is the mark of the last reply, node who gave it, "" for nobody in particular.
+	// cursor is the position of the last reply, and node is the registry node that sent it. If node is empty, any node may reply.
 	cursor      ChangesRequest
 	node        string
 	firstUpdate bool
-	// maybeIncomplete says that there may be less than is known: the node that told had been started a short while before.
+	// maybeIncomplete is true if the last snapshot came from a node that was still learning. The follower's copy may then have
+	// instances that no longer exist, so it requests a new snapshot when the node has finished learning.
 	maybeIncomplete bool
-	// retained are leases from before the registry was started that have not been registered again.
+	// retained has the leases from before the registry restarted whose instances have not registered again.
 	retained map[instanceKey]retainedLease
-	// pendingRecall are those of them that the node has still to be told of.
+	// pendingRecall lists the retained leases that still have to be sent back to the registry.
 	pendingRecall []instanceKey
 }
 
-// retainedLease is how long a lease lasts if nobody renews it.
+// retainedLease records when a lease from before the registry's restart expires, unless its instance registers again.
 type retainedLease struct {
 	until time.Time
-	// restored says that the registry has it again, and will tell when it ends.
+	// restored is true if the registry has the lease again, and will therefore report its expiry.
 	restored bool
 }
 
@@ -45,11 +47,11 @@ const (
 	pollGrace     = 5 * time.Second
 	minRetryDelay = 200 * time.Millisecond
 	maxRetryDelay = 2 * time.Second
-	// recallPageSize is how many leases one call gives back: each has up to 10 KB.
+	// recallPageSize is how many leases one call sends back. Each lease may have up to 10 KB.
 	recallPageSize = 100
 )
 
-// Run follows until ctx ends.
+// Run polls the registry until ctx ends. It retries failed polls with a backoff.
 func (f *Follower) Run(ctx context.Context) {
 	f.known, f.retained, f.firstUpdate = make(map[instanceKey]*Instance), make(map[instanceKey]retainedLease), true
 	retryDelay := minRetryDelay
@@ -60,7 +62,7 @@ func (f *Follower) Run(ctx context.Context) {
 		} else if f.Failed != nil && ctx.Err() == nil {
 			f.Failed(err)
 		}
-		f.node = "" // another one may know
+		f.node = "" // Another registry node may be reachable.
 		select {
 		case <-ctx.Done():
 		case <-time.After(retryDelay):
@@ -69,7 +71,7 @@ func (f *Follower) Run(ctx context.Context) {
 	}
 }
 
-// poll makes one call, or as many as a snapshot has parts.
+// poll requests the next changes, with all their pages, and applies them.
 func (f *Follower) poll(ctx context.Context) error {
 	r, batch := f.cursor, f.pendingRecall[:min(len(f.pendingRecall), recallPageSize)]
 	r.Recall = f.recallRequest(batch)
@@ -96,14 +98,14 @@ func (f *Follower) poll(ctx context.Context) error {
 	} else if f.maybeIncomplete && !reply.Learning {
 		f.cursor = ChangesRequest{}
 	}
-	f.applyChanges(append(f.expireRetained(), changes...)) // who is back is told of later
+	f.applyChanges(append(f.expireRetained(), changes...)) // Removals come first, so that an instance which has registered again stays.
 	for _, p := range recalled {
 		f.retained[instanceKey{p.Service, p.ID}] = retainedLease{until: time.Now().Add(p.Left), restored: true}
 	}
 	return nil
 }
 
-// recallRequest returns those of some leases that the registry still lacks, and nil for an empty list.
+// recallRequest builds a Recall from those of the given leases that the registry still lacks. It returns nil if keys is empty.
 func (f *Follower) recallRequest(keys []instanceKey) *Recall {
 	if len(keys) == 0 {
 		return nil
@@ -121,7 +123,8 @@ func (f *Follower) recallRequest(keys []instanceKey) *Recall {
 	return r
 }
 
-// expireRetained are the instances of which the node that told would know by now.
+// expireRetained returns a removal for each retained lease that has expired. It leaves out restored leases, because the registry
+// reports their expiry itself.
 func (f *Follower) expireRetained() (gone []Change) {
 	for n, s := range f.retained {
 		switch {
@@ -135,10 +138,10 @@ func (f *Follower) expireRetained() (gone []Change) {
 	return gone
 }
 
-// errSnapshotInterrupted says that another node, or another run of it, answered in the middle of a snapshot.
+// errSnapshotInterrupted means that the pages of a snapshot came from different nodes, or from different runs of one node.
 var errSnapshotInterrupted = errors.New("another registry node answered in the middle of a snapshot")
 
-// requestChanges calls the node that knows the mark, or any.
+// requestChanges calls the node that sent the last reply, or any node if there is none.
 func (f *Follower) requestChanges(ctx context.Context, r ChangesRequest) (reply ChangesReply, err error) {
 	r.Wait = int(pollWait / time.Millisecond)
 	switch {
@@ -160,8 +163,11 @@ func (f *Follower) requestChanges(ctx context.Context, r ChangesRequest) (reply 
 	return reply, err
 }
 
-// diffSnapshot turns a snapshot into changes of what is known. A missing lease that is longer than the usual stays for its own time where the
-// node has not been told of leases for so long. Anything else that is missing stays while the node is learning.
+// diffSnapshot turns a snapshot into changes to the follower's copy. An instance that is missing from the snapshot is removed, with
+// two exceptions:
+//   - A lease whose TTL exceeds both the default and the node's Hears may not have been renewed yet. It is retained for the rest of
+//     its TTL, and queued for a Recall.
+//   - Any other instance stays while the node is learning.
 func (f *Follower) diffSnapshot(snapshot []Change, last ChangesReply) (changes []Change) {
 	inSnapshot := make(map[instanceKey]bool, len(snapshot))
 	for _, c := range snapshot {
@@ -173,7 +179,7 @@ func (f *Follower) diffSnapshot(snapshot []Change, last ChangesReply) (changes [
 		case inSnapshot[n]:
 		case last.Hears > 0 && i.TTL > max(last.Hears, DefaultTTL):
 			until := time.Now().Add(time.Duration(i.TTL-last.Hears) * time.Second)
-			if before, ok := f.retained[n]; ok && before.until.Before(until) { // another start makes no lease longer
+			if before, ok := f.retained[n]; ok && before.until.Before(until) { // Another restart must not extend the lease.
 				until = before.until
 			}
 			f.retained[n], f.pendingRecall = retainedLease{until: until}, append(f.pendingRecall, n)
@@ -185,8 +191,8 @@ func (f *Follower) diffSnapshot(snapshot []Change, last ChangesReply) (changes [
 	return append(changes, snapshot...)
 }
 
-// applyChanges passes on what is news: of an instance that is there twice, the later; nothing of one that is as it was. Another node's
-// snapshot is mostly what is known already, and would otherwise go to everybody who watches.
+// applyChanges updates the copy and passes the real changes to Told. If an instance occurs twice, the later change wins. Unchanged
+// instances are left out, because a snapshot from another node mostly repeats the copy, and would otherwise be sent to every watcher.
 func (f *Follower) applyChanges(changes []Change) {
 	last := make(map[instanceKey]int, len(changes))
 	for i, c := range changes {

@@ -16,12 +16,12 @@ import (
 	"holon/modules/registry/internal/catalog"
 )
 
-// fakeRegistries are registry nodes that a follower asks, as a bubble has them.
+// fakeRegistries are the registry nodes that a follower polls in a synctest bubble.
 type fakeRegistries struct {
 	registry.Service
 	mu    sync.Mutex
 	nodes map[string]*fakeRegistry
-	// any are who answers when nobody is named, the first of them that is there.
+	// any lists the nodes that may serve a call without a node name. The first reachable one replies.
 	any   []string
 	page  int
 	calls []string
@@ -34,7 +34,7 @@ type fakeRegistry struct {
 	catalog  *catalog.Catalog
 	learning bool
 	away     bool
-	// coverageSeconds is for how many seconds it has been told of leases.
+	// coverageSeconds is for how many seconds the node has been receiving leases.
 	coverageSeconds int
 }
 
@@ -48,7 +48,7 @@ func newFakeRegistries(names ...string) *fakeRegistries {
 	return s
 }
 
-// restart makes another run of a node, which knows nothing.
+// restart starts a new run of a node, with an empty catalog.
 func (s *fakeRegistries) restart(name string, learning bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -62,7 +62,7 @@ func (s *fakeRegistries) change(name string, change func(*fakeRegistry)) {
 	change(s.nodes[name])
 }
 
-// set makes instances known to a node; one that begins with a - is gone.
+// set adds instances to a node. An id that begins with "-" removes the instance.
 func (s *fakeRegistries) set(node string, ids ...string) {
 	for _, id := range ids {
 		s.change(node, func(n *fakeRegistry) {
@@ -100,7 +100,7 @@ func (s *fakeRegistries) recordCall(node string, r registry.ChangesRequest) {
 	}
 }
 
-// reply is what Core does.
+// reply imitates Core.Changes.
 func (s *fakeRegistries) reply(ctx context.Context, name string, r registry.ChangesRequest) (registry.ChangesReply, error) {
 	s.recordCall(name, r)
 	over := time.After(time.Duration(r.Wait) * time.Millisecond)
@@ -127,22 +127,22 @@ func (s *fakeRegistries) reply(ctx context.Context, name string, r registry.Chan
 			return reply, nil
 		case <-ctx.Done():
 			return registry.ChangesReply{}, ctx.Err()
-		case <-time.After(100 * time.Millisecond): // it may have gone meanwhile
+		case <-time.After(100 * time.Millisecond): // The node may have become unreachable meanwhile.
 		}
 	}
 }
 
-// changeRecorder is who a follower tells.
+// changeRecorder records the changes that a follower reports.
 type changeRecorder struct {
 	mu      sync.Mutex
 	updates []string
 	known   map[string]bool
 	failed  int
-	// wrong is what should not have been told.
+	// wrong lists the changes that should not have been reported.
 	wrong []string
 }
 
-// follow has a follower run in a bubble until the test ends.
+// follow runs a follower in the bubble until the test ends.
 func follow(t *testing.T, s *fakeRegistries) *changeRecorder {
 	p := &changeRecorder{known: make(map[string]bool)}
 	f := registry.Follower{Service: s, Told: p.record, Failed: func(error) { p.mu.Lock(); defer p.mu.Unlock(); p.failed++ }}
@@ -175,7 +175,7 @@ func (p *changeRecorder) record(changes []registry.Change, first bool) {
 	p.updates = append(p.updates, fmt.Sprint(line))
 }
 
-// takeChanges returns what was told since it was asked before.
+// takeChanges returns the changes that were reported since its last call.
 func (p *changeRecorder) takeChanges(t require.TestingT) (updates []string) {
 	synctest.Wait()
 	p.mu.Lock()

@@ -16,11 +16,11 @@ import (
 	"holon/modules/registry"
 )
 
-// synctestTB hides from rapid that it runs in a bubble, where nobody may ask for the test's deadline.
+// synctestTB hides the test's deadline from rapid, because reading it is not allowed in a synctest bubble.
 type synctestTB struct{ rapid.TB }
 
-// TestFollowerUnderRandomFaults has nodes go, come back with nothing, learn and tell in parts: who lives is never said to be gone,
-// nothing is told that was so before, and once it is quiet the follower knows what the nodes do.
+// TestFollowerUnderRandomFaults stops nodes, restarts them empty, and lets them learn and reply in pages. A live instance must never
+// be reported as removed, no change may be reported twice, and in the end the follower must match the nodes.
 func TestFollowerUnderRandomFaults(t *testing.T) {
 	testenv.SkipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -68,7 +68,7 @@ func TestFollowerUnderRandomFaults(t *testing.T) {
 					s.change(name, func(n *fakeRegistry) { n.away = away })
 				case "restart":
 					s.restart(name, true)
-				case "learnt": // what a node does not know when it says so does not live
+				case "learnt": // Instances that a node lacks when it has finished learning are dead.
 					everywhere()
 					s.change(name, func(n *fakeRegistry) { n.learning = false })
 				case "parts":

@@ -68,7 +68,7 @@ func TestFollowerStaysWithNodeUntilItFails(t *testing.T) {
 	})
 }
 
-// TestFollowerOfLearningNode holds that what a node does not tell of that may not know it stays until the node would.
+// TestFollowerOfLearningNode checks that instances which a learning node does not list stay until that node has finished learning.
 func TestFollowerOfLearningNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFakeRegistries("a")
@@ -91,7 +91,8 @@ func TestFollowerOfLearningNode(t *testing.T) {
 	})
 }
 
-// TestFollowerKeepsLongLeases holds that a lease which a node cannot know of is kept for the lease's own time, and others are not.
+// TestFollowerKeepsLongLeases checks that a lease which a restarted node cannot have yet is kept for its own TTL, and that others are
+// not.
 func TestFollowerKeepsLongLeases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFakeRegistries("a", "b")
@@ -116,7 +117,7 @@ func TestFollowerKeepsLongLeases(t *testing.T) {
 	})
 }
 
-// TestRestartDoesNotExtendRetainedLeases holds that another start of the node does not prolong what is kept.
+// TestRestartDoesNotExtendRetainedLeases checks that a second restart of the registry does not extend a retained lease.
 func TestRestartDoesNotExtendRetainedLeases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFakeRegistries("a")
@@ -142,7 +143,7 @@ func TestFollowerOfPagedSnapshot(t *testing.T) {
 		p := follow(t, s)
 		require.Equal(t, []string{"[first +1 +2 +3 +4 +5]"}, p.takeChanges(t), "parts are told at once")
 		s.set("b", "1", "2", "5", "6", "7")
-		// What goes and comes while parts are asked for is as it is at the end.
+		// An instance that changes between two pages ends up in its latest state.
 		s.before = func(r registry.ChangesRequest) {
 			if r.Boot == "b1" && r.Seq > 0 {
 				s.mu.Lock()
@@ -157,7 +158,7 @@ func TestFollowerOfPagedSnapshot(t *testing.T) {
 	})
 }
 
-// TestFollowerOfABrokenSnapshot has a node start anew in the middle of one.
+// TestFollowerOfABrokenSnapshot restarts a node in the middle of a snapshot.
 func TestFollowerOfABrokenSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFakeRegistries("a", "b")

@@ -1,40 +1,41 @@
 package registry
 
-// Registration is what a service outside says of one of its instances.
+// Registration describes one instance of an external service, which is a service that is not a holon module.
 type Registration struct {
-	// Address is host:port, where it takes requests.
+	// Address is the host:port at which the instance accepts requests.
 	Address string `json:"address"`
-	// Version is as semver has it, such as 1.2.0; "" is none.
+	// Version is a semantic version such as 1.2.0. It may be empty.
 	Version      string            `json:"version,omitempty"`
 	Dependencies []string          `json:"dependencies,omitempty"`
 	Metadata     map[string]string `json:"metadata,omitempty"`
 	Tags         []string          `json:"tags,omitempty"`
-	// TTL is for how many seconds the lease is good without being renewed: 10 to 3600, 0 is DefaultTTL.
+	// TTL is for how many seconds the lease stays valid without a renewal, from 10 to 3600. Zero means DefaultTTL.
 	TTL   int   `json:"ttl_seconds,omitempty"`
 	Check Check `json:"check,omitzero"`
 }
 
-// Check is how registry nodes find out whether an instance does its work. The zero value is no check.
+// Check configures the health check that registry nodes run against an instance. The zero value means no check.
 type Check struct {
-	// HTTP is a path that answers 2xx when all is well. TCP says that a connection is enough. Only one of them is given.
+	// HTTP is a path that responds with 2xx while the instance is healthy. With TCP, a successful connection is enough. Set only one
+	// of the two.
 	HTTP string `json:"http,omitempty"`
 	TCP  bool   `json:"tcp,omitempty"`
-	// GRPC asks grpc.health.v1 in their place, about GRPCService or, where that is "", about the whole server. Set TCP beside it while
-	// registries of earlier releases run: they make that check instead.
+	// GRPC selects a grpc.health.v1 check of GRPCService, or of the whole server if GRPCService is empty. Set TCP as well while
+	// registries of earlier releases run, because they perform a TCP check instead.
 	GRPC        bool   `json:"grpc,omitempty"`
 	GRPCService string `json:"grpc_service,omitempty"`
-	// Every is the time between two checks in seconds: 2 to 300, 0 is 10.
+	// Every is the interval between checks in seconds, from 2 to 300. Zero means 10.
 	Every int `json:"every_seconds,omitempty"`
-	// Rise is after how many good ones in a row an instance is passing, Fall after how many bad ones it is failing: 1 to 10,
-	// 0 is 2 and 3.
+	// Rise is how many consecutive successful checks make an instance passing, and Fall how many failed ones make it failing. Both
+	// range from 1 to 10. Zero means 2 for Rise and 3 for Fall.
 	Rise int `json:"rise,omitempty"`
 	Fall int `json:"fall,omitempty"`
 }
 
-// Secure reports whether an instance speaks HTTPS: its metadata says so, as scheme.
+// Secure reports whether an instance uses HTTPS, which it declares with the metadata "scheme": "https".
 func Secure(metadata map[string]string) bool { return metadata["scheme"] == "https" }
 
-// Bounds of a registration.
+// Limits of a registration. TTLs are in seconds, and lengths in bytes.
 const (
 	MinTTL, DefaultTTL, MaxTTL = 10, 30, 3600
 	MaxName                    = 64
@@ -49,39 +50,40 @@ const (
 	MaxCheckPath               = 256
 )
 
-// PutRequest takes or renews a lease.
+// PutRequest creates or renews a lease.
 type PutRequest struct {
 	Service      string       `json:"service"`
 	ID           string       `json:"id"`
 	Registration Registration `json:"registration"`
 }
 
-// BeatRequest renews one.
+// BeatRequest is a heartbeat, which renews a lease.
 type BeatRequest struct {
 	Service string `json:"service"`
 	ID      string `json:"id"`
-	// Revision is what Put has answered, "" for any: a lease that is not of that revision is unknown.
+	// Revision is the revision that Put returned. If the lease has another revision, the error is "unknown_lease". An empty Revision
+	// matches any.
 	Revision string `json:"revision,omitempty"`
 }
 
-// Lease is what a service outside is told.
+// Lease is the registry's reply to a registration or a heartbeat.
 type Lease struct {
-	// Created says that there was none before.
+	// Created is true if the instance had no lease before.
 	Created bool `json:"created,omitempty"`
-	// Revision names what was registered: the same registration has the same one on every node.
+	// Revision is a hash of the registration. The same registration has the same revision on every node.
 	Revision string `json:"revision"`
 	TTL      int    `json:"ttl_seconds"`
-	// Beat is when to say it again, in seconds.
+	// Beat is after how many seconds the instance should send its next heartbeat.
 	Beat int `json:"heartbeat_seconds"`
 }
 
-// DropRequest ends a lease.
+// DropRequest removes a lease.
 type DropRequest struct {
 	Service string `json:"service"`
 	ID      string `json:"id"`
 }
 
-// Dropped says whether there was one.
+// Dropped is the reply to a DropRequest. Was is true if the lease existed.
 type Dropped struct {
 	Was bool `json:"was"`
 }

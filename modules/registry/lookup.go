@@ -1,32 +1,33 @@
 package registry
 
-// ListRequest asks for services, MaxPage of them at most, beyond the one named After.
+// ListRequest requests a page of services, sorted by name.
 type ListRequest struct {
-	// Healthy leaves out instances that get no requests, Tag all that do not carry it; a service without any is left out.
+	// Healthy selects only instances that may receive requests, and Tag only instances with that tag. A service without a matching
+	// instance is left out.
 	Healthy bool   `json:"healthy,omitempty"`
 	Tag     string `json:"tag,omitempty"`
-	// Service is the only one that is asked for; nodes of earlier releases tell of the others too.
+	// Service limits the reply to one service. Nodes of earlier releases ignore this field.
 	Service string `json:"service,omitempty"`
-	// After is the name behind which the page begins, Limit how many services it has at the most; 0 is as many as go into one reply.
+	// The page begins after the service named After, and has at most Limit services. A Limit of 0 means as many as fit into one reply.
 	After string `json:"after,omitempty"`
 	Limit int    `json:"limit,omitempty"`
-	// Public says that the reply is for a client who may read only an open registry. With registry.anonymous_read set to false, the
-	// error is PermissionDenied.
+	// Public is true if the reply is for a client that may read only an open registry. If registry.anonymous_read is false, such a
+	// request fails with PermissionDenied.
 	Public bool `json:"public,omitempty"`
 }
 
-// ListReply holds a page of them. More says that there are others behind it.
+// ListReply holds a page of services. More is true if further pages follow.
 type ListReply struct {
 	Services []Listing `json:"services"`
 	More     bool      `json:"more,omitempty"`
-	// Learning says that the node was started a short while ago and may not know all leases yet.
+	// Learning is true if the node started recently and may not have all leases yet.
 	Learning bool `json:"learning,omitempty"`
 }
 
-// GetRequest names a service.
+// GetRequest requests the instances of one service. Healthy and Tag filter them as in ListRequest.
 type GetRequest struct {
 	Name string `json:"name"`
-	// Version is "latest", a version or a constraint such as "^1.2"; "" is any.
+	// Version is "latest", a version, or a constraint such as "^1.2". An empty Version matches any.
 	Version string `json:"version,omitempty"`
 	Healthy bool   `json:"healthy,omitempty"`
 	Tag     string `json:"tag,omitempty"`
@@ -34,13 +35,13 @@ type GetRequest struct {
 	Public bool `json:"public,omitempty"`
 }
 
-// NodesRequest asks for the nodes.
+// NodesRequest requests the nodes of the cluster.
 type NodesRequest struct {
 	// Public is as in ListRequest.
 	Public bool `json:"public,omitempty"`
 }
 
-// Node is a node of the cluster, as the node that answers sees it.
+// Node is a node of the cluster, as seen by the registry node that replies.
 type Node struct {
 	Name    string   `json:"name"`
 	Boot    string   `json:"boot"`
@@ -50,30 +51,30 @@ type Node struct {
 	Modules []string `json:"modules"`
 }
 
-// NodesReply holds them.
+// NodesReply lists the nodes of the cluster.
 type NodesReply struct {
 	Nodes []Node `json:"nodes"`
 }
 
-// GraphRequest asks who depends on whom.
+// GraphRequest requests the graph of dependencies between services.
 type GraphRequest struct {
 	// Public is as in ListRequest.
 	Public bool `json:"public,omitempty"`
 }
 
-// Vertex is a service in the graph. One that nobody offers is there too when somebody depends on it.
+// Vertex is a service in the dependency graph. A service without instances is included if another service depends on it.
 type Vertex struct {
 	Name string `json:"name"`
 	Kind string `json:"kind,omitempty"`
-	// Instances are all, Healthy those that get requests.
+	// Instances counts all instances of the service, and Healthy those that may receive requests.
 	Instances int `json:"instances"`
 	Healthy   int `json:"healthy"`
-	// DependsOn are the services that its instances call, NeededBy those that call it.
+	// DependsOn lists the services that this service calls, and NeededBy the services that call it.
 	DependsOn []string `json:"depends_on"`
 	NeededBy  []string `json:"needed_by"`
 }
 
-// GraphReply holds all of it.
+// GraphReply holds the whole dependency graph.
 type GraphReply struct {
 	Services []Vertex `json:"services"`
 }

@@ -2,7 +2,7 @@ package registry
 
 import "holon/transport/contract"
 
-// The methods of Service, each with those who may call it.
+// The methods behind [Service], each with the callers that may use it.
 var (
 	List = contract.Method[ListRequest, ListReply]{Name: "registry.list", Idempotent: true, Looks: true,
 		Callers: []contract.Caller{contract.Gateway, contract.Node}}
@@ -22,7 +22,7 @@ var (
 		Callers: []contract.Caller{contract.Gateway}}
 )
 
-// What registry nodes tell each other.
+// The methods with which registry nodes replicate leases to each other.
 var (
 	Sync = contract.Method[SyncRequest, SyncReply]{Name: "registry.sync", Idempotent: true,
 		Callers: []contract.Caller{"registry"}}
@@ -30,6 +30,6 @@ var (
 		Callers: []contract.Caller{"registry"}}
 )
 
-// Contract is all that the module promises.
+// Contract lists all methods of the registry module.
 var Contract = contract.Contract{Module: "registry", Major: 1,
 	Methods: []contract.Described{List, Get, Nodes, Graph, Put, Beat, Drop, Changes, Sync, Fetch}}

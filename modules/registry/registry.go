@@ -1,6 +1,12 @@
-// Package registry is the contract of the registry module: which services there are, where their instances run and how they
-// are. Modules are known from gossip; services that never heard of holon say so themselves, and hold a lease as long as they
-// go on saying it. Nothing is kept on disk: what is true is said again.
+// Package registry is the contract of the registry module, which lists the services of a cluster, their instances, and the health of
+// those. It is for authors whose code reads the registry or registers instances.
+//
+// The registry finds modules through gossip. An external service, which is any service that is not a holon module, registers its
+// instances itself. Each such instance holds a lease, which it renews with heartbeats. The registry stores nothing on disk: after a
+// restart, the instances register again.
+//
+// [Service] is the interface for callers, and [Follower] uses it to keep a local copy of all instances. The types in replication.go
+// are holon's machinery: registry nodes send them to each other.
 package registry
 
 import (
@@ -10,55 +16,56 @@ import (
 
 // Instance is one running copy of a service.
 type Instance struct {
-	// ID is unique in the service. That of a module is "<node>~<boot>": a node that starts again is another instance.
+	// ID is unique within the service. A module's ID is "<node>~<boot>", so a node that restarts has new instances.
 	ID string `json:"id"`
 	// Kind is KindModule or KindLease.
 	Kind string `json:"kind"`
-	// Node is where a module runs, "" for a lease.
+	// Node is the node on which a module runs. It is empty for a lease.
 	Node    string `json:"node"`
 	Version string `json:"version"`
-	// Address is host:port: where an instance takes requests, and for a module where its node takes calls.
+	// Address is the host:port at which the instance accepts requests. For a module it is the address at which its node accepts calls.
 	Address string `json:"address,omitempty"`
-	// State is "starting", "ready", "draining" (it serves, and wants to go) or "stopping"; a lease is "ready", or "overdue"
-	// where it is kept although its time is over (see Guard).
+	// State is "starting", "ready", "draining" (still serving, but about to stop) or "stopping" for a module. A lease is "ready", or
+	// "overdue" if it has expired but the guard keeps it (see State.Guard).
 	State  string `json:"state"`
 	Health Health `json:"health"`
-	// Dependencies are the services it calls.
+	// Dependencies lists the services that the instance calls.
 	Dependencies []string          `json:"dependencies"`
 	Metadata     map[string]string `json:"metadata,omitempty"`
 	Tags         []string          `json:"tags,omitempty"`
-	// TTL is a lease's, in seconds, 0 for a module.
+	// TTL is the TTL of a lease in seconds. It is 0 for a module.
 	TTL int `json:"ttl_seconds,omitempty"`
-	// Since is when it came to what it is: registered, or to its state on the node that answers, or, for modules of other
-	// nodes, when the process was started.
+	// Since is when a lease was registered. For a module of the replying node, it is when the module entered its state. For a module
+	// of another node, it is when that node's process started.
 	Since time.Time `json:"since"`
 }
 
-// What an instance is.
+// The values of Instance.Kind.
 const (
 	KindModule = "module"
 	KindLease  = "lease"
 )
 
-// Health is what checks found. A lease says that somebody lives, a check that it does its work.
+// Health is the result of an instance's health checks. A lease shows only that an instance is alive, while a check shows that it
+// works.
 type Health struct {
 	// Status is Passing, Failing or Unknown.
 	Status string `json:"status"`
-	// Reason says why it is failing or unknown.
+	// Reason explains a status of Failing or Unknown.
 	Reason string `json:"reason,omitempty"`
-	// Since is when it became so, by the clock of the node that checked.
+	// Since is when the status changed, by the clock of the node that ran the check.
 	Since time.Time `json:"since"`
 }
 
-// How an instance is.
+// The values of Health.Status.
 const (
 	Passing = "passing"
 	Failing = "failing"
-	// Unknown is what nobody has checked yet, or nobody can: it is taken for passing.
+	// Unknown means that the instance has not been checked yet, or cannot be checked. It is treated like Passing.
 	Unknown = "unknown"
 )
 
-// Healthy reports whether requests may go to the instance.
+// Healthy reports whether the instance may receive requests.
 func (i *Instance) Healthy() bool {
 	return i.Health.Status != Failing && i.State != "starting" && i.State != "stopping"
 }
@@ -69,36 +76,39 @@ type Listing struct {
 	Instances []Instance `json:"instances"`
 }
 
-// Service is what the module answers. Any registry node answers all of it, by what it knows.
+// Service is the interface of the registry module. Any registry node can serve every method from its own copy of the data.
 type Service interface {
 	// List returns services, sorted by name.
 	List(ctx context.Context, r ListRequest) (ListReply, error)
 
-	// Get returns one service. NotFound "service_not_found" when it has no instance, "no_such_version" when it has none of
-	// the versions that are asked for; Invalid "bad_version" for what is no version.
+	// Get returns one service. It fails with NotFound "service_not_found" if the service has no instance, NotFound "no_such_version"
+	// if no instance has a requested version, and Invalid "bad_version" if the version cannot be parsed.
 	Get(ctx context.Context, r GetRequest) (Listing, error)
 
 	// Nodes returns the nodes of the cluster, sorted by name.
 	Nodes(ctx context.Context, r NodesRequest) (NodesReply, error)
 
-	// Graph returns who depends on whom, sorted by name.
+	// Graph returns the dependencies between services, sorted by name.
 	Graph(ctx context.Context, r GraphRequest) (GraphReply, error)
 
-	// Put takes or renews the lease of an instance of a service outside. Whoever only repeats it is right.
-	// PermissionDenied "out_of_scope" for an API key without the scope registry:NAME and for users who are no admins;
-	// PermissionDenied "anothers_instance" where another owner's API key has registered the instance, as for Beat and Drop;
-	// Conflict "is_a_module" for the name of a module; Unavailable "too_many_leases".
+	// Put creates or renews the lease of an instance of an external service. Repeating Put is enough to keep a lease: Beat is
+	// optional. The errors are:
+	//   - PermissionDenied "out_of_scope" for an API key without the scope registry:NAME, and for a user who is not an admin
+	//   - PermissionDenied "anothers_instance" if another owner has registered the instance (Beat and Drop return this too)
+	//   - Conflict "is_a_module" if the name belongs to a module
+	//   - Unavailable "too_many_leases"
 	Put(ctx context.Context, r PutRequest) (Lease, error)
 
-	// Beat renews a lease. NotFound "unknown_lease" means: register again, with Put.
+	// Beat renews a lease. After NotFound "unknown_lease", the caller must register again with Put.
 	Beat(ctx context.Context, r BeatRequest) (Lease, error)
 
-	// Drop ends a lease. That of one that is not there is no error.
+	// Drop removes a lease. Dropping a lease that does not exist is not an error.
 	Drop(ctx context.Context, r DropRequest) (Dropped, error)
 
-	// Changes returns what has changed on the node that answers, and waits for a change where there is none.
+	// Changes returns the changes on any one registry node. If there are none, it waits for one as long as the request allows.
 	Changes(ctx context.Context, r ChangesRequest) (ChangesReply, error)
 
-	// ChangesAt asks the node that has answered before, by its name; only that one knows what its marks mean.
+	// ChangesAt is Changes on the named node. Use it after the first reply, because a reply's Boot and Seq are valid only on the node
+	// that sent it.
 	ChangesAt(ctx context.Context, node string, r ChangesRequest) (ChangesReply, error)
 }

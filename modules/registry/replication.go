@@ -2,35 +2,36 @@ package registry
 
 import "time"
 
-// Stamp orders what was written of one key: by how often it was written, as far as the writer knew, then by the writer's
-// name. No clock is asked.
+// Stamp orders the writes to one lease without using clocks. Stamps are compared by Count, which is the number of writes known to the
+// writer, and then by the writer's name.
 type Stamp struct {
 	Count uint64 `json:"n"`
 	Node  string `json:"by"`
 }
 
-// Record is a lease on its way from one registry node to another.
+// Record is a lease, or the tombstone of a removed lease, as one registry node sends it to another.
 type Record struct {
 	Service string `json:"service"`
 	ID      string `json:"id"`
 	Stamp   Stamp  `json:"stamp"`
-	// Left is how long it is still good, from when it was sent. A goodbye is kept for so long.
+	// Left is the lease's remaining time at the moment of sending. For a tombstone it is how long to keep the tombstone.
 	Left time.Duration `json:"left"`
-	// Owner is the user whose lease it is. Nodes of earlier releases leave it out: it is nobody's then.
+	// Owner is the user who owns the lease. Nodes of earlier releases leave it empty, and the lease then has no owner.
 	Owner string `json:"owner,omitempty"`
-	// APIKey is the id of the owner's key by which it was renewed last, "" for none.
+	// APIKey is the id of the API key that last renewed the lease. It is empty if no key was used.
 	APIKey string `json:"api_key,omitempty"`
-	// Gone is a goodbye, without the rest.
+	// Gone marks a tombstone. The fields below are then empty.
 	Gone         bool         `json:"gone,omitempty"`
 	Registration Registration `json:"registration,omitzero"`
-	// Since is when it was registered, by the clock of the node that took it; nobody compares it.
+	// Since is when the instance registered, by the clock of the node that accepted it. It is never used for ordering.
 	Since time.Time `json:"since,omitzero"`
-	// Health is what was found last, Checked orders it: whoever checks writes the next count.
+	// Health is the latest result of the health check, and Checked is its stamp. The node that records a new result increments the
+	// count.
 	Health  Health `json:"health,omitzero"`
 	Checked Stamp  `json:"checked,omitzero"`
 }
 
-// Pulse is the part of a record that changes with every heartbeat.
+// Pulse replicates a heartbeat. It has only those fields of a Record that identify the lease and give its remaining time.
 type Pulse struct {
 	Service string        `json:"service"`
 	ID      string        `json:"id"`
@@ -38,46 +39,48 @@ type Pulse struct {
 	Left    time.Duration `json:"left"`
 }
 
-// SyncRequest tells another registry node what has changed here.
+// SyncRequest sends local changes to another registry node.
 type SyncRequest struct {
 	Records []Record `json:"records,omitempty"`
 	Pulses  []Pulse  `json:"pulses,omitempty"`
-	// Drop names a lease that somebody has said goodbye to, on a node that did not know of it.
+	// Drop names a lease to remove. A node sets it when it gets a DropRequest for a lease that it does not have.
 	Drop *LeaseName `json:"drop,omitempty"`
-	// For is the user who has said it, "" for an admin. Nodes of earlier releases do not ask whose a lease is, and leave it out.
+	// For is the user who requested the Drop, or empty for an admin. Nodes of earlier releases do not check owners, and leave it
+	// empty.
 	For string `json:"for,omitempty"`
-	// Release has the leases end that the other's guard keeps.
+	// Release makes the receiver remove the overdue leases that its guards keep.
 	Release bool `json:"release,omitempty"`
 }
 
-// LeaseName is a lease's name.
+// LeaseName identifies a lease.
 type LeaseName struct {
 	Service string `json:"service"`
 	ID      string `json:"id"`
 }
 
-// SyncReply names those of the pulses whose records the other one does not have, and wants.
+// SyncReply is the reply to a SyncRequest. Wanted lists the pulses whose full records the receiver lacks.
 type SyncReply struct {
 	Wanted []Pulse `json:"wanted,omitempty"`
-	// Dropped says that there was a lease to say goodbye to.
+	// Dropped is true if the receiver removed the lease named in Drop.
 	Dropped bool `json:"dropped,omitempty"`
-	// Anothers says that there is one, and that it is another user's.
+	// Anothers is true if the lease named in Drop exists but belongs to another user.
 	Anothers bool `json:"anothers,omitempty"`
-	// Released is how many leases have ended because somebody knows that they are dead.
+	// Released is how many leases the receiver removed because of Release.
 	Released int `json:"released,omitempty"`
 }
 
-// FetchRequest asks another registry node for all that it has, in the order of service and id beyond the ones given.
+// FetchRequest requests a page of all records of another registry node. Records are sorted by service and id, and the page begins
+// after the given ones.
 type FetchRequest struct {
 	AfterService string `json:"after_service,omitempty"`
 	AfterID      string `json:"after_id,omitempty"`
 }
 
-// FetchReply is a part of it.
+// FetchReply is one page of records.
 type FetchReply struct {
 	Records []Record `json:"records"`
 	More    bool     `json:"more,omitempty"`
-	// Learning says that this is what it knows, and that there may be more.
+	// Learning is true if the node started recently and may not have all leases yet.
 	Learning bool `json:"learning,omitempty"`
 	// Hears is as in ChangesReply.
 	Hears int `json:"hears_seconds,omitempty"`

@@ -1,5 +1,7 @@
-// Package registryfx declares the registry module to the kernel and shows it what the kernel knows of this node and the
-// cluster of the others.
+// Package registryfx declares the registry module, so that a program can include it with [Module].
+//
+// The rest of the package is wiring: view.go adapts the node's module statuses and the cluster's gossip for the registry's core, and
+// runs.go handles restarts of the module within one process.
 package registryfx
 
 import (
@@ -22,9 +24,11 @@ import (
 	"holon/transport/web"
 )
 
-// Module is the registry module. Its graph also gives the node a *Desk, but a node that takes it cannot restart or move the registry. A node
-// that supplies an *atomic.Pointer[Interface] instead finds the Desk of the present run there, and nil while the registry does not run.
-// An *atomic.Pointer[registry.Admin] works the same way, for a node that must not import this package.
+// Module returns the registry module.
+//
+// The module provides an *Admin to the node, but a node that depends on it directly cannot restart or move the registry. Such a node
+// should supply an *atomic.Pointer[Admin] instead. The pointer holds the Admin of the current run, and nil while the registry does not
+// run. An *atomic.Pointer[registry.Admin] works in the same way, for a node that must not import this package.
 func Module() modules.Module {
 	return modules.Module{
 		Name:     "registry",
@@ -44,7 +48,8 @@ func Module() modules.Module {
 	}
 }
 
-// optionalSettings are absent in a Placement that has those of its placed modules only.
+// optionalSettings injects the registry's settings if they exist. They are absent if a Placement has only the settings of the modules
+// placed on its node.
 type optionalSettings struct {
 	fx.In
 	*Settings `optional:"true"`
@@ -54,11 +59,12 @@ func newSurface(s registry.Service, n modules.Node, own optionalSettings) web.Su
 	return api.NewSurface(s, n, cmp.Or(own.Settings, defaultSettings()).readers())
 }
 
-// errOwnPort is why an instance is not checked whose name has come to stand for a port of holon: a check is to tell nobody whether it
-// answers.
+// errOwnPort is the health reason of an instance whose host name resolves to a port of the checking node. Such a port is not checked,
+// because the result would reveal whether it responds.
 var errOwnPort = errors.New("its address is a port of a registry node itself, so it is not checked")
 
-// dialControl refuses what no service has for an address.
+// dialControl returns the filter for the addresses of health checks. It rejects what registry.Reachable rejects, and this node's own
+// ports.
 func dialControl(ports *modules.Ports) check.Control {
 	return func(network, address string, c syscall.RawConn) error {
 		if err := registry.Reachable(network, address, c); err != nil {
@@ -71,7 +77,8 @@ func dialControl(ports *modules.Ports) check.Control {
 	}
 }
 
-// optionalUsers is absent in a binary without that module; then leases end by themselves only.
+// optionalUsers injects the user module if the program has it. Without that module, revoking an API key or an account does not remove
+// leases.
 type optionalUsers struct {
 	fx.In
 	user.Service `optional:"true"`
@@ -89,19 +96,19 @@ func newCore(v core.View, n modules.Node, run runID, s *Settings, l rpc.Link, u 
 	return core.New(p)
 }
 
-// Admin is the registry of this node, for those who operate it.
+// Admin gives operators access to the registry of this node.
 type Admin struct{ core *core.Core }
 
 func newAdmin(c *core.Core) *Admin { return &Admin{c} }
 
-// State is how the registry of this node is.
+// State is the status of this node's registry.
 type State = registry.State
 
-// State looks at it.
+// State returns the status of this node's registry.
 func (a *Admin) State() State { return a.core.State() }
 
-// Released is what came of a release.
+// Released is the result of [Admin.Release].
 type Released = registry.Released
 
-// Release ends the leases that the guards keep, on all registry nodes.
+// Release removes the overdue leases that the guards keep, on all registry nodes.
 func (a *Admin) Release(ctx context.Context) Released { return a.core.Release(ctx) }

@@ -11,10 +11,11 @@ import (
 	"holon/modules/registry"
 )
 
-// runID tells the runs of the registry apart. Each run numbers its changes anew, and a follower must notice that.
+// runID identifies one run of the registry. Each run numbers its changes from the start, so followers must be able to detect a new
+// run.
 type runID string
 
-// runIDs remembers the starts of nodes that have had a run.
+// runIDs assigns run ids. It remembers the boot ids of the nodes on which the registry has already run.
 type runIDs struct{ seenBoots sync.Map }
 
 // next returns the node's boot id for its first run, and a new id for each later one.
@@ -26,7 +27,7 @@ func (r *runIDs) next(n modules.Node) (runID, error) {
 	return runID(id.String()), err
 }
 
-// adminPointers is where a node looks for the Desk.
+// adminPointers are the optional pointers through which a node gets the Admin of the current run. See Module.
 type adminPointers struct {
 	fx.In
 

@@ -21,7 +21,7 @@ func defaultSettings() *Settings {
 
 func (s *Settings) readers() api.ReadPolicy { return api.ReadPolicy{Closed: !s.AnonymousRead} }
 
-// Validate refuses what cannot be.
+// Validate checks that the settings are within their limits.
 func (s *Settings) Validate() error {
 	return errors.Join(configs.Between("max_leases", s.MaxLeases, 1, 1_000_000), configs.Between("guard_min", s.GuardMin, 1, 1_000_000))
 }

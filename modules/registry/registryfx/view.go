@@ -17,13 +17,14 @@ import (
 	"holon/transport/wake"
 )
 
-// view is what this node knows: itself, from its own board, and the others as the cluster tells of them.
+// view implements core.View. It reads this node's modules from the status table, and those of other nodes from gossip.
 type view struct {
 	node         modules.Node
 	statuses     *modules.StatusTable
 	cluster      *cluster.Cluster
 	dependencies map[string][]string
-	// joinedAt is when the start first saw that others are there. Only the start asks.
+	// joinedAt is when ExpectsPeers first found that the node has joined the cluster. It needs no lock, because only the registry's
+	// start calls that method.
 	joinedAt time.Time
 }
 
@@ -33,7 +34,7 @@ type viewParams struct {
 	Node      modules.Node
 	Statuses  *modules.StatusTable
 	Placement modules.Placement
-	// Cluster is absent where a node is by itself.
+	// Cluster is nil on a node that runs without a cluster.
 	Cluster *cluster.Cluster `optional:"true"`
 }
 
@@ -45,7 +46,7 @@ func newView(p viewParams) core.View {
 	return v
 }
 
-// clusterView is what gossip tells, nil where a node is by itself.
+// clusterView returns the current state of the cluster from gossip, or nil if the node runs without a cluster.
 func (v *view) clusterView() *cluster.View {
 	if v.cluster == nil {
 		return nil
@@ -53,10 +54,10 @@ func (v *view) clusterView() *cluster.View {
 	return v.cluster.View()
 }
 
-// IsModule reports whether a name is a module's.
+// IsModule reports whether the name belongs to a module of this program.
 func (v *view) IsModule(name string) bool { _, ok := v.dependencies[name]; return ok }
 
-// Services are the modules' instances.
+// Services returns the instances of each module, on this node and on the others.
 func (v *view) Services() map[string][]registry.Instance {
 	out := make(map[string][]registry.Instance)
 	gossip := v.clusterView()
@@ -84,7 +85,7 @@ func (v *view) Services() map[string][]registry.Instance {
 			continue
 		}
 		for _, m := range n.Modules {
-			if v.IsModule(m.Name) { // else it is no service, or one of another release: nobody here could call it
+			if v.IsModule(m.Name) { // Other names are not services, or are modules of another release that this node cannot call.
 				out[m.Name] = append(out[m.Name], v.instance(m.Name, n.Name, n.Boot, cmp.Or(m.Version, n.Version), n.Addr, moduleState(n, m).String(), bootTime(n.Boot)))
 			}
 		}
@@ -100,7 +101,7 @@ func (v *view) instance(module, node, boot, version, addr, state string, since t
 	}
 }
 
-// moduleHealth is what a module's state says: it checks itself.
+// moduleHealth derives a module's health from its state. The registry does not check modules, because they check themselves.
 func moduleHealth(state string, since time.Time) registry.Health {
 	if state == cluster.Ready.String() || state == cluster.Draining.String() {
 		return registry.Health{Status: registry.Passing, Since: since}
@@ -112,7 +113,7 @@ func moduleHealth(state string, since time.Time) registry.Health {
 	return registry.Health{Status: registry.Failing, Reason: reason, Since: since}
 }
 
-// Nodes are all nodes.
+// Nodes returns all nodes of the cluster, sorted by name.
 func (v *view) Nodes() []registry.Node {
 	self := registry.Node{Name: v.node.Name, Boot: v.node.Boot, Version: v.node.Version, State: cluster.Ready.String(), Modules: []string{}}
 	for _, s := range v.statuses.All() {
@@ -137,7 +138,7 @@ func (v *view) Nodes() []registry.Node {
 	return out
 }
 
-// Peers are the other registry nodes that take calls.
+// Peers returns the other registry nodes that accept calls.
 func (v *view) Peers() (out []replication.Peer) {
 	gossip := v.clusterView()
 	if gossip == nil {
@@ -153,11 +154,12 @@ func (v *view) Peers() (out []replication.Peer) {
 	return out
 }
 
-// concurrentStartWait is how long a registry waits for others that are said to start, if they were started after it: they may be waiting for
-// this one. For those that were started before it, it waits as long as a start may take: gossip may not have told yet that they are ready.
+// concurrentStartWait is how long a starting registry waits for other starting registries whose processes are younger than its own.
+// The wait is short, because they may be waiting for this one. For an older process it waits until its own load times out, because
+// that registry may be ready before gossip reports it.
 const concurrentStartWait = 500 * time.Millisecond
 
-// ExpectsPeers reports whether this node may yet meet another registry that can tell it something.
+// ExpectsPeers reports whether another registry node, from which this node could load leases, may still appear.
 func (v *view) ExpectsPeers() bool {
 	switch {
 	case v.cluster == nil:
@@ -175,13 +177,13 @@ func (v *view) ExpectsPeers() bool {
 			return m.Name == registry.Contract.Module && moduleState(n, m) == cluster.Starting
 		})
 	})
-	return len(gossip.Nodes) < 2 || starting // who has answered is seen in a moment
+	return len(gossip.Nodes) < 2 || starting // Just after the join, the other nodes may not be in the view yet.
 }
 
-// localPollInterval is how often the node looks at its own modules, whose states nobody tells it.
+// localPollInterval is how often the states of this node's own modules are polled, because no notification reports their changes.
 const localPollInterval = 500 * time.Millisecond
 
-// Watch tells when it may have changed.
+// Watch returns a channel that receives a value whenever the view may have changed, and a function that stops watching.
 func (v *view) Watch() (<-chan struct{}, func()) {
 	out, done, ended := make(chan struct{}, 1), make(chan struct{}), make(chan struct{})
 	var views <-chan *cluster.View
@@ -209,7 +211,7 @@ func (v *view) Watch() (<-chan struct{}, func()) {
 	return out, func() { stop(); close(done); <-ended }
 }
 
-// moduleState is a module's state: its node's, unless the node is ready.
+// moduleState returns the module's own state if its node is ready, and otherwise the node's state.
 func moduleState(n cluster.Node, m cluster.ModuleState) cluster.State {
 	if n.State != cluster.Ready {
 		return n.State
@@ -217,7 +219,8 @@ func moduleState(n cluster.Node, m cluster.ModuleState) cluster.State {
 	return m.State
 }
 
-// bootTime is when a process was started: its boot id is made then and has the time in it, in milliseconds.
+// bootTime returns when a process started, to the millisecond. A boot id is a version 7 UUID, which contains its creation time. Any
+// other id gives the zero time.
 func bootTime(boot string) time.Time {
 	id, err := uuid.Parse(boot)
 	if err != nil || id.Version() != 7 {

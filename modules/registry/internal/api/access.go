@@ -13,18 +13,19 @@ import (
 	"holon/transport/web"
 )
 
-// ReadPolicy says who may read the registry over HTTP. The node of the gateway and that of the registry each have the setting, and one
-// that is closed is enough.
+// ReadPolicy decides who may read the registry over HTTP. The gateway's node and the registry's node each have their own setting, and
+// the registry is closed if either of them closes it.
 type ReadPolicy struct {
-	// Closed lets only those read whom an operator has chosen. To be signed in is not enough, as anybody can make an account.
+	// Closed limits reading to admins and to API keys for the registry. Being signed in is not enough, because anybody can create an
+	// account.
 	Closed bool
 }
 
-// readRouteIDs are the ids of the routes that read.
+// readRouteIDs lists the read-only routes. An API key with a scope for any of them may read a closed registry.
 var readRouteIDs = []string{"list-services", "get-service", "list-nodes", "get-graph", "list-targets", "watch-services"}
 
-// mayReadClosed reports whether a principal may read a closed registry: an admin, or an API key that names the registry. The scope * does
-// not, as it stands for what the key's owner may do.
+// mayReadClosed reports whether a principal may read a closed registry. Admins may, and so may API keys whose scopes name the
+// registry. The scope * is not enough, because it grants only what the key's owner may do.
 func mayReadClosed(principal contract.Principal) bool {
 	if principal.Key == "" {
 		return principal.Admin()
@@ -40,7 +41,7 @@ var (
 				With(status.DetailHint, "set registry.anonymous_read to false on the gateway's node too, so that it asks for credentials")
 )
 
-// withAccess gives a route that reads its access.
+// withAccess returns a read-only route with the access level that the policy requires.
 func (policy ReadPolicy) withAccess(r web.Route) web.Route {
 	r.Access = web.Public
 	if policy.Closed {
@@ -49,7 +50,8 @@ func (policy ReadPolicy) withAccess(r web.Route) web.Route {
 	return r
 }
 
-// checkAtGateway is the gateway's check. It reports whether the client may read only a registry that is open.
+// checkAtGateway wraps an HTTP handler with the policy of the gateway's node. The handler's public argument is true if the client may
+// read only an open registry. The handler must pass it on in its request to the registry.
 func checkAtGateway[In, Out any](policy ReadPolicy, read func(ctx context.Context, in In, public bool) (Out, error)) func(context.Context, In) (Out, error) {
 	return func(ctx context.Context, in In) (out Out, err error) {
 		public := !mayReadClosed(contract.PrincipalOf(ctx))
@@ -60,7 +62,8 @@ func checkAtGateway[In, Out any](policy ReadPolicy, read func(ctx context.Contex
 	}
 }
 
-// checkAtRegistry is the registry's check, for a gateway that has admitted everybody.
+// checkAtRegistry wraps a method with the policy of the registry's node. It matters when the gateway's policy is open and the
+// registry's is closed.
 func checkAtRegistry[Q, R any](policy ReadPolicy, isPublic func(Q) bool, read func(context.Context, Q) (R, error)) func(context.Context, Q) (R, error) {
 	return func(ctx context.Context, req Q) (reply R, err error) {
 		if policy.Closed && isPublic(req) {
@@ -70,8 +73,9 @@ func checkAtRegistry[Q, R any](policy ReadPolicy, isPublic func(Q) bool, read fu
 	}
 }
 
-// rejectOwnPort refuses to register a port of this node: whoever may ask the service would reach what is for operators, or the gateway
-// itself in a circle. Who may not register anything is told that by the core, and nothing of our ports.
+// rejectOwnPort refuses a registration whose address is a port of this node. Clients of such a service would reach the admin API, or
+// the gateway would call itself in a loop. A caller that may not register the service passes here and is rejected by the core, so that
+// the error reveals nothing about the node's ports.
 func rejectOwnPort(ctx context.Context, ports *modules.Ports, r registry.PutRequest) error {
 	if !core.MayLease(contract.PrincipalOf(ctx), r.Service) {
 		return nil
@@ -84,7 +88,8 @@ func rejectOwnPort(ctx context.Context, ports *modules.Ports, r registry.PutRequ
 		With(status.DetailHint, "give the host:port where the service itself takes requests")
 }
 
-// hideReasons leaves of a service's health whether it is good, for those who may not register it.
+// hideReasons clears the reasons of a service's health, unless the caller may register instances of that service. The status stays
+// visible.
 func hideReasons(ctx context.Context, l *registry.Listing) {
 	if core.MayLease(contract.PrincipalOf(ctx), l.Name) {
 		return

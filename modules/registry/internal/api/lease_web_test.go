@@ -18,7 +18,7 @@ import (
 	"holon/transport/contract"
 )
 
-// client asks a node's API, with an API key or without.
+// client calls a node's API, with or without an API key.
 type client struct {
 	t   *testing.T
 	n   *modulestest.Node
@@ -69,7 +69,7 @@ func TestLeases(t *testing.T) {
 		token := n.SignIn(t, "ada@example.com")
 		const at = "/registry/services/shop/instances/1"
 
-		there := httptest.NewServer(http.NotFoundHandler()) // it is checked
+		there := httptest.NewServer(http.NotFoundHandler()) // The registry runs health checks against this server.
 		defer there.Close()
 		full := map[string]any{"address": strings.TrimPrefix(there.URL, "http://"), "version": "1.2.0", "dependencies": []string{"stock"}, "tags": []string{"blue"},
 			"metadata": map[string]string{"zone": "eu"}, "ttl_seconds": 60, "check": map[string]any{"tcp": true, "every_seconds": 300}}
@@ -111,7 +111,8 @@ func TestLeases(t *testing.T) {
 	})
 }
 
-// TestInstanceOfAnotherOwner holds that a key for a name gives no right to what another owner has registered under it.
+// TestInstanceOfAnotherOwner checks that a key for a service gives no access to the instances that another owner has registered for
+// it.
 func TestInstanceOfAnotherOwner(t *testing.T) {
 	withAPIKeys(t, func(t *testing.T, n *modulestest.Node, key func(...string) client) {
 		const at = "/registry/services/shop/instances/1"
@@ -138,7 +139,7 @@ func TestInstanceOfAnotherOwner(t *testing.T) {
 	})
 }
 
-// TestInvalidRegistrations holds that what breaks a rule is said to, by the field's name.
+// TestInvalidRegistrations checks that an invalid registration is refused with the name of the field.
 func TestInvalidRegistrations(t *testing.T) {
 	withAPIKeys(t, func(t *testing.T, _ *modulestest.Node, key func(...string) client) {
 		all := key("registry:*")
@@ -165,7 +166,7 @@ func TestInvalidRegistrations(t *testing.T) {
 	})
 }
 
-// TestReading holds versions, pages, ETags and what Prometheus reads.
+// TestReading covers versions, pages, ETags and the targets for Prometheus.
 func TestReading(t *testing.T) {
 	withAPIKeys(t, func(t *testing.T, n *modulestest.Node, key func(...string) client) {
 		all, anybody := key("registry:*"), client{t, n, ""}
@@ -243,5 +244,5 @@ func texts(all []any) (out []string) {
 	return out
 }
 
-// waitTimeout is how long a test waits for what should be at once.
+// waitTimeout limits the wait for something that should happen at once.
 const waitTimeout = 10 * time.Second

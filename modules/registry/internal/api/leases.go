@@ -25,7 +25,7 @@ func (r *routes) addLeaseRoutes(a *web.API) {
 		Codes: []status.Code{status.PermissionDenied}}, r.drop)
 }
 
-// InstanceIn names an instance; it is exported because huma passes over what is not.
+// InstanceIn holds the path parameters that identify an instance. It is exported because huma ignores unexported embedded types.
 type InstanceIn struct {
 	Name string `path:"name" maxLength:"64" doc:"The service: lower-case letters, digits, dots, dashes and underscores."`
 	ID   string `path:"id" maxLength:"128" doc:"The instance, unique in the service."`
@@ -58,8 +58,8 @@ type leaseOut struct{ Body registry.Lease }
 
 func (r *routes) put(ctx context.Context, in *putIn) (*leaseOut, error) {
 	b := in.Body
-	b.Version, _ = versions.Canonical(b.Version)                    // a registry of an earlier release takes no other spelling
-	b.Check.TCP = b.Check.TCP || b.Check.GRPC && b.Check.HTTP == "" // the check that such a registry makes instead
+	b.Version, _ = versions.Canonical(b.Version)                    // Registries of earlier releases accept only the canonical form.
+	b.Check.TCP = b.Check.TCP || b.Check.GRPC && b.Check.HTTP == "" // Those registries run a TCP check instead of a gRPC check.
 	req := registry.PutRequest{Service: in.Name, ID: in.ID, Registration: registry.Registration{
 		Address: b.Address, Version: b.Version, Dependencies: b.Dependencies, Metadata: b.Metadata, Tags: b.Tags, TTL: b.TTL,
 		Check: registry.Check(b.Check),

@@ -16,7 +16,7 @@ type targetsIn struct {
 	Tag     string `query:"tag" maxLength:"64" doc:"Only instances that carry this tag."`
 }
 
-// Target is an instance as Prometheus' http_sd takes it.
+// Target is an instance in the format of Prometheus' HTTP service discovery.
 type Target struct {
 	Targets []string          `json:"targets"`
 	Labels  map[string]string `json:"labels"`
@@ -24,11 +24,13 @@ type Target struct {
 
 type targetsOut struct{ Body []Target }
 
-// errLearning has Prometheus keep the targets that it has: it takes what is missing in a list for gone.
+// errLearning is returned instead of a possibly incomplete list. After an error Prometheus keeps its targets, but it drops any target
+// that is missing from a list.
 var errLearning = status.New(status.Unavailable, "still_learning", "the registry was started a short while ago and may not know all leases yet").
 	With(status.DetailRetryAfter, "5")
 
-// prometheus lists the instances of services outside that have an address: whether they are well is for Prometheus to see.
+// prometheus lists the instances of external services as targets. It includes unhealthy ones, because Prometheus should detect their
+// failure itself.
 func (r *routes) prometheus(ctx context.Context, in *targetsIn, public bool) (*targetsOut, error) {
 	out, req := &targetsOut{Body: []Target{}}, registry.ListRequest{Service: in.Service, Tag: in.Tag, Limit: targetsPageSize, Public: public}
 	for more := true; more; {
@@ -52,25 +54,25 @@ func (r *routes) prometheus(ctx context.Context, in *targetsIn, public bool) (*t
 	return out, nil
 }
 
-// targetsPageSize is how many services one call asks for: all of them could be more than a reply holds.
+// targetsPageSize is how many services one call requests. All services together might not fit into one reply.
 const targetsPageSize = 100
 
-// targetLabels are those that relabelling sees, in Prometheus' way of naming them. The path, its query and the scheme go by what the metadata
-// says.
+// targetLabels returns the labels that Prometheus can use for relabelling. The instance's metadata may set the scrape path, its query,
+// and the scheme.
 func targetLabels(service string, i registry.Instance) map[string]string {
 	l := map[string]string{
 		"__meta_holon_service": service, "__meta_holon_instance": i.ID, "__meta_holon_version": i.Version,
 		"__meta_holon_health": i.Health.Status, "__meta_holon_tags": "," + strings.Join(i.Tags, ",") + ",",
 	}
-	for _, name := range slices.Sorted(maps.Keys(i.Metadata)) { // of two that look alike as labels, always the same one
+	for _, name := range slices.Sorted(maps.Keys(i.Metadata)) { // Sorted, so that the same key always wins if two map to one label.
 		value := i.Metadata[name]
 		switch name {
 		case "metrics_path":
 			path, query, _ := strings.Cut(value, "?")
 			l["__metrics_path__"] = path
-			params, _ := url.ParseQuery(query) // it returns the pairs that it can read
+			params, _ := url.ParseQuery(query) // On an error, ParseQuery still returns the valid pairs.
 			for _, param := range slices.Sorted(maps.Keys(params)) {
-				if param == labelName(param) { // Prometheus 2 refuses the whole list for one label with another name
+				if param == labelName(param) { // Prometheus 2 rejects the whole list if one label name is invalid.
 					l["__param_"+param] = params.Get(param)
 				}
 			}
@@ -82,7 +84,7 @@ func targetLabels(service string, i registry.Instance) map[string]string {
 	return l
 }
 
-// labelName puts what a label's name cannot have as an underscore.
+// labelName replaces each character that is invalid in a label name with an underscore.
 func labelName(name string) string {
 	return strings.Map(func(c rune) rune {
 		if c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' {

@@ -11,7 +11,7 @@ import (
 	"holon/modules/registry/internal/api"
 )
 
-// targets asks as Prometheus does.
+// targets requests the targets as Prometheus does.
 func targets(t *testing.T, at, query string) (out []api.Target) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+at+"/registry/prometheus"+query, nil)
@@ -27,14 +27,14 @@ func targets(t *testing.T, at, query string) (out []api.Target) {
 	return out
 }
 
-// TestAllTargets holds that Prometheus is told of all services, of more than one call has too.
+// TestAllTargets checks that Prometheus gets all services, even if they need several pages.
 func TestAllTargets(t *testing.T) {
 	t.Run("serving", func(t *testing.T) {
 		require.Len(t, targets(t, serve(t, newFakeRegistry(750)), ""), 750)
 	})
 }
 
-// TestTargets holds what Prometheus reads of an instance.
+// TestTargets checks the address and the labels that Prometheus gets for an instance.
 func TestTargets(t *testing.T) {
 	t.Run("serving", func(t *testing.T) {
 		s := newFakeRegistry(1)

@@ -1,4 +1,7 @@
-// Package api puts the registry module's core on the transports. Each part is a translation and nothing else.
+// Package api connects the registry's core to holon's transports. It is internal machinery.
+//
+// rpc.go has the handlers and the client for calls. web.go, leases.go and prometheus.go have the HTTP routes, which run on the gateway
+// and use that client. access.go has the checks of who may read the registry, and of the addresses that may be registered.
 package api
 
 import (
@@ -10,7 +13,7 @@ import (
 	"holon/transport/rpc"
 )
 
-// Methods ties the contract's methods to the core of a node.
+// Methods returns the handlers that serve the contract's methods from a node's core.
 func Methods(c *core.Core, n modules.Node, policy ReadPolicy) []rpc.Handler {
 	put := func(ctx context.Context, r registry.PutRequest) (registry.Lease, error) {
 		if err := rejectOwnPort(ctx, n.Ports, r); err != nil {
@@ -29,7 +32,7 @@ func Methods(c *core.Core, n modules.Node, policy ReadPolicy) []rpc.Handler {
 	}
 }
 
-// Client is registry.Service over calls, for one caller.
+// Client implements registry.Service with calls to the registry module.
 type Client struct {
 	list      func(context.Context, registry.ListRequest) (registry.ListReply, error)
 	get       func(context.Context, registry.GetRequest) (registry.Listing, error)
@@ -42,7 +45,7 @@ type Client struct {
 	changesAt func(context.Context, string, registry.ChangesRequest) (registry.ChangesReply, error)
 }
 
-// NewClient returns the service as the link's caller sees it.
+// NewClient returns a client that makes its calls over the given link.
 func NewClient(l rpc.Link) registry.Service {
 	return &Client{
 		list: rpc.Bind(l, registry.List), get: rpc.Bind(l, registry.Get), nodes: rpc.Bind(l, registry.Nodes),

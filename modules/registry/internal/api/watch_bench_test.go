@@ -61,7 +61,7 @@ func BenchmarkWatchers(b *testing.B) {
 	b.ReportMetric(float64(each), "B/watcher")
 }
 
-// memoryInUse is what is in use.
+// memoryInUse returns the number of bytes in use.
 func memoryInUse() int {
 	var m runtime.MemStats
 	runtime.GC()
@@ -69,7 +69,7 @@ func memoryInUse() int {
 	return int(m.HeapInuse + m.StackInuse)
 }
 
-// serve has a gateway's server with the surface over a registry, until the test ends.
+// serve runs a gateway's HTTP server with the registry's routes, until the test ends.
 func serve(t testing.TB, s registry.Service) (addr string) {
 	edge, err := web.New(web.Params{
 		Title: "test", Version: "test", Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry(),
@@ -144,7 +144,7 @@ func (s *fakeRegistry) List(_ context.Context, r registry.ListRequest) (registry
 	return s.catalog.List(r), nil
 }
 
-// Changes waits for others to join the first as the module does.
+// Changes delays its reply to batch changes, as the module does.
 func (s *fakeRegistry) Changes(ctx context.Context, r registry.ChangesRequest) (registry.ChangesReply, error) {
 	for {
 		now, turned := s.catalog.Since(r.Seq, 250)

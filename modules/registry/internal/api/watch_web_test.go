@@ -52,8 +52,8 @@ func (e events) next() (name, id string, data map[string]any) {
 	}
 }
 
-// until reads changes behind a number until one of the shop's instance, and returns its event's id. Others may come before: a
-// module gets ready in its own time.
+// until reads the changes after an event until one concerns the given instance of the shop, and returns that event's id. Other changes
+// may come first, because modules become ready at any time.
 func (e events) until(instance, after string) (id string) {
 	e.t.Helper()
 	seq, err := strconv.Atoi(after)
@@ -109,7 +109,7 @@ func TestWatch(t *testing.T) {
 		back, leaveToo := open(id)
 		put("3")
 		_, seq, _ := strings.Cut(id, "-")
-		back.until("3", seq) // and nothing again of what it has seen
+		back.until("3", seq) // No event is repeated.
 		leave()
 		leaveToo()
 
@@ -123,7 +123,7 @@ func TestWatch(t *testing.T) {
 	})
 }
 
-// TestWatchersEndWithTheServer holds that a server that stops is rid of those who watch, and nobody follows behind them.
+// TestWatchersEndWithTheServer checks that stopping the server ends its watchers and their follower.
 func TestWatchersEndWithTheServer(t *testing.T) {
 	s := newFakeRegistry(10)
 	t.Run("serving", func(t *testing.T) {
@@ -135,11 +135,11 @@ func TestWatchersEndWithTheServer(t *testing.T) {
 		for range 3 {
 			<-begun
 		}
-	}) // goleak sees who is left
+	}) // goleak detects any goroutine that is left.
 }
 
-// TestWhoSeesReasons holds that why an instance is as it is, is told to those who may register instances of its service, wherever
-// it is shown, and how it is to everybody.
+// TestWhoSeesReasons checks on every route that all clients see an instance's health status, but only those who may register instances
+// of its service see the reason.
 func TestWhoSeesReasons(t *testing.T) {
 	withAPIKeys(t, func(t *testing.T, n *modulestest.Node, key func(...string) client) {
 		shop := key("registry:shop")

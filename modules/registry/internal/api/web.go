@@ -19,16 +19,17 @@ import (
 	"holon/transport/web"
 )
 
-// NewSurface returns the module's routes over its client, on a node.
+// NewSurface returns the registry's HTTP routes. They run on node n and call the registry through s.
 func NewSurface(s registry.Service, n modules.Node, policy ReadPolicy) web.Surface {
 	r := &routes{s, watch.New(s, uuid.NewString()[:8]), n.Ports, policy}
 	return web.Surface{Module: "registry", Routes: func(a *web.API) { r.addReadRoutes(a); r.addLeaseRoutes(a); r.addWatchRoute(a) }}
 }
 
+// routes holds the HTTP handlers and their dependencies.
 type routes struct {
 	service registry.Service
 	hub     *watch.Hub
-	// ports are the gateway's.
+	// ports are the ports of the gateway's node, which must not be registered as instances.
 	ports  *modules.Ports
 	policy ReadPolicy
 }
@@ -46,7 +47,7 @@ func (r *routes) addReadRoutes(a *web.API) {
 		Summary: "List instances for Prometheus (http_sd)"}), checkAtGateway(r.policy, r.prometheus))
 }
 
-// reasonsDoc is for the document.
+// reasonsDoc is part of several route descriptions in the OpenAPI document.
 const reasonsDoc = "Why an instance is failing is told to API keys that may register instances of the service, and to admins."
 
 func (r *routes) addWatchRoute(a *web.API) {
@@ -129,7 +130,7 @@ type watchIn struct {
 }
 
 func (r *routes) watch(ctx context.Context, in *watchIn, public bool) (func(*web.Stream), error) {
-	if _, err := r.service.Nodes(ctx, registry.NodesRequest{Public: public}); err != nil { // the registry may be away, or closed
+	if _, err := r.service.Nodes(ctx, registry.NodesRequest{Public: public}); err != nil { // Fail early if the registry is unreachable or closed.
 		return nil, err
 	}
 	w, err := r.hub.Join()
@@ -142,18 +143,18 @@ func (r *routes) watch(ctx context.Context, in *watchIn, public bool) (func(*web
 	}
 	return func(s *web.Stream) {
 		defer w.Leave()
-		_ = w.Serve(s) // it ends when somebody has gone
+		_ = w.Serve(s) // An error means only that the client or the server closed the stream.
 	}, nil
 }
 
-// etagResponse is an answer with an ETag. One of status 304 has no body.
+// etagResponse is a response with an ETag. With status 304 the body is not sent.
 type etagResponse[T any] struct {
 	Status int
 	ETag   string `header:"ETag"`
 	Body   T
 }
 
-// withETag names an answer by its content, and leaves out what the client has.
+// withETag computes an ETag from the body. The status is 304 if the client's If-None-Match header matches it.
 func withETag[T any](body T, ifNoneMatch string) (*etagResponse[T], error) {
 	text, err := json.Marshal(body)
 	if err != nil {
@@ -169,9 +170,10 @@ func withETag[T any](body T, ifNoneMatch string) (*etagResponse[T], error) {
 	return out, nil
 }
 
-// servicesCursorKind names the list of services in its cursors.
+// servicesCursorKind marks a cursor as belonging to the list of services.
 const servicesCursorKind = "services"
 
+// parsePage validates the paging parameters, and returns the name after which the page begins and the page's size.
 func parsePage(cursor string, requestedLimit int) (after string, limit int, err error) {
 	if limit, err = contract.PageLimit(requestedLimit); err != nil {
 		return "", 0, status.New(status.Invalid, "", "%v", err)
@@ -182,6 +184,7 @@ func parsePage(cursor string, requestedLimit int) (after string, limit int, err 
 	return after, limit, nil
 }
 
+// nextCursor returns the cursor of the page after r, or "" if r is the last page.
 func nextCursor(r registry.ListReply) string {
 	if !r.More || len(r.Services) == 0 {
 		return ""

@@ -10,45 +10,46 @@ import (
 	"holon/transport/wake"
 )
 
-// maxTombstones is how many goodbyes are remembered. Whoever asks for changes before the oldest of them gets all there is.
+// maxTombstones is how many removals the catalog remembers. A follower whose position is older than the pruned ones gets a snapshot.
 const maxTombstones = 8192
 
-// Catalog is safe for concurrent use.
+// Catalog holds the current state of all instances, and the order in which they changed. It is safe for concurrent use.
 type Catalog struct {
 	mu sync.RWMutex
-	// seq is the number of the last change. It begins at 1: 0 is that of somebody who knows nothing, and who would, of a
-	// catalogue that is empty, otherwise be told so without end.
+	// seq is the number of the last change. It starts at 1, because a follower sends 0 to request a snapshot. With 0, the follower of
+	// an empty catalog would get snapshots endlessly.
 	seq        uint64
 	services   map[string]map[string]*entry
 	index      index
 	tombstones map[key]*entry
-	// changeLog has every entry in the order of their changes.
+	// changeLog lists every entry once, in the order of their last changes.
 	changeLog *list.List
-	// prunedSeq is the number up to which goodbyes are forgotten.
+	// prunedSeq is the number of the newest tombstone that was pruned.
 	prunedSeq uint64
-	// changed tells of changes.
+	// changed wakes the followers that wait for a change.
 	changed wake.Signal
 }
 
 type key struct{ service, id string }
 
-// entry is how an instance is, or that it is gone.
+// entry is the current state of an instance, or its tombstone.
 type entry struct {
 	key
-	instance *registry.Instance // never changed; nil when it is gone
+	instance *registry.Instance // Replaced, never modified. It is nil in a tombstone.
 	seq      uint64
 	element  *list.Element
 }
 
-// New returns an empty catalogue.
+// New returns an empty catalog.
 func New() *Catalog {
 	return &Catalog{
 		seq: 1, services: make(map[string]map[string]*entry), index: newIndex(), tombstones: make(map[key]*entry), changeLog: list.New(),
 	}
 }
 
-// Set says how an instance is now; nil says that it is gone, which is news of one that was never there too: others may know it.
-// What says nothing new changes nothing. The instance is the catalogue's from then on.
+// Set records the current state of an instance, or its removal if instance is nil. A removal is recorded even for an unknown instance,
+// because followers may have it from elsewhere. A call that changes nothing gets no sequence number. The caller must not modify the
+// instance afterwards.
 func (c *Catalog) Set(service, id string, instance *registry.Instance) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -80,7 +81,7 @@ func (c *Catalog) Set(service, id string, instance *registry.Instance) {
 	c.changed.Send()
 }
 
-// IsDeleted reports whether the last that was said of an instance is that it is gone.
+// IsDeleted reports whether the catalog has a tombstone for the instance.
 func (c *Catalog) IsDeleted(service, id string) bool {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -108,7 +109,7 @@ func (c *Catalog) remove(e *entry) {
 	}
 }
 
-// pruneTombstones drops the oldest goodbyes beyond what is kept.
+// pruneTombstones drops the oldest tombstones until at most maxTombstones remain.
 func (c *Catalog) pruneTombstones() {
 	for element := c.changeLog.Front(); element != nil && len(c.tombstones) > maxTombstones; {
 		e, next := element.Value.(*entry), element.Next()
@@ -121,26 +122,26 @@ func (c *Catalog) pruneTombstones() {
 	}
 }
 
-// Changes are what has changed beyond a number, the latest last.
+// Changes is a page of changes, with the most recent one last.
 type Changes struct {
-	// Seq is the number up to which this tells.
+	// Seq is the sequence number from which to request the next page.
 	Seq  uint64
 	List []registry.Change
-	// Snapshot says that this is from the beginning: what is not told is not there.
+	// Snapshot is true if the list starts from the beginning. An instance that is in none of its pages does not exist.
 	Snapshot bool
-	// More says that there are more, beyond Seq.
+	// More is true if there are further changes after Seq.
 	More bool
 }
 
-// Seq is the number of the last change.
+// Seq returns the sequence number of the last change.
 func (c *Catalog) Seq() uint64 {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	return c.seq
 }
 
-// Since returns limit changes beyond a number at most. Beyond 0, and beyond a number before the oldest goodbye, these are all
-// instances that there are, and the goodbyes that are remembered. Turned is closed when there is something new.
+// Since returns at most limit changes after seq. If seq is 0, unknown, or older than a pruned tombstone, it starts a snapshot of all
+// instances and the remaining tombstones. The returned channel is closed at the next change.
 func (c *Catalog) Since(seq uint64, limit int) (changes Changes, changed <-chan struct{}) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()

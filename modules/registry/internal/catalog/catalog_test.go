@@ -15,7 +15,7 @@ import (
 	"holon/transport/status"
 )
 
-// follower keeps what it is told, as gateways do.
+// follower applies changes to its own copy, as gateways do.
 type follower struct {
 	seq   uint64
 	known map[string]registry.Instance
@@ -40,8 +40,8 @@ func (f *follower) follow(c *catalog.Catalog, limit int) (snapshots int) {
 	return snapshots
 }
 
-// TestFollowersMatchCatalog holds that whoever applies changes, in pages of any size and as late as may be, knows what
-// the catalogue holds.
+// TestFollowersMatchCatalog checks that a follower ends up with the catalog's content, whatever its page size and however late it
+// polls.
 func TestFollowersMatchCatalog(t *testing.T) {
 	testenv.SkipIfShort(t)
 	rapid.Check(t, func(t *rapid.T) {
@@ -68,7 +68,7 @@ func TestFollowersMatchCatalog(t *testing.T) {
 	})
 }
 
-// TestGapsAreSnapshots holds that whoever missed a goodbye that is forgotten gets everything anew, and nobody else does.
+// TestGapsAreSnapshots checks that exactly those followers get a snapshot that have missed a pruned tombstone.
 func TestGapsAreSnapshots(t *testing.T) {
 	c := catalog.New()
 	old, late := &follower{}, &follower{}
@@ -90,7 +90,7 @@ func TestGapsAreSnapshots(t *testing.T) {
 	require.Equal(t, 1, future.follow(c, 10), "a number that was never given")
 }
 
-// TestSnapshotIncludesDeletions holds that whoever knows an instance from elsewhere learns from a snapshot too that it is gone.
+// TestSnapshotIncludesDeletions checks that a snapshot reports a removal to a follower that has the instance from elsewhere.
 func TestSnapshotIncludesDeletions(t *testing.T) {
 	c := catalog.New()
 	c.Set("s", "never seen", nil)
@@ -124,7 +124,7 @@ func TestChangesWakeWaiters(t *testing.T) {
 	}
 }
 
-// TestVersions holds semver's order: numbers count as numbers, and a pre-release is before its release.
+// TestVersions checks the order of semantic versions: numbers compare numerically, and a pre-release comes before its release.
 func TestVersions(t *testing.T) {
 	c := catalog.New()
 	for _, v := range []string{"9.0.0", "10.0.0", "10.0.0-rc.1", "10.0.0-rc.11", "10.0.0-rc.2", "1.2.3", "1.9.9+build", ""} {
@@ -212,7 +212,7 @@ func TestGraph(t *testing.T) {
 	}, c.Graph().Services)
 }
 
-// TestListIsBounded holds that a page goes into a reply, however large its services are, and that pages together are all.
+// TestListIsBounded checks that a page fits into a reply however large its services are, and that the pages together list everything.
 func TestListIsBounded(t *testing.T) {
 	t.Parallel()
 	c := catalog.New()

@@ -1,4 +1,6 @@
-// Package catalog holds the instances that one registry node knows of, modules and leases alike, numbers each change, and
-// answers what changed since a number. It decides nothing: who lives and how they are, others tell it. It is also what
-// lists, versions and the graph are read from.
+// Package catalog holds the instances that one registry node lists, both modules and leases. It is internal machinery, and makes no
+// decisions: package core sets the state of each instance.
+//
+// [Catalog] numbers every change, so that followers can request the changes after a number (catalog.go). It also serves lists, version
+// queries and the dependency graph (lookup.go), with an index for paging (index.go).
 package catalog

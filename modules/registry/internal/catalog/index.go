@@ -9,7 +9,8 @@ import (
 	"holon/modules/registry"
 )
 
-// indexItem says that a service has instances of a kind, and how many: those with a tag, "" being any, the healthy ones or all.
+// indexItem counts the instances of a service that match one filter. An empty tag matches any instance. If healthy is set, only
+// healthy instances count.
 type indexItem struct {
 	tag     string
 	healthy bool
@@ -17,7 +18,7 @@ type indexItem struct {
 	count   int
 }
 
-// index has the services of every kind together and by name, so that a page of them costs what is on it.
+// index sorts services by filter and then by name, so that the cost of a page depends only on the size of the page.
 type index struct{ tree *btree.BTreeG[indexItem] }
 
 func newIndex() index {
@@ -29,7 +30,7 @@ func newIndex() index {
 	})}
 }
 
-// update notes an instance of a service, or with -1 that it is no longer so.
+// update adds an instance to the index if delta is 1, and removes it if delta is -1. A nil instance is ignored.
 func (x index) update(service string, i *registry.Instance, delta int) {
 	if i == nil {
 		return
@@ -40,6 +41,7 @@ func (x index) update(service string, i *registry.Instance, delta int) {
 	}
 }
 
+// updateTag updates the counts for one tag: that of all instances, and that of the healthy ones.
 func (x index) updateTag(item indexItem, i *registry.Instance, delta int) {
 	x.addCount(item, delta)
 	if item.healthy = true; i.Healthy() {
@@ -56,7 +58,8 @@ func (x index) addCount(item indexItem, delta int) {
 	x.tree.ReplaceOrInsert(item)
 }
 
-// forEachAfter calls next with the services of a kind behind a name, in their order, until it returns false.
+// forEachAfter calls yield with each service that matches the filter and sorts after the given name, in order, until yield returns
+// false.
 func (x index) forEachAfter(after, tag string, healthy bool, yield func(service string) bool) {
 	x.tree.AscendGreaterOrEqual(indexItem{tag: tag, healthy: healthy, service: after}, func(item indexItem) bool {
 		return item.tag == tag && item.healthy == healthy && (item.service == after || yield(item.service))

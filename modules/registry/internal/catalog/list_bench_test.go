@@ -10,8 +10,8 @@ import (
 	"holon/modules/registry/internal/catalog"
 )
 
-// BenchmarkList reads a page by each filter, where ten instances are a service, and one service in a thousand is healthy or has the tag:
-// what a service on the page costs does not depend on how many instances there are.
+// BenchmarkList reads a page with each filter. A service has ten instances, and one service in a thousand is healthy or has the tag.
+// The cost per listed service must not depend on the total number of instances.
 func BenchmarkList(b *testing.B) {
 	for _, n := range []int{100, 10_000, 200_000} {
 		c := catalog.New()

@@ -13,10 +13,10 @@ import (
 	"holon/transport/versions"
 )
 
-// maxVersionsInError is how many versions an answer names that there are.
+// maxVersionsInError is how many of the available versions an error message lists.
 const maxVersionsInError = 10
 
-// List returns a page of the services by name: as many as are asked for, or fewer where these are large.
+// List returns a page of services, sorted by name. The page has fewer services than requested if it would exceed maxPageBytes.
 func (c *Catalog) List(r registry.ListRequest) registry.ListReply {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -42,10 +42,10 @@ func (c *Catalog) List(r registry.ListRequest) registry.ListReply {
 	return reply
 }
 
-// maxPageBytes is about how much a page has at the most, beyond its first service: a reply holds 4 MiB.
+// maxPageBytes is the approximate size limit of a page, chosen because a reply holds 4 MiB. A page always includes its first service.
 const maxPageBytes = 2 << 20
 
-// estimateSize is about what instances come to in a reply.
+// estimateSize returns the approximate encoded size of the instances in a reply.
 func estimateSize(all []registry.Instance) (bytes int) {
 	for i := range all {
 		in := &all[i]
@@ -62,7 +62,7 @@ func estimateSize(all []registry.Instance) (bytes int) {
 	return bytes
 }
 
-// Get returns one service, see registry.Service.
+// Get returns one service. registry.Service documents its errors.
 func (c *Catalog) Get(r registry.GetRequest) (registry.Listing, error) {
 	choice, err := parseChoice(r.Version)
 	if err != nil {
@@ -93,7 +93,7 @@ func (c *Catalog) Get(r registry.GetRequest) (registry.Listing, error) {
 		With(status.DetailHint, "ask for one of those, or for latest")
 }
 
-// instances are those of a service by id. The caller holds the lock.
+// instances returns the instances of a service, sorted by id. The caller holds mu.
 func (c *Catalog) instances(service string) []registry.Instance {
 	all := make([]registry.Instance, 0, len(c.services[service]))
 	for _, e := range c.services[service] {
@@ -103,14 +103,14 @@ func (c *Catalog) instances(service string) []registry.Instance {
 	return all
 }
 
-// filter takes out, in place, what is not asked for.
+// filter removes, in place, the instances that do not match the filters.
 func filter(all []registry.Instance, healthy bool, tag string) []registry.Instance {
 	return slices.DeleteFunc(all, func(i registry.Instance) bool {
 		return healthy && !i.Healthy() || tag != "" && !slices.Contains(i.Tags, tag)
 	})
 }
 
-// Graph returns who depends on whom.
+// Graph returns the dependencies between services.
 func (c *Catalog) Graph() registry.GraphReply {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -147,7 +147,7 @@ func (c *Catalog) Graph() registry.GraphReply {
 	return reply
 }
 
-// maxVersionBytes bounds the text of a choice.
+// maxVersionBytes limits the length of a version query.
 const maxVersionBytes = 128
 
 func parseChoice(text string) (versions.Choice, error) {
@@ -161,7 +161,7 @@ func parseChoice(text string) (versions.Choice, error) {
 	return choice, nil
 }
 
-// filterByVersion returns the instances whose version is chosen.
+// filterByVersion returns the instances whose version matches the choice.
 func filterByVersion(choice versions.Choice, all []registry.Instance) (chosen []registry.Instance) {
 	texts := make([]string, len(all))
 	for i := range all {
@@ -173,7 +173,8 @@ func filterByVersion(choice versions.Choice, all []registry.Instance) (chosen []
 	return chosen
 }
 
-// sortedVersions are those there are, the greatest first; what is no version comes last.
+// sortedVersions returns the distinct versions of the instances, highest first. Versions that are not semantic versions come last.
+// Modules may have those, because they use the version of their binary.
 func sortedVersions(all []registry.Instance) (texts []string) {
 	var good []*semver.Version
 	var other []string

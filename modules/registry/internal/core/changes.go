@@ -11,13 +11,14 @@ import (
 )
 
 const (
-	// changesPageSize is how many changes go in one reply: an instance has 10 KB at the most, a reply 4 MiB.
+	// changesPageSize is how many changes go into one reply. An instance has at most 10 KB, and a reply holds 4 MiB.
 	changesPageSize = 250
-	// batchDelay is how long others may join the first change that somebody waits for.
+	// batchDelay is how long a waiting call collects further changes after the first one, before it replies.
 	batchDelay = 50 * time.Millisecond
 )
 
-// Changes returns what has changed beyond a mark, and waits for something.
+// Changes returns the changes after the request's position. If there are none, it waits until one occurs, the requested time has
+// passed, or the module stops.
 func (c *Core) Changes(ctx context.Context, r registry.ChangesRequest) (registry.ChangesReply, error) {
 	if r.Recall != nil {
 		c.recall(r.Recall.Records)
@@ -48,12 +49,13 @@ func (c *Core) Changes(ctx context.Context, r registry.ChangesRequest) (registry
 		case <-ctx.Done():
 			return registry.ChangesReply{}, ctx.Err()
 		}
-		_ = wake.Sleep(ctx, batchDelay) // the next round checks ctx
+		_ = wake.Sleep(ctx, batchDelay) // The next iteration checks ctx.
 	}
 }
 
-// recall takes the leases that this node cannot have heard of yet, so that all readers see the instances that a gateway still routes to.
-// A gateway that comes after the node has learnt was cut off for a while, so it may know leases that were deleted in that time.
+// recall restores leases that a gateway remembers from before this node started, so that all readers see the instances to which the
+// gateway still routes. It does so only while the node is learning. A gateway that calls later was disconnected for a while, and may
+// have leases that were deleted in that time.
 func (c *Core) recall(records []registry.Record) {
 	if !c.coverage.isLearning() {
 		return

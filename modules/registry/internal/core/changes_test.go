@@ -13,7 +13,7 @@ import (
 	"holon/modules/registry/internal/core"
 )
 
-// poll asks for changes and says how long the answer took.
+// poll requests changes, and also returns how long the reply took.
 func poll(t *testing.T, c *core.Core, r registry.ChangesRequest) (registry.ChangesReply, time.Duration) {
 	began := time.Now()
 	reply, err := c.Changes(t.Context(), r)
@@ -48,8 +48,8 @@ func TestChangesWait(t *testing.T) {
 	})
 }
 
-// TestDropOfUnknownLeaseIsReported holds that a service which leaves is forgotten also where its lease is known from before the registry's
-// restart only, and that nobody says goodbye for a module.
+// TestDropOfUnknownLeaseIsReported checks that followers see a drop even if they have the lease only from before the registry
+// restarted, and that instances of modules cannot be dropped.
 func TestDropOfUnknownLeaseIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t)
@@ -117,7 +117,7 @@ func TestChangesEndWithTheirCaller(t *testing.T) {
 	})
 }
 
-// TestChangesHavePages holds that a snapshot of many comes in parts that together are all there is, and so does what follows.
+// TestChangesHavePages checks that a large snapshot, and the changes after it, come in pages that together are complete.
 func TestChangesHavePages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t)

@@ -16,7 +16,8 @@ import (
 	"holon/transport/rendezvous"
 )
 
-// TestChecksMove holds that one node asks an instance, that all know what it found, and that another one asks when it has gone.
+// TestChecksMove checks that one node runs an instance's health check, that all nodes get the result, and that another node takes over
+// when the first one stops.
 func TestChecksMove(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

@@ -1,5 +1,10 @@
-// Package core is what a registry node answers. It joins what gossip tells of modules with the leases of services outside,
-// and says who may lease what.
+// Package core implements the methods of one registry node. It is internal machinery.
+//
+// [Core] connects the parts: a lease.Table holds the leases of external services, a replication.Replicator exchanges them with other
+// registry nodes, and a check.Checker runs their health checks. A viewMirror adds the modules known from gossip. Leases and modules
+// meet in a catalog.Catalog, which serves all reads.
+//
+// core.go has the life cycle and the reads, leases.go the writes and their authorization, and changes.go the long poll for followers.
 package core
 
 import (
@@ -19,51 +24,53 @@ import (
 )
 
 const (
-	// learnTimeout is how long a start may take in which others are looked for and asked for all they know.
+	// learnTimeout limits how long Start searches for other registry nodes and loads their leases.
 	learnTimeout = 2 * time.Second
-	// learnRetryDelay is the time between two attempts at that.
+	// learnRetryDelay is the pause between two attempts to load the leases of other nodes.
 	learnRetryDelay = 20 * time.Millisecond
-	// sweepInterval is the time between two looks for leases whose time is over.
+	// sweepInterval is how often the table is checked for expired leases.
 	sweepInterval = time.Second
 )
 
-// View is what this node knows of modules and nodes.
+// View provides this node's knowledge of the cluster's modules and nodes.
 type View interface {
-	// Services are the modules' instances by name, in any order.
+	// Services returns the instances of each module, in any order.
 	Services() map[string][]registry.Instance
-	// Nodes are all nodes, sorted by name.
+	// Nodes returns all nodes, sorted by name.
 	Nodes() []registry.Node
-	// IsModule reports whether a name is a module's.
+	// IsModule reports whether the name belongs to a module.
 	IsModule(name string) bool
-	// Peers are the other registry nodes that take calls.
+	// Peers returns the other registry nodes that accept calls.
 	Peers() []replication.Peer
-	// ExpectsPeers reports whether this node may yet meet another one that can tell it something. One goroutine asks.
+	// ExpectsPeers reports whether another registry node, from which this node could load leases, may still appear. Only one goroutine
+	// calls it.
 	ExpectsPeers() bool
-	// Watch returns a channel that has something whenever the view may be another one, and a function that ends it.
+	// Watch returns a channel that receives a value whenever the view may have changed, and a function that stops watching.
 	Watch() (<-chan struct{}, func())
 }
 
-// Params are what a core needs.
+// Params holds the dependencies and settings of a Core.
 type Params struct {
-	// Node is the name of this node, and Boot the id of this run.
+	// Node is the name of this node, and Boot is the id of this run of the registry.
 	Node, Boot string
 	View       View
 	Sync       func(ctx context.Context, node string, r registry.SyncRequest) (registry.SyncReply, error)
 	Fetch      func(ctx context.Context, node string, r registry.FetchRequest) (registry.FetchReply, error)
-	// FindRevoked tells which API keys and accounts are there no more; nil where nobody can.
+	// FindRevoked returns which of the given API keys and accounts no longer exist. It is nil if no user module can provide that.
 	FindRevoked func(ctx context.Context, r user.GoneRequest) (user.GoneReply, error)
-	// Withdrawn returns a channel that is closed when the module takes no more calls, so that long polls end. It may be nil.
+	// Withdrawn returns a channel that is closed when the module stops accepting calls, so that long polls end. It may be nil.
 	Withdrawn func() <-chan struct{}
-	// MaxLeases is how many there may be, GuardMin how many must be silent for the guard to hold.
+	// MaxLeases limits the number of leases. GuardMin is how many leases must be silent before the guard holds.
 	MaxLeases, GuardMin int
-	// Control may refuse to check an address, and Roots are whose certificates are good there; nil refuses none, and is the system's.
+	// Control may refuse the address of a health check, and nil allows all addresses. Roots verifies the certificates of checked
+	// instances, and nil selects the system's roots.
 	Control check.Control
 	Roots   *x509.CertPool
 	Log     *slog.Logger
 	Now     func() time.Time
 }
 
-// Core is the module.
+// Core implements the registry's methods on one node.
 type Core struct {
 	params     Params
 	catalog    *catalog.Catalog
@@ -75,11 +82,11 @@ type Core struct {
 
 	group  sync.WaitGroup
 	cancel context.CancelFunc
-	// stopping is closed when the module is to stop: nobody is kept waiting then.
+	// stopping is closed when Stop begins, which ends all long polls.
 	stopping chan struct{}
 }
 
-// New returns the module's rules over a view.
+// New returns a Core that is ready for Start.
 func New(p Params) *Core {
 	c := &Core{params: p, catalog: catalog.New(), stopping: make(chan struct{})}
 	c.mirror = &viewMirror{node: p.Node, view: p.View, catalog: c.catalog}
@@ -96,7 +103,8 @@ func New(p Params) *Core {
 	return c
 }
 
-// Start learns what the others know, as far as there are any, and begins to follow gossip, to check and to tell.
+// Start loads the leases of other registry nodes, if there are any. It then starts the background work: following gossip, health
+// checks, replication, and the removal of expired and revoked leases.
 func (c *Core) Start(ctx context.Context) error {
 	c.coverage.set(0)
 	c.loadFromPeers(ctx)
@@ -111,7 +119,7 @@ func (c *Core) Start(ctx context.Context) error {
 	return nil
 }
 
-// Stop tells the others what they do not know yet, and ends.
+// Stop ends the background work, and sends pending changes to the other registry nodes.
 func (c *Core) Stop() {
 	close(c.stopping)
 	c.cancel()
@@ -120,8 +128,8 @@ func (c *Core) Stop() {
 	c.replicator.Stop()
 }
 
-// loadFromPeers asks the others for all they know. A node that is alone, or meets nobody in time, knows nothing but what it is told
-// from then on, and says so (see isLearning).
+// loadFromPeers loads all leases from another registry node. If none responds in time, this node has only the leases that are renewed
+// from now on, and its replies say that it is learning.
 func (c *Core) loadFromPeers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, learnTimeout)
 	defer cancel()
@@ -133,11 +141,11 @@ func (c *Core) loadFromPeers(ctx context.Context) {
 		if !retry {
 			return
 		}
-		_ = wake.Sleep(ctx, learnRetryDelay) // the loop checks ctx
+		_ = wake.Sleep(ctx, learnRetryDelay) // The loop's condition checks ctx.
 	}
 }
 
-// List returns services.
+// List returns a page of services.
 func (c *Core) List(_ context.Context, r registry.ListRequest) (registry.ListReply, error) {
 	c.mirror.refresh()
 	reply := c.catalog.List(r)
@@ -151,18 +159,18 @@ func (c *Core) Get(_ context.Context, r registry.GetRequest) (registry.Listing, 
 	return c.catalog.Get(r)
 }
 
-// Nodes returns the nodes.
+// Nodes returns the nodes of the cluster.
 func (c *Core) Nodes(context.Context, registry.NodesRequest) (registry.NodesReply, error) {
 	return registry.NodesReply{Nodes: c.params.View.Nodes()}, nil
 }
 
-// Graph returns who depends on whom.
+// Graph returns the dependencies between services.
 func (c *Core) Graph(context.Context, registry.GraphRequest) (registry.GraphReply, error) {
 	c.mirror.refresh()
 	return c.catalog.Graph(), nil
 }
 
-// State looks at how it is.
+// State returns the status of this registry node for operators.
 func (c *Core) State() registry.State {
 	g := c.table.Guard()
 	s := registry.State{

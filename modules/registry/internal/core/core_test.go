@@ -19,7 +19,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// view is what gossip tells one registry.
+// view is a fixed core.View for a single registry node.
 type view struct {
 	services map[string][]registry.Instance
 	peers    func() []replication.Peer
@@ -80,7 +80,7 @@ func TestEmptyRegistryGivesEmptyList(t *testing.T) {
 	require.Equal(t, []registry.Listing{}, reply.Services)
 }
 
-// TestWhoMayLease holds that names are leased by API keys that were issued for them and by admins, and by nobody else.
+// TestWhoMayLease checks that only admins, and API keys that were issued for a service, may register its instances.
 func TestWhoMayLease(t *testing.T) {
 	t.Parallel()
 	c := newSingleCore(&view{})

@@ -7,12 +7,14 @@ import (
 	"holon/modules/registry"
 )
 
-// coverage tracks for how long this node has received leases.
+// coverage tracks for how long this node has been receiving leases. Every live lease is renewed within its TTL, so the node has all
+// leases whose TTL is shorter than that time. It is safe for concurrent use.
 type coverage struct {
+	// since is when the node began to receive leases, in Unix nanoseconds. It is 0 once the node has all leases.
 	since atomic.Int64
 }
 
-// adopt takes over the coverage of another node.
+// adopt takes over the coverage of the node from which the leases were loaded. Zero seconds means that that node had all leases.
 func (c *coverage) adopt(seconds int) {
 	if seconds == 0 {
 		c.since.Store(0)
@@ -21,12 +23,13 @@ func (c *coverage) adopt(seconds int) {
 	c.set(seconds)
 }
 
-// set notes that this node knows the leases that were renewed within so many seconds.
+// set records that this node has all leases that were renewed within the given number of seconds.
 func (c *coverage) set(seconds int) {
 	c.since.Store(time.Now().Add(-time.Duration(seconds) * time.Second).UnixNano())
 }
 
-// seconds is for how many seconds this node has been told of leases, 0 where it knows all: no lease is longer than MaxTTL.
+// seconds returns for how many seconds this node has been receiving leases, or 0 if it has all of them. That is the case after
+// registry.MaxTTL at the latest.
 func (c *coverage) seconds() int {
 	since := c.since.Load()
 	if since == 0 {
@@ -40,7 +43,7 @@ func (c *coverage) seconds() int {
 	return max(elapsed, 1)
 }
 
-// isLearning reports whether there may be leases of the usual length that this node has not heard of.
+// isLearning reports whether this node may still lack leases that have the default TTL.
 func (c *coverage) isLearning() bool {
 	seconds := c.seconds()
 	return 0 < seconds && seconds < registry.DefaultTTL

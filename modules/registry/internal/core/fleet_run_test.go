@@ -16,7 +16,7 @@ import (
 
 func advanceTime(d time.Duration) { <-time.After(d) }
 
-// TestStartLearns holds that a node knows what the others do before it is ready, and does not say that it is unsure.
+// TestStartLearns checks that a node has loaded the others' leases before it is ready, and does not report that it is learning.
 func TestStartLearns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t)
@@ -48,7 +48,7 @@ func TestStartLearns(t *testing.T) {
 	})
 }
 
-// TestCoverageBecomesComplete holds that a node is sure of all leases once the longest would have been renewed.
+// TestCoverageBecomesComplete checks that a node reports having all leases once the longest TTL has passed.
 func TestCoverageBecomesComplete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t)
@@ -67,7 +67,7 @@ func TestCoverageBecomesComplete(t *testing.T) {
 	})
 }
 
-// TestLearningFromLearningNode holds that a node that knows little does not make another one sure.
+// TestLearningFromLearningNode checks that a node stays learning if it has loaded from a node that is learning itself.
 func TestLearningFromLearningNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t)
@@ -89,7 +89,7 @@ func TestLearningFromLearningNode(t *testing.T) {
 	})
 }
 
-// TestStartDoesNotWaitForEver holds that a node that finds nobody starts after a while, and says that it is unsure.
+// TestStartDoesNotWaitForEver checks that a node which finds no peer starts after a timeout, and reports that it is learning.
 func TestStartDoesNotWaitForEver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t)
@@ -102,7 +102,7 @@ func TestStartDoesNotWaitForEver(t *testing.T) {
 	})
 }
 
-// TestGuardHolds has a thousand leases fall silent at once: none is missing, somebody is told loudly, and Release ends them.
+// TestGuardHolds lets a thousand leases fall silent at once. All must stay, an error must be logged, and Release must remove them.
 func TestGuardHolds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t)
@@ -140,7 +140,7 @@ func TestGuardHolds(t *testing.T) {
 	})
 }
 
-// TestModulesComeAndGo holds that what gossip tells is in lists and changes soon.
+// TestModulesComeAndGo checks that changes from gossip soon appear in lists and in Changes.
 func TestModulesComeAndGo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t)
@@ -173,7 +173,7 @@ func TestModulesComeAndGo(t *testing.T) {
 	})
 }
 
-// TestDropAtAnotherNode has a lease taken at one node and given back at another, which has not heard of it yet.
+// TestDropAtAnotherNode registers a lease on one node, and drops it on another that has not received it yet.
 func TestDropAtAnotherNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t)
@@ -191,14 +191,14 @@ func TestDropAtAnotherNode(t *testing.T) {
 		reply, err = b.Drop(admin(t), registry.DropRequest{Service: "shop", ID: "0007"})
 		require.NoError(t, err)
 		require.False(t, reply.Was)
-		f.stop("a") // who cannot be asked is no error
+		f.stop("a") // An unreachable node causes no error.
 		reply, err = b.Drop(admin(t), registry.DropRequest{Service: "shop", ID: "none"})
 		require.NoError(t, err)
 		require.False(t, reply.Was)
 	})
 }
 
-// TestDropByAnotherOwner has somebody say goodbye to what another owner has just registered at another node.
+// TestDropByAnotherOwner tries to drop a lease that another owner has just registered on another node.
 func TestDropByAnotherOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t)
@@ -234,7 +234,7 @@ func TestDropByAnotherOwner(t *testing.T) {
 	})
 }
 
-// TestExpiryIsLogged holds that the log names who fell silent.
+// TestExpiryIsLogged checks that the log names the instances that expired.
 func TestExpiryIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t)

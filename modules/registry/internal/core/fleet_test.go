@@ -20,7 +20,7 @@ import (
 	"holon/transport/contract"
 )
 
-// fleet is some registry nodes with calls between them inside the process, and gossip that tells all of them the same.
+// fleet runs several registry nodes in one process. They call each other directly, and share one view of the cluster.
 type fleet struct {
 	t        *testing.T
 	mu       sync.Mutex
@@ -28,9 +28,9 @@ type fleet struct {
 	boots    map[string]string
 	services map[string][]registry.Instance
 	watchers map[chan struct{}]bool
-	// seeking says that nodes look for others in vain.
+	// seeking makes the nodes expect peers that never appear.
 	seeking bool
-	// revoked are API keys and accounts that are there no more; nil while nobody can tell.
+	// revoked has the API keys and accounts that no longer exist. It is nil while the user module is unavailable.
 	revoked map[string]bool
 	log     bytes.Buffer
 }
@@ -69,7 +69,7 @@ func (f *fleet) start(name, boot string) *core.Core {
 	return c
 }
 
-// findRevoked is what the user module says.
+// findRevoked imitates the user module.
 func (f *fleet) findRevoked(_ context.Context, r user.GoneRequest) (reply user.GoneReply, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -89,7 +89,7 @@ func (f *fleet) revoke(ids ...string) {
 	}
 }
 
-// stop ends a node as the kernel does: first nobody calls it any more.
+// stop stops a node as the kernel does, by first withdrawing it from calls.
 func (f *fleet) stop(name string) {
 	f.mu.Lock()
 	c := f.cores[name]
@@ -113,7 +113,7 @@ func (f *fleet) core(name string) *core.Core {
 	return f.cores[name]
 }
 
-// set says what gossip tells of a module.
+// set sets a module's instances in the shared view.
 func (f *fleet) set(service string, instances ...registry.Instance) {
 	f.mu.Lock()
 	now := map[string][]registry.Instance{service: instances}
@@ -138,7 +138,7 @@ func (f *fleet) notifyWatchers() {
 	}
 }
 
-// Write is the log of all.
+// Write collects the logs of all nodes.
 func (f *fleet) Write(line []byte) (int, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -151,7 +151,7 @@ func (f *fleet) logged() string {
 	return f.log.String()
 }
 
-// memberView is what gossip tells one of them.
+// memberView is one node's core.View of the fleet.
 type memberView struct {
 	*fleet
 	name string
@@ -190,7 +190,7 @@ func (m *memberView) Watch() (<-chan struct{}, func()) {
 	}
 }
 
-// admin may lease everything.
+// admin returns a context whose principal may register any service.
 func admin(t *testing.T) context.Context {
 	return contract.WithPrincipal(t.Context(), contract.Principal{Subject: "u", Roles: []string{contract.RoleAdmin}})
 }
@@ -203,7 +203,7 @@ func put(t *testing.T, c *core.Core, ids ...int) {
 	}
 }
 
-// countByState is how many instances of the shop there are, by state.
+// countByState counts the shop's instances by state.
 func countByState(t *testing.T, c *core.Core) map[string]int {
 	states := make(map[string]int)
 	reply, err := c.List(t.Context(), registry.ListRequest{})

@@ -14,16 +14,16 @@ import (
 	"holon/transport/status"
 )
 
-// Scope is the kind of scope that lets an API key lease names.
+// Scope is the kind of API key scope that allows registering instances, as in registry:NAME.
 const Scope = "registry"
 
-// MayLease reports whether a principal may lease a name.
+// MayLease reports whether a principal may register instances of a service. Admins may, and so may API keys that were issued for that
+// service. A key with the scope * may not, because a registered instance receives the service's traffic.
 func MayLease(who contract.Principal, service string) bool {
 	return who.Holds(Scope) && who.Covers(Scope, service) || who.Key == "" && who.Admin()
 }
 
-// authorize says whether the principal may lease a name: an API key that was issued for it, or an admin. A key for everything that its owner may
-// do is none: who leases a name gets its traffic.
+// authorize returns PermissionDenied unless the caller may register instances of the service.
 func (c *Core) authorize(ctx context.Context, service string) error {
 	if MayLease(contract.PrincipalOf(ctx), service) {
 		return nil
@@ -32,13 +32,13 @@ func (c *Core) authorize(ctx context.Context, service string) error {
 		With(status.DetailHint, "create such a key with: holon apikey create --scope registry:NAME")
 }
 
-// callerFrom is the principal as the table knows it.
+// callerFrom converts the context's principal to a lease.Caller.
 func callerFrom(ctx context.Context) lease.Caller {
 	who := contract.PrincipalOf(ctx)
 	return lease.Caller{Owner: who.Subject, APIKey: who.Key, Admin: who.Key == "" && who.Admin()}
 }
 
-// Put takes or renews a lease.
+// Put creates or renews a lease.
 func (c *Core) Put(ctx context.Context, r registry.PutRequest) (registry.Lease, error) {
 	if err := c.authorize(ctx, r.Service); err != nil {
 		return registry.Lease{}, err
@@ -58,7 +58,7 @@ func (c *Core) Beat(ctx context.Context, r registry.BeatRequest) (registry.Lease
 	return c.table.Beat(callerFrom(ctx), r.Service, r.ID, r.Revision)
 }
 
-// Drop ends a lease.
+// Drop removes a lease, on whichever registry node has it.
 func (c *Core) Drop(ctx context.Context, r registry.DropRequest) (registry.Dropped, error) {
 	if err := c.authorize(ctx, r.Service); err != nil {
 		return registry.Dropped{}, err
@@ -67,7 +67,8 @@ func (c *Core) Drop(ctx context.Context, r registry.DropRequest) (registry.Dropp
 	if dropped, err := c.dropLocal(caller, r.Service, r.ID); dropped || err != nil {
 		return registry.Dropped{Was: dropped}, err
 	}
-	// Whoever took it has perhaps not told yet. Where one cannot be asked, the lease lives on until its time is over.
+	// Another node may have accepted the lease and not replicated it yet. If that node is unreachable, the lease stays until it
+	// expires.
 	req := registry.SyncRequest{Drop: &registry.LeaseName{Service: r.Service, ID: r.ID}}
 	if !caller.Admin {
 		req.For = caller.Owner
@@ -84,7 +85,7 @@ func (c *Core) Drop(ctx context.Context, r registry.DropRequest) (registry.Dropp
 	return out, nil
 }
 
-// dropLocal ends a lease that this node knows of, and reports whether it did. Instances of modules are nobody's to end.
+// dropLocal removes a lease from this node's table, and reports whether it was there. Instances of modules cannot be dropped.
 func (c *Core) dropLocal(caller lease.Caller, service, id string) (bool, error) {
 	if c.params.View.IsModule(service) {
 		return false, nil
@@ -92,7 +93,7 @@ func (c *Core) dropLocal(caller lease.Caller, service, id string) (bool, error) 
 	return c.table.Drop(caller, service, id)
 }
 
-// Sync takes what another registry node tells.
+// Sync applies the changes and commands that another registry node has sent.
 func (c *Core) Sync(_ context.Context, r registry.SyncRequest) (registry.SyncReply, error) {
 	c.table.Merge(r.Records)
 	reply := registry.SyncReply{Wanted: c.table.MergeHeartbeats(r.Pulses)}
@@ -107,15 +108,16 @@ func (c *Core) Sync(_ context.Context, r registry.SyncRequest) (registry.SyncRep
 	return reply, nil
 }
 
-// Fetch tells another registry node all there is. One that is learning does not know that: whoever took its word would have
-// those who follow forget the rest. What it does know, it tells the other unasked.
+// Fetch returns a page of this node's records to another registry node. The reply says whether this node is still learning. Otherwise
+// the receiver would take the records for complete, and make its followers drop all other leases.
 func (c *Core) Fetch(_ context.Context, r registry.FetchRequest) (registry.FetchReply, error) {
 	reply := replication.ServeFetch(c.table, r)
 	reply.Learning, reply.Hears = c.coverage.isLearning(), c.coverage.seconds()
 	return reply, nil
 }
 
-// onLeaseChange shows what has become of a lease.
+// onLeaseChange updates the catalog and the health checker after a lease has changed. A nil state means that the lease was removed. It
+// runs under the table's lock.
 func (c *Core) onLeaseChange(k lease.Key, state *lease.State) {
 	if state == nil {
 		c.catalog.Set(k.Service, k.ID, nil)
@@ -141,7 +143,7 @@ func (c *Core) onLeaseChange(k lease.Key, state *lease.State) {
 	c.checker.Watch(k, state.Stamp, checkTarget(r), check.Health(state.Health))
 }
 
-// checkTarget is how an instance is asked that has a check.
+// checkTarget converts a registration's health check to a check.Target.
 func checkTarget(r registry.Registration) check.Target {
 	return check.Target{
 		Address: r.Address, TLS: registry.Secure(r.Metadata), HTTP: r.Check.HTTP, GRPC: r.Check.GRPC, GRPCService: r.Check.GRPCService,
@@ -149,7 +151,7 @@ func checkTarget(r registry.Registration) check.Target {
 	}
 }
 
-// logGuardChange says loudly what the guard does.
+// logGuardChange logs that a guard has begun to hold, or that the last one has ended.
 func (c *Core) logGuardChange(g lease.GuardState) {
 	if g.Holding {
 		c.params.Log.Error("REGISTRY GUARD HOLDS: most instances of these owners have stopped sending heartbeats. The registry keeps them until the heartbeats are back; "+
@@ -159,24 +161,24 @@ func (c *Core) logGuardChange(g lease.GuardState) {
 	c.params.Log.Warn("registry guard has ended: overdue instances are removed again", "overdue", g.Overdue, "leases", g.Total)
 }
 
-// logExpired says which leases have ended because nobody renewed them.
+// logExpired logs the leases that expired because they were not renewed.
 func (c *Core) logExpired(keys []lease.Key) {
 	c.params.Log.Warn("removed instances whose leases were not renewed", "instances", loggedNames(keys), "all", len(keys))
 }
 
-// loggedNames are instances as a line of the log has them.
+// loggedNames returns the names of at most maxLoggedNames instances, for a log message.
 func loggedNames(keys []lease.Key) (names []string) {
 	for _, k := range keys[:min(len(keys), maxLoggedNames)] {
 		names = append(names, k.Service+"/"+k.ID)
 	}
-	slices.Sort(names) // those that end together come in any order
+	slices.Sort(names) // Leases that expire together arrive in random order.
 	return names
 }
 
-// maxLoggedNames is how many instances or owners a line of the log names.
+// maxLoggedNames is how many instances or owners one log message lists.
 const maxLoggedNames = 10
 
-// Release ends the leases that the guards keep, on all registry nodes.
+// Release removes the overdue leases that the guards keep, on all registry nodes.
 func (c *Core) Release(ctx context.Context) registry.Released {
 	out := registry.Released{Ended: map[string]int{c.params.Node: c.table.Release()}, Unasked: make(map[string]string)}
 	for _, result := range c.replicator.Broadcast(ctx, registry.SyncRequest{Release: true}) {
@@ -190,14 +192,14 @@ func (c *Core) Release(ctx context.Context) registry.Released {
 }
 
 const (
-	// revocationInterval is the time between two questions whether those who have leases may still have them.
+	// revocationInterval is how often the node checks that the API keys and accounts behind its leases still exist.
 	revocationInterval = 2 * time.Second
-	// revocationTimeout bounds such a question.
+	// revocationTimeout limits each call of that check.
 	revocationTimeout = 3 * time.Second
 )
 
-// removeRevokedLeases ends the leases of API keys and accounts that are there no more. Each registry node asks for itself, so none depends
-// on being told by another.
+// removeRevokedLeases removes the leases of API keys and accounts that no longer exist. Each registry node queries the user module
+// itself, so that no node depends on a notification from another.
 func (c *Core) removeRevokedLeases(ctx context.Context) {
 	for batch := range slices.Chunk(c.table.Holders(), user.MaxGone) {
 		var req user.GoneRequest
@@ -215,7 +217,7 @@ func (c *Core) removeRevokedLeases(ctx context.Context) {
 		callCtx, cancel := context.WithTimeout(ctx, revocationTimeout)
 		reply, err := c.params.FindRevoked(callCtx, req)
 		cancel()
-		if err != nil { // while nobody can tell, what was so is so
+		if err != nil { // The leases stay while the user module is unavailable.
 			c.params.Log.Debug("API keys of leases not checked", "err", err)
 			return
 		}

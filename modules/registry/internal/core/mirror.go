@@ -12,28 +12,32 @@ import (
 	"holon/transport/rendezvous"
 )
 
-// viewMirror copies the view into the catalogue.
+// viewMirror copies the modules' instances from the View into the catalog, and keeps the list of registry nodes.
 type viewMirror struct {
 	node    string
 	view    View
 	catalog *catalog.Catalog
 
-	mu            sync.Mutex
-	modules       map[string][]registry.Instance
+	// mu serializes refreshes and guards modules. It is locked before the catalog's lock.
+	mu sync.Mutex
+	// modules has the instances that the last refresh put into the catalog.
+	modules map[string][]registry.Instance
+	// registryNodes has the names of all registry nodes, including this one.
 	registryNodes atomic.Pointer[[]string]
 }
 
-// isAssignedHere reports whether this node checks an instance.
+// isAssignedHere reports whether this node runs the health check of an instance. All nodes compute the same assignment by rendezvous
+// hashing.
 func (m *viewMirror) isAssignedHere(k lease.Key) bool {
 	return rendezvous.Owner(k.Service, k.ID, *m.registryNodes.Load()) == m.node
 }
 
-// run keeps the catalogue as gossip has the modules.
+// run refreshes the mirror whenever the view changes, until ctx ends.
 func (m *viewMirror) run(ctx context.Context) {
 	changed, stop := m.view.Watch()
 	defer stop()
 	for {
-		m.refresh() // the first time for what turned before anybody watched
+		m.refresh() // The first refresh covers changes from before Watch was called.
 		select {
 		case <-ctx.Done():
 			return
@@ -42,8 +46,7 @@ func (m *viewMirror) run(ctx context.Context) {
 	}
 }
 
-// refresh takes over what the view says of modules, and who the registry nodes are. Whoever reads has it done before: what this
-// node knows of itself should not be old.
+// refresh copies the current view. Reads call it first, so that they never return outdated states of this node's own modules.
 func (m *viewMirror) refresh() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

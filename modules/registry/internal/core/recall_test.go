@@ -22,7 +22,7 @@ type gateway struct {
 	fleet *fleet
 	mu    sync.Mutex
 	ids   map[string]bool
-	// cut says that it reaches no registry node.
+	// cut is true while the gateway can reach no registry node.
 	cut atomic.Bool
 }
 
@@ -86,7 +86,7 @@ func (g *gateway) requireAgreement(t *testing.T, after time.Duration, want int, 
 func TestReadersAgreeAfterARestart(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		const leases = 120 // more than one call gives back, and enough for the guard
+		const leases = 120 // More than one Recall holds, and enough for the guard.
 		f := newFleet(t)
 		defer f.stopAll()
 		f.start("a", "1")
@@ -106,12 +106,12 @@ func TestReadersAgreeAfterARestart(t *testing.T) {
 		require.NoError(t, err)
 		g.requireAgreement(t, 540*time.Second, leases-1, "a", "b", "c")
 
-		f.stopAll() // at 600 s: another start makes no lease longer
+		f.stopAll() // At 600 s. Another restart must not extend any lease.
 		f.start("a", "3")
 		f.start("b", "3")
 		g.requireAgreement(t, 100*time.Second, leases-1, "a", "b")
 		_, err = f.core("b").Beat(admin(t), registry.BeatRequest{Service: "shop", ID: "1"})
-		modulestest.Refused(t, err, status.NotFound, "unknown_lease") // or its check and its owner would stay lost
+		modulestest.Refused(t, err, status.NotFound, "unknown_lease") // Otherwise the lease's check and owner would stay lost.
 		require.True(t, f.lease("b", "1", 900).Created)
 		g.requireAgreement(t, 190*time.Second, leases-1, "a", "b")
 		g.requireAgreement(t, 15*time.Second, 1, "a", "b")
@@ -153,7 +153,7 @@ func TestGatewaysDoNotKeepALeaseAliveInTurns(t *testing.T) {
 		f.stopAll()
 		f.start("a", "2")
 		advanceTime(10 * time.Second)
-		second := f.follow() // it knows the lease only as one that was given back
+		second := f.follow() // This gateway has the lease only as a recalled one.
 		second.requireAgreement(t, 590*time.Second, 1, "a")
 		first.cut.Store(true)
 		f.stopAll()
@@ -163,7 +163,7 @@ func TestGatewaysDoNotKeepALeaseAliveInTurns(t *testing.T) {
 	})
 }
 
-// A node that starts without meeting the others is given leases that they still have.
+// A node that starts without reaching the others gets a Recall of leases that those still have.
 func TestRecallDoesNotRenew(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

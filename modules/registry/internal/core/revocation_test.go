@@ -15,8 +15,8 @@ import (
 	"holon/transport/contract"
 )
 
-// TestLeasesEndWithTheirKey holds that a lease ends everywhere when the API key is gone by which it was renewed last, or the account
-// that asked without one, and that others go on.
+// TestLeasesEndWithTheirKey checks that a lease is removed everywhere when the API key that last renewed it is revoked, or when the
+// account that registered it without a key is deleted. Other leases stay.
 func TestLeasesEndWithTheirKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t)
@@ -46,7 +46,7 @@ func TestLeasesEndWithTheirKey(t *testing.T) {
 		say(b, "4", "root", "", contract.RoleAdmin)
 		say(b, "5", "acme|root", "", contract.RoleAdmin)
 		advanceTime(time.Second)
-		say(b, "2", "ada", "good") // it was given the next key
+		say(b, "2", "ada", "good") // The instance has switched to a new key.
 		advanceTime(time.Minute)
 		holds("nobody can tell", "1", "2", "3", "4", "5")
 		f.revoke("old", "acme|root")
@@ -54,13 +54,13 @@ func TestLeasesEndWithTheirKey(t *testing.T) {
 		holds("who is of another issuer has no account", "2", "3", "4", "5")
 		require.Contains(t, f.logged(), `API key or its owner no longer exists" instances=[shop/1] all=1`)
 
-		say(a, "1", "ada", "old") // a gateway may believe the key for some seconds more
+		say(a, "1", "ada", "old") // A gateway may accept the revoked key for a few more seconds.
 		advanceTime(3 * time.Second)
 		holds("", "2", "3", "4", "5")
 		f.revoke("old", "good", "root")
 		advanceTime(3 * time.Second)
 		holds("", "5")
-		for i := range 1500 { // more than can be asked for at once
+		for i := range 1500 { // More keys than fit into one request.
 			say(a, fmt.Sprint("many", i), "eve", fmt.Sprint("key", i))
 		}
 		f.revoke("key0", "key1499")

@@ -10,7 +10,7 @@ import (
 	"holon/modules/registry/internal/lease"
 )
 
-// filledTable returns a table with so many leases of three services, each with the usual things to say.
+// filledTable returns a table with n leases of three services, each with a typical registration.
 func filledTable(b *testing.B, n int) (*lease.Table, []lease.Key) {
 	table := lease.New(lease.Params{Node: "a"})
 	all := make([]lease.Key, n)

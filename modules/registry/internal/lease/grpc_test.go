@@ -10,8 +10,8 @@ import (
 	"holon/modules/registry/internal/lease"
 )
 
-// TestGRPCCheckBesideAnEarlierRelease holds that a registry which drops the fields of a gRPC check keeps the lease with a TCP check, under
-// the same revision, and that its copy does not replace the whole record.
+// TestGRPCCheckBesideAnEarlierRelease simulates a registry that drops the fields of a gRPC check. That registry must keep the lease
+// with a TCP check and the same revision, and its copy must not replace the complete record.
 func TestGRPCCheckBesideAnEarlierRelease(t *testing.T) {
 	t.Parallel()
 	r := registry.Registration{Address: checkedRegistration.Address, Check: registry.Check{GRPC: true, GRPCService: "a.B"}}

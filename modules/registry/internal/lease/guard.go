@@ -2,46 +2,48 @@ package lease
 
 import "time"
 
-// GuardState is whether leases whose time is over are kept, for people and metrics.
+// GuardState reports to operators and metrics whether expired leases are being kept.
 type GuardState struct {
 	Holding bool
-	// Since is when it began to hold, by the wall clock; zero where it does not.
+	// Since is when the first guard began to hold, by the wall clock. It is zero while no guard holds.
 	Since time.Time
-	// Overdue are the leases whose time is over, Total all there are.
+	// Overdue counts the leases that have expired but are kept, and Total counts all leases.
 	Overdue, Total int
-	// Owners are those whose leases are kept, by name.
+	// Owners lists the owners whose guards hold, sorted by name.
 	Owners []string
 }
 
-// guard decides whether leases end.
+// guard decides whether the expired leases of one owner are removed or kept. Each owner has a separate guard, so that one owner's
+// thousand dead instances do not keep the dead instances of others listed.
 //
-// It looks ahead. Heartbeats are spread, so when all stop, leases fall due one after the other over a third of the TTL or
-// more, and whoever counts those that are due has lost many before there are too many. But who beats as it was told, every
-// third of its TTL, is never silent for half of it: a lease that is has missed a heartbeat by half as much again. When all
-// stop, all are silent a sixth of the TTL before the first falls due. So at the first that does, the number of silent ones
-// tells what is going on, and nothing has been lost. If a part is dead, that part is silent and no more, and goes in time.
-// Who beats too seldom, at any interval up to the TTL, is silent for less than half of it, so even many of those
-// do not make a majority unless they beat together.
+// A lease is due when its deadline has passed, and silent when it has not been renewed for half of its TTL. The guard counts silent
+// leases, because counting due ones would react too late: heartbeats are spread out, so after they all stop, the leases fall due one
+// by one over a third of the TTL or more. An instance that sends a heartbeat every third of its TTL, as instructed, is never silent.
+// When all heartbeats stop, all leases are silent a sixth of the TTL before the first one is due, so the guard holds before any lease
+// is lost. If only a part of the instances is dead, only that part is silent, and it expires on time. An instance that renews less
+// often, at any interval up to its TTL, is silent for less than half of the time. Even many such instances form no majority unless
+// they renew at the same moment.
 //
-// It looks back over a window as well: what ended in it is counted among the silent and the whole. Otherwise heartbeats that
-// fail bit by bit, over a few TTLs, would never be many at once.
+// Leases that expired within guardWindow count as silent too, and as part of the total. Otherwise heartbeats that fail gradually, over
+// several TTLs, would never reach a majority.
 //
-// Each owner has a guard, so that one whose thousand instances are gone does not keep the dead ones of others alive. It holds when
-// something is due and more than half of the owner's leases are silent: at least the minimum, or any number while the way looks
-// broken for all (cut). What falls due is then kept. It ends when that has no longer been so for a window, or is told to. Then who
-// was overdue has half of its TTL, counted from when things began to look well, for the heartbeat that now can come. Without that
-// a half that is not yet back would end at the moment the other half is.
+// The guard begins to hold when a lease is due and more than half of the owner's leases are silent. Their number must reach
+// Params.GuardMin, unless there is a general outage (see guardSet.isGeneralOutage). Due leases are then kept. The guard ends when the
+// silence has been over for guardWindow, or on Release. An overdue lease then gets half of its TTL, counted from the start of the
+// recovery, for its next heartbeat. Without that grace, the half of the instances that is not back yet would expire as soon as the
+// other half is back.
 //
-// What it costs: when most really are dead, they stay until somebody releases them. Leases of an hour are not silent for
-// half an hour: where they are the most, those of ten seconds are without a guard.
+// The guard has two costs. If most instances really are dead, they stay until an operator releases them. And a lease of one hour
+// becomes silent only after half an hour, so where such leases are the majority, leases of ten seconds are not protected.
 type guard struct {
 	holding bool
-	// recovering says that things look well while it holds, resumed since when they did, or did at its last end.
+	// recovering is true while the guard holds although the heartbeats are back. recoveredAt is when the current or the last recovery
+	// began.
 	recovering  bool
 	recoveredAt time.Duration
 }
 
-// update begins or ends to hold, by whether things are alarming and something is due.
+// update starts or ends the hold. alarming is true if too many leases are silent, and due is true if any lease is past its deadline.
 func (g *guard) update(alarming, due bool, now, window time.Duration) {
 	switch {
 	case !g.holding:
@@ -55,22 +57,23 @@ func (g *guard) update(alarming, due bool, now, window time.Duration) {
 	}
 }
 
-// allowsExpiry reports whether a lease that is due ends.
+// allowsExpiry reports whether a lease that is past its deadline may be removed now.
 func (g *guard) allowsExpiry(e *entry, now time.Duration) bool {
 	return !g.holding && now >= g.recoveredAt+e.ttl()/2
 }
 
-// guardSet runs the guards of all owners.
+// guardSet runs the guards of all owners, and detects outages that affect several owners. Table.mu guards it.
 type guardSet struct {
 	owners    *ownerIndex
 	minSilent int
 	wallClock func() time.Time
-	holding   int
-	since     time.Time
+	// holding counts the guards that hold, and since is when the first of them began to hold.
+	holding int
+	since   time.Time
 }
 
-// update has every guard look at its owner's leases, and reports whether one has begun to hold, or the last one has ended to. The
-// caller holds mu.
+// update updates every guard from its owner's latest counts. It reports whether a guard has begun to hold, or the last holding guard
+// has ended.
 func (gs *guardSet) update(now time.Duration) (changed bool) {
 	before, outage := gs.holding, gs.isGeneralOutage()
 	gs.holding = 0
@@ -92,8 +95,8 @@ func (gs *guardSet) update(now time.Duration) (changed bool) {
 	return changed
 }
 
-// isGeneralOutage reports whether heartbeats fail to come from most, and not only from one owner: whoever is left out, more than half of the
-// others are silent as well, and those are at least the minimum or all there are.
+// isGeneralOutage reports whether most heartbeats are missing, and not only those of one owner. The test must pass with each owner
+// left out in turn: more than half of the remaining leases are silent, and the silent ones are at least minSilent or all that remain.
 func (gs *guardSet) isGeneralOutage() bool {
 	var all leaseCounts
 	for _, o := range gs.owners.byName {
@@ -111,7 +114,7 @@ func (gs *guardSet) isGeneralOutage() bool {
 	return true
 }
 
-// releaseAll ends all guards.
+// releaseAll ends the hold of every guard, and reports whether any guard was holding.
 func (gs *guardSet) releaseAll() (wasHolding bool) {
 	wasHolding = gs.holding > 0
 	for _, o := range gs.owners.byName {
@@ -121,12 +124,13 @@ func (gs *guardSet) releaseAll() (wasHolding bool) {
 	return wasHolding
 }
 
-// leaseCounts counts leases: all, those that are silent and those of them that are due, and beside all these what ended within the window.
+// leaseCounts is the input of a guard. silent is a part of total, and due is a part of silent. expired counts the leases that were
+// removed within guardWindow, which are not in total.
 type leaseCounts struct{ total, silent, due, expired int }
 
 func (a leaseCounts) lost() int { return a.silent + a.expired }
 
-// mostAreLost reports whether more than half are lost.
+// mostAreLost reports whether more than half of the leases are silent or have expired recently.
 func (a leaseCounts) mostAreLost() bool { return 2*a.lost() > a.total+a.expired }
 
 func (a leaseCounts) add(b leaseCounts) leaseCounts {

@@ -11,12 +11,13 @@ import (
 	"holon/modules/registry/internal/lease"
 )
 
-// simulatedService are instances that beat every third of 30 s, evenly spread, at one table that is swept every second.
+// simulatedService has instances with a TTL of 30 s, whose heartbeats come every 10 s and are evenly spread. Its table is swept every
+// second.
 type simulatedService struct {
 	*clock
 	table *lease.Table
 	told  []lease.GuardState
-	// beats says whether an instance does; steps are tenths of a second.
+	// beats reports whether an instance sends heartbeats. A step is a tenth of a second.
 	beats func(i int) bool
 	size  int
 	step  int
@@ -45,7 +46,7 @@ func (c *simulatedService) run(lasts time.Duration) {
 		c.step++
 		for i := range c.size {
 			if i%100 == c.step%100 && c.beats(i) {
-				_, _ = c.table.Beat(anonymous, "svc", strconv.Itoa(i), "") // an instance that is gone stays so
+				_, _ = c.table.Beat(anonymous, "svc", strconv.Itoa(i), "") // An expired instance does not register again.
 			}
 		}
 		if c.step%10 == 0 {
@@ -104,7 +105,7 @@ func TestGuardLetsMinorityExpire(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
 			c := newSimulatedService(t, 1000)
-			// By hundreds, so that the dead have beaten at all times.
+			// Choose by hundreds, so that the last heartbeats of the dead instances are spread out.
 			c.beats = func(i int) bool { return i/100%part != 0 }
 			want := 0
 			for i := range c.size {
@@ -119,7 +120,7 @@ func TestGuardLetsMinorityExpire(t *testing.T) {
 	}
 }
 
-// They fail one after the other for a minute: slower than any number of leases that are silent at the same time could tell.
+// Instances fail one after another for a minute, too slowly for a majority to be silent at any one time.
 func TestGuardDetectsGradualFailure(t *testing.T) {
 	t.Parallel()
 	c := newSimulatedService(t, 1000)
@@ -132,7 +133,7 @@ func TestGuardDetectsGradualFailure(t *testing.T) {
 	require.Len(t, c.told, 1)
 }
 
-// A process that was stopped for a while sees all as due at once when it goes on.
+// A process that was suspended for a while finds all leases due at once when it resumes.
 func TestGuardAfterAPause(t *testing.T) {
 	t.Parallel()
 	c := newSimulatedService(t, 1000)
@@ -176,7 +177,7 @@ func TestGuardMinimum(t *testing.T) {
 	}
 }
 
-// What is overdue, and no longer, and gone, is told each time.
+// OnChange reports each time that a lease becomes overdue, recovers or is removed.
 func TestOverdueIsReported(t *testing.T) {
 	t.Parallel()
 	c := newClock()
@@ -203,7 +204,7 @@ func TestOverdueIsReported(t *testing.T) {
 	require.Equal(t, lease.GuardState{}, table.Guard())
 }
 
-// Another node may be later, and tell of a lease that has ended here. That does not make two of it.
+// A node that lags behind may send a lease that has already expired here. The guard must count that lease once.
 func TestRepeatedExpiryCountsOnce(t *testing.T) {
 	t.Parallel()
 	c := newClock()

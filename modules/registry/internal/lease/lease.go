@@ -14,7 +14,7 @@ import (
 	"holon/transport/status"
 )
 
-// Key names a lease.
+// Key identifies a lease.
 type Key struct{ Service, ID string }
 
 // compare orders keys by service, then by id.
@@ -24,68 +24,69 @@ func (k Key) compare(other Key) int {
 
 func (k Key) valid() bool { return validService(k.Service) && validID(k.ID) }
 
-// State is a lease at one moment. What its Registration points to is shared and must not be changed.
+// State is a snapshot of one lease. The slices and the map in its Registration are shared, and must not be modified.
 type State struct {
 	Key
 	Registration registry.Registration
-	// Owner is the user whose it is, "" for nobody's.
+	// Owner is the user who owns the lease. It is empty if the lease has no owner.
 	Owner string
 	Stamp registry.Stamp
-	// Since is when it was registered, by the clock of the node that took it.
+	// Since is when the instance registered, by the clock of the node that accepted it.
 	Since  time.Time
 	Health registry.Health
-	// Overdue says that its time is over and that it is kept all the same: see GuardState.
+	// Overdue is true if the lease has expired but a guard keeps it. See GuardState.
 	Overdue bool
-	// Left is for how long it is good if nobody renews it, 0 where that is over.
+	// Left is the time until the lease expires, or 0 if it has expired.
 	Left time.Duration
 }
 
-// Caller is who wants something of a lease.
+// Caller identifies who registers, renews or drops a lease.
 type Caller struct {
-	// Owner is the user who asks, or whose API key does; "" is nobody.
+	// Owner is the calling user, or the owner of the calling API key. It is empty if there is no user.
 	Owner string
-	// APIKey is the API key's id, "" for who asks without one.
+	// APIKey is the id of the calling API key. It is empty if the caller uses none.
 	APIKey string
-	// Admin may renew, replace and end what belongs to others. It stays theirs.
+	// Admin is true if the caller may renew, replace and drop the leases of other owners. Such a lease keeps its owner.
 	Admin bool
 }
 
-// holder is whose a lease is, and the API key by which it was renewed last. Nobody's is anybody's: nodes of earlier releases do not
-// tell.
+// holder is the owner of a lease, and the API key that last renewed it. Nodes of earlier releases send no owner, and any caller may
+// change a lease without one.
 type holder struct{ owner, apiKey string }
 
-// compare is an order in which who is known comes after nobody.
+// compare orders holders so that a known owner is greater than an empty one.
 func (h holder) compare(other holder) int {
 	return cmp.Or(strings.Compare(h.owner, other.owner), strings.Compare(h.apiKey, other.apiKey))
 }
 
-// ErrOtherOwner is the answer to who wants to renew, replace or end what belongs to another owner.
+// ErrOtherOwner is returned to a caller that tries to renew, replace or drop the lease of another owner.
 var ErrOtherOwner = status.New(status.PermissionDenied, "anothers_instance", "this instance was registered by another owner").
 	With(status.DetailHint, "register yours under another id, or use an API key of the same owner; an admin can end the other's lease")
 
-// entry is what is known of a key: a lease, or a goodbye. Times are those since the table's start.
+// entry is the table's record of one key: either a lease, or the tombstone of a dropped lease. Its durations are points in time,
+// measured from the table's start.
 type entry struct {
 	key    Key
 	stamp  registry.Stamp
 	holder holder
-	// owner is who that is, once the lease is in the table.
+	// owner points to the counters of holder.owner. It is set when the entry is added to the store.
 	owner *owner
-	// registration is nil for a goodbye, revision its hash.
+	// registration is nil in a tombstone. revision is the hash of the registration.
 	registration *registry.Registration
 	revision     uint64
 	since        time.Time
 	health       registry.Health
 	healthStamp  registry.Stamp
 	deadline     time.Duration
-	// lastRenewal is when somebody was last heard, by this record or one whose place it took.
+	// lastRenewal is the time of the latest heartbeat for this entry, or for an entry that it replaced.
 	lastRenewal time.Duration
-	// renewedLocally says that the deadline is by a heartbeat which came to this node, not by what another told.
+	// renewedLocally is true if the deadline was set on this node, and false if it was received from another node.
 	renewedLocally bool
 	overdue        bool
 	pending        pendingUpdate
 }
 
-// pendingUpdate is what others have to be told of a lease.
+// pendingUpdate is what must still be sent to other nodes about an entry. A greater value includes the lesser ones.
 type pendingUpdate uint8
 
 const (
@@ -96,12 +97,13 @@ const (
 
 func (e *entry) isTombstone() bool { return e.registration == nil }
 
+// isRecalled reports whether the lease was restored from a follower's copy. See Table.Recall.
 func (e *entry) isRecalled() bool { return e.stamp.Count == 0 }
 
-// ttl is how long a renewed lease is good for. It is not asked of a goodbye.
+// ttl returns how long the lease stays valid after a renewal. It must not be called on a tombstone.
 func (e *entry) ttl() time.Duration { return time.Duration(e.registration.TTL) * time.Second }
 
-// isSilent reports whether a lease has missed a heartbeat.
+// isSilent reports whether the lease has not been renewed for half of its TTL, and so has missed a heartbeat.
 func (e *entry) isSilent(now time.Duration) bool { return e.deadline-now < e.ttl()/2 }
 
 func (e *entry) hasRevision(revision string) bool {
@@ -109,7 +111,7 @@ func (e *entry) hasRevision(revision string) bool {
 	return err == nil && len(revision) == 16 && n == e.revision
 }
 
-// holderAfter returns whose a lease is once somebody has written or renewed it.
+// holderAfter returns the holder that the lease has after the caller has replaced or renewed it.
 func (e *entry) holderAfter(caller Caller) holder {
 	if caller.Admin && e.holder.owner != caller.Owner {
 		return e.holder
@@ -117,7 +119,7 @@ func (e *entry) holderAfter(caller Caller) holder {
 	return holder{caller.Owner, caller.APIKey}
 }
 
-// checkOwner says no to who is neither the owner of a lease nor an admin.
+// checkOwner returns ErrOtherOwner unless the caller owns the lease, the caller is an admin, or the lease has no owner.
 func (e *entry) checkOwner(caller Caller) error {
 	if e.holder.owner == "" || e.holder.owner == caller.Owner || caller.Admin {
 		return nil
@@ -146,7 +148,7 @@ func (e *entry) record(now time.Duration) registry.Record {
 	return r
 }
 
-// timeLeft is what others are told that a lease has left.
+// timeLeft returns the remaining time to send to other nodes. A deadline that came from another node is reduced by transitAllowance.
 func (e *entry) timeLeft(now time.Duration) time.Duration {
 	left := e.deadline - now
 	if !e.renewedLocally {
@@ -155,24 +157,24 @@ func (e *entry) timeLeft(now time.Duration) time.Duration {
 	return max(left, 0)
 }
 
-// computeRevision is a hash of a registration that Validate returned. Its JSON is the same on every node: fields are in the
-// order of the contract, keys of maps sorted, and what a version does not know is left out. So is a gRPC check, which earlier releases
-// drop: a heartbeat must find its revision on their nodes too.
+// computeRevision hashes a registration that Validate has returned. The JSON is the same on every node, because fields keep the
+// contract's order, map keys are sorted, and empty fields are omitted. The fields of a gRPC check are excluded: earlier releases drop
+// them, and a heartbeat must match the revision on their nodes too.
 func computeRevision(r *registry.Registration) uint64 {
 	common := *r
 	common.Check.GRPC, common.Check.GRPCService = false, ""
 	text, err := json.Marshal(&common)
 	if err != nil {
-		return 0 // never: there is nothing in it that could not be written
+		return 0 // This cannot happen, because a Registration always marshals.
 	}
 	sum := sha256.Sum256(text)
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// maxReasonBytes bounds the reason of a health, in bytes.
+// maxReasonBytes limits the length of Health.Reason.
 const maxReasonBytes = 256
 
-// initialHealth is the health of what was registered then.
+// initialHealth returns the health of a new registration, before any check has run.
 func initialHealth(r *registry.Registration, since time.Time) registry.Health {
 	reason := "not checked yet"
 	if r.Check == (registry.Check{}) {
@@ -185,15 +187,15 @@ func validStatus(h registry.Health) bool {
 	return h.Status == registry.Passing || h.Status == registry.Failing || h.Status == registry.Unknown
 }
 
-// normalizeHealth bounds what is said, and makes a time of the wire one of this house.
+// normalizeHealth truncates the reason to valid UTF-8 of at most maxReasonBytes, and normalizes the time.
 func normalizeHealth(h registry.Health) registry.Health {
 	h.Reason = strings.ToValidUTF8(h.Reason[:min(len(h.Reason), maxReasonBytes)], "")
 	h.Since = normalizeTime(h.Since)
 	return h
 }
 
-// normalizeTime returns a time that can be told: in UTC, without what only this process knows of it, and none that JSON does not
-// have.
+// normalizeTime returns a time that survives replication unchanged: in UTC, and without a monotonic clock reading. A year that JSON
+// cannot encode gives the zero time.
 func normalizeTime(at time.Time) time.Time {
 	at = at.UTC().Round(0)
 	if at.Year() < 1 || at.Year() > 9999 {

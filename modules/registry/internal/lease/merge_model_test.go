@@ -13,7 +13,7 @@ import (
 	"holon/modules/registry/internal/lease"
 )
 
-// stamps are few, so that they meet.
+// stamps generates only a few different stamps, so that they collide.
 func stamps() *rapid.Generator[registry.Stamp] {
 	return rapid.Custom(func(t *rapid.T) registry.Stamp {
 		return registry.Stamp{Count: rapid.Uint64Range(1, 3).Draw(t, "count"), Node: rapid.SampledFrom([]string{"a", "b"}).Draw(t, "node")}
@@ -24,7 +24,7 @@ func registrations() *rapid.Generator[registry.Registration] {
 	return rapid.SampledFrom([]registry.Registration{plainRegistration, otherRegistration, checkedRegistration, {Address: "h:1", TTL: 10}})
 }
 
-// records are those that nodes could have written, and those that a fault could: others with the same stamp.
+// records generates valid records, and also different records with the same stamp, which only a fault produces.
 func records() *rapid.Generator[registry.Record] {
 	return rapid.Custom(func(t *rapid.T) registry.Record {
 		r := registry.Record{
@@ -43,7 +43,7 @@ func records() *rapid.Generator[registry.Record] {
 	})
 }
 
-// However records come, in whatever order, by how many ways and how often: what is known at the end is the same.
+// The final state does not depend on the order, the route or the repetition of records.
 func TestMergeIsOrderIndependent(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -64,7 +64,7 @@ func TestMergeIsOrderIndependent(t *testing.T) {
 		require.Equal(t, want, got)
 		require.Equal(t, a.All(), b.All())
 
-		// What people were told last is what is so.
+		// The last call of OnChange has the current state.
 		for _, s := range b.All() {
 			last := reported.last[s.Key]
 			require.NotNil(t, last)
@@ -76,7 +76,7 @@ func TestMergeIsOrderIndependent(t *testing.T) {
 			require.Nil(t, last)
 		}
 
-		// Two who have heard of different parts know it all when they have told each other.
+		// Two nodes that have received different parts have everything after an exchange.
 		cut := rapid.IntRange(0, len(all)).Draw(t, "cut")
 		d, _ := newTable("d", c)
 		e, _ := newTable("e", c)
@@ -89,7 +89,7 @@ func TestMergeIsOrderIndependent(t *testing.T) {
 	})
 }
 
-// exchange lets both fetch from each other.
+// exchange lets both tables fetch from each other.
 func exchange(a, b *lease.Table) {
 	fromA, _ := a.Fetch("", "", 0)
 	fromB, _ := b.Fetch("", "", 0)
@@ -97,8 +97,8 @@ func exchange(a, b *lease.Table) {
 	b.Merge(fromA)
 }
 
-// content is what nodes have to agree on, of leases that last longer than that: not how long, which they know but to a second
-// or two.
+// content returns the state on which nodes must agree, for the leases that have more than the given time left. It omits the remaining
+// time, which may differ by a second or two.
 func content(table *lease.Table, longer time.Duration) []lease.State {
 	all := slices.DeleteFunc(table.All(), func(s lease.State) bool { return longer > 0 && s.Left <= longer })
 	for i := range all {

@@ -13,7 +13,7 @@ import (
 	"holon/modules/registry/internal/lease"
 )
 
-// message is on its way to a node: what Dirty gave another, or a page of all it has.
+// message is in transit to a node. It holds the result of TakeChanges or of Fetch on another node.
 type message struct {
 	from, to int
 	records  []registry.Record
@@ -21,7 +21,7 @@ type message struct {
 	at       time.Time
 }
 
-// fleet are three tables whose wall clocks differ, and what is on the way between them.
+// fleet has three tables whose wall clocks differ, and the messages in transit between them.
 type fleet struct {
 	*clock
 	tables [3]*lease.Table
@@ -38,7 +38,7 @@ func newFleet(t *rapid.T) *fleet {
 	return f
 }
 
-// send puts on the way what a node has to tell. Who is cut off loses what it sends.
+// send puts a node's changes in transit. The messages of a disconnected node are lost.
 func (f *fleet) send(from int) {
 	records, pulses := f.tables[from].TakeChanges()
 	for to := range f.tables {
@@ -48,7 +48,7 @@ func (f *fleet) send(from int) {
 	}
 }
 
-// fetch puts on the way all that a node has.
+// fetch puts a node's whole table in transit.
 func (f *fleet) fetch(from, to int) {
 	if from == to {
 		return
@@ -57,7 +57,7 @@ func (f *fleet) fetch(from, to int) {
 	f.way = append(f.way, message{from, to, records, nil, f.at})
 }
 
-// deliver delivers a message, and what is wanted of it comes at once.
+// deliver applies a message, and at once also the records that the receiver requests.
 func (f *fleet) deliver(m message) {
 	if f.cut[m.from] || f.cut[m.to] {
 		return
@@ -66,14 +66,14 @@ func (f *fleet) deliver(m message) {
 	f.tables[m.to].Merge(f.tables[m.from].Records(f.tables[m.to].MergeHeartbeats(m.pulses)))
 }
 
-// take takes the i-th message off the way.
+// take removes the i-th message in transit, and returns it.
 func (f *fleet) take(i int) message {
 	m := f.way[i]
 	f.way = append(f.way[:i], f.way[i+1:]...)
 	return m
 }
 
-// deliverDelayed delivers what has been on its way for a second, so that nothing takes longer.
+// deliverDelayed delivers the messages that have been in transit for a second, so that none takes longer.
 func (f *fleet) deliverDelayed() {
 	for i := 0; i < len(f.way); {
 		if f.at.Sub(f.way[i].at) >= time.Second {
@@ -90,8 +90,8 @@ func (f *fleet) sweep() {
 	}
 }
 
-// requireAgreement lets each fetch from each, and requires that all know the same, but for what ends before it would be there by way of
-// two nodes.
+// requireAgreement lets every node fetch from every other, and requires equal tables. It ignores leases that would expire within two
+// hops.
 func (f *fleet) requireAgreement(t *rapid.T) {
 	for range 2 {
 		for i := range f.tables {
@@ -123,8 +123,8 @@ func names() *rapid.Generator[lease.Key] {
 	return rapid.Map(rapid.SampledFrom([]string{"1", "2", "3"}), func(id string) lease.Key { return lease.Key{Service: "svc", ID: id} })
 }
 
-// Whatever instances do at whichever node, and whatever becomes of what nodes tell each other: when they have told each
-// other everything once more, they agree.
+// Whatever instances do on any node, and whatever happens to the messages between nodes, the tables agree after one more full
+// exchange.
 func TestTablesAgree(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -184,8 +184,8 @@ func TestTablesAgree(t *testing.T) {
 	})
 }
 
-// checkOwnership has somebody ask for something of a lease, and holds that it is refused where it is another's and nowhere else, and whose it
-// is afterwards.
+// checkOwnership makes a request as a random caller. It checks that the request is refused exactly if the lease has another owner, and
+// who owns the lease afterwards.
 func checkOwnership(t *rapid.T, at *lease.Table, k lease.Key, request func(lease.Caller) error) {
 	by := drawCaller(t)
 	by.Admin = rapid.IntRange(0, 3).Draw(t, "admin") == 0
@@ -199,7 +199,7 @@ func checkOwnership(t *rapid.T, at *lease.Table, k lease.Key, request func(lease
 	}
 	require.NotErrorIs(t, err, lease.ErrOtherOwner)
 	switch {
-	case !is: // it is gone, or was never there
+	case !is: // The lease was removed, or never existed.
 	case was && by.Admin:
 		require.Equal(t, before.Owner, now.Owner, "an admin takes nothing from anybody")
 	default:
@@ -220,7 +220,7 @@ func find(at *lease.Table, k lease.Key) (lease.State, bool) {
 	return lease.State{}, false
 }
 
-// deliverOrDrop delivers one of the messages, takes it off the way, or both.
+// deliverOrDrop picks a message in transit, and delivers it, removes it, or does both.
 func (f *fleet) deliverOrDrop(t *rapid.T, deliver, take bool) {
 	if len(f.way) == 0 {
 		t.Skip()
@@ -235,15 +235,15 @@ func (f *fleet) deliverOrDrop(t *rapid.T, deliver, take bool) {
 	}
 }
 
-// instance is one that beats in time, now here and now there, until it dies.
+// instance sends its heartbeats on time, to changing nodes, until it dies.
 type instance struct {
 	key  lease.Key
 	ttl  time.Duration
-	next time.Time // when it beats
+	next time.Time // The time of the next heartbeat.
 	died time.Time
 }
 
-// Who beats in time is known where it beats, and who died is known nowhere when its time and five seconds are over.
+// A live instance is listed on the node that gets its heartbeat. A dead one is listed nowhere after its TTL and five more seconds.
 func TestRenewedLeasesStayAndOthersExpire(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -276,7 +276,7 @@ func TestRenewedLeasesStayAndOthersExpire(t *testing.T) {
 	})
 }
 
-// live is a tick of an instance.
+// live advances an instance by one tick.
 func (i *instance) live(t *rapid.T, f *fleet, node *rapid.Generator[int]) {
 	if !i.died.IsZero() {
 		if f.at.Sub(i.died) < i.ttl+5*time.Second {

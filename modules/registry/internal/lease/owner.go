@@ -1,39 +1,41 @@
 package lease
 
-// owner is what the table has of one owner.
+// owner holds the counters and the guard of one owner of leases.
 type owner struct {
 	name string
-	// live are its leases, and keys how many of them each API key has renewed last.
+	// live counts the owner's leases. leasesByAPIKey counts them by the API key that last renewed them.
 	live           int
 	leasesByAPIKey map[string]int
-	// entries are its leases and goodbyes, past those that ended and are remembered.
+	// entries counts the owner's leases and tombstones, and expired counts its items in the expiryHistory.
 	entries, expired int
 	guard            guard
-	// counts is how its leases were at the last look.
+	// counts is the result of the last scan.
 	counts leaseCounts
 }
 
-// ownerIndex counts the entries of each owner.
+// ownerIndex counts the entries of each owner, for quotas and guards. Table.mu guards it.
 type ownerIndex struct {
 	byName map[string]*owner
-	live   int
+	// live counts the leases of all owners, without tombstones.
+	live int
 }
 
-// quotaFactor is how many times as much an owner may have as there is room left. So one that takes all it can get leaves a sixteenth, of
-// which the next one leaves a part again, and a newcomer finds room.
+// quotaFactor limits an owner to this multiple of the table's free capacity. An owner that takes all it can leaves a sixteenth free,
+// the next owner leaves a sixteenth of that, and so a new owner still finds capacity.
 const quotaFactor = 15
 
-// withinQuota reports whether an owner who has so many of some places may take another, where so many of all are taken.
+// withinQuota reports whether an owner may take one more slot. own is how many slots the owner has, and taken how many all owners
+// have.
 func withinQuota(own, taken, capacity int) bool { return own < quotaFactor*(capacity-taken) }
 
-// add counts a lease as its owner's. The caller holds mu.
+// add counts an entry for its owner, and creates the owner if necessary.
 func (x *ownerIndex) add(e *entry) {
 	o := x.byName[e.holder.owner]
 	if o == nil {
 		o = &owner{name: e.holder.owner, leasesByAPIKey: make(map[string]int), guard: guard{recoveredAt: -maxLifetime}}
 		x.byName[o.name] = o
 	}
-	e.owner, e.holder.owner = o, o.name // one text for all
+	e.owner, e.holder.owner = o, o.name // All entries of an owner share one copy of the name.
 	o.entries++
 	if !e.isTombstone() {
 		o.live++
@@ -42,7 +44,7 @@ func (x *ownerIndex) add(e *entry) {
 	}
 }
 
-// remove takes it off again. The caller holds mu.
+// remove undoes add.
 func (x *ownerIndex) remove(e *entry) {
 	o := e.owner
 	o.entries--
@@ -56,7 +58,7 @@ func (x *ownerIndex) remove(e *entry) {
 	x.deleteIfEmpty(o)
 }
 
-// deleteIfEmpty forgets an owner of whom nothing is known any more. The caller holds mu.
+// deleteIfEmpty deletes an owner that has no entries and no items in the expiryHistory.
 func (x *ownerIndex) deleteIfEmpty(o *owner) {
 	if o.entries+o.expired == 0 {
 		delete(x.byName, o.name)

@@ -16,7 +16,7 @@ import (
 	"holon/transport/status"
 )
 
-// Whatever one owner does to fill a table, others find room.
+// Whatever one owner does to fill the table, other owners can still register.
 func TestOneOwnerCannotFillTable(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -63,12 +63,12 @@ func TestCapacityIsLeftForOtherOwners(t *testing.T) {
 	require.NoError(t, err, "what is there may change")
 }
 
-// simulatedOwners are the leases of some owners, who beat every third of 30 s, evenly spread.
+// simulatedOwners has the leases of several owners, with a TTL of 30 s. Their heartbeats come every 10 s and are evenly spread.
 type simulatedOwners struct {
 	*clock
 	table *lease.Table
 	sizes []int
-	// dead are how many of an owner's leases no longer beat.
+	// dead is how many of each owner's instances have stopped sending heartbeats.
 	dead []int
 }
 
@@ -94,7 +94,7 @@ func (c *simulatedOwners) run(seconds int) {
 		for o, size := range c.sizes {
 			for i := c.dead[o]; i < size; i++ {
 				if (int(c.at.Unix())+i)%10 == 0 {
-					_, _ = c.table.Beat(c.owner(o), "s", c.id(o, i), "") // what has ended stays so
+					_, _ = c.table.Beat(c.owner(o), "s", c.id(o, i), "") // An expired instance does not register again.
 				}
 			}
 		}
@@ -102,7 +102,7 @@ func (c *simulatedOwners) run(seconds int) {
 	}
 }
 
-// leaseCounts is how many leases each owner has.
+// leaseCounts returns the number of leases of each owner.
 func (c *simulatedOwners) leaseCounts() []int {
 	left := make([]int, len(c.sizes))
 	for _, s := range c.table.All() {
@@ -134,7 +134,7 @@ func TestGuardJudgesEachOwner(t *testing.T) {
 	}
 }
 
-// Whoever has most of its instances beat loses the others in time, and nobody loses any while nobody is heard.
+// If most instances of an owner are alive, its dead ones expire on time. If all heartbeats stop, no owner loses a lease.
 func TestGuardIsIndependentOfOtherOwners(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -158,7 +158,7 @@ func TestGuardIsIndependentOfOtherOwners(t *testing.T) {
 	})
 }
 
-// What an owner's guard does is told with the owner's name, and a release ends it.
+// The guard's state names the owner, and Release ends the hold.
 func TestGuardNamesOwners(t *testing.T) {
 	t.Parallel()
 	c := newSimulatedOwners(t, 20, 20, 20)

@@ -43,7 +43,7 @@ func TestOnlyOwnerOrAdminChangesLease(t *testing.T) {
 	b.Merge(records)
 	refused(b)
 
-	// An admin corrects it, and it still is hers.
+	// An admin corrects the lease, which keeps its owner.
 	_, err = b.Put(root, firstKey.Service, firstKey.ID, otherRegistration)
 	require.NoError(t, err)
 	refused(b)
@@ -51,7 +51,7 @@ func TestOnlyOwnerOrAdminChangesLease(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, first.Revision, again.Revision, "whose it is, is no part of what was registered")
 
-	// What has ended is free.
+	// Another owner may take the id of a lease that has ended.
 	_, err = b.Drop(root, firstKey.Service, firstKey.ID)
 	require.NoError(t, err)
 	_, err = b.Put(eve, firstKey.Service, firstKey.ID, plainRegistration)
@@ -64,7 +64,7 @@ func TestOnlyOwnerOrAdminChangesLease(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// Nodes of earlier releases know nothing of owners, and tell nothing of them.
+// Nodes of earlier releases send records without an owner.
 func TestAnyCallerChangesUnownedLease(t *testing.T) {
 	t.Parallel()
 	c := newClock()
@@ -103,12 +103,12 @@ func TestAnyCallerChangesUnownedLease(t *testing.T) {
 	require.ErrorIs(t, err, lease.ErrOtherOwner)
 }
 
-// TestDropRevoked has one node end a lease for its former key while another one renews it by the next.
+// TestDropRevoked lets one node drop a lease because of its old API key, while another node renews it with a new key.
 func TestDropRevoked(t *testing.T) {
 	t.Parallel()
 	c := newClock()
 	a, _ := newTable("a", c)
-	z, _ := newTable("z", c) // whose word counts for more
+	z, _ := newTable("z", c) // This node's name wins a tie of stamps.
 	former, next := lease.Caller{Owner: "ada", APIKey: "former"}, lease.Caller{Owner: "ada", APIKey: "next"}
 	_, err := a.Put(former, firstKey.Service, firstKey.ID, plainRegistration)
 	require.NoError(t, err)
@@ -124,7 +124,7 @@ func TestDropRevoked(t *testing.T) {
 	gone := map[lease.Caller]bool{former: true}
 	require.ElementsMatch(t, []lease.Key{firstKey, {Service: "svc", ID: "two"}}, z.DropRevoked(gone))
 	require.Empty(t, z.Holders())
-	z.TakeChanges() // nobody is told
+	z.TakeChanges() // The changes are lost.
 	_, err = a.Beat(former, "svc", "two", "")
 	require.NoError(t, err)
 	_, pulses := a.TakeChanges()

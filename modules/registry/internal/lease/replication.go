@@ -9,10 +9,12 @@ import (
 	"holon/modules/registry"
 )
 
-// TakeChanges returns what others have to be told: what was done here since it was last asked, each key once. Records are of
-// leases that are new, other than before, gone or found to be in another health, pulses of those that were only renewed. It
-// is told once: a record that gets lost is asked for when the next heartbeat comes, a goodbye or a finding is not. Whoever
-// sends them keeps them until they have arrived. It is asked where there are no others too: what is dirty is kept until then.
+// TakeChanges returns the local changes since its last call, for sending to other nodes. Each key occurs once. A lease that was
+// created, replaced or dropped, or whose health changed, yields a record. A lease that was only renewed yields a pulse.
+//
+// Each change is returned only once, so the caller must keep it until it is delivered. The next heartbeat repairs a lost registration,
+// but not a lost tombstone or health result. Call TakeChanges even if there are no other nodes, because the changes accumulate until
+// then.
 func (t *Table) TakeChanges() (records []registry.Record, pulses []registry.Pulse) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -32,7 +34,7 @@ func (t *Table) TakeChanges() (records []registry.Record, pulses []registry.Puls
 	return records, pulses
 }
 
-// Records returns those that another node wants, as far as they are known.
+// Records returns the records that another node has requested. Unknown keys are skipped.
 func (t *Table) Records(wanted []registry.Pulse) []registry.Record {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -46,8 +48,8 @@ func (t *Table) Records(wanted []registry.Pulse) []registry.Record {
 	return records
 }
 
-// Fetch returns all that is known beyond a key, goodbyes too, by service and id: so many records at most, 0 being all.
-// More says that there are others behind them.
+// Fetch returns the records after a key, including tombstones, sorted by service and id. It returns at most limit records, or all if
+// limit is 0. more is true if further records follow.
 func (t *Table) Fetch(afterService, afterID string, limit int) (records []registry.Record, more bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -67,8 +69,8 @@ func (t *Table) Fetch(afterService, afterID string, limit int) (records []regist
 	return records, more
 }
 
-// Merge takes what another node sent. Of each key the greater record is kept (order.go), the latest that somebody was heard,
-// and the greater finding. What breaks a rule is passed over: it may come from another version.
+// Merge applies records from another node. For each key it keeps the winning record (see compareContent), the latest heartbeat and the
+// winning health result. Invalid records are skipped, because they may come from another release.
 func (t *Table) Merge(records []registry.Record) {
 	for i := range records {
 		if e := entryFromRecord(&records[i]); e != nil {
@@ -77,9 +79,11 @@ func (t *Table) Merge(records []registry.Record) {
 	}
 }
 
-// MergeHeartbeats takes the heartbeats that came to another node, and returns those whose records are wanted here: of leases that are
-// not known, or not that version of them. One of an older version says that somebody lives and that the other node has
-// missed something, which it is told then; a goodbye of ours is among that.
+// MergeHeartbeats applies heartbeats that another node has received. It returns the pulses whose full records this node needs, because
+// it lacks the lease or has an older version.
+//
+// A pulse for an older version still shows that the instance is alive. It also shows that the sender has missed a write, so the newer
+// record or tombstone is queued for sending.
 func (t *Table) MergeHeartbeats(pulses []registry.Pulse) (wanted []registry.Pulse) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -99,8 +103,8 @@ func (t *Table) MergeHeartbeats(pulses []registry.Pulse) (wanted []registry.Puls
 			wanted = append(wanted, p)
 		case p.Stamp == e.stamp && !e.isTombstone():
 			t.store.extendIfLater(e, now+min(p.Left, e.ttl()), now)
-		default: // an older one, or one that Dismiss has ended
-			until := now + tombstoneGrace // as in outlive
+		default: // The pulse is for an older version, or for a lease that DropRevoked has removed.
+			until := now + tombstoneGrace // As in inheritDeadline.
 			if !e.isTombstone() {
 				until = now + min(p.Left, e.ttl())
 			}
@@ -111,11 +115,11 @@ func (t *Table) MergeHeartbeats(pulses []registry.Pulse) (wanted []registry.Puls
 	return wanted
 }
 
-// Recall takes leases that a follower knows from before this node was started. heard is for how long the node has been told of leases:
-// one that it does not know has not been renewed in that time.
+// Recall restores leases that a follower remembers from before this node started. coverage is for how long this node has been
+// receiving leases. A lease that the node lacks was not renewed in that time, which limits its remaining time.
 //
-// A recalled lease has the zero stamp, so every record that a node wrote replaces it, and nodes of earlier releases pass over it. Its
-// owner and its check are unknown. So it cannot be renewed, only registered again, and no guard keeps it.
+// A recalled lease has the zero stamp, so any record that a node has written replaces it, and nodes of earlier releases ignore it. Its
+// owner and its check are unknown. The instance therefore has to register again instead of renewing, and no guard keeps the lease.
 func (t *Table) Recall(records []registry.Record, coverage time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -133,7 +137,7 @@ func (t *Table) Recall(records []registry.Record, coverage time.Duration) {
 	}
 }
 
-// Recalled returns how long those of some instances last that are recalled leases.
+// Recalled returns the remaining time of each recalled lease among the changes.
 func (t *Table) Recalled(changes []registry.Change) (recalled []registry.Pulse) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -146,7 +150,8 @@ func (t *Table) Recalled(changes []registry.Change) (recalled []registry.Pulse) 
 	return recalled
 }
 
-// entryFromRecord returns a record with its times counted from now, nil where it is not valid.
+// entryFromRecord converts a record to an entry whose times are relative to the present moment. It returns nil if the record is
+// invalid.
 func entryFromRecord(r *registry.Record) *entry {
 	e := &entry{key: Key{r.Service, r.ID}, stamp: r.Stamp, holder: holder{owner: r.Owner}, deadline: min(max(r.Left, 0), maxLifetime), lastRenewal: -maxLifetime}
 	if !e.key.valid() || !validStamp(r.Stamp) || r.Stamp.Count == 0 && (r.Gone || r.Stamp.Node != "") {
@@ -172,14 +177,14 @@ func entryFromRecord(r *registry.Record) *entry {
 	return e
 }
 
-// maxNodeBytes bounds the name of a writer, in bytes.
+// maxNodeBytes limits the length of the node name in a stamp.
 const maxNodeBytes = 256
 
 func validStamp(s registry.Stamp) bool {
 	return s.Count <= maxStampCount && len(s.Node) <= maxNodeBytes
 }
 
-// mergeEntry takes a lease whose times are counted from now.
+// mergeEntry locks the table and merges one entry from entryFromRecord.
 func (t *Table) mergeEntry(e *entry) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -188,8 +193,8 @@ func (t *Table) mergeEntry(e *entry) {
 	e.deadline, e.lastRenewal = e.deadline+now, e.lastRenewal+now
 	old := t.store.entries[e.key]
 	if old == nil {
-		// Others may have taken more than this node would, but not without end. What is over is for a newcomer, whose guard will
-		// know what to do with it; here it has ended once, and would again.
+		// Other nodes may accept more leases than this one would, so the limit here is higher. An expired record is accepted only if
+		// it has not already expired here. A new node needs such records, because its guard may keep them.
 		expiredCount := t.expired.count(e.key)
 		if len(t.store.entries) < 4*t.params.MaxLeases && (!isExpired || e.stamp.Count > expiredCount) && (!e.isRecalled() || expiredCount == 0) {
 			t.store.set(nil, e, now)
@@ -204,18 +209,17 @@ func (t *Table) mergeEntry(e *entry) {
 		if t.store.inheritDeadline(e, old, now) {
 			t.store.markDirty(e, recordUpdate)
 		}
-	default: // whoever sent it has missed something
+	default: // The sender has missed a newer write.
 		t.store.inheritDeadline(old, e, now)
 		t.store.markDirty(old, recordUpdate)
 	}
 }
 
-// inheritDeadline makes a record last for as long as the one whose place it takes says that somebody lives, and reports whether that is
-// longer. Two nodes that did not know of each other may have written both: without this the greater could end just after
-// the other was given up for it, and a living instance with them. A goodbye lasts for long enough to reach who has not heard
-// it. The caller holds mu.
+// inheritDeadline extends the winning entry e by the latest heartbeat of the losing entry, and reports whether its deadline moved. Two
+// disconnected nodes may each have written one of them. Without this step the winner could expire just after it replaced the loser,
+// and a live instance would be removed. A winning tombstone is kept long enough to reach the nodes that lack it.
 func (s *store) inheritDeadline(e, other *entry, now time.Duration) (longer bool) {
-	if !other.isRecalled() { // nobody has heard its instance
+	if !other.isRecalled() { // A recalled lease is no evidence of a heartbeat.
 		e.lastRenewal = max(e.lastRenewal, other.lastRenewal)
 	}
 	until := now + tombstoneGrace
@@ -229,7 +233,8 @@ func (s *store) inheritDeadline(e, other *entry, now time.Duration) (longer bool
 	return true
 }
 
-// mergeEqual takes the later deadline and the greater finding of the same content, and its owner and gRPC check from who knows them. The caller holds mu.
+// mergeEqual merges two entries with the same stamp and content into e. It keeps the later deadline and the winning health result. It
+// also takes the owner and the gRPC check from other if e lacks them, because earlier releases drop both.
 func (s *store) mergeEqual(e, other *entry, now time.Duration) {
 	if other.deadline > e.deadline {
 		s.extend(e, other.deadline, false, now)
@@ -255,26 +260,27 @@ func (s *store) mergeEqual(e, other *entry, now time.Duration) {
 	}
 }
 
-// extendIfLater makes a lease last until then, if that is later. The caller holds mu.
+// extendIfLater moves an entry's deadline to until, unless the deadline is already later.
 func (s *store) extendIfLater(e *entry, until, now time.Duration) {
 	if until > e.deadline {
 		s.extend(e, until, false, now)
 	}
 }
 
-// compareStamps is the order of what is written of a key: by count, then by who wrote it.
+// compareStamps orders the writes to one key: by count, and then by the writer's name.
 func compareStamps(a, b registry.Stamp) int {
 	return cmp.Or(cmp.Compare(a.Count, b.Count), strings.Compare(a.Node, b.Node))
 }
 
-// compareContent is the order of two records of a key without their deadlines and health; the greater is right. With the same stamp
-// that is a goodbye (see Dismiss), and then the greater revision, which nobody should write. What is different is never equal, so
-// all nodes choose alike.
+// compareContent orders two entries of one key, ignoring deadline and health. The greater entry wins. With equal stamps a tombstone
+// wins (see DropRevoked), and then the greater revision, although only a fault produces that case. Different contents never compare
+// equal, so all nodes choose the same winner.
 func compareContent(a, b *entry) int {
 	return cmp.Or(compareStamps(a.stamp, b.stamp), cmp.Compare(tombstoneRank(a), tombstoneRank(b)), cmp.Compare(a.revision, b.revision))
 }
 
-// grpcCheckKey is what the revision leaves out, and what a record lacks that comes back from a registry of an earlier release.
+// grpcCheckKey returns an entry's gRPC check as a comparable string, or "" if it has none. The revision does not cover that check, and
+// a record that has passed through a registry of an earlier release lacks it.
 func grpcCheckKey(e *entry) string {
 	if e.isTombstone() || !e.registration.Check.GRPC {
 		return ""
@@ -289,7 +295,7 @@ func tombstoneRank(e *entry) int {
 	return 0
 }
 
-// compareHealth is the order of two findings on the same content.
+// compareHealth orders two health results for the same registration. The greater one wins.
 func compareHealth(a, b *entry) int {
 	return cmp.Or(
 		compareStamps(a.healthStamp, b.healthStamp),

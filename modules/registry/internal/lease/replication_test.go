@@ -124,7 +124,7 @@ func TestWanted(t *testing.T) {
 	}
 }
 
-// Two nodes that did not know of each other have written of the same key, and the greater record is about to end.
+// Two disconnected nodes have written the same key, and the winning record is about to expire.
 func TestWinningRecordInheritsDeadline(t *testing.T) {
 	t.Parallel()
 	for _, what := range []string{"a lease", "a goodbye"} {
@@ -140,7 +140,7 @@ func TestWinningRecordInheritsDeadline(t *testing.T) {
 					require.True(t, drop(t, b, firstKey.Service, firstKey.ID))
 					left += time.Minute
 				}
-				b.TakeChanges() // nobody is told
+				b.TakeChanges() // The changes are lost.
 				c.advance(left - 1)
 				put(t, a, firstKey, plainRegistration)
 				if first == "the lesser comes first" {
@@ -189,7 +189,7 @@ func TestFetch(t *testing.T) {
 	require.False(t, more)
 }
 
-// Two nodes that ask each other for everything, a second away from each other, must not keep a lease between them.
+// Two nodes that fetch from each other, with a delay of one second, must not keep a dead lease alive.
 func TestFetchingKeepsNothingAlive(t *testing.T) {
 	t.Parallel()
 	c := newClock()
@@ -211,7 +211,7 @@ func TestFetchingKeepsNothingAlive(t *testing.T) {
 	require.Zero(t, a.Len()+b.Len())
 }
 
-// A lease that ended here does not come back for what another node, which has not yet looked, has of it.
+// A lease that has expired here does not return when another node, which has not swept yet, sends its copy.
 func TestExpiredLeaseDoesNotReturn(t *testing.T) {
 	t.Parallel()
 	c := newClock()

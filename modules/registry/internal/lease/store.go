@@ -7,19 +7,24 @@ import (
 	"time"
 )
 
-// store holds the entries of a table.
+// store holds a table's entries. With each change it updates the owners' counters, calls onChange, and remembers what must be
+// replicated. Table.mu guards it.
 type store struct {
 	owners   *ownerIndex
 	onChange func(Key, *State)
 
-	entries     map[Key]*entry
-	overdue     int
-	nextSweep   time.Duration
+	entries map[Key]*entry
+	// overdue counts the leases that have expired but are kept.
+	overdue int
+	// nextSweep is the earliest time at which Sweep may have something to remove.
+	nextSweep time.Duration
+	// sortedCache has all entries sorted by key. It is nil after a change, until sorted rebuilds it.
 	sortedCache []*entry
-	dirty       []*entry
+	// dirty lists the entries that were marked for replication since the last TakeChanges.
+	dirty []*entry
 }
 
-// findLease returns the lease of a key, nil where there is none or a goodbye. The caller holds mu.
+// findLease returns the lease of a key, or nil if the key is unknown or has a tombstone.
 func (s *store) findLease(k Key) *entry {
 	if e := s.entries[k]; e != nil && !e.isTombstone() {
 		return e
@@ -27,21 +32,21 @@ func (s *store) findLease(k Key) *entry {
 	return nil
 }
 
-// set makes l what is known of its key, instead of was, which may be nil. The caller holds mu.
+// set stores e in place of old, which may be nil.
 func (s *store) set(old, e *entry, now time.Duration) {
 	s.sortedCache = nil
 	s.owners.add(e)
 	if old != nil {
 		s.setOverdue(old, false)
 		s.owners.remove(old)
-		old.pending = noUpdate // what there was to tell is no longer so
+		old.pending = noUpdate // The replaced entry must not be sent any more.
 	}
 	s.entries[e.key] = e
 	s.nextSweep = min(s.nextSweep, e.deadline)
 	s.notifyChange(e, now)
 }
 
-// remove forgets a key. The caller holds mu.
+// remove deletes an entry without leaving a tombstone.
 func (s *store) remove(e *entry) {
 	delete(s.entries, e.key)
 	s.sortedCache = nil
@@ -54,7 +59,7 @@ func (s *store) remove(e *entry) {
 	s.onChange(e.key, nil)
 }
 
-// extend makes a lease last until then. The caller holds mu.
+// extend sets an entry's deadline. If the deadline is in the future, the lease is no longer overdue.
 func (s *store) extend(e *entry, until time.Duration, renewedLocally bool, now time.Duration) {
 	e.deadline, e.renewedLocally = until, renewedLocally
 	if !e.isTombstone() {
@@ -65,7 +70,7 @@ func (s *store) extend(e *entry, until time.Duration, renewedLocally bool, now t
 	}
 }
 
-// setOverdue says whether a lease is overdue, and reports whether that is another answer than before. The caller holds mu.
+// setOverdue sets whether a lease is overdue, and reports whether that was a change.
 func (s *store) setOverdue(e *entry, overdue bool) (changed bool) {
 	if e.overdue == overdue {
 		return false
@@ -79,7 +84,7 @@ func (s *store) setOverdue(e *entry, overdue bool) (changed bool) {
 	return true
 }
 
-// notifyChange calls Changed. The caller holds mu.
+// notifyChange passes an entry's current state to onChange.
 func (s *store) notifyChange(e *entry, now time.Duration) {
 	if e.isTombstone() {
 		s.onChange(e.key, nil)
@@ -88,7 +93,7 @@ func (s *store) notifyChange(e *entry, now time.Duration) {
 	s.onChange(e.key, e.state(now))
 }
 
-// markDirty remembers that others have to be told. The caller holds mu.
+// markDirty records that an update of the entry must be sent to other nodes.
 func (s *store) markDirty(e *entry, update pendingUpdate) {
 	if e.pending == noUpdate {
 		s.dirty = append(s.dirty, e)
@@ -96,8 +101,7 @@ func (s *store) markDirty(e *entry, update pendingUpdate) {
 	e.pending = max(e.pending, update)
 }
 
-// sorted returns all leases and goodbyes in order. It is kept until a key comes or goes: a newcomer asks page by page. The
-// caller holds mu.
+// sorted returns all entries, sorted by key. The result is cached, because a new node fetches the table page by page.
 func (s *store) sorted() []*entry {
 	if s.sortedCache == nil {
 		s.sortedCache = slices.SortedFunc(maps.Values(s.entries), func(a, b *entry) int { return a.key.compare(b.key) })
@@ -105,8 +109,8 @@ func (s *store) sorted() []*entry {
 	return s.sortedCache
 }
 
-// scan returns the leases whose time is over, counts those of each owner that are silent, and forgets goodbyes that are old. The
-// caller holds mu.
+// scan returns the leases that are past their deadline. It also recomputes each owner's counts and nextSweep, and removes old
+// tombstones.
 func (s *store) scan(now time.Duration) (due []*entry) {
 	s.nextSweep = math.MaxInt64
 	for _, o := range s.owners.byName {
@@ -120,7 +124,7 @@ func (s *store) scan(now time.Duration) (due []*entry) {
 		s.nextSweep = min(s.nextSweep, e.deadline)
 		switch {
 		case e.isTombstone():
-		case e.isRecalled(): // its silence says nothing of the network
+		case e.isRecalled(): // A recalled lease gets no heartbeats, so its silence is no sign of an outage.
 			e.owner.counts.total--
 			if now >= e.deadline {
 				due = append(due, e)

@@ -6,9 +6,8 @@ import (
 	"time"
 )
 
-// Sweep ends leases whose time is over, unless the guard holds, and forgets goodbyes that are old enough. It is called about
-// once a second. While none can be due it costs nothing; otherwise it looks at all there are, because the guard asks
-// for those that are silent too.
+// Sweep removes expired leases, unless their guard keeps them, and deletes old tombstones. Call it about once a second. It returns at
+// once while nothing can be due. Otherwise it scans all entries, because the guards need the number of silent leases too.
 func (t *Table) Sweep() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -36,14 +35,14 @@ func (t *Table) Sweep() {
 	}
 }
 
-// Release ends all leases whose time is over, whatever the guards say, and returns how many: somebody knows that they are
-// dead. The guards end, and begin again if of those that are left too many fall silent.
+// Release removes all expired leases regardless of the guards, and returns their number. An operator calls it to confirm that those
+// instances are dead. The guards end, and hold again if too many of the remaining leases fall silent.
 func (t *Table) Release() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.now()
 	due := t.store.scan(now)
-	longAgo := now - guardWindow // what somebody knows is no reason to hold
+	longAgo := now - guardWindow // Backdated, so that released leases do not count towards a new hold.
 	for _, e := range due {
 		t.expire(e, longAgo, now)
 	}
@@ -53,7 +52,7 @@ func (t *Table) Release() int {
 	return len(due)
 }
 
-// Guard returns whether leases whose time is over are kept.
+// Guard returns the combined state of all guards.
 func (t *Table) Guard() GuardState {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -71,28 +70,31 @@ func (t *Table) guardState() GuardState {
 	return g
 }
 
-// expire removes a lease, and remembers its count for as long as a goodbye, and when it ended. The caller holds mu.
+// expire removes a lease, and records in the history that it expired at the given time. The caller holds mu.
 func (t *Table) expire(e *entry, at, now time.Duration) {
 	t.expired.add(e, at, now)
 	t.store.remove(e)
 }
 
-// expiryHistory remembers leases that expired.
+// expiryHistory remembers leases that expired, which leave no tombstone. The guards count the recent ones. Also, an instance that
+// registers again gets a higher stamp than its expired lease, so that it wins on nodes that still have that lease. Table.mu guards the
+// history.
 type expiryHistory struct {
 	owners   *ownerIndex
 	capacity int
 	byKey    map[Key]expiry
 }
 
-// expiry is a lease that ended at a time, and is remembered until another.
+// expiry is the history's item for one expired lease. count is the count of the lease's stamp.
 type expiry struct {
 	count               uint64
 	expiredAt, forgetAt time.Duration
 	owner               *owner
 }
 
-// ended counts the leases of each owner that ended within the guard's window and are not back, and forgets those of long ago. Each
-// key counts once: another node may tell of a lease that then ends once more. The caller holds mu.
+// scan deletes old items, and adds to each owner's counts the leases that expired within guardWindow and have not returned. It returns
+// when the next item is to be deleted. Each key counts once, even if another node has sent the lease again and it has expired a second
+// time.
 func (h *expiryHistory) scan(now time.Duration, find func(Key) *entry) (next time.Duration) {
 	next = math.MaxInt64
 	for k, p := range h.byKey {
@@ -110,7 +112,8 @@ func (h *expiryHistory) scan(now time.Duration, find func(Key) *entry) (next tim
 	return next
 }
 
-// add remembers an expired lease.
+// add records an expired lease for as long as its tombstone would be kept. A new key is skipped if the lease was recalled, or if its
+// owner has used up its quota of the history.
 func (h *expiryHistory) add(e *entry, at, now time.Duration) {
 	before, known := h.byKey[e.key]
 	if known || !e.isRecalled() && withinQuota(e.owner.expired, len(h.byKey), h.capacity) {
@@ -123,5 +126,5 @@ func (h *expiryHistory) add(e *entry, at, now time.Duration) {
 	}
 }
 
-// count returns the count of an expired lease.
+// count returns the stamp count with which a key's lease expired, or 0 if the key is not in the history.
 func (h *expiryHistory) count(k Key) uint64 { return h.byKey[k].count }

@@ -9,28 +9,28 @@ import (
 	"holon/transport/status"
 )
 
-// Params are what a Table needs. What is zero has the default that is named.
+// Params configures a Table. Zero fields get the defaults that are named below.
 type Params struct {
-	// Node is the writer's name in the stamps of this table. A name that comes back after all was forgotten writes the same
-	// stamps again, so it should be one of the process and not only of the machine.
+	// Node is the writer's name in this table's stamps. It should identify the process and not only the machine, because a restarted
+	// process would write the same stamps again under the same name.
 	Node string
-	// Now is the clock, time.Now where nil. Only what passes between two readings counts.
+	// Now is the clock, by default time.Now. Expiry depends only on the time between two readings.
 	Now func() time.Time
-	// MaxLeases is how many leases there may be for another to be taken; 65,536.
+	// MaxLeases limits the number of leases that Put accepts. The default is 65,536.
 	MaxLeases int
-	// GuardMin is how many leases must be silent for the guard to hold; 10. A handful of dead instances is no catastrophe.
+	// GuardMin is how many leases must be silent before a guard holds, so that a few dead instances do not trigger it. The default is
+	// 10.
 	GuardMin int
-	// OnChange is called whenever a lease has changed: it is new, has other content, another owner or another health, is overdue
-	// or no longer, or is gone (nil). A heartbeat is no change. It is called under the table's lock, so that of each key the last
-	// call says how it is: it must not block and not call the table. It may be nil.
+	// OnChange is called when a lease is created, gets another registration, owner or health, becomes overdue or recovers, or is
+	// removed (the state is then nil). A heartbeat alone is not a change. OnChange runs under the table's lock, so the last call for a
+	// key has its current state. It must not block or call the table. It may be nil.
 	OnChange func(key Key, now *State)
-	// OnGuardChange is called when the guard begins to hold and when it ends, as Changed is. It may be nil.
+	// OnGuardChange is called when a guard begins to hold, and when the last one ends. The rules of OnChange apply.
 	OnGuardChange func(GuardState)
-	// OnExpire is called with the leases that have ended because nobody renewed them, as Changed is. It may be nil.
+	// OnExpire is called with the leases that were removed because they were not renewed. The rules of OnChange apply.
 	OnExpire func([]Key)
 }
 
-// withDefaults fills in what is zero.
 func (p Params) withDefaults() Params {
 	if p.Now == nil {
 		p.Now = time.Now
@@ -50,21 +50,20 @@ func (p Params) withDefaults() Params {
 
 const (
 	defaultMaxLeases = 65_536
-	// guardWindow is how long the guard remembers what ended.
+	// guardWindow is for how long an expired lease counts as silent, and how long heartbeats must be back before a guard ends.
 	guardWindow     = 10 * time.Second
 	defaultGuardMin = 10
-	// tombstoneGrace is how much longer than a lease a goodbye lasts: time for a copy to be on its way.
+	// tombstoneGrace is how much longer than its lease a tombstone is kept, to cover copies that are still in transit.
 	tombstoneGrace = time.Minute
-	// transitAllowance is what is taken off what a lease has left when it is told by a node that was told itself.
+	// transitAllowance is subtracted from a lease's remaining time when a node forwards a deadline that it received from another node.
 	transitAllowance = time.Second
-	// maxLifetime is the most that anything lasts.
+	// maxLifetime is the longest remaining time that any lease or tombstone can have.
 	maxLifetime = registry.MaxTTL*time.Second + tombstoneGrace
-	// maxStampCount is the highest count taken from others: one that a fault made greater must not keep all others from
-	// ever being right.
+	// maxStampCount is the highest count accepted from other nodes. A corrupt, huge count must not win against all later writes.
 	maxStampCount = 1 << 62
 )
 
-// Table is the leases that one node knows of. It is safe for concurrent use.
+// Table holds the leases of one registry node. It is safe for concurrent use.
 type Table struct {
 	params Params
 	start  time.Time
@@ -89,8 +88,8 @@ func New(p Params) *Table {
 	}
 }
 
-// Put registers an instance, or renews its lease where this is what is registered already. Its errors are those of Validate,
-// ErrOtherOwner, and Unavailable "too_many_leases" where there is no room, or none for this owner.
+// Put registers an instance, or renews its lease if the registration is unchanged. It returns the errors of Validate, ErrOtherOwner,
+// or Unavailable "too_many_leases" if the table or the owner's quota is full.
 func (t *Table) Put(caller Caller, service, id string, r registry.Registration) (registry.Lease, error) {
 	r, err := Validate(service, id, r)
 	if err != nil {
@@ -114,7 +113,7 @@ func (t *Table) Put(caller Caller, service, id string, r registry.Registration) 
 		}
 		held = old.holderAfter(caller)
 	}
-	if created && !recalled { // that one has its place already
+	if created && !recalled { // A recalled lease already occupies a slot.
 		if err := t.checkQuota(held.owner, old != nil); err != nil {
 			return registry.Lease{}, err
 		}
@@ -131,8 +130,9 @@ func (t *Table) Put(caller Caller, service, id string, r registry.Registration) 
 	return reply, nil
 }
 
-// Beat renews a lease. NotFound "unknown_lease" says that there is none, or none of that revision, "" being any: it ended,
-// somebody said goodbye, or this node has not heard of it. The instance then has to register again. ErrOtherOwner.
+// Beat renews a lease. An empty revision matches any. The error is NotFound "unknown_lease" if the lease has expired, was dropped, has
+// another revision, or has not reached this node. The instance must then register again. For another owner's lease the error is
+// ErrOtherOwner.
 func (t *Table) Beat(caller Caller, service, id, revision string) (registry.Lease, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -148,8 +148,9 @@ func (t *Table) Beat(caller Caller, service, id, revision string) (registry.Leas
 	return e.reply(), nil
 }
 
-// Drop ends a lease, and reports whether there was one. One that only others know of is theirs to end; those who follow are told in any
-// case, because they may know it from before this node was started. ErrOtherOwner.
+// Drop replaces a lease with a tombstone, and reports whether the lease existed. If only other nodes have the lease, they must drop
+// it. OnChange is called even then, because followers may have the lease from before this node started. For another owner's lease the
+// error is ErrOtherOwner.
 func (t *Table) Drop(caller Caller, service, id string) (existed bool, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -166,7 +167,7 @@ func (t *Table) Drop(caller Caller, service, id string) (existed bool, err error
 	return true, nil
 }
 
-// Holders are all who have leases, each with the API key by which it has renewed one last.
+// Holders returns each distinct pair of an owner and an API key that currently holds a lease.
 func (t *Table) Holders() (all []Caller) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -178,10 +179,10 @@ func (t *Table) Holders() (all []Caller) {
 	return all
 }
 
-// DropRevoked ends the leases of those who may have none any more, and returns their keys.
+// DropRevoked removes the leases of the given holders, and returns their keys.
 //
-// Such a goodbye has the stamp of what it ends, and is the greater of the two. So all nodes may write it, and it ends nothing that
-// somebody else has renewed at another node meanwhile.
+// Each tombstone gets the stamp of the lease that it replaces, and wins against that lease. So every node may write the same
+// tombstone, and it does not remove a lease that another API key has meanwhile renewed on another node.
 func (t *Table) DropRevoked(revoked map[Caller]bool) (ended []Key) {
 	if len(revoked) == 0 {
 		return nil
@@ -198,9 +199,9 @@ func (t *Table) DropRevoked(revoked map[Caller]bool) (ended []Key) {
 	return ended
 }
 
-// SetHealth takes what a check of this node found of the registration with that stamp, and reports whether it is news. It
-// is not where that registration has been replaced meanwhile, is gone or has no check, nor where the status and the reason
-// are what is known already: then Since stays too.
+// SetHealth records the result of a local health check of the registration with the given stamp, and reports whether the health
+// changed. The result is ignored if that registration was replaced or removed, or has no check. It is also ignored if status and
+// reason are unchanged, so that Health.Since stays the same.
 func (t *Table) SetHealth(k Key, stamp registry.Stamp, h registry.Health) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -218,7 +219,7 @@ func (t *Table) SetHealth(k Key, stamp registry.Stamp, h registry.Health) bool {
 	return true
 }
 
-// All returns every lease, by service and id.
+// All returns every lease, sorted by service and id.
 func (t *Table) All() []State {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -232,16 +233,17 @@ func (t *Table) All() []State {
 	return all
 }
 
-// Len returns how many leases there are.
+// Len returns the number of leases, without tombstones.
 func (t *Table) Len() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.owners.live
 }
 
+// now returns the time since the table's start, in which all deadlines are measured.
 func (t *Table) now() time.Duration { return t.params.Now().Sub(t.start) }
 
-// nextStamp returns one for what is written of a key now, greater than any known of it. The caller holds mu.
+// nextStamp returns a stamp that is greater than every known stamp of the key. The caller holds mu.
 func (t *Table) nextStamp(k Key) registry.Stamp {
 	count := t.expired.count(k)
 	if e := t.store.entries[k]; e != nil {
@@ -250,8 +252,8 @@ func (t *Table) nextStamp(k Key) registry.Stamp {
 	return registry.Stamp{Count: count + 1, Node: t.params.Node}
 }
 
-// renew is a heartbeat. One that comes by another API key than the one before is written, so that all nodes know whose the lease is,
-// and that it does not end with the former key. The caller holds mu.
+// renew applies a heartbeat. If the holder changes, for example to a new API key, the lease is written with a new stamp. All nodes
+// then have the new holder, and revoking the old key does not remove the lease. The caller holds mu.
 func (t *Table) renew(e *entry, caller Caller, now time.Duration) {
 	if held := e.holderAfter(caller); held != e.holder {
 		next := *e
@@ -264,17 +266,18 @@ func (t *Table) renew(e *entry, caller Caller, now time.Duration) {
 	t.store.markDirty(e, pulseUpdate)
 }
 
-// writeTombstone puts a goodbye in the place of a lease. It stays for as long as another node could have a copy. The caller holds mu.
+// writeTombstone replaces a lease with a tombstone, which stays for as long as another node could have a copy of the lease. The caller
+// holds mu.
 func (t *Table) writeTombstone(e *entry, stamp registry.Stamp, now time.Duration) {
 	tombstone := &entry{key: e.key, stamp: stamp, holder: holder{owner: e.holder.owner}, deadline: now + e.ttl() + tombstoneGrace, lastRenewal: e.lastRenewal, renewedLocally: true}
 	t.store.set(e, tombstone, now)
 	t.store.markDirty(tombstone, recordUpdate)
 }
 
-// checkQuota refuses who has no room for another lease, or in the place of a goodbye. The caller holds mu.
+// checkQuota returns an error if the named owner may not add another lease. The caller holds mu.
 func (t *Table) checkQuota(name string, replacesTombstone bool) error {
 	o := cmp.Or(t.owners.byName[name], &owner{})
-	// Goodbyes count too: who registers and leaves again and again would fill the memory with them.
+	// Tombstones count too. Otherwise a client could fill the memory by registering and dropping instances in a loop.
 	if withinQuota(o.live, t.owners.live, t.params.MaxLeases) && (replacesTombstone || withinQuota(o.entries, len(t.store.entries), 2*t.params.MaxLeases)) {
 		return nil
 	}

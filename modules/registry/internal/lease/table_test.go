@@ -23,7 +23,7 @@ func newClock() *clock { return &clock{at: time.Date(2026, 7, 1, 12, 0, 0, 0, ti
 func (c *clock) now() time.Time          { return c.at }
 func (c *clock) advance(d time.Duration) { c.at = c.at.Add(d) }
 
-// changeRecorder is what Changed told last of each key, and how often.
+// changeRecorder records the last state that OnChange reported for each key, and the number of calls.
 type changeRecorder struct {
 	last  map[lease.Key]*lease.State
 	calls int
@@ -49,7 +49,7 @@ var (
 	firstKey            = lease.Key{Service: "svc", ID: "one"}
 )
 
-// anonymous leases where it is no matter whose a lease is.
+// anonymous is the caller in tests where ownership does not matter.
 var anonymous lease.Caller
 
 func drop(t require.TestingT, table *lease.Table, service, id string) bool {

@@ -19,15 +19,15 @@ import (
 )
 
 const (
-	// maxVersionBytes bounds a version, in bytes.
+	// maxVersionBytes limits the length of a version.
 	maxVersionBytes = 128
-	// maxReportedProblems is how many are named at once.
+	// maxReportedProblems is how many problems one error lists.
 	maxReportedProblems = 10
 )
 
-// Validate returns a registration as it is kept: with defaults filled in, address and version in one spelling, lists sorted and each
-// value once, nil for what is empty. It shares nothing with r. What it returned it returns again. Its error is Invalid and
-// names all that is wrong.
+// Validate checks a registration and returns its normalized form: defaults are filled in, address and version are canonical, lists are
+// sorted without duplicates, and empty collections are nil. The result shares no memory with r, and validating it again does not
+// change it. The error has the code Invalid, and lists the problems.
 func Validate(service, id string, r registry.Registration) (registry.Registration, error) {
 	var p problems
 	p.require(validService(service), "service must be 1 to %d of a-z, 0-9, '.', '-', '_' and begin with a letter or digit", registry.MaxName)
@@ -38,7 +38,7 @@ func Validate(service, id string, r registry.Registration) (registry.Registratio
 	}
 	r.Address = address
 	if r.Version != "" {
-		version, ok := versions.Canonical(r.Version) // nodes of earlier releases read no other spelling
+		version, ok := versions.Canonical(r.Version) // Nodes of earlier releases accept only the canonical form.
 		p.require(ok && len(version) <= maxVersionBytes, "version must be one such as 1.2.0, v1.2 or 2026.01.05, not %.32q", r.Version)
 		r.Version = version
 	}
@@ -54,12 +54,12 @@ func Validate(service, id string, r registry.Registration) (registry.Registratio
 	return r, nil
 }
 
-// problems are what is wrong with a registration, each by the field's name.
+// problems collects the validation errors of a registration. Each one names its field.
 type problems []string
 
 func (p *problems) add(format string, args ...any) { *p = append(*p, fmt.Sprintf(format, args...)) }
 
-// require adds a fault where something is not so.
+// require adds a problem unless ok is true.
 func (p *problems) require(ok bool, format string, args ...any) {
 	if !ok {
 		p.add(format, args...)
@@ -77,7 +77,7 @@ func (p *problems) err() error {
 	return status.New(status.Invalid, "", "%s", strings.Join(all, "; "))
 }
 
-// checkList returns a list sorted and each value once.
+// checkList validates a list of at most upper values, and returns a sorted copy without duplicates.
 func (p *problems) checkList(field string, values []string, upper int, what string, valid func(string) bool) []string {
 	if len(values) == 0 {
 		return nil
@@ -92,6 +92,7 @@ func (p *problems) checkList(field string, values []string, upper int, what stri
 	return slices.Clip(slices.Compact(slices.Sorted(slices.Values(values))))
 }
 
+// checkMetadata validates the metadata, and returns a copy.
 func (p *problems) checkMetadata(m map[string]string) map[string]string {
 	if len(m) == 0 {
 		return nil
@@ -108,7 +109,7 @@ func (p *problems) checkMetadata(m map[string]string) map[string]string {
 	return maps.Clone(m)
 }
 
-// checkNumber fills in a default and holds the bounds.
+// checkNumber replaces a zero with the default, and checks that the number is within its bounds.
 func (p *problems) checkNumber(field string, n *int, def, lower, upper int) {
 	if *n == 0 {
 		*n = def
@@ -116,14 +117,14 @@ func (p *problems) checkNumber(field string, n *int, def, lower, upper int) {
 	p.require(*n >= lower && *n <= upper, "%s must be %d to %d, not %d", field, lower, upper, *n)
 }
 
-// The defaults and bounds of a check: see registry.Check.
+// The defaults and limits of a health check. See registry.Check.
 const (
 	defaultEvery, minEvery, maxEvery = 10, 2, 300
 	defaultRise, defaultFall         = 2, 3
 	minStreak, maxStreak             = 1, 10
 )
 
-// checkHealthCheck holds the rules of a check. Where there is none, nothing is said of it.
+// checkHealthCheck validates a health check and fills in its defaults. If no kind of check is selected, all other fields must be zero.
 func (p *problems) checkHealthCheck(c *registry.Check) {
 	if c.HTTP == "" && !c.TCP && !c.GRPC {
 		p.require(*c == registry.Check{}, "check must have http or tcp, or grpc")
@@ -133,7 +134,7 @@ func (p *problems) checkHealthCheck(c *registry.Check) {
 	p.require(c.HTTP == "" || !c.GRPC, "check must have http or grpc, not both")
 	p.require(c.GRPCService == "" || c.GRPC, "check.grpc_service needs check.grpc: true")
 	p.require(len(c.GRPCService) <= registry.MaxCheckPath && isPrintable(c.GRPCService), "check.grpc_service must be %d bytes of printable text at most", registry.MaxCheckPath)
-	c.TCP = c.TCP || c.GRPC // a registry of an earlier release sees only this
+	c.TCP = c.TCP || c.GRPC // A registry of an earlier release ignores GRPC, and runs this check instead.
 	p.require(c.HTTP == "" || len(c.HTTP) <= registry.MaxCheckPath && check.ValidPath(c.HTTP),
 		"check.http must be a path of %d printable ASCII characters at most, beginning with one /, without a fragment", registry.MaxCheckPath)
 	p.checkNumber("check.every_seconds", &c.Every, defaultEvery, minEvery, maxEvery)
@@ -147,9 +148,9 @@ var (
 	errAddressKind   = errors.New("must not be unspecified, multicast, broadcast or link-local")
 )
 
-// normalizeAddress returns an address in one spelling. Registry nodes send checks there, so it is none that means the node
-// itself by accident, many hosts, or one that only a machine's own cloud knows (169.254.169.254). A name may yet resolve to
-// one of those: whoever dials looks again.
+// normalizeAddress returns the canonical form of a host:port address. Registry nodes send health checks to it, so it must not be
+// unspecified (the node itself), multicast, broadcast, or link-local (such as the cloud metadata address 169.254.169.254). A host name
+// may still resolve to such an address, so the dialer checks again with registry.Reachable.
 func normalizeAddress(address string) (string, error) {
 	if len(address) > registry.MaxAddress {
 		return "", errAddressFormat
@@ -187,8 +188,8 @@ func normalizeIP(ip netip.Addr, brackets bool) (string, error) {
 	return ip.String(), nil
 }
 
-// validHost reports whether a name in lower case is one that DNS may have. One that ends in a number is none: some resolvers
-// read 2852039166 and 0xa9fe.43518 as addresses.
+// validHost reports whether a lower-case name is a valid DNS name. A name whose last label is a number is rejected, because some
+// resolvers read 2852039166 and 0xa9fe.43518 as IP addresses.
 func validHost(name string) bool {
 	if len(name) > 253 {
 		return false
@@ -216,7 +217,7 @@ func validService(s string) bool {
 	}) && !isUpper(rune(s[0]))
 }
 
-// validID takes what can be a segment of a path as it is. The two names that a path gives a meaning are not.
+// validID reports whether an id can be used unescaped as a segment of a URL path. That excludes "." and "..".
 func validID(s string) bool {
 	return len(s) >= 1 && len(s) <= registry.MaxID && s != "." && s != ".." && !strings.ContainsFunc(s, func(r rune) bool {
 		return r <= ' ' || r > '~' || strings.ContainsRune("/?#%", r)
@@ -229,7 +230,7 @@ func validTag(s string) bool {
 	})
 }
 
-// startsAlphanumeric reports whether there is something, and it begins with a letter or digit.
+// startsAlphanumeric reports whether s begins with an ASCII letter or digit.
 func startsAlphanumeric(s string) bool {
 	return s != "" && (isLower(rune(s[0])) || isUpper(rune(s[0])) || isDigit(rune(s[0])))
 }
@@ -240,12 +241,12 @@ func isUpper(r rune) bool { return r >= 'A' && r <= 'Z' }
 
 func isDigit(r rune) bool { return r >= '0' && r <= '9' }
 
-// isPrintable refuses what controls a terminal, breaks a line or changes the direction of text.
+// isPrintable reports whether s is free of terminal controls, line breaks, and characters that change the direction of text.
 func isPrintable(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsGraphic(r) && !unicode.Is(extraPrintable, r) })
 }
 
-// extraPrintable are the characters of ordinary text that are not graphic to Go.
+// extraPrintable lists characters that occur in ordinary text, but for which unicode.IsGraphic is false.
 var extraPrintable = &unicode.RangeTable{
 	R16: []unicode.Range16{
 		{Lo: 0x00ad, Hi: 0x00ad, Stride: 1}, // the soft hyphen

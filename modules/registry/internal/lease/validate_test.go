@@ -153,7 +153,7 @@ func FuzzRegistration(f *testing.F) {
 	})
 }
 
-// requireWithinLimits are the bounds of the contract.
+// requireWithinLimits checks a registration against the limits of the contract.
 func requireWithinLimits(t *testing.T, service, id string, r registry.Registration) {
 	t.Helper()
 	between := func(least, n, most int) { require.True(t, least <= n && n <= most, "%d of %d to %d", n, least, most) }

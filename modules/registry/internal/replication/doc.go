@@ -1,4 +1,8 @@
-// Package replication keeps the lease tables of the registry nodes alike. What was written here is told to the others some times a
-// second; a node that is new, or was out of reach, is told everything; a node that starts asks for everything. It decides
-// nothing about leases, and promises no more than that tables become alike: what got lost, the next heartbeat heals.
+// Package replication keeps the lease tables of all registry nodes equal. It is internal machinery.
+//
+// Several times a second, the [Replicator] takes the local changes and queues them in one peerSender for each other node. A node that
+// is new, or was unreachable, is sent the whole table instead. A node that starts loads the whole table from another one.
+//
+// The package makes no decisions about leases, and guarantees only that the tables converge. If a record is lost, the lease's next
+// heartbeat makes the receiver request it.
 package replication

@@ -15,12 +15,12 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// synctestTB hides from rapid that it runs in a bubble, where nobody may ask for the test's deadline. Rapid stops when a day has gone
-// by there, after some 700 checks, whatever -rapid.checks says: for more, -count=30.
+// synctestTB hides the test's deadline from rapid, because reading it is not allowed in a synctest bubble. Rapid stops after a day of
+// the bubble's time, which is about 700 checks, regardless of -rapid.checks. For more, use -count=30.
 type synctestTB struct{ rapid.TB }
 
-// TestConvergenceUnderRandomFaults holds that after any faults, on nodes whose clocks differ by hours, all agree once it is quiet and
-// everybody has said again what is so, and that who then falls silent is gone everywhere in time.
+// TestConvergenceUnderRandomFaults injects random faults on nodes whose clocks differ by hours. Once the faults end and all instances
+// have renewed, the tables must agree. Instances that then fall silent must expire everywhere on time.
 func TestConvergenceUnderRandomFaults(t *testing.T) {
 	testenv.SkipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -70,8 +70,8 @@ func TestConvergenceUnderRandomFaults(t *testing.T) {
 			if !ended {
 				w.requireAgreement()
 			}
-			// What a node that ended had told some of the others only, heartbeats heal, wherever they come to: at once, or where two
-			// wrote of the same key and do not know of each other, when the one that is not renewed has ended.
+			// A stopped node may have sent a write to only some of the others. A heartbeat on any node repairs that at once. If two
+			// nodes wrote the same key while disconnected, the repair comes when the record that is not renewed has expired.
 			at := anyone()
 			for range 5 {
 				for _, id := range slices.Sorted(maps.Keys(said)) {
@@ -92,7 +92,7 @@ func TestConvergenceUnderRandomFaults(t *testing.T) {
 	})
 }
 
-// heal ends all trouble and waits for as long as a call may take that is under way, and a rest.
+// heal ends all faults, and waits for the timeout of a call in flight and for the retry delay.
 func (w *world) heal(names []string) {
 	w.setFaults(nil)
 	for _, name := range names {

@@ -16,18 +16,18 @@ import (
 )
 
 const (
-	// roundInterval is the time between two rounds: what a node has written, the others know after that.
+	// roundInterval is how often local changes are sent to the other nodes.
 	roundInterval = 200 * time.Millisecond
-	// callTimeout bounds one call.
+	// callTimeout limits one call to another node.
 	callTimeout = 3 * time.Second
-	// retryDelay is how long a node is left alone that did not answer.
+	// retryDelay is the pause after a failed call, before the next attempt for that node.
 	retryDelay = time.Second
-	// records and pulses are how many go in one call: a record has 10 KB at the most, a call 4 MiB.
+	// The limits of one call. A record has at most 10 KB, and a call holds 4 MiB.
 	maxRecordsPerCall = 250
 	maxPulsesPerCall  = 5000
 )
 
-// Table is the leases of this node.
+// Table is the part of lease.Table that replication needs.
 type Table interface {
 	TakeChanges() ([]registry.Record, []registry.Pulse)
 	Merge([]registry.Record)
@@ -35,44 +35,47 @@ type Table interface {
 	Fetch(afterService, afterID string, limit int) ([]registry.Record, bool)
 }
 
-// Peer is another registry node: its name and the run of it.
+// Peer identifies one run of another registry node. A node that restarts is a new Peer.
 type Peer struct{ Node, Boot string }
 
-// Params are what a spreader needs.
+// Params holds the dependencies of a Replicator.
 type Params struct {
 	Table Table
-	// Peers are the other registry nodes that take calls.
+	// Peers returns the other registry nodes that accept calls.
 	Peers func() []Peer
 	Sync  func(ctx context.Context, node string, r registry.SyncRequest) (registry.SyncReply, error)
 	Fetch func(ctx context.Context, node string, r registry.FetchRequest) (registry.FetchReply, error)
 	Log   *slog.Logger
 }
 
-// Replicator tells the others while it runs.
+// Replicator sends the local changes of a table to all other registry nodes, and loads their leases at startup.
 type Replicator struct {
 	params Params
 	group  sync.WaitGroup
 	cancel context.CancelFunc
 
+	// mu guards peers. It is locked before the lock of a peerSender.
 	mu    sync.Mutex
 	peers map[Peer]*peerSender
 }
 
-// New returns a spreader that tells nobody until Start.
+// New returns a Replicator, which sends no changes until Start.
 func New(p Params) *Replicator { return &Replicator{params: p, peers: make(map[Peer]*peerSender)} }
 
-// Start begins to tell the others. Stop ends it.
+// Start begins to send changes in the background, until Stop.
 func (rep *Replicator) Start(ctx context.Context) {
 	ctx, rep.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	rep.group.Go(func() { rep.run(ctx) })
 }
 
-// Stop tells the others what they have not been told yet, which takes a call's time at most, and returns.
+// Stop sends the pending changes and ends the background work. That takes at most callTimeout.
 func (rep *Replicator) Stop() {
 	rep.cancel()
 	rep.group.Wait()
 }
 
+// run starts a round at each interval until ctx ends, and then runs a final one. The calls have their own context, so that they can
+// finish after ctx has ended.
 func (rep *Replicator) run(ctx context.Context) {
 	calls, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -84,7 +87,7 @@ func (rep *Replicator) run(ctx context.Context) {
 	rep.waitForSends()
 }
 
-// waitForSends returns when nobody is being told anything.
+// waitForSends waits until no send to a current peer is in flight.
 func (rep *Replicator) waitForSends() {
 	rep.mu.Lock()
 	all := slices.Collect(maps.Values(rep.peers))
@@ -94,7 +97,7 @@ func (rep *Replicator) waitForSends() {
 	}
 }
 
-// round gives what is new to each peer, and has those told that are not being told just now.
+// round updates the set of peers, queues the latest changes for each, and starts a send to each peer that has none in flight.
 func (rep *Replicator) round(ctx context.Context, final bool) {
 	records, pulses := rep.params.Table.TakeChanges()
 	rep.mu.Lock()
@@ -110,14 +113,14 @@ func (rep *Replicator) round(ctx context.Context, final bool) {
 	}
 }
 
-// PeerReply is what another node has said, or why it has said nothing.
+// PeerReply is one node's reply to a Broadcast, or the error of its call.
 type PeerReply struct {
 	Node  string
 	Reply registry.SyncReply
 	Err   error
 }
 
-// Broadcast asks all others at once, and waits for the time of a call at most.
+// Broadcast sends a request to all other nodes concurrently, and waits at most callTimeout for their replies.
 func (rep *Replicator) Broadcast(ctx context.Context, r registry.SyncRequest) []PeerReply {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -134,12 +137,12 @@ func (rep *Replicator) Broadcast(ctx context.Context, r registry.SyncRequest) []
 	return out
 }
 
-// ErrLearning is the answer of a node to Fetch that may not know all leases itself.
+// ErrLearning means that the node from which leases were loaded may not have all of them itself.
 var ErrLearning = status.New(status.Unavailable, "still_learning", "this node was started a short while ago and may not know all leases yet")
 
-// Load asks the others, one after the other, for all they have. It reports whether one has told all of it, and for how many
-// seconds that one has heard of leases; if not, whether another attempt may help: it does not where all the others are still
-// learning themselves.
+// Load fetches all leases from the other nodes, trying one after another until one has sent a complete table. In that case loaded is
+// true, and coverageSeconds is that node's FetchReply.Hears. Otherwise retry reports whether another attempt may succeed. It is false
+// if all other nodes are still learning themselves.
 func (rep *Replicator) Load(ctx context.Context) (coverageSeconds int, loaded, retry bool) {
 	peers := rep.params.Peers()
 	retry = len(peers) == 0
@@ -154,6 +157,7 @@ func (rep *Replicator) Load(ctx context.Context) (coverageSeconds int, loaded, r
 	return 0, false, retry
 }
 
+// loadFrom fetches all pages of one node's table, and merges them into the local table.
 func (rep *Replicator) loadFrom(ctx context.Context, node string) (coverageSeconds int, err error) {
 	var after registry.FetchRequest
 	for {
@@ -175,13 +179,13 @@ func (rep *Replicator) loadFrom(ctx context.Context, node string) (coverageSecon
 	}
 }
 
-// ServeFetch answers another node's Learn.
+// ServeFetch returns one page of the table, for another node's Load.
 func ServeFetch(t Table, r registry.FetchRequest) registry.FetchReply {
 	records, more := t.Fetch(r.AfterService, r.AfterID, maxRecordsPerCall)
 	return registry.FetchReply{Records: records, More: more}
 }
 
-// States are those of all other registry nodes, by name.
+// States returns the status of replication to each other registry node, sorted by name.
 func (rep *Replicator) States() []registry.PeerState {
 	rep.mu.Lock()
 	defer rep.mu.Unlock()

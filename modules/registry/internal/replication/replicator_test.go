@@ -16,7 +16,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// TestChangesReplicateWithinASecond holds for leases, heartbeats, other content and goodbyes, whoever takes them.
+// TestChangesReplicateWithinASecond covers new leases, heartbeats, changed registrations and drops, on any node.
 func TestChangesReplicateWithinASecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b", "c")
@@ -46,7 +46,7 @@ func TestChangesReplicateWithinASecond(t *testing.T) {
 	})
 }
 
-// TestPartitionHeals holds that what was said on either side is known on both soon after, goodbyes too.
+// TestPartitionHeals checks that the writes and drops on either side of a partition reach the other side soon after it ends.
 func TestPartitionHeals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b", "c")
@@ -77,8 +77,8 @@ func TestPartitionHeals(t *testing.T) {
 	})
 }
 
-// TestConflictingWritesDuringPartition holds that a lease which was taken on one side of a partition is known on both, also where the
-// other side had one of the same key that is about to end when they find together.
+// TestConflictingWritesDuringPartition checks that a lease from one side of a partition survives on both, even if the other side has a
+// lease of the same key that is about to expire when they reconnect.
 func TestConflictingWritesDuringPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b", "c")
@@ -88,7 +88,7 @@ func TestConflictingWritesDuringPartition(t *testing.T) {
 		w.isolate("a", true)
 		w.put(b, "1", 1)
 		advanceTime(29 * time.Second)
-		w.put(a, "1", 2) // as the first of its key, as far as a knows
+		w.put(a, "1", 2) // For node a, this is the first write of the key.
 		w.isolate("a", false)
 		advanceTime(5 * time.Second)
 		for _, n := range w.all() {
@@ -98,7 +98,7 @@ func TestConflictingWritesDuringPartition(t *testing.T) {
 	})
 }
 
-// TestRestart holds that a node that comes back with nothing knows everything when it has learnt, more pages than one too.
+// TestRestart checks that a node which restarts empty loads all leases, even if they need several pages.
 func TestRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b", "c")
@@ -121,7 +121,7 @@ func TestRestart(t *testing.T) {
 	})
 }
 
-// TestLostRecordIsRequested holds that a heartbeat of what a node does not know makes it known, however many those are.
+// TestLostRecordIsRequested checks that heartbeats of unknown leases make a node request their records, however many there are.
 func TestLostRecordIsRequested(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b")
@@ -131,7 +131,7 @@ func TestLostRecordIsRequested(t *testing.T) {
 		for i := range 1000 {
 			w.put(a, fmt.Sprint(i), 1)
 		}
-		a.table.TakeChanges() // nobody is told
+		a.table.TakeChanges() // The changes are lost.
 		for i := range 1000 {
 			_, err := a.table.Beat(anonymous, "shop", fmt.Sprint(i), "")
 			require.NoError(t, err)
@@ -142,8 +142,8 @@ func TestLostRecordIsRequested(t *testing.T) {
 	})
 }
 
-// TestStopSendsPendingChanges holds that what was written just before reaches the others, also one that did not answer the call
-// before, and that nothing is left running: a bubble ends with its goroutines only.
+// TestStopSendsPendingChanges checks that the last writes reach the other nodes, including one whose previous call failed. It also
+// checks that no goroutine is left, because the bubble would not end.
 func TestStopSendsPendingChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b")
@@ -173,7 +173,7 @@ func TestStopSendsPendingChanges(t *testing.T) {
 	})
 }
 
-// TestALateHeartbeatCounts holds that one that comes while its record waits to be told is told with it.
+// TestALateHeartbeatCounts checks that a heartbeat which arrives while its record is queued is sent with that record.
 func TestALateHeartbeatCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b")
@@ -196,7 +196,7 @@ func TestALateHeartbeatCounts(t *testing.T) {
 	})
 }
 
-// TestAPeerThatIsAwayCostsNoMemory holds that no list of what it was not told is kept.
+// TestAPeerThatIsAwayCostsNoMemory checks that no changes are queued for an unreachable peer.
 func TestAPeerThatIsAwayCostsNoMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b")
@@ -233,7 +233,7 @@ func TestAPeerThatIsAwayCostsNoMemory(t *testing.T) {
 	})
 }
 
-// TestAPeerThatLeaves holds that nobody is told who is not there, and that one that comes back is told everything.
+// TestAPeerThatLeaves checks that nothing is sent to a peer that has left, and that a returning peer gets the whole table.
 func TestAPeerThatLeaves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b")
@@ -247,7 +247,7 @@ func TestAPeerThatLeaves(t *testing.T) {
 		advanceTime(10 * time.Second)
 		require.Equal(t, calls, w.callCount())
 		require.Empty(t, a.spreader.States())
-		w.setFaults(func(string, string, int) callFault { return callFault{lost: true} }) // it learns nothing
+		w.setFaults(func(string, string, int) callFault { return callFault{lost: true} }) // Loading at startup fails.
 		b := w.start("b", 0)
 		w.setFaults(nil)
 		require.Empty(t, ids(b))

@@ -9,35 +9,38 @@ import (
 	"holon/modules/registry"
 )
 
-// peerSender is what another node has not been told yet.
+// peerSender queues the changes for one other node and sends them, with at most one send in flight.
 type peerSender struct {
 	Peer
 	params *Params
-	group  *sync.WaitGroup
+	// group is the Replicator's WaitGroup, which includes the sends to peers that have left.
+	group *sync.WaitGroup
 
 	mu sync.Mutex
-	// needsFullSync says that it has to be told everything: it is new, or something it was told got lost.
+	// needsFullSync is true if the whole table must be sent, because the peer is new, a send has failed, or the queue has overflowed.
 	needsFullSync bool
 	records       map[key]queued[registry.Record]
 	pulses        map[key]queued[registry.Pulse]
 	sending       bool
-	// sendingAll says that it is just being told everything.
+	// sendingAll is true while the whole table is being sent.
 	sendingAll bool
-	// retryAt is until when it is left alone.
+	// retryAt is the earliest time for the next send after a failure.
 	retryAt time.Time
-	// sendDone waits for the call under way.
+	// sendDone is used to wait for the send in flight.
 	sendDone sync.WaitGroup
 }
 
 type key struct{ service, id string }
 
-// queued is something of a lease with when the lease ends, by this node's clock: it may have to wait until it is told.
+// queued is a record or pulse that waits to be sent. expiresAt is its deadline by the local clock, from which the remaining time is
+// computed at the moment of sending.
 type queued[T any] struct {
 	value     T
 	expiresAt time.Time
 }
 
-// enqueue notes what is to be told. Who is told everything anyway needs no list, which so cannot grow while a node is away.
+// enqueue adds changes to the queue. Nothing is queued for a peer that waits for the whole table, so the queue does not grow while a
+// node is unreachable.
 func (p *peerSender) enqueue(records []registry.Record, pulses []registry.Pulse) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -54,7 +57,7 @@ func (p *peerSender) enqueue(records []registry.Record, pulses []registry.Pulse)
 	}
 	for _, pulse := range pulses {
 		k := key{pulse.Service, pulse.ID}
-		if r, ok := p.records[k]; ok { // the record waits, and says this too
+		if r, ok := p.records[k]; ok { // The record is still queued, and can carry the new deadline.
 			r.expiresAt = now.Add(pulse.Left)
 			p.records[k] = r
 			continue
@@ -66,11 +69,11 @@ func (p *peerSender) enqueue(records []registry.Record, pulses []registry.Pulse)
 	}
 }
 
-// maxQueued bounds what is kept for one node; beyond it is told everything.
+// maxQueued limits the queue of one peer. Beyond it the queue is dropped, and the whole table is sent.
 const maxQueued = 50_000
 
-// startSend begins to tell, where there is something and nobody does it already. The last time, one that did not answer just now
-// is not left alone either.
+// startSend sends the queue in the background, unless it is empty, a send is in flight, or retryAt has not passed. The final send
+// before a stop ignores retryAt.
 func (p *peerSender) startSend(ctx context.Context, final bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -96,7 +99,7 @@ func (p *peerSender) startSend(ctx context.Context, final bool) {
 	})
 }
 
-// send tells everything, or what is new.
+// send sends the whole table if all is true, and otherwise the given records and pulses.
 func (p *peerSender) send(ctx context.Context, all bool, records map[key]queued[registry.Record], pulses map[key]queued[registry.Pulse]) error {
 	if all {
 		return p.sendAll(ctx)
@@ -139,7 +142,8 @@ func (p *peerSender) sendAll(ctx context.Context) error {
 	return nil
 }
 
-// sync makes one call, and others with what the node does not have: it may want as many records as there were pulses.
+// sync sends one request, and then the records that the peer has requested in its reply. That may take several calls, because the peer
+// may request a record for every pulse.
 func (p *peerSender) sync(ctx context.Context, r registry.SyncRequest) error {
 	reply, err := p.call(ctx, r)
 	if err != nil {

@@ -16,15 +16,15 @@ import (
 	"holon/modules/registry/internal/replication"
 )
 
-// world is some registry nodes in a bubble, with calls between them that can go wrong.
+// world runs several registry nodes in a synctest bubble, and can inject faults into the calls between them.
 type world struct {
 	t  require.TestingT
 	mu sync.Mutex
-	// nodes are those that run, by name.
+	// nodes has the running nodes by name.
 	nodes map[string]*node
 	boots int
 	cut   map[string]bool
-	// faultFor says what becomes of a call by its number between these two; nil is that all is well.
+	// faultFor returns the fault for the nth call between two nodes. It is nil if there are no faults.
 	faultFor func(from, to string, nth int) callFault
 	between  map[string]int
 	calls    int
@@ -32,7 +32,7 @@ type world struct {
 	most int
 }
 
-// callFault is what becomes of a call: it takes some time, does not arrive, or its answer does not.
+// callFault delays a call, loses the request, or loses the reply.
 type callFault struct {
 	slow       time.Duration
 	lost, deaf bool
@@ -55,7 +55,7 @@ func newWorld(t require.TestingT, names ...string) *world {
 	return w
 }
 
-// start runs a node, whose wall clock is wrong by some time, as Core does.
+// start starts a node as Core does, with a wall clock that is off by skew.
 func (w *world) start(name string, skew time.Duration) *node {
 	w.mu.Lock()
 	w.boots++
@@ -101,7 +101,7 @@ func (w *world) start(name string, skew time.Duration) *node {
 	return n
 }
 
-// end stops a node, having told the others or, where it crashes, without.
+// end stops a node. It sends its pending changes first, unless crash is true.
 func (w *world) end(name string, crash bool) {
 	w.mu.Lock()
 	n := w.nodes[name]
@@ -151,14 +151,14 @@ func (w *world) setFaults(faultFor func(from, to string, nth int) callFault) {
 	w.faultFor = faultFor
 }
 
-// callCount is how many calls there were.
+// callCount returns the number of calls so far.
 func (w *world) callCount() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.calls
 }
 
-// call makes a call between two nodes. To one that is cut off it takes until the caller gives up.
+// call makes a call between two nodes. A call to a disconnected node blocks until its context ends.
 func (w *world) call(ctx context.Context, from, to string, records int, do func(*node)) error {
 	w.mu.Lock()
 	w.calls++
@@ -178,7 +178,7 @@ func (w *world) call(ctx context.Context, from, to string, records int, do func(
 		return errLost
 	}
 	if bad.slow > 0 {
-		<-time.After(bad.slow) // it arrives, also where nobody waits any more
+		<-time.After(bad.slow) // The request arrives even if the caller has given up.
 	}
 	do(at)
 	if bad.deaf {
@@ -187,7 +187,7 @@ func (w *world) call(ctx context.Context, from, to string, records int, do func(
 	return ctx.Err()
 }
 
-// known is what a node knows, as far as all are to know the same: when a lease ends is told with less of it at each step.
+// known returns the part of a node's leases on which all nodes must agree. It omits the remaining time, which shrinks with each hop.
 func known(n *node) []lease.State {
 	all := n.table.All()
 	for i := range all {
@@ -196,7 +196,8 @@ func known(n *node) []lease.State {
 	return all
 }
 
-// requireAgreement requires all nodes to know the same, except of what is about to end: it does a little sooner here than there.
+// requireAgreement requires equal tables on all nodes. It ignores leases that are about to expire, because they expire at slightly
+// different times.
 func (w *world) requireAgreement() {
 	const soon = 10 * time.Second
 	all := w.all()
@@ -214,7 +215,7 @@ func (w *world) requireAgreement() {
 	}
 }
 
-// anonymous leases where it is no matter whose a lease is.
+// anonymous is the caller in tests where ownership does not matter.
 var anonymous lease.Caller
 
 func drop(t require.TestingT, table *lease.Table, service, id string) bool {

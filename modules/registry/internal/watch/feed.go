@@ -12,22 +12,22 @@ import (
 	"holon/transport/wake"
 )
 
-// feed is what has happened since somebody began to watch, as bytes that go to all who see no reasons. For the few who do, each
-// event is encoded anew.
+// feed holds the current instances and the most recent events. Each event is encoded once, without the reasons of health results, and
+// shared by all watchers. For the few watchers that may see reasons, it is encoded again.
 type feed struct {
 	id string
 
 	mu sync.Mutex
-	// instances is all there is, by service and id.
+	// instances has all current instances, by service and id.
 	instances map[string]map[string]*registry.Instance
-	// seq is the number of the last event, events the last ones, the event of number n at n modulo kept.
+	// seq is the number of the last event. events and changes are ring buffers, with event n at index n % eventBufferSize.
 	seq     uint64
 	events  [eventBufferSize][]byte
 	changes [eventBufferSize][]registry.Change
-	// snapshot is all there was at an event.
+	// snapshot is the cached, encoded snapshot as of event snapshotSeq.
 	snapshot    []byte
 	snapshotSeq uint64
-	// changed tells of events; begun is false until the registry has answered.
+	// changed wakes the watchers after each event. initialized is false until the registry has sent its first reply.
 	changed     wake.Signal
 	initialized bool
 }
@@ -36,19 +36,19 @@ func newFeed(id string) *feed {
 	return &feed{id: id, instances: make(map[string]map[string]*registry.Instance)}
 }
 
-// Snapshot is the first event of a watcher.
+// Snapshot is the first event that a watcher receives. It lists all services.
 type Snapshot struct {
 	Seq      uint64             `json:"seq"`
 	Services []registry.Listing `json:"services"`
 }
 
-// Delta is what has changed. Sequence numbers have no gaps.
+// Delta is an event with changes. Sequence numbers have no gaps.
 type Delta struct {
 	Seq     uint64            `json:"seq"`
 	Changes []registry.Change `json:"changes"`
 }
 
-// apply takes what the follower has been told.
+// apply updates the instances with a batch of changes from the follower, and appends an event.
 func (f *feed) apply(changes []registry.Change, _ bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -72,17 +72,18 @@ func (f *feed) apply(changes []registry.Change, _ bool) {
 	f.changed.Send()
 }
 
-// encode makes an event of the event-stream format. Its data is JSON in one line.
+// encode formats a server-sent event, whose data is one line of JSON.
 func (f *feed) encode(event string, seq uint64, data any) []byte {
 	text, err := json.Marshal(data)
 	if err != nil {
-		panic(err) // there is nothing in it that JSON does not have
+		panic(err) // This cannot happen, because snapshots and deltas always marshal.
 	}
 	return fmt.Appendf(nil, "event: %s\nid: %s-%d\ndata: %s\n\n", event, f.id, seq, text)
 }
 
-// next returns what comes after a number, nil and a channel for nothing yet. Of 0, and of a number too long ago, that is all
-// there is. Sees says of which services the reasons are told, nil of none.
+// next returns the event that follows the number after. If after is 0 or no longer in the buffer, that event is a snapshot. If there
+// is no event yet, next returns nil and a channel to wait on. seesReasons selects the services whose health reasons are included, and
+// nil selects none.
 func (f *feed) next(after uint64, seesReasons func(service string) bool) (event []byte, seq uint64, changed <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -103,10 +104,11 @@ func (f *feed) next(after uint64, seesReasons func(service string) bool) (event 
 	return f.snapshot, f.snapshotSeq, nil
 }
 
-// noReasons sees the reasons of no service.
+// noReasons is the seesReasons function that selects no service.
 func noReasons(string) bool { return false }
 
-// redactReasons are changes as those are told who see the reasons of some services. The instances are the follower's, and stay as they are.
+// redactReasons returns a copy of the changes without the health reasons that the watcher may not see. It does not modify the
+// instances, which belong to the follower.
 func redactReasons(changes []registry.Change, seesReasons func(service string) bool) []registry.Change {
 	out := slices.Clone(changes)
 	for n, c := range out {
@@ -119,7 +121,7 @@ func redactReasons(changes []registry.Change, seesReasons func(service string) b
 	return out
 }
 
-// buildSnapshot is what there is. The caller holds mu.
+// buildSnapshot lists all instances, without the health reasons that the watcher may not see. The caller holds mu.
 func (f *feed) buildSnapshot(seesReasons func(service string) bool) Snapshot {
 	s := Snapshot{Seq: f.seq, Services: []registry.Listing{}}
 	for _, service := range slices.Sorted(maps.Keys(f.instances)) {

@@ -26,7 +26,7 @@ type fakeRegistry struct {
 	registry.Service
 	catalog *catalog.Catalog
 	mu      sync.Mutex
-	// activeCalls is how many calls are under way.
+	// activeCalls is the number of calls in flight.
 	activeCalls, calls int
 }
 
@@ -65,7 +65,7 @@ func (s *fakeRegistry) count(n int) {
 
 func (s *fakeRegistry) inFlight() int { s.mu.Lock(); defer s.mu.Unlock(); return s.activeCalls }
 
-// set makes an instance so; version 0 is gone.
+// set sets the version of an instance. Version 0 removes the instance.
 func (s *fakeRegistry) set(id, version int) {
 	i := &registry.Instance{ID: fmt.Sprint(id), Version: fmt.Sprint(version), Dependencies: []string{}}
 	if version == 0 {
@@ -76,19 +76,19 @@ func (s *fakeRegistry) set(id, version int) {
 
 var errStreamClosed = errors.New("over")
 
-// reader is the stream of one who watches, and what it understood of it.
+// reader is the stream of one watching client. It parses the events, and keeps the resulting state.
 type reader struct {
 	mu    sync.Mutex
 	known map[string]string
 	seq   uint64
 	id    string
-	// snapshots and comments are how many there were, wrong what should not have come.
+	// snapshots and comments count those events, and wrong lists the events that should not have come.
 	snapshots, comments int
 	wrong               []string
 	pieces              [][]byte
-	// stuck holds writes up while there is something in it.
+	// stuck blocks writes while it holds a value.
 	stuck chan struct{}
-	// shown says of which services it is told the reasons.
+	// shown selects the services whose health reasons the client may see.
 	shown func(service string) bool
 	over  chan struct{}
 	ended chan struct{}
@@ -98,10 +98,10 @@ func newReader() *reader {
 	return &reader{stuck: make(chan struct{}, 1), over: make(chan struct{}), ended: make(chan struct{})}
 }
 
-// join has a reader watch until it goes.
+// join starts a new reader, which watches until goAway.
 func join(t require.TestingT, h *watch.Hub) *reader { return newReader().join(t, h, "") }
 
-// join watches from behind an event on.
+// join starts watching after the given event id.
 func (r *reader) join(t require.TestingT, h *watch.Hub, last string) *reader {
 	w, err := h.Join()
 	require.NoError(t, err)
@@ -138,7 +138,7 @@ func (r *reader) fault(format string, args ...any) {
 	r.wrong = append(r.wrong, fmt.Sprintf(format, args...))
 }
 
-// Write understands an event, as a client would.
+// Write parses an event, as a client would.
 func (r *reader) Write(p []byte) (int, error) {
 	r.stuck <- struct{}{}
 	defer func() { <-r.stuck }()
@@ -205,7 +205,7 @@ func (r *reader) delta(d watch.Delta) {
 	}
 }
 
-// instances requires that nothing went wrong, and returns what is known now.
+// instances requires that no wrong event has come, and returns the reader's current state.
 func (r *reader) instances(t require.TestingT) map[string]string {
 	r.mu.Lock()
 	defer r.mu.Unlock()

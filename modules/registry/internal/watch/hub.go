@@ -10,34 +10,34 @@ import (
 )
 
 const (
-	// maxWatchers is how many watch at one gateway.
+	// maxWatchers limits the number of watchers on one gateway.
 	maxWatchers = 10_000
-	// eventBufferSize is how many events a watcher may be behind. Who is further behind gets all there is anew.
+	// eventBufferSize is how many events a watcher may fall behind. A slower watcher gets a new snapshot.
 	eventBufferSize = 1024
-	// maxSnapshotLag is how many events may follow a snapshot before another one is encoded for those who come.
+	// maxSnapshotLag is how many events may follow the cached snapshot before a new one is encoded.
 	maxSnapshotLag = 256
 )
 
-// Hub has the events of one gateway. It is safe for concurrent use.
+// Hub shares one follower of the registry among all watchers of a gateway. It is safe for concurrent use.
 type Hub struct {
 	service registry.Service
-	// id tells the events of this hub from those of another.
+	// id distinguishes this hub's event ids from those of other hubs.
 	id string
 
 	mu       sync.Mutex
 	watchers int
-	// feedCount is how many there have been: each has numbers of its own.
+	// feedCount is the number of feeds created so far. It is part of each feed's id, because each feed numbers its events from 1.
 	feedCount int
-	// cancel ends the follower, ended is closed when it has. Both are nil while nobody watches.
+	// cancel stops the running follower, and followerDone waits for it.
 	cancel       context.CancelFunc
 	followerDone sync.WaitGroup
 	feed         *feed
 }
 
-// New returns a hub over a service, which it asks while somebody watches.
+// New returns a hub that polls the service while it has watchers.
 func New(service registry.Service, id string) *Hub { return &Hub{service: service, id: id} }
 
-// Join returns a watcher, who is to Leave. Exhausted "too_many_watchers" where there are too many.
+// Join adds a watcher, on which the caller must call Leave. At maxWatchers it fails with Exhausted "too_many_watchers".
 func (h *Hub) Join() (*Watcher, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -50,18 +50,18 @@ func (h *Hub) Join() (*Watcher, error) {
 	return &Watcher{hub: h, feed: h.feed}, nil
 }
 
-// startFollower begins to follow the registry. The caller holds mu.
+// startFollower creates a new feed, and starts a follower that fills it. The caller holds mu.
 func (h *Hub) startFollower() {
 	h.feedCount++
 	f := newFeed(fmt.Sprintf("%s.%d", h.id, h.feedCount))
 	follower := registry.Follower{Service: h.service, Told: f.apply}
-	// It is for nobody's request: the first watcher's would have all calls in its journal.
+	// The follower does not use the first watcher's context, because all of its calls would be recorded in that request's journal.
 	ctx, cancel := context.WithCancel(context.Background())
 	h.feed, h.cancel = f, cancel
 	h.followerDone.Go(func() { follower.Run(ctx) })
 }
 
-// leave takes a watcher off. The last one waits for the follower.
+// leave removes a watcher. When the last watcher leaves, it stops the follower and waits for it.
 func (h *Hub) leave() {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 	"holon/transport/status"
 )
 
-// TestOneEncodingForMany holds that watchers get the same bytes, not equal ones.
+// TestOneEncodingForMany checks that watchers share one byte slice, and do not get copies.
 func TestOneEncodingForMany(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFakeRegistry()
@@ -40,7 +40,7 @@ func TestOneEncodingForMany(t *testing.T) {
 	})
 }
 
-// TestSlowWatchers holds that one that reads nothing holds up nobody, and gets all there is when it reads again.
+// TestSlowWatchers checks that a watcher which stops reading blocks no other, and gets a snapshot when it reads again.
 func TestSlowWatchers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFakeRegistry()
@@ -82,7 +82,7 @@ func TestResume(t *testing.T) {
 		comes.goAway()
 		again := func(last string, snapshots int) *reader {
 			r := newReader()
-			if snapshots == 0 { // it remembers what it knew
+			if snapshots == 0 { // The client keeps its earlier state.
 				r.known, r.seq = map[string]string{"1": "1"}, comes.seq
 			}
 			r.join(t, h, last)
@@ -108,7 +108,7 @@ func TestResume(t *testing.T) {
 	})
 }
 
-// TestANewFeed holds that the registry is not asked while nobody watches, and that numbers of before mean nothing then.
+// TestANewFeed checks that the registry is not polled while there are no watchers, and that older event ids are invalid afterwards.
 func TestANewFeed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFakeRegistry()
@@ -143,7 +143,7 @@ func TestANewFeed(t *testing.T) {
 	})
 }
 
-// TestKeepAlive holds that who hears of no change hears something now and then, and who hears of many nothing else.
+// TestKeepAlive checks that an idle stream gets regular comments, and a busy one none.
 func TestKeepAlive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFakeRegistry()
@@ -186,7 +186,7 @@ func TestTooManyWatchers(t *testing.T) {
 	})
 }
 
-// TestWatchersComeAndGo holds that whoever joins, whenever, sees all there is and each change behind it.
+// TestWatchersComeAndGo checks that a watcher gets a snapshot and every later change, whenever it joins.
 func TestWatchersComeAndGo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFakeRegistry()
@@ -223,7 +223,7 @@ func TestWatchersComeAndGo(t *testing.T) {
 	})
 }
 
-// TestReasons holds that each change is told to all, with its reason to those who may see it.
+// TestReasons checks that all watchers get each change, and that only authorized ones get its reason.
 func TestReasons(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFakeRegistry()

@@ -8,20 +8,21 @@ import (
 	"time"
 )
 
-// keepAliveInterval is how often a watcher hears something, also where nothing changes: proxies cut silent connections.
+// keepAliveInterval is how often a comment is sent on an idle stream, because proxies close silent connections.
 const keepAliveInterval = 15 * time.Second
 
-// Watcher is one who watches. It belongs to one goroutine.
+// Watcher is one client's position in the feed. It must be used by one goroutine only.
 type Watcher struct {
 	hub  *Hub
 	feed *feed
 	seq  uint64
-	// seesReasons is nil for who sees no reasons.
+	// seesReasons selects the services whose health reasons the client may see. It is nil if there are none.
 	seesReasons func(service string) bool
 	leaveOnce   sync.Once
 }
 
-// Resume goes on behind an event, by its id, where that is of this feed and not too long ago.
+// Resume continues after the event with the given id. If the id is from another feed or is too old, the watcher starts with a
+// snapshot.
 func (w *Watcher) Resume(id string) {
 	number, sameFeed := strings.CutPrefix(id, w.feed.id+"-")
 	seq, err := strconv.ParseUint(number, 10, 64)
@@ -32,13 +33,14 @@ func (w *Watcher) Resume(id string) {
 	}
 }
 
-// ShowReasons has the watcher told why instances of some services are as they are. Without it, events only say how they are.
+// ShowReasons includes health reasons in the events of the services that seesReasons selects. By default, events have only the health
+// status.
 func (w *Watcher) ShowReasons(seesReasons func(service string) bool) { w.seesReasons = seesReasons }
 
-// Stream is where events go.
+// Stream is the response to which a watcher writes its events.
 type Stream interface {
 	io.Writer
-	// Wait returns an error when the stream is to end.
+	// Wait blocks until the channel is closed or d has passed. It returns an error if the stream must end.
 	Wait(changed <-chan struct{}, d time.Duration) error
 }
 
@@ -67,5 +69,5 @@ func (w *Watcher) Serve(s Stream) error {
 	}
 }
 
-// Leave ends it.
+// Leave removes the watcher from its hub. Further calls do nothing.
 func (w *Watcher) Leave() { w.leaveOnce.Do(w.hub.leave) }
