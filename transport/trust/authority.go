@@ -19,32 +19,33 @@ import (
 )
 
 const (
-	// Lifetime is how long a node's certificate lasts unless told otherwise.
+	// Lifetime is the default validity period of a node's certificate.
 	Lifetime = 90 * 24 * time.Hour
-	// certBackdate is by how much the clocks of two machines may differ.
+	// certBackdate is how long before its creation a certificate becomes valid, to allow for clocks that differ.
 	certBackdate = time.Hour
 )
 
-// An authority counts at all times, whatever the clock said when it was made: its end is a decision, and no surprise. The end is what
-// RFC 5280 has for certificates without one.
+// An authority's certificate is always valid, whatever the clock showed at its creation. An authority ends only by an operator's
+// decision, and never unexpectedly. RFC 5280 reserves this end date for certificates that do not expire.
 var (
 	authorityNotBefore = time.Unix(0, 0)
 	authorityNotAfter  = time.Date(9999, time.December, 31, 23, 59, 59, 0, time.UTC)
 )
 
-// Authority signs the certificates of a cluster's nodes.
+// Authority is a cluster's certificate authority, which signs the certificates of its nodes.
 type Authority struct {
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
-	// bridges are certificates of this key and of former ones, each by the authority before it, for nodes that know only that.
+	// bridges are cross-certificates: the keys of this and of earlier authorities, each signed by its predecessor. With them, a node
+	// that has only an earlier authority can verify new certificates.
 	bridges []certificate
-	// previous are the authorities before this one, and secrets theirs.
+	// previous lists the authorities before this one, newest first. previousSecrets lists their gossip secrets.
 	previous        []certificate
 	previousSecrets []gossipSecret
 	removals        []removal
 }
 
-// NewAuthority makes the authority of a cluster, which has the id as its name.
+// NewAuthority creates the first authority of the cluster with the given id.
 func NewAuthority(cluster string) (*Authority, error) {
 	if err := CheckCluster(cluster); err != nil {
 		return nil, err
@@ -67,10 +68,10 @@ func authorityTemplate(cluster, name string) *x509.Certificate {
 	}
 }
 
-// ErrNoKey says that the key of an authority is kept elsewhere.
+// ErrNoKey means that the text has an authority's certificate but not its private key, which is stored elsewhere.
 var ErrNoKey = errors.New("the key of the authority is kept elsewhere")
 
-// ParseAuthority reads what Encode has written. Where there is the certificate alone, the error is ErrNoKey.
+// ParseAuthority parses the output of [Authority.Encode]. If the text has only the certificate, the error is ErrNoKey.
 func ParseAuthority(text []byte) (*Authority, error) {
 	b, err := parseBlocks(text)
 	if err != nil {
@@ -102,7 +103,8 @@ func ParseAuthority(text []byte) (*Authority, error) {
 	return a, nil
 }
 
-// ClusterOf returns the cluster of an authority whose key is kept elsewhere, empty where the text is something else.
+// ClusterOf returns the cluster id in an authority's PEM text, which need not contain the key. It returns "" if the text names no
+// cluster.
 func ClusterOf(text []byte) string {
 	b, err := parseBlocks(text)
 	if err != nil {
@@ -111,12 +113,12 @@ func ClusterOf(text []byte) string {
 	return certCluster(b.certs[0].Certificate)
 }
 
-// Encode returns the authority as PEM text, with its key.
+// Encode returns the authority as PEM text, including its private key.
 func (a *Authority) Encode() ([]byte, error) {
 	return pemBlocks{certs: a.certs(), key: a.key, secrets: a.previousSecrets, removals: a.removals}.encode()
 }
 
-// certs are all that nodes are given.
+// certs returns the authority certificates that go into every node's bundle.
 func (a *Authority) certs() []certificate {
 	return slices.Concat([]certificate{{Certificate: a.cert}}, a.bridges, a.previous)
 }
@@ -124,7 +126,7 @@ func (a *Authority) certs() []certificate {
 // Cluster returns the id of the cluster.
 func (a *Authority) Cluster() string { return certCluster(a.cert) }
 
-// Issue makes a key and a certificate for a node.
+// Issue creates a private key and a certificate for a node.
 func (a *Authority) Issue(s Subject, now time.Time, lifetime time.Duration) (*Bundle, error) {
 	key, err := NewKey()
 	if err != nil {
@@ -142,10 +144,11 @@ func (a *Authority) issue(s Subject, key crypto.Signer, now time.Time, lifetime 
 	return newBundle(blocks)
 }
 
-// NewKey makes the private key of a node.
+// NewKey generates a private key for a node.
 func NewKey() (crypto.Signer, error) { return ecdsa.GenerateKey(elliptic.P256(), rand.Reader) }
 
-// certify gives a node all but its key: its certificate, the authority's, and the secret of gossip. More are further names of it.
+// certify returns all parts of a node's bundle except the private key: the node's certificate, the authority's certificates, and the
+// gossip secrets. extraNames are added to the certificate's DNS names.
 func (a *Authority) certify(s Subject, public crypto.PublicKey, now time.Time, lifetime time.Duration, extraNames ...string) (blocks pemBlocks, err error) {
 	if err := s.validate(); err != nil {
 		return blocks, err
@@ -166,12 +169,12 @@ func nodeTemplate(cluster string, s Subject, from, until time.Time, extraNames .
 	}
 }
 
-// verifierBundle are a bundle that shows nothing, and knows the nodes of the cluster.
+// verifierBundle returns a bundle that has no certificate of its own, and can only verify the certificates of the cluster's nodes.
 func (a *Authority) verifierBundle() *Bundle {
 	return &Bundle{Cluster: a.Cluster(), blocks: pemBlocks{certs: a.certs()}}
 }
 
-// gossipSecret is the same for all nodes of the cluster, and tells nothing of the key that it comes from.
+// gossipSecret derives the gossip secret that all nodes of the cluster share. The secret reveals nothing about the authority's key.
 func (a *Authority) gossipSecret() ([]byte, error) {
 	key, err := a.key.Bytes()
 	if err != nil {
@@ -180,6 +183,7 @@ func (a *Authority) gossipSecret() ([]byte, error) {
 	return hkdf.Key(sha256.New, key, nil, "holon gossip secret", 32)
 }
 
+// createCertificate gives the template a random serial number, and signs it with the parent's key.
 func createCertificate(template, parent *x509.Certificate, public crypto.PublicKey, parentKey crypto.Signer) (*x509.Certificate, error) {
 	var err error
 	if template.SerialNumber, err = rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127)); err != nil {
@@ -192,19 +196,22 @@ func createCertificate(template, parent *x509.Certificate, public crypto.PublicK
 	return x509.ParseCertificate(raw)
 }
 
-// NewToken makes a token for the cluster of an authority.
+// NewToken creates a join token for this authority's cluster.
 func (a *Authority) NewToken() Token {
 	secret := make([]byte, tokenSecretBytes)
-	_, _ = rand.Read(secret) // it never fails
+	_, _ = rand.Read(secret) // rand.Read never fails.
 	return Token{secret: secret, pin: publicKeyHash(a.cert)}
 }
 
-// previousRetention is for how long nodes that were away can still get a certificate with one of a former authority.
+// previousRetention is for how long a replaced authority is kept, so that a node which was offline can still renew a certificate from
+// it.
 const previousRetention = renewalGrace
 
-// Next returns the authority that takes the place of this one. Nodes trust this one and all before it no longer than until, by which all
-// have to have a certificate of the next. It is signed by this one too, so nobody needs to know it before nodes show its certificates. The
-// nodes that are removed get none, and need a token to come back.
+// Next creates the authority that replaces this one. Nodes trust this authority and all earlier ones no longer than until, so every
+// node must have renewed its certificate by then.
+//
+// This authority also signs the new one, so a node can verify new certificates before it has received the new authority. The removed
+// nodes cannot renew their certificates, and need a token to join again.
 func (a *Authority) Next(now, until time.Time, removed ...string) (*Authority, error) {
 	key, err := NewKey()
 	if err != nil {
@@ -215,7 +222,8 @@ func (a *Authority) Next(now, until time.Time, removed ...string) (*Authority, e
 	for _, node := range removed {
 		next.removals = append(next.removals, removal{node: node, at: now, lastAuthority: fingerprint(a.cert)})
 	}
-	// Nodes of earlier releases tell authorities apart by name, so two of one second must differ in more than the time.
+	// Nodes of earlier releases distinguish authorities by name, so two that are created within one second must differ in more than
+	// the time.
 	name := fmt.Sprintf("holon cluster %s since %s after %.8s", a.Cluster(), now.UTC().Format(time.RFC3339), fingerprint(a.cert))
 	template := authorityTemplate(a.Cluster(), name)
 	if next.cert, err = createCertificate(template, template, key.Public(), key); err != nil {
@@ -234,7 +242,7 @@ func (a *Authority) Next(now, until time.Time, removed ...string) (*Authority, e
 	}
 	next.bridges = []certificate{{Certificate: bridge}}
 	for _, c := range a.bridges {
-		if next.previousIndex(fingerprint(c.Certificate)) >= 0 { // a bridge has no end but that of its authority, and goes with it
+		if next.previousIndex(fingerprint(c.Certificate)) >= 0 { // A bridge has no expiry of its own, and is dropped together with its authority.
 			next.bridges = append(next.bridges, c)
 		}
 	}
@@ -252,8 +260,8 @@ func (a *Authority) Next(now, until time.Time, removed ...string) (*Authority, e
 	return next, nil
 }
 
-// capExpiries ends each former authority and gossip secret no later than the one that replaced it. Both lists have the newest first.
-// Otherwise a removed node would stay in by an older certificate, for as long as an earlier rotation allowed.
+// capExpiries makes each previous authority and gossip secret expire no later than its successor. Both lists have the newest first.
+// Without the cap, a removed node could use an older certificate for as long as an earlier rotation allowed.
 func capExpiries(certs []certificate, secrets []gossipSecret) {
 	var limit time.Time
 	shorten := func(until *time.Time) {
@@ -273,7 +281,8 @@ func capExpiries(certs []certificate, secrets []gossipSecret) {
 	}
 }
 
-// findRemoval returns the removal that keeps a node's certificate from being renewed, nil for none. The node may have come back since.
+// findRemoval returns the removal that forbids the renewal of a node's certificate, or nil. A removal does not apply to a certificate
+// that the node got by joining again later.
 func (a *Authority) findRemoval(node string, c *x509.Certificate) *removal {
 	for _, r := range slices.Backward(a.removals) {
 		if r.node == node && !a.signedAfter(r, c) {
@@ -283,7 +292,8 @@ func (a *Authority) findRemoval(node string, c *x509.Certificate) *removal {
 	return nil
 }
 
-// signedAfter reports whether a node got its certificate after a removal.
+// signedAfter reports whether a certificate was issued after a removal. It goes by the signing authority, or by the time if the
+// removal was written by an earlier release.
 func (a *Authority) signedAfter(r removal, c *x509.Certificate) bool {
 	if r.lastAuthority == "" {
 		return c.NotBefore.Add(certBackdate).After(r.at)
@@ -296,15 +306,15 @@ func (a *Authority) signedAfter(r removal, c *x509.Certificate) bool {
 	return signer(certificate{Certificate: a.cert}) || slices.ContainsFunc(later, signer)
 }
 
-// previousIndex returns where an authority is among the former ones, or -1.
+// previousIndex returns the index in a.previous of the authority with the given fingerprint, or -1.
 func (a *Authority) previousIndex(key string) int {
 	return slices.IndexFunc(a.previous, func(c certificate) bool { return fingerprint(c.Certificate) == key })
 }
 
-// fingerprint names the key of an authority.
+// fingerprint identifies an authority by the hash of its public key.
 func fingerprint(c *x509.Certificate) string { return hex.EncodeToString(publicKeyHash(c)) }
 
-// hasFingerprint reports whether a key is that of this authority or of one before it.
+// hasFingerprint reports whether the fingerprint belongs to this authority or to a previous one.
 func (a *Authority) hasFingerprint(key string) bool {
 	return key == fingerprint(a.cert) || a.previousIndex(key) >= 0
 }

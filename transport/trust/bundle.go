@@ -14,26 +14,27 @@ import (
 	"time"
 )
 
-// Bundle is what a node shows, and whom it believes.
+// Bundle holds a node's credentials: its certificate and private key, the authorities that it trusts, and its gossip secrets.
 type Bundle struct {
 	Cluster string
 	Subject
-	// From and Until are when the node's certificate counts.
+	// From and Until are the validity period of the node's certificate.
 	From, Until time.Time
 
 	tlsCert tls.Certificate
-	// chain are the certificates of pair, one after the other, as far as they are passed on.
+	// chain has the first maxForwardedCerts certificates of tlsCert, as concatenated DER. It accompanies the principals that this node
+	// signs.
 	chain string
-	// compactChain takes the place of shown in a gateway's word, if it is not empty. See Subject.brief.
+	// compactChain, if not empty, accompanies signed principals instead of chain. See Subject.compact.
 	compactChain string
 	gossipKeys   []*gossipKey
 	blocks       pemBlocks
-	// fromSecret says that it was made from cluster secrets.
+	// fromSecret is true if the bundle was derived from cluster secrets.
 	fromSecret bool
 }
 
-// ParseBundle reads PEM text: the node's certificate and its key, and the certificates of the authorities that it believes.
-// The order does not matter.
+// ParseBundle parses PEM text with a node's certificate, its private key, and the certificates of the authorities that it trusts. The
+// blocks may be in any order.
 func ParseBundle(text []byte) (*Bundle, error) {
 	b, err := parseBlocks(text)
 	if err != nil {
@@ -49,7 +50,7 @@ func newBundle(b pemBlocks) (*Bundle, error) {
 	out := &Bundle{blocks: b}
 	public, comparable := b.key.Public().(interface{ Equal(crypto.PublicKey) bool })
 	var own *x509.Certificate
-	var intermediates [][]byte // signed by another, and signing nodes: peers may know the other alone
+	var intermediates [][]byte // These are sent in the handshake, because a peer may have only their root.
 	authorities := 0
 	for _, c := range b.certs {
 		switch {
@@ -88,30 +89,31 @@ func newBundle(b pemBlocks) (*Bundle, error) {
 	return out, nil
 }
 
-// selfSigned goes by the signature too: earlier releases gave two authorities of one second the same name.
+// selfSigned reports whether a certificate is a root. It checks the signature as well as the names, because earlier releases gave the
+// same name to two authorities that were created within one second.
 func selfSigned(c *x509.Certificate) bool {
 	return bytes.Equal(c.RawSubject, c.RawIssuer) && c.CheckSignature(c.SignatureAlgorithm, c.RawTBSCertificate, c.Signature) == nil
 }
 
-// Encode returns the bundle as PEM text, with its key.
+// Encode returns the bundle as PEM text, including its private key.
 func (b *Bundle) Encode() ([]byte, error) { return b.blocks.encode() }
 
-// NeedsRenewal reports whether it is time for a new certificate: half of this one's is over.
+// NeedsRenewal reports whether half of the certificate's validity period has passed.
 func (b *Bundle) NeedsRenewal(now time.Time) bool {
 	return now.After(b.From.Add(b.Until.Sub(b.From) / 2))
 }
 
-// HasGossipKey reports whether the node can seal its gossip, as others read it on another machine.
+// HasGossipKey reports whether the node can encrypt its gossip. Gossip between machines requires that, except in insecure mode.
 func (b *Bundle) HasGossipKey() bool { return len(b.blocks.secrets) > 0 }
 
-// Authorities returns the certificates of those that the node believes, as PEM text.
+// Authorities returns the certificates of the authorities that the node trusts, as PEM text.
 func (b *Bundle) Authorities() ([]byte, error) { return pemBlocks{certs: b.authorities()}.encode() }
 
 func (b *Bundle) authorities() []certificate {
 	return slices.DeleteFunc(slices.Clone(b.blocks.certs), func(c certificate) bool { return !c.IsCA })
 }
 
-// verify holds the certificates that a peer shows against the authorities, and tells who it is.
+// verify checks a peer's certificate chain against the trusted authorities, and returns the peer's identity.
 func (b *Bundle) verify(chain []*x509.Certificate, now time.Time) (Subject, error) {
 	if len(chain) > 0 && (b.fromSecret || claimsSecretIssuer(chain[0])) {
 		return b.verifyFromSecret(chain, now)
@@ -119,8 +121,9 @@ func (b *Bundle) verify(chain []*x509.Certificate, now time.Time) (Subject, erro
 	return b.verifyAt(chain, now, now)
 }
 
-// verifyFromSecret is verify where either side has cluster secrets. Such a node shows a certificate from each, and one is enough. Only the
-// key of the first is proved, so the others must have the same.
+// verifyFromSecret verifies a chain if either side uses cluster secrets. Such a node presents one certificate for each of its secrets,
+// and one valid certificate is enough. TLS proves possession of only the first certificate's key, so the others count only if they
+// have the same key.
 func (b *Bundle) verifyFromSecret(chain []*x509.Certificate, now time.Time) (Subject, error) {
 	for _, c := range chain[:min(len(chain), maxSecrets)] {
 		if bytes.Equal(c.RawSubjectPublicKeyInfo, chain[0].RawSubjectPublicKeyInfo) {
@@ -138,7 +141,8 @@ func (b *Bundle) verifyFromSecret(chain []*x509.Certificate, now time.Time) (Sub
 	return Subject{}, fmt.Errorf("%w: it has another %w than this node (all nodes need one in common)", errOtherCluster, errSecretMismatch)
 }
 
-// verifyAt is verify with certificates as of one time and the authorities as of another. Those of no time are all that there were.
+// verifyAt verifies a chain as of the time at, against the authorities that are trusted at trustedAt. A zero trustedAt accepts every
+// authority in the bundle, including replaced ones.
 func (b *Bundle) verifyAt(chain []*x509.Certificate, at, trustedAt time.Time) (Subject, error) {
 	if len(chain) == 0 {
 		return Subject{}, errors.New("it shows no certificate")
@@ -150,7 +154,7 @@ func (b *Bundle) verifyAt(chain []*x509.Certificate, at, trustedAt time.Time) (S
 		}
 	}
 	for _, c := range chain[1:] {
-		if !b.hasCertificate(c) { // or it is among the roots, unless it has ended
+		if !b.hasCertificate(c) { // A known certificate is already a root, or has expired and must not return as an intermediate.
 			intermediates.AddCert(c)
 		}
 	}
@@ -167,8 +171,8 @@ func (b *Bundle) verifyAt(chain []*x509.Certificate, at, trustedAt time.Time) (S
 	return s, err
 }
 
-// trustedUntil returns until when an authority is believed. One that followed another has a certificate from that too, which counts no longer
-// than its own.
+// trustedUntil returns when the trust in an authority's certificate ends, or the zero time if it does not end. A bridge certificate
+// ends together with the authority that has the same key.
 func (b *Bundle) trustedUntil(c certificate) time.Time {
 	for _, own := range b.blocks.certs {
 		if !own.until.IsZero() && bytes.Equal(own.RawSubjectPublicKeyInfo, c.RawSubjectPublicKeyInfo) {
@@ -178,12 +182,12 @@ func (b *Bundle) trustedUntil(c certificate) time.Time {
 	return c.until
 }
 
-// hasCertificate reports whether a certificate of an authority is among those that the node has.
+// hasCertificate reports whether the bundle contains the certificate.
 func (b *Bundle) hasCertificate(c *x509.Certificate) bool {
 	return slices.ContainsFunc(b.blocks.certs, func(own certificate) bool { return own.Equal(c) })
 }
 
-// explainVerifyError says what is wrong with a peer's certificate, and about a clock where that may be the cause.
+// explainVerifyError turns an x509 error into a message for operators. It mentions the clocks if they may be the cause.
 func explainVerifyError(err error, c *x509.Certificate, now time.Time) error {
 	if _, unknown := errors.AsType[x509.UnknownAuthorityError](err); unknown {
 		return fmt.Errorf("%w: its certificate was issued by %q, which this node does not know", errOtherCluster, c.Issuer.CommonName)
@@ -198,12 +202,13 @@ func explainVerifyError(err error, c *x509.Certificate, now time.Time) error {
 	return fmt.Errorf("its certificate ended at %s, and here it is %s", c.NotAfter.Format(time.RFC3339), when)
 }
 
-// errOtherCluster is in the chain of the error for a certificate of another authority.
+// errOtherCluster is wrapped by the error for a certificate from an unknown authority.
 var errOtherCluster = errors.New("not of this cluster")
 
-// errSecretMismatch is there too where a cluster secret is the reason, and a token would not help.
+// errSecretMismatch is wrapped in addition if the cause is a cluster secret, in which case a join token would not help.
 var errSecretMismatch = errors.New("cluster_secret")
 
+// sign signs the text with the node's private key. Ed25519 signs the text itself, and other keys sign its SHA-256 hash.
 func (b *Bundle) sign(text []byte) ([]byte, error) {
 	signer := b.blocks.key
 	digest, hash := text, crypto.Hash(0)

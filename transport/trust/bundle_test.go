@@ -67,7 +67,7 @@ func TestBundles(t *testing.T) {
 	require.ErrorContains(t, err, "is a node's, not an authority's")
 }
 
-// TestInvalidNames are refused before anybody has a certificate with them.
+// TestInvalidNames checks that no certificate is issued for an invalid name.
 func TestInvalidNames(t *testing.T) {
 	t.Parallel()
 	for _, cluster := range []string{"", "Shop", "shop 1", "a/b"} {
@@ -81,7 +81,7 @@ func TestInvalidNames(t *testing.T) {
 	}
 }
 
-// TestBundleFilesAreReloaded: whoever renews a bundle writes it where it is; a bad one leaves the old one in place.
+// TestBundleFilesAreReloaded checks that a rewritten bundle is reloaded, and that an invalid one leaves the old one in use.
 func TestBundleFilesAreReloaded(t *testing.T) {
 	t.Parallel()
 	a := authority(t, "shop")
@@ -125,7 +125,7 @@ func TestBundleFilesAreReloaded(t *testing.T) {
 	}
 }
 
-// TestRenewal: whoever can read the authority has a new certificate when half of the old one's time is over.
+// TestRenewal checks that a node with the authority's key gets a new certificate after half of the old one's validity.
 func TestRenewal(t *testing.T) {
 	t.Parallel()
 	now := time.Now()

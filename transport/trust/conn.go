@@ -7,11 +7,11 @@ import (
 	"sync/atomic"
 )
 
-// tlsConn is a connection whose other end has shown its certificate.
+// tlsConn is a TLS connection to another node. Each Read and Write fails once the peer is no longer trusted (see PeerAuth.Recheck).
 type tlsConn struct {
 	*tls.Conn
 	remote *Peer
-	// passedRechecks is how many of the door's cuts the connection has passed.
+	// passedRechecks is the value of credentials.rechecks at which this connection was last found to be trusted.
 	passedRechecks atomic.Uint64
 }
 
@@ -32,7 +32,7 @@ func (c *tlsConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// plainConn is one without certificates.
+// plainConn is a connection without TLS.
 type plainConn struct {
 	Peeked
 	remote *Peer
@@ -40,10 +40,10 @@ type plainConn struct {
 
 func (c *plainConn) peer() *Peer { return c.remote }
 
-// Peeked is a connection whose beginning was read to see what kind it is, and is read again.
+// Peeked is a connection whose first bytes were read to detect its protocol. Read returns those bytes again.
 type Peeked struct {
 	net.Conn
-	// First is that beginning.
+	// First holds the bytes that were read ahead and that Read has not returned yet.
 	First []byte
 }
 
@@ -56,10 +56,10 @@ func (p *Peeked) Read(b []byte) (int, error) {
 	return p.Conn.Read(b)
 }
 
-// NetConn returns what the connection stands on.
+// NetConn returns the underlying connection.
 func (p *Peeked) NetConn() net.Conn { return p.Conn }
 
-// CloseWrite lets answers end as on the connection itself.
+// CloseWrite half-closes the underlying connection, if that supports it.
 func (p *Peeked) CloseWrite() error {
 	if half, ok := p.Conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
@@ -69,7 +69,8 @@ func (p *Peeked) CloseWrite() error {
 
 var errSecretDropped = errors.New("the other node has only a cluster_secret that this node has dropped")
 
-// checkStillTrusted ends a connection that a cut has reached.
+// checkStillTrusted verifies the peer again if a recheck has completed since the last call, and closes the connection if the peer is
+// no longer trusted.
 func (c *tlsConn) checkStillTrusted() error {
 	creds := c.remote.creds
 	if creds == nil {
@@ -79,8 +80,8 @@ func (c *tlsConn) checkStillTrusted() error {
 	if rechecks == c.passedRechecks.Load() {
 		return nil
 	}
-	if !creds.isRecheckPending() && !creds.trusts(c.remote) { // while in doubt, the next cut decides
-		_ = c.NetConn().Close() // without the alert, which could wait for the peer
+	if !creds.isRecheckPending() && !creds.trusts(c.remote) { // While another recheck is pending, the decision is left to that one.
+		_ = c.NetConn().Close() // This skips the TLS close alert, whose write could block on the peer.
 		return errSecretDropped
 	}
 	c.passedRechecks.Store(rechecks)

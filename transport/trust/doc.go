@@ -1,16 +1,25 @@
-// Package trust proves who is at the other end of a connection between nodes.
+// Package trust authenticates nodes to each other: their connections, their gossip packets, and the principals on whose behalf they
+// call. It is holon's machinery, and module authors do not need it.
 //
-// Every node has a certificate of its cluster's authority. It names the node, in a URI as SPIFFE has them, and each module that
-// the node may run and speak for:
+// Every node has a certificate from its cluster's [Authority]. The certificate names the node in a SPIFFE URI, and has a DNS name for
+// each permission:
 //
 //	spiffe://CLUSTER/node/NAME    the node
-//	spiffe://CLUSTER/group/NAME   instead of that: any node whose name begins with NAME+
-//	MODULE.module.holon           a module of it
-//	operator.holon                it may ask what only operators may
-//	signs.holon                   it asks for a user only with the word of a gateway that the user has asked
+//	spiffe://CLUSTER/group/NAME   alternatively, any node whose name begins with NAME+
+//	MODULE.module.holon           the node may run the module, and call in its name
+//	operator.holon                the node may make the calls of an operator
+//	signs.holon                   the node's calls for a user must carry a gateway's signature
 //
-// Connections are mutual TLS 1.3. A process without a certificate of this authority is believed where it needs no proof: on the
-// same machine, when it belongs to the same user, who could read this node's keys anyway.
+// Connections use mutual TLS 1.3. A process without a certificate is trusted only if it runs on the same machine as the same user,
+// because it could read this node's keys anyway. Nodes that share a cluster secret each derive the authority from it, and trust no
+// process without a certificate (see [FromSecrets]).
 //
-// Nodes that share a cluster secret each derive the authority from it, and believe nobody without a certificate. See FromSecrets.
+// # The parts
+//
+//   - A [Source] provides the node's current [Bundle] of certificates and keys (source.go, secret.go).
+//   - [PeerAuth] uses the bundle to accept and dial connections (peerauth.go), to encrypt gossip (gossip.go), and to sign statements
+//     (statement.go). credentials.go handles the change from one bundle to the next.
+//   - [Peer] is the identity at the other end of a connection. principals.go signs and verifies the principals that cross it.
+//   - A new node presents a [Token] to a [CertIssuer] to get its first certificate (join.go, issuer.go). [Invitations] stores the
+//     tokens.
 package trust

@@ -11,7 +11,7 @@ import (
 	"holon/transport/contract"
 )
 
-// OwnedBy has a door believe that all processes of this machine belong to this user, or to another where why says so.
+// OwnedBy makes the checks of local processes return why. With nil, every process on this machine counts as this user's.
 func (a *PeerAuth) OwnedBy(why error) *PeerAuth {
 	a.checkDialer = func(net.Conn) error { return why }
 	a.checkListener = func(net.Addr) error { return why }
@@ -19,12 +19,12 @@ func (a *PeerAuth) OwnedBy(why error) *PeerAuth {
 	return a
 }
 
-// IssuedAt is Issued by another clock.
+// IssuedAt is like Issued, with the given clock.
 func IssuedAt(a *Authority, s Subject, clock func() time.Time) Source {
 	return &authoritySource{authority: func() (*Authority, error) { return a, nil }, subject: s, clock: clock}
 }
 
-// IssueFor makes the certificate for a key that somebody else has made.
+// IssueFor issues a certificate for an existing private key.
 func IssueFor(a *Authority, s Subject, pkcs8 []byte) (*Bundle, error) {
 	key, err := parseKey(pkcs8)
 	if err != nil {
@@ -38,13 +38,13 @@ func IssueFor(a *Authority, s Subject, pkcs8 []byte) (*Bundle, error) {
 	return newBundle(given)
 }
 
-// WithClock has a door go by another clock.
+// WithClock sets the clock for signing and verifying principals.
 func (a *PeerAuth) WithClock(clock func() time.Time) *PeerAuth {
 	a.principals.now = clock
 	return a
 }
 
-// IssueLegacy makes what nodes had before gateways gave their word.
+// IssueLegacy issues a certificate as releases did that do not sign principals.
 func IssueLegacy(a *Authority, s Subject) (*Bundle, error) {
 	key, err := NewKey()
 	if err != nil {
@@ -58,7 +58,7 @@ func IssueLegacy(a *Authority, s Subject) (*Bundle, error) {
 	return newBundle(given)
 }
 
-// RenewLegacy is Renew of a release before gateways gave their word.
+// RenewLegacy is Renew as in a release that does not sign principals.
 func (b *Bundle) RenewLegacy(ctx context.Context, dial DialFunc, addr string) (*Bundle, error) {
 	key, err := NewKey()
 	if err != nil {
@@ -67,25 +67,25 @@ func (b *Bundle) RenewLegacy(ctx context.Context, dial DialFunc, addr string) (*
 	return requestCertificate(ctx, dial, addr, b.tlsCert, func([]*x509.Certificate) error { return nil }, joinRequest{Node: b.Node, Modules: b.Modules}, key)
 }
 
-// VerifiedPeer is a node that has shown a good certificate, without a connection.
+// VerifiedPeer returns a peer with a valid certificate, without opening a connection.
 func (a *PeerAuth) VerifiedPeer(s Subject) *Peer {
 	chain := &x509.Certificate{DNSNames: append(s.dnsNames(), signingMarker)}
 	return &Peer{Subject: s, creds: a.creds, principals: a.principals, certs: []*x509.Certificate{chain}, trustedWithoutCert: func() bool { return false }}
 }
 
-// VerifiedCacheKey is by what a word is remembered that was found to be true.
+// VerifiedCacheKey returns the input under which a verified signature is cached.
 func VerifiedCacheKey(who contract.Principal, w contract.Signature) string {
 	until := int64(binary.BigEndian.Uint64([]byte(w.Text)))
 	return string(appendText(appendText(appendPrincipal(nil, who, until), w.Text), w.By))
 }
 
-// MaxCacheEntries is how many words a door remembers.
+// MaxCacheEntries is the size limit of a signature cache.
 const MaxCacheEntries = maxCacheEntries
 
-// CachedSignatures returns how many words of its own a door remembers.
+// CachedSignatures returns how many of the node's own signatures are cached.
 func (a *PeerAuth) CachedSignatures() int { return len(a.principals.signed.entries) }
 
-// ClearCaches has a door give and check all words anew.
+// ClearCaches makes the node sign and verify all principals again.
 func (a *PeerAuth) ClearCaches() {
 	a.principals.signed.entries, a.principals.verified.entries = nil, nil
 }
@@ -93,7 +93,7 @@ func (a *PeerAuth) ClearCaches() {
 // NameOf returns the name in the certificate of an authority.
 func NameOf(a *Authority) string { return a.cert.Subject.CommonName }
 
-// Verify checks the certificate of a bundle as a handshake does, whether or not its node would take that of the door.
+// Verify checks a bundle's certificate as a handshake does, regardless of whether that bundle's node would trust this one.
 func (a *PeerAuth) Verify(of *Bundle) (Subject, error) {
 	b, err := a.creds.bundle()
 	if err != nil {

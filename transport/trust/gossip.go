@@ -13,20 +13,20 @@ import (
 	"time"
 )
 
-// A sealed packet is a byte that begins nothing else, the number of the key, and what AES-256-GCM makes of the packet, with a random
-// nonce before it.
+// A sealed packet consists of a magic byte that begins no other packet, the 4-byte id of the key, a random nonce, and the packet
+// encrypted with AES-256-GCM.
 const (
 	sealedMagic      = 0xE5
 	sealedHeaderSize = 1 + 4
-	// SealOverhead is by how many bytes a packet grows.
+	// SealOverhead is how many bytes [PeerAuth.Seal] adds to a packet.
 	SealOverhead = sealedHeaderSize + 12 + 16
 )
 
-// keySwitchLead is how long before the end of a former authority's key nodes ask for packets with the next.
+// keySwitchLead is how long before a gossip key expires a node stops advertising it, so that senders switch to the next key in time.
 const keySwitchLead = 15 * time.Second
 
-// Key returns the number of the key with which packets to this node are to be sealed, 0 for a node that has none. While a former
-// authority still counts it is the key from that time, which all have.
+// Key returns the id of the gossip key with which other nodes should seal packets for this node, or 0 if the node has none. While a
+// previous authority is still trusted, this is the key of that authority, because all nodes have it.
 func (a *PeerAuth) Key() uint32 {
 	if keys := a.Keys(); len(keys) > 0 {
 		return keys[0]
@@ -34,7 +34,8 @@ func (a *PeerAuth) Key() uint32 {
 	return 0
 }
 
-// Keys returns Key, and after it the other keys that this node will go on reading, four at most. A sender uses the first one that it has.
+// Keys returns the ids of up to four gossip keys that this node will continue to accept, beginning with Key. A sender uses the first
+// one that it has.
 func (a *PeerAuth) Keys() (ids []uint32) {
 	soon := time.Now().Add(keySwitchLead)
 	for _, s := range slices.Backward(a.creds.gossipKeys()) {
@@ -45,10 +46,10 @@ func (a *PeerAuth) Keys() (ids []uint32) {
 	return ids
 }
 
-// Has reports whether this node has the key with that number.
+// Has reports whether this node has the gossip key with the given id.
 func (a *PeerAuth) Has(key uint32) bool { return a.creds.findGossipKey(key) != nil }
 
-// Seal returns a packet for a node that has that key, and false where this node has not got it.
+// Seal encrypts a gossip packet with the key that has the given id. It returns false if this node lacks that key.
 func (a *PeerAuth) Seal(packet []byte, key uint32) ([]byte, bool) {
 	s := a.creds.findGossipKey(key)
 	if s == nil {
@@ -57,7 +58,8 @@ func (a *PeerAuth) Seal(packet []byte, key uint32) ([]byte, bool) {
 	return s.seal(packet), true
 }
 
-// Open returns what a packet says. One that is not sealed counts where a connection without a certificate would.
+// Open decrypts and authenticates a gossip packet. An unsealed packet is accepted under the same conditions as a connection without a
+// certificate.
 func (a *PeerAuth) Open(packet []byte, from net.Addr) ([]byte, error) {
 	if a.links != nil && a.links.Drops(from) {
 		return nil, net.ErrClosed
@@ -84,8 +86,8 @@ func (a *PeerAuth) Open(packet []byte, from net.Addr) ([]byte, error) {
 	return packet, nil
 }
 
-// Retired reports whether a packet is sealed with a key that this node has dropped a moment ago. Open still takes it, for the sake of
-// members that have not heard of that yet.
+// Retired reports whether a packet is sealed with a key that this node has recently dropped. Open still accepts such a packet, because
+// its sender may not have learnt of the change yet.
 func (a *PeerAuth) Retired(packet []byte) bool {
 	if len(packet) < sealedHeaderSize || packet[0] != sealedMagic {
 		return false
@@ -94,16 +96,16 @@ func (a *PeerAuth) Retired(packet []byte) bool {
 	return s != nil && s.retired
 }
 
-// gossipKey is for what nodes of a cluster tell each other without a connection: whoever has the key is one of them.
+// gossipKey encrypts and authenticates gossip packets. Having the key proves that the sender is a member of the cluster.
 type gossipKey struct {
 	id    uint32
 	aead  cipher.AEAD
 	until time.Time
-	// retired is set on one that the node has dropped.
+	// retired is true if the key is no longer in the node's bundle.
 	retired bool
 }
 
-// newGossipKey derives the key from a secret that all nodes of the cluster have.
+// newGossipKey derives a key and its id from a secret that all nodes of the cluster share.
 func newGossipKey(from gossipSecret) (*gossipKey, error) {
 	raw, err := hkdf.Key(sha256.New, from.value, nil, "holon gossip 1", 32+4)
 	if err != nil {

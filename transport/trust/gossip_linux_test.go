@@ -43,7 +43,7 @@ func TestSealedPackets(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// TestPlainPackets count when they come from this machine and this user.
+// TestPlainPackets checks that unsealed packets are accepted from the same machine and the same user.
 func TestPlainPackets(t *testing.T) {
 	t.Parallel()
 	d := newPeerAuth(t, trust.Issued(authority(t, "shop"), admin), false)

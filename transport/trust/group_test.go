@@ -96,7 +96,7 @@ func TestFirstGroup(t *testing.T) {
 	require.Equal(t, orders, bundleOf(t, source).Subject)
 }
 
-// TestGroupHintsAtNoToken: its cluster may have no node that could take one.
+// TestGroupHintsAtNoToken checks that a group's node does not suggest a token, because its cluster may have no node that accepts one.
 func TestGroupHintsAtNoToken(t *testing.T) {
 	t.Parallel()
 	here, there := net.Pipe() // which is not loopback

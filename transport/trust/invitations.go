@@ -15,43 +15,44 @@ import (
 	"time"
 )
 
-// Invitation is what a token is good for.
+// Invitation describes what a join token permits.
 type Invitation struct {
-	// Modules are those that a node may run with it. Its certificate names all of them, the gateway only if the node runs that.
+	// Modules lists the modules that a joining node may run. The node's certificate names all of them, except that it names the
+	// gateway only if the node runs it.
 	Modules []string `json:"modules"`
-	// Operator has the nodes command others.
+	// Operator gives the joining nodes an operator's permissions.
 	Operator bool      `json:"operator,omitempty"`
 	Until    time.Time `json:"until"`
-	// Uses is how many nodes may join with it.
+	// Uses is how many nodes may join with the token.
 	Uses int `json:"uses"`
 }
 
-// invitationRecord is an invitation in its file. Earlier releases have only the Invitation, and go by its Until.
+// invitationRecord is the content of an invitation's file. Earlier releases read only the Invitation, and decide by its Until.
 type invitationRecord struct {
 	Invitation
 	Created time.Time `json:"created,omitzero"`
-	// Authority is the fingerprint of the one that the token names.
+	// Authority is the fingerprint of the authority that the token pins.
 	Authority string `json:"authority,omitempty"`
-	// Ended is the state of a token that a command has ended.
+	// Ended is TokenRevoked or TokenRemoval if a command has ended the token, and otherwise empty.
 	Ended string `json:"ended,omitempty"`
 }
 
-// Invitations are the tokens of a cluster that were made in a data dir: a folder for each, with the invitation and a file for each
-// node that has used it. Any process of the data dir may write there at any time.
+// Invitations stores the join tokens that were created in a data dir. Each token has a folder, with its invitation and one file for
+// each node that has used it. Any process that uses the data dir may write there at any time.
 type Invitations struct{ dir string }
 
-// InvitationsIn returns those of a folder, which need not be there yet.
+// InvitationsIn returns the store in the given folder, which need not exist yet.
 func InvitationsIn(dir string) Invitations { return Invitations{dir} }
 
 const (
 	invitationFile = "invitation.json"
-	// useFilePattern matches the files of the nodes that have joined: 1.json and so on.
+	// useFilePattern matches the files that record the uses of a token: 1.json, 2.json and so on.
 	useFilePattern = "[0-9]*.json"
-	// invitationRetention is how long a token whose time is over is still known, to say so.
+	// invitationRetention is how long an expired token is kept, so that an error can call it expired instead of unknown.
 	invitationRetention = 30 * 24 * time.Hour
 )
 
-// Add keeps an invitation for a token, and forgets those that ended long ago.
+// Add stores the invitation for a token. It also deletes tokens that expired more than 30 days ago.
 func (s Invitations) Add(t Token, i Invitation, now time.Time) error {
 	if err := s.deleteOld(now); err != nil {
 		return err
@@ -82,7 +83,7 @@ func (s Invitations) deleteOld(now time.Time) error {
 	return err
 }
 
-// End ends all tokens now. One that cannot be read lets nobody in as it is.
+// End ends all unexpired tokens, with the state TokenRemoval. It skips unreadable tokens, because no node can join with them anyway.
 func (s Invitations) End(now time.Time) error {
 	entries, err := os.ReadDir(s.dir)
 	if errors.Is(err, os.ErrNotExist) {
@@ -96,7 +97,7 @@ func (s Invitations) End(now time.Time) error {
 	return err
 }
 
-// Revoke ends the token with an id now. For an unknown id the error is fs.ErrNotExist.
+// Revoke ends the token with the given id. For an unknown id the error is fs.ErrNotExist.
 func (s Invitations) Revoke(id string, now time.Time) error {
 	if _, err := hex.DecodeString(id); err != nil {
 		return fs.ErrNotExist
@@ -108,7 +109,8 @@ func (s Invitations) Revoke(id string, now time.Time) error {
 	return s.end(id, r, TokenRevoked, now)
 }
 
-// end writes in place, so that the file keeps its owner. If that is cut short, the token cannot be read, which ends it too.
+// end marks a token as ended. It overwrites the file in place, so that the file keeps its owner. An interrupted write leaves the token
+// unreadable, which ends it too.
 func (s Invitations) end(id string, r invitationRecord, state string, now time.Time) error {
 	if r.Ended = state; r.Until.After(now) {
 		r.Until = now.UTC().Truncate(time.Second)
@@ -120,6 +122,7 @@ func (s Invitations) end(id string, r invitationRecord, state string, now time.T
 	return writeFile(filepath.Join(s.dir, id, invitationFile), os.O_TRUNC, text)
 }
 
+// read reads a token's invitation. Earlier releases did not store Created, so the file's modification time stands in for it.
 func (s Invitations) read(id string) (r invitationRecord, err error) {
 	path := filepath.Join(s.dir, id, invitationFile)
 	r, err = readJSON[invitationRecord](path)
@@ -132,16 +135,16 @@ func (s Invitations) read(id string) (r invitationRecord, err error) {
 	return r, err
 }
 
-// tokenUse is who has joined with a token. The same node may ask again when it has not heard the answer.
+// tokenUse records that a node has joined with a token. The key identifies a node that repeats its request after a lost reply.
 type tokenUse struct {
 	Node string    `json:"node"`
 	Key  []byte    `json:"key"` // SHA-256 of the public key
 	At   time.Time `json:"at"`
 }
 
-// Nodes returns the names of the nodes that have joined with the tokens that are still kept. It leaves out what cannot be read.
+// Nodes returns the names of the nodes that have joined with the stored tokens. It skips unreadable files.
 func (s Invitations) Nodes() (names []string) {
-	paths, _ := fs.Glob(os.DirFS(s.dir), "*/"+useFilePattern) // the pattern is good
+	paths, _ := fs.Glob(os.DirFS(s.dir), "*/"+useFilePattern) // The pattern is valid, so Glob cannot fail.
 	for _, path := range paths {
 		if u, err := readJSON[tokenUse](filepath.Join(s.dir, path)); err == nil {
 			names = append(names, u.Node)
@@ -150,7 +153,7 @@ func (s Invitations) Nodes() (names []string) {
 	return names
 }
 
-// redeem has a node join by the secret of a token, for as many as the token is for.
+// redeem checks that a node may join with a token, and records the use. A repeated request with the same public key counts as one use.
 func (s Invitations) redeem(a *Authority, tokenSecret []byte, subject Subject, key []byte, now time.Time) (Invitation, error) {
 	id := tokenID(tokenSecret)
 	t, err := s.info(id, a, now)
@@ -196,18 +199,18 @@ func readJSON[T any](path string) (value T, err error) {
 	return value, err
 }
 
-// writeExclusive writes a file that must not be there yet: of several who try, one succeeds, and the others find it complete. A node may be
-// asking two nodes of one data dir at once.
+// writeExclusive creates a file that must not exist yet. If several processes try at once, one succeeds and the others find the
+// complete file. That happens when a node sends its join request to two nodes of the same data dir.
 func writeExclusive(path string, text []byte) error {
 	temp := filepath.Join(filepath.Dir(path), "new-"+rand.Text())
-	defer func() { _ = os.Remove(temp) }() // nothing reads one that is left
+	defer func() { _ = os.Remove(temp) }() // A leftover temporary file is harmless.
 	if err := writeFile(temp, os.O_CREATE|os.O_EXCL, text); err != nil {
 		return err
 	}
 	if err := os.Link(temp, path); err == nil || errors.Is(err, os.ErrExist) {
 		return err
 	}
-	return writeFile(path, os.O_CREATE|os.O_EXCL, text) // this disk has no links
+	return writeFile(path, os.O_CREATE|os.O_EXCL, text) // The file system does not support hard links.
 }
 
 func writeFile(path string, flags int, text []byte) error {
@@ -219,13 +222,14 @@ func writeFile(path string, flags int, text []byte) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// grantedModules returns the modules for the certificate of a node that runs some of them: all, because the others may move to it. The gateway
-// never moves, and its name lets a node sign for any user, so only a node that runs it gets that.
+// grantedModules returns the modules to name in the certificate of a node that currently runs the given ones. These are all modules of
+// the invitation, because any of them may move to the node later. The gateway is the exception: it never moves, and it lets a node
+// sign for any user, so only a node that runs it gets it.
 func (i Invitation) grantedModules(runs []string) []string {
 	return slices.DeleteFunc(slices.Clone(i.Modules), func(m string) bool { return m == gatewayModule && !slices.Contains(runs, gatewayModule) })
 }
 
-// checkModules reports why a node may not join with the invitation, if so.
+// checkModules returns an error if the node runs a module that the invitation does not allow.
 func (i Invitation) checkModules(subject Subject) error {
 	for _, m := range subject.Modules {
 		if !slices.Contains(i.Modules, m) {
@@ -242,24 +246,25 @@ const (
 	TokenUsedUp  = "used up"
 	TokenExpired = "expired"
 	TokenRevoked = "revoked"
-	// TokenRemoval is the state of tokens that were valid when a node was removed: that node may know them.
+	// TokenRemoval is the state of a token that was valid when a node was removed. It is ended because the removed node may have a
+	// copy.
 	TokenRemoval = "ended by removal"
-	// TokenOrphaned is the state of tokens of an authority that the cluster does not remember.
+	// TokenOrphaned is the state of a token whose authority the cluster no longer has.
 	TokenOrphaned = "authority gone"
 )
 
-// TokenInfo is what a data dir knows of a token. It has nothing that could be used in the token's place.
+// TokenInfo describes a stored token. It contains nothing with which a node could join.
 type TokenInfo struct {
 	ID string `json:"id"`
 	Invitation
 	Created time.Time `json:"created"`
 	State   string    `json:"state"`
-	// Used is how many nodes have joined with it.
+	// Used is how many nodes have joined with the token.
 	Used int `json:"used"`
 }
 
-// List returns the tokens that are kept, the oldest first, with their state under an authority. It leaves out what cannot be read:
-// such a token lets nobody in.
+// List returns the stored tokens, oldest first, with their states under the given authority. It skips unreadable tokens, with which no
+// node can join.
 func (s Invitations) List(a *Authority, now time.Time) ([]TokenInfo, error) {
 	entries, err := os.ReadDir(s.dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -271,7 +276,7 @@ func (s Invitations) List(a *Authority, now time.Time) ([]TokenInfo, error) {
 		if err != nil {
 			continue
 		}
-		uses, _ := fs.Glob(os.DirFS(filepath.Join(s.dir, t.ID)), useFilePattern) // the pattern is good
+		uses, _ := fs.Glob(os.DirFS(filepath.Join(s.dir, t.ID)), useFilePattern) // The pattern is valid, so Glob cannot fail.
 		if t.Used = len(uses); t.Used >= t.Uses && (t.State == TokenValid || t.State == TokenExpired) {
 			t.State = TokenUsedUp
 		}
@@ -281,11 +286,11 @@ func (s Invitations) List(a *Authority, now time.Time) ([]TokenInfo, error) {
 	return all, nil
 }
 
-// info reads a token, but not its uses.
+// info reads a token and computes its state, without counting its uses.
 func (s Invitations) info(id string, a *Authority, now time.Time) (TokenInfo, error) {
 	r, err := s.read(id)
 	t := TokenInfo{ID: id, Invitation: r.Invitation, Created: r.Created, State: TokenValid}
-	// Earlier releases counted on the new authority to end tokens at a removal.
+	// Earlier releases did not mark tokens when a node was removed. They relied on the new authority to invalidate them.
 	removal := slices.IndexFunc(a.removals, func(x removal) bool { return r.Authority == "" && r.Created.Before(x.at) && x.at.Before(r.Until) })
 	switch {
 	case r.Ended != "":
@@ -300,10 +305,11 @@ func (s Invitations) info(id string, a *Authority, now time.Time) (TokenInfo, er
 	return t, err
 }
 
-// tokenErrorPrefix begins every refusal by a node that knows the token.
+// tokenErrorPrefix begins every refusal whose cause is the token itself. RefusedError.Final matches it, also in replies from other
+// releases.
 const tokenErrorPrefix = "the token "
 
-// stateError says why nobody can join with the token any more.
+// stateError explains why a token that is not valid can no longer be used.
 func (t TokenInfo) stateError() error {
 	at := t.Until.UTC().Format(time.RFC3339)
 	switch t.State {
@@ -317,7 +323,7 @@ func (t TokenInfo) stateError() error {
 	return errors.New(tokenErrorPrefix + "is of an authority that the cluster does not have any more")
 }
 
-// usedUpError is the refusal of a token that these nodes have used.
+// usedUpError returns the error for a token whose uses were all taken by the given nodes.
 func usedUpError(users []string) error {
 	const maxNames = 3
 	if len(users) > maxNames {

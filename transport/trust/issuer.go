@@ -11,37 +11,40 @@ import (
 )
 
 const (
-	// protocolJoin is spoken by who asks for a certificate. The rest of the port's protocols name none.
+	// protocolJoin is the ALPN name of the protocol in which a node requests a certificate. The other protocols on the port use no
+	// ALPN name.
 	protocolJoin = "holon-join/1"
-	// maxJoinRequestBytes bounds a request, in bytes, and maxJoinReplyBytes its reply, which grows by 1.5 KB with each authority of the last year.
+	// maxJoinRequestBytes limits a request, and maxJoinReplyBytes its reply. A reply grows by 1.5 KB with each authority of the last
+	// year.
 	maxJoinRequestBytes = 64 << 10
 	maxJoinReplyBytes   = 1 << 20
-	// renewalGrace is how long after its end a certificate can still be exchanged for a new one: its node may have been off.
+	// renewalGrace is for how long an expired certificate can still be renewed, because its node may have been switched off.
 	renewalGrace = 365 * 24 * time.Hour
-	// maxClockSkew is by how much two clocks may differ before it is said.
+	// maxClockSkew is how far the clocks of two nodes may differ before a join request or a principal's signature is rejected.
 	maxClockSkew = 5 * time.Minute
 )
 
-// joinRequest is what a node asks with. A secret is a token's; who has none shows its former certificate.
+// joinRequest requests a certificate. A joining node sends the Secret of its token. A renewing node sends none, and presents its old
+// certificate in the handshake.
 type joinRequest struct {
 	Secret  []byte   `json:"secret,omitempty"`
 	Node    string   `json:"node"`
 	Modules []string `json:"modules"`
-	// Signs says that the node is of a release that gives its word for who asks, or passes it on.
+	// Signs is true if the node's release signs principals and forwards their signatures.
 	Signs bool `json:"signs,omitempty"`
-	// Request is a PKCS #10 request, for its public key.
+	// Request is a PKCS #10 certificate request. Only its public key is used.
 	Request []byte    `json:"request"`
 	Now     time.Time `json:"now"`
 }
 
 type joinReply struct {
-	// Refused is why there is no certificate.
+	// Refused is the reason why no certificate was issued. It is empty on success.
 	Refused string `json:"refused,omitempty"`
-	// Bundle is all but the key, as PEM text.
+	// Bundle is the node's new bundle as PEM text, without the private key.
 	Bundle string `json:"bundle,omitempty"`
 }
 
-// CertIssuer gives certificates to nodes that come with a token, or with the certificate that they had.
+// CertIssuer issues certificates to nodes that present a join token or their old certificate.
 type CertIssuer struct {
 	authority   func() (*Authority, error)
 	invitations Invitations
@@ -50,15 +53,16 @@ type CertIssuer struct {
 	onAdmit     func(Subject)
 }
 
-// NewCertIssuer returns the porter of an authority that may be followed by another.
+// NewCertIssuer returns an issuer that calls current for each request, so that it follows rotations of the authority.
 func NewCertIssuer(current func() (*Authority, error), i Invitations, log *slog.Logger) *CertIssuer {
 	return &CertIssuer{authority: current, invitations: i, log: log, clock: time.Now, onAdmit: func(Subject) {}}
 }
 
-// OnAdmit sets a function that is called before a node gets a certificate, by token or as a renewal. Set it before the porter is used.
-// It may be called by several goroutines at once.
+// OnAdmit sets a function that is called before a node gets a certificate, whether by token or by renewal. Set it before the issuer is
+// used. Several goroutines may call f at once.
 func (c *CertIssuer) OnAdmit(f func(Subject)) { c.onAdmit = f }
 
+// handle processes one request, and logs an admission. A refusal is returned both in the reply and as the error.
 func (c *CertIssuer) handle(req *joinRequest, chain []*x509.Certificate, from net.Addr) (joinReply, error) {
 	blocks, subject, err := c.admit(req, chain, c.clock())
 	if err != nil {
@@ -77,6 +81,7 @@ func (c *CertIssuer) handle(req *joinRequest, chain []*x509.Certificate, from ne
 	return joinReply{Bundle: string(text)}, nil
 }
 
+// admit validates a request, and returns the node's new bundle without the private key.
 func (c *CertIssuer) admit(req *joinRequest, chain []*x509.Certificate, now time.Time) (blocks pemBlocks, subject Subject, err error) {
 	csr, err := x509.ParseCertificateRequest(req.Request)
 	if err == nil {
@@ -105,13 +110,15 @@ func (c *CertIssuer) admit(req *joinRequest, chain []*x509.Certificate, now time
 		return blocks, subject, err
 	}
 	var extraNames []string
-	if req.Signs || len(chain) > 0 && hasSigningMarker(chain[0]) { // who has stolen a certificate gets none with fewer duties for it
+	// The marker is kept, so that a stolen certificate cannot be exchanged for one that needs no signatures.
+	if req.Signs || len(chain) > 0 && hasSigningMarker(chain[0]) {
 		extraNames = []string{signingMarker}
 	}
 	blocks, err = a.certify(subject, csr.PublicKey, now, Lifetime, extraNames...)
 	return blocks, subject, err
 }
 
+// redeemToken uses the request's token, and returns the subject that the token grants.
 func (c *CertIssuer) redeemToken(a *Authority, req *joinRequest, csr *x509.CertificateRequest, now time.Time) (Subject, error) {
 	subject := Subject{Node: req.Node, Modules: req.Modules}
 	if err := subject.validateNode(); err != nil {
@@ -123,7 +130,8 @@ func (c *CertIssuer) redeemToken(a *Authority, req *joinRequest, csr *x509.Certi
 	return subject, err
 }
 
-// verifyRenewal reads whom a certificate was for that may have ended.
+// verifyRenewal returns the subject of a node's old certificate, which may have expired within renewalGrace. It fails if the node was
+// removed.
 func (c *CertIssuer) verifyRenewal(a *Authority, chain []*x509.Certificate, now time.Time) (Subject, error) {
 	if len(chain) == 0 {
 		return Subject{}, errors.New("a node needs a token to join: holon token create")

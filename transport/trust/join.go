@@ -12,8 +12,9 @@ import (
 	"time"
 )
 
-// Join asks the node at an address for a certificate of a cluster, or of any where it has no name yet. The key that goes with it
-// never leaves this process. Who has not heard the answer may ask again with the same one.
+// Join uses the token to request a certificate from the node at addr. If cluster is not empty, that node must belong to it. The
+// private key never leaves this process. After a lost reply, call Join again with the same key, which does not count as another use of
+// the token.
 func (t Token) Join(ctx context.Context, dial DialFunc, addr, cluster string, subject Subject, key crypto.Signer) (*Bundle, error) {
 	verifyServer := func(chain []*x509.Certificate) error {
 		c := t.findTrustedIssuer(chain)
@@ -31,7 +32,8 @@ func (t Token) Join(ctx context.Context, dial DialFunc, addr, cluster string, su
 	return requestCertificate(ctx, dial, addr, tls.Certificate{}, verifyServer, joinRequest{Secret: t.secret, Node: subject.Node, Modules: subject.Modules, Signs: true}, key)
 }
 
-// Renew exchanges the certificate for a new one, which is possible for a year after its end.
+// Renew requests a new certificate for a new key from the node at addr. That is possible until a year after the old certificate has
+// expired.
 func (b *Bundle) Renew(ctx context.Context, dial DialFunc, addr string) (*Bundle, error) {
 	verifyServer := func(chain []*x509.Certificate) error {
 		_, err := b.verify(chain, time.Now())
@@ -44,15 +46,16 @@ func (b *Bundle) Renew(ctx context.Context, dial DialFunc, addr string) (*Bundle
 	return requestCertificate(ctx, dial, addr, b.tlsCert, verifyServer, joinRequest{Node: b.Node, Modules: b.Modules, Signs: true}, key)
 }
 
-// RefusedError is why a node that was reached gives no certificate.
+// RefusedError means that a node was reached, but no certificate can be obtained from it.
 type RefusedError struct{ Why string }
 
 func (e *RefusedError) Error() string { return e.Why }
 
-// Final reports whether the reason is the token itself, so that no other node of the cluster would accept it.
+// Final reports whether the cause is the token itself, so that no other node of the cluster would accept it either.
 func (e *RefusedError) Final() bool { return strings.HasPrefix(e.Why, tokenErrorPrefix) }
 
-// requestCertificate says a question on a connection of its own. The other end is asked nothing before it is known.
+// requestCertificate sends one join request on a new connection. It sends nothing until verifyServer has accepted the other node's
+// certificates.
 func requestCertificate(
 	ctx context.Context, dial DialFunc, addr string, own tls.Certificate, verifyServer func([]*x509.Certificate) error, req joinRequest, key crypto.Signer,
 ) (*Bundle, error) {
@@ -66,7 +69,7 @@ func requestCertificate(
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = c.Close() }() // all was said
+	defer func() { _ = c.Close() }() // The exchange is over, so an error does not matter.
 	stop := context.AfterFunc(ctx, func() { _ = c.Close() })
 	defer stop()
 	secured := tls.Client(c, &tls.Config{

@@ -13,7 +13,7 @@ import (
 	"holon/transport/trust"
 )
 
-// startIssuer is a door that gives certificates, with its address.
+// startIssuer starts a node that issues certificates, and returns its address.
 func startIssuer(t *testing.T, a *trust.Authority, i trust.Invitations) string {
 	t.Helper()
 	d := newPeerAuth(t, trust.Issued(a, admin), false)
@@ -21,7 +21,7 @@ func startIssuer(t *testing.T, a *trust.Authority, i trust.Invitations) string {
 	return listen(t, d)
 }
 
-// listen has a door answer until the test ends.
+// listen accepts connections with the PeerAuth until the test ends.
 func listen(t *testing.T, d *trust.PeerAuth) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -35,7 +35,7 @@ func listen(t *testing.T, d *trust.PeerAuth) string {
 				return
 			}
 			_ = c.SetDeadline(time.Now().Add(10 * time.Second))
-			_, _ = d.Accept(c) // who joins goes on elsewhere
+			_, _ = d.Accept(c) // Accept serves the join request itself.
 			_ = c.Close()
 		}
 	}()
@@ -73,7 +73,7 @@ func TestJoin(t *testing.T) {
 	_, err = join(token, order, at)
 	require.NoError(t, err, "whoever has not heard the answer asks again")
 
-	// It is a node like others, also after it was written down.
+	// The node works like any other, also after its bundle was encoded and parsed.
 	b, err = trust.ParseBundle([]byte(encode(t, b)))
 	require.NoError(t, err)
 	own, other := newPeerAuth(t, fixedSource{b}, false).OwnedBy(errOther), newPeerAuth(t, trust.Issued(a, admin), false).OwnedBy(errOther)
@@ -130,7 +130,7 @@ func TestRenew(t *testing.T) {
 	require.Error(t, err)
 }
 
-// TestRefusedNode: both sides know why a node was given no certificate, and what it says of itself fills no log.
+// TestRefusedNode checks that both sides get the reason for a refusal, and that a node cannot flood the log with its request.
 func TestRefusedNode(t *testing.T) {
 	t.Parallel()
 	a := authority(t, "shop")
@@ -152,7 +152,7 @@ func TestRefusedNode(t *testing.T) {
 	}
 }
 
-// TestJoinTimesOut: who asks a node that hangs does not hang with it.
+// TestJoinTimesOut checks that Join gives up on a node that hangs.
 func TestJoinTimesOut(t *testing.T) {
 	t.Parallel()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -180,7 +180,8 @@ func FuzzParseToken(f *testing.F) {
 	})
 }
 
-// TestCertificateNamesWhatMayMove holds that a node gets all modules of its token, also at a renewal, but not a gateway that it does not run.
+// TestCertificateNamesWhatMayMove checks that a node gets all modules of its token, also at a renewal, but not a gateway that it does
+// not run.
 func TestCertificateNamesWhatMayMove(t *testing.T) {
 	t.Parallel()
 	a, now := authority(t, "shop"), time.Now()

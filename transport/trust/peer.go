@@ -6,26 +6,29 @@ import (
 	"slices"
 )
 
-// operatorCaller is the caller that is no module.
+// operatorCaller is the name under which a node itself, and not one of its modules, makes and receives calls.
 const operatorCaller = "node"
 
-// Peer is what is proved of the process at the other end of a connection. That of a connection on which nobody asks for proof is nil.
+// Peer is the authenticated identity of the process at the other end of a connection. A nil *Peer stands for a connection without
+// authentication, and permits everything.
 type Peer struct {
 	Subject
-	// fullyTrusted is why a process may speak for all without a certificate; stranger is why another may not speak at all.
+	// fullyTrusted is true for a process that needs no certificate, and may act as any node or module. rejection is set for a process
+	// that may do nothing.
 	fullyTrusted bool
 	rejection    error
-	// certs are its certificates, and chain those that are passed on, one after the other; own is what this node has shown.
+	// certs are the certificates that the peer presented. chain has the first maxForwardedCerts of them as concatenated DER, for
+	// forwarding with a principal. localBundle is the bundle that this node presented.
 	certs       []*x509.Certificate
 	chain       string
 	localBundle *Bundle
 	creds       *credentials
 	principals  *principalSigner
-	// trustedWithoutCert reports whether the process that has dialled could do without certificates.
+	// trustedWithoutCert reports whether the process that dialed would also be trusted without a certificate.
 	trustedWithoutCert func() bool
 }
 
-// Rejection returns why the process may not be here, nil for one that may.
+// Rejection returns the reason why the peer is not trusted, or nil if it is trusted.
 func (p *Peer) Rejection() error {
 	if p == nil {
 		return nil
@@ -33,15 +36,15 @@ func (p *Peer) Rejection() error {
 	return p.rejection
 }
 
-// Is reports whether the process may be the node of that name.
+// Is reports whether the peer may act as the named node.
 func (p *Peer) Is(node string) bool { return p == nil || p.fullyTrusted || p.Covers(node) }
 
-// Runs reports whether a module's calls may go to the process. Each node answers what is asked of nodes.
+// Runs reports whether calls for the module may be sent to the peer. Every peer may receive calls for "node".
 func (p *Peer) Runs(module string) bool {
 	return p == nil || p.fullyTrusted || module == operatorCaller || slices.Contains(p.Modules, module)
 }
 
-// MayCallAs reports whether the process may call in the name of a module, or as an operator under the name "node".
+// MayCallAs reports whether the peer may make calls in the name of a module. The name "node" requires an operator's permissions.
 func (p *Peer) MayCallAs(caller string) bool {
 	switch {
 	case p == nil || p.fullyTrusted:
@@ -53,8 +56,8 @@ func (p *Peer) MayCallAs(caller string) bool {
 	}
 }
 
-// PeerOf returns who is at the other end of a connection that a Door has opened or let in, also inside of others that tell what
-// they stand on.
+// PeerOf returns the peer of a connection that a PeerAuth has dialed or accepted, or nil for any other connection. It unwraps
+// connections that have a NetConn method.
 func PeerOf(c net.Conn) *Peer {
 	for c != nil {
 		if known, ok := c.(interface{ peer() *Peer }); ok {

@@ -21,29 +21,31 @@ import (
 const (
 	// tlsHandshakeRecord is the first byte of a TLS connection.
 	tlsHandshakeRecord = 0x16
-	// handshakeTimeout is how long a node may take to prove itself: it may be frozen.
+	// handshakeTimeout limits the TLS handshake with another node, which may be frozen.
 	handshakeTimeout = 2 * time.Second
 )
 
-// PeerAuth opens connections to other nodes and lets theirs in.
+// PeerAuth authenticates a node's connections and gossip packets, in both directions, with the bundle from its Source.
 type PeerAuth struct {
 	creds      *credentials
 	principals *principalSigner
-	links      faultyLinks
-	// insecure has everybody believed who comes without a certificate.
+	// links is nil except in holon chaos.
+	links faultyLinks
+	// insecure makes the node trust every peer that has no certificate.
 	insecure bool
-	// fromSecret says that the node's certificates come from cluster secrets.
+	// fromSecret is true if the node's certificates are derived from cluster secrets.
 	fromSecret bool
-	// checkDialer, listener and sender return nil when the process that has dialled, that listens at an address, or that sends packets from
-	// one belongs to this one's user.
+	// These functions return nil if another process runs as the same user as this one. They find the process by the connection that it
+	// dialed, the address at which it listens, or the address from which it sends packets.
 	checkDialer                func(net.Conn) error
 	checkListener, checkSender func(net.Addr) error
 	issuer                     *CertIssuer
-	// outdated is set when a node of the cluster has shown an authority that this one does not know.
+	// outdated is set when a peer presents an authority that this node does not have.
 	outdated atomic.Bool
 }
 
-// NewPeerAuth returns the door of a node. Insecure is for networks where everybody is trusted.
+// NewPeerAuth returns the PeerAuth of a node. With insecure, peers need no certificate, which is only for networks where every host is
+// trusted.
 func NewPeerAuth(s Source, insecure bool) (*PeerAuth, error) {
 	signed, verified := new(signatureCache), new(signatureCache)
 	creds := &credentials{source: s, signed: signed, verified: verified}
@@ -60,13 +62,14 @@ func NewPeerAuth(s Source, insecure bool) (*PeerAuth, error) {
 	return a, nil
 }
 
-// SetCertIssuer has a door answer those who ask for a certificate. Without a porter they are sent to others.
+// SetCertIssuer makes Accept serve requests for certificates. Without an issuer, such requests are refused with a hint to use another
+// node.
 func (a *PeerAuth) SetCertIssuer(p *CertIssuer) { a.issuer = p }
 
-// HasSecret reports whether the node has a cluster secret. Every node that it trusts can then make any certificate.
+// HasSecret reports whether the node has a cluster secret. Every node that it trusts can then create any certificate.
 func (a *PeerAuth) HasSecret() bool { return a.fromSecret }
 
-// Cluster returns the one that this node's certificate is for, empty while it cannot be read.
+// Cluster returns the cluster id in this node's certificate, or "" while the bundle cannot be read.
 func (a *PeerAuth) Cluster() string {
 	b, err := a.creds.bundle()
 	if err != nil {
@@ -75,18 +78,20 @@ func (a *PeerAuth) Cluster() string {
 	return b.Cluster
 }
 
-// Outdated reports whether another node has shown an authority that this one does not know, since it was last asked.
+// Outdated reports whether, since the last call, a peer has presented an authority that this node does not have. The node should then
+// renew its certificate.
 func (a *PeerAuth) Outdated() bool { return a.outdated.Swap(false) }
 
-// Plain reports whether an address may be spoken to without certificates: on this machine, or where everybody is trusted. A node with a
-// cluster secret makes no exception for its machine.
+// Plain reports whether this node may communicate with an address without certificates. That is allowed for any address in insecure
+// mode, and otherwise for loopback addresses, unless the node has a cluster secret.
 func (a *PeerAuth) Plain(to string) bool {
 	host, _, err := net.SplitHostPort(to)
 	return a.insecure || !a.fromSecret && err == nil && net.ParseIP(host).IsLoopback()
 }
 
-// Accept finds out who has dialled. Its error means that the connection is of no use; a stranger's is there, to be told why it is
-// not welcome. The caller has set a deadline.
+// Accept authenticates an incoming connection, on which the caller must have set a deadline. After an error the connection is
+// unusable. A connection from an untrusted peer is returned without an error, so that the caller can send it the reason: always check
+// [Peer.Rejection]. Accept serves a request for a certificate itself, and then returns an error.
 func (a *PeerAuth) Accept(c net.Conn) (net.Conn, error) {
 	first := make([]byte, 1)
 	if _, err := c.Read(first); err != nil {
@@ -98,7 +103,7 @@ func (a *PeerAuth) Accept(c net.Conn) (net.Conn, error) {
 		return opened, nil
 	}
 	secured := tls.Server(opened, a.serverConfig(opened.remote))
-	if err := secured.HandshakeContext(context.Background()); err != nil { // its deadline is the connection's
+	if err := secured.HandshakeContext(context.Background()); err != nil { // The connection's deadline limits the handshake.
 		return nil, wrapRemoteAlert(err)
 	}
 	if secured.ConnectionState().NegotiatedProtocol == protocolJoin {
@@ -108,8 +113,8 @@ func (a *PeerAuth) Accept(c net.Conn) (net.Conn, error) {
 	return &tlsConn{Conn: secured, remote: opened.remote}, nil
 }
 
-// serverConfig is config for who has dialled. One whose certificate does not count gets through the handshake as a stranger: TLS could say no
-// more than that it is a bad one.
+// serverConfig returns the TLS configuration for an incoming connection. A peer with an invalid certificate completes the handshake,
+// but is marked as rejected. That lets the caller send a useful reason, where a TLS alert could say only "bad certificate".
 func (a *PeerAuth) serverConfig(peer *Peer) *tls.Config {
 	c := a.tlsConfig(peer)
 	verify := c.VerifyConnection
@@ -128,7 +133,7 @@ func (a *PeerAuth) serverConfig(peer *Peer) *tls.Config {
 	return c
 }
 
-// plainPeer decides on a process that shows no certificate.
+// plainPeer decides whether to trust a process that has connected without TLS.
 func (a *PeerAuth) plainPeer(c net.Conn) *Peer {
 	if a.insecure {
 		return &Peer{fullyTrusted: true}
@@ -147,8 +152,8 @@ func (a *PeerAuth) plainPeer(c net.Conn) *Peer {
 	return &Peer{rejection: fmt.Errorf("%w (%s)", err, hint)}
 }
 
-// joinConfig is the config of a door for those who ask for a certificate: they may have none, and get to see the authority's, which
-// their token names.
+// joinConfig returns the TLS configuration for a node that requests a certificate. The client needs no certificate. The server also
+// sends its authorities' certificates, which the client checks against its token.
 func (a *PeerAuth) joinConfig() (*tls.Config, error) {
 	b, err := a.creds.bundle()
 	if err != nil {
@@ -164,7 +169,8 @@ func (a *PeerAuth) joinConfig() (*tls.Config, error) {
 	}, nil
 }
 
-// serveJoin answers one question. Its error says why there is no certificate; whoever let the connection in logs it, and not too often.
+// serveJoin serves one request for a certificate, and closes the connection. It returns the issuer's reason for a refusal, which the
+// caller of Accept logs at a limited rate.
 func (a *PeerAuth) serveJoin(c *tls.Conn) error {
 	var req joinRequest
 	if err := json.NewDecoder(io.LimitReader(c, maxJoinRequestBytes)).Decode(&req); err != nil {
@@ -179,11 +185,12 @@ func (a *PeerAuth) serveJoin(c *tls.Conn) error {
 	return errors.Join(refused, json.NewEncoder(c).Encode(reply), c.Close())
 }
 
-// DialFunc connects, as that of a net.Dialer does.
+// DialFunc opens a connection, like net.Dialer.DialContext.
 type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// Dial returns what connects to other nodes and makes sure who they are. Nodes that cannot prove it, of releases before there were
-// certificates and of other data dirs, are believed where Accept would.
+// Dial wraps a DialFunc so that it authenticates the other node. Some nodes cannot present a certificate of this cluster, because they
+// run an earlier release or use another data dir. They are dialed again without TLS, and trusted under the same conditions as in
+// Accept.
 func (a *PeerAuth) Dial(dial DialFunc) DialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		c, err := a.connect(ctx, dial, network, addr)
@@ -198,7 +205,7 @@ func (a *PeerAuth) Dial(dial DialFunc) DialFunc {
 		if handshakeErr == nil {
 			return &tlsConn{Conn: secured, remote: peer}, nil
 		}
-		_ = c.Close() // nothing was said on it
+		_ = c.Close() // No data was sent, so an error does not matter.
 		if !a.mayFallBackToPlain(c, handshakeErr) || ctx.Err() != nil {
 			if errors.Is(handshakeErr, errOtherCluster) && !errors.Is(handshakeErr, errSecretMismatch) && !a.inGroup() {
 				handshakeErr = fmt.Errorf("%w (a token lets this one join: holon token create, where that cluster was started)", handshakeErr)
@@ -209,7 +216,7 @@ func (a *PeerAuth) Dial(dial DialFunc) DialFunc {
 	}
 }
 
-// DialPlain is Dial for a node that is known to have no certificate of this cluster.
+// DialPlain is like Dial, for a node that is known to have no certificate of this cluster.
 func (a *PeerAuth) DialPlain(dial DialFunc) DialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		switch {
@@ -225,7 +232,7 @@ func (a *PeerAuth) DialPlain(dial DialFunc) DialFunc {
 		}
 		if !a.insecure {
 			if err := a.checkListener(c.RemoteAddr()); err != nil {
-				_ = c.Close() // nothing was said on it
+				_ = c.Close() // No data was sent, so an error does not matter.
 				return nil, err
 			}
 		}
@@ -233,7 +240,7 @@ func (a *PeerAuth) DialPlain(dial DialFunc) DialFunc {
 	}
 }
 
-// DialModule is Dial for calls to a module: a node that cannot prove to have it is not spoken to.
+// DialModule is like Dial, but also fails if the other node's certificate does not name the module.
 func (a *PeerAuth) DialModule(dial DialFunc, module string) DialFunc {
 	dial = a.Dial(dial)
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -242,33 +249,36 @@ func (a *PeerAuth) DialModule(dial DialFunc, module string) DialFunc {
 			return nil, err
 		}
 		if peer := PeerOf(c); !peer.Runs(module) {
-			_ = c.Close() // nothing was said on it
+			_ = c.Close() // No data was sent, so an error does not matter.
 			return nil, fmt.Errorf("the certificate of node %s at %s does not name the module %s", peer.Node, addr, module)
 		}
 		return c, nil
 	}
 }
 
-// mayFallBackToPlain reports whether it makes sense to go on without certificates with a peer that has failed to prove itself.
+// mayFallBackToPlain reports whether to retry without TLS after a failed handshake. An invalid certificate of this cluster, such as an
+// expired one, allows no retry.
 func (a *PeerAuth) mayFallBackToPlain(c net.Conn, handshakeErr error) bool {
 	if !a.Plain(c.RemoteAddr().String()) {
 		return false
 	}
-	if errors.Is(handshakeErr, errSecretMismatch) && !a.insecure { // a node with a secret would refuse it, and this says why
+	// A node with a secret would refuse a plain connection, and this error explains why.
+	if errors.Is(handshakeErr, errSecretMismatch) && !a.insecure {
 		return false
 	}
 	_, badCert := errors.AsType[*peerCertError](handshakeErr)
 	return !badCert || errors.Is(handshakeErr, errOtherCluster)
 }
 
-// faultyLinks is what the Source of a node of holon chaos also implements. All connections and packets between nodes pass the door, so this
-// is the one place to delay and cut them. The links lie below TLS, and have no say in who is trusted.
+// faultyLinks injects network faults. Only the Source of a node in holon chaos implements it. All connections and packets between
+// nodes pass through PeerAuth, so this is the one place to delay and drop them. The faults apply below TLS, and do not affect who is
+// trusted.
 type faultyLinks interface {
 	Connect(ctx context.Context, addr string, dial func() (net.Conn, error)) (net.Conn, error)
 	Drops(from net.Addr) bool
 }
 
-// connect opens the connection below TLS.
+// connect opens the underlying connection, through the faulty links if there are any.
 func (a *PeerAuth) connect(ctx context.Context, dial DialFunc, network, addr string) (net.Conn, error) {
 	if a.links != nil {
 		return a.links.Connect(ctx, addr, func() (net.Conn, error) { return dial(ctx, network, addr) })
@@ -276,24 +286,26 @@ func (a *PeerAuth) connect(ctx context.Context, dial DialFunc, network, addr str
 	return dial(ctx, network, addr)
 }
 
-// Trusts reports whether the other end of a connection would still be let in.
+// Trusts reports whether the peer of a connection would still be accepted under the node's current bundle.
 func (a *PeerAuth) Trusts(c net.Conn) bool { return a.creds.trusts(PeerOf(c)) }
 
-// Recheck ends the connections that rest on a cluster secret which this node has dropped, and does nothing where there is none. Call it
-// regularly, and from one goroutine.
+// Recheck ends the connections that depend on a cluster secret which this node has dropped. It does nothing if no secret was dropped.
+// Call it regularly, and from one goroutine.
 //
-// A connection shows the certificates that its peer had when it was opened. So greet is called first, to connect to all members anew.
-// Those that have a good certificate by now keep their old connections, with the calls and streams on them. Any other connection ends
-// before it carries another byte.
+// An open connection has only the certificates that its peer had during the handshake. Recheck therefore first calls reconnect, which
+// must open a new connection to every member. Peers that now present a valid certificate keep their old connections, with the calls
+// and streams on them. Every other connection that depends on the secret is closed before it carries another byte.
 func (a *PeerAuth) Recheck(reconnect func()) { a.creds.recheck(reconnect) }
 
-// Vouch returns the word of this node, which is a gateway, for somebody. It is empty where the node has lost its certificate: who wants
-// one says so.
+// Vouch signs a principal with the key of this node, which must be a gateway. The signature stays valid until the deadline, but for 24
+// hours at most, which is also its lifetime for a zero deadline. It is empty if the node's bundle cannot be read, and a receiver that
+// requires a signature then reports the error.
 func (a *PeerAuth) Vouch(principal contract.Principal, deadline time.Time) contract.Signature {
 	return a.principals.sign(principal, deadline)
 }
 
-// tlsConfig is for both sides: they show their certificates, and look at the other's against what is believed now.
+// tlsConfig returns the TLS configuration for both clients and servers. Each side presents its certificate, and verifies the other's
+// against its current bundle. The handshake fills in peer.
 func (a *PeerAuth) tlsConfig(peer *Peer) *tls.Config {
 	pair := func() (*tls.Certificate, error) {
 		b, err := a.creds.bundle()
@@ -304,7 +316,7 @@ func (a *PeerAuth) tlsConfig(peer *Peer) *tls.Config {
 		return &b.tlsCert, nil
 	}
 	return &tls.Config{
-		MinVersion: tls.VersionTLS13, SessionTicketsDisabled: true, // a session would outlive the trust in its certificate
+		MinVersion: tls.VersionTLS13, SessionTicketsDisabled: true, // A resumed session could outlive the trust in its certificate.
 		GetCertificate:       func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return pair() },
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return pair() },
 		ClientAuth:           tls.RequireAnyClientCert,
@@ -312,7 +324,7 @@ func (a *PeerAuth) tlsConfig(peer *Peer) *tls.Config {
 			if slices.Contains(hello.SupportedProtos, protocolJoin) {
 				return a.joinConfig()
 			}
-			return nil, nil //nolint:nilnil // this one
+			return nil, nil //nolint:nilnil // nil selects this configuration
 		},
 		InsecureSkipVerify: true, //nolint:gosec // VerifyConnection does it, without host names
 		VerifyConnection: func(s tls.ConnectionState) error {
@@ -336,7 +348,8 @@ func (a *PeerAuth) tlsConfig(peer *Peer) *tls.Config {
 	}
 }
 
-// joinHint is what to do for a node without a certificate of this cluster. Where groups have certificates, no node may have the key for tokens.
+// joinHint returns advice for a peer that has no certificate of this cluster. A cluster with group certificates may have no node with
+// the authority's key, which tokens require.
 func (a *PeerAuth) joinHint() string {
 	if a.inGroup() {
 		return "it needs a bundle from the authority of this node"
@@ -349,7 +362,8 @@ func (a *PeerAuth) inGroup() bool {
 	return err == nil && b.Group() != ""
 }
 
-// wrapRemoteAlert tells a peer that went away from one that failed: it has seen a certificate that it does not believe, and says so itself.
+// wrapRemoteAlert marks a TLS alert from the peer as net.ErrClosed. The peer has rejected this node's certificate and reports that
+// itself, so the caller can treat it as a normal close.
 func wrapRemoteAlert(err error) error {
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" {
 		return fmt.Errorf("%w: %w", net.ErrClosed, err)
@@ -357,7 +371,7 @@ func wrapRemoteAlert(err error) error {
 	return err
 }
 
-// peerCertError says what is wrong with the certificate that a peer has shown.
+// peerCertError marks an error as caused by the certificate that the peer presented.
 type peerCertError struct{ cause error }
 
 func (e *peerCertError) Error() string { return e.cause.Error() }

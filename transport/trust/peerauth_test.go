@@ -14,7 +14,7 @@ import (
 	"holon/transport/trust"
 )
 
-// fixedSource is the source of a node that shows one bundle.
+// fixedSource always returns the same bundle.
 type fixedSource struct{ bundle *trust.Bundle }
 
 func (f fixedSource) Bundle() (*trust.Bundle, error) { return f.bundle, nil }
@@ -33,13 +33,13 @@ func issue(t testing.TB, a *trust.Authority, s trust.Subject, from time.Time, li
 	return fixedSource{b}
 }
 
-// handshakeResult is how two sides found each other.
+// handshakeResult is the outcome of a connection attempt, as seen by both sides.
 type handshakeResult struct {
 	dialer, acceptor   net.Conn
 	dialErr, acceptErr error
 }
 
-// handshake has one door dial another, and says a word in both directions.
+// handshake lets one node dial another, and sends data in both directions.
 func handshake(t *testing.T, accepts *trust.PeerAuth, dial trust.DialFunc) handshakeResult {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -48,7 +48,7 @@ func handshake(t *testing.T, accepts *trust.PeerAuth, dial trust.DialFunc) hands
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for { // one that fails is tried again without a certificate
+		for { // After a failed handshake, the dialer retries without a certificate.
 			c, err := ln.Accept()
 			if err != nil {
 				return
@@ -116,8 +116,8 @@ func TestPeersWithValidCertificates(t *testing.T) {
 	require.ErrorContains(t, m.dialErr, "does not name the module order")
 }
 
-// TestPeersWithInvalidCertificates are known, by whichever side sees what is wrong. Who has a certificate that does not count is let in as a stranger, to
-// be told why.
+// TestPeersWithInvalidCertificates checks that the side which sees an invalid certificate reports it. A dialer with such a certificate
+// is accepted as a rejected peer, so that it can be sent the reason.
 func TestPeersWithInvalidCertificates(t *testing.T) {
 	t.Parallel()
 	a, other, namesake := authority(t, "shop"), authority(t, "market"), authority(t, "shop")
@@ -126,7 +126,7 @@ func TestPeersWithInvalidCertificates(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		dial trust.DialFunc
-		// says is what the dialer knows, empty where it has to be told, and hears what the acceptor does.
+		// says is the dialer's error, which is empty if only the acceptor can detect the problem. hears is the acceptor's error.
 		says, hears string
 	}{
 		{"ended", newPeerAuth(t, issue(t, a, order, now.Add(-48*time.Hour), time.Hour), false).Dial(dialer()),
@@ -164,7 +164,7 @@ func TestPeersWithInvalidCertificates(t *testing.T) {
 	}
 }
 
-// dialUnverified dials with a certificate and does not look at the other's.
+// dialUnverified dials with a certificate, and does not verify the server's.
 func dialUnverified(t *testing.T, f fixedSource) trust.DialFunc {
 	t.Helper()
 	text, err := f.bundle.Encode()
@@ -174,7 +174,7 @@ func dialUnverified(t *testing.T, f fixedSource) trust.DialFunc {
 	return (&tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{own}}}).DialContext
 }
 
-// TestPlainPeers are believed on this machine alone, when they are this user's.
+// TestPlainPeers checks that a peer without a certificate is trusted only on the same machine and as the same user.
 func TestPlainPeers(t *testing.T) {
 	t.Parallel()
 	here := authority(t, "shop")
@@ -204,8 +204,8 @@ func TestPlainPeers(t *testing.T) {
 	}
 }
 
-// TestOldPeers: a node of a release before there were certificates hangs up on TLS. It is spoken to all the same when it is this
-// user's.
+// TestOldPeers covers a node of a release without certificates, which closes a TLS connection. It is dialed without TLS if it runs as
+// the same user.
 func TestOldPeers(t *testing.T) {
 	t.Parallel()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")

@@ -15,43 +15,46 @@ const (
 	blockKey         = "PRIVATE KEY"
 	blockSecret      = "HOLON GOSSIP SECRET"
 	blockRemoved     = "HOLON REMOVED NODE"
-	// minGossipSecretBytes is the fewest bytes of a secret of gossip. Everybody can seal packets with one that is empty.
+	// minGossipSecretBytes is the minimum length of a gossip secret. With an empty or short secret, anybody could seal packets.
 	minGossipSecretBytes = 16
-	// headerTrustedUntil is a header of what is left over from a former authority, with the time until which it counts.
+	// headerTrustedUntil is the PEM header that holds the expiry of a previous authority or gossip secret. On a removed node's block
+	// it holds the time of the removal.
 	headerTrustedUntil = "Trusted-Until"
-	// headerLastAuthority is a header of a removed node, with the fingerprint of the authority that the removal replaced.
+	// headerLastAuthority is the PEM header of a removed node that holds the fingerprint of the authority which the removal replaced.
 	headerLastAuthority = "Last-Authority"
 )
 
-// pemBlocks are the parts of PEM text that this package knows.
+// pemBlocks is the parsed content of the PEM text of a bundle or an authority.
 type pemBlocks struct {
 	certs []certificate
 	key   crypto.Signer
-	// secrets are what the nodes of a cluster derive the keys of their gossip from, the present one first.
+	// secrets are the secrets from which gossip keys are derived, with the current one first.
 	secrets  []gossipSecret
 	removals []removal
 }
 
-// removal is a node whose certificates from before then are renewed no more.
+// removal records that a node was removed from the cluster. Its certificates from before that time cannot be renewed.
 type removal struct {
 	node string
 	at   time.Time
-	// lastAuthority is the fingerprint of the newest authority that signed before then. Earlier releases did not write it.
+	// lastAuthority is the fingerprint of the newest authority that issued certificates before the removal. Earlier releases did not
+	// write it.
 	lastAuthority string
 }
 
-// certificate counts for as long as it says itself, and where until is set no longer than that.
+// certificate is an X.509 certificate with an optional, earlier end of trust. A zero until means no such end.
 type certificate struct {
 	*x509.Certificate
 	until time.Time
 }
 
+// gossipSecret is a secret from which a gossip key is derived. A zero until means that it does not expire.
 type gossipSecret struct {
 	value []byte
 	until time.Time
 }
 
-// validAt reports whether something counts at a time that has an end, or none.
+// validAt reports whether now is before the expiry until. A zero until never expires.
 func validAt(until, now time.Time) bool { return until.IsZero() || now.Before(until) }
 
 func parseBlocks(text []byte) (b pemBlocks, err error) {
@@ -92,7 +95,7 @@ func parseBlocks(text []byte) (b pemBlocks, err error) {
 	if len(b.certs) == 0 {
 		return b, errors.New("there is no certificate in PEM form (-----BEGIN CERTIFICATE-----)")
 	}
-	capExpiries(b.certs, b.secrets) // earlier releases did not
+	capExpiries(b.certs, b.secrets) // Earlier releases wrote the expiries without this cap.
 	return b, nil
 }
 
@@ -125,7 +128,7 @@ func (b pemBlocks) encode() ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// expiryHeaders returns those of a block with an end, or with none.
+// expiryHeaders returns the PEM headers for an expiry. The map is empty if until is zero.
 func expiryHeaders(until time.Time) map[string]string {
 	headers := make(map[string]string)
 	if !until.IsZero() {
@@ -137,7 +140,7 @@ func expiryHeaders(until time.Time) map[string]string {
 // EncodeKey returns a private key as PEM text.
 func EncodeKey(key crypto.Signer) ([]byte, error) { return pemBlocks{key: key}.encode() }
 
-// ParseKey reads what EncodeKey has written.
+// ParseKey parses the output of EncodeKey.
 func ParseKey(text []byte) (crypto.Signer, error) {
 	block, _ := pem.Decode(text)
 	if block == nil {
@@ -146,7 +149,7 @@ func ParseKey(text []byte) (crypto.Signer, error) {
 	return parseKey(block.Bytes)
 }
 
-// parseKey reads a key in any form that authorities write.
+// parseKey parses a DER private key in any format that certificate authorities commonly write: SEC 1, PKCS #1 or PKCS #8.
 func parseKey(raw []byte) (crypto.Signer, error) {
 	if key, err := x509.ParseECPrivateKey(raw); err == nil {
 		return key, nil

@@ -15,54 +15,63 @@ import (
 	"holon/transport/contract"
 )
 
-// A gateway finds out who asks, and its node signs that when it leaves the node: this is its word. A node without a gateway passes the
-// word on with the calls that it makes for somebody. It can make none, change nothing in one, and use none for longer than it lasts.
+// The gateway authenticates each request. When a call leaves the gateway's node, that node signs the principal. A node without a
+// gateway forwards the signature with the calls that it makes for the principal. Such a node cannot create a signature, change the
+// principal, or use a signature after it has expired.
 
 const (
-	// gatewayModule is the module that finds out who asks.
+	// gatewayModule is the module that authenticates requests. Only a node whose certificate names it may sign principals.
 	gatewayModule = "gateway"
-	// cacheTTL is how long a word is used for further calls of the same principal, minSignatureLifetime how long one lasts at least, and
-	// maxSignatureLifetime for how long one may, for calls without a deadline and for streams.
+	// cacheTTL is for how long a signature is reused for the same principal, and a successful verification is remembered. A signature
+	// is valid for at least minSignatureLifetime. It is valid for at most maxSignatureLifetime, which calls without a deadline and
+	// streams get.
 	cacheTTL             = 30 * time.Second
 	minSignatureLifetime = time.Minute
 	maxSignatureLifetime = 24 * time.Hour
-	// maxCacheEntries is how many are remembered of each kind.
+	// maxCacheEntries limits the size of each signatureCache.
 	maxCacheEntries = 8192
-	// maxForwardedCerts is how many of a gateway's certificates go with its word. It shows one more after each rotation, and the header of a
-	// call has little room. A node needs only those of authorities that it does not know yet.
+	// maxForwardedCerts is how many of a gateway's certificates accompany a signature. The chain grows with each rotation, and the
+	// header of a call has limited space. A receiver needs only the certificates of authorities that it does not have yet.
 	maxForwardedCerts = 8
-	// maxForwardedModules is how many modules a certificate that goes with a word may name, where the node can sign a shorter one.
+	// maxForwardedModules is how many modules a forwarded certificate may name. With more, a node that issues its own certificates
+	// uses a compact one. See Subject.compact.
 	maxForwardedModules = 32
 )
 
-// How somebody was proved for whom a node without a gateway asks.
+// The values that [Peer.Admit] returns for how a principal from a node without a gateway was verified.
 const (
-	// Signed is by the word of a gateway.
+	// Signed means that the principal has a valid signature of a gateway.
 	Signed = "signed"
-	// Unsigned is by nothing: the gateway or the node is of a release that has no words, or the process could read this node's keys.
+	// Unsigned means that the principal was accepted without a signature. Either the gateway or the calling node runs a release that
+	// does not sign principals, or the calling process could read this node's keys anyway.
 	Unsigned = "unsigned"
 )
 
-// Vouch returns what a principal takes along to the other end of the connection, with a call that ends by a deadline, or at any time where
-// that is zero: this node's word where its certificate names the gateway, else the one that it has come with.
+// Vouch returns the signature to send to the peer with a call for the principal. deadline is the call's deadline, or zero if it has
+// none. If this node's certificate names the gateway, the node signs the principal. Otherwise it forwards the signature with which the
+// principal arrived.
 func (p *Peer) Vouch(principal contract.Principal, deadline time.Time) contract.Signature {
 	if p == nil || p.localBundle == nil || principal.Anonymous() || !slices.Contains(p.localBundle.Modules, gatewayModule) {
 		return principal.Signature()
 	}
 	sig := p.principals.sign(principal, deadline)
 	if sig.By == p.localBundle.chain {
-		sig.By = "" // the other end has seen it
+		sig.By = "" // The peer has this chain from the handshake.
 	}
 	return sig
 }
 
-// principalSigner signs and verifies principals.
+// principalSigner signs principals on a gateway's node, and verifies forwarded signatures on any node.
 type principalSigner struct {
-	creds            *credentials
+	creds *credentials
+	// signed caches this node's signatures, and verified the successful verifications. Both are on the path of every call between
+	// nodes.
 	signed, verified *signatureCache
 	now              func() time.Time
 }
 
+// sign implements PeerAuth.Vouch. The lifetime is rounded up by doubling, so that calls with similar deadlines share one cached
+// signature.
 func (s *principalSigner) sign(principal contract.Principal, deadline time.Time) contract.Signature {
 	now, lifetime := s.now(), minSignatureLifetime
 	for lifetime < maxSignatureLifetime && (deadline.IsZero() || lifetime < deadline.Sub(now)+cacheTTL) {
@@ -87,8 +96,8 @@ func (s *principalSigner) sign(principal contract.Principal, deadline time.Time)
 	return signed
 }
 
-// Admit decides whether the process may ask for somebody, and returns who that is with the word to pass on. Where the process is no gateway,
-// proved is how that was proved.
+// Admit checks that the peer may call on behalf of the principal. It returns the principal with its signature attached, for
+// forwarding. If the peer had to prove the principal, because it is a node without a gateway, proof is Signed or Unsigned.
 func (p *Peer) Admit(principal contract.Principal, sig contract.Signature) (_ contract.Principal, proof string, err error) {
 	switch {
 	case p == nil || len(p.certs) == 0 || principal.Anonymous():
@@ -106,7 +115,7 @@ func (p *Peer) Admit(principal contract.Principal, sig contract.Signature) (_ co
 	return principal.WithSignature(sig), proof, err
 }
 
-// verify holds the word that has come with a principal against what it is said to be for.
+// verify checks that a signature has not expired, was made by a gateway of this cluster, and covers exactly this principal.
 func (s *principalSigner) verify(principal contract.Principal, sig contract.Signature) error {
 	raw := []byte(sig.Text)
 	if len(raw) < 8 {
@@ -131,7 +140,7 @@ func (s *principalSigner) verify(principal contract.Principal, sig contract.Sign
 	})
 }
 
-// isLegacyGateway reports whether the certificate that a principal without a word has come with is that of a gateway which gives none.
+// isLegacyGateway reports whether the chain belongs to a valid gateway of a release that does not sign principals.
 func (s *principalSigner) isLegacyGateway(chain string) bool {
 	return chain != "" && s.verified.verifyOnce([]byte("holon gateway\n"+chain), s.now(), func() error {
 		signer, _, err := s.verifyGateway(chain)
@@ -142,7 +151,7 @@ func (s *principalSigner) isLegacyGateway(chain string) bool {
 	}) == nil
 }
 
-// verifyGateway returns the certificate of the gateway that has given a word.
+// verifyGateway checks that a chain is valid and names the gateway module. It returns the gateway's certificate and subject.
 func (s *principalSigner) verifyGateway(chain string) (*x509.Certificate, Subject, error) {
 	certs, err := x509.ParseCertificates([]byte(chain))
 	if err != nil || len(certs) == 0 {
@@ -159,7 +168,8 @@ func (s *principalSigner) verifyGateway(chain string) (*x509.Certificate, Subjec
 	return certs[0], gateway, err
 }
 
-// verifyOnce asks a question whose answer was yes a moment ago no second time. What it is about begins with the kind of question.
+// verifyOnce calls verify, unless a call with the same input has succeeded within cacheTTL. The input must begin with a prefix for the
+// kind of check, so that different checks cannot collide.
 func (c *signatureCache) verifyOnce(input []byte, now time.Time, verify func() error) error {
 	key := sha256.Sum256(input)
 	if _, known := c.get(key, now); known {
@@ -172,7 +182,8 @@ func (c *signatureCache) verifyOnce(input []byte, now time.Time, verify func() e
 	return err
 }
 
-// appendPrincipal appends what a gateway signs of a principal. Each text has its length before it, so that none can be taken for another.
+// appendPrincipal appends the bytes that a gateway signs for a principal. Each string is prefixed with its length, so that two
+// different principals never have the same encoding. Other nodes verify these bytes, so the format must not change.
 func appendPrincipal(b []byte, principal contract.Principal, until int64) []byte {
 	b = append(b, "holon principal 1\n"...)
 	b = binary.BigEndian.AppendUint64(b, uint64(until))
@@ -190,7 +201,8 @@ func appendText(b []byte, text string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(text))), text...)
 }
 
-// signatureCache are those that were given, or found to be true, a moment ago.
+// signatureCache remembers signatures or successful verifications for cacheTTL, keyed by the hash of their input. A hit takes only a
+// read lock, and does not allocate.
 type signatureCache struct {
 	mu      sync.RWMutex
 	entries map[[sha256.Size]byte]cacheEntry
@@ -214,6 +226,7 @@ func (c *signatureCache) clear() {
 	c.entries = nil
 }
 
+// put adds an entry. If the cache is full, put first deletes the expired entries. If it is still full, put discards all entries.
 func (c *signatureCache) put(key [sha256.Size]byte, p contract.Signature, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

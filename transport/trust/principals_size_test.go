@@ -10,8 +10,8 @@ import (
 	"holon/transport/trust"
 )
 
-// TestSignatureSizeInALargeProgram holds that what goes with each call does not grow with the modules that may move to the gateway's node. A call
-// whose header has over 16 KiB is refused.
+// TestSignatureSizeInALargeProgram checks that a forwarded signature does not grow with the number of modules that may move to the
+// gateway's node. A call whose header exceeds 16 KiB is refused.
 func TestSignatureSizeInALargeProgram(t *testing.T) {
 	t.Parallel()
 	large := trust.Subject{Node: "gw-1", Modules: []string{"gateway"}}

@@ -20,7 +20,7 @@ var (
 	ada   = contract.Principal{Subject: "ada", Roles: []string{"clerk"}, Scopes: []string{"module:order", "*"}, Key: "k1"}
 )
 
-// forwardPrincipal has one node call another for somebody, over a connection of their own, and returns for whom the other takes it.
+// forwardPrincipal sends a principal from one node to another over a new connection, and returns the result of Admit.
 func forwardPrincipal(t *testing.T, from, to *trust.PeerAuth, who contract.Principal) (contract.Principal, string, error) {
 	t.Helper()
 	m := handshake(t, to, from.Dial(dialer()))
@@ -28,12 +28,12 @@ func forwardPrincipal(t *testing.T, from, to *trust.PeerAuth, who contract.Princ
 	return trust.PeerOf(m.acceptor).Admit(who.WithSignature(contract.Signature{}), trust.PeerOf(m.dialer).Vouch(who, time.Now().Add(10*time.Second)))
 }
 
-// newRemoteAuth returns the door of a node on a machine of its own.
+// newRemoteAuth returns the PeerAuth of a node on a machine of its own.
 func newRemoteAuth(t testing.TB, s trust.Source) *trust.PeerAuth {
 	return newPeerAuth(t, s, false).OwnedBy(errOther)
 }
 
-// TestSignedPrincipal goes with a principal from node to node, and is good for nothing else.
+// TestSignedPrincipal checks that a gateway's signature can be forwarded from node to node, and is valid only for its own principal.
 func TestSignedPrincipal(t *testing.T) {
 	t.Parallel()
 	a := authority(t, "shop")
@@ -42,7 +42,7 @@ func TestSignedPrincipal(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, proved, "a gateway needs no proof")
 	require.Equal(t, ada, got.WithSignature(contract.Signature{}))
-	for range 2 { // the second is remembered
+	for range 2 { // The second verification comes from the cache.
 		again, proved, err := forwardPrincipal(t, middle, last, got)
 		require.NoError(t, err)
 		require.Equal(t, trust.Signed, proved)
@@ -87,7 +87,7 @@ func TestSignedPrincipal(t *testing.T) {
 	}
 }
 
-// TestSignaturesExpire: a word lasts as long as the call that it was given for, and a minute at least; clocks may differ.
+// TestSignaturesExpire checks that a signature lasts as long as its call and at least a minute, and that clocks may differ.
 func TestSignaturesExpire(t *testing.T) {
 	t.Parallel()
 	a, now := authority(t, "shop"), time.Now().Truncate(time.Second)
@@ -118,7 +118,7 @@ func TestSignaturesExpire(t *testing.T) {
 	}
 }
 
-// TestSignaturesAreCached after half a minute, and not before.
+// TestSignaturesAreCached checks that a signature is reused for half a minute, and then made again.
 func TestSignaturesAreCached(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -137,7 +137,8 @@ func TestSignaturesAreCached(t *testing.T) {
 	require.LessOrEqual(t, gw.CachedSignatures(), trust.MaxCacheEntries)
 }
 
-// TestNodesThatDoNotSignPrincipals pass on what they have, and new nodes pass on what they hear of old gateways.
+// TestNodesThatDoNotSignPrincipals checks that nodes of earlier releases can forward principals, and that new nodes can forward the
+// principals of old gateways.
 func TestNodesThatDoNotSignPrincipals(t *testing.T) {
 	t.Parallel()
 	a := authority(t, "shop")
@@ -167,7 +168,7 @@ func TestNodesThatDoNotSignPrincipals(t *testing.T) {
 	_, _, err = forwardPrincipal(t, middle, last, who)
 	require.ErrorContains(t, err, "the principal has no signature of a gateway", "an old node that is no gateway")
 
-	// Who could read the keys of the node needs no proof.
+	// A process that could read the node's keys needs no signature.
 	_, proved, err = forwardPrincipal(t, middle, newRemoteAuth(t, trust.Issued(a, users)).OwnedBy(nil), ada)
 	require.NoError(t, err)
 	require.Equal(t, trust.Unsigned, proved)
@@ -181,7 +182,8 @@ type changingSource struct{ now *trust.Bundle }
 
 func (c *changingSource) Bundle() (*trust.Bundle, error) { return c.now, nil }
 
-// TestSignaturesAcrossRenewal: connections outlive the certificate that they were opened with, and nodes hear of a new authority one by one.
+// TestSignaturesAcrossRenewal covers connections that outlive the certificate of their handshake, while nodes get a new authority one
+// by one.
 func TestSignaturesAcrossRenewal(t *testing.T) {
 	t.Parallel()
 	a := authority(t, "shop")
@@ -199,7 +201,7 @@ func TestSignaturesAcrossRenewal(t *testing.T) {
 	require.Equal(t, trust.Signed, proved)
 }
 
-// TestStolenCertificate: whoever asks with one that has to pass on words gets no new one that has not.
+// TestStolenCertificate checks that a certificate which requires signatures cannot be exchanged for one that does not.
 func TestStolenCertificate(t *testing.T) {
 	t.Parallel()
 	a := authority(t, "shop")
@@ -234,7 +236,7 @@ func renewLegacy(t *testing.T, a *trust.Authority, at string, former bool) (*tru
 	return b.RenewLegacy(t.Context(), dialer(), at)
 }
 
-// FuzzSignedPrincipal: whatever a node passes on, it counts only where a gateway has said that very thing.
+// FuzzSignedPrincipal checks that a forwarded principal is accepted only if a gateway has signed exactly that principal.
 func FuzzSignedPrincipal(f *testing.F) {
 	a := authority(f, "shop")
 	gw, middle := newRemoteAuth(f, trust.Issued(a, front)), newRemoteAuth(f, trust.Issued(a, order))
@@ -257,7 +259,7 @@ func FuzzSignedPrincipal(f *testing.F) {
 	})
 }
 
-// BenchmarkSignedPrincipals is what each user costs a gateway in half a minute, and the node that is asked for them by another.
+// BenchmarkSignedPrincipals measures signing and verifying without the caches. Each user costs that once in half a minute.
 func BenchmarkSignedPrincipals(b *testing.B) {
 	a := authority(b, "shop")
 	now := time.Now()

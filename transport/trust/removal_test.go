@@ -124,7 +124,7 @@ func TestChangesWithinOneSecond(t *testing.T) {
 	}
 }
 
-// TestNodeMissesManyRotations while it is off, and gets a certificate when it comes back.
+// TestNodeMissesManyRotations checks that a node which was offline during many rotations can renew its certificate.
 func TestNodeMissesManyRotations(t *testing.T) {
 	t.Parallel()
 	began := time.Now().AddDate(0, 0, -10)
@@ -141,7 +141,8 @@ func TestNodeMissesManyRotations(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// TestRemovalGoesByTheSigner and not by the time in a certificate, which has whole seconds and may be of a clock that was wrong.
+// TestRemovalGoesByTheSigner checks that a removal is decided by the signing authority. The time in a certificate has only whole
+// seconds, and may come from a wrong clock.
 func TestRemovalGoesByTheSigner(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
@@ -162,7 +163,7 @@ func TestRemovalGoesByTheSigner(t *testing.T) {
 	}
 }
 
-// TestForgottenAuthorityStaysOut when a later rotation drops it from the file.
+// TestForgottenAuthorityStaysOut checks that an authority stays untrusted after a later rotation has dropped it from the file.
 func TestForgottenAuthorityStaysOut(t *testing.T) {
 	t.Parallel()
 	const year = 365 * 24 * time.Hour

@@ -13,13 +13,13 @@ import (
 	"strings"
 )
 
-// The tables of this machine's sockets; those of IPv6 have some that carry IPv4.
+// The kernel's tables of this machine's sockets. The IPv6 tables also list sockets that carry IPv4.
 var (
 	tcpTables = []string{"/proc/net/tcp", "/proc/net/tcp6"}
 	udpTables = []string{"/proc/net/udp", "/proc/net/udp6"}
 )
 
-// The states of a socket in these tables.
+// The codes of socket states in those tables.
 const (
 	stateEstablished = "01"
 	stateListening   = "0A"
@@ -27,7 +27,7 @@ const (
 
 var errRemotePeer = errors.New("a process on another machine needs a certificate of this cluster")
 
-// checkDialerUser returns nil when the process that has dialled belongs to this one's user.
+// checkDialerUser returns nil if the process that dialed the connection runs as the same user as this process.
 func checkDialerUser(c net.Conn) error {
 	from, to := toAddrPort(c.RemoteAddr()), toAddrPort(c.LocalAddr())
 	return checkSocketUser(tcpTables, from, func(f []string) bool {
@@ -35,20 +35,20 @@ func checkDialerUser(c net.Conn) error {
 	})
 }
 
-// checkListenerUser returns nil when the process that listens at an address does.
+// checkListenerUser returns nil if the process that listens at the address runs as the same user as this process.
 func checkListenerUser(a net.Addr) error {
 	at := toAddrPort(a)
 	return checkSocketUser(tcpTables, at, func(f []string) bool { return f[3] == stateListening && bindingCovers(parseAddr(f[1]), at) })
 }
 
-// checkSenderUser returns nil when the process that sends packets from an address does.
+// checkSenderUser returns nil if the process that sends packets from the address runs as the same user as this process.
 func checkSenderUser(a net.Addr) error {
 	at := toAddrPort(a)
 	return checkSocketUser(udpTables, at, func(f []string) bool { return bindingCovers(parseAddr(f[1]), at) })
 }
 
-// bindingCovers reports whether a socket that is bound to an address, or to all of the machine, has another for its own. One that is bound to
-// 0.0.0.0 has none of IPv6: somebody else may have the port there.
+// bindingCovers reports whether a socket that is bound to the address bound also owns the address at. A wildcard covers its port on
+// all addresses, except that 0.0.0.0 covers no IPv6 address: another user may have the same port there.
 func bindingCovers(bound, at netip.AddrPort) bool {
 	everywhere := bound.Addr().IsUnspecified() && (bound.Addr().Is6() || at.Addr().Is4())
 	return bound == at || bound.Port() == at.Port() && everywhere
@@ -64,12 +64,13 @@ func toAddrPort(a net.Addr) (at netip.AddrPort) {
 	return netip.AddrPortFrom(at.Addr().Unmap(), at.Port())
 }
 
-// checkSocketUser looks for the socket that is meant.
+// checkSocketUser returns nil if at is a loopback address, and the matching socket belongs to this process's user.
 func checkSocketUser(tables []string, at netip.AddrPort, matches func(fields []string) bool) error {
 	if !at.Addr().IsLoopback() {
 		return errRemotePeer
 	}
-	// Who closes a socket has it shown as root's. It stays closed, so what is seen twice is true.
+	// The kernel shows a socket that is being closed as owned by root. Such a socket is not found a second time, so two equal results
+	// are reliable.
 	for range 2 {
 		uid, err := socketOwner(tables, at.Port(), matches)
 		if err != nil {
@@ -82,8 +83,8 @@ func checkSocketUser(tables []string, at netip.AddrPort, matches func(fields []s
 	return nil
 }
 
-// socketOwner returns the user of the first socket that is meant. A line has "sl local_address rem_address st tx_queue:rx_queue
-// tr:tm->when retrnsmt uid timeout inode"; a socket without an inode was closed.
+// socketOwner returns the uid of the first matching socket. The columns of a table are "sl local_address rem_address st
+// tx_queue:rx_queue tr:tm->when retrnsmt uid timeout inode". A socket with inode 0 is closed.
 func socketOwner(tables []string, port uint16, matches func(fields []string) bool) (uid int, err error) {
 	for _, table := range tables {
 		if f := findSocket(table, port, matches); f != nil {
@@ -93,14 +94,14 @@ func socketOwner(tables []string, port uint16, matches func(fields []string) boo
 	return 0, fmt.Errorf("its socket cannot be seen in %s", strings.Join(tables, " or "))
 }
 
-// findSocket returns the fields of the first open socket on a port that is meant, or nil. It reads no further than it must: a busy
-// machine has tens of thousands of sockets, and the kernel writes the listeners first.
+// findSocket returns the columns of the first open, matching socket on a port, or nil. It stops at the first match, because a busy
+// machine has tens of thousands of sockets and the kernel lists listeners first.
 func findSocket(table string, port uint16, matches func(fields []string) bool) []string {
 	file, err := os.Open(table)
 	if err != nil {
 		return nil
 	}
-	defer func() { _ = file.Close() }() // it was only read
+	defer func() { _ = file.Close() }() // The file was only read.
 	onPort := fmt.Appendf(nil, ":%04X ", port)
 	for lines := bufio.NewScanner(file); lines.Scan(); {
 		if !bytes.Contains(lines.Bytes(), onPort) {
@@ -113,7 +114,8 @@ func findSocket(table string, port uint16, matches func(fields []string) bool) [
 	return nil
 }
 
-// parseAddr reads an address as the kernel writes it: words of the machine's byte order, and the port.
+// parseAddr parses an address from a socket table: 32-bit groups of hex digits in the machine's byte order, a colon, and the port in
+// hex.
 func parseAddr(text string) netip.AddrPort {
 	hexAddr, port, _ := strings.Cut(text, ":")
 	number, err := strconv.ParseUint(port, 16, 16)

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestSameUser looks at both ends of real connections, over IPv4, IPv6 and one inside the other.
+// TestSameUser checks both ends of real connections, over IPv4, IPv6, and IPv4 mapped into IPv6.
 func TestSameUser(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ network, listen, dial string }{
@@ -37,7 +37,7 @@ func TestSameUser(t *testing.T) {
 	}
 }
 
-// BenchmarkSameUser looks at both ends of a connection on a machine that has just closed 10,000 others.
+// BenchmarkSameUser checks both ends of a connection on a machine that has just closed 10,000 others.
 func BenchmarkSameUser(b *testing.B) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(b, err)

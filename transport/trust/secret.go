@@ -17,26 +17,26 @@ import (
 	"unicode"
 )
 
-// A cluster secret stands for an authority and a gossip secret, which each node derives for itself. The derivation is a format:
-// HKDF-SHA256 of the secret's text, without salt, gives 32 bytes for each of the two labels below. The first are the seed of the
-// authority's Ed25519 key.
+// Each node derives an authority and a gossip secret from the cluster secret. All releases must derive the same values, so the method
+// and the labels must not change: HKDF-SHA256 of the secret's text, without salt, yields 32 bytes for each of the two labels. The
+// bytes for labelAuthority are the seed of the authority's Ed25519 key.
 const (
 	labelAuthority = "holon cluster secret 1 authority"
 	labelGossip    = "holon cluster secret 1 gossip"
-	// secretAuthorityName is the name of every such authority.
+	// secretAuthorityName is the common name of every authority that is derived from a secret.
 	secretAuthorityName = "holon cluster secret"
-	// secretPrefix begins the secrets that NewSecret makes, so that they can be found and hidden.
+	// secretPrefix begins every secret from NewSecret, so that tools can find and redact such secrets.
 	secretPrefix = "hlns1."
 	// maxSecrets is how many secrets or gossip keys a node may have at once. A rotation needs two.
 	maxSecrets = 4
 )
 
-// SecretCluster is the id of every cluster that has a cluster secret. Their certificates keep them apart. An id that came from the
-// secret would not outlast a rotation.
+// SecretCluster is the id of every cluster that uses a cluster secret. Such clusters are kept apart by their certificates. An id
+// derived from the secret would change with each rotation.
 const SecretCluster = "secret"
 
-// SameCluster reports whether nodes with these ids may belong together. SecretCluster goes with every id, so that a running cluster can
-// take a secret, or give it up, node by node.
+// SameCluster reports whether nodes with these cluster ids may belong to one cluster. SecretCluster matches every id, so that a
+// running cluster can adopt or abandon a secret node by node.
 func SameCluster(a, b string) bool { return a == b || a == SecretCluster || b == SecretCluster }
 
 var base32Lower = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPadding(base32.NoPadding)
@@ -44,18 +44,19 @@ var base32Lower = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPad
 // NewSecret returns 256 random bits as text, for a cluster secret or a gossip key.
 func NewSecret() string {
 	raw := make([]byte, 32)
-	_, _ = rand.Read(raw) // it never fails
+	_, _ = rand.Read(raw) // rand.Read never fails.
 	return secretPrefix + base32Lower.EncodeToString(raw)
 }
 
-// CheckSecrets returns why a list of secrets, separated by commas or lines, cannot be used. The error repeats none of them.
+// CheckSecrets validates a list of secrets, separated by commas or line breaks. The error never contains a secret.
 func CheckSecrets(list string) error {
 	_, err := splitSecrets(list)
 	return err
 }
 
+// splitSecrets parses and validates a list of secrets, and removes duplicates.
 func splitSecrets(list string) ([]string, error) {
-	// First, because a generator's punctuation may have commas, and the parts between them would only be called too short.
+	// Check the characters first. A generated password may contain commas, and its pieces would otherwise be reported as too short.
 	if strings.ContainsFunc(list, func(r rune) bool { return charKind(r) == kindInvalid && r != ',' && !unicode.IsSpace(r) }) {
 		return nil, errors.New("a secret has only letters, digits and +/=-_. : generate it without punctuation, and give it without quotes")
 	}
@@ -85,14 +86,14 @@ func splitSecrets(list string) ([]string, error) {
 	return all, nil
 }
 
-// hasWrapWidth reports whether a line is as long as those of openssl rand -base64 and of base64, which go on in the next.
+// hasWrapWidth reports whether a line has the width at which openssl rand -base64 or base64 wraps its output.
 func hasWrapWidth(line string) bool { return len(line) == 64 || len(line) == 76 }
 
-// FromSecrets returns the source of a node that has cluster secrets. Any two nodes that have one in common trust each other. The node's key
-// and all that is derived stay in memory.
+// FromSecrets returns the Source for a node that uses cluster secrets. Any two nodes that share a secret trust each other. The node's
+// key and everything that is derived stay in memory.
 //
-// read returns the list of secrets as it is now, and is called at each use. A new list that cannot be used leaves the old one in place,
-// and log is told.
+// read must return the current list of secrets, and is called each time the bundle is used. If a new list is invalid, the source logs
+// a warning and keeps the old one.
 func FromSecrets(read func() (string, error), subject Subject, log *slog.Logger) (Source, error) {
 	key, err := NewKey()
 	if err != nil {
@@ -105,7 +106,8 @@ func FromSecrets(read func() (string, error), subject Subject, log *slog.Logger)
 	return s, nil
 }
 
-// secretSource keeps one key for as long as the process runs: by that others know the node again on connections from before a rotation.
+// secretSource derives the node's bundle from cluster secrets. It keeps one private key for the life of the process. After a rotation,
+// other nodes use that key to recognize the node's older connections.
 type secretSource struct {
 	subject Subject
 	key     crypto.Signer
@@ -124,7 +126,8 @@ func (s *secretSource) Bundle() (_ *Bundle, err error) {
 	return s.cached, err
 }
 
-// deriveBundle has a certificate for the key from each secret's authority. They do not expire: whoever has the secret can make new ones.
+// deriveBundle builds a bundle with one certificate for the key from each secret's authority. The certificates do not expire, because
+// anybody who has the secret can create new ones.
 func deriveBundle(secrets []string, subject Subject, key crypto.Signer) (*Bundle, error) {
 	if err := subject.validateNode(); err != nil {
 		return nil, err
@@ -153,7 +156,7 @@ func deriveBundle(secrets []string, subject Subject, key crypto.Signer) (*Bundle
 	if err != nil {
 		return nil, err
 	}
-	slices.Reverse(chain) // newBundle has taken the last one for the node's
+	slices.Reverse(chain) // newBundle has chosen the last certificate as the leaf, which must come first.
 	b.fromSecret, b.tlsCert.Certificate, b.chain = true, chain, string(slices.Concat(chain...))
 	if short, needed := subject.compact(); needed {
 		second, err := deriveBundle(secrets, short, key)
@@ -165,7 +168,7 @@ func deriveBundle(secrets []string, subject Subject, key crypto.Signer) (*Bundle
 	return b, nil
 }
 
-// deriveKeys returns the authority's key and the gossip secret for which a cluster secret stands.
+// deriveKeys derives the authority's key and the gossip secret from a cluster secret.
 func deriveKeys(text string) (ed25519.PrivateKey, []byte, error) {
 	seed, err := hkdf.Key(sha256.New, []byte(text), nil, labelAuthority, ed25519.SeedSize)
 	if err != nil {
@@ -175,18 +178,20 @@ func deriveKeys(text string) (ed25519.PrivateKey, []byte, error) {
 	return ed25519.NewKeyFromSeed(seed), gossip, err
 }
 
-// claimsSecretIssuer reports whether a certificate says that it was made from a cluster secret. That is no proof, and is for hints only.
+// claimsSecretIssuer reports whether a certificate names an authority derived from a cluster secret as its issuer. The name is not
+// verified, so the result must not grant trust.
 func claimsSecretIssuer(c *x509.Certificate) bool { return c.Issuer.CommonName == secretAuthorityName }
 
-// secretList is a list of secrets that somebody else may replace at any time. Its owner guards it.
+// secretList is a list of secrets that an operator may replace at any time. It has no lock, so the source that contains it must guard
+// it.
 type secretList struct {
-	// setting is the setting, for the log.
+	// setting is the name of the list's setting, for log messages.
 	setting string
 	read    func() (string, error)
 	log     *slog.Logger
 
 	secrets []string
-	// lastRead is what was read last, or why nothing was, so that each fault is logged once.
+	// lastRead is the text or the error of the last read, so that each problem is logged only once.
 	lastRead string
 }
 
@@ -197,7 +202,8 @@ func (l *secretList) load() (err error) {
 	return err
 }
 
-// reload reads the list again, and reports whether there are other secrets now.
+// reload reads the list again, and reports whether the secrets have changed. If the new list is unreadable or invalid, it keeps the
+// old secrets.
 func (l *secretList) reload() bool {
 	text, err := l.read()
 	if err != nil {

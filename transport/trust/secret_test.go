@@ -21,7 +21,7 @@ import (
 	"holon/transport/trust"
 )
 
-// secrets are those of a node, which a test replaces while it runs.
+// secrets is a node's list of secrets, which a test replaces while the node runs.
 type secrets struct {
 	mu   sync.Mutex
 	list string
@@ -50,7 +50,7 @@ func fromSecrets(t *testing.T, who trust.Subject, list ...string) (trust.Source,
 	return source, s
 }
 
-// newSecretAuth takes all processes of this machine for its user's.
+// newSecretAuth returns a PeerAuth with cluster secrets, for which all local processes count as its own user's.
 func newSecretAuth(t *testing.T, who trust.Subject, list ...string) (*trust.PeerAuth, *secrets) {
 	t.Helper()
 	source, s := fromSecrets(t, who, list...)
@@ -64,7 +64,7 @@ func bundleOf(t *testing.T, s trust.Source) *trust.Bundle {
 	return b
 }
 
-// TestSecretDerivation holds the format. The answers were computed with Python's hmac and with OpenSSL.
+// TestSecretDerivation pins the derivation. The expected values were computed with Python's hmac and with OpenSSL.
 func TestSecretDerivation(t *testing.T) {
 	t.Parallel()
 	source, _ := fromSecrets(t, order, "hlns1.q7zk3mfxw2d5rbv6jhn4tycg2eu7ops5ail3xkw6dzq4mbr2vfja")
@@ -174,13 +174,14 @@ func carries(from, to net.Conn) error {
 	return err
 }
 
-// TestConnectionsOverRotation: those from before stay open where the peer has the new secret by now, and end in both directions where not.
+// TestConnectionsOverRotation checks that an old connection stays open if its peer now has the new secret, and otherwise ends in both
+// directions.
 func TestConnectionsOverRotation(t *testing.T) {
 	t.Parallel()
 	old, next := trust.NewSecret(), trust.NewSecret()
 	here, mine := newSecretAuth(t, admin, old)
 	good, its := newSecretAuth(t, order, old)
-	behind, _ := newSecretAuth(t, order, old) // the name does not help it
+	behind, _ := newSecretAuth(t, order, old) // Having the same name does not help this node.
 	fromGood, atGood := connect(t, here, good)
 	fromBehind, atBehind := connect(t, here, behind)
 	servedBehind, toBehind := connect(t, behind, here)
@@ -200,7 +201,7 @@ func TestConnectionsOverRotation(t *testing.T) {
 	require.ErrorContains(t, carries(toBehind, servedBehind), "dropped")
 }
 
-// TestIdentitiesOverRotation: what a gateway has signed a moment ago under the old secret is not used again.
+// TestIdentitiesOverRotation checks that a gateway does not reuse a signature that it cached under the old secret.
 func TestIdentitiesOverRotation(t *testing.T) {
 	t.Parallel()
 	old, next := trust.NewSecret(), trust.NewSecret()

@@ -12,10 +12,11 @@ import (
 	"time"
 )
 
-// Source gives a node its bundle as it is now. It is safe for concurrent use.
+// Source provides a node's current bundle. Implementations must be safe for concurrent use.
 type Source interface{ Bundle() (*Bundle, error) }
 
-// authoritySource has an authority at hand, and takes a new certificate when half of the old one's time is over or there is another authority.
+// authoritySource issues the node's certificate itself, with the authority's key. It issues a new one when half of the validity period
+// has passed, or when the authority has changed.
 type authoritySource struct {
 	authority func() (*Authority, error)
 	subject   Subject
@@ -26,12 +27,12 @@ type authoritySource struct {
 	cached *Bundle
 }
 
-// Issued returns the source of a node that can read its cluster's authority. Its key is never written down.
+// Issued returns the Source for a node that can read its cluster's authority. The node's private key is never written to disk.
 func Issued(a *Authority, s Subject) Source {
 	return IssuedBy(func() (*Authority, error) { return a, nil }, s)
 }
 
-// IssuedBy is Issued for an authority that may be followed by another.
+// IssuedBy is like Issued, but calls current each time the bundle is used, so that it follows rotations of the authority.
 func IssuedBy(current func() (*Authority, error), s Subject) Source {
 	return &authoritySource{authority: current, subject: s, clock: time.Now}
 }
@@ -44,7 +45,7 @@ func (i *authoritySource) Bundle() (*Bundle, error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	now := i.clock()
-	if i.cached != nil && i.issuer == a && !i.cached.NeedsRenewal(now) && !now.Before(i.cached.From) { // a clock may be set back
+	if i.cached != nil && i.issuer == a && !i.cached.NeedsRenewal(now) && !now.Before(i.cached.From) { // The clock may have been set back.
 		return i.cached, nil
 	}
 	b, err := a.Issue(i.subject, now, Lifetime)
@@ -62,13 +63,13 @@ func (i *authoritySource) Bundle() (*Bundle, error) {
 	return b, nil
 }
 
-// bundleDirFiles are what a folder has in which others put certificates: cert-manager, and secrets of Kubernetes.
+// bundleDirFiles are the files of a bundle that is a folder, as cert-manager and Kubernetes secrets name them.
 var bundleDirFiles = []string{"tls.crt", "tls.key", "ca.crt"}
 
-// gossipKeyFile may stand beside them, with any text that all nodes of the cluster have alike.
+// gossipKeyFile is an optional file in a bundle's folder. It holds the gossip secret, which must be the same on all nodes.
 const gossipKeyFile = "gossip.key"
 
-// fileSource is a bundle that somebody else renews.
+// fileSource reads a bundle that another program renews, and reloads it when its files change.
 type fileSource struct {
 	path string
 	log  *slog.Logger
@@ -78,8 +79,8 @@ type fileSource struct {
 	stamp  string
 }
 
-// File returns the source that reads a bundle from a file, or from a folder with tls.crt, tls.key and ca.crt. New ones are taken
-// up by themselves; one that cannot be used leaves the old one in place, and log is told.
+// File returns a Source that reads a bundle from a file, or from a folder with tls.crt, tls.key and ca.crt. The source reloads the
+// bundle when the files change. If the new bundle is invalid, it logs a warning and keeps the old one.
 func File(path string, log *slog.Logger) (Source, error) {
 	f := &fileSource{path: path, log: log}
 	paths, stamp, err := f.stat()
@@ -102,7 +103,7 @@ func (f *fileSource) Bundle() (*Bundle, error) {
 	defer f.mu.Unlock()
 	paths, stamp, err := f.stat()
 	if err != nil || stamp == f.stamp {
-		return f.cached, nil // whoever writes it may be at work: it is looked at again
+		return f.cached, nil // After an error the files may be in the middle of an update. The next call checks again.
 	}
 	text, err := readBundleFiles(paths)
 	if err != nil {
@@ -122,7 +123,8 @@ func (f *fileSource) Bundle() (*Bundle, error) {
 	return b, nil
 }
 
-// stat returns the files of the bundle, and what changes when one is written anew.
+// stat returns the paths of the bundle's files, and a stamp that changes when a file is rewritten or a symbolic link gets another
+// target.
 func (f *fileSource) stat() (paths []string, stamp string, err error) {
 	paths = []string{f.path}
 	if info, err := os.Stat(f.path); err == nil && info.IsDir() {
@@ -144,6 +146,7 @@ func (f *fileSource) stat() (paths []string, stamp string, err error) {
 	return paths, stamp, nil
 }
 
+// readBundleFiles concatenates the files to one PEM text. It wraps the content of gossipKeyFile in a PEM block.
 func readBundleFiles(paths []string) (text []byte, err error) {
 	for _, path := range paths {
 		one, err := os.ReadFile(path)
@@ -158,8 +161,8 @@ func readBundleFiles(paths []string) (text []byte, err error) {
 	return text, nil
 }
 
-// WithGossipKeys returns a source whose bundles have further gossip keys. Any two nodes that have one in common read each other's packets.
-// read is as for FromSecrets.
+// WithGossipKeys returns a Source that adds gossip keys to the bundles of s. Any two nodes that share a key can read each other's
+// packets. read works as in [FromSecrets].
 func WithGossipKeys(s Source, read func() (string, error), log *slog.Logger) (Source, error) {
 	k := &gossipKeySource{source: s, list: secretList{setting: "gossip.key_file", read: read, log: log}}
 	if err := k.list.load(); err != nil {
@@ -168,12 +171,13 @@ func WithGossipKeys(s Source, read func() (string, error), log *slog.Logger) (So
 	return k, nil
 }
 
+// gossipKeySource adds the gossip keys from a secretList to the bundles of another source.
 type gossipKeySource struct {
 	source Source
 
 	mu   sync.Mutex
 	list secretList
-	// cached was made of from.
+	// cached is the bundle that was built from base.
 	base, cached *Bundle
 }
 
@@ -192,7 +196,8 @@ func (k *gossipKeySource) Bundle() (*Bundle, error) {
 	for _, text := range k.list.secrets {
 		all.secrets = append(all.secrets, gossipSecret{value: []byte(text)})
 	}
-	all.secrets = slices.Concat(all.secrets, from.blocks.secrets) // nodes of earlier releases use the last one only
+	// The bundle's own secrets come last, because nodes of earlier releases use only the last one.
+	all.secrets = slices.Concat(all.secrets, from.blocks.secrets)
 	b, err := newBundle(all)
 	if err != nil {
 		return nil, err

@@ -12,22 +12,23 @@ import (
 	"time"
 )
 
-// Proof shows which node has said something that others pass on: 2 bytes length of its certificate, that, and the signature.
+// Proof shows which node has signed a statement, so that other nodes can forward the statement. It consists of the length of the
+// signer's certificate in 2 bytes, the certificate, and the signature.
 type Proof string
 
-// MarshalText writes it in base64.
+// MarshalText encodes the proof as base64.
 func (p Proof) MarshalText() ([]byte, error) {
 	return base64.StdEncoding.AppendEncode(nil, []byte(p)), nil
 }
 
-// UnmarshalText reads what MarshalText has written.
+// UnmarshalText decodes the output of MarshalText.
 func (p *Proof) UnmarshalText(text []byte) error {
 	raw, err := base64.StdEncoding.AppendDecode(nil, text)
 	*p = Proof(raw)
 	return err
 }
 
-// Sign proves that this node says a text.
+// Sign signs a statement with this node's key. Other nodes verify the proof with [PeerAuth.Said].
 func (a *PeerAuth) Sign(text []byte) (Proof, error) {
 	b, err := a.creds.bundle()
 	if err != nil {
@@ -41,7 +42,7 @@ func (a *PeerAuth) Sign(text []byte) (Proof, error) {
 	return Proof(binary.BigEndian.AppendUint16(nil, uint16(len(own)))) + Proof(own) + Proof(signature), nil
 }
 
-// checkSignature returns nil when the key of a certificate has signed a text.
+// checkSignature returns nil if the signature of the text was made with the certificate's key.
 func checkSignature(c *x509.Certificate, text, signature []byte) error {
 	algorithm := x509.SHA256WithRSA
 	switch c.PublicKey.(type) {
@@ -53,11 +54,12 @@ func checkSignature(c *x509.Certificate, text, signature []byte) error {
 	return c.CheckSignature(algorithm, text, signature)
 }
 
-// maxIntermediates is how many intermediate authorities go with a proof.
+// maxIntermediates is how many certificates of intermediate authorities may accompany a proof.
 const maxIntermediates = 3
 
-// Chain returns the certificates of the intermediate authorities above this node's, one after the other. A node that knows only the
-// root needs them to verify a proof. They are no part of the proof, as earlier releases could not read it then.
+// Chain returns the certificates of the intermediate authorities above this node's certificate, as concatenated DER. A node that has
+// only the root needs them to verify a proof. They are separate from the proof, because earlier releases could not parse a proof that
+// contained them.
 func (a *PeerAuth) Chain() Proof {
 	b, err := a.creds.bundle()
 	if err != nil || b.fromSecret {
@@ -67,10 +69,11 @@ func (a *PeerAuth) Chain() Proof {
 	return Proof(slices.Concat(intermediates[:min(len(intermediates), maxIntermediates)]...))
 }
 
-// Said returns who has said a text. That counts for longer than the certificate does: what is told of a node that is gone stays true.
+// Said verifies the proof of a statement, and returns the node that signed it. A proof stays valid after the signer's certificate has
+// expired, because the statements of a node that has left remain true.
 func (a *PeerAuth) Said(text []byte, p Proof) (Subject, error) { return a.SaidUnder(text, p, "") }
 
-// SaidUnder is Said for a proof that has come with the signer's Chain.
+// SaidUnder is like Said, for a proof that arrived together with the signer's [PeerAuth.Chain].
 func (a *PeerAuth) SaidUnder(text []byte, p, chain Proof) (Subject, error) {
 	errMalformed := errors.New("its proof cannot be read")
 	if len(p) < 2 {

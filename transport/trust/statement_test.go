@@ -14,7 +14,7 @@ import (
 	"holon/transport/trust"
 )
 
-// TestStatements holds that what a node has signed is known as its word by others, also after its certificate has ended.
+// TestStatements checks that other nodes can verify a signed statement, even after the signer's certificate has expired.
 func TestStatements(t *testing.T) {
 	t.Parallel()
 	a := authority(t, "shop")
@@ -41,7 +41,7 @@ func TestStatements(t *testing.T) {
 	}
 }
 
-// TestKeysOfCompanies: authorities of others make keys of other kinds.
+// TestKeysOfCompanies covers the other key types that external authorities use.
 func TestKeysOfCompanies(t *testing.T) {
 	t.Parallel()
 	a := authority(t, "shop")

@@ -8,11 +8,12 @@ import (
 	"strings"
 )
 
-// Anybody who connects to a node gets its certificate, and can test guesses of the secret against it at leisure. So a secret must be
-// random. No test can prove that: these find what people type instead, and refuse fewer than one random secret in a million.
+// Anybody who connects to a node receives its certificate, and can then test guesses of the cluster secret against it offline. A
+// secret must therefore be random. No test can prove randomness, so the checks in this file detect what people type instead. They
+// reject fewer than one random secret in a million.
 
 const (
-	// minSecretLength is 128 bits as hex.
+	// minSecretLength is the length of 128 bits in hex.
 	minSecretLength = 32
 	maxSecretLength = 512
 )
@@ -22,12 +23,13 @@ var (
 	removePunctuation = strings.NewReplacer("-", "", "_", "", ".", "")
 )
 
-// weakness completes the sentence "the secret ...", and is empty for one that may be used.
+// weakness returns why a secret must not be used, as the rest of a sentence that begins with "the secret". It returns "" for an
+// acceptable secret.
 func weakness(s string) string {
 	if strings.ContainsAny(s, " \t") {
 		return "has blanks: it must be random text, not a phrase (commas or lines separate several secrets)"
 	}
-	if strings.LastIndex(s, secretPrefix) > 0 { // a file without a line end was appended to
+	if strings.LastIndex(s, secretPrefix) > 0 { // A secret was appended to a file that lacked a final newline.
 		return "has " + secretPrefix + " in its middle: put each secret on a line of its own, with nothing before it"
 	}
 	if body, generated := strings.CutPrefix(s, secretPrefix); generated {
@@ -56,7 +58,8 @@ func weakness(s string) string {
 	return ""
 }
 
-// decodePrintable returns the text that a secret encodes. Random bytes are never all printable.
+// decodePrintable decodes a secret as hex or base64, and reports whether the result is printable text. Random bytes practically never
+// are.
 func decodePrintable(s string) (string, bool) {
 	raw, err := hex.DecodeString(s)
 	if err != nil {
@@ -66,12 +69,12 @@ func decodePrintable(s string) (string, bool) {
 	return text, err == nil && !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' })
 }
 
-// keyboardSequences are what people type when they need many characters. Each counts backwards too.
+// keyboardSequences are the sequences that people type when they need many characters. They match backwards too.
 const keyboardSequences = "abcdefghijklmnopqrstuvwxyz 01234567890 89abcdef01 qwertyuiopasdfghjklzxcvbnm qwertzuiop azertyuiopqsdfghjklmwxcvbn " +
 	"1qaz2wsx3edc4rfv5tgb6yhn7ujm8ik9ol0p 1q2w3e4r5t6y7u8i9o0p"
 
-// isPatterned reports whether two characters in five follow from those before: they repeat an earlier run, continue a sequence, or count
-// up in pairs, as in a1b2c3.
+// isPatterned reports whether at least two in five characters are predictable from the preceding ones. A character is predictable if
+// it repeats an earlier run, continues a keyboard sequence, or counts up in pairs, as in a1b2c3.
 func isPatterned(s string) bool {
 	counted := func(i int) bool { return s[i] == s[i-2] || s[i] == s[i-2]+1 }
 	predictable := 0
@@ -85,7 +88,7 @@ func isPatterned(s string) bool {
 	return predictable*5 >= len(s)*2
 }
 
-// placeholders are long enough not to turn up by chance.
+// placeholders are typical parts of example secrets. Each is too long to occur in a random secret by chance.
 var placeholders = []string{
 	"changeme", "changethis", "replaceme", "password", "passw0rd", "passphrase", "example", "placeholder", "insecure", "mysecret", "supersecret",
 	"secretkey", "topsecret", "yoursecret", "clustersecret", "donotuse",
@@ -114,21 +117,23 @@ func charKind(r rune) int {
 	return kindInvalid
 }
 
-// letterFrequency is roughly how often each of a to z stands in a thousand letters of English.
+// letterFrequency is roughly how often each letter from a to z occurs in a thousand letters of English.
 var letterFrequency = [26]float64{80, 16, 32, 40, 120, 22, 20, 48, 72, 2, 8, 42, 26, 68, 75, 22, 2, 64, 66, 88, 30, 11, 19, 4, 20, 3}
 
-// kindTransitions is how likely each kind of character is after another, in words as people join them: in lower case, in camel case, and in
-// upper case.
+// kindTransitions has the probability that one kind of character follows another in joined words. There is one table each for lower
+// case, camel case and upper case.
 var kindTransitions = [...][kindInvalid][kindInvalid]float64{
 	{{.84, .01, .03, .12}, {.85, .05, .05, .05}, {.25, .05, .6, .1}, {.75, .1, .13, .02}},
 	{{.76, .19, .03, .02}, {.9, .06, .02, .02}, {.2, .2, .55, .05}, {.1, .75, .13, .02}},
 	{{.05, .85, .05, .05}, {.01, .84, .03, .12}, {.05, .25, .6, .1}, {.1, .75, .13, .02}},
 }
 
-// maxLanguageOddsBits is in bits. A random text is that much more likely as words than as chance once in 2^maxLanguageOddsBits times at most.
+// maxLanguageOddsBits is the threshold of resemblesLanguage: a text is rejected if it is over 2^maxLanguageOddsBits times more likely
+// as words than as random characters. For each table, at most one in that many random texts exceeds the threshold.
 const maxLanguageOddsBits = 20
 
-// resemblesLanguage reports whether a text has a placeholder in it, or is far more likely words than random characters of its alphabet.
+// resemblesLanguage reports whether a text contains a placeholder, or is far more likely to be words than random characters of its
+// alphabet.
 func resemblesLanguage(s string) bool {
 	s = strings.TrimRight(s, "=")
 	lower := strings.ToLower(s)
@@ -141,7 +146,7 @@ func resemblesLanguage(s string) bool {
 	alphabet := 64.0
 	switch only := func(chars string) bool { return strings.Trim(lower, chars) == "" }; {
 	case only("0123456789abcdef-"):
-		return false // hex or a UUID: it has too few letters for words
+		return false // Hex and UUIDs have too few different letters for this test.
 	case (s == lower || s == strings.ToUpper(s)) && only("0123456789abcdefghijklmnopqrstuvwxyz"):
 		alphabet = 36
 	}

@@ -16,14 +16,14 @@ const (
 	groupPath    = "/group/"
 	moduleSuffix = ".module.holon"
 	operatorName = "operator.holon"
-	// signingMarker says that the node is of a release in which gateways give their word for who asks, and others pass it on.
+	// signingMarker is the DNS name in the certificates of nodes whose release signs principals and forwards their signatures.
 	signingMarker = "signs.holon"
-	// maxNodeNameBytes is the most bytes that the name of a node has.
+	// maxNodeNameBytes limits the length of a node's name.
 	maxNodeNameBytes = 128
 )
 
-// A certificate for a group is held by any number of replicas. Each has a name of the form GROUP+OWN. No other node gets a name with
-// that sign in it, and no group has it in its own, so a holder cannot take the name of a node outside its group.
+// Any number of replicas can share a group's certificate. Each replica has a name of the form GROUP+OWN. The separator is not allowed
+// in the names of other nodes or of groups, so a replica cannot take the name of a node outside its group.
 const (
 	groupSeparator = "+"
 	// groupWildcard stands for the replica's own part of the name, in the Subject of a group.
@@ -31,19 +31,19 @@ const (
 	maxGroupBytes = 32
 )
 
-// Subject is what a certificate says of a node.
+// Subject is the identity and the permissions that a certificate gives to a node.
 type Subject struct {
-	// Node is its name, or AnyOf its group.
+	// Node is the node's name, or the result of AnyOf for a group's certificate.
 	Node    string
 	Modules []string
-	// Operator lets the node ask others what only operators may: to drain, to make somebody an admin.
+	// Operator lets the node make the calls of an operator, such as draining a node or making a user an admin.
 	Operator bool
 }
 
-// AnyOf returns what stands for all nodes of a group, such as "order+*". It is the Node in the Subject of the group's certificate.
+// AnyOf returns the pattern for all nodes of a group, such as "order+*". It is the Subject.Node of the group's certificate.
 func AnyOf(group string) string { return group + groupWildcard }
 
-// Group returns the group that the certificate is for, and is empty for that of one node.
+// Group returns the name of the certificate's group, or "" for the certificate of a single node.
 func (s Subject) Group() string {
 	if group, ok := strings.CutSuffix(s.Node, groupWildcard); ok {
 		return group
@@ -51,7 +51,7 @@ func (s Subject) Group() string {
 	return ""
 }
 
-// NamePrefix returns what the names of a group's nodes begin with, and is empty for the certificate of one node.
+// NamePrefix returns the prefix of the names of the group's nodes, or "" for the certificate of a single node.
 func (s Subject) NamePrefix() string {
 	if s.Group() == "" {
 		return ""
@@ -59,7 +59,7 @@ func (s Subject) NamePrefix() string {
 	return s.Group() + groupSeparator
 }
 
-// Covers reports whether the certificate is for a node of that name, or for its group.
+// Covers reports whether the certificate is valid for the named node, either directly or through its group.
 func (s Subject) Covers(node string) bool {
 	if prefix := s.NamePrefix(); prefix != "" {
 		return len(node) > len(prefix) && strings.HasPrefix(node, prefix)
@@ -67,7 +67,7 @@ func (s Subject) Covers(node string) bool {
 	return s.Node == node
 }
 
-// dnsNames are those that the certificate has beside the node's own.
+// dnsNames returns the DNS names that encode the subject's modules and its operator permission.
 func (s Subject) dnsNames() (out []string) {
 	for _, m := range s.Modules {
 		out = append(out, m+moduleSuffix)
@@ -78,7 +78,7 @@ func (s Subject) dnsNames() (out []string) {
 	return out
 }
 
-// validateNode is for the subject of one node. It refuses a group, so a token cannot be used for one.
+// validateNode validates the subject of a single node. It rejects groups, so that a token cannot be used to get a group's certificate.
 func (s Subject) validateNode() error {
 	if s.Node == "" || len(s.Node) > maxNodeNameBytes || strings.ContainsAny(s.Node, "/?#%"+groupWildcard) {
 		return fmt.Errorf("a certificate cannot name the node %.64q", s.Node)
@@ -86,7 +86,7 @@ func (s Subject) validateNode() error {
 	return s.validateModules()
 }
 
-// validate is for the subject of a node or a group.
+// validate validates the subject of a node or of a group.
 func (s Subject) validate() error {
 	if group, ok := strings.CutSuffix(s.Node, groupWildcard); ok {
 		return cmp.Or(validateGroup(group), s.validateModules())
@@ -103,8 +103,9 @@ func (s Subject) validateModules() error {
 	return nil
 }
 
-// compact returns the subject of a second certificate for the node's key, and whether one is needed. A gateway's certificate goes with each
-// call that is passed on, and one that the node signs itself names all modules of the program.
+// compact returns a subject that names only the gateway, and reports whether the node needs a second certificate with that subject. A
+// gateway's certificate accompanies every forwarded call, and a self-issued one names all modules of the program, which can make it
+// too large.
 func (s Subject) compact() (Subject, bool) {
 	return Subject{Node: s.Node, Modules: []string{gatewayModule}}, len(s.Modules) > maxForwardedModules && slices.Contains(s.Modules, gatewayModule)
 }
@@ -118,7 +119,7 @@ func nodeURI(cluster, node string) *url.URL {
 
 func hasSigningMarker(c *x509.Certificate) bool { return slices.Contains(c.DNSNames, signingMarker) }
 
-// CheckCluster holds the id of a cluster to what a certificate can name, which is what SPIFFE allows for a domain of trust.
+// CheckCluster checks that a cluster id can be used in a certificate. The id must be a valid SPIFFE trust domain.
 func CheckCluster(id string) error {
 	odd := strings.IndexFunc(id, func(r rune) bool {
 		return (r < 'a' || r > 'z') && (r < '0' || r > '9') && !strings.ContainsRune("-_.", r)
@@ -129,6 +130,7 @@ func CheckCluster(id string) error {
 	return nil
 }
 
+// certCluster returns the cluster id in a certificate's SPIFFE URI, or "" if the certificate does not have exactly one such URI.
 func certCluster(c *x509.Certificate) string {
 	if len(c.URIs) != 1 || c.URIs[0].Scheme != uriScheme {
 		return ""
@@ -136,7 +138,7 @@ func certCluster(c *x509.Certificate) string {
 	return c.URIs[0].Host
 }
 
-// parseSubject reads a node's certificate.
+// parseSubject extracts the cluster id and the subject from a node's certificate.
 func parseSubject(c *x509.Certificate) (cluster string, s Subject, err error) {
 	cluster = certCluster(c)
 	if cluster == "" {

@@ -13,7 +13,7 @@ import (
 	"holon/transport/trust"
 )
 
-// TestSuccession puts another authority in the place of the first while nodes have certificates of that, and of which one is removed.
+// TestSuccession replaces the authority while nodes have its certificates, and removes one of those nodes.
 func TestSuccession(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -31,7 +31,7 @@ func TestSuccession(t *testing.T) {
 	require.False(t, node.Outdated())
 	key := node.Key()
 
-	// Both sides go on, and the one with the former certificate learns that there is another authority.
+	// Both sides keep working, and the node with the old certificate detects the new authority.
 	next, err := first.Next(time.Now(), time.Now().Add(2*time.Second), "gone")
 	require.NoError(t, err)
 	text, err := next.Encode()
@@ -62,7 +62,7 @@ func TestSuccession(t *testing.T) {
 	_, err = back.Renew(t.Context(), dialer(), at)
 	require.NoError(t, err, "it has come back with a token")
 
-	// After a while certificates of the former one count for nothing, but for getting a new one.
+	// Later, certificates of the old authority are valid only for renewal.
 	require.Eventually(t, func() bool { return !holder.Trusts(m.acceptor) }, 10*time.Second, 10*time.Millisecond)
 	removed := newPeerAuth(t, gone, false).OwnedBy(errOther)
 	require.Error(t, trust.PeerOf(handshake(t, holder, removed.Dial(dialer())).acceptor).Rejection())
@@ -75,7 +75,7 @@ func TestSuccession(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, order, late.Subject)
 
-	// A third one knows nodes of the first.
+	// A third authority still renews certificates of the first.
 	third, err := next.Next(time.Now(), time.Now().Add(2*time.Second))
 	require.NoError(t, err)
 	current.Store(third)

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// Token lets a node join a cluster, and lets the node make sure that it is this cluster.
+// Token lets a node join a cluster. It also lets the node verify that it has reached the right cluster.
 type Token struct {
 	secret []byte
 	// pin is the SHA-256 of the public key of the cluster's authority.
@@ -22,7 +22,7 @@ const (
 	tokenSecretBytes = 16
 )
 
-// ParseToken reads what String has written, also where a line break or spaces of a mail have come into it.
+// ParseToken parses the output of String. It ignores case and white space, because an email may have inserted line breaks.
 func ParseToken(text string) (Token, error) {
 	parts := strings.Split(strings.ToLower(strings.Join(strings.Fields(text), "")), ".")
 	if parts[0] != tokenVersion {
@@ -43,7 +43,7 @@ func (t Token) String() string {
 	return tokenVersion + "." + base32Lower.EncodeToString(t.secret) + "." + base32Lower.EncodeToString(t.pin)
 }
 
-// ID names the token, and cannot be used in its place.
+// ID returns a public identifier of the token, with which no node can join.
 func (t Token) ID() string { return tokenID(t.secret) }
 
 func tokenID(secret []byte) string {
@@ -56,11 +56,11 @@ func publicKeyHash(authority *x509.Certificate) []byte {
 	return sum[:]
 }
 
-// Of reports whether the token is for the cluster of an authority: that one has made it, or one before it.
+// Of reports whether the token was created by the given authority or by one of its predecessors.
 func (t Token) Of(a *Authority) bool { return a.hasFingerprint(hex.EncodeToString(t.pin)) }
 
-// findTrustedIssuer returns the authority that has signed a node's certificate, the first of those shown, if the token's authority has handed
-// over to it, or is that one. Otherwise it returns nil. Each rotation has the old authority sign the new one.
+// findTrustedIssuer returns the authority that signed chain[0], provided that it is the token's pinned authority or a successor of
+// that. Otherwise it returns nil. In each rotation the old authority signs the new one, so the search follows those signatures.
 func (t Token) findTrustedIssuer(chain []*x509.Certificate) *x509.Certificate {
 	pinned := slices.IndexFunc(chain[1:], t.matchesPin)
 	if pinned < 0 {
@@ -81,7 +81,7 @@ func (t Token) findTrustedIssuer(chain []*x509.Certificate) *x509.Certificate {
 	return nil
 }
 
-// matchesPin reports whether a certificate is that of the authority that has made the token.
+// matchesPin reports whether the certificate belongs to the authority that created the token.
 func (t Token) matchesPin(c *x509.Certificate) bool {
 	return c.IsCA && bytes.Equal(t.pin, publicKeyHash(c))
 }

@@ -35,7 +35,7 @@ func TestTokenOutlivesRotations(t *testing.T) {
 	require.NoError(t, tokens.Add(token, trust.Invitation{Modules: order.Modules, Until: now.AddDate(10, 0, 0), Uses: 5}, now))
 	var err error
 	for range 5 {
-		a, err = a.Next(now, now.Add(-time.Second)) // no certificate of the one before counts any more
+		a, err = a.Next(now, now.Add(-time.Second)) // The certificates of the previous authority expire at once.
 		require.NoError(t, err)
 		require.True(t, token.Of(a))
 		require.Equal(t, trust.TokenValid, stateOf(t, tokens, a))
