@@ -89,7 +89,9 @@ func (p *problems) checkList(field string, values []string, upper int, what stri
 	for i, v := range values {
 		p.require(valid(v), "%s[%d] must be %s", field, i, what)
 	}
-	return slices.Clip(slices.Compact(slices.Sorted(slices.Values(values))))
+	values = slices.Clone(values)
+	slices.Sort(values)
+	return slices.Clip(slices.Compact(values))
 }
 
 // checkMetadata validates the metadata, and returns a copy.
