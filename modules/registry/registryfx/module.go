@@ -41,7 +41,7 @@ func Module() modules.Module {
 		Offer: fx.Options(
 			modules.Methods(api.Methods),
 			modules.Run(func(c *core.Core) modules.Runner { return c }),
-			fx.Provide(fx.Private, newCore, newView, (*Settings).readers, new(runIDs).next),
+			fx.Provide(fx.Private, newCore, newView, (*Settings).readPolicy, new(runIDs).next),
 			fx.Provide(newAdmin),
 			fx.Invoke(exposeAdmin),
 		),
@@ -56,7 +56,7 @@ type optionalSettings struct {
 }
 
 func newSurface(s registry.Service, n modules.Node, own optionalSettings) web.Surface {
-	return api.NewSurface(s, n, cmp.Or(own.Settings, defaultSettings()).readers())
+	return api.NewSurface(s, n, cmp.Or(own.Settings, defaultSettings()).readPolicy())
 }
 
 // errOwnPort is the health reason of an instance whose host name resolves to a port of the checking node. Such a port is not checked,

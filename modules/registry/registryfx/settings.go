@@ -19,7 +19,7 @@ func defaultSettings() *Settings {
 	return &Settings{MaxLeases: 65_536, GuardMin: 10, AnonymousRead: true}
 }
 
-func (s *Settings) readers() api.ReadPolicy { return api.ReadPolicy{Closed: !s.AnonymousRead} }
+func (s *Settings) readPolicy() api.ReadPolicy { return api.ReadPolicy{Closed: !s.AnonymousRead} }
 
 // Validate checks that the settings are within their limits.
 func (s *Settings) Validate() error {

@@ -140,11 +140,11 @@ func (c *Core) onLeaseChange(k lease.Key, state *lease.State) {
 		c.checker.Forget(k)
 		return
 	}
-	c.checker.Watch(k, state.Stamp, checkTarget(r), check.Health(state.Health))
+	c.checker.Watch(k, state.Stamp, healthCheckTarget(r), check.Health(state.Health))
 }
 
-// checkTarget converts a registration's health check to a check.Target.
-func checkTarget(r registry.Registration) check.Target {
+// healthCheckTarget converts a registration's health check to a check.Target.
+func healthCheckTarget(r registry.Registration) check.Target {
 	return check.Target{
 		Address: r.Address, TLS: registry.Secure(r.Metadata), HTTP: r.Check.HTTP, GRPC: r.Check.GRPC, GRPCService: r.Check.GRPCService,
 		Every: time.Duration(r.Check.Every) * time.Second, Rise: r.Check.Rise, Fall: r.Check.Fall,

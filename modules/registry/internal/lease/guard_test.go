@@ -177,7 +177,7 @@ func TestGuardMinimum(t *testing.T) {
 	}
 }
 
-// OnChange reports each time that a lease becomes overdue, recovers or is removed.
+// TestOverdueIsReported checks that OnChange reports each time that a lease becomes overdue, recovers or is removed.
 func TestOverdueIsReported(t *testing.T) {
 	t.Parallel()
 	c := newClock()
