@@ -165,7 +165,7 @@ func (v *view) ExpectsPeers() bool {
 	case v.cluster == nil:
 		return false
 	case !v.cluster.Joined():
-		return !v.cluster.Tried() || !v.cluster.Alone() && v.cluster.JoinError() != nil
+		return !v.cluster.JoinAttempted() || !v.cluster.Alone() && v.cluster.JoinError() != nil
 	}
 	gossip := v.clusterView()
 	if v.joinedAt.IsZero() {
