@@ -3,19 +3,74 @@ package rpc
 import (
 	"context"
 	"errors"
+	"io"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/go-kit/kit/endpoint"
+
 	"holon/transport/balance"
 	"holon/transport/wire"
 )
 
+// peerPool holds one peer for each node that runs a module which this node may call.
+type peerPool struct {
+	dial func(context.Context, balance.Instance) (*wire.Conn, error)
+	// stopping is closed when the Remote stops. Calls in flight are then no longer waited for.
+	stopping chan struct{}
+
+	// mu guards byKey and the field users of each peer. It is never held together with a peer's lock.
+	mu    sync.Mutex
+	byKey map[string]*peer
+}
+
+func newPeerPool(dial func(context.Context, balance.Instance) (*wire.Conn, error)) *peerPool {
+	return &peerPool{dial: dial, stopping: make(chan struct{}), byKey: make(map[string]*peer)}
+}
+
+func peerPoolKey(in balance.Instance) string { return in.ID + "@" + in.Addr }
+
+// acquire is the sd.Factory of every module's balance.Set. It returns the endpoint of the instance's peer, and the closer that
+// releases the peer.
+func (pp *peerPool) acquire(instance string) (endpoint.Endpoint, io.Closer, error) {
+	in, err := balance.Parse(instance)
+	if err != nil {
+		return nil, nil, err
+	}
+	pp.mu.Lock()
+	defer pp.mu.Unlock()
+	p := pp.byKey[peerPoolKey(in)]
+	if p == nil {
+		p = &peer{pool: pp, instance: in}
+		pp.byKey[peerPoolKey(in)] = p
+	}
+	p.users++
+	return p.send, p, nil
+}
+
+// release undoes one acquire, and reports whether that was the last use of the peer.
+func (pp *peerPool) release(p *peer) (unused bool) {
+	pp.mu.Lock()
+	defer pp.mu.Unlock()
+	p.users--
+	if key := peerPoolKey(p.instance); p.users == 0 && pp.byKey[key] == p {
+		delete(pp.byKey, key)
+	}
+	return p.users == 0
+}
+
+// find returns the peer of an instance, or nil if the pool has none.
+func (pp *peerPool) find(in balance.Instance) *peer {
+	pp.mu.Lock()
+	defer pp.mu.Unlock()
+	return pp.byKey[peerPoolKey(in)]
+}
+
 // peer is another node, and the connection to it, which all its modules share.
 type peer struct {
-	remote   *Remote
-	key      string
+	pool     *peerPool
 	instance balance.Instance
 	// users counts the modules that have it as an instance, under the remote's lock.
 	users int
@@ -130,7 +185,7 @@ func (p *peer) dial() {
 	p.stop = cancel
 	p.drop()
 	p.dials.Go(func() {
-		conn, err := p.remote.params.Dial(ctx, p.instance)
+		conn, err := p.pool.dial(ctx, p.instance)
 		cancel()
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -172,28 +227,9 @@ func (p *peer) retire(c *wire.Conn) {
 	})
 }
 
-// finish lets a connection that nobody will use any more finish the calls that are under way: service discovery may be wrong
-// about a node that it calls gone, and the connection finds out by itself when it is right.
-func (r *Remote) finish(c *wire.Conn) {
-	for open := true; open && c.InFlight() > 0; {
-		open = c.Suspect(r.stopping)
-	}
-}
-
-// leaving is one module's use of a peer.
-type leaving struct{ *peer }
-
 // Close closes the connection when no module uses it any more.
-func (l leaving) Close() error {
-	p, r := l.peer, l.remote
-	r.mu.Lock()
-	p.users--
-	last := p.users == 0
-	if last && r.peers[p.key] == p {
-		delete(r.peers, p.key)
-	}
-	r.mu.Unlock()
-	if !last {
+func (p *peer) Close() error {
+	if !p.pool.release(p) {
 		return nil
 	}
 	p.mu.Lock()
@@ -209,7 +245,10 @@ func (l leaving) Close() error {
 	p.mu.Unlock()
 	var errs []error
 	for _, c := range conns {
-		r.finish(c)
+		// Calls in flight may finish first: service discovery can be wrong about a node that it reports as gone.
+		for open := true; open && c.InFlight() > 0; {
+			open = c.Suspect(p.pool.stopping)
+		}
 		errs = append(errs, c.Close())
 	}
 	p.dials.Wait()

@@ -3,12 +3,10 @@ package rpc
 import (
 	"context"
 	"fmt"
-	"io"
 	"log/slog"
 	"sync"
 	"time"
 
-	"github.com/go-kit/kit/endpoint"
 	"github.com/go-kit/kit/sd"
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -43,12 +41,11 @@ type Remote struct {
 	modules map[string]*elsewhere
 	budget  balance.Budget
 	metrics *remoteMetrics
+	peers   *peerPool
 
+	// mu guards stops, which end the following of each module's instances.
 	mu    sync.Mutex
-	peers map[string]*peer
 	stops []func()
-	// stopping is closed when calls under way need not be finished any more.
-	stopping chan struct{}
 }
 
 // elsewhere is one module on other nodes.
@@ -79,7 +76,7 @@ func NewRemote(p RemoteParams) (*Remote, error) {
 	if p.Patience == 0 {
 		p.Patience = balance.MaxWait
 	}
-	r := &Remote{params: p, modules: make(map[string]*elsewhere), metrics: m, peers: make(map[string]*peer), stopping: make(chan struct{})}
+	r := &Remote{params: p, modules: make(map[string]*elsewhere), metrics: m, peers: newPeerPool(p.Dial)}
 	for _, c := range p.Modules {
 		r.modules[c.Module] = r.newElsewhere(c)
 	}
@@ -88,7 +85,7 @@ func NewRemote(p RemoteParams) (*Remote, error) {
 
 func (r *Remote) newElsewhere(c contract.Contract) *elsewhere {
 	m := &elsewhere{name: c.Module, major: c.Major, majors: majorsOf(c), guard: r.params.Guards.Module(c.Module)}
-	p := balance.Params{Factory: r.factory, Self: r.params.Self, Ejected: r.ejected}
+	p := balance.Params{Factory: r.peers.acquire, Self: r.params.Self, Ejected: r.ejected}
 	if m.guard != nil {
 		p.Version = func(in balance.Instance) string { return r.params.Version(c.Module, in) }
 	}
@@ -117,30 +114,12 @@ func (r *Remote) Stop() {
 	if stops == nil {
 		return
 	}
-	close(r.stopping)
+	close(r.peers.stopping)
 	var all sync.WaitGroup
 	for _, stop := range stops {
 		all.Go(stop)
 	}
 	all.Wait()
-}
-
-// factory makes the endpoint of an instance. All modules of a node share its connection.
-func (r *Remote) factory(text string) (endpoint.Endpoint, io.Closer, error) {
-	in, err := balance.Parse(text)
-	if err != nil {
-		return nil, nil, err
-	}
-	key := in.ID + "@" + in.Addr
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	p := r.peers[key]
-	if p == nil {
-		p = &peer{remote: r, key: key, instance: in}
-		r.peers[key] = p
-	}
-	p.users++
-	return p.send, leaving{p}, nil
 }
 
 func (r *Remote) ejected(in balance.Instance, lasts time.Duration) {

@@ -28,11 +28,8 @@ func (r *Remote) States(module string) []State {
 	var out []State
 	for _, known := range m.set.States() {
 		s := State{State: known}
-		r.mu.Lock()
-		p := r.peers[known.Instance.ID+"@"+known.Instance.Addr]
-		r.mu.Unlock()
-		if p != nil {
-			p.tell(module, &s)
+		if p := r.peers.find(known.Instance); p != nil {
+			p.tell(m, &s)
 		}
 		out = append(out, s)
 	}
@@ -50,7 +47,7 @@ func (r *Remote) Instances(module string) (_ []balance.Instance, changed <-chan 
 }
 
 // tell fills in what the connection to a node says of a module there.
-func (p *peer) tell(module string, s *State) {
+func (p *peer) tell(module *elsewhere, s *State) {
 	p.mu.Lock()
 	conn, failed := p.conn, p.failed
 	p.mu.Unlock()
@@ -62,10 +59,8 @@ func (p *peer) tell(module string, s *State) {
 		return
 	}
 	s.Connected = true
-	hello := conn.Peer()
-	own := p.remote.modules[module].major
-	for _, m := range hello.Modules {
-		if m.Name == module && (s.Methods == nil || s.Major != own) { // the major that is spoken here, else the newest
+	for _, m := range conn.Peer().Modules {
+		if m.Name == module.name && (s.Methods == nil || s.Major != module.major) { // the major that is spoken here, else the newest
 			s.Major, s.Methods = m.Major, m.Methods
 		}
 	}

@@ -45,7 +45,7 @@ func (p *peer) chunk(f frame, arriving partials) error {
 		wanted := p.room(f.id, total)
 		if m, err = arriving.begin(f.id, total, wanted, time.Now()); err != nil {
 			if wanted {
-				p.s.held.Add(-int64(total))
+				p.exec.held.Add(-int64(total))
 			}
 			return err
 		}
@@ -59,8 +59,8 @@ func (p *peer) room(id uint64, size int) bool {
 		p.refuseCall(id, reasonCalls, "too many calls are open on this connection")
 		return false
 	}
-	if p.s.held.Add(int64(size)) > p.limits.Held {
-		p.s.held.Add(-int64(size))
+	if p.exec.held.Add(int64(size)) > p.limits.Held {
+		p.exec.held.Add(-int64(size))
 		p.refuseCall(id, reasonMemory, "too many large calls are being worked on")
 		return false
 	}
@@ -71,22 +71,22 @@ func (p *peer) room(id uint64, size int) bool {
 func (p *peer) release(m *partial) {
 	if m.wanted {
 		m.wanted = false
-		p.s.held.Add(-int64(m.total))
+		p.exec.held.Add(-int64(m.total))
 	}
 }
 
 // begin hands a complete call to a worker. The message is the task's own if own says so, else the reader's.
 func (p *peer) begin(id uint64, message []byte, own bool, arrived time.Time) error {
 	size := int64(len(message))
-	t := p.s.task()
+	t := p.exec.task()
 	header, body, err := cutHeader(message)
 	var left time.Duration
 	if err == nil {
 		left, err = parseHeader(header, &t.request, p.names)
 	}
 	if err != nil || left == 0 {
-		p.s.held.Add(-size)
-		p.s.recycle(t)
+		p.exec.held.Add(-size)
+		p.exec.recycle(t)
 		if err == nil {
 			p.out.post(kindError, id, appendFailure(nil, errLate, false))
 		}
@@ -104,13 +104,13 @@ func (p *peer) begin(id uint64, message []byte, own bool, arrived time.Time) err
 		t.ctx.deadline = arrived.Add(left)
 	}
 	p.open.Add(1)
-	p.s.inFlight.Add(1)
+	p.exec.inFlight.Add(1)
 	p.metrics.serving.Add(1)
 	p.tasks.Add(1)
 	p.mu.Lock()
 	p.calls[id] = t
 	p.mu.Unlock()
-	p.s.workers.run(t)
+	p.exec.run(t)
 	return nil
 }
 

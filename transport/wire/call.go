@@ -37,7 +37,7 @@ func (c *Conn) Call(ctx context.Context, r *Request, decode func(body []byte) er
 	select {
 	case <-w.done:
 	case <-ctx.Done():
-		if c.take(id) != nil {
+		if c.calls.take(id) != nil {
 			c.out.post(kindCancel, id, nil)
 			c.done(w)
 			return status.From(ctx.Err())

@@ -36,12 +36,7 @@ type Conn struct {
 	name  string // of the peer, for errors
 	log   *slog.Logger
 	going atomic.Bool
-	open  atomic.Int64
-
-	// mu guards the table of calls; it may be locked under the writer's, never the other way round.
-	mu    sync.Mutex
-	calls map[uint64]*waiter
-	last  uint64 // the id given out last; the writer's lock guards it, since ids grow in the order of frames
+	calls callTable
 
 	waiters sync.Pool
 	reading sync.WaitGroup
@@ -58,7 +53,8 @@ func Dial(ctx context.Context, p DialParams) (*Conn, error) {
 	if err != nil {
 		return nil, &NotSentError{Peer: p.Addr, Why: WhyDial, Err: err}
 	}
-	c := &Conn{link: newLink(nc, p.Limits, p.Metrics), log: p.Log, calls: make(map[uint64]*waiter)}
+	c := &Conn{link: newLink(nc, p.Limits, p.Metrics), log: p.Log}
+	c.calls = callTable{byID: make(map[uint64]*waiter), nodeCount: &p.Metrics.calling}
 	if why, err := c.greet(ctx, p); err != nil {
 		nc.Close() //nolint:errcheck // the first error is the one to tell
 		return nil, &NotSentError{Peer: p.Addr, Why: why, Err: err}
@@ -84,7 +80,7 @@ func (c *Conn) Peer() Hello { return c.peer }
 func (c *Conn) Proved() *trust.Peer { return trust.PeerOf(c.nc) }
 
 // InFlight returns how many calls wait for an answer.
-func (c *Conn) InFlight() int { return int(c.open.Load()) }
+func (c *Conn) InFlight() int { return int(c.calls.count.Load()) }
 
 // Going reports whether the peer has said that it goes away: new calls fail at once.
 func (c *Conn) Going() bool { return c.going.Load() }

@@ -68,4 +68,4 @@ func (r *reader) ReadOpening() (Hello, error) {
 var Failure = parseFailure
 
 // Held is what the server accounts for calls.
-func (s *Server) Held() int64 { return s.held.Load() }
+func (s *Server) Held() int64 { return s.exec.held.Load() }

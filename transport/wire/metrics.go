@@ -75,7 +75,7 @@ func (m *Metrics) uses() []capacity.Use {
 	limits := s.params.Limits
 	return []capacity.Use{
 		{Resource: "calls", Used: calls, Limit: limits.Calls},
-		{Resource: "call_bytes", Used: int(s.held.Load()), Limit: int(limits.Held)},
+		{Resource: "call_bytes", Used: int(s.exec.held.Load()), Limit: int(limits.Held)},
 		{Resource: "node_connections", Used: len(s.conns), Limit: limits.Connections},
 	}
 }

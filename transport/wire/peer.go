@@ -13,7 +13,7 @@ import (
 // peer is a node that calls, as the server sees it.
 type peer struct {
 	*link
-	s     *Server
+	exec  *executor
 	hello Hello
 	since time.Time
 	names *names
@@ -37,7 +37,7 @@ type peer struct {
 
 // serveCalls reads a peer's calls until the connection ends. renewals is the server's count before the handshake.
 func (s *Server) serveCalls(l *link, hello Hello, renewals int) {
-	p := &peer{link: l, s: s, hello: hello, since: time.Now(), names: newNames(), who: trust.PeerOf(l.nc), calls: make(map[uint64]*task)}
+	p := &peer{link: l, exec: s.exec, hello: hello, since: time.Now(), names: newNames(), who: trust.PeerOf(l.nc), calls: make(map[uint64]*task)}
 	p.start()
 	s.params.Metrics.accepted.Add(1)
 	s.join(p, renewals)

@@ -28,16 +28,8 @@ func (c *Conn) Suspect(stop <-chan struct{}) bool {
 	if c.heard.Load() != heard {
 		return true
 	}
-	var ids []uint64
-	for _, w := range c.takeAll(func(id uint64) bool {
-		if c.calls[id].repeatable {
-			ids = append(ids, id)
-		}
-		return c.calls[id].repeatable
-	}) {
+	for id, w := range c.calls.takeAll(func(_ uint64, w *waiter) bool { return w.repeatable }) {
 		w.answer(&LostError{Peer: c.name, Err: errSuspected})
-	}
-	for _, id := range ids {
 		c.out.post(kindCancel, id, nil)
 	}
 	return true

@@ -20,8 +20,8 @@ func (c *Conn) waiter() *waiter {
 }
 
 // task likewise.
-func (s *Server) task() *task {
-	if t, ok := s.tasks.Get().(*task); ok {
+func (w *executor) task() *task {
+	if t, ok := w.taskPool.Get().(*task); ok {
 		return t
 	}
 	return new(task)

@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"bytes"
 	"errors"
 	"io"
 	"time"
@@ -44,7 +43,7 @@ func (c *Conn) receive(f frame, arriving partials) error {
 	case kindError:
 		return c.failed(f, arriving)
 	case kindReport:
-		c.report(f)
+		c.calls.setReport(f.id, f.payload)
 	case kindGoAway:
 		c.goAway(f.id)
 	case kindPing:
@@ -56,15 +55,6 @@ func (c *Conn) receive(f frame, arriving partials) error {
 	return nil
 }
 
-// report keeps a report for the answer that follows it. The lock keeps a caller that leaves from reusing the waiter meanwhile.
-func (c *Conn) report(f frame) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if w := c.calls[f.id]; w != nil {
-		w.report = bytes.Clone(f.payload)
-	}
-}
-
 // reply brings an answer to its caller; one who has left gets none.
 func (c *Conn) reply(f frame, arriving partials) error {
 	m := arriving[f.id]
@@ -73,7 +63,7 @@ func (c *Conn) reply(f frame, arriving partials) error {
 			return err
 		}
 	}
-	w := c.take(f.id)
+	w := c.calls.take(f.id)
 	switch {
 	case w == nil:
 		return nil
@@ -97,7 +87,7 @@ func (c *Conn) chunk(f frame, arriving partials) error {
 	}
 	m := arriving[f.id]
 	if m == nil {
-		if m, err = arriving.begin(f.id, total, c.waiting(f.id), time.Time{}); err != nil {
+		if m, err = arriving.begin(f.id, total, c.calls.has(f.id), time.Time{}); err != nil {
 			return err
 		}
 	}
@@ -114,7 +104,7 @@ func (c *Conn) failed(f frame, arriving partials) error {
 		return e
 	}
 	delete(arriving, f.id)
-	w := c.take(f.id)
+	w := c.calls.take(f.id)
 	switch {
 	case w == nil:
 	case notBegun:
@@ -130,7 +120,7 @@ func (c *Conn) goAway(last uint64) {
 	c.out.mu.Lock()
 	c.going.Store(true)
 	c.out.mu.Unlock()
-	for _, w := range c.takeAll(func(id uint64) bool { return id > last }) {
+	for _, w := range c.calls.takeAll(func(id uint64, _ *waiter) bool { return id > last }) {
 		w.answer(c.notSent(WhyGoing, errGoing))
 	}
 	c.out.post(kindGoneAck, last, nil)
@@ -138,7 +128,7 @@ func (c *Conn) goAway(last uint64) {
 
 // abandon ends all calls of a dead connection: those that were never written can be made elsewhere.
 func (c *Conn) abandon() {
-	for _, w := range c.takeAll(func(uint64) bool { return true }) {
+	for _, w := range c.calls.takeAll(func(uint64, *waiter) bool { return true }) {
 		if w.begin >= c.out.begun {
 			w.answer(c.notSent(WhyDown, c.cause))
 		} else {

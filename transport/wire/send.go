@@ -66,7 +66,7 @@ func (c *Conn) sendLarge(ctx context.Context, head, body []byte, w *waiter) (id 
 			}
 			w.begin = math.MaxUint64 // nothing runs before the last piece
 			p = newPieces(id, head, body)
-		case !c.waiting(id):
+		case !c.calls.has(id):
 			// Answered before it was sent: refused. The cancel ends the message; the answer is there.
 			c.out.unlock(false)
 			c.out.post(kindCancel, id, nil)
@@ -88,7 +88,7 @@ func (c *Conn) giveUp(id uint64, err error) (uint64, error) {
 		return 0, err
 	}
 	c.out.post(kindCancel, id, nil)
-	if c.take(id) == nil {
+	if c.calls.take(id) == nil {
 		return id, nil
 	}
 	return 0, err

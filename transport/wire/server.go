@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -34,11 +33,8 @@ type ServerParams struct {
 
 // Server serves the calls of other nodes.
 type Server struct {
-	params  ServerParams
-	workers *workers
-	tasks   sync.Pool
-	// held is what all calls take that arrive or are worked on, in bytes; inFlight is their number.
-	held, inFlight atomic.Int64
+	params ServerParams
+	exec   *executor
 
 	// mu guards what follows; no other lock is taken under it.
 	mu       sync.Mutex
@@ -72,7 +68,7 @@ func NewServer(p ServerParams) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{
-		params: p, workers: newWorkers(),
+		params: p, exec: &executor{handler: p.Handler, log: p.Log, tasks: make(chan *task)},
 		conns: make(map[net.Conn]time.Time), peers: make(map[*peer]struct{}), empty: make(chan struct{}),
 	}
 	p.Metrics.server.Store(s)
@@ -92,7 +88,7 @@ func (s *Server) Start(ln net.Listener, died func(error)) {
 }
 
 // InFlight returns how many calls are being worked on.
-func (s *Server) InFlight() int { return int(s.inFlight.Load()) }
+func (s *Server) InFlight() int { return int(s.exec.inFlight.Load()) }
 
 // Connections returns the peers that are connected, in no order.
 func (s *Server) Connections() []Peer {
@@ -116,7 +112,7 @@ func (s *Server) Close() error {
 	}
 	s.mu.Unlock()
 	s.running.Wait()
-	s.workers.stop()
+	s.exec.stop()
 	return nil
 }
 

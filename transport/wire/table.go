@@ -1,6 +1,11 @@
 package wire
 
-import "errors"
+import (
+	"bytes"
+	"errors"
+	"sync"
+	"sync/atomic"
+)
 
 var errFull = errors.New("too many calls are open on this connection")
 
@@ -9,57 +14,84 @@ func (c *Conn) register(w *waiter) (id uint64, err error) {
 	if c.going.Load() {
 		return 0, c.notSent(WhyGoing, errGoing)
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(c.calls) >= c.limits.Calls {
+	if id = c.calls.add(w, c.limits.Calls); id == 0 {
 		c.metrics.refuse(reasonCalls)
 		return 0, c.notSent(WhyFull, errFull)
 	}
-	c.last++
-	c.calls[c.last] = w
-	c.open.Add(1)
-	c.metrics.calling.Add(1)
-	return c.last, nil
+	return id, nil
 }
 
-// take takes a call out of the table, nil when somebody else has.
-func (c *Conn) take(id uint64) *waiter {
-	c.mu.Lock()
-	w := c.calls[id]
-	if w != nil {
-		delete(c.calls, id)
+// callTable holds the calls of one Conn that wait for a response, by id. The goroutine that takes a call out of the table owns it.
+type callTable struct {
+	// count is the size of the table, for readers that do not lock. nodeCount is the sum over all tables of the node.
+	count     atomic.Int64
+	nodeCount *atomic.Int64
+
+	// mu guards the fields below. It may be locked while the writer's lock is held, but never the other way round.
+	mu     sync.Mutex
+	byID   map[uint64]*waiter
+	lastID uint64
+}
+
+// add stores a call under the next id and returns that id. It returns 0 if the table already holds limit calls.
+func (t *callTable) add(w *waiter, limit int) (id uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.byID) >= limit {
+		return 0
 	}
-	c.mu.Unlock()
+	t.lastID++
+	t.byID[t.lastID] = w
+	t.addToCounts(1)
+	return t.lastID
+}
+
+// take removes a call from the table and returns it. It returns nil if another goroutine has already taken the call.
+func (t *callTable) take(id uint64) *waiter {
+	t.mu.Lock()
+	w := t.byID[id]
+	delete(t.byID, id)
+	t.mu.Unlock()
 	if w != nil {
-		c.left(1)
+		t.addToCounts(-1)
 	}
 	return w
 }
 
-func (c *Conn) left(n int) {
-	c.open.Add(-int64(n))
-	c.metrics.calling.Add(-int64(n))
-}
-
-func (c *Conn) waiting(id uint64) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.calls[id] != nil
-}
-
-// takeAll takes the calls out of the table that which names.
-func (c *Conn) takeAll(which func(id uint64) bool) []*waiter {
-	c.mu.Lock()
-	var out []*waiter
-	for id, w := range c.calls {
-		if which(id) {
-			out = append(out, w)
-			delete(c.calls, id)
+// takeAll removes the calls for which match is true, and returns them by id.
+func (t *callTable) takeAll(match func(id uint64, w *waiter) bool) map[uint64]*waiter {
+	taken := make(map[uint64]*waiter)
+	t.mu.Lock()
+	for id, w := range t.byID {
+		if match(id, w) {
+			taken[id] = w
+			delete(t.byID, id)
 		}
 	}
-	c.mu.Unlock()
-	c.left(len(out))
-	return out
+	t.mu.Unlock()
+	t.addToCounts(-len(taken))
+	return taken
+}
+
+func (t *callTable) has(id uint64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.byID[id] != nil
+}
+
+// setReport stores a copy of the report that precedes the response of a measured call. The lock prevents a caller that cancels
+// from reusing the call's memory meanwhile.
+func (t *callTable) setReport(id uint64, report []byte) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if w := t.byID[id]; w != nil {
+		w.report = bytes.Clone(report)
+	}
+}
+
+func (t *callTable) addToCounts(n int) {
+	t.count.Add(int64(n))
+	t.nodeCount.Add(int64(n))
 }
 
 func (c *Conn) notSent(why string, err error) error {

@@ -49,11 +49,11 @@ func (t *task) handle() (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			t.p.metrics.panics.Inc()
-			t.p.s.params.Log.Error("panic in a handler of calls", "method", t.request.Method, "panic", r, "stack", string(debug.Stack()))
+			t.p.exec.log.Error("panic in a handler of calls", "method", t.request.Method, "panic", r, "stack", string(debug.Stack()))
 			err = status.Wrap(fmt.Errorf("panic: %v", r))
 		}
 	}()
-	return t.p.s.params.Handler(t.ctx, &t.request, &t.reply)
+	return t.p.exec.handler(t.ctx, &t.request, &t.reply)
 }
 
 // answer sends the reply or the error, unless the caller has left.
@@ -63,7 +63,7 @@ func (t *task) answer(err error) {
 	}
 	if size := t.reply.Len(); err == nil && size > MaxMessage {
 		if t.p.metrics.seldom.due(t.request.Method, "reply") {
-			t.p.s.params.Log.Error("reply too large", "method", t.request.Method, "bytes", size, "most", MaxMessage)
+			t.p.exec.log.Error("reply too large", "method", t.request.Method, "bytes", size, "most", MaxMessage)
 		}
 		err = status.New(status.Internal, "reply_too_large", "the reply of %s has %d bytes, at most %d may be sent", t.request.Method, size, MaxMessage)
 	}
@@ -124,9 +124,9 @@ func (t *task) sendLarge() {
 func (t *task) ended() {
 	p := t.p
 	p.open.Add(-1)
-	p.s.inFlight.Add(-1)
+	p.exec.inFlight.Add(-1)
 	p.metrics.serving.Add(-1)
-	p.s.held.Add(-t.held)
+	p.exec.held.Add(-t.held)
 	p.mu.Lock()
 	delete(p.calls, t.id)
 	over := p.over()
@@ -134,12 +134,12 @@ func (t *task) ended() {
 	if over {
 		p.finish()
 	}
-	p.s.recycle(t)
+	p.exec.recycle(t)
 	p.tasks.Done()
 }
 
 // recycle forgets the call and keeps its memory, where that is not much.
-func (s *Server) recycle(t *task) {
+func (w *executor) recycle(t *task) {
 	t.p, t.ctx, t.request = nil, nil, Request{}
 	t.body = recycled(t.body)
 	t.left.Store(false)
@@ -147,5 +147,5 @@ func (s *Server) recycle(t *task) {
 		t.reply = bytes.Buffer{}
 	}
 	t.reply.Reset()
-	s.tasks.Put(t)
+	w.taskPool.Put(t)
 }

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"log/slog"
 	"sync"
 	"sync/atomic"
 )
@@ -9,19 +10,24 @@ import (
 // costs more than the call.
 const maxIdle = 256
 
-// workers are the goroutines that run calls. There is always one for a call: how many calls there may be is for the
-// limits to say.
-type workers struct {
+// executor runs the calls of all connections of a Server on worker goroutines, and accounts for their memory. A call never waits for
+// a worker: only Limits restricts the number of calls.
+type executor struct {
+	handler Handler
+	log     *slog.Logger
+	// held is the size in bytes of all calls that are arriving or running. inFlight is the number of running calls.
+	held, inFlight atomic.Int64
+	taskPool       sync.Pool
+
+	// tasks passes a task to an idle worker.
 	tasks   chan *task
 	idle    atomic.Int32
 	running sync.WaitGroup
 	once    sync.Once
 }
 
-func newWorkers() *workers { return &workers{tasks: make(chan *task)} }
-
 // run lets a worker that waits, or a new one, run the task.
-func (w *workers) run(t *task) {
+func (w *executor) run(t *task) {
 	select {
 	case w.tasks <- t:
 	default:
@@ -29,7 +35,7 @@ func (w *workers) run(t *task) {
 	}
 }
 
-func (w *workers) work(t *task) {
+func (w *executor) work(t *task) {
 	for ok := true; ok; {
 		t.run()
 		if w.idle.Add(1) > maxIdle {
@@ -42,7 +48,7 @@ func (w *workers) work(t *task) {
 }
 
 // stop ends the workers. No connection is left that could bring a task.
-func (w *workers) stop() {
+func (w *executor) stop() {
 	w.once.Do(func() { close(w.tasks) })
 	w.running.Wait()
 }
