@@ -3,8 +3,6 @@ package rpc
 import (
 	"bytes"
 	"context"
-	"fmt"
-	"runtime/debug"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -33,7 +31,7 @@ func (s *slot[Req, Resp]) answer(ctx context.Context, d *Dispatcher, r *wire.Req
 	}
 	if s.info.Looks && caller == contract.Node {
 		ctx = context.WithValue(ctx, peerKey{}, r.Peer)
-	} else if !r.Peer.Speaks(r.Caller) {
+	} else if !r.Peer.MayCallAs(r.Caller) {
 		s.refusals.Do(func() {
 			d.log.WarnContext(ctx, "call refused: the certificate of the node does not name the caller", "audit", "refusal",
 				"node", r.Peer.Node, "method", s.info.Name, "caller", r.Caller)
@@ -63,8 +61,7 @@ func (s *slot[Req, Resp]) answer(ctx context.Context, d *Dispatcher, r *wire.Req
 	}
 	defer func() {
 		if p := recover(); p != nil {
-			d.metrics.panics.WithLabelValues(s.info.Name).Inc()
-			err = status.Wrap(fmt.Errorf("panic: %v\n%s", p, debug.Stack()))
+			err = d.panicError(s.info.Name, p)
 		}
 		var failure *status.Error
 		if err != nil {

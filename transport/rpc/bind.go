@@ -3,8 +3,6 @@ package rpc
 import (
 	"context"
 	"errors"
-	"fmt"
-	"runtime/debug"
 
 	"go.opentelemetry.io/otel/trace"
 
@@ -17,23 +15,33 @@ import (
 // the owner, deadline, no open transaction, panic guard, metrics, a span where the caller has one, and the reduction
 // of errors to what may cross. A refusal by a guard has not begun the work.
 func Bind[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(context.Context, Req) (Resp, error) {
+	c, err := newCall(l, m)
+	switch {
+	case err != nil:
+		return func(ctx context.Context, _ Req) (resp Resp, _ error) { return resp, c.refuse(ctx, status.Wrap(err)) }
+	case c.consent == denied:
+		return c.denied
+	default:
+		return c.do
+	}
+}
+
+// newCall connects a caller to the slot of a method, and to the module's instances on other nodes. If m contradicts another
+// description of the method, newCall returns an error, and a call that can only refuse.
+func newCall[Req, Resp any](l Link, m contract.Method[Req, Resp]) (*call[Req, Resp], error) {
 	c := &call[Req, Resp]{d: l.d, caller: l.caller, method: m.Name, m: l.d.metrics.bind(l.caller, m.Name, placeLocal)}
 	l.d.mu.Lock()
 	defer l.d.mu.Unlock()
 	s, err := slotOf(l.d, m)
 	if err != nil {
 		l.d.faults[m.Name] = err
-		return func(ctx context.Context, _ Req) (resp Resp, _ error) { return resp, c.refuse(ctx, status.Wrap(err)) }
+		return c, err
 	}
-	c.slot = s
-	if r := l.d.remote; r != nil && r.modules[s.module()] != nil {
-		c.elsewhere, c.once = r.modules[s.module()], onceField(s.info.Req)
-		c.far = l.d.metrics.bind(l.caller, m.Name, placeRemote)
+	c.slot, c.consent = s, l.d.consentTo(l.caller, s.info)
+	if c.elsewhere = l.d.remoteModule(m.Name); c.elsewhere != nil {
+		c.far, c.once = l.d.metrics.bind(l.caller, m.Name, placeRemote), onceField(s.info.Req)
 	}
-	if c.consent = l.d.consentTo(l.caller, s.info); c.consent == denied {
-		return c.denied
-	}
-	return c.do
+	return c, nil
 }
 
 // call is one method as one caller makes it.
@@ -99,8 +107,7 @@ func (c *call[Req, Resp]) do(ctx context.Context, req Req) (resp Resp, err error
 	// handler would copy request and reply once more.
 	defer func() {
 		if r := recover(); r != nil {
-			c.m.panicked()
-			err = status.Wrap(fmt.Errorf("panic: %v\n%s", r, debug.Stack()))
+			err = c.d.panicError(c.method, r)
 		}
 		took := c.d.clock() - started
 		c.m.took(took)

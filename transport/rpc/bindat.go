@@ -16,37 +16,26 @@ import (
 // "node_unreachable" when it does not answer. Nobody waits for it: who names a node wants to know how it is now. A dispatcher
 // that knows no other nodes takes every name for its own.
 func BindAt[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(ctx context.Context, node string, req Req) (Resp, error) {
-	here := &call[Req, Resp]{d: l.d, caller: l.caller, method: m.Name, m: l.d.metrics.bind(l.caller, m.Name, placeLocal)}
-	l.d.mu.Lock()
-	defer l.d.mu.Unlock()
-	s, err := slotOf(l.d, m)
-	if err != nil {
-		l.d.faults[m.Name] = err
-		return func(ctx context.Context, _ string, _ Req) (resp Resp, _ error) {
-			return resp, here.refuse(ctx, status.Wrap(err))
-		}
+	there, err := newCall(l, m)
+	there.once = nil // the call is never repeated, so its idempotency key does not matter
+	here := *there
+	here.elsewhere = nil // a call for this node never goes to another one, even while the module does not run here
+	self := ""
+	if l.d.remote != nil {
+		self, _, _ = strings.Cut(l.d.remote.params.Self, "~")
 	}
-	here.slot, here.consent = s, l.d.consentTo(l.caller, s.info)
-	there := *here // here is never taken elsewhere, also while nobody serves here
-	if r := l.d.remote; r != nil && r.modules[s.module()] != nil {
-		there.elsewhere, there.far = r.modules[s.module()], l.d.metrics.bind(l.caller, m.Name, placeRemote)
-	}
-	return func(ctx context.Context, node string, req Req) (Resp, error) {
+	return func(ctx context.Context, node string, req Req) (resp Resp, _ error) {
 		switch {
+		case err != nil:
+			return resp, here.refuse(ctx, status.Wrap(err))
 		case here.consent == denied:
 			return here.denied(ctx, req)
-		case there.elsewhere == nil || node == l.d.remote.node():
+		case there.elsewhere == nil || node == self:
 			return here.do(ctx, req)
 		default:
 			return there.at(ctx, node, req)
 		}
 	}
-}
-
-// node is the name of this one.
-func (r *Remote) node() string {
-	node, _, _ := strings.Cut(r.params.Self, "~")
-	return node
 }
 
 // at makes a call on another node that is named, under the guards of do.
@@ -84,8 +73,8 @@ func (r *Remote) doAt(ctx context.Context, q *outgoing, node string) error {
 		return status.New(status.DeadlineExceeded, "outcome_unknown",
 			"node %s was lost before it answered: the request may have taken effect", node).WithCause(lost)
 	case isUnsent && ctx.Err() == nil:
-		return status.New(status.Unavailable, "node_unreachable", "node %s does not accept calls on %s: %v", node, q.instance.Addr, unsent.Err).
-			With(status.DetailRetryAfter, "1")
+		err = unsent.Err
+		fallthrough
 	case errors.Is(err, errSlow), errors.Is(err, errShort):
 		return status.New(status.Unavailable, "node_unreachable", "node %s does not accept calls on %s: %v", node, q.instance.Addr, err).
 			With(status.DetailRetryAfter, "1")

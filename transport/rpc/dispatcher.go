@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"runtime/debug"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -147,10 +149,6 @@ func (d *Dispatcher) Offered(contracts []contract.Contract) []wire.Module {
 			continue
 		}
 		slices.Sort(handled)
-		if len(c.Former) == 0 {
-			out = append(out, wire.Module{Name: c.Module, Major: c.Major, Methods: handled})
-			continue
-		}
 		majors := majorsOf(c)
 		for _, one := range c.Majors() {
 			out = append(out, wire.Module{Name: c.Module, Major: one.Major, Methods: slices.DeleteFunc(slices.Clone(handled), func(name string) bool {
@@ -190,4 +188,25 @@ func plainMethod(info contract.Info) error {
 	return errors.Join(
 		contract.Plain(info.Name+" request", info.Req),
 		contract.Plain(info.Name+" reply", info.Resp))
+}
+
+// remoteModule returns the instances on other nodes of the module that a method belongs to, or nil if this node cannot call any.
+func (d *Dispatcher) remoteModule(method string) *elsewhere {
+	if d.remote == nil {
+		return nil
+	}
+	return d.remote.modules[moduleOf(method)]
+}
+
+// moduleOf returns the module of a name of the form "<module>.<method>".
+func moduleOf(method string) string {
+	module, _, _ := strings.Cut(method, ".")
+	return module
+}
+
+// panicError counts a handler's panic and converts it to an Internal error. Call it in the deferred function that has recovered,
+// so that the error includes the stack of the panic.
+func (d *Dispatcher) panicError(method string, recovered any) error {
+	d.metrics.panics.WithLabelValues(method).Inc()
+	return status.Wrap(fmt.Errorf("panic: %v\n%s", recovered, debug.Stack()))
 }

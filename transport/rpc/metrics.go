@@ -61,16 +61,12 @@ type callMetrics struct {
 	*timing
 
 	failures *prometheus.CounterVec
-	panics   *prometheus.CounterVec
-	method   string
 }
 
 func (m *metrics) bind(caller contract.Caller, method, place string) callMetrics {
 	return callMetrics{
 		timing:   m.duration.bind(caller, method, place),
 		failures: m.failures.MustCurryWith(prometheus.Labels{"caller": string(caller), "method": method, "place": place}),
-		panics:   m.panics,
-		method:   method,
 	}
 }
 
@@ -80,4 +76,3 @@ func (m *callMetrics) failed(code status.Code) {
 	}
 	m.failures.WithLabelValues(code.String()).Inc()
 }
-func (m *callMetrics) panicked() { m.panics.WithLabelValues(m.method).Inc() }

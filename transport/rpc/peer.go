@@ -12,6 +12,7 @@ import (
 	"github.com/go-kit/kit/endpoint"
 
 	"holon/transport/balance"
+	"holon/transport/wake"
 	"holon/transport/wire"
 )
 
@@ -43,7 +44,7 @@ func (pp *peerPool) acquire(instance string) (endpoint.Endpoint, io.Closer, erro
 	defer pp.mu.Unlock()
 	p := pp.byKey[peerPoolKey(in)]
 	if p == nil {
-		p = &peer{pool: pp, instance: in}
+		p = &peer{pool: pp, instance: in, going: make(map[*wire.Conn]bool)}
 		pp.byKey[peerPoolKey(in)] = p
 	}
 	p.users++
@@ -156,26 +157,17 @@ func awaitDial(ctx context.Context, dialing <-chan struct{}, until time.Time) er
 	if until.IsZero() { // of a call that does not wait, for which a dial is no waiting
 		until = time.Now().Add(dialTimeout)
 	}
-	timer := time.NewTimer(time.Until(until))
-	defer timer.Stop()
 	select {
 	case <-dialing:
 		return nil
-	case <-timer.C:
+	case <-time.After(time.Until(until)):
 		return errSlow
 	case <-ctx.Done():
 		return errLeft
 	}
 }
 
-func usable(c *wire.Conn) bool {
-	select {
-	case <-c.Done():
-		return false
-	default:
-		return !c.Going()
-	}
-}
+func usable(c *wire.Conn) bool { return c.Err() == nil && !c.Going() }
 
 // dial connects in the background, for all who wait. The caller holds mu.
 func (p *peer) dial() {
@@ -192,7 +184,7 @@ func (p *peer) dial() {
 		p.dialing, p.failed = nil, err
 		switch {
 		case err != nil:
-			p.until = time.Now().Add(min(dialPause<<min(p.row, 10), longestDialPause))
+			p.until = time.Now().Add(wake.Backoff{Min: dialPause, Max: longestDialPause}.Delay(p.row))
 			p.row++
 		case p.closed:
 			p.dials.Go(func() { _ = conn.Close() }) // nobody has used it
@@ -203,20 +195,13 @@ func (p *peer) dial() {
 	})
 }
 
-// drop retires the connection that there is. The caller holds mu.
+// drop stops using the current connection, and lets its calls in flight finish. The other side then closes it. The caller holds mu.
 func (p *peer) drop() {
-	if old := p.conn; old != nil {
-		p.conn = nil
-		p.retire(old)
+	c := p.conn
+	if c == nil {
+		return
 	}
-}
-
-// retire lets a connection that is going away finish what is under way on it: the other side closes it then. The caller
-// holds mu.
-func (p *peer) retire(c *wire.Conn) {
-	if p.going == nil {
-		p.going = make(map[*wire.Conn]bool)
-	}
+	p.conn = nil
 	p.going[c] = true
 	p.dials.Go(func() {
 		<-c.Done()

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"holon/transport/contract"
 	"holon/transport/wire"
@@ -18,10 +17,7 @@ type raw struct {
 	name string
 }
 
-func (r *raw) module() string {
-	module, _, _ := strings.Cut(r.name, ".")
-	return module
-}
+func (r *raw) module() string { return moduleOf(r.name) }
 
 func (r *raw) answer(ctx context.Context, _ *Dispatcher, q *wire.Request, reply *bytes.Buffer) error {
 	handler := r.live.Load()
@@ -63,12 +59,12 @@ func (d *Dispatcher) SendRaw(
 func (d *Dispatcher) SendRawFor(
 	ctx context.Context, key string, caller contract.Caller, name string, body []byte, take func(reply []byte) error,
 ) error {
-	module, _, _ := strings.Cut(name, ".")
-	if d.remote == nil || d.remote.modules[module] == nil {
+	module := d.remoteModule(name)
+	if module == nil {
 		return wire.NotBegun(fmt.Errorf("send to %s: %w", name, errAlone))
 	}
 	q := outgoing{
-		module: d.remote.modules[module], take: take, impatient: true, affinity: key,
+		module: module, take: take, impatient: true, affinity: key,
 		request: wire.Request{Method: name, Caller: string(caller), Body: body},
 	}
 	return d.remote.do(ctx, &q)
@@ -76,12 +72,12 @@ func (d *Dispatcher) SendRawFor(
 
 // SendRawAt sends a body to the module's instance on the named node and to no other, once. It fails as a call of [BindAt] does.
 func (d *Dispatcher) SendRawAt(ctx context.Context, node string, caller contract.Caller, name string, body []byte) error {
-	module, _, _ := strings.Cut(name, ".")
-	if d.remote == nil || d.remote.modules[module] == nil {
+	module := d.remoteModule(name)
+	if module == nil {
 		return noSuchNode(node)
 	}
 	q := outgoing{
-		module: d.remote.modules[module], take: func([]byte) error { return nil },
+		module: module, take: func([]byte) error { return nil },
 		request: wire.Request{Method: name, Caller: string(caller), Body: body},
 	}
 	return d.remote.doAt(ctx, &q, node)

@@ -106,7 +106,7 @@ func (r *Remote) do(ctx context.Context, q *outgoing) error {
 		began := time.Now()
 		_, err := e.Endpoint()(ctx, q)
 		if err == nil && q.background {
-			e.Works()
+			e.MarkHealthy()
 			e.Done(balance.Unknown) // which is not counted
 			return nil
 		}

@@ -62,7 +62,7 @@ func (d *Dispatcher) await(ctx context.Context, module string) map[string]int64 
 func (d *Dispatcher) running(module string) map[string]int64 {
 	calls := make(map[string]int64)
 	for _, t := range d.metrics.duration.bound() {
-		if t.place == placeLocal && t.module() == module {
+		if t.place == placeLocal && moduleOf(t.method) == module {
 			calls[t.method] += t.running()
 		}
 	}

@@ -14,16 +14,13 @@ const tracerName = "holon/transport/rpc"
 
 // startSpan opens a span below its parent with the parent's own provider: without a recording parent nobody pays.
 func startSpan(ctx context.Context, parent trace.Span, method, place string) (context.Context, trace.Span) {
-	return parent.TracerProvider().Tracer(tracerName).Start(ctx, method,
-		trace.WithSpanKind(kindOf(place)),
-		trace.WithAttributes(attribute.String("holon.place", place)))
-}
-
-func kindOf(place string) trace.SpanKind {
+	kind := trace.SpanKindInternal
 	if place == placeRemote {
-		return trace.SpanKindClient
+		kind = trace.SpanKindClient
 	}
-	return trace.SpanKindInternal
+	return parent.TracerProvider().Tracer(tracerName).Start(ctx, method,
+		trace.WithSpanKind(kind),
+		trace.WithAttributes(attribute.String("holon.place", place)))
 }
 
 func endSpan(span trace.Span, failure *status.Error) {

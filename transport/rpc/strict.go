@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"time"
 
 	"go.opentelemetry.io/otel/trace"
 
@@ -39,12 +38,9 @@ func (c *call[Req, Resp]) withCopies(ctx context.Context, req Req, handler handl
 }
 
 // isolated keeps the caller's deadline and cancellation and hides its values.
-type isolated struct{ parent context.Context }
+type isolated struct{ context.Context }
 
-func (i isolated) Deadline() (time.Time, bool) { return i.parent.Deadline() }
-func (i isolated) Done() <-chan struct{}       { return i.parent.Done() }
-func (i isolated) Err() error                  { return i.parent.Err() }
-func (i isolated) Value(any) any               { return nil }
+func (isolated) Value(any) any { return nil }
 
 // isolate returns a context with only what crosses: deadline, cancellation, principal, trace.
 func isolate(ctx context.Context) context.Context {

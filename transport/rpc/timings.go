@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -61,11 +60,6 @@ func (t *timing) calls() (n uint64) {
 func (t *timing) running() int64 {
 	ended := t.calls()
 	return t.begun.Load() - int64(ended)
-}
-
-func (t *timing) module() string {
-	module, _, _ := strings.Cut(t.method, ".")
-	return module
 }
 
 // timings are those of a dispatcher, as one family of metrics.

@@ -30,7 +30,7 @@ func (d *Dispatcher) Traffic() []Traffic {
 			continue
 		}
 		one := Traffic{
-			Caller: t.caller, Module: t.module(), Remote: t.place == placeRemote,
+			Caller: t.caller, Module: moduleOf(t.method), Remote: t.place == placeRemote,
 			Calls: t.calls(), Failed: t.broken.Load(), Took: time.Duration(t.sum.Load()), Waiting: int(t.waiting.Load()),
 		}
 		if one.Calls == 0 && one.Failed == 0 && one.Waiting == 0 {

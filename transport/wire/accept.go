@@ -20,7 +20,7 @@ func (s *Server) accept(ln net.Listener, died func(error)) {
 			}
 			if temporary(err) {
 				s.params.Log.Warn("accept failed, trying again", "err", err)
-				<-time.After(acceptPause)
+				time.Sleep(acceptPause)
 				continue
 			}
 			died(err)

@@ -21,11 +21,8 @@ func (p *peer) call(f frame, arriving partials) error {
 		return p.begin(f.id, m.body, true, m.began)
 	}
 	drop, err := p.admit(f.id, false)
-	if err != nil || drop {
+	if err != nil || drop || !p.room(f.id, len(f.payload)) {
 		return err
-	}
-	if !p.room(f.id, len(f.payload)) {
-		return nil
 	}
 	return p.begin(f.id, f.payload, false, time.Now())
 }
@@ -78,7 +75,7 @@ func (p *peer) release(m *partial) {
 // begin hands a complete call to a worker. The message is the task's own if own says so, else the reader's.
 func (p *peer) begin(id uint64, message []byte, own bool, arrived time.Time) error {
 	size := int64(len(message))
-	t := p.exec.task()
+	t := p.exec.taskPool.Get().(*task)
 	header, body, err := cutHeader(message)
 	var left time.Duration
 	if err == nil {

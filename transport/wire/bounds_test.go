@@ -2,8 +2,12 @@ package wire
 
 import (
 	"bytes"
+	"log/slog"
+	"strconv"
+	"strings"
 	"testing"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/status"
@@ -35,15 +39,22 @@ func TestNamesAreBounded(t *testing.T) {
 
 func TestTroubleIsLoggedOnceAMinute(t *testing.T) {
 	t.Parallel()
-	s := newSeldom()
-	require.True(t, s.due("a", "garbage"))
-	require.False(t, s.due("a", "garbage"))
-	require.True(t, s.due("a", "http"))
-	require.True(t, s.due("b", "garbage"))
-	for i := range 3 * maxTroubles {
-		s.due(string(rune(i)), "garbage")
+	m, err := NewMetrics(prometheus.NewRegistry())
+	require.NoError(t, err)
+	var logged strings.Builder
+	log := slog.New(slog.NewTextHandler(&logged, nil))
+	linesAfter := func(peer, reason string) int {
+		m.trouble(log, peer, refuse(reason, "a test"))
+		return strings.Count(logged.String(), "\n")
 	}
-	require.LessOrEqual(t, len(s.last), maxTroubles)
+	require.Equal(t, 1, linesAfter("a", reasonGarbage))
+	require.Equal(t, 1, linesAfter("a", reasonGarbage))
+	require.Equal(t, 2, linesAfter("a", reasonHTTP))
+	require.Equal(t, 3, linesAfter("b", reasonGarbage))
+	for i := range 3 * maxTroubles {
+		linesAfter(strconv.Itoa(i), reasonGarbage)
+	}
+	require.Equal(t, maxTroubles+1, linesAfter("c", reasonGarbage), "all further peers share one line")
 }
 
 func TestLimits(t *testing.T) {

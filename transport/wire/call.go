@@ -27,7 +27,7 @@ func (c *Conn) Call(ctx context.Context, r *Request, decode func(body []byte) er
 	if err := ctx.Err(); err != nil {
 		return status.From(err)
 	}
-	w := c.waiter()
+	w := c.waiters.Get().(*waiter)
 	w.repeatable = r.Repeatable
 	id, err := c.send(ctx, r, w)
 	if err != nil {

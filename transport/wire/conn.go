@@ -54,6 +54,7 @@ func Dial(ctx context.Context, p DialParams) (*Conn, error) {
 		return nil, &NotSentError{Peer: p.Addr, Why: WhyDial, Err: err}
 	}
 	c := &Conn{link: newLink(nc, p.Limits, p.Metrics), log: p.Log}
+	c.waiters.New = func() any { return &waiter{done: make(chan struct{}, 1)} }
 	c.calls = callTable{byID: make(map[uint64]*waiter), nodeCount: &p.Metrics.calling}
 	if why, err := c.greet(ctx, p); err != nil {
 		nc.Close() //nolint:errcheck // the first error is the one to tell

@@ -72,5 +72,3 @@ func (c *callContext) end() {
 		c.err = context.Canceled
 	}
 }
-
-var _ context.Context = (*callContext)(nil)

@@ -16,10 +16,7 @@ func (s *Server) Drain(ctx context.Context) error {
 	s.mu.Lock()
 	s.draining = true
 	s.closeListener()
-	peers := make([]*peer, 0, len(s.peers))
-	for p := range s.peers {
-		peers = append(peers, p)
-	}
+	peers := slices.Collect(maps.Keys(s.peers))
 	s.settle()
 	s.mu.Unlock()
 	for _, p := range peers {
@@ -101,21 +98,17 @@ func (p *peer) acknowledged(id uint64) error {
 		return malformed("an acknowledgement of what was not said")
 	}
 	p.acked = true
-	over := p.over()
-	p.mu.Unlock()
-	if over {
-		p.finish()
-	}
+	p.unlockAndCloseIfDrained()
 	return nil
 }
 
-// over reports whether nothing is left to do for the peer. The caller holds mu.
-func (p *peer) over() bool {
-	return p.going && p.acked && len(p.calls) == 0 && p.arriving == 0
-}
-
-// finish closes the connection after the last answer.
-func (p *peer) finish() {
-	p.closing.Store(true)
-	p.out.end()
+// unlockAndCloseIfDrained unlocks mu. If the peer has acknowledged the go-away and no call is left, it also closes the connection
+// for writing, after the last response.
+func (p *peer) unlockAndCloseIfDrained() {
+	drained := p.going && p.acked && len(p.calls) == 0 && p.arriving == 0
+	p.mu.Unlock()
+	if drained {
+		p.closing.Store(true)
+		p.out.end()
+	}
 }

@@ -115,8 +115,3 @@ var reasons = []string{
 }
 
 func malformed(format string, args ...any) error { return refuse(reasonMalformed, format, args...) }
-
-var (
-	_ error = (*NotSentError)(nil)
-	_ error = (*LostError)(nil)
-)

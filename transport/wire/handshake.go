@@ -117,7 +117,7 @@ func (s *Server) welcome(l *link) (Hello, error) {
 // check decides whether a peer may stay, by what is proved of it first.
 func (s *Server) check(nc net.Conn, h Hello) error {
 	who := trust.PeerOf(nc)
-	if err := who.Stranger(); err != nil {
+	if err := who.Rejection(); err != nil {
 		return refuse(reasonUnproved, "%s: %w", h, err)
 	}
 	if !who.Is(h.Node) {

@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"holon/transport/capacity"
+	"holon/transport/wake"
 )
 
 // Metrics are those of all connections of a node, in both directions.
@@ -15,7 +16,7 @@ type Metrics struct {
 	calling, serving, dialed, accepted atomic.Int64
 	panics                             prometheus.Counter
 	refused                            *prometheus.CounterVec
-	seldom                             *seldom
+	seldom                             wake.LogThrottle[trouble]
 	// server is the node's, nil before there is one.
 	server atomic.Pointer[Server]
 }
@@ -28,7 +29,7 @@ func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
 		refused: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "holon_wire_refused_total", Help: "Connections ended or not taken, and calls not taken, by reason.",
 		}, []string{"reason"}),
-		seldom: newSeldom(),
+		seldom: wake.LogThrottle[trouble]{Interval: wake.Backoff{Min: logEvery, Max: logEvery}, MaxKeys: maxTroubles},
 	}
 	bytes := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "holon_wire_bytes_total", Help: "Bytes on connections between nodes, by direction (in, out).",

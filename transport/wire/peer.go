@@ -73,20 +73,17 @@ func (s *Server) leave(p *peer) {
 // read takes frames until one breaks the rules or the connection ends.
 func (p *peer) read() {
 	arriving := make(partials)
-	for {
-		f, err := p.in.next()
-		if err == nil {
+	var err error
+	for err == nil {
+		var f frame
+		if f, err = p.in.next(); err == nil {
 			err = p.receive(f, arriving)
 		}
-		if err == nil {
-			continue
-		}
-		if p.closing.Load() {
-			err = errClosed
-		}
-		p.fail(err)
-		break
 	}
+	if p.closing.Load() {
+		err = errClosed
+	}
+	p.fail(err)
 	for _, m := range arriving {
 		p.release(m)
 	}
@@ -134,11 +131,7 @@ func (p *peer) admit(id uint64, chunked bool) (drop bool, err error) {
 func (p *peer) arrived() {
 	p.mu.Lock()
 	p.arriving--
-	over := p.over()
-	p.mu.Unlock()
-	if over {
-		p.finish()
-	}
+	p.unlockAndCloseIfDrained()
 }
 
 // canceled ends a call whose caller has left.

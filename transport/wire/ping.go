@@ -16,10 +16,8 @@ var errSuspected = errors.New("the node is said to be gone, and does not answer 
 func (c *Conn) Suspect(stop <-chan struct{}) bool {
 	heard := c.heard.Load()
 	c.out.post(kindPing, 0, nil)
-	timer := time.NewTimer(suspectFor)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(suspectFor):
 	case <-c.gone:
 		return false
 	case <-stop:

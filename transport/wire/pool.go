@@ -10,19 +10,3 @@ func recycled(b []byte) []byte {
 	}
 	return b[:0]
 }
-
-// waiter returns one that holds nothing of the call it was for. They come back with their memory.
-func (c *Conn) waiter() *waiter {
-	if w, ok := c.waiters.Get().(*waiter); ok {
-		return w
-	}
-	return &waiter{done: make(chan struct{}, 1)}
-}
-
-// task likewise.
-func (w *executor) task() *task {
-	if t, ok := w.taskPool.Get().(*task); ok {
-		return t
-	}
-	return new(task)
-}

@@ -20,9 +20,10 @@ func newReader(in io.Reader) *reader {
 // next returns the next frame of a known kind. It returns io.EOF only between frames.
 func (r *reader) next() (frame, error) {
 	for {
-		if err := r.discard(); err != nil {
+		if _, err := r.in.Discard(r.skip); err != nil {
 			return frame{}, err
 		}
+		r.skip = 0
 		head, err := r.in.Peek(headSize)
 		if err != nil {
 			return frame{}, ended(err, len(head))
@@ -60,13 +61,6 @@ func (r *reader) opening() (frame, error) {
 		return frame{}, ended(err, headSize+n)
 	}
 	return frame{kind: k, id: id, payload: payload}, nil
-}
-
-func (r *reader) discard() error {
-	n := r.skip
-	r.skip = 0
-	_, err := r.in.Discard(n)
-	return err
 }
 
 // ended tells an end between two frames from one inside a frame.

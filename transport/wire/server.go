@@ -71,6 +71,7 @@ func NewServer(p ServerParams) (*Server, error) {
 		params: p, exec: &executor{handler: p.Handler, log: p.Log, tasks: make(chan *task)},
 		conns: make(map[net.Conn]time.Time), peers: make(map[*peer]struct{}), empty: make(chan struct{}),
 	}
+	s.exec.taskPool.New = func() any { return new(task) }
 	p.Metrics.server.Store(s)
 	return s, nil
 }

@@ -58,8 +58,8 @@ func (s *Server) other(nc net.Conn, read []byte, forget func()) error {
 	switch {
 	case len(opening) > len(magicAny) && strings.HasPrefix(opening, magicAny):
 		return decline(nc, refuse(reasonVersion, "the peer opens with %q, this node with %q", opening, magic))
-	case trust.PeerOf(nc).Stranger() != nil:
-		why := trust.PeerOf(nc).Stranger()
+	case trust.PeerOf(nc).Rejection() != nil:
+		why := trust.PeerOf(nc).Rejection()
 		lastWord(nc, fmt.Appendf(nil, strangersDoor, len(why.Error())+1, why))
 		return refuse(reasonUnproved, "%w", why)
 	case s.params.Other != nil:

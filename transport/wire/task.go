@@ -62,7 +62,7 @@ func (t *task) answer(err error) {
 		return
 	}
 	if size := t.reply.Len(); err == nil && size > MaxMessage {
-		if t.p.metrics.seldom.due(t.request.Method, "reply") {
+		if _, ok := t.p.metrics.seldom.Allow(trouble{t.request.Method, "reply"}); ok {
 			t.p.exec.log.Error("reply too large", "method", t.request.Method, "bytes", size, "most", MaxMessage)
 		}
 		err = status.New(status.Internal, "reply_too_large", "the reply of %s has %d bytes, at most %d may be sent", t.request.Method, size, MaxMessage)
@@ -129,11 +129,7 @@ func (t *task) ended() {
 	p.exec.held.Add(-t.held)
 	p.mu.Lock()
 	delete(p.calls, t.id)
-	over := p.over()
-	p.mu.Unlock()
-	if over {
-		p.finish()
-	}
+	p.unlockAndCloseIfDrained()
 	p.exec.recycle(t)
 	p.tasks.Done()
 }
