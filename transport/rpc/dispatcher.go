@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
 
+	"holon/transport/balance"
 	"holon/transport/contract"
 	"holon/transport/status"
 	"holon/transport/wake"
@@ -93,6 +94,20 @@ type Link struct {
 // For returns the link of a caller.
 func (d *Dispatcher) For(caller contract.Caller) Link { return Link{d: d, caller: caller} }
 
+// Withdrawn returns a channel that is closed when the link's own module stops taking calls on this node, because it restarts, moves or
+// stops. A handler that waits for news, such as a long poll, should answer then: the module cannot go before its calls have returned.
+// Get the channel anew in each call.
+func (l Link) Withdrawn() <-chan struct{} {
+	l.d.mu.RLock()
+	defer l.d.mu.RUnlock()
+	open := l.d.serving[string(l.caller)]
+	if open == nil {
+		open = make(chan struct{})
+		close(open)
+	}
+	return open
+}
+
 // Register takes a module's handlers and checks that they are exactly the methods of its contract. They are called
 // only between Serve and Withdraw.
 func (d *Dispatcher) Register(c contract.Contract, handlers ...Handler) error {
@@ -128,6 +143,13 @@ func (d *Dispatcher) Register(c contract.Contract, handlers ...Handler) error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// plainMethod refuses a method whose request or reply could not cross to another node unchanged.
+func plainMethod(info contract.Info) error {
+	return errors.Join(
+		contract.Plain(info.Name+" request", info.Req),
+		contract.Plain(info.Name+" reply", info.Resp))
 }
 
 // Offered returns what this node has handlers for, of each module in each major version of the contract, the oldest first: nodes of
@@ -171,23 +193,176 @@ func majorsOf(c contract.Contract) map[string]int {
 	return majors
 }
 
-// clock counts from the dispatcher's birth. It reads the monotonic clock alone, which halves the price of time.Now.
-func (d *Dispatcher) clock() time.Duration { return time.Since(d.epoch) }
+// Serve opens a module's registered handlers to calls.
+func (d *Dispatcher) Serve(module string) { d.turn(module, true, switcher.serve) }
 
-// reduce returns what of an error crosses, and logs what will not: the cause of an internal one.
-func (d *Dispatcher) reduce(ctx context.Context, caller contract.Caller, method string, err error) *status.Error {
-	e := status.Reduce(err)
-	if e.Code == status.Internal {
-		d.log.ErrorContext(ctx, "call failed", "method", method, "caller", string(caller), "err", err)
+// Withdraw closes a module's handlers: later calls are answered as if the module ran nowhere. Calls inside go on.
+func (d *Dispatcher) Withdraw(module string) { d.turn(module, false, switcher.withdraw) }
+
+// Hold withdraws a module and waits until its running calls have returned. When ctx ends first, the error names the methods that still
+// run. Either way Serve undoes it.
+func (d *Dispatcher) Hold(ctx context.Context, module string) error {
+	d.Withdraw(module)
+	left := d.await(ctx, module)
+	if len(left) == 0 {
+		return nil
 	}
-	return e
+	var names []string
+	for _, method := range slices.Sorted(maps.Keys(left)) {
+		names = append(names, fmt.Sprintf("%s (%d)", method, left[method]))
+	}
+	return fmt.Errorf("calls that still run: %s", strings.Join(names, ", "))
 }
 
-// plainMethod refuses a method whose request or reply could not cross to another node unchanged.
-func plainMethod(info contract.Info) error {
-	return errors.Join(
-		contract.Plain(info.Name+" request", info.Req),
-		contract.Plain(info.Name+" reply", info.Resp))
+// Unregister withdraws a module, forgets its handlers and raw handlers, and waits until its running calls have returned. When ctx
+// ends first, the error says how many still run; they go on, and the next Unregister waits for them too. Either way Register,
+// HandleRaw and Serve work again afterwards, and what callers have bound reaches the new handlers.
+func (d *Dispatcher) Unregister(ctx context.Context, module string) error {
+	d.turn(module, false, switcher.forget)
+	var n int64
+	for _, calls := range d.await(ctx, module) {
+		n += calls
+	}
+	if n > 0 {
+		return fmt.Errorf("calls of module %s that still run: %d: %w", module, n, ctx.Err())
+	}
+	return nil
+}
+
+// await waits until a withdrawn module has no running calls or ctx ends, and returns those that are left.
+func (d *Dispatcher) await(ctx context.Context, module string) map[string]int64 {
+	for {
+		returned := d.returned.Next()
+		if left := d.running(module); len(left) == 0 || ctx.Err() != nil {
+			return left
+		}
+		select {
+		case <-returned:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// running counts the calls that a module's handlers work on, from this process and from other nodes, by method.
+func (d *Dispatcher) running(module string) map[string]int64 {
+	calls := make(map[string]int64)
+	for _, t := range d.metrics.duration.bound() {
+		if t.place == placeLocal && moduleOf(t.method) == module {
+			calls[t.method] += t.running()
+		}
+	}
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	for name, s := range d.slots {
+		if s.module() == module {
+			calls[name] += s.fromPeers().Load()
+		}
+	}
+	maps.DeleteFunc(calls, func(_ string, n int64) bool { return n == 0 })
+	return calls
+}
+
+// turn changes all slots of a module.
+func (d *Dispatcher) turn(module string, serves bool, change func(switcher)) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, s := range d.slots {
+		if s.module() == module {
+			change(s)
+		}
+	}
+	if open := d.serving[module]; open == nil && serves {
+		d.serving[module] = make(chan struct{})
+	} else if open != nil && !serves {
+		close(open)
+		delete(d.serving, module)
+	}
+	d.turned.Send()
+}
+
+// consent says whether a caller may call a method, and for whom.
+type consent int
+
+const (
+	denied consent = iota
+	// forUser calls keep the principal of their context. The method's Callers and Params.Allows give this consent.
+	forUser
+	// forItself calls are made for contract.ModuleItself. Params.Grants gives this consent.
+	forItself
+)
+
+// consentTo returns the consent that the method's owner or the program has given to a caller.
+func (d *Dispatcher) consentTo(caller contract.Caller, method contract.Info) consent {
+	switch {
+	case method.Allows(caller), slices.Contains(d.allows[method.Name], caller):
+		return forUser
+	case slices.Contains(d.grants[method.Name], caller):
+		return forItself
+	default:
+		return denied
+	}
+}
+
+// Traffic is what one caller has asked of one module since the dispatcher was made.
+type Traffic struct {
+	Caller contract.Caller
+	Module string
+	// Remote calls went to other nodes.
+	Remote bool
+	// Calls are those that were answered. Failed counts those that were not refused for a good reason, whoever could not answer them.
+	Calls, Failed uint64
+	// Took is the time of all calls together.
+	Took time.Duration
+	// Waiting are those that wait at this moment for an instance that can be reached.
+	Waiting int
+}
+
+// Traffic returns what callers asked of modules, those without any calls left out. It is made to be asked every second.
+func (d *Dispatcher) Traffic() []Traffic {
+	var out []Traffic
+	for _, t := range d.metrics.duration.bound() {
+		if t.background.Load() {
+			continue
+		}
+		one := Traffic{
+			Caller: t.caller, Module: moduleOf(t.method), Remote: t.place == placeRemote,
+			Calls: t.calls(), Failed: t.broken.Load(), Took: time.Duration(t.sum.Load()), Waiting: int(t.waiting.Load()),
+		}
+		if one.Calls == 0 && one.Failed == 0 && one.Waiting == 0 {
+			continue
+		}
+		at := slices.IndexFunc(out, func(o Traffic) bool {
+			return o.Caller == one.Caller && o.Module == one.Module && o.Remote == one.Remote
+		})
+		if at < 0 {
+			out = append(out, one)
+			continue
+		}
+		sum := &out[at]
+		sum.Calls, sum.Failed, sum.Took, sum.Waiting = sum.Calls+one.Calls, sum.Failed+one.Failed, sum.Took+one.Took, sum.Waiting+one.Waiting
+	}
+	return out
+}
+
+// Load is how many calls an instance on another node has had of this one.
+type Load struct {
+	Module, Node  string
+	Calls, Failed uint64
+}
+
+// Loads returns how many calls the instances on other nodes have had, those without any left out.
+func (d *Dispatcher) Loads() []Load {
+	if d.remote == nil {
+		return nil
+	}
+	var out []Load
+	var some [8]balance.Load
+	for name, m := range d.remote.modules {
+		for _, l := range m.set.AppendLoads(some[:0]) {
+			out = append(out, Load{Module: name, Node: l.Node, Calls: l.Calls, Failed: l.Failed})
+		}
+	}
+	return out
 }
 
 // remoteModule returns the instances on other nodes of the module that a method belongs to, or nil if this node cannot call any.
@@ -202,6 +377,18 @@ func (d *Dispatcher) remoteModule(method string) *elsewhere {
 func moduleOf(method string) string {
 	module, _, _ := strings.Cut(method, ".")
 	return module
+}
+
+// clock counts from the dispatcher's birth. It reads the monotonic clock alone, which halves the price of time.Now.
+func (d *Dispatcher) clock() time.Duration { return time.Since(d.epoch) }
+
+// reduce returns what of an error crosses, and logs what will not: the cause of an internal one.
+func (d *Dispatcher) reduce(ctx context.Context, caller contract.Caller, method string, err error) *status.Error {
+	e := status.Reduce(err)
+	if e.Code == status.Internal {
+		d.log.ErrorContext(ctx, "call failed", "method", method, "caller", string(caller), "err", err)
+	}
+	return e
 }
 
 // panicError counts a handler's panic and converts it to an Internal error. Call it in the deferred function that has recovered,

@@ -2,6 +2,10 @@ package rpc
 
 import (
 	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -75,4 +79,108 @@ func (m *callMetrics) failed(code status.Code) {
 		m.broken.Add(1)
 	}
 	m.failures.WithLabelValues(code.String()).Inc()
+}
+
+// callBounds span a call inside the process to one at its deadline.
+var callBounds = [...]time.Duration{
+	5 * time.Microsecond, 25 * time.Microsecond, 100 * time.Microsecond, 500 * time.Microsecond, 2500 * time.Microsecond,
+	10 * time.Millisecond, 50 * time.Millisecond, 250 * time.Millisecond, time.Second, 5 * time.Second, 10 * time.Second,
+}
+
+// timing is how long the calls of one caller to one method took, in one place. It is a histogram that costs a call two atomic
+// additions, half of what prometheus' own does, and can be read without an allocation.
+type timing struct {
+	// begun counts the calls that have reached a handler of this process. It shares a cache line with sum and the first buckets,
+	// so that cores which call at the same time pass one line between them.
+	begun atomic.Int64
+	sum   atomic.Int64
+	// buckets count calls up to each bound, and those beyond the last one.
+	buckets [len(callBounds) + 1]atomic.Uint64
+	// broken counts calls that failed, but for those that were refused for a good reason. waiting are those that wait for an instance.
+	broken  atomic.Uint64
+	waiting atomic.Int64
+
+	caller        contract.Caller
+	method, place string
+	// background calls are nobody's traffic.
+	background atomic.Bool
+	// The padding makes the size a multiple of 64 bytes, which the allocator aligns to a cache line.
+	_ [12]byte
+}
+
+func (t *timing) took(d time.Duration) {
+	i := 0
+	for i < len(callBounds) && d > callBounds[i] {
+		i++
+	}
+	t.buckets[i].Add(1)
+	t.sum.Add(int64(d))
+}
+
+// calls is how many there were.
+func (t *timing) calls() (n uint64) {
+	for i := range t.buckets {
+		n += t.buckets[i].Load()
+	}
+	return n
+}
+
+// running is how many local calls have begun and not ended. The buckets count the ends, which saves each call an atomic addition.
+// They are read first, so that the result is never too low.
+func (t *timing) running() int64 {
+	ended := t.calls()
+	return t.begun.Load() - int64(ended)
+}
+
+// timings are those of a dispatcher, as one family of metrics.
+type timings struct {
+	family *prometheus.Desc
+
+	mu  sync.Mutex
+	all []*timing
+}
+
+func newTimings() *timings {
+	return &timings{family: prometheus.NewDesc("holon_call_duration_seconds",
+		"Time a call between modules took, by caller, method and place (local or remote).", []string{"caller", "method", "place"}, nil)}
+}
+
+// bind returns the timing of these three, which may be bound more than once.
+func (t *timings) bind(caller contract.Caller, method, place string) *timing {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	at := slices.IndexFunc(t.all, func(o *timing) bool { return o.caller == caller && o.method == method && o.place == place })
+	if at >= 0 {
+		return t.all[at]
+	}
+	one := &timing{caller: caller, method: method, place: place}
+	t.all = append(t.all, one)
+	return one
+}
+
+// Describe is for the registry.
+func (t *timings) Describe(ch chan<- *prometheus.Desc) { ch <- t.family }
+
+// Collect shows the timings that have seen a call. Every caller is bound to every method that it may call, and most pairs are never used.
+func (t *timings) Collect(ch chan<- prometheus.Metric) {
+	for _, one := range t.bound() {
+		if one.calls() == 0 {
+			continue
+		}
+		var n uint64
+		buckets := make(map[float64]uint64, len(callBounds))
+		for i, bound := range callBounds {
+			n += one.buckets[i].Load()
+			buckets[bound.Seconds()] = n
+		}
+		n += one.buckets[len(callBounds)].Load()
+		ch <- prometheus.MustNewConstHistogram(t.family, n, time.Duration(one.sum.Load()).Seconds(), buckets,
+			string(one.caller), one.method, one.place)
+	}
+}
+
+func (t *timings) bound() []*timing {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.all
 }

@@ -239,3 +239,41 @@ func (p *peer) Close() error {
 	p.dials.Wait()
 	return errors.Join(errs...)
 }
+
+// tell fills in what the connection to a node says of a module there.
+func (p *peer) tell(module *elsewhere, s *State) {
+	p.mu.Lock()
+	conn, failed := p.conn, p.failed
+	p.mu.Unlock()
+	if unsent, ok := errors.AsType[*wire.NotSentError](failed); ok {
+		failed = unsent.Err
+	}
+	s.Failed = failed
+	if conn == nil || !usable(conn) {
+		return
+	}
+	s.Connected = true
+	for _, m := range conn.Peer().Modules {
+		if m.Name == module.name && (s.Methods == nil || s.Major != module.major) { // the major that is spoken here, else the newest
+			s.Major, s.Methods = m.Major, m.Methods
+		}
+	}
+}
+
+// send makes the call over the connection to the peer. It is a go-kit endpoint: the request is an *outgoing.
+//
+// A node that asks for a new connection has not begun the call, and may well stay. So the call is sent on the new connection.
+func (p *peer) send(ctx context.Context, request any) (any, error) {
+	q := request.(*outgoing)
+	conn, err := p.connection(ctx, q.until)
+	if err != nil {
+		return nil, err
+	}
+	err = q.sendOn(ctx, conn)
+	if unsent, ok := errors.AsType[*wire.NotSentError](err); ok && unsent.Why == wire.WhyGoing {
+		if conn, gone := p.connection(ctx, q.until); gone == nil {
+			return nil, q.sendOn(ctx, conn)
+		}
+	}
+	return nil, err
+}

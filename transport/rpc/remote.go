@@ -126,3 +126,71 @@ func (r *Remote) ejected(in balance.Instance, lasts time.Duration) {
 	r.metrics.ejections.Inc()
 	r.params.Log.Warn("instance ejected, because calls to it failed", "instance", in.ID, "addr", in.Addr, "for", lasts)
 }
+
+// State is what is known of a module's instance on another node.
+type State struct {
+	balance.State
+	// Connected says that there is a connection. Only then is it known which Methods the node has of the module, sorted, and
+	// in which Major version: that of this node where it has several.
+	Connected bool
+	Major     int
+	Methods   []string
+	// Failed is why no connection could be made last, nil where that went well or was not tried.
+	Failed error
+}
+
+// States returns what is known of a module's instances on other nodes. It asks nobody.
+func (r *Remote) States(module string) []State {
+	m := r.modules[module]
+	if m == nil {
+		return nil
+	}
+	var out []State
+	for _, known := range m.set.States() {
+		s := State{State: known}
+		if p := r.peers.find(known.Instance); p != nil {
+			p.tell(m, &s)
+		}
+		out = append(out, s)
+	}
+	return out
+}
+
+// Instances returns a module's instances on other nodes, and a channel that is closed when they may have changed.
+func (r *Remote) Instances(module string) (_ []balance.Instance, changed <-chan struct{}) {
+	m := r.modules[module]
+	if m == nil {
+		return nil, nil
+	}
+	changed = m.set.Changed()
+	return m.set.Instances(), changed
+}
+
+// remoteMetrics count what happens to calls to other nodes beside how they end.
+type remoteMetrics struct {
+	ejections, repeats, waits prometheus.Counter
+	waiting                   prometheus.Gauge
+}
+
+func newRemoteMetrics(r prometheus.Registerer) (*remoteMetrics, error) {
+	m := &remoteMetrics{
+		ejections: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "holon_instance_ejections_total", Help: "Times an instance was left alone for a while because calls to it failed.",
+		}),
+		repeats: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "holon_call_repeats_total", Help: "Calls that were made once more because their answer was lost.",
+		}),
+		waits: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "holon_call_waits_total", Help: "Calls that waited because no instance could be reached.",
+		}),
+		waiting: prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "holon_calls_waiting", Help: "Calls that wait because no instance can be reached.",
+		}),
+	}
+	for _, c := range []prometheus.Collector{m.ejections, m.repeats, m.waits, m.waiting} {
+		if err := r.Register(c); err != nil {
+			return nil, err
+		}
+	}
+	return m, nil
+}

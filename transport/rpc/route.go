@@ -46,21 +46,6 @@ type home interface {
 	turned() <-chan struct{}
 }
 
-// ErrUnknownMethod is in the chain of the error of a call that every instance was spared, because none offers the method in
-// this major version: they may be of another release.
-var ErrUnknownMethod = errors.New("the instance does not have this method in this major version")
-
-var (
-	errGone = errors.New("the instance is gone")
-	// errHere says that the module has come to serve on this node meanwhile.
-	errHere = errors.New("the module is here now")
-	// errShort says that the connection that was just made is of no use any more: a node may take calls and be going.
-	errShort = errors.New("the connection was closed as soon as it was made")
-	// errSlow says that the patience of a call ended while it waited for a connection, errLeft that its caller has left.
-	errSlow = errors.New("no connection could be made in time")
-	errLeft = errors.New("the caller left while a connection was made")
-)
-
 // do makes the call on an instance that can be reached, and waits a while for one. Where nobody has begun the call it goes to
 // another; where somebody may have, it is made once more at the most, and only when that does no harm.
 func (r *Remote) do(ctx context.Context, q *outgoing) error {
@@ -181,8 +166,6 @@ func (r *Remote) patienceOf(ctx context.Context) time.Time {
 	return now.Add(min(r.params.Patience, deadline.Sub(now)/2))
 }
 
-var errVersions = errors.New("all of them were asked")
-
 // wait has a call wait, and has it counted meanwhile.
 func (r *Remote) wait(ctx context.Context, q *outgoing, changed, turned <-chan struct{}, known bool) error {
 	r.metrics.waiting.Inc()
@@ -196,24 +179,6 @@ func (r *Remote) wait(ctx context.Context, q *outgoing, changed, turned <-chan s
 		retryAfter = balance.RetryInterval
 	}
 	return balance.Wait(ctx, q.until, retryAfter, changed, turned)
-}
-
-// send makes the call over the connection to the peer. It is a go-kit endpoint: the request is an *outgoing.
-//
-// A node that asks for a new connection has not begun the call, and may well stay. So the call is sent on the new connection.
-func (p *peer) send(ctx context.Context, request any) (any, error) {
-	q := request.(*outgoing)
-	conn, err := p.connection(ctx, q.until)
-	if err != nil {
-		return nil, err
-	}
-	err = q.sendOn(ctx, conn)
-	if unsent, ok := errors.AsType[*wire.NotSentError](err); ok && unsent.Why == wire.WhyGoing {
-		if conn, gone := p.connection(ctx, q.until); gone == nil {
-			return nil, q.sendOn(ctx, conn)
-		}
-	}
-	return nil, err
 }
 
 func (q *outgoing) sendOn(ctx context.Context, conn *wire.Conn) error {
@@ -245,4 +210,36 @@ func speaks(h wire.Hello, q *outgoing) error {
 		err = ErrUnknownMethod
 	}
 	return err
+}
+
+// doAt makes the call on the instance of one node, once. What comes of it says nothing about where other calls should go.
+func (r *Remote) doAt(ctx context.Context, q *outgoing, node string) error {
+	e := q.module.set.PickAt(node)
+	if e == nil {
+		return noSuchNode(node)
+	}
+	defer e.Done(balance.Unknown)
+	q.instance = e.Instance()
+	_, err := e.Endpoint()(ctx, q)
+	unsent, isUnsent := errors.AsType[*wire.NotSentError](err)
+	lost, isLost := errors.AsType[*wire.LostError](err)
+	switch {
+	case errors.Is(err, errGone):
+		return noSuchNode(node)
+	case errors.Is(err, ErrUnknownMethod):
+		return status.New(status.Unimplemented, "no_such_method", "node %s runs another release, which does not have %s", node, q.request.Method)
+	case isLost:
+		return status.New(status.DeadlineExceeded, "outcome_unknown",
+			"node %s was lost before it answered: the request may have taken effect", node).WithCause(lost)
+	case isUnsent && ctx.Err() == nil:
+		err = unsent.Err
+		fallthrough
+	case errors.Is(err, errSlow), errors.Is(err, errShort):
+		return status.New(status.Unavailable, "node_unreachable", "node %s does not accept calls on %s: %v", node, q.instance.Addr, err).
+			With(status.DetailRetryAfter, "1")
+	case isUnsent, errors.Is(err, errLeft):
+		return status.From(ctx.Err())
+	default:
+		return err
+	}
 }

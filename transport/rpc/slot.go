@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/go-kit/kit/endpoint"
 	"golang.org/x/time/rate"
 
 	"holon/transport/contract"
+	"holon/transport/status"
 	"holon/transport/wire"
 )
 
@@ -43,8 +43,6 @@ type switcher interface {
 	answer(ctx context.Context, d *Dispatcher, r *wire.Request, reply *bytes.Buffer) error
 }
 
-func (s *slot[Req, Resp]) module() string { return s.info.Module() }
-
 // slotOf returns the method's slot, making it at first sight. Two descriptors of one name that differ are a programming
 // error; one that differs in its callers would be a caller's own consent. The caller holds d.mu.
 func slotOf[Req, Resp any](d *Dispatcher, m contract.Method[Req, Resp]) (*slot[Req, Resp], error) {
@@ -74,36 +72,53 @@ func sameMethod(a, b contract.Info) error {
 	}
 }
 
-// Handler is a method together with the function that answers it.
-type Handler struct {
-	info    contract.Info
-	install func(*Dispatcher) error
-	// wrap is nil for a handler that takes no middleware.
-	wrap func([]endpoint.Middleware) Handler
-}
+func (s *slot[Req, Resp]) module() string { return s.info.Module() }
 
-// Handle returns the handler that serves a method with fn.
-func Handle[Req, Resp any](m contract.Method[Req, Resp], fn func(context.Context, Req) (Resp, error)) Handler {
-	return newHandler(m, false, fn)
-}
-
-func newHandler[Req, Resp any](m contract.Method[Req, Resp], needsCall bool, fn handlerFunc[Req, Resp]) Handler {
-	wrap := func(middleware []endpoint.Middleware) Handler {
-		return newHandler(m, true, wrapped(m.Name, fn, middleware))
+// request decodes the body of a call.
+func (s *slot[Req, Resp]) request(d *Dispatcher, body []byte) (req Req, err error) {
+	if err := d.codec.decode(s.reqForm, body, &req); err != nil {
+		return req, status.New(status.Malformed, "", "the request of %s cannot be read", s.info.Name).WithCause(err)
 	}
-	return Handler{info: m.Info(), wrap: wrap, install: func(d *Dispatcher) error {
-		s, err := slotOf(d, m)
-		switch {
-		case err != nil:
-			return err
-		case s.registered != nil:
-			return fmt.Errorf("method %q has a handler already", m.Name)
-		}
-		s.needsCall.Store(needsCall)
-		s.register(fn)
-		return nil
-	}}
+	return req, nil
 }
 
-// Info returns the description of the method handled.
-func (h Handler) Info() contract.Info { return h.info }
+// withCall prepares the context for CallOf, if the method has middleware or an endpoint.
+func (s *slot[Req, Resp]) withCall(ctx context.Context, caller contract.Caller) context.Context {
+	if !s.needsCall.Load() {
+		return ctx
+	}
+	return context.WithValue(ctx, callKey{}, &callState{Call: Call{Method: s.info.Name, Caller: caller}})
+}
+
+// holder keeps the handler of one name, which changes with each run of its module.
+//
+// A call counts itself as running first and loads live afterwards; Unregister clears live first and reads the counts
+// afterwards. So either the call finds no handler, or Unregister waits for it.
+type holder[H any] struct {
+	// live is set only while the module serves.
+	live atomic.Pointer[H]
+	// answering counts the running calls from other nodes. Those from this process are counted in their timing.
+	answering atomic.Int64
+
+	// registered is set between Register and Unregister; known stays set afterwards. The dispatcher's lock guards both.
+	registered *H
+	known      bool
+}
+
+func (h *holder[H]) register(handler H) { h.registered, h.known = &handler, true }
+
+func (h *holder[H]) serve() { h.live.Store(h.registered) }
+
+func (h *holder[H]) withdraw() { h.live.Store(nil) }
+
+func (h *holder[H]) forget() {
+	h.withdraw()
+	h.registered = nil
+}
+
+func (h *holder[H]) serves() bool { return h.live.Load() != nil }
+
+// offered reports whether this node has a handler, or has had one.
+func (h *holder[H]) offered() bool { return h.known }
+
+func (h *holder[H]) fromPeers() *atomic.Int64 { return &h.answering }

@@ -3,6 +3,8 @@ package wire
 import (
 	"errors"
 	"fmt"
+	"io"
+	"net"
 
 	"holon/transport/status"
 )
@@ -115,3 +117,32 @@ var reasons = []string{
 }
 
 func malformed(format string, args ...any) error { return refuse(reasonMalformed, format, args...) }
+
+// notBegunError is a handler's word that nothing was done.
+type notBegunError struct{ error }
+
+// Unwrap returns why.
+func (e *notBegunError) Unwrap() error { return e.error }
+
+// NotBegun returns the error by which a handler says that it has not begun the call, for the reason given. Its caller gets
+// a *NotSentError, and may go elsewhere with any method.
+func NotBegun(err error) error { return &notBegunError{err} }
+
+func isNotBegun(err error) bool {
+	_, ok := errors.AsType[*notBegunError](err)
+	return ok
+}
+
+// reasonOf returns the reason that an end is counted under, "" for one that is nobody's fault.
+func reasonOf(err error) string {
+	if r, ok := errors.AsType[*refusal](err); ok {
+		return r.reason
+	}
+	// A connection that is found closed was closed by this side's own Close.
+	for _, fine := range []error{errClosed, net.ErrClosed, io.ErrClosedPipe, io.EOF} {
+		if errors.Is(err, fine) {
+			return ""
+		}
+	}
+	return reasonBroken
+}

@@ -1,6 +1,14 @@
 package wire
 
-import "fmt"
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"holon/transport/trust"
+)
 
 // versions are those of the protocol that a node speaks, from the oldest to the newest. Additions that the other side may miss
 // make no new one.
@@ -156,4 +164,58 @@ func ofRelease(release string) string {
 		return ""
 	}
 	return fmt.Sprintf(" (release %.64s)", release)
+}
+
+// greet opens a connection from the dialer's side. It returns one of the Why constants with an error.
+func (c *Conn) greet(ctx context.Context, p DialParams) (why string, err error) {
+	deadline, _ := ctx.Deadline()
+	if err := c.nc.SetDeadline(deadline); err != nil {
+		return WhyHandshake, err
+	}
+	stop := context.AfterFunc(ctx, func() { c.nc.SetDeadline(time.Unix(1, 0)) }) //nolint:errcheck // it is being given up
+	defer stop()
+	own := p.Hello()
+	opening, err := appendOpening(nil, own)
+	if err != nil {
+		return WhyHandshake, err
+	}
+	if _, err := c.nc.Write(opening); err != nil {
+		return WhyHandshake, err
+	}
+	if c.peer, err = c.hear(own.Release); err != nil {
+		if ctx.Err() != nil {
+			err = fmt.Errorf("%w: %w", ctx.Err(), err)
+		}
+		return WhyHandshake, err
+	}
+	if (p.Expect.Node != "" && p.Expect.Node != c.peer.Node) || (p.Expect.Boot != "" && p.Expect.Boot != c.peer.Boot) {
+		return WhyIdentity, fmt.Errorf("%s answers where %s~%s was", c.peer, p.Expect.Node, p.Expect.Boot)
+	}
+	if who := trust.PeerOf(c.nc); !who.Is(c.peer.Node) {
+		return WhyIdentity, fmt.Errorf("%s says that it is %s", who.Node, c.peer)
+	}
+	if p.Check != nil {
+		if err := p.Check(c.peer); err != nil {
+			return WhyHandshake, err
+		}
+	}
+	if !stop() {
+		return WhyHandshake, ctx.Err()
+	}
+	return "", c.nc.SetDeadline(time.Time{})
+}
+
+// hear reads the acceptor's side of the opening. own is this node's release.
+func (c *Conn) hear(own string) (Hello, error) {
+	var word [len(magic)]byte
+	if n, err := io.ReadFull(c.in.in, word[:]); err != nil {
+		return Hello{}, ended(err, n)
+	}
+	switch {
+	case bytes.HasPrefix(word[:], []byte("HTTP/")):
+		return Hello{}, refuse(reasonHTTP, "an HTTP server answers at this address")
+	case string(word[:]) != magic:
+		return Hello{}, refuse(reasonGarbage, "no node of this kind answers: %q", word)
+	}
+	return c.in.hello(own)
 }

@@ -1,8 +1,6 @@
 package wire
 
 import (
-	"errors"
-	"io"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -57,6 +55,41 @@ func (l *link) fail(err error) {
 	})
 }
 
+// watch ends a link whose peer is silent or takes nothing. A peer that dies says nothing, and a network that drops
+// everything looks the same as one where nobody speaks.
+func (l *link) watch() {
+	timer := time.NewTimer(l.limits.Quiet)
+	defer timer.Stop()
+	var pinged time.Duration // when, 0 for not since the peer was heard
+	var number uint64
+	wake := time.Since(l.epoch) + l.limits.Quiet
+	for {
+		select {
+		case <-timer.C:
+		case <-l.gone:
+			return
+		}
+		l.out.rest()
+		now, heard := time.Since(l.epoch), time.Duration(l.heard.Load())
+		asleep := now-wake > l.limits.Answer/2
+		switch {
+		case l.out.stalled() > l.limits.Quiet+l.limits.Answer && !asleep:
+			l.fail(refuse(reasonStalled, "a write took longer than %s", l.limits.Quiet+l.limits.Answer))
+			return
+		case now-heard < l.limits.Quiet:
+			pinged, wake = 0, heard+l.limits.Quiet
+		case pinged > heard && now-pinged >= l.limits.Answer && !asleep:
+			l.fail(refuse(reasonSilent, "nothing heard for %s", (now - heard).Round(time.Millisecond)))
+			return
+		default: // also when this process itself was stopped for a while: the answer may lie unread
+			number++
+			l.out.post(kindPing, number, nil)
+			pinged, wake = now, now+l.limits.Answer
+		}
+		timer.Reset(wake - now)
+	}
+}
+
 // ear is the network as it is read: it keeps when the peer was heard last.
 type ear struct{ l *link }
 
@@ -68,18 +101,4 @@ func (e ear) Read(p []byte) (int, error) {
 		e.l.metrics.in.Add(float64(n))
 	}
 	return n, err
-}
-
-// reasonOf returns the reason that an end is counted under, "" for one that is nobody's fault.
-func reasonOf(err error) string {
-	if r, ok := errors.AsType[*refusal](err); ok {
-		return r.reason
-	}
-	// A connection that is found closed was closed by this side's own Close.
-	for _, fine := range []error{errClosed, net.ErrClosed, io.ErrClosedPipe, io.EOF} {
-		if errors.Is(err, fine) {
-			return ""
-		}
-	}
-	return reasonBroken
 }

@@ -4,8 +4,12 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
+	"maps"
+	"math"
 	"net"
+	"slices"
 	"sync"
 	"time"
 )
@@ -102,6 +106,59 @@ func (s *Server) Connections() []Peer {
 	return out
 }
 
+// Drain ends all connections without losing a call: it takes no new ones, tells every peer to go elsewhere, answers
+// what was accepted and closes each connection when its peer knows. It returns when the last is closed, or with an
+// error when ctx ends first. Close comes after it in any case.
+func (s *Server) Drain(ctx context.Context) error {
+	s.mu.Lock()
+	s.draining = true
+	s.closeListener()
+	peers := slices.Collect(maps.Keys(s.peers))
+	s.settle()
+	s.mu.Unlock()
+	for _, p := range peers {
+		p.goAway()
+	}
+	select {
+	case <-s.empty:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("%d calls from %d nodes are left: %w", s.InFlight(), len(s.Connections()), ctx.Err())
+	}
+}
+
+// Review sends peers elsewhere that fine does not take any more, as Drain does with all, and ends the connections of those that are still
+// there at the next review.
+func (s *Server) Review(fine func(net.Conn) bool) {
+	s.mu.Lock()
+	peers := slices.Collect(maps.Keys(s.peers))
+	s.mu.Unlock()
+	for _, p := range peers {
+		if fine(p.nc) {
+			continue
+		}
+		p.mu.Lock()
+		told := p.going
+		p.mu.Unlock()
+		if told {
+			p.nc.Close() //nolint:errcheck // its reader sees to the rest
+		}
+		p.goAway()
+	}
+}
+
+// Renew asks the peers to connect anew, so that they read this node's Hello again. All calls that they have sent on the old connections
+// are answered there.
+func (s *Server) Renew() {
+	s.mu.Lock()
+	s.renewals++
+	peers := slices.Collect(maps.Keys(s.peers))
+	s.mu.Unlock()
+	for _, p := range peers {
+		p.leaveAfter(math.MaxUint64)
+	}
+}
+
 // Close ends all connections, and the contexts of the handlers with them. It returns when nothing of the server runs
 // any more, a handler neither.
 func (s *Server) Close() error {
@@ -115,6 +172,45 @@ func (s *Server) Close() error {
 	s.running.Wait()
 	s.exec.stop()
 	return nil
+}
+
+// join notes a peer. One that shook hands while Drain or Renew began is sent away like the others.
+func (s *Server) join(p *peer, renewals int) {
+	s.mu.Lock()
+	s.peers[p] = struct{}{}
+	draining, outdated := s.draining, s.renewals != renewals
+	s.mu.Unlock()
+	if draining {
+		p.goAway()
+	} else if outdated {
+		p.leaveAfter(math.MaxUint64)
+	}
+}
+
+func (s *Server) leave(p *peer) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.peers, p)
+	s.settle()
+}
+
+// settle wakes Drain when nobody is left. The caller holds mu.
+func (s *Server) settle() {
+	if !s.draining || len(s.peers) > 0 {
+		return
+	}
+	select {
+	case <-s.empty:
+	default:
+		close(s.empty)
+	}
+}
+
+// isDraining reports whether the server takes no more connections.
+func (s *Server) isDraining() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.draining || s.closed
 }
 
 // closeListener is called with mu held.

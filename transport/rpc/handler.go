@@ -16,6 +16,40 @@ import (
 	"holon/transport/status"
 )
 
+// Handler is a method together with the function that answers it.
+type Handler struct {
+	info    contract.Info
+	install func(*Dispatcher) error
+	// wrap is nil for a handler that takes no middleware.
+	wrap func([]endpoint.Middleware) Handler
+}
+
+// Handle returns the handler that serves a method with fn.
+func Handle[Req, Resp any](m contract.Method[Req, Resp], fn func(context.Context, Req) (Resp, error)) Handler {
+	return newHandler(m, false, fn)
+}
+
+func newHandler[Req, Resp any](m contract.Method[Req, Resp], needsCall bool, fn handlerFunc[Req, Resp]) Handler {
+	wrap := func(middleware []endpoint.Middleware) Handler {
+		return newHandler(m, true, wrapped(m.Name, fn, middleware))
+	}
+	return Handler{info: m.Info(), wrap: wrap, install: func(d *Dispatcher) error {
+		s, err := slotOf(d, m)
+		switch {
+		case err != nil:
+			return err
+		case s.registered != nil:
+			return fmt.Errorf("method %q has a handler already", m.Name)
+		}
+		s.needsCall.Store(needsCall)
+		s.register(fn)
+		return nil
+	}}
+}
+
+// Info returns the description of the method handled.
+func (h Handler) Info() contract.Info { return h.info }
+
 // Call says which method is called, and by which module.
 type Call struct {
 	Method string
@@ -38,14 +72,6 @@ type callState struct {
 
 	// begun is set when the call reaches the handler.
 	begun atomic.Bool
-}
-
-// withCall prepares the context for CallOf, if the method has middleware or an endpoint.
-func (s *slot[Req, Resp]) withCall(ctx context.Context, caller contract.Caller) context.Context {
-	if !s.needsCall.Load() {
-		return ctx
-	}
-	return context.WithValue(ctx, callKey{}, &callState{Call: Call{Method: s.info.Name, Caller: caller}})
 }
 
 // HandleEndpoint ties a method to a go-kit endpoint. As in go-kit's own transports, decode makes the endpoint's request and encode makes

@@ -14,6 +14,21 @@ import (
 	"holon/transport/wire"
 )
 
+// at makes a call on another node that is named, under the guards of do.
+func (c *call[Req, Resp]) at(ctx context.Context, node string, req Req) (resp Resp, err error) {
+	open, caused, journal := contract.Standing(ctx)
+	if err := ctx.Err(); err != nil {
+		return resp, c.refuse(ctx, status.From(err))
+	}
+	if open {
+		return resp, c.refuse(ctx, inTransaction(c.method))
+	}
+	if caused {
+		ctx = contract.WithCause(ctx, "")
+	}
+	return c.remotely(c.withPrincipal(ctx), req, journal, node)
+}
+
 // buffers are for requests on their way out. A large one is not kept.
 var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
@@ -84,7 +99,8 @@ func (c *call[Req, Resp]) remotely(ctx context.Context, req Req, journal *contra
 }
 
 // serves reports whether the method can be answered here, and turned is closed when that may have changed.
-func (c *call[Req, Resp]) serves() bool            { return c.slot.serves() }
+func (c *call[Req, Resp]) serves() bool { return c.slot.serves() }
+
 func (c *call[Req, Resp]) turned() <-chan struct{} { return c.d.turned.Next() }
 
 // keyed reports whether the request asks for its work to be done at most once, under a key of its client's.

@@ -14,6 +14,33 @@ import (
 	"holon/transport/wire"
 )
 
+// Answer is the wire.Handler of this node.
+func (d *Dispatcher) Answer(ctx context.Context, r *wire.Request, reply *bytes.Buffer) error {
+	d.mu.RLock()
+	s := d.slots[r.Method]
+	d.mu.RUnlock()
+	if s == nil {
+		return wire.NotBegun(status.New(status.NotFound, "no_such_method", "this node has no method %q", r.Method))
+	}
+	if !s.serves() {
+		return wire.NotBegun(nobodyServes(s.module()))
+	}
+	s.fromPeers().Add(1)
+	defer func() {
+		s.fromPeers().Add(-1)
+		if !s.serves() {
+			d.returned.Send()
+		}
+	}()
+	if !r.Measured {
+		return s.answer(ctx, d, r, reply)
+	}
+	ctx, handler := calltree.Begin(ctx, time.Now(), r.Brief)
+	err := s.answer(ctx, d, r, reply)
+	r.Report = handler.Report()
+	return err
+}
+
 // answer serves calls that come over the wire. The guards are the owner's: its consent, its panic guard, the reduction of
 // its errors.
 func (s *slot[Req, Resp]) answer(ctx context.Context, d *Dispatcher, r *wire.Request, reply *bytes.Buffer) (err error) {
@@ -79,21 +106,22 @@ func (s *slot[Req, Resp]) answer(ctx context.Context, d *Dispatcher, r *wire.Req
 	return d.codec.encode(s.respForm, &resp, reply)
 }
 
-type peerKey struct{}
-
-// PeerOf returns the node that calls a method with Looks as [contract.Node], for a handler that admits only some nodes. It returns nil for
-// other calls and for those within the process; a nil Peer is allowed everything. It is the kernel's.
-func PeerOf(ctx context.Context) *trust.Peer {
-	peer, _ := ctx.Value(peerKey{}).(*trust.Peer)
-	return peer
-}
-
-// request decodes the body of a call.
-func (s *slot[Req, Resp]) request(d *Dispatcher, body []byte) (req Req, err error) {
-	if err := d.codec.decode(s.reqForm, body, &req); err != nil {
-		return req, status.New(status.Malformed, "", "the request of %s cannot be read", s.info.Name).WithCause(err)
+// admit returns for whom a call from another node is made, or refuses one whose node cannot show that a gateway has said so.
+func (s *slot[Req, Resp]) admit(ctx context.Context, d *Dispatcher, r *wire.Request) (contract.Principal, error) {
+	who, proved, err := r.Peer.Admit(r.Principal, r.Word)
+	if err == nil {
+		if proved != "" {
+			d.metrics.principals.WithLabelValues(proved).Inc()
+		}
+		return who, nil
 	}
-	return req, nil
+	d.metrics.principals.WithLabelValues(refused).Inc()
+	s.refusals.Do(func() {
+		d.log.WarnContext(ctx, "call refused: the node may not ask for this user", "audit", "refusal",
+			"node", r.Peer.Node, "method", s.info.Name, "caller", r.Caller, "user", who.Subject, "err", err)
+	})
+	return who, status.New(status.PermissionDenied, "principal_unproved", "node %s may not call %s for user %s: %v",
+		r.Peer.Node, s.info.Name, who.Subject, err)
 }
 
 // unproved refuses who calls in another's name.
@@ -106,29 +134,11 @@ func unproved(r *wire.Request) error {
 		"node %s may not call %s as %s: its certificate does not say so", r.Peer.Node, r.Method, r.Caller)
 }
 
-// Answer is the wire.Handler of this node.
-func (d *Dispatcher) Answer(ctx context.Context, r *wire.Request, reply *bytes.Buffer) error {
-	d.mu.RLock()
-	s := d.slots[r.Method]
-	d.mu.RUnlock()
-	if s == nil {
-		return wire.NotBegun(status.New(status.NotFound, "no_such_method", "this node has no method %q", r.Method))
-	}
-	if !s.serves() {
-		return wire.NotBegun(nobodyServes(s.module()))
-	}
-	s.fromPeers().Add(1)
-	defer func() {
-		s.fromPeers().Add(-1)
-		if !s.serves() {
-			d.returned.Send()
-		}
-	}()
-	if !r.Measured {
-		return s.answer(ctx, d, r, reply)
-	}
-	ctx, handler := calltree.Begin(ctx, time.Now(), r.Brief)
-	err := s.answer(ctx, d, r, reply)
-	r.Report = handler.Report()
-	return err
+type peerKey struct{}
+
+// PeerOf returns the node that calls a method with Looks as [contract.Node], for a handler that admits only some nodes. It returns nil for
+// other calls and for those within the process; a nil Peer is allowed everything. It is the kernel's.
+func PeerOf(ctx context.Context) *trust.Peer {
+	peer, _ := ctx.Value(peerKey{}).(*trust.Peer)
+	return peer
 }

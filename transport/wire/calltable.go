@@ -2,23 +2,29 @@ package wire
 
 import (
 	"bytes"
-	"errors"
 	"sync"
 	"sync/atomic"
 )
 
-var errFull = errors.New("too many calls are open on this connection")
+// waiter is a call that waits for its answer. Whoever takes it out of the table, reader or caller, has it alone.
+type waiter struct {
+	done chan struct{}
+	body []byte
+	err  error
+	// report is what the receiver has said of a measured call.
+	report []byte
+	// head is the call's header as it is sent.
+	head []byte
+	// begin is where in the stream the frame lies that makes the call run; the writer's lock guards it.
+	begin uint64
+	// repeatable is that of the request.
+	repeatable bool
+}
 
-// register gives the call its id and a place in the table. The caller holds the writer's lock.
-func (c *Conn) register(w *waiter) (id uint64, err error) {
-	if c.going.Load() {
-		return 0, c.notSent(WhyGoing, errGoing)
-	}
-	if id = c.calls.add(w, c.limits.Calls); id == 0 {
-		c.metrics.refuse(reasonCalls)
-		return 0, c.notSent(WhyFull, errFull)
-	}
-	return id, nil
+// answer wakes the caller. The waiter is out of the table.
+func (w *waiter) answer(err error) {
+	w.err = err
+	w.done <- struct{}{}
 }
 
 // callTable holds the calls of one Conn that wait for a response, by id. The goroutine that takes a call out of the table owns it.
@@ -92,8 +98,4 @@ func (t *callTable) setReport(id uint64, report []byte) {
 func (t *callTable) addToCounts(n int) {
 	t.count.Add(int64(n))
 	t.nodeCount.Add(int64(n))
-}
-
-func (c *Conn) notSent(why string, err error) error {
-	return &NotSentError{Peer: c.name, Why: why, Err: err}
 }
