@@ -20,7 +20,7 @@ type answer struct {
 	// on is the request's connection, nil for a gateway of this process.
 	on *countedConn
 	// measured records the calls of the handler, if the gateway has asked for that.
-	measured calltree.Handler
+	measured calltree.Recorder
 
 	mu sync.Mutex
 	// status is 0 until the answer begins.

@@ -47,7 +47,7 @@ func Measure(r *http.Request, module string) (end func(remote bool, httpStatus i
 			b.Code = "http_" + strconv.Itoa(httpStatus)
 		}
 		report, _ := base64.StdEncoding.DecodeString(response.Get(headReport)) // Read refuses a part of one
-		calltree.Read(&b, report)
+		calltree.ApplyReport(&b, report)
 		b.Unseen = b.Unseen && httpStatus != http.StatusSwitchingProtocols // a handler that takes the connection writes no header of ours
 		if remote {
 			b.Place = "remote"

@@ -12,7 +12,7 @@ import (
 
 // TestCallInThisProcessAllocatesNothing is the price of keeping modules apart: time, and no memory.
 func TestCallInThisProcessAllocatesNothing(t *testing.T) {
-	call := newNode(t, false).serves(t, func(_ context.Context, r greetRequest) (greetReply, error) {
+	call := newNode(t, false).serveGreet(t, func(_ context.Context, r greetRequest) (greetReply, error) {
 		return greetReply{Text: r.Name}, nil
 	})
 	deadline, cancel := context.WithTimeout(t.Context(), time.Hour)

@@ -12,7 +12,7 @@ import (
 func TestBackgroundCallsAreNoTraffic(t *testing.T) {
 	t.Parallel()
 	eachMode(t, func(t *testing.T, n *node) {
-		n.serves(t, func(context.Context, greetRequest) (greetReply, error) { return greetReply{}, nil })
+		n.serveGreet(t, func(context.Context, greetRequest) (greetReply, error) { return greetReply{}, nil })
 		_, err := rpc.BindBackground(n.For("order"), greet)(t.Context(), greetRequest{Name: "ada"})
 		require.NoError(t, err)
 		require.Empty(t, n.Traffic())

@@ -12,11 +12,11 @@ import (
 	"holon/transport/status"
 )
 
-func TestCallsToANodeThatIsNamed(t *testing.T) {
+func TestCallsToANamedNode(t *testing.T) {
 	t.Parallel()
 	one, two := newOwner(t, "one~b"), newOwner(t, "two~b")
-	one.greets(t)
-	two.greets(t)
+	one.serveGreetWithID(t)
+	two.serveGreetWithID(t)
 	n := newCaller(t, &discovery{instances: []string{one.instance(), two.instance()}})
 	at := rpc.BindAt(n.For(contract.Gateway), greet)
 	var err error
@@ -48,7 +48,7 @@ func TestCallsToANodeThatIsNamed(t *testing.T) {
 func TestNamedNodeHasTheSameGuards(t *testing.T) {
 	t.Parallel()
 	o := newOwner(t, "owner~b")
-	require.NoError(t, o.Register(hello, rpc.Handle(greet, never(t))))
+	require.NoError(t, o.Register(hello, rpc.Handle(greet, unreachableHandler(t))))
 	o.Serve("hello")
 	n := newCaller(t, &discovery{instances: []string{o.instance()}})
 	gone, cancel := context.WithCancel(t.Context())
@@ -73,7 +73,7 @@ func TestNamedNodeOfAnotherVersion(t *testing.T) {
 	t.Parallel()
 	o := newOwner(t, "owner~b")
 	o.major = 2
-	require.NoError(t, o.Register(hello, rpc.Handle(greet, never(t))))
+	require.NoError(t, o.Register(hello, rpc.Handle(greet, unreachableHandler(t))))
 	o.Serve("hello")
 	n := newCaller(t, &discovery{instances: []string{o.instance()}})
 	at := rpc.BindAt(n.For(contract.Gateway), greet)

@@ -14,102 +14,102 @@ import (
 	"holon/transport/wire"
 )
 
-// at makes a call on another node that is named, under the guards of do.
-func (c *call[Req, Resp]) at(ctx context.Context, node string, req Req) (resp Resp, err error) {
-	open, caused, journal := contract.Standing(ctx)
+// invokeAt makes a call on another node that is named, under the guards of do.
+func (c *boundCall[Req, Resp]) invokeAt(ctx context.Context, node string, req Req) (resp Resp, err error) {
+	inTx, caused, journal := contract.Standing(ctx)
 	if err := ctx.Err(); err != nil {
 		return resp, c.refuse(ctx, status.From(err))
 	}
-	if open {
-		return resp, c.refuse(ctx, inTransaction(c.method))
+	if inTx {
+		return resp, c.refuse(ctx, inTransactionError(c.method))
 	}
 	if caused {
 		ctx = contract.WithCause(ctx, "")
 	}
-	return c.remotely(c.withPrincipal(ctx), req, journal, node)
+	return c.invokeRemote(c.withPrincipal(ctx), req, journal, node)
 }
 
-// buffers are for requests on their way out. A large one is not kept.
-var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
+// bufferPool are for requests on their way out. A large one is not kept.
+var bufferPool = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
-const keptBuffer = 64 << 10
+const maxPooledBuffer = 64 << 10
 
-func release(b *bytes.Buffer) {
-	if b.Cap() <= keptBuffer {
+func releaseBuffer(b *bytes.Buffer) {
+	if b.Cap() <= maxPooledBuffer {
 		b.Reset()
-		buffers.Put(b)
+		bufferPool.Put(b)
 	}
 }
 
-// remotely makes the call on another node, the one that is named where one is. Metrics, span, journal and the reduction of
+// invokeRemote makes the call on another node, the one that is named where one is. Metrics, span, journal and the reduction of
 // errors are the same as for one that stays here.
-func (c *call[Req, Resp]) remotely(ctx context.Context, req Req, journal *contract.Journal, node string) (resp Resp, err error) {
+func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journal *contract.Journal, node string) (resp Resp, err error) {
 	var span trace.Span
 	if parent := trace.SpanFromContext(ctx); parent.IsRecording() {
 		ctx, span = startSpan(ctx, parent, c.method, placeRemote)
 	}
-	rec := recordIn(ctx, journal)
+	rec := newCallRecord(ctx, journal)
 	started := c.d.clock()
 	defer func() {
-		if errors.Is(err, errHere) {
+		if errors.Is(err, errServedLocally) {
 			if span != nil {
 				span.End()
 			}
-			resp, err = c.do(ctx, req)
+			resp, err = c.invoke(ctx, req)
 			return
 		}
 		took := c.d.clock() - started
-		c.far.took(took)
+		c.remoteMetrics.observe(took)
 		if err != nil || span != nil {
-			resp, err = c.finish(ctx, &c.far, span, resp, err)
+			resp, err = c.finish(ctx, &c.remoteMetrics, span, resp, err)
 		}
-		c.note(&rec, placeRemote, started, took, err)
+		c.addToJournal(&rec, placeRemote, started, took, err)
 	}()
-	who := contract.PrincipalOf(ctx)
-	if who.Module() {
-		who = contract.Principal{} // the owner knows by the caller
+	principal := contract.PrincipalOf(ctx)
+	if principal.Module() {
+		principal = contract.Principal{} // the owner knows by the caller
 	}
-	body := buffers.Get().(*bytes.Buffer)
-	defer release(body)
+	body := bufferPool.Get().(*bytes.Buffer)
+	defer releaseBuffer(body)
 	if err := c.d.codec.encode(c.slot.reqForm, &req, body); err != nil {
 		return resp, status.Wrap(err)
 	}
-	c.d.remote.budget.Earn()
-	q := outgoing{
-		module: c.elsewhere, repeatable: c.caller == contract.Gateway && (c.slot.info.Idempotent || c.keyed(&req)),
-		home: c, waiting: &c.far.waiting, background: c.far.background.Load(),
-		take: func(reply []byte) error {
-			var fresh Resp // what an attempt before may have begun is nothing
-			resp = fresh
+	c.d.remote.retryBudget.Earn()
+	out := outgoingCall{
+		module: c.remoteModule, repeatable: c.caller == contract.Gateway && (c.slot.info.Idempotent || c.hasIdempotencyKey(&req)),
+		local: c, waiting: &c.remoteMetrics.waiting, background: c.remoteMetrics.background.Load(),
+		decodeReply: func(reply []byte) error {
+			var zero Resp // what an attempt before may have begun is nothing
+			resp = zero
 			return c.d.codec.decode(c.slot.respForm, reply, &resp)
 		},
 		request: wire.Request{
-			Method: c.method, Caller: string(c.caller), Principal: who,
+			Method: c.method, Caller: string(c.caller), Principal: principal,
 			Trace: trace.SpanContextFromContext(ctx), Idempotent: c.slot.info.Idempotent, Body: body.Bytes(),
 			Measured: rec.measured, Brief: rec.origin.Brief,
 		},
 	}
 	if node != "" {
-		err = c.d.remote.doAt(ctx, &q, node)
+		err = c.d.remote.callAt(ctx, &out, node)
 	} else {
-		err = c.d.remote.do(ctx, &q)
+		err = c.d.remote.call(ctx, &out)
 	}
-	rec.report = q.request.Report
+	rec.report = out.request.Report
 	return resp, err
 }
 
-// serves reports whether the method can be answered here, and turned is closed when that may have changed.
-func (c *call[Req, Resp]) serves() bool { return c.slot.serves() }
+// isServing reports whether the method can be answered here, and turned is closed when that may have changed.
+func (c *boundCall[Req, Resp]) isServing() bool { return c.slot.isServing() }
 
-func (c *call[Req, Resp]) turned() <-chan struct{} { return c.d.turned.Next() }
+func (c *boundCall[Req, Resp]) servingChanged() <-chan struct{} { return c.d.servingChanged.Next() }
 
-// keyed reports whether the request asks for its work to be done at most once, under a key of its client's.
-func (c *call[Req, Resp]) keyed(req *Req) bool {
-	return c.once != nil && reflect.ValueOf(req).Elem().FieldByIndex(c.once).FieldByName("Key").Len() > 0
+// hasIdempotencyKey reports whether the request asks for its work to be done at most once, under a key of its client's.
+func (c *boundCall[Req, Resp]) hasIdempotencyKey(req *Req) bool {
+	return c.onceField != nil && reflect.ValueOf(req).Elem().FieldByIndex(c.onceField).FieldByName("Key").Len() > 0
 }
 
-// onceField finds the contract.Once in a request, nil where there is none.
-func onceField(t reflect.Type) []int {
+// findOnceField finds the contract.Once in a request, nil where there is none.
+func findOnceField(t reflect.Type) []int {
 	if t.Kind() != reflect.Struct {
 		return nil
 	}
@@ -121,8 +121,8 @@ func onceField(t reflect.Type) []int {
 	return nil
 }
 
-// answered reports whether an error came from the other node: what happens here has a cause.
-func answered(err error) bool {
+// isRemoteError reports whether an error came from the other node: what happens here has a cause.
+func isRemoteError(err error) bool {
 	e, ok := errors.AsType[*status.Error](err)
 	return ok && e.Unwrap() == nil
 }

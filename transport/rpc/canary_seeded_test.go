@@ -22,11 +22,11 @@ import (
 	"holon/transport/status"
 )
 
-// nowhere is the home of a method that this node does not serve.
-type nowhere struct{}
+// notServedLocally is the home of a method that this node does not serve.
+type notServedLocally struct{}
 
-func (nowhere) serves() bool            { return false }
-func (nowhere) turned() <-chan struct{} { return nil }
+func (notServedLocally) isServing() bool                 { return false }
+func (notServedLocally) servingChanged() <-chan struct{} { return nil }
 
 // newSimulated returns the guard of a module of whose instances percent have version 2.0.0, and a function that calls the module.
 // Fails stands in for the network.
@@ -36,7 +36,7 @@ func newSimulated(t *testing.T, percent int, fails func(canary bool) bool) (_ *b
 	r, err := NewRemote(RemoteParams{Log: log, Metrics: prometheus.NewRegistry()})
 	require.NoError(t, err)
 	internal := status.New(status.Internal, "", "it fails")
-	m := &elsewhere{guard: balance.NewGuards(log, "shop").Module("shop"), set: balance.NewSet(balance.Params{
+	m := &remoteModule{guard: balance.NewGuards(log, "shop").Module("shop"), set: balance.NewSet(balance.Params{
 		Version: balance.Instance.Node,
 		Factory: func(instance string) (endpoint.Endpoint, io.Closer, error) {
 			return func(context.Context, any) (any, error) {
@@ -52,7 +52,7 @@ func newSimulated(t *testing.T, percent int, fails func(canary bool) bool) (_ *b
 		instances = append(instances, "1.0.0~"+strconv.Itoa(i)+"@a:1;ready")
 	}
 	m.set.Update(instances)
-	return m.guard, func() { _ = r.do(t.Context(), &outgoing{module: m, home: nowhere{}}) }
+	return m.guard, func() { _ = r.call(t.Context(), &outgoingCall{module: m, local: notServedLocally{}}) }
 }
 
 // seededRun sends requests, of which percent go to version 2.0.0, until a version is pulled or 2.0.0 has had limit of them. Each fails

@@ -43,11 +43,11 @@ func newCodec() (codec, error) {
 // encode appends what a pointer points to. The form is that of its type, nil for most.
 func (c codec) encode(form *textForm, from any, to *bytes.Buffer) error {
 	if form != nil {
-		twin := reflect.New(form.twin)
-		if err := form.encode(twin.Elem(), reflect.ValueOf(from).Elem()); err != nil {
+		wireValue := reflect.New(form.wireType)
+		if err := form.encode(wireValue.Elem(), reflect.ValueOf(from).Elem()); err != nil {
 			return err
 		}
-		from = twin.Interface()
+		from = wireValue.Interface()
 	}
 	return c.enc.MarshalToBuffer(from, to)
 }
@@ -57,9 +57,9 @@ func (c codec) decode(form *textForm, from []byte, to any) error {
 	if form == nil {
 		return c.dec.Unmarshal(from, to)
 	}
-	twin := reflect.New(form.twin)
-	if err := c.dec.Unmarshal(from, twin.Interface()); err != nil {
+	wireValue := reflect.New(form.wireType)
+	if err := c.dec.Unmarshal(from, wireValue.Interface()); err != nil {
 		return err
 	}
-	return form.decode(reflect.ValueOf(to).Elem(), twin.Elem())
+	return form.decode(reflect.ValueOf(to).Elem(), wireValue.Elem())
 }

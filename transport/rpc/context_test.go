@@ -16,7 +16,7 @@ func TestHandlerSeesTheDeadline(t *testing.T) {
 	eachMode(t, func(t *testing.T, n *node) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
-		call := n.serves(t, func(got context.Context, _ greetRequest) (greetReply, error) {
+		call := n.serveGreet(t, func(got context.Context, _ greetRequest) (greetReply, error) {
 			want, _ := ctx.Deadline()
 			deadline, ok := got.Deadline()
 			require.True(t, ok)
@@ -32,7 +32,7 @@ func TestHandlerSeesTheCancellation(t *testing.T) {
 	t.Parallel()
 	eachMode(t, func(t *testing.T, n *node) {
 		ctx, cancel := context.WithCancel(t.Context())
-		call := n.serves(t, func(ctx context.Context, _ greetRequest) (greetReply, error) {
+		call := n.serveGreet(t, func(ctx context.Context, _ greetRequest) (greetReply, error) {
 			below, stop := context.WithCancel(ctx)
 			defer stop()
 			cancel()
@@ -42,7 +42,7 @@ func TestHandlerSeesTheCancellation(t *testing.T) {
 		_, err := call(ctx, greetRequest{})
 		require.Equal(t, &status.Error{Code: status.Canceled, Message: "the caller went away"}, err)
 		require.Equal(t, 1, n.failures(t, "canceled"))
-		require.Empty(t, n.logged(t))
+		require.Empty(t, n.logLines(t))
 	})
 }
 
@@ -51,7 +51,7 @@ func TestHandlerSeesThePrincipal(t *testing.T) {
 	eachMode(t, func(t *testing.T, n *node) {
 		ada := contract.Principal{Subject: "u1", Roles: []string{contract.RoleAdmin}, Scopes: []string{"module:order", "route:x"}, Key: "k1"}
 		want := contract.Principal{}
-		call := n.serves(t, func(ctx context.Context, _ greetRequest) (greetReply, error) {
+		call := n.serveGreet(t, func(ctx context.Context, _ greetRequest) (greetReply, error) {
 			require.Equal(t, want, contract.PrincipalOf(ctx))
 			require.False(t, contract.InTransaction(ctx))
 			return greetReply{}, nil
@@ -73,7 +73,7 @@ func TestForeignValuesDoNotCross(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var got any
-			call := newNode(t, strict).serves(t, func(ctx context.Context, _ greetRequest) (greetReply, error) {
+			call := newNode(t, strict).serveGreet(t, func(ctx context.Context, _ greetRequest) (greetReply, error) {
 				got = ctx.Value(foreignKey{})
 				return greetReply{}, nil
 			})

@@ -30,8 +30,8 @@ func TestStrictCopies(t *testing.T) {
 	require.Equal(t, []string{"reply"}, reply, "the reply is copied")
 }
 
-// TestSameMeaningBothWays puts values through both ways; what comes back must mean what went in.
-func TestSameMeaningBothWays(t *testing.T) {
+// TestValuesSurviveEncoding puts values through both ways; what comes back must mean what went in.
+func TestValuesSurviveEncoding(t *testing.T) {
 	t.Parallel()
 	eachMode(t, func(t *testing.T, n *node) {
 		t.Run("nil and empty slices", func(t *testing.T) {
@@ -81,8 +81,8 @@ func TestSameMeaningBothWays(t *testing.T) {
 	})
 }
 
-// TestValueBeyondTheCodec: what cannot be encoded fails alone and says so in the log.
-func TestValueBeyondTheCodec(t *testing.T) {
+// TestValueThatCannotBeEncoded: what cannot be encoded fails alone and says so in the log.
+func TestValueThatCannotBeEncoded(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, true)
 	method := contract.Method[envelope[string], envelope[time.Time]]{Name: "late.reply", Callers: []contract.Caller{contract.Gateway}}
@@ -95,7 +95,7 @@ func TestValueBeyondTheCodec(t *testing.T) {
 	reply, err := rpc.Bind(n.For(contract.Gateway), method)(t.Context(), envelope[string]{})
 	require.EqualError(t, err, "internal: internal error")
 	require.Zero(t, reply)
-	require.Len(t, n.logged(t), 1)
+	require.Len(t, n.logLines(t), 1)
 }
 
 type envelope[T any] struct{ V T }

@@ -53,15 +53,15 @@ type Dispatcher struct {
 	epoch time.Time
 
 	mu    sync.RWMutex
-	slots map[string]switcher
-	// turned tells when modules begin or end to serve.
-	turned wake.Signal
-	// returned tells Unregister that a call of a withdrawn module has returned.
-	returned wake.Signal
-	// serving has a channel for each module that serves, which is closed when that ends.
-	serving map[string]chan struct{}
-	// faults are contradictions found while binding, by method. Binding has nobody to return them to; Register reports them.
-	faults map[string]error
+	slots map[string]anySlot
+	// servingChanged tells when modules begin or end to serve.
+	servingChanged wake.Signal
+	// callReturned tells Unregister that a call of a withdrawn module has returned.
+	callReturned wake.Signal
+	// withdrawn has a channel for each module that serves, which is closed when that ends.
+	withdrawn map[string]chan struct{}
+	// bindErrors are contradictions found while binding, by method. Binding has nobody to return them to; Register reports them.
+	bindErrors map[string]error
 }
 
 // New returns a dispatcher that serves nothing yet.
@@ -75,8 +75,8 @@ func New(p Params) (*Dispatcher, error) {
 		return nil, fmt.Errorf("make the codec: %w", err)
 	}
 	d := &Dispatcher{
-		strict: p.Strict, log: p.Log, metrics: m, codec: c, remote: p.Remote, epoch: time.Now(), slots: make(map[string]switcher),
-		grants: p.Grants, allows: p.Allows, faults: make(map[string]error), serving: make(map[string]chan struct{}),
+		strict: p.Strict, log: p.Log, metrics: m, codec: c, remote: p.Remote, epoch: time.Now(), slots: make(map[string]anySlot),
+		grants: p.Grants, allows: p.Allows, bindErrors: make(map[string]error), withdrawn: make(map[string]chan struct{}),
 	}
 	if p.Tracer != nil {
 		d.tracer = p.Tracer.Tracer(tracerName)
@@ -100,12 +100,12 @@ func (d *Dispatcher) For(caller contract.Caller) Link { return Link{d: d, caller
 func (l Link) Withdrawn() <-chan struct{} {
 	l.d.mu.RLock()
 	defer l.d.mu.RUnlock()
-	open := l.d.serving[string(l.caller)]
-	if open == nil {
-		open = make(chan struct{})
-		close(open)
+	withdrawn := l.d.withdrawn[string(l.caller)]
+	if withdrawn == nil {
+		withdrawn = make(chan struct{})
+		close(withdrawn)
 	}
-	return open
+	return withdrawn
 }
 
 // Register takes a module's handlers and checks that they are exactly the methods of its contract. They are called
@@ -114,19 +114,19 @@ func (d *Dispatcher) Register(c contract.Contract, handlers ...Handler) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var errs []error
-	for _, method := range slices.Sorted(maps.Keys(d.faults)) {
-		errs = append(errs, d.faults[method])
+	for _, method := range slices.Sorted(maps.Keys(d.bindErrors)) {
+		errs = append(errs, d.bindErrors[method])
 	}
-	promised := make(map[string]contract.Info, len(c.Methods))
+	declared := make(map[string]contract.Info, len(c.Methods))
 	for _, info := range c.Infos() {
-		if _, twice := promised[info.Name]; twice {
+		if _, twice := declared[info.Name]; twice {
 			errs = append(errs, fmt.Errorf("module %q promises %q twice", c.Module, info.Name))
 		}
-		promised[info.Name] = info
+		declared[info.Name] = info
 	}
 	handled := make(map[string]bool, len(handlers))
 	for _, h := range handlers {
-		info, known := promised[h.info.Name]
+		info, known := declared[h.info.Name]
 		switch {
 		case h.info.Module() != c.Module || !known:
 			errs = append(errs, fmt.Errorf("module %q handles %q, which is not in its contract", c.Module, h.info.Name))
@@ -134,10 +134,10 @@ func (d *Dispatcher) Register(c contract.Contract, handlers ...Handler) error {
 			errs = append(errs, fmt.Errorf("module %q handles %q twice", c.Module, info.Name))
 		default:
 			handled[info.Name] = true
-			errs = append(errs, sameMethod(info, h.info), plainMethod(h.info), h.install(d))
+			errs = append(errs, checkSameMethod(info, h.info), validateMethodTypes(h.info), h.install(d))
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(promised)) {
+	for _, name := range slices.Sorted(maps.Keys(declared)) {
 		if !handled[name] {
 			errs = append(errs, fmt.Errorf("module %q promises %q and handles it nowhere: add its handler to what modules.Methods gets", c.Module, name))
 		}
@@ -145,8 +145,8 @@ func (d *Dispatcher) Register(c contract.Contract, handlers ...Handler) error {
 	return errors.Join(errs...)
 }
 
-// plainMethod refuses a method whose request or reply could not cross to another node unchanged.
-func plainMethod(info contract.Info) error {
+// validateMethodTypes refuses a method whose request or reply could not cross to another node unchanged.
+func validateMethodTypes(info contract.Info) error {
 	return errors.Join(
 		contract.Plain(info.Name+" request", info.Req),
 		contract.Plain(info.Name+" reply", info.Resp))
@@ -159,7 +159,7 @@ func (d *Dispatcher) Offered(contracts []contract.Contract) []wire.Module {
 	byModule := make(map[string][]string)
 	d.mu.RLock()
 	for name, s := range d.slots {
-		if s.offered() {
+		if s.isOffered() {
 			byModule[s.module()] = append(byModule[s.module()], name)
 		}
 	}
@@ -171,45 +171,45 @@ func (d *Dispatcher) Offered(contracts []contract.Contract) []wire.Module {
 			continue
 		}
 		slices.Sort(handled)
-		majors := majorsOf(c)
-		for _, one := range c.Majors() {
-			out = append(out, wire.Module{Name: c.Module, Major: one.Major, Methods: slices.DeleteFunc(slices.Clone(handled), func(name string) bool {
+		majors := methodMajors(c)
+		for _, version := range c.Majors() {
+			out = append(out, wire.Module{Name: c.Module, Major: version.Major, Methods: slices.DeleteFunc(slices.Clone(handled), func(name string) bool {
 				major, isMethod := majors[name]
-				return isMethod && major != one.Major // what is no method is of no major
+				return isMethod && major != version.Major // what is no method is of no major
 			})})
 		}
 	}
 	return out
 }
 
-// majorsOf returns the major version of each method of a contract.
-func majorsOf(c contract.Contract) map[string]int {
+// methodMajors returns the major version of each method of a contract.
+func methodMajors(c contract.Contract) map[string]int {
 	majors := make(map[string]int, len(c.Methods))
-	for _, one := range c.Majors() {
-		for _, m := range one.Methods {
-			majors[m.Info().Name] = one.Major
+	for _, version := range c.Majors() {
+		for _, m := range version.Methods {
+			majors[m.Info().Name] = version.Major
 		}
 	}
 	return majors
 }
 
 // Serve opens a module's registered handlers to calls.
-func (d *Dispatcher) Serve(module string) { d.turn(module, true, switcher.serve) }
+func (d *Dispatcher) Serve(module string) { d.setServing(module, true, anySlot.serve) }
 
 // Withdraw closes a module's handlers: later calls are answered as if the module ran nowhere. Calls inside go on.
-func (d *Dispatcher) Withdraw(module string) { d.turn(module, false, switcher.withdraw) }
+func (d *Dispatcher) Withdraw(module string) { d.setServing(module, false, anySlot.withdraw) }
 
 // Hold withdraws a module and waits until its running calls have returned. When ctx ends first, the error names the methods that still
 // run. Either way Serve undoes it.
 func (d *Dispatcher) Hold(ctx context.Context, module string) error {
 	d.Withdraw(module)
-	left := d.await(ctx, module)
-	if len(left) == 0 {
+	running := d.waitForCalls(ctx, module)
+	if len(running) == 0 {
 		return nil
 	}
 	var names []string
-	for _, method := range slices.Sorted(maps.Keys(left)) {
-		names = append(names, fmt.Sprintf("%s (%d)", method, left[method]))
+	for _, method := range slices.Sorted(maps.Keys(running)) {
+		names = append(names, fmt.Sprintf("%s (%d)", method, running[method]))
 	}
 	return fmt.Errorf("calls that still run: %s", strings.Join(names, ", "))
 }
@@ -218,9 +218,9 @@ func (d *Dispatcher) Hold(ctx context.Context, module string) error {
 // ends first, the error says how many still run; they go on, and the next Unregister waits for them too. Either way Register,
 // HandleRaw and Serve work again afterwards, and what callers have bound reaches the new handlers.
 func (d *Dispatcher) Unregister(ctx context.Context, module string) error {
-	d.turn(module, false, switcher.forget)
+	d.setServing(module, false, anySlot.unregister)
 	var n int64
-	for _, calls := range d.await(ctx, module) {
+	for _, calls := range d.waitForCalls(ctx, module) {
 		n += calls
 	}
 	if n > 0 {
@@ -229,12 +229,12 @@ func (d *Dispatcher) Unregister(ctx context.Context, module string) error {
 	return nil
 }
 
-// await waits until a withdrawn module has no running calls or ctx ends, and returns those that are left.
-func (d *Dispatcher) await(ctx context.Context, module string) map[string]int64 {
+// waitForCalls waits until a withdrawn module has no running calls or ctx ends, and returns those that are left.
+func (d *Dispatcher) waitForCalls(ctx context.Context, module string) map[string]int64 {
 	for {
-		returned := d.returned.Next()
-		if left := d.running(module); len(left) == 0 || ctx.Err() != nil {
-			return left
+		returned := d.callReturned.Next()
+		if running := d.runningCalls(module); len(running) == 0 || ctx.Err() != nil {
+			return running
 		}
 		select {
 		case <-returned:
@@ -243,27 +243,27 @@ func (d *Dispatcher) await(ctx context.Context, module string) map[string]int64 
 	}
 }
 
-// running counts the calls that a module's handlers work on, from this process and from other nodes, by method.
-func (d *Dispatcher) running(module string) map[string]int64 {
+// runningCalls counts the calls that a module's handlers work on, from this process and from other nodes, by method.
+func (d *Dispatcher) runningCalls(module string) map[string]int64 {
 	calls := make(map[string]int64)
-	for _, t := range d.metrics.duration.bound() {
+	for _, t := range d.metrics.stats.snapshot() {
 		if t.place == placeLocal && moduleOf(t.method) == module {
-			calls[t.method] += t.running()
+			calls[t.method] += t.runningCalls()
 		}
 	}
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	for name, s := range d.slots {
 		if s.module() == module {
-			calls[name] += s.fromPeers().Load()
+			calls[name] += s.remoteCallCount().Load()
 		}
 	}
 	maps.DeleteFunc(calls, func(_ string, n int64) bool { return n == 0 })
 	return calls
 }
 
-// turn changes all slots of a module.
-func (d *Dispatcher) turn(module string, serves bool, change func(switcher)) {
+// setServing changes all slots of a module.
+func (d *Dispatcher) setServing(module string, serving bool, change func(anySlot)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, s := range d.slots {
@@ -271,33 +271,33 @@ func (d *Dispatcher) turn(module string, serves bool, change func(switcher)) {
 			change(s)
 		}
 	}
-	if open := d.serving[module]; open == nil && serves {
-		d.serving[module] = make(chan struct{})
-	} else if open != nil && !serves {
-		close(open)
-		delete(d.serving, module)
+	if withdrawn := d.withdrawn[module]; withdrawn == nil && serving {
+		d.withdrawn[module] = make(chan struct{})
+	} else if withdrawn != nil && !serving {
+		close(withdrawn)
+		delete(d.withdrawn, module)
 	}
-	d.turned.Send()
+	d.servingChanged.Send()
 }
 
-// consent says whether a caller may call a method, and for whom.
-type consent int
+// permission says whether a caller may call a method, and for whom.
+type permission int
 
 const (
-	denied consent = iota
-	// forUser calls keep the principal of their context. The method's Callers and Params.Allows give this consent.
-	forUser
-	// forItself calls are made for contract.ModuleItself. Params.Grants gives this consent.
-	forItself
+	denied permission = iota
+	// allowedForUser calls keep the principal of their context. The method's Callers and Params.Allows give this consent.
+	allowedForUser
+	// allowedForModule calls are made for contract.ModuleItself. Params.Grants gives this consent.
+	allowedForModule
 )
 
-// consentTo returns the consent that the method's owner or the program has given to a caller.
-func (d *Dispatcher) consentTo(caller contract.Caller, method contract.Info) consent {
+// permissionFor returns the consent that the method's owner or the program has given to a caller.
+func (d *Dispatcher) permissionFor(caller contract.Caller, method contract.Info) permission {
 	switch {
 	case method.Allows(caller), slices.Contains(d.allows[method.Name], caller):
-		return forUser
+		return allowedForUser
 	case slices.Contains(d.grants[method.Name], caller):
-		return forItself
+		return allowedForModule
 	default:
 		return denied
 	}
@@ -320,26 +320,26 @@ type Traffic struct {
 // Traffic returns what callers asked of modules, those without any calls left out. It is made to be asked every second.
 func (d *Dispatcher) Traffic() []Traffic {
 	var out []Traffic
-	for _, t := range d.metrics.duration.bound() {
+	for _, t := range d.metrics.stats.snapshot() {
 		if t.background.Load() {
 			continue
 		}
-		one := Traffic{
+		entry := Traffic{
 			Caller: t.caller, Module: moduleOf(t.method), Remote: t.place == placeRemote,
-			Calls: t.calls(), Failed: t.broken.Load(), Took: time.Duration(t.sum.Load()), Waiting: int(t.waiting.Load()),
+			Calls: t.endedCalls(), Failed: t.serverErrors.Load(), Took: time.Duration(t.sum.Load()), Waiting: int(t.waiting.Load()),
 		}
-		if one.Calls == 0 && one.Failed == 0 && one.Waiting == 0 {
+		if entry.Calls == 0 && entry.Failed == 0 && entry.Waiting == 0 {
 			continue
 		}
 		at := slices.IndexFunc(out, func(o Traffic) bool {
-			return o.Caller == one.Caller && o.Module == one.Module && o.Remote == one.Remote
+			return o.Caller == entry.Caller && o.Module == entry.Module && o.Remote == entry.Remote
 		})
 		if at < 0 {
-			out = append(out, one)
+			out = append(out, entry)
 			continue
 		}
 		sum := &out[at]
-		sum.Calls, sum.Failed, sum.Took, sum.Waiting = sum.Calls+one.Calls, sum.Failed+one.Failed, sum.Took+one.Took, sum.Waiting+one.Waiting
+		sum.Calls, sum.Failed, sum.Took, sum.Waiting = sum.Calls+entry.Calls, sum.Failed+entry.Failed, sum.Took+entry.Took, sum.Waiting+entry.Waiting
 	}
 	return out
 }
@@ -356,9 +356,9 @@ func (d *Dispatcher) Loads() []Load {
 		return nil
 	}
 	var out []Load
-	var some [8]balance.Load
+	var buf [8]balance.Load
 	for name, m := range d.remote.modules {
-		for _, l := range m.set.AppendLoads(some[:0]) {
+		for _, l := range m.set.AppendLoads(buf[:0]) {
 			out = append(out, Load{Module: name, Node: l.Node, Calls: l.Calls, Failed: l.Failed})
 		}
 	}
@@ -366,7 +366,7 @@ func (d *Dispatcher) Loads() []Load {
 }
 
 // remoteModule returns the instances on other nodes of the module that a method belongs to, or nil if this node cannot call any.
-func (d *Dispatcher) remoteModule(method string) *elsewhere {
+func (d *Dispatcher) remoteModule(method string) *remoteModule {
 	if d.remote == nil {
 		return nil
 	}
@@ -382,8 +382,8 @@ func moduleOf(method string) string {
 // clock counts from the dispatcher's birth. It reads the monotonic clock alone, which halves the price of time.Now.
 func (d *Dispatcher) clock() time.Duration { return time.Since(d.epoch) }
 
-// reduce returns what of an error crosses, and logs what will not: the cause of an internal one.
-func (d *Dispatcher) reduce(ctx context.Context, caller contract.Caller, method string, err error) *status.Error {
+// reduceError returns what of an error crosses, and logs what will not: the cause of an internal one.
+func (d *Dispatcher) reduceError(ctx context.Context, caller contract.Caller, method string, err error) *status.Error {
 	e := status.Reduce(err)
 	if e.Code == status.Internal {
 		d.log.ErrorContext(ctx, "call failed", "method", method, "caller", string(caller), "err", err)

@@ -13,8 +13,8 @@ import (
 	"holon/transport/status"
 )
 
-// failing is a handler that hands out half a reply beside its error.
-func failing(err error) greetFunc {
+// failingHandler is a handler that hands out half a reply beside its error.
+func failingHandler(err error) greetFunc {
 	return func(context.Context, greetRequest) (greetReply, error) { return greetReply{Text: "half"}, err }
 }
 
@@ -22,13 +22,13 @@ func TestStatusErrorCrosses(t *testing.T) {
 	t.Parallel()
 	eachMode(t, func(t *testing.T, n *node) {
 		theirs := status.New(status.Conflict, "name_taken", "ada is taken").With("field", "name").WithCause(errors.New("row 17"))
-		reply, err := n.serves(t, failing(fmt.Errorf("greet: %w", theirs)))(t.Context(), greetRequest{})
+		reply, err := n.serveGreet(t, failingHandler(fmt.Errorf("greet: %w", theirs)))(t.Context(), greetRequest{})
 		require.Zero(t, reply, "a failed call has no reply")
 		require.Equal(t, &status.Error{Code: status.Conflict, Reason: "name_taken", Message: "ada is taken",
 			Details: map[string]string{"field": "name"}}, err, "without its cause")
 		status.From(err).Details["field"] = "mine"
 		require.Equal(t, "name", theirs.Details["field"], "the details are the caller's own")
-		require.Empty(t, n.logged(t), "a business error is no event")
+		require.Empty(t, n.logLines(t), "a business error is no event")
 		require.Equal(t, 1, n.failures(t, "conflict"))
 	})
 }
@@ -36,10 +36,10 @@ func TestStatusErrorCrosses(t *testing.T) {
 func TestInternalErrorStaysWhereItHappened(t *testing.T) {
 	t.Parallel()
 	eachMode(t, func(t *testing.T, n *node) {
-		reply, err := n.serves(t, failing(fmt.Errorf("greet: %w", errors.New("row 17"))))(t.Context(), greetRequest{})
+		reply, err := n.serveGreet(t, failingHandler(fmt.Errorf("greet: %w", errors.New("row 17"))))(t.Context(), greetRequest{})
 		require.Zero(t, reply)
 		require.Equal(t, &status.Error{Code: status.Internal, Message: "internal error"}, err)
-		lines := n.logged(t)
+		lines := n.logLines(t)
 		require.Len(t, lines, 1)
 		require.Subset(t, lines[0], map[string]any{
 			"level": "ERROR", "msg": "call failed", "method": "hello.greet", "caller": "gateway", "err": "greet: row 17"})
@@ -47,17 +47,17 @@ func TestInternalErrorStaysWhereItHappened(t *testing.T) {
 	})
 }
 
-// TestCodeOutsideTheSetIsOurFault: what becomes internal on the way is logged like what was.
-func TestCodeOutsideTheSetIsOurFault(t *testing.T) {
+// TestUnknownCodeBecomesInternal: what becomes internal on the way is logged like what was.
+func TestUnknownCodeBecomesInternal(t *testing.T) {
 	t.Parallel()
 	var typedNil *status.Error
 	for name, err := range map[string]error{"zero code": &status.Error{Message: "?"}, "nil in an error": typedNil} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			eachMode(t, func(t *testing.T, n *node) {
-				_, got := n.serves(t, failing(err))(t.Context(), greetRequest{})
+				_, got := n.serveGreet(t, failingHandler(err))(t.Context(), greetRequest{})
 				require.ErrorIs(t, got, &status.Error{Code: status.Internal})
-				require.Len(t, n.logged(t), 1)
+				require.Len(t, n.logLines(t), 1)
 				require.Equal(t, 1, n.failures(t, "internal"))
 			})
 		})
@@ -70,7 +70,7 @@ func TestPanicIsOneFailedCall(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			eachMode(t, func(t *testing.T, n *node) {
-				call := n.serves(t, func(_ context.Context, r greetRequest) (greetReply, error) {
+				call := n.serveGreet(t, func(_ context.Context, r greetRequest) (greetReply, error) {
 					if r.Name == "" {
 						panic(value)
 					}
@@ -79,11 +79,11 @@ func TestPanicIsOneFailedCall(t *testing.T) {
 				reply, err := call(t.Context(), greetRequest{})
 				require.Zero(t, reply)
 				require.Equal(t, &status.Error{Code: status.Internal, Message: "internal error"}, err, "no text of the panic")
-				lines := n.logged(t)
+				lines := n.logLines(t)
 				require.Len(t, lines, 1)
 				require.Contains(t, lines[0]["err"], "panic: ")
 				require.Contains(t, lines[0]["err"], "failures_test.go", "with its stack")
-				require.Equal(t, 1, n.counted(t, "holon_call_panics_total", map[string]string{"method": "hello.greet"}))
+				require.Equal(t, 1, n.metricValue(t, "holon_call_panics_total", map[string]string{"method": "hello.greet"}))
 				require.Equal(t, 1, n.failures(t, "internal"))
 
 				reply, err = call(t.Context(), greetRequest{Name: "ada"})
@@ -99,7 +99,7 @@ func TestCauseIsLoggedOnceOverTwoHops(t *testing.T) {
 	t.Parallel()
 	eachLocal(t, func(t *testing.T, n *node) {
 		relay := contract.Method[greetRequest, greetReply]{Name: "order.relay", Callers: []contract.Caller{contract.Gateway}}
-		n.serves(t, failing(errors.New("row 17")))
+		n.serveGreet(t, failingHandler(errors.New("row 17")))
 		inner := rpc.Bind(n.For("order"), greet)
 		require.NoError(t, n.Register(
 			contract.Contract{Module: "order", Methods: []contract.Described{relay}},
@@ -107,12 +107,12 @@ func TestCauseIsLoggedOnceOverTwoHops(t *testing.T) {
 		n.Serve("order")
 		_, err := rpc.Bind(n.For(contract.Gateway), relay)(t.Context(), greetRequest{})
 		require.Equal(t, &status.Error{Code: status.Internal, Message: "internal error"}, err)
-		var told int
-		for _, line := range n.logged(t) {
+		var count int
+		for _, line := range n.logLines(t) {
 			if line["err"] == "row 17" {
-				told++
+				count++
 			}
 		}
-		require.Equal(t, 1, told)
+		require.Equal(t, 1, count)
 	})
 }

@@ -12,28 +12,28 @@ import (
 	"holon/transport/status"
 )
 
-// never is a handler that no guard may let anybody reach.
-func never(t *testing.T) greetFunc {
+// unreachableHandler is a handler that no guard may let anybody reach.
+func unreachableHandler(t *testing.T) greetFunc {
 	return func(context.Context, greetRequest) (greetReply, error) {
 		t.Error("the handler ran")
 		return greetReply{}, nil
 	}
 }
 
-func TestCallerWithoutConsentIsRefused(t *testing.T) {
+func TestCallerWithoutPermissionIsRefused(t *testing.T) {
 	t.Parallel()
 	eachMode(t, func(t *testing.T, n *node) {
-		n.serves(t, never(t))
+		n.serveGreet(t, unreachableHandler(t))
 		for _, caller := range []contract.Caller{"mallory", contract.Node, ""} {
 			_, err := rpc.Bind(n.For(caller), greet)(t.Context(), greetRequest{})
 			require.ErrorIs(t, err, &status.Error{Code: status.PermissionDenied, Reason: "caller_not_allowed"})
 		}
-		require.Len(t, n.logged(t), 3, "a caller without consent is a fault of wiring, which its owner wants to see")
+		require.Len(t, n.logLines(t), 3, "a caller without consent is a fault of wiring, which its owner wants to see")
 	})
 }
 
-// TestAbsentIsAbsent: who calls cannot tell, and must not care, why nobody answers.
-func TestAbsentIsAbsent(t *testing.T) {
+// TestAllKindsOfAbsenceFailAlike: who calls cannot tell, and must not care, why nobody answers.
+func TestAllKindsOfAbsenceFailAlike(t *testing.T) {
 	t.Parallel()
 	eachLocal(t, func(t *testing.T, n *node) {
 		call := rpc.Bind(n.For(contract.Gateway), greet)
@@ -46,7 +46,7 @@ func TestAbsentIsAbsent(t *testing.T) {
 		require.ErrorIs(t, unregistered, &status.Error{Code: status.Unavailable, Reason: "module_unavailable"})
 		require.Equal(t, "1", status.From(unregistered).Details[status.DetailRetryAfter])
 
-		require.NoError(t, n.Register(hello, rpc.Handle(greet, never(t))))
+		require.NoError(t, n.Register(hello, rpc.Handle(greet, unreachableHandler(t))))
 		require.Equal(t, unregistered, ask(), "not served yet")
 		n.Serve("hello")
 		n.Withdraw("hello")
@@ -54,14 +54,14 @@ func TestAbsentIsAbsent(t *testing.T) {
 		n.Serve("another")
 		require.Equal(t, unregistered, ask(), "another module is served")
 		require.Equal(t, 4, n.failures(t, "unavailable"))
-		require.Empty(t, n.logged(t))
+		require.Empty(t, n.logLines(t))
 	})
 }
 
 func TestContextThatHasEndedIsNotServed(t *testing.T) {
 	t.Parallel()
 	eachMode(t, func(t *testing.T, n *node) {
-		call := n.serves(t, never(t))
+		call := n.serveGreet(t, unreachableHandler(t))
 		late, cancel := context.WithDeadline(t.Context(), time.Now().Add(-time.Second))
 		defer cancel()
 		_, err := call(late, greetRequest{})
@@ -79,7 +79,7 @@ func TestContextThatHasEndedIsNotServed(t *testing.T) {
 func TestCallInsideATransactionIsRefused(t *testing.T) {
 	t.Parallel()
 	eachMode(t, func(t *testing.T, n *node) {
-		call := n.serves(t, never(t))
+		call := n.serveGreet(t, unreachableHandler(t))
 		ctx := contract.WithPrincipal(contract.WithinTransaction(t.Context(), t), contract.Principal{Subject: "u1"})
 		_, err := call(ctx, greetRequest{})
 		require.ErrorIs(t, err, &status.Error{Code: status.Internal})

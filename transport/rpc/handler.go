@@ -29,19 +29,19 @@ func Handle[Req, Resp any](m contract.Method[Req, Resp], fn func(context.Context
 	return newHandler(m, false, fn)
 }
 
-func newHandler[Req, Resp any](m contract.Method[Req, Resp], needsCall bool, fn handlerFunc[Req, Resp]) Handler {
+func newHandler[Req, Resp any](m contract.Method[Req, Resp], needsCallInfo bool, fn handlerFunc[Req, Resp]) Handler {
 	wrap := func(middleware []endpoint.Middleware) Handler {
-		return newHandler(m, true, wrapped(m.Name, fn, middleware))
+		return newHandler(m, true, chainMiddleware(m.Name, fn, middleware))
 	}
 	return Handler{info: m.Info(), wrap: wrap, install: func(d *Dispatcher) error {
-		s, err := slotOf(d, m)
+		s, err := findOrAddSlot(d, m)
 		switch {
 		case err != nil:
 			return err
 		case s.registered != nil:
 			return fmt.Errorf("method %q has a handler already", m.Name)
 		}
-		s.needsCall.Store(needsCall)
+		s.needsCallInfo.Store(needsCallInfo)
 		s.register(fn)
 		return nil
 	}}
@@ -70,8 +70,8 @@ type callKey struct{}
 type callState struct {
 	Call
 
-	// begun is set when the call reaches the handler.
-	begun atomic.Bool
+	// reachedHandler is set when the call reaches the handler.
+	reachedHandler atomic.Bool
 }
 
 // HandleEndpoint ties a method to a go-kit endpoint. As in go-kit's own transports, decode makes the endpoint's request and encode makes
@@ -81,14 +81,14 @@ func HandleEndpoint[Req, Resp, In, Out any](m contract.Method[Req, Resp], e endp
 	return newHandler(m, true, func(ctx context.Context, req Req) (resp Resp, _ error) {
 		response, err := e(ctx, decode(req))
 		if err != nil {
-			return resp, withCode(err)
+			return resp, withStatusCode(err)
 		}
-		if err := failureOf(response); err != nil {
+		if err := responseError(response); err != nil {
 			return resp, err
 		}
 		out, ok := response.(Out)
 		if !ok || isNil(response) {
-			return resp, wrongType[Out]("the endpoint of "+m.Name+" returned", response)
+			return resp, wrongTypeError[Out]("the endpoint of "+m.Name+" returned", response)
 		}
 		return encode(out), nil
 	})
@@ -108,15 +108,15 @@ func (h Handler) WithoutMiddleware() Handler {
 	return h
 }
 
-// wrapped builds the chain of middleware around a method's function, once.
-func wrapped[Req, Resp any](method string, fn handlerFunc[Req, Resp], middleware []endpoint.Middleware) handlerFunc[Req, Resp] {
+// chainMiddleware builds the chain of middleware around a method's function, once.
+func chainMiddleware[Req, Resp any](method string, fn handlerFunc[Req, Resp], middleware []endpoint.Middleware) handlerFunc[Req, Resp] {
 	next := endpoint.Endpoint(func(ctx context.Context, request any) (any, error) {
 		req, ok := request.(Req)
 		if !ok {
-			return nil, wrongType[Req]("a middleware of "+method+" passed on", request)
+			return nil, wrongTypeError[Req]("a middleware of "+method+" passed on", request)
 		}
 		if s, ok := ctx.Value(callKey{}).(*callState); ok {
-			s.begun.Store(true)
+			s.reachedHandler.Store(true)
 		}
 		return fn(ctx, req)
 	})
@@ -126,23 +126,23 @@ func wrapped[Req, Resp any](method string, fn handlerFunc[Req, Resp], middleware
 	return func(ctx context.Context, req Req) (resp Resp, _ error) {
 		response, err := next(ctx, req)
 		if err != nil {
-			if s, ok := ctx.Value(callKey{}).(*callState); ok && !s.begun.Load() {
-				err = withCode(err) // not a handler's error: 429 and 503 promise that nothing was done
+			if s, ok := ctx.Value(callKey{}).(*callState); ok && !s.reachedHandler.Load() {
+				err = withStatusCode(err) // not a handler's error: 429 and 503 promise that nothing was done
 			}
 			return resp, err
 		}
 		if resp, ok := response.(Resp); ok {
 			return resp, nil
 		}
-		if err := failureOf(response); err != nil {
+		if err := responseError(response); err != nil {
 			return resp, err
 		}
-		return resp, wrongType[Resp]("a middleware of "+method+" returned", response)
+		return resp, wrongTypeError[Resp]("a middleware of "+method+" returned", response)
 	}
 }
 
-// failureOf returns the error that a response carries by go-kit's convention, or nil.
-func failureOf(response any) error {
+// responseError returns the error that a response carries by go-kit's convention, or nil.
+func responseError(response any) error {
 	if f, ok := response.(endpoint.Failer); ok && !isNil(response) {
 		return f.Failed()
 	}
@@ -154,7 +154,7 @@ func isNil(v any) bool {
 	return !value.IsValid() || value.Kind() == reflect.Pointer && value.IsNil()
 }
 
-func wrongType[Want any](what string, got any) error {
+func wrongTypeError[Want any](what string, got any) error {
 	if isNil(got) {
 		return fmt.Errorf("%s nil, and not a value of type %s", what, reflect.TypeFor[Want]())
 	}
@@ -164,8 +164,8 @@ func wrongType[Want any](what string, got any) error {
 // Errors that are known by their text: x/time/rate has no value for its error, and holon does not import the three libraries of
 // go-kit's circuitbreaker package.
 var (
-	waitTooLong = "rate: Wait("
-	circuitOpen = []string{
+	rateWaitErrorPrefix = "rate: Wait("
+	circuitOpenTexts    = []string{
 		"circuit breaker is open", "too many requests", // gobreaker
 		"hystrix: circuit open", "hystrix: max concurrency",
 		"circuit open", // handy
@@ -178,15 +178,15 @@ type statusCoder interface {
 	StatusCode() int
 }
 
-// withCode gives the errors of go-kit's stock middleware a code of the closed set. It returns other errors as they are.
-func withCode(err error) error {
+// withStatusCode gives the errors of go-kit's stock middleware a code of the closed set. It returns other errors as they are.
+func withStatusCode(err error) error {
 	if _, has := errors.AsType[*status.Error](err); has {
 		return err
 	}
-	if errors.Is(err, ratelimit.ErrLimited) || strings.HasPrefix(err.Error(), waitTooLong) {
+	if errors.Is(err, ratelimit.ErrLimited) || strings.HasPrefix(err.Error(), rateWaitErrorPrefix) {
 		return status.New(status.Exhausted, "rate_limited", "too many calls: try again later").With(status.DetailRetryAfter, "1").WithCause(err)
 	}
-	if slices.Contains(circuitOpen, err.Error()) {
+	if slices.Contains(circuitOpenTexts, err.Error()) {
 		return status.New(status.Unavailable, "circuit_open", "a circuit breaker refuses calls for now").With(status.DetailRetryAfter, "1").WithCause(err)
 	}
 	if e, ok := errors.AsType[statusCoder](err); ok {

@@ -37,7 +37,7 @@ type greetFunc = func(context.Context, greetRequest) (greetReply, error)
 type node struct {
 	*rpc.Dispatcher
 	metrics *prometheus.Registry
-	log     *record
+	log     *callRecord
 	// owner is where the modules run, nil for this very node; place is how calls to them are counted.
 	owner *owner
 	place string
@@ -45,25 +45,25 @@ type node struct {
 
 // Register, Serve and Withdraw reach the node that has the modules.
 func (n *node) Register(c contract.Contract, handlers ...rpc.Handler) error {
-	return n.home().Register(c, handlers...)
+	return n.ownerDispatcher().Register(c, handlers...)
 }
-func (n *node) Serve(module string)    { n.home().Serve(module) }
-func (n *node) Withdraw(module string) { n.home().Withdraw(module) }
+func (n *node) Serve(module string)    { n.ownerDispatcher().Serve(module) }
+func (n *node) Withdraw(module string) { n.ownerDispatcher().Withdraw(module) }
 
-func (n *node) home() *rpc.Dispatcher {
+func (n *node) ownerDispatcher() *rpc.Dispatcher {
 	if n.owner != nil {
 		return n.owner.Dispatcher
 	}
 	return n.Dispatcher
 }
 
-// record keeps a log.
-type record struct {
+// callRecord keeps a log.
+type callRecord struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
 }
 
-func (r *record) Write(p []byte) (int, error) {
+func (r *callRecord) Write(p []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.buf.Write(p)
@@ -71,7 +71,7 @@ func (r *record) Write(p []byte) (int, error) {
 
 func newNode(t testing.TB, strict bool) *node {
 	t.Helper()
-	n := &node{metrics: prometheus.NewRegistry(), log: &record{}, place: "local"}
+	n := &node{metrics: prometheus.NewRegistry(), log: &callRecord{}, place: "local"}
 	var err error
 	n.Dispatcher, err = rpc.New(rpc.Params{Strict: strict, Log: slog.New(slog.NewJSONHandler(n.log, nil)), Metrics: n.metrics})
 	require.NoError(t, err)
@@ -99,20 +99,20 @@ func eachLocal(t *testing.T, test func(*testing.T, *node)) {
 	}
 }
 
-// serves puts a handler behind greet and returns the gateway's side of it.
-func (n *node) serves(t testing.TB, fn greetFunc) greetFunc {
+// serveGreet puts a handler behind greet and returns the gateway's side of it.
+func (n *node) serveGreet(t testing.TB, fn greetFunc) greetFunc {
 	t.Helper()
 	require.NoError(t, n.Register(hello, rpc.Handle(greet, fn)))
 	n.Serve("hello")
 	return rpc.Bind(n.For(contract.Gateway), greet)
 }
 
-// logged returns the lines of the log.
-func (n *node) logged(t testing.TB) []map[string]any {
+// logLines returns the lines of the log.
+func (n *node) logLines(t testing.TB) []map[string]any {
 	t.Helper()
 	var out []map[string]any
 	if n.owner != nil {
-		out = n.owner.logged(t)
+		out = n.owner.logLines(t)
 	}
 	n.log.mu.Lock()
 	defer n.log.mu.Unlock()
@@ -124,12 +124,12 @@ func (n *node) logged(t testing.TB) []map[string]any {
 	return out
 }
 
-// counted returns a metric's value, the number of observations for a histogram, and 0 where there is no such series.
-func (n *node) counted(t testing.TB, name string, labels map[string]string) int {
+// metricValue returns a metric's value, the number of observations for a histogram, and 0 where there is no such series.
+func (n *node) metricValue(t testing.TB, name string, labels map[string]string) int {
 	t.Helper()
 	here := 0
 	if n.owner != nil {
-		here = n.owner.counted(t, name, labels)
+		here = n.owner.metricValue(t, name, labels)
 	}
 	families, err := n.metrics.Gather()
 	require.NoError(t, err)
@@ -151,7 +151,7 @@ func (n *node) counted(t testing.TB, name string, labels map[string]string) int 
 func (n *node) failures(t testing.TB, code string) (count int) {
 	t.Helper()
 	for _, place := range []string{"local", "remote"} {
-		count += n.counted(t, "holon_call_failures_total", map[string]string{
+		count += n.metricValue(t, "holon_call_failures_total", map[string]string{
 			"caller": "gateway", "method": "hello.greet", "place": place, "code": code})
 	}
 	return count

@@ -19,15 +19,15 @@ var (
 )
 
 // twoHops are a caller, the node of hello, and the node that hello asks in turn; each knows only the next.
-func twoHops(t *testing.T, answer greetFunc) greetFunc {
+func twoHops(t *testing.T, handler greetFunc) greetFunc {
 	t.Helper()
 	end := newOwner(t, "end~b")
-	require.NoError(t, end.Register(lastModule, rpc.Handle(last, answer)))
+	require.NoError(t, end.Register(lastModule, rpc.Handle(last, handler)))
 	end.Serve("strings")
-	middle := own(t, "middle~b", newCaller(t, &discovery{instances: []string{end.instance()}}))
+	middle := serveNode(t, "middle~b", newCaller(t, &discovery{instances: []string{end.instance()}}))
 	ask := rpc.Bind(middle.For("hello"), last)
-	require.NoError(t, middle.Register(hello, rpc.Handle(greet, func(ctx context.Context, q greetRequest) (greetReply, error) {
-		return ask(ctx, q)
+	require.NoError(t, middle.Register(hello, rpc.Handle(greet, func(ctx context.Context, req greetRequest) (greetReply, error) {
+		return ask(ctx, req)
 	})))
 	middle.Serve("hello")
 	return rpc.Bind(newCaller(t, &discovery{instances: []string{middle.instance()}}).For(contract.Gateway), greet)
@@ -40,13 +40,13 @@ func TestTwoHops(t *testing.T) {
 		t.Parallel()
 		ctx, cancel := context.WithTimeout(contract.WithPrincipal(t.Context(), contract.Principal{Subject: "u1", Roles: []string{"admin"}}), time.Hour)
 		defer cancel()
-		call := twoHops(t, func(got context.Context, q greetRequest) (greetReply, error) {
+		call := twoHops(t, func(got context.Context, req greetRequest) (greetReply, error) {
 			want, _ := ctx.Deadline()
 			deadline, ok := got.Deadline()
 			if !ok || deadline.After(want.Add(time.Second)) || deadline.Before(want.Add(-time.Minute)) {
 				t.Errorf("the deadline is %s and not %s", deadline, want)
 			}
-			return greetReply{Text: q.Name + " for " + contract.PrincipalOf(got).Subject}, nil
+			return greetReply{Text: req.Name + " for " + contract.PrincipalOf(got).Subject}, nil
 		})
 		reply, err := call(ctx, greetRequest{Name: "hello"})
 		require.NoError(t, err)
@@ -69,8 +69,8 @@ func TestTwoHops(t *testing.T) {
 	t.Run("time that runs out", func(t *testing.T) {
 		t.Parallel()
 		seen := make(chan struct{})
-		call := twoHops(t, func(got context.Context, q greetRequest) (reply greetReply, _ error) {
-			if q.Name == "connect" {
+		call := twoHops(t, func(got context.Context, req greetRequest) (reply greetReply, _ error) {
+			if req.Name == "connect" {
 				return reply, nil
 			}
 			<-got.Done()

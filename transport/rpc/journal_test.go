@@ -13,15 +13,15 @@ import (
 	"holon/transport/status"
 )
 
-// TestCallsAreNoted with how they ended, also those that a guard refuses.
-func TestCallsAreNoted(t *testing.T) {
+// TestCallsAreAddedToTheJournal with how they ended, also those that a guard refuses.
+func TestCallsAreAddedToTheJournal(t *testing.T) {
 	t.Parallel()
 	for _, strict := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			n := newNode(t, strict)
-			call := n.serves(t, func(ctx context.Context, q greetRequest) (greetReply, error) {
+			call := n.serveGreet(t, func(ctx context.Context, req greetRequest) (greetReply, error) {
 				<-time.After(time.Second)
-				switch q.Name {
+				switch req.Name {
 				case "nobody":
 					return greetReply{}, status.New(status.NotFound, "no_such_name", "no")
 				case "panic":

@@ -18,7 +18,7 @@ import (
 func TestCallsAreTimedByCaller(t *testing.T) {
 	t.Parallel()
 	eachLocal(t, func(t *testing.T, n *node) {
-		call := n.serves(t, func(_ context.Context, r greetRequest) (greetReply, error) {
+		call := n.serveGreet(t, func(_ context.Context, r greetRequest) (greetReply, error) {
 			if r.Name == "" {
 				return greetReply{}, status.New(status.Invalid, "", "no name")
 			}
@@ -32,13 +32,13 @@ func TestCallsAreTimedByCaller(t *testing.T) {
 		_, err := order(t.Context(), greetRequest{})
 		require.Error(t, err)
 		timed := func(caller string) int {
-			return n.counted(t, "holon_call_duration_seconds", map[string]string{
+			return n.metricValue(t, "holon_call_duration_seconds", map[string]string{
 				"caller": caller, "method": "hello.greet", "place": "local"})
 		}
 		require.Equal(t, 3, timed("gateway"))
 		require.Equal(t, 1, timed("order"), "a failed call took time too")
 		require.Zero(t, n.failures(t, "invalid"))
-		require.Equal(t, 1, n.counted(t, "holon_call_failures_total", map[string]string{
+		require.Equal(t, 1, n.metricValue(t, "holon_call_failures_total", map[string]string{
 			"caller": "order", "method": "hello.greet", "place": "local", "code": "invalid"}))
 	})
 }
@@ -50,7 +50,7 @@ func TestDurationIsInSeconds(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				n := newNode(t, strict)
-				call := n.serves(t, func(context.Context, greetRequest) (greetReply, error) {
+				call := n.serveGreet(t, func(context.Context, greetRequest) (greetReply, error) {
 					<-time.After(1500 * time.Millisecond)
 					return greetReply{}, nil
 				})
@@ -65,8 +65,8 @@ func TestDurationIsInSeconds(t *testing.T) {
 	}
 }
 
-// TestCallsHaveNoSeriesBefore: a dashboard shows the calls and codes that happened, however many a program could have.
-func TestCallsHaveNoSeriesBefore(t *testing.T) {
+// TestNoSeriesBeforeTheFirstCall: a dashboard shows the calls and codes that happened, however many a program could have.
+func TestNoSeriesBeforeTheFirstCall(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, false)
 	rpc.Bind(n.For(contract.Gateway), greet)

@@ -19,8 +19,8 @@ import (
 	"holon/transport/wire"
 )
 
-// world are the contracts that the nodes of a test know.
-var world = []contract.Contract{
+// allContracts are the contracts that the nodes of a test know.
+var allContracts = []contract.Contract{
 	hello, {Module: "slices"}, {Module: "maps"}, {Module: "pointers"}, {Module: "times"}, {Module: "strings"}, {Module: "numbers"},
 	{Module: "texts"},
 }
@@ -36,8 +36,8 @@ type owner struct {
 	major int
 	// newer is what it serves in the place of hello, where that is not the zero contract.
 	newer contract.Contract
-	// door asks callers for proof; nil for a node that does not.
-	door *trust.PeerAuth
+	// auth asks callers for proof; nil for a node that does not.
+	auth *trust.PeerAuth
 }
 
 // instance is how others know it.
@@ -47,16 +47,16 @@ func (o *owner) instance() string {
 
 func newOwner(t testing.TB, id string) *owner {
 	t.Helper()
-	return own(t, id, newNode(t, false))
+	return serveNode(t, id, newNode(t, false))
 }
 
-// own has a node answer calls.
-func own(t testing.TB, id string, n *node) *owner { return ownBehind(t, nil, id, n) }
+// serveNode has a node answer calls.
+func serveNode(t testing.TB, id string, n *node) *owner { return serveNodeWithAuth(t, nil, id, n) }
 
-// ownBehind has it ask who calls.
-func ownBehind(t testing.TB, door *trust.PeerAuth, id string, n *node) *owner {
+// serveNodeWithAuth has it ask who calls.
+func serveNodeWithAuth(t testing.TB, auth *trust.PeerAuth, id string, n *node) *owner {
 	t.Helper()
-	o := &owner{node: n, id: id, door: door}
+	o := &owner{node: n, id: id, auth: auth}
 	o.listen(t, "127.0.0.1:0")
 	return o
 }
@@ -71,13 +71,13 @@ func (o *owner) listen(t testing.TB, addr string) {
 	require.NoError(t, err)
 	in := balance.Instance{ID: o.id}
 	var secure func(net.Conn) (net.Conn, error)
-	if o.door != nil {
-		secure = o.door.Accept
+	if o.auth != nil {
+		secure = o.auth.Accept
 	}
 	o.server, err = wire.NewServer(wire.ServerParams{
-		Handler: o.Answer, Secure: secure, Limits: wire.DefaultLimits(), Log: slog.New(slog.DiscardHandler), Metrics: o.metrics,
+		Handler: o.HandleRequest, Secure: secure, Limits: wire.DefaultLimits(), Log: slog.New(slog.DiscardHandler), Metrics: o.metrics,
 		Hello: func() wire.Hello {
-			contracts := slices.Clone(world)
+			contracts := slices.Clone(allContracts)
 			if o.major > 0 {
 				contracts[0].Major = o.major
 			}
@@ -94,51 +94,53 @@ func (o *owner) listen(t testing.TB, addr string) {
 
 // discovery is service discovery by hand.
 type discovery struct {
-	instances []string
-	told      []chan<- sd.Event
+	instances   []string
+	subscribers []chan<- sd.Event
 }
 
 func (d *discovery) Register(ch chan<- sd.Event) {
-	d.told = append(d.told, ch)
+	d.subscribers = append(d.subscribers, ch)
 	ch <- sd.Event{Instances: d.instances}
 }
 func (d *discovery) Deregister(chan<- sd.Event) {}
 func (d *discovery) Stop()                      {}
 
 func (d *discovery) set(instances ...string) {
-	for _, ch := range d.told {
+	for _, ch := range d.subscribers {
 		ch <- sd.Event{Instances: instances}
 	}
 }
 
-// patience is that of the tests' calls.
-const patience = 150 * time.Millisecond
+// testWaitTimeout is that of the tests' calls.
+const testWaitTimeout = 150 * time.Millisecond
 
 // newCaller returns a node that calls hello where the discovery says.
-func newCaller(t testing.TB, d *discovery) *node { return newCallerOver(t, d, func(*wire.Conn) {}) }
-
-// newCallerOver has a look at each connection that the caller makes.
-func newCallerOver(t testing.TB, d *discovery, look func(*wire.Conn)) *node {
-	t.Helper()
-	return newCallerOf(t, world, d, look)
+func newCaller(t testing.TB, d *discovery) *node {
+	return newCallerWithDialHook(t, d, func(*wire.Conn) {})
 }
 
-// newCallerOf has it know other contracts.
-func newCallerOf(t testing.TB, world []contract.Contract, d *discovery, look func(*wire.Conn)) *node {
+// newCallerWithDialHook has a look at each connection that the caller makes.
+func newCallerWithDialHook(t testing.TB, d *discovery, onDial func(*wire.Conn)) *node {
 	t.Helper()
-	return newCallerBy(t, new(net.Dialer).DialContext, "caller", world, d, look)
+	return newCallerWithContracts(t, allContracts, d, onDial)
 }
 
-// newCallerBy has it connect in another way, under a name.
-func newCallerBy(t testing.TB, dial trust.DialFunc, name string, world []contract.Contract, d *discovery, look func(*wire.Conn)) *node {
+// newCallerWithContracts has it know other contracts.
+func newCallerWithContracts(t testing.TB, world []contract.Contract, d *discovery, onDial func(*wire.Conn)) *node {
 	t.Helper()
-	n := &node{metrics: prometheus.NewRegistry(), log: &record{}, place: "remote"}
+	return newCallerWithDialer(t, new(net.Dialer).DialContext, "caller", world, d, onDial)
+}
+
+// newCallerWithDialer has it connect in another way, under a name.
+func newCallerWithDialer(t testing.TB, dial trust.DialFunc, name string, world []contract.Contract, d *discovery, onDial func(*wire.Conn)) *node {
+	t.Helper()
+	n := &node{metrics: prometheus.NewRegistry(), log: &callRecord{}, place: "remote"}
 	log := slog.New(slog.NewJSONHandler(n.log, nil))
 	m, err := wire.NewMetrics(n.metrics)
 	require.NoError(t, err)
 	me := func() wire.Hello { return wire.Hello{Node: name, Boot: "b"} }
 	remote, err := rpc.NewRemote(rpc.RemoteParams{
-		Self: name + "~b", Instancer: func(string) sd.Instancer { return d }, Modules: world, Patience: patience,
+		Self: name + "~b", Instancer: func(string) sd.Instancer { return d }, Modules: world, Patience: testWaitTimeout,
 		Log: log, Metrics: n.metrics,
 		Dial: func(ctx context.Context, in balance.Instance) (*wire.Conn, error) {
 			conn, err := wire.Dial(ctx, wire.DialParams{
@@ -146,7 +148,7 @@ func newCallerBy(t testing.TB, dial trust.DialFunc, name string, world []contrac
 				Limits: wire.DefaultLimits(), Log: log, Metrics: m,
 			})
 			if err == nil {
-				look(conn)
+				onDial(conn)
 			}
 			return conn, err
 		},

@@ -44,7 +44,7 @@ func (pp *peerPool) acquire(instance string) (endpoint.Endpoint, io.Closer, erro
 	defer pp.mu.Unlock()
 	p := pp.byKey[peerPoolKey(in)]
 	if p == nil {
-		p = &peer{pool: pp, instance: in, going: make(map[*wire.Conn]bool)}
+		p = &peer{pool: pp, instance: in, draining: make(map[*wire.Conn]bool)}
 		pp.byKey[peerPoolKey(in)] = p
 	}
 	p.users++
@@ -78,60 +78,60 @@ type peer struct {
 
 	mu   sync.Mutex
 	conn *wire.Conn
-	// going are connections that finish what is under way on them.
-	going map[*wire.Conn]bool
+	// draining are connections that finish what is under way on them.
+	draining map[*wire.Conn]bool
 	// dialing is closed when the dial that is under way is over; nil while there is none.
 	dialing chan struct{}
-	// failed is how the last dial failed, and until when nobody tries again; since is when one succeeded.
-	failed       error
-	until, since time.Time
-	row          int
-	// brief counts the connections in a row that ended as soon as they were made.
-	brief  int
-	closed bool
-	// dials are those under way, which Close waits for; stop ends them.
-	dials sync.WaitGroup
-	stop  context.CancelFunc
+	// dialErr is how the last dial failed, and until when nobody tries again; since is when one succeeded.
+	dialErr                 error
+	nextDialAt, connectedAt time.Time
+	failedDials             int
+	// shortLivedConns counts the connections in a row that ended as soon as they were made.
+	shortLivedConns int
+	closed          bool
+	// goroutines are those under way, which Close waits for; stop ends them.
+	goroutines sync.WaitGroup
+	cancelDial context.CancelFunc
 }
 
 const (
-	// dialTimeout bounds one attempt to connect, dialPause is how long after a failed one nobody tries again, twice as long
-	// each time up to longestDialPause: a node that is down is not to be knocked at by every call.
-	dialTimeout      = time.Second
-	dialPause        = 50 * time.Millisecond
-	longestDialPause = time.Second
+	// dialTimeout bounds one attempt to connect, minDialDelay is how long after a failed one nobody tries again, twice as long
+	// each time up to maxDialDelay: a node that is down is not to be knocked at by every call.
+	dialTimeout  = time.Second
+	minDialDelay = 50 * time.Millisecond
+	maxDialDelay = time.Second
 )
 
 // connection returns one that takes calls, dialing where there is none. One dial serves all who wait.
-func (p *peer) connection(ctx context.Context, until time.Time) (*wire.Conn, error) {
+func (p *peer) connection(ctx context.Context, deadline time.Time) (*wire.Conn, error) {
 	for {
 		p.mu.Lock()
-		if c := p.conn; c != nil && usable(c) {
+		if c := p.conn; c != nil && acceptsCalls(c) {
 			p.mu.Unlock()
 			return c, nil
 		}
 		switch {
 		case p.closed:
 			p.mu.Unlock()
-			return nil, errGone
-		case p.conn != nil && p.tooBrief():
-			p.failed, p.until = errShort, p.since.Add(dialPause)
-			p.drop()
+			return nil, errInstanceGone
+		case p.conn != nil && p.endedTooSoon():
+			p.dialErr, p.nextDialAt = errConnClosedEarly, p.connectedAt.Add(minDialDelay)
+			p.retireConn()
 			fallthrough
-		case p.dialing == nil && time.Now().Before(p.until):
-			err := p.failed
+		case p.dialing == nil && time.Now().Before(p.nextDialAt):
+			err := p.dialErr
 			p.mu.Unlock()
 			return nil, err
 		case p.dialing == nil:
-			p.dial()
+			p.startDial()
 		}
 		dialing := p.dialing
 		p.mu.Unlock()
-		if err := awaitDial(ctx, dialing, until); err != nil {
+		if err := awaitDial(ctx, dialing, deadline); err != nil {
 			return nil, err
 		}
 		p.mu.Lock()
-		conn, err := p.conn, p.failed
+		conn, err := p.conn, p.dialErr
 		p.mu.Unlock()
 		if conn == nil && err != nil {
 			return nil, err
@@ -139,76 +139,76 @@ func (p *peer) connection(ctx context.Context, until time.Time) (*wire.Conn, err
 	}
 }
 
-// briefRenewals is how many new connections in a row a node may ask to have renewed before the next one waits for dialPause.
-const briefRenewals = 3
+// maxQuickRenewals is how many new connections in a row a node may ask to have renewed before the next one waits for minDialDelay.
+const maxQuickRenewals = 3
 
-// tooBrief reports whether the next connection must wait, because the last one has ended as soon as it was made. The caller holds mu.
-func (p *peer) tooBrief() bool {
-	if time.Since(p.since) >= dialPause {
-		p.brief = 0
+// endedTooSoon reports whether the next connection must wait, because the last one has ended as soon as it was made. The caller holds mu.
+func (p *peer) endedTooSoon() bool {
+	if time.Since(p.connectedAt) >= minDialDelay {
+		p.shortLivedConns = 0
 		return false
 	}
-	p.brief++
-	return !p.conn.Going() || p.brief > briefRenewals
+	p.shortLivedConns++
+	return !p.conn.Going() || p.shortLivedConns > maxQuickRenewals
 }
 
 // awaitDial waits for a dial that is under way, no longer than the patience of a call.
-func awaitDial(ctx context.Context, dialing <-chan struct{}, until time.Time) error {
-	if until.IsZero() { // of a call that does not wait, for which a dial is no waiting
-		until = time.Now().Add(dialTimeout)
+func awaitDial(ctx context.Context, dialing <-chan struct{}, deadline time.Time) error {
+	if deadline.IsZero() { // of a call that does not wait, for which a dial is no waiting
+		deadline = time.Now().Add(dialTimeout)
 	}
 	select {
 	case <-dialing:
 		return nil
-	case <-time.After(time.Until(until)):
-		return errSlow
+	case <-time.After(time.Until(deadline)):
+		return errConnectTimeout
 	case <-ctx.Done():
-		return errLeft
+		return errCanceledWhileConnecting
 	}
 }
 
-func usable(c *wire.Conn) bool { return c.Err() == nil && !c.Going() }
+func acceptsCalls(c *wire.Conn) bool { return c.Err() == nil && !c.Going() }
 
-// dial connects in the background, for all who wait. The caller holds mu.
-func (p *peer) dial() {
+// startDial connects in the background, for all who wait. The caller holds mu.
+func (p *peer) startDial() {
 	done := make(chan struct{})
 	p.dialing = done
 	ctx, cancel := context.WithTimeout(context.Background(), dialTimeout)
-	p.stop = cancel
-	p.drop()
-	p.dials.Go(func() {
+	p.cancelDial = cancel
+	p.retireConn()
+	p.goroutines.Go(func() {
 		conn, err := p.pool.dial(ctx, p.instance)
 		cancel()
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.dialing, p.failed = nil, err
+		p.dialing, p.dialErr = nil, err
 		switch {
 		case err != nil:
-			p.until = time.Now().Add(wake.Backoff{Min: dialPause, Max: longestDialPause}.Delay(p.row))
-			p.row++
+			p.nextDialAt = time.Now().Add(wake.Backoff{Min: minDialDelay, Max: maxDialDelay}.Delay(p.failedDials))
+			p.failedDials++
 		case p.closed:
-			p.dials.Go(func() { _ = conn.Close() }) // nobody has used it
+			p.goroutines.Go(func() { _ = conn.Close() }) // nobody has used it
 		default:
-			p.conn, p.row, p.since = conn, 0, time.Now()
+			p.conn, p.failedDials, p.connectedAt = conn, 0, time.Now()
 		}
 		close(done)
 	})
 }
 
-// drop stops using the current connection, and lets its calls in flight finish. The other side then closes it. The caller holds mu.
-func (p *peer) drop() {
+// retireConn stops using the current connection, and lets its calls in flight finish. The other side then closes it. The caller holds mu.
+func (p *peer) retireConn() {
 	c := p.conn
 	if c == nil {
 		return
 	}
 	p.conn = nil
-	p.going[c] = true
-	p.dials.Go(func() {
+	p.draining[c] = true
+	p.goroutines.Go(func() {
 		<-c.Done()
 		_ = c.Close() // it has ended already
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		delete(p.going, c)
+		delete(p.draining, c)
 	})
 }
 
@@ -219,10 +219,10 @@ func (p *peer) Close() error {
 	}
 	p.mu.Lock()
 	p.closed = true
-	if p.stop != nil {
-		p.stop()
+	if p.cancelDial != nil {
+		p.cancelDial()
 	}
-	conns := slices.Collect(maps.Keys(p.going))
+	conns := slices.Collect(maps.Keys(p.draining))
 	if p.conn != nil {
 		conns = append(conns, p.conn)
 		p.conn = nil
@@ -236,20 +236,20 @@ func (p *peer) Close() error {
 		}
 		errs = append(errs, c.Close())
 	}
-	p.dials.Wait()
+	p.goroutines.Wait()
 	return errors.Join(errs...)
 }
 
-// tell fills in what the connection to a node says of a module there.
-func (p *peer) tell(module *elsewhere, s *State) {
+// fillState fills in what the connection to a node says of a module there.
+func (p *peer) fillState(module *remoteModule, s *State) {
 	p.mu.Lock()
-	conn, failed := p.conn, p.failed
+	conn, dialErr := p.conn, p.dialErr
 	p.mu.Unlock()
-	if unsent, ok := errors.AsType[*wire.NotSentError](failed); ok {
-		failed = unsent.Err
+	if unsent, ok := errors.AsType[*wire.NotSentError](dialErr); ok {
+		dialErr = unsent.Err
 	}
-	s.Failed = failed
-	if conn == nil || !usable(conn) {
+	s.Failed = dialErr
+	if conn == nil || !acceptsCalls(conn) {
 		return
 	}
 	s.Connected = true
@@ -264,15 +264,15 @@ func (p *peer) tell(module *elsewhere, s *State) {
 //
 // A node that asks for a new connection has not begun the call, and may well stay. So the call is sent on the new connection.
 func (p *peer) send(ctx context.Context, request any) (any, error) {
-	q := request.(*outgoing)
-	conn, err := p.connection(ctx, q.until)
+	out := request.(*outgoingCall)
+	conn, err := p.connection(ctx, out.waitDeadline)
 	if err != nil {
 		return nil, err
 	}
-	err = q.sendOn(ctx, conn)
+	err = out.sendOn(ctx, conn)
 	if unsent, ok := errors.AsType[*wire.NotSentError](err); ok && unsent.Why == wire.WhyGoing {
-		if conn, gone := p.connection(ctx, q.until); gone == nil {
-			return nil, q.sendOn(ctx, conn)
+		if conn, connErr := p.connection(ctx, out.waitDeadline); connErr == nil {
+			return nil, out.sendOn(ctx, conn)
 		}
 	}
 	return nil, err

@@ -18,51 +18,51 @@ import (
 	"holon/transport/wire"
 )
 
-// proving returns the doors of nodes that each have a certificate for one module.
-func proving(t testing.TB, modules ...string) map[string]*trust.PeerAuth {
+// newPeerAuths returns the doors of nodes that each have a certificate for one module.
+func newPeerAuths(t testing.TB, modules ...string) map[string]*trust.PeerAuth {
 	t.Helper()
 	a, err := trust.NewAuthority("test")
 	require.NoError(t, err)
-	doors := make(map[string]*trust.PeerAuth)
+	auths := make(map[string]*trust.PeerAuth)
 	for _, m := range modules {
-		doors[m], err = trust.NewPeerAuth(trust.Issued(a, trust.Subject{Node: m, Modules: []string{m}}), false)
+		auths[m], err = trust.NewPeerAuth(trust.Issued(a, trust.Subject{Node: m, Modules: []string{m}}), false)
 		require.NoError(t, err)
 	}
-	return doors
+	return auths
 }
 
-// knocking returns a node that calls o with its certificate.
-func knocking(t testing.TB, doors map[string]*trust.PeerAuth, module string, o *owner) *node {
+// newAuthenticatedCaller returns a node that calls o with its certificate.
+func newAuthenticatedCaller(t testing.TB, auths map[string]*trust.PeerAuth, module string, o *owner) *node {
 	t.Helper()
-	dial := doors[module].Dial(new(net.Dialer).DialContext)
-	return newCallerBy(t, dial, module, world, &discovery{instances: []string{o.instance()}}, func(*wire.Conn) {})
+	dial := auths[module].Dial(new(net.Dialer).DialContext)
+	return newCallerWithDialer(t, dial, module, allContracts, &discovery{instances: []string{o.instance()}}, func(*wire.Conn) {})
 }
 
 // TestPrincipalsAreProved: the node in the middle asks for who has asked it, and for nobody else.
 func TestPrincipalsAreProved(t *testing.T) {
 	t.Parallel()
-	doors := proving(t, "gateway", "hello", "strings")
-	end := ownBehind(t, doors["strings"], "strings~b", newNode(t, false))
+	auths := newPeerAuths(t, "gateway", "hello", "strings")
+	end := serveNodeWithAuth(t, auths["strings"], "strings~b", newNode(t, false))
 	require.NoError(t, end.Register(lastModule, rpc.Handle(last, func(ctx context.Context, _ greetRequest) (greetReply, error) {
 		who := contract.PrincipalOf(ctx)
 		return greetReply{Text: fmt.Sprint(who.Subject, who.Roles)}, nil
 	})))
 	end.Serve("strings")
-	middle := ownBehind(t, doors["hello"], "hello~b", knocking(t, doors, "hello", end))
+	middle := serveNodeWithAuth(t, auths["hello"], "hello~b", newAuthenticatedCaller(t, auths, "hello", end))
 	ask := rpc.Bind(middle.For("hello"), last)
-	require.NoError(t, middle.Register(hello, rpc.Handle(greet, func(ctx context.Context, q greetRequest) (greetReply, error) {
+	require.NoError(t, middle.Register(hello, rpc.Handle(greet, func(ctx context.Context, req greetRequest) (greetReply, error) {
 		who := contract.PrincipalOf(ctx)
-		who.Roles = append(who.Roles, q.Tags...)
-		return ask(contract.WithPrincipal(context.Background(), who), q) // as work that goes on after its request
+		who.Roles = append(who.Roles, req.Tags...)
+		return ask(contract.WithPrincipal(context.Background(), who), req) // as work that goes on after its request
 	})))
 	middle.Serve("hello")
-	call := rpc.Bind(knocking(t, doors, "gateway", middle).For(contract.Gateway), greet)
+	call := rpc.Bind(newAuthenticatedCaller(t, auths, "gateway", middle).For(contract.Gateway), greet)
 	ctx := contract.WithPrincipal(t.Context(), contract.Principal{Subject: "u1", Roles: []string{"clerk"}})
-	proofs := func() (out [3]int) {
+	proofs := func() (counts [3]int) {
 		for i, proof := range []string{"signed", "unsigned", "refused"} {
-			out[i] = end.counted(t, "holon_call_principals_total", map[string]string{"proof": proof})
+			counts[i] = end.metricValue(t, "holon_call_principals_total", map[string]string{"proof": proof})
 		}
-		return out
+		return counts
 	}
 
 	reply, err := call(ctx, greetRequest{})
@@ -75,7 +75,7 @@ func TestPrincipalsAreProved(t *testing.T) {
 		require.ErrorContains(t, err, "node hello may not call strings.last for user u1: the signature of gateway gateway is not valid")
 	}
 	require.Equal(t, [3]int{1, 0, 2}, proofs())
-	require.Len(t, end.logged(t), 1, "now and then is enough")
+	require.Len(t, end.logLines(t), 1, "now and then is enough")
 	_, err = call(t.Context(), greetRequest{})
 	require.NoError(t, err)
 	require.Equal(t, [3]int{1, 0, 2}, proofs(), "nobody needs no proof")
@@ -84,9 +84,9 @@ func TestPrincipalsAreProved(t *testing.T) {
 // BenchmarkPrincipals makes calls for a user between nodes with certificates: as all nodes did before gateways gave their word, as a gateway
 // does, and as the node that it has asked goes on.
 func BenchmarkPrincipals(b *testing.B) {
-	doors := proving(b, "gateway", "hello", "strings")
+	auths := newPeerAuths(b, "gateway", "hello", "strings")
 	method := contract.Method[benchGet, benchUser]{Name: "strings.get", Callers: []contract.Caller{"hello", contract.Gateway}}
-	end := ownBehind(b, doors["strings"], "strings~b", newNode(b, false))
+	end := serveNodeWithAuth(b, auths["strings"], "strings~b", newNode(b, false))
 	require.NoError(b, end.Register(contract.Contract{Module: "strings", Methods: []contract.Described{method}},
 		rpc.Handle(method, func(_ context.Context, r benchGet) (benchUser, error) { return benchUser{ID: r.ID}, nil })))
 	end.Serve("strings")
@@ -97,9 +97,9 @@ func BenchmarkPrincipals(b *testing.B) {
 		name, caller string
 		who          contract.Principal
 	}{
-		{"unsigned", "hello", who}, {"gateway", "gateway", who}, {"passed", "hello", who.WithSignature(doors["gateway"].Vouch(who, deadline))},
+		{"unsigned", "hello", who}, {"gateway", "gateway", who}, {"passed", "hello", who.WithSignature(auths["gateway"].Vouch(who, deadline))},
 	} {
-		get := rpc.Bind(knocking(b, doors, c.caller, end).For(contract.Caller(c.caller)), method)
+		get := rpc.Bind(newAuthenticatedCaller(b, auths, c.caller, end).For(contract.Caller(c.caller)), method)
 		ctx := contract.WithPrincipal(ctx, c.who)
 		for _, callers := range []int{1, 64} {
 			b.Run(fmt.Sprintf("%s/%d", c.name, callers), func(b *testing.B) {

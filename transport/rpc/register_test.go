@@ -11,8 +11,8 @@ import (
 	"holon/transport/status"
 )
 
-// answers is a handler of any method.
-func answers[Req, Resp any](m contract.Method[Req, Resp]) rpc.Handler {
+// stubHandler is a handler of any method.
+func stubHandler[Req, Resp any](m contract.Method[Req, Resp]) rpc.Handler {
 	return rpc.Handle(m, func(context.Context, Req) (resp Resp, err error) { return resp, nil })
 }
 
@@ -34,16 +34,16 @@ func TestRegisterRefuses(t *testing.T) {
 		handlers []rpc.Handler
 		want     string
 	}{
-		{"a method that is not in the contract", hello, []rpc.Handler{answers(greet), answers(rename)},
+		{"a method that is not in the contract", hello, []rpc.Handler{stubHandler(greet), stubHandler(rename)},
 			`module "hello" handles "hello.rename", which is not in its contract`},
-		{"a method of another module", hello, []rpc.Handler{answers(greet), answers(foreign)},
+		{"a method of another module", hello, []rpc.Handler{stubHandler(greet), stubHandler(foreign)},
 			`module "hello" handles "order.greet", which is not in its contract`},
-		{"a method handled twice", hello, []rpc.Handler{answers(greet), answers(greet)}, `module "hello" handles "hello.greet" twice`},
+		{"a method handled twice", hello, []rpc.Handler{stubHandler(greet), stubHandler(greet)}, `module "hello" handles "hello.greet" twice`},
 		{"a promise without a handler", hello, nil, `module "hello" promises "hello.greet" and handles it nowhere`},
-		{"a promise made twice", twice, []rpc.Handler{answers(greet)}, `module "hello" promises "hello.greet" twice`},
-		{"a handler of other types", hello, []rpc.Handler{answers(otherReply)}, `"hello.greet" is described twice with different types`},
-		{"a handler for more callers", hello, []rpc.Handler{answers(moreCallers)}, `"hello.greet" is described twice and not alike`},
-		{"a handler that may be retried", hello, []rpc.Handler{answers(retriable)}, `"hello.greet" is described twice and not alike`},
+		{"a promise made twice", twice, []rpc.Handler{stubHandler(greet)}, `module "hello" promises "hello.greet" twice`},
+		{"a handler of other types", hello, []rpc.Handler{stubHandler(otherReply)}, `"hello.greet" is described twice with different types`},
+		{"a handler for more callers", hello, []rpc.Handler{stubHandler(moreCallers)}, `"hello.greet" is described twice and not alike`},
+		{"a handler that may be retried", hello, []rpc.Handler{stubHandler(retriable)}, `"hello.greet" is described twice and not alike`},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
@@ -57,7 +57,7 @@ func TestRegisterReportsEveryFaultInOrder(t *testing.T) {
 	c := hello
 	c.Methods = []contract.Described{
 		contract.Method[greetRequest, greetReply]{Name: "hello.wave"}, contract.Method[greetRequest, greetReply]{Name: "hello.bow"}}
-	err := newNode(t, false).Register(c, answers(greet))
+	err := newNode(t, false).Register(c, stubHandler(greet))
 	require.EqualError(t, err, `module "hello" handles "hello.greet", which is not in its contract`+"\n"+
 		`module "hello" promises "hello.bow" and handles it nowhere: add its handler to what modules.Methods gets`+"\n"+
 		`module "hello" promises "hello.wave" and handles it nowhere: add its handler to what modules.Methods gets`)
@@ -66,8 +66,8 @@ func TestRegisterReportsEveryFaultInOrder(t *testing.T) {
 func TestModuleRegistersOnce(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, false)
-	require.NoError(t, n.Register(hello, answers(greet)))
-	require.ErrorContains(t, n.Register(hello, answers(greet)), `method "hello.greet" has a handler already`)
+	require.NoError(t, n.Register(hello, stubHandler(greet)))
+	require.ErrorContains(t, n.Register(hello, stubHandler(greet)), `method "hello.greet" has a handler already`)
 }
 
 func TestModuleWithoutMethods(t *testing.T) {
@@ -85,13 +85,13 @@ func TestClientOfAnotherDescriptor(t *testing.T) {
 		t.Parallel()
 		eachLocal(t, func(t *testing.T, n *node) {
 			rpc.Bind(n.For("mallory"), forged)
-			require.ErrorContains(t, n.Register(hello, rpc.Handle(greet, never(t))), "described twice")
+			require.ErrorContains(t, n.Register(hello, rpc.Handle(greet, unreachableHandler(t))), "described twice")
 		})
 	})
 	t.Run("bound after", func(t *testing.T) {
 		t.Parallel()
 		eachLocal(t, func(t *testing.T, n *node) {
-			n.serves(t, never(t))
+			n.serveGreet(t, unreachableHandler(t))
 			_, err := rpc.Bind(n.For("mallory"), forged)(t.Context(), greetRequest{})
 			require.ErrorIs(t, err, &status.Error{Code: status.Internal})
 			typed := contract.Method[greetRequest, string]{Name: "hello.greet", Callers: greet.Callers}
@@ -105,5 +105,5 @@ func TestClientOfAnotherDescriptor(t *testing.T) {
 
 func TestHandlerInfo(t *testing.T) {
 	t.Parallel()
-	require.Equal(t, greet.Info(), answers(greet).Info())
+	require.Equal(t, greet.Info(), stubHandler(greet).Info())
 }

@@ -37,19 +37,19 @@ type RemoteParams struct {
 // Remote reaches the instances of modules on other nodes: it follows where they are, keeps a connection to each, and
 // chooses one for every call.
 type Remote struct {
-	params  RemoteParams
-	modules map[string]*elsewhere
-	budget  balance.Budget
-	metrics *remoteMetrics
-	peers   *peerPool
+	params      RemoteParams
+	modules     map[string]*remoteModule
+	retryBudget balance.Budget
+	metrics     *remoteMetrics
+	peers       *peerPool
 
 	// mu guards stops, which end the following of each module's instances.
 	mu    sync.Mutex
 	stops []func()
 }
 
-// elsewhere is one module on other nodes.
-type elsewhere struct {
+// remoteModule is one module on other nodes.
+type remoteModule struct {
 	name string
 	// major is that of the contract, majors those of its methods.
 	major  int
@@ -60,11 +60,11 @@ type elsewhere struct {
 }
 
 // pick chooses the instance for a call. A guard steers the calls of methods. What is sent raw, such as events, passes it by.
-func (m *elsewhere) pick(q *outgoing, tried []*balance.Entry) balance.Attempt {
-	if m.guard == nil || q.home == nil {
-		return balance.Attempt{Entry: m.set.PickFor(q.affinity, q.repeatable, tried)}
+func (m *remoteModule) pick(out *outgoingCall, tried []*balance.Entry) balance.Attempt {
+	if m.guard == nil || out.local == nil {
+		return balance.Attempt{Entry: m.set.PickFor(out.affinityKey, out.repeatable, tried)}
 	}
-	return m.guard.Pick(m.set.Shares(), q.repeatable, tried)
+	return m.guard.Pick(m.set.Shares(), out.repeatable, tried)
 }
 
 // NewRemote returns one that reaches nobody until Start.
@@ -76,16 +76,16 @@ func NewRemote(p RemoteParams) (*Remote, error) {
 	if p.Patience == 0 {
 		p.Patience = balance.MaxWait
 	}
-	r := &Remote{params: p, modules: make(map[string]*elsewhere), metrics: m, peers: newPeerPool(p.Dial)}
+	r := &Remote{params: p, modules: make(map[string]*remoteModule), metrics: m, peers: newPeerPool(p.Dial)}
 	for _, c := range p.Modules {
-		r.modules[c.Module] = r.newElsewhere(c)
+		r.modules[c.Module] = r.newRemoteModule(c)
 	}
 	return r, nil
 }
 
-func (r *Remote) newElsewhere(c contract.Contract) *elsewhere {
-	m := &elsewhere{name: c.Module, major: c.Major, majors: majorsOf(c), guard: r.params.Guards.Module(c.Module)}
-	p := balance.Params{Factory: r.peers.acquire, Self: r.params.Self, Ejected: r.ejected}
+func (r *Remote) newRemoteModule(c contract.Contract) *remoteModule {
+	m := &remoteModule{name: c.Module, major: c.Major, majors: methodMajors(c), guard: r.params.Guards.Module(c.Module)}
+	p := balance.Params{Factory: r.peers.acquire, Self: r.params.Self, Ejected: r.reportEjection}
 	if m.guard != nil {
 		p.Version = func(in balance.Instance) string { return r.params.Version(c.Module, in) }
 	}
@@ -122,9 +122,9 @@ func (r *Remote) Stop() {
 	all.Wait()
 }
 
-func (r *Remote) ejected(in balance.Instance, lasts time.Duration) {
+func (r *Remote) reportEjection(in balance.Instance, duration time.Duration) {
 	r.metrics.ejections.Inc()
-	r.params.Log.Warn("instance ejected, because calls to it failed", "instance", in.ID, "addr", in.Addr, "for", lasts)
+	r.params.Log.Warn("instance ejected, because calls to it failed", "instance", in.ID, "addr", in.Addr, "for", duration)
 }
 
 // State is what is known of a module's instance on another node.
@@ -149,7 +149,7 @@ func (r *Remote) States(module string) []State {
 	for _, known := range m.set.States() {
 		s := State{State: known}
 		if p := r.peers.find(known.Instance); p != nil {
-			p.tell(m, &s)
+			p.fillState(m, &s)
 		}
 		out = append(out, s)
 	}

@@ -17,8 +17,8 @@ import (
 	"holon/transport/wire"
 )
 
-// greets has an owner answer with its id.
-func (o *owner) greets(t testing.TB) {
+// serveGreetWithID has an owner answer with its id.
+func (o *owner) serveGreetWithID(t testing.TB) {
 	t.Helper()
 	require.NoError(t, o.Register(hello, rpc.Handle(greet, func(context.Context, greetRequest) (greetReply, error) {
 		return greetReply{Text: o.id}, nil
@@ -26,19 +26,19 @@ func (o *owner) greets(t testing.TB) {
 	o.Serve("hello")
 }
 
-// TestCallsGoWhereTheModuleIs follows instances that come, go away and are told to.
-func TestCallsGoWhereTheModuleIs(t *testing.T) {
+// TestCallsFollowDiscovery follows instances that come, go away and are told to.
+func TestCallsFollowDiscovery(t *testing.T) {
 	t.Parallel()
 	one, two := newOwner(t, "one~b"), newOwner(t, "two~b")
-	one.greets(t)
-	two.greets(t)
+	one.serveGreetWithID(t)
+	two.serveGreetWithID(t)
 	d := &discovery{}
 	n := newCaller(t, d)
 	call := rpc.Bind(n.For(contract.Gateway), greet)
 	began := time.Now()
 	_, err := call(t.Context(), greetRequest{})
 	require.ErrorIs(t, err, &status.Error{Code: status.Unavailable, Reason: "module_unavailable"})
-	require.GreaterOrEqual(t, time.Since(began), patience, "somebody may come")
+	require.GreaterOrEqual(t, time.Since(began), testWaitTimeout, "somebody may come")
 
 	came := make(chan greetReply, 1)
 	go func() {
@@ -68,8 +68,8 @@ func TestCallsGoWhereTheModuleIs(t *testing.T) {
 func TestDrainLosesNoCall(t *testing.T) {
 	t.Parallel()
 	one, two := newOwner(t, "one~b"), newOwner(t, "two~b")
-	one.greets(t)
-	two.greets(t)
+	one.serveGreetWithID(t)
+	two.serveGreetWithID(t)
 	n := newCaller(t, &discovery{instances: []string{one.instance(), two.instance()}})
 	call := rpc.Bind(n.For(contract.Gateway), greet)
 	stop := make(chan struct{})
@@ -93,8 +93,8 @@ func TestDrainLosesNoCall(t *testing.T) {
 		})
 	}
 	await := func(n int64) {
-		until := calls.Load() + n
-		require.Eventually(t, func() bool { return calls.Load() >= until || t.Failed() }, 10*time.Second, time.Millisecond)
+		deadline := calls.Load() + n
+		require.Eventually(t, func() bool { return calls.Load() >= deadline || t.Failed() }, 10*time.Second, time.Millisecond)
 	}
 	await(200)
 	require.NoError(t, one.server.Drain(t.Context()))
@@ -103,9 +103,9 @@ func TestDrainLosesNoCall(t *testing.T) {
 	callers.Wait()
 }
 
-// TestLostAnswers are asked for once more where that does no harm: for the gateway, of methods that may run twice or requests
+// TestRetryAfterLostReply are asked for once more where that does no harm: for the gateway, of methods that may run twice or requests
 // with a key.
-func TestLostAnswers(t *testing.T) {
+func TestRetryAfterLostReply(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		method contract.Method[onceRequest, greetReply]
@@ -113,17 +113,17 @@ func TestLostAnswers(t *testing.T) {
 		once   contract.Once
 		again  bool
 	}{
-		"idempotent":              {ask, contract.Gateway, contract.Once{}, true},
-		"with a key":              {post, contract.Gateway, contract.Once{Key: "k"}, true},
-		"neither":                 {post, contract.Gateway, contract.Once{}, false},
-		"inside, not at the edge": {ask, "order", contract.Once{}, false},
+		"idempotent":              {idempotentMethod, contract.Gateway, contract.Once{}, true},
+		"with a key":              {unsafeMethod, contract.Gateway, contract.Once{Key: "k"}, true},
+		"neither":                 {unsafeMethod, contract.Gateway, contract.Once{}, false},
+		"inside, not at the edge": {idempotentMethod, "order", contract.Once{}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			dies, lives := newOwner(t, "dies~b"), newOwner(t, "lives~b")
 			begun := make(chan struct{})
 			register := func(o *owner, handler func(context.Context, onceRequest) (greetReply, error)) {
-				require.NoError(t, o.Register(hello2, rpc.Handle(greet, never(t)), rpc.Handle(ask, handler), rpc.Handle(post, handler)))
+				require.NoError(t, o.Register(hello2, rpc.Handle(greet, unreachableHandler(t)), rpc.Handle(idempotentMethod, handler), rpc.Handle(unsafeMethod, handler)))
 				o.Serve("hello")
 			}
 			register(dies, func(ctx context.Context, _ onceRequest) (reply greetReply, _ error) {
@@ -158,8 +158,8 @@ func TestLostAnswers(t *testing.T) {
 	}
 }
 
-// TestLostAndNobodyElse is not told as if nothing had been done.
-func TestLostAndNobodyElse(t *testing.T) {
+// TestLostReplyWithoutOtherInstance is not told as if nothing had been done.
+func TestLostReplyWithoutOtherInstance(t *testing.T) {
 	t.Parallel()
 	o := newOwner(t, "dies~b")
 	begun := make(chan struct{})
@@ -168,9 +168,9 @@ func TestLostAndNobodyElse(t *testing.T) {
 		<-ctx.Done()
 		return reply, ctx.Err()
 	}
-	require.NoError(t, o.Register(hello2, rpc.Handle(greet, never(t)), rpc.Handle(ask, handler), rpc.Handle(post, handler)))
+	require.NoError(t, o.Register(hello2, rpc.Handle(greet, unreachableHandler(t)), rpc.Handle(idempotentMethod, handler), rpc.Handle(unsafeMethod, handler)))
 	o.Serve("hello")
-	call := rpc.Bind(newCaller(t, &discovery{instances: []string{o.instance()}}).For(contract.Gateway), post)
+	call := rpc.Bind(newCaller(t, &discovery{instances: []string{o.instance()}}).For(contract.Gateway), unsafeMethod)
 	over := make(chan error, 1)
 	go func() {
 		_, err := call(t.Context(), onceRequest{Once: contract.Once{Key: "k"}})
@@ -181,14 +181,14 @@ func TestLostAndNobodyElse(t *testing.T) {
 	require.ErrorIs(t, <-over, &status.Error{Code: status.DeadlineExceeded, Reason: "outcome_unknown"})
 }
 
-// TestCallsOutliveTheWordThatTheirNodeIsGone: service discovery may be wrong.
-func TestCallsOutliveTheWordThatTheirNodeIsGone(t *testing.T) {
+// TestCallsInFlightSurviveRemovalFromDiscovery: service discovery may be wrong.
+func TestCallsInFlightSurviveRemovalFromDiscovery(t *testing.T) {
 	t.Parallel()
 	o := newOwner(t, "one~b")
-	begun, answer := make(chan struct{}), make(chan struct{})
+	begun, release := make(chan struct{}), make(chan struct{})
 	require.NoError(t, o.Register(hello, rpc.Handle(greet, func(context.Context, greetRequest) (greetReply, error) {
 		close(begun)
-		<-answer
+		<-release
 		return greetReply{Text: "here"}, nil
 	})))
 	o.Serve("hello")
@@ -201,7 +201,7 @@ func TestCallsOutliveTheWordThatTheirNodeIsGone(t *testing.T) {
 	}()
 	<-begun
 	d.set()
-	close(answer)
+	close(release)
 	require.NoError(t, <-over)
 }
 
@@ -209,7 +209,7 @@ func TestCallsOutliveTheWordThatTheirNodeIsGone(t *testing.T) {
 func TestInstanceThatComesBack(t *testing.T) {
 	t.Parallel()
 	o := newOwner(t, "one~b")
-	o.greets(t)
+	o.serveGreetWithID(t)
 	addr := o.ln.Addr().String()
 	n := newCaller(t, &discovery{instances: []string{o.instance()}})
 	call := rpc.Bind(n.For(contract.Gateway), greet)
@@ -232,23 +232,23 @@ func TestAnotherMajor(t *testing.T) {
 	t.Parallel()
 	o := newOwner(t, "one~b")
 	o.major = 2
-	o.greets(t)
+	o.serveGreetWithID(t)
 	n := newCaller(t, &discovery{instances: []string{o.instance()}})
 	call := rpc.Bind(n.For(contract.Gateway), greet)
 	for range 3 {
 		_, err := call(t.Context(), greetRequest{})
 		require.ErrorIs(t, err, &status.Error{Code: status.Unavailable, Reason: "module_incompatible"})
 	}
-	require.LessOrEqual(t, n.counted(t, "holon_call_waits_total", nil), 1, "until the instance was known; waiting brings no other version")
+	require.LessOrEqual(t, n.metricValue(t, "holon_call_waits_total", nil), 1, "until the instance was known; waiting brings no other version")
 }
 
 // TestConnectionsThatEndAtOnce are not made as fast as a processor can.
 func TestConnectionsThatEndAtOnce(t *testing.T) {
 	t.Parallel()
 	o := newOwner(t, "one~b")
-	o.greets(t)
+	o.serveGreetWithID(t)
 	var made atomic.Int32
-	n := newCallerOver(t, &discovery{instances: []string{o.instance()}}, func(c *wire.Conn) {
+	n := newCallerWithDialHook(t, &discovery{instances: []string{o.instance()}}, func(c *wire.Conn) {
 		made.Add(1)
 		require.NoError(t, c.Close())
 	})
@@ -257,12 +257,12 @@ func TestConnectionsThatEndAtOnce(t *testing.T) {
 	require.LessOrEqual(t, made.Load(), int32(5), "one each 50 ms of 150")
 }
 
-// TestPatienceHasAnEnd: half of the time that is left, and not a moment after the caller has gone.
-func TestPatienceHasAnEnd(t *testing.T) {
+// TestWaitForInstanceIsBounded: half of the time that is left, and not a moment after the caller has gone.
+func TestWaitForInstanceIsBounded(t *testing.T) {
 	t.Parallel()
 	n := newCaller(t, &discovery{})
 	call := rpc.Bind(n.For(contract.Gateway), greet)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testWaitTimeout)
 	defer cancel()
 	_, err := call(ctx, greetRequest{})
 	require.ErrorIs(t, err, &status.Error{Code: status.Unavailable, Reason: "module_unavailable"})
@@ -273,8 +273,8 @@ func TestPatienceHasAnEnd(t *testing.T) {
 	require.ErrorIs(t, err, &status.Error{Code: status.Canceled})
 }
 
-// TestModuleThatComesHere ends the wait for it elsewhere.
-func TestModuleThatComesHere(t *testing.T) {
+// TestWaitEndsWhenModuleStartsLocally ends the wait for it elsewhere.
+func TestWaitEndsWhenModuleStartsLocally(t *testing.T) {
 	t.Parallel()
 	n := newCaller(t, &discovery{})
 	require.NoError(t, n.Register(hello, rpc.Handle(greet, func(context.Context, greetRequest) (greetReply, error) {
@@ -290,9 +290,9 @@ func TestModuleThatComesHere(t *testing.T) {
 type onceRequest struct{ Once contract.Once }
 
 var (
-	ask    = contract.Method[onceRequest, greetReply]{Name: "hello.ask", Idempotent: true, Callers: []contract.Caller{contract.Gateway, "order"}}
-	post   = contract.Method[onceRequest, greetReply]{Name: "hello.post", Callers: []contract.Caller{contract.Gateway}}
-	hello2 = contract.Contract{Module: "hello", Major: 1, Methods: []contract.Described{greet, ask, post}}
+	idempotentMethod = contract.Method[onceRequest, greetReply]{Name: "hello.ask", Idempotent: true, Callers: []contract.Caller{contract.Gateway, "order"}}
+	unsafeMethod     = contract.Method[onceRequest, greetReply]{Name: "hello.post", Callers: []contract.Caller{contract.Gateway}}
+	hello2           = contract.Contract{Module: "hello", Major: 1, Methods: []contract.Described{greet, idempotentMethod, unsafeMethod}}
 )
 
 // TestTwoMajorsSideBySide: a module that has changed its contract still answers nodes that are not upgraded, and those that are.
@@ -323,7 +323,7 @@ func TestTwoMajorsSideBySide(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "a", reply.Text)
 
-	upgraded := newCallerOf(t, []contract.Contract{newer}, d, func(*wire.Conn) {})
+	upgraded := newCallerWithContracts(t, []contract.Contract{newer}, d, func(*wire.Conn) {})
 	reply, err = rpc.Bind(upgraded.For(contract.Gateway), greetTwice)(t.Context(), greetRequest{Name: "a"})
 	require.NoError(t, err)
 	require.Equal(t, "aa", reply.Text)

@@ -17,7 +17,7 @@ import (
 func TestServeAndWithdrawUnderCalls(t *testing.T) {
 	t.Parallel()
 	eachMode(t, func(t *testing.T, n *node) {
-		call := n.serves(t, func(_ context.Context, r greetRequest) (greetReply, error) {
+		call := n.serveGreet(t, func(_ context.Context, r greetRequest) (greetReply, error) {
 			return greetReply{Text: "hello " + r.Name}, nil
 		})
 		var callers sync.WaitGroup
@@ -48,15 +48,15 @@ func TestServeAndWithdrawUnderCalls(t *testing.T) {
 		}
 		close(done)
 		callers.Wait()
-		require.Empty(t, n.logged(t))
+		require.Empty(t, n.logLines(t))
 	})
 }
 
-func TestWithdrawLetsCallsInsideFinish(t *testing.T) {
+func TestWithdrawLetsRunningCallsFinish(t *testing.T) {
 	t.Parallel()
 	eachMode(t, func(t *testing.T, n *node) {
 		inside, leave := make(chan struct{}), make(chan struct{})
-		call := n.serves(t, func(context.Context, greetRequest) (greetReply, error) {
+		call := n.serveGreet(t, func(context.Context, greetRequest) (greetReply, error) {
 			close(inside)
 			<-leave
 			return greetReply{Text: "late"}, nil
@@ -82,7 +82,7 @@ func TestWithdrawLetsCallsInsideFinish(t *testing.T) {
 func TestServeIsByModule(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, false)
-	call := n.serves(t, func(context.Context, greetRequest) (greetReply, error) { return greetReply{}, nil })
+	call := n.serveGreet(t, func(context.Context, greetRequest) (greetReply, error) { return greetReply{}, nil })
 	n.Withdraw("hell")
 	n.Withdraw("")
 	_, err := call(t.Context(), greetRequest{})

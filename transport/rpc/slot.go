@@ -20,36 +20,36 @@ type handlerFunc[Req, Resp any] func(context.Context, Req) (Resp, error)
 
 // slot is the meeting point of a method's callers and its handler. Both sides may come first.
 type slot[Req, Resp any] struct {
-	holder[handlerFunc[Req, Resp]]
+	handlerHolder[handlerFunc[Req, Resp]]
 
 	info contract.Info
 	// reqForm and respForm are nil for types without text marshalers.
 	reqForm, respForm *textForm
-	// refusals has a node that asks for what it may not be logged now and then.
-	refusals rate.Sometimes
-	// needsCall says that the handler has middleware or is an endpoint, which may ask CallOf.
-	needsCall atomic.Bool
+	// refusalLog has a node that asks for what it may not be logged now and then.
+	refusalLog rate.Sometimes
+	// needsCallInfo says that the handler has middleware or is an endpoint, which may ask CallOf.
+	needsCallInfo atomic.Bool
 }
 
-// switcher is a slot of any method, or a raw one. Its handler is changed and looked at under the dispatcher's lock.
-type switcher interface {
+// anySlot is a slot of any method, or a raw one. Its handler is changed and looked at under the dispatcher's lock.
+type anySlot interface {
 	module() string
 	serve()
 	withdraw()
-	forget()
-	serves() bool
-	offered() bool
-	fromPeers() *atomic.Int64
-	answer(ctx context.Context, d *Dispatcher, r *wire.Request, reply *bytes.Buffer) error
+	unregister()
+	isServing() bool
+	isOffered() bool
+	remoteCallCount() *atomic.Int64
+	handleRequest(ctx context.Context, d *Dispatcher, r *wire.Request, reply *bytes.Buffer) error
 }
 
-// slotOf returns the method's slot, making it at first sight. Two descriptors of one name that differ are a programming
+// findOrAddSlot returns the method's slot, making it at first sight. Two descriptors of one name that differ are a programming
 // error; one that differs in its callers would be a caller's own consent. The caller holds d.mu.
-func slotOf[Req, Resp any](d *Dispatcher, m contract.Method[Req, Resp]) (*slot[Req, Resp], error) {
+func findOrAddSlot[Req, Resp any](d *Dispatcher, m contract.Method[Req, Resp]) (*slot[Req, Resp], error) {
 	found, ok := d.slots[m.Name]
 	if !ok {
-		s := &slot[Req, Resp]{info: m.Info(), refusals: rate.Sometimes{Interval: time.Minute}}
-		s.reqForm, s.respForm = textFormOf(s.info.Req), textFormOf(s.info.Resp)
+		s := &slot[Req, Resp]{info: m.Info(), refusalLog: rate.Sometimes{Interval: time.Minute}}
+		s.reqForm, s.respForm = newTextForm(s.info.Req), newTextForm(s.info.Resp)
 		d.slots[m.Name] = s
 		return s, nil
 	}
@@ -57,11 +57,11 @@ func slotOf[Req, Resp any](d *Dispatcher, m contract.Method[Req, Resp]) (*slot[R
 	if !ok {
 		return nil, fmt.Errorf("method %q is described twice with different types", m.Name)
 	}
-	return s, sameMethod(s.info, m.Info())
+	return s, checkSameMethod(s.info, m.Info())
 }
 
-// sameMethod refuses two descriptions of one name that are not the same.
-func sameMethod(a, b contract.Info) error {
+// checkSameMethod refuses two descriptions of one name that are not the same.
+func checkSameMethod(a, b contract.Info) error {
 	switch {
 	case a.Req != b.Req || a.Resp != b.Resp:
 		return fmt.Errorf("method %q is described twice with different types", a.Name)
@@ -74,51 +74,51 @@ func sameMethod(a, b contract.Info) error {
 
 func (s *slot[Req, Resp]) module() string { return s.info.Module() }
 
-// request decodes the body of a call.
-func (s *slot[Req, Resp]) request(d *Dispatcher, body []byte) (req Req, err error) {
+// decodeRequest decodes the body of a call.
+func (s *slot[Req, Resp]) decodeRequest(d *Dispatcher, body []byte) (req Req, err error) {
 	if err := d.codec.decode(s.reqForm, body, &req); err != nil {
 		return req, status.New(status.Malformed, "", "the request of %s cannot be read", s.info.Name).WithCause(err)
 	}
 	return req, nil
 }
 
-// withCall prepares the context for CallOf, if the method has middleware or an endpoint.
-func (s *slot[Req, Resp]) withCall(ctx context.Context, caller contract.Caller) context.Context {
-	if !s.needsCall.Load() {
+// withCallInfo prepares the context for CallOf, if the method has middleware or an endpoint.
+func (s *slot[Req, Resp]) withCallInfo(ctx context.Context, caller contract.Caller) context.Context {
+	if !s.needsCallInfo.Load() {
 		return ctx
 	}
 	return context.WithValue(ctx, callKey{}, &callState{Call: Call{Method: s.info.Name, Caller: caller}})
 }
 
-// holder keeps the handler of one name, which changes with each run of its module.
+// handlerHolder keeps the handler of one name, which changes with each run of its module.
 //
 // A call counts itself as running first and loads live afterwards; Unregister clears live first and reads the counts
 // afterwards. So either the call finds no handler, or Unregister waits for it.
-type holder[H any] struct {
-	// live is set only while the module serves.
-	live atomic.Pointer[H]
-	// answering counts the running calls from other nodes. Those from this process are counted in their timing.
-	answering atomic.Int64
+type handlerHolder[H any] struct {
+	// active is set only while the module serves.
+	active atomic.Pointer[H]
+	// remoteCalls counts the running calls from other nodes. Those from this process are counted in their timing.
+	remoteCalls atomic.Int64
 
 	// registered is set between Register and Unregister; known stays set afterwards. The dispatcher's lock guards both.
-	registered *H
-	known      bool
+	registered     *H
+	everRegistered bool
 }
 
-func (h *holder[H]) register(handler H) { h.registered, h.known = &handler, true }
+func (h *handlerHolder[H]) register(handler H) { h.registered, h.everRegistered = &handler, true }
 
-func (h *holder[H]) serve() { h.live.Store(h.registered) }
+func (h *handlerHolder[H]) serve() { h.active.Store(h.registered) }
 
-func (h *holder[H]) withdraw() { h.live.Store(nil) }
+func (h *handlerHolder[H]) withdraw() { h.active.Store(nil) }
 
-func (h *holder[H]) forget() {
+func (h *handlerHolder[H]) unregister() {
 	h.withdraw()
 	h.registered = nil
 }
 
-func (h *holder[H]) serves() bool { return h.live.Load() != nil }
+func (h *handlerHolder[H]) isServing() bool { return h.active.Load() != nil }
 
-// offered reports whether this node has a handler, or has had one.
-func (h *holder[H]) offered() bool { return h.known }
+// isOffered reports whether this node has a handler, or has had one.
+func (h *handlerHolder[H]) isOffered() bool { return h.everRegistered }
 
-func (h *holder[H]) fromPeers() *atomic.Int64 { return &h.answering }
+func (h *handlerHolder[H]) remoteCallCount() *atomic.Int64 { return &h.remoteCalls }

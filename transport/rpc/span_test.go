@@ -60,9 +60,9 @@ func TestSpanBelowARecordingParent(t *testing.T) {
 	eachLocal(t, func(t *testing.T, n *node) {
 		r := &recorder{}
 		ctx, parent := r.Tracer("").Start(contract.WithPrincipal(t.Context(), contract.Principal{Subject: "u1"}), "request")
-		call := n.serves(t, func(ctx context.Context, q greetRequest) (greetReply, error) {
+		call := n.serveGreet(t, func(ctx context.Context, req greetRequest) (greetReply, error) {
 			require.Equal(t, r.spans[len(r.spans)-1].sc, trace.SpanContextFromContext(ctx), "the handler works in it")
-			if q.Name == "" {
+			if req.Name == "" {
 				return greetReply{}, status.New(status.Invalid, "no_name", "no name")
 			}
 			return greetReply{Text: "hello"}, nil
@@ -90,7 +90,7 @@ func TestSpanOfAPanicEnds(t *testing.T) {
 	eachLocal(t, func(t *testing.T, n *node) {
 		r := &recorder{}
 		ctx, _ := r.Tracer("").Start(t.Context(), "request")
-		_, err := n.serves(t, func(context.Context, greetRequest) (greetReply, error) { panic("boom") })(ctx, greetRequest{})
+		_, err := n.serveGreet(t, func(context.Context, greetRequest) (greetReply, error) { panic("boom") })(ctx, greetRequest{})
 		require.Error(t, err)
 		require.True(t, r.spans[1].ended)
 		require.Equal(t, "internal", r.spans[1].status)
@@ -102,7 +102,7 @@ func TestNoSpanWithoutARecordingParent(t *testing.T) {
 	t.Parallel()
 	eachLocal(t, func(t *testing.T, n *node) {
 		sc := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{2}})
-		call := n.serves(t, func(ctx context.Context, _ greetRequest) (greetReply, error) {
+		call := n.serveGreet(t, func(ctx context.Context, _ greetRequest) (greetReply, error) {
 			require.Equal(t, sc, trace.SpanContextFromContext(ctx))
 			return greetReply{}, nil
 		})

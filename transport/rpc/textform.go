@@ -13,25 +13,25 @@ import (
 // The codec's own option for text marshalers would apply to all of them, also to an integer with names, which nodes of earlier
 // releases send and expect as a number.
 type textForm struct {
-	twin reflect.Type
+	wireType reflect.Type
 	// encode fills a zero twin from a value, and decode a zero value from a twin.
 	encode, decode conversion
 }
 
 type conversion func(to, from reflect.Value) error
 
-// textFormOf returns nil for a type that the codec takes as it is, and for one that Register refuses.
-func textFormOf(t reflect.Type) *textForm {
+// newTextForm returns nil for a type that the codec takes as it is, and for one that Register refuses.
+func newTextForm(t reflect.Type) *textForm {
 	if contract.Plain("", t) != nil {
 		return nil
 	}
-	if f := formOf(t); f.twin != t {
+	if f := typeForm(t); f.wireType != t {
 		return &f
 	}
 	return nil
 }
 
-func formOf(t reflect.Type) textForm {
+func typeForm(t reflect.Type) textForm {
 	if contract.CrossesAsText(t) {
 		return textForm{reflect.TypeFor[*string](), encodeText, decodeText}
 	}
@@ -47,18 +47,18 @@ func formOf(t reflect.Type) textForm {
 func compositeForm(t reflect.Type) (_ textForm, differs bool) {
 	switch t.Kind() {
 	case reflect.Pointer:
-		e := formOf(t.Elem())
-		return textForm{reflect.PointerTo(e.twin), eachPointee(e.encode), eachPointee(e.decode)}, e.twin != t.Elem()
+		e := typeForm(t.Elem())
+		return textForm{reflect.PointerTo(e.wireType), eachPointee(e.encode), eachPointee(e.decode)}, e.wireType != t.Elem()
 	case reflect.Slice:
-		e := formOf(t.Elem())
-		return textForm{reflect.SliceOf(e.twin), eachElement(e.encode), eachElement(e.decode)}, e.twin != t.Elem()
+		e := typeForm(t.Elem())
+		return textForm{reflect.SliceOf(e.wireType), eachElement(e.encode), eachElement(e.decode)}, e.wireType != t.Elem()
 	case reflect.Array:
-		e := formOf(t.Elem())
-		return textForm{reflect.ArrayOf(t.Len(), e.twin), eachElement(e.encode), eachElement(e.decode)}, e.twin != t.Elem()
+		e := typeForm(t.Elem())
+		return textForm{reflect.ArrayOf(t.Len(), e.wireType), eachElement(e.encode), eachElement(e.decode)}, e.wireType != t.Elem()
 	case reflect.Map:
-		k, e := keyForm(t.Key()), formOf(t.Elem())
-		return textForm{reflect.MapOf(k.twin, e.twin), eachEntry(k.encode, e.encode), eachEntry(k.decode, e.decode)},
-			k.twin != t.Key() || e.twin != t.Elem()
+		k, e := keyForm(t.Key()), typeForm(t.Elem())
+		return textForm{reflect.MapOf(k.wireType, e.wireType), eachEntry(k.encode, e.encode), eachEntry(k.decode, e.decode)},
+			k.wireType != t.Key() || e.wireType != t.Elem()
 	case reflect.Struct:
 		return structForm(t)
 	default:
@@ -81,16 +81,16 @@ func structForm(t reflect.Type) (_ textForm, differs bool) {
 		if !field.IsExported() { // of a contract.Principal
 			continue
 		}
-		f := formOf(field.Type)
-		differs = differs || f.twin != field.Type
+		f := typeForm(field.Type)
+		differs = differs || f.wireType != field.Type
 		if field.Anonymous {
 			f, field.Anonymous = embeddedForm(field, f)
 		}
-		field.Type = f.twin
+		field.Type = f.wireType
 		fields, forms = append(fields, field), append(forms, f)
 	}
 	return textForm{
-		twin: reflect.StructOf(fields),
+		wireType: reflect.StructOf(fields),
 		encode: func(to, from reflect.Value) (err error) {
 			for i := 0; i < len(forms) && err == nil; i++ {
 				err = forms[i].encode(to.Field(i), from.Field(fields[i].Index[0]))
@@ -118,7 +118,7 @@ func embeddedForm(field reflect.StructField, named textForm) (_ textForm, embedd
 		return f, true
 	case t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct:
 		f, _ := structForm(t.Elem())
-		return textForm{reflect.PointerTo(f.twin), eachPointee(f.encode), eachPointee(f.decode)}, true
+		return textForm{reflect.PointerTo(f.wireType), eachPointee(f.encode), eachPointee(f.decode)}, true
 	default:
 		return named, false
 	}
@@ -185,7 +185,7 @@ func decodeText(to, from reflect.Value) error {
 }
 
 func marshalText(to, from reflect.Value) error {
-	return guarded("MarshalText", from.Type(), func() error {
+	return callMarshaler("MarshalText", from.Type(), func() error {
 		if from.CanAddr() {
 			from = from.Addr()
 		}
@@ -196,14 +196,14 @@ func marshalText(to, from reflect.Value) error {
 }
 
 func unmarshalText(to, from reflect.Value) error {
-	return guarded("UnmarshalText", to.Type(), func() error {
+	return callMarshaler("UnmarshalText", to.Type(), func() error {
 		return to.Addr().Interface().(encoding.TextUnmarshaler).UnmarshalText([]byte(from.String()))
 	})
 }
 
-// guarded calls a method of a program's type. It keeps only the text of an error or a panic, so that the call fails with the same
+// callMarshaler calls a method of a program's type. It keeps only the text of an error or a panic, so that the call fails with the same
 // code on whichever node that happens.
-func guarded(method string, t reflect.Type, call func() error) (err error) {
+func callMarshaler(method string, t reflect.Type, call func() error) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("%s of %s: panic: %v", method, t, p)

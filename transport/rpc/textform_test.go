@@ -19,17 +19,17 @@ import (
 	"holon/transport/wire"
 )
 
-// word is a text marshaler that fails where its text says so.
-type word struct{ text string }
+// faultyText is a text marshaler that fails where its text says so.
+type faultyText struct{ text string }
 
-func (w word) MarshalText() ([]byte, error) { return []byte(w.text), w.fault("marshal") }
+func (w faultyText) MarshalText() ([]byte, error) { return []byte(w.text), w.fault("marshal") }
 
-func (w *word) UnmarshalText(text []byte) error {
+func (w *faultyText) UnmarshalText(text []byte) error {
 	w.text = string(text)
 	return w.fault("unmarshal")
 }
 
-func (w word) fault(step string) error {
+func (w faultyText) fault(step string) error {
 	switch w.text {
 	case step + " fails":
 		return status.New(status.NotFound, "own_reason", "no such word")
@@ -58,15 +58,15 @@ type (
 		contract.Once `json:"once"`
 
 		Who     contract.Principal
-		Word    word `json:"word,omitempty"`
-		Maybe   *word
+		Word    faultyText `json:"word,omitempty"`
+		Maybe   *faultyText
 		Share   *big.Rat
 		Wrapped wrappedAddr
 		List    []netip.Prefix
-		Pair    [2]word
+		Pair    [2]faultyText
 		ByID    map[uuid.UUID]*big.Int
 		ByAddr  map[netip.Addr][]string
-		ByInt   map[int64]word
+		ByInt   map[int64]faultyText
 		ByLevel map[slog.Level]uuid.UUID
 	}
 )
@@ -78,13 +78,13 @@ func TestTextMarshalersCross(t *testing.T) {
 		_, call := echoOf[texts](t, n, "texts.echo")
 		for _, v := range []texts{
 			{},
-			{Maybe: &word{}, Located: &Located{}, List: []netip.Prefix{}, ByInt: map[int64]word{}},
+			{Maybe: &faultyText{}, Located: &Located{}, List: []netip.Prefix{}, ByInt: map[int64]faultyText{}},
 			{
 				Level: slog.LevelWarn, Stamped: Stamped{"ada"}, Located: &Located{addr}, Once: contract.Once{Key: "k"},
-				Who: contract.Principal{Subject: "ada"}, Word: word{"\xff"}, Maybe: &word{"b"}, Share: big.NewRat(1, 3), Wrapped: wrappedAddr{addr},
-				List: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8"), {}}, Pair: [2]word{{"c"}, {"d"}},
+				Who: contract.Principal{Subject: "ada"}, Word: faultyText{"\xff"}, Maybe: &faultyText{"b"}, Share: big.NewRat(1, 3), Wrapped: wrappedAddr{addr},
+				List: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8"), {}}, Pair: [2]faultyText{{"c"}, {"d"}},
 				ByID: map[uuid.UUID]*big.Int{id: new(big.Int).Lsh(big.NewInt(1), 100), {}: nil}, ByAddr: map[netip.Addr][]string{addr: {"e"}},
-				ByInt: map[int64]word{-1 << 63: {"f"}}, ByLevel: map[slog.Level]uuid.UUID{slog.LevelDebug: id},
+				ByInt: map[int64]faultyText{-1 << 63: {"f"}}, ByLevel: map[slog.Level]uuid.UUID{slog.LevelDebug: id},
 			},
 		} {
 			require.Equal(t, v, call(v))
@@ -112,18 +112,18 @@ func TestTextMarshalersShareNoMemory(t *testing.T) {
 func TestTextMarshalersFailAlike(t *testing.T) {
 	t.Parallel()
 	type request struct {
-		Word  word
+		Word  faultyText
 		Reply string
 	}
-	m := contract.Method[request, word]{Name: "texts.echo", Callers: []contract.Caller{contract.Gateway}}
+	m := contract.Method[request, faultyText]{Name: "texts.echo", Callers: []contract.Caller{contract.Gateway}}
 	eachMode(t, func(t *testing.T, n *node) {
 		require.NoError(t, n.Register(contract.Contract{Module: "texts", Methods: []contract.Described{m}},
-			rpc.Handle(m, func(_ context.Context, r request) (word, error) { return word{r.Reply}, nil })))
+			rpc.Handle(m, func(_ context.Context, r request) (faultyText, error) { return faultyText{r.Reply}, nil })))
 		n.Serve("texts")
 		call := rpc.Bind(n.For(contract.Gateway), m)
 		for r, want := range map[request]status.Code{
-			{Word: word{"marshal fails"}}: status.Internal, {Word: word{"marshal panics"}}: status.Internal,
-			{Word: word{"unmarshal fails"}}: status.Malformed, {Word: word{"unmarshal panics"}}: status.Malformed,
+			{Word: faultyText{"marshal fails"}}: status.Internal, {Word: faultyText{"marshal panics"}}: status.Internal,
+			{Word: faultyText{"unmarshal fails"}}: status.Malformed, {Word: faultyText{"unmarshal panics"}}: status.Malformed,
 			{Reply: "marshal fails"}: status.Internal, {Reply: "marshal panics"}: status.Internal,
 			{Reply: "unmarshal fails"}: status.Internal, {Reply: "unmarshal panics"}: status.Internal,
 		} {
@@ -143,37 +143,37 @@ func TestAddedMarshalerKeepsTheOtherBytes(t *testing.T) {
 		IP    net.IP     `json:"i"`
 		ID    uuid.UUID  `json:"u"`
 		Stamped
-		Added word `json:"a"`
+		Added faultyText `json:"a"`
 	}
 	const fields = "616c04" + "61694401020304" + "617550ff000000000000000000000000000000" + "6262796178"
 	n := newNode(t, false)
 	echo, _ := echoOf[grown](t, n, "texts.echo")
 	*echo = func(g grown) grown {
 		require.Equal(t, grown{Level: slog.LevelWarn, IP: net.IP{1, 2, 3, 4}, ID: uuid.UUID{0xff}, Stamped: Stamped{"x"}}, g)
-		g.Added = word{"y"}
+		g.Added = faultyText{"y"}
 		return g
 	}
 	body, err := hex.DecodeString("a16156a4" + fields)
 	require.NoError(t, err)
 	var reply bytes.Buffer
-	require.NoError(t, n.Answer(t.Context(), &wire.Request{Method: "texts.echo", Caller: string(contract.Gateway), Body: body}, &reply))
+	require.NoError(t, n.HandleRequest(t.Context(), &wire.Request{Method: "texts.echo", Caller: string(contract.Gateway), Body: body}, &reply))
 	require.Equal(t, "a16156a5"+fields+"61616179", hex.EncodeToString(reply.Bytes()))
 }
 
 // TestTextMarshalersReachACommand calls as a program's command does, through the admin port.
 func TestTextMarshalersReachACommand(t *testing.T) {
 	t.Parallel()
-	m := contract.Method[word, *big.Rat]{Name: "texts.parse", Callers: []contract.Caller{contract.Node}}
+	m := contract.Method[faultyText, *big.Rat]{Name: "texts.parse", Callers: []contract.Caller{contract.Node}}
 	n, command := newNode(t, false), newNode(t, false)
 	require.NoError(t, n.Register(contract.Contract{Module: "texts", Methods: []contract.Described{m}},
-		rpc.Handle(m, func(_ context.Context, w word) (*big.Rat, error) {
+		rpc.Handle(m, func(_ context.Context, w faultyText) (*big.Rat, error) {
 			r, _ := new(big.Rat).SetString(w.text)
 			return r, nil
 		})))
 	n.Serve("texts")
 	call := rpc.Bind(command.For(contract.Node), m)
 	command.Forward(n.For(contract.Node).CallEncoded)
-	got, err := call(t.Context(), word{"1/3"})
+	got, err := call(t.Context(), faultyText{"1/3"})
 	require.NoError(t, err)
 	require.Equal(t, big.NewRat(1, 3), got)
 }

@@ -15,7 +15,7 @@ import (
 func TestTraffic(t *testing.T) {
 	t.Parallel()
 	eachMode(t, func(t *testing.T, n *node) {
-		call := n.serves(t, func(_ context.Context, r greetRequest) (greetReply, error) {
+		call := n.serveGreet(t, func(_ context.Context, r greetRequest) (greetReply, error) {
 			switch r.Name {
 			case "":
 				return greetReply{}, status.New(status.Invalid, "", "no name")
@@ -64,7 +64,7 @@ func TestWaitingCallsAreCounted(t *testing.T) {
 	}()
 	require.Eventually(t, func() bool {
 		all := n.Traffic()
-		return len(all) == 1 && all[0].Waiting == 1 && n.counted(t, "holon_calls_waiting", nil) == 1
+		return len(all) == 1 && all[0].Waiting == 1 && n.metricValue(t, "holon_calls_waiting", nil) == 1
 	}, 10*time.Second, time.Millisecond)
 	end()
 	require.Equal(t, status.Unavailable, status.CodeOf(<-ended))

@@ -18,21 +18,21 @@ import (
 	"holon/transport/wire"
 )
 
-// says is a handler that answers with a text.
-func says(text string) greetFunc {
+// replyingWith is a handler that answers with a text.
+func replyingWith(text string) greetFunc {
 	return func(context.Context, greetRequest) (greetReply, error) { return greetReply{Text: text}, nil }
 }
 
 func TestUnregisterLetsAModuleRegisterAgain(t *testing.T) {
 	t.Parallel()
 	eachMode(t, func(t *testing.T, n *node) {
-		call := n.serves(t, says("first"))
-		require.NoError(t, n.home().Unregister(t.Context(), "hello"))
+		call := n.serveGreet(t, replyingWith("first"))
+		require.NoError(t, n.ownerDispatcher().Unregister(t.Context(), "hello"))
 		n.Serve("hello")
 		_, err := call(t.Context(), greetRequest{}) // over the wire, this call connects while the module is stopped
 		require.Equal(t, "module_unavailable", status.From(err).Reason)
 
-		n.serves(t, says("second"))
+		n.serveGreet(t, replyingWith("second"))
 		reply, err := call(t.Context(), greetRequest{})
 		require.NoError(t, err)
 		require.Equal(t, "second", reply.Text)
@@ -44,7 +44,7 @@ func TestUnregisterWaitsForRunningCalls(t *testing.T) {
 	fromPeer := func(method string) func(*node) error {
 		return func(n *node) error {
 			const emptyMap = "\xa0"
-			return n.Answer(context.Background(), &wire.Request{Method: method, Caller: "gateway", Body: []byte(emptyMap)}, new(bytes.Buffer))
+			return n.HandleRequest(context.Background(), &wire.Request{Method: method, Caller: "gateway", Body: []byte(emptyMap)}, new(bytes.Buffer))
 		}
 	}
 	bound := func(n *node) error {
@@ -73,7 +73,7 @@ func TestUnregisterWaitsForRunningCalls(t *testing.T) {
 						<-release
 						return nil
 					}))
-					n.serves(t, func(context.Context, greetRequest) (greetReply, error) {
+					n.serveGreet(t, func(context.Context, greetRequest) (greetReply, error) {
 						<-release
 						return greetReply{}, nil
 					})
@@ -120,7 +120,7 @@ func TestNoCallOutlivesUnregister(t *testing.T) {
 		for run := range runs {
 			var over atomic.Bool
 			called := make(chan struct{}, 1)
-			n.serves(t, func(context.Context, greetRequest) (greetReply, error) {
+			n.serveGreet(t, func(context.Context, greetRequest) (greetReply, error) {
 				select {
 				case called <- struct{}{}:
 				default:
@@ -140,7 +140,7 @@ func TestNoCallOutlivesUnregister(t *testing.T) {
 				})
 			}
 			<-called
-			require.NoError(t, n.home().Unregister(t.Context(), "hello"))
+			require.NoError(t, n.ownerDispatcher().Unregister(t.Context(), "hello"))
 			over.Store(true)
 		}
 		stop()
@@ -149,12 +149,12 @@ func TestNoCallOutlivesUnregister(t *testing.T) {
 	})
 }
 
-// TestRefusalsEjectNobody has discovery say nothing of a module that stops on one of two nodes.
-func TestRefusalsEjectNobody(t *testing.T) {
+// TestRefusalsEjectNoInstance has discovery say nothing of a module that stops on one of two nodes.
+func TestRefusalsEjectNoInstance(t *testing.T) {
 	t.Parallel()
 	a, b := newOwner(t, "a~1"), newOwner(t, "b~1")
-	a.serves(t, says("a"))
-	b.serves(t, says("b"))
+	a.serveGreet(t, replyingWith("a"))
+	b.serveGreet(t, replyingWith("b"))
 	n := newCaller(t, &discovery{instances: []string{a.instance(), b.instance()}})
 	call := rpc.Bind(n.For(contract.Gateway), greet)
 	require.NoError(t, a.Unregister(t.Context(), "hello"))
@@ -163,7 +163,7 @@ func TestRefusalsEjectNobody(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, "b", reply.Text)
 	}
-	require.Empty(t, n.logged(t), "an ejection is logged")
+	require.Empty(t, n.logLines(t), "an ejection is logged")
 }
 
 // TestCallsWaitForAModuleOfTheirOwnNode has the only instance restart beside its caller.
@@ -171,7 +171,7 @@ func TestCallsWaitForAModuleOfTheirOwnNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := newCaller(t, &discovery{})
-		call := n.serves(t, says("first"))
+		call := n.serveGreet(t, replyingWith("first"))
 		require.NoError(t, n.Unregister(t.Context(), "hello"))
 		replies := make(chan string, 1)
 		go func() {
@@ -181,7 +181,7 @@ func TestCallsWaitForAModuleOfTheirOwnNode(t *testing.T) {
 		synctest.Wait()
 		require.Empty(t, replies)
 		require.NoError(t, n.Unregister(t.Context(), "hello"), "a call that waits is not running")
-		n.serves(t, says("second"))
+		n.serveGreet(t, replyingWith("second"))
 		synctest.Wait()
 		require.Len(t, replies, 1, "it goes on at once")
 		require.Equal(t, "second", <-replies)

@@ -11,21 +11,21 @@ import (
 	"holon/transport/wire"
 )
 
-// raw is what a module takes from other nodes beside the methods of its contract: bytes, whose meaning both ends agree on.
-type raw struct {
-	holder[wire.Handler]
+// rawSlot is what a module takes from other nodes beside the methods of its contract: bytes, whose meaning both ends agree on.
+type rawSlot struct {
+	handlerHolder[wire.Handler]
 
 	name string
 }
 
-func (r *raw) module() string { return moduleOf(r.name) }
+func (r *rawSlot) module() string { return moduleOf(r.name) }
 
-func (r *raw) answer(ctx context.Context, _ *Dispatcher, q *wire.Request, reply *bytes.Buffer) error {
-	handler := r.live.Load()
+func (r *rawSlot) handleRequest(ctx context.Context, _ *Dispatcher, req *wire.Request, reply *bytes.Buffer) error {
+	handler := r.active.Load()
 	if handler == nil {
-		return wire.NotBegun(nobodyServes(r.module()))
+		return wire.NotBegun(moduleUnavailableError(r.module()))
 	}
-	return (*handler)(ctx, q, reply)
+	return (*handler)(ctx, req, reply)
 }
 
 // HandleRaw takes what other nodes send under a name, "<module>.<what>", between Serve and Withdraw of the module. The
@@ -34,9 +34,9 @@ func (d *Dispatcher) HandleRaw(name string, h wire.Handler) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.slots[name] == nil {
-		d.slots[name] = &raw{name: name}
+		d.slots[name] = &rawSlot{name: name}
 	}
-	r, isRaw := d.slots[name].(*raw)
+	r, isRaw := d.slots[name].(*rawSlot)
 	if !isRaw || r.registered != nil {
 		return fmt.Errorf("%q is handled twice", name)
 	}
@@ -44,51 +44,51 @@ func (d *Dispatcher) HandleRaw(name string, h wire.Handler) error {
 	return nil
 }
 
-// errAlone says that this node knows no others.
-var errAlone = errors.New("this node reaches no others")
+// errNoOtherNodes says that this node knows no others.
+var errNoOtherNodes = errors.New("this node reaches no others")
 
 // SendRaw sends a body to an instance of the module on another node and reads the answer. It is not made again by itself
 // when the answer is lost, and does not wait for an instance.
 func (d *Dispatcher) SendRaw(
-	ctx context.Context, caller contract.Caller, name string, body []byte, take func(reply []byte) error,
+	ctx context.Context, caller contract.Caller, name string, body []byte, decodeReply func(reply []byte) error,
 ) error {
-	return d.SendRawFor(ctx, "", caller, name, body, take)
+	return d.SendRawFor(ctx, "", caller, name, body, decodeReply)
 }
 
 // SendRawFor is SendRaw to the instance that all nodes choose for a key, or to the next one while that fails or drains. With an
 // empty key it is any instance, and an instance's ID chooses that one.
 func (d *Dispatcher) SendRawFor(
-	ctx context.Context, key string, caller contract.Caller, name string, body []byte, take func(reply []byte) error,
+	ctx context.Context, key string, caller contract.Caller, name string, body []byte, decodeReply func(reply []byte) error,
 ) error {
 	module := d.remoteModule(name)
 	if module == nil {
-		return wire.NotBegun(fmt.Errorf("send to %s: %w", name, errAlone))
+		return wire.NotBegun(fmt.Errorf("send to %s: %w", name, errNoOtherNodes))
 	}
-	q := outgoing{
-		module: module, take: take, impatient: true, affinity: key,
+	out := outgoingCall{
+		module: module, decodeReply: decodeReply, noWait: true, affinityKey: key,
 		request: wire.Request{Method: name, Caller: string(caller), Body: body},
 	}
-	return d.remote.do(ctx, &q)
+	return d.remote.call(ctx, &out)
 }
 
 // SendRawAt sends a body to the module's instance on the named node and to no other, once. It fails as a call of [BindAt] does.
 func (d *Dispatcher) SendRawAt(ctx context.Context, node string, caller contract.Caller, name string, body []byte) error {
 	module := d.remoteModule(name)
 	if module == nil {
-		return noSuchNode(node)
+		return noSuchNodeError(node)
 	}
-	q := outgoing{
-		module: module, take: func([]byte) error { return nil },
+	out := outgoingCall{
+		module: module, decodeReply: func([]byte) error { return nil },
 		request: wire.Request{Method: name, Caller: string(caller), Body: body},
 	}
-	return d.remote.doAt(ctx, &q, node)
+	return d.remote.callAt(ctx, &out, node)
 }
 
 // sendFunc takes an encoded request to another process, and returns the encoded reply.
 type sendFunc = func(ctx context.Context, method string, request []byte) (reply []byte, err error)
 
-// encodable is the slot of a method, for those who do not know its types.
-type encodable interface {
+// encodedSlot is the slot of a method, for those who do not know its types.
+type encodedSlot interface {
 	forward(c codec, send sendFunc)
 	callEncoded(ctx context.Context, l Link, request []byte) ([]byte, error)
 }
@@ -99,7 +99,7 @@ func (d *Dispatcher) Forward(send func(ctx context.Context, method string, reque
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, s := range d.slots {
-		if method, ok := s.(encodable); ok {
+		if method, ok := s.(encodedSlot); ok {
 			method.forward(d.codec, send)
 		}
 	}
@@ -127,7 +127,7 @@ func (s *slot[Req, Resp]) forward(c codec, send sendFunc) {
 // registered on this dispatcher.
 func (l Link) CallEncoded(ctx context.Context, method string, request []byte) (reply []byte, err error) {
 	l.d.mu.RLock()
-	s, ok := l.d.slots[method].(encodable)
+	s, ok := l.d.slots[method].(encodedSlot)
 	l.d.mu.RUnlock()
 	if !ok {
 		return nil, status.New(status.Unimplemented, "no_such_method", "this node has no method %.64q", method)
@@ -136,7 +136,7 @@ func (l Link) CallEncoded(ctx context.Context, method string, request []byte) (r
 }
 
 func (s *slot[Req, Resp]) callEncoded(ctx context.Context, l Link, request []byte) ([]byte, error) {
-	req, err := s.request(l.d, request)
+	req, err := s.decodeRequest(l.d, request)
 	if err != nil {
 		return nil, err
 	}

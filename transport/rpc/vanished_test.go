@@ -14,13 +14,13 @@ import (
 	"holon/transport/wire"
 )
 
-// severed is a connection that loses all that is written to it once cut is set, as one to a machine that is gone does.
-type severed struct {
+// severedConn is a connection that loses all that is written to it once cut is set, as one to a machine that is gone does.
+type severedConn struct {
 	net.Conn
 	cut *atomic.Bool
 }
 
-func (s severed) Write(b []byte) (int, error) {
+func (s severedConn) Write(b []byte) (int, error) {
 	if s.cut.Load() {
 		return len(b), nil
 	}
@@ -35,7 +35,7 @@ func TestCallToAVanishedNodeGoesElsewhere(t *testing.T) {
 		method contract.Method[onceRequest, greetReply]
 		silent bool
 		want   string
-	}{"silent": {ask, true, "successor"}, "only slow": {ask, false, "first"}, "not repeatable": {post, true, "first"}} {
+	}{"silent": {idempotentMethod, true, "successor"}, "only slow": {idempotentMethod, false, "first"}, "not repeatable": {unsafeMethod, true, "first"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			first, successor := newOwner(t, "first~b"), newOwner(t, "successor~b")
@@ -51,19 +51,19 @@ func TestCallToAVanishedNodeGoesElsewhere(t *testing.T) {
 					return greetReply{Text: "first"}, nil
 				},
 			} {
-				require.NoError(t, o.Register(hello2, rpc.Handle(greet, never(t)), rpc.Handle(ask, handler), rpc.Handle(post, handler)))
+				require.NoError(t, o.Register(hello2, rpc.Handle(greet, unreachableHandler(t)), rpc.Handle(idempotentMethod, handler), rpc.Handle(unsafeMethod, handler)))
 				o.Serve("hello")
 			}
 			var cut atomic.Bool
 			dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
 				conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 				if err == nil && addr == first.ln.Addr().String() {
-					conn = severed{conn, &cut}
+					conn = severedConn{conn, &cut}
 				}
 				return conn, err
 			}
 			d := &discovery{instances: []string{first.instance()}}
-			call := rpc.Bind(newCallerBy(t, dial, "caller", world, d, func(*wire.Conn) {}).For(contract.Gateway), c.method)
+			call := rpc.Bind(newCallerWithDialer(t, dial, "caller", allContracts, d, func(*wire.Conn) {}).For(contract.Gateway), c.method)
 			replies := make(chan greetReply, 1)
 			go func() {
 				reply, _ := call(t.Context(), onceRequest{}) // an empty reply tells of an error

@@ -13,101 +13,101 @@ import (
 	"holon/transport/trust"
 )
 
-// acceptPause is how long to wait when the system has no room for a connection.
-const acceptPause = 50 * time.Millisecond
+// acceptRetryDelay is how long to wait when the system has no room for a connection.
+const acceptRetryDelay = 50 * time.Millisecond
 
-// accept takes connections until the listener is closed.
-func (s *Server) accept(ln net.Listener, died func(error)) {
+// acceptLoop takes connections until the listener is closed.
+func (s *Server) acceptLoop(ln net.Listener, onFailure func(error)) {
 	for {
 		nc, err := ln.Accept()
 		if err != nil {
 			if s.isDraining() {
 				return
 			}
-			if temporary(err) {
+			if isTemporary(err) {
 				s.params.Log.Warn("accept failed, trying again", "err", err)
-				time.Sleep(acceptPause)
+				time.Sleep(acceptRetryDelay)
 				continue
 			}
-			died(err)
+			onFailure(err)
 			return
 		}
-		if s.admit(nc) {
-			s.running.Go(func() { s.serve(nc) })
+		if s.admitConn(nc) {
+			s.goroutines.Go(func() { s.serveConn(nc) })
 		}
 	}
 }
 
-// temporary tells a system short of files from a listener that is broken.
-func temporary(err error) bool {
+// isTemporary tells a system short of files from a listener that is broken.
+func isTemporary(err error) bool {
 	var t interface{ Temporary() bool }
 	return errors.As(err, &t) && t.Temporary() && !errors.Is(err, net.ErrClosed)
 }
 
-// admit notes a connection if there is room for it. Where there is none, the oldest has to go of those that have not said who they are:
+// admitConn notes a connection if there is room for it. Where there is none, the oldest has to go of those that have not said who they are:
 // a node does so at once, and nobody shall keep nodes out by saying nothing.
-func (s *Server) admit(nc net.Conn) bool {
+func (s *Server) admitConn(nc net.Conn) bool {
 	s.mu.Lock()
 	open, closed := len(s.conns), s.closed
-	var leaves net.Conn
+	var evicted net.Conn
 	if closed {
-		leaves = nc
+		evicted = nc
 	} else if open >= s.params.Limits.Connections {
-		leaves = s.silent(nc)
-		delete(s.conns, leaves)
+		evicted = s.oldestUnidentified(nc)
+		delete(s.conns, evicted)
 	}
-	if leaves != nc {
+	if evicted != nc {
 		s.conns[nc] = time.Now()
 	}
 	s.mu.Unlock()
-	if leaves == nil {
+	if evicted == nil {
 		return true
 	}
-	leaves.Close() //nolint:errcheck // it is refused
+	evicted.Close() //nolint:errcheck // it is refused
 	if !closed {
-		s.params.Metrics.trouble(s.params.Log, host(leaves), refuse(reasonCrowded, "%d connections are open", open))
+		s.params.Metrics.reportRefusal(s.params.Log, remoteHost(evicted), refusalf(reasonConnections, "%d connections are open", open))
 	}
-	return leaves != nc
+	return evicted != nc
 }
 
-// silent returns the oldest connection whose other end has not said who it is, the latest where all have. It is called with mu held.
-func (s *Server) silent(latest net.Conn) net.Conn {
+// oldestUnidentified returns the oldest connection whose other end has not said who it is, the latest where all have. It is called with mu held.
+func (s *Server) oldestUnidentified(latest net.Conn) net.Conn {
 	oldest, since := latest, time.Now()
-	for nc, came := range s.conns {
-		if !came.IsZero() && came.Before(since) {
-			oldest, since = nc, came
+	for nc, acceptedAt := range s.conns {
+		if !acceptedAt.IsZero() && acceptedAt.Before(since) {
+			oldest, since = nc, acceptedAt
 		}
 	}
 	return oldest
 }
 
-// known keeps the place of a connection whose other end has said who it is.
-func (s *Server) known(nc net.Conn) {
+// markIdentified keeps the place of a connection whose other end has said who it is.
+func (s *Server) markIdentified(nc net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, there := s.conns[nc]; there {
+	if _, ok := s.conns[nc]; ok {
 		s.conns[nc] = time.Time{}
 	}
 }
 
-func (s *Server) forget(nc net.Conn) {
+func (s *Server) forgetConn(nc net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, nc)
 }
 
-// serve is the life of a connection.
-func (s *Server) serve(nc net.Conn) {
+// serveConn is the life of a connection.
+func (s *Server) serveConn(nc net.Conn) {
 	accepted := nc
-	defer s.forget(accepted)
-	nc, err := s.secure(nc)
+	defer s.forgetConn(accepted)
+	nc, err := s.authenticate(nc)
 	l := newLink(nc, s.params.Limits, s.params.Metrics)
-	var read []byte
+	var prefix []byte
 	if err == nil {
-		read, err = sniff(nc)
+		prefix, err = readMagic(nc)
 	}
-	if err == nil && string(read) != magic {
-		err = s.other(nc, read, func() { s.forget(accepted) })
+	if err == nil && string(prefix) != magic {
+		err = s.serveOtherProtocol(nc, prefix, func() { s.forgetConn(accepted) })
 		if err == nil {
 			return // somebody else's now
 		}
@@ -117,22 +117,22 @@ func (s *Server) serve(nc net.Conn) {
 	s.mu.Unlock()
 	var hello Hello
 	if err == nil {
-		hello, err = s.welcome(l)
+		hello, err = s.handshake(l)
 	}
 	if err == nil {
-		s.known(accepted)
+		s.markIdentified(accepted)
 		err = nc.SetDeadline(time.Time{})
 	}
 	if err != nil {
 		l.fail(err)
-		s.params.Metrics.trouble(s.params.Log, host(nc), err)
+		s.params.Metrics.reportRefusal(s.params.Log, remoteHost(nc), err)
 		return
 	}
 	s.serveCalls(l, hello, renewals)
 }
 
-// secure finds out who is there, within the time for a handshake. The connection is returned with an error too.
-func (s *Server) secure(nc net.Conn) (net.Conn, error) {
+// authenticate finds out who is there, within the time for a handshake. The connection is returned with an error too.
+func (s *Server) authenticate(nc net.Conn) (net.Conn, error) {
 	if err := nc.SetDeadline(time.Now().Add(s.params.Limits.Handshake)); err != nil {
 		return nc, err
 	}
@@ -142,89 +142,89 @@ func (s *Server) secure(nc net.Conn) (net.Conn, error) {
 	secured, err := s.params.Secure(nc)
 	if err != nil {
 		if errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) {
-			return nc, errClosed // who comes and goes without a word looks whether the port is open
+			return nc, errClosedLocally // who comes and goes without a word looks whether the port is open
 		}
-		return nc, refuse(reasonUnproved, "%w", err)
+		return nc, refusalf(reasonUnproved, "%w", err)
 	}
 	return secured, nil
 }
 
-// sniff reads until the magic word is complete or it is clear that it does not come, and never beyond it.
-func sniff(nc net.Conn) ([]byte, error) {
-	var word [len(magic)]byte
+// readMagic reads until the magic word is complete or it is clear that it does not come, and never beyond it.
+func readMagic(nc net.Conn) ([]byte, error) {
+	var prefix [len(magic)]byte
 	got := 0
-	for got < len(word) {
-		n, err := nc.Read(word[got:])
+	for got < len(prefix) {
+		n, err := nc.Read(prefix[got:])
 		got += n
-		if string(word[:got]) != magic[:got] {
-			return word[:got], nil
+		if string(prefix[:got]) != magic[:got] {
+			return prefix[:got], nil
 		}
 		if err != nil {
-			return nil, unopened(err, got)
+			return nil, magicReadError(err, got)
 		}
 	}
-	return word[:], nil
+	return prefix[:], nil
 }
 
-func unopened(err error, got int) error {
+func magicReadError(err error, got int) error {
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return refuse(reasonSlow, "nothing that opens a connection was said in time")
+		return refusalf(reasonSlowHandshake, "nothing that opens a connection was said in time")
 	case got > 0:
-		return ended(err, got)
+		return unexpectedEOF(err, got)
 	default:
-		return errClosed // who comes and goes without a word looks whether the port is open
+		return errClosedLocally // who comes and goes without a word looks whether the port is open
 	}
 }
 
-// wrongDoor is what an HTTP client gets on a node's port.
-const wrongDoor = "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n" +
+// notHTTPResponse is what an HTTP client gets on a node's port.
+const notHTTPResponse = "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n" +
 	"Content-Length: 63\r\n\r\nThis port is for the nodes of a holon cluster, it is not HTTP.\r\n"
 
-// strangersDoor is what a process gets that may not speak to this node, whatever it wanted to say.
-const strangersDoor = "HTTP/1.1 403 Forbidden\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n" +
+// forbiddenResponseFormat is what a process gets that may not speak to this node, whatever it wanted to say.
+const forbiddenResponseFormat = "HTTP/1.1 403 Forbidden\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n" +
 	"Content-Length: %d\r\n\r\n%s\n"
 
-// other deals with a connection that opens otherwise. With an error it is refused, without it is not ours any more: it is
+// serveOtherProtocol deals with a connection that opens otherwise. With an error it is refused, without it is not ours any more: it is
 // forgotten first, or closing the server would still close it.
-func (s *Server) other(nc net.Conn, read []byte, forget func()) error {
-	opening := string(read)
+func (s *Server) serveOtherProtocol(nc net.Conn, prefix []byte, forget func()) error {
+	opening := string(prefix)
 	switch {
-	case len(opening) > len(magicAny) && strings.HasPrefix(opening, magicAny):
-		return decline(nc, refuse(reasonVersion, "the peer opens with %q, this node with %q", opening, magic))
+	case len(opening) > len(magicPrefix) && strings.HasPrefix(opening, magicPrefix):
+		return rejectHandshake(nc, refusalf(reasonVersion, "the peer opens with %q, this node with %q", opening, magic))
 	case trust.PeerOf(nc).Rejection() != nil:
 		why := trust.PeerOf(nc).Rejection()
-		lastWord(nc, fmt.Appendf(nil, strangersDoor, len(why.Error())+1, why))
-		return refuse(reasonUnproved, "%w", why)
+		writeFinalResponse(nc, fmt.Appendf(nil, forbiddenResponseFormat, len(why.Error())+1, why))
+		return refusalf(reasonUnproved, "%w", why)
 	case s.params.Other != nil:
 		if err := nc.SetDeadline(time.Time{}); err != nil {
 			return err
 		}
 		forget()
-		s.params.Other(&trust.Peeked{Conn: nc, First: read})
+		s.params.Other(&trust.Peeked{Conn: nc, First: prefix})
 		return nil
 	case opening[0] >= 'A' && opening[0] <= 'Z':
-		lastWord(nc, []byte(wrongDoor))
-		return refuse(reasonHTTP, "an HTTP client on a port for nodes")
+		writeFinalResponse(nc, []byte(notHTTPResponse))
+		return refusalf(reasonHTTP, "an HTTP client on a port for nodes")
 	default:
-		return refuse(reasonGarbage, "a connection that opens with %q", opening)
+		return refusalf(reasonGarbage, "a connection that opens with %q", opening)
 	}
 }
 
-// welcome opens a connection from the acceptor's side, after its magic word. Why it does not is told to the peer.
-func (s *Server) welcome(l *link) (Hello, error) {
-	h, err := l.in.hello(s.params.Hello().Release)
+// handshake opens a connection from the acceptor's side, after its magic word. Why it does not is told to the peer.
+func (s *Server) handshake(l *link) (Hello, error) {
+	h, err := l.in.readHello(s.params.Hello().Release)
 	if err == nil {
-		err = s.check(l.nc, h)
+		err = s.checkPeer(l.nc, h)
 	}
 	if err == nil && s.isDraining() {
-		err = refuse(reasonDraining, "this node is going away")
+		err = refusalf(reasonDraining, "this node is going away")
 	}
 	if err != nil {
 		if errors.Is(err, os.ErrDeadlineExceeded) {
-			err = refuse(reasonSlow, "no hello within %s", s.params.Limits.Handshake)
+			err = refusalf(reasonSlowHandshake, "no hello within %s", s.params.Limits.Handshake)
 		}
-		return h, decline(l.nc, err)
+		return h, rejectHandshake(l.nc, err)
 	}
 	opening, err := appendOpening(nil, s.params.Hello())
 	if err != nil {
@@ -234,43 +234,43 @@ func (s *Server) welcome(l *link) (Hello, error) {
 	return h, err
 }
 
-// check decides whether a peer may stay, by what is proved of it first.
-func (s *Server) check(nc net.Conn, h Hello) error {
-	who := trust.PeerOf(nc)
-	if err := who.Rejection(); err != nil {
-		return refuse(reasonUnproved, "%s: %w", h, err)
+// checkPeer decides whether a peer may stay, by what is proved of it first.
+func (s *Server) checkPeer(nc net.Conn, h Hello) error {
+	identity := trust.PeerOf(nc)
+	if err := identity.Rejection(); err != nil {
+		return refusalf(reasonUnproved, "%s: %w", h, err)
 	}
-	if !who.Is(h.Node) {
-		return refuse(reasonUnproved, "%s says that it is %s", who.Node, h)
+	if !identity.Is(h.Node) {
+		return refusalf(reasonUnproved, "%s says that it is %s", identity.Node, h)
 	}
 	if s.params.Check == nil {
 		return nil
 	}
 	if err := s.params.Check(h); err != nil {
-		return refuse(reasonPeer, "%s: %w", h, err)
+		return refusalf(reasonPeer, "%s: %w", h, err)
 	}
 	return nil
 }
 
 // serveCalls reads a peer's calls until the connection ends. renewals is the server's count before the handshake.
 func (s *Server) serveCalls(l *link, hello Hello, renewals int) {
-	p := &peer{link: l, exec: s.exec, hello: hello, since: time.Now(), names: newNames(), who: trust.PeerOf(l.nc), calls: make(map[uint64]*task)}
+	p := &serverConn{link: l, exec: s.exec, hello: hello, connectedAt: time.Now(), names: newInterner(), identity: trust.PeerOf(l.nc), calls: make(map[uint64]*task)}
 	p.start()
-	s.params.Metrics.accepted.Add(1)
-	s.join(p, renewals)
-	p.read()
-	s.params.Metrics.accepted.Add(-1)
-	p.stopCalls()
+	s.params.Metrics.acceptedConns.Add(1)
+	s.addPeer(p, renewals)
+	p.readLoop()
+	s.params.Metrics.acceptedConns.Add(-1)
+	p.cancelAllCalls()
 	p.tasks.Wait()
-	p.helpers.Wait()
-	s.leave(p)
-	s.params.Metrics.trouble(s.params.Log, hello.String(), p.cause)
+	p.goroutines.Wait()
+	s.removePeer(p)
+	s.params.Metrics.reportRefusal(s.params.Log, hello.String(), p.cause)
 }
 
-// decline tells a peer why it is not welcome, in the form that never changes. It returns why.
-func decline(nc net.Conn, why error) error {
+// rejectHandshake tells a peer why it is not welcome, in the form that never changes. It returns why.
+func rejectHandshake(nc net.Conn, why error) error {
 	e := &status.Error{Code: status.Malformed, Message: why.Error()}
-	if r, ok := errors.AsType[*refusal](why); ok {
+	if r, ok := errors.AsType[*refusalError](why); ok {
 		e.Reason, e.Message = r.reason, r.err.Error()
 		switch r.reason {
 		case reasonDraining:
@@ -279,28 +279,28 @@ func decline(nc net.Conn, why error) error {
 			e.Code = status.PermissionDenied
 		}
 	}
-	lastWord(nc, appendFrame([]byte(magic), kindError, 0, appendFailure(nil, e, true)))
+	writeFinalResponse(nc, appendFrame([]byte(magic), kindError, 0, appendError(nil, e, true)))
 	return why
 }
 
-// maxLinger bounds what is read of a request after it was refused.
-const maxLinger = 64 << 10
+// maxLingerBytes bounds what is read of a request after it was refused.
+const maxLingerBytes = 64 << 10
 
-// lastWord writes an answer after which the connection ends. It reads on for a moment, for closing with something
+// writeFinalResponse writes an answer after which the connection ends. It reads on for a moment, for closing with something
 // unread destroys the answer on its way.
-func lastWord(nc net.Conn, answer []byte) {
-	if _, err := nc.Write(answer); err != nil {
+func writeFinalResponse(nc net.Conn, response []byte) {
+	if _, err := nc.Write(response); err != nil {
 		return
 	}
 	half, ok := nc.(interface{ CloseWrite() error })
-	if !ok || half.CloseWrite() != nil || nc.SetReadDeadline(time.Now().Add(lastRead)) != nil {
+	if !ok || half.CloseWrite() != nil || nc.SetReadDeadline(time.Now().Add(lingerTimeout)) != nil {
 		return
 	}
-	io.CopyN(io.Discard, nc, maxLinger) //nolint:errcheck // it is over either way
+	io.CopyN(io.Discard, nc, maxLingerBytes) //nolint:errcheck // it is over either way
 }
 
-// host is a peer that has not said its name.
-func host(nc net.Conn) string {
+// remoteHost is a peer that has not said its name.
+func remoteHost(nc net.Conn) string {
 	addr := nc.RemoteAddr().String()
 	if h, _, err := net.SplitHostPort(addr); err == nil {
 		return h

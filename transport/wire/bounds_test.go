@@ -13,12 +13,12 @@ import (
 	"holon/transport/status"
 )
 
-func TestFailureIsBounded(t *testing.T) {
+func TestErrorTextIsBounded(t *testing.T) {
 	t.Parallel()
-	long := status.New(status.Invalid, "", "%s", bytes.Repeat([]byte("ü"), maxFailure)).With("a", "b")
-	raw := appendFailure(nil, long, false)
-	require.Less(t, len(raw), maxPayload)
-	e, _, err := parseFailure(raw)
+	long := status.New(status.Invalid, "", "%s", bytes.Repeat([]byte("ü"), maxErrorText)).With("a", "b")
+	raw := appendError(nil, long, false)
+	require.Less(t, len(raw), maxFramePayload)
+	e, _, err := parseError(raw)
 	require.NoError(t, err)
 	require.Equal(t, status.Invalid, e.Code)
 	require.Contains(t, long.Message, e.Message)
@@ -26,35 +26,35 @@ func TestFailureIsBounded(t *testing.T) {
 
 func TestNamesAreBounded(t *testing.T) {
 	t.Parallel()
-	n := newNames()
-	for i := range 3 * maxNames {
+	n := newInterner()
+	for i := range 3 * maxInternedNames {
 		name := []byte{byte(i), byte(i >> 8), 'x'}
 		require.Equal(t, string(name), n.text(name))
 		_, err := n.list(append([]byte{3}, name...))
 		require.NoError(t, err)
 	}
-	require.LessOrEqual(t, len(n.texts), maxNames)
-	require.LessOrEqual(t, len(n.lists), maxNames)
+	require.LessOrEqual(t, len(n.texts), maxInternedNames)
+	require.LessOrEqual(t, len(n.lists), maxInternedNames)
 }
 
-func TestTroubleIsLoggedOnceAMinute(t *testing.T) {
+func TestRefusalIsLoggedOnceAMinute(t *testing.T) {
 	t.Parallel()
 	m, err := NewMetrics(prometheus.NewRegistry())
 	require.NoError(t, err)
 	var logged strings.Builder
 	log := slog.New(slog.NewTextHandler(&logged, nil))
 	linesAfter := func(peer, reason string) int {
-		m.trouble(log, peer, refuse(reason, "a test"))
+		m.reportRefusal(log, peer, refusalf(reason, "a test"))
 		return strings.Count(logged.String(), "\n")
 	}
 	require.Equal(t, 1, linesAfter("a", reasonGarbage))
 	require.Equal(t, 1, linesAfter("a", reasonGarbage))
 	require.Equal(t, 2, linesAfter("a", reasonHTTP))
 	require.Equal(t, 3, linesAfter("b", reasonGarbage))
-	for i := range 3 * maxTroubles {
+	for i := range 3 * maxLogKeys {
 		linesAfter(strconv.Itoa(i), reasonGarbage)
 	}
-	require.Equal(t, maxTroubles+1, linesAfter("c", reasonGarbage), "all further peers share one line")
+	require.Equal(t, maxLogKeys+1, linesAfter("c", reasonGarbage), "all further peers share one line")
 }
 
 func TestLimits(t *testing.T) {
@@ -66,13 +66,13 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-func TestAWriterAtRestKeepsLittle(t *testing.T) {
+func TestIdleWriterFreesLargeBuffers(t *testing.T) {
 	t.Parallel()
-	w := &writer{spare: make([]byte, 0, 1<<20), pending: make([]byte, 0, 1<<20)}
-	w.rest()
+	w := &frameWriter{spare: make([]byte, 0, 1<<20), pending: make([]byte, 0, 1<<20)}
+	w.shrinkBuffers()
 	require.Zero(t, cap(w.spare)+cap(w.pending))
-	w = &writer{spare: make([]byte, 0, 1<<10), pending: make([]byte, 10, 1<<20)}
-	w.rest()
+	w = &frameWriter{spare: make([]byte, 0, 1<<10), pending: make([]byte, 10, 1<<20)}
+	w.shrinkBuffers()
 	require.Equal(t, 1<<10, cap(w.spare))
 	require.Len(t, w.pending, 10)
 }

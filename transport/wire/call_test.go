@@ -16,7 +16,7 @@ import (
 	"holon/transport/wire"
 )
 
-func TestAllOfACallTravels(t *testing.T) {
+func TestAllRequestFieldsArrive(t *testing.T) {
 	t.Parallel()
 	state, err := trace.ParseTraceState("vendor=1")
 	require.NoError(t, err)
@@ -61,12 +61,12 @@ func TestACallWithoutDeadlineHasNone(t *testing.T) {
 		return nil
 	})
 	c, _ := dial(t, h.addr)
-	reply, err := ask(t.Context(), c, "user.get", nil)
+	reply, err := callMethod(t.Context(), c, "user.get", nil)
 	require.NoError(t, err)
 	require.Equal(t, "false <nil>", string(reply))
 }
 
-func TestErrorsTravelReduced(t *testing.T) {
+func TestErrorsArriveReduced(t *testing.T) {
 	t.Parallel()
 	answer := status.New(status.Conflict, "email_taken", "taken").With("hint", "log in")
 	h := start(t, func(_ context.Context, r *wire.Request, reply *bytes.Buffer) error {
@@ -81,18 +81,18 @@ func TestErrorsTravelReduced(t *testing.T) {
 		}
 	})
 	c, _ := dial(t, h.addr)
-	_, err := ask(t.Context(), c, "user.register", nil)
+	_, err := callMethod(t.Context(), c, "user.register", nil)
 	require.Equal(t, answer, err)
 	for _, method := range []string{"user.panic", "user.other"} {
-		_, err = ask(t.Context(), c, method, nil)
+		_, err = callMethod(t.Context(), c, method, nil)
 		require.Equal(t, status.New(status.Internal, "", "internal error"), err)
 	}
 	require.InDelta(t, 1, h.panics(t), 0)
-	_, err = ask(t.Context(), c, "user.register", nil)
+	_, err = callMethod(t.Context(), c, "user.register", nil)
 	require.Equal(t, answer, err, "the connection lives on")
 }
 
-func TestDecodesErrorIsTheCalls(t *testing.T) {
+func TestCallReturnsDecodeError(t *testing.T) {
 	t.Parallel()
 	h := start(t, echo)
 	c, _ := dial(t, h.addr)
@@ -100,18 +100,18 @@ func TestDecodesErrorIsTheCalls(t *testing.T) {
 	require.ErrorIs(t, c.Call(t.Context(), &wire.Request{Method: "user.get"}, func([]byte) error { return boom }), boom)
 }
 
-func TestTooLargeIsSaidAndNothingElseHappens(t *testing.T) {
+func TestTooLargeMessageFailsOnlyItsCall(t *testing.T) {
 	t.Parallel()
 	h := start(t, func(_ context.Context, _ *wire.Request, reply *bytes.Buffer) error {
 		reply.Write(make([]byte, wire.MaxMessage+1))
 		return nil
 	})
 	c, _ := dial(t, h.addr)
-	_, err := ask(t.Context(), c, "user.get", make([]byte, wire.MaxMessage))
+	_, err := callMethod(t.Context(), c, "user.get", make([]byte, wire.MaxMessage))
 	require.Equal(t, status.TooLarge, status.CodeOf(err))
-	_, err = ask(t.Context(), c, string(make([]byte, 20<<10)), nil)
+	_, err = callMethod(t.Context(), c, string(make([]byte, 20<<10)), nil)
 	require.Equal(t, status.TooLarge, status.CodeOf(err), "a header has its own limit")
-	_, err = ask(t.Context(), c, "user.get", nil)
+	_, err = callMethod(t.Context(), c, "user.get", nil)
 	require.ErrorIs(t, err, &status.Error{Code: status.Internal, Reason: "reply_too_large"})
 	require.Zero(t, c.InFlight())
 }

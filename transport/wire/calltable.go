@@ -6,25 +6,25 @@ import (
 	"sync/atomic"
 )
 
-// waiter is a call that waits for its answer. Whoever takes it out of the table, reader or caller, has it alone.
-type waiter struct {
+// pendingCall is a call that waits for its answer. Whoever takes it out of the table, reader or caller, has it alone.
+type pendingCall struct {
 	done chan struct{}
 	body []byte
 	err  error
 	// report is what the receiver has said of a measured call.
 	report []byte
-	// head is the call's header as it is sent.
-	head []byte
-	// begin is where in the stream the frame lies that makes the call run; the writer's lock guards it.
-	begin uint64
+	// header is the call's header as it is sent.
+	header []byte
+	// streamOffset is where in the stream the frame lies that makes the call run; the writer's lock guards it.
+	streamOffset uint64
 	// repeatable is that of the request.
 	repeatable bool
 }
 
-// answer wakes the caller. The waiter is out of the table.
-func (w *waiter) answer(err error) {
-	w.err = err
-	w.done <- struct{}{}
+// complete wakes the caller. The waiter is out of the table.
+func (c *pendingCall) complete(err error) {
+	c.err = err
+	c.done <- struct{}{}
 }
 
 // callTable holds the calls of one Conn that wait for a response, by id. The goroutine that takes a call out of the table owns it.
@@ -35,42 +35,42 @@ type callTable struct {
 
 	// mu guards the fields below. It may be locked while the writer's lock is held, but never the other way round.
 	mu     sync.Mutex
-	byID   map[uint64]*waiter
+	byID   map[uint64]*pendingCall
 	lastID uint64
 }
 
 // add stores a call under the next id and returns that id. It returns 0 if the table already holds limit calls.
-func (t *callTable) add(w *waiter, limit int) (id uint64) {
+func (t *callTable) add(call *pendingCall, limit int) (id uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.byID) >= limit {
 		return 0
 	}
 	t.lastID++
-	t.byID[t.lastID] = w
+	t.byID[t.lastID] = call
 	t.addToCounts(1)
 	return t.lastID
 }
 
 // take removes a call from the table and returns it. It returns nil if another goroutine has already taken the call.
-func (t *callTable) take(id uint64) *waiter {
+func (t *callTable) take(id uint64) *pendingCall {
 	t.mu.Lock()
-	w := t.byID[id]
+	call := t.byID[id]
 	delete(t.byID, id)
 	t.mu.Unlock()
-	if w != nil {
+	if call != nil {
 		t.addToCounts(-1)
 	}
-	return w
+	return call
 }
 
 // takeAll removes the calls for which match is true, and returns them by id.
-func (t *callTable) takeAll(match func(id uint64, w *waiter) bool) map[uint64]*waiter {
-	taken := make(map[uint64]*waiter)
+func (t *callTable) takeAll(match func(id uint64, call *pendingCall) bool) map[uint64]*pendingCall {
+	taken := make(map[uint64]*pendingCall)
 	t.mu.Lock()
-	for id, w := range t.byID {
-		if match(id, w) {
-			taken[id] = w
+	for id, call := range t.byID {
+		if match(id, call) {
+			taken[id] = call
 			delete(t.byID, id)
 		}
 	}
@@ -90,8 +90,8 @@ func (t *callTable) has(id uint64) bool {
 func (t *callTable) setReport(id uint64, report []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if w := t.byID[id]; w != nil {
-		w.report = bytes.Clone(report)
+	if call := t.byID[id]; call != nil {
+		call.report = bytes.Clone(report)
 	}
 }
 

@@ -33,13 +33,13 @@ func TestCancelReachesTheHandler(t *testing.T) {
 		<-began
 		cancel()
 	}()
-	_, err := ask(ctx, c, "user.wait", nil)
+	_, err := callMethod(ctx, c, "user.wait", nil)
 	require.Equal(t, status.Canceled, status.CodeOf(err))
 	require.ErrorIs(t, err, context.Canceled)
 	require.Equal(t, context.Canceled, <-ended)
 	eventually(t, func() bool { return h.InFlight() == 0 }, "the handler returned")
 	require.Zero(t, c.InFlight())
-	reply, err := ask(t.Context(), c, "user.get", []byte("still there"))
+	reply, err := callMethod(t.Context(), c, "user.get", []byte("still there"))
 	require.NoError(t, err)
 	require.Equal(t, "still there", string(reply))
 }
@@ -55,7 +55,7 @@ func TestDeadlineReachesTheHandler(t *testing.T) {
 		ended <- child.Err()
 		return ctx.Err()
 	})
-	r := greeted(t, h.addr)
+	r := rawDialWithHandshake(t, h.addr)
 	r.frame(wire.KindCall, 1, wire.CallMessage(&wire.Request{Method: "a.b"}, 20*time.Millisecond))
 	require.Equal(t, context.DeadlineExceeded, <-ended)
 	e, notBegun := r.expectFailure(1)
@@ -69,7 +69,7 @@ func TestACallThatComesTooLateIsNotRun(t *testing.T) {
 		t.Error("it ran")
 		return nil
 	})
-	r := greeted(t, h.addr)
+	r := rawDialWithHandshake(t, h.addr)
 	r.frame(wire.KindCall, 1, wire.CallMessage(&wire.Request{Method: "a.b"}, 0))
 	e, _ := r.expectFailure(1)
 	require.Equal(t, status.DeadlineExceeded, e.Code)
@@ -77,12 +77,12 @@ func TestACallThatComesTooLateIsNotRun(t *testing.T) {
 	c, _ := dial(t, h.addr)
 	ctx, cancel := context.WithDeadline(t.Context(), time.Unix(1, 0))
 	defer cancel()
-	_, err := ask(ctx, c, "a.b", nil)
+	_, err := callMethod(ctx, c, "a.b", nil)
 	require.Equal(t, status.DeadlineExceeded, status.CodeOf(err))
 }
 
-// TestAHandlersContext as the handler sees it, before and after it looks.
-func TestAHandlersContext(t *testing.T) {
+// TestHandlerContext as the handler sees it, before and after it looks.
+func TestHandlerContext(t *testing.T) {
 	t.Parallel()
 	var after context.Context
 	child := make(chan error, 1)
@@ -98,7 +98,7 @@ func TestAHandlersContext(t *testing.T) {
 		return nil
 	})
 	c, _ := dial(t, h.addr)
-	_, err := ask(t.Context(), c, "a.b", nil)
+	_, err := callMethod(t.Context(), c, "a.b", nil)
 	require.NoError(t, err)
 	require.Equal(t, context.Canceled, <-child, "what a handler has started ends with it")
 	require.Equal(t, context.Canceled, after.Err())
@@ -109,7 +109,7 @@ func TestAHandlersContext(t *testing.T) {
 func TestLazyDeadline(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n := newNet(t)
+		n := newPipeNetwork(t)
 		n.serve(func(ctx context.Context, _ *wire.Request, _ *bytes.Buffer) error {
 			<-time.After(time.Second)
 			if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
@@ -119,18 +119,18 @@ func TestLazyDeadline(t *testing.T) {
 			return ctx.Err()
 		})
 		c := n.dial()
-		_, err := ask(patient{t.Context(), time.Now().Add(time.Second)}, c, "a.b", nil)
+		_, err := callMethod(deadlineOnlyContext{t.Context(), time.Now().Add(time.Second)}, c, "a.b", nil)
 		require.Equal(t, status.DeadlineExceeded, status.CodeOf(err))
 	})
 }
 
-// patient has a deadline but does not end with it. So its caller sends no cancellation, which would reach the handler at the same instant.
-type patient struct {
+// deadlineOnlyContext has a deadline but does not end with it. So its caller sends no cancellation, which would reach the handler at the same instant.
+type deadlineOnlyContext struct {
 	context.Context
 	deadline time.Time
 }
 
-func (p patient) Deadline() (time.Time, bool) { return p.deadline, true }
+func (p deadlineOnlyContext) Deadline() (time.Time, bool) { return p.deadline, true }
 
 // TestCancelInTheMiddleOfALargeMessage, in both directions, leaves nothing behind.
 func TestCancelInTheMiddleOfALargeMessage(t *testing.T) {
@@ -143,13 +143,13 @@ func TestCancelInTheMiddleOfALargeMessage(t *testing.T) {
 	body := make([]byte, wire.MaxMessage/2)
 	for i := range 200 {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Duration(i%20)*300*time.Microsecond)
-		_, err := ask(ctx, c, "a.b", body)
+		_, err := callMethod(ctx, c, "a.b", body)
 		cancel()
 		if err != nil {
 			require.Equal(t, status.DeadlineExceeded, status.CodeOf(err))
 		}
 	}
-	_, err := ask(t.Context(), c, "a.b", body)
+	_, err := callMethod(t.Context(), c, "a.b", body)
 	require.NoError(t, err)
 	eventually(t, func() bool { return h.Held() == 0 && h.InFlight() == 0 }, "all given back")
 	require.Zero(t, c.InFlight())

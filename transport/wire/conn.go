@@ -43,14 +43,14 @@ type Expect struct{ Node, Boot string }
 // Conn is a connection on which this node makes calls. It is safe for use by many goroutines.
 type Conn struct {
 	*link
-	peer  Hello
-	name  string // of the peer, for errors
-	log   *slog.Logger
-	going atomic.Bool
-	calls callTable
+	peer      Hello
+	name      string // of the peer, for errors
+	log       *slog.Logger
+	goingAway atomic.Bool
+	calls     callTable
 
-	waiters sync.Pool
-	reading sync.WaitGroup
+	callPool     sync.Pool
+	readLoopDone sync.WaitGroup
 }
 
 // Dial connects and shakes hands. Its errors are *NotSentError.
@@ -65,38 +65,38 @@ func Dial(ctx context.Context, p DialParams) (*Conn, error) {
 		return nil, &NotSentError{Peer: p.Addr, Why: WhyDial, Err: err}
 	}
 	c := &Conn{link: newLink(nc, p.Limits, p.Metrics), log: p.Log}
-	c.waiters.New = func() any { return &waiter{done: make(chan struct{}, 1)} }
-	c.calls = callTable{byID: make(map[uint64]*waiter), nodeCount: &p.Metrics.calling}
-	if why, err := c.greet(ctx, p); err != nil {
+	c.callPool.New = func() any { return &pendingCall{done: make(chan struct{}, 1)} }
+	c.calls = callTable{byID: make(map[uint64]*pendingCall), nodeCount: &p.Metrics.outgoingCalls}
+	if why, err := c.handshake(ctx, p); err != nil {
 		nc.Close() //nolint:errcheck // the first error is the one to tell
 		return nil, &NotSentError{Peer: p.Addr, Why: why, Err: err}
 	}
 	c.name = c.peer.String() + "@" + p.Addr
-	p.Metrics.dialed.Add(1)
+	p.Metrics.dialedConns.Add(1)
 	c.start()
-	c.reading.Go(c.read)
+	c.readLoopDone.Go(c.readLoop)
 	return c, nil
 }
 
 // Peer returns what the other side told of itself.
 func (c *Conn) Peer() Hello { return c.peer }
 
-// Proved returns what is proved of the other side, nil where nobody asks for proof.
-func (c *Conn) Proved() *trust.Peer { return trust.PeerOf(c.nc) }
+// VerifiedPeer returns what is proved of the other side, nil where nobody asks for proof.
+func (c *Conn) VerifiedPeer() *trust.Peer { return trust.PeerOf(c.nc) }
 
 // InFlight returns how many calls wait for an answer.
 func (c *Conn) InFlight() int { return int(c.calls.count.Load()) }
 
-// Going reports whether the peer has said that it goes away: new calls fail at once.
-func (c *Conn) Going() bool { return c.going.Load() }
+// GoingAway reports whether the peer has said that it goes away: new calls fail at once.
+func (c *Conn) GoingAway() bool { return c.goingAway.Load() }
 
 // Done is closed when the connection has ended, for whatever reason.
-func (c *Conn) Done() <-chan struct{} { return c.gone }
+func (c *Conn) Done() <-chan struct{} { return c.closed }
 
 // Err returns why the connection has ended, nil before.
 func (c *Conn) Err() error {
 	select {
-	case <-c.gone:
+	case <-c.closed:
 		return c.cause
 	default:
 		return nil
@@ -105,8 +105,8 @@ func (c *Conn) Err() error {
 
 // Close ends the connection; calls in flight are lost. It returns when nothing of the connection runs any more.
 func (c *Conn) Close() error {
-	c.fail(errClosed)
-	c.reading.Wait()
+	c.fail(errClosedLocally)
+	c.readLoopDone.Wait()
 	return nil
 }
 
@@ -116,157 +116,157 @@ func (c *Conn) Call(ctx context.Context, r *Request, decode func(body []byte) er
 	if err := ctx.Err(); err != nil {
 		return status.From(err)
 	}
-	w := c.waiters.Get().(*waiter)
-	w.repeatable = r.Repeatable
-	id, err := c.send(ctx, r, w)
+	call := c.callPool.Get().(*pendingCall)
+	call.repeatable = r.Repeatable
+	id, err := c.send(ctx, r, call)
 	if err != nil {
-		c.done(w)
+		c.recycle(call)
 		return err
 	}
 	select {
-	case <-w.done:
+	case <-call.done:
 	case <-ctx.Done():
 		if c.calls.take(id) != nil {
-			c.out.post(kindCancel, id, nil)
-			c.done(w)
+			c.out.enqueue(kindCancel, id, nil)
+			c.recycle(call)
 			return status.From(ctx.Err())
 		}
-		<-w.done // the answer has just come
+		<-call.done // the answer has just come
 	}
 	if r.Measured {
-		r.Report = w.report
+		r.Report = call.report
 	}
-	if err = w.err; err == nil {
-		err = decode(w.body)
+	if err = call.err; err == nil {
+		err = decode(call.body)
 	}
-	c.done(w)
+	c.recycle(call)
 	return err
 }
 
 // send writes the call or queues it. After an error the waiter is the caller's; without one it is in the table, or
 // already answered.
-func (c *Conn) send(ctx context.Context, r *Request, w *waiter) (id uint64, err error) {
-	left := unlimited
+func (c *Conn) send(ctx context.Context, r *Request, call *pendingCall) (id uint64, err error) {
+	timeLeft := noDeadline
 	if deadline, ok := ctx.Deadline(); ok {
-		left = max(time.Until(deadline), 0)
+		timeLeft = max(time.Until(deadline), 0)
 	}
 	// The header is written behind room for its own length, which then fits in front of it.
-	w.head = appendHeader(append(w.head[:0], make([]byte, binary.MaxVarintLen32)...), r, left)
-	header := len(w.head) - binary.MaxVarintLen32
+	call.header = appendHeader(append(call.header[:0], make([]byte, binary.MaxVarintLen32)...), r, timeLeft)
+	header := len(call.header) - binary.MaxVarintLen32
 	from := binary.MaxVarintLen32 - varintLen(uint64(header))
-	binary.PutUvarint(w.head[from:], uint64(header))
-	head := w.head[from:]
-	if header > maxHeader || len(head)+len(r.Body) > MaxMessage {
+	binary.PutUvarint(call.header[from:], uint64(header))
+	head := call.header[from:]
+	if header > maxHeaderSize || len(head)+len(r.Body) > MaxMessage {
 		return 0, status.New(status.TooLarge, "message_too_large", "a call of %d bytes, at most %d may be sent", len(head)+len(r.Body), MaxMessage)
 	}
-	if len(head)+len(r.Body) > maxPayload {
-		return c.sendLarge(ctx, head, r.Body, w)
+	if len(head)+len(r.Body) > maxFramePayload {
+		return c.sendLarge(ctx, head, r.Body, call)
 	}
-	if err := c.lock(ctx, c.limits.Pending); err != nil {
+	if err := c.lockWriter(ctx, c.limits.Pending); err != nil {
 		return 0, err
 	}
-	id, err = c.register(w)
+	id, err = c.register(call)
 	if err != nil {
-		c.out.unlock(true)
+		c.out.unlockAndFlush(true)
 		return 0, err
 	}
-	w.begin = c.out.position()
+	call.streamOffset = c.out.position()
 	b := appendHead(c.out.pending, kindCall, id, len(head)+len(r.Body))
 	c.out.pending = append(append(b, head...), r.Body...)
-	c.out.unlock(true)
+	c.out.unlockAndFlush(true)
 	return id, nil
 }
 
-// sendLarge writes a call in chunks and lets others in between.
-func (c *Conn) sendLarge(ctx context.Context, head, body []byte, w *waiter) (id uint64, err error) {
+// sendLargeReply writes a call in chunks and lets others in between.
+func (c *Conn) sendLarge(ctx context.Context, head, body []byte, call *pendingCall) (id uint64, err error) {
 	select {
-	case c.out.large <- struct{}{}:
-		defer func() { <-c.out.large }()
+	case c.out.chunkedSlots <- struct{}{}:
+		defer func() { <-c.out.chunkedSlots }()
 	case <-ctx.Done():
 		return 0, status.From(ctx.Err())
-	case <-c.gone:
-		return 0, c.notSent(WhyDown, c.cause)
+	case <-c.closed:
+		return 0, c.notSentError(WhyDown, c.cause)
 	}
-	var p pieces
+	var p chunker
 	for ended := false; !ended; {
-		if err := c.lock(ctx, largeRoom); err != nil {
-			return c.giveUp(id, err)
+		if err := c.lockWriter(ctx, maxPendingBeforeChunk); err != nil {
+			return c.abortLargeCall(id, err)
 		}
 		switch {
 		case id == 0:
-			if id, err = c.register(w); err != nil {
-				c.out.unlock(false)
+			if id, err = c.register(call); err != nil {
+				c.out.unlockAndFlush(false)
 				return 0, err
 			}
-			w.begin = math.MaxUint64 // nothing runs before the last piece
-			p = newPieces(id, head, body)
+			call.streamOffset = math.MaxUint64 // nothing runs before the last piece
+			p = newChunker(id, head, body)
 		case !c.calls.has(id):
 			// Answered before it was sent: refused. The cancel ends the message; the answer is there.
-			c.out.unlock(false)
-			c.out.post(kindCancel, id, nil)
+			c.out.unlockAndFlush(false)
+			c.out.enqueue(kindCancel, id, nil)
 			return id, nil
 		}
 		position := c.out.position()
-		c.out.pending, ended = p.append(c.out.pending, kindCall)
+		c.out.pending, ended = p.appendNextFrame(c.out.pending, kindCall)
 		if ended {
-			w.begin = position
+			call.streamOffset = position
 		}
-		c.out.unlock(false)
+		c.out.unlockAndFlush(false)
 	}
 	return id, nil
 }
 
-// giveUp ends a message in the middle, unless its answer has come.
-func (c *Conn) giveUp(id uint64, err error) (uint64, error) {
+// abortLargeCall ends a message in the middle, unless its answer has come.
+func (c *Conn) abortLargeCall(id uint64, err error) (uint64, error) {
 	if id == 0 {
 		return 0, err
 	}
-	c.out.post(kindCancel, id, nil)
+	c.out.enqueue(kindCancel, id, nil)
 	if c.calls.take(id) == nil {
 		return id, nil
 	}
 	return 0, err
 }
 
-// lock locks the writer when it has room.
-func (c *Conn) lock(ctx context.Context, most int) error {
-	ok, dead := c.out.lock(ctx.Done(), most)
+// lockWriter locks the writer when it has room.
+func (c *Conn) lockWriter(ctx context.Context, limit int) error {
+	ok, connErr := c.out.lockWithSpace(ctx.Done(), limit)
 	switch {
 	case ok:
 		return nil
-	case dead != nil:
-		return c.notSent(WhyDown, dead)
+	case connErr != nil:
+		return c.notSentError(WhyDown, connErr)
 	default:
 		return status.From(ctx.Err())
 	}
 }
 
-var errFull = errors.New("too many calls are open on this connection")
+var errTooManyCalls = errors.New("too many calls are open on this connection")
 
 // register gives the call its id and a place in the table. The caller holds the writer's lock.
-func (c *Conn) register(w *waiter) (id uint64, err error) {
-	if c.going.Load() {
-		return 0, c.notSent(WhyGoing, errGoing)
+func (c *Conn) register(call *pendingCall) (id uint64, err error) {
+	if c.goingAway.Load() {
+		return 0, c.notSentError(WhyGoing, errGoingAway)
 	}
-	if id = c.calls.add(w, c.limits.Calls); id == 0 {
-		c.metrics.refuse(reasonCalls)
-		return 0, c.notSent(WhyFull, errFull)
+	if id = c.calls.add(call, c.limits.Calls); id == 0 {
+		c.metrics.countRefusal(reasonCalls)
+		return 0, c.notSentError(WhyFull, errTooManyCalls)
 	}
 	return id, nil
 }
 
-func (c *Conn) notSent(why string, err error) error {
+func (c *Conn) notSentError(why string, err error) error {
 	return &NotSentError{Peer: c.name, Why: why, Err: err}
 }
 
-// done gives a waiter back that nobody else has.
-func (c *Conn) done(w *waiter) {
-	w.body, w.head, w.err, w.report = recycled(w.body), recycled(w.head), nil, nil
-	c.waiters.Put(w)
+// recycle gives a waiter back that nobody else has.
+func (c *Conn) recycle(call *pendingCall) {
+	call.body, call.header, call.err, call.report = reusableBuffer(call.body), reusableBuffer(call.header), nil, nil
+	c.callPool.Put(call)
 }
 
-// suspectFor is how long a suspected peer has to answer a ping.
-const suspectFor = time.Second
+// suspectPingTimeout is how long a suspected peer has to answer a ping.
+const suspectPingTimeout = time.Second
 
 var errSuspected = errors.New("the node is said to be gone, and does not answer a ping")
 
@@ -274,21 +274,21 @@ var errSuspected = errors.New("the node is said to be gone, and does not answer 
 // with a *LostError. Other calls keep waiting: the peer may only be suspended, and nobody else can answer them. Suspect returns false
 // as soon as the connection ends or stop is closed.
 func (c *Conn) Suspect(stop <-chan struct{}) bool {
-	heard := c.heard.Load()
-	c.out.post(kindPing, 0, nil)
+	lastReceived := c.lastReceived.Load()
+	c.out.enqueue(kindPing, 0, nil)
 	select {
-	case <-time.After(suspectFor):
-	case <-c.gone:
+	case <-time.After(suspectPingTimeout):
+	case <-c.closed:
 		return false
 	case <-stop:
 		return false
 	}
-	if c.heard.Load() != heard {
+	if c.lastReceived.Load() != lastReceived {
 		return true
 	}
-	for id, w := range c.calls.takeAll(func(_ uint64, w *waiter) bool { return w.repeatable }) {
-		w.answer(&LostError{Peer: c.name, Err: errSuspected})
-		c.out.post(kindCancel, id, nil)
+	for id, call := range c.calls.takeAll(func(_ uint64, call *pendingCall) bool { return call.repeatable }) {
+		call.complete(&LostError{Peer: c.name, Err: errSuspected})
+		c.out.enqueue(kindCancel, id, nil)
 	}
 	return true
 }

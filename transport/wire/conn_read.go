@@ -7,80 +7,80 @@ import (
 )
 
 var (
-	errGoing   = errors.New("the node is going away")
-	errCrashed = refuse(reasonBroken, "the peer closed the connection without a word")
+	errGoingAway           = errors.New("the node is going away")
+	errClosedWithoutGoAway = refusalf(reasonBroken, "the peer closed the connection without a word")
 )
 
-// read takes answers until the connection ends, and then ends the calls that are left.
-func (c *Conn) read() {
-	arriving := make(partials)
+// readLoop takes answers until the connection ends, and then ends the calls that are left.
+func (c *Conn) readLoop() {
+	arriving := make(partialMessages)
 	for {
 		f, err := c.in.next()
 		if err == nil {
-			err = c.receive(f, arriving)
+			err = c.handleFrame(f, arriving)
 		}
-		if errors.Is(err, io.EOF) && !c.Going() {
-			err = errCrashed
+		if errors.Is(err, io.EOF) && !c.GoingAway() {
+			err = errClosedWithoutGoAway
 		}
 		if err != nil {
 			c.fail(err)
 			break
 		}
 	}
-	c.abandon()
-	c.helpers.Wait()
-	c.metrics.dialed.Add(-1)
-	c.metrics.trouble(c.log, c.name, c.cause)
+	c.failPendingCalls()
+	c.goroutines.Wait()
+	c.metrics.dialedConns.Add(-1)
+	c.metrics.reportRefusal(c.log, c.name, c.cause)
 }
 
-// receive takes one frame. An error ends the connection.
-func (c *Conn) receive(f frame, arriving partials) error {
+// handleFrame takes one frame. An error ends the connection.
+func (c *Conn) handleFrame(f frame, arriving partialMessages) error {
 	switch f.kind {
 	case kindReply:
-		return c.reply(f, arriving)
+		return c.handleReply(f, arriving)
 	case kindChunk:
-		return c.chunk(f, arriving)
+		return c.handleChunk(f, arriving)
 	case kindError:
-		return c.failed(f, arriving)
+		return c.handleError(f, arriving)
 	case kindReport:
 		c.calls.setReport(f.id, f.payload)
 	case kindGoAway:
-		c.goAway(f.id)
+		c.handleGoAway(f.id)
 	case kindPing:
-		c.out.post(kindPong, f.id, nil)
+		c.out.enqueue(kindPong, f.id, nil)
 	case kindPong:
 	default:
-		return malformed("a frame of kind %d from an acceptor", f.kind)
+		return malformedf("a frame of kind %d from an acceptor", f.kind)
 	}
 	return nil
 }
 
-// reply brings an answer to its caller; one who has left gets none.
-func (c *Conn) reply(f frame, arriving partials) error {
+// handleReply brings an answer to its caller; one who has left gets none.
+func (c *Conn) handleReply(f frame, arriving partialMessages) error {
 	m := arriving[f.id]
 	if m != nil {
 		if err := arriving.end(f.id, m, f.payload); err != nil {
 			return err
 		}
 	}
-	w := c.calls.take(f.id)
+	call := c.calls.take(f.id)
 	switch {
-	case w == nil:
+	case call == nil:
 		return nil
 	case m == nil:
-		w.body = append(w.body[:0], f.payload...)
-	case m.wanted:
-		w.body = m.body
+		call.body = append(call.body[:0], f.payload...)
+	case m.keep:
+		call.body = m.body
 	default:
-		err := malformed("a reply to a call that was not made")
-		w.answer(&LostError{Peer: c.name, Err: err})
+		err := malformedf("a reply to a call that was not made")
+		call.complete(&LostError{Peer: c.name, Err: err})
 		return err
 	}
-	w.answer(nil)
+	call.complete(nil)
 	return nil
 }
 
-func (c *Conn) chunk(f frame, arriving partials) error {
+func (c *Conn) handleChunk(f frame, arriving partialMessages) error {
 	total, piece, err := parseChunk(f.payload)
 	if err != nil {
 		return err
@@ -94,9 +94,9 @@ func (c *Conn) chunk(f frame, arriving partials) error {
 	return m.add(total, piece)
 }
 
-// failed brings the owner's error to the caller, or the peer's reason to end the connection.
-func (c *Conn) failed(f frame, arriving partials) error {
-	e, notBegun, err := parseFailure(f.payload)
+// handleError brings the owner's error to the caller, or the peer's reason to end the connection.
+func (c *Conn) handleError(f frame, arriving partialMessages) error {
+	e, notBegun, err := parseError(f.payload)
 	switch {
 	case err != nil:
 		return err
@@ -104,35 +104,35 @@ func (c *Conn) failed(f frame, arriving partials) error {
 		return e
 	}
 	delete(arriving, f.id)
-	w := c.calls.take(f.id)
+	call := c.calls.take(f.id)
 	switch {
-	case w == nil:
+	case call == nil:
 	case notBegun:
-		w.answer(c.notSent(WhyRefused, e))
+		call.complete(c.notSentError(WhyRefused, e))
 	default:
-		w.answer(e)
+		call.complete(e)
 	}
 	return nil
 }
 
-// goAway ends the calls that the peer will not run and begins no others.
-func (c *Conn) goAway(last uint64) {
+// handleGoAway ends the calls that the peer will not run and begins no others.
+func (c *Conn) handleGoAway(last uint64) {
 	c.out.mu.Lock()
-	c.going.Store(true)
+	c.goingAway.Store(true)
 	c.out.mu.Unlock()
-	for _, w := range c.calls.takeAll(func(id uint64, _ *waiter) bool { return id > last }) {
-		w.answer(c.notSent(WhyGoing, errGoing))
+	for _, call := range c.calls.takeAll(func(id uint64, _ *pendingCall) bool { return id > last }) {
+		call.complete(c.notSentError(WhyGoing, errGoingAway))
 	}
-	c.out.post(kindGoneAck, last, nil)
+	c.out.enqueue(kindGoAwayAck, last, nil)
 }
 
-// abandon ends all calls of a dead connection: those that were never written can be made elsewhere.
-func (c *Conn) abandon() {
-	for _, w := range c.calls.takeAll(func(uint64, *waiter) bool { return true }) {
-		if w.begin >= c.out.begun {
-			w.answer(c.notSent(WhyDown, c.cause))
+// failPendingCalls ends all calls of a dead connection: those that were never written can be made elsewhere.
+func (c *Conn) failPendingCalls() {
+	for _, call := range c.calls.takeAll(func(uint64, *pendingCall) bool { return true }) {
+		if call.streamOffset >= c.out.startedBytes {
+			call.complete(c.notSentError(WhyDown, c.cause))
 		} else {
-			w.answer(&LostError{Peer: c.name, Err: c.cause})
+			call.complete(&LostError{Peer: c.name, Err: c.cause})
 		}
 	}
 }

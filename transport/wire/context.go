@@ -61,8 +61,8 @@ func (c *callContext) Value(key any) any {
 	return inner.Value(key)
 }
 
-// end tells the handler, and what it has started, to stop.
-func (c *callContext) end() {
+// stop tells the handler, and what it has started, to stop.
+func (c *callContext) stop() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {

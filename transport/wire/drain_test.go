@@ -36,7 +36,7 @@ func TestDrainUnderLoad(t *testing.T) {
 			}
 			callers.Go(func() {
 				for {
-					_, err := ask(t.Context(), c, "a.b", body)
+					_, err := callMethod(t.Context(), c, "a.b", body)
 					var not *wire.NotSentError
 					switch {
 					case err == nil:
@@ -57,12 +57,12 @@ func TestDrainUnderLoad(t *testing.T) {
 		cancel()
 		callers.Wait()
 		<-c.Done()
-		require.True(t, c.Going())
+		require.True(t, c.GoingAway())
 		require.Equal(t, ran.Load(), answered.Load(), "no call that ran is without its answer, no other has one")
 		require.EqualValues(t, 16, unsent.Load())
 		require.Empty(t, h.Connections())
 		require.Zero(t, s.sum(t, "holon_wire_refused_total")+h.sum(t, "holon_wire_refused_total"))
-		_, err := ask(t.Context(), c, "a.b", nil)
+		_, err := callMethod(t.Context(), c, "a.b", nil)
 		require.ErrorAs(t, err, new(*wire.NotSentError))
 		require.Zero(t, h.Held())
 	}
@@ -84,7 +84,7 @@ func TestDrainWaitsForWhatWasAccepted(t *testing.T) {
 	c, _ := dial(t, h.addr)
 	answer := make(chan string, 1)
 	go func() {
-		reply, err := ask(t.Context(), c, "a.b", nil)
+		reply, err := callMethod(t.Context(), c, "a.b", nil)
 		answer <- string(reply)
 		if err != nil {
 			t.Error(err)
@@ -94,12 +94,12 @@ func TestDrainWaitsForWhatWasAccepted(t *testing.T) {
 	short, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	require.ErrorContains(t, h.Drain(short), "1 calls from 1 nodes are left")
-	eventually(t, c.Going, "the client reads the go-away")
-	_, err := ask(t.Context(), c, "a.b", nil)
+	eventually(t, c.GoingAway, "the client reads the go-away")
+	_, err := callMethod(t.Context(), c, "a.b", nil)
 	var unsent *wire.NotSentError
 	require.ErrorAs(t, err, &unsent)
 	require.Equal(t, wire.WhyGoing, unsent.Why)
-	_, err = wire.Dial(t.Context(), dialParams(newSide(t), h.addr))
+	_, err = wire.Dial(t.Context(), dialParams(newTestEndpoint(t), h.addr))
 	require.ErrorAs(t, err, &unsent)
 	close(let)
 	require.NoError(t, h.Drain(t.Context()), "a second time")
@@ -111,7 +111,7 @@ func TestDrainOfAnIdleServer(t *testing.T) {
 	t.Parallel()
 	h := start(t, echo)
 	c, _ := dial(t, h.addr)
-	_, err := ask(t.Context(), c, "a.b", nil)
+	_, err := callMethod(t.Context(), c, "a.b", nil)
 	require.NoError(t, err)
 	require.NoError(t, h.Drain(t.Context()))
 	<-c.Done()
@@ -127,7 +127,7 @@ func TestCallsAfterTheGoAway(t *testing.T) {
 		ran.Add(1)
 		return nil
 	})
-	r := greeted(t, h.addr)
+	r := rawDialWithHandshake(t, h.addr)
 	r.frame(wire.KindCall, 1, message("a.b", ""))
 	r.expect(wire.KindReply, 1)
 	chunked := wire.CallMessage(&wire.Request{Method: "a.b", Body: make([]byte, 10)}, wire.Unlimited)
@@ -140,7 +140,7 @@ func TestCallsAfterTheGoAway(t *testing.T) {
 	r.expect(wire.KindGoAway, 2)
 	r.frame(wire.KindCall, 3, message("a.b", ""))
 	r.frame(wire.KindChunk, 4, append(bytes.Clone(total), chunked[:5]...))
-	r.frame(wire.KindGoneAck, 2, nil)
+	r.frame(wire.KindGoAwayAck, 2, nil)
 	r.frame(wire.KindCall, 2, chunked[5:])
 	r.expect(wire.KindReply, 2)
 	r.expectClosed()
@@ -154,11 +154,11 @@ func TestCallsAfterTheGoAway(t *testing.T) {
 func TestAPeerThatDoesNotCloseIsClosed(t *testing.T) {
 	t.Parallel()
 	h := start(t, echo)
-	r := greeted(t, h.addr)
+	r := rawDialWithHandshake(t, h.addr)
 	drained := make(chan error, 1)
 	go func() { drained <- h.Drain(t.Context()) }()
 	r.expect(wire.KindGoAway, 0)
-	r.frame(wire.KindGoneAck, 0, nil)
+	r.frame(wire.KindGoAwayAck, 0, nil)
 	require.NoError(t, <-drained)
 	require.Zero(t, h.sum(t, "holon_wire_refused_total"))
 }
@@ -173,17 +173,17 @@ func TestTheDialerAcknowledges(t *testing.T) {
 	for i := range errs {
 		errs[i] = make(chan error, 1)
 		go func() {
-			_, err := ask(t.Context(), c, "a.b", nil)
+			_, err := callMethod(t.Context(), c, "a.b", nil)
 			errs[i] <- err
 		}()
 		r.expect(wire.KindCall, uint64(i+1))
 	}
 	r.frame(wire.KindGoAway, 1, nil)
-	r.expect(wire.KindGoneAck, 1)
+	r.expect(wire.KindGoAwayAck, 1)
 	var unsent *wire.NotSentError
 	require.ErrorAs(t, <-errs[1], &unsent)
 	require.Equal(t, wire.WhyGoing, unsent.Why)
-	_, err := ask(t.Context(), c, "a.b", make([]byte, 1<<20))
+	_, err := callMethod(t.Context(), c, "a.b", make([]byte, 1<<20))
 	require.ErrorAs(t, err, &unsent)
 	require.Equal(t, 1, c.InFlight())
 	r.frame(wire.KindReply, 1, nil)

@@ -74,49 +74,49 @@ func asStatus(target any, e *status.Error) bool {
 	return ok
 }
 
-// errClosed is why a connection ended that this side closed.
-var errClosed = errors.New("the connection was closed here")
+// errClosedLocally is why a connection ended that this side closed.
+var errClosedLocally = errors.New("the connection was closed here")
 
-// refusal is why a connection or a call is not borne any longer, by a reason that is counted.
-type refusal struct {
+// refusalError is why a connection or a call is not borne any longer, by a reason that is counted.
+type refusalError struct {
 	reason string
 	err    error
 }
 
-func (r *refusal) Error() string { return r.reason + ": " + r.err.Error() }
-func (r *refusal) Unwrap() error { return r.err }
+func (r *refusalError) Error() string { return r.reason + ": " + r.err.Error() }
+func (r *refusalError) Unwrap() error { return r.err }
 
-func refuse(reason, format string, args ...any) error {
-	return &refusal{reason: reason, err: fmt.Errorf(format, args...)}
+func refusalf(reason, format string, args ...any) error {
+	return &refusalError{reason: reason, err: fmt.Errorf(format, args...)}
 }
 
 // The reasons, which are the values of a metric's label.
 const (
-	reasonBroken    = "broken"         // the network failed, or the peer died
-	reasonCalls     = "calls"          // a call beyond Limits.Calls
-	reasonCrowded   = "connections"    // a connection beyond Limits.Connections
-	reasonDraining  = "draining"       // a connection that came while draining
-	reasonFlood     = "flood"          // the peer asks without reading answers
-	reasonGarbage   = "garbage"        // neither this format nor HTTP
-	reasonHTTP      = "http"           // HTTP where nobody takes it
-	reasonMalformed = "malformed"      // a frame that breaks the format
-	reasonMemory    = "memory"         // a call beyond Limits.Held
-	reasonOversized = "oversized"      // a frame or message beyond the format's limits
-	reasonPeer      = "peer"           // the Check refused the peer's hello
-	reasonSilent    = "silent"         // no answer to a ping
-	reasonSlow      = "slow_handshake" // no hello within Limits.Handshake
-	reasonStalled   = "stalled"        // a write that did not end
-	reasonUnproved  = "unproved"       // who dialled cannot prove to be one of the cluster
-	reasonVersion   = "version"        // another protocol version
+	reasonBroken        = "broken"         // the network failed, or the peer died
+	reasonCalls         = "calls"          // a call beyond Limits.Calls
+	reasonConnections   = "connections"    // a connection beyond Limits.Connections
+	reasonDraining      = "draining"       // a connection that came while draining
+	reasonFlood         = "flood"          // the peer asks without reading answers
+	reasonGarbage       = "garbage"        // neither this format nor HTTP
+	reasonHTTP          = "http"           // HTTP where nobody takes it
+	reasonMalformed     = "malformed"      // a frame that breaks the format
+	reasonMemory        = "memory"         // a call beyond Limits.Held
+	reasonOversized     = "oversized"      // a frame or message beyond the format's limits
+	reasonPeer          = "peer"           // the Check refused the peer's hello
+	reasonSilent        = "silent"         // no answer to a ping
+	reasonSlowHandshake = "slow_handshake" // no hello within Limits.Handshake
+	reasonStalled       = "stalled"        // a write that did not end
+	reasonUnproved      = "unproved"       // who dialled cannot prove to be one of the cluster
+	reasonVersion       = "version"        // another protocol version
 )
 
-var reasons = []string{
-	reasonBroken, reasonCalls, reasonCrowded, reasonDraining, reasonFlood,
+var allReasons = []string{
+	reasonBroken, reasonCalls, reasonConnections, reasonDraining, reasonFlood,
 	reasonGarbage, reasonHTTP, reasonMalformed, reasonMemory, reasonOversized,
-	reasonPeer, reasonSilent, reasonSlow, reasonStalled, reasonUnproved, reasonVersion,
+	reasonPeer, reasonSilent, reasonSlowHandshake, reasonStalled, reasonUnproved, reasonVersion,
 }
 
-func malformed(format string, args ...any) error { return refuse(reasonMalformed, format, args...) }
+func malformedf(format string, args ...any) error { return refusalf(reasonMalformed, format, args...) }
 
 // notBegunError is a handler's word that nothing was done.
 type notBegunError struct{ error }
@@ -133,14 +133,14 @@ func isNotBegun(err error) bool {
 	return ok
 }
 
-// reasonOf returns the reason that an end is counted under, "" for one that is nobody's fault.
-func reasonOf(err error) string {
-	if r, ok := errors.AsType[*refusal](err); ok {
+// refusalReason returns the reason that an end is counted under, "" for one that is nobody's fault.
+func refusalReason(err error) string {
+	if r, ok := errors.AsType[*refusalError](err); ok {
 		return r.reason
 	}
 	// A connection that is found closed was closed by this side's own Close.
-	for _, fine := range []error{errClosed, net.ErrClosed, io.ErrClosedPipe, io.EOF} {
-		if errors.Is(err, fine) {
+	for _, normalEnd := range []error{errClosedLocally, net.ErrClosed, io.ErrClosedPipe, io.EOF} {
+		if errors.Is(err, normalEnd) {
 			return ""
 		}
 	}

@@ -37,25 +37,25 @@ func varintLen(v uint64) int {
 }
 
 // cutField takes the first field off b.
-func cutField(b []byte) (tag byte, value, rest []byte, err error) {
-	value, rest, err = cutText(b[1:])
-	return b[0], value, rest, err
+func cutField(b []byte) (tag byte, value, remaining []byte, err error) {
+	value, remaining, err = cutText(b[1:])
+	return b[0], value, remaining, err
 }
 
 // cutText takes a length and as many bytes off b.
-func cutText(b []byte) (text, rest []byte, err error) {
+func cutText(b []byte) (text, remaining []byte, err error) {
 	size, n := binary.Uvarint(b)
 	if n <= 0 || size > uint64(len(b)-n) {
-		return nil, nil, malformed("a length that leads beyond the end")
+		return nil, nil, malformedf("a length that leads beyond the end")
 	}
 	return b[n : n+int(size)], b[n+int(size):], nil
 }
 
-// number reads a value that is a varint and nothing else.
-func number(value []byte) (uint64, error) {
+// parseNumber reads a value that is a varint and nothing else.
+func parseNumber(value []byte) (uint64, error) {
 	v, n := binary.Uvarint(value)
 	if n <= 0 || n != len(value) {
-		return 0, malformed("a number that is none")
+		return 0, malformedf("a number that is none")
 	}
 	return v, nil
 }
@@ -69,14 +69,14 @@ const (
 	errorNotBegun = 5
 )
 
-// maxFailure is the most bytes of a failure's texts. A longer one loses its details and the end of its message: it is
+// maxErrorText is the most bytes of a failure's texts. A longer one loses its details and the end of its message: it is
 // for people, and one that nobody can send would leave the caller without an answer.
-const maxFailure = 32 << 10
+const maxErrorText = 32 << 10
 
-// appendFailure appends an error's fields.
-func appendFailure(b []byte, e *status.Error, notBegun bool) []byte {
-	if failureSize(e) > maxFailure {
-		e = &status.Error{Code: e.Code, Reason: cut(e.Reason, 1<<10), Message: cut(e.Message, 8<<10)}
+// appendError appends an error's fields.
+func appendError(b []byte, e *status.Error, notBegun bool) []byte {
+	if errorTextSize(e) > maxErrorText {
+		e = &status.Error{Code: e.Code, Reason: truncateText(e.Reason, 1<<10), Message: truncateText(e.Message, 8<<10)}
 	}
 	b = appendNumber(b, errorCode, uint64(e.Code))
 	if e.Reason != "" {
@@ -92,7 +92,7 @@ func appendFailure(b []byte, e *status.Error, notBegun bool) []byte {
 	return b
 }
 
-func failureSize(e *status.Error) int {
+func errorTextSize(e *status.Error) int {
 	size := len(e.Reason) + len(e.Message)
 	for name, text := range e.Details {
 		size += len(name) + len(text) + 16
@@ -100,16 +100,16 @@ func failureSize(e *status.Error) int {
 	return size
 }
 
-// cut shortens a text without leaving half a character.
-func cut(s string, most int) string {
-	if len(s) <= most {
+// truncateText shortens a text without leaving half a character.
+func truncateText(s string, limit int) string {
+	if len(s) <= limit {
 		return s
 	}
-	return strings.ToValidUTF8(s[:most], "")
+	return strings.ToValidUTF8(s[:limit], "")
 }
 
-// parseFailure reads an error. A code outside the set becomes Internal.
-func parseFailure(b []byte) (e *status.Error, notBegun bool, err error) {
+// parseError reads an error. A code outside the set becomes Internal.
+func parseError(b []byte) (e *status.Error, notBegun bool, err error) {
 	e = new(status.Error)
 	for len(b) > 0 {
 		var tag byte
@@ -119,7 +119,7 @@ func parseFailure(b []byte) (e *status.Error, notBegun bool, err error) {
 		}
 		switch tag {
 		case errorCode:
-			code, err := number(value)
+			code, err := parseNumber(value)
 			if err != nil {
 				return nil, false, err
 			}

@@ -18,31 +18,31 @@ import (
 func FuzzReader(f *testing.F) {
 	f.Add(appendFrame(nil, kindPing, 7, nil))
 	f.Add(appendFrame(appendFrame(nil, kindCall, 1, []byte("message")), 200, 2, []byte("from tomorrow")))
-	f.Add(appendHead(nil, kindReply, 1, maxPayload+1))
+	f.Add(appendHead(nil, kindReply, 1, maxFramePayload+1))
 	f.Add([]byte("GET / HTTP/1.1\r\n\r\n"))
 	f.Fuzz(func(t *testing.T, stream []byte) {
-		r := newReader(bytes.NewReader(stream))
-		arriving := make(partials)
-		left := len(stream)
+		r := newFrameReader(bytes.NewReader(stream))
+		arriving := make(partialMessages)
+		timeLeft := len(stream)
 		for {
 			fr, err := r.next()
 			if err != nil {
-				_, counted := errors.AsType[*refusal](err)
+				_, counted := errors.AsType[*refusalError](err)
 				require.True(t, counted || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF), "%v", err)
 				return
 			}
-			left -= headSize + len(fr.payload)
-			require.GreaterOrEqual(t, left, 0)
-			require.True(t, fr.kind < kindSkippable || fr.kind == kindReport, "kind %d", fr.kind)
+			timeLeft -= frameHeadSize + len(fr.payload)
+			require.GreaterOrEqual(t, timeLeft, 0)
+			require.True(t, fr.kind < firstSkippableKind || fr.kind == kindReport, "kind %d", fr.kind)
 			if fr.kind == kindChunk {
 				fuzzChunk(fr, arriving)
 			}
-			require.LessOrEqual(t, len(arriving), maxLarge)
+			require.LessOrEqual(t, len(arriving), maxChunkedMessages)
 		}
 	})
 }
 
-func fuzzChunk(fr frame, arriving partials) {
+func fuzzChunk(fr frame, arriving partialMessages) {
 	total, piece, err := parseChunk(fr.payload)
 	if err != nil {
 		return
@@ -61,27 +61,27 @@ func fuzzChunk(fr frame, arriving partials) {
 // FuzzHeader: a header that was read says the same when it is written and read again.
 func FuzzHeader(f *testing.F) {
 	f.Add(appendHeader(nil, fullRequest(), time.Second))
-	f.Add(appendHeader(nil, &Request{Method: "user.get"}, unlimited))
+	f.Add(appendHeader(nil, &Request{Method: "user.get"}, noDeadline))
 	f.Add([]byte("\x01\x03a.b\x06\x190000000000000000\x00\x00\x00\x00\x00\x00\x00\x000")) // a trace without a span
 	f.Add(append(appendHeader(nil, &Request{Method: "user.get"}, 0), 99, 3, 1, 2, 3))
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		var one, two Request
-		left, err := parseHeader(raw, &one, newNames())
+		timeLeft, err := parseHeader(raw, &one, newInterner())
 		if err != nil {
 			requireCounted(t, err)
 			return
 		}
-		again, err := parseHeader(appendHeader(nil, &one, left), &two, newNames())
+		again, err := parseHeader(appendHeader(nil, &one, timeLeft), &two, newInterner())
 		require.NoError(t, err)
-		require.Equal(t, left, again)
+		require.Equal(t, timeLeft, again)
 		require.Equal(t, one, two)
 	})
 }
 
 // FuzzHello likewise.
 func FuzzHello(f *testing.F) {
-	f.Add(appendHello(nil, Hello{}, spoken))
-	f.Add(appendHello(nil, Hello{Cluster: "c", Node: "n", Boot: "b", Modules: []Module{{"user", 2, []string{"user.get"}}, {}}, Release: "0.3.0"}, versions{1, 7}))
+	f.Add(appendHello(nil, Hello{}, supportedVersions))
+	f.Add(appendHello(nil, Hello{Cluster: "c", Node: "n", Boot: "b", Modules: []Module{{"user", 2, []string{"user.get"}}, {}}, Release: "0.3.0"}, versionRange{1, 7}))
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		one, version, err := parseHello(raw)
 		if err != nil {
@@ -97,19 +97,19 @@ func FuzzHello(f *testing.F) {
 
 // FuzzFailure likewise, for the errors that owners answer with.
 func FuzzFailure(f *testing.F) {
-	f.Add(appendFailure(nil, status.New(status.Conflict, "email_taken", "taken").With("hint", "log in"), false))
-	f.Add(appendFailure(nil, status.New(status.Unavailable, "", ""), true))
+	f.Add(appendError(nil, status.New(status.Conflict, "email_taken", "taken").With("hint", "log in"), false))
+	f.Add(appendError(nil, status.New(status.Unavailable, "", ""), true))
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		one, notBegun, err := parseFailure(raw)
+		one, notBegun, err := parseError(raw)
 		if err != nil {
 			requireCounted(t, err)
 			return
 		}
 		require.True(t, one.Code.Known())
-		if failureSize(one) > maxFailure {
+		if errorTextSize(one) > maxErrorText {
 			return
 		}
-		two, again, err := parseFailure(appendFailure(nil, one, notBegun))
+		two, again, err := parseError(appendError(nil, one, notBegun))
 		require.NoError(t, err)
 		require.Equal(t, notBegun, again)
 		require.Equal(t, one, two)
@@ -118,7 +118,7 @@ func FuzzFailure(f *testing.F) {
 
 func requireCounted(t *testing.T, err error) {
 	t.Helper()
-	_, counted := errors.AsType[*refusal](err)
+	_, counted := errors.AsType[*refusalError](err)
 	require.True(t, counted, "%v", err)
 }
 

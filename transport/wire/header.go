@@ -40,14 +40,14 @@ const (
 	headerCaller     = 2
 	headerSubject    = 3
 	headerRoles      = 4
-	headerLeft       = 5
+	headerTimeLeft   = 5
 	headerTrace      = 6
 	headerTraceState = 7
 	headerIdempotent = 8
 	headerScopes     = 9
 	headerKey        = 10
-	headerWord       = 11
-	headerWordBy     = 12
+	headerSignature  = 11
+	headerSigner     = 12
 	headerMeasured   = 13
 	headerBrief      = 14
 )
@@ -55,14 +55,14 @@ const (
 // traceSize is that of a trace id, a span id and flags.
 const traceSize = 16 + 8 + 1
 
-// unlimited is the time left of a call without a deadline; longest is what more counts as.
+// noDeadline is the time left of a call without a deadline; longest is what more counts as.
 const (
-	unlimited time.Duration = -1
-	longest                 = 365 * 24 * time.Hour
+	noDeadline  time.Duration = -1
+	maxTimeLeft               = 365 * 24 * time.Hour
 )
 
 // appendHeader appends all of a call but its body.
-func appendHeader(b []byte, r *Request, left time.Duration) []byte {
+func appendHeader(b []byte, r *Request, timeLeft time.Duration) []byte {
 	b = appendField(b, headerMethod, r.Method)
 	if r.Caller != "" {
 		b = appendField(b, headerCaller, r.Caller)
@@ -80,13 +80,13 @@ func appendHeader(b []byte, r *Request, left time.Duration) []byte {
 		b = appendField(b, headerKey, r.Principal.Key)
 	}
 	if r.Word.Text != "" {
-		b = appendField(b, headerWord, r.Word.Text)
+		b = appendField(b, headerSignature, r.Word.Text)
 	}
 	if r.Word.By != "" {
-		b = appendField(b, headerWordBy, r.Word.By)
+		b = appendField(b, headerSigner, r.Word.By)
 	}
-	if left != unlimited {
-		b = appendNumber(b, headerLeft, uint64(left/time.Microsecond))
+	if timeLeft != noDeadline {
+		b = appendNumber(b, headerTimeLeft, uint64(timeLeft/time.Microsecond))
 	}
 	if r.Trace.IsValid() {
 		id, span := r.Trace.TraceID(), r.Trace.SpanID()
@@ -124,8 +124,8 @@ func appendList(b []byte, tag byte, list []string) []byte {
 }
 
 // parseHeader fills r, but its body, and returns the time left. Names come out of n.
-func parseHeader(b []byte, r *Request, n *names) (left time.Duration, err error) {
-	*r, left = Request{}, unlimited
+func parseHeader(b []byte, r *Request, n *interner) (timeLeft time.Duration, err error) {
+	*r, timeLeft = Request{}, noDeadline
 	var state []byte
 	for len(b) > 0 {
 		var tag byte
@@ -146,12 +146,12 @@ func parseHeader(b []byte, r *Request, n *names) (left time.Duration, err error)
 			r.Principal.Scopes, err = n.list(value)
 		case headerKey:
 			r.Principal.Key = string(value)
-		case headerWord:
+		case headerSignature:
 			r.Word.Text = string(value)
-		case headerWordBy:
-			r.Word.By = n.last(value)
-		case headerLeft:
-			left, err = parseLeft(value)
+		case headerSigner:
+			r.Word.By = n.longText(value)
+		case headerTimeLeft:
+			timeLeft, err = parseTimeLeft(value)
 		case headerTrace:
 			r.Trace, err = parseTrace(value)
 		case headerTraceState:
@@ -168,7 +168,7 @@ func parseHeader(b []byte, r *Request, n *names) (left time.Duration, err error)
 		}
 	}
 	if r.Method == "" {
-		return 0, malformed("a call without a method")
+		return 0, malformedf("a call without a method")
 	}
 	if len(state) > 0 && r.Trace.IsValid() {
 		// A tracestate that cannot be read is dropped, as W3C has it; the trace goes on.
@@ -176,20 +176,20 @@ func parseHeader(b []byte, r *Request, n *names) (left time.Duration, err error)
 			r.Trace = r.Trace.WithTraceState(parsed)
 		}
 	}
-	return left, nil
+	return timeLeft, nil
 }
 
-func parseLeft(value []byte) (time.Duration, error) {
-	micros, err := number(value)
-	if err != nil || micros >= uint64(longest/time.Microsecond) {
-		return longest, err
+func parseTimeLeft(value []byte) (time.Duration, error) {
+	micros, err := parseNumber(value)
+	if err != nil || micros >= uint64(maxTimeLeft/time.Microsecond) {
+		return maxTimeLeft, err
 	}
 	return time.Duration(micros) * time.Microsecond, nil
 }
 
 func parseTrace(value []byte) (trace.SpanContext, error) {
 	if len(value) != traceSize {
-		return trace.SpanContext{}, malformed("a trace of %d bytes", len(value))
+		return trace.SpanContext{}, malformedf("a trace of %d bytes", len(value))
 	}
 	sc := trace.NewSpanContext(trace.SpanContextConfig{
 		TraceID: trace.TraceID(value[:16]), SpanID: trace.SpanID(value[16:24]),
@@ -204,65 +204,65 @@ func parseTrace(value []byte) (trace.SpanContext, error) {
 // cutHeader takes the header off a call's message.
 func cutHeader(message []byte) (header, body []byte, err error) {
 	header, body, err = cutText(message)
-	if err == nil && len(header) > maxHeader {
-		err = refuse(reasonOversized, "a header of %d bytes", len(header))
+	if err == nil && len(header) > maxHeaderSize {
+		err = refusalf(reasonOversized, "a header of %d bytes", len(header))
 	}
 	return header, body, err
 }
 
 // A connection remembers so many names, as a peer has methods and modules, and none that is longer.
 const (
-	maxNames = 1024
-	maxName  = 128
+	maxInternedNames  = 1024
+	maxInternedLength = 128
 )
 
-// names gives out the same string for the same bytes, so that the names in a call's header cost no memory. It belongs
+// interner gives out the same string for the same bytes, so that the names in a call's header cost no memory. It belongs
 // to the goroutine that reads.
-type names struct {
+type interner struct {
 	texts map[string]string
 	lists map[string][]string
-	// long is the text that last has given out.
-	long string
+	// lastLongText is the text that last has given out.
+	lastLongText string
 }
 
-func newNames() *names {
-	return &names{texts: make(map[string]string), lists: make(map[string][]string)}
+func newInterner() *interner {
+	return &interner{texts: make(map[string]string), lists: make(map[string][]string)}
 }
 
-func (n *names) text(b []byte) string {
+func (n *interner) text(b []byte) string {
 	if s, ok := n.texts[string(b)]; ok {
 		return s
 	}
 	s := string(b)
-	if len(n.texts) < maxNames && len(s) <= maxName {
+	if len(n.texts) < maxInternedNames && len(s) <= maxInternedLength {
 		n.texts[s] = s
 	}
 	return s
 }
 
-// last is for long texts that mostly are the same in all calls.
-func (n *names) last(b []byte) string {
-	if string(b) != n.long {
-		n.long = string(b)
+// longText is for long texts that mostly are the same in all calls.
+func (n *interner) longText(b []byte) string {
+	if string(b) != n.lastLongText {
+		n.lastLongText = string(b)
 	}
-	return n.long
+	return n.lastLongText
 }
 
 // list reads a list of names, such as roles. Callers share it, so it has no room to append to.
-func (n *names) list(b []byte) ([]string, error) {
+func (n *interner) list(b []byte) ([]string, error) {
 	if list, ok := n.lists[string(b)]; ok {
 		return list, nil
 	}
 	var list []string
-	for rest := b; len(rest) > 0; {
-		text, after, err := cutText(rest)
+	for remaining := b; len(remaining) > 0; {
+		text, after, err := cutText(remaining)
 		if err != nil {
 			return nil, err
 		}
-		list, rest = append(list, n.text(text)), after
+		list, remaining = append(list, n.text(text)), after
 	}
 	list = slices.Clip(list)
-	if len(n.lists) < maxNames && len(b) <= maxName {
+	if len(n.lists) < maxInternedNames && len(b) <= maxInternedLength {
 		n.lists[string(b)] = list
 	}
 	return list, nil

@@ -10,17 +10,19 @@ import (
 	"holon/transport/trust"
 )
 
-// versions are those of the protocol that a node speaks, from the oldest to the newest. Additions that the other side may miss
+// versionRange are those of the protocol that a node speaks, from the oldest to the newest. Additions that the other side may miss
 // make no new one.
-type versions struct{ oldest, newest uint64 }
+type versionRange struct{ oldest, newest uint64 }
 
-// spoken are those of this release.
-var spoken = versions{oldest: 1, newest: 1}
+// supportedVersions are those of this release.
+var supportedVersions = versionRange{oldest: 1, newest: 1}
 
-// meet reports whether both sides know a version.
-func (v versions) meet(o versions) bool { return v.oldest <= o.newest && o.oldest <= v.newest }
+// overlaps reports whether both sides know a version.
+func (v versionRange) overlaps(o versionRange) bool {
+	return v.oldest <= o.newest && o.oldest <= v.newest
+}
 
-func (v versions) String() string {
+func (v versionRange) String() string {
 	if v.oldest == v.newest {
 		return fmt.Sprintf("version %d", v.oldest)
 	}
@@ -30,8 +32,8 @@ func (v versions) String() string {
 // magic opens a connection in both directions.
 const magic = "HOLON/1\n"
 
-// magicAny is what every major of the format begins with.
-const magicAny = "HOLON/"
+// magicPrefix is what every major of the format begins with.
+const magicPrefix = "HOLON/"
 
 // Hello is what a node tells of itself when a connection opens.
 type Hello struct {
@@ -68,14 +70,14 @@ const (
 
 // appendOpening appends the magic word and the hello.
 func appendOpening(b []byte, h Hello) ([]byte, error) {
-	payload := appendHello(nil, h, spoken)
-	if len(payload) > maxHello {
-		return nil, fmt.Errorf("a hello of %d bytes, at most %d may be sent", len(payload), maxHello)
+	payload := appendHello(nil, h, supportedVersions)
+	if len(payload) > maxHelloSize {
+		return nil, fmt.Errorf("a hello of %d bytes, at most %d may be sent", len(payload), maxHelloSize)
 	}
 	return appendFrame(append(b, magic...), kindHello, 0, payload), nil
 }
 
-func appendHello(b []byte, h Hello, v versions) []byte {
+func appendHello(b []byte, h Hello, v versionRange) []byte {
 	b = appendNumber(b, helloOldest, v.oldest)
 	if v.newest > v.oldest {
 		b = appendNumber(b, helloNewest, v.newest)
@@ -97,18 +99,18 @@ func appendHello(b []byte, h Hello, v versions) []byte {
 	return b
 }
 
-func parseHello(b []byte) (h Hello, v versions, err error) {
+func parseHello(b []byte) (h Hello, v versionRange, err error) {
 	for len(b) > 0 {
 		var tag byte
 		var value []byte
 		if tag, value, b, err = cutField(b); err != nil {
-			return Hello{}, versions{}, err
+			return Hello{}, versionRange{}, err
 		}
 		switch tag {
 		case helloOldest:
-			v.oldest, err = number(value)
+			v.oldest, err = parseNumber(value)
 		case helloNewest:
-			v.newest, err = number(value)
+			v.newest, err = parseNumber(value)
 		case helloRelease:
 			h.Release = string(value)
 		case helloCluster:
@@ -123,7 +125,7 @@ func parseHello(b []byte) (h Hello, v versions, err error) {
 			h.Modules = append(h.Modules, m)
 		}
 		if err != nil {
-			return Hello{}, versions{}, err
+			return Hello{}, versionRange{}, err
 		}
 	}
 	v.newest = max(v.newest, v.oldest) // one that names no newest speaks a single one
@@ -142,8 +144,8 @@ func parseModule(b []byte) (m Module, err error) {
 			m.Name = string(value)
 		case moduleMajor:
 			var major uint64
-			if major, err = number(value); err != nil || major > 1<<30 {
-				return Module{}, malformed("a major version that is none")
+			if major, err = parseNumber(value); err != nil || major > 1<<30 {
+				return Module{}, malformedf("a major version that is none")
 			}
 			m.Major = int(major)
 		case moduleMethod:
@@ -153,21 +155,21 @@ func parseModule(b []byte) (m Module, err error) {
 	return m, nil
 }
 
-// wrongVersion names both releases, so that an operator knows which node to upgrade.
-func wrongVersion(peer Hello, theirs versions, own string) error {
-	return refuse(reasonVersion, "node %s%s speaks protocol %v, this node%s protocol %v: upgrade the older one",
-		peer.Node, ofRelease(peer.Release), theirs, ofRelease(own), spoken)
+// versionMismatchError names both releases, so that an operator knows which node to upgrade.
+func versionMismatchError(peer Hello, theirs versionRange, ownRelease string) error {
+	return refusalf(reasonVersion, "node %s%s speaks protocol %v, this node%s protocol %v: upgrade the older one",
+		peer.Node, releaseSuffix(peer.Release), theirs, releaseSuffix(ownRelease), supportedVersions)
 }
 
-func ofRelease(release string) string {
+func releaseSuffix(release string) string {
 	if release == "" {
 		return ""
 	}
 	return fmt.Sprintf(" (release %.64s)", release)
 }
 
-// greet opens a connection from the dialer's side. It returns one of the Why constants with an error.
-func (c *Conn) greet(ctx context.Context, p DialParams) (why string, err error) {
+// handshake opens a connection from the dialer's side. It returns one of the Why constants with an error.
+func (c *Conn) handshake(ctx context.Context, p DialParams) (why string, err error) {
 	deadline, _ := ctx.Deadline()
 	if err := c.nc.SetDeadline(deadline); err != nil {
 		return WhyHandshake, err
@@ -182,7 +184,7 @@ func (c *Conn) greet(ctx context.Context, p DialParams) (why string, err error) 
 	if _, err := c.nc.Write(opening); err != nil {
 		return WhyHandshake, err
 	}
-	if c.peer, err = c.hear(own.Release); err != nil {
+	if c.peer, err = c.readOpening(own.Release); err != nil {
 		if ctx.Err() != nil {
 			err = fmt.Errorf("%w: %w", ctx.Err(), err)
 		}
@@ -191,8 +193,8 @@ func (c *Conn) greet(ctx context.Context, p DialParams) (why string, err error) 
 	if (p.Expect.Node != "" && p.Expect.Node != c.peer.Node) || (p.Expect.Boot != "" && p.Expect.Boot != c.peer.Boot) {
 		return WhyIdentity, fmt.Errorf("%s answers where %s~%s was", c.peer, p.Expect.Node, p.Expect.Boot)
 	}
-	if who := trust.PeerOf(c.nc); !who.Is(c.peer.Node) {
-		return WhyIdentity, fmt.Errorf("%s says that it is %s", who.Node, c.peer)
+	if identity := trust.PeerOf(c.nc); !identity.Is(c.peer.Node) {
+		return WhyIdentity, fmt.Errorf("%s says that it is %s", identity.Node, c.peer)
 	}
 	if p.Check != nil {
 		if err := p.Check(c.peer); err != nil {
@@ -205,17 +207,17 @@ func (c *Conn) greet(ctx context.Context, p DialParams) (why string, err error) 
 	return "", c.nc.SetDeadline(time.Time{})
 }
 
-// hear reads the acceptor's side of the opening. own is this node's release.
-func (c *Conn) hear(own string) (Hello, error) {
-	var word [len(magic)]byte
-	if n, err := io.ReadFull(c.in.in, word[:]); err != nil {
-		return Hello{}, ended(err, n)
+// readOpening reads the acceptor's side of the opening. own is this node's release.
+func (c *Conn) readOpening(ownRelease string) (Hello, error) {
+	var prefix [len(magic)]byte
+	if n, err := io.ReadFull(c.in.in, prefix[:]); err != nil {
+		return Hello{}, unexpectedEOF(err, n)
 	}
 	switch {
-	case bytes.HasPrefix(word[:], []byte("HTTP/")):
-		return Hello{}, refuse(reasonHTTP, "an HTTP server answers at this address")
-	case string(word[:]) != magic:
-		return Hello{}, refuse(reasonGarbage, "no node of this kind answers: %q", word)
+	case bytes.HasPrefix(prefix[:], []byte("HTTP/")):
+		return Hello{}, refusalf(reasonHTTP, "an HTTP server answers at this address")
+	case string(prefix[:]) != magic:
+		return Hello{}, refusalf(reasonGarbage, "no node of this kind answers: %q", prefix)
 	}
-	return c.in.hello(own)
+	return c.in.readHello(ownRelease)
 }

@@ -16,50 +16,50 @@ import (
 	"holon/transport/wire"
 )
 
-// side is what both ends share of the things around them.
-type side struct {
+// testEndpoint is what both ends share of the things around them.
+type testEndpoint struct {
 	registry *prometheus.Registry
 	metrics  *wire.Metrics
-	log      *lines
+	log      *logBuffer
 }
 
-// lines is a log that may be read while it is written.
-type lines struct {
+// logBuffer is a log that may be read while it is written.
+type logBuffer struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
 }
 
-func (l *lines) Write(b []byte) (int, error) {
+func (l *logBuffer) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.buf.Write(b)
 }
 
-func (l *lines) count(what string) int {
+func (l *logBuffer) count(what string) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return strings.Count(l.buf.String(), what)
 }
 
-func newSide(tb testing.TB) *side {
+func newTestEndpoint(tb testing.TB) *testEndpoint {
 	tb.Helper()
-	s := &side{registry: prometheus.NewRegistry(), log: new(lines)}
+	s := &testEndpoint{registry: prometheus.NewRegistry(), log: new(logBuffer)}
 	var err error
 	s.metrics, err = wire.NewMetrics(s.registry)
 	require.NoError(tb, err)
 	return s
 }
 
-func (s *side) logger() *slog.Logger { return slog.New(slog.NewTextHandler(s.log, nil)) }
+func (s *testEndpoint) logger() *slog.Logger { return slog.New(slog.NewTextHandler(s.log, nil)) }
 
 // refused returns how often a reason was counted.
-func (s *side) refused(tb testing.TB, reason string) float64 {
+func (s *testEndpoint) refused(tb testing.TB, reason string) float64 {
 	tb.Helper()
 	return s.value(tb, "holon_wire_refused_total", reason)
 }
 
 // value returns the sample of a family whose first label has the given value.
-func (s *side) value(tb testing.TB, family, label string) float64 {
+func (s *testEndpoint) value(tb testing.TB, family, label string) float64 {
 	tb.Helper()
 	families, err := s.registry.Gather()
 	require.NoError(tb, err)
@@ -87,21 +87,21 @@ func echo(_ context.Context, r *wire.Request, reply *bytes.Buffer) error {
 	return nil
 }
 
-type house struct {
+type testServer struct {
 	*wire.Server
-	*side
+	*testEndpoint
 	addr string
 }
 
 // start runs a server on a free port until the test ends.
-func start(tb testing.TB, h wire.Handler, with ...func(*wire.ServerParams)) *house {
+func start(tb testing.TB, h wire.Handler, with ...func(*wire.ServerParams)) *testServer {
 	tb.Helper()
-	s := newSide(tb)
+	s := newTestEndpoint(tb)
 	p := wire.ServerParams{
 		Handler: h, Hello: serverHello, Limits: wire.DefaultLimits(), Log: s.logger(), Metrics: s.metrics,
 	}
-	for _, w := range with {
-		w(&p)
+	for _, option := range with {
+		option(&p)
 	}
 	server, err := wire.NewServer(p)
 	require.NoError(tb, err)
@@ -109,10 +109,10 @@ func start(tb testing.TB, h wire.Handler, with ...func(*wire.ServerParams)) *hou
 	require.NoError(tb, err)
 	server.Start(ln, func(err error) { tb.Errorf("the server died: %v", err) })
 	tb.Cleanup(func() { require.NoError(tb, server.Close()) })
-	return &house{Server: server, side: s, addr: ln.Addr().String()}
+	return &testServer{Server: server, testEndpoint: s, addr: ln.Addr().String()}
 }
 
-func dialParams(s *side, addr string) wire.DialParams {
+func dialParams(s *testEndpoint, addr string) wire.DialParams {
 	return wire.DialParams{
 		Addr: addr, Hello: clientHello, Dial: new(net.Dialer).DialContext, Limits: wire.DefaultLimits(),
 		Log: s.logger(), Metrics: s.metrics,
@@ -120,12 +120,12 @@ func dialParams(s *side, addr string) wire.DialParams {
 }
 
 // dial connects to addr until the test ends.
-func dial(tb testing.TB, addr string, with ...func(*wire.DialParams)) (*wire.Conn, *side) {
+func dial(tb testing.TB, addr string, with ...func(*wire.DialParams)) (*wire.Conn, *testEndpoint) {
 	tb.Helper()
-	s := newSide(tb)
+	s := newTestEndpoint(tb)
 	p := dialParams(s, addr)
-	for _, w := range with {
-		w(&p)
+	for _, option := range with {
+		option(&p)
 	}
 	c, err := wire.Dial(tb.Context(), p)
 	require.NoError(tb, err)
@@ -133,8 +133,8 @@ func dial(tb testing.TB, addr string, with ...func(*wire.DialParams)) (*wire.Con
 	return c, s
 }
 
-// ask calls and returns the reply's body.
-func ask(ctx context.Context, c *wire.Conn, method string, body []byte) (reply []byte, err error) {
+// callMethod calls and returns the reply's body.
+func callMethod(ctx context.Context, c *wire.Conn, method string, body []byte) (reply []byte, err error) {
 	err = c.Call(ctx, &wire.Request{Method: method, Caller: "order", Body: body}, func(b []byte) error {
 		reply = bytes.Clone(b)
 		return nil
@@ -148,13 +148,13 @@ func eventually(tb testing.TB, state func() bool, what string) {
 	require.Eventually(tb, state, 10*time.Second, time.Millisecond, what)
 }
 
-func (s *side) panics(tb testing.TB) float64 {
+func (s *testEndpoint) panics(tb testing.TB) float64 {
 	tb.Helper()
 	return s.sum(tb, "holon_wire_panics_total")
 }
 
 // sum adds up a family.
-func (s *side) sum(tb testing.TB, family string) (out float64) {
+func (s *testEndpoint) sum(tb testing.TB, family string) (out float64) {
 	tb.Helper()
 	families, err := s.registry.Gather()
 	require.NoError(tb, err)

@@ -37,9 +37,9 @@ func TestEveryMessageArrivesAsItWasSent(t *testing.T) {
 	)
 	rapid.Check(t, func(rt *rapid.T) {
 		n := rapid.IntRange(1, 8).Draw(rt, "calls")
-		asked, wanted := make([]int, n), make([]int, n)
+		asked, keep := make([]int, n), make([]int, n)
 		for i := range n {
-			asked[i], wanted[i] = size.Draw(rt, "asked"), size.Draw(rt, "wanted")
+			asked[i], keep[i] = size.Draw(rt, "asked"), size.Draw(rt, "wanted")
 		}
 		errs := make([]error, n)
 		right := make([]bool, n)
@@ -47,10 +47,10 @@ func TestEveryMessageArrivesAsItWasSent(t *testing.T) {
 		for i := range n {
 			all.Go(func() {
 				body := pattern([]byte{byte(i)}, asked[i])
-				binary.BigEndian.PutUint32(body, uint32(wanted[i]))
+				binary.BigEndian.PutUint32(body, uint32(keep[i]))
 				sum := sha256.Sum256(body)
 				errs[i] = c.Call(t.Context(), &wire.Request{Method: "a.b", Body: body}, func(b []byte) error {
-					right[i] = bytes.Equal(b, pattern(sum[:], wanted[i]))
+					right[i] = bytes.Equal(b, pattern(sum[:], keep[i]))
 					return nil
 				})
 			})
@@ -64,7 +64,7 @@ func TestEveryMessageArrivesAsItWasSent(t *testing.T) {
 	for _, size := range []int{wire.MaxMessage - 100, wire.MaxMessage} {
 		body := pattern([]byte{1}, wire.MaxMessage-100)
 		binary.BigEndian.PutUint32(body, uint32(size))
-		reply, err := ask(t.Context(), c, "a.b", body)
+		reply, err := callMethod(t.Context(), c, "a.b", body)
 		require.NoError(t, err)
 		require.Len(t, reply, size)
 	}
@@ -82,19 +82,19 @@ func pattern(seed []byte, size int) []byte {
 	return out
 }
 
-// TestALargeMessageHoldsUpNoSmallOne: while two are under way, few frames go before a small one that comes later. It is
+// TestLargeMessageDoesNotBlockSmallOnes: while two are under way, few frames go before a small one that comes later. It is
 // seen in the order of frames, not in times.
-func TestALargeMessageHoldsUpNoSmallOne(t *testing.T) {
+func TestLargeMessageDoesNotBlockSmallOnes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n := newNet(t)
+		n := newPipeNetwork(t)
 		accepted := make(chan net.Conn, 1)
-		go func() { accepted <- n.answer() }()
+		go func() { accepted <- n.acceptHandshake() }()
 		c := n.dial()
 		in := wire.NewReader(<-accepted)
 		var callers sync.WaitGroup
 		for range 2 {
-			callers.Go(func() { _, _ = ask(t.Context(), c, "a.large", make([]byte, wire.MaxMessage/2)) })
+			callers.Go(func() { _, _ = callMethod(t.Context(), c, "a.large", make([]byte, wire.MaxMessage/2)) })
 		}
 		for range 5 {
 			k, _, _, err := in.Next()
@@ -102,7 +102,7 @@ func TestALargeMessageHoldsUpNoSmallOne(t *testing.T) {
 			require.Equal(t, wire.KindChunk, k)
 		}
 		synctest.Wait()
-		callers.Go(func() { _, _ = ask(t.Context(), c, "a.small", nil) })
+		callers.Go(func() { _, _ = callMethod(t.Context(), c, "a.small", nil) })
 		synctest.Wait()
 		front := 0
 		for k, size := wire.KindChunk, 0; k != wire.KindCall || size > 100; front++ {
@@ -126,9 +126,9 @@ func TestFourLargeMessagesAtOnce(t *testing.T) {
 	r := accepted()
 	var callers sync.WaitGroup
 	for range 12 {
-		callers.Go(func() { _, _ = ask(t.Context(), c, "a.large", make([]byte, 200<<10)) })
+		callers.Go(func() { _, _ = callMethod(t.Context(), c, "a.large", make([]byte, 200<<10)) })
 	}
-	open, most, ended := map[uint64]bool{}, 0, 0
+	open, limit, ended := map[uint64]bool{}, 0, 0
 	for ended < 12 {
 		k, id, _, err := r.in.Next()
 		require.NoError(t, err)
@@ -140,8 +140,8 @@ func TestFourLargeMessagesAtOnce(t *testing.T) {
 			ended++
 			r.frame(wire.KindReply, id, nil)
 		}
-		most = max(most, len(open))
+		limit = max(limit, len(open))
 	}
 	callers.Wait()
-	require.LessOrEqual(t, most, 4)
+	require.LessOrEqual(t, limit, 4)
 }

@@ -10,15 +10,15 @@ import (
 const (
 	// MaxMessage is the most bytes of a call with its header, or of a reply.
 	MaxMessage = 4 << 20
-	// maxPayload is the most bytes of a frame after its head.
-	maxPayload = 64 << 10
-	// maxHello is the most bytes of a hello.
-	maxHello = 256 << 10
-	// maxHeader is the most bytes of a call's header.
-	maxHeader = 16 << 10
-	// maxLarge is how many messages a sender may have under way in chunks. With MaxMessage it bounds what a receiver
+	// maxFramePayload is the most bytes of a frame after its head.
+	maxFramePayload = 64 << 10
+	// maxHelloSize is the most bytes of a hello.
+	maxHelloSize = 256 << 10
+	// maxHeaderSize is the most bytes of a call's header.
+	maxHeaderSize = 16 << 10
+	// maxChunkedMessages is how many messages a sender may have under way in chunks. With MaxMessage it bounds what a receiver
 	// keeps of a connection's unfinished messages: 16 MiB.
-	maxLarge = 4
+	maxChunkedMessages = 4
 )
 
 // Limits are what one side bears. Both sides of a connection have their own.
@@ -54,7 +54,7 @@ func (l Limits) Validate() error {
 		want string
 	}{
 		{"Calls", l.Calls > 0, "positive"},
-		{"Pending", l.Pending >= maxPayload, fmt.Sprintf("at least %d", maxPayload)},
+		{"Pending", l.Pending >= maxFramePayload, fmt.Sprintf("at least %d", maxFramePayload)},
 		{"Handshake", l.Handshake > 0, "positive"},
 		{"Quiet", l.Quiet > 0, "positive"},
 		{"Answer", l.Answer > 0, "positive"},

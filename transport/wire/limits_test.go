@@ -13,11 +13,11 @@ import (
 	"holon/transport/wire"
 )
 
-// blocked is a handler that waits to be let go.
-func blocked(let <-chan struct{}) wire.Handler {
+// blockingHandler is a handler that waits to be let go.
+func blockingHandler(release <-chan struct{}) wire.Handler {
 	return func(ctx context.Context, r *wire.Request, reply *bytes.Buffer) error {
 		select {
-		case <-let:
+		case <-release:
 		case <-ctx.Done():
 		}
 		return nil
@@ -28,21 +28,21 @@ func blocked(let <-chan struct{}) wire.Handler {
 func TestCallsBeyondTheCallersLimitAreNotSent(t *testing.T) {
 	t.Parallel()
 	let := make(chan struct{})
-	h := start(t, blocked(let))
+	h := start(t, blockingHandler(let))
 	c, s := dial(t, h.addr, func(p *wire.DialParams) { p.Limits.Calls = 2 })
 	var callers sync.WaitGroup
 	for range 2 {
-		callers.Go(func() { _, _ = ask(t.Context(), c, "a.b", nil) })
+		callers.Go(func() { _, _ = callMethod(t.Context(), c, "a.b", nil) })
 	}
 	eventually(t, func() bool { return c.InFlight() == 2 }, "full")
-	_, err := ask(t.Context(), c, "a.b", nil)
+	_, err := callMethod(t.Context(), c, "a.b", nil)
 	var unsent *wire.NotSentError
 	require.ErrorAs(t, err, &unsent)
 	require.Equal(t, wire.WhyFull, unsent.Why)
 	require.InDelta(t, 1, s.refused(t, "calls"), 0)
 	close(let)
 	callers.Wait()
-	_, err = ask(t.Context(), c, "a.b", nil)
+	_, err = callMethod(t.Context(), c, "a.b", nil)
 	require.NoError(t, err)
 }
 
@@ -50,17 +50,17 @@ func TestCallsBeyondTheCallersLimitAreNotSent(t *testing.T) {
 func TestCallsBeyondTheOwnersLimitAreNotBegun(t *testing.T) {
 	t.Parallel()
 	let := make(chan struct{})
-	h := start(t, blocked(let), func(p *wire.ServerParams) { p.Limits.Calls = 1 })
+	h := start(t, blockingHandler(let), func(p *wire.ServerParams) { p.Limits.Calls = 1 })
 	c, _ := dial(t, h.addr)
 	first := make(chan error, 1)
 	go func() {
-		_, err := ask(t.Context(), c, "a.b", nil)
+		_, err := callMethod(t.Context(), c, "a.b", nil)
 		first <- err
 	}()
 	eventually(t, func() bool { return h.InFlight() == 1 }, "one runs")
 	for _, size := range []int{0, 1 << 20, wire.MaxMessage - 1000} {
 		for range 20 { // more than large ones may be under way at once
-			_, err := ask(t.Context(), c, "a.b", make([]byte, size))
+			_, err := callMethod(t.Context(), c, "a.b", make([]byte, size))
 			var unsent *wire.NotSentError
 			require.ErrorAs(t, err, &unsent)
 			require.Equal(t, wire.WhyRefused, unsent.Why)
@@ -71,7 +71,7 @@ func TestCallsBeyondTheOwnersLimitAreNotBegun(t *testing.T) {
 	close(let)
 	require.NoError(t, <-first)
 	eventually(t, func() bool { return h.InFlight() == 0 }, "the server frees the slot after it has responded")
-	_, err := ask(t.Context(), c, "a.b", make([]byte, 1<<20))
+	_, err := callMethod(t.Context(), c, "a.b", make([]byte, 1<<20))
 	require.NoError(t, err)
 	eventually(t, func() bool { return h.Held() == 0 }, "all given back")
 }
@@ -80,14 +80,14 @@ func TestCallsBeyondTheOwnersLimitAreNotBegun(t *testing.T) {
 func TestMemoryForCallsIsBounded(t *testing.T) {
 	t.Parallel()
 	let := make(chan struct{})
-	h := start(t, blocked(let), func(p *wire.ServerParams) { p.Limits.Held = 10 << 20 })
+	h := start(t, blockingHandler(let), func(p *wire.ServerParams) { p.Limits.Held = 10 << 20 })
 	var callers sync.WaitGroup
 	errs := make(chan error, 30)
 	for range 3 {
 		c, _ := dial(t, h.addr)
 		for range 10 {
 			callers.Go(func() {
-				_, err := ask(t.Context(), c, "a.b", make([]byte, 1<<20))
+				_, err := callMethod(t.Context(), c, "a.b", make([]byte, 1<<20))
 				errs <- err
 			})
 		}
@@ -115,12 +115,12 @@ func TestConnectionsAreBounded(t *testing.T) {
 	rawDial(t, h.addr).expectClosed()
 	eventually(t, func() bool { return h.refused(t, "connections") == 1 }, "the third is closed")
 	for _, c := range []*wire.Conn{first, second} {
-		_, err := ask(t.Context(), c, "a.b", nil)
+		_, err := callMethod(t.Context(), c, "a.b", nil)
 		require.NoError(t, err)
 	}
 	require.NoError(t, first.Close())
 	eventually(t, func() bool {
-		c, err := wire.Dial(t.Context(), dialParams(newSide(t), h.addr))
+		c, err := wire.Dial(t.Context(), dialParams(newTestEndpoint(t), h.addr))
 		if err == nil {
 			require.NoError(t, c.Close())
 		}
@@ -128,18 +128,18 @@ func TestConnectionsAreBounded(t *testing.T) {
 	}, "there is room again")
 }
 
-// TestSilenceKeepsNobodyOut: who says nothing has to go before nodes are refused, the oldest first.
-func TestSilenceKeepsNobodyOut(t *testing.T) {
+// TestSilentConnectionsAreEvicted: who says nothing has to go before nodes are refused, the oldest first.
+func TestSilentConnectionsAreEvicted(t *testing.T) {
 	t.Parallel()
 	h := start(t, echo, func(p *wire.ServerParams) { p.Limits.Connections = 3 })
-	var silent []*raw
+	var silent []*rawPeer
 	for range 3 {
 		silent = append(silent, rawDial(t, h.addr))
 	}
 	for i := range 2 {
 		c, _ := dial(t, h.addr)
 		silent[i].expectClosed()
-		_, err := ask(t.Context(), c, "a.b", nil)
+		_, err := callMethod(t.Context(), c, "a.b", nil)
 		require.NoError(t, err)
 	}
 	require.InDelta(t, 2, h.refused(t, "connections"), 0)
@@ -149,11 +149,11 @@ func TestSilenceKeepsNobodyOut(t *testing.T) {
 	require.NoError(t, err, "the youngest is still there")
 }
 
-// TestAPeerThatAsksAndDoesNotRead is closed before its answers fill the memory.
-func TestAPeerThatAsksAndDoesNotRead(t *testing.T) {
+// TestPeerThatSendsWithoutReadingIsClosed is closed before its answers fill the memory.
+func TestPeerThatSendsWithoutReadingIsClosed(t *testing.T) {
 	t.Parallel()
 	h := start(t, echo)
-	r := greeted(t, h.addr)
+	r := rawDialWithHandshake(t, h.addr)
 	var pings []byte
 	for range 10000 {
 		pings = wire.AppendFrame(pings, wire.KindPing, 1, nil)
@@ -166,14 +166,14 @@ func TestAPeerThatAsksAndDoesNotRead(t *testing.T) {
 	eventually(t, func() bool { return h.refused(t, "flood") == 1 }, "closed")
 }
 
-// TestAnswersWaitForAPeerThatDoesNotRead, in the memory that is theirs anyway, and cost nothing more.
-func TestAnswersWaitForAPeerThatDoesNotRead(t *testing.T) {
+// TestRepliesWaitForAPeerThatDoesNotRead, in the memory that is theirs anyway, and cost nothing more.
+func TestRepliesWaitForAPeerThatDoesNotRead(t *testing.T) {
 	t.Parallel()
 	h := start(t, func(_ context.Context, _ *wire.Request, reply *bytes.Buffer) error {
 		reply.Write(make([]byte, 60<<10))
 		return nil
 	}, func(p *wire.ServerParams) { p.Limits.Calls = 300 })
-	r := greeted(t, h.addr)
+	r := rawDialWithHandshake(t, h.addr)
 	for id := range uint64(1000) {
 		r.frame(wire.KindCall, id+1, message("a.b", ""))
 	}
@@ -191,15 +191,15 @@ func TestAnswersWaitForAPeerThatDoesNotRead(t *testing.T) {
 	require.GreaterOrEqual(t, replies, 300)
 }
 
-// TestManyCallsLeaveNothing checks that finished calls hold no memory. It measures the heap of the process, so it is not parallel.
-func TestManyCallsLeaveNothing(t *testing.T) {
+// TestFinishedCallsHoldNoMemory checks that finished calls hold no memory. It measures the heap of the process, so it is not parallel.
+func TestFinishedCallsHoldNoMemory(t *testing.T) {
 	h := start(t, echo)
 	c, s := dial(t, h.addr)
 	burst := func() {
 		var callers sync.WaitGroup
 		for i := range 1000 {
 			callers.Go(func() {
-				if _, err := ask(t.Context(), c, "a.b", make([]byte, i*10)); err != nil {
+				if _, err := callMethod(t.Context(), c, "a.b", make([]byte, i*10)); err != nil {
 					t.Error(err)
 				}
 			})

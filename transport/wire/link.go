@@ -7,98 +7,98 @@ import (
 	"time"
 )
 
-// lastRead is how long a peer has to close after we said that nothing follows.
-const lastRead = time.Second
+// lingerTimeout is how long a peer has to close after we said that nothing follows.
+const lingerTimeout = time.Second
 
 // link is a connection as both sides see it: frames in, frames out, a watch, and one end for all.
 type link struct {
 	nc      net.Conn
-	in      *reader
-	out     *writer
+	in      *frameReader
+	out     *frameWriter
 	limits  Limits
 	metrics *Metrics
 	// epoch is what heard counts from, in nanoseconds.
-	epoch time.Time
-	heard atomic.Int64
+	epoch        time.Time
+	lastReceived atomic.Int64
 
-	gone  chan struct{}
-	once  sync.Once
-	cause error
-	// helpers are the goroutines of the writer and the watch.
-	helpers sync.WaitGroup
+	closed   chan struct{}
+	failOnce sync.Once
+	cause    error
+	// goroutines are the goroutines of the writer and the watch.
+	goroutines sync.WaitGroup
 }
 
 func newLink(nc net.Conn, limits Limits, m *Metrics) *link {
-	l := &link{nc: nc, limits: limits, metrics: m, epoch: time.Now(), gone: make(chan struct{})}
-	l.in = newReader(ear{l})
-	l.out = &writer{
-		nc: nc, limit: limits.Pending, metrics: m, broken: l.fail, gone: l.gone, epoch: l.epoch,
-		wake: make(chan struct{}, 1), large: make(chan struct{}, maxLarge),
+	l := &link{nc: nc, limits: limits, metrics: m, epoch: time.Now(), closed: make(chan struct{})}
+	l.in = newFrameReader(activityReader{l})
+	l.out = &frameWriter{
+		nc: nc, maxPending: limits.Pending, metrics: m, onError: l.fail, closed: l.closed, epoch: l.epoch,
+		wake: make(chan struct{}, 1), chunkedSlots: make(chan struct{}, maxChunkedMessages),
 	}
 	return l
 }
 
 // start lets the link write and watch; reading is its owner's.
 func (l *link) start() {
-	l.heard.Store(int64(time.Since(l.epoch)))
-	l.helpers.Go(l.out.run)
-	l.helpers.Go(l.watch)
+	l.lastReceived.Store(int64(time.Since(l.epoch)))
+	l.goroutines.Go(l.out.writeLoop)
+	l.goroutines.Go(l.keepAlive)
 }
 
 // fail ends the link, for the first reason given.
 func (l *link) fail(err error) {
-	l.once.Do(func() {
+	l.failOnce.Do(func() {
 		l.cause = err
 		l.out.fail(err)
 		l.nc.Close() //nolint:errcheck // nobody is left to tell
-		close(l.gone)
+		close(l.closed)
 	})
 }
 
-// watch ends a link whose peer is silent or takes nothing. A peer that dies says nothing, and a network that drops
+// keepAlive ends a link whose peer is silent or takes nothing. A peer that dies says nothing, and a network that drops
 // everything looks the same as one where nobody speaks.
-func (l *link) watch() {
+func (l *link) keepAlive() {
 	timer := time.NewTimer(l.limits.Quiet)
 	defer timer.Stop()
-	var pinged time.Duration // when, 0 for not since the peer was heard
-	var number uint64
-	wake := time.Since(l.epoch) + l.limits.Quiet
+	var pingedAt time.Duration // when, 0 for not since the peer was heard
+	var pingID uint64
+	nextCheck := time.Since(l.epoch) + l.limits.Quiet
 	for {
 		select {
 		case <-timer.C:
-		case <-l.gone:
+		case <-l.closed:
 			return
 		}
-		l.out.rest()
-		now, heard := time.Since(l.epoch), time.Duration(l.heard.Load())
-		asleep := now-wake > l.limits.Answer/2
+		l.out.shrinkBuffers()
+		now, lastReceived := time.Since(l.epoch), time.Duration(l.lastReceived.Load())
+		wasSuspended := now-nextCheck > l.limits.Answer/2
 		switch {
-		case l.out.stalled() > l.limits.Quiet+l.limits.Answer && !asleep:
-			l.fail(refuse(reasonStalled, "a write took longer than %s", l.limits.Quiet+l.limits.Answer))
+		case l.out.currentWriteDuration() > l.limits.Quiet+l.limits.Answer && !wasSuspended:
+			l.fail(refusalf(reasonStalled, "a write took longer than %s", l.limits.Quiet+l.limits.Answer))
 			return
-		case now-heard < l.limits.Quiet:
-			pinged, wake = 0, heard+l.limits.Quiet
-		case pinged > heard && now-pinged >= l.limits.Answer && !asleep:
-			l.fail(refuse(reasonSilent, "nothing heard for %s", (now - heard).Round(time.Millisecond)))
+		case now-lastReceived < l.limits.Quiet:
+			pingedAt, nextCheck = 0, lastReceived+l.limits.Quiet
+		case pingedAt > lastReceived && now-pingedAt >= l.limits.Answer && !wasSuspended:
+			l.fail(refusalf(reasonSilent, "nothing heard for %s", (now - lastReceived).Round(time.Millisecond)))
 			return
 		default: // also when this process itself was stopped for a while: the answer may lie unread
-			number++
-			l.out.post(kindPing, number, nil)
-			pinged, wake = now, now+l.limits.Answer
+			pingID++
+			l.out.enqueue(kindPing, pingID, nil)
+			pingedAt, nextCheck = now, now+l.limits.Answer
 		}
-		timer.Reset(wake - now)
+		timer.Reset(nextCheck - now)
 	}
 }
 
-// ear is the network as it is read: it keeps when the peer was heard last.
-type ear struct{ l *link }
+// activityReader is the network as it is read: it keeps when the peer was heard last.
+type activityReader struct{ l *link }
 
-func (e ear) Read(p []byte) (int, error) {
-	n, err := e.l.nc.Read(p)
+func (r activityReader) Read(p []byte) (int, error) {
+	n, err := r.l.nc.Read(p)
 	if n > 0 {
-		e.l.heard.Store(int64(time.Since(e.l.epoch)))
-		e.l.out.unheard.Store(0)
-		e.l.metrics.in.Add(float64(n))
+		r.l.lastReceived.Store(int64(time.Since(r.l.epoch)))
+		r.l.out.bytesSinceReceive.Store(0)
+		r.l.metrics.bytesIn.Add(float64(n))
 	}
 	return n, err
 }

@@ -15,18 +15,18 @@ import (
 	"holon/transport/wire"
 )
 
-// TestACallOnItsWayIsLostWithItsConnection; one that was never written is not sent.
-func TestACallOnItsWayIsLostWithItsConnection(t *testing.T) {
+// TestCallInFlightIsLostWithItsConnection; one that was never written is not sent.
+func TestCallInFlightIsLostWithItsConnection(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n := newNet(t)
+		n := newPipeNetwork(t)
 		accepted := make(chan net.Conn, 1)
-		go func() { accepted <- n.answer() }()
+		go func() { accepted <- n.acceptHandshake() }()
 		c := n.dial()
 		nc := <-accepted
 		first, second, large := make(chan error, 1), make(chan error, 1), make(chan error, 1)
 		call := func(out chan error, size int) {
-			_, err := ask(t.Context(), c, "a.b", make([]byte, size))
+			_, err := callMethod(t.Context(), c, "a.b", make([]byte, size))
 			out <- err
 		}
 		go call(first, 1000)
@@ -42,7 +42,7 @@ func TestACallOnItsWayIsLostWithItsConnection(t *testing.T) {
 		require.ErrorAs(t, <-second, &unsent)
 		require.Equal(t, wire.WhyDown, unsent.Why)
 		require.ErrorAs(t, <-large, &unsent)
-		_, err := ask(t.Context(), c, "a.b", nil)
+		_, err := callMethod(t.Context(), c, "a.b", nil)
 		require.ErrorAs(t, err, &unsent)
 		require.ErrorContains(t, err, "users~b1@memory")
 	})
@@ -56,7 +56,7 @@ func TestALargeCallThatWasBegunIsUnsent(t *testing.T) {
 	r := accepted()
 	done := make(chan error, 1)
 	go func() {
-		_, err := ask(t.Context(), c, "a.b", make([]byte, wire.MaxMessage-1000))
+		_, err := callMethod(t.Context(), c, "a.b", make([]byte, wire.MaxMessage-1000))
 		done <- err
 	}()
 	for range 3 {
@@ -101,8 +101,8 @@ func TestAnAcceptorThatBreaksTheRules(t *testing.T) {
 	}
 }
 
-// TestAnswersNobodyWaitsForAreSkipped: their callers have left.
-func TestAnswersNobodyWaitsForAreSkipped(t *testing.T) {
+// TestRepliesToCanceledCallsAreSkipped: their callers have left.
+func TestRepliesToCanceledCallsAreSkipped(t *testing.T) {
 	t.Parallel()
 	addr, accepted := rawListen(t)
 	c, _ := dial(t, addr)
@@ -117,7 +117,7 @@ func TestAnswersNobodyWaitsForAreSkipped(t *testing.T) {
 		_, _, _, _ = r.in.Next()
 		r.frame(wire.KindReply, 1, []byte("y"))
 	}()
-	reply, err := ask(t.Context(), c, "a.b", nil)
+	reply, err := callMethod(t.Context(), c, "a.b", nil)
 	require.NoError(t, err)
 	require.Equal(t, "y", string(reply))
 }
@@ -136,7 +136,7 @@ func TestCloseEndsEverything(t *testing.T) {
 		var callers sync.WaitGroup
 		for range 10 {
 			callers.Go(func() {
-				_, err := ask(t.Context(), c, "a.b", nil)
+				_, err := callMethod(t.Context(), c, "a.b", nil)
 				if status.CodeOf(err) != status.Unavailable {
 					t.Errorf("not lost: %v", err)
 				}
@@ -162,13 +162,13 @@ func TestCloseEndsEverything(t *testing.T) {
 	}
 }
 
-// TestAHandlerMaySayThatItHasNotBegun: its caller may go elsewhere.
-func TestAHandlerMaySayThatItHasNotBegun(t *testing.T) {
+// TestHandlerCanReturnNotBegun: its caller may go elsewhere.
+func TestHandlerCanReturnNotBegun(t *testing.T) {
 	t.Parallel()
 	why := status.New(status.Unavailable, "module_unavailable", "not ready")
 	h := start(t, func(context.Context, *wire.Request, *bytes.Buffer) error { return wire.NotBegun(why) })
 	c, _ := dial(t, h.addr)
-	_, err := ask(t.Context(), c, "a.b", nil)
+	_, err := callMethod(t.Context(), c, "a.b", nil)
 	var unsent *wire.NotSentError
 	require.ErrorAs(t, err, &unsent)
 	require.Equal(t, wire.WhyRefused, unsent.Why)

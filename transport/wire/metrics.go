@@ -13,12 +13,12 @@ import (
 
 // Metrics are those of all connections of a node, in both directions.
 type Metrics struct {
-	in, out prometheus.Counter
-	// calling and serving are calls in flight; dialed and accepted are connections.
-	calling, serving, dialed, accepted atomic.Int64
-	panics                             prometheus.Counter
-	refused                            *prometheus.CounterVec
-	seldom                             wake.LogThrottle[trouble]
+	bytesIn, bytesOut prometheus.Counter
+	// outgoingCalls and serving are calls in flight; dialed and accepted are connections.
+	outgoingCalls, incomingCalls, dialedConns, acceptedConns atomic.Int64
+	panics                                                   prometheus.Counter
+	refused                                                  *prometheus.CounterVec
+	logThrottle                                              wake.LogThrottle[logKey]
 	// server is the node's, nil before there is one.
 	server atomic.Pointer[Server]
 }
@@ -31,15 +31,15 @@ func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
 		refused: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "holon_wire_refused_total", Help: "Connections ended or not taken, and calls not taken, by reason.",
 		}, []string{"reason"}),
-		seldom: wake.LogThrottle[trouble]{Interval: wake.Backoff{Min: logEvery, Max: logEvery}, MaxKeys: maxTroubles},
+		logThrottle: wake.LogThrottle[logKey]{Interval: wake.Backoff{Min: logInterval, Max: logInterval}, MaxKeys: maxLogKeys},
 	}
 	bytes := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "holon_wire_bytes_total", Help: "Bytes on connections between nodes, by direction (in, out).",
 	}, []string{"direction"})
-	for _, reason := range reasons { // each is there from the beginning: who watches sees the first
+	for _, reason := range allReasons { // each is there from the beginning: who watches sees the first
 		m.refused.WithLabelValues(reason)
 	}
-	m.in, m.out = bytes.WithLabelValues("in"), bytes.WithLabelValues("out")
+	m.bytesIn, m.bytesOut = bytes.WithLabelValues("in"), bytes.WithLabelValues("out")
 	gauge := func(name, help, side string, v *atomic.Int64) prometheus.Collector {
 		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: name, Help: help, ConstLabels: prometheus.Labels{"side": side},
@@ -48,11 +48,11 @@ func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
 	const calls = "Calls between nodes in flight, by side (caller, owner)."
 	const conns = "Connections between nodes that are open, by side (caller, owner)."
 	for _, c := range []prometheus.Collector{
-		bytes, m.panics, m.refused, capacity.Collector(m.uses),
-		gauge("holon_wire_calls_in_flight", calls, "caller", &m.calling),
-		gauge("holon_wire_calls_in_flight", calls, "owner", &m.serving),
-		gauge("holon_wire_connections", conns, "caller", &m.dialed),
-		gauge("holon_wire_connections", conns, "owner", &m.accepted),
+		bytes, m.panics, m.refused, capacity.Collector(m.capacityUses),
+		gauge("holon_wire_calls_in_flight", calls, "caller", &m.outgoingCalls),
+		gauge("holon_wire_calls_in_flight", calls, "owner", &m.incomingCalls),
+		gauge("holon_wire_connections", conns, "caller", &m.dialedConns),
+		gauge("holon_wire_connections", conns, "owner", &m.acceptedConns),
 	} {
 		if err := r.Register(c); err != nil {
 			return nil, err
@@ -61,10 +61,10 @@ func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
 	return m, nil
 }
 
-func (m *Metrics) refuse(reason string) { m.refused.WithLabelValues(reason).Inc() }
+func (m *Metrics) countRefusal(reason string) { m.refused.WithLabelValues(reason).Inc() }
 
-// uses are the limits of the server. That of calls holds for each connection, so the busiest one counts.
-func (m *Metrics) uses() []capacity.Use {
+// capacityUses are the limits of the server. That of calls holds for each connection, so the busiest one counts.
+func (m *Metrics) capacityUses() []capacity.Use {
 	s := m.server.Load()
 	if s == nil {
 		return nil
@@ -73,38 +73,38 @@ func (m *Metrics) uses() []capacity.Use {
 	defer s.mu.Unlock()
 	calls := 0
 	for p := range s.peers {
-		calls = max(calls, int(p.open.Load()))
+		calls = max(calls, int(p.inFlight.Load()))
 	}
 	limits := s.params.Limits
 	return []capacity.Use{
 		{Resource: "calls", Used: calls, Limit: limits.Calls},
-		{Resource: "call_bytes", Used: int(s.exec.held.Load()), Limit: int(limits.Held)},
+		{Resource: "call_bytes", Used: int(s.exec.heldBytes.Load()), Limit: int(limits.Held)},
 		{Resource: "node_connections", Used: len(s.conns), Limit: limits.Connections},
 	}
 }
 
 const (
-	// logEvery is how often the same trouble with the same peer is worth a line.
-	logEvery = time.Minute
-	// maxTroubles bounds what is remembered of them; more peers than that in a minute are an attack, and the counter
+	// logInterval is how often the same trouble with the same peer is worth a line.
+	logInterval = time.Minute
+	// maxLogKeys bounds what is remembered of them; more peers than that in a minute are an attack, and the counter
 	// tells of it.
-	maxTroubles = 1024
+	maxLogKeys = 1024
 )
 
-type trouble struct{ peer, reason string }
+type logKey struct{ peer, reason string }
 
-// trouble counts why a peer or its connection was refused, and logs it now and then.
-func (m *Metrics) trouble(log *slog.Logger, peer string, err error) {
-	reason := reasonOf(err)
+// reportRefusal counts why a peer or its connection was refused, and logs it now and then.
+func (m *Metrics) reportRefusal(log *slog.Logger, peer string, err error) {
+	reason := refusalReason(err)
 	if reason == "" {
 		return
 	}
-	if _, ok := m.seldom.Allow(trouble{peer, reason}); ok {
+	if _, ok := m.logThrottle.Allow(logKey{peer, reason}); ok {
 		attrs := []any{"peer", peer, "reason", reason, "err", err}
 		if reason == reasonUnproved {
 			attrs = append(attrs, "audit", "refusal")
 		}
 		log.Warn("connection between nodes refused or ended", attrs...)
 	}
-	m.refuse(reason)
+	m.countRefusal(reason)
 }

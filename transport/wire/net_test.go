@@ -12,22 +12,22 @@ import (
 	"holon/transport/wire"
 )
 
-// memory is a network of pipes, for tests in which the time is the test's own.
-type memory struct {
+// pipeNetwork is a network of pipes, for tests in which the time is the test's own.
+type pipeNetwork struct {
 	t      *testing.T
-	server *side
-	client *side
+	server *testEndpoint
+	client *testEndpoint
 	conns  chan net.Conn
 	closed chan struct{}
 	once   sync.Once
 }
 
-func newNet(t *testing.T) *memory {
+func newPipeNetwork(t *testing.T) *pipeNetwork {
 	t.Helper()
-	return &memory{t: t, server: newSide(t), client: newSide(t), conns: make(chan net.Conn), closed: make(chan struct{})}
+	return &pipeNetwork{t: t, server: newTestEndpoint(t), client: newTestEndpoint(t), conns: make(chan net.Conn), closed: make(chan struct{})}
 }
 
-func (m *memory) Accept() (net.Conn, error) {
+func (m *pipeNetwork) Accept() (net.Conn, error) {
 	select {
 	case nc := <-m.conns:
 		return nc, nil
@@ -36,15 +36,15 @@ func (m *memory) Accept() (net.Conn, error) {
 	}
 }
 
-func (m *memory) Close() error {
+func (m *pipeNetwork) Close() error {
 	m.once.Do(func() { close(m.closed) })
 	return nil
 }
 
-func (m *memory) Addr() net.Addr { return &net.TCPAddr{} }
+func (m *pipeNetwork) Addr() net.Addr { return &net.TCPAddr{} }
 
 // connect is both ends of a connection.
-func (m *memory) connect(context.Context, string, string) (net.Conn, error) {
+func (m *pipeNetwork) connect(context.Context, string, string) (net.Conn, error) {
 	a, b := net.Pipe()
 	select {
 	case m.conns <- b:
@@ -54,10 +54,10 @@ func (m *memory) connect(context.Context, string, string) (net.Conn, error) {
 	}
 }
 
-func (m *memory) serve(h wire.Handler, with ...func(*wire.ServerParams)) *wire.Server {
+func (m *pipeNetwork) serve(h wire.Handler, with ...func(*wire.ServerParams)) *wire.Server {
 	p := wire.ServerParams{Handler: h, Hello: serverHello, Limits: wire.DefaultLimits(), Log: m.server.logger(), Metrics: m.server.metrics}
-	for _, w := range with {
-		w(&p)
+	for _, option := range with {
+		option(&p)
 	}
 	s, err := wire.NewServer(p)
 	require.NoError(m.t, err)
@@ -66,21 +66,21 @@ func (m *memory) serve(h wire.Handler, with ...func(*wire.ServerParams)) *wire.S
 	return s
 }
 
-func (m *memory) params() wire.DialParams {
+func (m *pipeNetwork) params() wire.DialParams {
 	p := dialParams(m.client, "memory")
 	p.Dial = m.connect
 	return p
 }
 
-func (m *memory) dial() *wire.Conn {
+func (m *pipeNetwork) dial() *wire.Conn {
 	c, err := wire.Dial(m.t.Context(), m.params())
 	require.NoError(m.t, err)
 	m.t.Cleanup(func() { c.Close() })
 	return c
 }
 
-// answer shakes hands as an acceptor and gives the connection.
-func (m *memory) answer() net.Conn {
+// acceptHandshake shakes hands as an acceptor and gives the connection.
+func (m *pipeNetwork) acceptHandshake() net.Conn {
 	nc, err := m.Accept()
 	require.NoError(m.t, err)
 	_, err = io.ReadFull(nc, make([]byte, len(wire.Opening(clientHello()))))
@@ -91,8 +91,8 @@ func (m *memory) answer() net.Conn {
 	return nc
 }
 
-// greet shakes hands as a dialer.
-func greet(t *testing.T, nc net.Conn) {
+// dialHandshake shakes hands as a dialer.
+func dialHandshake(t *testing.T, nc net.Conn) {
 	t.Helper()
 	_, err := nc.Write(wire.Opening(clientHello()))
 	require.NoError(t, err)

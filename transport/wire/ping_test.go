@@ -17,35 +17,35 @@ import (
 func TestAQuietConnectionStays(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n := newNet(t)
+		n := newPipeNetwork(t)
 		n.serve(func(ctx context.Context, _ *wire.Request, _ *bytes.Buffer) error {
 			<-time.After(time.Hour)
 			return nil
 		})
 		c := n.dial()
-		_, err := ask(t.Context(), c, "a.b", nil)
+		_, err := callMethod(t.Context(), c, "a.b", nil)
 		require.NoError(t, err, "after an hour")
 		require.Zero(t, n.client.sum(t, "holon_wire_refused_total")+n.server.sum(t, "holon_wire_refused_total"))
 	})
 }
 
-// TestASilentPeerIsGivenUp in both directions, after the time for a ping and its answer; calls are lost.
-func TestASilentPeerIsGivenUp(t *testing.T) {
+// TestSilentPeerIsClosed in both directions, after the time for a ping and its answer; calls are lost.
+func TestSilentPeerIsClosed(t *testing.T) {
 	t.Parallel()
 	for name, reads := range map[string]bool{"takes all and says nothing": true, "takes nothing": false} {
 		t.Run("acceptor "+name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				n := newNet(t)
+				n := newPipeNetwork(t)
 				go func() {
-					nc := n.answer()
+					nc := n.acceptHandshake()
 					if reads {
 						_, _ = io.Copy(io.Discard, nc)
 					}
 				}()
 				c := n.dial()
 				began := time.Now()
-				_, err := ask(t.Context(), c, "a.b", nil)
+				_, err := callMethod(t.Context(), c, "a.b", nil)
 				var lost *wire.LostError
 				require.ErrorAs(t, err, &lost)
 				require.Equal(t, 10*time.Second, time.Since(began))
@@ -59,7 +59,7 @@ func TestASilentPeerIsGivenUp(t *testing.T) {
 		t.Run("dialer "+name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				n := newNet(t)
+				n := newPipeNetwork(t)
 				ended := make(chan error, 1)
 				s := n.serve(func(ctx context.Context, _ *wire.Request, _ *bytes.Buffer) error {
 					<-ctx.Done()
@@ -68,7 +68,7 @@ func TestASilentPeerIsGivenUp(t *testing.T) {
 				})
 				nc, err := n.connect(t.Context(), "", "")
 				require.NoError(t, err)
-				greet(t, nc)
+				dialHandshake(t, nc)
 				_, err = nc.Write(wire.AppendFrame(nil, wire.KindCall, 1, message("a.b", "")))
 				require.NoError(t, err)
 				began := time.Now()
@@ -86,15 +86,15 @@ func TestASilentPeerIsGivenUp(t *testing.T) {
 	}
 }
 
-// TestAPeerThatTalksAndTakesNothing is given up too: it sends pings and reads no pongs.
-func TestAPeerThatTalksAndTakesNothing(t *testing.T) {
+// TestStalledWriteClosesTheConnection is given up too: it sends pings and reads no pongs.
+func TestStalledWriteClosesTheConnection(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n := newNet(t)
+		n := newPipeNetwork(t)
 		s := n.serve(echo)
 		nc, err := n.connect(t.Context(), "", "")
 		require.NoError(t, err)
-		greet(t, nc)
+		dialHandshake(t, nc)
 		began := time.Now()
 		for err == nil {
 			_, err = nc.Write(wire.AppendFrame(nil, wire.KindPing, 1, nil))
@@ -108,8 +108,8 @@ func TestAPeerThatTalksAndTakesNothing(t *testing.T) {
 	})
 }
 
-// TestACallerLeavesThoughThePeerTakesNothing: what it wanted to write waits without it.
-func TestACallerLeavesThoughThePeerTakesNothing(t *testing.T) {
+// TestCallerCanCancelWhileWritesBlock: what it wanted to write waits without it.
+func TestCallerCanCancelWhileWritesBlock(t *testing.T) {
 	t.Parallel()
 	addr, accepted := rawListen(t)
 	c, _ := dial(t, addr)
@@ -120,7 +120,7 @@ func TestACallerLeavesThoughThePeerTakesNothing(t *testing.T) {
 	done := make(chan error, 64)
 	for i := range cap(done) {
 		go func() {
-			_, err := ask(ctx, c, "a.b", make([]byte, (i%2)*wire.MaxMessage/2+20000))
+			_, err := callMethod(ctx, c, "a.b", make([]byte, (i%2)*wire.MaxMessage/2+20000))
 			done <- err
 		}()
 	}

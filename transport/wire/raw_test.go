@@ -13,24 +13,24 @@ import (
 	"holon/transport/wire"
 )
 
-// raw is a peer that says what a test wants it to say.
-type raw struct {
+// rawPeer is a peer that says what a test wants it to say.
+type rawPeer struct {
 	net.Conn
 	tb testing.TB
 	in *wire.Reader
 }
 
 // rawDial opens a connection to a server by hand.
-func rawDial(tb testing.TB, addr string) *raw {
+func rawDial(tb testing.TB, addr string) *rawPeer {
 	tb.Helper()
 	nc, err := net.Dial("tcp", addr)
 	require.NoError(tb, err)
 	tb.Cleanup(func() { nc.Close() })
-	return &raw{Conn: nc, tb: tb, in: wire.NewReader(nc)}
+	return &rawPeer{Conn: nc, tb: tb, in: wire.NewReader(nc)}
 }
 
-// greeted has both hellos behind it.
-func greeted(tb testing.TB, addr string) *raw {
+// rawDialWithHandshake has both hellos behind it.
+func rawDialWithHandshake(tb testing.TB, addr string) *rawPeer {
 	tb.Helper()
 	r := rawDial(tb, addr)
 	r.send(wire.Opening(clientHello()))
@@ -39,19 +39,19 @@ func greeted(tb testing.TB, addr string) *raw {
 	return r
 }
 
-func (r *raw) send(b []byte) {
+func (r *rawPeer) send(b []byte) {
 	r.tb.Helper()
 	_, err := r.Write(b)
 	require.NoError(r.tb, err)
 }
 
-func (r *raw) frame(k wire.Kind, id uint64, payload []byte) {
+func (r *rawPeer) frame(k wire.Kind, id uint64, payload []byte) {
 	r.tb.Helper()
 	r.send(wire.AppendFrame(nil, k, id, payload))
 }
 
 // expect reads the next frame, which must be of kind k.
-func (r *raw) expect(k wire.Kind, id uint64) []byte {
+func (r *rawPeer) expect(k wire.Kind, id uint64) []byte {
 	r.tb.Helper()
 	require.NoError(r.tb, r.SetReadDeadline(time.Now().Add(10*time.Second)))
 	got, gotID, payload, err := r.in.Next()
@@ -61,15 +61,15 @@ func (r *raw) expect(k wire.Kind, id uint64) []byte {
 }
 
 // expectFailure reads an error frame.
-func (r *raw) expectFailure(id uint64) (*status.Error, bool) {
+func (r *rawPeer) expectFailure(id uint64) (*status.Error, bool) {
 	r.tb.Helper()
-	e, notBegun, err := wire.Failure(r.expect(wire.KindError, id))
+	e, notBegun, err := wire.ParseError(r.expect(wire.KindError, id))
 	require.NoError(r.tb, err)
 	return e, notBegun
 }
 
 // expectClosed reads until the other side has closed.
-func (r *raw) expectClosed() {
+func (r *rawPeer) expectClosed() {
 	r.tb.Helper()
 	require.NoError(r.tb, r.SetReadDeadline(time.Now().Add(10*time.Second)))
 	_, err := io.Copy(io.Discard, r.Conn)
@@ -77,12 +77,12 @@ func (r *raw) expectClosed() {
 }
 
 // rawListen is an acceptor by hand: it shakes hands with one dialer and gives the connection.
-func rawListen(tb testing.TB) (addr string, accepted func() *raw) {
+func rawListen(tb testing.TB) (addr string, accepted func() *rawPeer) {
 	tb.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(tb, err)
 	tb.Cleanup(func() { ln.Close() })
-	peers := make(chan *raw, 1)
+	peers := make(chan *rawPeer, 1)
 	done := make(chan struct{})
 	tb.Cleanup(func() { ln.Close(); <-done })
 	go func() {
@@ -91,13 +91,13 @@ func rawListen(tb testing.TB) (addr string, accepted func() *raw) {
 		if err != nil {
 			return
 		}
-		r := &raw{Conn: nc, tb: tb, in: wire.NewReader(nc)}
+		r := &rawPeer{Conn: nc, tb: tb, in: wire.NewReader(nc)}
 		if _, err := r.in.ReadOpening(); err == nil {
 			_, _ = nc.Write(wire.Opening(serverHello()))
 		}
 		peers <- r
 	}()
-	return ln.Addr().String(), func() *raw {
+	return ln.Addr().String(), func() *rawPeer {
 		r := <-peers
 		tb.Cleanup(func() { r.Close() })
 		return r

@@ -52,7 +52,7 @@ func TestAPeerThatBreaksTheRules(t *testing.T) {
 		"chunk beyond its total":  {"malformed", wire.AppendFrame(nil, wire.KindChunk, 1, chunk(3, "four"))},
 		"chunks that disagree":    {"malformed", frames(wire.AppendFrame(nil, wire.KindChunk, 1, chunk(9, "abc")), wire.AppendFrame(nil, wire.KindChunk, 1, chunk(8, "abc")))},
 		"message too short":       {"malformed", frames(wire.AppendFrame(nil, wire.KindChunk, 1, chunk(9, "abc")), wire.AppendFrame(nil, wire.KindCall, 1, nil))},
-		"ack of nothing":          {"malformed", wire.AppendFrame(nil, wire.KindGoneAck, 0, nil)},
+		"ack of nothing":          {"malformed", wire.AppendFrame(nil, wire.KindGoAwayAck, 0, nil)},
 		"five messages in chunks": {"malformed", frames(fiveChunks(chunk(1000, "x"))...)},
 		"death in a frame's head": {"broken", []byte{0, 0}},
 		"death in a frame":        {"broken", wire.AppendHead(nil, wire.KindCall, 1, 100)},
@@ -60,7 +60,7 @@ func TestAPeerThatBreaksTheRules(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			h := start(t, echo)
-			r := greeted(t, h.addr)
+			r := rawDialWithHandshake(t, h.addr)
 			r.send(row.bytes)
 			if row.reason == "broken" {
 				require.NoError(t, r.Close())
@@ -72,7 +72,7 @@ func TestAPeerThatBreaksTheRules(t *testing.T) {
 			require.Equal(t, 1, h.log.count("level=WARN"))
 			require.Zero(t, h.Held())
 			c, _ := dial(t, h.addr)
-			_, err := ask(t.Context(), c, "a.b", nil)
+			_, err := callMethod(t.Context(), c, "a.b", nil)
 			require.NoError(t, err)
 		})
 	}
@@ -85,10 +85,10 @@ func fiveChunks(payload []byte) (out [][]byte) {
 	return out
 }
 
-func TestWhatAPeerOneReleaseNewerSaysIsSkipped(t *testing.T) {
+func TestUnknownFramesAndFieldsAreSkipped(t *testing.T) {
 	t.Parallel()
 	h := start(t, echo)
-	r := greeted(t, h.addr)
+	r := rawDialWithHandshake(t, h.addr)
 	r.frame(200, 9, []byte("from tomorrow"))
 	header := wire.CallMessage(&wire.Request{Method: "a.b"}, wire.Unlimited)[1:]
 	header = append(header, 77, 2, 'h', 'i')
@@ -98,7 +98,7 @@ func TestWhatAPeerOneReleaseNewerSaysIsSkipped(t *testing.T) {
 	r.expect(wire.KindPong, 5)
 }
 
-func TestStrangersAreTurnedAway(t *testing.T) {
+func TestOtherProtocolsAreRejected(t *testing.T) {
 	t.Parallel()
 	for name, row := range map[string]struct{ reason, says, answer string }{
 		"http":    {"http", "GET / HTTP/1.1\r\n\r\n", "HTTP/1.1 400"},
@@ -123,8 +123,8 @@ func TestStrangersAreTurnedAway(t *testing.T) {
 	}
 }
 
-// TestTheAnswerToHTTPIsHTTP as a client reads it.
-func TestTheAnswerToHTTPIsHTTP(t *testing.T) {
+// TestHTTPClientGetsAnHTTPError as a client reads it.
+func TestHTTPClientGetsAnHTTPError(t *testing.T) {
 	t.Parallel()
 	h := start(t, echo)
 	r := rawDial(t, h.addr)
@@ -137,7 +137,7 @@ func TestTheAnswerToHTTPIsHTTP(t *testing.T) {
 	require.Contains(t, string(body), "port is for the nodes")
 }
 
-func TestOtherTakesWhatIsNotOurs(t *testing.T) {
+func TestOtherReceivesOtherProtocols(t *testing.T) {
 	t.Parallel()
 	taken := make(chan net.Conn, 1)
 	h := start(t, echo, func(p *wire.ServerParams) { p.Other = func(nc net.Conn) { taken <- nc } })
@@ -166,7 +166,7 @@ func TestASlowHandshakeEnds(t *testing.T) {
 	}
 }
 
-func TestHandshakeRefusalsSayWhy(t *testing.T) {
+func TestHandshakeRefusalsIncludeTheReason(t *testing.T) {
 	t.Parallel()
 	h := start(t, echo, func(p *wire.ServerParams) {
 		p.Check = func(h wire.Hello) error {
@@ -200,7 +200,7 @@ func TestHandshakeRefusalsSayWhy(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := dialParams(newSide(t), h.addr)
+			p := dialParams(newTestEndpoint(t), h.addr)
 			row.with(&p)
 			_, err := wire.Dial(t.Context(), p)
 			var unsent *wire.NotSentError
@@ -226,7 +226,7 @@ func TestAnotherProtocolVersionIsRefusedOnBothSides(t *testing.T) {
 	require.NoError(t, r.Close())
 	eventually(t, func() bool { return h.refused(t, "version") == 1 }, "counted")
 
-	p := dialParams(newSide(t), "")
+	p := dialParams(newTestEndpoint(t), "")
 	done := make(chan struct{})
 	p.Dial = func(context.Context, string, string) (net.Conn, error) {
 		a, b := net.Pipe()
@@ -254,13 +254,13 @@ func TestNewerPeerThatSpeaksTheOldVersionToo(t *testing.T) {
 	require.NoError(t, r.Close())
 }
 
-func TestDialLeavesWithItsContext(t *testing.T) {
+func TestDialEndsWithItsContext(t *testing.T) {
 	t.Parallel()
 	ln, err := net.Listen("tcp", "127.0.0.1:0") // accepts in the kernel and says nothing
 	require.NoError(t, err)
 	t.Cleanup(func() { ln.Close() })
 	ctx, cancel := context.WithCancel(t.Context())
 	time.AfterFunc(20*time.Millisecond, cancel)
-	_, err = wire.Dial(ctx, dialParams(newSide(t), ln.Addr().String()))
+	_, err = wire.Dial(ctx, dialParams(newTestEndpoint(t), ln.Addr().String()))
 	require.ErrorIs(t, err, context.Canceled)
 }

@@ -16,16 +16,16 @@ import (
 func TestFirstRelease(t *testing.T) {
 	t.Parallel()
 	kept := formatstest.Kept(t, "0.1")
-	payload := func(name string, from int, want kind, id uint64) []byte {
+	payload := func(name string, from int, want frameKind, id uint64) []byte {
 		k, got, size := parseHead(kept[name][from:])
 		require.Equal(t, []any{want, id}, []any{k, got})
-		require.Len(t, kept[name], from+headSize+size)
-		return kept[name][from+headSize:]
+		require.Len(t, kept[name], from+frameHeadSize+size)
+		return kept[name][from+frameHeadSize:]
 	}
 	require.Equal(t, magic, string(kept["opening"][:len(magic)]))
 	h, v, err := parseHello(payload("opening", len(magic), kindHello, 0))
 	require.NoError(t, err)
-	require.True(t, spoken.meet(v))
+	require.True(t, supportedVersions.overlaps(v))
 	require.Equal(t, Hello{Cluster: "c1", Node: "n1", Boot: "b1", Modules: []Module{
 		{"order", 1, []string{"order.get", "order.place"}}, {"user", 2, []string{"user.get"}},
 	}}, h)
@@ -34,9 +34,9 @@ func TestFirstRelease(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "body", string(body))
 	var r Request
-	left, err := parseHeader(header, &r, newNames())
+	timeLeft, err := parseHeader(header, &r, newInterner())
 	require.NoError(t, err)
-	require.Equal(t, 1500*time.Millisecond, left)
+	require.Equal(t, 1500*time.Millisecond, timeLeft)
 	require.Equal(t, Request{
 		Method: "order.place", Caller: "gateway", Idempotent: true,
 		Principal: contract.Principal{Subject: "u1", Roles: []string{"admin"}, Scopes: []string{"module:order"}, Key: "k1"},
@@ -45,7 +45,7 @@ func TestFirstRelease(t *testing.T) {
 		}),
 	}, r)
 
-	e, _, err := parseFailure(payload("error", 0, kindError, 1))
+	e, _, err := parseError(payload("error", 0, kindError, 1))
 	require.NoError(t, err)
 	require.Equal(t, status.New(status.Conflict, "email_taken", "taken").With("hint", "log in"), e)
 }

@@ -13,7 +13,7 @@ import (
 	"holon/transport/wire"
 )
 
-func TestRenewAnswersWhatWasSent(t *testing.T) {
+func TestRenewCompletesCallsInFlight(t *testing.T) {
 	t.Parallel()
 	var ran atomic.Int64
 	h := start(t, func(context.Context, *wire.Request, *bytes.Buffer) error {
@@ -27,8 +27,8 @@ func TestRenewAnswersWhatWasSent(t *testing.T) {
 		var callers sync.WaitGroup
 		for _, size := range []int{10, 10, 10, 150 << 10} {
 			callers.Go(func() {
-				_, err := ask(t.Context(), c, "a.b", make([]byte, size))
-				for ; err == nil; _, err = ask(t.Context(), c, "a.b", make([]byte, size)) {
+				_, err := callMethod(t.Context(), c, "a.b", make([]byte, size))
+				for ; err == nil; _, err = callMethod(t.Context(), c, "a.b", make([]byte, size)) {
 					answered.Add(1)
 				}
 				if _, unsent := errors.AsType[*wire.NotSentError](err); !unsent {
@@ -40,7 +40,7 @@ func TestRenewAnswersWhatWasSent(t *testing.T) {
 		h.Renew()
 		callers.Wait()
 		<-c.Done()
-		require.True(t, c.Going())
+		require.True(t, c.GoingAway())
 		require.Equal(t, ran.Load(), answered.Load())
 	}
 }
@@ -56,5 +56,5 @@ func TestRenewReachesAPeerInItsHandshake(t *testing.T) {
 	})
 	server.Store(h.Server)
 	c, _ := dial(t, h.addr)
-	eventually(t, c.Going, "the peer is asked to connect anew")
+	eventually(t, c.GoingAway, "the peer is asked to connect anew")
 }

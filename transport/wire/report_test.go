@@ -17,7 +17,7 @@ import (
 	"holon/transport/wire"
 )
 
-func TestReportComesWithEveryKindOfAnswer(t *testing.T) {
+func TestReportComesWithEveryKindOfResponse(t *testing.T) {
 	t.Parallel()
 	h := start(t, func(_ context.Context, r *wire.Request, reply *bytes.Buffer) error {
 		if r.Measured {
@@ -44,7 +44,7 @@ func TestReportComesWithEveryKindOfAnswer(t *testing.T) {
 
 func readReport(report []byte) contract.Branch {
 	b := contract.Branch{Call: contract.Call{Took: time.Second}}
-	calltree.Read(&b, report)
+	calltree.ApplyReport(&b, report)
 	return b
 }
 
@@ -60,7 +60,7 @@ func TestFirstReport(t *testing.T) {
 		Site: "place.go:7", Goroutine: 9, Served: 300, Unavailable: true, Unseen: true, Again: 2, Inside: contract.Tree{More: 1},
 	}}}}, readReport(report))
 
-	peer := greeted(t, start(t, func(_ context.Context, r *wire.Request, _ *bytes.Buffer) error {
+	peer := rawDialWithHandshake(t, start(t, func(_ context.Context, r *wire.Request, _ *bytes.Buffer) error {
 		if r.Measured {
 			r.Report = report
 		}

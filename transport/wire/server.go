@@ -44,15 +44,15 @@ type Server struct {
 	mu       sync.Mutex
 	ln       net.Listener
 	conns    map[net.Conn]time.Time // accepted and not ended, and when; zero for peers
-	peers    map[*peer]struct{}
+	peers    map[*serverConn]struct{}
 	draining bool
 	closed   bool
 	// renewals counts the calls of Renew.
 	renewals int
-	// empty is closed when draining has ended the last peer.
-	empty chan struct{}
+	// drained is closed when draining has ended the last peer.
+	drained chan struct{}
 
-	running sync.WaitGroup
+	goroutines sync.WaitGroup
 }
 
 // Peer is a node that calls this one.
@@ -73,7 +73,7 @@ func NewServer(p ServerParams) (*Server, error) {
 	}
 	s := &Server{
 		params: p, exec: &executor{handler: p.Handler, log: p.Log, tasks: make(chan *task)},
-		conns: make(map[net.Conn]time.Time), peers: make(map[*peer]struct{}), empty: make(chan struct{}),
+		conns: make(map[net.Conn]time.Time), peers: make(map[*serverConn]struct{}), drained: make(chan struct{}),
 	}
 	s.exec.taskPool.New = func() any { return new(task) }
 	p.Metrics.server.Store(s)
@@ -82,14 +82,14 @@ func NewServer(p ServerParams) (*Server, error) {
 
 // Start accepts connections of ln, which it closes in the end. died is called once when accepting fails for good; it
 // must not wait for the server.
-func (s *Server) Start(ln net.Listener, died func(error)) {
+func (s *Server) Start(ln net.Listener, onFailure func(error)) {
 	s.mu.Lock()
 	s.ln = ln
 	if s.draining || s.closed {
 		s.closeListener()
 	}
 	s.mu.Unlock()
-	s.running.Go(func() { s.accept(ln, died) })
+	s.goroutines.Go(func() { s.acceptLoop(ln, onFailure) })
 }
 
 // InFlight returns how many calls are being worked on.
@@ -101,7 +101,7 @@ func (s *Server) Connections() []Peer {
 	defer s.mu.Unlock()
 	out := make([]Peer, 0, len(s.peers))
 	for p := range s.peers {
-		out = append(out, Peer{Hello: p.hello, Addr: p.nc.RemoteAddr().String(), Since: p.since, InFlight: int(p.open.Load())})
+		out = append(out, Peer{Hello: p.hello, Addr: p.nc.RemoteAddr().String(), Since: p.connectedAt, InFlight: int(p.inFlight.Load())})
 	}
 	return out
 }
@@ -114,13 +114,13 @@ func (s *Server) Drain(ctx context.Context) error {
 	s.draining = true
 	s.closeListener()
 	peers := slices.Collect(maps.Keys(s.peers))
-	s.settle()
+	s.notifyIfDrained()
 	s.mu.Unlock()
 	for _, p := range peers {
 		p.goAway()
 	}
 	select {
-	case <-s.empty:
+	case <-s.drained:
 		return nil
 	case <-ctx.Done():
 		return fmt.Errorf("%d calls from %d nodes are left: %w", s.InFlight(), len(s.Connections()), ctx.Err())
@@ -129,18 +129,18 @@ func (s *Server) Drain(ctx context.Context) error {
 
 // Review sends peers elsewhere that fine does not take any more, as Drain does with all, and ends the connections of those that are still
 // there at the next review.
-func (s *Server) Review(fine func(net.Conn) bool) {
+func (s *Server) Review(isTrusted func(net.Conn) bool) {
 	s.mu.Lock()
 	peers := slices.Collect(maps.Keys(s.peers))
 	s.mu.Unlock()
 	for _, p := range peers {
-		if fine(p.nc) {
+		if isTrusted(p.nc) {
 			continue
 		}
 		p.mu.Lock()
-		told := p.going
+		sentGoAway := p.goAwaySent
 		p.mu.Unlock()
-		if told {
+		if sentGoAway {
 			p.nc.Close() //nolint:errcheck // its reader sees to the rest
 		}
 		p.goAway()
@@ -155,7 +155,7 @@ func (s *Server) Renew() {
 	peers := slices.Collect(maps.Keys(s.peers))
 	s.mu.Unlock()
 	for _, p := range peers {
-		p.leaveAfter(math.MaxUint64)
+		p.goAwayAfter(math.MaxUint64)
 	}
 }
 
@@ -169,13 +169,13 @@ func (s *Server) Close() error {
 		nc.Close() //nolint:errcheck // its reader sees to the rest
 	}
 	s.mu.Unlock()
-	s.running.Wait()
+	s.goroutines.Wait()
 	s.exec.stop()
 	return nil
 }
 
-// join notes a peer. One that shook hands while Drain or Renew began is sent away like the others.
-func (s *Server) join(p *peer, renewals int) {
+// addPeer notes a peer. One that shook hands while Drain or Renew began is sent away like the others.
+func (s *Server) addPeer(p *serverConn, renewals int) {
 	s.mu.Lock()
 	s.peers[p] = struct{}{}
 	draining, outdated := s.draining, s.renewals != renewals
@@ -183,26 +183,26 @@ func (s *Server) join(p *peer, renewals int) {
 	if draining {
 		p.goAway()
 	} else if outdated {
-		p.leaveAfter(math.MaxUint64)
+		p.goAwayAfter(math.MaxUint64)
 	}
 }
 
-func (s *Server) leave(p *peer) {
+func (s *Server) removePeer(p *serverConn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.peers, p)
-	s.settle()
+	s.notifyIfDrained()
 }
 
-// settle wakes Drain when nobody is left. The caller holds mu.
-func (s *Server) settle() {
+// notifyIfDrained wakes Drain when nobody is left. The caller holds mu.
+func (s *Server) notifyIfDrained() {
 	if !s.draining || len(s.peers) > 0 {
 		return
 	}
 	select {
-	case <-s.empty:
+	case <-s.drained:
 	default:
-		close(s.empty)
+		close(s.drained)
 	}
 }
 

@@ -14,10 +14,10 @@ import (
 	"holon/transport/wire"
 )
 
-// TestAListenerThatDiesIsTold, once.
-func TestAListenerThatDiesIsTold(t *testing.T) {
+// TestListenerFailureIsReported, once.
+func TestListenerFailureIsReported(t *testing.T) {
 	t.Parallel()
-	n := newNet(t)
+	n := newPipeNetwork(t)
 	died := make(chan error, 2)
 	s, err := wire.NewServer(wire.ServerParams{
 		Handler: echo, Hello: serverHello, Limits: wire.DefaultLimits(), Log: n.server.logger(), Metrics: n.server.metrics,
@@ -30,45 +30,45 @@ func TestAListenerThatDiesIsTold(t *testing.T) {
 	require.Empty(t, died)
 }
 
-// busy is a listener of a system that has no room twice.
-type busy struct {
+// flakyListener is a listener of a system that has no room twice.
+type flakyListener struct {
 	net.Listener
 	left int
 }
 
-func (b *busy) Accept() (net.Conn, error) {
+func (b *flakyListener) Accept() (net.Conn, error) {
 	if b.left--; b.left >= 0 {
-		return nil, tooMany{}
+		return nil, tooManyFilesError{}
 	}
 	return b.Listener.Accept()
 }
 
-type tooMany struct{}
+type tooManyFilesError struct{}
 
-func (tooMany) Error() string   { return "too many open files" }
-func (tooMany) Temporary() bool { return true }
+func (tooManyFilesError) Error() string   { return "too many open files" }
+func (tooManyFilesError) Temporary() bool { return true }
 
-func TestAcceptGoesOnAfterAShortage(t *testing.T) {
+func TestAcceptRetriesTemporaryErrors(t *testing.T) {
 	t.Parallel()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	side := newSide(t)
+	side := newTestEndpoint(t)
 	s, err := wire.NewServer(wire.ServerParams{
 		Handler: echo, Hello: serverHello, Limits: wire.DefaultLimits(), Log: side.logger(), Metrics: side.metrics,
 	})
 	require.NoError(t, err)
-	s.Start(&busy{Listener: ln, left: 2}, func(err error) { t.Error(err) })
+	s.Start(&flakyListener{Listener: ln, left: 2}, func(err error) { t.Error(err) })
 	c, _ := dial(t, ln.Addr().String())
-	_, err = ask(t.Context(), c, "a.b", nil)
+	_, err = callMethod(t.Context(), c, "a.b", nil)
 	require.NoError(t, err)
 	require.NoError(t, s.Close())
 	<-c.Done()
 	require.ErrorContains(t, c.Err(), "without a word")
 }
 
-func TestStartAfterCloseTakesNothing(t *testing.T) {
+func TestStartAfterCloseAcceptsNothing(t *testing.T) {
 	t.Parallel()
-	n := newNet(t)
+	n := newPipeNetwork(t)
 	s, err := wire.NewServer(wire.ServerParams{
 		Handler: echo, Hello: serverHello, Limits: wire.DefaultLimits(), Log: n.server.logger(), Metrics: n.server.metrics,
 	})
@@ -83,7 +83,7 @@ func TestNewServerNamesWhatIsMissing(t *testing.T) {
 	t.Parallel()
 	_, err := wire.NewServer(wire.ServerParams{})
 	require.ErrorContains(t, err, "needs Handler")
-	side := newSide(t)
+	side := newTestEndpoint(t)
 	_, err = wire.NewServer(wire.ServerParams{Handler: echo, Hello: serverHello, Log: side.logger(), Metrics: side.metrics})
 	require.ErrorContains(t, err, "limit Calls must be positive")
 	_, err = wire.NewMetrics(side.registry)
@@ -99,7 +99,7 @@ func TestAHandlerThatEndsItsGoroutine(t *testing.T) {
 	})
 	c, _ := dial(t, h.addr)
 	for range 3 {
-		_, err := ask(t.Context(), c, "a.b", nil)
+		_, err := callMethod(t.Context(), c, "a.b", nil)
 		require.Equal(t, status.Internal, status.CodeOf(err))
 	}
 	eventually(t, func() bool { return h.InFlight() == 0 }, "all ended")

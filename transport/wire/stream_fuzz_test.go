@@ -16,7 +16,7 @@ import (
 	"holon/transport/wire"
 )
 
-func seeds(f *testing.F) {
+func addSeeds(f *testing.F) {
 	f.Helper()
 	call := wire.AppendFrame(nil, wire.KindCall, 1, message("a.b", "body"))
 	chunked := message("a.b", "a body in two pieces")
@@ -28,12 +28,12 @@ func seeds(f *testing.F) {
 	f.Add(wire.AppendFrame(wire.AppendFrame(nil, wire.KindReply, 1, []byte("x")), wire.KindGoAway, 1, nil))
 	f.Add(wire.AppendFrame(wire.AppendFrame(nil, wire.KindChunk, 2, []byte{0, 0, 0, 3, 1}), wire.KindReply, 2, []byte{1, 1}))
 	f.Add(wire.AppendFrame(nil, wire.KindError, 1, []byte{5, 0, 1, 1, 11}))
-	f.Add(wire.AppendFrame(wire.AppendFrame(nil, wire.KindPing, 1, nil), wire.KindGoneAck, 0, nil))
+	f.Add(wire.AppendFrame(wire.AppendFrame(nil, wire.KindPing, 1, nil), wire.KindGoAwayAck, 0, nil))
 }
 
 // FuzzServer: whatever a peer sends after its hello, the server ends it or serves it, and nothing of it is left.
 func FuzzServer(f *testing.F) {
-	seeds(f)
+	addSeeds(f)
 	m, err := wire.NewMetrics(prometheus.NewRegistry())
 	require.NoError(f, err)
 	f.Fuzz(func(t *testing.T, stream []byte) {
@@ -41,12 +41,12 @@ func FuzzServer(f *testing.F) {
 			Handler: echo, Hello: serverHello, Limits: wire.DefaultLimits(), Log: slog.New(slog.DiscardHandler), Metrics: m,
 		})
 		require.NoError(t, err)
-		n := newNet(t)
+		n := newPipeNetwork(t)
 		s.Start(n, func(error) {})
 		nc, err := n.connect(t.Context(), "", "")
 		require.NoError(t, err)
 		require.NoError(t, nc.SetDeadline(time.Now().Add(10*time.Second)))
-		greet(t, nc)
+		dialHandshake(t, nc)
 		read := make(chan struct{})
 		go func() {
 			defer close(read)
@@ -63,13 +63,13 @@ func FuzzServer(f *testing.F) {
 
 // FuzzConn: whatever the acceptor answers, each call ends, and so does the connection.
 func FuzzConn(f *testing.F) {
-	seeds(f)
+	addSeeds(f)
 	m, err := wire.NewMetrics(prometheus.NewRegistry())
 	require.NoError(f, err)
 	f.Fuzz(func(t *testing.T, stream []byte) {
-		n := newNet(t)
+		n := newPipeNetwork(t)
 		peer := make(chan net.Conn, 1)
-		go func() { peer <- n.answer() }()
+		go func() { peer <- n.acceptHandshake() }()
 		p := n.params()
 		p.Metrics, p.Log = m, slog.New(slog.DiscardHandler)
 		c, err := wire.Dial(t.Context(), p)

@@ -22,7 +22,7 @@ func TestOverTLS(t *testing.T) {
 	t.Cleanup(lender.Close)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	side := newSide(t)
+	side := newTestEndpoint(t)
 	s, err := wire.NewServer(wire.ServerParams{
 		Handler: echo, Hello: serverHello, Limits: wire.DefaultLimits(), Log: side.logger(), Metrics: side.metrics,
 	})
@@ -36,7 +36,7 @@ func TestOverTLS(t *testing.T) {
 	var callers sync.WaitGroup
 	for i := range 64 {
 		callers.Go(func() {
-			reply, err := ask(t.Context(), c, "a.b", make([]byte, i*10000))
+			reply, err := callMethod(t.Context(), c, "a.b", make([]byte, i*10000))
 			if err != nil || len(reply) != i*10000 {
 				t.Errorf("%d bytes: %d, %v", i*10000, len(reply), err)
 			}
@@ -46,7 +46,7 @@ func TestOverTLS(t *testing.T) {
 	short, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
 	for short.Err() == nil {
-		_, _ = ask(short, c, "a.b", make([]byte, 1<<20))
+		_, _ = callMethod(short, c, "a.b", make([]byte, 1<<20))
 	}
 	require.NoError(t, s.Drain(t.Context()))
 	<-c.Done()

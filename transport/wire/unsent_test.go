@@ -16,27 +16,27 @@ import (
 	"holon/transport/wire"
 )
 
-// fragile is a connection that breaks after so many bytes, in the middle of a write.
-type fragile struct {
+// breakingConn is a connection that breaks after so many bytes, in the middle of a write.
+type breakingConn struct {
 	net.Conn
 	left atomic.Int64
 }
 
-func (f *fragile) Write(b []byte) (int, error) {
-	left := f.left.Add(-int64(len(b)))
-	if left >= 0 {
+func (f *breakingConn) Write(b []byte) (int, error) {
+	timeLeft := f.left.Add(-int64(len(b)))
+	if timeLeft >= 0 {
 		return f.Conn.Write(b)
 	}
-	n := max(0, int(left)+len(b))
+	n := max(0, int(timeLeft)+len(b))
 	n, err := f.Conn.Write(b[:n])
 	f.Close()
 	return n, errors.Join(err, net.ErrClosed)
 }
 
-func (f *fragile) CloseWrite() error { return f.Conn.(*net.TCPConn).CloseWrite() }
+func (f *breakingConn) CloseWrite() error { return f.Conn.(*net.TCPConn).CloseWrite() }
 
-// TestWhatIsUnsentHasNotRun, wherever the connection breaks: a call that says so may be made again elsewhere.
-func TestWhatIsUnsentHasNotRun(t *testing.T) {
+// TestNotSentCallHasNotRun, wherever the connection breaks: a call that says so may be made again elsewhere.
+func TestNotSentCallHasNotRun(t *testing.T) {
 	t.Parallel()
 	var ran sync.Map
 	h := start(t, func(_ context.Context, r *wire.Request, reply *bytes.Buffer) error {
@@ -48,7 +48,7 @@ func TestWhatIsUnsentHasNotRun(t *testing.T) {
 	var next atomic.Uint64
 	lost := 0
 	for range 60 {
-		f := new(fragile)
+		f := new(breakingConn)
 		f.left.Store(1000 + rand.Int64N(1<<20))
 		c, _ := dial(t, h.addr, func(p *wire.DialParams) {
 			p.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -65,7 +65,7 @@ func TestWhatIsUnsentHasNotRun(t *testing.T) {
 					id := next.Add(1)
 					body := make([]byte, 8+i%2*500+i%8/7*100000)
 					binary.BigEndian.PutUint64(body, id)
-					_, err := ask(t.Context(), c, "a.b", body)
+					_, err := callMethod(t.Context(), c, "a.b", body)
 					if err == nil {
 						continue
 					}

@@ -11,15 +11,15 @@ import (
 	"sync/atomic"
 )
 
-// brief is the context of a handler that is expected to make one call at most.
-type brief struct {
+// briefContext is the context of a handler that is expected to make one call at most.
+type briefContext struct {
 	context.Context
 	called atomic.Bool
 }
 
 type briefKey struct{}
 
-func (b *brief) Value(key any) any {
+func (b *briefContext) Value(key any) any {
 	if key == (briefKey{}) {
 		return b
 	}
@@ -28,7 +28,7 @@ func (b *brief) Value(key any) any {
 
 // Brief returns a context whose first call gets no [Origin]. Finding one is most of what a measured call costs, and a call without
 // siblings needs none. The handlers that are called with this context are to get a brief one too.
-func Brief(ctx context.Context) context.Context { return &brief{Context: ctx} }
+func Brief(ctx context.Context) context.Context { return &briefContext{Context: ctx} }
 
 // IsBrief reports whether ctx comes from [Brief].
 func IsBrief(ctx context.Context) bool { return ctx.Value(briefKey{}) != nil }
@@ -43,25 +43,25 @@ type Origin struct {
 
 // OriginOf returns the origin of the call that package rpc is making with ctx on this goroutine.
 func OriginOf(ctx context.Context) Origin {
-	b, isBrief := ctx.Value(briefKey{}).(*brief)
+	b, isBrief := ctx.Value(briefKey{}).(*briefContext)
 	o := Origin{Brief: isBrief}
 	if !isBrief || b.called.Swap(true) {
-		o.Site, o.Goroutine = walk()
+		o.Site, o.Goroutine = findCallSite()
 	}
 	return o
 }
 
-// walk goes up the stack: through rpc and the generated client to the call's site, and on to the package of transport that runs the
+// findCallSite goes up the stack: through rpc and the generated client to the call's site, and on to the package of transport that runs the
 // handler. A stack without such a package belongs to a goroutine that the handler has started.
-func walk() (site string, goroutine uint64) {
+func findCallSite() (site string, goroutine uint64) {
 	var pcs [8]uintptr // few at a time: each frame costs, and most walks end early
 	for skip, n := 4, len(pcs); n == len(pcs); skip += n {
 		n = runtime.Callers(skip, pcs[:])
 		for _, pc := range pcs[:n] {
 			switch f := frameAt(pc); {
-			case site != "" && f.transport:
+			case site != "" && f.inTransport:
 				return site, 0
-			case site == "" && !f.transport && !f.generated:
+			case site == "" && !f.inTransport && !f.generated:
 				site = f.site
 			}
 		}
@@ -71,26 +71,26 @@ func walk() (site string, goroutine uint64) {
 
 // frame is what walk needs to know of a program counter.
 type frame struct {
-	site                 string
-	transport, generated bool
+	site                   string
+	inTransport, generated bool
 }
 
-// frames caches a *frame for each program counter. The size of the program bounds it.
-var frames sync.Map
+// frameCache caches a *frame for each program counter. The size of the program bounds it.
+var frameCache sync.Map
 
 func frameAt(pc uintptr) *frame {
-	if known, ok := frames.Load(pc); ok {
+	if known, ok := frameCache.Load(pc); ok {
 		return known.(*frame)
 	}
 	at, _ := runtime.CallersFrames([]uintptr{pc}).Next()
 	pkg, _, _ := strings.Cut(at.Function, ".")
 	parts := strings.Split(at.File, "/") // the last four are enough for order/internal/core/place.go, and show little of the build's machine
 	f := &frame{
-		site:      path.Join(parts[max(len(parts)-4, 0):]...) + ":" + strconv.Itoa(at.Line),
-		transport: pkg == "holon/transport/rpc" || pkg == "holon/transport/web" || pkg == "holon/transport/adapter",
-		generated: strings.HasSuffix(at.File, ".gen.go"),
+		site:        path.Join(parts[max(len(parts)-4, 0):]...) + ":" + strconv.Itoa(at.Line),
+		inTransport: pkg == "holon/transport/rpc" || pkg == "holon/transport/web" || pkg == "holon/transport/adapter",
+		generated:   strings.HasSuffix(at.File, ".gen.go"),
 	}
-	frames.Store(pc, f)
+	frameCache.Store(pc, f)
 	return f
 }
 

@@ -19,8 +19,8 @@ type Rate struct {
 // would then compile every package between this one and the gateway a second time for the tests.
 var Sampling = Rate{Burst: 64, Interval: 50 * time.Millisecond, PerCall: 2 * time.Millisecond}
 
-// longestPause limits the pause after a measured request, so that the meter sees each request that somebody sends by hand.
-const longestPause = time.Second
+// maxSkipDuration limits the pause after a measured request, so that the meter sees each request that somebody sends by hand.
+const maxSkipDuration = time.Second
 
 // epoch makes the sampler use the monotonic clock.
 var epoch = time.Now()
@@ -28,29 +28,29 @@ var epoch = time.Now()
 // Sampler chooses the requests of one route that are measured. It is a token bucket that refuses with atomic operations, where a
 // rate.Limiter would make all requests of the route take a lock.
 type Sampler struct {
-	// full is when the bucket is full again, counted from epoch. It is 0 before the first request.
-	full atomic.Int64
+	// fullAt is when the bucket is full again, counted from epoch. It is 0 before the first request.
+	fullAt atomic.Int64
 	// measured counts the measured requests. The next skip requests are not measured, unless they begin after resume.
-	measured, skip, resume atomic.Int64
+	measured, toSkip, resumeAt atomic.Int64
 }
 
-// Takes reports whether to measure a request that began at now.
-func (s *Sampler) Takes(now time.Time) bool {
+// ShouldMeasure reports whether to measure a request that began at now.
+func (s *Sampler) ShouldMeasure(now time.Time) bool {
 	at := int64(now.Sub(epoch))
-	if s.skip.Load() > 0 && at < s.resume.Load() {
-		s.skip.Add(-1)
+	if s.toSkip.Load() > 0 && at < s.resumeAt.Load() {
+		s.toSkip.Add(-1)
 		return false
 	}
 	for {
-		was := s.full.Load()
-		full := max(was, at)
-		if was == 0 {
-			full = at
+		oldFullAt := s.fullAt.Load()
+		fullAt := max(oldFullAt, at)
+		if oldFullAt == 0 {
+			fullAt = at
 		}
-		if full += int64(Sampling.Interval); full-at > int64(Sampling.Burst*Sampling.Interval) {
+		if fullAt += int64(Sampling.Interval); fullAt-at > int64(Sampling.Burst*Sampling.Interval) {
 			return false
 		}
-		if s.full.CompareAndSwap(was, full) {
+		if s.fullAt.CompareAndSwap(oldFullAt, fullAt) {
 			return true
 		}
 	}
@@ -60,7 +60,7 @@ func (s *Sampler) Takes(now time.Time) bool {
 // calls. So a quick route measures few of its requests, and a slow one measures all.
 func (s *Sampler) Charge(began time.Time, took time.Duration, calls int) {
 	if s.measured.Add(1) >= int64(Sampling.Burst) {
-		s.resume.Store(int64(began.Sub(epoch) + longestPause))
-		s.skip.Store(int64(time.Duration(calls) * Sampling.PerCall / max(took, 1)))
+		s.resumeAt.Store(int64(began.Sub(epoch) + maxSkipDuration))
+		s.toSkip.Store(int64(time.Duration(calls) * Sampling.PerCall / max(took, 1)))
 	}
 }

@@ -149,7 +149,7 @@ func (s *Sampling) End(httpStatus int) {
 
 // StartSampling begins to measure a request. It returns nil if the route has measured enough requests for now.
 func (r *Route) StartSampling(ctx context.Context, journal *contract.Journal, began time.Time, module string, mayStream bool) *Sampling {
-	if journal == nil || !r.samples.sampler.Takes(began) && !journal.Measured() {
+	if journal == nil || !r.samples.sampler.ShouldMeasure(began) && !journal.Measured() {
 		return nil
 	}
 	brief := !journal.Measured() && r.samples.canBeBrief() // a test gets the whole tree
