@@ -141,7 +141,7 @@ func TestForgottenStepsFailTheStart(t *testing.T) {
 	unhandled := bell(newBellClient, nil)
 	unhandled.Offer = fx.Options()
 	for want, all := range map[string][]modules.Module{
-		`"bell.mute" and handles it nowhere: add its handler`:        {unhandled},
+		`"bell.mute" but has no handler for it: pass one`:            {unhandled},
 		`module a takes modules_test.muter: add "bell" to its Needs`: {bell(newBellClient, nil), {Name: "a", Offer: fx.Invoke(func(muter) {})}},
 		"module a takes modules_test.muter, which the Client of module bell does not implement: run go generate": {
 			bell(newOwnRinger, nil), needing(func(muter) {}),

@@ -72,7 +72,7 @@ func New(p Params) (*Dispatcher, error) {
 	}
 	c, err := newCodec()
 	if err != nil {
-		return nil, fmt.Errorf("make the codec: %w", err)
+		return nil, fmt.Errorf("create the codec: %w", err)
 	}
 	d := &Dispatcher{
 		strict: p.Strict, log: p.Log, metrics: m, codec: c, remote: p.Remote, epoch: time.Now(), slots: make(map[string]anySlot),
@@ -120,7 +120,7 @@ func (d *Dispatcher) Register(c contract.Contract, handlers ...Handler) error {
 	declared := make(map[string]contract.Info, len(c.Methods))
 	for _, info := range c.Infos() {
 		if _, twice := declared[info.Name]; twice {
-			errs = append(errs, fmt.Errorf("module %q promises %q twice", c.Module, info.Name))
+			errs = append(errs, fmt.Errorf("module %q declares %q twice", c.Module, info.Name))
 		}
 		declared[info.Name] = info
 	}
@@ -139,7 +139,7 @@ func (d *Dispatcher) Register(c contract.Contract, handlers ...Handler) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(declared)) {
 		if !handled[name] {
-			errs = append(errs, fmt.Errorf("module %q promises %q and handles it nowhere: add its handler to what modules.Methods gets", c.Module, name))
+			errs = append(errs, fmt.Errorf("module %q declares %q but has no handler for it: pass one to modules.Methods", c.Module, name))
 		}
 	}
 	return errors.Join(errs...)

@@ -16,22 +16,22 @@ var ErrUnknownMethod = errors.New("the instance does not have this method in thi
 var (
 	errInstanceGone = errors.New("the instance is gone")
 	// errServedLocally says that the module has come to serve on this node meanwhile.
-	errServedLocally = errors.New("the module is here now")
+	errServedLocally = errors.New("the module now runs on this node")
 	// errConnClosedEarly says that the connection that was just made is of no use any more: a node may take calls and be going.
 	errConnClosedEarly = errors.New("the connection was closed as soon as it was made")
 	// errConnectTimeout says that the patience of a call ended while it waited for a connection, errCanceledWhileConnecting that its caller has left.
 	errConnectTimeout          = errors.New("no connection could be made in time")
-	errCanceledWhileConnecting = errors.New("the caller left while a connection was made")
+	errCanceledWhileConnecting = errors.New("the call was canceled while connecting")
 )
 
-var errAllIncompatible = errors.New("all of them were asked")
+var errAllIncompatible = errors.New("every instance was tried")
 
 func callerNotAllowedError(caller contract.Caller, method string) *status.Error {
 	return status.New(status.PermissionDenied, "caller_not_allowed", "module %s may not call %s", caller, method)
 }
 
 func inTransactionError(method string) *status.Error {
-	return status.Wrap(errors.New(method + " was called inside a transaction: ask before it begins"))
+	return status.Wrap(errors.New(method + " was called inside a transaction: make the call before the transaction begins"))
 }
 
 func moduleUnavailableError(module string) *status.Error {

@@ -117,7 +117,7 @@ func (s *slot[Req, Resp]) verifyPrincipal(ctx context.Context, d *Dispatcher, r 
 	}
 	d.metrics.principals.WithLabelValues(proofRefused).Inc()
 	s.refusalLog.Do(func() {
-		d.log.WarnContext(ctx, "call refused: the node may not ask for this user", "audit", "refusal",
+		d.log.WarnContext(ctx, "call refused: the node may not call on behalf of this user", "audit", "refusal",
 			"node", r.Peer.Node, "method", s.info.Name, "caller", r.Caller, "user", principal.Subject, "err", err)
 	})
 	return principal, status.New(status.PermissionDenied, "principal_unproved", "node %s may not call %s for user %s: %v",
@@ -131,7 +131,7 @@ func callerUnprovedError(r *wire.Request) error {
 			With(status.DetailHint, "use the data dir where the cluster was started, or give the node a token or a bundle made with --operator")
 	}
 	return status.New(status.PermissionDenied, "caller_unproved",
-		"node %s may not call %s as %s: its certificate does not say so", r.Peer.Node, r.Method, r.Caller)
+		"node %s may not call %s as %s: its certificate does not name that caller", r.Peer.Node, r.Method, r.Caller)
 }
 
 type peerKey struct{}

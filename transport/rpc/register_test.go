@@ -39,11 +39,11 @@ func TestRegisterRefuses(t *testing.T) {
 		{"a method of another module", hello, []rpc.Handler{stubHandler(greet), stubHandler(foreign)},
 			`module "hello" handles "order.greet", which is not in its contract`},
 		{"a method handled twice", hello, []rpc.Handler{stubHandler(greet), stubHandler(greet)}, `module "hello" handles "hello.greet" twice`},
-		{"a promise without a handler", hello, nil, `module "hello" promises "hello.greet" and handles it nowhere`},
-		{"a promise made twice", twice, []rpc.Handler{stubHandler(greet)}, `module "hello" promises "hello.greet" twice`},
+		{"a promise without a handler", hello, nil, `module "hello" declares "hello.greet" but has no handler for it`},
+		{"a promise made twice", twice, []rpc.Handler{stubHandler(greet)}, `module "hello" declares "hello.greet" twice`},
 		{"a handler of other types", hello, []rpc.Handler{stubHandler(otherReply)}, `"hello.greet" is described twice with different types`},
-		{"a handler for more callers", hello, []rpc.Handler{stubHandler(moreCallers)}, `"hello.greet" is described twice and not alike`},
-		{"a handler that may be retried", hello, []rpc.Handler{stubHandler(retriable)}, `"hello.greet" is described twice and not alike`},
+		{"a handler for more callers", hello, []rpc.Handler{stubHandler(moreCallers)}, `"hello.greet" is described twice with different Idempotent or Callers`},
+		{"a handler that may be retried", hello, []rpc.Handler{stubHandler(retriable)}, `"hello.greet" is described twice with different Idempotent or Callers`},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
@@ -59,8 +59,8 @@ func TestRegisterReportsEveryFaultInOrder(t *testing.T) {
 		contract.Method[greetRequest, greetReply]{Name: "hello.wave"}, contract.Method[greetRequest, greetReply]{Name: "hello.bow"}}
 	err := newNode(t, false).Register(c, stubHandler(greet))
 	require.EqualError(t, err, `module "hello" handles "hello.greet", which is not in its contract`+"\n"+
-		`module "hello" promises "hello.bow" and handles it nowhere: add its handler to what modules.Methods gets`+"\n"+
-		`module "hello" promises "hello.wave" and handles it nowhere: add its handler to what modules.Methods gets`)
+		`module "hello" declares "hello.bow" but has no handler for it: pass one to modules.Methods`+"\n"+
+		`module "hello" declares "hello.wave" but has no handler for it: pass one to modules.Methods`)
 }
 
 func TestModuleRegistersOnce(t *testing.T) {

@@ -100,7 +100,7 @@ func (r *Remote) newRemoteModule(c contract.Contract) *remoteModule {
 func (r *Remote) Start() {
 	for name, m := range r.modules {
 		r.stops = append(r.stops, m.set.Follow(r.params.Instancer(name), func(err error) {
-			r.params.Log.Warn("service discovery", "module", name, "err", err)
+			r.params.Log.Warn("service discovery failed", "module", name, "err", err)
 		}))
 	}
 }

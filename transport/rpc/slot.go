@@ -66,7 +66,7 @@ func checkSameMethod(a, b contract.Info) error {
 	case a.Req != b.Req || a.Resp != b.Resp:
 		return fmt.Errorf("method %q is described twice with different types", a.Name)
 	case a.Idempotent != b.Idempotent || !slices.Equal(a.Callers, b.Callers):
-		return fmt.Errorf("method %q is described twice and not alike", a.Name)
+		return fmt.Errorf("method %q is described twice with different Idempotent or Callers", a.Name)
 	default:
 		return nil
 	}

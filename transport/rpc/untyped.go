@@ -45,7 +45,7 @@ func (d *Dispatcher) HandleRaw(name string, h wire.Handler) error {
 }
 
 // errNoOtherNodes says that this node knows no others.
-var errNoOtherNodes = errors.New("this node reaches no others")
+var errNoOtherNodes = errors.New("this node is not connected to other nodes")
 
 // SendRaw sends a body to an instance of the module on another node and reads the answer. It is not made again by itself
 // when the answer is lost, and does not wait for an instance.

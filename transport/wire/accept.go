@@ -169,7 +169,7 @@ func readMagic(nc net.Conn) ([]byte, error) {
 func magicReadError(err error, got int) error {
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return refusalf(reasonSlowHandshake, "nothing that opens a connection was said in time")
+		return refusalf(reasonSlowHandshake, "the peer did not begin the handshake in time")
 	case got > 0:
 		return unexpectedEOF(err, got)
 	default:
@@ -241,7 +241,7 @@ func (s *Server) checkPeer(nc net.Conn, h Hello) error {
 		return refusalf(reasonUnproved, "%s: %w", h, err)
 	}
 	if !identity.Is(h.Node) {
-		return refusalf(reasonUnproved, "%s says that it is %s", identity.Node, h)
+		return refusalf(reasonUnproved, "%s claims to be %s", identity.Node, h)
 	}
 	if s.params.Check == nil {
 		return nil

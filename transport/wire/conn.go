@@ -268,7 +268,7 @@ func (c *Conn) recycle(call *pendingCall) {
 // suspectPingTimeout is how long a suspected peer has to answer a ping.
 const suspectPingTimeout = time.Second
 
-var errSuspected = errors.New("the node is said to be gone, and does not answer a ping")
+var errSuspected = errors.New("the node is reported as gone, and does not respond to a ping")
 
 // Suspect is for a peer that is said to be gone. It pings the peer and waits a second. If nothing comes, the Repeatable calls in flight end
 // with a *LostError. Other calls keep waiting: the peer may only be suspended, and nobody else can answer them. Suspect returns false

@@ -8,7 +8,7 @@ import (
 
 var (
 	errGoingAway           = errors.New("the node is going away")
-	errClosedWithoutGoAway = refusalf(reasonBroken, "the peer closed the connection without a word")
+	errClosedWithoutGoAway = refusalf(reasonBroken, "the peer closed the connection without a go-away")
 )
 
 // readLoop takes answers until the connection ends, and then ends the calls that are left.

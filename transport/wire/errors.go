@@ -75,7 +75,7 @@ func asStatus(target any, e *status.Error) bool {
 }
 
 // errClosedLocally is why a connection ended that this side closed.
-var errClosedLocally = errors.New("the connection was closed here")
+var errClosedLocally = errors.New("this node closed the connection")
 
 // refusalError is why a connection or a call is not borne any longer, by a reason that is counted.
 type refusalError struct {

@@ -46,7 +46,7 @@ func cutField(b []byte) (tag byte, value, remaining []byte, err error) {
 func cutText(b []byte) (text, remaining []byte, err error) {
 	size, n := binary.Uvarint(b)
 	if n <= 0 || size > uint64(len(b)-n) {
-		return nil, nil, malformedf("a length that leads beyond the end")
+		return nil, nil, malformedf("a length that exceeds the remaining data")
 	}
 	return b[n : n+int(size)], b[n+int(size):], nil
 }
@@ -55,7 +55,7 @@ func cutText(b []byte) (text, remaining []byte, err error) {
 func parseNumber(value []byte) (uint64, error) {
 	v, n := binary.Uvarint(value)
 	if n <= 0 || n != len(value) {
-		return 0, malformedf("a number that is none")
+		return 0, malformedf("an invalid number")
 	}
 	return v, nil
 }

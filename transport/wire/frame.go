@@ -215,7 +215,7 @@ func (p partialMessages) begin(id uint64, total int, keep bool, now time.Time) (
 func (m *partialMessage) add(total int, piece []byte) error {
 	m.received += len(piece)
 	if total != m.total || m.received > m.total {
-		return malformedf("chunks that do not make the message they announced")
+		return malformedf("chunks that do not match the declared size of their message")
 	}
 	if m.keep {
 		m.body = append(m.body, piece...)
@@ -230,7 +230,7 @@ func (p partialMessages) end(id uint64, m *partialMessage, piece []byte) error {
 		return err
 	}
 	if m.received != m.total {
-		return malformedf("a message shorter than its chunks announced")
+		return malformedf("a message shorter than its chunks declared")
 	}
 	return nil
 }

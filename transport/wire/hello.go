@@ -145,7 +145,7 @@ func parseModule(b []byte) (m Module, err error) {
 		case moduleMajor:
 			var major uint64
 			if major, err = parseNumber(value); err != nil || major > 1<<30 {
-				return Module{}, malformedf("a major version that is none")
+				return Module{}, malformedf("an invalid major version")
 			}
 			m.Major = int(major)
 		case moduleMethod:
@@ -191,10 +191,10 @@ func (c *Conn) handshake(ctx context.Context, p DialParams) (why string, err err
 		return WhyHandshake, err
 	}
 	if (p.Expect.Node != "" && p.Expect.Node != c.peer.Node) || (p.Expect.Boot != "" && p.Expect.Boot != c.peer.Boot) {
-		return WhyIdentity, fmt.Errorf("%s answers where %s~%s was", c.peer, p.Expect.Node, p.Expect.Boot)
+		return WhyIdentity, fmt.Errorf("found %s at the address of %s~%s", c.peer, p.Expect.Node, p.Expect.Boot)
 	}
 	if identity := trust.PeerOf(c.nc); !identity.Is(c.peer.Node) {
-		return WhyIdentity, fmt.Errorf("%s says that it is %s", identity.Node, c.peer)
+		return WhyIdentity, fmt.Errorf("%s claims to be %s", identity.Node, c.peer)
 	}
 	if p.Check != nil {
 		if err := p.Check(c.peer); err != nil {
@@ -217,7 +217,7 @@ func (c *Conn) readOpening(ownRelease string) (Hello, error) {
 	case bytes.HasPrefix(prefix[:], []byte("HTTP/")):
 		return Hello{}, refusalf(reasonHTTP, "an HTTP server answers at this address")
 	case string(prefix[:]) != magic:
-		return Hello{}, refusalf(reasonGarbage, "no node of this kind answers: %q", prefix)
+		return Hello{}, refusalf(reasonGarbage, "the server at this address is not a holon node: it sent %q", prefix)
 	}
 	return c.in.readHello(ownRelease)
 }

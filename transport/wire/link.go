@@ -79,7 +79,7 @@ func (l *link) keepAlive() {
 		case now-lastReceived < l.limits.Quiet:
 			pingedAt, nextCheck = 0, lastReceived+l.limits.Quiet
 		case pingedAt > lastReceived && now-pingedAt >= l.limits.Answer && !wasSuspended:
-			l.fail(refusalf(reasonSilent, "nothing heard for %s", (now - lastReceived).Round(time.Millisecond)))
+			l.fail(refusalf(reasonSilent, "nothing received for %s", (now - lastReceived).Round(time.Millisecond)))
 			return
 		default: // also when this process itself was stopped for a while: the answer may lie unread
 			pingID++

@@ -51,7 +51,7 @@ func TestSilentPeerIsClosed(t *testing.T) {
 				require.Equal(t, 10*time.Second, time.Since(began))
 				<-c.Done()
 				synctest.Wait()
-				require.ErrorContains(t, c.Err(), "nothing heard")
+				require.ErrorContains(t, c.Err(), "nothing received")
 				require.InDelta(t, 1, n.client.refused(t, "silent"), 0)
 				require.Equal(t, 1, n.client.log.count("reason=silent"))
 			})

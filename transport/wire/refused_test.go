@@ -189,8 +189,8 @@ func TestHandshakeRefusalsIncludeTheReason(t *testing.T) {
 		"own check": {func(p *wire.DialParams) {
 			p.Check = func(wire.Hello) error { return errors.New("not one of ours") }
 		}, wire.WhyHandshake, "not one of ours"},
-		"boot":   {func(p *wire.DialParams) { p.Expect = wire.Expect{Node: "users", Boot: "b0"} }, wire.WhyIdentity, "users~b1 answers"},
-		"node":   {func(p *wire.DialParams) { p.Expect = wire.Expect{Node: "user"} }, wire.WhyIdentity, "users~b1 answers"},
+		"boot":   {func(p *wire.DialParams) { p.Expect = wire.Expect{Node: "users", Boot: "b0"} }, wire.WhyIdentity, "found users~b1"},
+		"node":   {func(p *wire.DialParams) { p.Expect = wire.Expect{Node: "user"} }, wire.WhyIdentity, "found users~b1"},
 		"http":   {func(p *wire.DialParams) { p.Addr = http.Listener.Addr().String() }, wire.WhyHandshake, "HTTP server"},
 		"nobody": {func(p *wire.DialParams) { p.Addr = "127.0.0.1:1" }, wire.WhyDial, "refused"},
 		"large hello": {func(p *wire.DialParams) {

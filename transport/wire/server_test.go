@@ -63,7 +63,7 @@ func TestAcceptRetriesTemporaryErrors(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, s.Close())
 	<-c.Done()
-	require.ErrorContains(t, c.Err(), "without a word")
+	require.ErrorContains(t, c.Err(), "without a go-away")
 }
 
 func TestStartAfterCloseAcceptsNothing(t *testing.T) {

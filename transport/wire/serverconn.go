@@ -143,7 +143,7 @@ func (c *serverConn) reserveCapacity(id uint64, size int) bool {
 	}
 	if c.exec.heldBytes.Add(int64(size)) > c.limits.Held {
 		c.exec.heldBytes.Add(-int64(size))
-		c.refuseCall(id, reasonMemory, "too many large calls are being worked on")
+		c.refuseCall(id, reasonMemory, "too many large calls are in flight")
 		return false
 	}
 	return true
@@ -258,7 +258,7 @@ func (c *serverConn) handleGoAwayAck(id uint64) error {
 	c.mu.Lock()
 	if !c.goAwaySent || id != c.goAwayID {
 		c.mu.Unlock()
-		return malformedf("an acknowledgement of what was not said")
+		return malformedf("an acknowledgement of a go-away that was not sent")
 	}
 	c.goAwayAcked = true
 	c.unlockAndCloseIfDrained()
