@@ -3,9 +3,7 @@ package store
 
 import (
 	"context"
-	"database/sql"
 	"embed"
-	"errors"
 	"io/fs"
 
 	"holon/modules/order/internal/core"
@@ -39,16 +37,5 @@ func (s store) ViewDurable(ctx context.Context, fn func(context.Context, core.Ro
 }
 
 func prepare(ctx context.Context, c storage.DBTX) (*db.Queries, error) { return db.Prepare(ctx, c) }
-
-// rows are core.Rows over the generated queries. Times are stored as microseconds since 1970.
-type rows struct{ q *db.Queries }
-
-// found gives the database's "no rows" its name in core.
-func found(err error) error {
-	if errors.Is(err, sql.ErrNoRows) {
-		return core.ErrNotFound
-	}
-	return err
-}
 
 var _ core.Rows = rows{}

@@ -2,28 +2,10 @@ package core
 
 import (
 	"context"
-	"errors"
 
 	"holon/modules/user"
 	"holon/transport/contract"
-	"holon/transport/status"
 )
-
-// Mails hears of the changes of an account that cause a mail or end a link. Each method joins the transaction of ctx.
-type Mails interface {
-	Registered(ctx context.Context, a Account, client string) error
-	EmailChanged(ctx context.Context, a Account, former string) error
-	PasswordChanged(ctx context.Context, a Account) error
-	Removed(ctx context.Context, id string) error
-}
-
-// noMails stands in where Settings has no Mails.
-type noMails struct{}
-
-func (noMails) Registered(context.Context, Account, string) error   { return nil }
-func (noMails) EmailChanged(context.Context, Account, string) error { return nil }
-func (noMails) PasswordChanged(context.Context, Account) error      { return nil }
-func (noMails) Removed(context.Context, string) error               { return nil }
 
 // ClientKey is the part of an IP address that one client has, and "" for an address that may be a proxy's.
 func ClientKey(client string) string { return countable(client) }
@@ -101,56 +83,4 @@ func (s Addresses) verified(ctx context.Context, a Account, save func(context.Co
 		}
 	}
 	return a.public(), s.c.store.Join(ctx, func(ctx context.Context, rows Rows) error { return save(ctx, rows, a) })
-}
-
-// admit follows a right password for the address that the user typed. It confirms the address, and refuses one that must be verified.
-func (s Addresses) admit(ctx context.Context, a Account, typed string) error {
-	// Equal lengths rule out an address that only folds to the typed one, as with the Kelvin sign for k.
-	if a.EmailUnconfirmed && len(typed) == len(a.Email) {
-		err := s.c.store.Update(ctx, func(ctx context.Context, rows Rows) error {
-			now, err := rows.Account(ctx, a.ID)
-			if err != nil || now.Email != a.Email {
-				return err
-			}
-			now.EmailUnconfirmed = false
-			return rows.Save(ctx, now)
-		})
-		if err != nil && status.CodeOf(err) != status.StorageFull { // users can sign in on a full disk
-			return err
-		}
-	}
-	if s.c.settings.RequireVerified && !a.EmailVerified {
-		return status.New(status.PermissionDenied, "email_not_verified", "the email address of this account is not verified").
-			With(status.DetailHint, "open the link in the verification mail, or ask for a new one")
-	}
-	return nil
-}
-
-// prove checks the password that comes with an update. It returns the account as it was then, or nil if none came.
-func (s Addresses) prove(ctx context.Context, r user.UpdateRequest) (*Account, error) {
-	if r.CurrentPassword == "" {
-		return nil, nil
-	}
-	var a Account
-	err := s.c.store.View(ctx, func(ctx context.Context, rows Rows) (err error) {
-		a, err = rows.Account(ctx, r.ID)
-		return err
-	})
-	if err == nil {
-		a, err = s.c.verify(ctx, user.LoginRequest{Email: a.Email, Password: r.CurrentPassword, Client: r.Client})
-	}
-	if errors.Is(err, errWrongPassword) {
-		err = wrongCurrentPassword()
-	}
-	return &a, err
-}
-
-// setEmail gives the account an address. proven is the account whose password came with it, or nil.
-func (a *Account) setEmail(email string, proven *Account) {
-	if email != a.Email {
-		a.Email, a.EmailVerified, a.EmailUnconfirmed = email, false, true
-	}
-	if proven != nil && proven.PasswordHash == a.PasswordHash {
-		a.EmailUnconfirmed = false
-	}
 }

@@ -169,3 +169,11 @@ func countable(client string) string {
 	}
 	return a.String()
 }
+
+func newGuesses(store Store, s Settings, now func() time.Time) *guesses {
+	m := &marks{now: now, local: Marks{}}
+	if s.Replicas {
+		m.shared = store
+	}
+	return &guesses{now: now, perAccount: s.Guesses, marks: m}
+}

@@ -117,11 +117,3 @@ func (m *marks) makeRoom() {
 	maps.DeleteFunc(m.local, func(_ string, until time.Time) bool { return !until.After(now) })
 	maps.DeleteFunc(m.local, func(string, time.Time) bool { return len(m.local) > maxMarks*9/10 })
 }
-
-func newGuesses(store Store, s Settings, now func() time.Time) *guesses {
-	m := &marks{now: now, local: Marks{}}
-	if s.Replicas {
-		m.shared = store
-	}
-	return &guesses{now: now, perAccount: s.Guesses, marks: m}
-}

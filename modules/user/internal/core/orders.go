@@ -2,6 +2,10 @@ package core
 
 import (
 	"context"
+	"errors"
+	"math"
+	"math/bits"
+	"slices"
 
 	"holon/modules/order"
 )
@@ -45,4 +49,129 @@ func (c *Core) OrderChanged(ctx context.Context, o order.Order) error {
 		}
 		return rows.Recount(ctx, o.UserID, before.share(), after.share())
 	})
+}
+
+const (
+	// lookThrough is how many orders are read at once to find some, forgetAtOnce how many are forgotten in one transaction.
+	lookThrough  = 2000
+	forgetAtOnce = 100
+)
+
+// ForgetOrders takes orders out of the sums, as if nothing had been heard of them. Their accounts are not known, so all orders are looked
+// through, where nobody waits for it.
+func (c *Core) ForgetOrders(ctx context.Context, ids []string) error {
+	wanted := make(map[string]bool, len(ids))
+	for _, id := range ids {
+		wanted[id] = true
+	}
+	var found []Order
+	for last, more := (Order{}), true; more && len(found) < len(wanted); {
+		var page []Order
+		err := c.store.View(ctx, func(ctx context.Context, rows Rows) (err error) {
+			page, err = rows.OrdersAfter(ctx, last.UserID, last.ID, lookThrough)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		for _, o := range page {
+			if last = o; wanted[o.ID] {
+				found = append(found, o)
+			}
+		}
+		more = len(page) == lookThrough
+	}
+	for len(found) > 0 {
+		some := found[:min(len(found), forgetAtOnce)]
+		found = found[len(some):]
+		if err := c.store.Update(ctx, func(ctx context.Context, rows Rows) error { return forget(ctx, rows, some) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func forget(ctx context.Context, rows Rows, orders []Order) error {
+	for _, o := range orders {
+		before, err := rows.Order(ctx, o.UserID, o.ID)
+		if errors.Is(err, ErrNotFound) {
+			continue // the account is gone, and its orders with it
+		}
+		if err != nil {
+			return err
+		}
+		if err := rows.RemoveOrder(ctx, o.UserID, o.ID); err != nil {
+			return err
+		}
+		if err := rows.Recount(ctx, o.UserID, before.share(), Sum{}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Sum is what a number of orders in one currency come to. Two may come to more than an int64 holds, and a cancellation
+// must leave the exact rest of it, so the total has 128 bits: High times 2^64 plus Low.
+type Sum struct {
+	Currency  string
+	Orders    int64
+	Low, High uint64
+}
+
+// total is the sum as it is shown.
+func (s Sum) total() int64 {
+	if s.High > 0 || s.Low > math.MaxInt64 {
+		return math.MaxInt64
+	}
+	return int64(s.Low)
+}
+
+// Sums are what a user's orders come to, one of each currency in which there are any.
+type Sums []Sum
+
+// Replace takes one share out of the sums and puts another in.
+func (s *Sums) Replace(was, is Sum) {
+	if was == is {
+		return
+	}
+	if was.Orders > 0 {
+		s.take(was)
+	}
+	if is.Orders > 0 {
+		s.add(is)
+	}
+}
+
+func (s *Sums) add(more Sum) {
+	i := s.of(more.Currency)
+	if i < 0 {
+		*s = append(*s, more)
+		return
+	}
+	sum := &(*s)[i]
+	var carry uint64
+	sum.Orders += more.Orders
+	sum.Low, carry = bits.Add64(sum.Low, more.Low, 0)
+	sum.High, _ = bits.Add64(sum.High, more.High, carry)
+}
+
+// take undoes an add.
+func (s *Sums) take(less Sum) {
+	i := s.of(less.Currency)
+	if i < 0 {
+		return
+	}
+	sum := &(*s)[i]
+	var borrow uint64
+	sum.Orders -= less.Orders
+	sum.Low, borrow = bits.Sub64(sum.Low, less.Low, 0)
+	sum.High, _ = bits.Sub64(sum.High, less.High, borrow)
+	if sum.Orders == 0 {
+		*s = slices.Delete(*s, i, i+1)
+	}
+}
+
+// of returns the place of a currency, -1 for none. There are few.
+func (s *Sums) of(currency string) int {
+	return slices.IndexFunc(*s, func(sum Sum) bool { return sum.Currency == currency })
 }

@@ -33,15 +33,6 @@ func checkRoles(roles []string) error {
 	return nil
 }
 
-// allRoles returns the admin role, if the account has it, and the program's own.
-func (a Account) allRoles() []string {
-	var roles []string
-	if a.Admin {
-		roles = []string{contract.RoleAdmin}
-	}
-	return append(roles, a.Roles...)
-}
-
 // SetRoles replaces the program's own roles of an account, for an admin.
 func (c *Core) SetRoles(ctx context.Context, r user.SetRolesRequest) (user.User, error) {
 	if err := allowAdmin(ctx); err != nil {
@@ -54,35 +45,36 @@ func (c *Core) SetRoles(ctx context.Context, r user.SetRolesRequest) (user.User,
 		func(a *Account) error { return c.assign(a, r.Roles) })
 }
 
-// assign gives an account these roles of the program. It may keep a role that the program no longer declares.
-func (c *Core) assign(a *Account, roles []string) error {
-	if err := c.knowsRoles(*a, roles); err != nil {
-		return err
+// AssignRoles adds and removes roles of the program.
+func (c *Core) AssignRoles(ctx context.Context, r user.AssignRolesRequest) (user.User, error) {
+	named := slices.Concat(r.Add, r.Remove)
+	if slices.Contains(named, contract.RoleAdmin) {
+		return user.User{}, errAdminRole
 	}
-	a.Roles = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(roles))), func(role string) bool { return role == contract.RoleAdmin })
-	return nil
-}
-
-// knowsRoles refuses a role that the program does not declare and the account does not have.
-func (c *Core) knowsRoles(a Account, roles []string) error {
-	has := a.allRoles()
-	for _, role := range roles {
-		switch {
-		case slices.Contains(has, role) || slices.Contains(c.settings.Roles, role):
-		case role == contract.RoleAdmin:
-			return errAdminRole
-		case len(c.settings.Roles) == 0:
-			return status.New(status.Invalid, "unknown_role", "unknown role %.64q: this program declares no roles", role).
-				With(status.DetailHint, "list them in userfx.Options.Roles")
-		default:
-			return status.New(status.Invalid, "unknown_role", "unknown role %.64q: use %s", role, strings.Join(c.settings.Roles, ", "))
+	return c.changeRoles(ctx, byEmail(r.Email), func(a *Account) error {
+		if err := c.knowsRoles(*a, named); err != nil { // a misspelt role must not seem removed
+			return err
 		}
-	}
-	return nil
+		return c.assign(a, slices.DeleteFunc(slices.Concat(a.Roles, r.Add), func(role string) bool { return slices.Contains(r.Remove, role) }))
+	})
 }
 
-var errAdminRole = status.New(status.Invalid, "unknown_role", "the role admin cannot be changed in this way").
-	With(status.DetailHint, "an operator runs holon user promote EMAIL or holon user demote EMAIL")
+// Promote makes an admin.
+func (c *Core) Promote(ctx context.Context, r user.PromoteRequest) (user.User, error) {
+	return c.appoint(ctx, r.Email, true)
+}
+
+// Demote makes an admin an account like others.
+func (c *Core) Demote(ctx context.Context, r user.DemoteRequest) (user.User, error) {
+	return c.appoint(ctx, r.Email, false)
+}
+
+func (c *Core) appoint(ctx context.Context, email string, admin bool) (user.User, error) {
+	return c.changeRoles(ctx, byEmail(email), func(a *Account) error {
+		a.Admin = admin
+		return nil
+	})
+}
 
 // changeRoles saves what change does to the roles of an account, and takes the roles that it loses from its tokens. That is no
 // change of the profile, so it keeps the version and is not announced.
@@ -115,3 +107,37 @@ func (c *Core) changeRoles(ctx context.Context, find func(context.Context, Rows)
 	}
 	return a.public(), nil
 }
+
+func byEmail(email string) func(context.Context, Rows) (Account, error) {
+	return func(ctx context.Context, rows Rows) (Account, error) { return rows.AccountByEmail(ctx, email) }
+}
+
+// assign gives an account these roles of the program. It may keep a role that the program no longer declares.
+func (c *Core) assign(a *Account, roles []string) error {
+	if err := c.knowsRoles(*a, roles); err != nil {
+		return err
+	}
+	a.Roles = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(roles))), func(role string) bool { return role == contract.RoleAdmin })
+	return nil
+}
+
+// knowsRoles refuses a role that the program does not declare and the account does not have.
+func (c *Core) knowsRoles(a Account, roles []string) error {
+	has := a.allRoles()
+	for _, role := range roles {
+		switch {
+		case slices.Contains(has, role) || slices.Contains(c.settings.Roles, role):
+		case role == contract.RoleAdmin:
+			return errAdminRole
+		case len(c.settings.Roles) == 0:
+			return status.New(status.Invalid, "unknown_role", "unknown role %.64q: this program declares no roles", role).
+				With(status.DetailHint, "list them in userfx.Options.Roles")
+		default:
+			return status.New(status.Invalid, "unknown_role", "unknown role %.64q: use %s", role, strings.Join(c.settings.Roles, ", "))
+		}
+	}
+	return nil
+}
+
+var errAdminRole = status.New(status.Invalid, "unknown_role", "the role admin cannot be changed in this way").
+	With(status.DetailHint, "an operator runs holon user promote EMAIL or holon user demote EMAIL")

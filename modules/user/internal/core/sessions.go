@@ -3,11 +3,8 @@ package core
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/netip"
 	"time"
-
-	"github.com/google/uuid"
 
 	"holon/modules/user"
 	"holon/transport/contract"
@@ -45,90 +42,21 @@ type SessionRows interface {
 	RemoveOldSessions(ctx context.Context, before time.Time) error
 }
 
-// openSession stores a new session and adds it to the grant.
-func (c *Core) openSession(ctx context.Context, rows Rows, g *grant, client string) error {
-	if err := c.makeRoom(ctx, rows, g.account.ID, g.issued); err != nil {
-		return err
-	}
-	id, err := uuid.NewV7()
-	if err != nil {
-		return fmt.Errorf("make a session id: %w", err)
-	}
-	t := newRefreshToken(id)
-	s := Session{ID: id.String(), UserID: g.account.ID, Family: sum(t.family), Secret: sum(t.secret), Salt: random(), CreatedAt: g.issued}
-	c.use(&s, g.issued, client)
-	return c.attach(ctx, rows, g, s, t)
-}
-
-// makeRoom removes old rows, and lets the least recently used sessions of an account expire. Their access tokens stay valid: a
-// script that signs in for every request must not throw out the account's other clients.
-func (c *Core) makeRoom(ctx context.Context, rows Rows, userID string, now time.Time) error {
-	if err := rows.RemoveOldSessions(ctx, now.Add(-clockMargin)); err != nil {
-		return err
-	}
-	open, err := rows.SessionsOf(ctx, userID, now)
-	if err != nil {
-		return err
-	}
-	for _, s := range open[min(len(open), user.MaxSessions-1):] {
-		s.ExpiresAt = time.Time{}
-		if err := rows.PutSession(ctx, s); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// use notes a sign-in or a refresh, which starts the idle time anew.
-func (c *Core) use(s *Session, now time.Time, client string) {
-	s.UsedAt, s.Client = now, addressOf(client)
-	s.ExpiresAt = c.limit(*s)
-}
-
-// addressOf returns "" for a client that is not an IP address, such as the text of a zero netip.Addr.
-func addressOf(client string) string {
-	a, err := netip.ParseAddr(client)
-	if err != nil {
-		return ""
-	}
-	return a.WithZone("").String()
-}
-
-// attach makes the grant one of a session, and stores the session. The access token does not outlive it.
-func (c *Core) attach(ctx context.Context, rows Rows, g *grant, s Session, t refreshToken) error {
-	g.session, g.refresh, g.expires = s.ID, t.text(), earlier(g.expires, c.expiry(s))
-	s.TokenUntil = later(s.TokenUntil, g.expires)
-	return rows.PutSession(ctx, s)
-}
-
-// limit is when a session expires by the present settings.
-func (c *Core) limit(s Session) time.Time {
-	return earlier(s.CreatedAt.Add(c.settings.SessionTTL), s.UsedAt.Add(c.settings.SessionIdle))
-}
-
-// expiry is when a session expires. Shorter lifetimes in the settings apply at once, and longer ones revive no session.
-func (c *Core) expiry(s Session) time.Time { return earlier(s.ExpiresAt, c.limit(s)) }
-
-func earlier(a, b time.Time) time.Time {
-	if b.Before(a) {
-		return b
-	}
-	return a
-}
-
-func later(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
-}
-
 // ListSessions returns the sessions of an account to itself or an admin.
 func (c *Core) ListSessions(ctx context.Context, r user.ListSessionsRequest) (user.SessionList, error) {
 	if err := allowSignedIn(ctx, r.ID); err != nil {
 		return user.SessionList{}, err
 	}
 	return c.listSessions(ctx, r.ID)
+}
+
+// FindSessions returns the sessions of the account with an address.
+func (c *Core) FindSessions(ctx context.Context, r user.FindRequest) (user.SessionList, error) {
+	u, err := c.Find(ctx, r)
+	if err != nil {
+		return user.SessionList{}, err
+	}
+	return c.listSessions(ctx, u.ID)
 }
 
 func (c *Core) listSessions(ctx context.Context, userID string) (user.SessionList, error) {
@@ -158,6 +86,26 @@ func (c *Core) EndSessions(ctx context.Context, r user.EndSessionsRequest) (user
 		return user.EndSessionsReply{}, err
 	}
 	return user.EndSessionsReply{}, c.signOut(ctx, r)
+}
+
+// SignOut ends sessions of the account with an address, or of all accounts.
+func (c *Core) SignOut(ctx context.Context, r user.SignOutRequest) (reply user.EndSessionsReply, err error) {
+	if !r.Everybody {
+		u, err := c.Find(ctx, user.FindRequest{Email: r.Email})
+		if err != nil {
+			return reply, err
+		}
+		return reply, c.signOut(ctx, user.EndSessionsRequest{ID: u.ID, Session: r.Session})
+	}
+	if r.Email != "" || r.Session != "" {
+		return reply, status.New(status.Invalid, "", "sign out either everybody or one account, not both")
+	}
+	return reply, c.store.Shrink(ctx, func(ctx context.Context, rows Rows) error {
+		if err := rows.RemoveAllSessions(ctx); err != nil {
+			return err
+		}
+		return c.revoke(ctx, rows, user.Revocation{})
+	})
 }
 
 // signOut also ends the caller's tokens if a restore has lost their session or their account: gateways still accept them.
@@ -225,4 +173,41 @@ func (c *Core) endSessions(ctx context.Context, rows Rows, userID, keep string) 
 		return err
 	}
 	return c.revoke(ctx, rows, user.Revocation{User: userID, Except: kept.ID})
+}
+
+// use notes a sign-in or a refresh, which starts the idle time anew.
+func (c *Core) use(s *Session, now time.Time, client string) {
+	s.UsedAt, s.Client = now, addressOf(client)
+	s.ExpiresAt = c.limit(*s)
+}
+
+// limit is when a session expires by the present settings.
+func (c *Core) limit(s Session) time.Time {
+	return earlier(s.CreatedAt.Add(c.settings.SessionTTL), s.UsedAt.Add(c.settings.SessionIdle))
+}
+
+// expiry is when a session expires. Shorter lifetimes in the settings apply at once, and longer ones revive no session.
+func (c *Core) expiry(s Session) time.Time { return earlier(s.ExpiresAt, c.limit(s)) }
+
+// addressOf returns "" for a client that is not an IP address, such as the text of a zero netip.Addr.
+func addressOf(client string) string {
+	a, err := netip.ParseAddr(client)
+	if err != nil {
+		return ""
+	}
+	return a.WithZone("").String()
+}
+
+func earlier(a, b time.Time) time.Time {
+	if b.Before(a) {
+		return b
+	}
+	return a
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
 }

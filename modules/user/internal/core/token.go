@@ -1,7 +1,6 @@
 package core
 
 import (
-	"context"
 	"fmt"
 	"time"
 
@@ -28,21 +27,6 @@ type grant struct {
 	issued, expires time.Time
 	// session and refresh are empty for a token without a session.
 	session, refresh string
-}
-
-// newGrant reads what a token of an account needs. It reads the revocations before the account: outside of a transaction, a
-// change in between then revokes the token.
-func (c *Core) newGrant(ctx context.Context, rows Rows, userID string) (g grant, err error) {
-	if g.key, err = signer(ctx, rows); err != nil {
-		return g, err
-	}
-	if g.revocation, err = rows.LastRevocation(ctx); err != nil {
-		return g, err
-	}
-	g.issued = c.stamp()
-	g.expires = g.issued.Add(c.settings.TokenTTL)
-	g.account, err = rows.Account(ctx, userID)
-	return g, err
 }
 
 func (g grant) sign() (user.Session, error) {

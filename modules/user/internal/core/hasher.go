@@ -61,9 +61,6 @@ func newHasher(atOnce int, memory uint32, now func() time.Time) (*hasher, error)
 	return h, nil
 }
 
-// Hashes returns how many passwords are hashed or wait for it, and how many are hashed at once at most.
-func (c *Core) Hashes() (used, limit int) { return c.hasher.turns.use() }
-
 // hash returns the password's hash in the PHC string format. who is the one who wants it.
 func (h *hasher) hash(ctx context.Context, password string, who asker) (phc string, err error) {
 	err = h.bounded(ctx, func() { phc, err = h.hashNow(password) }, who)

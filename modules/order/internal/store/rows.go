@@ -2,13 +2,19 @@ package store
 
 import (
 	"context"
+	"database/sql"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
 
 	"holon/modules/order"
+	"holon/modules/order/internal/core"
 	"holon/modules/order/internal/store/db"
 )
+
+// rows are core.Rows over the generated queries. Times are stored as microseconds since 1970.
+type rows struct{ q *db.Queries }
 
 // last is above every id: the start of a list that is read backwards.
 const last = "~"
@@ -78,4 +84,55 @@ func fromRow(row db.Order) (order.Order, error) {
 		return order.Order{}, fmt.Errorf("decode the items of order %s: %w", o.ID, err)
 	}
 	return o, nil
+}
+
+func (r rows) Customer(ctx context.Context, userID string) (core.Customer, error) {
+	row, err := r.q.Customer(ctx, userID)
+	return core.Customer(row), found(err)
+}
+
+func (r rows) MergeCustomer(ctx context.Context, c core.Customer) error {
+	return r.q.MergeCustomer(ctx, db.MergeCustomerParams(c))
+}
+
+func (r rows) RemoveCustomer(ctx context.Context, userID string) error {
+	return r.q.RemoveCustomer(ctx, userID)
+}
+
+func (r rows) Answer(ctx context.Context, s core.Scope) (core.Answer, error) {
+	row, err := r.q.Answer(ctx, db.AnswerParams{Subject: s.Subject, Operation: s.Operation, Key: s.Key})
+	if err != nil {
+		return core.Answer{}, found(err)
+	}
+	a := core.Answer{Scope: s, Fingerprint: row.Fingerprint, GivenAt: time.UnixMicro(row.CreatedAt).UTC()}
+	if err := json.Unmarshal([]byte(row.Answer), &a.Order); err != nil {
+		return core.Answer{}, fmt.Errorf("decode the answer to key %q: %w", s.Key, err)
+	}
+	return a, nil
+}
+
+func (r rows) PutAnswer(ctx context.Context, a core.Answer, expired time.Time) (bool, error) {
+	answer, err := json.Marshal(a.Order)
+	if err != nil {
+		return false, fmt.Errorf("encode the answer to key %q: %w", a.Key, err)
+	}
+	n, err := r.q.PutAnswer(ctx, db.PutAnswerParams{
+		Subject: a.Subject, Operation: a.Operation, Key: a.Key, Answer: string(answer), CreatedAt: a.GivenAt.UnixMicro(),
+		Fingerprint: append([]byte{}, a.Fingerprint...), // none is stored as empty: nil would be NULL
+		CreatedAt_2: expired.UnixMicro(),
+	})
+	return n > 0, err
+}
+
+func (r rows) RemoveAnswers(ctx context.Context, before time.Time, limit int) (int, error) {
+	n, err := r.q.RemoveAnswersBefore(ctx, db.RemoveAnswersBeforeParams{CreatedAt: before.UnixMicro(), Limit: int32(limit)})
+	return int(n), err
+}
+
+// found gives the database's "no rows" its name in core.
+func found(err error) error {
+	if errors.Is(err, sql.ErrNoRows) {
+		return core.ErrNotFound
+	}
+	return err
 }

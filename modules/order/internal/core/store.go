@@ -8,7 +8,6 @@ import (
 	"holon/modules/order"
 	"holon/modules/user"
 	"holon/transport/contract"
-	"holon/transport/status"
 )
 
 // ErrNotFound is what a Store answers when there is no such row.
@@ -57,39 +56,4 @@ type Publisher interface {
 	// Publish adds a fact to the transaction that ctx belongs to: it is kept, and then reaches everybody who listens, or
 	// undone with it. Whoever gets an error returns it.
 	Publish(ctx context.Context, f contract.Fact) error
-}
-
-// Core is the module.
-type Core struct {
-	store Store
-	users Users
-	facts Publisher
-	now   func() time.Time
-}
-
-// New returns the module's rules over a store. now is the clock, time.Now but in tests.
-func New(store Store, users Users, facts Publisher, now func() time.Time) *Core {
-	return &Core{store: store, users: users, facts: facts, now: now}
-}
-
-// stamp is the present as it is stored and sent: UTC with microseconds.
-func (c *Core) stamp() time.Time { return c.now().UTC().Truncate(time.Microsecond) }
-
-func errNoOrder() error {
-	return status.New(status.NotFound, "order_not_found", "no such order")
-}
-
-// mine hides what belongs to others: an order is not there for whoever may not see it.
-func mine(p contract.Principal, o order.Order) error {
-	if p.Subject != "" && (o.UserID == p.Subject || p.Admin()) {
-		return nil
-	}
-	return errNoOrder()
-}
-
-func failure(err error) error {
-	if errors.Is(err, ErrNotFound) {
-		return errNoOrder()
-	}
-	return err
 }

@@ -75,6 +75,15 @@ func (c *Core) SetPassword(ctx context.Context, r user.SetPasswordRequest) (user
 	return c.setPassword(ctx, r)
 }
 
+// AssignPassword replaces the password of the account with an address.
+func (c *Core) AssignPassword(ctx context.Context, r user.AssignPasswordRequest) (user.User, error) {
+	u, err := c.Find(ctx, user.FindRequest{Email: r.Email})
+	if err != nil {
+		return u, err
+	}
+	return c.setPassword(ctx, user.SetPasswordRequest{ID: u.ID, Password: r.Password})
+}
+
 func (c *Core) setPassword(ctx context.Context, r user.SetPasswordRequest) (user.User, error) {
 	if err := checkPassword(r.Password); err != nil {
 		return user.User{}, err
@@ -109,3 +118,6 @@ func (c *Core) replacePassword(ctx context.Context, rows Rows, a Account, hash, 
 	}
 	return c.endSessions(ctx, rows, a.ID, keep)
 }
+
+// Hashes returns how many passwords are hashed or wait for it, and how many are hashed at once at most.
+func (c *Core) Hashes() (used, limit int) { return c.hasher.turns.use() }

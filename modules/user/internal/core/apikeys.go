@@ -1,0 +1,333 @@
+package core
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/subtle"
+	"encoding/base32"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"holon/modules/user"
+	"holon/transport/contract"
+	"holon/transport/status"
+)
+
+// keyRevocationTTL is how long gateways remember a revoked API key, in case a restore brings it back.
+const keyRevocationTTL = 30 * 24 * time.Hour
+
+// APIKey is what the module keeps of a program's key: of its text the SHA-256.
+type APIKey struct {
+	ID, Owner, Name string
+	Digest          []byte
+	Scopes          []string
+	CreatedAt       time.Time
+	// ExpiresAt is zero for never.
+	ExpiresAt time.Time
+	// OwnerEmail is that of the owner's account. InsertAPIKey does not write it.
+	OwnerEmail string
+}
+
+func (k APIKey) expired(now time.Time) bool { return !k.ExpiresAt.IsZero() && !now.Before(k.ExpiresAt) }
+
+// public is the key as others see it.
+func (k APIKey) public() user.APIKey {
+	return user.APIKey{
+		ID: k.ID, Owner: k.Owner, OwnerEmail: k.OwnerEmail, Name: k.Name, Scopes: k.Scopes,
+		CreatedAt: k.CreatedAt, ExpiresAt: k.ExpiresAt,
+	}
+}
+
+// APIKeyRows are the operations on API keys. A key whose owner has no account is none.
+type APIKeyRows interface {
+	APIKey(ctx context.Context, id string) (APIKey, error)
+	// APIKeysAfter are sorted by owner and name.
+	APIKeysAfter(ctx context.Context, owner, name string, limit int) ([]APIKey, error)
+	CountAPIKeys(ctx context.Context, owner string) (int, error)
+	// InsertAPIKey answers ErrKeyNameTaken where the owner has a key of this name.
+	InsertAPIKey(ctx context.Context, k APIKey) error
+	RemoveAPIKey(ctx context.Context, id string) error
+	RemoveExpiredAPIKeys(ctx context.Context, owner string, now time.Time) error
+}
+
+// CreateAPIKey makes a key for the account with this address. Keys of the account that have expired make room for it.
+func (c *Core) CreateAPIKey(ctx context.Context, r user.CreateAPIKeyRequest) (user.CreateAPIKeyReply, error) {
+	for _, err := range []error{checkName(r.Name, user.MaxAPIKeyName), checkScopes(r.Scopes), checkTTL(r.TTL)} {
+		if err != nil {
+			return user.CreateAPIKeyReply{}, err
+		}
+	}
+	text, err := newAPIKeyText()
+	if err != nil {
+		return user.CreateAPIKeyReply{}, err
+	}
+	k := APIKey{Name: r.Name, Scopes: slices.Clone(r.Scopes)}
+	k.ID, k.Digest, _ = user.ParseAPIKey(string(text))
+	err = c.store.Update(ctx, func(ctx context.Context, rows Rows) error {
+		a, err := rows.AccountByEmail(ctx, r.Email)
+		if err != nil {
+			return err
+		}
+		k.Owner, k.OwnerEmail, k.CreatedAt = a.ID, a.Email, c.stamp()
+		if r.TTL > 0 {
+			k.ExpiresAt = k.CreatedAt.Add(r.TTL).Truncate(time.Microsecond)
+		}
+		return addAPIKey(ctx, rows, k)
+	})
+	switch {
+	case errors.Is(err, ErrKeyNameTaken):
+		return user.CreateAPIKeyReply{}, status.New(status.Conflict, "api_key_name_taken", "the user has an API key of this name").
+			With(status.DetailHint, "use another name, or revoke that one first: holon apikey ls --owner EMAIL")
+	case err != nil:
+		return user.CreateAPIKeyReply{}, failure(err)
+	}
+	return user.CreateAPIKeyReply{APIKey: k.public(), Text: text}, nil
+}
+
+func addAPIKey(ctx context.Context, rows Rows, k APIKey) error {
+	if err := rows.RemoveExpiredAPIKeys(ctx, k.Owner, k.CreatedAt); err != nil {
+		return err
+	}
+	n, err := rows.CountAPIKeys(ctx, k.Owner)
+	if err != nil {
+		return err
+	}
+	if n >= user.MaxAPIKeys {
+		return status.New(status.Conflict, "too_many_api_keys", "the user has %d API keys, which is the most there may be", n).
+			With(status.DetailHint, "revoke those that nobody uses any more: holon apikey ls --owner EMAIL")
+	}
+	return rows.InsertAPIKey(ctx, k)
+}
+
+func checkTTL(ttl time.Duration) error {
+	if ttl != 0 && (ttl < user.MinAPIKeyTTL || ttl > user.MaxAPIKeyTTL) {
+		return status.New(status.Invalid, "", "ttl must be %s to %d days, or 0 for a key that never expires, not %s",
+			user.MinAPIKeyTTL, user.MaxAPIKeyTTL/(24*time.Hour), ttl)
+	}
+	return nil
+}
+
+// letters are those of a key: base32 has five bits a letter, so that 10 and 25 random bytes fill id and secret to the
+// last bit.
+var letters = base32.StdEncoding.WithPadding(base32.NoPadding)
+
+func newAPIKeyText() (user.APIKeyText, error) {
+	raw := make([]byte, letters.DecodedLen(user.APIKeyIDLength)+letters.DecodedLen(user.APIKeySecretLength))
+	if _, err := rand.Read(raw); err != nil {
+		return "", fmt.Errorf("make an API key: %w", err)
+	}
+	text := strings.ToLower(letters.EncodeToString(raw))
+	return user.APIKeyText(user.APIKeyPrefix + text[:user.APIKeyIDLength] + "_" + text[user.APIKeyIDLength:]), nil
+}
+
+// CheckAPIKey tells whom a key stands for. Time may tell an unknown id from a known one, and that is no matter: ids are
+// public. How much of a digest is right it does not tell, nor does a digest tell anything of the secret.
+func (c *Core) CheckAPIKey(ctx context.Context, r user.CheckAPIKeyRequest) (user.CheckAPIKeyReply, error) {
+	var k APIKey
+	err := c.store.View(ctx, func(ctx context.Context, rows Rows) (err error) {
+		k, err = rows.APIKey(ctx, r.ID)
+		return err
+	})
+	switch {
+	case err != nil && !errors.Is(err, ErrNotFound):
+		return user.CheckAPIKeyReply{}, err
+	case err != nil || len(r.Digest) != sha256.Size || subtle.ConstantTimeCompare(k.Digest, r.Digest) != 1:
+		return user.CheckAPIKeyReply{}, status.New(status.Unauthenticated, "invalid_api_key", "the API key is not valid").
+			With(status.DetailHint, "it was revoked or is incomplete; the operator can create another: holon apikey create")
+	case k.expired(c.stamp()): // only who has the key gets here
+		return user.CheckAPIKeyReply{}, status.New(status.Unauthenticated, "api_key_expired", "the API key has expired").
+			With(status.DetailHint, "the operator can create another: holon apikey create")
+	}
+	return user.CheckAPIKeyReply{Subject: k.Owner, Scopes: k.Scopes, Key: k.ID, ExpiresAt: k.ExpiresAt}, nil
+}
+
+const apiKeyListName = "api_keys"
+
+// lookThroughKeys is how many keys are read for a page at most, so that a page costs the same however many have expired.
+const lookThroughKeys = 500
+
+// ListAPIKeys returns living keys by owner and name. A cursor is of both, parted by a slash, which no id has. A page may have fewer than
+// are asked for, or none, and others behind it.
+func (c *Core) ListAPIKeys(ctx context.Context, r user.ListAPIKeysRequest) (user.APIKeyPage, error) {
+	limit, err := contract.PageLimit(r.Limit)
+	if err != nil {
+		return user.APIKeyPage{}, status.New(status.Invalid, "", "%v", err)
+	}
+	after, err := contract.DecodeCursor(apiKeyListName, r.Cursor)
+	if err != nil {
+		return user.APIKeyPage{}, status.New(status.Invalid, "invalid_cursor", "the cursor is %v", err).
+			With(status.DetailHint, "use next_cursor of the page before as it is")
+	}
+	var page user.APIKeyPage
+	err = c.store.View(ctx, func(ctx context.Context, rows Rows) error {
+		owner, name, _ := strings.Cut(after, "/")
+		if r.Email != "" {
+			a, err := rows.AccountByEmail(ctx, r.Email)
+			if err != nil {
+				return err
+			}
+			owner = a.ID // whose page it is does not hang on the cursor
+		}
+		page, err = c.livingKeys(ctx, rows, owner, name, r.Email != "", limit)
+		return err
+	})
+	if err != nil {
+		return user.APIKeyPage{}, failure(err)
+	}
+	return page, nil
+}
+
+// livingKeys are those behind an owner's key of a name, or only the others of this owner.
+func (c *Core) livingKeys(ctx context.Context, rows Rows, owner, name string, only bool, limit int) (user.APIKeyPage, error) {
+	page, now, whose := user.APIKeyPage{Items: []user.APIKey{}}, c.stamp(), owner
+	for looked := 0; looked < lookThroughKeys; looked += limit + 1 {
+		keys, err := rows.APIKeysAfter(ctx, owner, name, limit+1)
+		if err != nil {
+			return page, err
+		}
+		for _, k := range keys {
+			switch {
+			case only && k.Owner != whose:
+				return page, nil
+			case k.expired(now):
+			case len(page.Items) == limit:
+				page.NextCursor = contract.EncodeCursor(apiKeyListName, owner+"/"+name)
+				return page, nil
+			default:
+				page.Items = append(page.Items, k.public())
+			}
+			owner, name = k.Owner, k.Name
+		}
+		if len(keys) <= limit {
+			return page, nil
+		}
+	}
+	page.NextCursor = contract.EncodeCursor(apiKeyListName, owner+"/"+name)
+	return page, nil
+}
+
+// RevokeAPIKey ends a key. An id that is none is not repeated in the answer: it may be a text that went astray.
+func (c *Core) RevokeAPIKey(ctx context.Context, r user.RevokeAPIKeyRequest) (user.APIKey, error) {
+	var k APIKey
+	err := c.store.Update(ctx, func(ctx context.Context, rows Rows) (err error) {
+		if k, err = rows.APIKey(ctx, r.ID); err != nil {
+			return err
+		}
+		return errors.Join(rows.RemoveAPIKey(ctx, k.ID),
+			c.revoke(ctx, rows, user.Revocation{User: k.Owner, Session: user.APIKeyPrefix + k.ID, Until: c.stamp().Add(keyRevocationTTL)}))
+	})
+	if errors.Is(err, ErrNotFound) {
+		err = status.New(status.NotFound, "api_key_not_found", "there is no such API key").
+			With(status.DetailHint, "holon apikey ls shows the ids of all there are")
+	}
+	if err != nil {
+		return user.APIKey{}, err
+	}
+	return k.public(), nil
+}
+
+// Gone tells which API keys and accounts are there no more.
+func (c *Core) Gone(ctx context.Context, r user.GoneRequest) (reply user.GoneReply, err error) {
+	if n := len(r.APIKeys) + len(r.Users); n > user.MaxGone {
+		return reply, status.New(status.Invalid, "", "%d ids can be asked for at once, not %d", user.MaxGone, n)
+	}
+	now := c.stamp()
+	err = c.store.View(ctx, func(ctx context.Context, rows Rows) error {
+		reply = user.GoneReply{}
+		for _, id := range r.APIKeys {
+			switch k, err := rows.APIKey(ctx, id); {
+			case errors.Is(err, ErrNotFound) || err == nil && k.expired(now):
+				reply.APIKeys = append(reply.APIKeys, id)
+			case err != nil:
+				return err
+			}
+		}
+		for _, id := range r.Users {
+			switch _, err := rows.Account(ctx, id); {
+			case errors.Is(err, ErrNotFound):
+				reply.Users = append(reply.Users, id)
+			case err != nil:
+				return err
+			}
+		}
+		return nil
+	})
+	return reply, err
+}
+
+// checkScopes takes what a key may be for. A scope that is misspelt covers nothing, and a key that fails much later is
+// hard to explain, so the form is held to here; whether there is such a module is not, since it may come.
+func checkScopes(scopes []string) error {
+	switch {
+	case len(scopes) == 0:
+		return status.New(status.Invalid, "", "scopes must name what the key is for").
+			With(status.DetailHint, "module:order is for one module, * for all that its owner may do")
+	case len(scopes) > user.MaxScopes:
+		return status.New(status.Invalid, "", "scopes must be %d at most, not %d", user.MaxScopes, len(scopes)).
+			With(status.DetailHint, "a name may end in * for all that begin so: route:list-*")
+	case len(scopes) > 1 && slices.Contains(scopes, contract.ScopeAll):
+		return status.New(status.Invalid, "", "the scope * is everything, so the others narrow nothing").
+			With(status.DetailHint, "leave out * or the others")
+	}
+	for i, scope := range scopes {
+		if slices.Contains(scopes[:i], scope) {
+			return status.New(status.Invalid, "", "the scope %.80q is given twice", scope)
+		}
+		if err := checkScope(scope); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func checkScope(scope string) error {
+	if scope == contract.ScopeAll {
+		return nil
+	}
+	kinds := user.ScopeKinds()
+	kind, name, found := strings.Cut(scope, ":")
+	switch {
+	case !found:
+		err := status.New(status.Invalid, "", "the scope %.80q is neither * nor kind:name", scope)
+		if scopeName(scope) {
+			return err.With(status.DetailHint, "did you mean module:"+scope+"?")
+		}
+		return err.With(status.DetailHint, "such as module:order")
+	case !slices.Contains(kinds, kind):
+		err := status.New(status.Invalid, "", "the scope %.80q is of no kind there is: %s", scope, strings.Join(kinds, ", "))
+		if near := nearKind(kind, kinds); near != "" && scopeName(name) {
+			return err.With(status.DetailHint, "did you mean "+near+":"+name+"?")
+		}
+		return err
+	case !scopeName(name):
+		return status.New(status.Invalid, "",
+			"the name in the scope %.80q must have 1 to %d small letters, digits, dots, dashes and underscores, and may end in *",
+			scope, user.MaxScope)
+	}
+	return nil
+}
+
+// scopeName reports whether a name can follow the colon. The * at its end counts.
+func scopeName(name string) bool {
+	if name == "" || len(name) > user.MaxScope {
+		return false
+	}
+	return !strings.ContainsFunc(strings.TrimSuffix(name, "*"), func(r rune) bool {
+		return (r < 'a' || r > 'z') && (r < '0' || r > '9') && !strings.ContainsRune("._-", r)
+	})
+}
+
+// nearKind returns the kind that was probably meant, "" for none. Plurals, abbreviations and most slips begin as their
+// kind does, and no two kinds begin with the same two letters.
+func nearKind(kind string, kinds []string) string {
+	for _, k := range kinds {
+		if len(kind) >= 2 && strings.EqualFold(kind[:2], k[:2]) {
+			return k
+		}
+	}
+	return ""
+}
