@@ -30,7 +30,7 @@ func mailOffer(o Options) fx.Option {
 		sender = fx.Annotate(o.Sender, fx.As(new(user.Sender)))
 	}
 	return fx.Options(
-		fx.Provide(fx.Private, sender, newQueue, core.NewAddresses, links.NewService),
+		fx.Provide(fx.Private, sender, newQueue, newLinks),
 		fx.Invoke(func(life fx.Lifecycle, d delivery) {
 			stop := func() {}
 			life.Append(fx.StartStopHook(func(context.Context) error {
@@ -61,6 +61,10 @@ func newQueue(db *storage.DB, settings *Settings, sender user.Sender, log *slog.
 	}, log, r, time.Now)
 }
 
+func newLinks(q *links.Queue, c *core.Core) *links.Service {
+	return links.NewService(q, c.Addresses, c.Passwords)
+}
+
 // delivery decides how a node sends mail. It does so at the start, when the node's ports are known.
 type delivery struct {
 	fx.In
@@ -71,7 +75,7 @@ type delivery struct {
 	Log      *slog.Logger
 	Sender   user.Sender
 	Queue    *links.Queue
-	Accounts core.Addresses
+	Core     *core.Core
 }
 
 // courier returns nil for a node that sends no mail.
@@ -95,7 +99,7 @@ func (d delivery) courier() (*links.Courier, error) {
 		return nil, nil
 	}
 	base := strings.TrimRight(cmp.Or(s.URL, "http://"+cmp.Or(ports["http"], gatewayAt(d.Node.HTTPAddr))), "/")
-	return links.NewCourier(d.Queue, d.Accounts, links.Texts{
+	return links.NewCourier(d.Queue, d.Core.Addresses, links.Texts{
 		ResetPage: cmp.Or(s.ResetPage, base+api.ResetPath), VerifyPage: cmp.Or(s.VerifyPage, base+api.VerifyPath), Rewrite: d.Options.Texts,
 	}, sender), nil
 }

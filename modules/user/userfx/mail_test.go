@@ -54,7 +54,7 @@ func TestWhoSendsMail(t *testing.T) {
 		ports := new(modules.Ports)
 		ports.Set("admin", &net.UnixAddr{Name: "/run/holon/admin"})
 		ports.Set("http", net.TCPAddrFromAddrPort(netip.MustParseAddrPort(http)))
-		d := delivery{Settings: &Settings{Mail: s}, Node: modules.Node{Ports: ports}, Sender: sender}
+		d := delivery{Core: &core.Core{}, Settings: &Settings{Mail: s}, Node: modules.Node{Ports: ports}, Sender: sender}
 		if sender != nil {
 			d.Options.Sender = func() user.Sender { return sender }
 		}
@@ -81,7 +81,7 @@ func TestWhoSendsMail(t *testing.T) {
 	require.NoError(t, err)
 	queue, err := newQueue(db, defaults(), nil, log, prometheus.NewRegistry())
 	require.NoError(t, err)
-	_, err = links.NewService(queue, core.Addresses{}).RequestReset(t.Context(), user.LinkRequest{Email: "ada@example.com"})
+	_, err = links.NewService(queue, nil, nil).RequestReset(t.Context(), user.LinkRequest{Email: "ada@example.com"})
 	require.ErrorContains(t, err, "not set up to send mail")
 }
 

@@ -57,7 +57,7 @@ type methods struct {
 	*links.Service
 }
 
-func newCore(s core.Store, mails *links.Queue, db *storage.DB, o *events.Outbox, settings *Settings, options Options, log *slog.Logger, metrics prometheus.Registerer) (*core.Core, error) {
+func newCore(s core.Stores, mails *links.Queue, db *storage.DB, o *events.Outbox, settings *Settings, options Options, log *slog.Logger, metrics prometheus.Registerer) (*core.Core, error) {
 	set := settings.core()
 	set.Replicas, set.Roles, set.Log, set.Mails = db.Shared(), options.Roles, log, mails
 	c, err := core.New(s, o, set, time.Now)

@@ -44,13 +44,9 @@ func (s *Settings) Validate() error {
 }
 
 func (s *Settings) core() core.Settings {
-	hashes := s.Hashes
-	if hashes == 0 {
-		hashes = runtime.GOMAXPROCS(0)
-	}
 	return core.Settings{
-		TokenTTL: s.TokenTTL, SessionTTL: s.SessionTTL, SessionIdle: s.SessionIdle, KeyLead: s.KeyLead, Hashes: hashes, Guesses: s.Guesses,
-		RequireVerified: s.Mail.Verify == verifyRequire,
+		TokenTTL: s.TokenTTL, SessionTTL: s.SessionTTL, SessionIdle: s.SessionIdle, KeyLead: s.KeyLead, Guesses: s.Guesses,
+		Hashes: cmp.Or(s.Hashes, runtime.GOMAXPROCS(0)), RequireVerified: s.Mail.Verify == verifyRequire,
 	}
 }
 
@@ -58,14 +54,14 @@ func (s *Settings) core() core.Settings {
 const startTimeout = 5 * time.Second
 
 // runner starts the core; nothing of it runs on.
-type runner struct{ core *core.Core }
+type runner struct{ keys *core.SigningKeys }
 
-func newRunner(c *core.Core) modules.Runner { return runner{c} }
+func newRunner(c *core.Core) modules.Runner { return runner{c.SigningKeys} }
 
 func (r runner) Start(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	return r.core.Start(ctx)
+	return r.keys.Start(ctx)
 }
 
 func (runner) Stop() {}

@@ -14,10 +14,10 @@ var Orders = contract.Subscriber{Name: "user.orders", Replayable: true, Forgets:
 // Subscriptions ties the module's subscribers to the core.
 func Subscriptions(c *core.Core) []events.Subscription {
 	return []events.Subscription{events.Subscribe(Orders,
-		events.On(order.WasCreated, c.OrderChanged),
-		events.On(order.WasConfirmed, c.OrderChanged),
-		events.On(order.WasCancelled, c.OrderChanged),
-		events.Forget(c.ForgetOrders),
+		events.On(order.WasCreated, c.OrderTotals.OrderChanged),
+		events.On(order.WasConfirmed, c.OrderTotals.OrderChanged),
+		events.On(order.WasCancelled, c.OrderTotals.OrderChanged),
+		events.Forget(c.OrderTotals.ForgetOrders),
 	)}
 }
 

@@ -4,10 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"time"
-
-	"github.com/google/uuid"
 
 	"holon/modules/user"
 	"holon/transport/contract"
@@ -30,8 +27,8 @@ type Account struct {
 	EmailVerified, EmailUnconfirmed bool
 }
 
-// public is the account as others see it.
-func (a Account) public() user.User {
+// Public is the account as others see it.
+func (a Account) Public() user.User {
 	u := user.User{
 		ID: a.ID, Name: a.Name, Email: a.Email, CreatedAt: a.CreatedAt, UpdatedAt: a.UpdatedAt, Version: a.Version,
 		EmailVerified: a.EmailVerified, Roles: a.allRoles(), OrderTotals: make(map[string]int64, len(a.Orders)),
@@ -70,12 +67,46 @@ func (a *Account) setEmail(email string, proven *Account) {
 	}
 }
 
+// changeEvent returns the event that reports the account's current version.
+func (a Account) changeEvent() user.Changed {
+	return user.Changed{ID: a.ID, Version: a.Version, At: a.UpdatedAt}
+}
+
+// AccountReader finds accounts. Both methods return ErrNotFound if there is no such account.
+type AccountReader interface {
+	Account(ctx context.Context, id string) (Account, error)
+	// AccountByEmail ignores the case of the address.
+	AccountByEmail(ctx context.Context, email string) (Account, error)
+}
+
+// AccountRows are the operations on the table of accounts.
+type AccountRows interface {
+	AccountReader
+	// AccountsAfter returns up to limit accounts whose IDs are greater than id, sorted by ID.
+	AccountsAfter(ctx context.Context, id string, limit int) ([]Account, error)
+	// Insert and Save do not write Account.Orders. They return ErrEmailTaken if another account has the address.
+	Insert(ctx context.Context, a Account) error
+	Save(ctx context.Context, a Account) error
+	// Remove removes an account with its orders and API keys.
+	Remove(ctx context.Context, id string) error
+}
+
+// Accounts creates, reads, changes and deletes accounts, and publishes an event for each change of a profile.
+type Accounts struct {
+	store     Store[AccountTables]
+	auth      *authenticator
+	hasher    *hasher
+	guesses   *guesses
+	sessions  *Sessions
+	mails     Mails
+	publisher Publisher
+	now       func() time.Time
+}
+
 // Register makes an account.
-func (c *Core) Register(ctx context.Context, r user.RegisterRequest) (user.User, error) {
-	for _, err := range []error{checkName(r.Name, user.MaxName), checkEmail(r.Email), checkPassword(r.Password)} {
-		if err != nil {
-			return user.User{}, err
-		}
+func (c *Accounts) Register(ctx context.Context, r user.RegisterRequest) (user.User, error) {
+	if err := cmp.Or(checkName(r.Name, user.MaxName), ValidateEmail(r.Email), checkPassword(r.Password)); err != nil {
+		return user.User{}, err
 	}
 	// Whoever hears that an address is taken has learnt that it has an account, so that is bounded like a guess.
 	try, err := c.guesses.begin(ctx, "", r.Client)
@@ -83,7 +114,7 @@ func (c *Core) Register(ctx context.Context, r user.RegisterRequest) (user.User,
 		return user.User{}, err
 	}
 	// The hash is made before the transaction: it takes longer than everything else together.
-	hash, err := c.hasher.hash(ctx, r.Password, asker{names: []string{"client " + countable(r.Client)}})
+	hash, err := c.hasher.hash(ctx, r.Password, asker{names: []string{"client " + ClientKey(r.Client)}})
 	if err != nil {
 		return user.User{}, err
 	}
@@ -91,67 +122,55 @@ func (c *Core) Register(ctx context.Context, r user.RegisterRequest) (user.User,
 	if _, err := c.guesses.begin(ctx, "", r.Client); err != nil {
 		return user.User{}, err
 	}
-	id, err := uuid.NewV7()
-	if err != nil {
-		return user.User{}, fmt.Errorf("make an id: %w", err)
-	}
-	now := c.stamp()
+	now := c.now()
 	a := Account{
-		ID: id.String(), Name: r.Name, Email: r.Email, PasswordHash: hash, Version: 1, CreatedAt: now, UpdatedAt: now,
+		ID: newID().String(), Name: r.Name, Email: r.Email, PasswordHash: hash, Version: 1, CreatedAt: now, UpdatedAt: now,
 	}
-	err = c.store.Update(ctx, func(ctx context.Context, rows Rows) error {
-		if err := rows.Insert(ctx, a); err != nil {
+	err = c.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
+		if err := db.Accounts.Insert(ctx, a); err != nil {
 			return err
 		}
-		if err := c.settings.Mails.Registered(ctx, a, r.Client); err != nil {
+		if err := c.mails.Registered(ctx, a, r.Client); err != nil {
 			return err
 		}
-		return c.announce(ctx, user.WasCreated, a.ID, a.Version, a.CreatedAt)
+		return c.publisher.Publish(ctx, user.WasCreated.Fact(a.changeEvent()))
 	})
 	if errors.Is(err, ErrEmailTaken) {
 		err = cmp.Or(try.end(ctx, false), err)
 	}
 	if err != nil {
-		return user.User{}, failure(err)
+		return user.User{}, StatusError(err)
 	}
-	return a.public(), nil
+	return a.Public(), nil
 }
 
 // Get returns an account to itself or an admin.
-func (c *Core) Get(ctx context.Context, r user.GetRequest) (user.User, error) {
+func (c *Accounts) Get(ctx context.Context, r user.GetRequest) (user.User, error) {
 	if err := allow(ctx, r.ID); err != nil {
 		return user.User{}, err
 	}
-	var a Account
-	err := c.store.View(ctx, func(ctx context.Context, rows Rows) (err error) {
-		a, err = rows.Account(ctx, r.ID)
-		return err
-	})
+	a, err := readAccount(ctx, c.store, r.ID)
 	if err != nil {
-		return user.User{}, failure(err)
+		return user.User{}, StatusError(err)
 	}
-	return a.public(), nil
+	return a.Public(), nil
 }
 
 // The methods in this file check no principal: the contract lets only operators call them.
 
 // Find returns the account with an address.
-func (c *Core) Find(ctx context.Context, r user.FindRequest) (user.User, error) {
-	var a Account
-	err := c.store.View(ctx, func(ctx context.Context, rows Rows) (err error) {
-		a, err = byEmail(r.Email)(ctx, rows)
-		return err
-	})
+func (c *Accounts) Find(ctx context.Context, r user.FindRequest) (user.User, error) {
+	a, err := readAccountByEmail(ctx, c.store, r.Email)
 	if err != nil {
-		return user.User{}, failure(err)
+		return user.User{}, StatusError(err)
 	}
-	return a.public(), nil
+	return a.Public(), nil
 }
 
 // Exists tells modules whether there is such an account.
-func (c *Core) Exists(ctx context.Context, r user.ExistsRequest) (user.ExistsReply, error) {
-	err := c.store.View(ctx, func(ctx context.Context, rows Rows) error {
-		_, err := rows.Account(ctx, r.ID)
+func (c *Accounts) Exists(ctx context.Context, r user.ExistsRequest) (user.ExistsReply, error) {
+	err := c.store.View(ctx, func(ctx context.Context, db AccountTables) error {
+		_, err := db.Accounts.Account(ctx, r.ID)
 		return err
 	})
 	if errors.Is(err, ErrNotFound) {
@@ -161,7 +180,7 @@ func (c *Core) Exists(ctx context.Context, r user.ExistsRequest) (user.ExistsRep
 }
 
 // List returns accounts to an admin, oldest first: ids are UUIDv7 and grow with time.
-func (c *Core) List(ctx context.Context, r user.ListRequest) (user.Page, error) {
+func (c *Accounts) List(ctx context.Context, r user.ListRequest) (user.Page, error) {
 	if err := allowAdmin(ctx); err != nil {
 		return user.Page{}, err
 	}
@@ -171,37 +190,32 @@ func (c *Core) List(ctx context.Context, r user.ListRequest) (user.Page, error) 
 const listName = "users"
 
 // ListAccounts checks no principal: the contract lets only operators call it.
-func (c *Core) ListAccounts(ctx context.Context, r user.ListRequest) (user.Page, error) {
-	limit, err := contract.PageLimit(r.Limit)
+func (c *Accounts) ListAccounts(ctx context.Context, r user.ListRequest) (user.Page, error) {
+	limit, after, err := parsePage(listName, r.Limit, r.Cursor)
 	if err != nil {
-		return user.Page{}, status.New(status.Invalid, "", "%v", err)
+		return user.Page{}, err
 	}
-	after, err := contract.DecodeCursor(listName, r.Cursor)
-	if err != nil {
-		return user.Page{}, status.New(status.Invalid, "invalid_cursor", "the cursor is %v", err).
-			With(status.DetailHint, "use next_cursor of the page before as it is")
-	}
-	var rows []Account
-	err = c.store.View(ctx, func(ctx context.Context, r Rows) (err error) {
-		rows, err = r.AccountsAfter(ctx, after, limit+1)
+	var found []Account
+	err = c.store.View(ctx, func(ctx context.Context, db AccountTables) (err error) {
+		found, err = db.Accounts.AccountsAfter(ctx, after, limit+1)
 		return err
 	})
 	if err != nil {
 		return user.Page{}, err
 	}
 	page := user.Page{Items: []user.User{}}
-	for i, a := range rows {
+	for i, a := range found {
 		if i == limit {
-			page.NextCursor = contract.EncodeCursor(listName, rows[i-1].ID)
+			page.NextCursor = contract.EncodeCursor(listName, found[i-1].ID)
 			break
 		}
-		page.Items = append(page.Items, a.public())
+		page.Items = append(page.Items, a.Public())
 	}
 	return page, nil
 }
 
 // Update changes the profile. Setting a field to what it is already changes nothing, not even the version.
-func (c *Core) Update(ctx context.Context, r user.UpdateRequest) (user.User, error) {
+func (c *Accounts) Update(ctx context.Context, r user.UpdateRequest) (user.User, error) {
 	if err := allow(ctx, r.ID); err != nil {
 		return user.User{}, err
 	}
@@ -212,7 +226,7 @@ func (c *Core) Update(ctx context.Context, r user.UpdateRequest) (user.User, err
 	}
 	var try attempt
 	if r.Email != nil {
-		err := checkEmail(*r.Email)
+		err := ValidateEmail(*r.Email)
 		if err == nil {
 			try, err = c.guesses.begin(ctx, "", r.Client) // as in Register, the answer may reveal that the address is taken
 		}
@@ -220,13 +234,17 @@ func (c *Core) Update(ctx context.Context, r user.UpdateRequest) (user.User, err
 			return user.User{}, err
 		}
 	}
-	proven, err := NewAddresses(c).prove(ctx, r)
-	if err != nil {
-		return user.User{}, failure(err)
+	var proven *Account
+	if r.CurrentPassword != "" {
+		a, err := c.auth.verifyByID(ctx, r.ID, r.CurrentPassword, r.Client)
+		if err != nil {
+			return user.User{}, StatusError(err)
+		}
+		proven = &a
 	}
 	var after Account
-	err = c.store.Update(ctx, func(ctx context.Context, rows Rows) error {
-		before, err := account(ctx, rows, r.ID, r.IfVersion)
+	err := c.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
+		before, err := account(ctx, db.Accounts, r.ID, r.IfVersion)
 		if err != nil {
 			return err
 		}
@@ -241,61 +259,61 @@ func (c *Core) Update(ctx context.Context, r user.UpdateRequest) (user.User, err
 			if after.EmailUnconfirmed == before.EmailUnconfirmed {
 				return nil
 			}
-			return rows.Save(ctx, after)
+			return db.Accounts.Save(ctx, after)
 		}
 		after.Version++
-		after.UpdatedAt = c.stamp()
-		if err := rows.Save(ctx, after); err != nil {
+		after.UpdatedAt = c.now()
+		if err := db.Accounts.Save(ctx, after); err != nil {
 			return err
 		}
 		if after.Email != before.Email {
-			if err := c.settings.Mails.EmailChanged(ctx, after, before.Email); err != nil {
+			if err := c.mails.EmailChanged(ctx, after, before.Email); err != nil {
 				return err
 			}
 		}
-		return c.announce(ctx, user.WasUpdated, after.ID, after.Version, after.UpdatedAt)
+		return c.publisher.Publish(ctx, user.WasUpdated.Fact(after.changeEvent()))
 	})
 	if errors.Is(err, ErrEmailTaken) {
 		err = cmp.Or(try.end(ctx, false), err)
 	}
 	if err != nil {
-		return user.User{}, failure(err)
+		return user.User{}, StatusError(err)
 	}
-	return after.public(), nil
+	return after.Public(), nil
 }
 
 // Delete removes an account and with it its sessions, its API keys, what was known of its orders and the address, which is free again.
-func (c *Core) Delete(ctx context.Context, r user.DeleteRequest) (user.DeleteReply, error) {
+func (c *Accounts) Delete(ctx context.Context, r user.DeleteRequest) (user.DeleteReply, error) {
 	if err := allow(ctx, r.ID); err != nil {
 		return user.DeleteReply{}, err
 	}
-	err := c.store.Update(ctx, func(ctx context.Context, rows Rows) error {
-		last, err := account(ctx, rows, r.ID, r.IfVersion)
+	err := c.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
+		last, err := account(ctx, db.Accounts, r.ID, r.IfVersion)
 		if err != nil {
 			return err
 		}
-		if err := rows.Remove(ctx, r.ID); err != nil {
+		if err := db.Accounts.Remove(ctx, r.ID); err != nil {
 			return err
 		}
-		if err := c.endSessions(ctx, rows, r.ID, ""); err != nil {
+		if err := c.sessions.endSessions(ctx, db, r.ID, ""); err != nil {
 			return err
 		}
-		if err := c.settings.Mails.Removed(ctx, r.ID); err != nil {
+		if err := c.mails.Removed(ctx, r.ID); err != nil {
 			return err
 		}
-		return c.announce(ctx, user.WasDeleted, r.ID, last.Version+1, c.stamp())
+		return c.publisher.Publish(ctx, user.WasDeleted.Fact(user.Changed{ID: r.ID, Version: last.Version + 1, At: c.now()}))
 	})
-	return user.DeleteReply{}, failure(err)
+	return user.DeleteReply{}, StatusError(err)
 }
 
 // Present returns what others know of these accounts, as it is now.
-func (c *Core) Present(ctx context.Context, ids []string) (facts []contract.Fact, err error) {
-	err = c.store.View(ctx, func(ctx context.Context, rows Rows) error {
+func (c *Accounts) Present(ctx context.Context, ids []string) (facts []contract.Fact, err error) {
+	err = c.store.View(ctx, func(ctx context.Context, db AccountTables) error {
 		facts = nil
 		for _, id := range ids {
-			switch a, err := rows.Account(ctx, id); {
+			switch a, err := db.Accounts.Account(ctx, id); {
 			case err == nil:
-				facts = append(facts, user.WasUpdated.Fact(user.Changed{ID: id, Version: a.Version, At: a.UpdatedAt}))
+				facts = append(facts, user.WasUpdated.Fact(a.changeEvent()))
 			case !errors.Is(err, ErrNotFound):
 				return err
 			}
@@ -306,8 +324,8 @@ func (c *Core) Present(ctx context.Context, ids []string) (facts []contract.Fact
 }
 
 // account reads a row and checks the version that the caller insists on, 0 for none.
-func account(ctx context.Context, rows Rows, id string, ifVersion int64) (Account, error) {
-	a, err := rows.Account(ctx, id)
+func account(ctx context.Context, accounts AccountReader, id string, ifVersion int64) (Account, error) {
+	a, err := accounts.Account(ctx, id)
 	if err == nil && ifVersion != 0 && ifVersion != a.Version {
 		err = status.New(status.PreconditionFailed, "", "the profile was changed meanwhile").
 			With(status.DetailHint, "read it again and send its present ETag")
@@ -315,7 +333,20 @@ func account(ctx context.Context, rows Rows, id string, ifVersion int64) (Accoun
 	return a, err
 }
 
-// announce tells that an account has come to a version.
-func (c *Core) announce(ctx context.Context, t contract.Topic[user.Changed], id string, version int64, at time.Time) error {
-	return c.facts.Publish(ctx, t.Fact(user.Changed{ID: id, Version: version, At: at}))
+// readAccount reads an account outside of a transaction.
+func readAccount(ctx context.Context, store Store[AccountTables], id string) (a Account, err error) {
+	err = store.View(ctx, func(ctx context.Context, db AccountTables) (err error) {
+		a, err = db.Accounts.Account(ctx, id)
+		return err
+	})
+	return a, err
+}
+
+// readAccountByEmail is readAccount for an email address.
+func readAccountByEmail(ctx context.Context, store Store[AccountTables], email string) (a Account, err error) {
+	err = store.View(ctx, func(ctx context.Context, db AccountTables) (err error) {
+		a, err = db.Accounts.AccountByEmail(ctx, email)
+		return err
+	})
+	return a, err
 }

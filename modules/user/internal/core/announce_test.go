@@ -39,7 +39,7 @@ func (h *heard) take() []contract.Fact {
 	return facts
 }
 
-func listening(t *testing.T, s core.Store, c *clock) (*core.Core, *heard) {
+func listening(t *testing.T, s core.Stores, c *clock) (*core.Core, *heard) {
 	t.Helper()
 	h := &heard{}
 	u, err := core.New(s, announcer{h.announce}, core.Settings{Hashes: 1}, c.now)

@@ -15,7 +15,7 @@ import (
 )
 
 // keyed is a core over a store whose accounts have the ids given.
-func keyed(t testing.TB, c *clock, ids ...string) (core.Store, *core.Core) {
+func keyed(t testing.TB, c *clock, ids ...string) (core.Stores, *core.Core) {
 	t.Helper()
 	s := openStore(t)
 	u, err := core.New(s, announcer{}, core.Settings{Hashes: 1}, c.now)
@@ -76,8 +76,8 @@ func TestAPIKeyWithoutAnOwner(t *testing.T) {
 	t.Parallel()
 	s, u := keyed(t, newClock())
 	digest := make([]byte, 32)
-	require.NoError(t, s.Update(t.Context(), func(ctx context.Context, rows core.Rows) error {
-		return rows.InsertAPIKey(ctx, core.APIKey{ID: "orphan", Owner: "ada", Name: "ci", Digest: digest, Scopes: []string{"*"}})
+	require.NoError(t, s.APIKeys.Update(t.Context(), func(ctx context.Context, db core.APIKeyTables) error {
+		return db.APIKeys.InsertAPIKey(ctx, core.APIKey{ID: "orphan", Owner: "ada", Name: "ci", Digest: digest, Scopes: []string{"*"}})
 	}))
 	_, err := u.CheckAPIKey(t.Context(), user.CheckAPIKeyRequest{ID: "orphan", Digest: digest})
 	modulestest.Refused(t, err, status.Unauthenticated, "invalid_api_key")
@@ -90,8 +90,8 @@ func TestAPIKeyWithoutAnOwner(t *testing.T) {
 func TestAPIKeyWithoutADigest(t *testing.T) {
 	t.Parallel()
 	s, u := keyed(t, newClock(), "ada")
-	require.NoError(t, s.Update(t.Context(), func(ctx context.Context, rows core.Rows) error {
-		return rows.InsertAPIKey(ctx, core.APIKey{ID: "damaged", Owner: "ada", Name: "ci", Digest: []byte{}, Scopes: []string{"*"}})
+	require.NoError(t, s.APIKeys.Update(t.Context(), func(ctx context.Context, db core.APIKeyTables) error {
+		return db.APIKeys.InsertAPIKey(ctx, core.APIKey{ID: "damaged", Owner: "ada", Name: "ci", Digest: []byte{}, Scopes: []string{"*"}})
 	}))
 	for _, digest := range [][]byte{nil, {}, make([]byte, 32)} {
 		_, err := u.CheckAPIKey(t.Context(), user.CheckAPIKeyRequest{ID: "damaged", Digest: digest})
@@ -112,12 +112,12 @@ func TestDeleteLeavesNoAPIKeys(t *testing.T) {
 }
 
 // countKeys are the rows that the store has of each owner.
-func countKeys(t *testing.T, s core.Store, owners ...string) map[string]int {
+func countKeys(t *testing.T, s core.Stores, owners ...string) map[string]int {
 	t.Helper()
 	counts := make(map[string]int)
-	require.NoError(t, s.View(t.Context(), func(ctx context.Context, rows core.Rows) (err error) {
+	require.NoError(t, s.APIKeys.View(t.Context(), func(ctx context.Context, db core.APIKeyTables) (err error) {
 		for _, owner := range owners {
-			if counts[owner], err = rows.CountAPIKeys(ctx, owner); err != nil {
+			if counts[owner], err = db.APIKeys.CountAPIKeys(ctx, owner); err != nil {
 				return err
 			}
 		}
@@ -135,13 +135,13 @@ func TestExpiredAPIKeysEndAPage(t *testing.T) {
 		owners[i] = fmt.Sprintf("u%02d", i)
 	}
 	s, u := keyed(t, c, owners...)
-	require.NoError(t, s.Update(t.Context(), func(ctx context.Context, rows core.Rows) error {
+	require.NoError(t, s.APIKeys.Update(t.Context(), func(ctx context.Context, db core.APIKeyTables) error {
 		for i := range len(owners) * user.MaxAPIKeys {
 			k := core.APIKey{ID: fmt.Sprint(i), Owner: owners[i/user.MaxAPIKeys], Name: fmt.Sprintf("%04d", i), Digest: []byte{1}, Scopes: []string{"*"}, ExpiresAt: c.now().Add(-time.Hour)}
 			if i%1200 == 1100 {
 				k.ExpiresAt = time.Time{}
 			}
-			if err := rows.InsertAPIKey(ctx, k); err != nil {
+			if err := db.APIKeys.InsertAPIKey(ctx, k); err != nil {
 				return err
 			}
 		}

@@ -1,13 +1,12 @@
 package core
 
 import (
+	"cmp"
 	"context"
-	"crypto/rand"
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/base32"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -34,8 +33,8 @@ type APIKey struct {
 
 func (k APIKey) expired(now time.Time) bool { return !k.ExpiresAt.IsZero() && !now.Before(k.ExpiresAt) }
 
-// public is the key as others see it.
-func (k APIKey) public() user.APIKey {
+// Public is the key as others see it.
+func (k APIKey) Public() user.APIKey {
 	return user.APIKey{
 		ID: k.ID, Owner: k.Owner, OwnerEmail: k.OwnerEmail, Name: k.Name, Scopes: k.Scopes,
 		CreatedAt: k.CreatedAt, ExpiresAt: k.ExpiresAt,
@@ -54,45 +53,47 @@ type APIKeyRows interface {
 	RemoveExpiredAPIKeys(ctx context.Context, owner string, now time.Time) error
 }
 
+// APIKeys creates, checks, lists and revokes the keys with which programs act for users.
+type APIKeys struct {
+	store       Store[APIKeyTables]
+	revocations *Revocations
+	now         func() time.Time
+}
+
 // CreateAPIKey makes a key for the account with this address. Keys of the account that have expired make room for it.
-func (c *Core) CreateAPIKey(ctx context.Context, r user.CreateAPIKeyRequest) (user.CreateAPIKeyReply, error) {
-	for _, err := range []error{checkName(r.Name, user.MaxAPIKeyName), checkScopes(r.Scopes), checkTTL(r.TTL)} {
-		if err != nil {
-			return user.CreateAPIKeyReply{}, err
-		}
-	}
-	text, err := newAPIKeyText()
-	if err != nil {
+func (c *APIKeys) CreateAPIKey(ctx context.Context, r user.CreateAPIKeyRequest) (user.CreateAPIKeyReply, error) {
+	if err := cmp.Or(checkName(r.Name, user.MaxAPIKeyName), checkScopes(r.Scopes), checkTTL(r.TTL)); err != nil {
 		return user.CreateAPIKeyReply{}, err
 	}
+	text := newAPIKeyText()
 	k := APIKey{Name: r.Name, Scopes: slices.Clone(r.Scopes)}
 	k.ID, k.Digest, _ = user.ParseAPIKey(string(text))
-	err = c.store.Update(ctx, func(ctx context.Context, rows Rows) error {
-		a, err := rows.AccountByEmail(ctx, r.Email)
+	err := c.store.Update(ctx, func(ctx context.Context, db APIKeyTables) error {
+		a, err := db.Accounts.AccountByEmail(ctx, r.Email)
 		if err != nil {
 			return err
 		}
-		k.Owner, k.OwnerEmail, k.CreatedAt = a.ID, a.Email, c.stamp()
+		k.Owner, k.OwnerEmail, k.CreatedAt = a.ID, a.Email, c.now()
 		if r.TTL > 0 {
 			k.ExpiresAt = k.CreatedAt.Add(r.TTL).Truncate(time.Microsecond)
 		}
-		return addAPIKey(ctx, rows, k)
+		return addAPIKey(ctx, db, k)
 	})
 	switch {
 	case errors.Is(err, ErrKeyNameTaken):
 		return user.CreateAPIKeyReply{}, status.New(status.Conflict, "api_key_name_taken", "the user has an API key of this name").
 			With(status.DetailHint, "use another name, or revoke that one first: holon apikey ls --owner EMAIL")
 	case err != nil:
-		return user.CreateAPIKeyReply{}, failure(err)
+		return user.CreateAPIKeyReply{}, StatusError(err)
 	}
-	return user.CreateAPIKeyReply{APIKey: k.public(), Text: text}, nil
+	return user.CreateAPIKeyReply{APIKey: k.Public(), Text: text}, nil
 }
 
-func addAPIKey(ctx context.Context, rows Rows, k APIKey) error {
-	if err := rows.RemoveExpiredAPIKeys(ctx, k.Owner, k.CreatedAt); err != nil {
+func addAPIKey(ctx context.Context, db APIKeyTables, k APIKey) error {
+	if err := db.APIKeys.RemoveExpiredAPIKeys(ctx, k.Owner, k.CreatedAt); err != nil {
 		return err
 	}
-	n, err := rows.CountAPIKeys(ctx, k.Owner)
+	n, err := db.APIKeys.CountAPIKeys(ctx, k.Owner)
 	if err != nil {
 		return err
 	}
@@ -100,7 +101,7 @@ func addAPIKey(ctx context.Context, rows Rows, k APIKey) error {
 		return status.New(status.Conflict, "too_many_api_keys", "the user has %d API keys, which is the most there may be", n).
 			With(status.DetailHint, "revoke those that nobody uses any more: holon apikey ls --owner EMAIL")
 	}
-	return rows.InsertAPIKey(ctx, k)
+	return db.APIKeys.InsertAPIKey(ctx, k)
 }
 
 func checkTTL(ttl time.Duration) error {
@@ -115,21 +116,18 @@ func checkTTL(ttl time.Duration) error {
 // last bit.
 var letters = base32.StdEncoding.WithPadding(base32.NoPadding)
 
-func newAPIKeyText() (user.APIKeyText, error) {
-	raw := make([]byte, letters.DecodedLen(user.APIKeyIDLength)+letters.DecodedLen(user.APIKeySecretLength))
-	if _, err := rand.Read(raw); err != nil {
-		return "", fmt.Errorf("make an API key: %w", err)
-	}
+func newAPIKeyText() user.APIKeyText {
+	raw := random(letters.DecodedLen(user.APIKeyIDLength) + letters.DecodedLen(user.APIKeySecretLength))
 	text := strings.ToLower(letters.EncodeToString(raw))
-	return user.APIKeyText(user.APIKeyPrefix + text[:user.APIKeyIDLength] + "_" + text[user.APIKeyIDLength:]), nil
+	return user.APIKeyText(user.APIKeyPrefix + text[:user.APIKeyIDLength] + "_" + text[user.APIKeyIDLength:])
 }
 
 // CheckAPIKey tells whom a key stands for. Time may tell an unknown id from a known one, and that is no matter: ids are
 // public. How much of a digest is right it does not tell, nor does a digest tell anything of the secret.
-func (c *Core) CheckAPIKey(ctx context.Context, r user.CheckAPIKeyRequest) (user.CheckAPIKeyReply, error) {
+func (c *APIKeys) CheckAPIKey(ctx context.Context, r user.CheckAPIKeyRequest) (user.CheckAPIKeyReply, error) {
 	var k APIKey
-	err := c.store.View(ctx, func(ctx context.Context, rows Rows) (err error) {
-		k, err = rows.APIKey(ctx, r.ID)
+	err := c.store.View(ctx, func(ctx context.Context, db APIKeyTables) (err error) {
+		k, err = db.APIKeys.APIKey(ctx, r.ID)
 		return err
 	})
 	switch {
@@ -138,7 +136,7 @@ func (c *Core) CheckAPIKey(ctx context.Context, r user.CheckAPIKeyRequest) (user
 	case err != nil || len(r.Digest) != sha256.Size || subtle.ConstantTimeCompare(k.Digest, r.Digest) != 1:
 		return user.CheckAPIKeyReply{}, status.New(status.Unauthenticated, "invalid_api_key", "the API key is not valid").
 			With(status.DetailHint, "it was revoked or is incomplete; the operator can create another: holon apikey create")
-	case k.expired(c.stamp()): // only who has the key gets here
+	case k.expired(c.now()): // only who has the key gets here
 		return user.CheckAPIKeyReply{}, status.New(status.Unauthenticated, "api_key_expired", "the API key has expired").
 			With(status.DetailHint, "the operator can create another: holon apikey create")
 	}
@@ -152,40 +150,35 @@ const lookThroughKeys = 500
 
 // ListAPIKeys returns living keys by owner and name. A cursor is of both, parted by a slash, which no id has. A page may have fewer than
 // are asked for, or none, and others behind it.
-func (c *Core) ListAPIKeys(ctx context.Context, r user.ListAPIKeysRequest) (user.APIKeyPage, error) {
-	limit, err := contract.PageLimit(r.Limit)
+func (c *APIKeys) ListAPIKeys(ctx context.Context, r user.ListAPIKeysRequest) (user.APIKeyPage, error) {
+	limit, after, err := parsePage(apiKeyListName, r.Limit, r.Cursor)
 	if err != nil {
-		return user.APIKeyPage{}, status.New(status.Invalid, "", "%v", err)
-	}
-	after, err := contract.DecodeCursor(apiKeyListName, r.Cursor)
-	if err != nil {
-		return user.APIKeyPage{}, status.New(status.Invalid, "invalid_cursor", "the cursor is %v", err).
-			With(status.DetailHint, "use next_cursor of the page before as it is")
+		return user.APIKeyPage{}, err
 	}
 	var page user.APIKeyPage
-	err = c.store.View(ctx, func(ctx context.Context, rows Rows) error {
+	err = c.store.View(ctx, func(ctx context.Context, db APIKeyTables) error {
 		owner, name, _ := strings.Cut(after, "/")
 		if r.Email != "" {
-			a, err := rows.AccountByEmail(ctx, r.Email)
+			a, err := db.Accounts.AccountByEmail(ctx, r.Email)
 			if err != nil {
 				return err
 			}
 			owner = a.ID // whose page it is does not hang on the cursor
 		}
-		page, err = c.livingKeys(ctx, rows, owner, name, r.Email != "", limit)
+		page, err = c.livingKeys(ctx, db, owner, name, r.Email != "", limit)
 		return err
 	})
 	if err != nil {
-		return user.APIKeyPage{}, failure(err)
+		return user.APIKeyPage{}, StatusError(err)
 	}
 	return page, nil
 }
 
 // livingKeys are those behind an owner's key of a name, or only the others of this owner.
-func (c *Core) livingKeys(ctx context.Context, rows Rows, owner, name string, only bool, limit int) (user.APIKeyPage, error) {
-	page, now, whose := user.APIKeyPage{Items: []user.APIKey{}}, c.stamp(), owner
+func (c *APIKeys) livingKeys(ctx context.Context, db APIKeyTables, owner, name string, only bool, limit int) (user.APIKeyPage, error) {
+	page, now, whose := user.APIKeyPage{Items: []user.APIKey{}}, c.now(), owner
 	for looked := 0; looked < lookThroughKeys; looked += limit + 1 {
-		keys, err := rows.APIKeysAfter(ctx, owner, name, limit+1)
+		keys, err := db.APIKeys.APIKeysAfter(ctx, owner, name, limit+1)
 		if err != nil {
 			return page, err
 		}
@@ -198,7 +191,7 @@ func (c *Core) livingKeys(ctx context.Context, rows Rows, owner, name string, on
 				page.NextCursor = contract.EncodeCursor(apiKeyListName, owner+"/"+name)
 				return page, nil
 			default:
-				page.Items = append(page.Items, k.public())
+				page.Items = append(page.Items, k.Public())
 			}
 			owner, name = k.Owner, k.Name
 		}
@@ -211,14 +204,14 @@ func (c *Core) livingKeys(ctx context.Context, rows Rows, owner, name string, on
 }
 
 // RevokeAPIKey ends a key. An id that is none is not repeated in the answer: it may be a text that went astray.
-func (c *Core) RevokeAPIKey(ctx context.Context, r user.RevokeAPIKeyRequest) (user.APIKey, error) {
+func (c *APIKeys) RevokeAPIKey(ctx context.Context, r user.RevokeAPIKeyRequest) (user.APIKey, error) {
 	var k APIKey
-	err := c.store.Update(ctx, func(ctx context.Context, rows Rows) (err error) {
-		if k, err = rows.APIKey(ctx, r.ID); err != nil {
+	err := c.store.Update(ctx, func(ctx context.Context, db APIKeyTables) (err error) {
+		if k, err = db.APIKeys.APIKey(ctx, r.ID); err != nil {
 			return err
 		}
-		return errors.Join(rows.RemoveAPIKey(ctx, k.ID),
-			c.revoke(ctx, rows, user.Revocation{User: k.Owner, Session: user.APIKeyPrefix + k.ID, Until: c.stamp().Add(keyRevocationTTL)}))
+		return errors.Join(db.APIKeys.RemoveAPIKey(ctx, k.ID),
+			c.revocations.revoke(ctx, db.Revocations, user.Revocation{User: k.Owner, Session: user.APIKeyPrefix + k.ID, Until: c.now().Add(keyRevocationTTL)}))
 	})
 	if errors.Is(err, ErrNotFound) {
 		err = status.New(status.NotFound, "api_key_not_found", "there is no such API key").
@@ -227,19 +220,19 @@ func (c *Core) RevokeAPIKey(ctx context.Context, r user.RevokeAPIKeyRequest) (us
 	if err != nil {
 		return user.APIKey{}, err
 	}
-	return k.public(), nil
+	return k.Public(), nil
 }
 
 // Gone tells which API keys and accounts are there no more.
-func (c *Core) Gone(ctx context.Context, r user.GoneRequest) (reply user.GoneReply, err error) {
+func (c *APIKeys) Gone(ctx context.Context, r user.GoneRequest) (reply user.GoneReply, err error) {
 	if n := len(r.APIKeys) + len(r.Users); n > user.MaxGone {
 		return reply, status.New(status.Invalid, "", "%d ids can be asked for at once, not %d", user.MaxGone, n)
 	}
-	now := c.stamp()
-	err = c.store.View(ctx, func(ctx context.Context, rows Rows) error {
+	now := c.now()
+	err = c.store.View(ctx, func(ctx context.Context, db APIKeyTables) error {
 		reply = user.GoneReply{}
 		for _, id := range r.APIKeys {
-			switch k, err := rows.APIKey(ctx, id); {
+			switch k, err := db.APIKeys.APIKey(ctx, id); {
 			case errors.Is(err, ErrNotFound) || err == nil && k.expired(now):
 				reply.APIKeys = append(reply.APIKeys, id)
 			case err != nil:
@@ -247,7 +240,7 @@ func (c *Core) Gone(ctx context.Context, r user.GoneRequest) (reply user.GoneRep
 			}
 		}
 		for _, id := range r.Users {
-			switch _, err := rows.Account(ctx, id); {
+			switch _, err := db.Accounts.Account(ctx, id); {
 			case errors.Is(err, ErrNotFound):
 				reply.Users = append(reply.Users, id)
 			case err != nil:

@@ -8,13 +8,22 @@ import (
 
 	"holon/modules/user"
 	"holon/transport/contract"
+	"holon/transport/status"
 )
 
-// errWrongPassword means that a password is not the account's, or not any more.
-var errWrongPassword = errors.New("wrong password")
+// errWrongPassword means that a password is not the account's current one. Its code is not Unauthenticated, because a client that
+// is signed in would then discard its valid token. Login replaces it with another error.
+var errWrongPassword = status.New(status.PermissionDenied, "wrong_password", "the current password is wrong")
+
+// authenticator checks the password of an account, within the limits on wrong attempts.
+type authenticator struct {
+	store   Store[AccountTables]
+	hasher  *hasher
+	guesses *guesses
+}
 
 // verify returns the account that has an address and a password, or errWrongPassword. It counts as a guess.
-func (c *Core) verify(ctx context.Context, r user.LoginRequest) (Account, error) {
+func (c *authenticator) verify(ctx context.Context, r user.LoginRequest) (Account, error) {
 	if utf8.RuneCountInString(r.Password) > user.MaxPassword || len(r.Email) > user.MaxEmail {
 		// Such a password cannot be anybody's; hashing it would cost by its length.
 		r.Password, r.Email = "", ""
@@ -27,17 +36,13 @@ func (c *Core) verify(ctx context.Context, r user.LoginRequest) (Account, error)
 	if err != nil {
 		return Account{}, err
 	}
-	var a Account
-	err = c.store.View(ctx, func(ctx context.Context, rows Rows) (err error) {
-		a, err = rows.AccountByEmail(ctx, r.Email)
-		return err
-	})
+	a, err := readAccountByEmail(ctx, c.store, r.Email)
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return Account{}, err
 	}
 	try.against(cmp.Or(a.PasswordHash, account)) // the same work without an account
 	ok, err := c.hasher.matches(ctx, r.Password, a.PasswordHash,
-		asker{names: []string{"account " + account, "client " + countable(r.Client)}, known: try.known})
+		asker{names: []string{"account " + account, "client " + ClientKey(r.Client)}, known: try.known})
 	if err != nil {
 		return Account{}, err
 	}
@@ -50,21 +55,11 @@ func (c *Core) verify(ctx context.Context, r user.LoginRequest) (Account, error)
 	return a, nil
 }
 
-// prove checks the password that comes with an update. It returns the account as it was then, or nil if none came.
-func (s Addresses) prove(ctx context.Context, r user.UpdateRequest) (*Account, error) {
-	if r.CurrentPassword == "" {
-		return nil, nil
+// verifyByID is verify for a user who is signed in and repeats the current password.
+func (c *authenticator) verifyByID(ctx context.Context, id, password, client string) (Account, error) {
+	a, err := readAccount(ctx, c.store, id)
+	if err != nil {
+		return Account{}, err
 	}
-	var a Account
-	err := s.c.store.View(ctx, func(ctx context.Context, rows Rows) (err error) {
-		a, err = rows.Account(ctx, r.ID)
-		return err
-	})
-	if err == nil {
-		a, err = s.c.verify(ctx, user.LoginRequest{Email: a.Email, Password: r.CurrentPassword, Client: r.Client})
-	}
-	if errors.Is(err, errWrongPassword) {
-		err = wrongCurrentPassword()
-	}
-	return &a, err
+	return c.verify(ctx, user.LoginRequest{Email: a.Email, Password: password, Client: client})
 }

@@ -1,6 +1,8 @@
 package core
 
 import (
+	"github.com/google/uuid"
+
 	"cmp"
 	"context"
 	"errors"
@@ -35,36 +37,57 @@ type Settings struct {
 	Replicas bool
 }
 
-// Core is the module.
+// Core joins the parts of the module, because the generated handlers need one value with all methods. It has no logic of its own,
+// and no part refers back to it.
 type Core struct {
-	store    Store
-	facts    Publisher
-	settings Settings
-	hasher   *hasher
-	guesses  *guesses
-	now      func() time.Time
+	*Accounts
+	*Passwords
+	*Sessions
+	*Roles
+	*APIKeys
+	*SigningKeys
+	*Revocations
+	// Addresses serves package links, and OrderTotals handles the order module's events.
+	Addresses   *Addresses
+	OrderTotals *OrderTotals
 }
 
-// New returns the module's rules over a store. now is the clock, time.Now but in tests.
-func New(store Store, facts Publisher, s Settings, now func() time.Time) (*Core, error) {
+// New builds the parts of the module and connects them. clock is time.Now, except in tests.
+func New(stores Stores, publisher Publisher, s Settings, clock func() time.Time) (*Core, error) {
 	if err := checkRoles(s.Roles); err != nil {
 		return nil, err
 	}
-	s.SessionTTL, s.SessionIdle = cmp.Or(s.SessionTTL, DefaultSessionTTL), cmp.Or(s.SessionIdle, DefaultSessionIdle)
-	s.Log = cmp.Or(s.Log, slog.New(slog.DiscardHandler))
-	s.Mails = cmp.Or[Mails](s.Mails, noMails{})
-	h, err := newHasher(s.Hashes, newHashMemory(), now)
+	hasher, err := newHasher(s.Hashes, newHashMemory(), clock)
 	if err != nil {
 		return nil, err
 	}
-	return &Core{store: store, facts: facts, settings: s, hasher: h, guesses: newGuesses(store, s, now), now: now}, nil
+	// Times are stored and sent in UTC, with microseconds.
+	now := func() time.Time { return clock().UTC().Truncate(time.Microsecond) }
+	mails := cmp.Or[Mails](s.Mails, noMails{})
+	guesses := newGuesses(stores.Guesses, s, clock)
+	auth := &authenticator{store: stores.Accounts, hasher: hasher, guesses: guesses}
+	revocations := &Revocations{store: stores.Revocations, now: now}
+	sessions := &Sessions{
+		store: stores.Accounts, auth: auth, revocations: revocations, now: now, log: cmp.Or(s.Log, slog.New(slog.DiscardHandler)),
+		ttl: cmp.Or(s.SessionTTL, DefaultSessionTTL), idleTTL: cmp.Or(s.SessionIdle, DefaultSessionIdle),
+		tokenTTL: s.TokenTTL, requireVerified: s.RequireVerified,
+	}
+	passwords := &Passwords{store: stores.Accounts, auth: auth, hasher: hasher, guesses: guesses, sessions: sessions, mails: mails}
+	return &Core{
+		Accounts: &Accounts{
+			store: stores.Accounts, auth: auth, hasher: hasher, guesses: guesses, sessions: sessions, mails: mails, publisher: publisher, now: now,
+		},
+		Passwords: passwords, Sessions: sessions, Revocations: revocations,
+		Roles:       &Roles{store: stores.Accounts, revocations: revocations, declared: s.Roles},
+		APIKeys:     &APIKeys{store: stores.APIKeys, revocations: revocations, now: now},
+		SigningKeys: &SigningKeys{store: stores.SigningKeys, now: now, lead: s.KeyLead, tokenTTL: s.TokenTTL},
+		Addresses:   &Addresses{store: stores.Accounts, passwords: passwords, publisher: publisher, now: now},
+		OrderTotals: &OrderTotals{store: stores.Orders},
+	}, nil
 }
 
-// stamp is the present as it is stored and sent: UTC with microseconds.
-func (c *Core) stamp() time.Time { return c.now().UTC().Truncate(time.Microsecond) }
-
-// failure gives the store's answers their meaning for a caller.
-func failure(err error) error {
+// StatusError gives the store's answers their meaning for a caller.
+func StatusError(err error) error {
 	switch {
 	case errors.Is(err, ErrNotFound):
 		return status.New(status.NotFound, "user_not_found", "there is no such user")
@@ -101,3 +124,18 @@ func (noMails) EmailChanged(context.Context, Account, string) error { return nil
 func (noMails) PasswordChanged(context.Context, Account) error { return nil }
 
 func (noMails) Removed(context.Context, string) error { return nil }
+
+// newID returns a UUIDv7, so that IDs sort by the time of their creation. It cannot fail, because crypto/rand never does.
+func newID() uuid.UUID { return uuid.Must(uuid.NewV7()) }
+
+// parsePage validates the limit and the cursor of a request for a page of the named list.
+func parsePage(list string, requestedLimit int, cursor string) (limit int, after string, err error) {
+	if limit, err = contract.PageLimit(requestedLimit); err != nil {
+		return 0, "", status.New(status.Invalid, "", "%v", err)
+	}
+	if after, err = contract.DecodeCursor(list, cursor); err != nil {
+		return 0, "", status.New(status.Invalid, "invalid_cursor", "the cursor is %v", err).
+			With(status.DetailHint, "use next_cursor of the page before as it is")
+	}
+	return limit, after, nil
+}

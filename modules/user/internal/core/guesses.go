@@ -55,7 +55,7 @@ type attempt struct {
 // begin starts a guess about an account, "" for none in particular, from a client's address, which may be unknown. It answers Exhausted
 // when a limit is used up.
 func (g *guesses) begin(ctx context.Context, account, client string) (attempt, error) {
-	a, network := attempt{guesses: g}, countable(client)
+	a, network := attempt{guesses: g}, ClientKey(client)
 	if g.perAccount == 0 || account == "" && network == "" {
 		return a, nil
 	}
@@ -146,7 +146,7 @@ func (g *guesses) forgive(ctx context.Context, account, client string) {
 
 // marksOf names the mark that makes a client known at an account, the limit of that pair, and the limit of all other clients.
 func marksOf(account, client string) (pair, ofPair, ofAccount string) {
-	from := cmp.Or(countable(client), client)
+	from := cmp.Or(ClientKey(client), client)
 	return markOf("known", account, from), markOf("pair", account, from), markOf("account", account, "")
 }
 
@@ -156,9 +156,9 @@ func markOf(kind, account, client string) string {
 	return base64.RawURLEncoding.EncodeToString(sum[:18])
 }
 
-// countable is the part of an address that is one client's, "" for one that many may have: an address of this machine or of a private
+// ClientKey is the part of an address that is one client's, "" for one that many may have: an address of this machine or of a private
 // network is often a proxy's.
-func countable(client string) string {
+func ClientKey(client string) string {
 	a, err := netip.ParseAddr(client)
 	if a = a.Unmap(); err != nil || a.IsLoopback() || a.IsPrivate() {
 		return ""
@@ -170,7 +170,7 @@ func countable(client string) string {
 	return a.String()
 }
 
-func newGuesses(store Store, s Settings, now func() time.Time) *guesses {
+func newGuesses(store Store[GuessRows], s Settings, now func() time.Time) *guesses {
 	m := &marks{now: now, local: Marks{}}
 	if s.Replicas {
 		m.shared = store

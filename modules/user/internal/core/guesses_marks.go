@@ -33,7 +33,7 @@ const (
 type marks struct {
 	now func() time.Time
 	// shared is nil for a file.
-	shared  Store
+	shared  Store[GuessRows]
 	changes atomic.Uint64
 
 	mu    sync.Mutex
@@ -44,7 +44,7 @@ type marks struct {
 func (m *marks) read(ctx context.Context, names []string) (Marks, error) {
 	var stored Marks
 	if m.shared != nil {
-		err := m.shared.View(ctx, func(ctx context.Context, rows Rows) (err error) {
+		err := m.shared.View(ctx, func(ctx context.Context, rows GuessRows) (err error) {
 			stored, err = rows.GuessMarks(ctx, names)
 			return err
 		})
@@ -62,7 +62,7 @@ func (m *marks) change(ctx context.Context, names []string, fn func(Marks) (Mark
 	var stored Marks
 	if m.shared != nil {
 		var refused error
-		err := m.shared.Update(ctx, func(ctx context.Context, rows Rows) (err error) {
+		err := m.shared.Update(ctx, func(ctx context.Context, rows GuessRows) (err error) {
 			if stored, err = rows.GuessMarks(ctx, names); err != nil {
 				return err
 			}
@@ -107,7 +107,7 @@ func (m *marks) latest(names []string, stored Marks) Marks {
 // sweep removes old marks from the database now and then. What a failure leaves behind goes the next time.
 func (m *marks) sweep(ctx context.Context) {
 	if m.changes.Add(1)%sweepEvery == 1 {
-		_ = m.shared.Update(ctx, func(ctx context.Context, rows Rows) error { return rows.RemoveGuessMarks(ctx, m.now()) })
+		_ = m.shared.Update(ctx, func(ctx context.Context, rows GuessRows) error { return rows.RemoveGuessMarks(ctx, m.now()) })
 	}
 }
 

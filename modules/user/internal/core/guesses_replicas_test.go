@@ -20,7 +20,7 @@ import (
 )
 
 // replicas returns n stores on one PostgreSQL database.
-func replicas(t *testing.T, n int) (stores []core.Store) {
+func replicas(t *testing.T, n int) (stores []core.Stores) {
 	t.Helper()
 	database, err := postgres.Parse(postgrestest.Database(t))
 	require.NoError(t, err)
@@ -76,17 +76,17 @@ func TestGuessingOverReplicas(t *testing.T) {
 
 // noting is a store that notes the marks of each write, in the order in which they are put.
 type noting struct {
-	core.Store
+	core.Store[core.GuessRows]
 	writes [][]string
 }
 
 type notingRows struct {
-	core.Rows
+	core.GuessRows
 	names *[]string
 }
 
-func (s *noting) Update(ctx context.Context, fn func(context.Context, core.Rows) error) error {
-	return s.Store.Update(ctx, func(ctx context.Context, rows core.Rows) error {
+func (s *noting) Update(ctx context.Context, fn func(context.Context, core.GuessRows) error) error {
+	return s.Store.Update(ctx, func(ctx context.Context, rows core.GuessRows) error {
 		var names []string
 		err := fn(ctx, notingRows{rows, &names})
 		if len(names) > 0 {
@@ -98,15 +98,17 @@ func (s *noting) Update(ctx context.Context, fn func(context.Context, core.Rows)
 
 func (r notingRows) PutGuessMark(ctx context.Context, name string, until time.Time) error {
 	*r.names = append(*r.names, name)
-	return r.Rows.PutGuessMark(ctx, name, until)
+	return r.GuessRows.PutGuessMark(ctx, name, until)
 }
 
 // TestGuessesLockRowsInOneOrder keeps replicas from deadlocking. A replica whose count takes too long counts for itself alone.
 func TestGuessesLockRowsInOneOrder(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	s := &noting{Store: openStore(t)}
-	u := start(t, s, newClock(), core.Settings{Guesses: 8, Replicas: true})
+	stores := openStore(t)
+	s := &noting{Store: stores.Guesses}
+	stores.Guesses = s
+	u := start(t, stores, newClock(), core.Settings{Guesses: 8, Replicas: true})
 	for range 8 {
 		_, err := u.Login(t.Context(), user.LoginRequest{Email: "ada@example.com", Password: "guess", Client: "198.51.100.1"})
 		modulestest.Refused(t, err, status.Unauthenticated, "wrong_credentials")
@@ -118,10 +120,15 @@ func TestGuessesLockRowsInOneOrder(t *testing.T) {
 	}
 }
 
-// unwritable is a store on a full disk.
-type unwritable struct{ core.Store }
+// onFullDisk returns stores in which Update fails, as it does on a full disk.
+func onFullDisk(s core.Stores) core.Stores {
+	s.Accounts, s.Guesses = unwritable[core.AccountTables]{s.Accounts}, unwritable[core.GuessRows]{s.Guesses}
+	return s
+}
 
-func (unwritable) Update(context.Context, func(context.Context, core.Rows) error) error {
+type unwritable[R any] struct{ core.Store[R] }
+
+func (unwritable[R]) Update(context.Context, func(context.Context, R) error) error {
 	return status.New(status.StorageFull, "", "the disk is full")
 }
 
@@ -129,7 +136,7 @@ func (unwritable) Update(context.Context, func(context.Context, core.Rows) error
 func TestGuessingOnAFullDisk(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	u, err := core.New(unwritable{openStore(t)}, announcer{}, core.Settings{Guesses: 1, Hashes: 1, Replicas: true}, newClock().now)
+	u, err := core.New(onFullDisk(openStore(t)), announcer{}, core.Settings{Guesses: 1, Hashes: 1, Replicas: true}, newClock().now)
 	require.NoError(t, err)
 	guess := user.LoginRequest{Email: "ada@example.com", Password: "guess"}
 	_, err = u.Login(t.Context(), guess)
@@ -143,7 +150,7 @@ func TestOldGuessesAreRemoved(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	s, c := openStore(t), newClock()
-	require.NoError(t, s.Update(t.Context(), func(ctx context.Context, rows core.Rows) error {
+	require.NoError(t, s.Guesses.Update(t.Context(), func(ctx context.Context, rows core.GuessRows) error {
 		if err := rows.PutGuessMark(ctx, "old", c.now().Add(-time.Second)); err != nil {
 			return err
 		}
@@ -151,7 +158,7 @@ func TestOldGuessesAreRemoved(t *testing.T) {
 	}))
 	_, err := start(t, s, c, core.Settings{Guesses: 1, Replicas: true}).Login(t.Context(), user.LoginRequest{Email: "ada@example.com", Password: "guess"})
 	modulestest.Refused(t, err, status.Unauthenticated, "wrong_credentials")
-	require.NoError(t, s.View(t.Context(), func(ctx context.Context, rows core.Rows) error {
+	require.NoError(t, s.Guesses.View(t.Context(), func(ctx context.Context, rows core.GuessRows) error {
 		left, err := rows.GuessMarks(ctx, []string{"old", "new"})
 		require.Len(t, left, 1)
 		require.Contains(t, left, "new")

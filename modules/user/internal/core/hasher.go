@@ -2,7 +2,6 @@ package core
 
 import (
 	"context"
-	"crypto/rand"
 	"crypto/subtle"
 	"encoding/base64"
 	"errors"
@@ -52,18 +51,17 @@ func newHasher(atOnce int, memory uint32, now func() time.Time) (*hasher, error)
 	if atOnce < 1 {
 		return nil, fmt.Errorf("hashes at once must be 1 or more, not %d", atOnce)
 	}
-	random := make([]byte, hashSalt+hashLength)
-	if _, err := rand.Read(random); err != nil {
-		return nil, fmt.Errorf("make a salt: %w", err)
-	}
 	h := &hasher{turns: newTurns(atOnce, atOnce*waiting, now), memory: memory}
-	h.nobody = h.encode(random[:hashSalt], random[hashSalt:])
+	h.nobody = h.encode(random(hashSalt), random(hashLength))
 	return h, nil
 }
 
 // hash returns the password's hash in the PHC string format. who is the one who wants it.
 func (h *hasher) hash(ctx context.Context, password string, who asker) (phc string, err error) {
-	err = h.bounded(ctx, func() { phc, err = h.hashNow(password) }, who)
+	err = h.bounded(ctx, func() {
+		salt := random(hashSalt)
+		phc = h.encode(salt, argon2.IDKey([]byte(password), salt, hashTime, h.memory, hashLanes, hashLength))
+	}, who)
 	return phc, err
 }
 
@@ -85,14 +83,6 @@ func (h *hasher) bounded(ctx context.Context, work func(), who asker) error {
 	defer h.turns.done()
 	work()
 	return nil
-}
-
-func (h *hasher) hashNow(password string) (string, error) {
-	salt := make([]byte, hashSalt)
-	if _, err := rand.Read(salt); err != nil {
-		return "", fmt.Errorf("make a salt: %w", err)
-	}
-	return h.encode(salt, argon2.IDKey([]byte(password), salt, hashTime, h.memory, hashLanes, hashLength)), nil
 }
 
 // encode returns a hash with the hasher's cost in the PHC string format.

@@ -3,12 +3,9 @@ package core
 import (
 	"context"
 	"crypto/ed25519"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"time"
-
-	"github.com/google/uuid"
 
 	"holon/modules/user"
 	"holon/transport/status"
@@ -33,9 +30,26 @@ type SigningKey struct {
 	RetiredAt time.Time
 }
 
+// SigningKeyRows are the operations on the table of signing keys.
+type SigningKeyRows interface {
+	// SigningKeys returns all keys, oldest first.
+	SigningKeys(ctx context.Context) ([]SigningKey, error)
+	// PutSigningKey inserts a key. If the key exists, it changes only State and RetiredAt.
+	PutSigningKey(ctx context.Context, k SigningKey) error
+	RemoveSigningKey(ctx context.Context, id string) error
+}
+
+// SigningKeys creates, publishes and rotates the keys that sign access tokens.
+type SigningKeys struct {
+	store Store[SigningKeyRows]
+	now   func() time.Time
+	// lead is how long a next key must have been published before it may sign. tokenTTL is the lifetime of an access token.
+	lead, tokenTTL time.Duration
+}
+
 // Start makes the first keys of a new store.
-func (c *Core) Start(ctx context.Context) error {
-	return c.store.Update(ctx, func(ctx context.Context, rows Rows) error {
+func (c *SigningKeys) Start(ctx context.Context) error {
+	return c.store.Update(ctx, func(ctx context.Context, rows SigningKeyRows) error {
 		keys, err := rows.SigningKeys(ctx)
 		if err != nil {
 			return err
@@ -44,11 +58,7 @@ func (c *Core) Start(ctx context.Context) error {
 			if find(keys, state) != nil {
 				continue
 			}
-			k, err := c.newKey(state)
-			if err != nil {
-				return err
-			}
-			if err := rows.PutSigningKey(ctx, k); err != nil {
+			if err := rows.PutSigningKey(ctx, c.newKey(state)); err != nil {
 				return err
 			}
 		}
@@ -57,7 +67,7 @@ func (c *Core) Start(ctx context.Context) error {
 }
 
 // signer returns the key that signs now. It is read each time: another node may have rotated the keys.
-func signer(ctx context.Context, rows Rows) (*SigningKey, error) {
+func signer(ctx context.Context, rows SigningKeyRows) (*SigningKey, error) {
 	keys, err := rows.SigningKeys(ctx)
 	if err != nil {
 		return nil, err
@@ -70,9 +80,9 @@ func signer(ctx context.Context, rows Rows) (*SigningKey, error) {
 }
 
 // Keys returns the public keys.
-func (c *Core) Keys(ctx context.Context, _ user.KeysRequest) (user.KeySet, error) {
+func (c *SigningKeys) Keys(ctx context.Context, _ user.KeysRequest) (user.KeySet, error) {
 	var keys []SigningKey
-	err := c.store.View(ctx, func(ctx context.Context, rows Rows) (err error) {
+	err := c.store.View(ctx, func(ctx context.Context, rows SigningKeyRows) (err error) {
 		keys, err = rows.SigningKeys(ctx)
 		return err
 	})
@@ -83,16 +93,13 @@ func (c *Core) Keys(ctx context.Context, _ user.KeysRequest) (user.KeySet, error
 }
 
 // RotateKeys lets the next key sign.
-func (c *Core) RotateKeys(ctx context.Context, _ user.RotateKeysRequest) (user.KeySet, error) {
-	fresh, err := c.newKey(KeyNext)
-	if err != nil {
-		return user.KeySet{}, err
-	}
+func (c *SigningKeys) RotateKeys(ctx context.Context, _ user.RotateKeysRequest) (user.KeySet, error) {
+	fresh := c.newKey(KeyNext)
 	if err := c.redateKeys(ctx); err != nil {
 		return user.KeySet{}, err
 	}
 	var after []SigningKey
-	err = c.store.Update(ctx, func(ctx context.Context, rows Rows) error {
+	err := c.store.Update(ctx, func(ctx context.Context, rows SigningKeyRows) error {
 		keys, err := rows.SigningKeys(ctx)
 		if err != nil {
 			return err
@@ -124,23 +131,18 @@ func (c *Core) RotateKeys(ctx context.Context, _ user.RotateKeysRequest) (user.K
 
 // redateKeys takes keys that were made or retired in the future, by a clock that was ahead, for such of now. They would keep others
 // from signing until that time.
-func (c *Core) redateKeys(ctx context.Context) error {
-	return c.store.Update(ctx, func(ctx context.Context, rows Rows) error {
+func (c *SigningKeys) redateKeys(ctx context.Context) error {
+	return c.store.Update(ctx, func(ctx context.Context, rows SigningKeyRows) error {
 		keys, err := rows.SigningKeys(ctx)
 		if err != nil {
 			return err
 		}
-		now := c.stamp()
+		now := c.now()
 		for _, k := range keys {
 			if !k.CreatedAt.After(now) && !k.RetiredAt.After(now) {
 				continue
 			}
-			if k.CreatedAt.After(now) {
-				k.CreatedAt = now
-			}
-			if k.RetiredAt.After(now) {
-				k.RetiredAt = now
-			}
+			k.CreatedAt, k.RetiredAt = earlier(k.CreatedAt, now), earlier(k.RetiredAt, now)
 			// Putting a key that is there leaves the time when it was made.
 			if err := errors.Join(rows.RemoveSigningKey(ctx, k.ID), rows.PutSigningKey(ctx, k)); err != nil {
 				return err
@@ -151,23 +153,23 @@ func (c *Core) redateKeys(ctx context.Context) error {
 }
 
 // rotate returns the keys as they are after a rotation.
-func (c *Core) rotate(keys []SigningKey, fresh SigningKey) ([]SigningKey, error) {
-	now := c.stamp()
+func (c *SigningKeys) rotate(keys []SigningKey, fresh SigningKey) ([]SigningKey, error) {
+	now := c.now()
 	var after []SigningKey
 	for _, k := range keys {
 		switch k.State {
 		case KeyNext:
-			if wait := c.settings.KeyLead - now.Sub(k.CreatedAt); wait > 0 {
+			if wait := c.lead - now.Sub(k.CreatedAt); wait > 0 {
 				return nil, status.New(status.Conflict, "next_key_too_young",
 					"the next key was published %s ago and gateways are given %s to learn it",
-					now.Sub(k.CreatedAt).Round(time.Second), c.settings.KeyLead).
+					now.Sub(k.CreatedAt).Round(time.Second), c.lead).
 					With(status.DetailHint, fmt.Sprintf("try again in %s", wait.Round(time.Second)))
 			}
 			k.State = KeyCurrent
 		case KeyCurrent:
 			k.State, k.RetiredAt = KeyPrevious, now
 		case KeyPrevious:
-			if now.After(k.RetiredAt.Add(c.settings.TokenTTL + keyGrace)) {
+			if c.isExpired(k, now) {
 				continue
 			}
 		}
@@ -176,24 +178,21 @@ func (c *Core) rotate(keys []SigningKey, fresh SigningKey) ([]SigningKey, error)
 	return append(after, fresh), nil
 }
 
-func (c *Core) newKey(state string) (SigningKey, error) {
-	_, private, err := ed25519.GenerateKey(rand.Reader)
-	if err != nil {
-		return SigningKey{}, fmt.Errorf("make a signing key: %w", err)
-	}
-	id, err := uuid.NewV7()
-	if err != nil {
-		return SigningKey{}, fmt.Errorf("make a key id: %w", err)
-	}
-	return SigningKey{ID: id.String(), State: state, Private: private, CreatedAt: c.stamp()}, nil
+// isExpired reports whether k is a previous key whose tokens have all expired.
+func (c *SigningKeys) isExpired(k SigningKey, now time.Time) bool {
+	return k.State == KeyPrevious && now.After(k.RetiredAt.Add(c.tokenTTL+keyGrace))
+}
+
+func (c *SigningKeys) newKey(state string) SigningKey {
+	return SigningKey{ID: newID().String(), State: state, Private: ed25519.NewKeyFromSeed(random(ed25519.SeedSize)), CreatedAt: c.now()}
 }
 
 // publicKeys leaves out what has expired since the last rotation.
-func (c *Core) publicKeys(keys []SigningKey) user.KeySet {
+func (c *SigningKeys) publicKeys(keys []SigningKey) user.KeySet {
 	set := user.KeySet{Keys: []user.Key{}}
-	now := c.stamp()
+	now := c.now()
 	for _, k := range keys {
-		if k.State == KeyPrevious && now.After(k.RetiredAt.Add(c.settings.TokenTTL+keyGrace)) {
+		if c.isExpired(k, now) {
 			continue
 		}
 		public, _ := k.Private.Public().(ed25519.PublicKey)

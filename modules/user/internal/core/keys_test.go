@@ -33,9 +33,9 @@ func states(t *testing.T, u *core.Core) []string {
 }
 
 // stored are the keys that the store still has.
-func stored(t *testing.T, s core.Store) (keys []core.SigningKey) {
+func stored(t *testing.T, s core.Stores) (keys []core.SigningKey) {
 	t.Helper()
-	require.NoError(t, s.View(t.Context(), func(ctx context.Context, rows core.Rows) (err error) {
+	require.NoError(t, s.SigningKeys.View(t.Context(), func(ctx context.Context, rows core.SigningKeyRows) (err error) {
 		keys, err = rows.SigningKeys(ctx)
 		return err
 	}))
@@ -146,7 +146,7 @@ func TestStartMakesWhatIsMissing(t *testing.T) {
 	require.NoError(t, u.Start(t.Context()))
 	require.Equal(t, first, stored(t, s), "a second start finds all there")
 
-	require.NoError(t, s.Update(t.Context(), func(ctx context.Context, rows core.Rows) error {
+	require.NoError(t, s.SigningKeys.Update(t.Context(), func(ctx context.Context, rows core.SigningKeyRows) error {
 		return rows.RemoveSigningKey(ctx, first[1].ID)
 	}))
 	require.NoError(t, u.Start(t.Context()))

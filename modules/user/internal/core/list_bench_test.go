@@ -48,18 +48,18 @@ func BenchmarkList(b *testing.B) {
 }
 
 // fillKeys inserts as many API keys as there are accounts, for the first of them as many as each may have.
-func fillKeys(b *testing.B, s core.Store, accounts []string) {
+func fillKeys(b *testing.B, s core.Stores, accounts []string) {
 	b.Helper()
 	long := time.Unix(1, 0)
 	done := 0
 	for some := range slices.Chunk(accounts, 5000) {
-		require.NoError(b, s.Update(b.Context(), func(ctx context.Context, rows core.Rows) error {
+		require.NoError(b, s.APIKeys.Update(b.Context(), func(ctx context.Context, db core.APIKeyTables) error {
 			for range some {
 				k := core.APIKey{ID: fmt.Sprint(done), Owner: accounts[done/user.MaxAPIKeys], Name: fmt.Sprint(done), Digest: make([]byte, 32), Scopes: []string{"*"}, CreatedAt: long, ExpiresAt: long}
 				if done%1000 == 0 {
 					k.ExpiresAt = time.Time{}
 				}
-				if err := rows.InsertAPIKey(ctx, k); err != nil {
+				if err := db.APIKeys.InsertAPIKey(ctx, k); err != nil {
 					return err
 				}
 				done++

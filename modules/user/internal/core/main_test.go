@@ -36,7 +36,7 @@ func (c *clock) pass(d time.Duration) {
 }
 
 // openStore opens the module's real store in a folder of its own.
-func openStore(t testing.TB) core.Store {
+func openStore(t testing.TB) core.Stores {
 	t.Helper()
 	migrations, err := store.Migrations()
 	require.NoError(t, err)
@@ -68,7 +68,7 @@ func self(t testing.TB, id string) context.Context {
 }
 
 // start returns a started core over the real store.
-func start(t *testing.T, s core.Store, c *clock, settings core.Settings) *core.Core {
+func start(t *testing.T, s core.Stores, c *clock, settings core.Settings) *core.Core {
 	t.Helper()
 	if settings.Hashes == 0 {
 		settings.Hashes = 2

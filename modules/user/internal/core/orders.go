@@ -27,10 +27,27 @@ func (o Order) share() Sum {
 	return Sum{Currency: o.Currency, Orders: 1, Low: uint64(o.Total)}
 }
 
+// OrderRows are the operations on the module's copies of orders, and on the sums that it stores with each account.
+type OrderRows interface {
+	// AddOrder inserts an order unless it exists, and reports whether it did.
+	AddOrder(ctx context.Context, o Order) (bool, error)
+	Order(ctx context.Context, userID, id string) (Order, error)
+	SaveOrder(ctx context.Context, o Order) error
+	// OrdersAfter returns the orders that follow the given one, sorted by account and ID. It fills in only UserID and ID.
+	OrdersAfter(ctx context.Context, userID, id string, limit int) ([]Order, error)
+	RemoveOrder(ctx context.Context, userID, id string) error
+	// Recount applies Sums.Replace to the sums of an account, at the end of the transaction. If the account does not exist then,
+	// its orders are removed instead.
+	Recount(ctx context.Context, userID string, was, is Sum) error
+}
+
+// OrderTotals maintains the order count and the totals of each account from the order module's events.
+type OrderTotals struct{ store Store[OrderRows] }
+
 // OrderChanged takes an order into account as it is now, in the transaction that ctx belongs to. News may come late,
 // twice or in any order: the highest version seen is what counts. Of those whose account is gone, nothing is kept.
-func (c *Core) OrderChanged(ctx context.Context, o order.Order) error {
-	return c.store.Join(ctx, func(ctx context.Context, rows Rows) error {
+func (c *OrderTotals) OrderChanged(ctx context.Context, o order.Order) error {
+	return c.store.Join(ctx, func(ctx context.Context, rows OrderRows) error {
 		after := Order{UserID: o.UserID, ID: o.ID, Version: o.Version, Status: o.Status, Currency: o.Currency, Total: o.Total}
 		// Most are heard of for the first time, so nobody looks before.
 		isNew, err := rows.AddOrder(ctx, after)
@@ -59,7 +76,7 @@ const (
 
 // ForgetOrders takes orders out of the sums, as if nothing had been heard of them. Their accounts are not known, so all orders are looked
 // through, where nobody waits for it.
-func (c *Core) ForgetOrders(ctx context.Context, ids []string) error {
+func (c *OrderTotals) ForgetOrders(ctx context.Context, ids []string) error {
 	wanted := make(map[string]bool, len(ids))
 	for _, id := range ids {
 		wanted[id] = true
@@ -67,7 +84,7 @@ func (c *Core) ForgetOrders(ctx context.Context, ids []string) error {
 	var found []Order
 	for last, more := (Order{}), true; more && len(found) < len(wanted); {
 		var page []Order
-		err := c.store.View(ctx, func(ctx context.Context, rows Rows) (err error) {
+		err := c.store.View(ctx, func(ctx context.Context, rows OrderRows) (err error) {
 			page, err = rows.OrdersAfter(ctx, last.UserID, last.ID, lookThrough)
 			return err
 		})
@@ -81,17 +98,15 @@ func (c *Core) ForgetOrders(ctx context.Context, ids []string) error {
 		}
 		more = len(page) == lookThrough
 	}
-	for len(found) > 0 {
-		some := found[:min(len(found), forgetAtOnce)]
-		found = found[len(some):]
-		if err := c.store.Update(ctx, func(ctx context.Context, rows Rows) error { return forget(ctx, rows, some) }); err != nil {
+	for some := range slices.Chunk(found, forgetAtOnce) {
+		if err := c.store.Update(ctx, func(ctx context.Context, rows OrderRows) error { return forget(ctx, rows, some) }); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func forget(ctx context.Context, rows Rows, orders []Order) error {
+func forget(ctx context.Context, rows OrderRows, orders []Order) error {
 	for _, o := range orders {
 		before, err := rows.Order(ctx, o.UserID, o.ID)
 		if errors.Is(err, ErrNotFound) {

@@ -104,7 +104,7 @@ func BenchmarkDelete(b *testing.B) {
 				b.StopTimer()
 				id := ids(b, 1)[0]
 				enter(b, s, id)
-				require.NoError(b, s.Update(b.Context(), func(ctx context.Context, rows core.Rows) error {
+				require.NoError(b, s.Orders.Update(b.Context(), func(ctx context.Context, rows core.OrderRows) error {
 					for _, of := range ids(b, n) {
 						if _, err := rows.AddOrder(ctx, core.Order{UserID: id, ID: of, Version: 1, Status: order.Created, Currency: "EUR", Total: 1}); err != nil {
 							return err

@@ -105,9 +105,9 @@ func TestOrdersAreCountedWhateverTheWayTheyAreHeard(t *testing.T) {
 			},
 			"undo": func(r *rapid.T) {
 				some := n.some(r)
-				require.ErrorIs(r, s.Update(t.Context(), func(ctx context.Context, _ core.Rows) error {
+				require.ErrorIs(r, s.Orders.Update(t.Context(), func(ctx context.Context, _ core.OrderRows) error {
 					for _, o := range some {
-						if err := u.OrderChanged(ctx, o); err != nil {
+						if err := u.OrderTotals.OrderChanged(ctx, o); err != nil {
 							return err
 						}
 					}

@@ -15,12 +15,12 @@ import (
 )
 
 // enter makes accounts without the price of a hash.
-func enter(t testing.TB, s core.Store, ids ...string) {
+func enter(t testing.TB, s core.Stores, ids ...string) {
 	t.Helper()
-	require.NoError(t, s.Update(t.Context(), func(ctx context.Context, rows core.Rows) error {
+	require.NoError(t, s.Accounts.Update(t.Context(), func(ctx context.Context, db core.AccountTables) error {
 		for _, id := range ids {
 			a := core.Account{ID: id, Name: "Ada", Email: id + "@example.com", Version: 1}
-			if err := rows.Insert(ctx, a); err != nil {
+			if err := db.Accounts.Insert(ctx, a); err != nil {
 				return err
 			}
 		}
@@ -29,11 +29,11 @@ func enter(t testing.TB, s core.Store, ids ...string) {
 }
 
 // hear has the core take orders into account, all in one transaction, as an inbox does.
-func hear(t testing.TB, s core.Store, u *core.Core, orders ...order.Order) error {
+func hear(t testing.TB, s core.Stores, u *core.Core, orders ...order.Order) error {
 	t.Helper()
-	return s.Update(t.Context(), func(ctx context.Context, _ core.Rows) error {
+	return s.Orders.Update(t.Context(), func(ctx context.Context, _ core.OrderRows) error {
 		for _, o := range orders {
-			if err := u.OrderChanged(ctx, o); err != nil {
+			if err := u.OrderTotals.OrderChanged(ctx, o); err != nil {
 				return err
 			}
 		}
@@ -41,7 +41,7 @@ func hear(t testing.TB, s core.Store, u *core.Core, orders ...order.Order) error
 	})
 }
 
-func counting(t testing.TB) (core.Store, *core.Core) {
+func counting(t testing.TB) (core.Stores, *core.Core) {
 	t.Helper()
 	s := openStore(t)
 	u, err := core.New(s, announcer{}, core.Settings{Hashes: 1}, newClock().now)
@@ -158,15 +158,15 @@ func TestCountingIsUndoneWithTheTransaction(t *testing.T) {
 	enter(t, s, "ada")
 	pen := created("1", "ada", "EUR", 200)
 	refused := errors.New("refused")
-	require.ErrorIs(t, s.Update(t.Context(), func(ctx context.Context, _ core.Rows) error {
-		require.NoError(t, u.OrderChanged(ctx, pen))
+	require.ErrorIs(t, s.Orders.Update(t.Context(), func(ctx context.Context, _ core.OrderRows) error {
+		require.NoError(t, u.OrderTotals.OrderChanged(ctx, pen))
 		return refused
 	}), refused)
 	shows(t, u, "ada", 0, map[string]int64{})
 	require.NoError(t, hear(t, s, u, pen))
 	shows(t, u, "ada", 1, map[string]int64{"EUR": 200})
 
-	require.Error(t, u.OrderChanged(t.Context(), pen), "there is nothing to join")
+	require.Error(t, u.OrderTotals.OrderChanged(t.Context(), pen), "there is nothing to join")
 }
 
 // A damaged row is neither a panic nor a wrong number.
@@ -174,7 +174,7 @@ func TestDamagedSumsAreAnError(t *testing.T) {
 	t.Parallel()
 	s, u := counting(t)
 	enter(t, s, "ada")
-	require.NoError(t, s.Update(t.Context(), func(ctx context.Context, rows core.Rows) error {
+	require.NoError(t, s.Orders.Update(t.Context(), func(ctx context.Context, rows core.OrderRows) error {
 		return rows.Recount(ctx, "ada", core.Sum{}, core.Sum{Currency: "E U R", Orders: 1})
 	}))
 	_, err := u.Get(self(t, "ada"), user.GetRequest{ID: "ada"})
@@ -190,7 +190,7 @@ func TestOrdersAreForgotten(t *testing.T) {
 	first, second, third := created("o1", "ada", "EUR", 10), created("o2", "ada", "EUR", 5), created("o3", "bob", "USD", 7)
 	require.NoError(t, hear(t, s, u, first, second, third, become(second, order.Cancelled)))
 	for range 2 {
-		require.NoError(t, u.ForgetOrders(t.Context(), []string{"o1", "o2", "o3", "never"}))
+		require.NoError(t, u.OrderTotals.ForgetOrders(t.Context(), []string{"o1", "o2", "o3", "never"}))
 		shows(t, u, "ada", 0, map[string]int64{})
 		shows(t, u, "bob", 0, map[string]int64{})
 	}

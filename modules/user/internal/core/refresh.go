@@ -29,7 +29,7 @@ var (
 
 // Refresh replaces a refresh token and issues an access token. A token that was replaced earlier may have been stolen, and nobody
 // can tell the thief from the owner: it ends the session.
-func (c *Core) Refresh(ctx context.Context, r user.RefreshRequest) (user.Session, error) {
+func (c *Sessions) Refresh(ctx context.Context, r user.RefreshRequest) (user.Session, error) {
 	t, ok := parseRefreshToken(r.RefreshToken)
 	if !ok {
 		return user.Session{}, errRefreshToken
@@ -39,29 +39,29 @@ func (c *Core) Refresh(ctx context.Context, r user.RefreshRequest) (user.Session
 		s      Session
 		reused bool
 	)
-	find := func(ctx context.Context, rows Rows) (err error) {
-		if s, err = rows.Session(ctx, t.session.String()); err != nil {
+	find := func(ctx context.Context, db AccountTables) (err error) {
+		if s, err = db.Sessions.Session(ctx, t.session.String()); err != nil {
 			return err
 		}
-		if !hmac.Equal(s.Family, sum(t.family)) || !c.stamp().Before(c.expiry(s)) {
+		if !hmac.Equal(s.Family, sum(t.family)) || !c.now().Before(c.expiry(s)) {
 			return ErrNotFound
 		}
 		return nil
 	}
 	err := c.store.View(ctx, find) // anybody can make up tokens, and those must not keep the writer busy
 	if err == nil {
-		err = c.store.Shrink(ctx, func(ctx context.Context, rows Rows) (err error) {
-			if err := find(ctx, rows); err != nil {
+		err = c.store.Shrink(ctx, func(ctx context.Context, db AccountTables) (err error) {
+			if err := find(ctx, db); err != nil {
 				return err
 			}
-			if g, err = c.newGrant(ctx, rows, s.UserID); err != nil {
+			if g, err = c.newGrant(ctx, db, s.UserID); err != nil {
 				return err
 			}
 			next, ok := c.advance(&s, t, g.issued, r.Client)
 			if reused = !ok; reused {
-				return c.endSession(ctx, rows, s)
+				return c.endSession(ctx, db, s)
 			}
-			return c.attach(ctx, rows, &g, s, next)
+			return c.attach(ctx, db, &g, s, next)
 		})
 	}
 	switch {
@@ -70,16 +70,16 @@ func (c *Core) Refresh(ctx context.Context, r user.RefreshRequest) (user.Session
 	case err != nil:
 		return user.Session{}, err
 	case reused:
-		c.settings.Log.WarnContext(ctx, "session ended: its refresh token was used twice", "audit", "refusal", "user", s.UserID, "session", s.ID)
+		c.log.WarnContext(ctx, "session ended: its refresh token was used twice", "audit", "refusal", "user", s.UserID, "session", s.ID)
 		return user.Session{}, errRefreshReused
 	}
 	return g.sign()
 }
 
 // advance returns the successor of a token of this session, or false if the token is no longer good for one.
-func (c *Core) advance(s *Session, t refreshToken, now time.Time, client string) (refreshToken, bool) {
+func (c *Sessions) advance(s *Session, t refreshToken, now time.Time, client string) (refreshToken, bool) {
 	if hmac.Equal(s.Secret, sum(t.secret)) {
-		s.Salt = random()
+		s.Salt = random(secretSize)
 		next := t.next(s.Salt)
 		s.Secret = sum(next.secret)
 		c.use(s, now, client)
@@ -104,7 +104,7 @@ type refreshToken struct {
 }
 
 func newRefreshToken(session uuid.UUID) refreshToken {
-	return refreshToken{session: session, family: random(), secret: random()}
+	return refreshToken{session: session, family: random(secretSize), secret: random(secretSize)}
 }
 
 func parseRefreshToken(text string) (refreshToken, bool) {
@@ -130,8 +130,8 @@ func (t refreshToken) next(salt []byte) refreshToken {
 	return t
 }
 
-func random() []byte {
-	b := make([]byte, secretSize)
+func random(size int) []byte {
+	b := make([]byte, size)
 	_, _ = rand.Read(b) // it never fails
 	return b
 }

@@ -29,17 +29,23 @@ type RevocationRows interface {
 	RemoveOldRevocations(ctx context.Context, before time.Time) error
 }
 
+// Revocations keeps the list of access tokens that have ended early. Gateways poll that list.
+type Revocations struct {
+	store Store[RevocationRows]
+	now   func() time.Time
+}
+
 // revoke appends to the list. A zero Until covers every token that was issued so far.
 //
 // The list is a logical clock. Transactions are serializable, and each one that appends has read the last Seq, so Seq grows in
 // the order of the commits on any number of replicas. Each token carries the last Seq of the transaction that issued it. So no
 // wall clock decides whether a token is older than a revocation.
-func (c *Core) revoke(ctx context.Context, rows Rows, r user.Revocation) error {
+func (c *Revocations) revoke(ctx context.Context, rows RevocationRows, r user.Revocation) error {
 	last, err := rows.LastRevocation(ctx)
 	if err != nil {
 		return err
 	}
-	now := c.stamp()
+	now := c.now()
 	r.Seq = max(last+1, now.UnixMicro())
 	if r.Until.IsZero() {
 		r.Until = now.Add(MaxTokenTTL)
@@ -52,17 +58,17 @@ func (c *Core) revoke(ctx context.Context, rows Rows, r user.Revocation) error {
 }
 
 // justRevoked reports whether all tokens of an account were revoked within the last second.
-func (c *Core) justRevoked(ctx context.Context, rows Rows, userID string) (bool, error) {
+func (c *Revocations) justRevoked(ctx context.Context, rows RevocationRows, userID string) (bool, error) {
 	last, err := rows.LastRevocationOf(ctx, userID, "")
 	if errors.Is(err, ErrNotFound) {
 		return false, nil
 	}
-	return last.Except == "" && c.stamp().Add(MaxTokenTTL).Sub(last.Until).Abs() < time.Second, err
+	return last.Except == "" && c.now().Add(MaxTokenTTL).Sub(last.Until).Abs() < time.Second, err
 }
 
 // ListRevocations returns what was revoked since a gateway last asked.
-func (c *Core) ListRevocations(ctx context.Context, r user.ListRevocationsRequest) (page user.RevocationPage, err error) {
-	err = c.store.View(ctx, func(ctx context.Context, rows Rows) error {
+func (c *Revocations) ListRevocations(ctx context.Context, r user.ListRevocationsRequest) (page user.RevocationPage, err error) {
+	err = c.store.View(ctx, func(ctx context.Context, rows RevocationRows) error {
 		list, err := rows.RevocationsFrom(ctx, r.After, revocationPage)
 		page = user.RevocationPage{Items: list, More: len(list) == revocationPage}
 		switch {

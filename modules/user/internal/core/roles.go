@@ -33,25 +33,32 @@ func checkRoles(roles []string) error {
 	return nil
 }
 
+// Roles gives roles to accounts and takes them away, also from tokens that were already issued.
+type Roles struct {
+	store       Store[AccountTables]
+	revocations *Revocations
+	// declared are the program's own roles.
+	declared []string
+}
+
 // SetRoles replaces the program's own roles of an account, for an admin.
-func (c *Core) SetRoles(ctx context.Context, r user.SetRolesRequest) (user.User, error) {
+func (c *Roles) SetRoles(ctx context.Context, r user.SetRolesRequest) (user.User, error) {
 	if err := allowAdmin(ctx); err != nil {
 		return user.User{}, err
 	}
 	if err := allowSignedIn(ctx, r.ID); err != nil {
 		return user.User{}, err
 	}
-	return c.changeRoles(ctx, func(ctx context.Context, rows Rows) (Account, error) { return rows.Account(ctx, r.ID) },
-		func(a *Account) error { return c.assign(a, r.Roles) })
+	return c.changeRoles(ctx, AccountReader.Account, r.ID, func(a *Account) error { return c.assign(a, r.Roles) })
 }
 
 // AssignRoles adds and removes roles of the program.
-func (c *Core) AssignRoles(ctx context.Context, r user.AssignRolesRequest) (user.User, error) {
+func (c *Roles) AssignRoles(ctx context.Context, r user.AssignRolesRequest) (user.User, error) {
 	named := slices.Concat(r.Add, r.Remove)
 	if slices.Contains(named, contract.RoleAdmin) {
 		return user.User{}, errAdminRole
 	}
-	return c.changeRoles(ctx, byEmail(r.Email), func(a *Account) error {
+	return c.changeRoles(ctx, AccountReader.AccountByEmail, r.Email, func(a *Account) error {
 		if err := c.knowsRoles(*a, named); err != nil { // a misspelt role must not seem removed
 			return err
 		}
@@ -60,28 +67,31 @@ func (c *Core) AssignRoles(ctx context.Context, r user.AssignRolesRequest) (user
 }
 
 // Promote makes an admin.
-func (c *Core) Promote(ctx context.Context, r user.PromoteRequest) (user.User, error) {
+func (c *Roles) Promote(ctx context.Context, r user.PromoteRequest) (user.User, error) {
 	return c.appoint(ctx, r.Email, true)
 }
 
 // Demote makes an admin an account like others.
-func (c *Core) Demote(ctx context.Context, r user.DemoteRequest) (user.User, error) {
+func (c *Roles) Demote(ctx context.Context, r user.DemoteRequest) (user.User, error) {
 	return c.appoint(ctx, r.Email, false)
 }
 
-func (c *Core) appoint(ctx context.Context, email string, admin bool) (user.User, error) {
-	return c.changeRoles(ctx, byEmail(email), func(a *Account) error {
+func (c *Roles) appoint(ctx context.Context, email string, admin bool) (user.User, error) {
+	return c.changeRoles(ctx, AccountReader.AccountByEmail, email, func(a *Account) error {
 		a.Admin = admin
 		return nil
 	})
 }
 
+// accountLookup is one of the two methods of AccountReader. The key is an ID or an email address.
+type accountLookup func(accounts AccountReader, ctx context.Context, key string) (Account, error)
+
 // changeRoles saves what change does to the roles of an account, and takes the roles that it loses from its tokens. That is no
 // change of the profile, so it keeps the version and is not announced.
-func (c *Core) changeRoles(ctx context.Context, find func(context.Context, Rows) (Account, error), change func(*Account) error) (user.User, error) {
+func (c *Roles) changeRoles(ctx context.Context, find accountLookup, key string, change func(*Account) error) (user.User, error) {
 	var a Account
-	err := c.store.Update(ctx, func(ctx context.Context, rows Rows) (err error) {
-		if a, err = find(ctx, rows); err != nil {
+	err := c.store.Update(ctx, func(ctx context.Context, db AccountTables) (err error) {
+		if a, err = find(db.Accounts, ctx, key); err != nil {
 			return err
 		}
 		before := a.allRoles()
@@ -96,24 +106,20 @@ func (c *Core) changeRoles(ctx context.Context, find func(context.Context, Rows)
 			if slices.Contains(after, role) {
 				continue
 			}
-			if err := c.revoke(ctx, rows, user.Revocation{User: a.ID, Role: role}); err != nil {
+			if err := c.revocations.revoke(ctx, db.Revocations, user.Revocation{User: a.ID, Role: role}); err != nil {
 				return err
 			}
 		}
-		return rows.Save(ctx, a)
+		return db.Accounts.Save(ctx, a)
 	})
 	if err != nil {
-		return user.User{}, failure(err)
+		return user.User{}, StatusError(err)
 	}
-	return a.public(), nil
-}
-
-func byEmail(email string) func(context.Context, Rows) (Account, error) {
-	return func(ctx context.Context, rows Rows) (Account, error) { return rows.AccountByEmail(ctx, email) }
+	return a.Public(), nil
 }
 
 // assign gives an account these roles of the program. It may keep a role that the program no longer declares.
-func (c *Core) assign(a *Account, roles []string) error {
+func (c *Roles) assign(a *Account, roles []string) error {
 	if err := c.knowsRoles(*a, roles); err != nil {
 		return err
 	}
@@ -122,18 +128,18 @@ func (c *Core) assign(a *Account, roles []string) error {
 }
 
 // knowsRoles refuses a role that the program does not declare and the account does not have.
-func (c *Core) knowsRoles(a Account, roles []string) error {
+func (c *Roles) knowsRoles(a Account, roles []string) error {
 	has := a.allRoles()
 	for _, role := range roles {
 		switch {
-		case slices.Contains(has, role) || slices.Contains(c.settings.Roles, role):
+		case slices.Contains(has, role) || slices.Contains(c.declared, role):
 		case role == contract.RoleAdmin:
 			return errAdminRole
-		case len(c.settings.Roles) == 0:
+		case len(c.declared) == 0:
 			return status.New(status.Invalid, "unknown_role", "unknown role %.64q: this program declares no roles", role).
 				With(status.DetailHint, "list them in userfx.Options.Roles")
 		default:
-			return status.New(status.Invalid, "unknown_role", "unknown role %.64q: use %s", role, strings.Join(c.settings.Roles, ", "))
+			return status.New(status.Invalid, "unknown_role", "unknown role %.64q: use %s", role, strings.Join(c.declared, ", "))
 		}
 	}
 	return nil

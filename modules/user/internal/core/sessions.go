@@ -3,6 +3,7 @@ package core
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net/netip"
 	"time"
 
@@ -42,8 +43,22 @@ type SessionRows interface {
 	RemoveOldSessions(ctx context.Context, before time.Time) error
 }
 
+// Sessions signs users in and out, and issues their access and refresh tokens. Its methods for the sign-in are in signin.go, and
+// those for the refresh in refresh.go.
+type Sessions struct {
+	store       Store[AccountTables]
+	auth        *authenticator
+	revocations *Revocations
+	log         *slog.Logger
+	now         func() time.Time
+	// ttl is how long a session lasts after the sign-in, and idleTTL how long after the last refresh. tokenTTL is the lifetime of an access token.
+	ttl, idleTTL, tokenTTL time.Duration
+	// requireVerified rejects a sign-in while the account's address is not verified.
+	requireVerified bool
+}
+
 // ListSessions returns the sessions of an account to itself or an admin.
-func (c *Core) ListSessions(ctx context.Context, r user.ListSessionsRequest) (user.SessionList, error) {
+func (c *Sessions) ListSessions(ctx context.Context, r user.ListSessionsRequest) (user.SessionList, error) {
 	if err := allowSignedIn(ctx, r.ID); err != nil {
 		return user.SessionList{}, err
 	}
@@ -51,25 +66,25 @@ func (c *Core) ListSessions(ctx context.Context, r user.ListSessionsRequest) (us
 }
 
 // FindSessions returns the sessions of the account with an address.
-func (c *Core) FindSessions(ctx context.Context, r user.FindRequest) (user.SessionList, error) {
-	u, err := c.Find(ctx, r)
+func (c *Sessions) FindSessions(ctx context.Context, r user.FindRequest) (user.SessionList, error) {
+	u, err := readAccountByEmail(ctx, c.store, r.Email)
 	if err != nil {
-		return user.SessionList{}, err
+		return user.SessionList{}, StatusError(err)
 	}
 	return c.listSessions(ctx, u.ID)
 }
 
-func (c *Core) listSessions(ctx context.Context, userID string) (user.SessionList, error) {
-	now := c.stamp()
+func (c *Sessions) listSessions(ctx context.Context, userID string) (user.SessionList, error) {
+	now := c.now()
 	var open []Session
-	err := c.store.View(ctx, func(ctx context.Context, rows Rows) (err error) {
-		if _, err = rows.Account(ctx, userID); err == nil {
-			open, err = rows.SessionsOf(ctx, userID, now)
+	err := c.store.View(ctx, func(ctx context.Context, db AccountTables) (err error) {
+		if _, err = db.Accounts.Account(ctx, userID); err == nil {
+			open, err = db.Sessions.SessionsOf(ctx, userID, now)
 		}
 		return err
 	})
 	if err != nil {
-		return user.SessionList{}, failure(err)
+		return user.SessionList{}, StatusError(err)
 	}
 	list := user.SessionList{Items: []user.SessionInfo{}}
 	for _, s := range open {
@@ -81,7 +96,7 @@ func (c *Core) listSessions(ctx context.Context, userID string) (user.SessionLis
 }
 
 // EndSessions ends one session of an account or all, for the account itself or an admin.
-func (c *Core) EndSessions(ctx context.Context, r user.EndSessionsRequest) (user.EndSessionsReply, error) {
+func (c *Sessions) EndSessions(ctx context.Context, r user.EndSessionsRequest) (user.EndSessionsReply, error) {
 	if err := allowSignedIn(ctx, r.ID); err != nil {
 		return user.EndSessionsReply{}, err
 	}
@@ -89,105 +104,109 @@ func (c *Core) EndSessions(ctx context.Context, r user.EndSessionsRequest) (user
 }
 
 // SignOut ends sessions of the account with an address, or of all accounts.
-func (c *Core) SignOut(ctx context.Context, r user.SignOutRequest) (reply user.EndSessionsReply, err error) {
+func (c *Sessions) SignOut(ctx context.Context, r user.SignOutRequest) (reply user.EndSessionsReply, err error) {
 	if !r.Everybody {
-		u, err := c.Find(ctx, user.FindRequest{Email: r.Email})
+		u, err := readAccountByEmail(ctx, c.store, r.Email)
 		if err != nil {
-			return reply, err
+			return reply, StatusError(err)
 		}
 		return reply, c.signOut(ctx, user.EndSessionsRequest{ID: u.ID, Session: r.Session})
 	}
 	if r.Email != "" || r.Session != "" {
 		return reply, status.New(status.Invalid, "", "sign out either everybody or one account, not both")
 	}
-	return reply, c.store.Shrink(ctx, func(ctx context.Context, rows Rows) error {
-		if err := rows.RemoveAllSessions(ctx); err != nil {
+	return reply, c.store.Shrink(ctx, func(ctx context.Context, db AccountTables) error {
+		if err := db.Sessions.RemoveAllSessions(ctx); err != nil {
 			return err
 		}
-		return c.revoke(ctx, rows, user.Revocation{})
+		return c.revocations.revoke(ctx, db.Revocations, user.Revocation{})
 	})
 }
 
 // signOut also ends the caller's tokens if a restore has lost their session or their account: gateways still accept them.
-func (c *Core) signOut(ctx context.Context, r user.EndSessionsRequest) error {
+func (c *Sessions) signOut(ctx context.Context, r user.EndSessionsRequest) error {
 	userID, hasToken := r.ID, r.Current || contract.PrincipalOf(ctx).Subject == r.ID
-	return failure(c.store.Shrink(ctx, func(ctx context.Context, rows Rows) error {
-		if _, err := rows.Account(ctx, userID); err != nil && (!hasToken || !errors.Is(err, ErrNotFound)) {
+	return StatusError(c.store.Shrink(ctx, func(ctx context.Context, db AccountTables) error {
+		if _, err := db.Accounts.Account(ctx, userID); err != nil && (!hasToken || !errors.Is(err, ErrNotFound)) {
 			return err
 		}
 		if r.Session != "" {
-			s, err := sessionOf(ctx, rows, userID, r.Session)
-			if errors.Is(err, ErrNotFound) && r.Current {
-				if _, err := rows.LastRevocationOf(ctx, userID, r.Session); !errors.Is(err, ErrNotFound) {
-					return err // a repeat adds nothing to the list
-				}
-				return c.revoke(ctx, rows, user.Revocation{User: userID, Session: r.Session})
-			}
-			if errors.Is(err, ErrNotFound) {
-				return status.New(status.NotFound, "session_not_found", "the account has no such session: it may have ended already")
-			}
-			if err != nil {
-				return err
-			}
-			return c.endSession(ctx, rows, s)
+			return c.endRequestedSession(ctx, db, r)
 		}
 		// A token is accepted for a moment after it was revoked. It must not be able to flood the list in that time.
-		repeated, err := c.justRevoked(ctx, rows, userID)
+		repeated, err := c.revocations.justRevoked(ctx, db.Revocations, userID)
 		if err != nil {
 			return err
 		}
-		if some, err := rows.RemoveSessionsOf(ctx, userID, ""); err != nil || repeated && !some {
+		if some, err := db.Sessions.RemoveSessionsOf(ctx, userID, ""); err != nil || repeated && !some {
 			return err
 		}
-		return c.revoke(ctx, rows, user.Revocation{User: userID})
+		return c.revocations.revoke(ctx, db.Revocations, user.Revocation{User: userID})
 	}))
 }
 
+// endRequestedSession ends the session that the request names. If that is the caller's current session, its tokens are revoked
+// even if the store does not have the session.
+func (c *Sessions) endRequestedSession(ctx context.Context, db AccountTables, r user.EndSessionsRequest) error {
+	switch s, err := sessionOf(ctx, db.Sessions, r.ID, r.Session); {
+	case err == nil:
+		return c.endSession(ctx, db, s)
+	case !errors.Is(err, ErrNotFound):
+		return err
+	case !r.Current:
+		return status.New(status.NotFound, "session_not_found", "the account has no such session: it may have ended already")
+	}
+	if _, err := db.Revocations.LastRevocationOf(ctx, r.ID, r.Session); !errors.Is(err, ErrNotFound) {
+		return err // nil for a repeated request, which must not add a second revocation
+	}
+	return c.revocations.revoke(ctx, db.Revocations, user.Revocation{User: r.ID, Session: r.Session})
+}
+
 // sessionOf returns a session if it is the account's, and ErrNotFound otherwise.
-func sessionOf(ctx context.Context, rows Rows, userID, id string) (Session, error) {
+func sessionOf(ctx context.Context, sessions SessionRows, userID, id string) (Session, error) {
 	if !contract.IsText(id) {
 		return Session{}, ErrNotFound
 	}
-	s, err := rows.Session(ctx, id)
+	s, err := sessions.Session(ctx, id)
 	if err == nil && s.UserID != userID {
 		return Session{}, ErrNotFound
 	}
 	return s, err
 }
 
-func (c *Core) endSession(ctx context.Context, rows Rows, s Session) error {
-	if err := rows.RemoveSession(ctx, s.ID); err != nil {
+func (c *Sessions) endSession(ctx context.Context, db AccountTables, s Session) error {
+	if err := db.Sessions.RemoveSession(ctx, s.ID); err != nil {
 		return err
 	}
 	// After a restore, the session may have a newer access token than TokenUntil says.
-	return c.revoke(ctx, rows, user.Revocation{User: s.UserID, Session: s.ID, Until: later(s.TokenUntil, c.stamp().Add(c.settings.TokenTTL))})
+	return c.revocations.revoke(ctx, db.Revocations, user.Revocation{User: s.UserID, Session: s.ID, Until: later(s.TokenUntil, c.now().Add(c.tokenTTL))})
 }
 
 // endSessions ends all tokens of an account, also those without a session, except for the session keep if the account has it.
-func (c *Core) endSessions(ctx context.Context, rows Rows, userID, keep string) error {
-	kept, err := sessionOf(ctx, rows, userID, keep)
+func (c *Sessions) endSessions(ctx context.Context, db AccountTables, userID, keep string) error {
+	kept, err := sessionOf(ctx, db.Sessions, userID, keep)
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return err
 	}
-	if _, err := rows.RemoveSessionsOf(ctx, userID, kept.ID); err != nil {
+	if _, err := db.Sessions.RemoveSessionsOf(ctx, userID, kept.ID); err != nil {
 		return err
 	}
-	return c.revoke(ctx, rows, user.Revocation{User: userID, Except: kept.ID})
+	return c.revocations.revoke(ctx, db.Revocations, user.Revocation{User: userID, Except: kept.ID})
 }
 
 // use notes a sign-in or a refresh, which starts the idle time anew.
-func (c *Core) use(s *Session, now time.Time, client string) {
+func (c *Sessions) use(s *Session, now time.Time, client string) {
 	s.UsedAt, s.Client = now, addressOf(client)
 	s.ExpiresAt = c.limit(*s)
 }
 
 // limit is when a session expires by the present settings.
-func (c *Core) limit(s Session) time.Time {
-	return earlier(s.CreatedAt.Add(c.settings.SessionTTL), s.UsedAt.Add(c.settings.SessionIdle))
+func (c *Sessions) limit(s Session) time.Time {
+	return earlier(s.CreatedAt.Add(c.ttl), s.UsedAt.Add(c.idleTTL))
 }
 
 // expiry is when a session expires. Shorter lifetimes in the settings apply at once, and longer ones revive no session.
-func (c *Core) expiry(s Session) time.Time { return earlier(s.ExpiresAt, c.limit(s)) }
+func (c *Sessions) expiry(s Session) time.Time { return earlier(s.ExpiresAt, c.limit(s)) }
 
 // addressOf returns "" for a client that is not an IP address, such as the text of a zero netip.Addr.
 func addressOf(client string) string {

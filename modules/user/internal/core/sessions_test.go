@@ -23,18 +23,18 @@ const day = 24 * time.Hour
 type signedUp struct {
 	*core.Core
 	t     *testing.T
-	store core.Store
+	store core.Stores
 	clock *clock
 }
 
 var sessionSettings = core.Settings{TokenTTL: time.Hour, Roles: []string{"editor", "clerk"}}
 
-func signUp(t *testing.T, s core.Store) signedUp {
+func signUp(t *testing.T, s core.Stores) signedUp {
 	t.Helper()
-	require.NoError(t, s.Update(t.Context(), func(ctx context.Context, rows core.Rows) error {
+	require.NoError(t, s.Accounts.Update(t.Context(), func(ctx context.Context, db core.AccountTables) error {
 		for _, id := range []string{"ada", "bob"} {
 			a := core.Account{ID: id, Name: id, Email: id + "@example.com", PasswordHash: phcOf("correct horse", 64, 1, 1, 32), Version: 1}
-			if err := rows.Insert(ctx, a); err != nil {
+			if err := db.Accounts.Insert(ctx, a); err != nil {
 				return err
 			}
 		}
@@ -137,8 +137,8 @@ func TestMadeUpRefreshTokens(t *testing.T) {
 	s := u.signIn("ada")
 	raw, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(s.RefreshToken, "hrt_"))
 	require.NoError(t, err)
-	require.NoError(t, u.store.View(t.Context(), func(ctx context.Context, rows core.Rows) error {
-		row, err := rows.Session(ctx, s.SessionID)
+	require.NoError(t, u.store.Accounts.View(t.Context(), func(ctx context.Context, db core.AccountTables) error {
+		row, err := db.Sessions.Session(ctx, s.SessionID)
 		for _, secret := range [][]byte{raw[16:32], raw[32:]} {
 			require.NotContains(t, fmt.Sprintf("%x %x %x", row.Family, row.Secret, row.Salt), fmt.Sprintf("%x", secret))
 		}
@@ -184,9 +184,9 @@ func TestSessionLifetimes(t *testing.T) {
 
 	u.clock.pass(time.Hour)
 	bob := u.signIn("bob")
-	require.NoError(t, u.store.View(t.Context(), func(ctx context.Context, rows core.Rows) error {
+	require.NoError(t, u.store.Accounts.View(t.Context(), func(ctx context.Context, db core.AccountTables) error {
 		for _, s := range []user.Session{idle, busy} {
-			_, err := rows.Session(ctx, s.SessionID)
+			_, err := db.Sessions.Session(ctx, s.SessionID)
 			require.ErrorIs(t, err, core.ErrNotFound, "anybody's sign-in removes old rows")
 		}
 		return nil
@@ -283,9 +283,9 @@ func TestListOfRevocations(t *testing.T) {
 	require.Len(t, u.revocations(0).Items, 1, "old ones are removed")
 
 	last := u.revocations(0).Items[0]
-	require.NoError(t, u.store.Update(t.Context(), func(ctx context.Context, rows core.Rows) (err error) {
+	require.NoError(t, u.store.Accounts.Update(t.Context(), func(ctx context.Context, db core.AccountTables) (err error) {
 		for i := int64(1); i <= 2000 && err == nil; i++ {
-			err = rows.InsertRevocation(ctx, user.Revocation{Seq: last.Seq + i, Until: last.Until})
+			err = db.Revocations.InsertRevocation(ctx, user.Revocation{Seq: last.Seq + i, Until: last.Until})
 		}
 		return err
 	}))
@@ -327,11 +327,11 @@ func TestSignOutAfterARestore(t *testing.T) {
 
 // interrupted is a store that lets something happen before its next write.
 type interrupted struct {
-	core.Store
+	core.Store[core.AccountTables]
 	before func()
 }
 
-func (s *interrupted) Update(ctx context.Context, fn func(context.Context, core.Rows) error) error {
+func (s *interrupted) Update(ctx context.Context, fn func(context.Context, core.AccountTables) error) error {
 	if before := s.before; before != nil {
 		s.before = nil
 		before()
@@ -342,8 +342,10 @@ func (s *interrupted) Update(ctx context.Context, fn func(context.Context, core.
 // TestPasswordChangesWhileItIsChecked gives no session for the old password, and does not let it overwrite the new one.
 func TestPasswordChangesWhileItIsChecked(t *testing.T) {
 	t.Parallel()
-	s := &interrupted{Store: openStore(t)}
-	u := signUp(t, s)
+	stores := openStore(t)
+	s := &interrupted{Store: stores.Accounts}
+	stores.Accounts = s
+	u := signUp(t, stores)
 	reset := func(id string) func() {
 		return func() {
 			_, err := u.SetPassword(self(t, id), user.SetPasswordRequest{ID: id, Password: "battery staple"})
@@ -418,7 +420,7 @@ func TestEndOfAnIdleSession(t *testing.T) {
 func TestSignInOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	u := signUp(t, openStore(t))
-	full, err := core.New(unwritable{u.store}, announcer{}, core.Settings{TokenTTL: time.Hour, Hashes: 1}, u.clock.now)
+	full, err := core.New(onFullDisk(u.store), announcer{}, core.Settings{TokenTTL: time.Hour, Hashes: 1}, u.clock.now)
 	require.NoError(t, err)
 	u.Core = full
 	s := u.signIn("ada")

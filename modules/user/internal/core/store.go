@@ -15,44 +15,40 @@ var (
 	ErrKeyNameTaken = errors.New("name of an API key taken")
 )
 
-// Store keeps the rows. View reads, Update writes: what fn did is kept when fn and Update return nil, and never
-// otherwise. Join runs fn in the transaction that ctx belongs to; whoever gets an error returns it.
-type Store interface {
-	View(ctx context.Context, fn func(context.Context, Rows) error) error
-	Update(ctx context.Context, fn func(context.Context, Rows) error) error
-	Join(ctx context.Context, fn func(context.Context, Rows) error) error
-	// Shrink is Update for a write that adds no more than it removes. It is still taken when the disk is nearly full.
-	Shrink(ctx context.Context, fn func(context.Context, Rows) error) error
+// Store runs functions on the module's database, and gives each an R through which it reaches some of the tables.
+type Store[R any] interface {
+	// View runs a function that only reads. There is no transaction around its queries.
+	View(ctx context.Context, fn func(context.Context, R) error) error
+	// Update runs fn in a transaction. The changes are stored only if both fn and Update return nil.
+	Update(ctx context.Context, fn func(context.Context, R) error) error
+	// Join runs fn in the transaction that ctx belongs to. The caller must return any error, so that the transaction rolls back.
+	Join(ctx context.Context, fn func(context.Context, R) error) error
+	// Shrink is Update for a write that adds no more data than it removes. It still works when the disk is nearly full.
+	Shrink(ctx context.Context, fn func(context.Context, R) error) error
 }
 
-// Rows are the operations inside View, Update and Join. Addresses are compared without regard to case.
-type Rows interface {
-	Account(ctx context.Context, id string) (Account, error)
-	AccountByEmail(ctx context.Context, email string) (Account, error)
-	AccountsAfter(ctx context.Context, id string, limit int) ([]Account, error)
-	// Insert and Save keep everything but what was ordered.
-	Insert(ctx context.Context, a Account) error
-	Save(ctx context.Context, a Account) error
-	// Remove removes an account with its orders and API keys.
-	Remove(ctx context.Context, id string) error
+// Stores has one Store for each group of tables that is used together. All of them work on the same database.
+type Stores struct {
+	Accounts    Store[AccountTables]
+	APIKeys     Store[APIKeyTables]
+	SigningKeys Store[SigningKeyRows]
+	Revocations Store[RevocationRows]
+	Orders      Store[OrderRows]
+	Guesses     Store[GuessRows]
+}
 
-	// AddOrder keeps an order unless it is kept already, and reports whether it did.
-	AddOrder(ctx context.Context, o Order) (bool, error)
-	Order(ctx context.Context, userID, id string) (Order, error)
-	SaveOrder(ctx context.Context, o Order) error
-	// Recount has Replace called on the sums of an account, at the end of the transaction. Where there is no such account,
-	// its orders are removed then.
-	Recount(ctx context.Context, userID string, was, is Sum) error
-	// OrdersAfter returns orders beyond one, by account and id, with nothing but these; and RemoveOrder removes one.
-	OrdersAfter(ctx context.Context, userID, id string, limit int) ([]Order, error)
-	RemoveOrder(ctx context.Context, userID, id string) error
+// AccountTables are the tables that a sign-in or a change of an account uses in one transaction. A new password, for example,
+// saves the account, removes its sessions and revokes their tokens.
+type AccountTables struct {
+	Accounts    AccountRows
+	Sessions    SessionRows
+	Revocations RevocationRows
+	SigningKeys SigningKeyRows
+}
 
-	SigningKeys(ctx context.Context) ([]SigningKey, error)
-	PutSigningKey(ctx context.Context, k SigningKey) error
-	RemoveSigningKey(ctx context.Context, id string) error
-
-	APIKeyRows
-	SessionRows
-	RevocationRows
-	GuessRows
+// APIKeyTables are the tables that APIKeys uses.
+type APIKeyTables struct {
+	Accounts    AccountReader
+	APIKeys     APIKeyRows
+	Revocations RevocationRows
 }

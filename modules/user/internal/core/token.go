@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/golang-jwt/jwt/v5"
-	"github.com/google/uuid"
 
 	"holon/modules/user"
 )
@@ -30,13 +29,9 @@ type grant struct {
 }
 
 func (g grant) sign() (user.Session, error) {
-	id, err := uuid.NewV7()
-	if err != nil {
-		return user.Session{}, fmt.Errorf("make a token id: %w", err)
-	}
 	token := jwt.NewWithClaims(jwt.SigningMethodEdDSA, claims{
 		RegisteredClaims: jwt.RegisteredClaims{
-			Issuer: user.Issuer, Audience: jwt.ClaimStrings{user.Audience}, Subject: g.account.ID, ID: id.String(),
+			Issuer: user.Issuer, Audience: jwt.ClaimStrings{user.Audience}, Subject: g.account.ID, ID: newID().String(),
 			IssuedAt: jwt.NewNumericDate(g.issued), ExpiresAt: jwt.NewNumericDate(g.expires),
 		},
 		Roles: g.account.allRoles(), Session: g.session, Revocation: g.revocation,

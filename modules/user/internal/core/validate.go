@@ -28,8 +28,8 @@ func checkName(name string, most int) error {
 	return nil
 }
 
-// checkEmail takes a bare address of RFC 5322; whether mail arrives there is not for this module to know.
-func checkEmail(email string) error {
+// ValidateEmail takes a bare address of RFC 5322; whether mail arrives there is not for this module to know.
+func ValidateEmail(email string) error {
 	a, err := mail.ParseAddress(email)
 	if err != nil || a.Address != email || a.Name != "" || !contract.IsText(email) || len(email) > user.MaxEmail {
 		return invalid("email", "must be an e-mail address of at most %d bytes", user.MaxEmail)

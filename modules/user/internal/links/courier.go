@@ -41,14 +41,14 @@ const (
 // Courier sends the mails of a queue, one at a time. Each replica has one.
 type Courier struct {
 	queue    *Queue
-	accounts core.Addresses
+	accounts *core.Addresses
 	texts    Texts
 	sender   user.Sender
 	swept    time.Time
 }
 
 // NewCourier returns a courier that does nothing until Start.
-func NewCourier(q *Queue, accounts core.Addresses, texts Texts, sender user.Sender) *Courier {
+func NewCourier(q *Queue, accounts *core.Addresses, texts Texts, sender user.Sender) *Courier {
 	return &Courier{queue: q, accounts: accounts, texts: texts, sender: sender}
 }
 

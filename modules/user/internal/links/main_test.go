@@ -60,7 +60,7 @@ type replica struct {
 	*world
 	*links.Service
 	core    *core.Core
-	store   core.Store
+	store   core.Stores
 	courier *links.Courier
 	sql     *storage.Queries[storage.DBTX]
 	metrics *prometheus.Registry
@@ -82,8 +82,8 @@ func (w *world) replica(s links.Settings, server *storage.Server) *replica {
 	require.NoError(t, err)
 	r.core, err = core.New(r.store, w, core.Settings{TokenTTL: time.Hour, Hashes: 4, Guesses: 2, Mails: queue}, w.now)
 	require.NoError(t, err)
-	r.Service = links.NewService(queue, core.NewAddresses(r.core))
-	r.courier = links.NewCourier(queue, core.NewAddresses(r.core), links.Texts{ResetPage: "https://shop.test/r", VerifyPage: "https://shop.test/#/v"}, w)
+	r.Service = links.NewService(queue, r.core.Addresses, r.core.Passwords)
+	r.courier = links.NewCourier(queue, r.core.Addresses, links.Texts{ResetPage: "https://shop.test/r", VerifyPage: "https://shop.test/#/v"}, w)
 	require.NoError(t, db.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
 	require.NoError(t, r.core.Start(t.Context()))
@@ -94,8 +94,8 @@ func (w *world) replica(s links.Settings, server *storage.Server) *replica {
 // account adds an account without the cost of a hash. Its id is the part of the address before the @.
 func (r *replica) account(email string) (id string) {
 	id, _, _ = strings.Cut(email, "@")
-	require.NoError(r.t, r.store.Update(r.t.Context(), func(ctx context.Context, rows core.Rows) error {
-		return rows.Insert(ctx, core.Account{ID: id, Name: "Ada", Email: email, Version: 1})
+	require.NoError(r.t, r.store.Accounts.Update(r.t.Context(), func(ctx context.Context, db core.AccountTables) error {
+		return db.Accounts.Insert(ctx, core.Account{ID: id, Name: "Ada", Email: email, Version: 1})
 	}))
 	return id
 }

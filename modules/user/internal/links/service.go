@@ -20,14 +20,15 @@ const maxListed = 200
 
 // Service answers the methods of user.Links and user.MailAdmin.
 type Service struct {
-	queue    *Queue
-	accounts core.Addresses
-	warning  rate.Sometimes
+	queue     *Queue
+	accounts  *core.Addresses
+	passwords *core.Passwords
+	warning   rate.Sometimes
 }
 
 // NewService returns the methods over a queue and the accounts in its database.
-func NewService(q *Queue, accounts core.Addresses) *Service {
-	return &Service{queue: q, accounts: accounts, warning: rate.Sometimes{Interval: time.Minute}}
+func NewService(q *Queue, accounts *core.Addresses, passwords *core.Passwords) *Service {
+	return &Service{queue: q, accounts: accounts, passwords: passwords, warning: rate.Sometimes{Interval: time.Minute}}
 }
 
 // RequestReset queues a reset link.
@@ -42,7 +43,7 @@ func (s *Service) RequestVerification(ctx context.Context, r user.LinkRequest) (
 
 // request must not read an account: its reply and its duration would show whether there is one.
 func (s *Service) request(ctx context.Context, kind user.MailKind, r user.LinkRequest) error {
-	if err := s.accounts.Check(r.Email); err != nil {
+	if err := core.ValidateEmail(r.Email); err != nil {
 		return err
 	}
 	if err := s.setUp(ctx); err != nil {
@@ -93,7 +94,7 @@ func (s *Service) ResetPassword(ctx context.Context, r user.ResetPasswordRequest
 	if err != nil {
 		return user.User{}, err
 	}
-	hash, err := s.accounts.Hash(ctx, link.AccountID, r.Password)
+	hash, err := s.passwords.HashNew(ctx, link.AccountID, r.Password)
 	if err != nil {
 		return user.User{}, err
 	}
@@ -101,7 +102,7 @@ func (s *Service) ResetPassword(ctx context.Context, r user.ResetPasswordRequest
 		return s.accounts.Reset(ctx, a, hash)
 	})
 	if err == nil {
-		s.accounts.Forgive(ctx, u.Email, r.Client)
+		s.passwords.Forgive(ctx, u.Email, r.Client)
 	}
 	return u, err
 }
@@ -161,7 +162,7 @@ func (s *Service) SendReset(ctx context.Context, r user.AddressRequest) (user.Us
 				With(status.DetailHint, "if you know that it is, run holon user verify EMAIL first")
 		}
 		_, err = s.queue.add(ctx, user.MailReset, a.ID, a.Email)
-		return s.accounts.Public(a), err
+		return a.Public(), err
 	})
 }
 
@@ -184,7 +185,7 @@ func (s *Service) write(ctx context.Context, fn func(context.Context, *db.Querie
 		return err
 	})
 	if err != nil {
-		return user.User{}, s.accounts.Failure(err)
+		return user.User{}, core.StatusError(err)
 	}
 	return u, nil
 }

@@ -9,11 +9,17 @@ import (
 	"holon/modules/user/internal/store/db"
 )
 
-func (r *rows) Account(ctx context.Context, id string) (core.Account, error) {
-	return r.accounts.Get(ctx, id, r.readAccount)
+// accountRows implements core.AccountRows. Every method that writes an account must report that to the cache.
+type accountRows struct {
+	q     *db.Queries
+	cache *storage.Known[core.Account]
 }
 
-func (r *rows) readAccount(ctx context.Context, id string) (core.Account, error) {
+func (r *accountRows) Account(ctx context.Context, id string) (core.Account, error) {
+	return r.cache.Get(ctx, id, r.readAccount)
+}
+
+func (r *accountRows) readAccount(ctx context.Context, id string) (core.Account, error) {
 	if !isText(id) {
 		return core.Account{}, core.ErrNotFound
 	}
@@ -24,7 +30,7 @@ func (r *rows) readAccount(ctx context.Context, id string) (core.Account, error)
 	return account(row)
 }
 
-func (r *rows) AccountByEmail(ctx context.Context, email string) (core.Account, error) {
+func (r *accountRows) AccountByEmail(ctx context.Context, email string) (core.Account, error) {
 	row, err := r.q.AccountByEmail(ctx, core.EmailKey(email))
 	if err != nil {
 		return core.Account{}, found(err)
@@ -32,7 +38,7 @@ func (r *rows) AccountByEmail(ctx context.Context, email string) (core.Account, 
 	return account(row)
 }
 
-func (r *rows) AccountsAfter(ctx context.Context, id string, limit int) ([]core.Account, error) {
+func (r *accountRows) AccountsAfter(ctx context.Context, id string, limit int) ([]core.Account, error) {
 	list, err := r.q.AccountsAfter(ctx, db.AccountsAfterParams{ID: id, Limit: int32(limit)})
 	if err != nil {
 		return nil, err
@@ -46,16 +52,16 @@ func (r *rows) AccountsAfter(ctx context.Context, id string, limit int) ([]core.
 	return out, nil
 }
 
-func (r *rows) Insert(ctx context.Context, a core.Account) error {
-	r.accounts.Changed(a.ID)
+func (r *accountRows) Insert(ctx context.Context, a core.Account) error {
+	r.cache.Changed(a.ID)
 	return taken(r.q.InsertAccount(ctx, db.InsertAccountParams{
 		ID: a.ID, Name: a.Name, Email: a.Email, EmailKey: core.EmailKey(a.Email), PasswordHash: a.PasswordHash,
 		Admin: a.Admin, Version: a.Version, CreatedAt: micros(a.CreatedAt), UpdatedAt: micros(a.UpdatedAt),
 	}))
 }
 
-func (r *rows) Save(ctx context.Context, a core.Account) error {
-	r.accounts.Changed(a.ID)
+func (r *accountRows) Save(ctx context.Context, a core.Account) error {
+	r.cache.Changed(a.ID)
 	var verified string
 	if a.EmailVerified {
 		verified = a.Email
@@ -67,8 +73,8 @@ func (r *rows) Save(ctx context.Context, a core.Account) error {
 	}))
 }
 
-func (r *rows) Remove(ctx context.Context, id string) error {
-	r.accounts.Changed(id)
+func (r *accountRows) Remove(ctx context.Context, id string) error {
+	r.cache.Changed(id)
 	if err := r.q.RemoveUserOrders(ctx, id); err != nil {
 		return err
 	}
@@ -94,5 +100,3 @@ func account(row db.Account) (core.Account, error) {
 		EmailVerified: row.VerifiedEmail == row.Email, EmailUnconfirmed: row.EmailUnconfirmed,
 	}, err
 }
-
-var _ core.Rows = (*rows)(nil)

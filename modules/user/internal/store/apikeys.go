@@ -11,7 +11,10 @@ import (
 	"holon/modules/user/internal/store/db"
 )
 
-func (r *rows) APIKey(ctx context.Context, id string) (core.APIKey, error) {
+// apiKeyRows implements core.APIKeyRows.
+type apiKeyRows struct{ q *db.Queries }
+
+func (r apiKeyRows) APIKey(ctx context.Context, id string) (core.APIKey, error) {
 	if !isText(id) {
 		return core.APIKey{}, core.ErrNotFound
 	}
@@ -22,7 +25,7 @@ func (r *rows) APIKey(ctx context.Context, id string) (core.APIKey, error) {
 	return apiKey(row)
 }
 
-func (r *rows) APIKeysAfter(ctx context.Context, owner, name string, limit int) ([]core.APIKey, error) {
+func (r apiKeyRows) APIKeysAfter(ctx context.Context, owner, name string, limit int) ([]core.APIKey, error) {
 	list, err := r.q.APIKeysAfter(ctx, db.APIKeysAfterParams{Owner: owner, Name: name, Most: int32(limit)})
 	if err != nil {
 		return nil, err
@@ -36,13 +39,13 @@ func (r *rows) APIKeysAfter(ctx context.Context, owner, name string, limit int) 
 	return out, nil
 }
 
-func (r *rows) CountAPIKeys(ctx context.Context, owner string) (int, error) {
+func (r apiKeyRows) CountAPIKeys(ctx context.Context, owner string) (int, error) {
 	n, err := r.q.CountAPIKeys(ctx, owner)
 	return int(n), err
 }
 
 // InsertAPIKey takes a unique index that has the value already for that of the name: ids are made at random.
-func (r *rows) InsertAPIKey(ctx context.Context, k core.APIKey) error {
+func (r apiKeyRows) InsertAPIKey(ctx context.Context, k core.APIKey) error {
 	scopes, err := json.Marshal(k.Scopes)
 	if err != nil {
 		return fmt.Errorf("write the scopes of an API key: %w", err)
@@ -57,9 +60,11 @@ func (r *rows) InsertAPIKey(ctx context.Context, k core.APIKey) error {
 	return err
 }
 
-func (r *rows) RemoveAPIKey(ctx context.Context, id string) error { return r.q.RemoveAPIKey(ctx, id) }
+func (r apiKeyRows) RemoveAPIKey(ctx context.Context, id string) error {
+	return r.q.RemoveAPIKey(ctx, id)
+}
 
-func (r *rows) RemoveExpiredAPIKeys(ctx context.Context, owner string, now time.Time) error {
+func (r apiKeyRows) RemoveExpiredAPIKeys(ctx context.Context, owner string, now time.Time) error {
 	return r.q.RemoveExpiredAPIKeys(ctx, db.RemoveExpiredAPIKeysParams{Owner: owner, Now: micros(now)})
 }
 

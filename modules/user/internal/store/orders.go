@@ -10,40 +10,47 @@ import (
 	"strings"
 
 	"holon/modules/order"
+	"holon/modules/storage"
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/store/db"
 )
 
-func (r *rows) AddOrder(ctx context.Context, o core.Order) (bool, error) {
+// orderRows implements core.OrderRows.
+type orderRows struct {
+	q *db.Queries
+	// accounts is the cache of accountRows. It must be notified when the sums of an account change.
+	accounts *storage.Known[core.Account]
+	recounts *storage.Tally[recounts]
+	// server runs the statements that only PostgreSQL understands. It is nil on SQLite.
+	server storage.DBTX
+}
+
+func (r *orderRows) AddOrder(ctx context.Context, o core.Order) (bool, error) {
 	n, err := r.q.AddUserOrder(ctx, db.AddUserOrderParams{
 		UserID: o.UserID, OrderID: o.ID, Version: o.Version, Status: string(o.Status), Currency: o.Currency, Total: o.Total,
 	})
 	return n > 0, err
 }
 
-func (r *rows) Order(ctx context.Context, userID, id string) (core.Order, error) {
+func (r *orderRows) Order(ctx context.Context, userID, id string) (core.Order, error) {
 	row, err := r.q.UserOrder(ctx, db.UserOrderParams{UserID: userID, OrderID: id})
 	return core.Order{
 		UserID: userID, ID: id, Version: row.Version, Status: order.Status(row.Status), Currency: row.Currency, Total: row.Total,
 	}, found(err)
 }
 
-func (r *rows) SaveOrder(ctx context.Context, o core.Order) error {
+func (r *orderRows) SaveOrder(ctx context.Context, o core.Order) error {
 	return r.q.SaveUserOrder(ctx, db.SaveUserOrderParams{
 		UserID: o.UserID, OrderID: o.ID, Version: o.Version, Status: string(o.Status), Currency: o.Currency, Total: o.Total,
 	})
 }
 
-func (r *rows) OrdersAfter(ctx context.Context, userID, id string, limit int) ([]core.Order, error) {
+func (r *orderRows) OrdersAfter(ctx context.Context, userID, id string, limit int) ([]core.Order, error) {
 	list, err := r.q.UserOrdersAfter(ctx, db.UserOrdersAfterParams{UserID: userID, OrderID: id, Most: int32(limit)})
-	out := make([]core.Order, len(list))
-	for i, row := range list {
-		out[i] = core.Order{UserID: row.UserID, ID: row.OrderID}
-	}
-	return out, err
+	return convertAll(list, err, func(row db.UserOrdersAfterRow) core.Order { return core.Order{UserID: row.UserID, ID: row.OrderID} })
 }
 
-func (r *rows) RemoveOrder(ctx context.Context, userID, id string) error {
+func (r *orderRows) RemoveOrder(ctx context.Context, userID, id string) error {
 	return r.q.RemoveUserOrder(ctx, db.RemoveUserOrderParams{UserID: userID, OrderID: id})
 }
 
@@ -52,7 +59,7 @@ type recounts map[string][]recount
 
 type recount struct{ was, is core.Sum }
 
-func (r *rows) Recount(ctx context.Context, userID string, was, is core.Sum) error {
+func (r *orderRows) Recount(ctx context.Context, userID string, was, is core.Sum) error {
 	all, err := r.recounts.Within(ctx)
 	if err == nil {
 		all[userID] = append(all[userID], recount{was, is})
@@ -61,7 +68,7 @@ func (r *rows) Recount(ctx context.Context, userID string, was, is core.Sum) err
 }
 
 // saveRecounts changes each account once.
-func (r *rows) saveRecounts(ctx context.Context, all recounts) error {
+func (r *orderRows) saveRecounts(ctx context.Context, all recounts) error {
 	// On a server, two transactions that change accounts in another order would wait for each other.
 	ids := slices.Sorted(maps.Keys(all))
 	sums, err := r.orderSums(ctx, ids)
@@ -85,7 +92,7 @@ func (r *rows) saveRecounts(ctx context.Context, all recounts) error {
 const selectSums = `SELECT id, order_sums FROM accounts WHERE id = ANY($1)`
 
 // orderSums returns the sums of those accounts that are there.
-func (r *rows) orderSums(ctx context.Context, ids []string) (map[string]string, error) {
+func (r *orderRows) orderSums(ctx context.Context, ids []string) (map[string]string, error) {
 	sums := make(map[string]string, len(ids))
 	if r.server == nil {
 		for _, id := range ids {
@@ -112,7 +119,7 @@ func (r *rows) orderSums(ctx context.Context, ids []string) (map[string]string, 
 	return sums, list.Err()
 }
 
-func (r *rows) saveSums(ctx context.Context, userID, before string, changes []recount) error {
+func (r *orderRows) saveSums(ctx context.Context, userID, before string, changes []recount) error {
 	sums, err := decodeSums(before)
 	if err != nil {
 		return err

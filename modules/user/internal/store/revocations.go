@@ -10,7 +10,10 @@ import (
 	"holon/modules/user/internal/store/db"
 )
 
-func (r *rows) LastRevocation(ctx context.Context) (int64, error) {
+// revocationRows implements core.RevocationRows.
+type revocationRows struct{ q *db.Queries }
+
+func (r revocationRows) LastRevocation(ctx context.Context) (int64, error) {
 	seq, err := r.q.LastRevocation(ctx)
 	if errors.Is(err, sql.ErrNoRows) {
 		return 0, nil
@@ -18,27 +21,23 @@ func (r *rows) LastRevocation(ctx context.Context) (int64, error) {
 	return seq, err
 }
 
-func (r *rows) LastRevocationOf(ctx context.Context, userID, session string) (user.Revocation, error) {
+func (r revocationRows) LastRevocationOf(ctx context.Context, userID, session string) (user.Revocation, error) {
 	row, err := r.q.LastRevocationOf(ctx, db.LastRevocationOfParams{UserID: userID, SessionID: session})
 	return revocation(row), found(err)
 }
 
-func (r *rows) RevocationsFrom(ctx context.Context, seq int64, limit int) ([]user.Revocation, error) {
+func (r revocationRows) RevocationsFrom(ctx context.Context, seq int64, limit int) ([]user.Revocation, error) {
 	list, err := r.q.RevocationsFrom(ctx, db.RevocationsFromParams{Seq: seq, Limit: int32(limit)})
-	out := make([]user.Revocation, len(list))
-	for i, row := range list {
-		out[i] = revocation(row)
-	}
-	return out, err
+	return convertAll(list, err, revocation)
 }
 
-func (r *rows) InsertRevocation(ctx context.Context, v user.Revocation) error {
+func (r revocationRows) InsertRevocation(ctx context.Context, v user.Revocation) error {
 	return r.q.InsertRevocation(ctx, db.InsertRevocationParams{
 		Seq: v.Seq, UserID: v.User, SessionID: v.Session, ExceptSession: v.Except, Role: v.Role, TokenUntil: micros(v.Until),
 	})
 }
 
-func (r *rows) RemoveOldRevocations(ctx context.Context, before time.Time) error {
+func (r revocationRows) RemoveOldRevocations(ctx context.Context, before time.Time) error {
 	return r.q.RemoveOldRevocations(ctx, micros(before))
 }
 

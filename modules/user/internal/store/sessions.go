@@ -8,21 +8,20 @@ import (
 	"holon/modules/user/internal/store/db"
 )
 
-func (r *rows) Session(ctx context.Context, id string) (core.Session, error) {
+// sessionRows implements core.SessionRows.
+type sessionRows struct{ q *db.Queries }
+
+func (r sessionRows) Session(ctx context.Context, id string) (core.Session, error) {
 	row, err := r.q.Session(ctx, id)
 	return session(row), found(err)
 }
 
-func (r *rows) SessionsOf(ctx context.Context, userID string, now time.Time) ([]core.Session, error) {
+func (r sessionRows) SessionsOf(ctx context.Context, userID string, now time.Time) ([]core.Session, error) {
 	list, err := r.q.SessionsOf(ctx, db.SessionsOfParams{UserID: userID, ExpiresAt: micros(now)})
-	out := make([]core.Session, len(list))
-	for i, row := range list {
-		out[i] = session(row)
-	}
-	return out, err
+	return convertAll(list, err, session)
 }
 
-func (r *rows) PutSession(ctx context.Context, s core.Session) error {
+func (r sessionRows) PutSession(ctx context.Context, s core.Session) error {
 	return r.q.PutSession(ctx, db.PutSessionParams{
 		ID: s.ID, UserID: s.UserID, Family: s.Family, Secret: s.Secret, Salt: s.Salt, Client: s.Client,
 		CreatedAt: micros(s.CreatedAt), UsedAt: micros(s.UsedAt), ExpiresAt: micros(s.ExpiresAt), TokenUntil: micros(s.TokenUntil),
@@ -30,16 +29,18 @@ func (r *rows) PutSession(ctx context.Context, s core.Session) error {
 	})
 }
 
-func (r *rows) RemoveSession(ctx context.Context, id string) error { return r.q.RemoveSession(ctx, id) }
+func (r sessionRows) RemoveSession(ctx context.Context, id string) error {
+	return r.q.RemoveSession(ctx, id)
+}
 
-func (r *rows) RemoveSessionsOf(ctx context.Context, userID, except string) (bool, error) {
+func (r sessionRows) RemoveSessionsOf(ctx context.Context, userID, except string) (bool, error) {
 	n, err := r.q.RemoveSessionsOf(ctx, db.RemoveSessionsOfParams{UserID: userID, ID: except})
 	return n > 0, err
 }
 
-func (r *rows) RemoveAllSessions(ctx context.Context) error { return r.q.RemoveAllSessions(ctx) }
+func (r sessionRows) RemoveAllSessions(ctx context.Context) error { return r.q.RemoveAllSessions(ctx) }
 
-func (r *rows) RemoveOldSessions(ctx context.Context, before time.Time) error {
+func (r sessionRows) RemoveOldSessions(ctx context.Context, before time.Time) error {
 	return r.q.RemoveOldSessions(ctx, micros(before))
 }
 

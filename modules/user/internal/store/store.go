@@ -25,59 +25,89 @@ func Migrations() (fs.FS, error) { return fs.Sub(embedded, "migrations") }
 // remembered is how many accounts are kept in memory, at less than a kilobyte each.
 const remembered = 10_000
 
-// New returns the store of a database that is not open yet.
-func New(d *storage.DB) core.Store {
-	accounts := storage.NewKnown[core.Account](d, remembered)
-	var joining *storage.Queries[*rows]
+// New returns the stores of a database that is not open yet.
+func New(d *storage.DB) core.Stores {
+	b := &binding{isPostgres: d.Shared()}
+	cache := storage.NewKnown[core.Account](d, remembered)
 	tally := storage.NewTally(func() recounts { return make(recounts) }, func(ctx context.Context, all recounts) error {
-		r, err := joining.Within(ctx)
+		t, err := b.joining.Within(ctx)
 		if err != nil {
 			return err
 		}
-		return r.saveRecounts(ctx, all)
+		return t.orders.saveRecounts(ctx, all)
 	})
-	prepare := func(ctx context.Context, c storage.DBTX) (*rows, error) {
+	prepare := func(ctx context.Context, c storage.DBTX) (*tables, error) {
 		q, err := db.Prepare(ctx, c)
-		r := &rows{q: q, accounts: accounts, recounts: tally}
+		t := &tables{q: q, accounts: &accountRows{q, cache}, orders: &orderRows{q: q, accounts: cache, recounts: tally}}
 		if d.Shared() {
-			r.server = c
+			t.orders.server = c
 		}
-		return r, err
+		return t, err
 	}
-	queries := storage.Bind(d, prepare)
-	if joining = queries; d.Shared() {
-		joining = storage.Bind(d, prepare).MayRepeat() // so that the statements of many events travel together
+	b.queries = storage.Bind(d, prepare)
+	if b.joining = b.queries; d.Shared() {
+		b.joining = storage.Bind(d, prepare).MayRepeat() // so that the statements of many events travel together
 	}
-	as := func(r *rows) core.Rows { return r }
-	return store{storage.As(queries, as), storage.As(joining, as), d.Shared()}
+	return core.Stores{
+		Accounts: newStore(b, func(t *tables) core.AccountTables {
+			return core.AccountTables{Accounts: t.accounts, Sessions: sessionRows{t.q}, Revocations: revocationRows{t.q}, SigningKeys: signingKeyRows{t.q}}
+		}),
+		APIKeys: newStore(b, func(t *tables) core.APIKeyTables {
+			return core.APIKeyTables{Accounts: t.accounts, APIKeys: apiKeyRows{t.q}, Revocations: revocationRows{t.q}}
+		}),
+		SigningKeys: newStore(b, func(t *tables) core.SigningKeyRows { return signingKeyRows{t.q} }),
+		Revocations: newStore(b, func(t *tables) core.RevocationRows { return revocationRows{t.q} }),
+		Orders:      newStore(b, func(t *tables) core.OrderRows { return t.orders }),
+		Guesses:     newStore(b, func(t *tables) core.GuessRows { return guessRows{t.q} }),
+	}
 }
 
-type store struct {
-	*storage.Rows[*rows, core.Rows]
-	joining *storage.Rows[*rows, core.Rows]
-	shared  bool
+// tables holds the prepared queries of one connection or pool, and the two row types that need more than these queries.
+type tables struct {
+	q        *db.Queries
+	accounts *accountRows
+	orders   *orderRows
+}
+
+// binding is the link to the database that all stores share.
+type binding struct {
+	// joining serves Join, and queries serves all other methods. On SQLite they are the same.
+	queries, joining *storage.Queries[*tables]
+	isPostgres       bool
+}
+
+// store implements core.Store. View and Update come from storage.Rows.
+type store[R any] struct {
+	*storage.Rows[*tables, R]
+	joining    *storage.Rows[*tables, R]
+	isPostgres bool
+}
+
+// newStore returns a store whose functions get the tables that pick selects.
+func newStore[R any](b *binding, pick func(*tables) R) core.Store[R] {
+	return store[R]{storage.As(b.queries, pick), storage.As(b.joining, pick), b.isPostgres}
 }
 
 // Join is for handlers of events, which leave nothing behind outside of the database.
-func (s store) Join(ctx context.Context, fn func(context.Context, core.Rows) error) error {
+func (s store[R]) Join(ctx context.Context, fn func(context.Context, R) error) error {
 	return s.joining.Join(ctx, fn)
 }
 
 // Shrink may use the reserve of a file's disk. On a server, storage.Freeing would make the transaction READ COMMITTED.
-func (s store) Shrink(ctx context.Context, fn func(context.Context, core.Rows) error) error {
-	if !s.shared {
+func (s store[R]) Shrink(ctx context.Context, fn func(context.Context, R) error) error {
+	if !s.isPostgres {
 		ctx = storage.Freeing(ctx)
 	}
 	return s.Update(ctx, fn)
 }
 
-// rows are core.Rows over the generated queries. Each that writes an account says so to those known.
-type rows struct {
-	q        *db.Queries
-	accounts *storage.Known[core.Account]
-	recounts *storage.Tally[recounts]
-	// server runs what only PostgreSQL knows; nil for a file.
-	server storage.DBTX
+// convertAll converts the rows that a query has returned. err is the error of that query.
+func convertAll[Row, T any](rows []Row, err error, convert func(Row) T) ([]T, error) {
+	out := make([]T, len(rows))
+	for i, row := range rows {
+		out[i] = convert(row)
+	}
+	return out, err
 }
 
 // found gives the database's "no rows" its name in core.
