@@ -24,8 +24,11 @@ import (
 // Module is the user module without options.
 func Module() modules.Module { return With(Options{}) }
 
-func declare(o Options) modules.Module {
-	return modules.Module{
+// With returns the user module with options:
+//
+//	userfx.With(userfx.Options{NoRoutes: true}).Grant(user.Register, "profile").Grant(user.Login, "profile")
+func With(o Options) modules.Module {
+	m := modules.Module{
 		Name:        "user",
 		About:       "accounts, sign-in, API keys and the keys of access tokens",
 		Contract:    user.Contract,
@@ -34,7 +37,6 @@ func declare(o Options) modules.Module {
 		Settings:    func() any { return defaults() },
 		Client:      api.NewClient,
 		BaseClient:  api.NewClient,
-		Surface:     api.NewSurface,
 		Offer: fx.Options(
 			modules.Storage(store.Migrations),
 			modules.Methods(api.Methods[methods]),
@@ -49,6 +51,10 @@ func declare(o Options) modules.Module {
 				newCore),
 		),
 	}
+	if !o.NoRoutes {
+		m.Surface = api.NewSurface
+	}
+	return m
 }
 
 // methods implements the whole contract.

@@ -1,9 +1,6 @@
 package userfx
 
-import (
-	"holon/modules"
-	"holon/modules/user"
-)
+import "holon/modules/user"
 
 // Options adapt the user module to a program. Unlike Settings, an operator cannot change them.
 type Options struct {
@@ -17,15 +14,4 @@ type Options struct {
 	Sender any
 	// Texts changes each mail before it is sent. It gets the mail with the built-in Subject and Text, and may set those and HTML.
 	Texts func(user.Mail) user.Mail
-}
-
-// With returns the user module with options:
-//
-//	userfx.With(userfx.Options{NoRoutes: true}).Grant(user.Register, "profile").Grant(user.Login, "profile")
-func With(o Options) modules.Module {
-	m := declare(o)
-	if o.NoRoutes {
-		m.Surface = nil
-	}
-	return m
 }

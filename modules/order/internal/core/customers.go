@@ -34,7 +34,7 @@ func admit(ctx context.Context, rows Rows, o order.Order, vouched bool) error {
 	}
 	switch _, err := rows.Customer(ctx, o.UserID); {
 	case err == nil: // heard of, so it is the deletion
-		return errUserGone()
+		return errUserGone
 	case errors.Is(err, ErrNotFound):
 		return errStranger
 	default:
@@ -45,18 +45,13 @@ func admit(ctx context.Context, rows Rows, o order.Order, vouched bool) error {
 // vouch asks the user module for an account.
 func (c *Core) vouch(ctx context.Context, id string) error {
 	reply, err := c.users.Exists(ctx, user.ExistsRequest{ID: id})
-	if err != nil {
-		return err
+	if err == nil && !reply.Exists {
+		return errUserGone
 	}
-	if !reply.Exists {
-		return errUserGone()
-	}
-	return nil
+	return err
 }
 
-func errUserGone() error {
-	return status.New(status.NotFound, "user_not_found", "the account of this order was deleted")
-}
+var errUserGone = status.New(status.NotFound, "user_not_found", "the account of this order was deleted")
 
 // UserChanged notes, in the transaction that ctx belongs to, that a user exists. Old news change nothing.
 func (c *Core) UserChanged(ctx context.Context, e user.Changed) error {
@@ -104,7 +99,7 @@ func (c *Core) CancelOrders(ctx context.Context, e user.Changed) error {
 		if err != nil || len(found) == 0 {
 			return err
 		}
-		if err := c.store.Update(ctx, c.cancelling(found)); err != nil {
+		if err := c.store.Update(ctx, func(ctx context.Context, rows Rows) error { return c.cancelling(ctx, rows, found) }); err != nil {
 			return err
 		}
 		before = found[len(found)-1].ID
@@ -112,20 +107,18 @@ func (c *Core) CancelOrders(ctx context.Context, e user.Changed) error {
 }
 
 // cancelling cancels those of the orders that are still created.
-func (c *Core) cancelling(found []order.Order) func(context.Context, Rows) error {
-	return func(ctx context.Context, rows Rows) error {
-		for _, o := range found {
-			o, err := rows.Order(ctx, o.ID)
-			if err != nil {
-				return err
-			}
-			if o.Status != order.Created {
-				continue
-			}
-			if _, err := c.become(ctx, rows, o, order.Cancelled, order.WasCancelled); err != nil {
-				return err
-			}
+func (c *Core) cancelling(ctx context.Context, rows Rows, found []order.Order) error {
+	for _, o := range found {
+		o, err := rows.Order(ctx, o.ID)
+		if err != nil {
+			return err
 		}
-		return nil
+		if o.Status != order.Created {
+			continue
+		}
+		if _, err := c.become(ctx, rows, o, order.Cancelled); err != nil {
+			return err
+		}
 	}
+	return nil
 }

@@ -62,7 +62,7 @@ func (c *Core) once(ctx context.Context, o once, change func(context.Context, Ro
 		now := c.stamp()
 		kept, err := rows.PutAnswer(ctx, Answer{Scope: o.scope, Fingerprint: o.Fingerprint, Order: after, GivenAt: now}, now.Add(-AnswersKept))
 		if err == nil && !kept {
-			err = errAnswered()
+			err = errAnswered
 		}
 		return err
 	})
@@ -85,10 +85,8 @@ func (c *Core) once(ctx context.Context, o once, change func(context.Context, Ro
 
 // errAnswered undoes what was done before. It is seen by nobody, unless the first answer is gone again when it is
 // looked for.
-func errAnswered() error {
-	return status.New(status.Unavailable, "", "another request with this Idempotency-Key is being rolled back; try again").
-		With(status.DetailRetryAfter, "1")
-}
+var errAnswered = status.New(status.Unavailable, "", "another request with this Idempotency-Key is being rolled back; try again").
+	With(status.DetailRetryAfter, "1")
 
 // answered looks a key up. The same key with another request is refused.
 func (c *Core) answered(ctx context.Context, o once) (before order.Order, found bool, err error) {
@@ -101,12 +99,10 @@ func (c *Core) answered(ctx context.Context, o once) (before order.Order, found 
 		return err
 	})
 	switch {
-	case errors.Is(err, ErrNotFound):
+	case errors.Is(err, ErrNotFound), err == nil && c.stamp().Sub(a.GivenAt) > AnswersKept:
 		return order.Order{}, false, nil
 	case err != nil:
 		return order.Order{}, false, err
-	case c.stamp().Sub(a.GivenAt) > AnswersKept:
-		return order.Order{}, false, nil
 	case !bytes.Equal(a.Fingerprint, o.Fingerprint):
 		return order.Order{}, false, status.New(status.Invalid, "idempotency_key_reused",
 			"this Idempotency-Key was used for another request").

@@ -3,7 +3,6 @@ package core
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/google/uuid"
@@ -56,11 +55,7 @@ func (c *Core) Place(ctx context.Context, r order.PlaceRequest) (order.Result, e
 
 // place makes an order out of a draft. vouched says that there is such a user.
 func (c *Core) place(ctx context.Context, once once, o order.Order, vouched bool) (order.Result, error) {
-	id, err := uuid.NewV7()
-	if err != nil {
-		return order.Result{}, fmt.Errorf("make an id: %w", err)
-	}
-	o.ID, o.Status, o.Version = id.String(), order.Created, 1
+	o.ID, o.Status, o.Version = uuid.Must(uuid.NewV7()).String(), order.Created, 1
 	o.CreatedAt = c.stamp()
 	o.UpdatedAt = o.CreatedAt
 	return c.once(ctx, once, func(ctx context.Context, rows Rows) (order.Order, error) {
@@ -136,15 +131,15 @@ func (c *Core) Confirm(ctx context.Context, r order.ChangeRequest) (order.Result
 	if !contract.PrincipalOf(ctx).Admin() {
 		return order.Result{}, status.New(status.PermissionDenied, "", "only an admin may confirm orders")
 	}
-	return c.change(ctx, order.Confirm.Name, r, order.Confirmed, order.WasConfirmed)
+	return c.change(ctx, order.Confirm.Name, r, order.Confirmed)
 }
 
 // Cancel makes a created order cancelled, for its owner or an admin.
 func (c *Core) Cancel(ctx context.Context, r order.ChangeRequest) (order.Result, error) {
-	return c.change(ctx, order.Cancel.Name, r, order.Cancelled, order.WasCancelled)
+	return c.change(ctx, order.Cancel.Name, r, order.Cancelled)
 }
 
-func (c *Core) change(ctx context.Context, operation string, r order.ChangeRequest, to order.Status, was topic) (order.Result, error) {
+func (c *Core) change(ctx context.Context, operation string, r order.ChangeRequest, to order.Status) (order.Result, error) {
 	p := contract.PrincipalOf(ctx)
 	once, err := onceOf(p, operation, r.Once)
 	if err != nil {
@@ -162,26 +157,25 @@ func (c *Core) change(ctx context.Context, operation string, r order.ChangeReque
 			return order.Order{}, status.New(status.Conflict, "wrong_order_status",
 				"the order is %s; only a created one can become %s", o.Status, to).With("status", string(o.Status))
 		}
-		return c.become(ctx, rows, o, to, was)
+		return c.become(ctx, rows, o, to)
 	})
 }
 
 // become gives an order its new state and announces it.
-func (c *Core) become(ctx context.Context, rows Rows, o order.Order, to order.Status, was topic) (order.Order, error) {
+func (c *Core) become(ctx context.Context, rows Rows, o order.Order, to order.Status) (order.Order, error) {
 	o.Status = to
 	o.Version++
 	o.UpdatedAt = c.stamp()
 	if err := rows.SaveStatus(ctx, o); err != nil {
 		return order.Order{}, err
 	}
-	return o, c.facts.Publish(ctx, was.Fact(o))
+	return o, c.facts.Publish(ctx, told[to].Fact(o))
 }
 
-// topic is what a change is announced under.
-type topic = contract.Topic[order.Order]
-
 // told are the topics under which an order of a status was announced last.
-var told = map[order.Status]topic{order.Created: order.WasCreated, order.Confirmed: order.WasConfirmed, order.Cancelled: order.WasCancelled}
+var told = map[order.Status]contract.Topic[order.Order]{
+	order.Created: order.WasCreated, order.Confirmed: order.WasConfirmed, order.Cancelled: order.WasCancelled,
+}
 
 // Present returns the orders of these ids as they are now, each as it was announced last.
 func (c *Core) Present(ctx context.Context, ids []string) (facts []contract.Fact, err error) {
@@ -208,16 +202,14 @@ func mine(p contract.Principal, o order.Order) error {
 	if p.Subject != "" && (o.UserID == p.Subject || p.Admin()) {
 		return nil
 	}
-	return errNoOrder()
+	return errNoOrder
 }
 
-func errNoOrder() error {
-	return status.New(status.NotFound, "order_not_found", "no such order")
-}
+var errNoOrder = status.New(status.NotFound, "order_not_found", "no such order")
 
 func failure(err error) error {
 	if errors.Is(err, ErrNotFound) {
-		return errNoOrder()
+		return errNoOrder
 	}
 	return err
 }

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
@@ -28,9 +29,7 @@ func (r rows) Order(ctx context.Context, id string) (order.Order, error) {
 }
 
 func (r rows) OrdersBefore(ctx context.Context, userID string, s order.Status, before string, limit int) ([]order.Order, error) {
-	if before == "" {
-		before = last
-	}
+	before = cmp.Or(before, last)
 	var list []db.Order
 	var err error
 	n := int32(limit)

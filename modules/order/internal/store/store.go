@@ -37,5 +37,3 @@ func (s store) ViewDurable(ctx context.Context, fn func(context.Context, core.Ro
 }
 
 func prepare(ctx context.Context, c storage.DBTX) (*db.Queries, error) { return db.Prepare(ctx, c) }
-
-var _ core.Rows = rows{}

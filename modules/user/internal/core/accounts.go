@@ -79,6 +79,17 @@ type AccountReader interface {
 	AccountByEmail(ctx context.Context, email string) (Account, error)
 }
 
+// accountLookup finds an account by a key. It is byID or byEmail.
+type accountLookup func(ctx context.Context, accounts AccountReader, key string) (Account, error)
+
+func byID(ctx context.Context, r AccountReader, id string) (Account, error) {
+	return r.Account(ctx, id)
+}
+
+func byEmail(ctx context.Context, r AccountReader, email string) (Account, error) {
+	return r.AccountByEmail(ctx, email)
+}
+
 // AccountRows are the operations on the table of accounts.
 type AccountRows interface {
 	AccountReader
@@ -149,7 +160,7 @@ func (c *Accounts) Get(ctx context.Context, r user.GetRequest) (user.User, error
 	if err := allow(ctx, r.ID); err != nil {
 		return user.User{}, err
 	}
-	a, err := readAccount(ctx, c.store, r.ID)
+	a, err := readAccount(ctx, c.store, byID, r.ID)
 	if err != nil {
 		return user.User{}, StatusError(err)
 	}
@@ -160,7 +171,7 @@ func (c *Accounts) Get(ctx context.Context, r user.GetRequest) (user.User, error
 
 // Find returns the account with an address.
 func (c *Accounts) Find(ctx context.Context, r user.FindRequest) (user.User, error) {
-	a, err := readAccountByEmail(ctx, c.store, r.Email)
+	a, err := readAccount(ctx, c.store, byEmail, r.Email)
 	if err != nil {
 		return user.User{}, StatusError(err)
 	}
@@ -204,11 +215,10 @@ func (c *Accounts) ListAccounts(ctx context.Context, r user.ListRequest) (user.P
 		return user.Page{}, err
 	}
 	page := user.Page{Items: []user.User{}}
-	for i, a := range found {
-		if i == limit {
-			page.NextCursor = contract.EncodeCursor(listName, found[i-1].ID)
-			break
-		}
+	if len(found) > limit {
+		found, page.NextCursor = found[:limit], contract.EncodeCursor(listName, found[limit-1].ID)
+	}
+	for _, a := range found {
 		page.Items = append(page.Items, a.Public())
 	}
 	return page, nil
@@ -334,18 +344,9 @@ func account(ctx context.Context, accounts AccountReader, id string, ifVersion i
 }
 
 // readAccount reads an account outside of a transaction.
-func readAccount(ctx context.Context, store Store[AccountTables], id string) (a Account, err error) {
+func readAccount(ctx context.Context, store Store[AccountTables], find accountLookup, key string) (a Account, err error) {
 	err = store.View(ctx, func(ctx context.Context, db AccountTables) (err error) {
-		a, err = db.Accounts.Account(ctx, id)
-		return err
-	})
-	return a, err
-}
-
-// readAccountByEmail is readAccount for an email address.
-func readAccountByEmail(ctx context.Context, store Store[AccountTables], email string) (a Account, err error) {
-	err = store.View(ctx, func(ctx context.Context, db AccountTables) (err error) {
-		a, err = db.Accounts.AccountByEmail(ctx, email)
+		a, err = find(ctx, db.Accounts, key)
 		return err
 	})
 	return a, err

@@ -20,21 +20,21 @@ type Addresses struct {
 }
 
 // ByID reads an account in the transaction of ctx.
-func (c *Addresses) ByID(ctx context.Context, id string) (a Account, err error) {
-	err = c.store.Join(ctx, func(ctx context.Context, db AccountTables) (err error) {
-		a, err = db.Accounts.Account(ctx, id)
-		return err
-	})
-	return a, err
+func (c *Addresses) ByID(ctx context.Context, id string) (Account, error) {
+	return c.read(ctx, byID, id)
 }
 
 // ByEmail reads an account in the transaction of ctx.
-func (c *Addresses) ByEmail(ctx context.Context, email string) (a Account, err error) {
+func (c *Addresses) ByEmail(ctx context.Context, email string) (Account, error) {
 	if !contract.IsText(email) {
-		return a, ErrNotFound // a database server refuses to look for it
+		return Account{}, ErrNotFound // a database server refuses to look for it
 	}
+	return c.read(ctx, byEmail, email)
+}
+
+func (c *Addresses) read(ctx context.Context, find accountLookup, key string) (a Account, err error) {
 	err = c.store.Join(ctx, func(ctx context.Context, db AccountTables) (err error) {
-		a, err = db.Accounts.AccountByEmail(ctx, email)
+		a, err = find(ctx, db.Accounts, key)
 		return err
 	})
 	return a, err

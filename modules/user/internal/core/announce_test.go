@@ -42,7 +42,7 @@ func (h *heard) take() []contract.Fact {
 func listening(t *testing.T, s core.Stores, c *clock) (*core.Core, *heard) {
 	t.Helper()
 	h := &heard{}
-	u, err := core.New(s, announcer{h.announce}, core.Settings{Hashes: 1}, c.now)
+	u, err := newCore(s, announcer{h.announce}, core.Settings{Hashes: 1}, c.now)
 	require.NoError(t, err)
 	return u, h
 }

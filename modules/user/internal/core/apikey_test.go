@@ -18,7 +18,7 @@ import (
 func keyed(t testing.TB, c *clock, ids ...string) (core.Stores, *core.Core) {
 	t.Helper()
 	s := openStore(t)
-	u, err := core.New(s, announcer{}, core.Settings{Hashes: 1}, c.now)
+	u, err := newCore(s, announcer{}, core.Settings{Hashes: 1}, c.now)
 	require.NoError(t, err)
 	enter(t, s, ids...)
 	return s, u

@@ -36,7 +36,7 @@ func (c *authenticator) verify(ctx context.Context, r user.LoginRequest) (Accoun
 	if err != nil {
 		return Account{}, err
 	}
-	a, err := readAccountByEmail(ctx, c.store, r.Email)
+	a, err := readAccount(ctx, c.store, byEmail, r.Email)
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return Account{}, err
 	}
@@ -57,7 +57,7 @@ func (c *authenticator) verify(ctx context.Context, r user.LoginRequest) (Accoun
 
 // verifyByID is verify for a user who is signed in and repeats the current password.
 func (c *authenticator) verifyByID(ctx context.Context, id, password, client string) (Account, error) {
-	a, err := readAccount(ctx, c.store, id)
+	a, err := readAccount(ctx, c.store, byID, id)
 	if err != nil {
 		return Account{}, err
 	}

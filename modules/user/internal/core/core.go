@@ -29,8 +29,7 @@ type Settings struct {
 	Roles []string
 	// RequireVerified refuses a sign-in while the account's address is not verified.
 	RequireVerified bool
-	// Mails may be nil.
-	Mails Mails
+	Mails           Mails
 	// Log may be nil.
 	Log *slog.Logger
 	// Replicas says that other instances may work on the same store.
@@ -63,7 +62,6 @@ func New(stores Stores, publisher Publisher, s Settings, clock func() time.Time)
 	}
 	// Times are stored and sent in UTC, with microseconds.
 	now := func() time.Time { return clock().UTC().Truncate(time.Microsecond) }
-	mails := cmp.Or[Mails](s.Mails, noMails{})
 	guesses := newGuesses(stores.Guesses, s, clock)
 	auth := &authenticator{store: stores.Accounts, hasher: hasher, guesses: guesses}
 	revocations := &Revocations{store: stores.Revocations, now: now}
@@ -72,10 +70,10 @@ func New(stores Stores, publisher Publisher, s Settings, clock func() time.Time)
 		ttl: cmp.Or(s.SessionTTL, DefaultSessionTTL), idleTTL: cmp.Or(s.SessionIdle, DefaultSessionIdle),
 		tokenTTL: s.TokenTTL, requireVerified: s.RequireVerified,
 	}
-	passwords := &Passwords{store: stores.Accounts, auth: auth, hasher: hasher, guesses: guesses, sessions: sessions, mails: mails}
+	passwords := &Passwords{store: stores.Accounts, auth: auth, hasher: hasher, guesses: guesses, sessions: sessions, mails: s.Mails}
 	return &Core{
 		Accounts: &Accounts{
-			store: stores.Accounts, auth: auth, hasher: hasher, guesses: guesses, sessions: sessions, mails: mails, publisher: publisher, now: now,
+			store: stores.Accounts, auth: auth, hasher: hasher, guesses: guesses, sessions: sessions, mails: s.Mails, publisher: publisher, now: now,
 		},
 		Passwords: passwords, Sessions: sessions, Revocations: revocations,
 		Roles:       &Roles{store: stores.Accounts, revocations: revocations, declared: s.Roles},
@@ -113,17 +111,6 @@ type Mails interface {
 	PasswordChanged(ctx context.Context, a Account) error
 	Removed(ctx context.Context, id string) error
 }
-
-// noMails stands in where Settings has no Mails.
-type noMails struct{}
-
-func (noMails) Registered(context.Context, Account, string) error { return nil }
-
-func (noMails) EmailChanged(context.Context, Account, string) error { return nil }
-
-func (noMails) PasswordChanged(context.Context, Account) error { return nil }
-
-func (noMails) Removed(context.Context, string) error { return nil }
 
 // newID returns a UUIDv7, so that IDs sort by the time of their creation. It cannot fail, because crypto/rand never does.
 func newID() uuid.UUID { return uuid.Must(uuid.NewV7()) }

@@ -97,9 +97,7 @@ func (m *marks) change(ctx context.Context, names []string, fn func(Marks) (Mark
 func (m *marks) latest(names []string, stored Marks) Marks {
 	at := make(Marks, len(names))
 	for _, name := range names {
-		if at[name] = m.local[name]; stored[name].After(at[name]) {
-			at[name] = stored[name]
-		}
+		at[name] = later(m.local[name], stored[name])
 	}
 	return at
 }

@@ -136,7 +136,7 @@ func (unwritable[R]) Update(context.Context, func(context.Context, R) error) err
 func TestGuessingOnAFullDisk(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	u, err := core.New(onFullDisk(openStore(t)), announcer{}, core.Settings{Guesses: 1, Hashes: 1, Replicas: true}, newClock().now)
+	u, err := newCore(onFullDisk(openStore(t)), announcer{}, core.Settings{Guesses: 1, Hashes: 1, Replicas: true}, newClock().now)
 	require.NoError(t, err)
 	guess := user.LoginRequest{Email: "ada@example.com", Password: "guess"}
 	_, err = u.Login(t.Context(), guess)

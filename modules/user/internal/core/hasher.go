@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"crypto/subtle"
 	"encoding/base64"
@@ -68,12 +69,8 @@ func (h *hasher) hash(ctx context.Context, password string, who asker) (phc stri
 // matches tells whether the password is the one that was hashed. An empty hash, of an account that does not exist,
 // takes as long as any other and never matches.
 func (h *hasher) matches(ctx context.Context, password, phc string, who asker) (ok bool, err error) {
-	known := phc != ""
-	if !known {
-		phc = h.nobody
-	}
-	bounded := h.bounded(ctx, func() { ok, err = compare(password, phc) }, who)
-	return ok && known, errors.Join(bounded, err)
+	bounded := h.bounded(ctx, func() { ok, err = compare(password, cmp.Or(phc, h.nobody)) }, who)
+	return ok && phc != "", errors.Join(bounded, err)
 }
 
 func (h *hasher) bounded(ctx context.Context, work func(), who asker) error {
@@ -100,15 +97,10 @@ func compare(password, phc string) (bool, error) {
 	if len(parts) != 6 || parts[1] != "argon2id" {
 		return false, errors.New("a stored password hash is not of argon2id")
 	}
-	if _, err := fmt.Sscanf(parts[2]+" "+parts[3], "v=%d m=%d,t=%d,p=%d", &version, &memory, &passes, &lanes); err != nil {
-		return false, fmt.Errorf("read a stored password hash: %w", err)
-	}
-	salt, err := base64.RawStdEncoding.DecodeString(parts[4])
-	if err != nil {
-		return false, fmt.Errorf("read a stored salt: %w", err)
-	}
-	want, err := base64.RawStdEncoding.DecodeString(parts[5])
-	if err != nil {
+	_, costErr := fmt.Sscanf(parts[2]+" "+parts[3], "v=%d m=%d,t=%d,p=%d", &version, &memory, &passes, &lanes)
+	salt, saltErr := base64.RawStdEncoding.DecodeString(parts[4])
+	want, sumErr := base64.RawStdEncoding.DecodeString(parts[5])
+	if err := cmp.Or(costErr, saltErr, sumErr); err != nil {
 		return false, fmt.Errorf("read a stored password hash: %w", err)
 	}
 	if version != argon2.Version || passes < 1 || lanes < 1 || len(want) < hashLength/2 {

@@ -5,6 +5,7 @@ import (
 	"crypto/ed25519"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"holon/modules/user"
@@ -55,7 +56,7 @@ func (c *SigningKeys) Start(ctx context.Context) error {
 			return err
 		}
 		for _, state := range []string{KeyCurrent, KeyNext} {
-			if find(keys, state) != nil {
+			if findKey(keys, state) != nil {
 				continue
 			}
 			if err := rows.PutSigningKey(ctx, c.newKey(state)); err != nil {
@@ -72,7 +73,7 @@ func signer(ctx context.Context, rows SigningKeyRows) (*SigningKey, error) {
 	if err != nil {
 		return nil, err
 	}
-	k := find(keys, KeyCurrent)
+	k := findKey(keys, KeyCurrent)
 	if k == nil {
 		return nil, status.New(status.Unavailable, "", "the module has not started")
 	}
@@ -107,15 +108,13 @@ func (c *SigningKeys) RotateKeys(ctx context.Context, _ user.RotateKeysRequest) 
 		if after, err = c.rotate(keys, fresh); err != nil {
 			return err
 		}
-		kept := make(map[string]bool, len(after))
 		for _, k := range after {
-			kept[k.ID] = true
 			if err := rows.PutSigningKey(ctx, k); err != nil {
 				return err
 			}
 		}
 		for _, k := range keys {
-			if !kept[k.ID] {
+			if !slices.ContainsFunc(after, func(kept SigningKey) bool { return kept.ID == k.ID }) {
 				if err := rows.RemoveSigningKey(ctx, k.ID); err != nil {
 					return err
 				}
@@ -201,11 +200,10 @@ func (c *SigningKeys) publicKeys(keys []SigningKey) user.KeySet {
 	return set
 }
 
-func find(keys []SigningKey, state string) *SigningKey {
-	for i := range keys {
-		if keys[i].State == state {
-			return &keys[i]
-		}
+// findKey returns the first key that has the state, or nil.
+func findKey(keys []SigningKey, state string) *SigningKey {
+	if i := slices.IndexFunc(keys, func(k SigningKey) bool { return k.State == state }); i >= 0 {
+		return &keys[i]
 	}
 	return nil
 }

@@ -73,8 +73,21 @@ func start(t *testing.T, s core.Stores, c *clock, settings core.Settings) *core.
 	if settings.Hashes == 0 {
 		settings.Hashes = 2
 	}
-	u, err := core.New(s, announcer{}, settings, c.now)
+	u, err := newCore(s, announcer{}, settings, c.now)
 	require.NoError(t, err)
 	require.NoError(t, u.Start(t.Context()))
 	return u
 }
+
+// newCore is core.New for a module that sends no mail.
+func newCore(s core.Stores, p core.Publisher, settings core.Settings, now func() time.Time) (*core.Core, error) {
+	settings.Mails = noMails{}
+	return core.New(s, p, settings, now)
+}
+
+type noMails struct{}
+
+func (noMails) Registered(context.Context, core.Account, string) error   { return nil }
+func (noMails) EmailChanged(context.Context, core.Account, string) error { return nil }
+func (noMails) PasswordChanged(context.Context, core.Account) error      { return nil }
+func (noMails) Removed(context.Context, string) error                    { return nil }

@@ -44,7 +44,7 @@ func hear(t testing.TB, s core.Stores, u *core.Core, orders ...order.Order) erro
 func counting(t testing.TB) (core.Stores, *core.Core) {
 	t.Helper()
 	s := openStore(t)
-	u, err := core.New(s, announcer{}, core.Settings{Hashes: 1}, newClock().now)
+	u, err := newCore(s, announcer{}, core.Settings{Hashes: 1}, newClock().now)
 	require.NoError(t, err)
 	return s, u
 }

@@ -65,7 +65,7 @@ func (c *Passwords) SetPassword(ctx context.Context, r user.SetPasswordRequest) 
 
 // AssignPassword replaces the password of the account with an address.
 func (c *Passwords) AssignPassword(ctx context.Context, r user.AssignPasswordRequest) (user.User, error) {
-	a, err := readAccountByEmail(ctx, c.store, r.Email)
+	a, err := readAccount(ctx, c.store, byEmail, r.Email)
 	if err != nil {
 		return user.User{}, StatusError(err)
 	}

@@ -49,7 +49,7 @@ func (c *Roles) SetRoles(ctx context.Context, r user.SetRolesRequest) (user.User
 	if err := allowSignedIn(ctx, r.ID); err != nil {
 		return user.User{}, err
 	}
-	return c.changeRoles(ctx, AccountReader.Account, r.ID, func(a *Account) error { return c.assign(a, r.Roles) })
+	return c.changeRoles(ctx, byID, r.ID, func(a *Account) error { return c.assign(a, r.Roles) })
 }
 
 // AssignRoles adds and removes roles of the program.
@@ -58,7 +58,7 @@ func (c *Roles) AssignRoles(ctx context.Context, r user.AssignRolesRequest) (use
 	if slices.Contains(named, contract.RoleAdmin) {
 		return user.User{}, errAdminRole
 	}
-	return c.changeRoles(ctx, AccountReader.AccountByEmail, r.Email, func(a *Account) error {
+	return c.changeRoles(ctx, byEmail, r.Email, func(a *Account) error {
 		if err := c.knowsRoles(*a, named); err != nil { // a misspelt role must not seem removed
 			return err
 		}
@@ -77,21 +77,18 @@ func (c *Roles) Demote(ctx context.Context, r user.DemoteRequest) (user.User, er
 }
 
 func (c *Roles) appoint(ctx context.Context, email string, admin bool) (user.User, error) {
-	return c.changeRoles(ctx, AccountReader.AccountByEmail, email, func(a *Account) error {
+	return c.changeRoles(ctx, byEmail, email, func(a *Account) error {
 		a.Admin = admin
 		return nil
 	})
 }
-
-// accountLookup is one of the two methods of AccountReader. The key is an ID or an email address.
-type accountLookup func(accounts AccountReader, ctx context.Context, key string) (Account, error)
 
 // changeRoles saves what change does to the roles of an account, and takes the roles that it loses from its tokens. That is no
 // change of the profile, so it keeps the version and is not announced.
 func (c *Roles) changeRoles(ctx context.Context, find accountLookup, key string, change func(*Account) error) (user.User, error) {
 	var a Account
 	err := c.store.Update(ctx, func(ctx context.Context, db AccountTables) (err error) {
-		if a, err = find(db.Accounts, ctx, key); err != nil {
+		if a, err = find(ctx, db.Accounts, key); err != nil {
 			return err
 		}
 		before := a.allRoles()
@@ -102,10 +99,8 @@ func (c *Roles) changeRoles(ctx context.Context, find accountLookup, key string,
 		if slices.Equal(before, after) {
 			return nil
 		}
-		for _, role := range before {
-			if slices.Contains(after, role) {
-				continue
-			}
+		lost := slices.DeleteFunc(before, func(role string) bool { return slices.Contains(after, role) })
+		for _, role := range lost {
 			if err := c.revocations.revoke(ctx, db.Revocations, user.Revocation{User: a.ID, Role: role}); err != nil {
 				return err
 			}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"time"
 
 	"holon/modules/user"
@@ -62,24 +63,21 @@ func (c *Sessions) ListSessions(ctx context.Context, r user.ListSessionsRequest)
 	if err := allowSignedIn(ctx, r.ID); err != nil {
 		return user.SessionList{}, err
 	}
-	return c.listSessions(ctx, r.ID)
+	return c.listSessions(ctx, byID, r.ID)
 }
 
 // FindSessions returns the sessions of the account with an address.
 func (c *Sessions) FindSessions(ctx context.Context, r user.FindRequest) (user.SessionList, error) {
-	u, err := readAccountByEmail(ctx, c.store, r.Email)
-	if err != nil {
-		return user.SessionList{}, StatusError(err)
-	}
-	return c.listSessions(ctx, u.ID)
+	return c.listSessions(ctx, byEmail, r.Email)
 }
 
-func (c *Sessions) listSessions(ctx context.Context, userID string) (user.SessionList, error) {
+func (c *Sessions) listSessions(ctx context.Context, find accountLookup, key string) (user.SessionList, error) {
 	now := c.now()
 	var open []Session
-	err := c.store.View(ctx, func(ctx context.Context, db AccountTables) (err error) {
-		if _, err = db.Accounts.Account(ctx, userID); err == nil {
-			open, err = db.Sessions.SessionsOf(ctx, userID, now)
+	err := c.store.View(ctx, func(ctx context.Context, db AccountTables) error {
+		a, err := find(ctx, db.Accounts, key)
+		if err == nil {
+			open, err = db.Sessions.SessionsOf(ctx, a.ID, now)
 		}
 		return err
 	})
@@ -106,7 +104,7 @@ func (c *Sessions) EndSessions(ctx context.Context, r user.EndSessionsRequest) (
 // SignOut ends sessions of the account with an address, or of all accounts.
 func (c *Sessions) SignOut(ctx context.Context, r user.SignOutRequest) (reply user.EndSessionsReply, err error) {
 	if !r.Everybody {
-		u, err := readAccountByEmail(ctx, c.store, r.Email)
+		u, err := readAccount(ctx, c.store, byEmail, r.Email)
 		if err != nil {
 			return reply, StatusError(err)
 		}
@@ -217,16 +215,6 @@ func addressOf(client string) string {
 	return a.WithZone("").String()
 }
 
-func earlier(a, b time.Time) time.Time {
-	if b.Before(a) {
-		return b
-	}
-	return a
-}
+func earlier(a, b time.Time) time.Time { return slices.MinFunc([]time.Time{a, b}, time.Time.Compare) }
 
-func later(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
-}
+func later(a, b time.Time) time.Time { return slices.MaxFunc([]time.Time{a, b}, time.Time.Compare) }

@@ -420,7 +420,7 @@ func TestEndOfAnIdleSession(t *testing.T) {
 func TestSignInOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	u := signUp(t, openStore(t))
-	full, err := core.New(onFullDisk(u.store), announcer{}, core.Settings{TokenTTL: time.Hour, Hashes: 1}, u.clock.now)
+	full, err := newCore(onFullDisk(u.store), announcer{}, core.Settings{TokenTTL: time.Hour, Hashes: 1}, u.clock.now)
 	require.NoError(t, err)
 	u.Core = full
 	s := u.signIn("ada")

@@ -2,6 +2,7 @@ package core
 
 import (
 	"context"
+	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -71,7 +72,7 @@ func (t *turns) take(ctx context.Context, who asker) error {
 	}
 	if len(t.waiting) >= t.most && !t.displace(who) {
 		t.mu.Unlock()
-		return errCrowd()
+		return errCrowd
 	}
 	mine := &turn{asker: who, served: make(chan bool, 1)}
 	t.waiting = append(t.waiting, mine)
@@ -79,7 +80,7 @@ func (t *turns) take(ctx context.Context, who asker) error {
 	select {
 	case served := <-mine.served:
 		if !served {
-			return errCrowd()
+			return errCrowd
 		}
 		return nil
 	case <-ctx.Done():
@@ -149,11 +150,7 @@ func (t *turns) of(who asker) (sum float64) {
 func (t *turns) count(names []string) {
 	now := t.now()
 	if len(t.had) > maxShares {
-		for name, s := range t.had {
-			if s.by(now) < 1 {
-				delete(t.had, name)
-			}
-		}
+		maps.DeleteFunc(t.had, func(_ string, s share) bool { return s.by(now) < 1 })
 		if len(t.had) > maxShares {
 			clear(t.had)
 		}
@@ -170,7 +167,5 @@ func (s share) by(now time.Time) float64 {
 	return s.times * math.Exp2(-float64(now.Sub(s.at))/float64(halfLife))
 }
 
-func errCrowd() error {
-	return status.New(status.Unavailable, "too_many_sign_ins", "too many passwords are being checked right now").
-		With(status.DetailRetryAfter, "2")
-}
+var errCrowd = status.New(status.Unavailable, "too_many_sign_ins", "too many passwords are being checked right now").
+	With(status.DetailRetryAfter, "2")

@@ -14,6 +14,7 @@ import (
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/links/db"
 	"holon/transport/contract"
+	"holon/transport/wake"
 )
 
 const (
@@ -22,9 +23,6 @@ const (
 	claimFor    = time.Minute
 	// recordTimeout bounds the write after an attempt, which a stop does not cancel.
 	recordTimeout = 5 * time.Second
-	// The wait after a failed attempt doubles from firstRetry to lastRetry.
-	firstRetry = 5 * time.Second
-	lastRetry  = 10 * time.Minute
 	// giveUpAfter is the age at which a mail is not retried. Its row stays for keepGivenUp.
 	giveUpAfter = 24 * time.Hour
 	keepGivenUp = 7 * 24 * time.Hour
@@ -37,6 +35,9 @@ const (
 	// maxFailure is how many characters of an error are kept.
 	maxFailure = 500
 )
+
+// retryBackoff is the delay after a failed attempt.
+var retryBackoff = wake.Backoff{Min: 5 * time.Second, Max: 10 * time.Minute}
 
 // Courier sends the mails of a queue, one at a time. Each replica has one.
 type Courier struct {
@@ -233,7 +234,7 @@ func (c *Courier) record(ctx context.Context, a *attempt, failure error) error {
 		c.queue.metrics.count(kind, givenUp)
 		log.ErrorContext(ctx, "mail given up", "hint", "holon user mail lists it")
 	default:
-		wait := min(firstRetry<<min(row.Attempts-1, 10), lastRetry)
+		wait := retryBackoff.Delay(int(row.Attempts - 1))
 		row.DueAt = now.Add(wait).UnixMicro()
 		c.queue.metrics.count(kind, failed)
 		log.WarnContext(ctx, "mail not sent", "retry_in", wait.String())

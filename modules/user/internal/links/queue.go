@@ -40,8 +40,6 @@ type Queue struct {
 	served atomic.Bool
 }
 
-var _ core.Mails = (*Queue)(nil)
-
 // NewQueue returns the queue in a database that is not open yet.
 func NewQueue(d *storage.DB, s Settings, log *slog.Logger, r prometheus.Registerer, now func() time.Time) (*Queue, error) {
 	m, err := newMetrics(r)

@@ -122,7 +122,7 @@ func (s *Service) use(ctx context.Context, kind user.MailKind, token string, cha
 		// A node of an earlier release changes and deletes accounts without removing their links.
 		a, err := s.accounts.ByID(ctx, link.AccountID)
 		if errors.Is(err, core.ErrNotFound) || err == nil && a.Email != link.Address {
-			err = invalidLink()
+			err = errInvalidLink
 		}
 		if err != nil {
 			return user.User{}, err
@@ -137,15 +137,13 @@ func (s *Service) use(ctx context.Context, kind user.MailKind, token string, cha
 func (s *Service) find(ctx context.Context, q *db.Queries, kind user.MailKind, token string) (db.LinkRow, error) {
 	link, err := q.Link(ctx, db.LinkParams{Digest: digest(token), Kind: string(kind), ExpiresAt: s.queue.now().UnixMicro()})
 	if errors.Is(err, sql.ErrNoRows) {
-		err = invalidLink()
+		err = errInvalidLink
 	}
 	return link, err
 }
 
-func invalidLink() error {
-	return status.New(status.Invalid, "invalid_link", "the link is unknown, has expired, was used or was replaced by a newer one").
-		With(status.DetailHint, "ask for a new link")
-}
+var errInvalidLink = status.New(status.Invalid, "invalid_link", "the link is unknown, has expired, was used or was replaced by a newer one").
+	With(status.DetailHint, "ask for a new link")
 
 // SendReset queues a reset link for the operator, who may learn why there is none.
 func (s *Service) SendReset(ctx context.Context, r user.AddressRequest) (user.User, error) {
@@ -212,8 +210,3 @@ func (s *Service) ListMail(ctx context.Context, _ user.ListMailRequest) (user.Ma
 	}
 	return list, err
 }
-
-var (
-	_ user.Links     = (*Service)(nil)
-	_ user.MailAdmin = (*Service)(nil)
-)

@@ -40,16 +40,7 @@ func (r *accountRows) AccountByEmail(ctx context.Context, email string) (core.Ac
 
 func (r *accountRows) AccountsAfter(ctx context.Context, id string, limit int) ([]core.Account, error) {
 	list, err := r.q.AccountsAfter(ctx, db.AccountsAfterParams{ID: id, Limit: int32(limit)})
-	if err != nil {
-		return nil, err
-	}
-	out := make([]core.Account, len(list))
-	for i, row := range list {
-		if out[i], err = account(row); err != nil {
-			return nil, err
-		}
-	}
-	return out, nil
+	return convertAll(list, err, account)
 }
 
 func (r *accountRows) Insert(ctx context.Context, a core.Account) error {

@@ -27,16 +27,7 @@ func (r apiKeyRows) APIKey(ctx context.Context, id string) (core.APIKey, error) 
 
 func (r apiKeyRows) APIKeysAfter(ctx context.Context, owner, name string, limit int) ([]core.APIKey, error) {
 	list, err := r.q.APIKeysAfter(ctx, db.APIKeysAfterParams{Owner: owner, Name: name, Most: int32(limit)})
-	if err != nil {
-		return nil, err
-	}
-	out := make([]core.APIKey, len(list))
-	for i, row := range list {
-		if out[i], err = apiKey(db.APIKeyRow(row)); err != nil {
-			return nil, err
-		}
-	}
-	return out, nil
+	return convertAll(list, err, func(row db.APIKeysAfterRow) (core.APIKey, error) { return apiKey(db.APIKeyRow(row)) })
 }
 
 func (r apiKeyRows) CountAPIKeys(ctx context.Context, owner string) (int, error) {

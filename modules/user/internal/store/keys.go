@@ -13,11 +13,11 @@ type signingKeyRows struct{ q *db.Queries }
 
 func (r signingKeyRows) SigningKeys(ctx context.Context) ([]core.SigningKey, error) {
 	list, err := r.q.SigningKeys(ctx)
-	return convertAll(list, err, func(row db.SigningKey) core.SigningKey {
+	return convertAll(list, err, func(row db.SigningKey) (core.SigningKey, error) {
 		return core.SigningKey{
 			ID: row.ID, State: row.State, Private: ed25519.PrivateKey(row.PrivateKey),
 			CreatedAt: fromMicros(row.CreatedAt), RetiredAt: fromMicros(row.RetiredAt),
-		}
+		}, nil
 	})
 }
 

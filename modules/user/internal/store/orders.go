@@ -47,7 +47,9 @@ func (r *orderRows) SaveOrder(ctx context.Context, o core.Order) error {
 
 func (r *orderRows) OrdersAfter(ctx context.Context, userID, id string, limit int) ([]core.Order, error) {
 	list, err := r.q.UserOrdersAfter(ctx, db.UserOrdersAfterParams{UserID: userID, OrderID: id, Most: int32(limit)})
-	return convertAll(list, err, func(row db.UserOrdersAfterRow) core.Order { return core.Order{UserID: row.UserID, ID: row.OrderID} })
+	return convertAll(list, err, func(row db.UserOrdersAfterRow) (core.Order, error) {
+		return core.Order{UserID: row.UserID, ID: row.OrderID}, nil
+	})
 }
 
 func (r *orderRows) RemoveOrder(ctx context.Context, userID, id string) error {

@@ -28,7 +28,7 @@ func (r revocationRows) LastRevocationOf(ctx context.Context, userID, session st
 
 func (r revocationRows) RevocationsFrom(ctx context.Context, seq int64, limit int) ([]user.Revocation, error) {
 	list, err := r.q.RevocationsFrom(ctx, db.RevocationsFromParams{Seq: seq, Limit: int32(limit)})
-	return convertAll(list, err, revocation)
+	return convertAll(list, err, func(row db.Revocation) (user.Revocation, error) { return revocation(row), nil })
 }
 
 func (r revocationRows) InsertRevocation(ctx context.Context, v user.Revocation) error {

@@ -18,7 +18,7 @@ func (r sessionRows) Session(ctx context.Context, id string) (core.Session, erro
 
 func (r sessionRows) SessionsOf(ctx context.Context, userID string, now time.Time) ([]core.Session, error) {
 	list, err := r.q.SessionsOf(ctx, db.SessionsOfParams{UserID: userID, ExpiresAt: micros(now)})
-	return convertAll(list, err, session)
+	return convertAll(list, err, func(row db.Session) (core.Session, error) { return session(row), nil })
 }
 
 func (r sessionRows) PutSession(ctx context.Context, s core.Session) error {

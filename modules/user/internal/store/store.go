@@ -102,10 +102,10 @@ func (s store[R]) Shrink(ctx context.Context, fn func(context.Context, R) error)
 }
 
 // convertAll converts the rows that a query has returned. err is the error of that query.
-func convertAll[Row, T any](rows []Row, err error, convert func(Row) T) ([]T, error) {
+func convertAll[Row, T any](rows []Row, err error, convert func(Row) (T, error)) ([]T, error) {
 	out := make([]T, len(rows))
-	for i, row := range rows {
-		out[i] = convert(row)
+	for i := 0; i < len(rows) && err == nil; i++ {
+		out[i], err = convert(rows[i])
 	}
 	return out, err
 }
