@@ -15,8 +15,8 @@ import (
 
 func TestWhoMaySee(t *testing.T) {
 	t.Parallel()
-	each(t, func(t *testing.T, n *modulestest.Node, _ *people) {
-		ada := someone()
+	each(t, func(t *testing.T, n *modulestest.Node, _ *fakeUsers) {
+		ada := newUserID()
 		o := place(t, n, ada)
 		for who, as := range map[string]context.Context{"owner": modulestest.As(t, ada), "admin": admin(t)} {
 			t.Run(who, func(t *testing.T) {
@@ -25,10 +25,10 @@ func TestWhoMaySee(t *testing.T) {
 				require.Equal(t, o, got)
 			})
 		}
-		_, err := public(n).Get(admin(t), order.GetRequest{ID: someone()})
+		_, err := public(n).Get(admin(t), order.GetRequest{ID: newUserID()})
 		missing := modulestest.Refused(t, err, status.NotFound, "order_not_found")
 		for who, as := range map[string]context.Context{
-			"other": modulestest.As(t, someone()), "other with another role": modulestest.As(t, someone(), "support"),
+			"other": modulestest.As(t, newUserID()), "other with another role": modulestest.As(t, newUserID(), "support"),
 			"nobody": t.Context(), "nobody with a role": modulestest.As(t, "", contract.RoleAdmin),
 		} {
 			t.Run(who+" learns nothing", func(t *testing.T) {
@@ -42,7 +42,7 @@ func TestWhoMaySee(t *testing.T) {
 func TestWhoMayCall(t *testing.T) {
 	t.Parallel()
 	notAllowed := status.New(status.PermissionDenied, "caller_not_allowed", "")
-	each(t, func(t *testing.T, n *modulestest.Node, _ *people) {
+	each(t, func(t *testing.T, n *modulestest.Node, _ *fakeUsers) {
 		for _, caller := range []contract.Caller{contract.Gateway, contract.Node, "order", "user", "registry", ""} {
 			s := modulestest.Client[order.Service](n, "order", caller)
 			for method, err := range everyMethod(admin(t), s) {
@@ -52,15 +52,15 @@ func TestWhoMayCall(t *testing.T) {
 	})
 }
 
-func TestAwayIsUnavailable(t *testing.T) {
+func TestStoppedModuleIsUnavailable(t *testing.T) {
 	t.Parallel()
-	each(t, func(t *testing.T, n *modulestest.Node, _ *people) {
+	each(t, func(t *testing.T, n *modulestest.Node, _ *fakeUsers) {
 		n.Withdraw("order")
 		for _, err := range everyMethod(admin(t), public(n)) {
 			modulestest.Refused(t, err, status.Unavailable, "module_unavailable")
 		}
 		n.Serve("order")
-		place(t, n, someone())
+		place(t, n, newUserID())
 	})
 }
 

@@ -25,10 +25,10 @@ var changes = map[order.Status]func(context.Context, order.Service, order.Change
 
 func TestTransitions(t *testing.T) {
 	t.Parallel()
-	each(t, func(t *testing.T, n *modulestest.Node, _ *people) {
+	each(t, func(t *testing.T, n *modulestest.Node, _ *fakeUsers) {
 		for to, change := range changes {
 			t.Run("created to "+string(to), func(t *testing.T) {
-				ada := someone()
+				ada := newUserID()
 				before := place(t, n, ada)
 				r, err := change(admin(t), public(n), order.ChangeRequest{ID: before.ID})
 				require.NoError(t, err)
@@ -36,7 +36,7 @@ func TestTransitions(t *testing.T) {
 				want.Status, want.Version, want.UpdatedAt = to, 2, r.Order.UpdatedAt
 				require.Equal(t, order.Result{Order: want}, r)
 				require.True(t, r.Order.UpdatedAt.After(before.UpdatedAt))
-				require.Equal(t, []order.Order{want}, all(t, n, ada))
+				require.Equal(t, []order.Order{want}, listAll(t, n, ada))
 
 				for next, change := range changes {
 					t.Run("and never to "+string(next), func(t *testing.T) {
@@ -44,7 +44,7 @@ func TestTransitions(t *testing.T) {
 						e := modulestest.Refused(t, err, status.Conflict, "wrong_order_status")
 						require.Contains(t, e.Message, "is "+string(to))
 						require.Equal(t, string(to), e.Details["status"])
-						require.Equal(t, []order.Order{want}, all(t, n, ada))
+						require.Equal(t, []order.Order{want}, listAll(t, n, ada))
 					})
 				}
 			})
@@ -54,8 +54,8 @@ func TestTransitions(t *testing.T) {
 
 func TestWhoMayChange(t *testing.T) {
 	t.Parallel()
-	each(t, func(t *testing.T, n *modulestest.Node, _ *people) {
-		ada := someone()
+	each(t, func(t *testing.T, n *modulestest.Node, _ *fakeUsers) {
+		ada := newUserID()
 		for _, row := range []struct {
 			who            string
 			as             context.Context
@@ -63,8 +63,8 @@ func TestWhoMayChange(t *testing.T) {
 		}{
 			{"owner", modulestest.As(t, ada), status.PermissionDenied, 0},
 			{"admin", admin(t), 0, 0},
-			{"other", modulestest.As(t, someone()), status.PermissionDenied, status.NotFound},
-			{"other with another role", modulestest.As(t, someone(), "Admin"), status.PermissionDenied, status.NotFound},
+			{"other", modulestest.As(t, newUserID()), status.PermissionDenied, status.NotFound},
+			{"other with another role", modulestest.As(t, newUserID(), "Admin"), status.PermissionDenied, status.NotFound},
 			{"nobody", t.Context(), status.PermissionDenied, status.NotFound},
 		} {
 			for to, want := range map[order.Status]status.Code{order.Confirmed: row.confirm, order.Cancelled: row.close} {
@@ -84,7 +84,7 @@ func TestWhoMayChange(t *testing.T) {
 		}
 		for to, change := range changes {
 			t.Run("unknown order to "+string(to), func(t *testing.T) {
-				for _, id := range []string{"", "x", someone()} {
+				for _, id := range []string{"", "x", newUserID()} {
 					_, err := change(admin(t), public(n), order.ChangeRequest{ID: id})
 					modulestest.Refused(t, err, status.NotFound, "order_not_found")
 				}
@@ -95,9 +95,9 @@ func TestWhoMayChange(t *testing.T) {
 
 func TestConfirmAgainstCancel(t *testing.T) {
 	t.Parallel()
-	each(t, func(t *testing.T, n *modulestest.Node, _ *people) {
+	each(t, func(t *testing.T, n *modulestest.Node, _ *fakeUsers) {
 		for range 10 {
-			ada := someone()
+			ada := newUserID()
 			o := place(t, n, ada)
 			var both sync.WaitGroup
 			var mu sync.Mutex
@@ -118,7 +118,7 @@ func TestConfirmAgainstCancel(t *testing.T) {
 			}
 			both.Wait()
 			require.Len(t, won, 1)
-			require.Equal(t, won[0], all(t, n, ada)[0].Status)
+			require.Equal(t, won[0], listAll(t, n, ada)[0].Status)
 		}
 	})
 }

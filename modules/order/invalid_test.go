@@ -23,7 +23,7 @@ func TestPlaceLimits(t *testing.T) {
 		}
 		return items
 	}
-	each(t, func(t *testing.T, n *modulestest.Node, _ *people) {
+	each(t, func(t *testing.T, n *modulestest.Node, _ *fakeUsers) {
 		for _, row := range []struct {
 			outcome  string
 			currency string
@@ -74,12 +74,12 @@ func TestPlaceLimits(t *testing.T) {
 			{"sum that overflows", "EUR", append(one("gold", 1, math.MaxInt64), one("pen", 1, 1)...), "items[1]", "total_overflow"},
 		} {
 			t.Run(row.what+" refused", func(t *testing.T) {
-				eve := someone()
+				eve := newUserID()
 				_, err := public(n).Place(modulestest.As(t, eve), order.PlaceRequest{Currency: row.currency, Items: row.items})
 				e := modulestest.Refused(t, err, status.Invalid, row.name)
 				require.Contains(t, e.Message, row.says)
 				require.Less(t, len(e.Message), 200)
-				require.Empty(t, all(t, n, eve))
+				require.Empty(t, listAll(t, n, eve))
 			})
 		}
 	})

@@ -41,8 +41,8 @@ func walk(t *testing.T, n *modulestest.Node, as context.Context, r order.ListReq
 // Every filter alone and with the other, walked by pages of every size.
 func TestList(t *testing.T) {
 	t.Parallel()
-	each(t, func(t *testing.T, n *modulestest.Node, _ *people) {
-		ada, bob := someone(), someone()
+	each(t, func(t *testing.T, n *modulestest.Node, _ *fakeUsers) {
+		ada, bob := newUserID(), newUserID()
 		var newestFirst []order.Order
 		for i, who := range []string{ada, bob, ada, ada, bob, ada, bob} {
 			o := place(t, n, who)
@@ -83,8 +83,8 @@ func TestList(t *testing.T) {
 
 func TestListCursorStaysGood(t *testing.T) {
 	t.Parallel()
-	each(t, func(t *testing.T, n *modulestest.Node, _ *people) {
-		ada := someone()
+	each(t, func(t *testing.T, n *modulestest.Node, _ *fakeUsers) {
+		ada := newUserID()
 		var placed []order.Order
 		for range 4 {
 			placed = append(placed, place(t, n, ada))
@@ -100,8 +100,8 @@ func TestListCursorStaysGood(t *testing.T) {
 
 func TestListRefuses(t *testing.T) {
 	t.Parallel()
-	each(t, func(t *testing.T, n *modulestest.Node, _ *people) {
-		ada := modulestest.As(t, someone())
+	each(t, func(t *testing.T, n *modulestest.Node, _ *fakeUsers) {
+		ada := modulestest.As(t, newUserID())
 		for _, row := range []struct {
 			what string
 			as   context.Context
@@ -110,7 +110,7 @@ func TestListRefuses(t *testing.T) {
 			name string
 		}{
 			{"nobody", t.Context(), order.ListRequest{}, status.Unauthenticated, ""},
-			{"orders of others", ada, order.ListRequest{UserID: someone()}, status.PermissionDenied, ""},
+			{"orders of others", ada, order.ListRequest{UserID: newUserID()}, status.PermissionDenied, ""},
 			{"unknown status", ada, order.ListRequest{Status: "paid"}, status.Invalid, ""},
 			{"status in capitals", ada, order.ListRequest{Status: "Created"}, status.Invalid, ""},
 			{"limit below 0", ada, order.ListRequest{Limit: -1}, status.Invalid, ""},

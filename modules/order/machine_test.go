@@ -21,14 +21,14 @@ import (
 func TestAgainstModel(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	each(t, func(t *testing.T, n *modulestest.Node, _ *people) {
+	each(t, func(t *testing.T, n *modulestest.Node, _ *fakeUsers) {
 		root := admin(t)
 		ctxOf := func(subject string) context.Context {
 			return contract.WithPrincipal(root, contract.Principal{Subject: subject})
 		}
 		rapid.Check(t, func(rt *rapid.T) {
-			m := &machine{s: public(n), root: root, ctxOf: ctxOf, owner: someone(),
-				orders: make(map[string]order.Order), answers: make(map[string]given)}
+			m := &machine{s: public(n), root: root, ctxOf: ctxOf, owner: newUserID(),
+				orders: make(map[string]order.Order), responses: make(map[string]storedResponse)}
 			rt.Repeat(map[string]func(*rapid.T){"place": m.place, "confirm": m.confirm, "cancel": m.cancel, "list": m.list})
 			m.list(rt)
 		})

@@ -11,8 +11,8 @@ import (
 	"holon/transport/status"
 )
 
-// given is what was answered under a key.
-type given struct {
+// storedResponse is what was answered under a key.
+type storedResponse struct {
 	fingerprint string
 	order       order.Order
 }
@@ -24,9 +24,9 @@ type machine struct {
 	ctxOf func(subject string) context.Context
 	owner string
 
-	ids     []string // of the owner's orders, oldest first
-	orders  map[string]order.Order
-	answers map[string]given // by operation and key
+	ids       []string // of the owner's orders, oldest first
+	orders    map[string]order.Order
+	responses map[string]storedResponse // by operation and key
 }
 
 // once draws no key, or one of few; the fingerprint is that of the request.
@@ -40,7 +40,7 @@ func (m *machine) once(t *rapid.T, fingerprint string) contract.Once {
 
 // expect compares an answer with the model: a replay, a refusal of the key, or what want makes of the request.
 func (m *machine) expect(t *rapid.T, operation string, o contract.Once, r order.Result, err error, want func() error) {
-	kept, used := m.answers[operation+o.Key]
+	kept, used := m.responses[operation+o.Key]
 	switch {
 	case o.Key != "" && used && kept.fingerprint == string(o.Fingerprint):
 		require.NoError(t, err)
@@ -58,6 +58,6 @@ func (m *machine) expect(t *rapid.T, operation string, o contract.Once, r order.
 	require.False(t, r.Replayed)
 	m.orders[r.Order.ID] = r.Order
 	if o.Key != "" {
-		m.answers[operation+o.Key] = given{string(o.Fingerprint), r.Order}
+		m.responses[operation+o.Key] = storedResponse{string(o.Fingerprint), r.Order}
 	}
 }

@@ -13,15 +13,15 @@ import (
 	"holon/transport/status"
 )
 
-// keyed is book with a key and the fingerprint that the edge would have taken of body.
-func keyed(key, body string) order.PlaceRequest {
-	r := book()
+// keyedRequest is book with a key and the fingerprint that the edge would have taken of body.
+func keyedRequest(key, body string) order.PlaceRequest {
+	r := bookRequest()
 	r.Once = contract.Once{Key: key, Fingerprint: []byte(body)}
 	return r
 }
 
-// replays requires a request to be answered as it was before.
-func replays(t *testing.T, want order.Order, r order.Result, err error) {
+// requireReplay requires a request to be answered as it was before.
+func requireReplay(t *testing.T, want order.Order, r order.Result, err error) {
 	t.Helper()
 	require.NoError(t, err)
 	require.Equal(t, order.Result{Order: want, Replayed: true}, r)
@@ -29,33 +29,33 @@ func replays(t *testing.T, want order.Order, r order.Result, err error) {
 
 func TestOnce(t *testing.T) {
 	t.Parallel()
-	each(t, func(t *testing.T, n *modulestest.Node, _ *people) {
-		ada := someone()
+	each(t, func(t *testing.T, n *modulestest.Node, _ *fakeUsers) {
+		ada := newUserID()
 		as, s := modulestest.As(t, ada), public(n)
-		first, err := s.Place(as, keyed("k", "body"))
+		first, err := s.Place(as, keyedRequest("k", "body"))
 		require.NoError(t, err)
 		require.False(t, first.Replayed)
 
 		t.Run("same request, same answer", func(t *testing.T) {
 			for range 2 {
-				r, err := s.Place(as, keyed("k", "body"))
-				replays(t, first.Order, r, err)
+				r, err := s.Place(as, keyedRequest("k", "body"))
+				requireReplay(t, first.Order, r, err)
 			}
-			require.Len(t, all(t, n, ada), 1)
+			require.Len(t, listAll(t, n, ada), 1)
 		})
 		t.Run("another request under the key is refused", func(t *testing.T) {
-			_, err := s.Place(as, keyed("k", "another body"))
+			_, err := s.Place(as, keyedRequest("k", "another body"))
 			e := modulestest.Refused(t, err, status.Invalid, "idempotency_key_reused")
 			require.NotEmpty(t, e.Details[status.DetailHint])
-			require.Len(t, all(t, n, ada), 1)
+			require.Len(t, listAll(t, n, ada), 1)
 		})
 		t.Run("another key is another order", func(t *testing.T) {
-			r, err := s.Place(as, keyed("K", "body"))
+			r, err := s.Place(as, keyedRequest("K", "body"))
 			require.NoError(t, err)
 			require.NotEqual(t, first.Order.ID, r.Order.ID)
 		})
 		t.Run("another's key is another order", func(t *testing.T) {
-			r, err := s.Place(modulestest.As(t, someone()), keyed("k", "other body"))
+			r, err := s.Place(modulestest.As(t, newUserID()), keyedRequest("k", "other body"))
 			require.NoError(t, err)
 			require.NotEqual(t, first.Order.ID, r.Order.ID)
 		})
@@ -66,8 +66,8 @@ func TestOnce(t *testing.T) {
 			require.False(t, r.Replayed)
 		})
 		t.Run("the answer is that of then", func(t *testing.T) {
-			r, err := s.Place(as, keyed("k", "body"))
-			replays(t, first.Order, r, err)
+			r, err := s.Place(as, keyedRequest("k", "body"))
+			requireReplay(t, first.Order, r, err)
 			require.Equal(t, order.Created, r.Order.Status, "though it is cancelled by now")
 		})
 	}, modulestest.AlsoOnPostgres())
@@ -75,10 +75,10 @@ func TestOnce(t *testing.T) {
 
 func TestOnceForChanges(t *testing.T) {
 	t.Parallel()
-	each(t, func(t *testing.T, n *modulestest.Node, _ *people) {
+	each(t, func(t *testing.T, n *modulestest.Node, _ *fakeUsers) {
 		for to, change := range changes {
 			t.Run(string(to), func(t *testing.T) {
-				ada := someone()
+				ada := newUserID()
 				one, two := place(t, n, ada), place(t, n, ada)
 				request := func(o order.Order) order.ChangeRequest {
 					return order.ChangeRequest{ID: o.ID, Once: contract.Once{Key: ada, Fingerprint: []byte(o.ID)}}
@@ -86,7 +86,7 @@ func TestOnceForChanges(t *testing.T) {
 				first, err := change(admin(t), public(n), request(one))
 				require.NoError(t, err)
 				r, err := change(admin(t), public(n), request(one))
-				replays(t, first.Order, r, err)
+				requireReplay(t, first.Order, r, err)
 				_, err = change(admin(t), public(n), request(two))
 				modulestest.Refused(t, err, status.Invalid, "idempotency_key_reused")
 				_, err = change(admin(t), public(n), order.ChangeRequest{ID: one.ID})
@@ -94,7 +94,7 @@ func TestOnceForChanges(t *testing.T) {
 			})
 		}
 		t.Run("no answer for whoever may not ask", func(t *testing.T) {
-			o := place(t, n, someone())
+			o := place(t, n, newUserID())
 			once := contract.Once{Key: o.ID, Fingerprint: []byte("confirm")}
 			_, err := public(n).Confirm(admin(t), order.ChangeRequest{ID: o.ID, Once: once})
 			require.NoError(t, err)
@@ -106,21 +106,21 @@ func TestOnceForChanges(t *testing.T) {
 
 func TestOnceKeys(t *testing.T) {
 	t.Parallel()
-	each(t, func(t *testing.T, n *modulestest.Node, _ *people) {
+	each(t, func(t *testing.T, n *modulestest.Node, _ *fakeUsers) {
 		longest := strings.Repeat("k", contract.MaxOnceKey)
 		for what, key := range map[string]string{"one character": "k", "255 characters": longest, "like a statement": "'; DROP TABLE answers; --"} {
 			t.Run(what, func(t *testing.T) {
-				as := modulestest.As(t, someone())
-				first, err := public(n).Place(as, keyed(key, "body"))
+				as := modulestest.As(t, newUserID())
+				first, err := public(n).Place(as, keyedRequest(key, "body"))
 				require.NoError(t, err)
-				r, err := public(n).Place(as, keyed(key, "body"))
-				replays(t, first.Order, r, err)
+				r, err := public(n).Place(as, keyedRequest(key, "body"))
+				requireReplay(t, first.Order, r, err)
 			})
 		}
 		t.Run("over 255 characters refused", func(t *testing.T) {
 			do := map[string]func(context.Context, contract.Once) error{
 				"place": func(ctx context.Context, o contract.Once) error {
-					r := book()
+					r := bookRequest()
 					r.Once = o
 					_, err := public(n).Place(ctx, r)
 					return err
@@ -141,13 +141,13 @@ func TestOnceKeys(t *testing.T) {
 		})
 		// Only the edge takes fingerprints; another caller may have none.
 		t.Run("without a fingerprint", func(t *testing.T) {
-			as, r := modulestest.As(t, someone()), book()
+			as, r := modulestest.As(t, newUserID()), bookRequest()
 			r.Once.Key = "k"
 			first, err := public(n).Place(as, r)
 			require.NoError(t, err)
 			again, err := public(n).Place(as, r)
-			replays(t, first.Order, again, err)
-			_, err = public(n).Place(as, keyed("k", "body"))
+			requireReplay(t, first.Order, again, err)
+			_, err = public(n).Place(as, keyedRequest("k", "body"))
 			modulestest.Refused(t, err, status.Invalid, "idempotency_key_reused")
 		})
 	})

@@ -14,8 +14,8 @@ import (
 
 func TestPlace(t *testing.T) {
 	t.Parallel()
-	each(t, func(t *testing.T, n *modulestest.Node, _ *people) {
-		ada := someone()
+	each(t, func(t *testing.T, n *modulestest.Node, _ *fakeUsers) {
+		ada := newUserID()
 		before := time.Now().UTC().Truncate(time.Microsecond)
 		o := place(t, n, ada)
 
@@ -26,7 +26,7 @@ func TestPlace(t *testing.T) {
 			require.Equal(t, ada, o.UserID)
 			require.Equal(t, order.Created, o.Status)
 			require.Equal(t, "EUR", o.Currency)
-			require.Equal(t, book().Items, o.Items, "in the order in which they were given")
+			require.Equal(t, bookRequest().Items, o.Items, "in the order in which they were given")
 			require.EqualValues(t, 2*1999+999, o.Total)
 			require.EqualValues(t, 1, o.Version)
 		})
@@ -43,39 +43,39 @@ func TestPlace(t *testing.T) {
 		})
 		t.Run("without a key twice is two", func(t *testing.T) {
 			require.NotEqual(t, o.ID, place(t, n, ada).ID)
-			require.Len(t, all(t, n, ada), 2)
+			require.Len(t, listAll(t, n, ada), 2)
 		})
 	})
 }
 
 func TestPlaceForWhom(t *testing.T) {
 	t.Parallel()
-	each(t, func(t *testing.T, n *modulestest.Node, p *people) {
+	each(t, func(t *testing.T, n *modulestest.Node, p *fakeUsers) {
 		t.Run("nobody", func(t *testing.T) {
-			_, err := public(n).Place(t.Context(), book())
+			_, err := public(n).Place(t.Context(), bookRequest())
 			modulestest.Refused(t, err, status.Unauthenticated, "")
 		})
 		t.Run("account that is gone", func(t *testing.T) {
-			ada := someone()
+			ada := newUserID()
 			p.gone.Store(ada, true)
-			_, err := public(n).Place(modulestest.As(t, ada), book())
+			_, err := public(n).Place(modulestest.As(t, ada), bookRequest())
 			modulestest.Refused(t, err, status.NotFound, "user_not_found")
-			require.Empty(t, all(t, n, ada))
+			require.Empty(t, listAll(t, n, ada))
 		})
 		t.Run("user module away", func(t *testing.T) {
-			ada := someone()
+			ada := newUserID()
 			n.Withdraw("user")
-			_, err := public(n).Place(modulestest.As(t, ada), book())
+			_, err := public(n).Place(modulestest.As(t, ada), bookRequest())
 			e := modulestest.Refused(t, err, status.Unavailable, "module_unavailable")
 			require.Contains(t, e.Message, "user")
 			require.NotEmpty(t, e.Details[status.DetailRetryAfter])
-			require.Empty(t, all(t, n, ada), "nothing was begun")
+			require.Empty(t, listAll(t, n, ada), "nothing was begun")
 			n.Serve("user")
 			place(t, n, ada)
 			n.Withdraw("user")
 			defer n.Serve("user")
 			place(t, n, ada)
-			require.Len(t, all(t, n, ada), 2, "who has ordered before needs nobody's consent")
+			require.Len(t, listAll(t, n, ada), 2, "who has ordered before needs nobody's consent")
 		})
 	})
 }

@@ -18,18 +18,18 @@ import (
 	"holon/transport/rpc"
 )
 
-// people stand for the user module: everybody has an account but those who are gone.
-type people struct{ gone sync.Map }
+// fakeUsers stand for the user module: everybody has an account but those who are gone.
+type fakeUsers struct{ gone sync.Map }
 
-func (p *people) exists(_ context.Context, r user.ExistsRequest) (user.ExistsReply, error) {
+func (p *fakeUsers) exists(_ context.Context, r user.ExistsRequest) (user.ExistsReply, error) {
 	_, gone := p.gone.Load(r.ID)
 	return user.ExistsReply{Exists: !gone}, nil
 }
 
 // each runs a test in every mode on a node with the order module and people.
-func each(t *testing.T, test func(*testing.T, *modulestest.Node, *people), options ...modulestest.Option) {
+func each(t *testing.T, test func(*testing.T, *modulestest.Node, *fakeUsers), options ...modulestest.Option) {
 	t.Helper()
-	p := &people{}
+	p := &fakeUsers{}
 	modulestest.Each(t,
 		[]modules.Module{orderfx.Module(), modulestest.Fake(userfx.Module(), rpc.Handle(user.Exists, p.exists))},
 		func(t *testing.T, n *modulestest.Node) { test(t, n, p) }, options...)
@@ -40,8 +40,8 @@ func public(n *modulestest.Node) order.Service {
 	return modulestest.Client[order.Service](n, "order", contract.Gateway)
 }
 
-// someone has an id that nobody else has; mode and test share nothing by accident.
-func someone() string { return uuid.NewString() }
+// newUserID has an id that nobody else has; mode and test share nothing by accident.
+func newUserID() string { return uuid.NewString() }
 
 // admin is the context of one who may see and do everything.
 func admin(t *testing.T) context.Context {
@@ -49,8 +49,8 @@ func admin(t *testing.T) context.Context {
 	return modulestest.As(t, "root", contract.RoleAdmin)
 }
 
-// book is an order that is fine.
-func book() order.PlaceRequest {
+// bookRequest is an order that is fine.
+func bookRequest() order.PlaceRequest {
 	return order.PlaceRequest{Currency: "EUR", Items: []order.Item{
 		{SKU: "book-1", Quantity: 2, UnitPrice: 1999}, {SKU: "bag", Quantity: 1, UnitPrice: 999},
 	}}
@@ -59,14 +59,14 @@ func book() order.PlaceRequest {
 // place places an order for a subject.
 func place(t *testing.T, n *modulestest.Node, subject string) order.Order {
 	t.Helper()
-	r, err := public(n).Place(modulestest.As(t, subject), book())
+	r, err := public(n).Place(modulestest.As(t, subject), bookRequest())
 	require.NoError(t, err)
 	require.False(t, r.Replayed)
 	return r.Order
 }
 
-// all are the orders of a subject.
-func all(t *testing.T, n *modulestest.Node, subject string) []order.Order {
+// listAll are the orders of a subject.
+func listAll(t *testing.T, n *modulestest.Node, subject string) []order.Order {
 	t.Helper()
 	page, err := public(n).List(modulestest.As(t, subject), order.ListRequest{Limit: contract.MaxPageLimit})
 	require.NoError(t, err)

@@ -13,8 +13,8 @@ import (
 	"holon/transport/status"
 )
 
-// onAccount are the methods that touch one account, each in a way that changes nothing of it.
-var onAccount = map[string]func(context.Context, user.Service, string) error{
+// accountMethods are the methods that touch one account, each in a way that changes nothing of it.
+var accountMethods = map[string]func(context.Context, user.Service, string) error{
 	"get": func(ctx context.Context, s user.Service, id string) error {
 		_, err := s.Get(ctx, user.GetRequest{ID: id})
 		return err
@@ -37,7 +37,7 @@ func TestWhoMayTouchAnAccount(t *testing.T) {
 	const unknown = "01890000-0000-7000-8000-000000000000"
 	each(t, func(t *testing.T, n *modulestest.Node) {
 		ada := register(t, n, "ada@example.com")
-		for name, do := range onAccount {
+		for name, do := range accountMethods {
 			t.Run(name, func(t *testing.T) {
 				for _, row := range []struct {
 					who     string
@@ -123,7 +123,7 @@ func everyMethod(ctx context.Context, s user.Service) map[string]error {
 	return errs
 }
 
-func TestAwayIsUnavailable(t *testing.T) {
+func TestStoppedModuleIsUnavailable(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, n *modulestest.Node) {
 		n.Withdraw("user")

@@ -39,8 +39,8 @@ func TestInvalidAPIKey(t *testing.T) {
 			{"a scope twice", `"module:order" is given twice`, "", user.CreateAPIKeyRequest{Name: "a", Scopes: []string{"module:order", "module:order"}}},
 			{"all and one", "the scope * is everything", "leave out", user.CreateAPIKeyRequest{Name: "a", Scopes: []string{"module:order", "*"}}},
 		} {
-			t.Run(row.name, func(t *testing.T) { refusedKey(t, n, row.r, row.says, row.hint) })
-			require.Empty(t, keysOf(t, n, ""), i)
+			t.Run(row.name, func(t *testing.T) { requireKeyRejected(t, n, row.r, row.says, row.hint) })
+			require.Empty(t, keyNames(t, n, ""), i)
 		}
 		for scope, want := range map[string][2]string{
 			"":                     {"neither * nor kind:name", "module:order"},
@@ -62,7 +62,7 @@ func TestInvalidAPIKey(t *testing.T) {
 			"module:" + long + "*": {"1 to 64 small letters", ""},
 		} {
 			t.Run("scope "+scope, func(t *testing.T) {
-				refusedKey(t, n, user.CreateAPIKeyRequest{Name: "a", Scopes: []string{scope}}, want[0], want[1])
+				requireKeyRejected(t, n, user.CreateAPIKeyRequest{Name: "a", Scopes: []string{scope}}, want[0], want[1])
 			})
 		}
 		for i, scope := range []string{"*", "module:order", "module:*", "registry:r-1.2_3", "route:list-*", "service:" + long} {
@@ -72,7 +72,7 @@ func TestInvalidAPIKey(t *testing.T) {
 	})
 }
 
-func refusedKey(t *testing.T, n *modulestest.Node, r user.CreateAPIKeyRequest, says, hint string) {
+func requireKeyRejected(t *testing.T, n *modulestest.Node, r user.CreateAPIKeyRequest, says, hint string) {
 	t.Helper()
 	r.Email = "ada@example.com"
 	_, err := operator(n).CreateAPIKey(t.Context(), r)
@@ -140,7 +140,7 @@ func TestAPIKeysAreBounded(t *testing.T) {
 			}
 		}
 		require.Equal(t, 5, refused)
-		require.Len(t, keysOf(t, n, "ada@example.com"), user.MaxAPIKeys)
+		require.Len(t, keyNames(t, n, "ada@example.com"), user.MaxAPIKeys)
 		newKey(t, n, "eve@example.com", "ci", "*") // hers are her own
 	})
 }

@@ -24,13 +24,13 @@ import (
 
 // A key's secret is in the reply to who made it and nowhere else: not in what is told later, nor in log, journal, metrics
 // and files. Its digest is in the store alone.
-func TestAPIKeyIsNeverTold(t *testing.T) {
+func TestAPIKeySecretNeverLeaks(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	for _, mode := range modulestest.Modes() {
 		t.Run(mode.Name, func(t *testing.T) {
 			t.Parallel()
-			log := &noted{}
+			log := &syncBuffer{}
 			n := modulestest.Start(t, mode, []modules.Module{userfx.Module()}, noLead,
 				modulestest.Log(slog.New(slog.NewJSONHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))))
 			var told []any
@@ -51,20 +51,20 @@ func TestAPIKeyIsNeverTold(t *testing.T) {
 
 			told = append(told, made.APIKey, fmt.Sprintf("%v %+v %#v", made, made, made))
 			tell(o.CreateAPIKey(ctx, r))
-			tell(check(ctx, n, made.Text))
+			tell(checkKey(ctx, n, made.Text))
 			tell(s.CheckAPIKey(ctx, user.CheckAPIKeyRequest{ID: made.APIKey.ID, Digest: digest[1:]}))
 			// Who takes the text for the id sends the secret, and must not hear it again.
 			tell(s.CheckAPIKey(ctx, user.CheckAPIKeyRequest{ID: string(made.Text), Digest: digest}))
 			tell(o.RevokeAPIKey(ctx, user.RevokeAPIKeyRequest{ID: string(made.Text)}))
 			tell(o.ListAPIKeys(ctx, user.ListAPIKeysRequest{}))
 			tell(o.RevokeAPIKey(ctx, user.RevokeAPIKeyRequest{ID: made.APIKey.ID}))
-			tell(check(ctx, n, made.Text))
+			tell(checkKey(ctx, n, made.Text))
 			newest, err := o.CreateAPIKey(ctx, r)
 			require.NoError(t, err)
 			kept := string(newest.Text[len(newest.Text)-user.APIKeySecretLength:])
 			tell(s.Delete(modulestest.As(t, ada.ID), user.DeleteRequest{ID: ada.ID}))
 			n.Withdraw("user")
-			tell(check(ctx, n, made.Text))
+			tell(checkKey(ctx, n, made.Text))
 			calls, _ := journal.Calls()
 			require.NotEmpty(t, calls)
 			told = append(told, calls)

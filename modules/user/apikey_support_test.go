@@ -19,22 +19,22 @@ func newKey(t *testing.T, n *modulestest.Node, email, name string, scopes ...str
 	return made
 }
 
-// check asks what a gateway asks that was given this text.
-func check(ctx context.Context, n *modulestest.Node, text user.APIKeyText) (user.CheckAPIKeyReply, error) {
+// checkKey asks what a gateway asks that was given this text.
+func checkKey(ctx context.Context, n *modulestest.Node, text user.APIKeyText) (user.CheckAPIKeyReply, error) {
 	id, digest, _ := user.ParseAPIKey(string(text))
 	return public(n).CheckAPIKey(ctx, user.CheckAPIKeyRequest{ID: id, Digest: digest})
 }
 
-// invalid requires the one answer for every key that is not good.
-func invalid(t *testing.T, err error) {
+// requireInvalidKey requires the one answer for every key that is not good.
+func requireInvalidKey(t *testing.T, err error) {
 	t.Helper()
 	e := modulestest.Refused(t, err, status.Unauthenticated, "invalid_api_key")
 	require.Equal(t, "the API key is not valid", e.Message)
 	require.Len(t, e.Details, 1)
 }
 
-// keysOf lists the names of an account's keys, of all without an address.
-func keysOf(t *testing.T, n *modulestest.Node, email string) []string {
+// keyNames lists the names of an account's keys, of all without an address.
+func keyNames(t *testing.T, n *modulestest.Node, email string) []string {
 	t.Helper()
 	page, err := operator(n).ListAPIKeys(t.Context(), user.ListAPIKeysRequest{Email: email, Limit: 200})
 	require.NoError(t, err)

@@ -40,14 +40,14 @@ func TestAPIKey(t *testing.T) {
 			require.Equal(t, sum[:], digest)
 		})
 		t.Run("stands for its owner, without the owner's roles", func(t *testing.T) {
-			got, err := check(t.Context(), n, made.Text)
+			got, err := checkKey(t.Context(), n, made.Text)
 			require.NoError(t, err)
 			require.Equal(t, user.CheckAPIKeyReply{Subject: ada.ID, Scopes: scopes, Key: k.ID, ExpiresAt: k.ExpiresAt}, got)
 		})
 		t.Run("never expires without a ttl", func(t *testing.T) {
 			forever := newKey(t, n, "ada@example.com", "forever", "*")
 			require.True(t, forever.APIKey.ExpiresAt.IsZero())
-			got, err := check(t.Context(), n, forever.Text)
+			got, err := checkKey(t.Context(), n, forever.Text)
 			require.NoError(t, err)
 			require.True(t, got.ExpiresAt.IsZero())
 			require.NotEqual(t, made.Text[len("holon_"):], forever.Text[len("holon_"):])
@@ -56,12 +56,12 @@ func TestAPIKey(t *testing.T) {
 			got, err := operator(n).RevokeAPIKey(t.Context(), user.RevokeAPIKeyRequest{ID: k.ID})
 			require.NoError(t, err)
 			require.Equal(t, k, got)
-			_, err = check(t.Context(), n, made.Text)
-			invalid(t, err)
+			_, err = checkKey(t.Context(), n, made.Text)
+			requireInvalidKey(t, err)
 			_, err = operator(n).RevokeAPIKey(t.Context(), user.RevokeAPIKeyRequest{ID: k.ID})
 			e := modulestest.Refused(t, err, status.NotFound, "api_key_not_found")
 			require.NotContains(t, e.Error(), k.ID)
-			require.Equal(t, []string{"forever"}, keysOf(t, n, ""))
+			require.Equal(t, []string{"forever"}, keyNames(t, n, ""))
 		})
 		t.Run("unknown owner", func(t *testing.T) {
 			_, err := operator(n).CreateAPIKey(t.Context(), user.CreateAPIKeyRequest{
@@ -74,7 +74,7 @@ func TestAPIKey(t *testing.T) {
 }
 
 // Whoever could tell these apart could find out more than that a key is not good.
-func TestOneAnswerForEveryBadAPIKey(t *testing.T) {
+func TestSameErrorForEveryBadAPIKey(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, n *modulestest.Node) {
 		register(t, n, "ada@example.com")
@@ -97,11 +97,11 @@ func TestOneAnswerForEveryBadAPIKey(t *testing.T) {
 		} {
 			t.Run(what, func(t *testing.T) {
 				got, err := public(n).CheckAPIKey(t.Context(), r)
-				invalid(t, err)
+				requireInvalidKey(t, err)
 				require.Zero(t, got)
 			})
 		}
-		_, err := check(t.Context(), n, good.Text)
+		_, err := checkKey(t.Context(), n, good.Text)
 		require.NoError(t, err)
 	}, modulestest.AlsoOnPostgres())
 }
@@ -114,15 +114,15 @@ func TestAPIKeysGoWithTheirOwner(t *testing.T) {
 		hers, eves := newKey(t, n, "ada@example.com", "ci", "*"), newKey(t, n, "eve@example.com", "ci", "*")
 		_, err := public(n).Delete(modulestest.As(t, ada.ID), user.DeleteRequest{ID: ada.ID})
 		require.NoError(t, err)
-		_, err = check(t.Context(), n, hers.Text)
-		invalid(t, err)
-		_, err = check(t.Context(), n, eves.Text)
+		_, err = checkKey(t.Context(), n, hers.Text)
+		requireInvalidKey(t, err)
+		_, err = checkKey(t.Context(), n, eves.Text)
 		require.NoError(t, err)
 
 		register(t, n, "ada@example.com") // the address is free, and its next owner has none of the keys
-		require.Empty(t, keysOf(t, n, "ada@example.com"))
-		_, err = check(t.Context(), n, hers.Text)
-		invalid(t, err)
+		require.Empty(t, keyNames(t, n, "ada@example.com"))
+		_, err = checkKey(t.Context(), n, hers.Text)
+		requireInvalidKey(t, err)
 	})
 }
 
@@ -133,13 +133,13 @@ func TestAPIKeyExpires(t *testing.T) {
 		made, err := operator(n).CreateAPIKey(t.Context(), user.CreateAPIKeyRequest{
 			Email: "ada@example.com", Name: "brief", Scopes: []string{"*"}, TTL: time.Second})
 		require.NoError(t, err)
-		require.Eventually(t, func() bool { _, err = check(t.Context(), n, made.Text); return err != nil }, 5*time.Second, 5*time.Millisecond)
+		require.Eventually(t, func() bool { _, err = checkKey(t.Context(), n, made.Text); return err != nil }, 5*time.Second, 5*time.Millisecond)
 		require.False(t, time.Now().Before(made.APIKey.ExpiresAt))
 		e := modulestest.Refused(t, err, status.Unauthenticated, "api_key_expired")
 		require.Contains(t, e.Details[status.DetailHint], "holon apikey create")
-		require.Empty(t, keysOf(t, n, ""))
+		require.Empty(t, keyNames(t, n, ""))
 
 		_, err = public(n).CheckAPIKey(t.Context(), user.CheckAPIKeyRequest{ID: made.APIKey.ID, Digest: make([]byte, 32)})
-		invalid(t, err) // that it has expired is for who has it
+		requireInvalidKey(t, err) // that it has expired is for who has it
 	})
 }

@@ -25,7 +25,7 @@ func ParseAPIKey(text string) (id string, digest []byte, ok bool) {
 		return "", nil, false
 	}
 	id = text[len(APIKeyPrefix):sep]
-	if !IsAPIKeyID(id) || !lowerAlphanumeric(text[sep+1:]) {
+	if !IsAPIKeyID(id) || !isLowerAlphanumeric(text[sep+1:]) {
 		return "", nil, false
 	}
 	sum := sha256.Sum256([]byte(text))
@@ -33,9 +33,9 @@ func ParseAPIKey(text string) (id string, digest []byte, ok bool) {
 }
 
 // IsAPIKeyID reports whether a text has the form of a key's id.
-func IsAPIKeyID(text string) bool { return len(text) == APIKeyIDLength && lowerAlphanumeric(text) }
+func IsAPIKeyID(text string) bool { return len(text) == APIKeyIDLength && isLowerAlphanumeric(text) }
 
-func lowerAlphanumeric(s string) bool {
+func isLowerAlphanumeric(s string) bool {
 	for i := range len(s) {
 		if c := s[i]; (c < 'a' || c > 'z') && (c < '0' || c > '9') {
 			return false

@@ -18,12 +18,12 @@ type Changed struct {
 // The module's topics. Their key is the account's ID. Only changes of the profile are announced, not a promotion or a change of the
 // account's order totals.
 var (
-	WasCreated = topic("user.created")
-	WasUpdated = topic("user.updated")
-	WasDeleted = topic("user.deleted")
+	WasCreated = newTopic("user.created")
+	WasUpdated = newTopic("user.updated")
+	WasDeleted = newTopic("user.deleted")
 )
 
-func topic(name string) contract.Topic[Changed] {
+func newTopic(name string) contract.Topic[Changed] {
 	return contract.Topic[Changed]{Name: name, Schema: 1,
 		Key:     func(c Changed) string { return c.ID },
 		Version: func(c Changed) int64 { return c.Version },

@@ -61,7 +61,7 @@ func TestRotateKeys(t *testing.T) {
 		tokens = append(tokens, login(t, n, "ada@example.com").AccessToken)
 
 		for i, state := range []user.Key{first["current"][0], second["current"][0], third["current"][0]} {
-			require.Equal(t, state.ID, verified(t, n, tokens[i]).Header["kid"], "nobody is logged out")
+			require.Equal(t, state.ID, verifyToken(t, n, tokens[i]).Header["kid"], "nobody is logged out")
 		}
 	})
 }
@@ -90,7 +90,7 @@ func TestRotateKeysAtOnce(t *testing.T) {
 		after := keysByState(t, n)
 		require.Len(t, after["previous"], 8)
 		require.Len(t, after["next"], 1)
-		signer := verified(t, n, login(t, n, "ada@example.com").AccessToken).Header["kid"]
+		signer := verifyToken(t, n, login(t, n, "ada@example.com").AccessToken).Header["kid"]
 		require.Equal(t, after["current"][0].ID, signer)
 	})
 }
@@ -110,8 +110,8 @@ func TestKeysSurviveARestart(t *testing.T) {
 
 			n = modulestest.Start(t, mode, []modules.Module{userfx.Module()}, noLead, dir)
 			require.Equal(t, before, keysByState(t, n))
-			verified(t, n, token)
-			again := verified(t, n, login(t, n, "ada@example.com").AccessToken)
+			verifyToken(t, n, token)
+			again := verifyToken(t, n, login(t, n, "ada@example.com").AccessToken)
 			require.Equal(t, before["current"][0].ID, again.Header["kid"])
 		})
 	}

@@ -54,7 +54,7 @@ func TestLinksOverSMTP(t *testing.T) {
 		quoted <- m.Body
 		return &smtp.SMTPError{Code: 554, Message: "spam: " + linkPattern.FindString(m.Body)}
 	}})
-	log := &noted{}
+	log := &syncBuffer{}
 	n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{gatewayfx.Module(), userfx.Module()},
 		modulestest.Log(slog.New(slog.NewJSONHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))),
 		mailSettings(func(s *userfx.MailSettings) {

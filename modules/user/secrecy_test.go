@@ -16,31 +16,31 @@ import (
 	"holon/modules/user/userfx"
 )
 
-// noted is a log that a test reads while others write to it.
-type noted struct {
+// syncBuffer is a log that a test reads while others write to it.
+type syncBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (n *noted) Write(p []byte) (int, error) {
+func (n *syncBuffer) Write(p []byte) (int, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.text.Write(p)
 }
 
-func (n *noted) String() string {
+func (n *syncBuffer) String() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.text.String()
 }
 
-func TestPasswordIsNeverTold(t *testing.T) {
+func TestPasswordNeverLeaks(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	for _, mode := range modulestest.Modes() {
 		t.Run(mode.Name, func(t *testing.T) {
 			t.Parallel()
-			log := &noted{}
+			log := &syncBuffer{}
 			n := modulestest.Start(t, mode, []modules.Module{userfx.Module()}, noLead,
 				modulestest.Log(slog.New(slog.NewJSONHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))))
 			var told []any

@@ -87,8 +87,8 @@ type EndSessionsReply struct{}
 // SessionID returns the ID of the session that an access token belongs to. It returns "" for any other text, such as an API key
 // or a token without a session. It does not verify the token: pass one that the gateway has accepted, from web.TokenOf.
 func SessionID(accessToken string) string {
-	_, rest, _ := strings.Cut(accessToken, ".")
-	body, _, _ := strings.Cut(rest, ".")
+	_, afterHeader, _ := strings.Cut(accessToken, ".")
+	body, _, _ := strings.Cut(afterHeader, ".")
 	var claims struct {
 		Issuer  string `json:"iss"`
 		Session string `json:"sid"`

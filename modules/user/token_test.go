@@ -13,8 +13,8 @@ import (
 	"holon/modules/user"
 )
 
-// verified checks a token's signature with the keys the module publishes, and nothing else of it.
-func verified(t *testing.T, n *modulestest.Node, token string) *jwt.Token {
+// verifyToken checks a token's signature with the keys the module publishes, and nothing else of it.
+func verifyToken(t *testing.T, n *modulestest.Node, token string) *jwt.Token {
 	t.Helper()
 	set, err := public(n).Keys(t.Context(), user.KeysRequest{})
 	require.NoError(t, err)
@@ -35,7 +35,7 @@ func TestToken(t *testing.T) {
 	each(t, func(t *testing.T, n *modulestest.Node) {
 		ada := register(t, n, "ada@example.com")
 		before := time.Now().Truncate(time.Second)
-		token := verified(t, n, login(t, n, "ada@example.com").AccessToken)
+		token := verifyToken(t, n, login(t, n, "ada@example.com").AccessToken)
 		claims := token.Claims.(jwt.MapClaims)
 
 		t.Run("names its key and algorithm", func(t *testing.T) {
@@ -63,7 +63,7 @@ func TestToken(t *testing.T) {
 		t.Run("carries the role from the next sign-in on", func(t *testing.T) {
 			_, err := operator(n).Promote(t.Context(), user.PromoteRequest{Email: "ada@example.com"})
 			require.NoError(t, err)
-			next := verified(t, n, login(t, n, "ada@example.com").AccessToken).Claims.(jwt.MapClaims)
+			next := verifyToken(t, n, login(t, n, "ada@example.com").AccessToken).Claims.(jwt.MapClaims)
 			require.Equal(t, []any{"admin"}, next["roles"])
 			require.NotEqual(t, claims["jti"], next["jti"])
 		})

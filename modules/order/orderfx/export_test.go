@@ -1,6 +1,6 @@
 package orderfx
 
-// NewForgetter and ForgetEvery are opened to the tests.
-var NewForgetter = newForgetter
+// NewResponseCleaner and CleanupInterval are opened to the tests.
+var NewResponseCleaner = newResponseCleaner
 
-const ForgetEvery = forgetEvery
+const CleanupInterval = cleanupInterval

@@ -31,10 +31,10 @@ func mailOffer(o Options) fx.Option {
 	}
 	return fx.Options(
 		fx.Provide(fx.Private, sender, newQueue, newLinks),
-		fx.Invoke(func(life fx.Lifecycle, d delivery) {
+		fx.Invoke(func(life fx.Lifecycle, d workerParams) {
 			stop := func() {}
 			life.Append(fx.StartStopHook(func(context.Context) error {
-				c, err := d.courier()
+				c, err := d.newWorker()
 				if c != nil {
 					stop = c.Start()
 				}
@@ -46,8 +46,8 @@ func mailOffer(o Options) fx.Option {
 
 // newSMTP returns nil where no server is set.
 func newSMTP(settings *Settings, n modules.Node) (user.Sender, error) {
-	s := settings.Mail.filled()
-	from, err := s.from()
+	s := settings.Mail.withDefaults()
+	from, err := s.fromAddress()
 	if err != nil || s.SMTP == "" {
 		return nil, err
 	}
@@ -55,7 +55,7 @@ func newSMTP(settings *Settings, n modules.Node) (user.Sender, error) {
 }
 
 func newQueue(db *storage.DB, settings *Settings, sender user.Sender, log *slog.Logger, r prometheus.Registerer) (*links.Queue, error) {
-	s := settings.Mail.filled()
+	s := settings.Mail.withDefaults()
 	return links.NewQueue(db, links.Settings{
 		Notify: sender != nil, Verify: s.Verify != verifyOptional, ResetTTL: s.ResetTTL, VerifyTTL: s.VerifyTTL,
 	}, log, r, time.Now)
@@ -65,8 +65,8 @@ func newLinks(q *links.Queue, c *core.Core) *links.Service {
 	return links.NewService(q, c.Addresses, c.Passwords)
 }
 
-// delivery decides how a node sends mail. It does so at the start, when the node's ports are known.
-type delivery struct {
+// workerParams decides how a node sends mail. It does so at the start, when the node's ports are known.
+type workerParams struct {
 	fx.In
 
 	Options  Options
@@ -78,34 +78,34 @@ type delivery struct {
 	Core     *core.Core
 }
 
-// courier returns nil for a node that sends no mail.
-func (d delivery) courier() (*links.Courier, error) {
-	s, sender, ports := d.Settings.Mail.filled(), d.Sender, d.Node.Ports.All()
-	switch local := onLoopback(ports); {
-	case d.Options.Sender != nil && s.SMTP != "":
+// newWorker returns nil for a node that sends no mail.
+func (p workerParams) newWorker() (*links.Worker, error) {
+	s, sender, ports := p.Settings.Mail.withDefaults(), p.Sender, p.Node.Ports.All()
+	switch local := allOnLoopback(ports); {
+	case p.Options.Sender != nil && s.SMTP != "":
 		return nil, errors.New("user.mail.smtp has no effect, because this program has its own sender: remove the setting")
 	case sender != nil && !local && !s.hasPages():
 		return nil, errors.New("links in mails need the public address of the gateway: set user.mail.url, such as https://shop.example.com")
 	case sender != nil:
 	case local:
-		from, err := s.from()
+		from, err := s.fromAddress()
 		if err != nil {
 			return nil, err
 		}
-		sender = &mailer.Folder{Dir: filepath.Join(d.Node.DataDir, "mail"), From: from, Log: d.Log}
+		sender = &mailer.Folder{Dir: filepath.Join(p.Node.DataDir, "mail"), From: from, Log: p.Log}
 	case s.Verify != verifyOptional:
-		return nil, fmt.Errorf("user.mail.verify is %q, but this node cannot send mail: %s", s.Verify, links.HowToSetUp)
+		return nil, fmt.Errorf("user.mail.verify is %q, but this node cannot send mail: %s", s.Verify, links.SetupHint)
 	default:
 		return nil, nil
 	}
-	base := strings.TrimRight(cmp.Or(s.URL, "http://"+cmp.Or(ports["http"], gatewayAt(d.Node.HTTPAddr))), "/")
-	return links.NewCourier(d.Queue, d.Core.Addresses, links.Texts{
-		ResetPage: cmp.Or(s.ResetPage, base+api.ResetPath), VerifyPage: cmp.Or(s.VerifyPage, base+api.VerifyPath), Rewrite: d.Options.Texts,
+	base := strings.TrimRight(cmp.Or(s.URL, "http://"+cmp.Or(ports["http"], defaultGatewayAddr(p.Node.HTTPAddr))), "/")
+	return links.NewWorker(p.Queue, p.Core.Addresses, links.Texts{
+		ResetPage: cmp.Or(s.ResetPage, base+api.ResetPath), VerifyPage: cmp.Or(s.VerifyPage, base+api.VerifyPath), Rewrite: p.Options.Texts,
 	}, sender), nil
 }
 
-// gatewayAt returns the address at which a node without a gateway assumes one: on this machine, at the port of http.addr.
-func gatewayAt(httpAddr string) string {
+// defaultGatewayAddr returns the address at which a node without a gateway assumes one: on this machine, at the port of http.addr.
+func defaultGatewayAddr(httpAddr string) string {
 	host, port, err := net.SplitHostPort(httpAddr)
 	if err != nil || port == "0" {
 		host, port = "", "8080"
@@ -116,8 +116,8 @@ func gatewayAt(httpAddr string) string {
 	return net.JoinHostPort(host, port)
 }
 
-// onLoopback reports whether no other machine can connect to the node. A Unix socket has no host.
-func onLoopback(ports map[string]string) bool {
+// allOnLoopback reports whether no other machine can connect to the node. A Unix socket has no host.
+func allOnLoopback(ports map[string]string) bool {
 	for _, addr := range ports {
 		if host, _, err := net.SplitHostPort(addr); err == nil && !isLoopback(host) {
 			return false

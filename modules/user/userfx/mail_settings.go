@@ -37,8 +37,8 @@ const (
 	autoTLS        = "auto"
 )
 
-// filled has the defaults in place of zero values.
-func (s MailSettings) filled() MailSettings {
+// withDefaults has the defaults in place of zero values.
+func (s MailSettings) withDefaults() MailSettings {
 	s.TLS, s.Verify = cmp.Or(s.TLS, autoTLS), cmp.Or(s.Verify, verifyOptional)
 	s.ResetTTL, s.VerifyTTL = cmp.Or(s.ResetTTL, 10*time.Minute), cmp.Or(s.VerifyTTL, 24*time.Hour)
 	return s
@@ -50,13 +50,13 @@ func (s MailSettings) validate() error {
 		configs.OneOf("mail.verify", s.Verify, verifyOptional, verifySend, verifyRequire),
 		configs.Between("mail.reset_ttl", s.ResetTTL, time.Minute, 24*time.Hour),
 		configs.Between("mail.verify_ttl", s.VerifyTTL, time.Minute, 7*24*time.Hour),
-		checkURL("mail.url", s.URL, "?#"), checkURL("mail.reset_page", s.ResetPage, ""), checkURL("mail.verify_page", s.VerifyPage, ""),
-		s.checkFrom(), s.checkServer(),
+		validateURL("mail.url", s.URL, "?#"), validateURL("mail.reset_page", s.ResetPage, ""), validateURL("mail.verify_page", s.VerifyPage, ""),
+		s.validateFrom(), s.validateServer(),
 	)
 }
 
-// checkURL takes an empty value, or an absolute URL without the forbidden characters.
-func checkURL(key, value, forbidden string) error {
+// validateURL takes an empty value, or an absolute URL without the forbidden characters.
+func validateURL(key, value, forbidden string) error {
 	u, err := url.Parse(value)
 	switch {
 	case value == "":
@@ -68,14 +68,14 @@ func checkURL(key, value, forbidden string) error {
 	return nil
 }
 
-func (s MailSettings) checkFrom() error {
-	if _, err := s.from(); err != nil {
+func (s MailSettings) validateFrom() error {
+	if _, err := s.fromAddress(); err != nil {
 		return configs.Invalid("mail.from", "must be an email address such as shop@example.com or Shop <shop@example.com>, not %q", s.From)
 	}
 	return nil
 }
 
-func (s MailSettings) checkServer() error {
+func (s MailSettings) validateServer() error {
 	if s.SMTP == "" {
 		return nil
 	}
@@ -95,8 +95,8 @@ func (s MailSettings) checkServer() error {
 	return nil
 }
 
-// from has a default for mails that only become files.
-func (s MailSettings) from() (*mail.Address, error) {
+// fromAddress has a default for mails that only become files.
+func (s MailSettings) fromAddress() (*mail.Address, error) {
 	if s.From == "" {
 		return &mail.Address{Address: "no-reply@localhost"}, nil
 	}

@@ -20,7 +20,7 @@ import (
 
 func TestMailSettings(t *testing.T) {
 	t.Parallel()
-	good := MailSettings{SMTP: "smtp.example.com:587", From: "Shop <shop@example.com>", URL: "https://shop.example.com/api"}.filled()
+	good := MailSettings{SMTP: "smtp.example.com:587", From: "Shop <shop@example.com>", URL: "https://shop.example.com/api"}.withDefaults()
 	require.NoError(t, good.validate())
 	for want, change := range map[string]func(*MailSettings){
 		"mail.smtp must be host:port":   func(s *MailSettings) { s.SMTP = "smtp://shop:sesame@smtp.example.com" },
@@ -43,22 +43,22 @@ func TestMailSettings(t *testing.T) {
 		"smtp.example.com:25": mailer.StartTLS, "10.0.0.1:587": mailer.StartTLS, "smtp.example.com:465": mailer.Implicit,
 		"localhost:1025": mailer.None, "[::1]:25": mailer.None,
 	} {
-		require.Equal(t, want, MailSettings{SMTP: server}.filled().security(), server)
+		require.Equal(t, want, MailSettings{SMTP: server}.withDefaults().security(), server)
 	}
 }
 
 // TestWhoSendsMail only notes addresses as the node's ports. It opens none.
 func TestWhoSendsMail(t *testing.T) {
 	t.Parallel()
-	on := func(http string, s MailSettings, sender user.Sender) (*links.Courier, error) {
+	on := func(http string, s MailSettings, sender user.Sender) (*links.Worker, error) {
 		ports := new(modules.Ports)
 		ports.Set("admin", &net.UnixAddr{Name: "/run/holon/admin"})
 		ports.Set("http", net.TCPAddrFromAddrPort(netip.MustParseAddrPort(http)))
-		d := delivery{Core: &core.Core{}, Settings: &Settings{Mail: s}, Node: modules.Node{Ports: ports}, Sender: sender}
+		d := workerParams{Core: &core.Core{}, Settings: &Settings{Mail: s}, Node: modules.Node{Ports: ports}, Sender: sender}
 		if sender != nil {
 			d.Options.Sender = func() user.Sender { return sender }
 		}
-		return d.courier()
+		return d.newWorker()
 	}
 	c, err := on("127.0.0.1:8080", MailSettings{}, nil)
 	require.NoError(t, err)
@@ -79,18 +79,18 @@ func TestWhoSendsMail(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	db, err := storage.New(storage.Params{Module: "user", Dir: t.TempDir(), Migrations: migrations, Log: log})
 	require.NoError(t, err)
-	queue, err := newQueue(db, defaults(), nil, log, prometheus.NewRegistry())
+	queue, err := newQueue(db, defaultSettings(), nil, log, prometheus.NewRegistry())
 	require.NoError(t, err)
 	_, err = links.NewService(queue, nil, nil).RequestReset(t.Context(), user.LinkRequest{Email: "ada@example.com"})
 	require.ErrorContains(t, err, "not set up to send mail")
 }
 
-func TestGatewayAt(t *testing.T) {
+func TestDefaultGatewayAddr(t *testing.T) {
 	t.Parallel()
 	for setting, want := range map[string]string{
 		"localhost:9000": "localhost:9000", "[::1]:9000": "[::1]:9000", ":9000": "127.0.0.1:9000", "[::]:9000": "127.0.0.1:9000",
 		"127.0.0.1:0": "127.0.0.1:8080", "": "127.0.0.1:8080",
 	} {
-		require.Equal(t, want, gatewayAt(setting), setting)
+		require.Equal(t, want, defaultGatewayAddr(setting), setting)
 	}
 }

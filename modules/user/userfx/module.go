@@ -32,17 +32,17 @@ func With(o Options) modules.Module {
 		Name:        "user",
 		About:       "accounts, sign-in, API keys and the keys of access tokens",
 		Contract:    user.Contract,
-		Subscribers: []contract.Subscriber{api.Orders},
+		Subscribers: []contract.Subscriber{api.OrdersSubscriber},
 		Public:      []contract.AnyTopic{user.WasCreated, user.WasUpdated, user.WasDeleted},
-		Settings:    func() any { return defaults() },
+		Settings:    func() any { return defaultSettings() },
 		Client:      api.NewClient,
 		BaseClient:  api.NewClient,
 		Offer: fx.Options(
 			modules.Storage(store.Migrations),
 			modules.Methods(api.Methods[methods]),
 			modules.Subscriptions(api.Subscriptions),
-			modules.ProvideState(api.Present),
-			modules.Run(newRunner),
+			modules.ProvideState(api.StateProvider),
+			modules.Run(newKeyInitializer),
 			mailOffer(o),
 			fx.Provide(fx.Private,
 				func(c *core.Core, l *links.Service) methods { return methods{c, l} },
@@ -64,11 +64,11 @@ type methods struct {
 }
 
 func newCore(s core.Stores, mails *links.Queue, db *storage.DB, o *events.Outbox, settings *Settings, options Options, log *slog.Logger, metrics prometheus.Registerer) (*core.Core, error) {
-	set := settings.core()
-	set.Replicas, set.Roles, set.Log, set.Mails = db.Shared(), options.Roles, log, mails
-	c, err := core.New(s, o, set, time.Now)
+	coreSettings := settings.coreSettings()
+	coreSettings.HasReplicas, coreSettings.Roles, coreSettings.Log, coreSettings.MailQueue = db.Shared(), options.Roles, log, mails
+	c, err := core.New(s, o, coreSettings, time.Now)
 	if err != nil {
 		return nil, err
 	}
-	return c, metrics.Register(capacity.Of("password_hashes", "", c.Hashes))
+	return c, metrics.Register(capacity.Of("password_hashes", "", c.HasherUsage))
 }

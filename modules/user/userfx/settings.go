@@ -24,9 +24,9 @@ type Settings struct {
 	Mail MailSettings `yaml:"mail"`
 }
 
-func defaults() *Settings {
+func defaultSettings() *Settings {
 	return &Settings{TokenTTL: time.Hour, SessionTTL: core.DefaultSessionTTL, SessionIdle: core.DefaultSessionIdle, KeyLead: time.Minute, Guesses: 10,
-		Mail: MailSettings{}.filled()}
+		Mail: MailSettings{}.withDefaults()}
 }
 
 // Validate refuses what would not work.
@@ -39,29 +39,29 @@ func (s *Settings) Validate() error {
 		configs.Between("key_lead", s.KeyLead, 45*time.Second, 24*time.Hour),
 		configs.Between("hashes", s.Hashes, 0, 1024),
 		configs.Between("guesses", s.Guesses, 0, 1000),
-		s.Mail.filled().validate(),
+		s.Mail.withDefaults().validate(),
 	)
 }
 
-func (s *Settings) core() core.Settings {
+func (s *Settings) coreSettings() core.Settings {
 	return core.Settings{
-		TokenTTL: s.TokenTTL, SessionTTL: s.SessionTTL, SessionIdle: s.SessionIdle, KeyLead: s.KeyLead, Guesses: s.Guesses,
-		Hashes: cmp.Or(s.Hashes, runtime.GOMAXPROCS(0)), RequireVerified: s.Mail.Verify == verifyRequire,
+		TokenTTL: s.TokenTTL, SessionTTL: s.SessionTTL, SessionIdle: s.SessionIdle, KeyLead: s.KeyLead, MaxWrongAttempts: s.Guesses,
+		MaxConcurrentHashes: cmp.Or(s.Hashes, runtime.GOMAXPROCS(0)), RequireVerified: s.Mail.Verify == verifyRequire,
 	}
 }
 
 // startTimeout bounds the start, which reads and perhaps writes two rows.
 const startTimeout = 5 * time.Second
 
-// runner starts the core; nothing of it runs on.
-type runner struct{ keys *core.SigningKeys }
+// keyInitializer starts the core; nothing of it runs on.
+type keyInitializer struct{ keys *core.SigningKeys }
 
-func newRunner(c *core.Core) modules.Runner { return runner{c.SigningKeys} }
+func newKeyInitializer(c *core.Core) modules.Runner { return keyInitializer{c.SigningKeys} }
 
-func (r runner) Start(ctx context.Context) error {
+func (r keyInitializer) Start(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	return r.keys.Start(ctx)
+	return r.keys.EnsureKeys(ctx)
 }
 
-func (runner) Stop() {}
+func (keyInitializer) Stop() {}

@@ -27,7 +27,7 @@ func TestPostChange(t *testing.T) {
 			t.Run("200 to "+row.verb+" for "+row.who, func(t *testing.T) {
 				o := place(t, n, token)
 				reply := change(t, o, row.verb, row.token)
-				got := reply.OK(t, http.StatusOK, orderNames...)
+				got := reply.OK(t, http.StatusOK, orderFields...)
 				require.Empty(t, reply.Header.Values("Location"), "nothing was made")
 				require.Empty(t, reply.Header.Values("Idempotent-Replayed"))
 				require.NotEqual(t, o["updated_at"], got["updated_at"])

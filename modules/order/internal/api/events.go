@@ -7,8 +7,8 @@ import (
 	"holon/transport/events"
 )
 
-// Customers is the module's interest in users: whom it lets order without asking, and whose orders it cancels.
-var Customers = contract.Subscriber{
+// CustomersSubscriber is the module's interest in users: whom it lets order without asking, and whose orders it cancels.
+var CustomersSubscriber = contract.Subscriber{
 	Name:       "order.customers",
 	Topics:     []contract.AnyTopic{user.WasCreated, user.WasUpdated, user.WasDeleted},
 	Replayable: true,
@@ -17,7 +17,7 @@ var Customers = contract.Subscriber{
 
 // Subscriptions ties the module's interests to the core.
 func Subscriptions(c *core.Core) []events.Subscription {
-	return []events.Subscription{events.Subscribe(Customers,
+	return []events.Subscription{events.Subscribe(CustomersSubscriber,
 		events.On(user.WasCreated, c.UserChanged),
 		events.On(user.WasUpdated, c.UserChanged),
 		events.OnPrepared(user.WasDeleted, c.CancelOrders, c.UserDeleted),
@@ -25,5 +25,5 @@ func Subscriptions(c *core.Core) []events.Subscription {
 	)}
 }
 
-// Present ties what others have heard of the module to the core.
-func Present(c *core.Core) events.StateProvider { return c.Present }
+// StateProvider ties what others have heard of the module to the core.
+func StateProvider(c *core.Core) events.StateProvider { return c.CurrentState }

@@ -15,13 +15,13 @@ func TestDeletedAccount(t *testing.T) {
 		ada, token := n.SignUp(t, "ada@example.com")
 		admin := signUpAdmin(t, n)
 		open, kept, others := place(t, n, token), place(t, n, token), place(t, n, admin)
-		kept = post(t, n, "/orders/"+kept["id"].(string)+"/confirm", admin, "", "").OK(t, http.StatusOK, orderNames...)
+		kept = post(t, n, "/orders/"+kept["id"].(string)+"/confirm", admin, "", "").OK(t, http.StatusOK, orderFields...)
 
 		gone := n.Do(t, modulestest.Request{Method: http.MethodDelete, Path: "/users/" + ada, Token: token})
 		require.Equal(t, http.StatusNoContent, gone.Status)
 		n.AwaitEvents(t)
 		now := func(o object) object {
-			return get(t, n, "/orders/"+o["id"].(string), admin).OK(t, http.StatusOK, orderNames...)
+			return get(t, n, "/orders/"+o["id"].(string), admin).OK(t, http.StatusOK, orderFields...)
 		}
 		require.Equal(t, kept, now(kept), "confirmed is confirmed")
 		require.Equal(t, others, now(others))

@@ -23,11 +23,11 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 type object = map[string]any
 
-// orderNames are all that the public sees of an order.
-var orderNames = []string{"id", "user_id", "status", "currency", "items", "total", "created_at", "updated_at"}
+// orderFields are all that the public sees of an order.
+var orderFields = []string{"id", "user_id", "status", "currency", "items", "total", "created_at", "updated_at"}
 
-// book is an order that is fine.
-const book = `{"currency":"EUR","items":[{"sku":"book-1","quantity":2,"unit_price":1999},{"sku":"bag","quantity":1,"unit_price":999}]}`
+// bookJSON is an order that is fine.
+const bookJSON = `{"currency":"EUR","items":[{"sku":"book-1","quantity":2,"unit_price":1999},{"sku":"bag","quantity":1,"unit_price":999}]}`
 
 // each runs a test in every mode, on a node with the door, this module and the real user module.
 func each(t *testing.T, test func(*testing.T, *modulestest.Node)) {
@@ -36,21 +36,21 @@ func each(t *testing.T, test func(*testing.T, *modulestest.Node)) {
 		modulestest.Settings("user", func(s *userfx.Settings) { s.Hashes = 2 }))
 }
 
-// eachLate is each with a gateway that has not heard yet that a token has ended, as in the moment after an account is deleted.
-func eachLate(t *testing.T, test func(*testing.T, *modulestest.Node)) {
+// eachWithStaleTokens is each with a gateway that has not heard yet that a token has ended, as in the moment after an account is deleted.
+func eachWithStaleTokens(t *testing.T, test func(*testing.T, *modulestest.Node)) {
 	t.Helper()
-	gateway := gatewayfx.With(gatewayfx.Options{Authenticator: func(builtin web.Authenticator) *late { return &late{builtin: builtin} }})
+	gateway := gatewayfx.With(gatewayfx.Options{Authenticator: func(builtin web.Authenticator) *staleAuthenticator { return &staleAuthenticator{builtin: builtin} }})
 	modulestest.Each(t, []modules.Module{gateway, orderfx.Module(), userfx.Module()}, test,
 		modulestest.Settings("user", func(s *userfx.Settings) { s.Hashes = 2 }))
 }
 
-// late accepts every token that was good once.
-type late struct {
+// staleAuthenticator accepts every token that was good once.
+type staleAuthenticator struct {
 	builtin web.Authenticator
 	known   sync.Map
 }
 
-func (l *late) Authenticate(ctx context.Context, token string) (contract.Principal, error) {
+func (l *staleAuthenticator) Authenticate(ctx context.Context, token string) (contract.Principal, error) {
 	if p, ok := l.known.Load(token); ok {
 		return p.(contract.Principal), nil
 	}
@@ -92,5 +92,5 @@ func get(t *testing.T, n *modulestest.Node, path, token string) modulestest.Repl
 // place places book and returns the answer.
 func place(t *testing.T, n *modulestest.Node, token string) object {
 	t.Helper()
-	return post(t, n, "/orders", token, "", book).OK(t, http.StatusCreated, orderNames...)
+	return post(t, n, "/orders", token, "", bookJSON).OK(t, http.StatusCreated, orderFields...)
 }

@@ -14,12 +14,12 @@ import (
 
 func TestPostOrders(t *testing.T) {
 	t.Parallel()
-	eachLate(t, func(t *testing.T, n *modulestest.Node) {
+	eachWithStaleTokens(t, func(t *testing.T, n *modulestest.Node) {
 		ada, token := n.SignUp(t, "ada@example.com")
 		t.Run("201 with the order and where it is", func(t *testing.T) {
 			// order asks user only about a customer whose event has not arrived yet.
-			reply := n.DoWithin(t, modulestest.Budget{Calls: 2}, modulestest.Request{Method: http.MethodPost, Path: "/orders", Token: token, Body: book})
-			o := reply.OK(t, http.StatusCreated, orderNames...)
+			reply := n.DoWithin(t, modulestest.Budget{Calls: 2}, modulestest.Request{Method: http.MethodPost, Path: "/orders", Token: token, Body: bookJSON})
+			o := reply.OK(t, http.StatusCreated, orderFields...)
 			require.Equal(t, "/orders/"+o["id"].(string), reply.Header.Get("Location"))
 			require.Empty(t, reply.Header.Values("Idempotent-Replayed"))
 			require.Equal(t, []any{ada, "created", "EUR", 4997.0}, []any{o["user_id"], o["status"], o["currency"], o["total"]})
@@ -33,21 +33,21 @@ func TestPostOrders(t *testing.T) {
 		})
 		for what, body := range map[string]string{
 			"no currency":         `{"items":[{"sku":"x","quantity":1,"unit_price":1}]}`,
-			"lower case":          strings.Replace(book, "EUR", "eur", 1),
-			"unknown currency":    strings.Replace(book, "EUR", "EUX", 1),
+			"lower case":          strings.Replace(bookJSON, "EUR", "eur", 1),
+			"unknown currency":    strings.Replace(bookJSON, "EUR", "EUX", 1),
 			"no items":            `{"currency":"EUR","items":[]}`,
 			"items null":          `{"currency":"EUR","items":null}`,
 			"101 items":           `{"currency":"EUR","items":[` + strings.Repeat(`{"sku":"x","quantity":1,"unit_price":1},`, 100) + `{"sku":"x","quantity":1,"unit_price":1}]}`,
-			"no product name":     strings.Replace(book, "bag", "", 1),
-			"quantity 0":          strings.Replace(book, `"quantity":1`, `"quantity":0`, 1),
-			"half a quantity":     strings.Replace(book, `"quantity":1`, `"quantity":0.5`, 1),
-			"quantity of 65 bits": strings.Replace(book, `"quantity":1`, `"quantity":18446744073709551616`, 1),
-			"price below 0":       strings.Replace(book, ":999}", ":-1}", 1),
-			"a total":             strings.Replace(book, `"currency"`, `"total":1,"currency"`, 1),
-			"somebody's name":     strings.Replace(book, `"currency"`, `"user_id":"eve","currency"`, 1),
+			"no product name":     strings.Replace(bookJSON, "bag", "", 1),
+			"quantity 0":          strings.Replace(bookJSON, `"quantity":1`, `"quantity":0`, 1),
+			"half a quantity":     strings.Replace(bookJSON, `"quantity":1`, `"quantity":0.5`, 1),
+			"quantity of 65 bits": strings.Replace(bookJSON, `"quantity":1`, `"quantity":18446744073709551616`, 1),
+			"price below 0":       strings.Replace(bookJSON, ":999}", ":-1}", 1),
+			"a total":             strings.Replace(bookJSON, `"currency"`, `"total":1,"currency"`, 1),
+			"somebody's name":     strings.Replace(bookJSON, `"currency"`, `"user_id":"eve","currency"`, 1),
 		} {
 			t.Run("422 for "+what, func(t *testing.T) {
-				require.NotEqual(t, book, body, "the row changes nothing")
+				require.NotEqual(t, bookJSON, body, "the row changes nothing")
 				post(t, n, "/orders", token, "", body).Problem(t, http.StatusUnprocessableEntity, "invalid")
 			})
 		}
@@ -59,7 +59,7 @@ func TestPostOrders(t *testing.T) {
 			post(t, n, "/orders", token, "", "{").Problem(t, http.StatusBadRequest, "malformed")
 		})
 		t.Run("401 for nobody", func(t *testing.T) {
-			post(t, n, "/orders", "", "", book).Problem(t, http.StatusUnauthorized, "unauthenticated")
+			post(t, n, "/orders", "", "", bookJSON).Problem(t, http.StatusUnauthorized, "unauthenticated")
 		})
 		t.Run("201 while the user module is away", func(t *testing.T) {
 			n.Withdraw("user")
@@ -70,7 +70,7 @@ func TestPostOrders(t *testing.T) {
 			gone := n.Do(t, modulestest.Request{Method: http.MethodDelete, Path: "/users/" + ada, Token: token})
 			require.Equal(t, http.StatusNoContent, gone.Status)
 			n.AwaitEvents(t)
-			post(t, n, "/orders", token, "", book).Problem(t, http.StatusNotFound, "user_not_found")
+			post(t, n, "/orders", token, "", bookJSON).Problem(t, http.StatusNotFound, "user_not_found")
 		})
 	})
 }

@@ -19,7 +19,7 @@ func TestGetOrder(t *testing.T) {
 		path := "/orders/" + o["id"].(string)
 		for who, token := range map[string]string{"its owner": token, "an admin": admin} {
 			t.Run("200 for "+who, func(t *testing.T) {
-				require.Equal(t, o, get(t, n, path, token).OK(t, http.StatusOK, orderNames...))
+				require.Equal(t, o, get(t, n, path, token).OK(t, http.StatusOK, orderFields...))
 			})
 		}
 		t.Run("a customer's reads need no other module", func(t *testing.T) {
@@ -48,7 +48,7 @@ func TestListOrders(t *testing.T) {
 			placed = append([]any{place(t, n, token)}, placed...)
 		}
 		last := place(t, n, admin)
-		post(t, n, "/orders/"+last["id"].(string)+"/cancel", admin, "", "").OK(t, http.StatusOK, orderNames...)
+		post(t, n, "/orders/"+last["id"].(string)+"/cancel", admin, "", "").OK(t, http.StatusOK, orderFields...)
 
 		page := func(t *testing.T, query, token string) (items []any, next string) {
 			t.Helper()

@@ -33,7 +33,7 @@ func NewSurface(s order.Service) web.Surface {
 	}}
 }
 
-type routes struct{ s order.Service }
+type routes struct{ service order.Service }
 
 type item struct {
 	SKU       string `json:"sku" minLength:"1" maxLength:"64" example:"book-1"`
@@ -53,10 +53,10 @@ type document struct {
 	UpdatedAt time.Time `json:"updated_at"`
 }
 
-func documentOf(o order.Order) document {
+func toDocument(o order.Order) document {
 	items := make([]item, len(o.Items))
-	for i, line := range o.Items {
-		items[i] = item(line)
+	for i, entry := range o.Items {
+		items[i] = item(entry)
 	}
 	return document{ID: o.ID, UserID: o.UserID, Status: string(o.Status), Currency: o.Currency, Items: items,
 		Total: o.Total, CreatedAt: o.CreatedAt, UpdatedAt: o.UpdatedAt}
@@ -76,8 +76,8 @@ type changeOut struct {
 	Body     document
 }
 
-func changed(res order.Result, err error) (*changeOut, error) {
-	out := &changeOut{Body: documentOf(res.Order)}
+func changeResponse(res order.Result, err error) (*changeOut, error) {
+	out := &changeOut{Body: toDocument(res.Order)}
 	if res.Replayed {
 		out.Replayed = "true"
 	}
@@ -86,10 +86,10 @@ func changed(res order.Result, err error) (*changeOut, error) {
 
 func (r *routes) place(ctx context.Context, in *placeIn) (*changeOut, error) {
 	items := make([]order.Item, len(in.Body.Items))
-	for i, line := range in.Body.Items {
-		items[i] = order.Item(line)
+	for i, entry := range in.Body.Items {
+		items[i] = order.Item(entry)
 	}
-	out, err := changed(r.s.Place(ctx, order.PlaceRequest{Currency: in.Body.Currency, Items: items, Once: web.OnceOf(ctx)}))
+	out, err := changeResponse(r.service.Place(ctx, order.PlaceRequest{Currency: in.Body.Currency, Items: items, Once: web.OnceOf(ctx)}))
 	out.Location = "/orders/" + out.Body.ID
 	return out, err
 }
@@ -99,18 +99,18 @@ type idIn struct {
 }
 
 func (r *routes) get(ctx context.Context, in *idIn) (*getOut, error) {
-	o, err := r.s.Get(ctx, order.GetRequest{ID: in.ID})
-	return &getOut{documentOf(o)}, err
+	o, err := r.service.Get(ctx, order.GetRequest{ID: in.ID})
+	return &getOut{toDocument(o)}, err
 }
 
 type getOut struct{ Body document }
 
 func (r *routes) confirm(ctx context.Context, in *idIn) (*changeOut, error) {
-	return changed(r.s.Confirm(ctx, order.ChangeRequest{ID: in.ID, Once: web.OnceOf(ctx)}))
+	return changeResponse(r.service.Confirm(ctx, order.ChangeRequest{ID: in.ID, Once: web.OnceOf(ctx)}))
 }
 
 func (r *routes) cancel(ctx context.Context, in *idIn) (*changeOut, error) {
-	return changed(r.s.Cancel(ctx, order.ChangeRequest{ID: in.ID, Once: web.OnceOf(ctx)}))
+	return changeResponse(r.service.Cancel(ctx, order.ChangeRequest{ID: in.ID, Once: web.OnceOf(ctx)}))
 }
 
 type listIn struct {
@@ -128,7 +128,7 @@ type listOut struct {
 }
 
 func (r *routes) list(ctx context.Context, in *listIn) (*listOut, error) {
-	page, err := r.s.List(ctx, order.ListRequest{
+	page, err := r.service.List(ctx, order.ListRequest{
 		UserID: in.UserID, Status: order.Status(in.Status), Limit: in.Limit, Cursor: in.Cursor})
 	if err != nil {
 		return nil, err
@@ -137,7 +137,7 @@ func (r *routes) list(ctx context.Context, in *listIn) (*listOut, error) {
 	out.Body.NextCursor = page.NextCursor
 	out.Body.Items = make([]document, len(page.Items))
 	for i, o := range page.Items {
-		out.Body.Items[i] = documentOf(o)
+		out.Body.Items[i] = toDocument(o)
 	}
 	return out, nil
 }

@@ -11,8 +11,8 @@ import (
 	"holon/modules/order/internal/core"
 )
 
-func takes(code string) bool {
-	_, err := core.Check(order.PlaceRequest{Currency: code, Items: []order.Item{{SKU: "x", Quantity: 1}}})
+func isAccepted(code string) bool {
+	_, err := core.ValidateOrder(order.PlaceRequest{Currency: code, Items: []order.Item{{SKU: "x", Quantity: 1}}})
 	return err == nil
 }
 
@@ -34,7 +34,7 @@ func TestCurrencies(t *testing.T) {
 		t.Run(row.what, func(t *testing.T) {
 			t.Parallel()
 			for _, code := range row.codes {
-				require.Equal(t, row.taken, takes(code), "%q", code)
+				require.Equal(t, row.taken, isAccepted(code), "%q", code)
 			}
 		})
 	}
@@ -47,6 +47,6 @@ func TestCurrenciesAreListedOnce(t *testing.T) {
 	require.True(t, slices.IsSorted(list), "sorted, so that a code is found and not written twice")
 	require.Len(t, slices.Compact(slices.Clone(list)), len(list))
 	for _, code := range list {
-		require.True(t, takes(code), code)
+		require.True(t, isAccepted(code), code)
 	}
 }

@@ -14,22 +14,22 @@ import (
 	"holon/transport/status"
 )
 
-// people answer for the user module as a test says, and count how often they were asked.
-type people struct {
-	answer func(ctx context.Context) (exists bool, err error)
-	asked  int
+// fakeUsers answer for the user module as a test says, and count how often they were asked.
+type fakeUsers struct {
+	reply func(ctx context.Context) (exists bool, err error)
+	calls int
 }
 
-func (p *people) Exists(ctx context.Context, _ user.ExistsRequest) (user.ExistsReply, error) {
-	p.asked++
-	exists, err := p.answer(ctx)
+func (p *fakeUsers) Exists(ctx context.Context, _ user.ExistsRequest) (user.ExistsReply, error) {
+	p.calls++
+	exists, err := p.reply(ctx)
 	return user.ExistsReply{Exists: exists}, err
 }
 
-var errAway = status.New(status.Unavailable, "module_unavailable", "the user module is away")
+var errUnavailable = status.New(status.Unavailable, "module_unavailable", "the user module is away")
 
-// away is a user module that cannot be reached.
-func away(context.Context) (bool, error) { return false, errAway }
+// unavailable is a user module that cannot be reached.
+func unavailable(context.Context) (bool, error) { return false, errUnavailable }
 
 func exists(context.Context) (bool, error) { return true, nil }
 
@@ -45,48 +45,48 @@ func deliver(ctx context.Context, s core.Store, o *core.Core, handle handler, e 
 	return s.Update(ctx, func(ctx context.Context, _ core.Rows) error { return handle(o, ctx, e) })
 }
 
-func TestKnownUserOrdersWhileTheUserModuleIsAway(t *testing.T) {
+func TestKnownUserOrdersWhileTheUserModuleIsDown(t *testing.T) {
 	t.Parallel()
 	for what, learn := range map[string]func(context.Context, core.Store, *core.Core) error{
 		"by an event": func(ctx context.Context, s core.Store, o *core.Core) error {
 			return deliver(ctx, s, o, (*core.Core).UserChanged, user.Changed{ID: "ada", Version: 1})
 		},
 		"by an order": func(ctx context.Context, _ core.Store, o *core.Core) error {
-			_, err := o.Place(ctx, pen(""))
+			_, err := o.Place(ctx, penRequest(""))
 			return err
 		},
 	} {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
-			s, p := openStore(t), &people{answer: exists}
+			s, p := openStore(t), &fakeUsers{reply: exists}
 			watched := &watchedStore{Store: s}
-			o := core.New(watched, p, &notebook{}, newClock().now)
+			o := core.New(watched, p, &factRecorder{}, newClock().now)
 			require.NoError(t, learn(ada(t), s, o))
-			p.answer, p.asked, watched.updates, watched.views = away, 0, 0, 0
-			_, err := o.Place(ada(t), pen("k"))
+			p.reply, p.calls, watched.updates, watched.views = unavailable, 0, 0, 0
+			_, err := o.Place(ada(t), penRequest("k"))
 			require.NoError(t, err)
-			require.Equal(t, []int{1, 0, 0}, []int{watched.updates, watched.views, p.asked}, "one transaction and nothing else")
+			require.Equal(t, []int{1, 0, 0}, []int{watched.updates, watched.views, p.calls}, "one transaction and nothing else")
 		})
 	}
 }
 
-func TestUnknownUserIsAskedForOnce(t *testing.T) {
+func TestUnknownUserIsLookedUpOnce(t *testing.T) {
 	t.Parallel()
 	var inside []bool
-	p := &people{answer: func(ctx context.Context) (bool, error) {
+	p := &fakeUsers{reply: func(ctx context.Context) (bool, error) {
 		inside = append(inside, contract.InTransaction(ctx))
 		return true, nil
 	}}
-	s, n := openStore(t), &notebook{}
+	s, n := openStore(t), &factRecorder{}
 	o := core.New(s, p, n, newClock().now)
 	_, err := o.Place(ada(t), order.PlaceRequest{})
 	require.Error(t, err)
-	_, err = o.Place(t.Context(), pen(""))
+	_, err = o.Place(t.Context(), penRequest(""))
 	require.ErrorIs(t, err, status.New(status.Unauthenticated, "", ""))
 	require.Empty(t, inside, "an order that breaks a rule is nobody else's business")
 
 	for range 3 {
-		_, err = o.Place(ada(t), pen(""))
+		_, err = o.Place(ada(t), penRequest(""))
 		require.NoError(t, err)
 	}
 	require.Equal(t, []bool{false}, inside, "no transaction waits for another module")
@@ -97,24 +97,24 @@ func TestUnknownUserIsAskedForOnce(t *testing.T) {
 // Nothing is remembered of a refusal: the reason for it may go.
 func TestUnknownUserIsRefused(t *testing.T) {
 	t.Parallel()
-	s, p := openStore(t), &people{}
-	o := core.New(s, p, &notebook{}, newClock().now)
-	p.answer = away
-	_, err := o.Place(ada(t), pen("k"))
-	require.Equal(t, error(errAway), err, "as the user module's client said it")
-	p.answer = missing
-	_, err = o.Place(ada(t), pen("k"))
+	s, p := openStore(t), &fakeUsers{}
+	o := core.New(s, p, &factRecorder{}, newClock().now)
+	p.reply = unavailable
+	_, err := o.Place(ada(t), penRequest("k"))
+	require.Equal(t, error(errUnavailable), err, "as the user module's client said it")
+	p.reply = missing
+	_, err = o.Place(ada(t), penRequest("k"))
 	require.ErrorIs(t, err, errGone)
 	require.Empty(t, orders(t, s, "ada"))
 
-	p.answer = exists
-	r, err := o.Place(ada(t), pen("k"))
+	p.reply = exists
+	r, err := o.Place(ada(t), penRequest("k"))
 	require.NoError(t, err)
 	require.False(t, r.Replayed)
 }
 
 // What is heard between the user module's answer and the order counts.
-func TestUserIsHeardOfWhileAskedFor(t *testing.T) {
+func TestUserEventArrivesDuringLookup(t *testing.T) {
 	t.Parallel()
 	const version = 7
 	for _, row := range []struct {
@@ -127,12 +127,12 @@ func TestUserIsHeardOfWhileAskedFor(t *testing.T) {
 	} {
 		t.Run(row.what, func(t *testing.T) {
 			t.Parallel()
-			s, p := openStore(t), &people{}
-			o := core.New(s, p, &notebook{}, newClock().now)
-			p.answer = func(ctx context.Context) (bool, error) {
+			s, p := openStore(t), &fakeUsers{}
+			o := core.New(s, p, &factRecorder{}, newClock().now)
+			p.reply = func(ctx context.Context) (bool, error) {
 				return true, deliver(ctx, s, o, row.handle, user.Changed{ID: "ada", Version: version})
 			}
-			_, err := o.Place(ada(t), pen("k"))
+			_, err := o.Place(ada(t), penRequest("k"))
 			require.Equal(t, core.Customer{UserID: "ada", Version: version, Deleted: row.refusal != nil}, customer(t, s, "ada"))
 			if row.refusal != nil {
 				require.ErrorIs(t, err, row.refusal)
@@ -147,34 +147,34 @@ func TestUserIsHeardOfWhileAskedFor(t *testing.T) {
 // Whoever sends a request again learns what became of it, whatever has become of the user and the user module.
 func TestReplayNeedsNoUser(t *testing.T) {
 	t.Parallel()
-	s, p := openStore(t), &people{answer: exists}
-	o := core.New(s, p, &notebook{}, newClock().now)
-	first, err := o.Place(ada(t), pen("k"))
+	s, p := openStore(t), &fakeUsers{reply: exists}
+	o := core.New(s, p, &factRecorder{}, newClock().now)
+	first, err := o.Place(ada(t), penRequest("k"))
 	require.NoError(t, err)
 	want := order.Result{Order: first.Order, Replayed: true}
-	p.answer = away
+	p.reply = unavailable
 
 	require.NoError(t, deliver(t.Context(), s, o, (*core.Core).UserDeleted, user.Changed{ID: "ada", Version: 2}))
-	r, err := o.Place(ada(t), pen("k"))
+	r, err := o.Place(ada(t), penRequest("k"))
 	require.NoError(t, err)
 	require.Equal(t, want, r)
-	_, err = o.Place(ada(t), pen("new"))
+	_, err = o.Place(ada(t), penRequest("new"))
 	require.ErrorIs(t, err, errGone)
 
 	// Bob's answer is of a release that kept no list of users.
 	want.Order.UserID = "bob"
 	require.NoError(t, s.Update(t.Context(), func(ctx context.Context, rows core.Rows) error {
-		_, err := rows.PutAnswer(ctx, core.Answer{
-			Scope:       core.Scope{Subject: "bob", Operation: order.Place.Name, Key: "k"},
-			Fingerprint: pen("k").Once.Fingerprint, Order: want.Order, GivenAt: newClock().now()}, time.Time{})
+		_, err := rows.PutResponse(ctx, core.StoredResponse{
+			KeyScope:    core.KeyScope{Subject: "bob", Operation: order.Place.Name, Key: "k"},
+			Fingerprint: penRequest("k").Once.Fingerprint, Order: want.Order, StoredAt: newClock().now()}, time.Time{})
 		return err
 	}))
 	bob := contract.WithPrincipal(t.Context(), contract.Principal{Subject: "bob"})
-	r, err = o.Place(bob, pen("k"))
+	r, err = o.Place(bob, penRequest("k"))
 	require.NoError(t, err)
 	require.Equal(t, want, r)
-	_, err = o.Place(bob, pen("new"))
-	require.ErrorIs(t, err, errAway)
+	_, err = o.Place(bob, penRequest("new"))
+	require.ErrorIs(t, err, errUnavailable)
 }
 
 // customer is what is known of a user.

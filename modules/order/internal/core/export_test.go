@@ -2,16 +2,18 @@ package core
 
 import "time"
 
-// Check, Stamp and what follows them are opened to the tests.
-var Check = check
+// ValidateOrder, Stamp and what follows them are opened to the tests.
+var ValidateOrder = validateOrder
 
-// Stamp is a time as it is stored and sent.
-func Stamp(at time.Time) time.Time { return (&Core{now: func() time.Time { return at }}).stamp() }
+// Timestamp is a time as it is stored and sent.
+func Timestamp(at time.Time) time.Time {
+	return (&Core{now: func() time.Time { return at }}).timestamp()
+}
 
 const (
 	// Currencies are the codes that are taken.
 	Currencies = currencies
-	// ForgetBatch is how many answers one transaction forgets, CancelBatch how many orders one cancels.
-	ForgetBatch = forgetBatch
-	CancelBatch = cancelBatch
+	// CleanupBatchSize is how many answers one transaction forgets, CancelBatchSize how many orders one cancels.
+	CleanupBatchSize = cleanupBatchSize
+	CancelBatchSize  = cancelBatchSize
 )

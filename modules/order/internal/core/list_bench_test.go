@@ -20,14 +20,14 @@ func BenchmarkList(b *testing.B) {
 	for _, n := range []int{100, 10_000, 200_000} {
 		s := openStore(b)
 		fillOrders(b, s, n)
-		o := core.New(s, everybody{}, silent{}, time.Now)
+		o := core.New(s, allUsersExist{}, nopPublisher{}, time.Now)
 		admin := contract.WithPrincipal(b.Context(), contract.Principal{Subject: "root", Roles: []string{contract.RoleAdmin}})
-		for name, r := range map[string]order.ListRequest{
+		for name, req := range map[string]order.ListRequest{
 			"all": {}, "status": {Status: order.Cancelled}, "user": {UserID: "ada"}, "user and status": {UserID: "ada", Status: order.Cancelled},
 		} {
 			b.Run(fmt.Sprintf("orders=%d/by=%s", n, name), func(b *testing.B) {
 				for b.Loop() {
-					_, err := o.List(admin, r)
+					_, err := o.List(admin, req)
 					require.NoError(b, err)
 				}
 			})

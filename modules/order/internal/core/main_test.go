@@ -37,10 +37,10 @@ func (c *clock) pass(d time.Duration) {
 	c.at.Store(&next)
 }
 
-// everybody has an account.
-type everybody struct{}
+// allUsersExist has an account.
+type allUsersExist struct{}
 
-func (everybody) Exists(context.Context, user.ExistsRequest) (user.ExistsReply, error) {
+func (allUsersExist) Exists(context.Context, user.ExistsRequest) (user.ExistsReply, error) {
 	return user.ExistsReply{Exists: true}, nil
 }
 
@@ -64,8 +64,8 @@ func ada(t *testing.T) context.Context {
 	return contract.WithPrincipal(t.Context(), contract.Principal{Subject: "ada"})
 }
 
-// pen is an order that is fine, under a key if one is given.
-func pen(key string) order.PlaceRequest {
+// penRequest is an order that is fine, under a key if one is given.
+func penRequest(key string) order.PlaceRequest {
 	return order.PlaceRequest{
 		Currency: "EUR", Items: []order.Item{{SKU: "pen", Quantity: 1, UnitPrice: 100}},
 		Once: contract.Once{Key: key, Fingerprint: []byte("body")},

@@ -17,12 +17,12 @@ import (
 // brokenStore fails to keep answers, or to commit.
 type brokenStore struct {
 	core.Store
-	answers, commit error
+	responses, commit error
 }
 
 func (b *brokenStore) Update(ctx context.Context, fn func(context.Context, core.Rows) error) error {
 	return b.Store.Update(ctx, func(ctx context.Context, rows core.Rows) error {
-		if err := fn(ctx, brokenRows{rows, b.answers}); err != nil {
+		if err := fn(ctx, brokenRows{rows, b.responses}); err != nil {
 			return err
 		}
 		return b.commit
@@ -31,54 +31,54 @@ func (b *brokenStore) Update(ctx context.Context, fn func(context.Context, core.
 
 type brokenRows struct {
 	core.Rows
-	answers error
+	responses error
 }
 
-func (b brokenRows) PutAnswer(ctx context.Context, a core.Answer, expired time.Time) (bool, error) {
-	if b.answers != nil {
-		return false, b.answers
+func (b brokenRows) PutResponse(ctx context.Context, a core.StoredResponse, expired time.Time) (bool, error) {
+	if b.responses != nil {
+		return false, b.responses
 	}
-	return b.Rows.PutAnswer(ctx, a, expired)
+	return b.Rows.PutResponse(ctx, a, expired)
 }
 
 // There is never an order without its answer, nor an answer without its order.
-func TestOrderAndAnswerAreOne(t *testing.T) {
+func TestOrderAndResponseCommitTogether(t *testing.T) {
 	t.Parallel()
 	fault := errors.New("disk on fire")
-	for what, broken := range map[string]*brokenStore{"answer not written": {answers: fault}, "commit failed": {commit: fault}} {
+	for what, broken := range map[string]*brokenStore{"answer not written": {responses: fault}, "commit failed": {commit: fault}} {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
 			s := openStore(t)
 			broken.Store = s
-			_, err := core.New(broken, everybody{}, &notebook{}, newClock().now).Place(ada(t), pen("k"))
+			_, err := core.New(broken, allUsersExist{}, &factRecorder{}, newClock().now).Place(ada(t), penRequest("k"))
 			require.ErrorIs(t, err, fault)
 
-			o := core.New(s, everybody{}, &notebook{}, newClock().now)
+			o := core.New(s, allUsersExist{}, &factRecorder{}, newClock().now)
 			page, err := o.List(ada(t), order.ListRequest{})
 			require.NoError(t, err)
 			require.Empty(t, page.Items)
-			r, err := o.Place(ada(t), pen("k"))
+			r, err := o.Place(ada(t), penRequest("k"))
 			require.NoError(t, err)
 			require.False(t, r.Replayed)
 		})
 	}
 }
 
-// TestAnswerThatIsNotTheirsAnyMore is not repeated to somebody who may not see the order.
-func TestAnswerThatIsNotTheirsAnyMore(t *testing.T) {
+// TestReplayChecksVisibility is not repeated to somebody who may not see the order.
+func TestReplayChecksVisibility(t *testing.T) {
 	t.Parallel()
-	o := core.New(openStore(t), everybody{}, &notebook{}, newClock().now)
-	placed, err := o.Place(ada(t), pen(""))
+	o := core.New(openStore(t), allUsersExist{}, &factRecorder{}, newClock().now)
+	placed, err := o.Place(ada(t), penRequest(""))
 	require.NoError(t, err)
 	cancel := order.ChangeRequest{ID: placed.Order.ID, Once: contract.Once{Key: "k", Fingerprint: []byte("cancel")}}
-	_, err = o.Cancel(root(t), cancel)
+	_, err = o.Cancel(asAdmin(t), cancel)
 	require.NoError(t, err)
-	again, err := o.Cancel(root(t), cancel)
+	again, err := o.Cancel(asAdmin(t), cancel)
 	require.NoError(t, err)
 	require.True(t, again.Replayed)
 	for what, p := range map[string]contract.Principal{
-		"their API key":                  {Subject: contract.PrincipalOf(root(t)).Subject, Scopes: []string{contract.ScopeAll}, Key: "key"},
-		"a token from before they could": {Subject: contract.PrincipalOf(root(t)).Subject},
+		"their API key":                  {Subject: contract.PrincipalOf(asAdmin(t)).Subject, Scopes: []string{contract.ScopeAll}, Key: "key"},
+		"a token from before they could": {Subject: contract.PrincipalOf(asAdmin(t)).Subject},
 	} {
 		_, err = o.Cancel(contract.WithPrincipal(t.Context(), p), cancel)
 		require.Equal(t, "order_not_found", status.From(err).Reason, what)
@@ -88,12 +88,12 @@ func TestAnswerThatIsNotTheirsAnyMore(t *testing.T) {
 // TestCustomerOfAnotherIssuer orders without an account, and sees what they have ordered.
 func TestCustomerOfAnotherIssuer(t *testing.T) {
 	t.Parallel()
-	users := &people{answer: missing}
-	o := core.New(openStore(t), users, &notebook{}, newClock().now)
+	users := &fakeUsers{reply: missing}
+	o := core.New(openStore(t), users, &factRecorder{}, newClock().now)
 	clerk := contract.WithPrincipal(t.Context(), contract.Principal{Subject: "acme|7f3a"})
-	placed, err := o.Place(clerk, pen("k"))
+	placed, err := o.Place(clerk, penRequest("k"))
 	require.NoError(t, err)
-	require.Zero(t, users.asked)
+	require.Zero(t, users.calls)
 	page, err := o.List(clerk, order.ListRequest{})
 	require.NoError(t, err)
 	require.Equal(t, []order.Order{placed.Order}, page.Items)

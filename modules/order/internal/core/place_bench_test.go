@@ -20,10 +20,10 @@ import (
 func BenchmarkPlace(b *testing.B) {
 	for _, callers := range []int{1, 64} {
 		b.Run(fmt.Sprintf("callers=%d", callers), func(b *testing.B) {
-			o := core.New(openStore(b), everybody{}, silent{}, time.Now)
+			o := core.New(openStore(b), allUsersExist{}, nopPublisher{}, time.Now)
 			place := func(caller int, key string) error {
 				ctx := contract.WithPrincipal(b.Context(), contract.Principal{Subject: fmt.Sprint("user-", caller)})
-				_, err := o.Place(ctx, benchmarked(key))
+				_, err := o.Place(ctx, benchRequest(key))
 				return err
 			}
 			for caller := range callers {
@@ -48,13 +48,13 @@ func BenchmarkPlace(b *testing.B) {
 	}
 }
 
-// silent is an Announcer that costs nothing.
-type silent struct{}
+// nopPublisher is an Announcer that costs nothing.
+type nopPublisher struct{}
 
-func (silent) Publish(context.Context, contract.Fact) error { return nil }
+func (nopPublisher) Publish(context.Context, contract.Fact) error { return nil }
 
-// benchmarked is an order of two lines.
-func benchmarked(key string) order.PlaceRequest {
+// benchRequest is an order of two lines.
+func benchRequest(key string) order.PlaceRequest {
 	return order.PlaceRequest{
 		Currency: "EUR",
 		Items:    []order.Item{{SKU: "book-1", Quantity: 2, UnitPrice: 1999}, {SKU: "bag", Quantity: 1, UnitPrice: 999}},

@@ -38,17 +38,17 @@ type Rows interface {
 	MergeCustomer(ctx context.Context, c Customer) error
 	RemoveCustomer(ctx context.Context, userID string) error
 
-	Answer(ctx context.Context, scope Scope) (Answer, error)
-	// PutAnswer keeps an answer, unless there is one for its key that was given after the time expired, and reports
+	Response(ctx context.Context, scope KeyScope) (StoredResponse, error)
+	// PutResponse keeps an answer, unless there is one for its key that was given after the time expired, and reports
 	// whether it did.
-	PutAnswer(ctx context.Context, a Answer, expired time.Time) (bool, error)
-	// RemoveAnswers forgets up to limit answers given before a time and returns how many it forgot.
-	RemoveAnswers(ctx context.Context, before time.Time, limit int) (int, error)
+	PutResponse(ctx context.Context, a StoredResponse, expired time.Time) (bool, error)
+	// RemoveResponses forgets up to limit answers given before a time and returns how many it forgot.
+	RemoveResponses(ctx context.Context, before time.Time, limit int) (int, error)
 }
 
 // Users is what the module asks of the user module.
 type Users interface {
-	Exists(ctx context.Context, r user.ExistsRequest) (user.ExistsReply, error)
+	Exists(ctx context.Context, req user.ExistsRequest) (user.ExistsReply, error)
 }
 
 // Publisher tells others what has happened.

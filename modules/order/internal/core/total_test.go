@@ -36,7 +36,7 @@ func TestTotalIsExactOrRefused(t *testing.T) {
 		for _, item := range items {
 			want.Add(want, new(big.Int).Mul(big.NewInt(item.Quantity), big.NewInt(item.UnitPrice)))
 		}
-		total, err := core.Check(order.PlaceRequest{Currency: "EUR", Items: items})
+		total, err := core.ValidateOrder(order.PlaceRequest{Currency: "EUR", Items: items})
 		if want.IsInt64() {
 			require.NoError(t, err)
 			require.Equal(t, want.Int64(), total)

@@ -11,16 +11,16 @@ import (
 	"holon/transport/status"
 )
 
-// check refuses an order that breaks a rule and returns the total of one that does not.
-func check(r order.PlaceRequest) (total int64, err error) {
-	if !validCurrency(r.Currency) {
-		return 0, status.New(status.Invalid, "", "currency must be an ISO 4217 code such as EUR, not %.8q", r.Currency)
+// validateOrder refuses an order that breaks a rule and returns the total of one that does not.
+func validateOrder(req order.PlaceRequest) (total int64, err error) {
+	if !isValidCurrency(req.Currency) {
+		return 0, status.New(status.Invalid, "", "currency must be an ISO 4217 code such as EUR, not %.8q", req.Currency)
 	}
-	if n := len(r.Items); n < 1 || n > order.MaxItems {
+	if n := len(req.Items); n < 1 || n > order.MaxItems {
 		return 0, status.New(status.Invalid, "", "items must be 1 to %d, not %d", order.MaxItems, n)
 	}
-	for i, item := range r.Items {
-		if n := utf8.RuneCountInString(item.SKU); n < 1 || n > order.MaxSKU || !text(item.SKU) {
+	for i, item := range req.Items {
+		if n := utf8.RuneCountInString(item.SKU); n < 1 || n > order.MaxSKU || !isPrintableText(item.SKU) {
 			return 0, status.New(status.Invalid, "", "items[%d].sku must have 1 to %d printable characters", i, order.MaxSKU)
 		}
 		if item.Quantity < 1 {
@@ -37,16 +37,16 @@ func check(r order.PlaceRequest) (total int64, err error) {
 	return total, nil
 }
 
-// text reports whether s says anything: valid characters, none of them a control, not only blanks.
-func text(s string) bool {
+// isPrintableText reports whether s says anything: valid characters, none of them a control, not only blanks.
+func isPrintableText(s string) bool {
 	return contract.IsText(s) && strings.TrimSpace(s) != ""
 }
 
 // addProduct returns sum + a×b, all of them 0 or more, and whether that still fits.
 func addProduct(sum, a, b int64) (int64, bool) {
 	high, low := bits.Mul64(uint64(a), uint64(b))
-	total, carry := bits.Add64(uint64(sum), low, 0)
-	return int64(total), high == 0 && carry == 0 && total <= math.MaxInt64
+	total, overflow := bits.Add64(uint64(sum), low, 0)
+	return int64(total), high == 0 && overflow == 0 && total <= math.MaxInt64
 }
 
 // currencies are the codes of ISO 4217 (list one, 2026) that have a minor unit, which is what amounts are counted in.
@@ -59,7 +59,7 @@ const currencies = " AED AFN ALL AMD AOA ARS AUD AWG AZN BAM BBD BDT BHD BIF BMD
 	" PGK PHP PKR PLN PYG QAR RON RSD RUB RWF SAR SBD SCR SDG SEK SGD SHP SLE SOS SRD SSP STN SVC SYP SZL THB TJS TMT" +
 	" TND TOP TRY TTD TWD TZS UAH UGX USD USN UYI UYU UYW UZS VED VES VND VUV WST XAF XCD XCG XOF XPF YER ZAR ZMW ZWG "
 
-// validCurrency takes the three capital letters of a currency in which one can pay today.
-func validCurrency(code string) bool {
+// isValidCurrency takes the three capital letters of a currency in which one can pay today.
+func isValidCurrency(code string) bool {
 	return len(code) == len("EUR") && !strings.Contains(code, " ") && strings.Contains(currencies, " "+code+" ")
 }

@@ -45,8 +45,8 @@ type watchedRows struct {
 	saved int
 }
 
-func (r *watchedRows) RemoveAnswers(ctx context.Context, before time.Time, limit int) (int, error) {
-	n, err := r.Rows.RemoveAnswers(ctx, before, limit)
+func (r *watchedRows) RemoveResponses(ctx context.Context, before time.Time, limit int) (int, error) {
+	n, err := r.Rows.RemoveResponses(ctx, before, limit)
 	r.w.removed = append(r.w.removed, n)
 	return n, err
 }

@@ -22,7 +22,7 @@ import (
 func TestPlans(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, map[string]string{
-		"Answer":                     "sqlite_autoindex_answers_1",
+		"Response":                   "sqlite_autoindex_answers_1",
 		"Customer":                   "sqlite_autoindex_customers_1",
 		"InsertOrder":                "sqlite_autoindex_customers_1",
 		"MergeCustomer":              "",
@@ -31,8 +31,8 @@ func TestPlans(t *testing.T) {
 		"OrdersInStatusBefore":       "orders_by_status",
 		"OrdersOfUserBefore":         "sqlite_autoindex_orders_1 orders_of_user",
 		"OrdersOfUserInStatusBefore": "orders_of_user",
-		"PutAnswer":                  "",
-		"RemoveAnswersBefore":        "sqlite_autoindex_answers_1 answers_by_age",
+		"PutResponse":                "",
+		"RemoveResponsesBefore":      "sqlite_autoindex_answers_1 answers_by_age",
 		"RemoveCustomer":             "sqlite_autoindex_customers_1",
 		"SaveOrder":                  "sqlite_autoindex_orders_1",
 	}, plans(t))

@@ -17,19 +17,19 @@ import (
 // rows are core.Rows over the generated queries. Times are stored as microseconds since 1970.
 type rows struct{ q *db.Queries }
 
-// last is above every id: the start of a list that is read backwards.
-const last = "~"
+// aboveAllIDs is above every id: the start of a list that is read backwards.
+const aboveAllIDs = "~"
 
 func (r rows) Order(ctx context.Context, id string) (order.Order, error) {
 	row, err := r.q.Order(ctx, id)
 	if err != nil {
-		return order.Order{}, found(err)
+		return order.Order{}, mapNotFound(err)
 	}
-	return fromRow(row)
+	return orderFromRow(row)
 }
 
 func (r rows) OrdersBefore(ctx context.Context, userID string, s order.Status, before string, limit int) ([]order.Order, error) {
-	before = cmp.Or(before, last)
+	before = cmp.Or(before, aboveAllIDs)
 	var list []db.Order
 	var err error
 	n := int32(limit)
@@ -49,7 +49,7 @@ func (r rows) OrdersBefore(ctx context.Context, userID string, s order.Status, b
 	}
 	out := make([]order.Order, len(list))
 	for i, row := range list {
-		if out[i], err = fromRow(row); err != nil {
+		if out[i], err = orderFromRow(row); err != nil {
 			return nil, err
 		}
 	}
@@ -74,7 +74,7 @@ func (r rows) SaveStatus(ctx context.Context, o order.Order) error {
 	})
 }
 
-func fromRow(row db.Order) (order.Order, error) {
+func orderFromRow(row db.Order) (order.Order, error) {
 	o := order.Order{
 		ID: row.ID, UserID: row.UserID, Status: order.Status(row.Status), Currency: row.Currency, Total: row.Total,
 		Version: row.Version, CreatedAt: time.UnixMicro(row.CreatedAt).UTC(), UpdatedAt: time.UnixMicro(row.UpdatedAt).UTC(),
@@ -87,7 +87,7 @@ func fromRow(row db.Order) (order.Order, error) {
 
 func (r rows) Customer(ctx context.Context, userID string) (core.Customer, error) {
 	row, err := r.q.Customer(ctx, userID)
-	return core.Customer(row), found(err)
+	return core.Customer(row), mapNotFound(err)
 }
 
 func (r rows) MergeCustomer(ctx context.Context, c core.Customer) error {
@@ -98,38 +98,38 @@ func (r rows) RemoveCustomer(ctx context.Context, userID string) error {
 	return r.q.RemoveCustomer(ctx, userID)
 }
 
-func (r rows) Answer(ctx context.Context, s core.Scope) (core.Answer, error) {
-	row, err := r.q.Answer(ctx, db.AnswerParams{Subject: s.Subject, Operation: s.Operation, Key: s.Key})
+func (r rows) Response(ctx context.Context, s core.KeyScope) (core.StoredResponse, error) {
+	row, err := r.q.Response(ctx, db.ResponseParams{Subject: s.Subject, Operation: s.Operation, Key: s.Key})
 	if err != nil {
-		return core.Answer{}, found(err)
+		return core.StoredResponse{}, mapNotFound(err)
 	}
-	a := core.Answer{Scope: s, Fingerprint: row.Fingerprint, GivenAt: time.UnixMicro(row.CreatedAt).UTC()}
+	a := core.StoredResponse{KeyScope: s, Fingerprint: row.Fingerprint, StoredAt: time.UnixMicro(row.CreatedAt).UTC()}
 	if err := json.Unmarshal([]byte(row.Answer), &a.Order); err != nil {
-		return core.Answer{}, fmt.Errorf("decode the answer to key %q: %w", s.Key, err)
+		return core.StoredResponse{}, fmt.Errorf("decode the answer to key %q: %w", s.Key, err)
 	}
 	return a, nil
 }
 
-func (r rows) PutAnswer(ctx context.Context, a core.Answer, expired time.Time) (bool, error) {
-	answer, err := json.Marshal(a.Order)
+func (r rows) PutResponse(ctx context.Context, a core.StoredResponse, expired time.Time) (bool, error) {
+	encoded, err := json.Marshal(a.Order)
 	if err != nil {
 		return false, fmt.Errorf("encode the answer to key %q: %w", a.Key, err)
 	}
-	n, err := r.q.PutAnswer(ctx, db.PutAnswerParams{
-		Subject: a.Subject, Operation: a.Operation, Key: a.Key, Answer: string(answer), CreatedAt: a.GivenAt.UnixMicro(),
+	n, err := r.q.PutResponse(ctx, db.PutResponseParams{
+		Subject: a.Subject, Operation: a.Operation, Key: a.Key, Answer: string(encoded), CreatedAt: a.StoredAt.UnixMicro(),
 		Fingerprint: append([]byte{}, a.Fingerprint...), // none is stored as empty: nil would be NULL
 		CreatedAt_2: expired.UnixMicro(),
 	})
 	return n > 0, err
 }
 
-func (r rows) RemoveAnswers(ctx context.Context, before time.Time, limit int) (int, error) {
-	n, err := r.q.RemoveAnswersBefore(ctx, db.RemoveAnswersBeforeParams{CreatedAt: before.UnixMicro(), Limit: int32(limit)})
+func (r rows) RemoveResponses(ctx context.Context, before time.Time, limit int) (int, error) {
+	n, err := r.q.RemoveResponsesBefore(ctx, db.RemoveResponsesBeforeParams{CreatedAt: before.UnixMicro(), Limit: int32(limit)})
 	return int(n), err
 }
 
-// found gives the database's "no rows" its name in core.
-func found(err error) error {
+// mapNotFound gives the database's "no rows" its name in core.
+func mapNotFound(err error) error {
 	if errors.Is(err, sql.ErrNoRows) {
 		return core.ErrNotFound
 	}

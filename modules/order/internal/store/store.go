@@ -12,10 +12,10 @@ import (
 )
 
 //go:embed migrations
-var embedded embed.FS
+var migrationFiles embed.FS
 
 // Migrations returns the module's goose migrations.
-func Migrations() (fs.FS, error) { return fs.Sub(embedded, "migrations") }
+func Migrations() (fs.FS, error) { return fs.Sub(migrationFiles, "migrations") }
 
 // New returns the store of a database that is not open yet.
 func New(d *storage.DB) core.Store {
@@ -24,13 +24,13 @@ func New(d *storage.DB) core.Store {
 
 type store struct {
 	*storage.Rows[*db.Queries, core.Rows]
-	shared bool
+	isPostgres bool
 }
 
 // ViewDurable reads in a write on a server, where a plain read may see a commit that the standby lacks. A file shows only what is on disk,
 // and can be read when that disk is full.
 func (s store) ViewDurable(ctx context.Context, fn func(context.Context, core.Rows) error) error {
-	if s.shared {
+	if s.isPostgres {
 		return s.Update(ctx, fn)
 	}
 	return s.View(ctx, fn)

@@ -21,24 +21,24 @@ type accessRoutes struct {
 
 // add adds the routes. They yield, because a program may have built the same ones before the module had them.
 func (r accessRoutes) add(a *web.API) {
-	const owners = "For the account itself and admins, but not for API keys. "
-	ending := []status.Code{status.PermissionDenied, status.NotFound, status.StorageFull}
+	const aboutCallers = "For the account itself and admins, but not for API keys. "
+	endCodes := []status.Code{status.PermissionDenied, status.NotFound, status.StorageFull}
 	web.Add(a, web.Route{Method: http.MethodPost, Path: "/sessions/refresh", ID: "refresh-session", Summary: "Get new tokens",
 		About: "A refresh token works once. A repeat within 30 seconds gets the same new one; a later repeat ends the session. " +
 			"Without a body, the token comes from the cookie, if the program has one, and the new tokens go only into cookies.",
 		Access: web.Public, NeedsClient: true, Yields: true,
 		Codes: []status.Code{status.Unauthenticated, status.StorageFull}}, r.refresh)
 	web.Add(a, web.Route{Method: http.MethodGet, Path: "/sessions", ID: "list-sessions", Summary: "List sessions",
-		About: owners + "The most recently used comes first.", NeedsToken: true, Yields: true,
+		About: aboutCallers + "The most recently used comes first.", NeedsToken: true, Yields: true,
 		Codes: []status.Code{status.PermissionDenied, status.NotFound}}, r.list)
 	web.Add(a, web.Route{Method: http.MethodDelete, Path: "/sessions/current", ID: "sign-out", Summary: "Sign out",
 		About:  "Ends the session of this request's token. For a token without a session, it ends all sessions of the account.",
-		Status: http.StatusNoContent, NeedsToken: true, Yields: true, Codes: ending}, r.signOut)
+		Status: http.StatusNoContent, NeedsToken: true, Yields: true, Codes: endCodes}, r.signOut)
 	web.Add(a, web.Route{Method: http.MethodDelete, Path: "/sessions/{id}", ID: "end-session", Summary: "End a session",
-		About: owners + "Its tokens stop working within 5 seconds.", Status: http.StatusNoContent, NeedsToken: true, Yields: true,
-		Codes: ending}, r.end)
+		About: aboutCallers + "Its tokens stop working within 5 seconds.", Status: http.StatusNoContent, NeedsToken: true, Yields: true,
+		Codes: endCodes}, r.end)
 	web.Add(a, web.Route{Method: http.MethodDelete, Path: "/sessions", ID: "end-sessions", Summary: "Sign out everywhere",
-		About: owners + "All tokens of the account stop working within 5 seconds.", Status: http.StatusNoContent, Yields: true, Codes: ending}, r.endAll)
+		About: aboutCallers + "All tokens of the account stop working within 5 seconds.", Status: http.StatusNoContent, Yields: true, Codes: endCodes}, r.endAll)
 	web.Add(a, web.Route{Method: http.MethodPut, Path: "/users/{id}/password", ID: "change-password", Summary: "Change the password",
 		About: "For the account itself, but not for API keys. It ends all sessions and returns a new one.", NeedsClient: true, Yields: true,
 		Codes: []status.Code{status.PermissionDenied, status.NotFound, status.Exhausted, status.StorageFull}}, r.changePassword)
@@ -57,8 +57,8 @@ func (r accessRoutes) refresh(ctx context.Context, in *refreshSessionIn) (*login
 	if in.Body == nil {
 		return r.refreshCookie(ctx)
 	}
-	s, err := r.sessions.Refresh(ctx, user.RefreshRequest{RefreshToken: in.Body.RefreshToken, Client: clientOf(ctx)})
-	return signedIn(ctx, s, err)
+	s, err := r.sessions.Refresh(ctx, user.RefreshRequest{RefreshToken: in.Body.RefreshToken, Client: clientIP(ctx)})
+	return tokenResponse(ctx, s, err)
 }
 
 // refreshCookie keeps the new tokens out of the body. Otherwise any script on the page could exchange the HttpOnly cookie for them.
@@ -68,24 +68,24 @@ func (r accessRoutes) refreshCookie(ctx context.Context) (*loginOut, error) {
 		return nil, status.New(status.Unauthenticated, "", "the request has no refresh token").
 			With(status.DetailHint, `send {"refresh_token": "…"}, or sign in again`).WithCause(web.ErrNoToken)
 	}
-	s, err := r.sessions.Refresh(ctx, user.RefreshRequest{RefreshToken: token, Client: clientOf(ctx)})
+	s, err := r.sessions.Refresh(ctx, user.RefreshRequest{RefreshToken: token, Client: clientIP(ctx)})
 	if status.CodeOf(err) == status.Unauthenticated {
 		web.ClearTokens(ctx)
 	}
-	out, err := signedIn(ctx, s, err)
+	out, err := tokenResponse(ctx, s, err)
 	if err == nil {
 		out.Body.AccessToken, out.Body.RefreshToken = "", ""
 	}
 	return out, err
 }
 
-// Whose names the account whose sessions are meant. It is exported for huma, like Target.
-type Whose struct {
+// AccountQuery names the account whose sessions are meant. It is exported for huma, like Target.
+type AccountQuery struct {
 	UserID string `query:"user_id" maxLength:"64" doc:"For admins: another account than their own."`
 }
 
-func (w Whose) account(ctx context.Context) string {
-	return cmp.Or(w.UserID, contract.PrincipalOf(ctx).Subject)
+func (q AccountQuery) accountID(ctx context.Context) string {
+	return cmp.Or(q.UserID, contract.PrincipalOf(ctx).Subject)
 }
 
 type accountSession struct {
@@ -103,8 +103,8 @@ type accountSessionsOut struct {
 	}
 }
 
-func (r accessRoutes) list(ctx context.Context, in *Whose) (*accountSessionsOut, error) {
-	list, err := r.sessions.ListSessions(ctx, user.ListSessionsRequest{ID: in.account(ctx)})
+func (r accessRoutes) list(ctx context.Context, in *AccountQuery) (*accountSessionsOut, error) {
+	list, err := r.sessions.ListSessions(ctx, user.ListSessionsRequest{ID: in.accountID(ctx)})
 	current := user.SessionID(web.TokenOf(ctx))
 	out := &accountSessionsOut{}
 	out.Body.Items = make([]accountSession, len(list.Items))
@@ -126,25 +126,25 @@ func (r accessRoutes) signOut(ctx context.Context, _ *struct{}) (*struct{}, erro
 }
 
 type endSessionIn struct {
-	Target
-	Whose
+	PathID
+	AccountQuery
 }
 
 func (r accessRoutes) end(ctx context.Context, in *endSessionIn) (*struct{}, error) {
-	_, err := r.sessions.EndSessions(ctx, user.EndSessionsRequest{ID: in.account(ctx), Session: in.ID, Current: in.ID == user.SessionID(web.TokenOf(ctx))})
+	_, err := r.sessions.EndSessions(ctx, user.EndSessionsRequest{ID: in.accountID(ctx), Session: in.ID, Current: in.ID == user.SessionID(web.TokenOf(ctx))})
 	return nil, err
 }
 
-func (r accessRoutes) endAll(ctx context.Context, in *Whose) (*struct{}, error) {
-	_, err := r.sessions.EndSessions(ctx, user.EndSessionsRequest{ID: in.account(ctx)})
-	if err == nil && in.account(ctx) == contract.PrincipalOf(ctx).Subject {
+func (r accessRoutes) endAll(ctx context.Context, in *AccountQuery) (*struct{}, error) {
+	_, err := r.sessions.EndSessions(ctx, user.EndSessionsRequest{ID: in.accountID(ctx)})
+	if err == nil && in.accountID(ctx) == contract.PrincipalOf(ctx).Subject {
 		web.ClearTokens(ctx)
 	}
 	return nil, err
 }
 
 type changeAccountPasswordIn struct {
-	Target
+	PathID
 	Body struct {
 		Current  string `json:"current_password" minLength:"1" maxLength:"128" example:"correct horse"`
 		Password string `json:"password" minLength:"8" maxLength:"128" example:"battery staple"`
@@ -153,12 +153,12 @@ type changeAccountPasswordIn struct {
 
 func (r accessRoutes) changePassword(ctx context.Context, in *changeAccountPasswordIn) (*loginOut, error) {
 	s, err := r.passwords.ChangePassword(ctx,
-		user.ChangePasswordRequest{ID: in.ID, Current: in.Body.Current, Password: in.Body.Password, Client: clientOf(ctx)})
-	return signedIn(ctx, s, err)
+		user.ChangePasswordRequest{ID: in.ID, Current: in.Body.Current, Password: in.Body.Password, Client: clientIP(ctx)})
+	return tokenResponse(ctx, s, err)
 }
 
 type setAccountRolesIn struct {
-	Target
+	PathID
 	Body struct {
 		Roles []string `json:"roles" nullable:"false" maxItems:"128"`
 	}
@@ -166,5 +166,5 @@ type setAccountRolesIn struct {
 
 func (r accessRoutes) setRoles(ctx context.Context, in *setAccountRolesIn) (*profileOut, error) {
 	u, err := r.roles.SetRoles(ctx, user.SetRolesRequest{ID: in.ID, Roles: in.Body.Roles})
-	return &profileOut{ETag: etag(u.Version), Body: profileOf(u)}, err
+	return &profileOut{ETag: etag(u.Version), Body: toProfile(u)}, err
 }

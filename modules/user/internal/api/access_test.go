@@ -26,7 +26,7 @@ func TestSessionRoutes(t *testing.T) {
 		return n.Do(t, modulestest.Request{Method: method, Path: path, Token: token, Body: body})
 	}
 	tokens := func(r modulestest.Reply, status int) (access string, refresh object) {
-		s := r.OK(t, status, sessionNames...)
+		s := r.OK(t, status, sessionFields...)
 		require.Equal(t, "no-store", r.Header.Get("Cache-Control"))
 		secrets = append(secrets, s["access_token"].(string), s["refresh_token"].(string))
 		return s["access_token"].(string), object{"refresh_token": s["refresh_token"]}

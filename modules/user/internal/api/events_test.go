@@ -34,7 +34,7 @@ func TestOrdersShowOnTheAccount(t *testing.T) {
 			t.Helper()
 			n.AwaitEvents(t)
 			reply := get(t, n, "/users/"+ada, token)
-			got := reply.OK(t, http.StatusOK, profileNames...)
+			got := reply.OK(t, http.StatusOK, profileFields...)
 			require.EqualValues(t, count, got["order_count"])
 			require.Equal(t, totals, got["order_totals"])
 			require.Equal(t, `"v1"`, reply.Header.Get("ETag"), "it is no change of the profile")

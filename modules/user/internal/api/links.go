@@ -15,22 +15,22 @@ const (
 	VerifyPath = "/users/verify-email"
 )
 
-// addLinks adds the routes that ask for links and use them.
-func addLinks(a *web.API, links user.Links) {
-	const same = "The answer is the same whether or not the address has an account."
-	request := []status.Code{status.Exhausted, status.StorageFull}
+// addLinkRoutes adds the routes that ask for links and use them.
+func addLinkRoutes(a *web.API, links user.Links) {
+	const aboutReply = "The answer is the same whether or not the address has an account."
+	requestCodes := []status.Code{status.Exhausted, status.StorageFull}
 	web.Add(a, web.Route{Method: http.MethodPost, Path: "/users/reset-link", ID: "request-reset", Summary: "Ask for a reset link by mail",
-		About: same, Access: web.Public, Status: http.StatusAccepted, NeedsClient: true, Yields: true, Codes: request},
+		About: aboutReply, Access: web.Public, Status: http.StatusAccepted, NeedsClient: true, Yields: true, Codes: requestCodes},
 		requestLink(links.RequestReset))
 	web.Add(a, web.Route{Method: http.MethodPost, Path: "/users/verification-link", ID: "request-verification", Summary: "Ask for a verification link by mail",
-		About: same, Access: web.Public, Status: http.StatusAccepted, NeedsClient: true, Yields: true, Codes: request},
+		About: aboutReply, Access: web.Public, Status: http.StatusAccepted, NeedsClient: true, Yields: true, Codes: requestCodes},
 		requestLink(links.RequestVerification))
 
 	web.Add(a, web.Route{Method: http.MethodPost, Path: ResetPath, ID: "reset-password", Summary: "Set a password with a reset link",
 		About:  "Uses up the link, and ends all sessions of the account.",
 		Access: web.Public, Status: http.StatusNoContent, NeedsClient: true, Yields: true, Codes: []status.Code{status.StorageFull}},
 		func(ctx context.Context, in *resetIn) (*struct{}, error) {
-			_, err := links.ResetPassword(ctx, user.ResetPasswordRequest{Token: in.Body.Token, Password: in.Body.Password, Client: clientOf(ctx)})
+			_, err := links.ResetPassword(ctx, user.ResetPasswordRequest{Token: in.Body.Token, Password: in.Body.Password, Client: clientIP(ctx)})
 			return nil, err
 		})
 	web.Add(a, web.Route{Method: http.MethodPost, Path: VerifyPath, ID: "verify-email", Summary: "Verify an address with a verification link",
@@ -41,13 +41,13 @@ func addLinks(a *web.API, links user.Links) {
 			return nil, err
 		})
 
-	const unused = "An HTML page for a browser. Opening it does not use up the link."
+	const aboutPage = "An HTML page for a browser. Opening it does not use up the link."
 	web.Add(a, web.Route{Method: http.MethodGet, Path: ResetPath, ID: "get-reset-page", Summary: "Open a reset link",
-		About: unused, Access: web.Public, Alone: true, Yields: true},
-		page{Title: "Reset your password", Button: "Set password", Password: true, Done: "Your password is set. You can sign in with it now."}.serve)
+		About: aboutPage, Access: web.Public, Alone: true, Yields: true},
+		linkPage{Title: "Reset your password", Button: "Set password", Password: true, Done: "Your password is set. You can sign in with it now."}.serve)
 	web.Add(a, web.Route{Method: http.MethodGet, Path: VerifyPath, ID: "get-verification-page", Summary: "Open a verification link",
-		About: unused, Access: web.Public, Alone: true, Yields: true},
-		page{Title: "Verify your address", Button: "Verify", Done: "Your address is verified."}.serve)
+		About: aboutPage, Access: web.Public, Alone: true, Yields: true},
+		linkPage{Title: "Verify your address", Button: "Verify", Done: "Your address is verified."}.serve)
 }
 
 type linkIn struct {
@@ -64,7 +64,7 @@ type linkOut struct{ Body accepted }
 
 func requestLink(request func(context.Context, user.LinkRequest) (user.LinkReply, error)) func(context.Context, *linkIn) (*linkOut, error) {
 	return func(ctx context.Context, in *linkIn) (*linkOut, error) {
-		_, err := request(ctx, user.LinkRequest{Email: in.Body.Email, Client: clientOf(ctx)})
+		_, err := request(ctx, user.LinkRequest{Email: in.Body.Email, Client: clientIP(ctx)})
 		return &linkOut{accepted{"If this address has an account that can use the link, a mail is on its way."}}, err
 	}
 }

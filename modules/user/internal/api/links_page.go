@@ -18,15 +18,15 @@ var pageSource string
 // pageTemplate is a text template because all its values are constants of this package.
 var pageTemplate = sync.OnceValue(func() *template.Template { return template.Must(template.New("page").Parse(pageSource)) })
 
-// page is what a browser shows for a link. Its button sends the token, so a mail scanner that opens the link uses nothing up.
-type page struct {
+// linkPage is what a browser shows for a link. Its button sends the token, so a mail scanner that opens the link uses nothing up.
+type linkPage struct {
 	Title, Button, Done string
 	Password            bool
 }
 
 // Min and Max are the limits of a password, for the template.
-func (page) Min() int { return user.MinPassword }
-func (page) Max() int { return user.MaxPassword }
+func (linkPage) Min() int { return user.MinPassword }
+func (linkPage) Max() int { return user.MaxPassword }
 
 type htmlOut struct {
 	ContentType    string `header:"Content-Type"`
@@ -36,20 +36,20 @@ type htmlOut struct {
 	Body           []byte `contentType:"text/html"`
 }
 
-func (p page) serve(context.Context, *struct{}) (*htmlOut, error) {
+func (p linkPage) serve(context.Context, *struct{}) (*htmlOut, error) {
 	var html bytes.Buffer
 	if err := pageTemplate().Execute(&html, p); err != nil {
 		return nil, err
 	}
 	return &htmlOut{
 		ContentType: "text/html; charset=utf-8", CacheControl: "no-store", ReferrerPolicy: "no-referrer", Body: html.Bytes(),
-		Policy: "default-src 'none'; script-src " + hashOf(html.Bytes(), "script") + "; style-src " + hashOf(html.Bytes(), "style") +
+		Policy: "default-src 'none'; script-src " + cspHashSource(html.Bytes(), "script") + "; style-src " + cspHashSource(html.Bytes(), "style") +
 			"; connect-src 'self'; frame-ancestors 'none'; base-uri 'none'; form-action 'none'",
 	}, nil
 }
 
-// hashOf is the source expression that allows the page's one element of this name.
-func hashOf(html []byte, element string) string {
+// cspHashSource is the source expression that allows the page's one element of this name.
+func cspHashSource(html []byte, element string) string {
 	_, inner, _ := bytes.Cut(html, []byte("<"+element+">"))
 	inner, _, _ = bytes.Cut(inner, []byte("</"+element+">"))
 	sum := sha256.Sum256(inner)

@@ -17,11 +17,11 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// profileNames are all that the public sees of an account.
-var profileNames = []string{"id", "name", "email", "created_at", "updated_at", "order_count", "order_totals"}
+// profileFields are all that the public sees of an account.
+var profileFields = []string{"id", "name", "email", "created_at", "updated_at", "order_count", "order_totals"}
 
-// sessionNames are those of the answer to a sign-in.
-var sessionNames = []string{"access_token", "token_type", "expires_in", "refresh_token", "session_id", "user_id"}
+// sessionFields are those of the answer to a sign-in.
+var sessionFields = []string{"access_token", "token_type", "expires_in", "refresh_token", "session_id", "user_id"}
 
 // each runs a test in every mode, on a node with the door and this module behind it.
 func each(t *testing.T, test func(*testing.T, *modulestest.Node)) {

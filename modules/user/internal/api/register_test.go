@@ -21,7 +21,7 @@ func TestPostUsers(t *testing.T) {
 		}
 		t.Run("201 with the account and where it is", func(t *testing.T) {
 			reply := post(t, object{"name": "Ada", "email": "ada@example.com", "password": modulestest.Password})
-			made := reply.OK(t, http.StatusCreated, profileNames...)
+			made := reply.OK(t, http.StatusCreated, profileFields...)
 			require.Equal(t, "/users/"+made["id"].(string), reply.Header.Get("Location"))
 			require.Equal(t, `"v1"`, reply.Header.Get("ETag"))
 			require.Equal(t, "Ada", made["name"])

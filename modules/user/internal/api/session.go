@@ -21,16 +21,16 @@ type loginOut struct {
 	Body         user.Session
 }
 
-func (r *routes) login(ctx context.Context, in *loginIn) (*loginOut, error) {
-	s, err := r.s.Login(ctx, user.LoginRequest{Email: in.Body.Email, Password: in.Body.Password, Client: clientOf(ctx)})
-	return signedIn(ctx, s, err)
+func (r *accountRoutes) login(ctx context.Context, in *loginIn) (*loginOut, error) {
+	s, err := r.service.Login(ctx, user.LoginRequest{Email: in.Body.Email, Password: in.Body.Password, Client: clientIP(ctx)})
+	return tokenResponse(ctx, s, err)
 }
 
 // refreshCookieTTL is the longest that a session can last. The module decides when it ends, not the browser.
 const refreshCookieTTL = 365 * 24 * time.Hour
 
-// signedIn is the response that carries new tokens. It also sets the gateway's cookie, if the program has one.
-func signedIn(ctx context.Context, s user.Session, err error) (*loginOut, error) {
+// tokenResponse is the response that carries new tokens. It also sets the gateway's cookie, if the program has one.
+func tokenResponse(ctx context.Context, s user.Session, err error) (*loginOut, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -59,8 +59,8 @@ type jwksOut struct {
 }
 
 // keys may be cached for as long as a next key is at least published before it signs.
-func (r *routes) keys(ctx context.Context, _ *struct{}) (*jwksOut, error) {
-	set, err := r.s.Keys(ctx, user.KeysRequest{})
+func (r *accountRoutes) keys(ctx context.Context, _ *struct{}) (*jwksOut, error) {
+	set, err := r.service.Keys(ctx, user.KeysRequest{})
 	if err != nil {
 		return nil, err
 	}

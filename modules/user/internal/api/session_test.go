@@ -24,7 +24,7 @@ func TestPostSessions(t *testing.T) {
 		}
 		t.Run("201 with a token that nobody keeps", func(t *testing.T) {
 			reply := post(t, object{"email": "Ada@example.com", "password": modulestest.Password})
-			s := reply.OK(t, http.StatusCreated, sessionNames...)
+			s := reply.OK(t, http.StatusCreated, sessionFields...)
 			require.Equal(t, "Bearer", s["token_type"])
 			require.EqualValues(t, 3600, s["expires_in"])
 			require.Equal(t, "no-store", reply.Header.Get("Cache-Control"))

@@ -36,11 +36,11 @@ func TestPatchUser(t *testing.T) {
 		} {
 			t.Run(row.outcome, func(t *testing.T) {
 				reply := patch(t, row.ifMatch, row.body)
-				changed := reply.OK(t, http.StatusOK, profileNames...)
+				changed := reply.OK(t, http.StatusOK, profileFields...)
 				require.Equal(t, row.version, reply.Header.Get("ETag"))
 				read := get(t, n, "/users/"+ada, token)
 				require.Equal(t, row.version, read.Header.Get("ETag"))
-				require.Equal(t, changed, read.OK(t, http.StatusOK, profileNames...))
+				require.Equal(t, changed, read.OK(t, http.StatusOK, profileFields...))
 			})
 		}
 		for _, etag := range []string{

@@ -18,7 +18,7 @@ func TestGetUser(t *testing.T) {
 		for who, token := range map[string]string{"itself": token, "an admin": admin} {
 			t.Run("200 for "+who, func(t *testing.T) {
 				reply := get(t, n, "/users/"+ada, token)
-				got := reply.OK(t, http.StatusOK, profileNames...)
+				got := reply.OK(t, http.StatusOK, profileFields...)
 				require.Equal(t, ada, got["id"])
 				require.Equal(t, `"v1"`, reply.Header.Get("ETag"))
 				require.Empty(t, reply.Header.Values("Location"))
@@ -43,7 +43,7 @@ func TestGetUser(t *testing.T) {
 			reply.Problem(t, http.StatusServiceUnavailable, "module_unavailable")
 			require.Equal(t, "1", reply.Header.Get("Retry-After"))
 			n.Serve("user")
-			get(t, n, "/users/"+ada, token).OK(t, http.StatusOK, profileNames...)
+			get(t, n, "/users/"+ada, token).OK(t, http.StatusOK, profileFields...)
 		})
 	})
 }
@@ -83,7 +83,7 @@ func TestListUsers(t *testing.T) {
 					require.Equal(t, []any{"admin"}, item.(object)["roles"])
 					delete(item.(object), "roles")
 				}
-				modulestest.HasNames(t, item, profileNames...)
+				modulestest.HasNames(t, item, profileFields...)
 				ids = append(ids, item.(object)["id"])
 			}
 			return ids, got["next_cursor"].(string)

@@ -14,7 +14,7 @@ import (
 
 // NewSurface returns the module's routes over its client.
 func NewSurface(s user.Service, sessions user.Sessions, passwords user.Passwords, roles user.Roles, links user.Links) web.Surface {
-	r := &routes{s}
+	r := &accountRoutes{s}
 	return web.Surface{Module: "user", Routes: func(a *web.API) {
 		web.Add(a, web.Route{Method: http.MethodPost, Path: "/users", ID: "register", Summary: "Make an account",
 			Access: web.Public, Status: http.StatusCreated, NeedsClient: true,
@@ -40,11 +40,11 @@ func NewSurface(s user.Service, sessions user.Sessions, passwords user.Passwords
 			Summary: "Read the public keys of access tokens", About: "RFC 7517: current, previous and next.",
 			Access: web.Public, Lenient: true}, r.keys)
 		accessRoutes{sessions, passwords, roles}.add(a)
-		addLinks(a, links)
+		addLinkRoutes(a, links)
 	}}
 }
 
-type routes struct{ s user.Service }
+type accountRoutes struct{ service user.Service }
 
 // profile is an account as the public sees it.
 type profile struct {
@@ -59,13 +59,13 @@ type profile struct {
 	OrderTotals map[string]int64 `json:"order_totals" doc:"What these orders come to, in minor units by currency."`
 }
 
-func profileOf(u user.User) profile {
+func toProfile(u user.User) profile {
 	return profile{ID: u.ID, Name: u.Name, Email: u.Email, Verified: u.EmailVerified, Roles: u.Roles, CreatedAt: u.CreatedAt, UpdatedAt: u.UpdatedAt,
 		OrderCount: u.OrderCount, OrderTotals: u.OrderTotals}
 }
 
-// clientOf is the address of who asks, "" where it is not known.
-func clientOf(ctx context.Context) string {
+// clientIP is the address of who asks, "" where it is not known.
+func clientIP(ctx context.Context) string {
 	if a := web.ClientOf(ctx); a.IsValid() {
 		return a.String()
 	}
@@ -86,24 +86,24 @@ type registerIn struct {
 	}
 }
 
-func (r *routes) register(ctx context.Context, in *registerIn) (*profileOut, error) {
-	u, err := r.s.Register(ctx, user.RegisterRequest{Name: in.Body.Name, Email: in.Body.Email, Password: in.Body.Password, Client: clientOf(ctx)})
-	return &profileOut{ETag: etag(u.Version), Location: "/users/" + u.ID, Body: profileOf(u)}, err
+func (r *accountRoutes) register(ctx context.Context, in *registerIn) (*profileOut, error) {
+	u, err := r.service.Register(ctx, user.RegisterRequest{Name: in.Body.Name, Email: in.Body.Email, Password: in.Body.Password, Client: clientIP(ctx)})
+	return &profileOut{ETag: etag(u.Version), Location: "/users/" + u.ID, Body: toProfile(u)}, err
 }
 
-// Target names an account. It is exported, as Condition is, because huma looks into no other embedded struct.
-type Target struct {
+// PathID names an account. It is exported, as Condition is, because huma looks into no other embedded struct.
+type PathID struct {
 	ID string `path:"id" maxLength:"64"`
 }
 
-func (r *routes) get(ctx context.Context, in *Target) (*profileOut, error) {
-	u, err := r.s.Get(ctx, user.GetRequest{ID: in.ID})
-	return &profileOut{ETag: etag(u.Version), Body: profileOf(u)}, err
+func (r *accountRoutes) get(ctx context.Context, in *PathID) (*profileOut, error) {
+	u, err := r.service.Get(ctx, user.GetRequest{ID: in.ID})
+	return &profileOut{ETag: etag(u.Version), Body: toProfile(u)}, err
 }
 
 type updateIn struct {
-	Target
-	Condition
+	PathID
+	Precondition
 	Body struct {
 		Name    *string `json:"name,omitempty" minLength:"1" maxLength:"200"`
 		Email   *string `json:"email,omitempty" format:"email" maxLength:"254"`
@@ -111,27 +111,27 @@ type updateIn struct {
 	}
 }
 
-func (r *routes) update(ctx context.Context, in *updateIn) (*profileOut, error) {
+func (r *accountRoutes) update(ctx context.Context, in *updateIn) (*profileOut, error) {
 	version, err := in.version()
 	if err != nil {
 		return nil, err
 	}
-	u, err := r.s.Update(ctx, user.UpdateRequest{ID: in.ID, Name: in.Body.Name, Email: in.Body.Email, IfVersion: version,
-		CurrentPassword: in.Body.Current, Client: clientOf(ctx)})
-	return &profileOut{ETag: etag(u.Version), Body: profileOf(u)}, err
+	u, err := r.service.Update(ctx, user.UpdateRequest{ID: in.ID, Name: in.Body.Name, Email: in.Body.Email, IfVersion: version,
+		CurrentPassword: in.Body.Current, Client: clientIP(ctx)})
+	return &profileOut{ETag: etag(u.Version), Body: toProfile(u)}, err
 }
 
 type deleteIn struct {
-	Target
-	Condition
+	PathID
+	Precondition
 }
 
-func (r *routes) delete(ctx context.Context, in *deleteIn) (*struct{}, error) {
+func (r *accountRoutes) delete(ctx context.Context, in *deleteIn) (*struct{}, error) {
 	version, err := in.version()
 	if err != nil {
 		return nil, err
 	}
-	_, err = r.s.Delete(ctx, user.DeleteRequest{ID: in.ID, IfVersion: version})
+	_, err = r.service.Delete(ctx, user.DeleteRequest{ID: in.ID, IfVersion: version})
 	return nil, err
 }
 
@@ -147,8 +147,8 @@ type pageOut struct {
 	}
 }
 
-func (r *routes) list(ctx context.Context, in *pageIn) (*pageOut, error) {
-	page, err := r.s.List(ctx, user.ListRequest{Cursor: in.Cursor, Limit: in.Limit})
+func (r *accountRoutes) list(ctx context.Context, in *pageIn) (*pageOut, error) {
+	page, err := r.service.List(ctx, user.ListRequest{Cursor: in.Cursor, Limit: in.Limit})
 	if err != nil {
 		return nil, err
 	}
@@ -156,7 +156,7 @@ func (r *routes) list(ctx context.Context, in *pageIn) (*pageOut, error) {
 	out.Body.NextCursor = page.NextCursor
 	out.Body.Items = make([]profile, len(page.Items))
 	for i, u := range page.Items {
-		out.Body.Items[i] = profileOf(u)
+		out.Body.Items[i] = toProfile(u)
 	}
 	return out, nil
 }
@@ -164,20 +164,20 @@ func (r *routes) list(ctx context.Context, in *pageIn) (*pageOut, error) {
 // etag names a version of the profile. Projections change the body and not the profile, so it serves If-Match alone.
 func etag(version int64) string { return strconv.Quote("v" + strconv.FormatInt(version, 10)) }
 
-// Condition is what a change may insist on.
-type Condition struct {
+// Precondition is what a change may insist on.
+type Precondition struct {
 	IfMatch string `header:"If-Match" doc:"An ETag of GET or PATCH: change nothing if it is no longer that."`
 }
 
 // version is what If-Match insists on: 0 for nothing and for *, -1, which no profile has, for an ETag not of ours.
-func (i Condition) version() (int64, error) {
+func (p Precondition) version() (int64, error) {
 	switch {
-	case i.IfMatch == "" || i.IfMatch == "*":
+	case p.IfMatch == "" || p.IfMatch == "*":
 		return 0, nil
-	case strings.Contains(i.IfMatch, ","):
+	case strings.Contains(p.IfMatch, ","):
 		return 0, status.New(status.Invalid, "", "If-Match must name one ETag")
 	}
-	name := strings.Trim(i.IfMatch, `"`)
+	name := strings.Trim(p.IfMatch, `"`)
 	version, err := strconv.ParseInt(strings.TrimPrefix(name, "v"), 10, 64)
 	if err != nil || version < 1 || strconv.Quote(name) != etag(version) {
 		return -1, nil

@@ -7,9 +7,9 @@ import (
 	"holon/transport/status"
 )
 
-// allow refuses whoever is neither the account itself nor an admin. It does not look whether the account exists, so
+// requireSelfOrAdmin refuses whoever is neither the account itself nor an admin. It does not look whether the account exists, so
 // that the answer tells nothing about it.
-func allow(ctx context.Context, id string) error {
+func requireSelfOrAdmin(ctx context.Context, id string) error {
 	p := contract.PrincipalOf(ctx)
 	if p.Subject != "" && (p.Subject == id || p.Admin()) {
 		return nil
@@ -17,25 +17,25 @@ func allow(ctx context.Context, id string) error {
 	return status.New(status.PermissionDenied, "", "only the account itself or an admin may do this")
 }
 
-// allowSignedIn is allow for what controls access to an account. It refuses API keys and the users of other issuers, whatever
+// requireSignedInSelfOrAdmin is allow for what controls access to an account. It refuses API keys and the users of other issuers, whatever
 // their scopes and roles are.
-func allowSignedIn(ctx context.Context, id string) error {
+func requireSignedInSelfOrAdmin(ctx context.Context, id string) error {
 	if p := contract.PrincipalOf(ctx); p.Key != "" || p.External() {
 		return status.New(status.PermissionDenied, "sign_in_required", "an API key or a token of another issuer may not do this").
 			With(status.DetailHint, "sign in with an email address and a password")
 	}
-	return allow(ctx, id)
+	return requireSelfOrAdmin(ctx, id)
 }
 
-// allowOwner is allowSignedIn without admins, but with granted modules.
-func allowOwner(ctx context.Context, id string) error {
+// requireSelfOrModule is requireSignedInSelfOrAdmin without admins, but with granted modules.
+func requireSelfOrModule(ctx context.Context, id string) error {
 	if p := contract.PrincipalOf(ctx); p.Subject != id && !p.Module() {
 		return status.New(status.PermissionDenied, "", "only the account itself may do this")
 	}
-	return allowSignedIn(ctx, id)
+	return requireSignedInSelfOrAdmin(ctx, id)
 }
 
-func allowAdmin(ctx context.Context) error {
+func requireAdmin(ctx context.Context) error {
 	if contract.PrincipalOf(ctx).Admin() {
 		return nil
 	}

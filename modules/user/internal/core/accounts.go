@@ -27,15 +27,15 @@ type Account struct {
 	EmailVerified, EmailUnconfirmed bool
 }
 
-// Public is the account as others see it.
-func (a Account) Public() user.User {
+// Profile is the account as others see it.
+func (a Account) Profile() user.User {
 	u := user.User{
 		ID: a.ID, Name: a.Name, Email: a.Email, CreatedAt: a.CreatedAt, UpdatedAt: a.UpdatedAt, Version: a.Version,
 		EmailVerified: a.EmailVerified, Roles: a.allRoles(), OrderTotals: make(map[string]int64, len(a.Orders)),
 	}
 	for _, s := range a.Orders {
 		u.OrderCount += s.Orders
-		u.OrderTotals[s.Currency] = s.total()
+		u.OrderTotals[s.Currency] = s.cappedTotal()
 	}
 	return u
 }
@@ -49,9 +49,9 @@ func (a Account) allRoles() []string {
 	return append(roles, a.Roles...)
 }
 
-// samePassword returns errWrongPassword if the password has changed since a was read: a hash takes long enough for that.
-func (a Account) samePassword(now Account) error {
-	if now.PasswordHash != a.PasswordHash {
+// checkPasswordUnchanged returns errWrongPassword if the password has changed since a was read: a hash takes long enough for that.
+func (a Account) checkPasswordUnchanged(current Account) error {
+	if current.PasswordHash != a.PasswordHash {
 		return errWrongPassword
 	}
 	return nil
@@ -74,27 +74,27 @@ func (a Account) changeEvent() user.Changed {
 
 // AccountReader finds accounts. Both methods return ErrNotFound if there is no such account.
 type AccountReader interface {
-	Account(ctx context.Context, id string) (Account, error)
-	// AccountByEmail ignores the case of the address.
-	AccountByEmail(ctx context.Context, email string) (Account, error)
+	ByID(ctx context.Context, id string) (Account, error)
+	// ByEmail ignores the case of the address.
+	ByEmail(ctx context.Context, email string) (Account, error)
 }
 
 // accountLookup finds an account by a key. It is byID or byEmail.
 type accountLookup func(ctx context.Context, accounts AccountReader, key string) (Account, error)
 
-func byID(ctx context.Context, r AccountReader, id string) (Account, error) {
-	return r.Account(ctx, id)
+func byID(ctx context.Context, accounts AccountReader, id string) (Account, error) {
+	return accounts.ByID(ctx, id)
 }
 
-func byEmail(ctx context.Context, r AccountReader, email string) (Account, error) {
-	return r.AccountByEmail(ctx, email)
+func byEmail(ctx context.Context, accounts AccountReader, email string) (Account, error) {
+	return accounts.ByEmail(ctx, email)
 }
 
 // AccountRows are the operations on the table of accounts.
 type AccountRows interface {
 	AccountReader
-	// AccountsAfter returns up to limit accounts whose IDs are greater than id, sorted by ID.
-	AccountsAfter(ctx context.Context, id string, limit int) ([]Account, error)
+	// ListAfter returns up to limit accounts whose IDs are greater than id, sorted by ID.
+	ListAfter(ctx context.Context, id string, limit int) ([]Account, error)
 	// Insert and Save do not write Account.Orders. They return ErrEmailTaken if another account has the address.
 	Insert(ctx context.Context, a Account) error
 	Save(ctx context.Context, a Account) error
@@ -107,81 +107,81 @@ type Accounts struct {
 	store     Store[AccountTables]
 	auth      *authenticator
 	hasher    *hasher
-	guesses   *guesses
+	attempts  *attemptLimiter
 	sessions  *Sessions
-	mails     Mails
+	mails     MailQueue
 	publisher Publisher
 	now       func() time.Time
 }
 
 // Register makes an account.
-func (c *Accounts) Register(ctx context.Context, r user.RegisterRequest) (user.User, error) {
-	if err := cmp.Or(checkName(r.Name, user.MaxName), ValidateEmail(r.Email), checkPassword(r.Password)); err != nil {
+func (a *Accounts) Register(ctx context.Context, req user.RegisterRequest) (user.User, error) {
+	if err := cmp.Or(validateName(req.Name, user.MaxName), ValidateEmail(req.Email), validatePassword(req.Password)); err != nil {
 		return user.User{}, err
 	}
 	// Whoever hears that an address is taken has learnt that it has an account, so that is bounded like a guess.
-	try, err := c.guesses.begin(ctx, "", r.Client)
+	attempt, err := a.attempts.begin(ctx, "", req.Client)
 	if err != nil {
 		return user.User{}, err
 	}
 	// The hash is made before the transaction: it takes longer than everything else together.
-	hash, err := c.hasher.hash(ctx, r.Password, asker{names: []string{"client " + ClientKey(r.Client)}})
+	hash, err := a.hasher.hash(ctx, req.Password, requester{names: []string{"client " + ClientKey(req.Client)}})
 	if err != nil {
 		return user.User{}, err
 	}
 	// A refusal after the insert would reveal that the address is taken, so the limit is checked again before it.
-	if _, err := c.guesses.begin(ctx, "", r.Client); err != nil {
+	if _, err := a.attempts.begin(ctx, "", req.Client); err != nil {
 		return user.User{}, err
 	}
-	now := c.now()
-	a := Account{
-		ID: newID().String(), Name: r.Name, Email: r.Email, PasswordHash: hash, Version: 1, CreatedAt: now, UpdatedAt: now,
+	now := a.now()
+	account := Account{
+		ID: newID().String(), Name: req.Name, Email: req.Email, PasswordHash: hash, Version: 1, CreatedAt: now, UpdatedAt: now,
 	}
-	err = c.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
-		if err := db.Accounts.Insert(ctx, a); err != nil {
+	err = a.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
+		if err := db.Accounts.Insert(ctx, account); err != nil {
 			return err
 		}
-		if err := c.mails.Registered(ctx, a, r.Client); err != nil {
+		if err := a.mails.Registered(ctx, account, req.Client); err != nil {
 			return err
 		}
-		return c.publisher.Publish(ctx, user.WasCreated.Fact(a.changeEvent()))
+		return a.publisher.Publish(ctx, user.WasCreated.Fact(account.changeEvent()))
 	})
 	if errors.Is(err, ErrEmailTaken) {
-		err = cmp.Or(try.end(ctx, false), err)
+		err = cmp.Or(attempt.finish(ctx, false), err)
 	}
 	if err != nil {
 		return user.User{}, StatusError(err)
 	}
-	return a.Public(), nil
+	return account.Profile(), nil
 }
 
 // Get returns an account to itself or an admin.
-func (c *Accounts) Get(ctx context.Context, r user.GetRequest) (user.User, error) {
-	if err := allow(ctx, r.ID); err != nil {
+func (a *Accounts) Get(ctx context.Context, req user.GetRequest) (user.User, error) {
+	if err := requireSelfOrAdmin(ctx, req.ID); err != nil {
 		return user.User{}, err
 	}
-	a, err := readAccount(ctx, c.store, byID, r.ID)
+	account, err := readAccount(ctx, a.store, byID, req.ID)
 	if err != nil {
 		return user.User{}, StatusError(err)
 	}
-	return a.Public(), nil
+	return account.Profile(), nil
 }
 
 // The methods in this file check no principal: the contract lets only operators call them.
 
 // Find returns the account with an address.
-func (c *Accounts) Find(ctx context.Context, r user.FindRequest) (user.User, error) {
-	a, err := readAccount(ctx, c.store, byEmail, r.Email)
+func (a *Accounts) Find(ctx context.Context, req user.FindRequest) (user.User, error) {
+	account, err := readAccount(ctx, a.store, byEmail, req.Email)
 	if err != nil {
 		return user.User{}, StatusError(err)
 	}
-	return a.Public(), nil
+	return account.Profile(), nil
 }
 
 // Exists tells modules whether there is such an account.
-func (c *Accounts) Exists(ctx context.Context, r user.ExistsRequest) (user.ExistsReply, error) {
-	err := c.store.View(ctx, func(ctx context.Context, db AccountTables) error {
-		_, err := db.Accounts.Account(ctx, r.ID)
+func (a *Accounts) Exists(ctx context.Context, req user.ExistsRequest) (user.ExistsReply, error) {
+	err := a.store.View(ctx, func(ctx context.Context, db AccountTables) error {
+		_, err := db.Accounts.ByID(ctx, req.ID)
 		return err
 	})
 	if errors.Is(err, ErrNotFound) {
@@ -191,24 +191,24 @@ func (c *Accounts) Exists(ctx context.Context, r user.ExistsRequest) (user.Exist
 }
 
 // List returns accounts to an admin, oldest first: ids are UUIDv7 and grow with time.
-func (c *Accounts) List(ctx context.Context, r user.ListRequest) (user.Page, error) {
-	if err := allowAdmin(ctx); err != nil {
+func (a *Accounts) List(ctx context.Context, req user.ListRequest) (user.Page, error) {
+	if err := requireAdmin(ctx); err != nil {
 		return user.Page{}, err
 	}
-	return c.ListAccounts(ctx, r)
+	return a.ListAccounts(ctx, req)
 }
 
-const listName = "users"
+const accountListName = "users"
 
 // ListAccounts checks no principal: the contract lets only operators call it.
-func (c *Accounts) ListAccounts(ctx context.Context, r user.ListRequest) (user.Page, error) {
-	limit, after, err := parsePage(listName, r.Limit, r.Cursor)
+func (a *Accounts) ListAccounts(ctx context.Context, req user.ListRequest) (user.Page, error) {
+	limit, after, err := parsePage(accountListName, req.Limit, req.Cursor)
 	if err != nil {
 		return user.Page{}, err
 	}
 	var found []Account
-	err = c.store.View(ctx, func(ctx context.Context, db AccountTables) (err error) {
-		found, err = db.Accounts.AccountsAfter(ctx, after, limit+1)
+	err = a.store.View(ctx, func(ctx context.Context, db AccountTables) (err error) {
+		found, err = db.Accounts.ListAfter(ctx, after, limit+1)
 		return err
 	})
 	if err != nil {
@@ -216,54 +216,54 @@ func (c *Accounts) ListAccounts(ctx context.Context, r user.ListRequest) (user.P
 	}
 	page := user.Page{Items: []user.User{}}
 	if len(found) > limit {
-		found, page.NextCursor = found[:limit], contract.EncodeCursor(listName, found[limit-1].ID)
+		found, page.NextCursor = found[:limit], contract.EncodeCursor(accountListName, found[limit-1].ID)
 	}
-	for _, a := range found {
-		page.Items = append(page.Items, a.Public())
+	for _, account := range found {
+		page.Items = append(page.Items, account.Profile())
 	}
 	return page, nil
 }
 
 // Update changes the profile. Setting a field to what it is already changes nothing, not even the version.
-func (c *Accounts) Update(ctx context.Context, r user.UpdateRequest) (user.User, error) {
-	if err := allow(ctx, r.ID); err != nil {
+func (a *Accounts) Update(ctx context.Context, req user.UpdateRequest) (user.User, error) {
+	if err := requireSelfOrAdmin(ctx, req.ID); err != nil {
 		return user.User{}, err
 	}
-	if r.Name != nil {
-		if err := checkName(*r.Name, user.MaxName); err != nil {
+	if req.Name != nil {
+		if err := validateName(*req.Name, user.MaxName); err != nil {
 			return user.User{}, err
 		}
 	}
-	var try attempt
-	if r.Email != nil {
-		err := ValidateEmail(*r.Email)
+	var attempt passwordAttempt
+	if req.Email != nil {
+		err := ValidateEmail(*req.Email)
 		if err == nil {
-			try, err = c.guesses.begin(ctx, "", r.Client) // as in Register, the answer may reveal that the address is taken
+			attempt, err = a.attempts.begin(ctx, "", req.Client) // as in Register, the answer may reveal that the address is taken
 		}
 		if err != nil {
 			return user.User{}, err
 		}
 	}
 	var proven *Account
-	if r.CurrentPassword != "" {
-		a, err := c.auth.verifyByID(ctx, r.ID, r.CurrentPassword, r.Client)
+	if req.CurrentPassword != "" {
+		account, err := a.auth.verifyByID(ctx, req.ID, req.CurrentPassword, req.Client)
 		if err != nil {
 			return user.User{}, StatusError(err)
 		}
-		proven = &a
+		proven = &account
 	}
 	var after Account
-	err := c.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
-		before, err := account(ctx, db.Accounts, r.ID, r.IfVersion)
+	err := a.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
+		before, err := readAtVersion(ctx, db.Accounts, req.ID, req.IfVersion)
 		if err != nil {
 			return err
 		}
 		after = before
-		if r.Name != nil {
-			after.Name = *r.Name
+		if req.Name != nil {
+			after.Name = *req.Name
 		}
-		if r.Email != nil {
-			after.setEmail(*r.Email, proven)
+		if req.Email != nil {
+			after.setEmail(*req.Email, proven)
 		}
 		if after.Name == before.Name && after.Email == before.Email {
 			if after.EmailUnconfirmed == before.EmailUnconfirmed {
@@ -272,58 +272,58 @@ func (c *Accounts) Update(ctx context.Context, r user.UpdateRequest) (user.User,
 			return db.Accounts.Save(ctx, after)
 		}
 		after.Version++
-		after.UpdatedAt = c.now()
+		after.UpdatedAt = a.now()
 		if err := db.Accounts.Save(ctx, after); err != nil {
 			return err
 		}
 		if after.Email != before.Email {
-			if err := c.mails.EmailChanged(ctx, after, before.Email); err != nil {
+			if err := a.mails.EmailChanged(ctx, after, before.Email); err != nil {
 				return err
 			}
 		}
-		return c.publisher.Publish(ctx, user.WasUpdated.Fact(after.changeEvent()))
+		return a.publisher.Publish(ctx, user.WasUpdated.Fact(after.changeEvent()))
 	})
 	if errors.Is(err, ErrEmailTaken) {
-		err = cmp.Or(try.end(ctx, false), err)
+		err = cmp.Or(attempt.finish(ctx, false), err)
 	}
 	if err != nil {
 		return user.User{}, StatusError(err)
 	}
-	return after.Public(), nil
+	return after.Profile(), nil
 }
 
 // Delete removes an account and with it its sessions, its API keys, what was known of its orders and the address, which is free again.
-func (c *Accounts) Delete(ctx context.Context, r user.DeleteRequest) (user.DeleteReply, error) {
-	if err := allow(ctx, r.ID); err != nil {
+func (a *Accounts) Delete(ctx context.Context, req user.DeleteRequest) (user.DeleteReply, error) {
+	if err := requireSelfOrAdmin(ctx, req.ID); err != nil {
 		return user.DeleteReply{}, err
 	}
-	err := c.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
-		last, err := account(ctx, db.Accounts, r.ID, r.IfVersion)
+	err := a.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
+		last, err := readAtVersion(ctx, db.Accounts, req.ID, req.IfVersion)
 		if err != nil {
 			return err
 		}
-		if err := db.Accounts.Remove(ctx, r.ID); err != nil {
+		if err := db.Accounts.Remove(ctx, req.ID); err != nil {
 			return err
 		}
-		if err := c.sessions.endSessions(ctx, db, r.ID, ""); err != nil {
+		if err := a.sessions.endAllSessions(ctx, db, req.ID, ""); err != nil {
 			return err
 		}
-		if err := c.mails.Removed(ctx, r.ID); err != nil {
+		if err := a.mails.Removed(ctx, req.ID); err != nil {
 			return err
 		}
-		return c.publisher.Publish(ctx, user.WasDeleted.Fact(user.Changed{ID: r.ID, Version: last.Version + 1, At: c.now()}))
+		return a.publisher.Publish(ctx, user.WasDeleted.Fact(user.Changed{ID: req.ID, Version: last.Version + 1, At: a.now()}))
 	})
 	return user.DeleteReply{}, StatusError(err)
 }
 
-// Present returns what others know of these accounts, as it is now.
-func (c *Accounts) Present(ctx context.Context, ids []string) (facts []contract.Fact, err error) {
-	err = c.store.View(ctx, func(ctx context.Context, db AccountTables) error {
+// CurrentState returns what others know of these accounts, as it is now.
+func (a *Accounts) CurrentState(ctx context.Context, ids []string) (facts []contract.Fact, err error) {
+	err = a.store.View(ctx, func(ctx context.Context, db AccountTables) error {
 		facts = nil
 		for _, id := range ids {
-			switch a, err := db.Accounts.Account(ctx, id); {
+			switch account, err := db.Accounts.ByID(ctx, id); {
 			case err == nil:
-				facts = append(facts, user.WasUpdated.Fact(a.changeEvent()))
+				facts = append(facts, user.WasUpdated.Fact(account.changeEvent()))
 			case !errors.Is(err, ErrNotFound):
 				return err
 			}
@@ -333,9 +333,9 @@ func (c *Accounts) Present(ctx context.Context, ids []string) (facts []contract.
 	return facts, err
 }
 
-// account reads a row and checks the version that the caller insists on, 0 for none.
-func account(ctx context.Context, accounts AccountReader, id string, ifVersion int64) (Account, error) {
-	a, err := accounts.Account(ctx, id)
+// readAtVersion reads a row and checks the version that the caller insists on, 0 for none.
+func readAtVersion(ctx context.Context, accounts AccountReader, id string, ifVersion int64) (Account, error) {
+	a, err := accounts.ByID(ctx, id)
 	if err == nil && ifVersion != 0 && ifVersion != a.Version {
 		err = status.New(status.PreconditionFailed, "", "the profile was changed meanwhile").
 			With(status.DetailHint, "read it again and send its present ETag")

@@ -20,45 +20,47 @@ type Addresses struct {
 }
 
 // ByID reads an account in the transaction of ctx.
-func (c *Addresses) ByID(ctx context.Context, id string) (Account, error) {
-	return c.read(ctx, byID, id)
+func (a *Addresses) ByID(ctx context.Context, id string) (Account, error) {
+	return a.read(ctx, byID, id)
 }
 
 // ByEmail reads an account in the transaction of ctx.
-func (c *Addresses) ByEmail(ctx context.Context, email string) (Account, error) {
+func (a *Addresses) ByEmail(ctx context.Context, email string) (Account, error) {
 	if !contract.IsText(email) {
 		return Account{}, ErrNotFound // a database server refuses to look for it
 	}
-	return c.read(ctx, byEmail, email)
+	return a.read(ctx, byEmail, email)
 }
 
-func (c *Addresses) read(ctx context.Context, find accountLookup, key string) (a Account, err error) {
-	err = c.store.Join(ctx, func(ctx context.Context, db AccountTables) (err error) {
-		a, err = find(ctx, db.Accounts, key)
+func (a *Addresses) read(ctx context.Context, find accountLookup, key string) (account Account, err error) {
+	err = a.store.Join(ctx, func(ctx context.Context, db AccountTables) (err error) {
+		account, err = find(ctx, db.Accounts, key)
 		return err
 	})
-	return a, err
+	return account, err
 }
 
 // Reset stores a hash and ends all sessions, in the transaction of ctx. The link that allows it has also verified the address.
-func (c *Addresses) Reset(ctx context.Context, a Account, hash string) (user.User, error) {
-	return c.verified(ctx, a, func(ctx context.Context, db AccountTables, a Account) error {
-		return c.passwords.replacePassword(ctx, db, a, hash, "")
+func (a *Addresses) Reset(ctx context.Context, account Account, hash string) (user.User, error) {
+	return a.verified(ctx, account, func(ctx context.Context, db AccountTables, account Account) error {
+		return a.passwords.replacePassword(ctx, db, account, hash, "")
 	})
 }
 
 // Verify saves the account with its address verified, in the transaction of ctx.
-func (c *Addresses) Verify(ctx context.Context, a Account) (user.User, error) {
-	return c.verified(ctx, a, func(ctx context.Context, db AccountTables, a Account) error { return db.Accounts.Save(ctx, a) })
+func (a *Addresses) Verify(ctx context.Context, account Account) (user.User, error) {
+	return a.verified(ctx, account, func(ctx context.Context, db AccountTables, account Account) error {
+		return db.Accounts.Save(ctx, account)
+	})
 }
 
 // verified marks the address verified, which is a change of the profile, and has the account saved.
-func (c *Addresses) verified(ctx context.Context, a Account, save func(context.Context, AccountTables, Account) error) (user.User, error) {
-	if !a.EmailVerified {
-		a.EmailVerified, a.Version, a.UpdatedAt = true, a.Version+1, c.now()
-		if err := c.publisher.Publish(ctx, user.WasUpdated.Fact(a.changeEvent())); err != nil {
+func (a *Addresses) verified(ctx context.Context, account Account, save func(context.Context, AccountTables, Account) error) (user.User, error) {
+	if !account.EmailVerified {
+		account.EmailVerified, account.Version, account.UpdatedAt = true, account.Version+1, a.now()
+		if err := a.publisher.Publish(ctx, user.WasUpdated.Fact(account.changeEvent())); err != nil {
 			return user.User{}, err
 		}
 	}
-	return a.Public(), c.store.Join(ctx, func(ctx context.Context, db AccountTables) error { return save(ctx, db, a) })
+	return account.Profile(), a.store.Join(ctx, func(ctx context.Context, db AccountTables) error { return save(ctx, db, account) })
 }

@@ -2,29 +2,29 @@ package core
 
 import "time"
 
-// clockSlack is how far the clocks of replicas may disagree about an allowance.
-const clockSlack = time.Minute
+// maxClockSkew is how far the clocks of replicas may disagree about an allowance.
+const maxClockSkew = time.Minute
 
 // Allowance lets something happen Most times at once, and then once Every so often. Its whole state is one time, fullAt, from which on
 // all of it is left again. The limits on wrong passwords and on mails are such.
 type Allowance struct {
-	Most  int
-	Every time.Duration
+	Burst    int
+	Interval time.Duration
 }
 
 // Wait returns how long it takes until one is left, 0 if one is.
 func (a Allowance) Wait(fullAt, now time.Time) time.Duration {
-	return max(a.owed(fullAt, now)-time.Duration(a.Most-1)*a.Every, 0)
+	return max(a.timeUntilFull(fullAt, now)-time.Duration(a.Burst-1)*a.Interval, 0)
 }
 
 // Take uses one, and returns the new fullAt.
 func (a Allowance) Take(fullAt, now time.Time) time.Time {
-	return now.Add(a.owed(fullAt, now) + a.Every)
+	return now.Add(a.timeUntilFull(fullAt, now) + a.Interval)
 }
 
-// owed ignores a time that only a wrong clock can have set.
-func (a Allowance) owed(fullAt, now time.Time) time.Duration {
-	if owed := fullAt.Sub(now); owed > 0 && owed <= time.Duration(a.Most)*a.Every+clockSlack {
+// timeUntilFull ignores a time that only a wrong clock can have set.
+func (a Allowance) timeUntilFull(fullAt, now time.Time) time.Duration {
+	if owed := fullAt.Sub(now); owed > 0 && owed <= time.Duration(a.Burst)*a.Interval+maxClockSkew {
 		return owed
 	}
 	return 0

@@ -11,8 +11,8 @@ import (
 
 // BenchmarkCheckAPIKey measures what a gateway that has not seen a key asks, among 10,000 keys of 100 accounts.
 func BenchmarkCheckAPIKey(b *testing.B) {
-	owners := ids(b, 100)
-	_, u := keyed(b, newClock(), owners...)
+	owners := newIDs(b, 100)
+	_, u := newCoreWithAccounts(b, newClock(), owners...)
 	var good user.CreateAPIKeyReply
 	for _, owner := range owners {
 		for i := range user.MaxAPIKeys {

@@ -26,8 +26,8 @@ type keyModel struct {
 	revoked, swept map[string]bool
 }
 
-// wants is the reason for which a check must fail, "" for none.
-func (m *keyModel) wants(k user.APIKey, now time.Time) string {
+// wantReason is the reason for which a check must fail, "" for none.
+func (m *keyModel) wantReason(k user.APIKey, now time.Time) string {
 	switch {
 	case m.gone[k.Owner] || m.revoked[k.ID] || m.swept[k.ID]:
 		return "invalid_api_key"
@@ -38,11 +38,11 @@ func (m *keyModel) wants(k user.APIKey, now time.Time) string {
 	}
 }
 
-// living are the owner's keys as they must be listed.
-func (m *keyModel) living(owner string, now time.Time) []user.APIKey {
+// validKeys are the owner's keys as they must be listed.
+func (m *keyModel) validKeys(owner string, now time.Time) []user.APIKey {
 	out := []user.APIKey{}
 	for _, made := range m.made {
-		if made.APIKey.Owner == owner && m.wants(made.APIKey, now) == "" {
+		if made.APIKey.Owner == owner && m.wantReason(made.APIKey, now) == "" {
 			out = append(out, made.APIKey)
 		}
 	}
@@ -55,7 +55,7 @@ func (m *keyModel) create(t *rapid.T, u *core.Core, now time.Time) {
 	name := rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, "name")
 	ttl := rapid.SampledFrom([]time.Duration{0, time.Second, time.Minute, time.Hour}).Draw(t, "ttl")
 	made, err := makeKey(t.Context(), u, owner, name, ttl)
-	taken := slices.ContainsFunc(m.living(owner, now), func(k user.APIKey) bool { return k.Name == name })
+	taken := slices.ContainsFunc(m.validKeys(owner, now), func(k user.APIKey) bool { return k.Name == name })
 	switch {
 	case m.gone[owner]:
 		require.ErrorIs(t, err, status.New(status.NotFound, "user_not_found", ""))
@@ -64,7 +64,7 @@ func (m *keyModel) create(t *rapid.T, u *core.Core, now time.Time) {
 	default:
 		require.NoError(t, err)
 		for _, before := range m.made {
-			if before.APIKey.Owner == owner && m.wants(before.APIKey, now) != "" {
+			if before.APIKey.Owner == owner && m.wantReason(before.APIKey, now) != "" {
 				m.swept[before.APIKey.ID] = true
 			}
 		}
@@ -72,11 +72,11 @@ func (m *keyModel) create(t *rapid.T, u *core.Core, now time.Time) {
 	}
 }
 
-func TestAPIKeysAreGoodUntilTheyEnd(t *testing.T) {
+func TestAPIKeysAgainstModel(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	c := newClock()
-	s, u := keyed(t, c)
+	s, u := newCoreWithAccounts(t, c)
 	var worlds atomic.Int64
 	rapid.Check(t, func(r *rapid.T) {
 		world := worlds.Add(1)
@@ -84,7 +84,7 @@ func TestAPIKeysAreGoodUntilTheyEnd(t *testing.T) {
 		for i := range 3 {
 			m.owners = append(m.owners, fmt.Sprintf("world%d-user%d", world, i))
 		}
-		enter(t, s, m.owners...)
+		insertAccounts(t, s, m.owners...)
 		now := func() time.Time { return c.now().UTC().Truncate(time.Microsecond) }
 		r.Repeat(map[string]func(*rapid.T){
 			"create": func(r *rapid.T) { m.create(r, u, now()) },
@@ -94,7 +94,7 @@ func TestAPIKeysAreGoodUntilTheyEnd(t *testing.T) {
 				}
 				k := rapid.SampledFrom(m.made).Draw(r, "key").APIKey
 				_, err := u.RevokeAPIKey(t.Context(), user.RevokeAPIKeyRequest{ID: k.ID})
-				if m.wants(k, now()) == "invalid_api_key" {
+				if m.wantReason(k, now()) == "invalid_api_key" {
 					require.ErrorIs(r, err, status.New(status.NotFound, "api_key_not_found", ""))
 					return
 				}
@@ -109,14 +109,14 @@ func TestAPIKeysAreGoodUntilTheyEnd(t *testing.T) {
 				if m.gone[id] {
 					r.Skip("once")
 				}
-				_, err := u.Delete(self(t, id), user.DeleteRequest{ID: id})
+				_, err := u.Delete(asUser(t, id), user.DeleteRequest{ID: id})
 				require.NoError(r, err)
 				m.gone[id] = true
 			},
 			"": func(r *rapid.T) {
 				for _, made := range m.made {
 					got, err := checkKey(t.Context(), u, made.Text)
-					if want := m.wants(made.APIKey, now()); want != "" {
+					if want := m.wantReason(made.APIKey, now()); want != "" {
 						require.ErrorIs(r, err, status.New(status.Unauthenticated, want, ""))
 						continue
 					}
@@ -130,7 +130,7 @@ func TestAPIKeysAreGoodUntilTheyEnd(t *testing.T) {
 					}
 					page, err := u.ListAPIKeys(t.Context(), user.ListAPIKeysRequest{Email: owner + "@example.com"})
 					require.NoError(r, err)
-					require.Equal(r, m.living(owner, now()), page.Items)
+					require.Equal(r, m.validKeys(owner, now()), page.Items)
 				}
 			},
 		})

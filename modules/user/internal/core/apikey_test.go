@@ -14,13 +14,13 @@ import (
 	"holon/transport/status"
 )
 
-// keyed is a core over a store whose accounts have the ids given.
-func keyed(t testing.TB, c *clock, ids ...string) (core.Stores, *core.Core) {
+// newCoreWithAccounts is a core over a store whose accounts have the ids given.
+func newCoreWithAccounts(t testing.TB, c *clock, ids ...string) (core.Stores, *core.Core) {
 	t.Helper()
 	s := openStore(t)
-	u, err := newCore(s, announcer{}, core.Settings{Hashes: 1}, c.now)
+	u, err := newCore(s, funcPublisher{}, core.Settings{MaxConcurrentHashes: 1}, c.now)
 	require.NoError(t, err)
-	enter(t, s, ids...)
+	insertAccounts(t, s, ids...)
 	return s, u
 }
 
@@ -37,7 +37,7 @@ func checkKey(ctx context.Context, u *core.Core, text user.APIKeyText) (user.Che
 func TestAPIKeyFollowsTheClock(t *testing.T) {
 	t.Parallel()
 	c := newClock()
-	_, u := keyed(t, c, "ada")
+	_, u := newCoreWithAccounts(t, c, "ada")
 	made, err := makeKey(t.Context(), u, "ada", "ci", time.Hour+999)
 	require.NoError(t, err)
 	require.Equal(t, c.now().UTC().Truncate(time.Microsecond).Add(time.Hour), made.APIKey.ExpiresAt, "whole microseconds")
@@ -53,10 +53,10 @@ func TestAPIKeyFollowsTheClock(t *testing.T) {
 	modulestest.Refused(t, err, status.Unauthenticated, "invalid_api_key")
 }
 
-func TestExpiredAPIKeysMakeRoom(t *testing.T) {
+func TestExpiredAPIKeysDoNotCountTowardsTheLimit(t *testing.T) {
 	t.Parallel()
 	c := newClock()
-	s, u := keyed(t, c, "ada", "eve")
+	s, u := newCoreWithAccounts(t, c, "ada", "eve")
 	for i := range user.MaxAPIKeys {
 		_, err := makeKey(t.Context(), u, "ada", fmt.Sprint("key", i), time.Hour)
 		require.NoError(t, err)
@@ -74,10 +74,10 @@ func TestExpiredAPIKeysMakeRoom(t *testing.T) {
 // The release before this one removes accounts and leaves their keys.
 func TestAPIKeyWithoutAnOwner(t *testing.T) {
 	t.Parallel()
-	s, u := keyed(t, newClock())
+	s, u := newCoreWithAccounts(t, newClock())
 	digest := make([]byte, 32)
 	require.NoError(t, s.APIKeys.Update(t.Context(), func(ctx context.Context, db core.APIKeyTables) error {
-		return db.APIKeys.InsertAPIKey(ctx, core.APIKey{ID: "orphan", Owner: "ada", Name: "ci", Digest: digest, Scopes: []string{"*"}})
+		return db.APIKeys.Insert(ctx, core.APIKey{ID: "orphan", Owner: "ada", Name: "ci", Digest: digest, Scopes: []string{"*"}})
 	}))
 	_, err := u.CheckAPIKey(t.Context(), user.CheckAPIKeyRequest{ID: "orphan", Digest: digest})
 	modulestest.Refused(t, err, status.Unauthenticated, "invalid_api_key")
@@ -89,9 +89,9 @@ func TestAPIKeyWithoutAnOwner(t *testing.T) {
 // A row that was damaged must not match by being short: nothing equals nothing.
 func TestAPIKeyWithoutADigest(t *testing.T) {
 	t.Parallel()
-	s, u := keyed(t, newClock(), "ada")
+	s, u := newCoreWithAccounts(t, newClock(), "ada")
 	require.NoError(t, s.APIKeys.Update(t.Context(), func(ctx context.Context, db core.APIKeyTables) error {
-		return db.APIKeys.InsertAPIKey(ctx, core.APIKey{ID: "damaged", Owner: "ada", Name: "ci", Digest: []byte{}, Scopes: []string{"*"}})
+		return db.APIKeys.Insert(ctx, core.APIKey{ID: "damaged", Owner: "ada", Name: "ci", Digest: []byte{}, Scopes: []string{"*"}})
 	}))
 	for _, digest := range [][]byte{nil, {}, make([]byte, 32)} {
 		_, err := u.CheckAPIKey(t.Context(), user.CheckAPIKeyRequest{ID: "damaged", Digest: digest})
@@ -101,12 +101,12 @@ func TestAPIKeyWithoutADigest(t *testing.T) {
 
 func TestDeleteLeavesNoAPIKeys(t *testing.T) {
 	t.Parallel()
-	s, u := keyed(t, newClock(), "ada", "eve")
+	s, u := newCoreWithAccounts(t, newClock(), "ada", "eve")
 	for _, owner := range []string{"ada", "eve"} {
 		_, err := makeKey(t.Context(), u, owner, "ci", 0)
 		require.NoError(t, err)
 	}
-	_, err := u.Delete(self(t, "ada"), user.DeleteRequest{ID: "ada"})
+	_, err := u.Delete(asUser(t, "ada"), user.DeleteRequest{ID: "ada"})
 	require.NoError(t, err)
 	require.Equal(t, map[string]int{"ada": 0, "eve": 1}, countKeys(t, s, "ada", "eve"))
 }
@@ -117,7 +117,7 @@ func countKeys(t *testing.T, s core.Stores, owners ...string) map[string]int {
 	counts := make(map[string]int)
 	require.NoError(t, s.APIKeys.View(t.Context(), func(ctx context.Context, db core.APIKeyTables) (err error) {
 		for _, owner := range owners {
-			if counts[owner], err = db.APIKeys.CountAPIKeys(ctx, owner); err != nil {
+			if counts[owner], err = db.APIKeys.CountByOwner(ctx, owner); err != nil {
 				return err
 			}
 		}
@@ -134,14 +134,14 @@ func TestExpiredAPIKeysEndAPage(t *testing.T) {
 	for i := range owners {
 		owners[i] = fmt.Sprintf("u%02d", i)
 	}
-	s, u := keyed(t, c, owners...)
+	s, u := newCoreWithAccounts(t, c, owners...)
 	require.NoError(t, s.APIKeys.Update(t.Context(), func(ctx context.Context, db core.APIKeyTables) error {
 		for i := range len(owners) * user.MaxAPIKeys {
 			k := core.APIKey{ID: fmt.Sprint(i), Owner: owners[i/user.MaxAPIKeys], Name: fmt.Sprintf("%04d", i), Digest: []byte{1}, Scopes: []string{"*"}, ExpiresAt: c.now().Add(-time.Hour)}
 			if i%1200 == 1100 {
 				k.ExpiresAt = time.Time{}
 			}
-			if err := db.APIKeys.InsertAPIKey(ctx, k); err != nil {
+			if err := db.APIKeys.Insert(ctx, k); err != nil {
 				return err
 			}
 		}
@@ -149,13 +149,13 @@ func TestExpiredAPIKeysEndAPage(t *testing.T) {
 	}))
 	var found []string
 	pages := 0
-	for r := (user.ListAPIKeysRequest{}); pages == 0 || r.Cursor != ""; pages++ {
-		page, err := u.ListAPIKeys(t.Context(), r)
+	for req := (user.ListAPIKeysRequest{}); pages == 0 || req.Cursor != ""; pages++ {
+		page, err := u.ListAPIKeys(t.Context(), req)
 		require.NoError(t, err)
 		for _, k := range page.Items {
 			found = append(found, k.Name)
 		}
-		r.Cursor = page.NextCursor
+		req.Cursor = page.NextCursor
 	}
 	require.Equal(t, []string{"1100", "2300"}, found)
 	require.Equal(t, 5, pages)

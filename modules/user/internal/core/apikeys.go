@@ -27,14 +27,16 @@ type APIKey struct {
 	CreatedAt       time.Time
 	// ExpiresAt is zero for never.
 	ExpiresAt time.Time
-	// OwnerEmail is that of the owner's account. InsertAPIKey does not write it.
+	// OwnerEmail is that of the owner's account. Insert does not write it.
 	OwnerEmail string
 }
 
-func (k APIKey) expired(now time.Time) bool { return !k.ExpiresAt.IsZero() && !now.Before(k.ExpiresAt) }
+func (k APIKey) isExpired(now time.Time) bool {
+	return !k.ExpiresAt.IsZero() && !now.Before(k.ExpiresAt)
+}
 
-// Public is the key as others see it.
-func (k APIKey) Public() user.APIKey {
+// info is the key as others see it.
+func (k APIKey) info() user.APIKey {
 	return user.APIKey{
 		ID: k.ID, Owner: k.Owner, OwnerEmail: k.OwnerEmail, Name: k.Name, Scopes: k.Scopes,
 		CreatedAt: k.CreatedAt, ExpiresAt: k.ExpiresAt,
@@ -43,14 +45,14 @@ func (k APIKey) Public() user.APIKey {
 
 // APIKeyRows are the operations on API keys. A key whose owner has no account is none.
 type APIKeyRows interface {
-	APIKey(ctx context.Context, id string) (APIKey, error)
-	// APIKeysAfter are sorted by owner and name.
-	APIKeysAfter(ctx context.Context, owner, name string, limit int) ([]APIKey, error)
-	CountAPIKeys(ctx context.Context, owner string) (int, error)
-	// InsertAPIKey answers ErrKeyNameTaken where the owner has a key of this name.
-	InsertAPIKey(ctx context.Context, k APIKey) error
-	RemoveAPIKey(ctx context.Context, id string) error
-	RemoveExpiredAPIKeys(ctx context.Context, owner string, now time.Time) error
+	ByID(ctx context.Context, id string) (APIKey, error)
+	// ListAfter are sorted by owner and name.
+	ListAfter(ctx context.Context, owner, name string, limit int) ([]APIKey, error)
+	CountByOwner(ctx context.Context, owner string) (int, error)
+	// Insert answers ErrKeyNameTaken where the owner has a key of this name.
+	Insert(ctx context.Context, k APIKey) error
+	Remove(ctx context.Context, id string) error
+	RemoveExpired(ctx context.Context, owner string, now time.Time) error
 }
 
 // APIKeys creates, checks, lists and revokes the keys with which programs act for users.
@@ -61,23 +63,23 @@ type APIKeys struct {
 }
 
 // CreateAPIKey makes a key for the account with this address. Keys of the account that have expired make room for it.
-func (c *APIKeys) CreateAPIKey(ctx context.Context, r user.CreateAPIKeyRequest) (user.CreateAPIKeyReply, error) {
-	if err := cmp.Or(checkName(r.Name, user.MaxAPIKeyName), checkScopes(r.Scopes), checkTTL(r.TTL)); err != nil {
+func (k *APIKeys) CreateAPIKey(ctx context.Context, req user.CreateAPIKeyRequest) (user.CreateAPIKeyReply, error) {
+	if err := cmp.Or(validateName(req.Name, user.MaxAPIKeyName), validateScopes(req.Scopes), validateTTL(req.TTL)); err != nil {
 		return user.CreateAPIKeyReply{}, err
 	}
 	text := newAPIKeyText()
-	k := APIKey{Name: r.Name, Scopes: slices.Clone(r.Scopes)}
-	k.ID, k.Digest, _ = user.ParseAPIKey(string(text))
-	err := c.store.Update(ctx, func(ctx context.Context, db APIKeyTables) error {
-		a, err := db.Accounts.AccountByEmail(ctx, r.Email)
+	key := APIKey{Name: req.Name, Scopes: slices.Clone(req.Scopes)}
+	key.ID, key.Digest, _ = user.ParseAPIKey(string(text))
+	err := k.store.Update(ctx, func(ctx context.Context, db APIKeyTables) error {
+		account, err := db.Accounts.ByEmail(ctx, req.Email)
 		if err != nil {
 			return err
 		}
-		k.Owner, k.OwnerEmail, k.CreatedAt = a.ID, a.Email, c.now()
-		if r.TTL > 0 {
-			k.ExpiresAt = k.CreatedAt.Add(r.TTL).Truncate(time.Microsecond)
+		key.Owner, key.OwnerEmail, key.CreatedAt = account.ID, account.Email, k.now()
+		if req.TTL > 0 {
+			key.ExpiresAt = key.CreatedAt.Add(req.TTL).Truncate(time.Microsecond)
 		}
-		return addAPIKey(ctx, db, k)
+		return addAPIKey(ctx, db, key)
 	})
 	switch {
 	case errors.Is(err, ErrKeyNameTaken):
@@ -86,14 +88,14 @@ func (c *APIKeys) CreateAPIKey(ctx context.Context, r user.CreateAPIKeyRequest) 
 	case err != nil:
 		return user.CreateAPIKeyReply{}, StatusError(err)
 	}
-	return user.CreateAPIKeyReply{APIKey: k.Public(), Text: text}, nil
+	return user.CreateAPIKeyReply{APIKey: key.info(), Text: text}, nil
 }
 
 func addAPIKey(ctx context.Context, db APIKeyTables, k APIKey) error {
-	if err := db.APIKeys.RemoveExpiredAPIKeys(ctx, k.Owner, k.CreatedAt); err != nil {
+	if err := db.APIKeys.RemoveExpired(ctx, k.Owner, k.CreatedAt); err != nil {
 		return err
 	}
-	n, err := db.APIKeys.CountAPIKeys(ctx, k.Owner)
+	n, err := db.APIKeys.CountByOwner(ctx, k.Owner)
 	if err != nil {
 		return err
 	}
@@ -101,10 +103,10 @@ func addAPIKey(ctx context.Context, db APIKeyTables, k APIKey) error {
 		return status.New(status.Conflict, "too_many_api_keys", "the user has %d API keys, which is the most there may be", n).
 			With(status.DetailHint, "revoke those that nobody uses any more: holon apikey ls --owner EMAIL")
 	}
-	return db.APIKeys.InsertAPIKey(ctx, k)
+	return db.APIKeys.Insert(ctx, k)
 }
 
-func checkTTL(ttl time.Duration) error {
+func validateTTL(ttl time.Duration) error {
 	if ttl != 0 && (ttl < user.MinAPIKeyTTL || ttl > user.MaxAPIKeyTTL) {
 		return status.New(status.Invalid, "", "ttl must be %s to %d days, or 0 for a key that never expires, not %s",
 			user.MinAPIKeyTTL, user.MaxAPIKeyTTL/(24*time.Hour), ttl)
@@ -112,60 +114,60 @@ func checkTTL(ttl time.Duration) error {
 	return nil
 }
 
-// letters are those of a key: base32 has five bits a letter, so that 10 and 25 random bytes fill id and secret to the
+// keyEncoding are those of a key: base32 has five bits a letter, so that 10 and 25 random bytes fill id and secret to the
 // last bit.
-var letters = base32.StdEncoding.WithPadding(base32.NoPadding)
+var keyEncoding = base32.StdEncoding.WithPadding(base32.NoPadding)
 
 func newAPIKeyText() user.APIKeyText {
-	raw := random(letters.DecodedLen(user.APIKeyIDLength) + letters.DecodedLen(user.APIKeySecretLength))
-	text := strings.ToLower(letters.EncodeToString(raw))
+	raw := randomBytes(keyEncoding.DecodedLen(user.APIKeyIDLength) + keyEncoding.DecodedLen(user.APIKeySecretLength))
+	text := strings.ToLower(keyEncoding.EncodeToString(raw))
 	return user.APIKeyText(user.APIKeyPrefix + text[:user.APIKeyIDLength] + "_" + text[user.APIKeyIDLength:])
 }
 
 // CheckAPIKey tells whom a key stands for. Time may tell an unknown id from a known one, and that is no matter: ids are
 // public. How much of a digest is right it does not tell, nor does a digest tell anything of the secret.
-func (c *APIKeys) CheckAPIKey(ctx context.Context, r user.CheckAPIKeyRequest) (user.CheckAPIKeyReply, error) {
-	var k APIKey
-	err := c.store.View(ctx, func(ctx context.Context, db APIKeyTables) (err error) {
-		k, err = db.APIKeys.APIKey(ctx, r.ID)
+func (k *APIKeys) CheckAPIKey(ctx context.Context, req user.CheckAPIKeyRequest) (user.CheckAPIKeyReply, error) {
+	var key APIKey
+	err := k.store.View(ctx, func(ctx context.Context, db APIKeyTables) (err error) {
+		key, err = db.APIKeys.ByID(ctx, req.ID)
 		return err
 	})
 	switch {
 	case err != nil && !errors.Is(err, ErrNotFound):
 		return user.CheckAPIKeyReply{}, err
-	case err != nil || len(r.Digest) != sha256.Size || subtle.ConstantTimeCompare(k.Digest, r.Digest) != 1:
+	case err != nil || len(req.Digest) != sha256.Size || subtle.ConstantTimeCompare(key.Digest, req.Digest) != 1:
 		return user.CheckAPIKeyReply{}, status.New(status.Unauthenticated, "invalid_api_key", "the API key is not valid").
 			With(status.DetailHint, "it was revoked or is incomplete; the operator can create another: holon apikey create")
-	case k.expired(c.now()): // only who has the key gets here
+	case key.isExpired(k.now()): // only who has the key gets here
 		return user.CheckAPIKeyReply{}, status.New(status.Unauthenticated, "api_key_expired", "the API key has expired").
 			With(status.DetailHint, "the operator can create another: holon apikey create")
 	}
-	return user.CheckAPIKeyReply{Subject: k.Owner, Scopes: k.Scopes, Key: k.ID, ExpiresAt: k.ExpiresAt}, nil
+	return user.CheckAPIKeyReply{Subject: key.Owner, Scopes: key.Scopes, Key: key.ID, ExpiresAt: key.ExpiresAt}, nil
 }
 
 const apiKeyListName = "api_keys"
 
-// lookThroughKeys is how many keys are read for a page at most, so that a page costs the same however many have expired.
-const lookThroughKeys = 500
+// maxKeysScanned is how many keys are read for a page at most, so that a page costs the same however many have expired.
+const maxKeysScanned = 500
 
 // ListAPIKeys returns living keys by owner and name. A cursor is of both, parted by a slash, which no id has. A page may have fewer than
 // are asked for, or none, and others behind it.
-func (c *APIKeys) ListAPIKeys(ctx context.Context, r user.ListAPIKeysRequest) (user.APIKeyPage, error) {
-	limit, after, err := parsePage(apiKeyListName, r.Limit, r.Cursor)
+func (k *APIKeys) ListAPIKeys(ctx context.Context, req user.ListAPIKeysRequest) (user.APIKeyPage, error) {
+	limit, after, err := parsePage(apiKeyListName, req.Limit, req.Cursor)
 	if err != nil {
 		return user.APIKeyPage{}, err
 	}
 	var page user.APIKeyPage
-	err = c.store.View(ctx, func(ctx context.Context, db APIKeyTables) error {
+	err = k.store.View(ctx, func(ctx context.Context, db APIKeyTables) error {
 		owner, name, _ := strings.Cut(after, "/")
-		if r.Email != "" {
-			a, err := db.Accounts.AccountByEmail(ctx, r.Email)
+		if req.Email != "" {
+			account, err := db.Accounts.ByEmail(ctx, req.Email)
 			if err != nil {
 				return err
 			}
-			owner = a.ID // whose page it is does not hang on the cursor
+			owner = account.ID // whose page it is does not hang on the cursor
 		}
-		page, err = c.livingKeys(ctx, db, owner, name, r.Email != "", limit)
+		page, err = k.readValidKeys(ctx, db, owner, name, req.Email != "", limit)
 		return err
 	})
 	if err != nil {
@@ -174,26 +176,26 @@ func (c *APIKeys) ListAPIKeys(ctx context.Context, r user.ListAPIKeysRequest) (u
 	return page, nil
 }
 
-// livingKeys are those behind an owner's key of a name, or only the others of this owner.
-func (c *APIKeys) livingKeys(ctx context.Context, db APIKeyTables, owner, name string, only bool, limit int) (user.APIKeyPage, error) {
-	page, now, whose := user.APIKeyPage{Items: []user.APIKey{}}, c.now(), owner
-	for looked := 0; looked < lookThroughKeys; looked += limit + 1 {
-		keys, err := db.APIKeys.APIKeysAfter(ctx, owner, name, limit+1)
+// readValidKeys are those behind an owner's key of a name, or only the others of this owner.
+func (k *APIKeys) readValidKeys(ctx context.Context, db APIKeyTables, owner, name string, singleOwner bool, limit int) (user.APIKeyPage, error) {
+	page, now, firstOwner := user.APIKeyPage{Items: []user.APIKey{}}, k.now(), owner
+	for scanned := 0; scanned < maxKeysScanned; scanned += limit + 1 {
+		keys, err := db.APIKeys.ListAfter(ctx, owner, name, limit+1)
 		if err != nil {
 			return page, err
 		}
-		for _, k := range keys {
+		for _, key := range keys {
 			switch {
-			case only && k.Owner != whose:
+			case singleOwner && key.Owner != firstOwner:
 				return page, nil
-			case k.expired(now):
+			case key.isExpired(now):
 			case len(page.Items) == limit:
 				page.NextCursor = contract.EncodeCursor(apiKeyListName, owner+"/"+name)
 				return page, nil
 			default:
-				page.Items = append(page.Items, k.Public())
+				page.Items = append(page.Items, key.info())
 			}
-			owner, name = k.Owner, k.Name
+			owner, name = key.Owner, key.Name
 		}
 		if len(keys) <= limit {
 			return page, nil
@@ -204,14 +206,14 @@ func (c *APIKeys) livingKeys(ctx context.Context, db APIKeyTables, owner, name s
 }
 
 // RevokeAPIKey ends a key. An id that is none is not repeated in the answer: it may be a text that went astray.
-func (c *APIKeys) RevokeAPIKey(ctx context.Context, r user.RevokeAPIKeyRequest) (user.APIKey, error) {
-	var k APIKey
-	err := c.store.Update(ctx, func(ctx context.Context, db APIKeyTables) (err error) {
-		if k, err = db.APIKeys.APIKey(ctx, r.ID); err != nil {
+func (k *APIKeys) RevokeAPIKey(ctx context.Context, req user.RevokeAPIKeyRequest) (user.APIKey, error) {
+	var key APIKey
+	err := k.store.Update(ctx, func(ctx context.Context, db APIKeyTables) (err error) {
+		if key, err = db.APIKeys.ByID(ctx, req.ID); err != nil {
 			return err
 		}
-		return errors.Join(db.APIKeys.RemoveAPIKey(ctx, k.ID),
-			c.revocations.revoke(ctx, db.Revocations, user.Revocation{User: k.Owner, Session: user.APIKeyPrefix + k.ID, Until: c.now().Add(keyRevocationTTL)}))
+		return errors.Join(db.APIKeys.Remove(ctx, key.ID),
+			k.revocations.revoke(ctx, db.Revocations, user.Revocation{User: key.Owner, Session: user.APIKeyPrefix + key.ID, Until: k.now().Add(keyRevocationTTL)}))
 	})
 	if errors.Is(err, ErrNotFound) {
 		err = status.New(status.NotFound, "api_key_not_found", "there is no such API key").
@@ -220,27 +222,27 @@ func (c *APIKeys) RevokeAPIKey(ctx context.Context, r user.RevokeAPIKeyRequest) 
 	if err != nil {
 		return user.APIKey{}, err
 	}
-	return k.Public(), nil
+	return key.info(), nil
 }
 
 // Gone tells which API keys and accounts are there no more.
-func (c *APIKeys) Gone(ctx context.Context, r user.GoneRequest) (reply user.GoneReply, err error) {
-	if n := len(r.APIKeys) + len(r.Users); n > user.MaxGone {
+func (k *APIKeys) Gone(ctx context.Context, req user.GoneRequest) (reply user.GoneReply, err error) {
+	if n := len(req.APIKeys) + len(req.Users); n > user.MaxGone {
 		return reply, status.New(status.Invalid, "", "%d ids can be asked for at once, not %d", user.MaxGone, n)
 	}
-	now := c.now()
-	err = c.store.View(ctx, func(ctx context.Context, db APIKeyTables) error {
+	now := k.now()
+	err = k.store.View(ctx, func(ctx context.Context, db APIKeyTables) error {
 		reply = user.GoneReply{}
-		for _, id := range r.APIKeys {
-			switch k, err := db.APIKeys.APIKey(ctx, id); {
-			case errors.Is(err, ErrNotFound) || err == nil && k.expired(now):
+		for _, id := range req.APIKeys {
+			switch key, err := db.APIKeys.ByID(ctx, id); {
+			case errors.Is(err, ErrNotFound) || err == nil && key.isExpired(now):
 				reply.APIKeys = append(reply.APIKeys, id)
 			case err != nil:
 				return err
 			}
 		}
-		for _, id := range r.Users {
-			switch _, err := db.Accounts.Account(ctx, id); {
+		for _, id := range req.Users {
+			switch _, err := db.Accounts.ByID(ctx, id); {
 			case errors.Is(err, ErrNotFound):
 				reply.Users = append(reply.Users, id)
 			case err != nil:
@@ -252,9 +254,9 @@ func (c *APIKeys) Gone(ctx context.Context, r user.GoneRequest) (reply user.Gone
 	return reply, err
 }
 
-// checkScopes takes what a key may be for. A scope that is misspelt covers nothing, and a key that fails much later is
+// validateScopes takes what a key may be for. A scope that is misspelt covers nothing, and a key that fails much later is
 // hard to explain, so the form is held to here; whether there is such a module is not, since it may come.
-func checkScopes(scopes []string) error {
+func validateScopes(scopes []string) error {
 	switch {
 	case len(scopes) == 0:
 		return status.New(status.Invalid, "", "scopes must name what the key is for").
@@ -270,14 +272,14 @@ func checkScopes(scopes []string) error {
 		if slices.Contains(scopes[:i], scope) {
 			return status.New(status.Invalid, "", "the scope %.80q is given twice", scope)
 		}
-		if err := checkScope(scope); err != nil {
+		if err := validateScope(scope); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func checkScope(scope string) error {
+func validateScope(scope string) error {
 	if scope == contract.ScopeAll {
 		return nil
 	}
@@ -286,17 +288,17 @@ func checkScope(scope string) error {
 	switch {
 	case !found:
 		err := status.New(status.Invalid, "", "the scope %.80q is neither * nor kind:name", scope)
-		if scopeName(scope) {
+		if isScopeName(scope) {
 			return err.With(status.DetailHint, "did you mean module:"+scope+"?")
 		}
 		return err.With(status.DetailHint, "such as module:order")
 	case !slices.Contains(kinds, kind):
 		err := status.New(status.Invalid, "", "the scope %.80q is of no kind there is: %s", scope, strings.Join(kinds, ", "))
-		if near := nearKind(kind, kinds); near != "" && scopeName(name) {
-			return err.With(status.DetailHint, "did you mean "+near+":"+name+"?")
+		if suggestion := suggestScopeKind(kind, kinds); suggestion != "" && isScopeName(name) {
+			return err.With(status.DetailHint, "did you mean "+suggestion+":"+name+"?")
 		}
 		return err
-	case !scopeName(name):
+	case !isScopeName(name):
 		return status.New(status.Invalid, "",
 			"the name in the scope %.80q must have 1 to %d small letters, digits, dots, dashes and underscores, and may end in *",
 			scope, user.MaxScope)
@@ -304,19 +306,19 @@ func checkScope(scope string) error {
 	return nil
 }
 
-// scopeName reports whether a name can follow the colon. The * at its end counts.
-func scopeName(name string) bool {
+// isScopeName reports whether a name can follow the colon. The * at its end counts.
+func isScopeName(name string) bool {
 	if name == "" || len(name) > user.MaxScope {
 		return false
 	}
-	return !strings.ContainsFunc(strings.TrimSuffix(name, "*"), func(r rune) bool {
-		return (r < 'a' || r > 'z') && (r < '0' || r > '9') && !strings.ContainsRune("._-", r)
+	return !strings.ContainsFunc(strings.TrimSuffix(name, "*"), func(char rune) bool {
+		return (char < 'a' || char > 'z') && (char < '0' || char > '9') && !strings.ContainsRune("._-", char)
 	})
 }
 
-// nearKind returns the kind that was probably meant, "" for none. Plurals, abbreviations and most slips begin as their
+// suggestScopeKind returns the kind that was probably meant, "" for none. Plurals, abbreviations and most slips begin as their
 // kind does, and no two kinds begin with the same two letters.
-func nearKind(kind string, kinds []string) string {
+func suggestScopeKind(kind string, kinds []string) string {
 	for _, k := range kinds {
 		if len(kind) >= 2 && strings.EqualFold(kind[:2], k[:2]) {
 			return k

@@ -17,49 +17,49 @@ var errWrongPassword = status.New(status.PermissionDenied, "wrong_password", "th
 
 // authenticator checks the password of an account, within the limits on wrong attempts.
 type authenticator struct {
-	store   Store[AccountTables]
-	hasher  *hasher
-	guesses *guesses
+	store    Store[AccountTables]
+	hasher   *hasher
+	attempts *attemptLimiter
 }
 
 // verify returns the account that has an address and a password, or errWrongPassword. It counts as a guess.
-func (c *authenticator) verify(ctx context.Context, r user.LoginRequest) (Account, error) {
-	if utf8.RuneCountInString(r.Password) > user.MaxPassword || len(r.Email) > user.MaxEmail {
+func (a *authenticator) verify(ctx context.Context, req user.LoginRequest) (Account, error) {
+	if utf8.RuneCountInString(req.Password) > user.MaxPassword || len(req.Email) > user.MaxEmail {
 		// Such a password cannot be anybody's; hashing it would cost by its length.
-		r.Password, r.Email = "", ""
+		req.Password, req.Email = "", ""
 	}
-	if !contract.IsText(r.Email) {
-		r.Email = "" // no account has such an address, and a database server refuses to look for it
+	if !contract.IsText(req.Email) {
+		req.Email = "" // no account has such an address, and a database server refuses to look for it
 	}
-	account := EmailKey(r.Email)
-	try, err := c.guesses.begin(ctx, account, addressOf(r.Client))
+	emailKey := EmailKey(req.Email)
+	attempt, err := a.attempts.begin(ctx, emailKey, normalizeIP(req.Client))
 	if err != nil {
 		return Account{}, err
 	}
-	a, err := readAccount(ctx, c.store, byEmail, r.Email)
+	account, err := readAccount(ctx, a.store, byEmail, req.Email)
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return Account{}, err
 	}
-	try.against(cmp.Or(a.PasswordHash, account)) // the same work without an account
-	ok, err := c.hasher.matches(ctx, r.Password, a.PasswordHash,
-		asker{names: []string{"account " + account, "client " + ClientKey(r.Client)}, known: try.known})
+	attempt.addPasswordLimit(cmp.Or(account.PasswordHash, emailKey)) // the same work without an account
+	ok, err := a.hasher.matches(ctx, req.Password, account.PasswordHash,
+		requester{names: []string{"account " + emailKey, "client " + ClientKey(req.Client)}, isKnownClient: attempt.isKnownClient})
 	if err != nil {
 		return Account{}, err
 	}
-	if err := try.end(ctx, ok); err != nil {
+	if err := attempt.finish(ctx, ok); err != nil {
 		return Account{}, err
 	}
 	if !ok {
 		return Account{}, errWrongPassword
 	}
-	return a, nil
+	return account, nil
 }
 
 // verifyByID is verify for a user who is signed in and repeats the current password.
-func (c *authenticator) verifyByID(ctx context.Context, id, password, client string) (Account, error) {
-	a, err := readAccount(ctx, c.store, byID, id)
+func (a *authenticator) verifyByID(ctx context.Context, id, password, client string) (Account, error) {
+	account, err := readAccount(ctx, a.store, byID, id)
 	if err != nil {
 		return Account{}, err
 	}
-	return c.verify(ctx, user.LoginRequest{Email: a.Email, Password: password, Client: client})
+	return a.verify(ctx, user.LoginRequest{Email: account.Email, Password: password, Client: client})
 }

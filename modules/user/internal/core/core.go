@@ -19,21 +19,21 @@ type Settings struct {
 	TokenTTL time.Duration
 	// KeyLead is how long a next key must have been published before it may sign.
 	KeyLead time.Duration
-	// Hashes is how many passwords are hashed at once; each takes 19 MiB.
-	Hashes int
-	// Guesses is how many wrong passwords an account takes before each further one has to wait; 0 bounds nothing.
-	Guesses int
+	// MaxConcurrentHashes is how many passwords are hashed at once; each takes 19 MiB.
+	MaxConcurrentHashes int
+	// MaxWrongAttempts is how many wrong passwords an account takes before each further one has to wait; 0 bounds nothing.
+	MaxWrongAttempts int
 	// SessionTTL is how long a session lasts after the sign-in, and SessionIdle after the last refresh. 0 means the default.
 	SessionTTL, SessionIdle time.Duration
 	// Roles are the program's own.
 	Roles []string
 	// RequireVerified refuses a sign-in while the account's address is not verified.
 	RequireVerified bool
-	Mails           Mails
+	MailQueue       MailQueue
 	// Log may be nil.
 	Log *slog.Logger
-	// Replicas says that other instances may work on the same store.
-	Replicas bool
+	// HasReplicas says that other instances may work on the same store.
+	HasReplicas bool
 }
 
 // Core joins the parts of the module, because the generated handlers need one value with all methods. It has no logic of its own,
@@ -53,32 +53,32 @@ type Core struct {
 
 // New builds the parts of the module and connects them. clock is time.Now, except in tests.
 func New(stores Stores, publisher Publisher, s Settings, clock func() time.Time) (*Core, error) {
-	if err := checkRoles(s.Roles); err != nil {
+	if err := validateDeclaredRoles(s.Roles); err != nil {
 		return nil, err
 	}
-	hasher, err := newHasher(s.Hashes, newHashMemory(), clock)
+	hasher, err := newHasher(s.MaxConcurrentHashes, newHashMemory(), clock)
 	if err != nil {
 		return nil, err
 	}
 	// Times are stored and sent in UTC, with microseconds.
 	now := func() time.Time { return clock().UTC().Truncate(time.Microsecond) }
-	guesses := newGuesses(stores.Guesses, s, clock)
-	auth := &authenticator{store: stores.Accounts, hasher: hasher, guesses: guesses}
+	guesses := newAttemptLimiter(stores.Attempts, s, clock)
+	auth := &authenticator{store: stores.Accounts, hasher: hasher, attempts: guesses}
 	revocations := &Revocations{store: stores.Revocations, now: now}
 	sessions := &Sessions{
 		store: stores.Accounts, auth: auth, revocations: revocations, now: now, log: cmp.Or(s.Log, slog.New(slog.DiscardHandler)),
 		ttl: cmp.Or(s.SessionTTL, DefaultSessionTTL), idleTTL: cmp.Or(s.SessionIdle, DefaultSessionIdle),
 		tokenTTL: s.TokenTTL, requireVerified: s.RequireVerified,
 	}
-	passwords := &Passwords{store: stores.Accounts, auth: auth, hasher: hasher, guesses: guesses, sessions: sessions, mails: s.Mails}
+	passwords := &Passwords{store: stores.Accounts, auth: auth, hasher: hasher, attempts: guesses, sessions: sessions, mails: s.MailQueue}
 	return &Core{
 		Accounts: &Accounts{
-			store: stores.Accounts, auth: auth, hasher: hasher, guesses: guesses, sessions: sessions, mails: s.Mails, publisher: publisher, now: now,
+			store: stores.Accounts, auth: auth, hasher: hasher, attempts: guesses, sessions: sessions, mails: s.MailQueue, publisher: publisher, now: now,
 		},
 		Passwords: passwords, Sessions: sessions, Revocations: revocations,
 		Roles:       &Roles{store: stores.Accounts, revocations: revocations, declared: s.Roles},
 		APIKeys:     &APIKeys{store: stores.APIKeys, revocations: revocations, now: now},
-		SigningKeys: &SigningKeys{store: stores.SigningKeys, now: now, lead: s.KeyLead, tokenTTL: s.TokenTTL},
+		SigningKeys: &SigningKeys{store: stores.SigningKeys, now: now, leadTime: s.KeyLead, tokenTTL: s.TokenTTL},
 		Addresses:   &Addresses{store: stores.Accounts, passwords: passwords, publisher: publisher, now: now},
 		OrderTotals: &OrderTotals{store: stores.Orders},
 	}, nil
@@ -104,8 +104,8 @@ type Publisher interface {
 	Publish(ctx context.Context, f contract.Fact) error
 }
 
-// Mails hears of the changes of an account that cause a mail or end a link. Each method joins the transaction of ctx.
-type Mails interface {
+// MailQueue hears of the changes of an account that cause a mail or end a link. Each method joins the transaction of ctx.
+type MailQueue interface {
 	Registered(ctx context.Context, a Account, client string) error
 	EmailChanged(ctx context.Context, a Account, former string) error
 	PasswordChanged(ctx context.Context, a Account) error

@@ -9,37 +9,37 @@ import (
 type Hasher = hasher
 
 // NewHasher returns a hasher with the cost of a released binary.
-func NewHasher(atOnce int) (*Hasher, error) { return newHasher(atOnce, hashMemory, time.Now) }
+func NewHasher(concurrency int) (*Hasher, error) { return newHasher(concurrency, hashMemory, time.Now) }
 
-// Compare is compare.
-var Compare = compare
+// ComparePassword is compare.
+var ComparePassword = comparePassword
 
 // Hash, Matches and Bounded are the hasher's methods.
 func (h *hasher) Hash(ctx context.Context, password string) (string, error) {
-	return h.hash(ctx, password, asker{})
+	return h.hash(ctx, password, requester{})
 }
 
 func (h *hasher) Matches(ctx context.Context, password, phc string) (bool, error) {
-	return h.matches(ctx, password, phc, asker{})
+	return h.matches(ctx, password, phc, requester{})
 }
 
-func (h *hasher) Bounded(ctx context.Context, work func(), about ...string) error {
-	return h.bounded(ctx, work, asker{names: about})
+func (h *hasher) RunLimited(ctx context.Context, work func(), about ...string) error {
+	return h.runLimited(ctx, work, requester{names: about})
 }
 
-// BoundedKnown is Bounded for somebody who was right before.
-func (h *hasher) BoundedKnown(ctx context.Context, work func(), about ...string) error {
-	return h.bounded(ctx, work, asker{names: about, known: true})
+// RunLimitedAsKnownClient is Bounded for somebody who was right before.
+func (h *hasher) RunLimitedAsKnownClient(ctx context.Context, work func(), about ...string) error {
+	return h.runLimited(ctx, work, requester{names: about, isKnownClient: true})
 }
 
-// Nobody is the hash that stands for unknown accounts.
-func (h *hasher) Nobody() string { return h.nobody }
+// DummyHash is the hash that stands for unknown accounts.
+func (h *hasher) DummyHash() string { return h.dummyHash }
 
 // QueueLimit is how many may be inside a hasher that makes one hash at once.
-const QueueLimit = 1 + waiting
+const QueueLimit = 1 + waitersPerHash
 
 // ReadRefreshToken parses a refresh token and writes it again.
 func ReadRefreshToken(text string) (string, bool) {
 	t, ok := parseRefreshToken(text)
-	return t.text(), ok
+	return t.encode(), ok
 }

@@ -15,11 +15,11 @@ import (
 
 // The cost of a hash: the second of OWASP's equivalent argon2id settings (19 MiB, 2 passes, 1 lane).
 const (
-	hashMemory = 19 << 10 // KiB
-	hashTime   = 2
-	hashLanes  = 1
-	hashSalt   = 16
-	hashLength = 32
+	hashMemory  = 19 << 10 // KiB
+	hashPasses  = 2
+	hashThreads = 1
+	saltLength  = 16
+	hashLength  = 32
 )
 
 // cheapHashes makes new hashes use almost no memory and time if it is not empty. No code assigns it, so no flag, setting or
@@ -34,79 +34,79 @@ func newHashMemory() uint32 {
 	return hashMemory
 }
 
-// waiting is how many may wait for a hash per one being made; more are told to come back, because by the time it is
+// waitersPerHash is how many may wait for a hash per one being made; more are told to come back, because by the time it is
 // their turn their deadline has passed.
-const waiting = 32
+const waitersPerHash = 32
 
 // hasher bounds how many hashes are made at once: each takes memory and a core, and signing in must not starve
 // everything else.
 type hasher struct {
-	turns  *turns
-	memory uint32 // KiB for each new hash
-	// nobody is the hash of no password, checked in place of an unknown account's. It is random: making one would be a third of all the
+	semaphore *fairSemaphore
+	memory    uint32 // KiB for each new hash
+	// dummyHash is the hash of no password, checked in place of an unknown account's. It is random: making one would be a third of all the
 	// work of a start.
-	nobody string
+	dummyHash string
 }
 
-func newHasher(atOnce int, memory uint32, now func() time.Time) (*hasher, error) {
-	if atOnce < 1 {
-		return nil, fmt.Errorf("hashes at once must be 1 or more, not %d", atOnce)
+func newHasher(concurrency int, memory uint32, now func() time.Time) (*hasher, error) {
+	if concurrency < 1 {
+		return nil, fmt.Errorf("hashes at once must be 1 or more, not %d", concurrency)
 	}
-	h := &hasher{turns: newTurns(atOnce, atOnce*waiting, now), memory: memory}
-	h.nobody = h.encode(random(hashSalt), random(hashLength))
+	h := &hasher{semaphore: newFairSemaphore(concurrency, concurrency*waitersPerHash, now), memory: memory}
+	h.dummyHash = h.encode(randomBytes(saltLength), randomBytes(hashLength))
 	return h, nil
 }
 
 // hash returns the password's hash in the PHC string format. who is the one who wants it.
-func (h *hasher) hash(ctx context.Context, password string, who asker) (phc string, err error) {
-	err = h.bounded(ctx, func() {
-		salt := random(hashSalt)
-		phc = h.encode(salt, argon2.IDKey([]byte(password), salt, hashTime, h.memory, hashLanes, hashLength))
-	}, who)
+func (h *hasher) hash(ctx context.Context, password string, requester requester) (phc string, err error) {
+	err = h.runLimited(ctx, func() {
+		salt := randomBytes(saltLength)
+		phc = h.encode(salt, argon2.IDKey([]byte(password), salt, hashPasses, h.memory, hashThreads, hashLength))
+	}, requester)
 	return phc, err
 }
 
 // matches tells whether the password is the one that was hashed. An empty hash, of an account that does not exist,
 // takes as long as any other and never matches.
-func (h *hasher) matches(ctx context.Context, password, phc string, who asker) (ok bool, err error) {
-	bounded := h.bounded(ctx, func() { ok, err = compare(password, cmp.Or(phc, h.nobody)) }, who)
-	return ok && phc != "", errors.Join(bounded, err)
+func (h *hasher) matches(ctx context.Context, password, phc string, requester requester) (ok bool, err error) {
+	waitErr := h.runLimited(ctx, func() { ok, err = comparePassword(password, cmp.Or(phc, h.dummyHash)) }, requester)
+	return ok && phc != "", errors.Join(waitErr, err)
 }
 
-func (h *hasher) bounded(ctx context.Context, work func(), who asker) error {
-	if err := h.turns.take(ctx, who); err != nil {
+func (h *hasher) runLimited(ctx context.Context, work func(), requester requester) error {
+	if err := h.semaphore.acquire(ctx, requester); err != nil {
 		return err
 	}
-	defer h.turns.done()
+	defer h.semaphore.release()
 	work()
 	return nil
 }
 
 // encode returns a hash with the hasher's cost in the PHC string format.
 func (h *hasher) encode(salt, sum []byte) string {
-	return fmt.Sprintf("$argon2id$v=%d$m=%d,t=%d,p=%d$%s$%s", argon2.Version, h.memory, hashTime, hashLanes,
+	return fmt.Sprintf("$argon2id$v=%d$m=%d,t=%d,p=%d$%s$%s", argon2.Version, h.memory, hashPasses, hashThreads,
 		base64.RawStdEncoding.EncodeToString(salt), base64.RawStdEncoding.EncodeToString(sum))
 }
 
-// compare checks a password against a hash of any cost, so that the cost may be raised later.
-func compare(password, phc string) (bool, error) {
+// comparePassword checks a password against a hash of any cost, so that the cost may be raised later.
+func comparePassword(password, phc string) (bool, error) {
 	var version int
 	var memory, passes uint32
-	var lanes uint8
+	var threads uint8
 	parts := strings.Split(phc, "$")
 	if len(parts) != 6 || parts[1] != "argon2id" {
 		return false, errors.New("a stored password hash is not of argon2id")
 	}
-	_, costErr := fmt.Sscanf(parts[2]+" "+parts[3], "v=%d m=%d,t=%d,p=%d", &version, &memory, &passes, &lanes)
+	_, costErr := fmt.Sscanf(parts[2]+" "+parts[3], "v=%d m=%d,t=%d,p=%d", &version, &memory, &passes, &threads)
 	salt, saltErr := base64.RawStdEncoding.DecodeString(parts[4])
 	want, sumErr := base64.RawStdEncoding.DecodeString(parts[5])
 	if err := cmp.Or(costErr, saltErr, sumErr); err != nil {
 		return false, fmt.Errorf("read a stored password hash: %w", err)
 	}
-	if version != argon2.Version || passes < 1 || lanes < 1 || len(want) < hashLength/2 {
+	if version != argon2.Version || passes < 1 || threads < 1 || len(want) < hashLength/2 {
 		// A row that was damaged must not match by being short: nothing equals nothing.
 		return false, errors.New("a stored password hash is of another version or of no strength")
 	}
-	got := argon2.IDKey([]byte(password), salt, passes, memory, lanes, uint32(len(want)))
+	got := argon2.IDKey([]byte(password), salt, passes, memory, threads, uint32(len(want)))
 	return subtle.ConstantTimeCompare(got, want) == 1, nil
 }

@@ -13,14 +13,14 @@ import (
 	"holon/transport/status"
 )
 
-func newHasher(t *testing.T, atOnce int) *core.Hasher {
+func newHasher(t *testing.T, concurrency int) *core.Hasher {
 	t.Helper()
-	h, err := core.NewHasher(atOnce)
+	h, err := core.NewHasher(concurrency)
 	require.NoError(t, err)
 	return h
 }
 
-func TestHasherNeedsRoomForOne(t *testing.T) {
+func TestHasherNeedsPositiveConcurrency(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{0, -1} {
 		_, err := core.NewHasher(n)
@@ -28,7 +28,7 @@ func TestHasherNeedsRoomForOne(t *testing.T) {
 	}
 }
 
-func TestHasherBoundsWhatRunsAtOnce(t *testing.T) {
+func TestHasherLimitsConcurrency(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHasher(t, 3)
@@ -36,7 +36,7 @@ func TestHasherBoundsWhatRunsAtOnce(t *testing.T) {
 		release := make(chan struct{})
 		for range 10 {
 			go func() {
-				err := h.Bounded(t.Context(), func() {
+				err := h.RunLimited(t.Context(), func() {
 					most.Store(max(most.Load(), running.Add(1)))
 					<-release
 					running.Add(-1)
@@ -56,7 +56,7 @@ func TestHasherBoundsWhatRunsAtOnce(t *testing.T) {
 	})
 }
 
-func TestHasherBoundsWhatWaits(t *testing.T) {
+func TestHasherLimitsWaiters(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHasher(t, 1)
@@ -64,42 +64,42 @@ func TestHasherBoundsWhatWaits(t *testing.T) {
 		release := make(chan struct{})
 		for range core.QueueLimit {
 			go func() {
-				if err := h.Bounded(t.Context(), func() { <-release; did.Add(1) }); err != nil {
+				if err := h.RunLimited(t.Context(), func() { <-release; did.Add(1) }); err != nil {
 					t.Error(err)
 				}
 			}()
 		}
 		synctest.Wait()
-		err := h.Bounded(t.Context(), func() { t.Error("ran though the queue was full") })
+		err := h.RunLimited(t.Context(), func() { t.Error("ran though the queue was full") })
 		e := modulestest.Refused(t, err, status.Unavailable, "too_many_sign_ins")
 		require.Equal(t, "2", e.Details[status.DetailRetryAfter])
 
 		close(release)
 		synctest.Wait()
 		require.EqualValues(t, core.QueueLimit, did.Load(), "who was let in is served")
-		require.NoError(t, h.Bounded(t.Context(), func() {}), "and there is room again")
+		require.NoError(t, h.RunLimited(t.Context(), func() {}), "and there is room again")
 	})
 }
 
-func TestHasherLetsGoOfWhoLeaves(t *testing.T) {
+func TestHasherDropsCancelledWaiters(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHasher(t, 1)
 		release := make(chan struct{})
-		go func() { _ = h.Bounded(t.Context(), func() { <-release }) }()
+		go func() { _ = h.RunLimited(t.Context(), func() { <-release }) }()
 		synctest.Wait()
 
 		ctx, leave := context.WithCancelCause(t.Context())
 		left := make(chan error, core.QueueLimit-1)
 		for range core.QueueLimit - 1 {
-			go func() { left <- h.Bounded(ctx, func() { t.Error("ran for someone who left") }) }()
+			go func() { left <- h.RunLimited(ctx, func() { t.Error("ran for someone who left") }) }()
 		}
 		synctest.Wait()
 		leave(context.DeadlineExceeded)
 		for range core.QueueLimit - 1 {
 			require.ErrorIs(t, <-left, context.Canceled, "as it would be told over the network, where causes do not travel")
 		}
-		go func() { left <- h.Bounded(t.Context(), func() {}) }()
+		go func() { left <- h.RunLimited(t.Context(), func() {}) }()
 		synctest.Wait()
 		close(release)
 		require.NoError(t, <-left, "their places in the queue are free")
@@ -110,7 +110,7 @@ func TestHasherSurvivesAPanic(t *testing.T) {
 	t.Parallel()
 	h := newHasher(t, 1)
 	for range core.QueueLimit + 1 {
-		require.Panics(t, func() { _ = h.Bounded(t.Context(), func() { panic("argon2: too few passes") }) })
+		require.Panics(t, func() { _ = h.RunLimited(t.Context(), func() { panic("argon2: too few passes") }) })
 	}
-	require.NoError(t, h.Bounded(t.Context(), func() {}))
+	require.NoError(t, h.RunLimited(t.Context(), func() {}))
 }

@@ -18,10 +18,10 @@ import (
 // does not depend on how many there are.
 func BenchmarkList(b *testing.B) {
 	for _, n := range []int{100, 10_000, 200_000} {
-		s, u := keyed(b, newClock())
-		accounts := ids(b, n)
+		s, u := newCoreWithAccounts(b, newClock())
+		accounts := newIDs(b, n)
 		for some := range slices.Chunk(accounts, 5000) {
-			enter(b, s, some...)
+			insertAccounts(b, s, some...)
 		}
 		fillKeys(b, s, accounts)
 		admin := contract.WithPrincipal(b.Context(), contract.Principal{Subject: "root", Roles: []string{contract.RoleAdmin}})
@@ -59,7 +59,7 @@ func fillKeys(b *testing.B, s core.Stores, accounts []string) {
 				if done%1000 == 0 {
 					k.ExpiresAt = time.Time{}
 				}
-				if err := db.APIKeys.InsertAPIKey(ctx, k); err != nil {
+				if err := db.APIKeys.Insert(ctx, k); err != nil {
 					return err
 				}
 				done++

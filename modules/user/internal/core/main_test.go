@@ -49,20 +49,20 @@ func openStore(t testing.TB) core.Stores {
 	return s
 }
 
-// announcer is an Announcer made of a function; without one it takes everything and tells nobody.
-type announcer struct {
-	announce func(context.Context, contract.Fact) error
+// funcPublisher is an Announcer made of a function; without one it takes everything and tells nobody.
+type funcPublisher struct {
+	publish func(context.Context, contract.Fact) error
 }
 
-func (a announcer) Publish(ctx context.Context, f contract.Fact) error {
-	if a.announce == nil {
+func (a funcPublisher) Publish(ctx context.Context, f contract.Fact) error {
+	if a.publish == nil {
 		return nil
 	}
-	return a.announce(ctx, f)
+	return a.publish(ctx, f)
 }
 
-// self is the context of an account that does something itself.
-func self(t testing.TB, id string) context.Context {
+// asUser is the context of an account that does something itself.
+func asUser(t testing.TB, id string) context.Context {
 	t.Helper()
 	return contract.WithPrincipal(t.Context(), contract.Principal{Subject: id})
 }
@@ -70,18 +70,18 @@ func self(t testing.TB, id string) context.Context {
 // start returns a started core over the real store.
 func start(t *testing.T, s core.Stores, c *clock, settings core.Settings) *core.Core {
 	t.Helper()
-	if settings.Hashes == 0 {
-		settings.Hashes = 2
+	if settings.MaxConcurrentHashes == 0 {
+		settings.MaxConcurrentHashes = 2
 	}
-	u, err := newCore(s, announcer{}, settings, c.now)
+	u, err := newCore(s, funcPublisher{}, settings, c.now)
 	require.NoError(t, err)
-	require.NoError(t, u.Start(t.Context()))
+	require.NoError(t, u.EnsureKeys(t.Context()))
 	return u
 }
 
 // newCore is core.New for a module that sends no mail.
 func newCore(s core.Stores, p core.Publisher, settings core.Settings, now func() time.Time) (*core.Core, error) {
-	settings.Mails = noMails{}
+	settings.MailQueue = noMails{}
 	return core.New(s, p, settings, now)
 }
 

@@ -13,8 +13,8 @@ import (
 	"holon/modules/user/internal/core"
 )
 
-// ids are those of things made one after the other.
-func ids(b *testing.B, n int) []string {
+// newIDs are those of things made one after the other.
+func newIDs(b *testing.B, n int) []string {
 	b.Helper()
 	out := make([]string, n)
 	for i := range out {
@@ -31,8 +31,8 @@ func BenchmarkOrderChanged(b *testing.B) {
 	const batch = 100
 	orders := func(b *testing.B, users []string) []order.Order {
 		out := make([]order.Order, b.N)
-		for i, id := range ids(b, b.N) {
-			out[i] = created(id, users[i%len(users)], "EUR", 1999)
+		for i, id := range newIDs(b, b.N) {
+			out[i] = createdOrder(id, users[i%len(users)], "EUR", 1999)
 		}
 		return out
 	}
@@ -45,28 +45,28 @@ func BenchmarkOrderChanged(b *testing.B) {
 			func(o order.Order) []order.Order { return []order.Order{o} }},
 		{"confirmed",
 			func(o order.Order) []order.Order { return []order.Order{o} },
-			func(o order.Order) []order.Order { return []order.Order{become(o, order.Confirmed)} }},
+			func(o order.Order) []order.Order { return []order.Order{withStatus(o, order.Confirmed)} }},
 		{"cancelled",
 			func(o order.Order) []order.Order { return []order.Order{o} },
-			func(o order.Order) []order.Order { return []order.Order{become(o, order.Cancelled)} }},
+			func(o order.Order) []order.Order { return []order.Order{withStatus(o, order.Cancelled)} }},
 		{"again",
 			func(o order.Order) []order.Order { return []order.Order{o} },
 			func(o order.Order) []order.Order { return []order.Order{o} }},
 	} {
 		b.Run(row.what, func(b *testing.B) {
-			s, u := counting(b)
-			users := ids(b, 1000)
-			enter(b, s, users...)
+			s, u := newCountingCore(b)
+			users := newIDs(b, 1000)
+			insertAccounts(b, s, users...)
 			var before, after []order.Order
 			for _, o := range orders(b, users) {
 				before, after = append(before, row.before(o)...), append(after, row.after(o)...)
 			}
-			require.NoError(b, hear(b, s, u, before...))
+			require.NoError(b, deliverOrders(b, s, u, before...))
 			b.ReportAllocs()
 			b.ResetTimer()
 			for len(after) > 0 {
 				n := min(batch, len(after))
-				require.NoError(b, hear(b, s, u, after[:n]...))
+				require.NoError(b, deliverOrders(b, s, u, after[:n]...))
 				after = after[n:]
 			}
 		})
@@ -75,16 +75,16 @@ func BenchmarkOrderChanged(b *testing.B) {
 
 // BenchmarkGet measures a read of an account that has ordered in so many currencies.
 func BenchmarkGet(b *testing.B) {
-	s, u := counting(b)
+	s, u := newCountingCore(b)
 	currencies := []string{"EUR", "JPY", "USD"}
 	for n := range len(currencies) + 1 {
-		id := ids(b, 1)[0]
-		enter(b, s, id)
+		id := newIDs(b, 1)[0]
+		insertAccounts(b, s, id)
 		for _, currency := range currencies[:n] {
-			require.NoError(b, hear(b, s, u, created(id+currency, id, currency, 1999)))
+			require.NoError(b, deliverOrders(b, s, u, createdOrder(id+currency, id, currency, 1999)))
 		}
 		b.Run(fmt.Sprintf("currencies=%d", n), func(b *testing.B) {
-			ctx := self(b, id)
+			ctx := asUser(b, id)
 			b.ReportAllocs()
 			for range b.N {
 				if _, err := u.Get(ctx, user.GetRequest{ID: id}); err != nil {
@@ -99,21 +99,21 @@ func BenchmarkGet(b *testing.B) {
 func BenchmarkDelete(b *testing.B) {
 	for _, n := range []int{0, 100_000} {
 		b.Run(fmt.Sprintf("orders=%d", n), func(b *testing.B) {
-			s, u := counting(b)
+			s, u := newCountingCore(b)
 			for range b.N {
 				b.StopTimer()
-				id := ids(b, 1)[0]
-				enter(b, s, id)
+				id := newIDs(b, 1)[0]
+				insertAccounts(b, s, id)
 				require.NoError(b, s.Orders.Update(b.Context(), func(ctx context.Context, rows core.OrderRows) error {
-					for _, of := range ids(b, n) {
-						if _, err := rows.AddOrder(ctx, core.Order{UserID: id, ID: of, Version: 1, Status: order.Created, Currency: "EUR", Total: 1}); err != nil {
+					for _, of := range newIDs(b, n) {
+						if _, err := rows.InsertIfNew(ctx, core.Order{UserID: id, ID: of, Version: 1, Status: order.Created, Currency: "EUR", Total: 1}); err != nil {
 							return err
 						}
 					}
 					return nil
 				}))
 				b.StartTimer()
-				_, err := u.Delete(self(b, id), user.DeleteRequest{ID: id})
+				_, err := u.Delete(asUser(b, id), user.DeleteRequest{ID: id})
 				require.NoError(b, err)
 			}
 		})

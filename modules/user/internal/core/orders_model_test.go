@@ -18,17 +18,17 @@ import (
 	"holon/modules/user/internal/core"
 )
 
-// news are all that can be heard of some orders, and heard the newest that was.
-type news struct {
-	users  []string
-	orders [][]order.Order // of each its versions, oldest first
-	heard  map[string]order.Order
-	gone   map[string]bool
+// orderHistory are all that can be heard of some orders, and heard the newest that was.
+type orderHistory struct {
+	users     []string
+	orders    [][]order.Order // of each its versions, oldest first
+	delivered map[string]order.Order
+	gone      map[string]bool
 }
 
-// drawNews makes a world of few users, currencies and amounts, so that they meet.
-func drawNews(t *rapid.T, world string) *news {
-	n := &news{heard: make(map[string]order.Order), gone: make(map[string]bool)}
+// drawOrderHistory makes a world of few users, currencies and amounts, so that they meet.
+func drawOrderHistory(t *rapid.T, world string) *orderHistory {
+	n := &orderHistory{delivered: make(map[string]order.Order), gone: make(map[string]bool)}
 	for i := range 3 {
 		n.users = append(n.users, fmt.Sprintf("%s-user%d", world, i))
 	}
@@ -41,7 +41,7 @@ func drawNews(t *rapid.T, world string) *news {
 		var versions []order.Order
 		for range 4 {
 			// More may happen to an order than today.
-			versions = append(versions, become(o, rapid.SampledFrom([]order.Status{order.Created, order.Confirmed, order.Cancelled}).Draw(t, "status")))
+			versions = append(versions, withStatus(o, rapid.SampledFrom([]order.Status{order.Created, order.Confirmed, order.Cancelled}).Draw(t, "status")))
 			o = versions[len(versions)-1]
 		}
 		n.orders = append(n.orders, versions)
@@ -49,26 +49,26 @@ func drawNews(t *rapid.T, world string) *news {
 	return n
 }
 
-// some draws news in any order, again and again, with gaps.
-func (n *news) some(t *rapid.T) []order.Order {
+// drawEvents draws news in any order, again and again, with gaps.
+func (n *orderHistory) drawEvents(t *rapid.T) []order.Order {
 	one := rapid.Custom(func(t *rapid.T) order.Order {
 		return rapid.SampledFrom(rapid.SampledFrom(n.orders).Draw(t, "order")).Draw(t, "version")
 	})
 	return rapid.SliceOfN(one, 1, 4).Draw(t, "news")
 }
 
-func (n *news) take(orders []order.Order) {
+func (n *orderHistory) recordDelivered(orders []order.Order) {
 	for _, o := range orders {
-		if !n.gone[o.UserID] && o.Version > n.heard[o.ID].Version {
-			n.heard[o.ID] = o
+		if !n.gone[o.UserID] && o.Version > n.delivered[o.ID].Version {
+			n.delivered[o.ID] = o
 		}
 	}
 }
 
-// wants returns what an account must show.
-func (n *news) wants(id string) (count int64, totals map[string]int64) {
+// wantTotals returns what an account must show.
+func (n *orderHistory) wantTotals(id string) (count int64, totals map[string]int64) {
 	exact := make(map[string]*big.Int)
-	for _, o := range n.heard {
+	for _, o := range n.delivered {
 		if o.UserID != id || o.Status == order.Cancelled {
 			continue
 		}
@@ -88,23 +88,23 @@ func (n *news) wants(id string) (count int64, totals map[string]int64) {
 	return count, totals
 }
 
-func TestOrdersAreCountedWhateverTheWayTheyAreHeard(t *testing.T) {
+func TestOrderTotalsWithEventsInAnyOrder(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	s, u := counting(t)
+	s, u := newCountingCore(t)
 	undone := errors.New("undone")
 	var worlds atomic.Int64
 	rapid.Check(t, func(r *rapid.T) {
-		n := drawNews(r, fmt.Sprint("world", worlds.Add(1)))
-		enter(t, s, n.users...)
+		n := drawOrderHistory(r, fmt.Sprint("world", worlds.Add(1)))
+		insertAccounts(t, s, n.users...)
 		r.Repeat(map[string]func(*rapid.T){
-			"hear": func(r *rapid.T) {
-				some := n.some(r)
-				require.NoError(r, hear(t, s, u, some...))
-				n.take(some)
+			"deliver": func(r *rapid.T) {
+				some := n.drawEvents(r)
+				require.NoError(r, deliverOrders(t, s, u, some...))
+				n.recordDelivered(some)
 			},
 			"undo": func(r *rapid.T) {
-				some := n.some(r)
+				some := n.drawEvents(r)
 				require.ErrorIs(r, s.Orders.Update(t.Context(), func(ctx context.Context, _ core.OrderRows) error {
 					for _, o := range some {
 						if err := u.OrderTotals.OrderChanged(ctx, o); err != nil {
@@ -119,7 +119,7 @@ func TestOrdersAreCountedWhateverTheWayTheyAreHeard(t *testing.T) {
 				if n.gone[id] {
 					r.Skip("once")
 				}
-				_, err := u.Delete(self(t, id), user.DeleteRequest{ID: id})
+				_, err := u.Delete(asUser(t, id), user.DeleteRequest{ID: id})
 				require.NoError(r, err)
 				n.gone[id] = true
 			},
@@ -128,9 +128,9 @@ func TestOrdersAreCountedWhateverTheWayTheyAreHeard(t *testing.T) {
 					if n.gone[id] {
 						continue
 					}
-					got, err := u.Get(self(t, id), user.GetRequest{ID: id})
+					got, err := u.Get(asUser(t, id), user.GetRequest{ID: id})
 					require.NoError(r, err)
-					count, totals := n.wants(id)
+					count, totals := n.wantTotals(id)
 					require.Equal(r, count, got.OrderCount)
 					require.Equal(r, totals, got.OrderTotals)
 				}

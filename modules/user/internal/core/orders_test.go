@@ -14,8 +14,8 @@ import (
 	"holon/transport/contract"
 )
 
-// enter makes accounts without the price of a hash.
-func enter(t testing.TB, s core.Stores, ids ...string) {
+// insertAccounts makes accounts without the price of a hash.
+func insertAccounts(t testing.TB, s core.Stores, ids ...string) {
 	t.Helper()
 	require.NoError(t, s.Accounts.Update(t.Context(), func(ctx context.Context, db core.AccountTables) error {
 		for _, id := range ids {
@@ -28,8 +28,8 @@ func enter(t testing.TB, s core.Stores, ids ...string) {
 	}))
 }
 
-// hear has the core take orders into account, all in one transaction, as an inbox does.
-func hear(t testing.TB, s core.Stores, u *core.Core, orders ...order.Order) error {
+// deliverOrders has the core take orders into account, all in one transaction, as an inbox does.
+func deliverOrders(t testing.TB, s core.Stores, u *core.Core, orders ...order.Order) error {
 	t.Helper()
 	return s.Orders.Update(t.Context(), func(ctx context.Context, _ core.OrderRows) error {
 		for _, o := range orders {
@@ -41,37 +41,37 @@ func hear(t testing.TB, s core.Stores, u *core.Core, orders ...order.Order) erro
 	})
 }
 
-func counting(t testing.TB) (core.Stores, *core.Core) {
+func newCountingCore(t testing.TB) (core.Stores, *core.Core) {
 	t.Helper()
 	s := openStore(t)
-	u, err := newCore(s, announcer{}, core.Settings{Hashes: 1}, newClock().now)
+	u, err := newCore(s, funcPublisher{}, core.Settings{MaxConcurrentHashes: 1}, newClock().now)
 	require.NoError(t, err)
 	return s, u
 }
 
-// shows requires what an account's orders come to.
-func shows(t testing.TB, u *core.Core, id string, count int64, totals map[string]int64) {
+// requireTotals requires what an account's orders come to.
+func requireTotals(t testing.TB, u *core.Core, id string, count int64, totals map[string]int64) {
 	t.Helper()
-	got, err := u.Get(self(t, id), user.GetRequest{ID: id})
+	got, err := u.Get(asUser(t, id), user.GetRequest{ID: id})
 	require.NoError(t, err)
 	require.Equal(t, count, got.OrderCount)
 	require.Equal(t, totals, got.OrderTotals)
 }
 
-func created(id, userID, currency string, total int64) order.Order {
+func createdOrder(id, userID, currency string, total int64) order.Order {
 	return order.Order{ID: id, UserID: userID, Status: order.Created, Currency: currency, Total: total, Version: 1}
 }
 
-func become(o order.Order, s order.Status) order.Order {
+func withStatus(o order.Order, s order.Status) order.Order {
 	o.Status, o.Version = s, o.Version+1
 	return o
 }
 
 func TestOrdersAreCounted(t *testing.T) {
 	t.Parallel()
-	s, u := counting(t)
-	enter(t, s, "ada", "eve")
-	pen, ink, gift := created("1", "ada", "EUR", 200), created("2", "ada", "EUR", 300), created("3", "ada", "JPY", 0)
+	s, u := newCountingCore(t)
+	insertAccounts(t, s, "ada", "eve")
+	pen, ink, gift := createdOrder("1", "ada", "EUR", 200), createdOrder("2", "ada", "EUR", 300), createdOrder("3", "ada", "JPY", 0)
 	// The rows build on each other.
 	for _, row := range []struct {
 		what   string
@@ -82,21 +82,21 @@ func TestOrdersAreCounted(t *testing.T) {
 		{"none", nil, 0, map[string]int64{}},
 		{"one", []order.Order{pen}, 1, map[string]int64{"EUR": 200}},
 		{"several, one of them for nothing", []order.Order{ink, gift}, 3, map[string]int64{"EUR": 500, "JPY": 0}},
-		{"confirmed ones still", []order.Order{become(pen, order.Confirmed)}, 3, map[string]int64{"EUR": 500, "JPY": 0}},
-		{"cancelled ones no more", []order.Order{become(ink, order.Cancelled)}, 2, map[string]int64{"EUR": 200, "JPY": 0}},
-		{"heard again", []order.Order{ink, become(ink, order.Cancelled), pen, gift}, 2, map[string]int64{"EUR": 200, "JPY": 0}},
-		{"the first word on a version is the last", []order.Order{become(created("1", "ada", "EUR", 999), order.Confirmed)}, 2,
+		{"confirmed ones still", []order.Order{withStatus(pen, order.Confirmed)}, 3, map[string]int64{"EUR": 500, "JPY": 0}},
+		{"cancelled ones no more", []order.Order{withStatus(ink, order.Cancelled)}, 2, map[string]int64{"EUR": 200, "JPY": 0}},
+		{"heard again", []order.Order{ink, withStatus(ink, order.Cancelled), pen, gift}, 2, map[string]int64{"EUR": 200, "JPY": 0}},
+		{"the first word on a version is the last", []order.Order{withStatus(createdOrder("1", "ada", "EUR", 999), order.Confirmed)}, 2,
 			map[string]int64{"EUR": 200, "JPY": 0}},
-		{"a currency goes with its last", []order.Order{become(gift, order.Cancelled)}, 1, map[string]int64{"EUR": 200}},
-		{"others' are theirs", []order.Order{created("4", "eve", "EUR", 1)}, 1, map[string]int64{"EUR": 200}},
+		{"a currency goes with its last", []order.Order{withStatus(gift, order.Cancelled)}, 1, map[string]int64{"EUR": 200}},
+		{"others' are theirs", []order.Order{createdOrder("4", "eve", "EUR", 1)}, 1, map[string]int64{"EUR": 200}},
 	} {
 		t.Run(row.what, func(t *testing.T) {
-			require.NoError(t, hear(t, s, u, row.news...))
-			shows(t, u, "ada", row.count, row.totals)
+			require.NoError(t, deliverOrders(t, s, u, row.news...))
+			requireTotals(t, u, "ada", row.count, row.totals)
 		})
 	}
 	t.Run("wherever the account is shown", func(t *testing.T) {
-		want, err := u.Get(self(t, "ada"), user.GetRequest{ID: "ada"})
+		want, err := u.Get(asUser(t, "ada"), user.GetRequest{ID: "ada"})
 		require.NoError(t, err)
 		root := contract.WithPrincipal(t.Context(), contract.Principal{Subject: "root", Roles: []string{contract.RoleAdmin}})
 		page, err := u.List(root, user.ListRequest{Limit: 1})
@@ -107,64 +107,64 @@ func TestOrdersAreCounted(t *testing.T) {
 		require.Equal(t, want.OrderTotals, got.OrderTotals)
 	})
 	t.Run("no change of the profile, and kept when it changes", func(t *testing.T) {
-		got, err := u.Update(self(t, "ada"), user.UpdateRequest{ID: "ada", Name: new("Countess"), IfVersion: 1})
+		got, err := u.Update(asUser(t, "ada"), user.UpdateRequest{ID: "ada", Name: new("Countess"), IfVersion: 1})
 		require.NoError(t, err)
 		require.EqualValues(t, 1, got.OrderCount)
-		shows(t, u, "ada", 1, map[string]int64{"EUR": 200})
+		requireTotals(t, u, "ada", 1, map[string]int64{"EUR": 200})
 	})
 }
 
 // Totals stay exact beyond what can be shown.
 func TestTotalsBeyondInt64(t *testing.T) {
 	t.Parallel()
-	s, u := counting(t)
-	enter(t, s, "ada")
+	s, u := newCountingCore(t)
+	insertAccounts(t, s, "ada")
 	const most = math.MaxInt64
-	huge := []order.Order{created("1", "ada", "EUR", most), created("2", "ada", "EUR", most), created("3", "ada", "EUR", most)}
+	huge := []order.Order{createdOrder("1", "ada", "EUR", most), createdOrder("2", "ada", "EUR", most), createdOrder("3", "ada", "EUR", most)}
 	for i, o := range huge {
-		require.NoError(t, hear(t, s, u, o))
-		shows(t, u, "ada", int64(i+1), map[string]int64{"EUR": most})
+		require.NoError(t, deliverOrders(t, s, u, o))
+		requireTotals(t, u, "ada", int64(i+1), map[string]int64{"EUR": most})
 	}
-	small := created("4", "ada", "EUR", 7)
-	require.NoError(t, hear(t, s, u, small, become(huge[0], order.Cancelled), become(huge[1], order.Cancelled)))
-	shows(t, u, "ada", 2, map[string]int64{"EUR": most})
-	require.NoError(t, hear(t, s, u, become(huge[2], order.Cancelled)))
-	shows(t, u, "ada", 1, map[string]int64{"EUR": 7})
+	small := createdOrder("4", "ada", "EUR", 7)
+	require.NoError(t, deliverOrders(t, s, u, small, withStatus(huge[0], order.Cancelled), withStatus(huge[1], order.Cancelled)))
+	requireTotals(t, u, "ada", 2, map[string]int64{"EUR": most})
+	require.NoError(t, deliverOrders(t, s, u, withStatus(huge[2], order.Cancelled)))
+	requireTotals(t, u, "ada", 1, map[string]int64{"EUR": 7})
 }
 
 // Of a deleted account nothing is kept, whatever is heard later.
 func TestOrdersGoWithTheAccount(t *testing.T) {
 	t.Parallel()
-	s, u := counting(t)
-	pen, ink := created("1", "ada", "EUR", 200), created("2", "eve", "EUR", 300)
-	require.NoError(t, hear(t, s, u, pen), "an account that is not there is no fault")
-	enter(t, s, "ada", "eve")
-	shows(t, u, "ada", 0, map[string]int64{})
-	require.NoError(t, hear(t, s, u, pen, ink))
-	_, err := u.Delete(self(t, "ada"), user.DeleteRequest{ID: "ada"})
+	s, u := newCountingCore(t)
+	pen, ink := createdOrder("1", "ada", "EUR", 200), createdOrder("2", "eve", "EUR", 300)
+	require.NoError(t, deliverOrders(t, s, u, pen), "an account that is not there is no fault")
+	insertAccounts(t, s, "ada", "eve")
+	requireTotals(t, u, "ada", 0, map[string]int64{})
+	require.NoError(t, deliverOrders(t, s, u, pen, ink))
+	_, err := u.Delete(asUser(t, "ada"), user.DeleteRequest{ID: "ada"})
 	require.NoError(t, err)
-	require.NoError(t, hear(t, s, u, become(pen, order.Confirmed)))
-	shows(t, u, "eve", 1, map[string]int64{"EUR": 300})
+	require.NoError(t, deliverOrders(t, s, u, withStatus(pen, order.Confirmed)))
+	requireTotals(t, u, "eve", 1, map[string]int64{"EUR": 300})
 
-	enter(t, s, "ada")
-	shows(t, u, "ada", 0, map[string]int64{})
-	require.NoError(t, hear(t, s, u, pen))
-	shows(t, u, "ada", 1, map[string]int64{"EUR": 200})
+	insertAccounts(t, s, "ada")
+	requireTotals(t, u, "ada", 0, map[string]int64{})
+	require.NoError(t, deliverOrders(t, s, u, pen))
+	requireTotals(t, u, "ada", 1, map[string]int64{"EUR": 200})
 }
 
 func TestCountingIsUndoneWithTheTransaction(t *testing.T) {
 	t.Parallel()
-	s, u := counting(t)
-	enter(t, s, "ada")
-	pen := created("1", "ada", "EUR", 200)
+	s, u := newCountingCore(t)
+	insertAccounts(t, s, "ada")
+	pen := createdOrder("1", "ada", "EUR", 200)
 	refused := errors.New("refused")
 	require.ErrorIs(t, s.Orders.Update(t.Context(), func(ctx context.Context, _ core.OrderRows) error {
 		require.NoError(t, u.OrderTotals.OrderChanged(ctx, pen))
 		return refused
 	}), refused)
-	shows(t, u, "ada", 0, map[string]int64{})
-	require.NoError(t, hear(t, s, u, pen))
-	shows(t, u, "ada", 1, map[string]int64{"EUR": 200})
+	requireTotals(t, u, "ada", 0, map[string]int64{})
+	require.NoError(t, deliverOrders(t, s, u, pen))
+	requireTotals(t, u, "ada", 1, map[string]int64{"EUR": 200})
 
 	require.Error(t, u.OrderTotals.OrderChanged(t.Context(), pen), "there is nothing to join")
 }
@@ -172,28 +172,28 @@ func TestCountingIsUndoneWithTheTransaction(t *testing.T) {
 // A damaged row is neither a panic nor a wrong number.
 func TestDamagedSumsAreAnError(t *testing.T) {
 	t.Parallel()
-	s, u := counting(t)
-	enter(t, s, "ada")
+	s, u := newCountingCore(t)
+	insertAccounts(t, s, "ada")
 	require.NoError(t, s.Orders.Update(t.Context(), func(ctx context.Context, rows core.OrderRows) error {
-		return rows.Recount(ctx, "ada", core.Sum{}, core.Sum{Currency: "E U R", Orders: 1})
+		return rows.AdjustSums(ctx, "ada", core.Sum{}, core.Sum{Currency: "E U R", Orders: 1})
 	}))
-	_, err := u.Get(self(t, "ada"), user.GetRequest{ID: "ada"})
+	_, err := u.Get(asUser(t, "ada"), user.GetRequest{ID: "ada"})
 	require.ErrorContains(t, err, "what an account has ordered")
-	require.ErrorContains(t, hear(t, s, u, created("1", "ada", "EUR", 1)), "what an account has ordered")
+	require.ErrorContains(t, deliverOrders(t, s, u, createdOrder("1", "ada", "EUR", 1)), "what an account has ordered")
 }
 
 // TestOrdersAreForgotten takes orders out of the sums of several accounts, and counts one of them again from an earlier version.
 func TestOrdersAreForgotten(t *testing.T) {
 	t.Parallel()
-	s, u := counting(t)
-	enter(t, s, "ada", "bob")
-	first, second, third := created("o1", "ada", "EUR", 10), created("o2", "ada", "EUR", 5), created("o3", "bob", "USD", 7)
-	require.NoError(t, hear(t, s, u, first, second, third, become(second, order.Cancelled)))
+	s, u := newCountingCore(t)
+	insertAccounts(t, s, "ada", "bob")
+	first, second, third := createdOrder("o1", "ada", "EUR", 10), createdOrder("o2", "ada", "EUR", 5), createdOrder("o3", "bob", "USD", 7)
+	require.NoError(t, deliverOrders(t, s, u, first, second, third, withStatus(second, order.Cancelled)))
 	for range 2 {
 		require.NoError(t, u.OrderTotals.ForgetOrders(t.Context(), []string{"o1", "o2", "o3", "never"}))
-		shows(t, u, "ada", 0, map[string]int64{})
-		shows(t, u, "bob", 0, map[string]int64{})
+		requireTotals(t, u, "ada", 0, map[string]int64{})
+		requireTotals(t, u, "bob", 0, map[string]int64{})
 	}
-	require.NoError(t, hear(t, s, u, second))
-	shows(t, u, "ada", 1, map[string]int64{"EUR": 5})
+	require.NoError(t, deliverOrders(t, s, u, second))
+	requireTotals(t, u, "ada", 1, map[string]int64{"EUR": 5})
 }

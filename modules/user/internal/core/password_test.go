@@ -13,8 +13,8 @@ import (
 	"holon/modules/user/internal/core"
 )
 
-// settingsOf returns a hash without its salt and sum.
-func settingsOf(phc string) string {
+// hashParameters returns a hash without its salt and sum.
+func hashParameters(phc string) string {
 	return strings.Join(strings.Split(phc, "$")[:4], "$")
 }
 
@@ -26,7 +26,7 @@ func TestHash(t *testing.T) {
 	two, err := h.Hash(t.Context(), "correct horse")
 	require.NoError(t, err)
 	require.NotEqual(t, one, two, "each has a salt of its own")
-	require.Equal(t, "$argon2id$v=19$m=19456,t=2,p=1", settingsOf(one))
+	require.Equal(t, "$argon2id$v=19$m=19456,t=2,p=1", hashParameters(one))
 
 	for password, want := range map[string]bool{"correct horse": true, "Correct horse": false, "": false} {
 		ok, err := h.Matches(t.Context(), password, one)
@@ -41,8 +41,8 @@ func TestUnknownAccountCostsAsMuch(t *testing.T) {
 	h := newHasher(t, 1)
 	known, err := h.Hash(t.Context(), "correct horse")
 	require.NoError(t, err)
-	require.Equal(t, settingsOf(known), settingsOf(h.Nobody()))
-	require.Len(t, h.Nobody(), len(known))
+	require.Equal(t, hashParameters(known), hashParameters(h.DummyHash()))
+	require.Len(t, h.DummyHash(), len(known))
 
 	const once = 19 << 20
 	for what, phc := range map[string]string{"known": known, "unknown": ""} {
@@ -65,17 +65,17 @@ func TestCompareReadsTheCostFromTheHash(t *testing.T) {
 		lanes          uint8
 		length         uint32
 	}{{64, 1, 1, 16}, {256, 3, 2, 32}, {128, 2, 4, 64}} {
-		phc := phcOf("correct horse", cost.memory, cost.passes, cost.lanes, cost.length)
-		ok, err := core.Compare("correct horse", phc)
+		phc := hashWithCost("correct horse", cost.memory, cost.passes, cost.lanes, cost.length)
+		ok, err := core.ComparePassword("correct horse", phc)
 		require.NoError(t, err)
 		require.True(t, ok, phc)
-		ok, err = core.Compare("wrong horse", phc)
+		ok, err = core.ComparePassword("wrong horse", phc)
 		require.NoError(t, err)
 		require.False(t, ok, phc)
 	}
 }
 
-func phcOf(password string, memory, passes uint32, lanes uint8, length uint32) string {
+func hashWithCost(password string, memory, passes uint32, lanes uint8, length uint32) string {
 	salt := []byte("0123456789abcdef")
 	sum := argon2.IDKey([]byte(password), salt, passes, memory, lanes, length)
 	return fmt.Sprintf("$argon2id$v=%d$m=%d,t=%d,p=%d$%s$%s", argon2.Version, memory, passes, lanes,
@@ -85,7 +85,7 @@ func phcOf(password string, memory, passes uint32, lanes uint8, length uint32) s
 // A damaged row is nobody's password: neither a match nor a panic.
 func TestCompareRefusesADamagedHash(t *testing.T) {
 	t.Parallel()
-	good := phcOf("correct horse", 64, 1, 1, 32)
+	good := hashWithCost("correct horse", 64, 1, 1, 32)
 	sum := good[strings.LastIndex(good, "$")+1:]
 	for what, phc := range map[string]string{
 		"another algorithm": strings.Replace(good, "argon2id", "argon2i", 1),
@@ -107,7 +107,7 @@ func TestCompareRefusesADamagedHash(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
 			require.NotEqual(t, good, phc, "the row damages nothing")
-			ok, err := core.Compare("correct horse", phc)
+			ok, err := core.ComparePassword("correct horse", phc)
 			require.Error(t, err)
 			require.False(t, ok)
 			require.NotContains(t, err.Error(), sum, "errors are logged")

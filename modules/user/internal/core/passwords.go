@@ -11,43 +11,43 @@ type Passwords struct {
 	store    Store[AccountTables]
 	auth     *authenticator
 	hasher   *hasher
-	guesses  *guesses
+	attempts *attemptLimiter
 	sessions *Sessions
-	mails    Mails
+	mails    MailQueue
 }
 
 // ChangePassword replaces the password for the user who knows the current one. It ends all sessions and opens a new one.
-func (c *Passwords) ChangePassword(ctx context.Context, r user.ChangePasswordRequest) (user.Session, error) {
-	if err := allowOwner(ctx, r.ID); err != nil {
+func (p *Passwords) ChangePassword(ctx context.Context, req user.ChangePasswordRequest) (user.Session, error) {
+	if err := requireSelfOrModule(ctx, req.ID); err != nil {
 		return user.Session{}, err
 	}
-	if err := checkPassword(r.Password); err != nil {
+	if err := validatePassword(req.Password); err != nil {
 		return user.Session{}, err
 	}
-	verified, err := c.auth.verifyByID(ctx, r.ID, r.Current, r.Client)
+	verified, err := p.auth.verifyByID(ctx, req.ID, req.Current, req.Client)
 	if err != nil {
 		return user.Session{}, StatusError(err)
 	}
-	hash, err := c.hasher.hash(ctx, r.Password, asker{names: []string{"account " + EmailKey(verified.Email)}})
+	hash, err := p.hasher.hash(ctx, req.Password, requester{names: []string{"account " + EmailKey(verified.Email)}})
 	if err != nil {
 		return user.Session{}, err
 	}
-	var g grant
-	err = c.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
-		a, err := db.Accounts.Account(ctx, r.ID)
+	var g tokenGrant
+	err = p.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
+		account, err := db.Accounts.ByID(ctx, req.ID)
 		if err != nil {
 			return err
 		}
-		if err := verified.samePassword(a); err != nil {
+		if err := verified.checkPasswordUnchanged(account); err != nil {
 			return err
 		}
-		if err := c.replacePassword(ctx, db, a, hash, ""); err != nil {
+		if err := p.replacePassword(ctx, db, account, hash, ""); err != nil {
 			return err
 		}
-		if g, err = c.sessions.newGrant(ctx, db, a.ID); err != nil {
+		if g, err = p.sessions.newGrant(ctx, db, account.ID); err != nil {
 			return err
 		}
-		return c.sessions.openSession(ctx, db, &g, r.Client)
+		return p.sessions.openSession(ctx, db, &g, req.Client)
 	})
 	if err != nil {
 		return user.Session{}, StatusError(err)
@@ -56,67 +56,67 @@ func (c *Passwords) ChangePassword(ctx context.Context, r user.ChangePasswordReq
 }
 
 // SetPassword replaces the password without the current one, for a granted module or the account itself.
-func (c *Passwords) SetPassword(ctx context.Context, r user.SetPasswordRequest) (user.User, error) {
-	if err := allowOwner(ctx, r.ID); err != nil {
+func (p *Passwords) SetPassword(ctx context.Context, req user.SetPasswordRequest) (user.User, error) {
+	if err := requireSelfOrModule(ctx, req.ID); err != nil {
 		return user.User{}, err
 	}
-	return c.setPassword(ctx, r)
+	return p.setPassword(ctx, req)
 }
 
 // AssignPassword replaces the password of the account with an address.
-func (c *Passwords) AssignPassword(ctx context.Context, r user.AssignPasswordRequest) (user.User, error) {
-	a, err := readAccount(ctx, c.store, byEmail, r.Email)
+func (p *Passwords) AssignPassword(ctx context.Context, req user.AssignPasswordRequest) (user.User, error) {
+	account, err := readAccount(ctx, p.store, byEmail, req.Email)
 	if err != nil {
 		return user.User{}, StatusError(err)
 	}
-	return c.setPassword(ctx, user.SetPasswordRequest{ID: a.ID, Password: r.Password})
+	return p.setPassword(ctx, user.SetPasswordRequest{ID: account.ID, Password: req.Password})
 }
 
-func (c *Passwords) setPassword(ctx context.Context, r user.SetPasswordRequest) (user.User, error) {
-	hash, err := c.HashNew(ctx, r.ID, r.Password)
+func (p *Passwords) setPassword(ctx context.Context, req user.SetPasswordRequest) (user.User, error) {
+	hash, err := p.HashNewPassword(ctx, req.ID, req.Password)
 	if err != nil {
 		return user.User{}, err
 	}
-	var a Account
-	err = c.store.Update(ctx, func(ctx context.Context, db AccountTables) (err error) {
-		if a, err = db.Accounts.Account(ctx, r.ID); err != nil {
+	var account Account
+	err = p.store.Update(ctx, func(ctx context.Context, db AccountTables) (err error) {
+		if account, err = db.Accounts.ByID(ctx, req.ID); err != nil {
 			return err
 		}
-		return c.replacePassword(ctx, db, a, hash, r.Keep)
+		return p.replacePassword(ctx, db, account, hash, req.Keep)
 	})
 	if err != nil {
 		return user.User{}, StatusError(err)
 	}
-	c.Forgive(ctx, a.Email, "")
-	return a.Public(), nil
+	p.ResetAttempts(ctx, account.Email, "")
+	return account.Profile(), nil
 }
 
-// HashNew validates a new password for an account and returns its hash. Hashing is slow, so call it outside of a transaction.
-func (c *Passwords) HashNew(ctx context.Context, id, password string) (string, error) {
-	if err := checkPassword(password); err != nil {
+// HashNewPassword validates a new password for an account and returns its hash. Hashing is slow, so call it outside of a transaction.
+func (p *Passwords) HashNewPassword(ctx context.Context, id, password string) (string, error) {
+	if err := validatePassword(password); err != nil {
 		return "", err
 	}
-	return c.hasher.hash(ctx, password, asker{names: []string{"id " + id}})
+	return p.hasher.hash(ctx, password, requester{names: []string{"id " + id}})
 }
 
-// Forgive lets a client sign in, however many wrong passwords were tried for the address. Call it after the commit of a password
+// ResetAttempts lets a client sign in, however many wrong passwords were tried for the address. Call it after the commit of a password
 // that was set without the old one. client may be empty.
-func (c *Passwords) Forgive(ctx context.Context, email, client string) {
-	c.guesses.forgive(ctx, EmailKey(email), addressOf(client))
+func (p *Passwords) ResetAttempts(ctx context.Context, email, client string) {
+	p.attempts.reset(ctx, EmailKey(email), normalizeIP(client))
 }
 
 // replacePassword saves an account with a new hash, and ends its sessions except for keep, which may be empty. The caller has
 // read the account in the same transaction. API keys stay: only an operator can have created them.
-func (c *Passwords) replacePassword(ctx context.Context, db AccountTables, a Account, hash, keep string) error {
-	a.PasswordHash = hash
-	if err := db.Accounts.Save(ctx, a); err != nil {
+func (p *Passwords) replacePassword(ctx context.Context, db AccountTables, account Account, hash, keep string) error {
+	account.PasswordHash = hash
+	if err := db.Accounts.Save(ctx, account); err != nil {
 		return err
 	}
-	if err := c.mails.PasswordChanged(ctx, a); err != nil {
+	if err := p.mails.PasswordChanged(ctx, account); err != nil {
 		return err
 	}
-	return c.sessions.endSessions(ctx, db, a.ID, keep)
+	return p.sessions.endAllSessions(ctx, db, account.ID, keep)
 }
 
-// Hashes returns how many passwords are hashed or wait for it, and how many are hashed at once at most.
-func (c *Passwords) Hashes() (used, limit int) { return c.hasher.turns.use() }
+// HasherUsage returns how many passwords are hashed or wait for it, and how many are hashed at once at most.
+func (p *Passwords) HasherUsage() (used, limit int) { return p.hasher.semaphore.usage() }

@@ -17,76 +17,76 @@ import (
 	"holon/transport/status"
 )
 
-// reuseGrace is how long a refresh token that was replaced still gets its successor: two tabs refresh at once, and replies get lost.
-const reuseGrace = 30 * time.Second
+// refreshReuseWindow is how long a refresh token that was replaced still gets its successor: two tabs refresh at once, and replies get lost.
+const refreshReuseWindow = 30 * time.Second
 
 var (
-	errRefreshToken = status.New(status.Unauthenticated, "invalid_refresh_token", "the refresh token is not valid, or its session has ended").
-			With(status.DetailHint, "sign in again")
+	errInvalidRefreshToken = status.New(status.Unauthenticated, "invalid_refresh_token", "the refresh token is not valid, or its session has ended").
+				With(status.DetailHint, "sign in again")
 	errRefreshReused = status.New(status.Unauthenticated, "refresh_token_reused", "the refresh token was used before, so its session was ended").
 				With(status.DetailHint, "sign in again, and keep only the newest refresh token")
 )
 
 // Refresh replaces a refresh token and issues an access token. A token that was replaced earlier may have been stolen, and nobody
 // can tell the thief from the owner: it ends the session.
-func (c *Sessions) Refresh(ctx context.Context, r user.RefreshRequest) (user.Session, error) {
-	t, ok := parseRefreshToken(r.RefreshToken)
+func (s *Sessions) Refresh(ctx context.Context, req user.RefreshRequest) (user.Session, error) {
+	t, ok := parseRefreshToken(req.RefreshToken)
 	if !ok {
-		return user.Session{}, errRefreshToken
+		return user.Session{}, errInvalidRefreshToken
 	}
 	var (
-		g      grant
-		s      Session
-		reused bool
+		g       tokenGrant
+		session Session
+		reused  bool
 	)
-	find := func(ctx context.Context, db AccountTables) (err error) {
-		if s, err = db.Sessions.Session(ctx, t.session.String()); err != nil {
+	loadSession := func(ctx context.Context, db AccountTables) (err error) {
+		if session, err = db.Sessions.ByID(ctx, t.session.String()); err != nil {
 			return err
 		}
-		if !hmac.Equal(s.Family, sum(t.family)) || !c.now().Before(c.expiry(s)) {
+		if !hmac.Equal(session.Family, hashSecret(t.family)) || !s.now().Before(s.expiry(session)) {
 			return ErrNotFound
 		}
 		return nil
 	}
-	err := c.store.View(ctx, find) // anybody can make up tokens, and those must not keep the writer busy
+	err := s.store.View(ctx, loadSession) // anybody can make up tokens, and those must not keep the writer busy
 	if err == nil {
-		err = c.store.Shrink(ctx, func(ctx context.Context, db AccountTables) (err error) {
-			if err := find(ctx, db); err != nil {
+		err = s.store.Shrink(ctx, func(ctx context.Context, db AccountTables) (err error) {
+			if err := loadSession(ctx, db); err != nil {
 				return err
 			}
-			if g, err = c.newGrant(ctx, db, s.UserID); err != nil {
+			if g, err = s.newGrant(ctx, db, session.UserID); err != nil {
 				return err
 			}
-			next, ok := c.advance(&s, t, g.issued, r.Client)
+			next, ok := s.rotateRefreshToken(&session, t, g.issuedAt, req.Client)
 			if reused = !ok; reused {
-				return c.endSession(ctx, db, s)
+				return s.endSession(ctx, db, session)
 			}
-			return c.attach(ctx, db, &g, s, next)
+			return s.saveSession(ctx, db, &g, session, next)
 		})
 	}
 	switch {
 	case errors.Is(err, ErrNotFound):
-		return user.Session{}, errRefreshToken
+		return user.Session{}, errInvalidRefreshToken
 	case err != nil:
 		return user.Session{}, err
 	case reused:
-		c.log.WarnContext(ctx, "session ended: its refresh token was used twice", "audit", "refusal", "user", s.UserID, "session", s.ID)
+		s.log.WarnContext(ctx, "session ended: its refresh token was used twice", "audit", "refusal", "user", session.UserID, "session", session.ID)
 		return user.Session{}, errRefreshReused
 	}
 	return g.sign()
 }
 
-// advance returns the successor of a token of this session, or false if the token is no longer good for one.
-func (c *Sessions) advance(s *Session, t refreshToken, now time.Time, client string) (refreshToken, bool) {
-	if hmac.Equal(s.Secret, sum(t.secret)) {
-		s.Salt = random(secretSize)
-		next := t.next(s.Salt)
-		s.Secret = sum(next.secret)
-		c.use(s, now, client)
+// rotateRefreshToken returns the successor of a token of this session, or false if the token is no longer good for one.
+func (s *Sessions) rotateRefreshToken(session *Session, t refreshToken, now time.Time, client string) (refreshToken, bool) {
+	if hmac.Equal(session.Secret, hashSecret(t.secret)) {
+		session.Salt = randomBytes(secretSize)
+		next := t.next(session.Salt)
+		session.Secret = hashSecret(next.secret)
+		s.recordUse(session, now, client)
 		return next, true
 	}
-	next := t.next(s.Salt)
-	return next, hmac.Equal(s.Secret, sum(next.secret)) && now.Sub(s.UsedAt) < reuseGrace
+	next := t.next(session.Salt)
+	return next, hmac.Equal(session.Secret, hashSecret(next.secret)) && now.Sub(session.UsedAt) < refreshReuseWindow
 }
 
 const (
@@ -104,7 +104,7 @@ type refreshToken struct {
 }
 
 func newRefreshToken(session uuid.UUID) refreshToken {
-	return refreshToken{session: session, family: random(secretSize), secret: random(secretSize)}
+	return refreshToken{session: session, family: randomBytes(secretSize), secret: randomBytes(secretSize)}
 }
 
 func parseRefreshToken(text string) (refreshToken, bool) {
@@ -114,10 +114,10 @@ func parseRefreshToken(text string) (refreshToken, bool) {
 		return refreshToken{}, false
 	}
 	t := refreshToken{session: uuid.UUID(raw[:id]), family: raw[id : id+secretSize], secret: raw[id+secretSize:]}
-	return t, hmac.Equal([]byte(t.text()), []byte(text))
+	return t, hmac.Equal([]byte(t.encode()), []byte(text))
 }
 
-func (t refreshToken) text() string {
+func (t refreshToken) encode() string {
 	return refreshPrefix + base64.RawURLEncoding.EncodeToString(slices.Concat(t.session[:], t.family, t.secret))
 }
 
@@ -130,13 +130,13 @@ func (t refreshToken) next(salt []byte) refreshToken {
 	return t
 }
 
-func random(size int) []byte {
+func randomBytes(size int) []byte {
 	b := make([]byte, size)
 	_, _ = rand.Read(b) // it never fails
 	return b
 }
 
-func sum(secret []byte) []byte {
+func hashSecret(secret []byte) []byte {
 	s := sha256.Sum256(secret)
 	return s[:]
 }

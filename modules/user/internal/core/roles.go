@@ -15,10 +15,10 @@ import (
 // maxRoles is how many roles a program may declare: all of them may stand in one token.
 const maxRoles = 64
 
-var roleName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.:-]{0,63}$`)
+var roleNamePattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.:-]{0,63}$`)
 
-// checkRoles refuses a program's list of roles if they cannot stand in tokens and headers.
-func checkRoles(roles []string) error {
+// validateDeclaredRoles refuses a program's list of roles if they cannot stand in tokens and headers.
+func validateDeclaredRoles(roles []string) error {
 	if len(roles) > maxRoles {
 		return fmt.Errorf("userfx.Options.Roles has %d roles: declare at most %d", len(roles), maxRoles)
 	}
@@ -26,7 +26,7 @@ func checkRoles(roles []string) error {
 		if role == contract.RoleAdmin {
 			return fmt.Errorf("userfx.Options.Roles has %q, which every program has: remove it from the list", role)
 		}
-		if !roleName.MatchString(role) {
+		if !roleNamePattern.MatchString(role) {
 			return fmt.Errorf("userfx.Options.Roles has %q: use 1 to 64 letters, digits and _.:- and begin with a letter", role)
 		}
 	}
@@ -42,99 +42,99 @@ type Roles struct {
 }
 
 // SetRoles replaces the program's own roles of an account, for an admin.
-func (c *Roles) SetRoles(ctx context.Context, r user.SetRolesRequest) (user.User, error) {
-	if err := allowAdmin(ctx); err != nil {
+func (r *Roles) SetRoles(ctx context.Context, req user.SetRolesRequest) (user.User, error) {
+	if err := requireAdmin(ctx); err != nil {
 		return user.User{}, err
 	}
-	if err := allowSignedIn(ctx, r.ID); err != nil {
+	if err := requireSignedInSelfOrAdmin(ctx, req.ID); err != nil {
 		return user.User{}, err
 	}
-	return c.changeRoles(ctx, byID, r.ID, func(a *Account) error { return c.assign(a, r.Roles) })
+	return r.changeRoles(ctx, byID, req.ID, func(account *Account) error { return r.setDeclaredRoles(account, req.Roles) })
 }
 
 // AssignRoles adds and removes roles of the program.
-func (c *Roles) AssignRoles(ctx context.Context, r user.AssignRolesRequest) (user.User, error) {
-	named := slices.Concat(r.Add, r.Remove)
+func (r *Roles) AssignRoles(ctx context.Context, req user.AssignRolesRequest) (user.User, error) {
+	named := slices.Concat(req.Add, req.Remove)
 	if slices.Contains(named, contract.RoleAdmin) {
 		return user.User{}, errAdminRole
 	}
-	return c.changeRoles(ctx, byEmail, r.Email, func(a *Account) error {
-		if err := c.knowsRoles(*a, named); err != nil { // a misspelt role must not seem removed
+	return r.changeRoles(ctx, byEmail, req.Email, func(account *Account) error {
+		if err := r.validateRoles(*account, named); err != nil { // a misspelt role must not seem removed
 			return err
 		}
-		return c.assign(a, slices.DeleteFunc(slices.Concat(a.Roles, r.Add), func(role string) bool { return slices.Contains(r.Remove, role) }))
+		return r.setDeclaredRoles(account, slices.DeleteFunc(slices.Concat(account.Roles, req.Add), func(role string) bool { return slices.Contains(req.Remove, role) }))
 	})
 }
 
 // Promote makes an admin.
-func (c *Roles) Promote(ctx context.Context, r user.PromoteRequest) (user.User, error) {
-	return c.appoint(ctx, r.Email, true)
+func (r *Roles) Promote(ctx context.Context, req user.PromoteRequest) (user.User, error) {
+	return r.setAdmin(ctx, req.Email, true)
 }
 
 // Demote makes an admin an account like others.
-func (c *Roles) Demote(ctx context.Context, r user.DemoteRequest) (user.User, error) {
-	return c.appoint(ctx, r.Email, false)
+func (r *Roles) Demote(ctx context.Context, req user.DemoteRequest) (user.User, error) {
+	return r.setAdmin(ctx, req.Email, false)
 }
 
-func (c *Roles) appoint(ctx context.Context, email string, admin bool) (user.User, error) {
-	return c.changeRoles(ctx, byEmail, email, func(a *Account) error {
-		a.Admin = admin
+func (r *Roles) setAdmin(ctx context.Context, email string, admin bool) (user.User, error) {
+	return r.changeRoles(ctx, byEmail, email, func(account *Account) error {
+		account.Admin = admin
 		return nil
 	})
 }
 
 // changeRoles saves what change does to the roles of an account, and takes the roles that it loses from its tokens. That is no
 // change of the profile, so it keeps the version and is not announced.
-func (c *Roles) changeRoles(ctx context.Context, find accountLookup, key string, change func(*Account) error) (user.User, error) {
-	var a Account
-	err := c.store.Update(ctx, func(ctx context.Context, db AccountTables) (err error) {
-		if a, err = find(ctx, db.Accounts, key); err != nil {
+func (r *Roles) changeRoles(ctx context.Context, find accountLookup, key string, change func(*Account) error) (user.User, error) {
+	var account Account
+	err := r.store.Update(ctx, func(ctx context.Context, db AccountTables) (err error) {
+		if account, err = find(ctx, db.Accounts, key); err != nil {
 			return err
 		}
-		before := a.allRoles()
-		if err := change(&a); err != nil {
+		before := account.allRoles()
+		if err := change(&account); err != nil {
 			return err
 		}
-		after := a.allRoles()
+		after := account.allRoles()
 		if slices.Equal(before, after) {
 			return nil
 		}
 		lost := slices.DeleteFunc(before, func(role string) bool { return slices.Contains(after, role) })
 		for _, role := range lost {
-			if err := c.revocations.revoke(ctx, db.Revocations, user.Revocation{User: a.ID, Role: role}); err != nil {
+			if err := r.revocations.revoke(ctx, db.Revocations, user.Revocation{User: account.ID, Role: role}); err != nil {
 				return err
 			}
 		}
-		return db.Accounts.Save(ctx, a)
+		return db.Accounts.Save(ctx, account)
 	})
 	if err != nil {
 		return user.User{}, StatusError(err)
 	}
-	return a.Public(), nil
+	return account.Profile(), nil
 }
 
-// assign gives an account these roles of the program. It may keep a role that the program no longer declares.
-func (c *Roles) assign(a *Account, roles []string) error {
-	if err := c.knowsRoles(*a, roles); err != nil {
+// setDeclaredRoles gives an account these roles of the program. It may keep a role that the program no longer declares.
+func (r *Roles) setDeclaredRoles(account *Account, roles []string) error {
+	if err := r.validateRoles(*account, roles); err != nil {
 		return err
 	}
-	a.Roles = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(roles))), func(role string) bool { return role == contract.RoleAdmin })
+	account.Roles = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(roles))), func(role string) bool { return role == contract.RoleAdmin })
 	return nil
 }
 
-// knowsRoles refuses a role that the program does not declare and the account does not have.
-func (c *Roles) knowsRoles(a Account, roles []string) error {
-	has := a.allRoles()
+// validateRoles refuses a role that the program does not declare and the account does not have.
+func (r *Roles) validateRoles(account Account, roles []string) error {
+	current := account.allRoles()
 	for _, role := range roles {
 		switch {
-		case slices.Contains(has, role) || slices.Contains(c.declared, role):
+		case slices.Contains(current, role) || slices.Contains(r.declared, role):
 		case role == contract.RoleAdmin:
 			return errAdminRole
-		case len(c.declared) == 0:
+		case len(r.declared) == 0:
 			return status.New(status.Invalid, "unknown_role", "unknown role %.64q: this program declares no roles", role).
 				With(status.DetailHint, "list them in userfx.Options.Roles")
 		default:
-			return status.New(status.Invalid, "unknown_role", "unknown role %.64q: use %s", role, strings.Join(c.declared, ", "))
+			return status.New(status.Invalid, "unknown_role", "unknown role %.64q: use %s", role, strings.Join(r.declared, ", "))
 		}
 	}
 	return nil

@@ -68,7 +68,7 @@ func TestRoles(t *testing.T) {
 func TestBadDeclaredRoles(t *testing.T) {
 	t.Parallel()
 	for _, roles := range [][]string{{"admin"}, {""}, {"chief editor"}, {"a,b"}, slices.Repeat([]string{"a"}, 65)} {
-		_, err := newCore(core.Stores{}, announcer{}, core.Settings{Hashes: 1, Roles: roles}, time.Now)
+		_, err := newCore(core.Stores{}, funcPublisher{}, core.Settings{MaxConcurrentHashes: 1, Roles: roles}, time.Now)
 		require.ErrorContains(t, err, "userfx.Options.Roles")
 	}
 }

@@ -32,16 +32,16 @@ type Session struct {
 
 // SessionRows are the operations on sessions. An expired session keeps its row while it has an access token that can be revoked.
 type SessionRows interface {
-	Session(ctx context.Context, id string) (Session, error)
-	// SessionsOf returns those that expire after now, the most recently used first.
-	SessionsOf(ctx context.Context, userID string, now time.Time) ([]Session, error)
-	PutSession(ctx context.Context, s Session) error
-	RemoveSession(ctx context.Context, id string) error
-	// RemoveSessionsOf reports whether there were any.
-	RemoveSessionsOf(ctx context.Context, userID, except string) (bool, error)
-	RemoveAllSessions(ctx context.Context) error
-	// RemoveOldSessions removes some of those whose tokens have all expired before a time.
-	RemoveOldSessions(ctx context.Context, before time.Time) error
+	ByID(ctx context.Context, id string) (Session, error)
+	// ListByUser returns those that expire after now, the most recently used first.
+	ListByUser(ctx context.Context, userID string, now time.Time) ([]Session, error)
+	Put(ctx context.Context, s Session) error
+	Remove(ctx context.Context, id string) error
+	// RemoveByUser reports whether there were any.
+	RemoveByUser(ctx context.Context, userID, except string) (bool, error)
+	RemoveAll(ctx context.Context) error
+	// RemoveExpired removes some of those whose tokens have all expired before a time.
+	RemoveExpired(ctx context.Context, before time.Time) error
 }
 
 // Sessions signs users in and out, and issues their access and refresh tokens. Its methods for the sign-in are in signin.go, and
@@ -59,25 +59,25 @@ type Sessions struct {
 }
 
 // ListSessions returns the sessions of an account to itself or an admin.
-func (c *Sessions) ListSessions(ctx context.Context, r user.ListSessionsRequest) (user.SessionList, error) {
-	if err := allowSignedIn(ctx, r.ID); err != nil {
+func (s *Sessions) ListSessions(ctx context.Context, req user.ListSessionsRequest) (user.SessionList, error) {
+	if err := requireSignedInSelfOrAdmin(ctx, req.ID); err != nil {
 		return user.SessionList{}, err
 	}
-	return c.listSessions(ctx, byID, r.ID)
+	return s.listSessions(ctx, byID, req.ID)
 }
 
 // FindSessions returns the sessions of the account with an address.
-func (c *Sessions) FindSessions(ctx context.Context, r user.FindRequest) (user.SessionList, error) {
-	return c.listSessions(ctx, byEmail, r.Email)
+func (s *Sessions) FindSessions(ctx context.Context, req user.FindRequest) (user.SessionList, error) {
+	return s.listSessions(ctx, byEmail, req.Email)
 }
 
-func (c *Sessions) listSessions(ctx context.Context, find accountLookup, key string) (user.SessionList, error) {
-	now := c.now()
+func (s *Sessions) listSessions(ctx context.Context, find accountLookup, key string) (user.SessionList, error) {
+	now := s.now()
 	var open []Session
-	err := c.store.View(ctx, func(ctx context.Context, db AccountTables) error {
-		a, err := find(ctx, db.Accounts, key)
+	err := s.store.View(ctx, func(ctx context.Context, db AccountTables) error {
+		account, err := find(ctx, db.Accounts, key)
 		if err == nil {
-			open, err = db.Sessions.SessionsOf(ctx, a.ID, now)
+			open, err = db.Sessions.ListByUser(ctx, account.ID, now)
 		}
 		return err
 	})
@@ -85,129 +85,131 @@ func (c *Sessions) listSessions(ctx context.Context, find accountLookup, key str
 		return user.SessionList{}, StatusError(err)
 	}
 	list := user.SessionList{Items: []user.SessionInfo{}}
-	for _, s := range open {
-		if end := c.expiry(s); now.Before(end) {
-			list.Items = append(list.Items, user.SessionInfo{ID: s.ID, CreatedAt: s.CreatedAt, UsedAt: s.UsedAt, Client: s.Client, ExpiresAt: end})
+	for _, session := range open {
+		if end := s.expiry(session); now.Before(end) {
+			list.Items = append(list.Items, user.SessionInfo{ID: session.ID, CreatedAt: session.CreatedAt, UsedAt: session.UsedAt, Client: session.Client, ExpiresAt: end})
 		}
 	}
 	return list, nil
 }
 
 // EndSessions ends one session of an account or all, for the account itself or an admin.
-func (c *Sessions) EndSessions(ctx context.Context, r user.EndSessionsRequest) (user.EndSessionsReply, error) {
-	if err := allowSignedIn(ctx, r.ID); err != nil {
+func (s *Sessions) EndSessions(ctx context.Context, req user.EndSessionsRequest) (user.EndSessionsReply, error) {
+	if err := requireSignedInSelfOrAdmin(ctx, req.ID); err != nil {
 		return user.EndSessionsReply{}, err
 	}
-	return user.EndSessionsReply{}, c.signOut(ctx, r)
+	return user.EndSessionsReply{}, s.signOut(ctx, req)
 }
 
 // SignOut ends sessions of the account with an address, or of all accounts.
-func (c *Sessions) SignOut(ctx context.Context, r user.SignOutRequest) (reply user.EndSessionsReply, err error) {
-	if !r.Everybody {
-		u, err := readAccount(ctx, c.store, byEmail, r.Email)
+func (s *Sessions) SignOut(ctx context.Context, req user.SignOutRequest) (reply user.EndSessionsReply, err error) {
+	if !req.Everybody {
+		account, err := readAccount(ctx, s.store, byEmail, req.Email)
 		if err != nil {
 			return reply, StatusError(err)
 		}
-		return reply, c.signOut(ctx, user.EndSessionsRequest{ID: u.ID, Session: r.Session})
+		return reply, s.signOut(ctx, user.EndSessionsRequest{ID: account.ID, Session: req.Session})
 	}
-	if r.Email != "" || r.Session != "" {
+	if req.Email != "" || req.Session != "" {
 		return reply, status.New(status.Invalid, "", "sign out either everybody or one account, not both")
 	}
-	return reply, c.store.Shrink(ctx, func(ctx context.Context, db AccountTables) error {
-		if err := db.Sessions.RemoveAllSessions(ctx); err != nil {
+	return reply, s.store.Shrink(ctx, func(ctx context.Context, db AccountTables) error {
+		if err := db.Sessions.RemoveAll(ctx); err != nil {
 			return err
 		}
-		return c.revocations.revoke(ctx, db.Revocations, user.Revocation{})
+		return s.revocations.revoke(ctx, db.Revocations, user.Revocation{})
 	})
 }
 
 // signOut also ends the caller's tokens if a restore has lost their session or their account: gateways still accept them.
-func (c *Sessions) signOut(ctx context.Context, r user.EndSessionsRequest) error {
-	userID, hasToken := r.ID, r.Current || contract.PrincipalOf(ctx).Subject == r.ID
-	return StatusError(c.store.Shrink(ctx, func(ctx context.Context, db AccountTables) error {
-		if _, err := db.Accounts.Account(ctx, userID); err != nil && (!hasToken || !errors.Is(err, ErrNotFound)) {
+func (s *Sessions) signOut(ctx context.Context, req user.EndSessionsRequest) error {
+	userID, hasToken := req.ID, req.Current || contract.PrincipalOf(ctx).Subject == req.ID
+	return StatusError(s.store.Shrink(ctx, func(ctx context.Context, db AccountTables) error {
+		if _, err := db.Accounts.ByID(ctx, userID); err != nil && (!hasToken || !errors.Is(err, ErrNotFound)) {
 			return err
 		}
-		if r.Session != "" {
-			return c.endRequestedSession(ctx, db, r)
+		if req.Session != "" {
+			return s.endRequestedSession(ctx, db, req)
 		}
 		// A token is accepted for a moment after it was revoked. It must not be able to flood the list in that time.
-		repeated, err := c.revocations.justRevoked(ctx, db.Revocations, userID)
+		repeated, err := s.revocations.wasJustRevoked(ctx, db.Revocations, userID)
 		if err != nil {
 			return err
 		}
-		if some, err := db.Sessions.RemoveSessionsOf(ctx, userID, ""); err != nil || repeated && !some {
+		if removedAny, err := db.Sessions.RemoveByUser(ctx, userID, ""); err != nil || repeated && !removedAny {
 			return err
 		}
-		return c.revocations.revoke(ctx, db.Revocations, user.Revocation{User: userID})
+		return s.revocations.revoke(ctx, db.Revocations, user.Revocation{User: userID})
 	}))
 }
 
 // endRequestedSession ends the session that the request names. If that is the caller's current session, its tokens are revoked
 // even if the store does not have the session.
-func (c *Sessions) endRequestedSession(ctx context.Context, db AccountTables, r user.EndSessionsRequest) error {
-	switch s, err := sessionOf(ctx, db.Sessions, r.ID, r.Session); {
+func (s *Sessions) endRequestedSession(ctx context.Context, db AccountTables, req user.EndSessionsRequest) error {
+	switch session, err := readOwnSession(ctx, db.Sessions, req.ID, req.Session); {
 	case err == nil:
-		return c.endSession(ctx, db, s)
+		return s.endSession(ctx, db, session)
 	case !errors.Is(err, ErrNotFound):
 		return err
-	case !r.Current:
+	case !req.Current:
 		return status.New(status.NotFound, "session_not_found", "the account has no such session: it may have ended already")
 	}
-	if _, err := db.Revocations.LastRevocationOf(ctx, r.ID, r.Session); !errors.Is(err, ErrNotFound) {
+	if _, err := db.Revocations.LastForSession(ctx, req.ID, req.Session); !errors.Is(err, ErrNotFound) {
 		return err // nil for a repeated request, which must not add a second revocation
 	}
-	return c.revocations.revoke(ctx, db.Revocations, user.Revocation{User: r.ID, Session: r.Session})
+	return s.revocations.revoke(ctx, db.Revocations, user.Revocation{User: req.ID, Session: req.Session})
 }
 
-// sessionOf returns a session if it is the account's, and ErrNotFound otherwise.
-func sessionOf(ctx context.Context, sessions SessionRows, userID, id string) (Session, error) {
+// readOwnSession returns a session if it is the account's, and ErrNotFound otherwise.
+func readOwnSession(ctx context.Context, sessions SessionRows, userID, id string) (Session, error) {
 	if !contract.IsText(id) {
 		return Session{}, ErrNotFound
 	}
-	s, err := sessions.Session(ctx, id)
+	s, err := sessions.ByID(ctx, id)
 	if err == nil && s.UserID != userID {
 		return Session{}, ErrNotFound
 	}
 	return s, err
 }
 
-func (c *Sessions) endSession(ctx context.Context, db AccountTables, s Session) error {
-	if err := db.Sessions.RemoveSession(ctx, s.ID); err != nil {
+func (s *Sessions) endSession(ctx context.Context, db AccountTables, session Session) error {
+	if err := db.Sessions.Remove(ctx, session.ID); err != nil {
 		return err
 	}
 	// After a restore, the session may have a newer access token than TokenUntil says.
-	return c.revocations.revoke(ctx, db.Revocations, user.Revocation{User: s.UserID, Session: s.ID, Until: later(s.TokenUntil, c.now().Add(c.tokenTTL))})
+	return s.revocations.revoke(ctx, db.Revocations, user.Revocation{User: session.UserID, Session: session.ID, Until: later(session.TokenUntil, s.now().Add(s.tokenTTL))})
 }
 
-// endSessions ends all tokens of an account, also those without a session, except for the session keep if the account has it.
-func (c *Sessions) endSessions(ctx context.Context, db AccountTables, userID, keep string) error {
-	kept, err := sessionOf(ctx, db.Sessions, userID, keep)
+// endAllSessions ends all tokens of an account, also those without a session, except for the session keep if the account has it.
+func (s *Sessions) endAllSessions(ctx context.Context, db AccountTables, userID, keep string) error {
+	kept, err := readOwnSession(ctx, db.Sessions, userID, keep)
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return err
 	}
-	if _, err := db.Sessions.RemoveSessionsOf(ctx, userID, kept.ID); err != nil {
+	if _, err := db.Sessions.RemoveByUser(ctx, userID, kept.ID); err != nil {
 		return err
 	}
-	return c.revocations.revoke(ctx, db.Revocations, user.Revocation{User: userID, Except: kept.ID})
+	return s.revocations.revoke(ctx, db.Revocations, user.Revocation{User: userID, Except: kept.ID})
 }
 
-// use notes a sign-in or a refresh, which starts the idle time anew.
-func (c *Sessions) use(s *Session, now time.Time, client string) {
-	s.UsedAt, s.Client = now, addressOf(client)
-	s.ExpiresAt = c.limit(*s)
+// recordUse notes a sign-in or a refresh, which starts the idle time anew.
+func (s *Sessions) recordUse(session *Session, now time.Time, client string) {
+	session.UsedAt, session.Client = now, normalizeIP(client)
+	session.ExpiresAt = s.configuredExpiry(*session)
 }
 
-// limit is when a session expires by the present settings.
-func (c *Sessions) limit(s Session) time.Time {
-	return earlier(s.CreatedAt.Add(c.ttl), s.UsedAt.Add(c.idleTTL))
+// configuredExpiry is when a session expires by the present settings.
+func (s *Sessions) configuredExpiry(session Session) time.Time {
+	return earlier(session.CreatedAt.Add(s.ttl), session.UsedAt.Add(s.idleTTL))
 }
 
 // expiry is when a session expires. Shorter lifetimes in the settings apply at once, and longer ones revive no session.
-func (c *Sessions) expiry(s Session) time.Time { return earlier(s.ExpiresAt, c.limit(s)) }
+func (s *Sessions) expiry(session Session) time.Time {
+	return earlier(session.ExpiresAt, s.configuredExpiry(session))
+}
 
-// addressOf returns "" for a client that is not an IP address, such as the text of a zero netip.Addr.
-func addressOf(client string) string {
+// normalizeIP returns "" for a client that is not an IP address, such as the text of a zero netip.Addr.
+func normalizeIP(client string) string {
 	a, err := netip.ParseAddr(client)
 	if err != nil {
 		return ""

@@ -17,15 +17,15 @@ import (
 func TestSessionsOverReplicas(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	stores := replicas(t, 3)
-	all := []signedUp{signUp(t, stores[0])}
+	stores := openReplicaStores(t, 3)
+	all := []sessionFixture{signUp(t, stores[0])}
 	for i, s := range stores[1:] {
 		c := newClock()
 		c.pass(time.Duration(2*i-1) * 10 * time.Second)
-		all = append(all, signedUp{Core: start(t, s, c, sessionSettings), t: t, store: s, clock: c})
+		all = append(all, sessionFixture{Core: start(t, s, c, sessionSettings), t: t, store: s, clock: c})
 	}
 	// together runs work n times at once, on the replicas in turn.
-	together := func(n int, work func(u signedUp, i int) error) []error {
+	together := func(n int, work func(u sessionFixture, i int) error) []error {
 		errs := make([]error, n)
 		var running sync.WaitGroup
 		for i := range n {
@@ -38,7 +38,7 @@ func TestSessionsOverReplicas(t *testing.T) {
 
 	t.Run("tabs that refresh at once get one successor", func(t *testing.T) {
 		first, next := u.signIn("bob"), make([]user.Session, 6)
-		require.Equal(t, make([]error, len(next)), together(len(next), func(u signedUp, i int) (err error) {
+		require.Equal(t, make([]error, len(next)), together(len(next), func(u sessionFixture, i int) (err error) {
 			next[i], err = u.Refresh(t.Context(), user.RefreshRequest{RefreshToken: first.RefreshToken})
 			return err
 		}))
@@ -50,14 +50,14 @@ func TestSessionsOverReplicas(t *testing.T) {
 
 	t.Run("a gateway that follows the list misses nothing", func(t *testing.T) {
 		sessions := make([]user.Session, 24)
-		require.Equal(t, make([]error, len(sessions)), together(len(sessions), func(u signedUp, i int) (err error) {
+		require.Equal(t, make([]error, len(sessions)), together(len(sessions), func(u sessionFixture, i int) (err error) {
 			sessions[i], err = u.IssueSession(contract.WithPrincipal(t.Context(), contract.ModuleItself("profile")), user.IssueSessionRequest{ID: "bob"})
 			return err
 		}))
 		ended := make(chan []error, 1)
 		go func() {
-			ended <- together(len(sessions), func(u signedUp, i int) error {
-				_, err := u.EndSessions(self(t, "bob"), user.EndSessionsRequest{ID: "bob", Session: sessions[i].SessionID})
+			ended <- together(len(sessions), func(u sessionFixture, i int) error {
+				_, err := u.EndSessions(asUser(t, "bob"), user.EndSessionsRequest{ID: "bob", Session: sessions[i].SessionID})
 				return err
 			})
 		}()
@@ -80,10 +80,10 @@ func TestSessionsOverReplicas(t *testing.T) {
 		for i := range last {
 			last[i] = u.signIn("ada")
 		}
-		errs := together(len(last), func(u signedUp, i int) (err error) {
+		errs := together(len(last), func(u sessionFixture, i int) (err error) {
 			if i == 0 {
 				defer close(changed)
-				_, err = u.SetPassword(self(t, "ada"), user.SetPasswordRequest{ID: "ada", Password: "battery staple"})
+				_, err = u.SetPassword(asUser(t, "ada"), user.SetPasswordRequest{ID: "ada", Password: "battery staple"})
 				return err
 			}
 			for done := false; err == nil && !done; {
@@ -107,7 +107,7 @@ func TestSessionsOverReplicas(t *testing.T) {
 		require.NoError(t, errs[0])
 		for i, s := range last {
 			require.True(t, i == 0 || status.CodeOf(errs[i]) == status.Unauthenticated, "%v", errs[i])
-			require.True(t, u.revoked(s))
+			require.True(t, u.isRevoked(s))
 		}
 		require.Empty(t, u.sessions("ada"))
 	})

@@ -19,8 +19,8 @@ import (
 
 const day = 24 * time.Hour
 
-// signedUp is a core with the accounts ada and bob. Their password "correct horse" has a cheap hash.
-type signedUp struct {
+// sessionFixture is a core with the accounts ada and bob. Their password "correct horse" has a cheap hash.
+type sessionFixture struct {
 	*core.Core
 	t     *testing.T
 	store core.Stores
@@ -29,11 +29,11 @@ type signedUp struct {
 
 var sessionSettings = core.Settings{TokenTTL: time.Hour, Roles: []string{"editor", "clerk"}}
 
-func signUp(t *testing.T, s core.Stores) signedUp {
+func signUp(t *testing.T, s core.Stores) sessionFixture {
 	t.Helper()
 	require.NoError(t, s.Accounts.Update(t.Context(), func(ctx context.Context, db core.AccountTables) error {
 		for _, id := range []string{"ada", "bob"} {
-			a := core.Account{ID: id, Name: id, Email: id + "@example.com", PasswordHash: phcOf("correct horse", 64, 1, 1, 32), Version: 1}
+			a := core.Account{ID: id, Name: id, Email: id + "@example.com", PasswordHash: hashWithCost("correct horse", 64, 1, 1, 32), Version: 1}
 			if err := db.Accounts.Insert(ctx, a); err != nil {
 				return err
 			}
@@ -41,45 +41,45 @@ func signUp(t *testing.T, s core.Stores) signedUp {
 		return nil
 	}))
 	c := newClock()
-	return signedUp{Core: start(t, s, c, sessionSettings), t: t, store: s, clock: c}
+	return sessionFixture{Core: start(t, s, c, sessionSettings), t: t, store: s, clock: c}
 }
 
-func (u signedUp) signIn(id string) user.Session {
+func (u sessionFixture) signIn(id string) user.Session {
 	u.t.Helper()
 	s, err := u.Login(u.t.Context(), user.LoginRequest{Email: id + "@example.com", Password: "correct horse", Client: "192.0.2.1"})
 	require.NoError(u.t, err)
 	return s
 }
 
-func (u signedUp) refresh(s user.Session) user.Session {
+func (u sessionFixture) refresh(s user.Session) user.Session {
 	u.t.Helper()
 	next, err := u.Refresh(u.t.Context(), user.RefreshRequest{RefreshToken: s.RefreshToken, Client: "192.0.2.2"})
 	require.NoError(u.t, err)
 	return next
 }
 
-func (u signedUp) refuses(token, reason string) {
+func (u sessionFixture) requireRefreshFails(token, reason string) {
 	u.t.Helper()
 	_, err := u.Refresh(u.t.Context(), user.RefreshRequest{RefreshToken: token})
 	modulestest.Refused(u.t, err, status.Unauthenticated, reason)
 }
 
-func (u signedUp) sessions(id string) []user.SessionInfo {
+func (u sessionFixture) sessions(id string) []user.SessionInfo {
 	u.t.Helper()
-	list, err := u.ListSessions(self(u.t, id), user.ListSessionsRequest{ID: id})
+	list, err := u.ListSessions(asUser(u.t, id), user.ListSessionsRequest{ID: id})
 	require.NoError(u.t, err)
 	return list.Items
 }
 
-func (u signedUp) revocations(after int64) user.RevocationPage {
+func (u sessionFixture) revocations(after int64) user.RevocationPage {
 	u.t.Helper()
 	page, err := u.ListRevocations(u.t.Context(), user.ListRevocationsRequest{After: after})
 	require.NoError(u.t, err)
 	return page
 }
 
-// revoked tells whether a gateway would refuse the access token.
-func (u signedUp) revoked(s user.Session) bool {
+// isRevoked tells whether a gateway would refuse the access token.
+func (u sessionFixture) isRevoked(s user.Session) bool {
 	u.t.Helper()
 	for _, v := range u.revocations(0).Items {
 		if claimsOf(u.t, s).Rev < v.Seq && v.Role == "" && (v.User == "" || v.User == s.UserID) &&
@@ -117,16 +117,16 @@ func TestRefreshTokensRotate(t *testing.T) {
 	u.clock.pass(29 * time.Second)
 	repeated := u.refresh(first)
 	require.Equal(t, second.RefreshToken, repeated.RefreshToken, "a second tab, or a reply that was lost")
-	require.False(t, u.revoked(second))
+	require.False(t, u.isRevoked(second))
 
 	u.clock.pass(time.Second)
-	u.refuses(first.RefreshToken, "refresh_token_reused")
-	u.refuses(second.RefreshToken, "invalid_refresh_token")
-	require.True(t, u.revoked(repeated))
-	require.False(t, u.revoked(other))
+	u.requireRefreshFails(first.RefreshToken, "refresh_token_reused")
+	u.requireRefreshFails(second.RefreshToken, "invalid_refresh_token")
+	require.True(t, u.isRevoked(repeated))
+	require.False(t, u.isRevoked(other))
 
 	u.refresh(u.refresh(other))
-	u.refuses(other.RefreshToken, "refresh_token_reused") // only the predecessor has a grace
+	u.requireRefreshFails(other.RefreshToken, "refresh_token_reused") // only the predecessor has a grace
 	require.Empty(t, u.sessions("ada"))
 }
 
@@ -138,7 +138,7 @@ func TestMadeUpRefreshTokens(t *testing.T) {
 	raw, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(s.RefreshToken, "hrt_"))
 	require.NoError(t, err)
 	require.NoError(t, u.store.Accounts.View(t.Context(), func(ctx context.Context, db core.AccountTables) error {
-		row, err := db.Sessions.Session(ctx, s.SessionID)
+		row, err := db.Sessions.ByID(ctx, s.SessionID)
 		for _, secret := range [][]byte{raw[16:32], raw[32:]} {
 			require.NotContains(t, fmt.Sprintf("%x %x %x", row.Family, row.Secret, row.Salt), fmt.Sprintf("%x", secret))
 		}
@@ -146,7 +146,7 @@ func TestMadeUpRefreshTokens(t *testing.T) {
 	}))
 	clear(raw[16:])
 	for _, token := range []string{"", "hrt_", s.AccessToken, s.RefreshToken[4:], s.RefreshToken + "\n", "hrt_" + base64.RawURLEncoding.EncodeToString(raw)} {
-		u.refuses(token, "invalid_refresh_token")
+		u.requireRefreshFails(token, "invalid_refresh_token")
 	}
 	u.refresh(s)
 }
@@ -171,7 +171,7 @@ func TestSessionLifetimes(t *testing.T) {
 	busy = u.refresh(busy)
 	require.Len(t, u.sessions("ada"), 2)
 	u.clock.pass(time.Second)
-	u.refuses(idle.RefreshToken, "invalid_refresh_token")
+	u.requireRefreshFails(idle.RefreshToken, "invalid_refresh_token")
 	require.Len(t, u.sessions("ada"), 1)
 
 	u.clock.pass(10 * day)
@@ -180,13 +180,13 @@ func TestSessionLifetimes(t *testing.T) {
 	busy = u.refresh(busy)
 	require.EqualValues(t, 60, busy.ExpiresIn, "no token outlives its session")
 	u.clock.pass(time.Minute)
-	u.refuses(busy.RefreshToken, "invalid_refresh_token")
+	u.requireRefreshFails(busy.RefreshToken, "invalid_refresh_token")
 
 	u.clock.pass(time.Hour)
 	bob := u.signIn("bob")
 	require.NoError(t, u.store.Accounts.View(t.Context(), func(ctx context.Context, db core.AccountTables) error {
 		for _, s := range []user.Session{idle, busy} {
-			_, err := db.Sessions.Session(ctx, s.SessionID)
+			_, err := db.Sessions.ByID(ctx, s.SessionID)
 			require.ErrorIs(t, err, core.ErrNotFound, "anybody's sign-in removes old rows")
 		}
 		return nil
@@ -194,7 +194,7 @@ func TestSessionLifetimes(t *testing.T) {
 
 	u.clock.pass(2 * time.Hour)
 	u.Core = start(t, u.store, u.clock, core.Settings{TokenTTL: time.Hour, SessionIdle: time.Hour})
-	u.refuses(bob.RefreshToken, "invalid_refresh_token") // a shorter setting applies at once
+	u.requireRefreshFails(bob.RefreshToken, "invalid_refresh_token") // a shorter setting applies at once
 }
 
 func TestSessionsOfAnAccountAreBounded(t *testing.T) {
@@ -210,29 +210,29 @@ func TestSessionsOfAnAccountAreBounded(t *testing.T) {
 	}
 	require.Len(t, u.sessions("ada"), user.MaxSessions)
 	u.refresh(all[0])
-	u.refuses(all[1].RefreshToken, "invalid_refresh_token")
-	require.False(t, u.revoked(all[1]))
-	_, err := u.EndSessions(self(t, "ada"), user.EndSessionsRequest{ID: "ada", Session: all[1].SessionID})
+	u.requireRefreshFails(all[1].RefreshToken, "invalid_refresh_token")
+	require.False(t, u.isRevoked(all[1]))
+	_, err := u.EndSessions(asUser(t, "ada"), user.EndSessionsRequest{ID: "ada", Session: all[1].SessionID})
 	require.NoError(t, err)
-	require.True(t, u.revoked(all[1]), "it can still sign out")
+	require.True(t, u.isRevoked(all[1]), "it can still sign out")
 }
 
 func TestWhatEndsSessions(t *testing.T) {
 	t.Parallel()
-	for what, end := range map[string]func(u signedUp) error{
-		"sign-out": func(u signedUp) error {
-			_, err := u.EndSessions(self(u.t, "ada"), user.EndSessionsRequest{ID: "ada"})
+	for what, end := range map[string]func(u sessionFixture) error{
+		"sign-out": func(u sessionFixture) error {
+			_, err := u.EndSessions(asUser(u.t, "ada"), user.EndSessionsRequest{ID: "ada"})
 			return err
 		},
-		"operator": func(u signedUp) error {
+		"operator": func(u sessionFixture) error {
 			_, err := u.SignOut(u.t.Context(), user.SignOutRequest{Email: "ADA@example.com"})
 			return err
 		},
-		"deletion": func(u signedUp) error {
-			_, err := u.Delete(self(u.t, "ada"), user.DeleteRequest{ID: "ada"})
+		"deletion": func(u sessionFixture) error {
+			_, err := u.Delete(asUser(u.t, "ada"), user.DeleteRequest{ID: "ada"})
 			return err
 		},
-		"everybody": func(u signedUp) error {
+		"everybody": func(u sessionFixture) error {
 			_, err := u.SignOut(u.t.Context(), user.SignOutRequest{Everybody: true})
 			return err
 		},
@@ -243,12 +243,12 @@ func TestWhatEndsSessions(t *testing.T) {
 			ada, bob := u.signIn("ada"), u.signIn("bob")
 			u.clock.pass(-time.Hour) // no clock decides
 			require.NoError(t, end(u))
-			require.True(t, u.revoked(ada))
-			u.refuses(ada.RefreshToken, "invalid_refresh_token")
-			require.Equal(t, what == "everybody", u.revoked(bob))
+			require.True(t, u.isRevoked(ada))
+			u.requireRefreshFails(ada.RefreshToken, "invalid_refresh_token")
+			require.Equal(t, what == "everybody", u.isRevoked(bob))
 			require.Equal(t, what == "everybody", len(u.sessions("bob")) == 0)
 			if what != "deletion" {
-				require.False(t, u.revoked(u.signIn("ada")))
+				require.False(t, u.isRevoked(u.signIn("ada")))
 			}
 		})
 	}
@@ -258,7 +258,7 @@ func TestListOfRevocations(t *testing.T) {
 	t.Parallel()
 	u := signUp(t, openStore(t))
 	signOut := func(id, session string) error {
-		_, err := u.EndSessions(self(t, id), user.EndSessionsRequest{ID: id, Session: session})
+		_, err := u.EndSessions(asUser(t, id), user.EndSessionsRequest{ID: id, Session: session})
 		return err
 	}
 	ada := u.signIn("ada")
@@ -271,7 +271,7 @@ func TestListOfRevocations(t *testing.T) {
 	require.Len(t, u.revocations(0).Items, 1, "repeats add nothing")
 	again := u.signIn("ada")
 	require.NoError(t, signOut("ada", ""))
-	require.True(t, u.revoked(again), "but a new session in the same instant does")
+	require.True(t, u.isRevoked(again), "but a new session in the same instant does")
 
 	all := u.revocations(0).Items
 	require.Equal(t, user.RevocationPage{Items: all[1:]}, u.revocations(all[0].Seq))
@@ -285,7 +285,7 @@ func TestListOfRevocations(t *testing.T) {
 	last := u.revocations(0).Items[0]
 	require.NoError(t, u.store.Accounts.Update(t.Context(), func(ctx context.Context, db core.AccountTables) (err error) {
 		for i := int64(1); i <= 2000 && err == nil; i++ {
-			err = db.Revocations.InsertRevocation(ctx, user.Revocation{Seq: last.Seq + i, Until: last.Until})
+			err = db.Revocations.Insert(ctx, user.Revocation{Seq: last.Seq + i, Until: last.Until})
 		}
 		return err
 	}))
@@ -301,21 +301,21 @@ func TestSignOutAfterARestore(t *testing.T) {
 	t.Parallel()
 	u := signUp(t, openStore(t))
 	lost := signUp(t, openStore(t)).signIn("ada")
-	end := func(r user.EndSessionsRequest) {
+	end := func(req user.EndSessionsRequest) {
 		t.Helper()
-		_, err := u.EndSessions(self(t, r.ID), r)
+		_, err := u.EndSessions(asUser(t, req.ID), req)
 		require.NoError(t, err)
 	}
 	for range 2 {
 		end(user.EndSessionsRequest{ID: "ada", Session: lost.SessionID, Current: true})
 	}
-	require.True(t, u.revoked(lost))
+	require.True(t, u.isRevoked(lost))
 	require.Len(t, u.revocations(0).Items, 1, "a repeat adds nothing")
 
 	for _, session := range []string{lost.SessionID, ""} {
 		lost.UserID = "unknown" + session
 		end(user.EndSessionsRequest{ID: lost.UserID, Session: session, Current: session != ""})
-		require.True(t, u.revoked(lost))
+		require.True(t, u.isRevoked(lost))
 	}
 
 	known := u.signIn("bob")
@@ -325,13 +325,13 @@ func TestSignOutAfterARestore(t *testing.T) {
 	require.WithinDuration(t, u.clock.now().Add(time.Hour), list[len(list)-1].Until, time.Second, "a token from a lost refresh lasts so long")
 }
 
-// interrupted is a store that lets something happen before its next write.
-type interrupted struct {
+// hookedStore is a store that lets something happen before its next write.
+type hookedStore struct {
 	core.Store[core.AccountTables]
 	before func()
 }
 
-func (s *interrupted) Update(ctx context.Context, fn func(context.Context, core.AccountTables) error) error {
+func (s *hookedStore) Update(ctx context.Context, fn func(context.Context, core.AccountTables) error) error {
 	if before := s.before; before != nil {
 		s.before = nil
 		before()
@@ -343,12 +343,12 @@ func (s *interrupted) Update(ctx context.Context, fn func(context.Context, core.
 func TestPasswordChangesWhileItIsChecked(t *testing.T) {
 	t.Parallel()
 	stores := openStore(t)
-	s := &interrupted{Store: stores.Accounts}
+	s := &hookedStore{Store: stores.Accounts}
 	stores.Accounts = s
 	u := signUp(t, stores)
 	reset := func(id string) func() {
 		return func() {
-			_, err := u.SetPassword(self(t, id), user.SetPasswordRequest{ID: id, Password: "battery staple"})
+			_, err := u.SetPassword(asUser(t, id), user.SetPasswordRequest{ID: id, Password: "battery staple"})
 			require.NoError(t, err)
 		}
 	}
@@ -356,31 +356,31 @@ func TestPasswordChangesWhileItIsChecked(t *testing.T) {
 	_, err := u.Login(t.Context(), user.LoginRequest{Email: "ada@example.com", Password: "correct horse"})
 	modulestest.Refused(t, err, status.Unauthenticated, "wrong_credentials")
 	s.before = reset("bob")
-	_, err = u.ChangePassword(self(t, "bob"), user.ChangePasswordRequest{ID: "bob", Current: "correct horse", Password: "the thief's own"})
+	_, err = u.ChangePassword(asUser(t, "bob"), user.ChangePasswordRequest{ID: "bob", Current: "correct horse", Password: "the thief's own"})
 	modulestest.Refused(t, err, status.PermissionDenied, "wrong_password")
 }
 
-func TestWrongCurrentPasswordIsAGuess(t *testing.T) {
+func TestWrongCurrentPasswordCountsAsAttempt(t *testing.T) {
 	t.Parallel()
 	u := signUp(t, openStore(t))
-	u.Core = start(t, u.store, u.clock, core.Settings{Guesses: 1})
+	u.Core = start(t, u.store, u.clock, core.Settings{MaxWrongAttempts: 1})
 	change := user.ChangePasswordRequest{ID: "ada", Current: "guess", Password: "battery staple"}
-	_, err := u.ChangePassword(self(t, "ada"), change)
+	_, err := u.ChangePassword(asUser(t, "ada"), change)
 	modulestest.Refused(t, err, status.PermissionDenied, "wrong_password")
 	change.Current = "correct horse"
-	_, err = u.ChangePassword(self(t, "ada"), change)
+	_, err = u.ChangePassword(asUser(t, "ada"), change)
 	modulestest.Refused(t, err, status.Exhausted, "too_many_attempts")
 	_, err = u.Login(t.Context(), user.LoginRequest{Email: "ada@example.com", Password: "correct horse"})
 	modulestest.Refused(t, err, status.Exhausted, "too_many_attempts")
 }
 
-// TestAnotherAddressGivesNoNewGuesses has a thief with a token, who may change the address as often as he likes.
-func TestAnotherAddressGivesNoNewGuesses(t *testing.T) {
+// TestNewAddressGivesNoNewAttempts has a thief with a token, who may change the address as often as he likes.
+func TestNewAddressGivesNoNewAttempts(t *testing.T) {
 	t.Parallel()
 	u := signUp(t, openStore(t))
-	u.Core = start(t, u.store, u.clock, core.Settings{Guesses: 1})
+	u.Core = start(t, u.store, u.clock, core.Settings{MaxWrongAttempts: 1})
 	move := func(email, client string) error {
-		_, err := u.Update(self(t, "ada"), user.UpdateRequest{ID: "ada", Email: &email, Client: client})
+		_, err := u.Update(asUser(t, "ada"), user.UpdateRequest{ID: "ada", Email: &email, Client: client})
 		return err
 	}
 	guess := func(email, password string) error {
@@ -409,7 +409,7 @@ func TestEndOfAnIdleSession(t *testing.T) {
 	u.clock.pass(day)
 	var place int64
 	for _, s := range idle {
-		_, err := u.EndSessions(self(t, "ada"), user.EndSessionsRequest{ID: "ada", Session: s.SessionID})
+		_, err := u.EndSessions(asUser(t, "ada"), user.EndSessionsRequest{ID: "ada", Session: s.SessionID})
 		require.NoError(t, err)
 		page := u.revocations(place)
 		require.False(t, page.Reset)
@@ -420,13 +420,13 @@ func TestEndOfAnIdleSession(t *testing.T) {
 func TestSignInOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	u := signUp(t, openStore(t))
-	full, err := newCore(onFullDisk(u.store), announcer{}, core.Settings{TokenTTL: time.Hour, Hashes: 1}, u.clock.now)
+	full, err := newCore(onFullDisk(u.store), funcPublisher{}, core.Settings{TokenTTL: time.Hour, MaxConcurrentHashes: 1}, u.clock.now)
 	require.NoError(t, err)
 	u.Core = full
 	s := u.signIn("ada")
 	require.Empty(t, s.RefreshToken+s.SessionID+user.SessionID(s.AccessToken))
-	require.False(t, u.revoked(s))
-	_, err = u.EndSessions(self(t, "ada"), user.EndSessionsRequest{ID: "ada"})
+	require.False(t, u.isRevoked(s))
+	_, err = u.EndSessions(asUser(t, "ada"), user.EndSessionsRequest{ID: "ada"})
 	require.NoError(t, err)
-	require.True(t, u.revoked(s))
+	require.True(t, u.isRevoked(s))
 }

@@ -34,7 +34,7 @@ type Stores struct {
 	SigningKeys Store[SigningKeyRows]
 	Revocations Store[RevocationRows]
 	Orders      Store[OrderRows]
-	Guesses     Store[GuessRows]
+	Attempts    Store[AttemptRows]
 }
 
 // AccountTables are the tables that a sign-in or a change of an account uses in one transaction. A new password, for example,

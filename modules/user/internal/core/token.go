@@ -9,8 +9,8 @@ import (
 	"holon/modules/user"
 )
 
-// claims are what an access token says. Roles are those of the moment when it was issued.
-type claims struct {
+// accessClaims are what an access token says. Roles are those of the moment when it was issued.
+type accessClaims struct {
 	jwt.RegisteredClaims
 	Roles   []string `json:"roles,omitempty"`
 	Session string   `json:"sid,omitempty"`
@@ -18,23 +18,23 @@ type claims struct {
 	Revocation int64 `json:"rev"`
 }
 
-// grant is what a transaction has decided about an access token. The token is signed after the commit.
-type grant struct {
-	key             *SigningKey
-	account         Account
-	revocation      int64
-	issued, expires time.Time
-	// session and refresh are empty for a token without a session.
-	session, refresh string
+// tokenGrant is what a transaction has decided about an access token. The token is signed after the commit.
+type tokenGrant struct {
+	key                 *SigningKey
+	account             Account
+	revocationSeq       int64
+	issuedAt, expiresAt time.Time
+	// sessionID and refresh are empty for a token without a session.
+	sessionID, refreshToken string
 }
 
-func (g grant) sign() (user.Session, error) {
-	token := jwt.NewWithClaims(jwt.SigningMethodEdDSA, claims{
+func (g tokenGrant) sign() (user.Session, error) {
+	token := jwt.NewWithClaims(jwt.SigningMethodEdDSA, accessClaims{
 		RegisteredClaims: jwt.RegisteredClaims{
 			Issuer: user.Issuer, Audience: jwt.ClaimStrings{user.Audience}, Subject: g.account.ID, ID: newID().String(),
-			IssuedAt: jwt.NewNumericDate(g.issued), ExpiresAt: jwt.NewNumericDate(g.expires),
+			IssuedAt: jwt.NewNumericDate(g.issuedAt), ExpiresAt: jwt.NewNumericDate(g.expiresAt),
 		},
-		Roles: g.account.allRoles(), Session: g.session, Revocation: g.revocation,
+		Roles: g.account.allRoles(), Session: g.sessionID, Revocation: g.revocationSeq,
 	})
 	token.Header["kid"] = g.key.ID
 	signed, err := token.SignedString(g.key.Private)
@@ -42,7 +42,7 @@ func (g grant) sign() (user.Session, error) {
 		return user.Session{}, fmt.Errorf("sign a token: %w", err)
 	}
 	return user.Session{
-		AccessToken: signed, TokenType: "Bearer", ExpiresIn: int64(g.expires.Sub(g.issued).Seconds()),
-		RefreshToken: g.refresh, SessionID: g.session, UserID: g.account.ID,
+		AccessToken: signed, TokenType: "Bearer", ExpiresIn: int64(g.expiresAt.Sub(g.issuedAt).Seconds()),
+		RefreshToken: g.refreshToken, SessionID: g.sessionID, UserID: g.account.ID,
 	}, nil
 }

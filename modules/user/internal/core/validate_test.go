@@ -42,10 +42,10 @@ func TestEmailKey(t *testing.T) {
 }
 
 // Over the network such bytes do not even arrive; in one process they must not be taken either.
-func TestRegisterRefusesWhatIsNoText(t *testing.T) {
+func TestRegisterRejectsInvalidText(t *testing.T) {
 	t.Parallel()
 	u := start(t, openStore(t), newClock(), core.Settings{})
-	for what, r := range map[string]user.RegisterRequest{
+	for what, req := range map[string]user.RegisterRequest{
 		"name":                        {Name: "Ada\xff", Email: "ada@example.com", Password: "correct horse"},
 		"email":                       {Name: "Ada", Email: "ada\xff@example.com", Password: "correct horse"},
 		"password":                    {Name: "Ada", Email: "ada@example.com", Password: "correct horse\xff"},
@@ -53,7 +53,7 @@ func TestRegisterRefusesWhatIsNoText(t *testing.T) {
 		"email that a terminal obeys": {Name: "Ada", Email: "ada\u009b31m@example.com", Password: "correct horse"},
 	} {
 		t.Run(what, func(t *testing.T) {
-			_, err := u.Register(t.Context(), r)
+			_, err := u.Register(t.Context(), req)
 			e := modulestest.Refused(t, err, status.Invalid, "")
 			field, _, _ := strings.Cut(what, " ")
 			require.Contains(t, e.Message, field)

@@ -6,7 +6,7 @@ import (
 )
 
 // Step lets a test drive a courier that was not started.
-func (c *Courier) Step(ctx context.Context) (time.Duration, error) {
-	c.queue.served.Store(true)
-	return c.step(ctx)
+func (w *Worker) Step(ctx context.Context) (time.Duration, error) {
+	w.queue.hasWorker.Store(true)
+	return w.step(ctx)
 }

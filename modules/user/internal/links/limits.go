@@ -18,27 +18,27 @@ type limit struct {
 	core.Allowance
 }
 
-// requestsFor limits the links that anyone can ask for. Only requests count here: if other mails did, the limit would show that
+// requestLimit limits the links that anyone can ask for. Only requests count here: if other mails did, the limit would show that
 // the address has an account.
-func requestsFor(kind user.MailKind, address string) limit {
-	return limit{"request " + string(kind) + " " + core.EmailKey(address), core.Allowance{Most: 3, Every: 20 * time.Minute}}
+func requestLimit(kind user.MailKind, address string) limit {
+	return limit{"request " + string(kind) + " " + core.EmailKey(address), core.Allowance{Burst: 3, Interval: 20 * time.Minute}}
 }
 
-// changesFor limits the mails that changes of accounts cause. subject is an address, or the id of an account.
-func changesFor(kind user.MailKind, subject string) limit {
-	return limit{"change " + string(kind) + " " + core.EmailKey(subject), core.Allowance{Most: 5, Every: 20 * time.Minute}}
+// changeLimit limits the mails that changes of accounts cause. subject is an address, or the id of an account.
+func changeLimit(kind user.MailKind, subject string) limit {
+	return limit{"change " + string(kind) + " " + core.EmailKey(subject), core.Allowance{Burst: 5, Interval: 20 * time.Minute}}
 }
 
-// fromClient limits one client over all addresses. A client that may be a proxy has no limit.
-func fromClient(client string) []limit {
+// clientLimits limits one client over all addresses. A client that may be a proxy has no limit.
+func clientLimits(client string) []limit {
 	if client = core.ClientKey(client); client == "" {
 		return nil
 	}
-	return []limit{{"client " + client, core.Allowance{Most: 30, Every: 2 * time.Minute}}}
+	return []limit{{"client " + client, core.Allowance{Burst: 30, Interval: 2 * time.Minute}}}
 }
 
-// take counts one mail against all limits. If one is used up, it counts nothing and returns how long to wait.
-func take(ctx context.Context, q *db.Queries, now time.Time, limits []limit) (wait time.Duration, err error) {
+// consumeLimits counts one mail against all limits. If one is used up, it counts nothing and returns how long to wait.
+func consumeLimits(ctx context.Context, q *db.Queries, now time.Time, limits []limit) (wait time.Duration, err error) {
 	rows := make([]db.PutFullAtParams, len(limits))
 	for i, l := range limits {
 		key := digest(l.name)

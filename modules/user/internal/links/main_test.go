@@ -26,28 +26,28 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const password = "correct horse"
 
-// world is a clock that only the test moves, a sender and an announcer, which all replicas share.
-type world struct {
-	t      *testing.T
-	passed atomic.Int64
+// testEnv is a clock that only the test moves, a sender and an announcer, which all replicas share.
+type testEnv struct {
+	t       *testing.T
+	elapsed atomic.Int64
 	// send answers each attempt; nil accepts it.
 	send func(context.Context, user.Mail) error
 
-	mu    sync.Mutex
-	tried []user.Mail
+	mu        sync.Mutex
+	attempted []user.Mail
 }
 
-func (w *world) now() time.Time {
-	return time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC).Add(time.Duration(w.passed.Load()))
+func (w *testEnv) now() time.Time {
+	return time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC).Add(time.Duration(w.elapsed.Load()))
 }
 
-func (w *world) pass(d time.Duration) { w.passed.Add(int64(d)) }
+func (w *testEnv) pass(d time.Duration) { w.elapsed.Add(int64(d)) }
 
-func (w *world) Publish(context.Context, contract.Fact) error { return nil }
+func (w *testEnv) Publish(context.Context, contract.Fact) error { return nil }
 
-func (w *world) Send(ctx context.Context, m user.Mail) error {
+func (w *testEnv) Send(ctx context.Context, m user.Mail) error {
 	w.mu.Lock()
-	w.tried = append(w.tried, m)
+	w.attempted = append(w.attempted, m)
 	w.mu.Unlock()
 	if w.send == nil {
 		return nil
@@ -57,36 +57,36 @@ func (w *world) Send(ctx context.Context, m user.Mail) error {
 
 // replica is the module on a real database, with a courier that moves only when the test says so.
 type replica struct {
-	*world
+	*testEnv
 	*links.Service
 	core    *core.Core
 	store   core.Stores
-	courier *links.Courier
+	worker  *links.Worker
 	sql     *storage.Queries[storage.DBTX]
 	metrics *prometheus.Registry
 }
 
 // start returns a replica on a file.
-func start(t *testing.T, s links.Settings) *replica { return (&world{t: t}).replica(s, nil) }
+func start(t *testing.T, s links.Settings) *replica { return (&testEnv{t: t}).replica(s, nil) }
 
-func (w *world) replica(s links.Settings, server *storage.Server) *replica {
+func (w *testEnv) replica(s links.Settings, server *storage.Server) *replica {
 	t, log := w.t, slog.New(slog.DiscardHandler)
 	migrations, err := store.Migrations()
 	require.NoError(t, err)
 	db, err := storage.New(storage.Params{Module: "user", Dir: t.TempDir(), Migrations: migrations, Log: log, Server: server, Twice: true})
 	require.NoError(t, err)
-	r := &replica{world: w, metrics: prometheus.NewRegistry(), store: store.New(db)}
+	r := &replica{testEnv: w, metrics: prometheus.NewRegistry(), store: store.New(db)}
 	r.sql = storage.Bind(db, func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil })
 	s.ResetTTL, s.VerifyTTL = 10*time.Minute, 24*time.Hour
 	queue, err := links.NewQueue(db, s, log, r.metrics, w.now)
 	require.NoError(t, err)
-	r.core, err = core.New(r.store, w, core.Settings{TokenTTL: time.Hour, Hashes: 4, Guesses: 2, Mails: queue}, w.now)
+	r.core, err = core.New(r.store, w, core.Settings{TokenTTL: time.Hour, MaxConcurrentHashes: 4, MaxWrongAttempts: 2, MailQueue: queue}, w.now)
 	require.NoError(t, err)
 	r.Service = links.NewService(queue, r.core.Addresses, r.core.Passwords)
-	r.courier = links.NewCourier(queue, r.core.Addresses, links.Texts{ResetPage: "https://shop.test/r", VerifyPage: "https://shop.test/#/v"}, w)
+	r.worker = links.NewWorker(queue, r.core.Addresses, links.Texts{ResetPage: "https://shop.test/r", VerifyPage: "https://shop.test/#/v"}, w)
 	require.NoError(t, db.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
-	require.NoError(t, r.core.Start(t.Context()))
+	require.NoError(t, r.core.EnsureKeys(t.Context()))
 	r.deliver()
 	return r
 }
@@ -105,26 +105,26 @@ func (r *replica) deliver() []user.Mail {
 	r.t.Helper()
 	for wait := time.Duration(0); wait == 0; {
 		var err error
-		wait, err = r.courier.Step(r.t.Context())
+		wait, err = r.worker.Step(r.t.Context())
 		require.NoError(r.t, err)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	tried := r.tried
-	r.tried = nil
+	tried := r.attempted
+	r.attempted = nil
 	return tried
 }
 
-// link asks for a link and returns its token.
-func (r *replica) link(request func(context.Context, user.LinkRequest) (user.LinkReply, error), email string) string {
+// requestToken asks for a link and returns its token.
+func (r *replica) requestToken(request func(context.Context, user.LinkRequest) (user.LinkReply, error), email string) string {
 	r.t.Helper()
-	r.ask(request, email)
+	r.request(request, email)
 	mails := r.deliver()
 	require.Len(r.t, mails, 1)
 	return tokenOf(mails[0])
 }
 
-func (r *replica) ask(request func(context.Context, user.LinkRequest) (user.LinkReply, error), email string) {
+func (r *replica) request(request func(context.Context, user.LinkRequest) (user.LinkReply, error), email string) {
 	r.t.Helper()
 	_, err := request(r.t.Context(), user.LinkRequest{Email: email})
 	require.NoError(r.t, err)
@@ -149,7 +149,7 @@ func (r *replica) as(id string) context.Context {
 	return contract.WithPrincipal(r.t.Context(), contract.Principal{Subject: id})
 }
 
-func (r *replica) move(id, email, current string) (user.User, error) {
+func (r *replica) changeEmail(id, email, current string) (user.User, error) {
 	return r.core.Update(r.as(id), user.UpdateRequest{ID: id, Email: &email, CurrentPassword: current})
 }
 
@@ -161,7 +161,7 @@ func (r *replica) exec(statement string) {
 	}))
 }
 
-func (r *replica) rows(table string) (n int) {
+func (r *replica) countRows(table string) (n int) {
 	r.t.Helper()
 	require.NoError(r.t, r.sql.Read(r.t.Context(), func(ctx context.Context, c storage.DBTX) error {
 		return c.QueryRowContext(ctx, "SELECT count(*) FROM "+table).Scan(&n)
@@ -176,7 +176,7 @@ func (r *replica) queue() user.MailQueue {
 	return q
 }
 
-func refused(t *testing.T, reason string, err error) {
+func requireReason(t *testing.T, reason string, err error) {
 	t.Helper()
 	require.Error(t, err)
 	require.Equal(t, reason, status.From(err).Reason, "%v", err)

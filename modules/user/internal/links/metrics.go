@@ -12,15 +12,15 @@ import (
 
 // The outcomes that holon_user_mails_total counts.
 const (
-	sent    = "sent"
-	failed  = "failed"
-	givenUp = "given_up"
-	limited = "limited"
+	outcomeSent    = "sent"
+	outcomeFailed  = "failed"
+	outcomeGivenUp = "given_up"
+	outcomeLimited = "limited"
 )
 
 type metrics struct {
 	mails *prometheus.CounterVec
-	// waiting and givenUp are the queue's rows when this node last looked.
+	// waiting and outcomeGivenUp are the queue's rows when this node last looked.
 	waiting, givenUp atomic.Int64
 }
 
@@ -33,7 +33,7 @@ func newMetrics(r prometheus.Registerer) (*metrics, error) {
 		r.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "holon_user_mails_given_up", Help: "Mails that were given up in the last seven days.",
 		}, func() float64 { return float64(m.givenUp.Load()) })),
-		r.Register(capacity.Of("mail_queue", "", func() (int, int) { return int(m.waiting.Load()), maxWaiting })),
+		r.Register(capacity.Of("mail_queue", "", func() (int, int) { return int(m.waiting.Load()), maxQueueLength })),
 	)
 }
 

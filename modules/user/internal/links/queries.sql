@@ -41,7 +41,7 @@ DELETE FROM mail_links WHERE digest = $1;
 -- name: RemoveLinksOf :exec
 DELETE FROM mail_links WHERE account_id = $1;
 
--- name: SweepLinks :exec
+-- name: RemoveExpiredLinks :exec
 DELETE FROM mail_links WHERE expires_at <= $1;
 
 -- name: FullAt :one
@@ -50,5 +50,5 @@ SELECT full_at FROM mail_limits WHERE digest = $1;
 -- name: PutFullAt :exec
 INSERT INTO mail_limits (digest, full_at) VALUES ($1, $2) ON CONFLICT (digest) DO UPDATE SET full_at = excluded.full_at;
 
--- name: SweepLimits :exec
+-- name: RemoveExpiredLimits :exec
 DELETE FROM mail_limits WHERE full_at <= $1;

@@ -16,8 +16,8 @@ import (
 	"holon/transport/wake"
 )
 
-// maxWaiting is the length of the queue at which requests for links are refused.
-const maxWaiting = 10_000
+// maxQueueLength is the length of the queue at which requests for links are refused.
+const maxQueueLength = 10_000
 
 // Settings say which mails are sent without a request, and how long links work.
 type Settings struct {
@@ -36,8 +36,8 @@ type Queue struct {
 	metrics  *metrics
 	now      func() time.Time
 	added    wake.Signal
-	// served is true while a Courier of this node runs.
-	served atomic.Bool
+	// hasWorker is true while a Courier of this node runs.
+	hasWorker atomic.Bool
 }
 
 // NewQueue returns the queue in a database that is not open yet.
@@ -52,26 +52,26 @@ func (q *Queue) Registered(ctx context.Context, a core.Account, client string) e
 	if !q.settings.Verify {
 		return nil
 	}
-	return q.follow(ctx, user.MailVerification, a.ID, a.Email, fromClient(client)...)
+	return q.addForChange(ctx, user.MailVerification, a.ID, a.Email, clientLimits(client)...)
 }
 
 // EmailChanged ends the account's links, tells the former address, and has the new one verified.
 func (q *Queue) EmailChanged(ctx context.Context, a core.Account, former string) error {
-	if err := q.voidLinks(ctx, a.ID); err != nil {
+	if err := q.invalidateLinks(ctx, a.ID); err != nil {
 		return err
 	}
-	if err := q.notify(ctx, user.MailEmailChanged, a.ID, former); err != nil || !q.settings.Verify {
+	if err := q.addNotice(ctx, user.MailEmailChanged, a.ID, former); err != nil || !q.settings.Verify {
 		return err
 	}
-	return q.follow(ctx, user.MailVerification, a.ID, a.Email, changesFor(user.MailVerification, a.ID))
+	return q.addForChange(ctx, user.MailVerification, a.ID, a.Email, changeLimit(user.MailVerification, a.ID))
 }
 
 // PasswordChanged ends the account's links and tells its owner.
 func (q *Queue) PasswordChanged(ctx context.Context, a core.Account) error {
-	if err := q.voidLinks(ctx, a.ID); err != nil {
+	if err := q.invalidateLinks(ctx, a.ID); err != nil {
 		return err
 	}
-	return q.notify(ctx, user.MailPasswordChanged, a.ID, a.Email)
+	return q.addNotice(ctx, user.MailPasswordChanged, a.ID, a.Email)
 }
 
 // Removed removes the account's links and mails.
@@ -86,8 +86,8 @@ func (q *Queue) Removed(ctx context.Context, id string) error {
 	return tx.RemoveMailsOf(ctx, id)
 }
 
-// voidLinks also removes reset mails that wait for a retry, since each would bring a new link.
-func (q *Queue) voidLinks(ctx context.Context, id string) error {
+// invalidateLinks also removes reset mails that wait for a retry, since each would bring a new link.
+func (q *Queue) invalidateLinks(ctx context.Context, id string) error {
 	tx, err := q.queries.Within(ctx)
 	if err != nil {
 		return err
@@ -98,20 +98,20 @@ func (q *Queue) voidLinks(ctx context.Context, id string) error {
 	return tx.RemoveOtherMails(ctx, db.RemoveOtherMailsParams{AccountID: id, Kind: string(user.MailReset)})
 }
 
-func (q *Queue) notify(ctx context.Context, kind user.MailKind, id, address string) error {
+func (q *Queue) addNotice(ctx context.Context, kind user.MailKind, id, address string) error {
 	if !q.settings.Notify {
 		return nil
 	}
-	return q.follow(ctx, kind, id, address)
+	return q.addForChange(ctx, kind, id, address)
 }
 
-// follow adds the mail that follows a change of an account. A limit drops the mail, and never refuses the change.
-func (q *Queue) follow(ctx context.Context, kind user.MailKind, id, address string, limits ...limit) error {
-	wait, err := q.add(ctx, kind, id, address, append(limits, changesFor(kind, address))...)
+// addForChange adds the mail that follows a change of an account. A limit drops the mail, and never refuses the change.
+func (q *Queue) addForChange(ctx context.Context, kind user.MailKind, id, address string, limits ...limit) error {
+	wait, err := q.add(ctx, kind, id, address, append(limits, changeLimit(kind, address))...)
 	if err != nil || wait == 0 {
 		return err
 	}
-	return storage.AfterCommit(ctx, func() { q.metrics.count(kind, limited) })
+	return storage.AfterCommit(ctx, func() { q.metrics.count(kind, outcomeLimited) })
 }
 
 // add adds a mail in the transaction of ctx. If a limit is used up, it adds none and returns how long to wait.
@@ -121,7 +121,7 @@ func (q *Queue) add(ctx context.Context, kind user.MailKind, id, address string,
 		return 0, err
 	}
 	now := q.now()
-	if wait, err := take(ctx, tx, now, limits); err != nil || wait > 0 {
+	if wait, err := consumeLimits(ctx, tx, now, limits); err != nil || wait > 0 {
 		return wait, err
 	}
 	err = tx.AddMail(ctx, db.AddMailParams{
@@ -133,8 +133,8 @@ func (q *Queue) add(ctx context.Context, kind user.MailKind, id, address string,
 	return 0, storage.AfterCommit(ctx, q.added.Send)
 }
 
-// state counts the rows, and has the metrics show that.
-func (q *Queue) state(ctx context.Context) (s db.QueueStateRow, err error) {
+// readState counts the rows, and has the metrics show that.
+func (q *Queue) readState(ctx context.Context) (s db.QueueStateRow, err error) {
 	err = q.queries.Read(ctx, func(ctx context.Context, rows *db.Queries) (err error) {
 		s, err = rows.QueueState(ctx)
 		return err

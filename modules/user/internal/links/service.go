@@ -15,107 +15,107 @@ import (
 	"holon/transport/status"
 )
 
-// maxListed is how many mails ListMail returns.
-const maxListed = 200
+// maxListedMails is how many mails ListMail returns.
+const maxListedMails = 200
 
 // Service answers the methods of user.Links and user.MailAdmin.
 type Service struct {
-	queue     *Queue
-	accounts  *core.Addresses
-	passwords *core.Passwords
-	warning   rate.Sometimes
+	queue       *Queue
+	accounts    *core.Addresses
+	passwords   *core.Passwords
+	noSenderLog rate.Sometimes
 }
 
 // NewService returns the methods over a queue and the accounts in its database.
 func NewService(q *Queue, accounts *core.Addresses, passwords *core.Passwords) *Service {
-	return &Service{queue: q, accounts: accounts, passwords: passwords, warning: rate.Sometimes{Interval: time.Minute}}
+	return &Service{queue: q, accounts: accounts, passwords: passwords, noSenderLog: rate.Sometimes{Interval: time.Minute}}
 }
 
 // RequestReset queues a reset link.
 func (s *Service) RequestReset(ctx context.Context, r user.LinkRequest) (user.LinkReply, error) {
-	return user.LinkReply{}, s.request(ctx, user.MailReset, r)
+	return user.LinkReply{}, s.requestLink(ctx, user.MailReset, r)
 }
 
 // RequestVerification queues a verification link.
 func (s *Service) RequestVerification(ctx context.Context, r user.LinkRequest) (user.LinkReply, error) {
-	return user.LinkReply{}, s.request(ctx, user.MailVerification, r)
+	return user.LinkReply{}, s.requestLink(ctx, user.MailVerification, r)
 }
 
-// request must not read an account: its reply and its duration would show whether there is one.
-func (s *Service) request(ctx context.Context, kind user.MailKind, r user.LinkRequest) error {
+// requestLink must not read an account: its reply and its duration would show whether there is one.
+func (s *Service) requestLink(ctx context.Context, kind user.MailKind, r user.LinkRequest) error {
 	if err := core.ValidateEmail(r.Email); err != nil {
 		return err
 	}
-	if err := s.setUp(ctx); err != nil {
+	if err := s.requireWorker(ctx); err != nil {
 		return err
 	}
-	switch state, err := s.queue.state(ctx); {
+	switch state, err := s.queue.readState(ctx); {
 	case err != nil:
 		return err
-	case state.Waiting >= maxWaiting:
-		return status.New(status.Unavailable, "mail_queue_full", "%d mails wait to be sent", maxWaiting).With(status.DetailRetryAfter, "60")
+	case state.Waiting >= maxQueueLength:
+		return status.New(status.Unavailable, "mail_queue_full", "%d mails wait to be sent", maxQueueLength).With(status.DetailRetryAfter, "60")
 	}
 	var wait time.Duration
 	err := s.queue.queries.Write(ctx, func(ctx context.Context, _ *db.Queries) (err error) {
-		wait, err = s.queue.add(ctx, kind, "", r.Email, append(fromClient(r.Client), requestsFor(kind, r.Email))...)
+		wait, err = s.queue.add(ctx, kind, "", r.Email, append(clientLimits(r.Client), requestLimit(kind, r.Email))...)
 		return err
 	})
 	if err != nil || wait == 0 {
 		return err
 	}
-	s.queue.metrics.count(kind, limited)
+	s.queue.metrics.count(kind, outcomeLimited)
 	return status.New(status.Exhausted, "too_many_mails", "too many mails were requested for this address or by this client").
 		With(status.DetailRetryAfter, strconv.Itoa(int((wait+time.Second-1)/time.Second))).
 		With(status.DetailHint, "use the link in the latest mail, or ask again later")
 }
 
-// setUp refuses while this node has no way to send mail.
-func (s *Service) setUp(ctx context.Context) error {
-	if s.queue.served.Load() {
+// requireWorker refuses while this node has no way to send mail.
+func (s *Service) requireWorker(ctx context.Context) error {
+	if s.queue.hasWorker.Load() {
 		return nil
 	}
-	s.warning.Do(func() {
-		s.queue.log.WarnContext(ctx, "a link was requested, but this node cannot send mail", "hint", HowToSetUp)
+	s.noSenderLog.Do(func() {
+		s.queue.log.WarnContext(ctx, "a link was requested, but this node cannot send mail", "hint", SetupHint)
 	})
-	return status.New(status.Unavailable, "mail_not_set_up", "this service is not set up to send mail").With(status.DetailHint, HowToSetUp)
+	return status.New(status.Unavailable, "mail_not_set_up", "this service is not set up to send mail").With(status.DetailHint, SetupHint)
 }
 
-// HowToSetUp is the advice for the operator of a node that cannot send mail.
-const HowToSetUp = "set user.mail.smtp, user.mail.from and user.mail.url on the nodes that run user"
+// SetupHint is the advice for the operator of a node that cannot send mail.
+const SetupHint = "set user.mail.smtp, user.mail.from and user.mail.url on the nodes that run user"
 
 // ResetPassword uses up a reset link.
 func (s *Service) ResetPassword(ctx context.Context, r user.ResetPasswordRequest) (user.User, error) {
 	// Only a good link is worth a hash, and a hash takes too long for a transaction.
 	var link db.LinkRow
 	err := s.queue.queries.Read(ctx, func(ctx context.Context, q *db.Queries) (err error) {
-		link, err = s.find(ctx, q, user.MailReset, r.Token)
+		link, err = s.findLink(ctx, q, user.MailReset, r.Token)
 		return err
 	})
 	if err != nil {
 		return user.User{}, err
 	}
-	hash, err := s.passwords.HashNew(ctx, link.AccountID, r.Password)
+	hash, err := s.passwords.HashNewPassword(ctx, link.AccountID, r.Password)
 	if err != nil {
 		return user.User{}, err
 	}
-	u, err := s.use(ctx, user.MailReset, r.Token, func(ctx context.Context, a core.Account) (user.User, error) {
+	u, err := s.useLink(ctx, user.MailReset, r.Token, func(ctx context.Context, a core.Account) (user.User, error) {
 		return s.accounts.Reset(ctx, a, hash)
 	})
 	if err == nil {
-		s.passwords.Forgive(ctx, u.Email, r.Client)
+		s.passwords.ResetAttempts(ctx, u.Email, r.Client)
 	}
 	return u, err
 }
 
 // VerifyEmail uses up a verification link.
 func (s *Service) VerifyEmail(ctx context.Context, r user.VerifyEmailRequest) (user.User, error) {
-	return s.use(ctx, user.MailVerification, r.Token, s.accounts.Verify)
+	return s.useLink(ctx, user.MailVerification, r.Token, s.accounts.Verify)
 }
 
-// use removes a link and changes its account in one transaction, so that only one of several requests succeeds.
-func (s *Service) use(ctx context.Context, kind user.MailKind, token string, change func(context.Context, core.Account) (user.User, error)) (user.User, error) {
+// useLink removes a link and changes its account in one transaction, so that only one of several requests succeeds.
+func (s *Service) useLink(ctx context.Context, kind user.MailKind, token string, change func(context.Context, core.Account) (user.User, error)) (user.User, error) {
 	return s.write(ctx, func(ctx context.Context, q *db.Queries) (user.User, error) {
-		link, err := s.find(ctx, q, kind, token)
+		link, err := s.findLink(ctx, q, kind, token)
 		if err != nil {
 			return user.User{}, err
 		}
@@ -134,7 +134,7 @@ func (s *Service) use(ctx context.Context, kind user.MailKind, token string, cha
 	})
 }
 
-func (s *Service) find(ctx context.Context, q *db.Queries, kind user.MailKind, token string) (db.LinkRow, error) {
+func (s *Service) findLink(ctx context.Context, q *db.Queries, kind user.MailKind, token string) (db.LinkRow, error) {
 	link, err := q.Link(ctx, db.LinkParams{Digest: digest(token), Kind: string(kind), ExpiresAt: s.queue.now().UnixMicro()})
 	if errors.Is(err, sql.ErrNoRows) {
 		err = errInvalidLink
@@ -147,7 +147,7 @@ var errInvalidLink = status.New(status.Invalid, "invalid_link", "the link is unk
 
 // SendReset queues a reset link for the operator, who may learn why there is none.
 func (s *Service) SendReset(ctx context.Context, r user.AddressRequest) (user.User, error) {
-	if err := s.setUp(ctx); err != nil {
+	if err := s.requireWorker(ctx); err != nil {
 		return user.User{}, err
 	}
 	return s.write(ctx, func(ctx context.Context, _ *db.Queries) (user.User, error) {
@@ -160,7 +160,7 @@ func (s *Service) SendReset(ctx context.Context, r user.AddressRequest) (user.Us
 				With(status.DetailHint, "if you know that it is, run holon user verify EMAIL first")
 		}
 		_, err = s.queue.add(ctx, user.MailReset, a.ID, a.Email)
-		return a.Public(), err
+		return a.Profile(), err
 	})
 }
 
@@ -190,13 +190,13 @@ func (s *Service) write(ctx context.Context, fn func(context.Context, *db.Querie
 
 // ListMail returns the queue.
 func (s *Service) ListMail(ctx context.Context, _ user.ListMailRequest) (user.MailQueue, error) {
-	state, err := s.queue.state(ctx)
+	state, err := s.queue.readState(ctx)
 	if err != nil {
 		return user.MailQueue{}, err
 	}
 	var rows []db.MailQueue
 	err = s.queue.queries.Read(ctx, func(ctx context.Context, q *db.Queries) (err error) {
-		rows, err = q.NewestMails(ctx, maxListed)
+		rows, err = q.NewestMails(ctx, maxListedMails)
 		return err
 	})
 	list := user.MailQueue{Waiting: state.Waiting, GivenUp: state.GivenUp, Items: make([]user.QueuedMail, len(rows))}

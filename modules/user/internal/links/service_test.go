@@ -18,14 +18,14 @@ func TestWhatEndsALink(t *testing.T) {
 	for name, end := range map[string]func(id, email, token string){
 		"use":   func(_, _, token string) { require.NoError(t, r.verify(token)) },
 		"age":   func(_, _, _ string) { r.pass(24 * time.Hour) },
-		"newer": func(_, email, _ string) { r.link(r.RequestVerification, email) },
+		"newer": func(_, email, _ string) { r.requestToken(r.RequestVerification, email) },
 		"password": func(_, email, _ string) {
 			_, err := r.core.AssignPassword(t.Context(), user.AssignPasswordRequest{Email: email, Password: password})
 			require.NoError(t, err)
 		},
 		"address-and-back": func(id, email, _ string) {
 			for _, to := range []string{"other@example.com", email} {
-				_, err := r.move(id, to, "")
+				_, err := r.changeEmail(id, to, "")
 				require.NoError(t, err)
 			}
 		},
@@ -35,20 +35,20 @@ func TestWhatEndsALink(t *testing.T) {
 	} {
 		email := name + "@example.com"
 		id := r.account(email)
-		token := r.link(r.RequestVerification, email)
-		refused(t, "invalid_link", r.reset(token)) // a link does only what it was sent for
+		token := r.requestToken(r.RequestVerification, email)
+		requireReason(t, "invalid_link", r.reset(token)) // a link does only what it was sent for
 		end(id, email, token)
-		refused(t, "invalid_link", r.verify(token))
+		requireReason(t, "invalid_link", r.verify(token))
 	}
 
 	r.account("ada@example.com")
-	token := r.link(r.RequestReset, "ada@example.com")
+	token := r.requestToken(r.RequestReset, "ada@example.com")
 	r.pass(10*time.Minute - time.Second)
 	_, err := r.ResetPassword(t.Context(), user.ResetPasswordRequest{Token: token, Password: "short"})
 	require.ErrorContains(t, err, "8 to 128", "the link is still good")
 	r.pass(time.Second)
-	refused(t, "invalid_link", r.reset(token))
-	refused(t, "invalid_link", r.reset(""))
+	requireReason(t, "invalid_link", r.reset(token))
+	requireReason(t, "invalid_link", r.reset(""))
 }
 
 func TestRequestsDoNotShowWhoHasAnAccount(t *testing.T) {
@@ -58,9 +58,9 @@ func TestRequestsDoNotShowWhoHasAnAccount(t *testing.T) {
 	answers := func(email string) (all []string) {
 		for range 5 {
 			_, err := r.RequestReset(t.Context(), user.LinkRequest{Email: email})
-			all = append(all, fmt.Sprintf("%v, %d rows", err, r.rows("mail_queue")))
+			all = append(all, fmt.Sprintf("%v, %d rows", err, r.countRows("mail_queue")))
 			if err != nil {
-				refused(t, "too_many_mails", err)
+				requireReason(t, "too_many_mails", err)
 				require.Equal(t, "1200", status.From(err).Details[status.DetailRetryAfter])
 			}
 		}
@@ -75,9 +75,9 @@ func TestRequestsDoNotShowWhoHasAnAccount(t *testing.T) {
 	require.Equal(t, "kim@example.com", mails[0].To, "the mail goes to the account's spelling")
 
 	r.pass(20 * time.Minute)
-	r.link(r.RequestReset, "kim@example.com")
+	r.requestToken(r.RequestReset, "kim@example.com")
 	r.pass(-24 * time.Hour) // a wrong clock is set right
-	r.link(r.RequestReset, "kim@example.com")
+	r.requestToken(r.RequestReset, "kim@example.com")
 }
 
 func TestLimitsOfClientAndQueue(t *testing.T) {
@@ -90,16 +90,16 @@ func TestLimitsOfClientAndQueue(t *testing.T) {
 	for i := range 30 {
 		require.NoError(t, ask(i, fmt.Sprint("2001:db8::", i)))
 	}
-	refused(t, "too_many_mails", ask(30, "2001:db8::ff"))
+	requireReason(t, "too_many_mails", ask(30, "2001:db8::ff"))
 	require.NoError(t, ask(30, "192.0.2.1"))
 
 	r.pass(time.Hour)
 	require.Empty(t, r.deliver())
-	require.Zero(t, r.rows("mail_limits")+r.rows("mail_queue"), "nothing stays of unknown addresses")
+	require.Zero(t, r.countRows("mail_limits")+r.countRows("mail_queue"), "nothing stays of unknown addresses")
 
 	r.exec(`WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 10000)
 		INSERT INTO mail_queue SELECT i, 'reset', '', 'a@example.com', 0, 0, 0, '', false FROM n`)
-	refused(t, "mail_queue_full", ask(0, ""))
+	requireReason(t, "mail_queue_full", ask(0, ""))
 }
 
 func TestNewPasswordLetsALockedOutOwnerIn(t *testing.T) {
@@ -113,11 +113,11 @@ func TestNewPasswordLetsALockedOutOwnerIn(t *testing.T) {
 	}
 	lockOut := func() {
 		for _, reason := range []string{"wrong_credentials", "wrong_credentials", "too_many_attempts"} {
-			refused(t, reason, login("guess", stranger))
+			requireReason(t, reason, login("guess", stranger))
 		}
 	}
 	lockOut()
-	_, err := r.ResetPassword(t.Context(), user.ResetPasswordRequest{Token: r.link(r.RequestReset, "kim@example.com"), Password: password, Client: owner})
+	_, err := r.ResetPassword(t.Context(), user.ResetPasswordRequest{Token: r.requestToken(r.RequestReset, "kim@example.com"), Password: password, Client: owner})
 	require.NoError(t, err)
 	lockOut() // the stranger is faster than the owner
 	require.NoError(t, login(password, owner))
@@ -131,12 +131,12 @@ func TestTokenAloneCannotTakeAnAccount(t *testing.T) {
 	t.Parallel()
 	r := start(t, links.Settings{Notify: true})
 	id := r.account("kim@example.com")
-	require.NoError(t, r.reset(r.link(r.RequestReset, "kim@example.com")))
+	require.NoError(t, r.reset(r.requestToken(r.RequestReset, "kim@example.com")))
 	require.Equal(t, []string{"password_changed kim@example.com"}, summary(r.deliver()))
 	getsReset := func(email string) bool {
 		r.deliver()
 		r.pass(time.Hour)
-		r.ask(r.RequestReset, email)
+		r.request(r.RequestReset, email)
 		return len(r.deliver()) > 0
 	}
 	signIn := func(email string) {
@@ -144,32 +144,32 @@ func TestTokenAloneCannotTakeAnAccount(t *testing.T) {
 		require.NoError(t, err)
 	}
 
-	u, err := r.move(id, "eve@example.com", "")
+	u, err := r.changeEmail(id, "eve@example.com", "")
 	require.NoError(t, err)
 	require.False(t, u.EmailVerified)
 	require.Equal(t, []string{"email_changed kim@example.com"}, summary(r.deliver()))
-	require.NoError(t, r.verify(r.link(r.RequestVerification, "eve@example.com")))
+	require.NoError(t, r.verify(r.requestToken(r.RequestVerification, "eve@example.com")))
 	require.False(t, getsReset("eve@example.com"), "to read the mailbox is not to know the password")
 	_, err = r.SendReset(t.Context(), user.AddressRequest{Email: "eve@example.com"})
-	refused(t, "email_not_confirmed", err)
-	_, err = r.move(id, "eve@example.com", "a wrong guess")
-	refused(t, "wrong_password", err)
+	requireReason(t, "email_not_confirmed", err)
+	_, err = r.changeEmail(id, "eve@example.com", "a wrong guess")
+	requireReason(t, "wrong_password", err)
 
-	_, err = r.move(id, "\u212aim@example.com", "")
+	_, err = r.changeEmail(id, "\u212aim@example.com", "")
 	require.NoError(t, err)
 	signIn("kim@example.com")
 	require.False(t, getsReset("kim@example.com"), "the owner has not named this spelling")
 
-	_, err = r.move(id, "one@example.com", "")
+	_, err = r.changeEmail(id, "one@example.com", "")
 	require.NoError(t, err)
 	signIn("One@example.com")
 	require.True(t, getsReset("one@example.com"))
 
-	_, err = r.move(id, "two@example.com", password)
+	_, err = r.changeEmail(id, "two@example.com", password)
 	require.NoError(t, err)
 	require.True(t, getsReset("two@example.com"))
 
-	_, err = r.move(id, "three@example.com", "")
+	_, err = r.changeEmail(id, "three@example.com", "")
 	require.NoError(t, err)
 	u, err = r.MarkVerified(t.Context(), user.AddressRequest{Email: "three@example.com"})
 	require.NoError(t, err)
@@ -183,7 +183,7 @@ func TestChangesCannotFloodAMailbox(t *testing.T) {
 	id := r.account("ada@example.com")
 	count := make(map[string]int)
 	for i := range 20 {
-		_, err := r.move(id, []string{"bob@example.com", "ada@example.com"}[i%2], "")
+		_, err := r.changeEmail(id, []string{"bob@example.com", "ada@example.com"}[i%2], "")
 		require.NoError(t, err)
 		for _, m := range summary(r.deliver()) {
 			count[m]++
@@ -198,11 +198,11 @@ func TestDeletionRemovesLinksAndMails(t *testing.T) {
 	t.Parallel()
 	r := start(t, links.Settings{})
 	id := r.account("ada@example.com")
-	r.link(r.RequestVerification, "ada@example.com")
+	r.requestToken(r.RequestVerification, "ada@example.com")
 	_, err := r.SendReset(t.Context(), user.AddressRequest{Email: "ada@example.com"})
 	require.NoError(t, err)
-	require.Equal(t, 2, r.rows("mail_queue")+r.rows("mail_links"))
+	require.Equal(t, 2, r.countRows("mail_queue")+r.countRows("mail_links"))
 	_, err = r.core.Delete(r.as(id), user.DeleteRequest{ID: id})
 	require.NoError(t, err)
-	require.Zero(t, r.rows("mail_queue")+r.rows("mail_links"))
+	require.Zero(t, r.countRows("mail_queue")+r.countRows("mail_links"))
 }

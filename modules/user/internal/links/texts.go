@@ -17,24 +17,24 @@ type Texts struct {
 	Rewrite func(user.Mail) user.Mail
 }
 
-// write leaves the account's name out: whoever signs up with another person's address would choose what that person reads.
-func (t Texts) write(m user.Mail, token string) user.Mail {
+// compose leaves the account's name out: whoever signs up with another person's address would choose what that person reads.
+func (t Texts) compose(m user.Mail, token string) user.Mail {
 	site := t.ResetPage
 	if u, err := url.Parse(site); err == nil {
 		site = u.Host
 	}
 	switch m.Kind {
 	case user.MailReset:
-		m.Link = link(t.ResetPage, token)
+		m.Link = linkWithToken(t.ResetPage, token)
 		m.Subject = "Reset your password at " + site
 		m.Text = fmt.Sprintf("Open this link to set a new password for your account at %s:\n\n%s\n\n"+
 			"The link works once, for %s. If you did not ask for it, ignore this mail: your password stays as it is.\n",
-			site, m.Link, inWords(m.ValidFor))
+			site, m.Link, formatDuration(m.ValidFor))
 	case user.MailVerification:
-		m.Link = link(t.VerifyPage, token)
+		m.Link = linkWithToken(t.VerifyPage, token)
 		m.Subject = "Verify your address at " + site
 		m.Text = fmt.Sprintf("Open this link to verify the address of your account at %s:\n\n%s\n\n"+
-			"The link works once, for %s. If you have no account there, ignore this mail.\n", site, m.Link, inWords(m.ValidFor))
+			"The link works once, for %s. If you have no account there, ignore this mail.\n", site, m.Link, formatDuration(m.ValidFor))
 	case user.MailPasswordChanged:
 		m.Subject = "Your password at " + site + " was changed"
 		m.Text = "The password of your account at " + site + " was changed.\n\n" +
@@ -50,12 +50,12 @@ func (t Texts) write(m user.Mail, token string) user.Mail {
 	return m
 }
 
-// link puts the token into the fragment, which a browser sends to no server. A page that has a fragment, as with a router
+// linkWithToken puts the token into the fragment, which a browser sends to no server. A page that has a fragment, as with a router
 // in the browser, gets it as a parameter of that.
-func link(page, token string) string {
-	_, fragment, has := strings.Cut(page, "#")
+func linkWithToken(page, token string) string {
+	_, fragment, hasFragment := strings.Cut(page, "#")
 	switch {
-	case !has:
+	case !hasFragment:
 		return page + "#token=" + token
 	case strings.Contains(fragment, "?"):
 		return page + "&token=" + token
@@ -64,7 +64,7 @@ func link(page, token string) string {
 	}
 }
 
-func inWords(d time.Duration) string {
+func formatDuration(d time.Duration) string {
 	n, unit := d/time.Minute, "minute"
 	if d%time.Hour == 0 {
 		n, unit = d/time.Hour, "hour"

@@ -18,8 +18,8 @@ import (
 	"holon/modules/user"
 )
 
-// keptFiles is how many mails a Folder keeps.
-const keptFiles = 100
+// maxFiles is how many mails a Folder keeps.
+const maxFiles = 100
 
 // Folder writes each mail into a file that only its owner can read, for development.
 type Folder struct {
@@ -31,7 +31,7 @@ type Folder struct {
 // Send writes the file, logs its path, and removes the oldest files.
 func (f *Folder) Send(ctx context.Context, m user.Mail) error {
 	// Quoted-printable would break the link for someone who reads the file in a terminal.
-	msg, err := message(f.From, m, gomail.NoEncoding)
+	msg, err := buildMessage(f.From, m, gomail.NoEncoding)
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func (f *Folder) Send(ctx context.Context, m user.Mail) error {
 func (f *Folder) prune() error {
 	files, err := os.ReadDir(f.Dir)
 	files = slices.DeleteFunc(files, func(e fs.DirEntry) bool { return !strings.HasSuffix(e.Name(), ".eml") })
-	for _, old := range files[:max(len(files)-keptFiles, 0)] {
+	for _, old := range files[:max(len(files)-maxFiles, 0)] {
 		err = errors.Join(err, os.RemoveAll(filepath.Join(f.Dir, old.Name())))
 	}
 	return err

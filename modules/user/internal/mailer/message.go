@@ -12,8 +12,8 @@ import (
 	"holon/modules/user"
 )
 
-// message builds the message. The library parses the address and encodes the subject, so neither can add a header.
-func message(from *mail.Address, m user.Mail, encoding gomail.Encoding) (*gomail.Msg, error) {
+// buildMessage builds the message. The library parses the address and encodes the subject, so neither can add a header.
+func buildMessage(from *mail.Address, m user.Mail, encoding gomail.Encoding) (*gomail.Msg, error) {
 	msg := gomail.NewMsg(gomail.WithEncoding(encoding), gomail.WithNoDefaultUserAgent())
 	if err := msg.To(m.To); err != nil {
 		return nil, fmt.Errorf("%w: the recipient is not an email address", user.ErrUndeliverable)

@@ -40,7 +40,7 @@ type SMTP struct {
 
 // Send delivers a mail. The error wraps user.ErrUndeliverable if the server refuses the recipient or the message for good.
 func (s *SMTP) Send(ctx context.Context, m user.Mail) error {
-	msg, err := message(s.From, m, gomail.EncodingQP)
+	msg, err := buildMessage(s.From, m, gomail.EncodingQP)
 	if err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func (s *SMTP) Send(ctx context.Context, m user.Mail) error {
 	if ctx.Err() != nil {
 		err = ctx.Err()
 	}
-	text := "SMTP server " + s.Addr + ": " + s.withoutPassword(err.Error())
+	text := "SMTP server " + s.Addr + ": " + s.redactPassword(err.Error())
 	var refusal *gomail.SendError
 	if errors.As(err, &refusal) && refusal.ErrorCode() >= 500 && (refusal.Reason == gomail.ErrSMTPRcptTo || refusal.Reason == gomail.ErrSMTPDataClose) {
 		return fmt.Errorf("%w: %s", user.ErrUndeliverable, text)
@@ -69,9 +69,9 @@ func (s *SMTP) deliver(ctx context.Context, msg *gomail.Msg) error {
 	if err != nil {
 		return err
 	}
-	hangUp := func() { _ = socket.Close() } // the outcome is known from the server's replies
-	defer hangUp()
-	defer context.AfterFunc(ctx, hangUp)()
+	closeSocket := func() { _ = socket.Close() } // the outcome is known from the server's replies
+	defer closeSocket()
+	defer context.AfterFunc(ctx, closeSocket)()
 
 	conn, policy := socket, gomail.NoTLS
 	config := &tls.Config{ServerName: host, RootCAs: s.Roots, MinVersion: tls.VersionTLS12}
@@ -98,8 +98,8 @@ func (s *SMTP) deliver(ctx context.Context, msg *gomail.Msg) error {
 	return client.DialAndSendWithContext(ctx, msg)
 }
 
-// withoutPassword removes the password from a server's reply, also in the forms in which PLAIN and LOGIN send it.
-func (s *SMTP) withoutPassword(text string) string {
+// redactPassword removes the password from a server's reply, also in the forms in which PLAIN and LOGIN send it.
+func (s *SMTP) redactPassword(text string) string {
 	if s.Password == "" {
 		return text
 	}

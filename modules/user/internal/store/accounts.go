@@ -15,39 +15,39 @@ type accountRows struct {
 	cache *storage.Known[core.Account]
 }
 
-func (r *accountRows) Account(ctx context.Context, id string) (core.Account, error) {
+func (r *accountRows) ByID(ctx context.Context, id string) (core.Account, error) {
 	return r.cache.Get(ctx, id, r.readAccount)
 }
 
 func (r *accountRows) readAccount(ctx context.Context, id string) (core.Account, error) {
-	if !isText(id) {
+	if !isStorableText(id) {
 		return core.Account{}, core.ErrNotFound
 	}
 	row, err := r.q.Account(ctx, id)
 	if err != nil {
-		return core.Account{}, found(err)
+		return core.Account{}, mapNotFound(err)
 	}
-	return account(row)
+	return accountFromRow(row)
 }
 
-func (r *accountRows) AccountByEmail(ctx context.Context, email string) (core.Account, error) {
+func (r *accountRows) ByEmail(ctx context.Context, email string) (core.Account, error) {
 	row, err := r.q.AccountByEmail(ctx, core.EmailKey(email))
 	if err != nil {
-		return core.Account{}, found(err)
+		return core.Account{}, mapNotFound(err)
 	}
-	return account(row)
+	return accountFromRow(row)
 }
 
-func (r *accountRows) AccountsAfter(ctx context.Context, id string, limit int) ([]core.Account, error) {
+func (r *accountRows) ListAfter(ctx context.Context, id string, limit int) ([]core.Account, error) {
 	list, err := r.q.AccountsAfter(ctx, db.AccountsAfterParams{ID: id, Limit: int32(limit)})
-	return convertAll(list, err, account)
+	return convertAll(list, err, accountFromRow)
 }
 
 func (r *accountRows) Insert(ctx context.Context, a core.Account) error {
 	r.cache.Changed(a.ID)
-	return taken(r.q.InsertAccount(ctx, db.InsertAccountParams{
+	return mapEmailTaken(r.q.InsertAccount(ctx, db.InsertAccountParams{
 		ID: a.ID, Name: a.Name, Email: a.Email, EmailKey: core.EmailKey(a.Email), PasswordHash: a.PasswordHash,
-		Admin: a.Admin, Version: a.Version, CreatedAt: micros(a.CreatedAt), UpdatedAt: micros(a.UpdatedAt),
+		Admin: a.Admin, Version: a.Version, CreatedAt: toMicros(a.CreatedAt), UpdatedAt: toMicros(a.UpdatedAt),
 	}))
 }
 
@@ -57,9 +57,9 @@ func (r *accountRows) Save(ctx context.Context, a core.Account) error {
 	if a.EmailVerified {
 		verified = a.Email
 	}
-	return taken(r.q.SaveAccount(ctx, db.SaveAccountParams{
+	return mapEmailTaken(r.q.SaveAccount(ctx, db.SaveAccountParams{
 		ID: a.ID, Name: a.Name, Email: a.Email, EmailKey: core.EmailKey(a.Email), PasswordHash: a.PasswordHash,
-		Admin: a.Admin, Version: a.Version, UpdatedAt: micros(a.UpdatedAt), Roles: strings.Join(a.Roles, " "),
+		Admin: a.Admin, Version: a.Version, UpdatedAt: toMicros(a.UpdatedAt), Roles: strings.Join(a.Roles, " "),
 		VerifiedEmail: verified, EmailUnconfirmed: a.EmailUnconfirmed,
 	}))
 }
@@ -75,15 +75,15 @@ func (r *accountRows) Remove(ctx context.Context, id string) error {
 	return r.q.RemoveAccount(ctx, id)
 }
 
-// taken gives the unique index its name in core. Ids are made at random, so it can only be the address.
-func taken(err error) error {
+// mapEmailTaken gives the unique index its name in core. Ids are made at random, so it can only be the address.
+func mapEmailTaken(err error) error {
 	if storage.IsUnique(err) {
 		return core.ErrEmailTaken
 	}
 	return err
 }
 
-func account(row db.Account) (core.Account, error) {
+func accountFromRow(row db.Account) (core.Account, error) {
 	orders, err := decodeSums(row.OrderSums)
 	return core.Account{
 		ID: row.ID, Name: row.Name, Email: row.Email, PasswordHash: row.PasswordHash, Admin: row.Admin, Roles: strings.Fields(row.Roles),

@@ -14,36 +14,36 @@ import (
 // apiKeyRows implements core.APIKeyRows.
 type apiKeyRows struct{ q *db.Queries }
 
-func (r apiKeyRows) APIKey(ctx context.Context, id string) (core.APIKey, error) {
-	if !isText(id) {
+func (r apiKeyRows) ByID(ctx context.Context, id string) (core.APIKey, error) {
+	if !isStorableText(id) {
 		return core.APIKey{}, core.ErrNotFound
 	}
 	row, err := r.q.APIKey(ctx, id)
 	if err != nil {
-		return core.APIKey{}, found(err)
+		return core.APIKey{}, mapNotFound(err)
 	}
-	return apiKey(row)
+	return apiKeyFromRow(row)
 }
 
-func (r apiKeyRows) APIKeysAfter(ctx context.Context, owner, name string, limit int) ([]core.APIKey, error) {
-	list, err := r.q.APIKeysAfter(ctx, db.APIKeysAfterParams{Owner: owner, Name: name, Most: int32(limit)})
-	return convertAll(list, err, func(row db.APIKeysAfterRow) (core.APIKey, error) { return apiKey(db.APIKeyRow(row)) })
+func (r apiKeyRows) ListAfter(ctx context.Context, owner, name string, limit int) ([]core.APIKey, error) {
+	list, err := r.q.APIKeysAfter(ctx, db.APIKeysAfterParams{Owner: owner, Name: name, MaxRows: int32(limit)})
+	return convertAll(list, err, func(row db.APIKeysAfterRow) (core.APIKey, error) { return apiKeyFromRow(db.APIKeyRow(row)) })
 }
 
-func (r apiKeyRows) CountAPIKeys(ctx context.Context, owner string) (int, error) {
+func (r apiKeyRows) CountByOwner(ctx context.Context, owner string) (int, error) {
 	n, err := r.q.CountAPIKeys(ctx, owner)
 	return int(n), err
 }
 
-// InsertAPIKey takes a unique index that has the value already for that of the name: ids are made at random.
-func (r apiKeyRows) InsertAPIKey(ctx context.Context, k core.APIKey) error {
+// Insert takes a unique index that has the value already for that of the name: ids are made at random.
+func (r apiKeyRows) Insert(ctx context.Context, k core.APIKey) error {
 	scopes, err := json.Marshal(k.Scopes)
 	if err != nil {
 		return fmt.Errorf("write the scopes of an API key: %w", err)
 	}
 	err = r.q.InsertAPIKey(ctx, db.InsertAPIKeyParams{
 		ID: k.ID, Owner: k.Owner, Name: k.Name, Digest: k.Digest, Scopes: string(scopes),
-		CreatedAt: micros(k.CreatedAt), ExpiresAt: micros(k.ExpiresAt),
+		CreatedAt: toMicros(k.CreatedAt), ExpiresAt: toMicros(k.ExpiresAt),
 	})
 	if storage.IsUnique(err) {
 		return core.ErrKeyNameTaken
@@ -51,15 +51,15 @@ func (r apiKeyRows) InsertAPIKey(ctx context.Context, k core.APIKey) error {
 	return err
 }
 
-func (r apiKeyRows) RemoveAPIKey(ctx context.Context, id string) error {
+func (r apiKeyRows) Remove(ctx context.Context, id string) error {
 	return r.q.RemoveAPIKey(ctx, id)
 }
 
-func (r apiKeyRows) RemoveExpiredAPIKeys(ctx context.Context, owner string, now time.Time) error {
-	return r.q.RemoveExpiredAPIKeys(ctx, db.RemoveExpiredAPIKeysParams{Owner: owner, Now: micros(now)})
+func (r apiKeyRows) RemoveExpired(ctx context.Context, owner string, now time.Time) error {
+	return r.q.RemoveExpiredAPIKeys(ctx, db.RemoveExpiredAPIKeysParams{Owner: owner, Now: toMicros(now)})
 }
 
-func apiKey(row db.APIKeyRow) (core.APIKey, error) {
+func apiKeyFromRow(row db.APIKeyRow) (core.APIKey, error) {
 	k := core.APIKey{
 		ID: row.ApiKey.ID, Owner: row.ApiKey.Owner, Name: row.ApiKey.Name, Digest: row.ApiKey.Digest, OwnerEmail: row.Email,
 		CreatedAt: fromMicros(row.ApiKey.CreatedAt), ExpiresAt: fromMicros(row.ApiKey.ExpiresAt),

@@ -18,68 +18,68 @@ import (
 // orderRows implements core.OrderRows.
 type orderRows struct {
 	q *db.Queries
-	// accounts is the cache of accountRows. It must be notified when the sums of an account change.
-	accounts *storage.Known[core.Account]
-	recounts *storage.Tally[recounts]
-	// server runs the statements that only PostgreSQL understands. It is nil on SQLite.
-	server storage.DBTX
+	// accountCache is the cache of accountRows. It must be notified when the sums of an account change.
+	accountCache *storage.Known[core.Account]
+	pending      *storage.Tally[pendingAdjustments]
+	// postgres runs the statements that only PostgreSQL understands. It is nil on SQLite.
+	postgres storage.DBTX
 }
 
-func (r *orderRows) AddOrder(ctx context.Context, o core.Order) (bool, error) {
+func (r *orderRows) InsertIfNew(ctx context.Context, o core.Order) (bool, error) {
 	n, err := r.q.AddUserOrder(ctx, db.AddUserOrderParams{
 		UserID: o.UserID, OrderID: o.ID, Version: o.Version, Status: string(o.Status), Currency: o.Currency, Total: o.Total,
 	})
 	return n > 0, err
 }
 
-func (r *orderRows) Order(ctx context.Context, userID, id string) (core.Order, error) {
+func (r *orderRows) ByID(ctx context.Context, userID, id string) (core.Order, error) {
 	row, err := r.q.UserOrder(ctx, db.UserOrderParams{UserID: userID, OrderID: id})
 	return core.Order{
 		UserID: userID, ID: id, Version: row.Version, Status: order.Status(row.Status), Currency: row.Currency, Total: row.Total,
-	}, found(err)
+	}, mapNotFound(err)
 }
 
-func (r *orderRows) SaveOrder(ctx context.Context, o core.Order) error {
+func (r *orderRows) Save(ctx context.Context, o core.Order) error {
 	return r.q.SaveUserOrder(ctx, db.SaveUserOrderParams{
 		UserID: o.UserID, OrderID: o.ID, Version: o.Version, Status: string(o.Status), Currency: o.Currency, Total: o.Total,
 	})
 }
 
-func (r *orderRows) OrdersAfter(ctx context.Context, userID, id string, limit int) ([]core.Order, error) {
-	list, err := r.q.UserOrdersAfter(ctx, db.UserOrdersAfterParams{UserID: userID, OrderID: id, Most: int32(limit)})
+func (r *orderRows) ListAfter(ctx context.Context, userID, id string, limit int) ([]core.Order, error) {
+	list, err := r.q.UserOrdersAfter(ctx, db.UserOrdersAfterParams{UserID: userID, OrderID: id, MaxRows: int32(limit)})
 	return convertAll(list, err, func(row db.UserOrdersAfterRow) (core.Order, error) {
 		return core.Order{UserID: row.UserID, ID: row.OrderID}, nil
 	})
 }
 
-func (r *orderRows) RemoveOrder(ctx context.Context, userID, id string) error {
+func (r *orderRows) Remove(ctx context.Context, userID, id string) error {
 	return r.q.RemoveUserOrder(ctx, db.RemoveUserOrderParams{UserID: userID, OrderID: id})
 }
 
-// recounts are the changes of sums that a transaction has come to, by account.
-type recounts map[string][]recount
+// pendingAdjustments are the changes of sums that a transaction has come to, by account.
+type pendingAdjustments map[string][]adjustment
 
-type recount struct{ was, is core.Sum }
+type adjustment struct{ before, after core.Sum }
 
-func (r *orderRows) Recount(ctx context.Context, userID string, was, is core.Sum) error {
-	all, err := r.recounts.Within(ctx)
+func (r *orderRows) AdjustSums(ctx context.Context, userID string, before, after core.Sum) error {
+	pending, err := r.pending.Within(ctx)
 	if err == nil {
-		all[userID] = append(all[userID], recount{was, is})
+		pending[userID] = append(pending[userID], adjustment{before, after})
 	}
 	return err
 }
 
-// saveRecounts changes each account once.
-func (r *orderRows) saveRecounts(ctx context.Context, all recounts) error {
+// applyAdjustments changes each account once.
+func (r *orderRows) applyAdjustments(ctx context.Context, pending pendingAdjustments) error {
 	// On a server, two transactions that change accounts in another order would wait for each other.
-	ids := slices.Sorted(maps.Keys(all))
-	sums, err := r.orderSums(ctx, ids)
+	ids := slices.Sorted(maps.Keys(pending))
+	sums, err := r.readSums(ctx, ids)
 	if err != nil {
 		return err
 	}
 	for _, id := range ids {
-		if text, there := sums[id]; there {
-			err = r.saveSums(ctx, id, text, all[id])
+		if text, exists := sums[id]; exists {
+			err = r.saveSums(ctx, id, text, pending[id])
 		} else {
 			err = r.q.RemoveUserOrders(ctx, id)
 		}
@@ -93,20 +93,20 @@ func (r *orderRows) saveRecounts(ctx context.Context, all recounts) error {
 // selectSums is for a server, where each query costs a round trip.
 const selectSums = `SELECT id, order_sums FROM accounts WHERE id = ANY($1)`
 
-// orderSums returns the sums of those accounts that are there.
-func (r *orderRows) orderSums(ctx context.Context, ids []string) (map[string]string, error) {
+// readSums returns the sums of those accounts that are there.
+func (r *orderRows) readSums(ctx context.Context, ids []string) (map[string]string, error) {
 	sums := make(map[string]string, len(ids))
-	if r.server == nil {
+	if r.postgres == nil {
 		for _, id := range ids {
 			if text, err := r.q.OrderSums(ctx, id); err == nil {
 				sums[id] = text
-			} else if !errors.Is(found(err), core.ErrNotFound) {
+			} else if !errors.Is(mapNotFound(err), core.ErrNotFound) {
 				return nil, err
 			}
 		}
 		return sums, nil
 	}
-	list, err := r.server.QueryContext(ctx, selectSums, ids)
+	list, err := r.postgres.QueryContext(ctx, selectSums, ids)
 	if err != nil {
 		return nil, err
 	}
@@ -121,15 +121,15 @@ func (r *orderRows) orderSums(ctx context.Context, ids []string) (map[string]str
 	return sums, list.Err()
 }
 
-func (r *orderRows) saveSums(ctx context.Context, userID, before string, changes []recount) error {
-	sums, err := decodeSums(before)
+func (r *orderRows) saveSums(ctx context.Context, userID, encoded string, changes []adjustment) error {
+	sums, err := decodeSums(encoded)
 	if err != nil {
 		return err
 	}
 	for _, c := range changes {
-		sums.Replace(c.was, c.is)
+		sums.Replace(c.before, c.after)
 	}
-	r.accounts.Changed(userID)
+	r.accountCache.Changed(userID)
 	return r.q.SaveOrderSums(ctx, db.SaveOrderSumsParams{ID: userID, OrderSums: encodeSums(sums)})
 }
 
@@ -154,9 +154,9 @@ func decodeSums(text string) (core.Sums, error) {
 	}
 	sums := make(core.Sums, 0, strings.Count(text, "\n"))
 	for line := range strings.Lines(text) {
-		currency, rest, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
-		first, rest, _ := strings.Cut(rest, " ")
-		second, third, _ := strings.Cut(rest, " ")
+		currency, remainder, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
+		first, remainder, _ := strings.Cut(remainder, " ")
+		second, third, _ := strings.Cut(remainder, " ")
 		orders, err1 := strconv.ParseInt(first, 10, 64)
 		low, err2 := strconv.ParseUint(second, 10, 64)
 		high, err3 := strconv.ParseUint(third, 10, 64)

@@ -13,7 +13,7 @@ import (
 // revocationRows implements core.RevocationRows.
 type revocationRows struct{ q *db.Queries }
 
-func (r revocationRows) LastRevocation(ctx context.Context) (int64, error) {
+func (r revocationRows) LastSeq(ctx context.Context) (int64, error) {
 	seq, err := r.q.LastRevocation(ctx)
 	if errors.Is(err, sql.ErrNoRows) {
 		return 0, nil
@@ -21,27 +21,27 @@ func (r revocationRows) LastRevocation(ctx context.Context) (int64, error) {
 	return seq, err
 }
 
-func (r revocationRows) LastRevocationOf(ctx context.Context, userID, session string) (user.Revocation, error) {
+func (r revocationRows) LastForSession(ctx context.Context, userID, session string) (user.Revocation, error) {
 	row, err := r.q.LastRevocationOf(ctx, db.LastRevocationOfParams{UserID: userID, SessionID: session})
-	return revocation(row), found(err)
+	return revocationFromRow(row), mapNotFound(err)
 }
 
-func (r revocationRows) RevocationsFrom(ctx context.Context, seq int64, limit int) ([]user.Revocation, error) {
+func (r revocationRows) ListFrom(ctx context.Context, seq int64, limit int) ([]user.Revocation, error) {
 	list, err := r.q.RevocationsFrom(ctx, db.RevocationsFromParams{Seq: seq, Limit: int32(limit)})
-	return convertAll(list, err, func(row db.Revocation) (user.Revocation, error) { return revocation(row), nil })
+	return convertAll(list, err, func(row db.Revocation) (user.Revocation, error) { return revocationFromRow(row), nil })
 }
 
-func (r revocationRows) InsertRevocation(ctx context.Context, v user.Revocation) error {
+func (r revocationRows) Insert(ctx context.Context, v user.Revocation) error {
 	return r.q.InsertRevocation(ctx, db.InsertRevocationParams{
-		Seq: v.Seq, UserID: v.User, SessionID: v.Session, ExceptSession: v.Except, Role: v.Role, TokenUntil: micros(v.Until),
+		Seq: v.Seq, UserID: v.User, SessionID: v.Session, ExceptSession: v.Except, Role: v.Role, TokenUntil: toMicros(v.Until),
 	})
 }
 
-func (r revocationRows) RemoveOldRevocations(ctx context.Context, before time.Time) error {
-	return r.q.RemoveOldRevocations(ctx, micros(before))
+func (r revocationRows) RemoveExpired(ctx context.Context, before time.Time) error {
+	return r.q.RemoveOldRevocations(ctx, toMicros(before))
 }
 
-func revocation(row db.Revocation) user.Revocation {
+func revocationFromRow(row db.Revocation) user.Revocation {
 	return user.Revocation{
 		Seq: row.Seq, User: row.UserID, Session: row.SessionID, Except: row.ExceptSession, Role: row.Role, Until: fromMicros(row.TokenUntil),
 	}

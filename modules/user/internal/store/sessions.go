@@ -11,40 +11,40 @@ import (
 // sessionRows implements core.SessionRows.
 type sessionRows struct{ q *db.Queries }
 
-func (r sessionRows) Session(ctx context.Context, id string) (core.Session, error) {
+func (r sessionRows) ByID(ctx context.Context, id string) (core.Session, error) {
 	row, err := r.q.Session(ctx, id)
-	return session(row), found(err)
+	return sessionFromRow(row), mapNotFound(err)
 }
 
-func (r sessionRows) SessionsOf(ctx context.Context, userID string, now time.Time) ([]core.Session, error) {
-	list, err := r.q.SessionsOf(ctx, db.SessionsOfParams{UserID: userID, ExpiresAt: micros(now)})
-	return convertAll(list, err, func(row db.Session) (core.Session, error) { return session(row), nil })
+func (r sessionRows) ListByUser(ctx context.Context, userID string, now time.Time) ([]core.Session, error) {
+	list, err := r.q.SessionsOf(ctx, db.SessionsOfParams{UserID: userID, ExpiresAt: toMicros(now)})
+	return convertAll(list, err, func(row db.Session) (core.Session, error) { return sessionFromRow(row), nil })
 }
 
-func (r sessionRows) PutSession(ctx context.Context, s core.Session) error {
+func (r sessionRows) Put(ctx context.Context, s core.Session) error {
 	return r.q.PutSession(ctx, db.PutSessionParams{
 		ID: s.ID, UserID: s.UserID, Family: s.Family, Secret: s.Secret, Salt: s.Salt, Client: s.Client,
-		CreatedAt: micros(s.CreatedAt), UsedAt: micros(s.UsedAt), ExpiresAt: micros(s.ExpiresAt), TokenUntil: micros(s.TokenUntil),
-		KeptUntil: max(micros(s.ExpiresAt), micros(s.TokenUntil)),
+		CreatedAt: toMicros(s.CreatedAt), UsedAt: toMicros(s.UsedAt), ExpiresAt: toMicros(s.ExpiresAt), TokenUntil: toMicros(s.TokenUntil),
+		KeptUntil: max(toMicros(s.ExpiresAt), toMicros(s.TokenUntil)),
 	})
 }
 
-func (r sessionRows) RemoveSession(ctx context.Context, id string) error {
+func (r sessionRows) Remove(ctx context.Context, id string) error {
 	return r.q.RemoveSession(ctx, id)
 }
 
-func (r sessionRows) RemoveSessionsOf(ctx context.Context, userID, except string) (bool, error) {
+func (r sessionRows) RemoveByUser(ctx context.Context, userID, except string) (bool, error) {
 	n, err := r.q.RemoveSessionsOf(ctx, db.RemoveSessionsOfParams{UserID: userID, ID: except})
 	return n > 0, err
 }
 
-func (r sessionRows) RemoveAllSessions(ctx context.Context) error { return r.q.RemoveAllSessions(ctx) }
+func (r sessionRows) RemoveAll(ctx context.Context) error { return r.q.RemoveAllSessions(ctx) }
 
-func (r sessionRows) RemoveOldSessions(ctx context.Context, before time.Time) error {
-	return r.q.RemoveOldSessions(ctx, micros(before))
+func (r sessionRows) RemoveExpired(ctx context.Context, before time.Time) error {
+	return r.q.RemoveOldSessions(ctx, toMicros(before))
 }
 
-func session(row db.Session) core.Session {
+func sessionFromRow(row db.Session) core.Session {
 	return core.Session{
 		ID: row.ID, UserID: row.UserID, Family: row.Family, Secret: row.Secret, Salt: row.Salt, Client: row.Client,
 		CreatedAt: fromMicros(row.CreatedAt), UsedAt: fromMicros(row.UsedAt), ExpiresAt: fromMicros(row.ExpiresAt),

@@ -17,30 +17,30 @@ import (
 )
 
 //go:embed migrations
-var embedded embed.FS
+var migrationFiles embed.FS
 
 // Migrations returns the module's goose migrations.
-func Migrations() (fs.FS, error) { return fs.Sub(embedded, "migrations") }
+func Migrations() (fs.FS, error) { return fs.Sub(migrationFiles, "migrations") }
 
-// remembered is how many accounts are kept in memory, at less than a kilobyte each.
-const remembered = 10_000
+// accountCacheSize is how many accounts are kept in memory, at less than a kilobyte each.
+const accountCacheSize = 10_000
 
 // New returns the stores of a database that is not open yet.
 func New(d *storage.DB) core.Stores {
 	b := &binding{isPostgres: d.Shared()}
-	cache := storage.NewKnown[core.Account](d, remembered)
-	tally := storage.NewTally(func() recounts { return make(recounts) }, func(ctx context.Context, all recounts) error {
+	cache := storage.NewKnown[core.Account](d, accountCacheSize)
+	tally := storage.NewTally(func() pendingAdjustments { return make(pendingAdjustments) }, func(ctx context.Context, pending pendingAdjustments) error {
 		t, err := b.joining.Within(ctx)
 		if err != nil {
 			return err
 		}
-		return t.orders.saveRecounts(ctx, all)
+		return t.orders.applyAdjustments(ctx, pending)
 	})
 	prepare := func(ctx context.Context, c storage.DBTX) (*tables, error) {
 		q, err := db.Prepare(ctx, c)
-		t := &tables{q: q, accounts: &accountRows{q, cache}, orders: &orderRows{q: q, accounts: cache, recounts: tally}}
+		t := &tables{q: q, accounts: &accountRows{q, cache}, orders: &orderRows{q: q, accountCache: cache, pending: tally}}
 		if d.Shared() {
-			t.orders.server = c
+			t.orders.postgres = c
 		}
 		return t, err
 	}
@@ -58,7 +58,7 @@ func New(d *storage.DB) core.Stores {
 		SigningKeys: newStore(b, func(t *tables) core.SigningKeyRows { return signingKeyRows{t.q} }),
 		Revocations: newStore(b, func(t *tables) core.RevocationRows { return revocationRows{t.q} }),
 		Orders:      newStore(b, func(t *tables) core.OrderRows { return t.orders }),
-		Guesses:     newStore(b, func(t *tables) core.GuessRows { return guessRows{t.q} }),
+		Attempts:    newStore(b, func(t *tables) core.AttemptRows { return attemptRows{t.q} }),
 	}
 }
 
@@ -110,19 +110,19 @@ func convertAll[Row, T any](rows []Row, err error, convert func(Row) (T, error))
 	return out, err
 }
 
-// found gives the database's "no rows" its name in core.
-func found(err error) error {
+// mapNotFound gives the database's "no rows" its name in core.
+func mapNotFound(err error) error {
 	if errors.Is(err, sql.ErrNoRows) {
 		return core.ErrNotFound
 	}
 	return err
 }
 
-// isText reports whether a row can have this id. PostgreSQL answers the search for any other with an error.
-func isText(id string) bool { return utf8.ValidString(id) && !strings.ContainsRune(id, 0) }
+// isStorableText reports whether a row can have this id. PostgreSQL answers the search for any other with an error.
+func isStorableText(id string) bool { return utf8.ValidString(id) && !strings.ContainsRune(id, 0) }
 
-// micros is how a time is stored: microseconds since 1970, 0 for no time.
-func micros(t time.Time) int64 {
+// toMicros is how a time is stored: microseconds since 1970, 0 for no time.
+func toMicros(t time.Time) int64 {
 	if t.IsZero() {
 		return 0
 	}

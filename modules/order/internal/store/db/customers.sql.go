@@ -34,7 +34,7 @@ type MergeCustomerParams struct {
 	Deleted bool
 }
 
-// MergeCustomer comes to the same whatever the order in which news are merged, and however often.
+// MergeCustomer gives the same row in whatever order the events arrive, and however often each one arrives.
 func (q *Queries) MergeCustomer(ctx context.Context, arg MergeCustomerParams) error {
 	_, err := q.exec(ctx, q.mergeCustomerStmt, mergeCustomer, arg.UserID, arg.Version, arg.Deleted)
 	return err

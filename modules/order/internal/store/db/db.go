@@ -24,9 +24,6 @@ func New(db DBTX) *Queries {
 func Prepare(ctx context.Context, db DBTX) (*Queries, error) {
 	q := Queries{db: db}
 	var err error
-	if q.answerStmt, err = db.PrepareContext(ctx, answer); err != nil {
-		return nil, fmt.Errorf("error preparing query Answer: %w", err)
-	}
 	if q.customerStmt, err = db.PrepareContext(ctx, customer); err != nil {
 		return nil, fmt.Errorf("error preparing query Customer: %w", err)
 	}
@@ -51,14 +48,17 @@ func Prepare(ctx context.Context, db DBTX) (*Queries, error) {
 	if q.ordersOfUserInStatusBeforeStmt, err = db.PrepareContext(ctx, ordersOfUserInStatusBefore); err != nil {
 		return nil, fmt.Errorf("error preparing query OrdersOfUserInStatusBefore: %w", err)
 	}
-	if q.putAnswerStmt, err = db.PrepareContext(ctx, putAnswer); err != nil {
-		return nil, fmt.Errorf("error preparing query PutAnswer: %w", err)
-	}
-	if q.removeAnswersBeforeStmt, err = db.PrepareContext(ctx, removeAnswersBefore); err != nil {
-		return nil, fmt.Errorf("error preparing query RemoveAnswersBefore: %w", err)
+	if q.putResponseStmt, err = db.PrepareContext(ctx, putResponse); err != nil {
+		return nil, fmt.Errorf("error preparing query PutResponse: %w", err)
 	}
 	if q.removeCustomerStmt, err = db.PrepareContext(ctx, removeCustomer); err != nil {
 		return nil, fmt.Errorf("error preparing query RemoveCustomer: %w", err)
+	}
+	if q.removeResponsesBeforeStmt, err = db.PrepareContext(ctx, removeResponsesBefore); err != nil {
+		return nil, fmt.Errorf("error preparing query RemoveResponsesBefore: %w", err)
+	}
+	if q.responseStmt, err = db.PrepareContext(ctx, response); err != nil {
+		return nil, fmt.Errorf("error preparing query Response: %w", err)
 	}
 	if q.saveOrderStmt, err = db.PrepareContext(ctx, saveOrder); err != nil {
 		return nil, fmt.Errorf("error preparing query SaveOrder: %w", err)
@@ -68,11 +68,6 @@ func Prepare(ctx context.Context, db DBTX) (*Queries, error) {
 
 func (q *Queries) Close() error {
 	var err error
-	if q.answerStmt != nil {
-		if cerr := q.answerStmt.Close(); cerr != nil {
-			err = fmt.Errorf("error closing answerStmt: %w", cerr)
-		}
-	}
 	if q.customerStmt != nil {
 		if cerr := q.customerStmt.Close(); cerr != nil {
 			err = fmt.Errorf("error closing customerStmt: %w", cerr)
@@ -113,19 +108,24 @@ func (q *Queries) Close() error {
 			err = fmt.Errorf("error closing ordersOfUserInStatusBeforeStmt: %w", cerr)
 		}
 	}
-	if q.putAnswerStmt != nil {
-		if cerr := q.putAnswerStmt.Close(); cerr != nil {
-			err = fmt.Errorf("error closing putAnswerStmt: %w", cerr)
-		}
-	}
-	if q.removeAnswersBeforeStmt != nil {
-		if cerr := q.removeAnswersBeforeStmt.Close(); cerr != nil {
-			err = fmt.Errorf("error closing removeAnswersBeforeStmt: %w", cerr)
+	if q.putResponseStmt != nil {
+		if cerr := q.putResponseStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing putResponseStmt: %w", cerr)
 		}
 	}
 	if q.removeCustomerStmt != nil {
 		if cerr := q.removeCustomerStmt.Close(); cerr != nil {
 			err = fmt.Errorf("error closing removeCustomerStmt: %w", cerr)
+		}
+	}
+	if q.removeResponsesBeforeStmt != nil {
+		if cerr := q.removeResponsesBeforeStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing removeResponsesBeforeStmt: %w", cerr)
+		}
+	}
+	if q.responseStmt != nil {
+		if cerr := q.responseStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing responseStmt: %w", cerr)
 		}
 	}
 	if q.saveOrderStmt != nil {
@@ -172,7 +172,6 @@ func (q *Queries) queryRow(ctx context.Context, stmt *sql.Stmt, query string, ar
 type Queries struct {
 	db                             DBTX
 	tx                             *sql.Tx
-	answerStmt                     *sql.Stmt
 	customerStmt                   *sql.Stmt
 	insertOrderStmt                *sql.Stmt
 	mergeCustomerStmt              *sql.Stmt
@@ -181,9 +180,10 @@ type Queries struct {
 	ordersInStatusBeforeStmt       *sql.Stmt
 	ordersOfUserBeforeStmt         *sql.Stmt
 	ordersOfUserInStatusBeforeStmt *sql.Stmt
-	putAnswerStmt                  *sql.Stmt
-	removeAnswersBeforeStmt        *sql.Stmt
+	putResponseStmt                *sql.Stmt
 	removeCustomerStmt             *sql.Stmt
+	removeResponsesBeforeStmt      *sql.Stmt
+	responseStmt                   *sql.Stmt
 	saveOrderStmt                  *sql.Stmt
 }
 
@@ -191,7 +191,6 @@ func (q *Queries) WithTx(tx *sql.Tx) *Queries {
 	return &Queries{
 		db:                             tx,
 		tx:                             tx,
-		answerStmt:                     q.answerStmt,
 		customerStmt:                   q.customerStmt,
 		insertOrderStmt:                q.insertOrderStmt,
 		mergeCustomerStmt:              q.mergeCustomerStmt,
@@ -200,9 +199,10 @@ func (q *Queries) WithTx(tx *sql.Tx) *Queries {
 		ordersInStatusBeforeStmt:       q.ordersInStatusBeforeStmt,
 		ordersOfUserBeforeStmt:         q.ordersOfUserBeforeStmt,
 		ordersOfUserInStatusBeforeStmt: q.ordersOfUserInStatusBeforeStmt,
-		putAnswerStmt:                  q.putAnswerStmt,
-		removeAnswersBeforeStmt:        q.removeAnswersBeforeStmt,
+		putResponseStmt:                q.putResponseStmt,
 		removeCustomerStmt:             q.removeCustomerStmt,
+		removeResponsesBeforeStmt:      q.removeResponsesBeforeStmt,
+		responseStmt:                   q.responseStmt,
 		saveOrderStmt:                  q.saveOrderStmt,
 	}
 }

@@ -29,7 +29,7 @@ type InsertOrderParams struct {
 	UserID    string
 }
 
-// InsertOrder looks the customer up as well: a statement of its own would cost far more than the look-up.
+// InsertOrder also checks the customer, because a separate statement would cost far more than the lookup itself.
 func (q *Queries) InsertOrder(ctx context.Context, arg InsertOrderParams) (int64, error) {
 	result, err := q.exec(ctx, q.insertOrderStmt, insertOrder,
 		arg.ID,
@@ -79,7 +79,7 @@ type OrdersBeforeParams struct {
 	Limit int32
 }
 
-// One query for each combination of filters: a condition that may be off keeps both databases from using an index.
+// Each combination of filters has its own query, because neither database uses an index for an optional condition.
 func (q *Queries) OrdersBefore(ctx context.Context, arg OrdersBeforeParams) ([]Order, error) {
 	rows, err := q.query(ctx, q.ordersBeforeStmt, ordersBefore, arg.ID, arg.Limit)
 	if err != nil {
@@ -173,7 +173,7 @@ type OrdersOfUserBeforeParams struct {
 	Limit  int32
 }
 
-// A user's orders are indexed by status and id, so the newest of each status are the candidates for the newest of all.
+// A user's orders are indexed by status and id, so this query reads the newest orders of each status and merges them.
 func (q *Queries) OrdersOfUserBefore(ctx context.Context, arg OrdersOfUserBeforeParams) ([]Order, error) {
 	rows, err := q.query(ctx, q.ordersOfUserBeforeStmt, ordersOfUserBefore, arg.UserID, arg.ID, arg.Limit)
 	if err != nil {

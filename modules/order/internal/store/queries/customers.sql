@@ -1,7 +1,7 @@
 -- name: Customer :one
 SELECT * FROM customers WHERE user_id = $1;
 
--- MergeCustomer comes to the same whatever the order in which news are merged, and however often.
+-- MergeCustomer gives the same row in whatever order the events arrive, and however often each one arrives.
 
 -- name: MergeCustomer :exec
 INSERT INTO customers (user_id, version, deleted) VALUES ($1, $2, $3)

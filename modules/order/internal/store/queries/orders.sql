@@ -1,7 +1,7 @@
 -- name: Order :one
 SELECT * FROM orders WHERE id = $1;
 
--- InsertOrder looks the customer up as well: a statement of its own would cost far more than the look-up.
+-- InsertOrder also checks the customer, because a separate statement would cost far more than the lookup itself.
 
 -- name: InsertOrder :execrows
 INSERT INTO orders (id, user_id, status, currency, items, total, version, created_at, updated_at)
@@ -12,12 +12,12 @@ FROM customers c WHERE c.user_id = @user_id AND NOT c.deleted;
 -- name: SaveOrder :exec
 UPDATE orders SET status = $2, version = $3, updated_at = $4 WHERE id = $1;
 
--- One query for each combination of filters: a condition that may be off keeps both databases from using an index.
+-- Each combination of filters has its own query, because neither database uses an index for an optional condition.
 
 -- name: OrdersBefore :many
 SELECT * FROM orders WHERE id < $1 ORDER BY id DESC LIMIT $2;
 
--- A user's orders are indexed by status and id, so the newest of each status are the candidates for the newest of all.
+-- A user's orders are indexed by status and id, so this query reads the newest orders of each status and merges them.
 
 -- name: OrdersOfUserBefore :many
 SELECT * FROM orders o WHERE o.id IN (

@@ -250,6 +250,24 @@ func (q *Queries) QueueState(ctx context.Context) (QueueStateRow, error) {
 	return i, err
 }
 
+const removeExpiredLimits = `-- name: RemoveExpiredLimits :exec
+DELETE FROM mail_limits WHERE full_at <= $1
+`
+
+func (q *Queries) RemoveExpiredLimits(ctx context.Context, fullAt int64) error {
+	_, err := q.db.ExecContext(ctx, removeExpiredLimits, fullAt)
+	return err
+}
+
+const removeExpiredLinks = `-- name: RemoveExpiredLinks :exec
+DELETE FROM mail_links WHERE expires_at <= $1
+`
+
+func (q *Queries) RemoveExpiredLinks(ctx context.Context, expiresAt int64) error {
+	_, err := q.db.ExecContext(ctx, removeExpiredLinks, expiresAt)
+	return err
+}
+
 const removeLink = `-- name: RemoveLink :exec
 DELETE FROM mail_links WHERE digest = $1
 `
@@ -298,23 +316,5 @@ type RemoveOtherMailsParams struct {
 
 func (q *Queries) RemoveOtherMails(ctx context.Context, arg RemoveOtherMailsParams) error {
 	_, err := q.db.ExecContext(ctx, removeOtherMails, arg.AccountID, arg.Kind, arg.ID)
-	return err
-}
-
-const sweepLimits = `-- name: SweepLimits :exec
-DELETE FROM mail_limits WHERE full_at <= $1
-`
-
-func (q *Queries) SweepLimits(ctx context.Context, fullAt int64) error {
-	_, err := q.db.ExecContext(ctx, sweepLimits, fullAt)
-	return err
-}
-
-const sweepLinks = `-- name: SweepLinks :exec
-DELETE FROM mail_links WHERE expires_at <= $1
-`
-
-func (q *Queries) SweepLinks(ctx context.Context, expiresAt int64) error {
-	_, err := q.db.ExecContext(ctx, sweepLinks, expiresAt)
 	return err
 }

@@ -41,9 +41,9 @@ ORDER BY k.owner, k.name LIMIT $3
 `
 
 type APIKeysAfterParams struct {
-	Owner string
-	Name  string
-	Most  int32
+	Owner   string
+	Name    string
+	MaxRows int32
 }
 
 type APIKeysAfterRow struct {
@@ -52,7 +52,7 @@ type APIKeysAfterRow struct {
 }
 
 func (q *Queries) APIKeysAfter(ctx context.Context, arg APIKeysAfterParams) ([]APIKeysAfterRow, error) {
-	rows, err := q.query(ctx, q.aPIKeysAfterStmt, aPIKeysAfter, arg.Owner, arg.Name, arg.Most)
+	rows, err := q.query(ctx, q.aPIKeysAfterStmt, aPIKeysAfter, arg.Owner, arg.Name, arg.MaxRows)
 	if err != nil {
 		return nil, err
 	}

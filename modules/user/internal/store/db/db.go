@@ -42,11 +42,11 @@ func Prepare(ctx context.Context, db DBTX) (*Queries, error) {
 	if q.addUserOrderStmt, err = db.PrepareContext(ctx, addUserOrder); err != nil {
 		return nil, fmt.Errorf("error preparing query AddUserOrder: %w", err)
 	}
+	if q.attemptExpiriesStmt, err = db.PrepareContext(ctx, attemptExpiries); err != nil {
+		return nil, fmt.Errorf("error preparing query AttemptExpiries: %w", err)
+	}
 	if q.countAPIKeysStmt, err = db.PrepareContext(ctx, countAPIKeys); err != nil {
 		return nil, fmt.Errorf("error preparing query CountAPIKeys: %w", err)
-	}
-	if q.guessMarksStmt, err = db.PrepareContext(ctx, guessMarks); err != nil {
-		return nil, fmt.Errorf("error preparing query GuessMarks: %w", err)
 	}
 	if q.insertAPIKeyStmt, err = db.PrepareContext(ctx, insertAPIKey); err != nil {
 		return nil, fmt.Errorf("error preparing query InsertAPIKey: %w", err)
@@ -66,8 +66,8 @@ func Prepare(ctx context.Context, db DBTX) (*Queries, error) {
 	if q.orderSumsStmt, err = db.PrepareContext(ctx, orderSums); err != nil {
 		return nil, fmt.Errorf("error preparing query OrderSums: %w", err)
 	}
-	if q.putGuessMarkStmt, err = db.PrepareContext(ctx, putGuessMark); err != nil {
-		return nil, fmt.Errorf("error preparing query PutGuessMark: %w", err)
+	if q.putAttemptExpiryStmt, err = db.PrepareContext(ctx, putAttemptExpiry); err != nil {
+		return nil, fmt.Errorf("error preparing query PutAttemptExpiry: %w", err)
 	}
 	if q.putSessionStmt, err = db.PrepareContext(ctx, putSession); err != nil {
 		return nil, fmt.Errorf("error preparing query PutSession: %w", err)
@@ -90,8 +90,8 @@ func Prepare(ctx context.Context, db DBTX) (*Queries, error) {
 	if q.removeExpiredAPIKeysStmt, err = db.PrepareContext(ctx, removeExpiredAPIKeys); err != nil {
 		return nil, fmt.Errorf("error preparing query RemoveExpiredAPIKeys: %w", err)
 	}
-	if q.removeGuessMarksStmt, err = db.PrepareContext(ctx, removeGuessMarks); err != nil {
-		return nil, fmt.Errorf("error preparing query RemoveGuessMarks: %w", err)
+	if q.removeExpiredAttemptsStmt, err = db.PrepareContext(ctx, removeExpiredAttempts); err != nil {
+		return nil, fmt.Errorf("error preparing query RemoveExpiredAttempts: %w", err)
 	}
 	if q.removeOldRevocationsStmt, err = db.PrepareContext(ctx, removeOldRevocations); err != nil {
 		return nil, fmt.Errorf("error preparing query RemoveOldRevocations: %w", err)
@@ -176,14 +176,14 @@ func (q *Queries) Close() error {
 			err = fmt.Errorf("error closing addUserOrderStmt: %w", cerr)
 		}
 	}
+	if q.attemptExpiriesStmt != nil {
+		if cerr := q.attemptExpiriesStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing attemptExpiriesStmt: %w", cerr)
+		}
+	}
 	if q.countAPIKeysStmt != nil {
 		if cerr := q.countAPIKeysStmt.Close(); cerr != nil {
 			err = fmt.Errorf("error closing countAPIKeysStmt: %w", cerr)
-		}
-	}
-	if q.guessMarksStmt != nil {
-		if cerr := q.guessMarksStmt.Close(); cerr != nil {
-			err = fmt.Errorf("error closing guessMarksStmt: %w", cerr)
 		}
 	}
 	if q.insertAPIKeyStmt != nil {
@@ -216,9 +216,9 @@ func (q *Queries) Close() error {
 			err = fmt.Errorf("error closing orderSumsStmt: %w", cerr)
 		}
 	}
-	if q.putGuessMarkStmt != nil {
-		if cerr := q.putGuessMarkStmt.Close(); cerr != nil {
-			err = fmt.Errorf("error closing putGuessMarkStmt: %w", cerr)
+	if q.putAttemptExpiryStmt != nil {
+		if cerr := q.putAttemptExpiryStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing putAttemptExpiryStmt: %w", cerr)
 		}
 	}
 	if q.putSessionStmt != nil {
@@ -256,9 +256,9 @@ func (q *Queries) Close() error {
 			err = fmt.Errorf("error closing removeExpiredAPIKeysStmt: %w", cerr)
 		}
 	}
-	if q.removeGuessMarksStmt != nil {
-		if cerr := q.removeGuessMarksStmt.Close(); cerr != nil {
-			err = fmt.Errorf("error closing removeGuessMarksStmt: %w", cerr)
+	if q.removeExpiredAttemptsStmt != nil {
+		if cerr := q.removeExpiredAttemptsStmt.Close(); cerr != nil {
+			err = fmt.Errorf("error closing removeExpiredAttemptsStmt: %w", cerr)
 		}
 	}
 	if q.removeOldRevocationsStmt != nil {
@@ -378,91 +378,91 @@ func (q *Queries) queryRow(ctx context.Context, stmt *sql.Stmt, query string, ar
 }
 
 type Queries struct {
-	db                       DBTX
-	tx                       *sql.Tx
-	aPIKeyStmt               *sql.Stmt
-	aPIKeysAfterStmt         *sql.Stmt
-	accountStmt              *sql.Stmt
-	accountByEmailStmt       *sql.Stmt
-	accountsAfterStmt        *sql.Stmt
-	addUserOrderStmt         *sql.Stmt
-	countAPIKeysStmt         *sql.Stmt
-	guessMarksStmt           *sql.Stmt
-	insertAPIKeyStmt         *sql.Stmt
-	insertAccountStmt        *sql.Stmt
-	insertRevocationStmt     *sql.Stmt
-	lastRevocationStmt       *sql.Stmt
-	lastRevocationOfStmt     *sql.Stmt
-	orderSumsStmt            *sql.Stmt
-	putGuessMarkStmt         *sql.Stmt
-	putSessionStmt           *sql.Stmt
-	putSigningKeyStmt        *sql.Stmt
-	removeAPIKeyStmt         *sql.Stmt
-	removeAPIKeysOfStmt      *sql.Stmt
-	removeAccountStmt        *sql.Stmt
-	removeAllSessionsStmt    *sql.Stmt
-	removeExpiredAPIKeysStmt *sql.Stmt
-	removeGuessMarksStmt     *sql.Stmt
-	removeOldRevocationsStmt *sql.Stmt
-	removeOldSessionsStmt    *sql.Stmt
-	removeSessionStmt        *sql.Stmt
-	removeSessionsOfStmt     *sql.Stmt
-	removeSigningKeyStmt     *sql.Stmt
-	removeUserOrderStmt      *sql.Stmt
-	removeUserOrdersStmt     *sql.Stmt
-	revocationsFromStmt      *sql.Stmt
-	saveAccountStmt          *sql.Stmt
-	saveOrderSumsStmt        *sql.Stmt
-	saveUserOrderStmt        *sql.Stmt
-	sessionStmt              *sql.Stmt
-	sessionsOfStmt           *sql.Stmt
-	signingKeysStmt          *sql.Stmt
-	userOrderStmt            *sql.Stmt
-	userOrdersAfterStmt      *sql.Stmt
+	db                        DBTX
+	tx                        *sql.Tx
+	aPIKeyStmt                *sql.Stmt
+	aPIKeysAfterStmt          *sql.Stmt
+	accountStmt               *sql.Stmt
+	accountByEmailStmt        *sql.Stmt
+	accountsAfterStmt         *sql.Stmt
+	addUserOrderStmt          *sql.Stmt
+	attemptExpiriesStmt       *sql.Stmt
+	countAPIKeysStmt          *sql.Stmt
+	insertAPIKeyStmt          *sql.Stmt
+	insertAccountStmt         *sql.Stmt
+	insertRevocationStmt      *sql.Stmt
+	lastRevocationStmt        *sql.Stmt
+	lastRevocationOfStmt      *sql.Stmt
+	orderSumsStmt             *sql.Stmt
+	putAttemptExpiryStmt      *sql.Stmt
+	putSessionStmt            *sql.Stmt
+	putSigningKeyStmt         *sql.Stmt
+	removeAPIKeyStmt          *sql.Stmt
+	removeAPIKeysOfStmt       *sql.Stmt
+	removeAccountStmt         *sql.Stmt
+	removeAllSessionsStmt     *sql.Stmt
+	removeExpiredAPIKeysStmt  *sql.Stmt
+	removeExpiredAttemptsStmt *sql.Stmt
+	removeOldRevocationsStmt  *sql.Stmt
+	removeOldSessionsStmt     *sql.Stmt
+	removeSessionStmt         *sql.Stmt
+	removeSessionsOfStmt      *sql.Stmt
+	removeSigningKeyStmt      *sql.Stmt
+	removeUserOrderStmt       *sql.Stmt
+	removeUserOrdersStmt      *sql.Stmt
+	revocationsFromStmt       *sql.Stmt
+	saveAccountStmt           *sql.Stmt
+	saveOrderSumsStmt         *sql.Stmt
+	saveUserOrderStmt         *sql.Stmt
+	sessionStmt               *sql.Stmt
+	sessionsOfStmt            *sql.Stmt
+	signingKeysStmt           *sql.Stmt
+	userOrderStmt             *sql.Stmt
+	userOrdersAfterStmt       *sql.Stmt
 }
 
 func (q *Queries) WithTx(tx *sql.Tx) *Queries {
 	return &Queries{
-		db:                       tx,
-		tx:                       tx,
-		aPIKeyStmt:               q.aPIKeyStmt,
-		aPIKeysAfterStmt:         q.aPIKeysAfterStmt,
-		accountStmt:              q.accountStmt,
-		accountByEmailStmt:       q.accountByEmailStmt,
-		accountsAfterStmt:        q.accountsAfterStmt,
-		addUserOrderStmt:         q.addUserOrderStmt,
-		countAPIKeysStmt:         q.countAPIKeysStmt,
-		guessMarksStmt:           q.guessMarksStmt,
-		insertAPIKeyStmt:         q.insertAPIKeyStmt,
-		insertAccountStmt:        q.insertAccountStmt,
-		insertRevocationStmt:     q.insertRevocationStmt,
-		lastRevocationStmt:       q.lastRevocationStmt,
-		lastRevocationOfStmt:     q.lastRevocationOfStmt,
-		orderSumsStmt:            q.orderSumsStmt,
-		putGuessMarkStmt:         q.putGuessMarkStmt,
-		putSessionStmt:           q.putSessionStmt,
-		putSigningKeyStmt:        q.putSigningKeyStmt,
-		removeAPIKeyStmt:         q.removeAPIKeyStmt,
-		removeAPIKeysOfStmt:      q.removeAPIKeysOfStmt,
-		removeAccountStmt:        q.removeAccountStmt,
-		removeAllSessionsStmt:    q.removeAllSessionsStmt,
-		removeExpiredAPIKeysStmt: q.removeExpiredAPIKeysStmt,
-		removeGuessMarksStmt:     q.removeGuessMarksStmt,
-		removeOldRevocationsStmt: q.removeOldRevocationsStmt,
-		removeOldSessionsStmt:    q.removeOldSessionsStmt,
-		removeSessionStmt:        q.removeSessionStmt,
-		removeSessionsOfStmt:     q.removeSessionsOfStmt,
-		removeSigningKeyStmt:     q.removeSigningKeyStmt,
-		removeUserOrderStmt:      q.removeUserOrderStmt,
-		removeUserOrdersStmt:     q.removeUserOrdersStmt,
-		revocationsFromStmt:      q.revocationsFromStmt,
-		saveAccountStmt:          q.saveAccountStmt,
-		saveOrderSumsStmt:        q.saveOrderSumsStmt,
-		saveUserOrderStmt:        q.saveUserOrderStmt,
-		sessionStmt:              q.sessionStmt,
-		sessionsOfStmt:           q.sessionsOfStmt,
-		signingKeysStmt:          q.signingKeysStmt,
-		userOrderStmt:            q.userOrderStmt,
-		userOrdersAfterStmt:      q.userOrdersAfterStmt,
+		db:                        tx,
+		tx:                        tx,
+		aPIKeyStmt:                q.aPIKeyStmt,
+		aPIKeysAfterStmt:          q.aPIKeysAfterStmt,
+		accountStmt:               q.accountStmt,
+		accountByEmailStmt:        q.accountByEmailStmt,
+		accountsAfterStmt:         q.accountsAfterStmt,
+		addUserOrderStmt:          q.addUserOrderStmt,
+		attemptExpiriesStmt:       q.attemptExpiriesStmt,
+		countAPIKeysStmt:          q.countAPIKeysStmt,
+		insertAPIKeyStmt:          q.insertAPIKeyStmt,
+		insertAccountStmt:         q.insertAccountStmt,
+		insertRevocationStmt:      q.insertRevocationStmt,
+		lastRevocationStmt:        q.lastRevocationStmt,
+		lastRevocationOfStmt:      q.lastRevocationOfStmt,
+		orderSumsStmt:             q.orderSumsStmt,
+		putAttemptExpiryStmt:      q.putAttemptExpiryStmt,
+		putSessionStmt:            q.putSessionStmt,
+		putSigningKeyStmt:         q.putSigningKeyStmt,
+		removeAPIKeyStmt:          q.removeAPIKeyStmt,
+		removeAPIKeysOfStmt:       q.removeAPIKeysOfStmt,
+		removeAccountStmt:         q.removeAccountStmt,
+		removeAllSessionsStmt:     q.removeAllSessionsStmt,
+		removeExpiredAPIKeysStmt:  q.removeExpiredAPIKeysStmt,
+		removeExpiredAttemptsStmt: q.removeExpiredAttemptsStmt,
+		removeOldRevocationsStmt:  q.removeOldRevocationsStmt,
+		removeOldSessionsStmt:     q.removeOldSessionsStmt,
+		removeSessionStmt:         q.removeSessionStmt,
+		removeSessionsOfStmt:      q.removeSessionsOfStmt,
+		removeSigningKeyStmt:      q.removeSigningKeyStmt,
+		removeUserOrderStmt:       q.removeUserOrderStmt,
+		removeUserOrdersStmt:      q.removeUserOrdersStmt,
+		revocationsFromStmt:       q.revocationsFromStmt,
+		saveAccountStmt:           q.saveAccountStmt,
+		saveOrderSumsStmt:         q.saveOrderSumsStmt,
+		saveUserOrderStmt:         q.saveUserOrderStmt,
+		sessionStmt:               q.sessionStmt,
+		sessionsOfStmt:            q.sessionsOfStmt,
+		signingKeysStmt:           q.signingKeysStmt,
+		userOrderStmt:             q.userOrderStmt,
+		userOrdersAfterStmt:       q.userOrdersAfterStmt,
 	}
 }

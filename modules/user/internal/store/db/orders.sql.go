@@ -148,7 +148,7 @@ ORDER BY user_id, order_id LIMIT $3
 type UserOrdersAfterParams struct {
 	UserID  string
 	OrderID string
-	Most    int32
+	MaxRows int32
 }
 
 type UserOrdersAfterRow struct {
@@ -157,7 +157,7 @@ type UserOrdersAfterRow struct {
 }
 
 func (q *Queries) UserOrdersAfter(ctx context.Context, arg UserOrdersAfterParams) ([]UserOrdersAfterRow, error) {
-	rows, err := q.query(ctx, q.userOrdersAfterStmt, userOrdersAfter, arg.UserID, arg.OrderID, arg.Most)
+	rows, err := q.query(ctx, q.userOrdersAfterStmt, userOrdersAfter, arg.UserID, arg.OrderID, arg.MaxRows)
 	if err != nil {
 		return nil, err
 	}

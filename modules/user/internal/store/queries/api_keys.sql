@@ -4,7 +4,7 @@ SELECT sqlc.embed(k), a.email FROM api_keys k JOIN accounts a ON a.id = k.owner 
 -- name: APIKeysAfter :many
 SELECT sqlc.embed(k), a.email FROM api_keys k JOIN accounts a ON a.id = k.owner
 WHERE (k.owner, k.name) > (sqlc.arg(owner), sqlc.arg(name))
-ORDER BY k.owner, k.name LIMIT sqlc.arg(most);
+ORDER BY k.owner, k.name LIMIT sqlc.arg(max_rows);
 
 -- name: CountAPIKeys :one
 SELECT count(*) FROM api_keys WHERE owner = $1;

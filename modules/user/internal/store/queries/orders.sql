@@ -20,7 +20,7 @@ DELETE FROM user_orders WHERE user_id = $1;
 
 -- name: UserOrdersAfter :many
 SELECT user_id, order_id FROM user_orders WHERE (user_id, order_id) > (sqlc.arg(user_id), sqlc.arg(order_id))
-ORDER BY user_id, order_id LIMIT sqlc.arg(most);
+ORDER BY user_id, order_id LIMIT sqlc.arg(max_rows);
 
 -- name: RemoveUserOrder :exec
 DELETE FROM user_orders WHERE user_id = $1 AND order_id = $2;

@@ -13,13 +13,13 @@ import (
 	"holon/transport/contract"
 )
 
-// TestNewsInAnyOrder delivers a user's events late, twice and out of order, among orders of the user, and compares
+// TestUserEventsInAnyOrder delivers a user's events late, twice and out of order, among orders of the user, and compares
 // what is known and who may order with a maximum and a flag.
-func TestNewsInAnyOrder(t *testing.T) {
+func TestUserEventsInAnyOrder(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	s, p := openStore(t), &people{answer: exists}
-	o := core.New(s, p, &notebook{}, newClock().now)
+	s, p := openStore(t), &fakeUsers{reply: exists}
+	o := core.New(s, p, &factRecorder{}, newClock().now)
 	rapid.Check(t, func(rt *rapid.T) {
 		want := core.Customer{UserID: uuid.NewString()}
 		as := contract.WithPrincipal(t.Context(), contract.Principal{Subject: want.UserID})
@@ -35,7 +35,7 @@ func TestNewsInAnyOrder(t *testing.T) {
 				want.Deleted = true
 			},
 			"order": func(rt *rapid.T) {
-				_, err := o.Place(as, pen(""))
+				_, err := o.Place(as, penRequest(""))
 				if want.Deleted {
 					require.ErrorIs(rt, err, errGone)
 					return

@@ -9,8 +9,8 @@ import (
 	"holon/transport/contract"
 )
 
-// notebook is an Announcer whose facts are kept and undone with their transactions.
-type notebook struct {
+// factRecorder is an Announcer whose facts are kept and undone with their transactions.
+type factRecorder struct {
 	// fault, if there is one, says what is wrong with a fact.
 	fault func(contract.Fact) error
 
@@ -18,7 +18,7 @@ type notebook struct {
 	facts []contract.Fact
 }
 
-func (n *notebook) Publish(ctx context.Context, f contract.Fact) error {
+func (n *factRecorder) Publish(ctx context.Context, f contract.Fact) error {
 	if n.fault != nil {
 		if err := n.fault(f); err != nil {
 			return err
@@ -32,7 +32,7 @@ func (n *notebook) Publish(ctx context.Context, f contract.Fact) error {
 }
 
 // take returns what was announced since it was last asked.
-func (n *notebook) take() []contract.Fact {
+func (n *factRecorder) take() []contract.Fact {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	facts := n.facts

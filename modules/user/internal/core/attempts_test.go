@@ -17,13 +17,13 @@ import (
 	"holon/transport/status"
 )
 
-// TestGuessing lets a stranger be wrong ten times about an account, and then once a minute. Its owner signs in all the while from where
+// TestAttemptLimitPerAccount lets a stranger be wrong ten times about an account, and then once a minute. Its owner signs in all the while from where
 // they did before, and from elsewhere once the stranger has stopped.
-func TestGuessing(t *testing.T) {
+func TestAttemptLimitPerAccount(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	c := newClock()
-	u := start(t, openStore(t), c, core.Settings{Guesses: 10, Hashes: 2})
+	u := start(t, openStore(t), c, core.Settings{MaxWrongAttempts: 10, MaxConcurrentHashes: 2})
 	for _, name := range []string{"ada", "bob"} {
 		_, err := u.Register(t.Context(), user.RegisterRequest{Name: name, Email: name + "@example.com", Password: "correct horse"})
 		require.NoError(t, err)
@@ -53,7 +53,7 @@ func TestGuessing(t *testing.T) {
 func TestManySignInsAtOnce(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	u := start(t, openStore(t), newClock(), core.Settings{Guesses: 3, Hashes: 2})
+	u := start(t, openStore(t), newClock(), core.Settings{MaxWrongAttempts: 3, MaxConcurrentHashes: 2})
 	_, err := u.Register(t.Context(), user.RegisterRequest{Name: "Ada", Email: "ada@example.com", Password: "correct horse"})
 	require.NoError(t, err)
 	login := func(password, client string) error {
@@ -74,12 +74,12 @@ func TestManySignInsAtOnce(t *testing.T) {
 	require.NoError(t, login("correct horse", "2001:db8::b"), "whose address changes now and then")
 }
 
-// TestGuessingFromOneAddress bounds what one address may be wrong about, whatever the accounts, and whether they exist.
-func TestGuessingFromOneAddress(t *testing.T) {
+// TestAttemptLimitPerClient bounds what one address may be wrong about, whatever the accounts, and whether they exist.
+func TestAttemptLimitPerClient(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	c := newClock()
-	u := start(t, openStore(t), c, core.Settings{Guesses: 1, Hashes: 2})
+	u := start(t, openStore(t), c, core.Settings{MaxWrongAttempts: 1, MaxConcurrentHashes: 2})
 	register := func(client string) error {
 		_, err := u.Register(t.Context(), user.RegisterRequest{Name: "Ada", Email: "ada@example.com", Password: "correct horse", Client: client})
 		return err
@@ -95,8 +95,8 @@ func TestGuessingFromOneAddress(t *testing.T) {
 	}
 }
 
-// TestKnownGoFirst serves who was right before, while many who are not known ask about an account each.
-func TestKnownGoFirst(t *testing.T) {
+// TestKnownClientsAreHashedFirst serves who was right before, while many who are not known ask about an account each.
+func TestKnownClientsAreHashedFirst(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -109,7 +109,7 @@ func TestKnownGoFirst(t *testing.T) {
 		for i := range 200 {
 			busy.Go(func() {
 				for n := 0; ctx.Err() == nil; n++ {
-					if h.Bounded(ctx, work, "account "+strconv.Itoa(i)+" "+strconv.Itoa(n)) != nil {
+					if h.RunLimited(ctx, work, "account "+strconv.Itoa(i)+" "+strconv.Itoa(n)) != nil {
 						<-time.After(time.Millisecond) // there was no room
 					}
 				}
@@ -118,14 +118,14 @@ func TestKnownGoFirst(t *testing.T) {
 		<-time.After(time.Second)
 		for range 10 {
 			began := time.Now()
-			require.NoError(t, h.BoundedKnown(t.Context(), work, "account ada"))
+			require.NoError(t, h.RunLimitedAsKnownClient(t.Context(), work, "account ada"))
 			require.LessOrEqual(t, time.Since(began), 50*time.Millisecond, "one that runs, and its own")
 		}
 	})
 }
 
-// TestTurns serves somebody who comes once before those who ask all the time, and gives them a place where all are taken.
-func TestTurns(t *testing.T) {
+// TestHasherIsFair serves somebody who comes once before those who ask all the time, and gives them a place where all are taken.
+func TestHasherIsFair(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -138,7 +138,7 @@ func TestTurns(t *testing.T) {
 		for range 90 {
 			busy.Go(func() {
 				for ctx.Err() == nil {
-					if h.Bounded(ctx, work, "account bob", "client 198.51.100.1") != nil {
+					if h.RunLimited(ctx, work, "account bob", "client 198.51.100.1") != nil {
 						<-time.After(time.Millisecond) // there was no room
 					}
 				}
@@ -147,7 +147,7 @@ func TestTurns(t *testing.T) {
 		<-time.After(time.Second)
 		for range 10 {
 			began := time.Now()
-			require.NoError(t, h.Bounded(t.Context(), work, "account ada", "client 192.0.2.1"))
+			require.NoError(t, h.RunLimited(t.Context(), work, "account ada", "client 192.0.2.1"))
 			require.LessOrEqual(t, time.Since(began), 50*time.Millisecond, "one that runs, and its own")
 			<-time.After(100 * time.Millisecond)
 		}

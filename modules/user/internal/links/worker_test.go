@@ -24,7 +24,7 @@ func TestRetriesAndGivingUp(t *testing.T) {
 	r := start(t, links.Settings{})
 	r.account("ada@example.com")
 	r.send = func(_ context.Context, m user.Mail) error { return fmt.Errorf("451 %s\x00\xff\n%s", m.To, m.Link) }
-	first := r.link(r.RequestVerification, "ada@example.com")
+	first := r.requestToken(r.RequestVerification, "ada@example.com")
 	require.Equal(t, "451 RECIPIENT \ufffd https://shop.test/#/v?token=***", r.queue().Items[0].Error)
 	for _, seconds := range []time.Duration{5, 10, 20, 40, 80, 160, 320, 600, 600} {
 		r.pass(seconds*time.Second - time.Millisecond)
@@ -32,17 +32,17 @@ func TestRetriesAndGivingUp(t *testing.T) {
 		r.pass(time.Millisecond)
 		require.Len(t, r.deliver(), 1)
 	}
-	refused(t, "invalid_link", r.verify(first))
+	requireReason(t, "invalid_link", r.verify(first))
 
 	r.pass(24 * time.Hour)
 	r.send = func(context.Context, user.Mail) error { panic("a fault of the program") }
 	require.Len(t, r.deliver(), 1)
 	require.Equal(t, user.MailQueue{GivenUp: 1, Items: []user.QueuedMail{{
-		Kind: user.MailVerification, To: "ada@example.com", QueuedAt: (&world{}).now(), Attempts: 11, Error: "panic: a fault of the program",
+		Kind: user.MailVerification, To: "ada@example.com", QueuedAt: (&testEnv{}).now(), Attempts: 11, Error: "panic: a fault of the program",
 	}}}, r.queue())
 
 	r.send = func(context.Context, user.Mail) error { return user.ErrUndeliverable }
-	r.link(r.RequestReset, "ada@example.com")
+	r.requestToken(r.RequestReset, "ada@example.com")
 	require.EqualValues(t, 2, r.queue().GivenUp)
 	families, err := r.metrics.Gather()
 	require.NoError(t, err)
@@ -63,7 +63,7 @@ func TestRetriesAndGivingUp(t *testing.T) {
 
 	r.pass(7 * 24 * time.Hour)
 	require.Empty(t, r.deliver())
-	require.Zero(t, r.rows("mail_queue")+r.rows("mail_links")+r.rows("mail_limits"))
+	require.Zero(t, r.countRows("mail_queue")+r.countRows("mail_links")+r.countRows("mail_limits"))
 }
 
 func TestOutageEndsInOneMail(t *testing.T) {
@@ -72,23 +72,23 @@ func TestOutageEndsInOneMail(t *testing.T) {
 	r.account("ada@example.com")
 	r.send = func(context.Context, user.Mail) error { return errors.New("down") }
 	for range 3 {
-		r.link(r.RequestVerification, "ada@example.com")
+		r.requestToken(r.RequestVerification, "ada@example.com")
 	}
 	r.send = nil
 	r.pass(time.Hour)
 	mails := r.deliver()
 	require.Len(t, mails, 1)
 	require.NoError(t, r.verify(tokenOf(mails[0])))
-	r.ask(r.RequestVerification, "ada@example.com")
+	r.request(r.RequestVerification, "ada@example.com")
 	require.Empty(t, r.deliver(), "the address is verified")
 }
 
-func TestIdleCourierWritesNothing(t *testing.T) {
+func TestIdleWorkerWritesNothing(t *testing.T) {
 	t.Parallel()
 	r := start(t, links.Settings{})
 	r.account("ada@example.com")
 	r.send = func(context.Context, user.Mail) error { return user.ErrUndeliverable }
-	r.link(r.RequestReset, "ada@example.com")
+	r.requestToken(r.RequestReset, "ada@example.com")
 	changes := func() (n int) {
 		require.NoError(t, r.sql.Write(t.Context(), func(ctx context.Context, c storage.DBTX) error {
 			return c.QueryRowContext(ctx, "SELECT total_changes()").Scan(&n)
@@ -97,13 +97,13 @@ func TestIdleCourierWritesNothing(t *testing.T) {
 	}
 	before := changes()
 	r.pass(24 * time.Hour) // the link and the limit have run out, and could be swept
-	wait, err := r.courier.Step(t.Context())
+	wait, err := r.worker.Step(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, 30*time.Second, wait)
 	require.Equal(t, before, changes())
 }
 
-func TestStopFreesTheMail(t *testing.T) {
+func TestStopReleasesTheClaim(t *testing.T) {
 	t.Parallel()
 	r := start(t, links.Settings{})
 	r.account("ada@example.com")
@@ -113,8 +113,8 @@ func TestStopFreesTheMail(t *testing.T) {
 		<-ctx.Done()
 		return ctx.Err()
 	}
-	stop := r.courier.Start()
-	r.ask(r.RequestReset, "ada@example.com")
+	stop := r.worker.Start()
+	r.request(r.RequestReset, "ada@example.com")
 	<-sending
 	stop()
 	r.send = nil
@@ -128,7 +128,7 @@ func TestReplicas(t *testing.T) {
 	require.NoError(t, err)
 	_, err = postgres.Prepare(t.Context(), database, database, []string{"user"})
 	require.NoError(t, err)
-	w := &world{t: t}
+	w := &testEnv{t: t}
 	var all []*replica
 	for range 3 {
 		all = append(all, w.replica(links.Settings{}, &storage.Server{Database: database}))
@@ -162,11 +162,11 @@ func TestReplicas(t *testing.T) {
 	for i := range 12 {
 		email := fmt.Sprint(i, "@example.com")
 		r.account(email)
-		r.ask(r.RequestReset, email)
+		r.request(r.RequestReset, email)
 	}
 	require.Equal(t, map[string]int{"ok": 3}, together(3, func(r *replica) error {
 		for {
-			if wait, err := r.courier.Step(t.Context()); err != nil || wait > 0 {
+			if wait, err := r.worker.Step(t.Context()); err != nil || wait > 0 {
 				return err
 			}
 		}
@@ -185,7 +185,7 @@ func TestReplicas(t *testing.T) {
 		mails = all[1].deliver()
 		return errors.New("too late")
 	}
-	r.ask(r.RequestVerification, "ada@example.com")
+	r.request(r.RequestVerification, "ada@example.com")
 	r.deliver()
 	require.Len(t, mails, 1)
 	require.NoError(t, all[2].verify(tokenOf(mails[0])))

@@ -22,14 +22,14 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // store counts the transactions that forget, and fails them if it should.
 type store struct {
 	core.Store
-	asked atomic.Int32
+	calls atomic.Int32
 	fault error
 	// hang makes a transaction wait for the end of its context.
 	hang bool
 }
 
 func (s *store) Update(ctx context.Context, _ func(context.Context, core.Rows) error) error {
-	s.asked.Add(1)
+	s.calls.Add(1)
 	if s.hang {
 		<-ctx.Done()
 		return ctx.Err()
@@ -40,24 +40,24 @@ func (s *store) Update(ctx context.Context, _ func(context.Context, core.Rows) e
 // pass lets time pass in a synctest bubble, where that takes none.
 func pass(d time.Duration) { <-time.After(d) }
 
-func TestForgetter(t *testing.T) {
+func TestResponseCleaner(t *testing.T) {
 	t.Parallel()
 	t.Run("forgets at the start and every hour", func(t *testing.T) {
 		t.Parallel()
 		synctest.Test(t, func(t *testing.T) {
 			s := &store{}
-			f := orderfx.NewForgetter(core.New(s, nil, nil, time.Now), slog.New(slog.DiscardHandler))
+			f := orderfx.NewResponseCleaner(core.New(s, nil, nil, time.Now), slog.New(slog.DiscardHandler))
 			ctx, started := context.WithCancel(t.Context())
 			require.NoError(t, f.Start(ctx))
 			started()
 			for i := range 3 {
 				synctest.Wait()
-				require.EqualValues(t, i+1, s.asked.Load(), "the end of the start's context ends nothing")
-				pass(orderfx.ForgetEvery)
+				require.EqualValues(t, i+1, s.calls.Load(), "the end of the start's context ends nothing")
+				pass(orderfx.CleanupInterval)
 			}
 			f.Stop()
-			pass(2 * orderfx.ForgetEvery)
-			require.LessOrEqual(t, s.asked.Load(), int32(4))
+			pass(2 * orderfx.CleanupInterval)
+			require.LessOrEqual(t, s.calls.Load(), int32(4))
 		})
 	})
 	t.Run("says what went wrong and goes on", func(t *testing.T) {
@@ -65,11 +65,11 @@ func TestForgetter(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var log bytes.Buffer
 			s := &store{fault: errors.New("disk on fire")}
-			f := orderfx.NewForgetter(core.New(s, nil, nil, time.Now), slog.New(slog.NewTextHandler(&log, nil)))
+			f := orderfx.NewResponseCleaner(core.New(s, nil, nil, time.Now), slog.New(slog.NewTextHandler(&log, nil)))
 			require.NoError(t, f.Start(t.Context()))
-			pass(orderfx.ForgetEvery + time.Second)
+			pass(orderfx.CleanupInterval + time.Second)
 			f.Stop()
-			require.EqualValues(t, 2, s.asked.Load())
+			require.EqualValues(t, 2, s.calls.Load())
 			require.Contains(t, log.String(), "disk on fire")
 		})
 	})
@@ -77,7 +77,7 @@ func TestForgetter(t *testing.T) {
 		t.Parallel()
 		synctest.Test(t, func(t *testing.T) {
 			var log bytes.Buffer
-			f := orderfx.NewForgetter(core.New(&store{hang: true}, nil, nil, time.Now), slog.New(slog.NewTextHandler(&log, nil)))
+			f := orderfx.NewResponseCleaner(core.New(&store{hang: true}, nil, nil, time.Now), slog.New(slog.NewTextHandler(&log, nil)))
 			require.NoError(t, f.Start(t.Context()))
 			synctest.Wait()
 			f.Stop()

@@ -22,19 +22,19 @@ func placeMany(t *testing.T, o *core.Core, n int) []order.Order {
 	t.Helper()
 	placed := make([]order.Order, n)
 	for i := range placed {
-		r, err := o.Place(ada(t), pen(""))
+		r, err := o.Place(ada(t), penRequest(""))
 		require.NoError(t, err)
 		placed[i] = r.Order
 	}
 	return placed
 }
 
-// cancelled are the facts of a deletion: what is announced of the orders, the youngest first.
-func cancelled(of []order.Order, c *clock) []contract.Fact {
+// cancellationFacts are the facts of a deletion: what is announced of the orders, the youngest first.
+func cancellationFacts(of []order.Order, c *clock) []contract.Fact {
 	facts := []contract.Fact{}
 	for i := len(of) - 1; i >= 0; i-- {
 		o := of[i]
-		o.Status, o.Version, o.UpdatedAt = order.Cancelled, o.Version+1, core.Stamp(c.now())
+		o.Status, o.Version, o.UpdatedAt = order.Cancelled, o.Version+1, core.Timestamp(c.now())
 		facts = append(facts, fact("order.cancelled", o))
 	}
 	return facts
@@ -42,27 +42,27 @@ func cancelled(of []order.Order, c *clock) []contract.Fact {
 
 func TestDeletedUsersCreatedOrdersAreCancelled(t *testing.T) {
 	t.Parallel()
-	s, n, c := openStore(t), &notebook{}, newClock()
+	s, n, c := openStore(t), &factRecorder{}, newClock()
 	watched := &watchedStore{Store: s}
-	o := core.New(watched, everybody{}, n, c.now)
-	const created = 2*core.CancelBatch + core.CancelBatch/2
+	o := core.New(watched, allUsersExist{}, n, c.now)
+	const created = 2*core.CancelBatchSize + core.CancelBatchSize/2
 	ended := placeMany(t, o, 4)
 	for i, placed := range ended {
 		end := []func(context.Context, order.ChangeRequest) (order.Result, error){o.Confirm, o.Cancel}[i%2]
-		r, err := end(root(t), order.ChangeRequest{ID: placed.ID})
+		r, err := end(asAdmin(t), order.ChangeRequest{ID: placed.ID})
 		require.NoError(t, err)
 		ended[i] = r.Order
 	}
 	of := placeMany(t, o, created)
-	others, err := o.Place(root(t), pen(""))
+	others, err := o.Place(asAdmin(t), penRequest(""))
 	require.NoError(t, err)
 	n.take()
 	watched.saved = nil
 	c.pass(1)
 
 	require.NoError(t, o.CancelOrders(t.Context(), adaDeleted))
-	require.Equal(t, cancelled(of, c), n.take())
-	require.Equal(t, []int{core.CancelBatch, core.CancelBatch, core.CancelBatch / 2}, watched.saved,
+	require.Equal(t, cancellationFacts(of, c), n.take())
+	require.Equal(t, []int{core.CancelBatchSize, core.CancelBatchSize, core.CancelBatchSize / 2}, watched.saved,
 		"a transaction that cancels them all would hold up those who order")
 	for i, kept := range orders(t, s, "ada") {
 		if i < created {
@@ -78,13 +78,13 @@ func TestDeletedUsersCreatedOrdersAreCancelled(t *testing.T) {
 	require.NoError(t, deliver(t.Context(), s, o, (*core.Core).UserDeleted, adaDeleted))
 	require.NoError(t, o.CancelOrders(t.Context(), adaDeleted))
 	require.Empty(t, n.take(), "it may be repeated, also when all is done")
-	_, err = o.Place(ada(t), pen(""))
+	_, err = o.Place(ada(t), penRequest(""))
 	require.ErrorIs(t, err, errGone)
 }
 
-func TestCancelOrdersGoesOnWhereItStopped(t *testing.T) {
+func TestCancelOrdersResumes(t *testing.T) {
 	t.Parallel()
-	const created, good = 2*core.CancelBatch + 1, core.CancelBatch + 50
+	const created, good = 2*core.CancelBatchSize + 1, core.CancelBatchSize + 50
 	fault := errors.New("disk on fire")
 	for what, stop := range map[string]struct {
 		// at is called with each announcement's number and may make it fail.
@@ -106,8 +106,8 @@ func TestCancelOrdersGoesOnWhereItStopped(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
-			s, n, c := openStore(t), &notebook{}, newClock()
-			o := core.New(s, everybody{}, n, c.now)
+			s, n, c := openStore(t), &factRecorder{}, newClock()
+			o := core.New(s, allUsersExist{}, n, c.now)
 			of := placeMany(t, o, created)
 			n.take()
 			ctx, cancel := context.WithCancel(t.Context())
@@ -117,13 +117,13 @@ func TestCancelOrdersGoesOnWhereItStopped(t *testing.T) {
 
 			require.ErrorIs(t, o.CancelOrders(ctx, adaDeleted), stop.want)
 			first := n.take()
-			require.Equal(t, cancelled(of, c)[:core.CancelBatch], first, "what was committed before")
-			_, err := o.Place(ada(t), pen(""))
+			require.Equal(t, cancellationFacts(of, c)[:core.CancelBatchSize], first, "what was committed before")
+			_, err := o.Place(ada(t), penRequest(""))
 			require.ErrorIs(t, err, errGone, "the user is gone nevertheless")
 
 			n.fault = nil
 			require.NoError(t, o.CancelOrders(t.Context(), adaDeleted))
-			require.Equal(t, cancelled(of, c), append(first, n.take()...), "each once")
+			require.Equal(t, cancellationFacts(of, c), append(first, n.take()...), "each once")
 		})
 	}
 }
@@ -131,13 +131,13 @@ func TestCancelOrdersGoesOnWhereItStopped(t *testing.T) {
 // Between the search and the transaction an admin may have been faster.
 func TestConfirmedMeanwhileStays(t *testing.T) {
 	t.Parallel()
-	s, n := openStore(t), &notebook{}
+	s, n := openStore(t), &factRecorder{}
 	watched := &watchedStore{Store: s}
-	o := core.New(watched, everybody{}, n, newClock().now)
+	o := core.New(watched, allUsersExist{}, n, newClock().now)
 	of := placeMany(t, o, 2)
 	watched.viewed = func() {
 		watched.viewed = nil
-		_, err := o.Confirm(root(t), order.ChangeRequest{ID: of[0].ID})
+		_, err := o.Confirm(asAdmin(t), order.ChangeRequest{ID: of[0].ID})
 		require.NoError(t, err)
 	}
 	require.NoError(t, o.CancelOrders(t.Context(), adaDeleted))
@@ -153,8 +153,8 @@ func TestConfirmedMeanwhileStays(t *testing.T) {
 func TestNoOrderSlipsPastADeletion(t *testing.T) {
 	t.Parallel()
 	const rounds, callers, each = 20, 8, 10
-	s, n := openStore(t), &notebook{}
-	o := core.New(s, everybody{}, n, newClock().now)
+	s, n := openStore(t), &factRecorder{}
+	o := core.New(s, allUsersExist{}, n, newClock().now)
 	for round := range rounds {
 		id := fmt.Sprint("user-", round)
 		ctx := contract.WithPrincipal(t.Context(), contract.Principal{Subject: id})
@@ -163,7 +163,7 @@ func TestNoOrderSlipsPastADeletion(t *testing.T) {
 		for range callers {
 			both.Go(func() {
 				for range each {
-					_, err := o.Place(ctx, pen(""))
+					_, err := o.Place(ctx, penRequest(""))
 					some <- struct{}{}
 					if err != nil && !errors.Is(err, errGone) {
 						t.Errorf("refused with %v", err)

@@ -13,40 +13,40 @@ import (
 	"holon/transport/status"
 )
 
-// root is the context of an admin.
-func root(t *testing.T) context.Context {
+// asAdmin is the context of an admin.
+func asAdmin(t *testing.T) context.Context {
 	t.Helper()
 	return contract.WithPrincipal(t.Context(), contract.Principal{Subject: "root", Roles: []string{contract.RoleAdmin}})
 }
 
-// ends are the two ways in which a created order ends, by what they announce.
-var ends = map[string]func(*core.Core, context.Context, order.ChangeRequest) (order.Result, error){
+// finalChanges are the two ways in which a created order ends, by what they announce.
+var finalChanges = map[string]func(*core.Core, context.Context, order.ChangeRequest) (order.Result, error){
 	"order.confirmed": (*core.Core).Confirm,
 	"order.cancelled": (*core.Core).Cancel,
 }
 
-func TestEveryChangeIsAnnouncedOnce(t *testing.T) {
+func TestEveryChangeIsPublishedOnce(t *testing.T) {
 	t.Parallel()
-	for topic, end := range ends {
+	for topic, end := range finalChanges {
 		t.Run(topic, func(t *testing.T) {
 			t.Parallel()
-			n := &notebook{}
-			o := core.New(openStore(t), everybody{}, n, newClock().now)
-			placed, err := o.Place(ada(t), pen("k"))
+			n := &factRecorder{}
+			o := core.New(openStore(t), allUsersExist{}, n, newClock().now)
+			placed, err := o.Place(ada(t), penRequest("k"))
 			require.NoError(t, err)
 			require.Equal(t, []contract.Fact{fact("order.created", placed.Order)}, n.take())
 			require.EqualValues(t, 1, placed.Order.Version)
 
-			r := order.ChangeRequest{ID: placed.Order.ID, Once: contract.Once{Key: "k"}}
-			ended, err := end(o, root(t), r)
+			req := order.ChangeRequest{ID: placed.Order.ID, Once: contract.Once{Key: "k"}}
+			ended, err := end(o, asAdmin(t), req)
 			require.NoError(t, err)
 			require.Equal(t, []contract.Fact{fact(topic, ended.Order)}, n.take(), "the order as the change left it")
 			require.EqualValues(t, 2, ended.Order.Version)
 
-			again, err := o.Place(ada(t), pen("k"))
+			again, err := o.Place(ada(t), penRequest("k"))
 			require.NoError(t, err)
 			require.True(t, again.Replayed)
-			again, err = end(o, root(t), r)
+			again, err = end(o, asAdmin(t), req)
 			require.NoError(t, err)
 			require.True(t, again.Replayed)
 			require.Empty(t, n.take(), "nothing has happened anew")
@@ -54,58 +54,58 @@ func TestEveryChangeIsAnnouncedOnce(t *testing.T) {
 	}
 }
 
-func TestRefusalIsNotAnnounced(t *testing.T) {
+func TestRejectedChangeIsNotPublished(t *testing.T) {
 	t.Parallel()
-	n := &notebook{}
-	o := core.New(openStore(t), everybody{}, n, newClock().now)
-	placed, err := o.Place(ada(t), pen("k"))
+	n := &factRecorder{}
+	o := core.New(openStore(t), allUsersExist{}, n, newClock().now)
+	placed, err := o.Place(ada(t), penRequest("k"))
 	require.NoError(t, err)
-	_, err = o.Confirm(root(t), order.ChangeRequest{ID: placed.Order.ID})
+	_, err = o.Confirm(asAdmin(t), order.ChangeRequest{ID: placed.Order.ID})
 	require.NoError(t, err)
 	require.Len(t, n.take(), 2)
 
-	other := pen("k")
+	other := penRequest("k")
 	other.Once.Fingerprint = []byte("another body")
 	_, err = o.Place(ada(t), other)
 	require.ErrorIs(t, err, status.New(status.Invalid, "idempotency_key_reused", ""))
 	_, err = o.Confirm(ada(t), order.ChangeRequest{ID: placed.Order.ID})
 	require.ErrorIs(t, err, status.New(status.PermissionDenied, "", ""))
-	for _, end := range ends {
-		_, err = end(o, root(t), order.ChangeRequest{ID: placed.Order.ID})
+	for _, end := range finalChanges {
+		_, err = end(o, asAdmin(t), order.ChangeRequest{ID: placed.Order.ID})
 		require.ErrorIs(t, err, status.New(status.Conflict, "wrong_order_status", ""))
-		_, err = end(o, root(t), order.ChangeRequest{ID: "x"})
+		_, err = end(o, asAdmin(t), order.ChangeRequest{ID: "x"})
 		require.ErrorIs(t, err, status.New(status.NotFound, "order_not_found", ""))
 	}
 	require.Empty(t, n.take())
 }
 
 // What could not be announced has not happened.
-func TestAnnouncementThatFailsUndoesTheChange(t *testing.T) {
+func TestFailedPublishRollsBackTheChange(t *testing.T) {
 	t.Parallel()
 	fault := errors.New("disk on fire")
-	for topic, end := range ends {
+	for topic, end := range finalChanges {
 		t.Run(topic, func(t *testing.T) {
 			t.Parallel()
 			s := openStore(t)
-			good := core.New(s, everybody{}, &notebook{}, newClock().now)
-			bad := core.New(s, everybody{}, &notebook{fault: func(contract.Fact) error { return fault }}, newClock().now)
+			good := core.New(s, allUsersExist{}, &factRecorder{}, newClock().now)
+			bad := core.New(s, allUsersExist{}, &factRecorder{fault: func(contract.Fact) error { return fault }}, newClock().now)
 
-			_, err := bad.Place(ada(t), pen("k"))
+			_, err := bad.Place(ada(t), penRequest("k"))
 			require.ErrorIs(t, err, fault)
 			page, err := good.List(ada(t), order.ListRequest{})
 			require.NoError(t, err)
 			require.Empty(t, page.Items)
-			placed, err := good.Place(ada(t), pen("k"))
+			placed, err := good.Place(ada(t), penRequest("k"))
 			require.NoError(t, err)
 			require.False(t, placed.Replayed, "the answer was undone with the order")
 
-			r := order.ChangeRequest{ID: placed.Order.ID, Once: contract.Once{Key: "k"}}
-			_, err = end(bad, root(t), r)
+			req := order.ChangeRequest{ID: placed.Order.ID, Once: contract.Once{Key: "k"}}
+			_, err = end(bad, asAdmin(t), req)
 			require.ErrorIs(t, err, fault)
-			got, err := good.Get(ada(t), order.GetRequest{ID: r.ID})
+			got, err := good.Get(ada(t), order.GetRequest{ID: req.ID})
 			require.NoError(t, err)
 			require.Equal(t, placed.Order, got)
-			ended, err := end(good, root(t), r)
+			ended, err := end(good, asAdmin(t), req)
 			require.NoError(t, err)
 			require.False(t, ended.Replayed)
 		})

@@ -11,7 +11,7 @@ import (
 // signingKeyRows implements core.SigningKeyRows.
 type signingKeyRows struct{ q *db.Queries }
 
-func (r signingKeyRows) SigningKeys(ctx context.Context) ([]core.SigningKey, error) {
+func (r signingKeyRows) List(ctx context.Context) ([]core.SigningKey, error) {
 	list, err := r.q.SigningKeys(ctx)
 	return convertAll(list, err, func(row db.SigningKey) (core.SigningKey, error) {
 		return core.SigningKey{
@@ -21,12 +21,12 @@ func (r signingKeyRows) SigningKeys(ctx context.Context) ([]core.SigningKey, err
 	})
 }
 
-func (r signingKeyRows) PutSigningKey(ctx context.Context, k core.SigningKey) error {
+func (r signingKeyRows) Put(ctx context.Context, k core.SigningKey) error {
 	return r.q.PutSigningKey(ctx, db.PutSigningKeyParams{
-		ID: k.ID, State: k.State, PrivateKey: k.Private, CreatedAt: micros(k.CreatedAt), RetiredAt: micros(k.RetiredAt),
+		ID: k.ID, State: k.State, PrivateKey: k.Private, CreatedAt: toMicros(k.CreatedAt), RetiredAt: toMicros(k.RetiredAt),
 	})
 }
 
-func (r signingKeyRows) RemoveSigningKey(ctx context.Context, id string) error {
+func (r signingKeyRows) Remove(ctx context.Context, id string) error {
 	return r.q.RemoveSigningKey(ctx, id)
 }

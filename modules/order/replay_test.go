@@ -13,31 +13,31 @@ import (
 )
 
 // A refusal is found anew each time: the reason for it may have gone.
-func TestRefusalsAreNotKept(t *testing.T) {
+func TestErrorsAreNotStored(t *testing.T) {
 	t.Parallel()
-	each(t, func(t *testing.T, n *modulestest.Node, p *people) {
+	each(t, func(t *testing.T, n *modulestest.Node, p *fakeUsers) {
 		t.Run("user module away, then back", func(t *testing.T) {
-			as := modulestest.As(t, someone())
+			as := modulestest.As(t, newUserID())
 			n.Withdraw("user")
-			_, err := public(n).Place(as, keyed("k", "body"))
+			_, err := public(n).Place(as, keyedRequest("k", "body"))
 			modulestest.Refused(t, err, status.Unavailable, "")
 			n.Serve("user")
-			r, err := public(n).Place(as, keyed("k", "body"))
+			r, err := public(n).Place(as, keyedRequest("k", "body"))
 			require.NoError(t, err)
 			require.False(t, r.Replayed)
 		})
 		t.Run("account missing, then there", func(t *testing.T) {
-			ada := someone()
+			ada := newUserID()
 			p.gone.Store(ada, true)
-			_, err := public(n).Place(modulestest.As(t, ada), keyed("k", "body"))
+			_, err := public(n).Place(modulestest.As(t, ada), keyedRequest("k", "body"))
 			modulestest.Refused(t, err, status.NotFound, "user_not_found")
 			p.gone.Delete(ada)
-			r, err := public(n).Place(modulestest.As(t, ada), keyed("k", "body"))
+			r, err := public(n).Place(modulestest.As(t, ada), keyedRequest("k", "body"))
 			require.NoError(t, err)
 			require.False(t, r.Replayed)
 		})
 		t.Run("order that was in the wrong state", func(t *testing.T) {
-			ada := someone()
+			ada := newUserID()
 			one, two := place(t, n, ada), place(t, n, ada)
 			_, err := public(n).Confirm(admin(t), order.ChangeRequest{ID: one.ID})
 			require.NoError(t, err)
@@ -53,34 +53,34 @@ func TestRefusalsAreNotKept(t *testing.T) {
 // Whoever sends a request again learns what became of it, also while the user module is away.
 func TestReplayWithoutTheUserModule(t *testing.T) {
 	t.Parallel()
-	each(t, func(t *testing.T, n *modulestest.Node, _ *people) {
-		ada := someone()
+	each(t, func(t *testing.T, n *modulestest.Node, _ *fakeUsers) {
+		ada := newUserID()
 		as := modulestest.As(t, ada)
-		first, err := public(n).Place(as, keyed("k", "body"))
+		first, err := public(n).Place(as, keyedRequest("k", "body"))
 		require.NoError(t, err)
 		n.Withdraw("user")
 		defer n.Serve("user")
-		r, err := public(n).Place(as, keyed("k", "body"))
-		replays(t, first.Order, r, err)
-		_, err = public(n).Place(as, keyed("k", "another body"))
+		r, err := public(n).Place(as, keyedRequest("k", "body"))
+		requireReplay(t, first.Order, r, err)
+		_, err = public(n).Place(as, keyedRequest("k", "another body"))
 		modulestest.Refused(t, err, status.Invalid, "idempotency_key_reused")
-		_, err = public(n).Place(modulestest.As(t, someone()), keyed("k", "body"))
+		_, err = public(n).Place(modulestest.As(t, newUserID()), keyedRequest("k", "body"))
 		modulestest.Refused(t, err, status.Unavailable, "module_unavailable")
-		require.Len(t, all(t, n, ada), 1)
+		require.Len(t, listAll(t, n, ada), 1)
 	})
 }
 
 // A duplicate that arrives while the first is on its way waits for it and gets its answer.
 func TestDuplicatesAtOnce(t *testing.T) {
 	t.Parallel()
-	each(t, func(t *testing.T, n *modulestest.Node, _ *people) {
+	each(t, func(t *testing.T, n *modulestest.Node, _ *fakeUsers) {
 		const copies = 32
-		ada := someone()
+		ada := newUserID()
 		as := modulestest.As(t, ada)
 		results, errs := make([]order.Result, copies), make([]error, copies)
 		var together sync.WaitGroup
 		for i := range copies {
-			together.Go(func() { results[i], errs[i] = public(n).Place(as, keyed("k", "body")) })
+			together.Go(func() { results[i], errs[i] = public(n).Place(as, keyedRequest("k", "body")) })
 		}
 		together.Wait()
 		first := 0
@@ -92,6 +92,6 @@ func TestDuplicatesAtOnce(t *testing.T) {
 			}
 		}
 		require.Equal(t, 1, first)
-		require.Equal(t, []order.Order{results[0].Order}, all(t, n, ada))
+		require.Equal(t, []order.Order{results[0].Order}, listAll(t, n, ada))
 	})
 }

@@ -19,8 +19,8 @@ import (
 	"holon/transport/status"
 )
 
-// replicas returns n stores on one PostgreSQL database.
-func replicas(t *testing.T, n int) (stores []core.Stores) {
+// openReplicaStores returns n stores on one PostgreSQL database.
+func openReplicaStores(t *testing.T, n int) (stores []core.Stores) {
 	t.Helper()
 	database, err := postgres.Parse(postgrestest.Database(t))
 	require.NoError(t, err)
@@ -40,14 +40,14 @@ func replicas(t *testing.T, n int) (stores []core.Stores) {
 	return stores
 }
 
-// TestGuessingOverReplicas sends wrong passwords to three replicas at once. Together they reveal the results of as many as one does.
-func TestGuessingOverReplicas(t *testing.T) {
+// TestAttemptLimitAcrossReplicas sends wrong passwords to three replicas at once. Together they reveal the results of as many as one does.
+func TestAttemptLimitAcrossReplicas(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	c := newClock()
 	var all []*core.Core
-	for _, s := range replicas(t, 3) {
-		all = append(all, start(t, s, c, core.Settings{Guesses: 4, Replicas: true}))
+	for _, s := range openReplicaStores(t, 3) {
+		all = append(all, start(t, s, c, core.Settings{MaxWrongAttempts: 4, HasReplicas: true}))
 	}
 	_, err := all[0].Register(t.Context(), user.RegisterRequest{Name: "Ada", Email: "ada@example.com", Password: "correct horse"})
 	require.NoError(t, err)
@@ -74,21 +74,21 @@ func TestGuessingOverReplicas(t *testing.T) {
 	modulestest.Refused(t, login(2, "guess", "203.0.113.1"), status.Exhausted, "too_many_attempts")
 }
 
-// noting is a store that notes the marks of each write, in the order in which they are put.
-type noting struct {
-	core.Store[core.GuessRows]
+// recordingStore is a store that notes the marks of each write, in the order in which they are put.
+type recordingStore struct {
+	core.Store[core.AttemptRows]
 	writes [][]string
 }
 
-type notingRows struct {
-	core.GuessRows
+type recordingRows struct {
+	core.AttemptRows
 	names *[]string
 }
 
-func (s *noting) Update(ctx context.Context, fn func(context.Context, core.GuessRows) error) error {
-	return s.Store.Update(ctx, func(ctx context.Context, rows core.GuessRows) error {
+func (s *recordingStore) Update(ctx context.Context, fn func(context.Context, core.AttemptRows) error) error {
+	return s.Store.Update(ctx, func(ctx context.Context, rows core.AttemptRows) error {
 		var names []string
-		err := fn(ctx, notingRows{rows, &names})
+		err := fn(ctx, recordingRows{rows, &names})
 		if len(names) > 0 {
 			s.writes = append(s.writes, names)
 		}
@@ -96,19 +96,19 @@ func (s *noting) Update(ctx context.Context, fn func(context.Context, core.Guess
 	})
 }
 
-func (r notingRows) PutGuessMark(ctx context.Context, name string, until time.Time) error {
+func (r recordingRows) PutExpiry(ctx context.Context, name string, until time.Time) error {
 	*r.names = append(*r.names, name)
-	return r.GuessRows.PutGuessMark(ctx, name, until)
+	return r.AttemptRows.PutExpiry(ctx, name, until)
 }
 
-// TestGuessesLockRowsInOneOrder keeps replicas from deadlocking. A replica whose count takes too long counts for itself alone.
-func TestGuessesLockRowsInOneOrder(t *testing.T) {
+// TestAttemptsLockRowsInOneOrder keeps replicas from deadlocking. A replica whose count takes too long counts for itself alone.
+func TestAttemptsLockRowsInOneOrder(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	stores := openStore(t)
-	s := &noting{Store: stores.Guesses}
-	stores.Guesses = s
-	u := start(t, stores, newClock(), core.Settings{Guesses: 8, Replicas: true})
+	s := &recordingStore{Store: stores.Attempts}
+	stores.Attempts = s
+	u := start(t, stores, newClock(), core.Settings{MaxWrongAttempts: 8, HasReplicas: true})
 	for range 8 {
 		_, err := u.Login(t.Context(), user.LoginRequest{Email: "ada@example.com", Password: "guess", Client: "198.51.100.1"})
 		modulestest.Refused(t, err, status.Unauthenticated, "wrong_credentials")
@@ -122,21 +122,21 @@ func TestGuessesLockRowsInOneOrder(t *testing.T) {
 
 // onFullDisk returns stores in which Update fails, as it does on a full disk.
 func onFullDisk(s core.Stores) core.Stores {
-	s.Accounts, s.Guesses = unwritable[core.AccountTables]{s.Accounts}, unwritable[core.GuessRows]{s.Guesses}
+	s.Accounts, s.Attempts = fullDiskStore[core.AccountTables]{s.Accounts}, fullDiskStore[core.AttemptRows]{s.Attempts}
 	return s
 }
 
-type unwritable[R any] struct{ core.Store[R] }
+type fullDiskStore[R any] struct{ core.Store[R] }
 
-func (unwritable[R]) Update(context.Context, func(context.Context, R) error) error {
+func (fullDiskStore[R]) Update(context.Context, func(context.Context, R) error) error {
 	return status.New(status.StorageFull, "", "the disk is full")
 }
 
-// TestGuessingOnAFullDisk counts in memory what the database does not take.
-func TestGuessingOnAFullDisk(t *testing.T) {
+// TestAttemptLimitOnAFullDisk counts in memory what the database does not take.
+func TestAttemptLimitOnAFullDisk(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	u, err := newCore(onFullDisk(openStore(t)), announcer{}, core.Settings{Guesses: 1, Hashes: 1, Replicas: true}, newClock().now)
+	u, err := newCore(onFullDisk(openStore(t)), funcPublisher{}, core.Settings{MaxWrongAttempts: 1, MaxConcurrentHashes: 1, HasReplicas: true}, newClock().now)
 	require.NoError(t, err)
 	guess := user.LoginRequest{Email: "ada@example.com", Password: "guess"}
 	_, err = u.Login(t.Context(), guess)
@@ -145,21 +145,21 @@ func TestGuessingOnAFullDisk(t *testing.T) {
 	modulestest.Refused(t, err, status.Exhausted, "too_many_attempts")
 }
 
-// TestOldGuessesAreRemoved keeps the table from growing with every address that somebody has tried.
-func TestOldGuessesAreRemoved(t *testing.T) {
+// TestExpiredAttemptsAreRemoved keeps the table from growing with every address that somebody has tried.
+func TestExpiredAttemptsAreRemoved(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	s, c := openStore(t), newClock()
-	require.NoError(t, s.Guesses.Update(t.Context(), func(ctx context.Context, rows core.GuessRows) error {
-		if err := rows.PutGuessMark(ctx, "old", c.now().Add(-time.Second)); err != nil {
+	require.NoError(t, s.Attempts.Update(t.Context(), func(ctx context.Context, rows core.AttemptRows) error {
+		if err := rows.PutExpiry(ctx, "old", c.now().Add(-time.Second)); err != nil {
 			return err
 		}
-		return rows.PutGuessMark(ctx, "new", c.now().Add(time.Second))
+		return rows.PutExpiry(ctx, "new", c.now().Add(time.Second))
 	}))
-	_, err := start(t, s, c, core.Settings{Guesses: 1, Replicas: true}).Login(t.Context(), user.LoginRequest{Email: "ada@example.com", Password: "guess"})
+	_, err := start(t, s, c, core.Settings{MaxWrongAttempts: 1, HasReplicas: true}).Login(t.Context(), user.LoginRequest{Email: "ada@example.com", Password: "guess"})
 	modulestest.Refused(t, err, status.Unauthenticated, "wrong_credentials")
-	require.NoError(t, s.Guesses.View(t.Context(), func(ctx context.Context, rows core.GuessRows) error {
-		left, err := rows.GuessMarks(ctx, []string{"old", "new"})
+	require.NoError(t, s.Attempts.View(t.Context(), func(ctx context.Context, rows core.AttemptRows) error {
+		left, err := rows.Expiries(ctx, []string{"old", "new"})
 		require.Len(t, left, 1)
 		require.Contains(t, left, "new")
 		return err

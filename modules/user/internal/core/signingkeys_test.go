@@ -15,13 +15,13 @@ import (
 	"holon/transport/status"
 )
 
-// lead and life are how long a key is published before it signs and how long its tokens are good.
+// keyLead and life are how long a key is published before it signs and how long its tokens are good.
 const (
-	lead = time.Minute
-	life = time.Hour
+	keyLead  = time.Minute
+	tokenTTL = time.Hour
 )
 
-func states(t *testing.T, u *core.Core) []string {
+func keyStates(t *testing.T, u *core.Core) []string {
 	t.Helper()
 	set, err := u.Keys(t.Context(), user.KeysRequest{})
 	require.NoError(t, err)
@@ -32,11 +32,11 @@ func states(t *testing.T, u *core.Core) []string {
 	return out
 }
 
-// stored are the keys that the store still has.
-func stored(t *testing.T, s core.Stores) (keys []core.SigningKey) {
+// storedKeys are the keys that the store still has.
+func storedKeys(t *testing.T, s core.Stores) (keys []core.SigningKey) {
 	t.Helper()
 	require.NoError(t, s.SigningKeys.View(t.Context(), func(ctx context.Context, rows core.SigningKeyRows) (err error) {
-		keys, err = rows.SigningKeys(ctx)
+		keys, err = rows.List(ctx)
 		return err
 	}))
 	return keys
@@ -45,13 +45,13 @@ func stored(t *testing.T, s core.Stores) (keys []core.SigningKey) {
 func TestRotationWaitsForTheNextKeyToBeKnown(t *testing.T) {
 	t.Parallel()
 	c := newClock()
-	u := start(t, openStore(t), c, core.Settings{TokenTTL: life, KeyLead: lead})
-	c.pass(lead - time.Second)
+	u := start(t, openStore(t), c, core.Settings{TokenTTL: tokenTTL, KeyLead: keyLead})
+	c.pass(keyLead - time.Second)
 	_, err := u.RotateKeys(t.Context(), user.RotateKeysRequest{})
 	e := modulestest.Refused(t, err, status.Conflict, "next_key_too_young")
 	require.Equal(t, "try again in 1s", e.Details[status.DetailHint])
 	require.Contains(t, e.Message, "59s ago")
-	require.Equal(t, []string{"current", "next"}, states(t, u))
+	require.Equal(t, []string{"current", "next"}, keyStates(t, u))
 
 	c.pass(time.Second)
 	set, err := u.RotateKeys(t.Context(), user.RotateKeysRequest{})
@@ -63,35 +63,35 @@ func TestRotationWaitsForTheNextKeyToBeKnown(t *testing.T) {
 	modulestest.Refused(t, err, status.Conflict, "next_key_too_young")
 }
 
-// TestKeysOfAClockThatWasAhead are of now when somebody looks at them.
-func TestKeysOfAClockThatWasAhead(t *testing.T) {
+// TestKeysDatedInTheFuture are of now when somebody looks at them.
+func TestKeysDatedInTheFuture(t *testing.T) {
 	t.Parallel()
 	c := newClock()
 	const year = 365 * 24 * time.Hour
 	c.pass(year)
-	u := start(t, openStore(t), c, core.Settings{TokenTTL: life, KeyLead: lead})
-	c.pass(lead)
+	u := start(t, openStore(t), c, core.Settings{TokenTTL: tokenTTL, KeyLead: keyLead})
+	c.pass(keyLead)
 	_, err := u.RotateKeys(t.Context(), user.RotateKeysRequest{})
 	require.NoError(t, err)
 	c.pass(-year)
 	_, err = u.RotateKeys(t.Context(), user.RotateKeysRequest{})
 	modulestest.Refused(t, err, status.Conflict, "next_key_too_young")
-	c.pass(lead)
+	c.pass(keyLead)
 	_, err = u.RotateKeys(t.Context(), user.RotateKeysRequest{})
 	require.NoError(t, err)
-	c.pass(2*life + 2*time.Minute)
-	require.Equal(t, []string{"current", "next"}, states(t, u))
+	c.pass(2*tokenTTL + 2*time.Minute)
+	require.Equal(t, []string{"current", "next"}, keyStates(t, u))
 }
 
 // TestNodesSignWithOneKey has one of two nodes that share a store rotate the keys: the other signs with the new one, too.
 func TestNodesSignWithOneKey(t *testing.T) {
 	t.Parallel()
 	c, s := newClock(), openStore(t)
-	settings := core.Settings{TokenTTL: life, KeyLead: lead, Hashes: 1}
+	settings := core.Settings{TokenTTL: tokenTTL, KeyLead: keyLead, MaxConcurrentHashes: 1}
 	one, other := start(t, s, c, settings), start(t, s, c, settings)
 	_, err := one.Register(t.Context(), user.RegisterRequest{Name: "Ada", Email: "ada@example.com", Password: "correct horse"})
 	require.NoError(t, err)
-	c.pass(lead)
+	c.pass(keyLead)
 	set, err := one.RotateKeys(t.Context(), user.RotateKeysRequest{})
 	require.NoError(t, err)
 	for _, u := range []*core.Core{one, other} {
@@ -107,49 +107,49 @@ func TestNodesSignWithOneKey(t *testing.T) {
 func TestPreviousKeysGoWhenTheirTokensHaveExpired(t *testing.T) {
 	t.Parallel()
 	c, s := newClock(), openStore(t)
-	u := start(t, s, c, core.Settings{TokenTTL: life, KeyLead: lead})
+	u := start(t, s, c, core.Settings{TokenTTL: tokenTTL, KeyLead: keyLead})
 	rotate := func() {
 		t.Helper()
 		_, err := u.RotateKeys(t.Context(), user.RotateKeysRequest{})
 		require.NoError(t, err)
 	}
-	c.pass(lead)
+	c.pass(keyLead)
 	rotate()
-	c.pass(lead)
+	c.pass(keyLead)
 	rotate()
-	require.Equal(t, []string{"previous", "previous", "current", "next"}, states(t, u), "both are still needed")
+	require.Equal(t, []string{"previous", "previous", "current", "next"}, keyStates(t, u), "both are still needed")
 
 	const grace = time.Minute
-	c.pass(life + grace - lead)
-	require.Len(t, states(t, u), 4, "the last token of the first is not forgotten yet")
+	c.pass(tokenTTL + grace - keyLead)
+	require.Len(t, keyStates(t, u), 4, "the last token of the first is not forgotten yet")
 	c.pass(time.Millisecond)
-	require.Equal(t, []string{"previous", "current", "next"}, states(t, u))
-	require.Len(t, stored(t, s), 4, "reading removes nothing")
+	require.Equal(t, []string{"previous", "current", "next"}, keyStates(t, u))
+	require.Len(t, storedKeys(t, s), 4, "reading removes nothing")
 
 	rotate()
-	require.Equal(t, []string{"previous", "previous", "current", "next"}, states(t, u))
-	require.Len(t, stored(t, s), 4, "rotating does")
-	c.pass(2 * (life + grace))
-	require.Equal(t, []string{"current", "next"}, states(t, u), "those two never expire")
+	require.Equal(t, []string{"previous", "previous", "current", "next"}, keyStates(t, u))
+	require.Len(t, storedKeys(t, s), 4, "rotating does")
+	c.pass(2 * (tokenTTL + grace))
+	require.Equal(t, []string{"current", "next"}, keyStates(t, u), "those two never expire")
 }
 
-func TestStartMakesWhatIsMissing(t *testing.T) {
+func TestEnsureKeysCreatesMissingKeys(t *testing.T) {
 	t.Parallel()
 	c, s := newClock(), openStore(t)
-	u, err := newCore(s, announcer{}, core.Settings{TokenTTL: life, Hashes: 1}, c.now)
+	u, err := newCore(s, funcPublisher{}, core.Settings{TokenTTL: tokenTTL, MaxConcurrentHashes: 1}, c.now)
 	require.NoError(t, err)
-	require.Empty(t, states(t, u), "nothing is made before the start")
+	require.Empty(t, keyStates(t, u), "nothing is made before the start")
 
-	require.NoError(t, u.Start(t.Context()))
-	first := stored(t, s)
-	require.Equal(t, []string{"current", "next"}, states(t, u))
-	require.NoError(t, u.Start(t.Context()))
-	require.Equal(t, first, stored(t, s), "a second start finds all there")
+	require.NoError(t, u.EnsureKeys(t.Context()))
+	first := storedKeys(t, s)
+	require.Equal(t, []string{"current", "next"}, keyStates(t, u))
+	require.NoError(t, u.EnsureKeys(t.Context()))
+	require.Equal(t, first, storedKeys(t, s), "a second start finds all there")
 
 	require.NoError(t, s.SigningKeys.Update(t.Context(), func(ctx context.Context, rows core.SigningKeyRows) error {
-		return rows.RemoveSigningKey(ctx, first[1].ID)
+		return rows.Remove(ctx, first[1].ID)
 	}))
-	require.NoError(t, u.Start(t.Context()))
-	require.Equal(t, []string{"current", "next"}, states(t, u))
-	require.Equal(t, first[0], stored(t, s)[0])
+	require.NoError(t, u.EnsureKeys(t.Context()))
+	require.Equal(t, []string{"current", "next"}, keyStates(t, u))
+	require.Equal(t, first[0], storedKeys(t, s)[0])
 }

@@ -15,13 +15,13 @@ import (
 	"holon/transport/status"
 )
 
-// heard are the facts of transactions that were kept, as a log would have them.
-type heard struct {
+// factRecorder are the facts of transactions that were kept, as a log would have them.
+type factRecorder struct {
 	facts []contract.Fact
 	fail  error
 }
 
-func (h *heard) announce(ctx context.Context, f contract.Fact) error {
+func (h *factRecorder) publish(ctx context.Context, f contract.Fact) error {
 	if !contract.InTransaction(ctx) {
 		return errors.New("announced outside a transaction")
 	}
@@ -33,16 +33,16 @@ func (h *heard) announce(ctx context.Context, f contract.Fact) error {
 }
 
 // take returns what was heard since the last time.
-func (h *heard) take() []contract.Fact {
+func (h *factRecorder) take() []contract.Fact {
 	facts := h.facts
 	h.facts = nil
 	return facts
 }
 
-func listening(t *testing.T, s core.Stores, c *clock) (*core.Core, *heard) {
+func newRecordingCore(t *testing.T, s core.Stores, c *clock) (*core.Core, *factRecorder) {
 	t.Helper()
-	h := &heard{}
-	u, err := newCore(s, announcer{h.announce}, core.Settings{Hashes: 1}, c.now)
+	h := &factRecorder{}
+	u, err := newCore(s, funcPublisher{h.publish}, core.Settings{MaxConcurrentHashes: 1}, c.now)
 	require.NoError(t, err)
 	return u, h
 }
@@ -52,17 +52,17 @@ var (
 	eve = user.RegisterRequest{Name: "Eve", Email: "eve@example.com", Password: "correct horse"}
 )
 
-func TestEveryChangeIsAnnounced(t *testing.T) {
+func TestEveryChangeIsPublished(t *testing.T) {
 	t.Parallel()
 	c := newClock()
-	u, heard := listening(t, openStore(t), c)
+	u, recorder := newRecordingCore(t, openStore(t), c)
 	made, err := u.Register(t.Context(), ada)
 	require.NoError(t, err)
 	says := func(t *testing.T, topic string, version int64) {
 		t.Helper()
 		at := c.now().UTC().Truncate(time.Microsecond)
 		require.Equal(t, []contract.Fact{{Topic: topic, Schema: 1, Key: made.ID, Version: version,
-			Event: user.Changed{ID: made.ID, Version: version, At: at}}}, heard.take())
+			Event: user.Changed{ID: made.ID, Version: version, At: at}}}, recorder.take())
 	}
 	says(t, "user.created", 1)
 
@@ -96,9 +96,9 @@ func TestEveryChangeIsAnnounced(t *testing.T) {
 	} {
 		t.Run(row.what, func(t *testing.T) {
 			c.pass(time.Second)
-			require.NoError(t, row.change(self(t, made.ID)))
+			require.NoError(t, row.change(asUser(t, made.ID)))
 			if row.topic == "" {
-				require.Empty(t, heard.take())
+				require.Empty(t, recorder.take())
 				return
 			}
 			says(t, row.topic, row.version)
@@ -106,14 +106,14 @@ func TestEveryChangeIsAnnounced(t *testing.T) {
 	}
 }
 
-func TestARefusedChangeIsNotAnnounced(t *testing.T) {
+func TestRejectedChangeIsNotPublished(t *testing.T) {
 	t.Parallel()
-	u, heard := listening(t, openStore(t), newClock())
+	u, recorder := newRecordingCore(t, openStore(t), newClock())
 	made, err := u.Register(t.Context(), ada)
 	require.NoError(t, err)
 	_, err = u.Register(t.Context(), eve)
 	require.NoError(t, err)
-	heard.take()
+	recorder.take()
 	for _, row := range []struct {
 		what    string
 		change  func(context.Context) error
@@ -136,25 +136,25 @@ func TestARefusedChangeIsNotAnnounced(t *testing.T) {
 			return err
 		}, status.PreconditionFailed},
 		{"deletion by another", func(ctx context.Context) error {
-			_, err := u.Delete(self(t, "eve"), user.DeleteRequest{ID: made.ID})
+			_, err := u.Delete(asUser(t, "eve"), user.DeleteRequest{ID: made.ID})
 			return err
 		}, status.PermissionDenied},
 	} {
 		t.Run(row.what, func(t *testing.T) {
-			modulestest.Refused(t, row.change(self(t, made.ID)), row.refusal, "")
-			require.Empty(t, heard.take())
+			modulestest.Refused(t, row.change(asUser(t, made.ID)), row.refusal, "")
+			require.Empty(t, recorder.take())
 		})
 	}
 }
 
-func TestWhatCannotBeAnnouncedDoesNotHappen(t *testing.T) {
+func TestFailedPublishRollsBackTheChange(t *testing.T) {
 	t.Parallel()
-	u, heard := listening(t, openStore(t), newClock())
+	u, recorder := newRecordingCore(t, openStore(t), newClock())
 	before, err := u.Register(t.Context(), ada)
 	require.NoError(t, err)
 	full := status.New(status.Unavailable, "event_backlog_full", "")
-	heard.fail = full
-	ctx := self(t, before.ID)
+	recorder.fail = full
+	ctx := asUser(t, before.ID)
 
 	_, err = u.Register(ctx, eve)
 	require.ErrorIs(t, err, full)
@@ -168,7 +168,7 @@ func TestWhatCannotBeAnnouncedDoesNotHappen(t *testing.T) {
 	require.Equal(t, before, after)
 	_, err = u.Promote(ctx, user.PromoteRequest{Email: eve.Email})
 	modulestest.Refused(t, err, status.NotFound, "")
-	heard.fail = nil
+	recorder.fail = nil
 	_, err = u.Register(ctx, eve)
 	require.NoError(t, err, "the address is free")
 }

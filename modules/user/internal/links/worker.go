@@ -1,0 +1,260 @@
+package links
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"holon/modules/user"
+	"holon/modules/user/internal/core"
+	"holon/modules/user/internal/links/db"
+	"holon/transport/contract"
+	"holon/transport/wake"
+)
+
+const (
+	// sendTimeout bounds one attempt. A claim lasts longer, so that no other replica begins meanwhile.
+	sendTimeout = 30 * time.Second
+	claimTTL    = time.Minute
+	// recordTimeout bounds the write after an attempt, which a stop does not cancel.
+	recordTimeout = 5 * time.Second
+	// maxRetryAge is the age at which a mail is not retried. Its row stays for givenUpRetention.
+	maxRetryAge      = 24 * time.Hour
+	givenUpRetention = 7 * 24 * time.Hour
+	// pollInterval is how often an idle courier reads the queue, for mails that another replica has left behind.
+	pollInterval = 30 * time.Second
+	// cleanupInterval is how often a busy courier removes links and limits that have run out.
+	cleanupInterval = time.Minute
+	// claimBatch is how many rows one transaction looks through. Requests for unknown addresses are dropped that many at a time.
+	claimBatch = 200
+	// maxErrorLength is how many characters of an error are kept.
+	maxErrorLength = 500
+)
+
+// retryBackoff is the delay after a failed attempt.
+var retryBackoff = wake.Backoff{Min: 5 * time.Second, Max: 10 * time.Minute}
+
+// Worker sends the mails of a queue, one at a time. Each replica has one.
+type Worker struct {
+	queue       *Queue
+	accounts    *core.Addresses
+	texts       Texts
+	sender      user.Sender
+	lastCleanup time.Time
+}
+
+// NewWorker returns a courier that does nothing until Start.
+func NewWorker(q *Queue, accounts *core.Addresses, texts Texts, sender user.Sender) *Worker {
+	return &Worker{queue: q, accounts: accounts, texts: texts, sender: sender}
+}
+
+// Start sends mails in the background. stop cancels an attempt that runs, and waits for its end.
+func (w *Worker) Start() (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { w.run(ctx) })
+	w.queue.hasWorker.Store(true)
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+func (w *Worker) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		added := w.queue.added.Next()
+		wait, err := w.step(ctx)
+		if err != nil && ctx.Err() == nil {
+			w.queue.log.WarnContext(ctx, "the mail queue cannot be read or written", "err", err, "retry_in", pollInterval.String())
+			wait = pollInterval
+		}
+		select {
+		case <-ctx.Done():
+		case <-added:
+		case <-time.After(wait):
+		}
+	}
+}
+
+// step makes at most one attempt, and returns how long nothing else is due. It writes only if a row is due.
+func (w *Worker) step(ctx context.Context) (wait time.Duration, err error) {
+	state, err := w.queue.readState(ctx)
+	if err != nil || state.Waiting+state.GivenUp == 0 {
+		return pollInterval, err
+	}
+	if wait := time.UnixMicro(state.DueAt).Sub(w.queue.now()); wait > 0 {
+		return min(wait, pollInterval), nil
+	}
+	if err := w.removeExpired(ctx); err != nil {
+		return 0, err
+	}
+	a, err := w.claimNext(ctx)
+	if err != nil || a == nil {
+		return 0, err
+	}
+	return 0, w.recordResult(ctx, a, w.send(ctx, a))
+}
+
+func (w *Worker) removeExpired(ctx context.Context) error {
+	now := w.queue.now()
+	if now.Sub(w.lastCleanup) < cleanupInterval {
+		return nil
+	}
+	w.lastCleanup = now
+	return w.queue.queries.Write(ctx, func(ctx context.Context, q *db.Queries) error {
+		if err := q.RemoveExpiredLinks(ctx, now.UnixMicro()); err != nil {
+			return err
+		}
+		return q.RemoveExpiredLimits(ctx, now.UnixMicro())
+	})
+}
+
+// attempt is a claimed row with its mail, which has no text yet.
+type attempt struct {
+	row   db.MailQueue
+	mail  user.Mail
+	token string
+}
+
+// claimNext takes the first row that is due and has a recipient, and removes those before it. It returns nil if there is none.
+func (w *Worker) claimNext(ctx context.Context) (claimed *attempt, err error) {
+	err = w.queue.queries.Write(ctx, func(ctx context.Context, q *db.Queries) error {
+		claimed = nil
+		due, err := q.DueMails(ctx, db.DueMailsParams{DueAt: w.queue.now().UnixMicro(), Limit: claimBatch})
+		if err != nil {
+			return err
+		}
+		for _, row := range due {
+			a, err := w.findRecipient(ctx, row)
+			if err != nil && !errors.Is(err, core.ErrNotFound) {
+				return err
+			}
+			if err == nil && shouldSend(row, a) {
+				claimed, err = w.beginAttempt(ctx, q, row, a)
+				return err
+			}
+			if err := q.RemoveMail(ctx, row.ID); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return claimed, err
+}
+
+func (w *Worker) findRecipient(ctx context.Context, row db.MailQueue) (core.Account, error) {
+	if row.AccountID == "" {
+		return w.accounts.ByEmail(ctx, row.Address)
+	}
+	return w.accounts.ByID(ctx, row.AccountID)
+}
+
+// shouldSend reports whether the account, as it is now, is to get the mail.
+func shouldSend(row db.MailQueue, a core.Account) bool {
+	isCurrentAddress := row.AccountID == "" || row.Address == a.Email
+	switch kind := user.MailKind(row.Kind); {
+	case row.GivenUp:
+		return false
+	case kind == user.MailReset:
+		return isCurrentAddress && !a.EmailUnconfirmed
+	case kind == user.MailVerification:
+		return isCurrentAddress && !a.EmailVerified
+	default:
+		return true
+	}
+}
+
+// beginAttempt claims the row. If its mail has a link, it stores the digest of a new token in place of the former one.
+func (w *Worker) beginAttempt(ctx context.Context, q *db.Queries, row db.MailQueue, a core.Account) (*attempt, error) {
+	if row.AccountID == "" {
+		// The request may spell the address in another case, which can be another mailbox.
+		row.AccountID, row.Address = a.ID, a.Email
+	}
+	row.Attempts++
+	now := w.queue.now()
+	err := q.ClaimMail(ctx, db.ClaimMailParams{
+		ID: row.ID, AccountID: a.ID, Address: row.Address, DueAt: now.Add(claimTTL).UnixMicro(), Attempts: row.Attempts,
+	})
+	if err != nil {
+		return nil, err
+	}
+	next := &attempt{row: row, mail: user.Mail{Kind: user.MailKind(row.Kind), To: row.Address, UserID: a.ID, Name: a.Name}}
+	switch next.mail.Kind {
+	case user.MailReset:
+		next.mail.ValidFor = w.queue.settings.ResetTTL
+	case user.MailVerification:
+		next.mail.ValidFor = w.queue.settings.VerifyTTL
+	default:
+		return next, nil
+	}
+	// An earlier mail that still waits for a retry would only replace this link.
+	if err := q.RemoveOtherMails(ctx, db.RemoveOtherMailsParams{AccountID: a.ID, Kind: row.Kind, ID: row.ID}); err != nil {
+		return nil, err
+	}
+	next.token = rand.Text()
+	return next, q.PutLink(ctx, db.PutLinkParams{
+		AccountID: a.ID, Kind: row.Kind, Digest: digest(next.token), Address: row.Address, ExpiresAt: now.Add(next.mail.ValidFor).UnixMicro(),
+	})
+}
+
+// send runs code of the program, so a panic is a failed attempt.
+func (w *Worker) send(ctx context.Context, a *attempt) (err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			err = fmt.Errorf("panic: %v", r)
+		}
+	}()
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
+	defer cancel()
+	return w.sender.Send(ctx, w.texts.compose(a.mail, a.token))
+}
+
+// recordResult removes the row of a mail that was sent, and else sets its next attempt or gives it up.
+func (w *Worker) recordResult(ctx context.Context, a *attempt, sendErr error) error {
+	stopping := ctx.Err() != nil
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
+	defer cancel()
+	kind, now := a.mail.Kind, w.queue.now()
+	if sendErr == nil {
+		w.queue.metrics.count(kind, outcomeSent)
+		return w.queue.queries.Write(ctx, func(ctx context.Context, q *db.Queries) error { return q.RemoveMail(ctx, a.row.ID) })
+	}
+	row := db.FailMailParams{ID: a.row.ID, Attempts: a.row.Attempts, Failure: a.redactError(sendErr)}
+	log := w.queue.log.With("kind", kind, "user", a.mail.UserID, "attempts", row.Attempts, "err", row.Failure)
+	switch {
+	case stopping:
+		row.DueAt = now.UnixMicro()
+	case errors.Is(sendErr, user.ErrUndeliverable) || now.Sub(time.UnixMicro(a.row.QueuedAt)) >= maxRetryAge:
+		row.DueAt, row.GivenUp = now.Add(givenUpRetention).UnixMicro(), true
+		w.queue.metrics.count(kind, outcomeGivenUp)
+		log.ErrorContext(ctx, "mail given up", "hint", "holon user mail lists it")
+	default:
+		wait := retryBackoff.Delay(int(row.Attempts - 1))
+		row.DueAt = now.Add(wait).UnixMicro()
+		w.queue.metrics.count(kind, outcomeFailed)
+		log.WarnContext(ctx, "mail not sent", "retry_in", wait.String())
+	}
+	return w.queue.queries.Write(ctx, func(ctx context.Context, q *db.Queries) error { return q.FailMail(ctx, row) })
+}
+
+// redactError is the error as one short line for the log and the database. Servers quote what they refuse, so the token and the
+// recipient are taken out.
+func (a *attempt) redactError(err error) string {
+	text := strings.ReplaceAll(err.Error(), a.mail.To, "RECIPIENT")
+	if a.token != "" {
+		text = strings.ReplaceAll(text, a.token, "***")
+	}
+	runes := []rune(text)
+	runes = runes[:min(len(runes), maxErrorLength)]
+	for i, r := range runes {
+		if contract.Unseen(r) {
+			runes[i] = ' '
+		}
+	}
+	return cmp.Or(string(runes), "the sender failed")
+}

@@ -1,0 +1,31 @@
+package store
+
+import (
+	"context"
+	"time"
+
+	"holon/modules/user/internal/core"
+	"holon/modules/user/internal/store/db"
+)
+
+// attemptRows implements core.GuessRows.
+type attemptRows struct{ q *db.Queries }
+
+func (r attemptRows) Expiries(ctx context.Context, names []string) (core.Expiries, error) {
+	var n [4]string
+	copy(n[:], names)
+	list, err := r.q.AttemptExpiries(ctx, db.AttemptExpiriesParams{Name: n[0], Name_2: n[1], Name_3: n[2], Name_4: n[3]})
+	out := make(core.Expiries, len(list))
+	for _, row := range list {
+		out[row.Name] = fromMicros(row.EndsAt)
+	}
+	return out, err
+}
+
+func (r attemptRows) PutExpiry(ctx context.Context, name string, until time.Time) error {
+	return r.q.PutAttemptExpiry(ctx, db.PutAttemptExpiryParams{Name: name, EndsAt: toMicros(until)})
+}
+
+func (r attemptRows) RemoveExpired(ctx context.Context, before time.Time) error {
+	return r.q.RemoveExpiredAttempts(ctx, toMicros(before))
+}
