@@ -37,7 +37,7 @@ func TestInvalidAPIKey(t *testing.T) {
 			{"no scopes", "scopes must name", "module:order", user.CreateAPIKeyRequest{Name: "a"}},
 			{"too many scopes", "32 at most, not 33", "*", user.CreateAPIKeyRequest{Name: "a", Scopes: many}},
 			{"a scope twice", `"module:order" is given twice`, "", user.CreateAPIKeyRequest{Name: "a", Scopes: []string{"module:order", "module:order"}}},
-			{"all and one", "the scope * is everything", "leave out", user.CreateAPIKeyRequest{Name: "a", Scopes: []string{"module:order", "*"}}},
+			{"all and one", "the scope * allows everything", "leave out", user.CreateAPIKeyRequest{Name: "a", Scopes: []string{"module:order", "*"}}},
 		} {
 			t.Run(row.name, func(t *testing.T) { requireKeyRejected(t, n, row.r, row.says, row.hint) })
 			require.Empty(t, keyNames(t, n, ""), i)
@@ -45,12 +45,12 @@ func TestInvalidAPIKey(t *testing.T) {
 		for scope, want := range map[string][2]string{
 			"":                     {"neither * nor kind:name", "module:order"},
 			"order":                {"neither * nor kind:name", "did you mean module:order?"},
-			"modules:order":        {"of no kind there is: module, registry, route, service", "did you mean module:order?"},
-			"Route:x":              {"of no kind", "did you mean route:x?"},
-			"svc:mail":             {"of no kind", ""},
-			":x":                   {"of no kind", ""},
-			"*:order":              {"of no kind", ""},
-			"serivce:mail":         {"of no kind", "did you mean service:mail?"},
+			"modules:order":        {"unknown kind: use module, registry, route, service", "did you mean module:order?"},
+			"Route:x":              {"unknown kind", "did you mean route:x?"},
+			"svc:mail":             {"unknown kind", ""},
+			":x":                   {"unknown kind", ""},
+			"*:order":              {"unknown kind", ""},
+			"serivce:mail":         {"unknown kind", "did you mean service:mail?"},
 			"module:":              {"1 to 64 small letters", ""},
 			"module:Order":         {"1 to 64 small letters", ""},
 			"module:a*b":           {"1 to 64 small letters", ""},

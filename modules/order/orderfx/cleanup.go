@@ -43,6 +43,6 @@ func (f *responseCleaner) Stop() {
 
 func (f *responseCleaner) removeExpired(ctx context.Context) {
 	if err := f.core.RemoveExpiredResponses(storage.Freeing(ctx)); err != nil && ctx.Err() == nil {
-		f.log.Error("answers not forgotten", "err", err)
+		f.log.Error("cannot remove expired idempotent responses", "err", err)
 	}
 }

@@ -18,7 +18,7 @@ type Customer struct {
 }
 
 // errUnknownCustomer is the end of a transaction for a user nothing was heard of.
-var errUnknownCustomer = errors.New("nothing was heard of this user")
+var errUnknownCustomer = errors.New("the user is not in the table of customers")
 
 // insertOrder adds an order of a user who was heard of or is vouched for, and remembers the latter. It belongs in one
 // transaction: of an order and a deletion one comes first, and either the order is refused or the deletion finds it.

@@ -108,7 +108,7 @@ func (c *Core) List(ctx context.Context, req order.ListRequest) (order.Page, err
 	before, err := contract.DecodeCursor(listName, req.Cursor)
 	if err != nil {
 		return order.Page{}, status.New(status.Invalid, "invalid_cursor", "the cursor is %v", err).
-			With(status.DetailHint, "use next_cursor of the page before as it is")
+			With(status.DetailHint, "use next_cursor of the previous page, unchanged")
 	}
 	var found []order.Order
 	err = c.store.View(ctx, func(ctx context.Context, rows Rows) (err error) {

@@ -105,7 +105,7 @@ func (r rows) Response(ctx context.Context, s core.KeyScope) (core.StoredRespons
 	}
 	a := core.StoredResponse{KeyScope: s, Fingerprint: row.Fingerprint, StoredAt: time.UnixMicro(row.CreatedAt).UTC()}
 	if err := json.Unmarshal([]byte(row.Answer), &a.Order); err != nil {
-		return core.StoredResponse{}, fmt.Errorf("decode the answer to key %q: %w", s.Key, err)
+		return core.StoredResponse{}, fmt.Errorf("decode the stored response for key %q: %w", s.Key, err)
 	}
 	return a, nil
 }
@@ -113,7 +113,7 @@ func (r rows) Response(ctx context.Context, s core.KeyScope) (core.StoredRespons
 func (r rows) PutResponse(ctx context.Context, a core.StoredResponse, expired time.Time) (bool, error) {
 	encoded, err := json.Marshal(a.Order)
 	if err != nil {
-		return false, fmt.Errorf("encode the answer to key %q: %w", a.Key, err)
+		return false, fmt.Errorf("encode the stored response for key %q: %w", a.Key, err)
 	}
 	n, err := r.q.PutResponse(ctx, db.PutResponseParams{
 		Subject: a.Subject, Operation: a.Operation, Key: a.Key, Answer: string(encoded), CreatedAt: a.StoredAt.UnixMicro(),

@@ -338,7 +338,7 @@ func readAtVersion(ctx context.Context, accounts AccountReader, id string, ifVer
 	a, err := accounts.ByID(ctx, id)
 	if err == nil && ifVersion != 0 && ifVersion != a.Version {
 		err = status.New(status.PreconditionFailed, "", "the profile was changed meanwhile").
-			With(status.DetailHint, "read it again and send its present ETag")
+			With(status.DetailHint, "read it again and send its current ETag")
 	}
 	return a, err
 }

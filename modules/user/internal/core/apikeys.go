@@ -100,8 +100,8 @@ func addAPIKey(ctx context.Context, db APIKeyTables, k APIKey) error {
 		return err
 	}
 	if n >= user.MaxAPIKeys {
-		return status.New(status.Conflict, "too_many_api_keys", "the user has %d API keys, which is the most there may be", n).
-			With(status.DetailHint, "revoke those that nobody uses any more: holon apikey ls --owner EMAIL")
+		return status.New(status.Conflict, "too_many_api_keys", "the user already has the maximum of %d API keys", n).
+			With(status.DetailHint, "revoke unused keys: holon apikey ls --owner EMAIL")
 	}
 	return db.APIKeys.Insert(ctx, k)
 }
@@ -217,7 +217,7 @@ func (k *APIKeys) RevokeAPIKey(ctx context.Context, req user.RevokeAPIKeyRequest
 	})
 	if errors.Is(err, ErrNotFound) {
 		err = status.New(status.NotFound, "api_key_not_found", "there is no such API key").
-			With(status.DetailHint, "holon apikey ls shows the ids of all there are")
+			With(status.DetailHint, "holon apikey ls shows the ids of all keys")
 	}
 	if err != nil {
 		return user.APIKey{}, err
@@ -228,7 +228,7 @@ func (k *APIKeys) RevokeAPIKey(ctx context.Context, req user.RevokeAPIKeyRequest
 // Gone tells which API keys and accounts are there no more.
 func (k *APIKeys) Gone(ctx context.Context, req user.GoneRequest) (reply user.GoneReply, err error) {
 	if n := len(req.APIKeys) + len(req.Users); n > user.MaxGone {
-		return reply, status.New(status.Invalid, "", "%d ids can be asked for at once, not %d", user.MaxGone, n)
+		return reply, status.New(status.Invalid, "", "a request can have at most %d ids, not %d", user.MaxGone, n)
 	}
 	now := k.now()
 	err = k.store.View(ctx, func(ctx context.Context, db APIKeyTables) error {
@@ -260,12 +260,12 @@ func validateScopes(scopes []string) error {
 	switch {
 	case len(scopes) == 0:
 		return status.New(status.Invalid, "", "scopes must name what the key is for").
-			With(status.DetailHint, "module:order is for one module, * for all that its owner may do")
+			With(status.DetailHint, "module:order allows one module, and * allows everything that the key's owner may do")
 	case len(scopes) > user.MaxScopes:
 		return status.New(status.Invalid, "", "scopes must be %d at most, not %d", user.MaxScopes, len(scopes)).
-			With(status.DetailHint, "a name may end in * for all that begin so: route:list-*")
+			With(status.DetailHint, "a name that ends in * matches all names with that prefix: route:list-*")
 	case len(scopes) > 1 && slices.Contains(scopes, contract.ScopeAll):
-		return status.New(status.Invalid, "", "the scope * is everything, so the others narrow nothing").
+		return status.New(status.Invalid, "", "the scope * allows everything, so the other scopes have no effect").
 			With(status.DetailHint, "leave out * or the others")
 	}
 	for i, scope := range scopes {
@@ -293,7 +293,7 @@ func validateScope(scope string) error {
 		}
 		return err.With(status.DetailHint, "such as module:order")
 	case !slices.Contains(kinds, kind):
-		err := status.New(status.Invalid, "", "the scope %.80q is of no kind there is: %s", scope, strings.Join(kinds, ", "))
+		err := status.New(status.Invalid, "", "the scope %.80q has an unknown kind: use %s", scope, strings.Join(kinds, ", "))
 		if suggestion := suggestScopeKind(kind, kinds); suggestion != "" && isScopeName(name) {
 			return err.With(status.DetailHint, "did you mean "+suggestion+":"+name+"?")
 		}

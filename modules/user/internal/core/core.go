@@ -122,7 +122,7 @@ func parsePage(list string, requestedLimit int, cursor string) (limit int, after
 	}
 	if after, err = contract.DecodeCursor(list, cursor); err != nil {
 		return 0, "", status.New(status.Invalid, "invalid_cursor", "the cursor is %v", err).
-			With(status.DetailHint, "use next_cursor of the page before as it is")
+			With(status.DetailHint, "use next_cursor of the previous page, unchanged")
 	}
 	return limit, after, nil
 }

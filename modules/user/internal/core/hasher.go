@@ -50,7 +50,7 @@ type hasher struct {
 
 func newHasher(concurrency int, memory uint32, now func() time.Time) (*hasher, error) {
 	if concurrency < 1 {
-		return nil, fmt.Errorf("hashes at once must be 1 or more, not %d", concurrency)
+		return nil, fmt.Errorf("the number of concurrent password hashes must be 1 or more, not %d", concurrency)
 	}
 	h := &hasher{semaphore: newFairSemaphore(concurrency, concurrency*waitersPerHash, now), memory: memory}
 	h.dummyHash = h.encode(randomBytes(saltLength), randomBytes(hashLength))
@@ -95,7 +95,7 @@ func comparePassword(password, phc string) (bool, error) {
 	var threads uint8
 	parts := strings.Split(phc, "$")
 	if len(parts) != 6 || parts[1] != "argon2id" {
-		return false, errors.New("a stored password hash is not of argon2id")
+		return false, errors.New("a stored password hash is not an argon2id hash")
 	}
 	_, costErr := fmt.Sscanf(parts[2]+" "+parts[3], "v=%d m=%d,t=%d,p=%d", &version, &memory, &passes, &threads)
 	salt, saltErr := base64.RawStdEncoding.DecodeString(parts[4])
@@ -105,7 +105,7 @@ func comparePassword(password, phc string) (bool, error) {
 	}
 	if version != argon2.Version || passes < 1 || threads < 1 || len(want) < hashLength/2 {
 		// A row that was damaged must not match by being short: nothing equals nothing.
-		return false, errors.New("a stored password hash is of another version or of no strength")
+		return false, errors.New("a stored password hash has an unsupported version or invalid parameters")
 	}
 	got := argon2.IDKey([]byte(password), salt, passes, memory, threads, uint32(len(want)))
 	return subtle.ConstantTimeCompare(got, want) == 1, nil

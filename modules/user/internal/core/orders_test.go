@@ -178,8 +178,8 @@ func TestDamagedSumsAreAnError(t *testing.T) {
 		return rows.AdjustSums(ctx, "ada", core.Sum{}, core.Sum{Currency: "E U R", Orders: 1})
 	}))
 	_, err := u.Get(asUser(t, "ada"), user.GetRequest{ID: "ada"})
-	require.ErrorContains(t, err, "what an account has ordered")
-	require.ErrorContains(t, deliverOrders(t, s, u, createdOrder("1", "ada", "EUR", 1)), "what an account has ordered")
+	require.ErrorContains(t, err, "the order totals of an account")
+	require.ErrorContains(t, deliverOrders(t, s, u, createdOrder("1", "ada", "EUR", 1)), "the order totals of an account")
 }
 
 // TestOrdersAreForgotten takes orders out of the sums of several accounts, and counts one of them again from an earlier version.

@@ -161,7 +161,7 @@ func decodeSums(text string) (core.Sums, error) {
 		low, err2 := strconv.ParseUint(second, 10, 64)
 		high, err3 := strconv.ParseUint(third, 10, 64)
 		if err := errors.Join(err1, err2, err3); err != nil {
-			return nil, fmt.Errorf("read what an account has ordered: %w", err)
+			return nil, fmt.Errorf("read the order totals of an account: %w", err)
 		}
 		sums = append(sums, core.Sum{Currency: currency, Orders: orders, Low: low, High: high})
 	}
