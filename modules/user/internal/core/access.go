@@ -7,8 +7,8 @@ import (
 	"holon/transport/status"
 )
 
-// requireSelfOrAdmin refuses whoever is neither the account itself nor an admin. It does not look whether the account exists, so
-// that the answer tells nothing about it.
+// requireSelfOrAdmin rejects a principal that is neither the account itself nor an admin. It does not check whether the account
+// exists, so the error reveals nothing about that.
 func requireSelfOrAdmin(ctx context.Context, id string) error {
 	p := contract.PrincipalOf(ctx)
 	if p.Subject != "" && (p.Subject == id || p.Admin()) {
@@ -17,8 +17,8 @@ func requireSelfOrAdmin(ctx context.Context, id string) error {
 	return status.New(status.PermissionDenied, "", "only the account itself or an admin may do this")
 }
 
-// requireSignedInSelfOrAdmin is allow for what controls access to an account. It refuses API keys and the users of other issuers, whatever
-// their scopes and roles are.
+// requireSignedInSelfOrAdmin is requireSelfOrAdmin for operations that control access to an account. It also rejects API keys and
+// users of other issuers, whatever their scopes and roles are.
 func requireSignedInSelfOrAdmin(ctx context.Context, id string) error {
 	if p := contract.PrincipalOf(ctx); p.Key != "" || p.External() {
 		return status.New(status.PermissionDenied, "sign_in_required", "an API key or a token of another issuer may not do this").
@@ -27,7 +27,7 @@ func requireSignedInSelfOrAdmin(ctx context.Context, id string) error {
 	return requireSelfOrAdmin(ctx, id)
 }
 
-// requireSelfOrModule is requireSignedInSelfOrAdmin without admins, but with granted modules.
+// requireSelfOrModule accepts the signed-in account itself and granted modules. It rejects admins of other accounts.
 func requireSelfOrModule(ctx context.Context, id string) error {
 	if p := contract.PrincipalOf(ctx); p.Subject != id && !p.Module() {
 		return status.New(status.PermissionDenied, "", "only the account itself may do this")

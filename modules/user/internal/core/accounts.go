@@ -11,23 +11,24 @@ import (
 	"holon/transport/status"
 )
 
-// Account is what the module keeps of a user. It never leaves the module; user.User does.
+// Account is a user as the module stores it. It contains the password hash and never leaves the module: callers get a user.User.
 type Account struct {
 	ID, Name, Email string
 	PasswordHash    string
 	Admin           bool
-	// Roles are the program's own, sorted.
+	// Roles are the roles that the program declares, sorted. The admin role is in Admin.
 	Roles     []string
 	Version   int64
 	CreatedAt time.Time
 	UpdatedAt time.Time
-	// Orders are what the account has ordered. Only OrderChanged writes them.
+	// Orders are the sums of the account's orders. Only OrderTotals changes them.
 	Orders Sums
-	// EmailVerified and EmailUnconfirmed are explained at Addresses.
+	// EmailVerified is true if a link to the address was opened. EmailUnconfirmed is true if the address was set without the password.
+	// See Addresses.
 	EmailVerified, EmailUnconfirmed bool
 }
 
-// Profile is the account as others see it.
+// Profile returns the account in the form of the contract, without the password hash.
 func (a Account) Profile() user.User {
 	u := user.User{
 		ID: a.ID, Name: a.Name, Email: a.Email, CreatedAt: a.CreatedAt, UpdatedAt: a.UpdatedAt, Version: a.Version,
@@ -40,7 +41,7 @@ func (a Account) Profile() user.User {
 	return u
 }
 
-// allRoles returns the admin role, if the account has it, and the program's own.
+// allRoles returns the admin role, if the account has it, followed by the program's own roles.
 func (a Account) allRoles() []string {
 	var roles []string
 	if a.Admin {
@@ -49,7 +50,8 @@ func (a Account) allRoles() []string {
 	return append(roles, a.Roles...)
 }
 
-// checkPasswordUnchanged returns errWrongPassword if the password has changed since a was read: a hash takes long enough for that.
+// checkPasswordUnchanged returns errWrongPassword if the password has changed since a was read. Checking a password is slow, so a
+// change can commit in the meantime.
 func (a Account) checkPasswordUnchanged(current Account) error {
 	if current.PasswordHash != a.PasswordHash {
 		return errWrongPassword
@@ -57,7 +59,8 @@ func (a Account) checkPasswordUnchanged(current Account) error {
 	return nil
 }
 
-// setEmail gives the account an address. proven is the account whose password came with it, or nil.
+// setEmail sets the address, which is then neither verified nor confirmed. If the request included the current password, proven is the
+// account as it was when that password was checked, and the address counts as confirmed. Otherwise proven is nil.
 func (a *Account) setEmail(email string, proven *Account) {
 	if email != a.Email {
 		a.Email, a.EmailVerified, a.EmailUnconfirmed = email, false, true
@@ -114,22 +117,23 @@ type Accounts struct {
 	now       func() time.Time
 }
 
-// Register makes an account.
+// Register creates an account.
 func (a *Accounts) Register(ctx context.Context, req user.RegisterRequest) (user.User, error) {
 	if err := cmp.Or(validateName(req.Name, user.MaxName), ValidateEmail(req.Email), validatePassword(req.Password)); err != nil {
 		return user.User{}, err
 	}
-	// Whoever hears that an address is taken has learnt that it has an account, so that is bounded like a guess.
+	// The error "email_taken" reveals that an address has an account, so it counts against the client's limit of wrong attempts.
 	attempt, err := a.attempts.begin(ctx, "", req.Client)
 	if err != nil {
 		return user.User{}, err
 	}
-	// The hash is made before the transaction: it takes longer than everything else together.
+	// Hashing takes longer than all other steps together, so it happens before the transaction.
 	hash, err := a.hasher.hash(ctx, req.Password, requester{names: []string{"client " + ClientKey(req.Client)}})
 	if err != nil {
 		return user.User{}, err
 	}
-	// A refusal after the insert would reveal that the address is taken, so the limit is checked again before it.
+	// The limit may have run out during the hash. Check it before the insert, because a rejection afterwards would reveal that the
+	// address is taken.
 	if _, err := a.attempts.begin(ctx, "", req.Client); err != nil {
 		return user.User{}, err
 	}
@@ -155,7 +159,7 @@ func (a *Accounts) Register(ctx context.Context, req user.RegisterRequest) (user
 	return account.Profile(), nil
 }
 
-// Get returns an account to itself or an admin.
+// Get returns an account to its owner or to an admin.
 func (a *Accounts) Get(ctx context.Context, req user.GetRequest) (user.User, error) {
 	if err := requireSelfOrAdmin(ctx, req.ID); err != nil {
 		return user.User{}, err
@@ -167,9 +171,7 @@ func (a *Accounts) Get(ctx context.Context, req user.GetRequest) (user.User, err
 	return account.Profile(), nil
 }
 
-// The methods in this file check no principal: the contract lets only operators call them.
-
-// Find returns the account with an address.
+// Find returns the account with an email address. It checks no principal, because the contract limits who may call it.
 func (a *Accounts) Find(ctx context.Context, req user.FindRequest) (user.User, error) {
 	account, err := readAccount(ctx, a.store, byEmail, req.Email)
 	if err != nil {
@@ -178,7 +180,7 @@ func (a *Accounts) Find(ctx context.Context, req user.FindRequest) (user.User, e
 	return account.Profile(), nil
 }
 
-// Exists tells modules whether there is such an account.
+// Exists reports to another module whether an account exists.
 func (a *Accounts) Exists(ctx context.Context, req user.ExistsRequest) (user.ExistsReply, error) {
 	err := a.store.View(ctx, func(ctx context.Context, db AccountTables) error {
 		_, err := db.Accounts.ByID(ctx, req.ID)
@@ -190,7 +192,7 @@ func (a *Accounts) Exists(ctx context.Context, req user.ExistsRequest) (user.Exi
 	return user.ExistsReply{Exists: err == nil}, err
 }
 
-// List returns accounts to an admin, oldest first: ids are UUIDv7 and grow with time.
+// List returns a page of accounts to an admin. The oldest come first, because IDs are UUIDv7 and grow with time.
 func (a *Accounts) List(ctx context.Context, req user.ListRequest) (user.Page, error) {
 	if err := requireAdmin(ctx); err != nil {
 		return user.Page{}, err
@@ -198,9 +200,10 @@ func (a *Accounts) List(ctx context.Context, req user.ListRequest) (user.Page, e
 	return a.ListAccounts(ctx, req)
 }
 
+// accountListName identifies this list in its cursors.
 const accountListName = "users"
 
-// ListAccounts checks no principal: the contract lets only operators call it.
+// ListAccounts is List for operators. It checks no principal, because the contract limits who may call it.
 func (a *Accounts) ListAccounts(ctx context.Context, req user.ListRequest) (user.Page, error) {
 	limit, after, err := parsePage(accountListName, req.Limit, req.Cursor)
 	if err != nil {
@@ -224,7 +227,7 @@ func (a *Accounts) ListAccounts(ctx context.Context, req user.ListRequest) (user
 	return page, nil
 }
 
-// Update changes the profile. Setting a field to what it is already changes nothing, not even the version.
+// Update changes the profile. Setting a field to its current value changes nothing, not even the version.
 func (a *Accounts) Update(ctx context.Context, req user.UpdateRequest) (user.User, error) {
 	if err := requireSelfOrAdmin(ctx, req.ID); err != nil {
 		return user.User{}, err
@@ -238,7 +241,7 @@ func (a *Accounts) Update(ctx context.Context, req user.UpdateRequest) (user.Use
 	if req.Email != nil {
 		err := ValidateEmail(*req.Email)
 		if err == nil {
-			attempt, err = a.attempts.begin(ctx, "", req.Client) // as in Register, the answer may reveal that the address is taken
+			attempt, err = a.attempts.begin(ctx, "", req.Client) // as in Register, the reply may reveal that the address is taken
 		}
 		if err != nil {
 			return user.User{}, err
@@ -292,7 +295,7 @@ func (a *Accounts) Update(ctx context.Context, req user.UpdateRequest) (user.Use
 	return after.Profile(), nil
 }
 
-// Delete removes an account and with it its sessions, its API keys, what was known of its orders and the address, which is free again.
+// Delete removes an account with its sessions, API keys, order totals and queued mails. Its address can then be registered again.
 func (a *Accounts) Delete(ctx context.Context, req user.DeleteRequest) (user.DeleteReply, error) {
 	if err := requireSelfOrAdmin(ctx, req.ID); err != nil {
 		return user.DeleteReply{}, err
@@ -316,7 +319,8 @@ func (a *Accounts) Delete(ctx context.Context, req user.DeleteRequest) (user.Del
 	return user.DeleteReply{}, StatusError(err)
 }
 
-// CurrentState returns what others know of these accounts, as it is now.
+// CurrentState returns an event with the current version of each account, and leaves out IDs that do not exist. Subscribers use it to
+// correct their data after a restore.
 func (a *Accounts) CurrentState(ctx context.Context, ids []string) (facts []contract.Fact, err error) {
 	err = a.store.View(ctx, func(ctx context.Context, db AccountTables) error {
 		facts = nil
@@ -333,7 +337,7 @@ func (a *Accounts) CurrentState(ctx context.Context, ids []string) (facts []cont
 	return facts, err
 }
 
-// readAtVersion reads a row and checks the version that the caller insists on, 0 for none.
+// readAtVersion reads an account, and fails with PreconditionFailed if its version is not ifVersion. 0 accepts any version.
 func readAtVersion(ctx context.Context, accounts AccountReader, id string, ifVersion int64) (Account, error) {
 	a, err := accounts.ByID(ctx, id)
 	if err == nil && ifVersion != 0 && ifVersion != a.Version {

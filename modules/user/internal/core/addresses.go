@@ -8,10 +8,12 @@ import (
 	"holon/transport/contract"
 )
 
-// Addresses has the rules about what an account's address is trusted with.
+// Addresses verifies the email addresses of accounts and resets passwords, on behalf of package links. Its methods join the caller's
+// transaction.
 //
-// An address is verified when someone has opened a link that was sent to it. It is confirmed when someone who knows the password
-// has named it. Only a confirmed address gets a reset link: otherwise a stolen token could change the address and take the account.
+// An address is verified when a link that was sent to it has been opened. It is confirmed when a user who knows the password has
+// entered it. Only a confirmed address gets a reset link. Otherwise a thief with a stolen token could change the address and take over
+// the account.
 type Addresses struct {
 	store     Store[AccountTables]
 	passwords *Passwords
@@ -27,7 +29,7 @@ func (a *Addresses) ByID(ctx context.Context, id string) (Account, error) {
 // ByEmail reads an account in the transaction of ctx.
 func (a *Addresses) ByEmail(ctx context.Context, email string) (Account, error) {
 	if !contract.IsText(email) {
-		return Account{}, ErrNotFound // a database server refuses to look for it
+		return Account{}, ErrNotFound // PostgreSQL would fail the query
 	}
 	return a.read(ctx, byEmail, email)
 }
@@ -40,21 +42,22 @@ func (a *Addresses) read(ctx context.Context, find accountLookup, key string) (a
 	return account, err
 }
 
-// Reset stores a hash and ends all sessions, in the transaction of ctx. The link that allows it has also verified the address.
+// Reset stores a new password hash and ends all sessions, in the transaction of ctx. It also marks the address verified, because the
+// user has opened a link that was sent there.
 func (a *Addresses) Reset(ctx context.Context, account Account, hash string) (user.User, error) {
 	return a.verified(ctx, account, func(ctx context.Context, db AccountTables, account Account) error {
 		return a.passwords.replacePassword(ctx, db, account, hash, "")
 	})
 }
 
-// Verify saves the account with its address verified, in the transaction of ctx.
+// Verify saves the account with its address marked verified, in the transaction of ctx.
 func (a *Addresses) Verify(ctx context.Context, account Account) (user.User, error) {
 	return a.verified(ctx, account, func(ctx context.Context, db AccountTables, account Account) error {
 		return db.Accounts.Save(ctx, account)
 	})
 }
 
-// verified marks the address verified, which is a change of the profile, and has the account saved.
+// verified marks the address verified, publishes that as a change of the profile, and calls save to store the account.
 func (a *Addresses) verified(ctx context.Context, account Account, save func(context.Context, AccountTables, Account) error) (user.User, error) {
 	if !account.EmailVerified {
 		account.EmailVerified, account.Version, account.UpdatedAt = true, account.Version+1, a.now()

@@ -2,27 +2,28 @@ package core
 
 import "time"
 
-// maxClockSkew is how far the clocks of replicas may disagree about an allowance.
+// maxClockSkew is the largest difference between the clocks of replicas that an Allowance tolerates.
 const maxClockSkew = time.Minute
 
-// Allowance lets something happen Most times at once, and then once Every so often. Its whole state is one time, fullAt, from which on
-// all of it is left again. The limits on wrong passwords and on mails are such.
+// Allowance is a token bucket: it allows Burst uses at once, and then one use per Interval. Its whole state is one time, fullAt, at
+// which the bucket is full again. The caller stores that time. The limits on wrong passwords and on mails are allowances.
 type Allowance struct {
 	Burst    int
 	Interval time.Duration
 }
 
-// Wait returns how long it takes until one is left, 0 if one is.
+// Wait returns the time until the next use is allowed, or 0 if it is allowed now.
 func (a Allowance) Wait(fullAt, now time.Time) time.Duration {
 	return max(a.timeUntilFull(fullAt, now)-time.Duration(a.Burst-1)*a.Interval, 0)
 }
 
-// Take uses one, and returns the new fullAt.
+// Take counts one use and returns the new fullAt.
 func (a Allowance) Take(fullAt, now time.Time) time.Time {
 	return now.Add(a.timeUntilFull(fullAt, now) + a.Interval)
 }
 
-// timeUntilFull ignores a time that only a wrong clock can have set.
+// timeUntilFull returns the time until the bucket is full. It ignores a fullAt that lies so far ahead that only a wrong clock can have
+// set it.
 func (a Allowance) timeUntilFull(fullAt, now time.Time) time.Duration {
 	if owed := fullAt.Sub(now); owed > 0 && owed <= time.Duration(a.Burst)*a.Interval+maxClockSkew {
 		return owed

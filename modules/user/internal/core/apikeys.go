@@ -16,18 +16,18 @@ import (
 	"holon/transport/status"
 )
 
-// keyRevocationTTL is how long gateways remember a revoked API key, in case a restore brings it back.
+// keyRevocationTTL is how long gateways reject a revoked API key on their own, in case a restore brings the key back.
 const keyRevocationTTL = 30 * 24 * time.Hour
 
-// APIKey is what the module keeps of a program's key: of its text the SHA-256.
+// APIKey is an API key as the module stores it. The key's text is not stored: Digest is its SHA-256.
 type APIKey struct {
 	ID, Owner, Name string
 	Digest          []byte
 	Scopes          []string
 	CreatedAt       time.Time
-	// ExpiresAt is zero for never.
+	// ExpiresAt is zero for a key that never expires.
 	ExpiresAt time.Time
-	// OwnerEmail is that of the owner's account. Insert does not write it.
+	// OwnerEmail is read from the owner's account. APIKeyRows.Insert does not write it.
 	OwnerEmail string
 }
 
@@ -35,7 +35,7 @@ func (k APIKey) isExpired(now time.Time) bool {
 	return !k.ExpiresAt.IsZero() && !now.Before(k.ExpiresAt)
 }
 
-// info is the key as others see it.
+// info returns the key in the form of the contract, without the digest.
 func (k APIKey) info() user.APIKey {
 	return user.APIKey{
 		ID: k.ID, Owner: k.Owner, OwnerEmail: k.OwnerEmail, Name: k.Name, Scopes: k.Scopes,
@@ -43,13 +43,13 @@ func (k APIKey) info() user.APIKey {
 	}
 }
 
-// APIKeyRows are the operations on API keys. A key whose owner has no account is none.
+// APIKeyRows are the operations on the table of API keys. ByID and ListAfter leave out keys whose owner has no account.
 type APIKeyRows interface {
 	ByID(ctx context.Context, id string) (APIKey, error)
-	// ListAfter are sorted by owner and name.
+	// ListAfter returns up to limit keys that follow the given one, sorted by owner and name.
 	ListAfter(ctx context.Context, owner, name string, limit int) ([]APIKey, error)
 	CountByOwner(ctx context.Context, owner string) (int, error)
-	// Insert answers ErrKeyNameTaken where the owner has a key of this name.
+	// Insert returns ErrKeyNameTaken if the owner already has a key with this name.
 	Insert(ctx context.Context, k APIKey) error
 	Remove(ctx context.Context, id string) error
 	RemoveExpired(ctx context.Context, owner string, now time.Time) error
@@ -62,7 +62,7 @@ type APIKeys struct {
 	now         func() time.Time
 }
 
-// CreateAPIKey makes a key for the account with this address. Keys of the account that have expired make room for it.
+// CreateAPIKey creates a key for the account with an email address.
 func (k *APIKeys) CreateAPIKey(ctx context.Context, req user.CreateAPIKeyRequest) (user.CreateAPIKeyReply, error) {
 	if err := cmp.Or(validateName(req.Name, user.MaxAPIKeyName), validateScopes(req.Scopes), validateTTL(req.TTL)); err != nil {
 		return user.CreateAPIKeyReply{}, err
@@ -91,6 +91,7 @@ func (k *APIKeys) CreateAPIKey(ctx context.Context, req user.CreateAPIKeyRequest
 	return user.CreateAPIKeyReply{APIKey: key.info(), Text: text}, nil
 }
 
+// addAPIKey inserts a key unless its owner has too many. It first removes the owner's expired keys, so that they do not count.
 func addAPIKey(ctx context.Context, db APIKeyTables, k APIKey) error {
 	if err := db.APIKeys.RemoveExpired(ctx, k.Owner, k.CreatedAt); err != nil {
 		return err
@@ -114,8 +115,7 @@ func validateTTL(ttl time.Duration) error {
 	return nil
 }
 
-// keyEncoding are those of a key: base32 has five bits a letter, so that 10 and 25 random bytes fill id and secret to the
-// last bit.
+// keyEncoding encodes the text of a key. Base32 has five bits per character, so 10 random bytes fill the ID and 25 the secret exactly.
 var keyEncoding = base32.StdEncoding.WithPadding(base32.NoPadding)
 
 func newAPIKeyText() user.APIKeyText {
@@ -124,8 +124,8 @@ func newAPIKeyText() user.APIKeyText {
 	return user.APIKeyText(user.APIKeyPrefix + text[:user.APIKeyIDLength] + "_" + text[user.APIKeyIDLength:])
 }
 
-// CheckAPIKey tells whom a key stands for. Time may tell an unknown id from a known one, and that is no matter: ids are
-// public. How much of a digest is right it does not tell, nor does a digest tell anything of the secret.
+// CheckAPIKey returns the owner and the scopes of a key. It compares digests in constant time. Its duration may reveal whether an ID
+// exists, which is harmless because IDs are public.
 func (k *APIKeys) CheckAPIKey(ctx context.Context, req user.CheckAPIKeyRequest) (user.CheckAPIKeyReply, error) {
 	var key APIKey
 	err := k.store.View(ctx, func(ctx context.Context, db APIKeyTables) (err error) {
@@ -138,20 +138,21 @@ func (k *APIKeys) CheckAPIKey(ctx context.Context, req user.CheckAPIKeyRequest) 
 	case err != nil || len(req.Digest) != sha256.Size || subtle.ConstantTimeCompare(key.Digest, req.Digest) != 1:
 		return user.CheckAPIKeyReply{}, status.New(status.Unauthenticated, "invalid_api_key", "the API key is not valid").
 			With(status.DetailHint, "it was revoked or is incomplete; the operator can create another: holon apikey create")
-	case key.isExpired(k.now()): // only who has the key gets here
+	case key.isExpired(k.now()): // only a caller with the right secret learns that the key has expired
 		return user.CheckAPIKeyReply{}, status.New(status.Unauthenticated, "api_key_expired", "the API key has expired").
 			With(status.DetailHint, "the operator can create another: holon apikey create")
 	}
 	return user.CheckAPIKeyReply{Subject: key.Owner, Scopes: key.Scopes, Key: key.ID, ExpiresAt: key.ExpiresAt}, nil
 }
 
+// apiKeyListName identifies this list in its cursors.
 const apiKeyListName = "api_keys"
 
-// maxKeysScanned is how many keys are read for a page at most, so that a page costs the same however many have expired.
+// maxKeysScanned limits the keys that are read for one page, so that many expired keys cannot make a page slow.
 const maxKeysScanned = 500
 
-// ListAPIKeys returns living keys by owner and name. A cursor is of both, parted by a slash, which no id has. A page may have fewer than
-// are asked for, or none, and others behind it.
+// ListAPIKeys returns a page of valid keys, sorted by owner and name. A page may be short or empty although more pages follow. The
+// cursor holds the last owner and name, separated by a slash, which no ID contains.
 func (k *APIKeys) ListAPIKeys(ctx context.Context, req user.ListAPIKeysRequest) (user.APIKeyPage, error) {
 	limit, after, err := parsePage(apiKeyListName, req.Limit, req.Cursor)
 	if err != nil {
@@ -165,7 +166,7 @@ func (k *APIKeys) ListAPIKeys(ctx context.Context, req user.ListAPIKeysRequest) 
 			if err != nil {
 				return err
 			}
-			owner = account.ID // whose page it is does not hang on the cursor
+			owner = account.ID // a cursor must not select another owner's keys
 		}
 		page, err = k.readValidKeys(ctx, db, owner, name, req.Email != "", limit)
 		return err
@@ -176,7 +177,8 @@ func (k *APIKeys) ListAPIKeys(ctx context.Context, req user.ListAPIKeysRequest) 
 	return page, nil
 }
 
-// readValidKeys are those behind an owner's key of a name, or only the others of this owner.
+// readValidKeys returns a page of the unexpired keys that follow the given owner and name. With singleOwner, it stops at the end of
+// that owner's keys.
 func (k *APIKeys) readValidKeys(ctx context.Context, db APIKeyTables, owner, name string, singleOwner bool, limit int) (user.APIKeyPage, error) {
 	page, now, firstOwner := user.APIKeyPage{Items: []user.APIKey{}}, k.now(), owner
 	for scanned := 0; scanned < maxKeysScanned; scanned += limit + 1 {
@@ -205,7 +207,8 @@ func (k *APIKeys) readValidKeys(ctx context.Context, db APIKeyTables, owner, nam
 	return page, nil
 }
 
-// RevokeAPIKey ends a key. An id that is none is not repeated in the answer: it may be a text that went astray.
+// RevokeAPIKey removes a key and revokes it at the gateways. The error for an unknown ID does not quote the ID, because the caller may
+// have passed the secret text by mistake.
 func (k *APIKeys) RevokeAPIKey(ctx context.Context, req user.RevokeAPIKeyRequest) (user.APIKey, error) {
 	var key APIKey
 	err := k.store.Update(ctx, func(ctx context.Context, db APIKeyTables) (err error) {
@@ -225,7 +228,7 @@ func (k *APIKeys) RevokeAPIKey(ctx context.Context, req user.RevokeAPIKeyRequest
 	return key.info(), nil
 }
 
-// Gone tells which API keys and accounts are there no more.
+// Gone returns those of the given API keys and accounts that no longer exist. An expired key counts as gone.
 func (k *APIKeys) Gone(ctx context.Context, req user.GoneRequest) (reply user.GoneReply, err error) {
 	if n := len(req.APIKeys) + len(req.Users); n > user.MaxGone {
 		return reply, status.New(status.Invalid, "", "a request can have at most %d ids, not %d", user.MaxGone, n)
@@ -254,8 +257,8 @@ func (k *APIKeys) Gone(ctx context.Context, req user.GoneRequest) (reply user.Go
 	return reply, err
 }
 
-// validateScopes takes what a key may be for. A scope that is misspelt covers nothing, and a key that fails much later is
-// hard to explain, so the form is held to here; whether there is such a module is not, since it may come.
+// validateScopes checks the form of a key's scopes. A misspelt scope would allow nothing, and the key would fail much later for no
+// obvious reason. It does not check that a named module exists, because the module may be added later.
 func validateScopes(scopes []string) error {
 	switch {
 	case len(scopes) == 0:
@@ -306,7 +309,7 @@ func validateScope(scope string) error {
 	return nil
 }
 
-// isScopeName reports whether a name can follow the colon. The * at its end counts.
+// isScopeName reports whether name may follow the colon of a scope. A final * counts towards the length.
 func isScopeName(name string) bool {
 	if name == "" || len(name) > user.MaxScope {
 		return false
@@ -316,8 +319,8 @@ func isScopeName(name string) bool {
 	})
 }
 
-// suggestScopeKind returns the kind that was probably meant, "" for none. Plurals, abbreviations and most slips begin as their
-// kind does, and no two kinds begin with the same two letters.
+// suggestScopeKind returns the kind that the user probably meant, or "". It compares the first two letters: they differ between all
+// kinds, and plurals, abbreviations and most typos keep them.
 func suggestScopeKind(kind string, kinds []string) string {
 	for _, k := range kinds {
 		if len(kind) >= 2 && strings.EqualFold(kind[:2], k[:2]) {

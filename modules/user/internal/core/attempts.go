@@ -12,48 +12,49 @@ import (
 	"holon/transport/status"
 )
 
-// attemptLimiter limits wrong passwords. An account takes a number of them, and then one a minute, whoever sends them. A client that has signed in
-// to the account before has a limit of its own, so that a stranger cannot lock it out. A client may be wrong more often about all accounts
-// together. The limits are the same whether the account exists or not.
+// attemptLimiter limits how often wrong passwords may be tried. The limits are the same whether the account exists or not:
+//   - An account allows maxPerAccount wrong passwords from all unknown clients together, and then one per minute.
+//   - A client that has signed in to the account before is known. It has its own limit, so that a stranger cannot lock it out.
+//   - Each client also has a larger limit over all accounts.
 //
-// A guess is counted after its password is hashed and before its result is revealed. So right passwords never use up a limit, however many
-// come at once, and concurrent wrong ones beyond the limit learn nothing.
+// An attempt is counted after its password is hashed and before its result is revealed. So correct passwords never use up a limit,
+// however many arrive at once, and concurrent wrong attempts beyond the limit reveal nothing.
 type attemptLimiter struct {
 	now func() time.Time
-	// maxPerAccount is how many wrong passwords an account takes; 0 sets no limit.
+	// maxPerAccount is how many wrong passwords an account allows at once. 0 turns all limits off.
 	maxPerAccount int
 	expiries      *expiryStore
 }
 
 const (
-	// attemptRefillInterval is when one more wrong password may come for an account.
+	// attemptRefillInterval is the time after which an account allows one more wrong password.
 	attemptRefillInterval = time.Minute
-	// A client may be wrong so many times as often as one account takes it, and again after a fraction of the time.
+	// clientLimitFactor is how many times larger a client's limit is than an account's, and how many times faster it refills.
 	clientLimitFactor = 20
-	// knownClientTTL is how long a client stays known after it has signed in. The mark is renewed after a day at the earliest.
+	// knownClientTTL is how long a client stays known after a sign-in. A sign-in extends that at most once per knownClientRenewal.
 	knownClientTTL, knownClientRenewal = 90 * 24 * time.Hour, 24 * time.Hour
-	// attemptWriteTimeout is how long the database has to count a guess.
+	// attemptWriteTimeout limits the database write that counts an attempt.
 	attemptWriteTimeout = 5 * time.Second
 )
 
-// attemptLimit is an allowance of wrong guesses, with the name of the mark that holds its state.
+// attemptLimit is an allowance of wrong attempts, with the key under which expiryStore keeps its state.
 type attemptLimit struct {
 	key string
 	Allowance
 }
 
-// passwordAttempt is one guess.
+// passwordAttempt is one attempt between attemptLimiter.begin and finish, with the limits that apply to it.
 type passwordAttempt struct {
 	*attemptLimiter
 	limits []attemptLimit
-	// knownKey is the mark of this client at this account, "" where one of them is not known.
+	// knownKey is the key whose entry makes this client known at this account. It is "" if the attempt lacks an account or a client.
 	knownKey string
-	// isKnownClient says that the client has signed in to the account before.
+	// isKnownClient is true if the client has signed in to the account before.
 	isKnownClient bool
 }
 
-// begin starts a guess about an account, "" for none in particular, from a client's address, which may be unknown. It answers Exhausted
-// when a limit is used up.
+// begin starts an attempt, and fails with Exhausted if one of its limits is used up. account is an EmailKey, and client an IP address.
+// Either may be "".
 func (l *attemptLimiter) begin(ctx context.Context, account, client string) (passwordAttempt, error) {
 	a, network := passwordAttempt{attemptLimiter: l}, ClientKey(client)
 	if l.maxPerAccount == 0 || account == "" && network == "" {
@@ -80,16 +81,17 @@ func (l *attemptLimiter) begin(ctx context.Context, account, client string) (pas
 	return a, a.checkLimits(expiries, l.now())
 }
 
-// addPasswordLimit also counts the guess against the password itself, named by its hash. Otherwise whoever has stolen a token would get new
-// guesses with each change of the address. begin cannot do this: its refusal must not take longer for an address that has an account.
+// addPasswordLimit also counts the attempt against the account's password, which its hash identifies. Otherwise a thief with a stolen
+// token would get new attempts with each change of the address. begin cannot add this limit: it would have to read the account, and
+// its rejection must not take longer for an address that has one.
 func (a *passwordAttempt) addPasswordLimit(password string) {
 	if a.maxPerAccount > 0 && !a.isKnownClient && password != "" {
 		a.limits = append(a.limits, attemptLimit{attemptKey("password", password, ""), Allowance{a.maxPerAccount, attemptRefillInterval}})
 	}
 }
 
-// finish counts a wrong guess, or remembers the client of a right one. It answers Exhausted when others have used up a limit meanwhile:
-// the caller must then not reveal whether the guess was right.
+// finish counts a wrong attempt, or marks the client of a correct one as known. It fails with Exhausted if other attempts have used up
+// a limit since begin. The caller must then not reveal whether the password was correct.
 func (a passwordAttempt) finish(ctx context.Context, succeeded bool) error {
 	if len(a.limits) == 0 {
 		return nil
@@ -98,7 +100,7 @@ func (a passwordAttempt) finish(ctx context.Context, succeeded bool) error {
 	for _, l := range a.limits {
 		keys = append(keys, l.key)
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), attemptWriteTimeout) // a client that hangs up is counted too
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), attemptWriteTimeout) // count a client that disconnects too
 	defer cancel()
 	return a.expiries.update(ctx, keys, func(expiries Expiries) (Expiries, error) {
 		now, updates := a.now(), Expiries{}
@@ -116,6 +118,7 @@ func (a passwordAttempt) finish(ctx context.Context, succeeded bool) error {
 	})
 }
 
+// checkLimits fails with Exhausted if one of the attempt's limits is used up.
 func (a passwordAttempt) checkLimits(expiries Expiries, now time.Time) error {
 	for _, l := range a.limits {
 		if wait := l.Wait(expiries[l.key], now); wait > 0 {
@@ -126,8 +129,8 @@ func (a passwordAttempt) checkLimits(expiries Expiries, now time.Time) error {
 	return nil
 }
 
-// reset lets the owner of an account in, after a new password was set without the old one. The client, if it is not "", becomes known,
-// so that a stranger who goes on guessing cannot lock it out again.
+// reset refills an account's limit, after a new password was set without the old one. If client is not "", it becomes known, so that a
+// stranger who keeps trying passwords cannot lock it out again.
 func (l *attemptLimiter) reset(ctx context.Context, account, client string) {
 	if l.maxPerAccount == 0 {
 		return
@@ -135,7 +138,7 @@ func (l *attemptLimiter) reset(ctx context.Context, account, client string) {
 	knownKey, pairKey, accountKey := attemptKeys(account, client)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), attemptWriteTimeout)
 	defer cancel()
-	_ = l.expiries.update(ctx, nil, func(Expiries) (Expiries, error) { // the error would be this function's
+	_ = l.expiries.update(ctx, nil, func(Expiries) (Expiries, error) { // update returns only this function's error
 		updates := Expiries{accountKey: l.now()}
 		if client != "" {
 			updates[pairKey], updates[knownKey] = l.now(), l.now().Add(knownClientTTL)
@@ -144,20 +147,21 @@ func (l *attemptLimiter) reset(ctx context.Context, account, client string) {
 	})
 }
 
-// attemptKeys names the mark that makes a client known at an account, the limit of that pair, and the limit of all other clients.
+// attemptKeys returns three keys of expiryStore: the one that makes the client known at the account, the one for the limit of that
+// known client, and the one for the account's limit on all other clients.
 func attemptKeys(account, client string) (knownKey, pairKey, accountKey string) {
 	from := cmp.Or(ClientKey(client), client)
 	return attemptKey("known", account, from), attemptKey("pair", account, from), attemptKey("account", account, "")
 }
 
-// attemptKey names a mark by a hash, because what somebody typed as an address may be a password.
+// attemptKey returns a hash as the key, because a user may have typed a password in place of the address.
 func attemptKey(kind, account, client string) string {
 	sum := sha256.Sum256([]byte(kind + " " + client + " " + account))
 	return base64.RawURLEncoding.EncodeToString(sum[:18])
 }
 
-// ClientKey is the part of an address that is one client's, "" for one that many may have: an address of this machine or of a private
-// network is often a proxy's.
+// ClientKey returns the part of an IP address that identifies one client: an IPv4 address, or the /64 prefix of an IPv6 address. It
+// returns "" for loopback and private addresses, which often belong to a proxy with many clients, and for invalid ones.
 func ClientKey(client string) string {
 	a, err := netip.ParseAddr(client)
 	if a = a.Unmap(); err != nil || a.IsLoopback() || a.IsPrivate() {

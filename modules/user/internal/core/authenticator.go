@@ -22,14 +22,14 @@ type authenticator struct {
 	attempts *attemptLimiter
 }
 
-// verify returns the account that has an address and a password, or errWrongPassword. It counts as a guess.
+// verify returns the account that has this address and password, or errWrongPassword. The call counts as an attempt.
 func (a *authenticator) verify(ctx context.Context, req user.LoginRequest) (Account, error) {
 	if utf8.RuneCountInString(req.Password) > user.MaxPassword || len(req.Email) > user.MaxEmail {
-		// Such a password cannot be anybody's; hashing it would cost by its length.
+		// No account has such a password or address, and the cost of a hash grows with the length.
 		req.Password, req.Email = "", ""
 	}
 	if !contract.IsText(req.Email) {
-		req.Email = "" // no account has such an address, and a database server refuses to look for it
+		req.Email = "" // no account has such an address, and PostgreSQL would fail the query
 	}
 	emailKey := EmailKey(req.Email)
 	attempt, err := a.attempts.begin(ctx, emailKey, normalizeIP(req.Client))
@@ -40,7 +40,7 @@ func (a *authenticator) verify(ctx context.Context, req user.LoginRequest) (Acco
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return Account{}, err
 	}
-	attempt.addPasswordLimit(cmp.Or(account.PasswordHash, emailKey)) // the same work without an account
+	attempt.addPasswordLimit(cmp.Or(account.PasswordHash, emailKey)) // do the same work if there is no account
 	ok, err := a.hasher.matches(ctx, req.Password, account.PasswordHash,
 		requester{names: []string{"account " + emailKey, "client " + ClientKey(req.Client)}, isKnownClient: attempt.isKnownClient})
 	if err != nil {

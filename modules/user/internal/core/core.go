@@ -13,26 +13,26 @@ import (
 	"holon/transport/status"
 )
 
-// Settings are what an operator may change.
+// Settings configure the parts of the module. Package userfx fills them from the configuration and the program's options.
 type Settings struct {
-	// TokenTTL is how long an access token is good.
+	// TokenTTL is how long an access token is valid.
 	TokenTTL time.Duration
-	// KeyLead is how long a next key must have been published before it may sign.
+	// KeyLead is how long a next signing key must have been published before it may sign.
 	KeyLead time.Duration
-	// MaxConcurrentHashes is how many passwords are hashed at once; each takes 19 MiB.
+	// MaxConcurrentHashes is how many passwords are hashed at once. Each hash takes 19 MiB.
 	MaxConcurrentHashes int
-	// MaxWrongAttempts is how many wrong passwords an account takes before each further one has to wait; 0 bounds nothing.
+	// MaxWrongAttempts is how many wrong passwords an account allows before each further attempt has to wait. 0 means no limit.
 	MaxWrongAttempts int
-	// SessionTTL is how long a session lasts after the sign-in, and SessionIdle after the last refresh. 0 means the default.
+	// SessionTTL is how long a session lasts after the sign-in, and SessionIdle how long after the last refresh. 0 means the default.
 	SessionTTL, SessionIdle time.Duration
-	// Roles are the program's own.
+	// Roles are the roles that the program declares.
 	Roles []string
-	// RequireVerified refuses a sign-in while the account's address is not verified.
+	// RequireVerified rejects a sign-in while the account's address is not verified.
 	RequireVerified bool
 	MailQueue       MailQueue
 	// Log may be nil.
 	Log *slog.Logger
-	// HasReplicas says that other instances may work on the same store.
+	// HasReplicas is true if other instances of the module may use the same database.
 	HasReplicas bool
 }
 
@@ -84,7 +84,7 @@ func New(stores Stores, publisher Publisher, s Settings, clock func() time.Time)
 	}, nil
 }
 
-// StatusError gives the store's answers their meaning for a caller.
+// StatusError turns ErrNotFound and ErrEmailTaken into the errors that the contract names. It returns other errors unchanged.
 func StatusError(err error) error {
 	switch {
 	case errors.Is(err, ErrNotFound):
@@ -97,14 +97,15 @@ func StatusError(err error) error {
 	}
 }
 
-// Publisher tells others what has happened.
+// Publisher publishes the module's events. The module's outbox implements it.
 type Publisher interface {
-	// Publish adds a fact to the transaction that ctx belongs to: it is kept, and then reaches everybody who listens, or
-	// undone with it. Whoever gets an error returns it.
+	// Publish adds an event to the transaction of ctx. Subscribers receive the event only if that transaction commits. The caller must
+	// return any error, so that the transaction rolls back.
 	Publish(ctx context.Context, f contract.Fact) error
 }
 
-// MailQueue hears of the changes of an account that cause a mail or end a link. Each method joins the transaction of ctx.
+// MailQueue is notified of the changes to an account that cause a mail or invalidate a link. Each method joins the transaction of ctx.
+// links.Queue implements it.
 type MailQueue interface {
 	Registered(ctx context.Context, a Account, client string) error
 	EmailChanged(ctx context.Context, a Account, former string) error

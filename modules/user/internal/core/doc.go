@@ -1,3 +1,20 @@
-// Package core holds the rules of the user module: accounts, passwords, sessions and the keys that sign them, and the API
-// keys of programs. It knows no transport and no database.
+// Package core holds the rules of the user module. It imports no transport and no database. The package is internal to the module, and
+// module authors can read it as an example of a core with several subjects.
+//
+// Each subject has its own type, which implements some methods of the contract:
+//   - [Accounts] creates, reads, changes and deletes accounts.
+//   - [Passwords] replaces passwords.
+//   - [Sessions] signs users in and out, and issues their tokens.
+//   - [Roles] gives and takes roles.
+//   - [APIKeys] manages the keys of programs.
+//   - [SigningKeys] rotates the keys that sign access tokens.
+//   - [Revocations] lists the tokens that have ended early, for gateways.
+//
+// [OrderTotals] handles the order module's events, and [Addresses] serves the links that are sent by mail. [New] connects all parts.
+//
+// Each part reaches the database through a [Store] for its group of tables (store.go). When one transaction spans several parts, the
+// part that begins it passes the tables on to the others.
+//
+// The authenticator checks passwords. It uses the attemptLimiter (attempts.go, expiries.go) against brute force, and the hasher
+// (hasher.go, semaphore.go), which limits the memory and CPU time that hashes take.
 package core

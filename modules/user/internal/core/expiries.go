@@ -9,30 +9,31 @@ import (
 	"time"
 )
 
-// Expiries are times by name. A mark whose time has passed is the same as none.
+// Expiries maps the keys of attemptLimiter to times: when a limit is full again, or when a client stops being known. An entry whose
+// time has passed is the same as no entry.
 type Expiries map[string]time.Time
 
-// AttemptRows keep the marks that replicas share.
+// AttemptRows are the operations on the table in which replicas share their Expiries.
 type AttemptRows interface {
-	// Expiries returns those of up to four names that have a mark.
+	// Expiries returns the entries that exist for the keys. It takes at most four keys.
 	Expiries(ctx context.Context, keys []string) (Expiries, error)
 	PutExpiry(ctx context.Context, key string, until time.Time) error
-	// RemoveExpired removes some of the marks before a time: more than are added between two calls.
+	// RemoveExpired removes a batch of the entries that expired before a time. A batch is larger than what is added between two calls.
 	RemoveExpired(ctx context.Context, before time.Time) error
 }
 
 const (
-	// maxLocalExpiries is how many marks are kept in memory.
+	// maxLocalExpiries limits the entries that are kept in memory.
 	maxLocalExpiries = 200_000
-	// updatesPerCleanup is after how many changes the database's old marks are removed.
+	// updatesPerCleanup is the number of updates between two removals of expired entries from the database.
 	updatesPerCleanup = 100
 )
 
-// expiryStore are what the limits on guessing remember. Replicas share them in the database. A module on a file has one instance, which keeps
-// them in memory; so does a replica while its database takes no writes.
+// expiryStore holds the state of attemptLimiter. Replicas share that state in the database. On SQLite the module has only one
+// instance, which keeps the state in memory. A replica also falls back to memory while writes to its database fail.
 type expiryStore struct {
 	now func() time.Time
-	// shared is nil for a file.
+	// shared is nil on SQLite.
 	shared      Store[AttemptRows]
 	updateCount atomic.Uint64
 
@@ -40,7 +41,7 @@ type expiryStore struct {
 	local Expiries
 }
 
-// read returns the marks of names.
+// read returns the entries for the keys.
 func (s *expiryStore) read(ctx context.Context, keys []string) (Expiries, error) {
 	var stored Expiries
 	if s.shared != nil {
@@ -57,7 +58,8 @@ func (s *expiryStore) read(ctx context.Context, keys []string) (Expiries, error)
 	return s.mergeLocal(keys, stored), nil
 }
 
-// update sets the marks that fn returns for the present ones of names, in one step. fn may run several times. The error is fn's.
+// update passes the entries for the keys to fn and stores the entries that fn returns, in one atomic step. fn may run several times.
+// If the database fails, update uses memory instead, so it returns only fn's error.
 func (s *expiryStore) update(ctx context.Context, keys []string, fn func(Expiries) (Expiries, error)) error {
 	var stored Expiries
 	if s.shared != nil {
@@ -71,7 +73,7 @@ func (s *expiryStore) update(ctx context.Context, keys []string, fn func(Expirie
 			s.mu.Unlock()
 			var updates Expiries
 			updates, fnErr = fn(expiries)
-			for _, key := range slices.Sorted(maps.Keys(updates)) { // replicas that lock rows in different orders deadlock
+			for _, key := range slices.Sorted(maps.Keys(updates)) { // replicas would deadlock if they locked rows in different orders
 				if err := rows.PutExpiry(ctx, key, updates[key]); err != nil {
 					return err
 				}
@@ -93,7 +95,7 @@ func (s *expiryStore) update(ctx context.Context, keys []string, fn func(Expirie
 	return err
 }
 
-// mergeLocal returns for each name the later of its stored and its local mark. The caller holds mu.
+// mergeLocal returns for each key the later of its time in the database and its time in memory. The caller holds mu.
 func (s *expiryStore) mergeLocal(keys []string, stored Expiries) Expiries {
 	expiries := make(Expiries, len(keys))
 	for _, key := range keys {
@@ -102,14 +104,16 @@ func (s *expiryStore) mergeLocal(keys []string, stored Expiries) Expiries {
 	return expiries
 }
 
-// removeExpired removes old marks from the database now and then. What a failure leaves behind goes the next time.
+// removeExpired removes expired entries from the database on every updatesPerCleanup-th call. It ignores errors, because the next
+// cleanup removes what is left.
 func (s *expiryStore) removeExpired(ctx context.Context) {
 	if s.updateCount.Add(1)%updatesPerCleanup == 1 {
 		_ = s.shared.Update(ctx, func(ctx context.Context, rows AttemptRows) error { return rows.RemoveExpired(ctx, s.now()) })
 	}
 }
 
-// evictLocal forgets the marks that have passed, and then any, until a tenth of the room is free. The caller holds mu.
+// evictLocal removes the expired entries from memory, and then arbitrary ones until a tenth of the capacity is free. The caller holds
+// mu.
 func (s *expiryStore) evictLocal() {
 	now := s.now()
 	maps.DeleteFunc(s.local, func(_ string, until time.Time) bool { return !until.After(now) })

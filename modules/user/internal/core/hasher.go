@@ -13,7 +13,7 @@ import (
 	"golang.org/x/crypto/argon2"
 )
 
-// The cost of a hash: the second of OWASP's equivalent argon2id settings (19 MiB, 2 passes, 1 lane).
+// The parameters of a new hash. They are the second of OWASP's equivalent argon2id settings: 19 MiB, 2 passes, 1 thread.
 const (
 	hashMemory  = 19 << 10 // KiB
 	hashPasses  = 2
@@ -22,29 +22,29 @@ const (
 	hashLength  = 32
 )
 
-// cheapHashes makes new hashes use almost no memory and time if it is not empty. No code assigns it, so no flag, setting or
-// environment variable can: the Makefile sets it with the linker's -X, and only for test binaries.
+// cheapHashes, if not empty, makes new hashes use almost no memory and time. No code assigns it, so no flag, setting or environment
+// variable can weaken hashes. The Makefile sets it with the linker's -X, and only for test binaries.
 var cheapHashes string
 
 // newHashMemory returns the memory, in KiB, that a new hash takes.
 func newHashMemory() uint32 {
 	if cheapHashes != "" {
-		return 8 // the least that argon2 allows
+		return 8 // the minimum that argon2 allows
 	}
 	return hashMemory
 }
 
-// waitersPerHash is how many may wait for a hash per one being made; more are told to come back, because by the time it is
-// their turn their deadline has passed.
+// waitersPerHash is how many requests may wait for each concurrent hash. Further requests are rejected, because their deadline would
+// pass before they are served.
 const waitersPerHash = 32
 
-// hasher bounds how many hashes are made at once: each takes memory and a core, and signing in must not starve
-// everything else.
+// hasher hashes and compares passwords, and limits how many hashes run at once. Each hash takes memory and a CPU core, and sign-ins
+// must not starve all other work.
 type hasher struct {
 	semaphore *fairSemaphore
 	memory    uint32 // KiB for each new hash
-	// dummyHash is the hash of no password, checked in place of an unknown account's. It is random: making one would be a third of all the
-	// work of a start.
+	// dummyHash is compared in place of the hash of an account that does not exist, and matches no password. It consists of random
+	// bytes, because computing a real hash would be a third of all the work at startup.
 	dummyHash string
 }
 
@@ -57,7 +57,7 @@ func newHasher(concurrency int, memory uint32, now func() time.Time) (*hasher, e
 	return h, nil
 }
 
-// hash returns the password's hash in the PHC string format. who is the one who wants it.
+// hash returns the password's hash in the PHC string format. It waits while too many hashes run.
 func (h *hasher) hash(ctx context.Context, password string, requester requester) (phc string, err error) {
 	err = h.runLimited(ctx, func() {
 		salt := randomBytes(saltLength)
@@ -66,13 +66,14 @@ func (h *hasher) hash(ctx context.Context, password string, requester requester)
 	return phc, err
 }
 
-// matches tells whether the password is the one that was hashed. An empty hash, of an account that does not exist,
-// takes as long as any other and never matches.
+// matches reports whether the password has the hash phc. For an account that does not exist, phc is empty: the call then takes as long
+// as any other, and returns false.
 func (h *hasher) matches(ctx context.Context, password, phc string, requester requester) (ok bool, err error) {
 	waitErr := h.runLimited(ctx, func() { ok, err = comparePassword(password, cmp.Or(phc, h.dummyHash)) }, requester)
 	return ok && phc != "", errors.Join(waitErr, err)
 }
 
+// runLimited runs work while it holds a slot of the semaphore.
 func (h *hasher) runLimited(ctx context.Context, work func(), requester requester) error {
 	if err := h.semaphore.acquire(ctx, requester); err != nil {
 		return err
@@ -82,13 +83,14 @@ func (h *hasher) runLimited(ctx context.Context, work func(), requester requeste
 	return nil
 }
 
-// encode returns a hash with the hasher's cost in the PHC string format.
+// encode formats a salt and a sum, with the hasher's parameters, as a PHC string.
 func (h *hasher) encode(salt, sum []byte) string {
 	return fmt.Sprintf("$argon2id$v=%d$m=%d,t=%d,p=%d$%s$%s", argon2.Version, h.memory, hashPasses, hashThreads,
 		base64.RawStdEncoding.EncodeToString(salt), base64.RawStdEncoding.EncodeToString(sum))
 }
 
-// comparePassword checks a password against a hash of any cost, so that the cost may be raised later.
+// comparePassword checks a password against a hash. It reads the parameters from the hash, so that old hashes still work after the
+// cost is raised.
 func comparePassword(password, phc string) (bool, error) {
 	var version int
 	var memory, passes uint32
@@ -104,7 +106,7 @@ func comparePassword(password, phc string) (bool, error) {
 		return false, fmt.Errorf("read a stored password hash: %w", err)
 	}
 	if version != argon2.Version || passes < 1 || threads < 1 || len(want) < hashLength/2 {
-		// A row that was damaged must not match by being short: nothing equals nothing.
+		// A damaged row must not match: an empty sum would equal the empty sum computed for any password.
 		return false, errors.New("a stored password hash has an unsupported version or invalid parameters")
 	}
 	got := argon2.IDKey([]byte(password), salt, passes, memory, threads, uint32(len(want)))

@@ -10,7 +10,7 @@ import (
 	"holon/modules/order"
 )
 
-// Order is what the module keeps of an order: enough to tell old news from new, and to take it out of the sums again.
+// Order is the module's copy of an order. It has enough to recognise an outdated event, and to subtract the order from the sums again.
 type Order struct {
 	UserID, ID string
 	Version    int64
@@ -19,7 +19,7 @@ type Order struct {
 	Total      int64
 }
 
-// contribution is what the order adds to its owner's sums.
+// contribution returns what the order adds to its owner's sums. A cancelled order adds nothing.
 func (o Order) contribution() Sum {
 	if o.Version == 0 || o.Status == order.Cancelled {
 		return Sum{}
@@ -44,12 +44,12 @@ type OrderRows interface {
 // OrderTotals maintains the order count and the totals of each account from the order module's events.
 type OrderTotals struct{ store Store[OrderRows] }
 
-// OrderChanged takes an order into account as it is now, in the transaction that ctx belongs to. News may come late,
-// twice or in any order: the highest version seen is what counts. Of those whose account is gone, nothing is kept.
+// OrderChanged applies an event of an order to the sums, in the transaction of ctx. Events may arrive late, twice or in any order, so
+// only the highest version counts. Nothing is stored for an account that no longer exists.
 func (t *OrderTotals) OrderChanged(ctx context.Context, o order.Order) error {
 	return t.store.Join(ctx, func(ctx context.Context, rows OrderRows) error {
 		after := Order{UserID: o.UserID, ID: o.ID, Version: o.Version, Status: o.Status, Currency: o.Currency, Total: o.Total}
-		// Most are heard of for the first time, so nobody looks before.
+		// Most orders are new, so try the insert before reading.
 		isNew, err := rows.InsertIfNew(ctx, after)
 		switch {
 		case err != nil:
@@ -69,13 +69,13 @@ func (t *OrderTotals) OrderChanged(ctx context.Context, o order.Order) error {
 }
 
 const (
-	// orderScanBatch is how many orders are read at once to find some, orderRemovalBatch how many are forgotten in one transaction.
+	// orderScanBatch is how many orders ForgetOrders reads at once, and orderRemovalBatch how many it removes in one transaction.
 	orderScanBatch    = 2000
 	orderRemovalBatch = 100
 )
 
-// ForgetOrders takes orders out of the sums, as if nothing had been heard of them. Their accounts are not known, so all orders are looked
-// through, where nobody waits for it.
+// ForgetOrders removes orders from the sums, as if their events had never arrived. The IDs do not name the accounts, so it scans all
+// orders. The scan runs outside of a transaction, where it delays no writer.
 func (t *OrderTotals) ForgetOrders(ctx context.Context, ids []string) error {
 	wanted := make(map[string]bool, len(ids))
 	for _, id := range ids {
@@ -110,7 +110,7 @@ func removeOrders(ctx context.Context, rows OrderRows, orders []Order) error {
 	for _, o := range orders {
 		before, err := rows.ByID(ctx, o.UserID, o.ID)
 		if errors.Is(err, ErrNotFound) {
-			continue // the account is gone, and its orders with it
+			continue // the account was deleted with its orders
 		}
 		if err != nil {
 			return err
@@ -125,15 +125,15 @@ func removeOrders(ctx context.Context, rows OrderRows, orders []Order) error {
 	return nil
 }
 
-// Sum is what a number of orders in one currency come to. Two may come to more than an int64 holds, and a cancellation
-// must leave the exact rest of it, so the total has 128 bits: High times 2^64 plus Low.
+// Sum is the count and the total of some orders in one currency. The total has 128 bits, High times 2^64 plus Low: two orders can
+// already overflow an int64, and subtracting a cancelled order must leave the exact remainder.
 type Sum struct {
 	Currency  string
 	Orders    int64
 	Low, High uint64
 }
 
-// cappedTotal is the sum as it is shown.
+// cappedTotal returns the total, or math.MaxInt64 if the total is larger.
 func (s Sum) cappedTotal() int64 {
 	if s.High > 0 || s.Low > math.MaxInt64 {
 		return math.MaxInt64
@@ -141,10 +141,10 @@ func (s Sum) cappedTotal() int64 {
 	return int64(s.Low)
 }
 
-// Sums are what a user's orders come to, one of each currency in which there are any.
+// Sums has one Sum for each currency in which a user has orders.
 type Sums []Sum
 
-// Replace takes one share out of the sums and puts another in.
+// Replace subtracts the earlier contribution of an order and adds its new one. Either may be the zero Sum.
 func (s *Sums) Replace(before, after Sum) {
 	if before == after {
 		return
@@ -170,7 +170,7 @@ func (s *Sums) add(addend Sum) {
 	sum.High, _ = bits.Add64(sum.High, addend.High, carry)
 }
 
-// subtract undoes an add.
+// subtract undoes an add, and drops a currency that has no orders left.
 func (s *Sums) subtract(subtrahend Sum) {
 	i := s.indexOf(subtrahend.Currency)
 	if i < 0 {
@@ -186,7 +186,7 @@ func (s *Sums) subtract(subtrahend Sum) {
 	}
 }
 
-// indexOf returns the place of a currency, -1 for none. There are few.
+// indexOf returns the index of a currency, or -1. A user has few currencies, so a linear search is enough.
 func (s *Sums) indexOf(currency string) int {
 	return slices.IndexFunc(*s, func(sum Sum) bool { return sum.Currency == currency })
 }

@@ -16,7 +16,7 @@ type Passwords struct {
 	mails    MailQueue
 }
 
-// ChangePassword replaces the password for the user who knows the current one. It ends all sessions and opens a new one.
+// ChangePassword replaces the password for a user who knows the current one. It ends all sessions and opens a new one.
 func (p *Passwords) ChangePassword(ctx context.Context, req user.ChangePasswordRequest) (user.Session, error) {
 	if err := requireSelfOrModule(ctx, req.ID); err != nil {
 		return user.Session{}, err
@@ -63,7 +63,8 @@ func (p *Passwords) SetPassword(ctx context.Context, req user.SetPasswordRequest
 	return p.setPassword(ctx, req)
 }
 
-// AssignPassword replaces the password of the account with an address.
+// AssignPassword replaces the password of the account with an email address. It checks no principal, because the contract limits who
+// may call it.
 func (p *Passwords) AssignPassword(ctx context.Context, req user.AssignPasswordRequest) (user.User, error) {
 	account, err := readAccount(ctx, p.store, byEmail, req.Email)
 	if err != nil {
@@ -105,8 +106,8 @@ func (p *Passwords) ResetAttempts(ctx context.Context, email, client string) {
 	p.attempts.reset(ctx, EmailKey(email), normalizeIP(client))
 }
 
-// replacePassword saves an account with a new hash, and ends its sessions except for keep, which may be empty. The caller has
-// read the account in the same transaction. API keys stay: only an operator can have created them.
+// replacePassword saves an account with a new hash, and ends all its sessions except the one with the ID keep, which may be empty. The
+// caller has read the account in the same transaction. API keys stay valid, because only an operator can have created them.
 func (p *Passwords) replacePassword(ctx context.Context, db AccountTables, account Account, hash, keep string) error {
 	account.PasswordHash = hash
 	if err := db.Accounts.Save(ctx, account); err != nil {
@@ -118,5 +119,5 @@ func (p *Passwords) replacePassword(ctx context.Context, db AccountTables, accou
 	return p.sessions.endAllSessions(ctx, db, account.ID, keep)
 }
 
-// HasherUsage returns how many passwords are hashed or wait for it, and how many are hashed at once at most.
+// HasherUsage returns how many hashes are running or waiting, and how many may run at once.
 func (p *Passwords) HasherUsage() (used, limit int) { return p.hasher.semaphore.usage() }

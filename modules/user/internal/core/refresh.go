@@ -17,7 +17,8 @@ import (
 	"holon/transport/status"
 )
 
-// refreshReuseWindow is how long a refresh token that was replaced still gets its successor: two tabs refresh at once, and replies get lost.
+// refreshReuseWindow is how long a replaced refresh token can still be exchanged for its successor. Two browser tabs may refresh at
+// once, and a reply may get lost.
 const refreshReuseWindow = 30 * time.Second
 
 var (
@@ -27,8 +28,8 @@ var (
 				With(status.DetailHint, "sign in again, and keep only the newest refresh token")
 )
 
-// Refresh replaces a refresh token and issues an access token. A token that was replaced earlier may have been stolen, and nobody
-// can tell the thief from the owner: it ends the session.
+// Refresh replaces a refresh token and issues an access token. A token that was replaced earlier ends the session: it may have been
+// stolen, and the module cannot distinguish the thief from the owner.
 func (s *Sessions) Refresh(ctx context.Context, req user.RefreshRequest) (user.Session, error) {
 	t, ok := parseRefreshToken(req.RefreshToken)
 	if !ok {
@@ -48,7 +49,7 @@ func (s *Sessions) Refresh(ctx context.Context, req user.RefreshRequest) (user.S
 		}
 		return nil
 	}
-	err := s.store.View(ctx, loadSession) // anybody can make up tokens, and those must not keep the writer busy
+	err := s.store.View(ctx, loadSession) // check by a read first, so that forged tokens cannot keep the writer busy
 	if err == nil {
 		err = s.store.Shrink(ctx, func(ctx context.Context, db AccountTables) (err error) {
 			if err := loadSession(ctx, db); err != nil {
@@ -76,7 +77,8 @@ func (s *Sessions) Refresh(ctx context.Context, req user.RefreshRequest) (user.S
 	return g.sign()
 }
 
-// rotateRefreshToken returns the successor of a token of this session, or false if the token is no longer good for one.
+// rotateRefreshToken returns the successor of a token. For the session's current token, it creates the successor and updates the
+// session. For the token before that, it returns the same successor again within refreshReuseWindow. Otherwise it returns false.
 func (s *Sessions) rotateRefreshToken(session *Session, t refreshToken, now time.Time, client string) (refreshToken, bool) {
 	if hmac.Equal(session.Secret, hashSecret(t.secret)) {
 		session.Salt = randomBytes(secretSize)
@@ -92,12 +94,13 @@ func (s *Sessions) rotateRefreshToken(session *Session, t refreshToken, now time
 const (
 	// refreshPrefix lets secret scanners recognise a refresh token.
 	refreshPrefix = "hrt_"
-	// secretSize is the size of each random part, in bytes.
+	// secretSize is the size of each random part of a refresh token, in bytes.
 	secretSize = sha256.Size / 2
 )
 
-// refreshToken is a session's ID and two secrets. The family stays the same for the whole session, so that any earlier token is
-// recognised without a row for each, and the ID alone, which is in every access token, cannot end the session.
+// refreshToken is a session's ID and two secrets. secret changes with each refresh, while family stays the same for the whole session.
+// The family lets the module recognise any earlier token without storing each one. It also means that the session's ID, which is in
+// every access token, is not enough to end the session.
 type refreshToken struct {
 	session        uuid.UUID
 	family, secret []byte
@@ -107,6 +110,7 @@ func newRefreshToken(session uuid.UUID) refreshToken {
 	return refreshToken{session: session, family: randomBytes(secretSize), secret: randomBytes(secretSize)}
 }
 
+// parseRefreshToken accepts only the exact text that encode returns.
 func parseRefreshToken(text string) (refreshToken, bool) {
 	const id = len(uuid.UUID{})
 	raw, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(text, refreshPrefix))
@@ -121,8 +125,8 @@ func (t refreshToken) encode() string {
 	return refreshPrefix + base64.RawURLEncoding.EncodeToString(slices.Concat(t.session[:], t.family, t.secret))
 }
 
-// next derives the successor. So a repeated request can get the same one, although the store has only its hash: the store has the
-// salt, the client has the secret, and neither can compute it alone.
+// next derives the token's successor, so that a repeated request can get the same successor although the store has only its hash. The
+// store has the salt and the client has the secret, so neither can compute the successor alone.
 func (t refreshToken) next(salt []byte) refreshToken {
 	mac := hmac.New(sha256.New, t.secret)
 	mac.Write(salt)
@@ -132,7 +136,7 @@ func (t refreshToken) next(salt []byte) refreshToken {
 
 func randomBytes(size int) []byte {
 	b := make([]byte, size)
-	_, _ = rand.Read(b) // it never fails
+	_, _ = rand.Read(b) // crypto/rand never fails
 	return b
 }
 

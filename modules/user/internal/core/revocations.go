@@ -9,23 +9,24 @@ import (
 )
 
 const (
-	// MaxTokenTTL is the longest lifetime that an access token may have been issued with, whatever the setting is now.
+	// MaxTokenTTL is the longest lifetime that any access token can have, even one that was issued under an earlier setting.
 	MaxTokenTTL = 24 * time.Hour
-	// expiryMargin is how long rows outlive their last access token, for clocks that disagree.
+	// expiryMargin is how long sessions and revocations are kept after their last access token has expired, in case clocks differ.
 	expiryMargin = 10 * time.Minute
-	// revocationPageSize is how many revocations a reply holds.
+	// revocationPageSize is the largest number of revocations in one reply.
 	revocationPageSize = 2000
 )
 
-// RevocationRows are the operations on the list that gateways follow.
+// RevocationRows are the operations on the table of revocations.
 type RevocationRows interface {
-	// LastSeq returns the highest Seq, 0 for an empty list.
+	// LastSeq returns the highest Seq, or 0 if the table is empty.
 	LastSeq(ctx context.Context) (int64, error)
-	// LastForSession returns the last revocation of a session, or of all sessions of the account if session is empty.
+	// LastForSession returns the last revocation of a session. If session is empty, it returns the last revocation of the whole
+	// account.
 	LastForSession(ctx context.Context, userID, session string) (user.Revocation, error)
 	ListFrom(ctx context.Context, seq int64, limit int) ([]user.Revocation, error)
 	Insert(ctx context.Context, revocation user.Revocation) error
-	// RemoveExpired removes some of those whose Until is before a time.
+	// RemoveExpired removes a batch of the revocations whose Until is before a time.
 	RemoveExpired(ctx context.Context, before time.Time) error
 }
 
@@ -35,11 +36,11 @@ type Revocations struct {
 	now   func() time.Time
 }
 
-// revoke appends to the list. A zero Until covers every token that was issued so far.
+// revoke appends a revocation to the list, in the caller's transaction. A zero Until covers every token that was issued so far.
 //
-// The list is a logical clock. Transactions are serializable, and each one that appends has read the last Seq, so Seq grows in
-// the order of the commits on any number of replicas. Each token carries the last Seq of the transaction that issued it. So no
-// wall clock decides whether a token is older than a revocation.
+// The list is a logical clock. Transactions are serializable, and each one that appends has read the last Seq, so Seq grows in the
+// order of the commits on any number of replicas. Each token carries the last Seq that its transaction has read. So whether a token is
+// older than a revocation does not depend on a wall clock.
 func (r *Revocations) revoke(ctx context.Context, rows RevocationRows, revocation user.Revocation) error {
 	last, err := rows.LastSeq(ctx)
 	if err != nil {
@@ -50,7 +51,7 @@ func (r *Revocations) revoke(ctx context.Context, rows RevocationRows, revocatio
 	if revocation.Until.IsZero() {
 		revocation.Until = now.Add(MaxTokenTTL)
 	}
-	// Only this function removes rows, and it does so first: the last Seq always stays.
+	// Only this function removes rows, and it inserts afterwards, so the row with the highest Seq is never removed.
 	if err := rows.RemoveExpired(ctx, now.Add(-expiryMargin)); err != nil {
 		return err
 	}
@@ -66,7 +67,8 @@ func (r *Revocations) wasJustRevoked(ctx context.Context, rows RevocationRows, u
 	return last.Except == "" && r.now().Add(MaxTokenTTL).Sub(last.Until).Abs() < time.Second, err
 }
 
-// ListRevocations returns what was revoked since a gateway last asked.
+// ListRevocations returns the revocations that follow req.After. If the list does not contain req.After, the page starts from the
+// beginning.
 func (r *Revocations) ListRevocations(ctx context.Context, req user.ListRevocationsRequest) (page user.RevocationPage, err error) {
 	err = r.store.View(ctx, func(ctx context.Context, rows RevocationRows) error {
 		list, err := rows.ListFrom(ctx, req.After, revocationPageSize)

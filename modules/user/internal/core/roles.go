@@ -12,12 +12,12 @@ import (
 	"holon/transport/status"
 )
 
-// maxRoles is how many roles a program may declare: all of them may stand in one token.
+// maxRoles limits the roles that a program may declare, because one token may have to carry all of them.
 const maxRoles = 64
 
 var roleNamePattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.:-]{0,63}$`)
 
-// validateDeclaredRoles refuses a program's list of roles if they cannot stand in tokens and headers.
+// validateDeclaredRoles rejects a program's roles if tokens and headers cannot carry them.
 func validateDeclaredRoles(roles []string) error {
 	if len(roles) > maxRoles {
 		return fmt.Errorf("userfx.Options.Roles has %d roles: declare at most %d", len(roles), maxRoles)
@@ -37,11 +37,11 @@ func validateDeclaredRoles(roles []string) error {
 type Roles struct {
 	store       Store[AccountTables]
 	revocations *Revocations
-	// declared are the program's own roles.
+	// declared are the roles that the program declares. They do not include the admin role.
 	declared []string
 }
 
-// SetRoles replaces the program's own roles of an account, for an admin.
+// SetRoles replaces the declared roles of an account, for a signed-in admin or a granted module.
 func (r *Roles) SetRoles(ctx context.Context, req user.SetRolesRequest) (user.User, error) {
 	if err := requireAdmin(ctx); err != nil {
 		return user.User{}, err
@@ -52,26 +52,27 @@ func (r *Roles) SetRoles(ctx context.Context, req user.SetRolesRequest) (user.Us
 	return r.changeRoles(ctx, byID, req.ID, func(account *Account) error { return r.setDeclaredRoles(account, req.Roles) })
 }
 
-// AssignRoles adds and removes roles of the program.
+// AssignRoles adds and removes declared roles. Like Promote and Demote, it checks no principal, because the contract limits who may
+// call it.
 func (r *Roles) AssignRoles(ctx context.Context, req user.AssignRolesRequest) (user.User, error) {
 	named := slices.Concat(req.Add, req.Remove)
 	if slices.Contains(named, contract.RoleAdmin) {
 		return user.User{}, errAdminRole
 	}
 	return r.changeRoles(ctx, byEmail, req.Email, func(account *Account) error {
-		if err := r.validateRoles(*account, named); err != nil { // a misspelt role must not seem removed
+		if err := r.validateRoles(*account, named); err != nil { // removing a misspelt role must not seem to succeed
 			return err
 		}
 		return r.setDeclaredRoles(account, slices.DeleteFunc(slices.Concat(account.Roles, req.Add), func(role string) bool { return slices.Contains(req.Remove, role) }))
 	})
 }
 
-// Promote makes an admin.
+// Promote gives the admin role to an account.
 func (r *Roles) Promote(ctx context.Context, req user.PromoteRequest) (user.User, error) {
 	return r.setAdmin(ctx, req.Email, true)
 }
 
-// Demote makes an admin an account like others.
+// Demote takes the admin role from an account.
 func (r *Roles) Demote(ctx context.Context, req user.DemoteRequest) (user.User, error) {
 	return r.setAdmin(ctx, req.Email, false)
 }
@@ -83,8 +84,8 @@ func (r *Roles) setAdmin(ctx context.Context, email string, admin bool) (user.Us
 	})
 }
 
-// changeRoles saves what change does to the roles of an account, and takes the roles that it loses from its tokens. That is no
-// change of the profile, so it keeps the version and is not announced.
+// changeRoles applies change to an account, saves it, and revokes each lost role from the account's tokens. Roles are not part of the
+// profile, so the version stays and no event is published.
 func (r *Roles) changeRoles(ctx context.Context, find accountLookup, key string, change func(*Account) error) (user.User, error) {
 	var account Account
 	err := r.store.Update(ctx, func(ctx context.Context, db AccountTables) (err error) {
@@ -113,7 +114,8 @@ func (r *Roles) changeRoles(ctx context.Context, find accountLookup, key string,
 	return account.Profile(), nil
 }
 
-// setDeclaredRoles gives an account these roles of the program. It may keep a role that the program no longer declares.
+// setDeclaredRoles replaces the roles of an account, apart from the admin role. The account may keep a role that the program no longer
+// declares.
 func (r *Roles) setDeclaredRoles(account *Account, roles []string) error {
 	if err := r.validateRoles(*account, roles); err != nil {
 		return err
@@ -122,7 +124,7 @@ func (r *Roles) setDeclaredRoles(account *Account, roles []string) error {
 	return nil
 }
 
-// validateRoles refuses a role that the program does not declare and the account does not have.
+// validateRoles rejects a role that the program does not declare and the account does not have.
 func (r *Roles) validateRoles(account Account, roles []string) error {
 	current := account.allRoles()
 	for _, role := range roles {

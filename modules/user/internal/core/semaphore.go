@@ -11,34 +11,35 @@ import (
 	"holon/transport/status"
 )
 
-// fairSemaphore decides who is served next where a few are served at once: those who are known, and among others those who have had least lately.
-// So somebody who asks all the time keeps only themselves waiting.
+// fairSemaphore limits how many requests run at once. It gives a free slot to known clients first, and then to the waiter that has
+// used the fewest slots recently. A client that sends requests all the time therefore delays only itself.
 type fairSemaphore struct {
 	now func() time.Time
 
 	mu         sync.Mutex
 	capacity   int
 	freeSlots  int
-	maxWaiters int // how many may wait
+	maxWaiters int
 	waiters    []*waiter
 	recentUse  map[string]decayingCount
 }
 
-// requester is somebody who wants a turn.
+// requester identifies the sender of a request for a slot.
 type requester struct {
-	// names are what they are counted by, such as the account and the address that it is about: who shares one with many waits for them.
+	// names are the keys under which use is counted, such as the account and the client's address. A requester that shares a name with
+	// a busy one has the same low priority.
 	names []string
-	// isKnownClient says that they were right before. They go first.
+	// isKnownClient is true if the client has signed in to the account before. Known clients are served first.
 	isKnownClient bool
 }
 
-// waiter is an asker who waits. served gets true when it is their turn, false when their place went to somebody else.
+// waiter is a request in the queue. granted receives true when the request gets a slot, and false when it is evicted from the queue.
 type waiter struct {
 	requester
 	granted chan bool
 }
 
-// decayingCount is how often a name was served, halved with every half-life since.
+// decayingCount counts the slots that a name has used. The count halves with every useHalfLife.
 type decayingCount struct {
 	value     float64
 	updatedAt time.Time
@@ -46,7 +47,8 @@ type decayingCount struct {
 
 const (
 	useHalfLife = 10 * time.Second
-	// maxTrackedNames is how many names are remembered. Beyond it those are forgotten that hardly count any more, or else all.
+	// maxTrackedNames limits the size of recentUse. Above it, the names with a count below 1 are dropped, or all names if that is not
+	// enough.
 	maxTrackedNames = 10_000
 )
 
@@ -54,14 +56,14 @@ func newFairSemaphore(concurrency, maxWaiters int, now func() time.Time) *fairSe
 	return &fairSemaphore{now: now, capacity: concurrency, freeSlots: concurrency, maxWaiters: maxWaiters, recentUse: make(map[string]decayingCount)}
 }
 
-// usage returns how many are served or wait, and how many are served at once at most.
+// usage returns the number of running and waiting requests, and the number of slots.
 func (f *fairSemaphore) usage() (used, limit int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.capacity - f.freeSlots + len(f.waiters), f.capacity
 }
 
-// acquire returns when it is the caller's turn, which ends with done.
+// acquire waits for a slot, which the caller must release. It fails if the queue is full or ctx ends.
 func (f *fairSemaphore) acquire(ctx context.Context, requester requester) error {
 	f.mu.Lock()
 	if f.freeSlots > 0 {
@@ -91,13 +93,13 @@ func (f *fairSemaphore) acquire(ctx context.Context, requester requester) error 
 		f.waiters = slices.Delete(f.waiters, index, index+1)
 	}
 	f.mu.Unlock()
-	if index < 0 && <-self.granted { // it came at the same moment
+	if index < 0 && <-self.granted { // the slot was granted just as ctx ended
 		f.release()
 	}
 	return ctx.Err()
 }
 
-// release ends a turn and begins that of whoever has had least, the first of them to come.
+// release frees a slot, or passes it to the waiter with the lowest score. Among equal scores, the earliest waiter gets it.
 func (f *fairSemaphore) release() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -117,7 +119,8 @@ func (f *fairSemaphore) release() {
 	w.granted <- true
 }
 
-// evictWaiter makes room for somebody who has had less than another one who waits: the last of those who have had most. The caller holds mu.
+// evictWaiter frees a place in the queue by rejecting the latest waiter with the highest score. It returns false if no waiter has a
+// higher score than requester. The caller holds mu.
 func (f *fairSemaphore) evictWaiter(requester requester) bool {
 	ownScore := f.score(requester)
 	last, highest := -1, ownScore
@@ -134,7 +137,8 @@ func (f *fairSemaphore) evictWaiter(requester requester) bool {
 	return true
 }
 
-// score is how much somebody has had, less than anybody else for those who are known. The caller holds mu.
+// score returns the recent use of a requester: the lower, the sooner it is served. A known client scores below all others. The caller
+// holds mu.
 func (f *fairSemaphore) score(requester requester) (sum float64) {
 	now := f.now()
 	for _, name := range requester.names {
@@ -146,7 +150,7 @@ func (f *fairSemaphore) score(requester requester) (sum float64) {
 	return sum
 }
 
-// recordUse notes that names are served. The caller holds mu.
+// recordUse counts one use of a slot for each name. The caller holds mu.
 func (f *fairSemaphore) recordUse(names []string) {
 	now := f.now()
 	if len(f.recentUse) > maxTrackedNames {

@@ -13,34 +13,36 @@ import (
 	"holon/transport/status"
 )
 
-// The default lifetimes of a session: since the sign-in, and since the last refresh.
+// The default lifetimes of a session, counted from the sign-in and from the last refresh.
 const (
 	DefaultSessionTTL  = 30 * 24 * time.Hour
 	DefaultSessionIdle = 14 * 24 * time.Hour
 )
 
-// Session is what the module keeps of a sign-in.
+// Session is a sign-in as the module stores it.
 type Session struct {
 	ID, UserID string
-	// Family and Secret are the SHA-256 of the two parts of the refresh token. Salt has made the second from its predecessor.
+	// Family and Secret are the SHA-256 of the two secrets of the current refresh token. Salt was used to derive that token from its
+	// predecessor.
 	Family, Secret, Salt []byte
 	Client               string
 	CreatedAt, UsedAt    time.Time
-	// ExpiresAt is when the refresh token expires, and TokenUntil when the last access token does.
+	// ExpiresAt is when the refresh token expires, and TokenUntil is when the session's last access token expires.
 	ExpiresAt, TokenUntil time.Time
 }
 
-// SessionRows are the operations on sessions. An expired session keeps its row while it has an access token that can be revoked.
+// SessionRows are the operations on the table of sessions. An expired session keeps its row while it has a valid access token, so that
+// the token can still be revoked.
 type SessionRows interface {
 	ByID(ctx context.Context, id string) (Session, error)
-	// ListByUser returns those that expire after now, the most recently used first.
+	// ListByUser returns the account's sessions that expire after now, the most recently used first.
 	ListByUser(ctx context.Context, userID string, now time.Time) ([]Session, error)
 	Put(ctx context.Context, s Session) error
 	Remove(ctx context.Context, id string) error
-	// RemoveByUser reports whether there were any.
+	// RemoveByUser removes the account's sessions except for one, and reports whether it removed any.
 	RemoveByUser(ctx context.Context, userID, except string) (bool, error)
 	RemoveAll(ctx context.Context) error
-	// RemoveExpired removes some of those whose tokens have all expired before a time.
+	// RemoveExpired removes a batch of the sessions whose tokens have all expired before a time.
 	RemoveExpired(ctx context.Context, before time.Time) error
 }
 
@@ -58,7 +60,7 @@ type Sessions struct {
 	requireVerified bool
 }
 
-// ListSessions returns the sessions of an account to itself or an admin.
+// ListSessions returns the sessions of an account to its owner or to an admin.
 func (s *Sessions) ListSessions(ctx context.Context, req user.ListSessionsRequest) (user.SessionList, error) {
 	if err := requireSignedInSelfOrAdmin(ctx, req.ID); err != nil {
 		return user.SessionList{}, err
@@ -66,7 +68,7 @@ func (s *Sessions) ListSessions(ctx context.Context, req user.ListSessionsReques
 	return s.listSessions(ctx, byID, req.ID)
 }
 
-// FindSessions returns the sessions of the account with an address.
+// FindSessions is ListSessions for operators. It checks no principal, because the contract limits who may call it.
 func (s *Sessions) FindSessions(ctx context.Context, req user.FindRequest) (user.SessionList, error) {
 	return s.listSessions(ctx, byEmail, req.Email)
 }
@@ -93,7 +95,7 @@ func (s *Sessions) listSessions(ctx context.Context, find accountLookup, key str
 	return list, nil
 }
 
-// EndSessions ends one session of an account or all, for the account itself or an admin.
+// EndSessions ends one or all sessions of an account, for its owner or an admin.
 func (s *Sessions) EndSessions(ctx context.Context, req user.EndSessionsRequest) (user.EndSessionsReply, error) {
 	if err := requireSignedInSelfOrAdmin(ctx, req.ID); err != nil {
 		return user.EndSessionsReply{}, err
@@ -101,7 +103,8 @@ func (s *Sessions) EndSessions(ctx context.Context, req user.EndSessionsRequest)
 	return user.EndSessionsReply{}, s.signOut(ctx, req)
 }
 
-// SignOut ends sessions of the account with an address, or of all accounts.
+// SignOut ends sessions of one account or of all accounts, for operators. It checks no principal, because the contract limits who may
+// call it.
 func (s *Sessions) SignOut(ctx context.Context, req user.SignOutRequest) (reply user.EndSessionsReply, err error) {
 	if !req.Everybody {
 		account, err := readAccount(ctx, s.store, byEmail, req.Email)
@@ -121,7 +124,8 @@ func (s *Sessions) SignOut(ctx context.Context, req user.SignOutRequest) (reply 
 	})
 }
 
-// signOut also ends the caller's tokens if a restore has lost their session or their account: gateways still accept them.
+// signOut ends one or all sessions of an account. It revokes the caller's own tokens even if a restore has lost their session or
+// account, because gateways still accept those tokens.
 func (s *Sessions) signOut(ctx context.Context, req user.EndSessionsRequest) error {
 	userID, hasToken := req.ID, req.Current || contract.PrincipalOf(ctx).Subject == req.ID
 	return StatusError(s.store.Shrink(ctx, func(ctx context.Context, db AccountTables) error {
@@ -131,7 +135,8 @@ func (s *Sessions) signOut(ctx context.Context, req user.EndSessionsRequest) err
 		if req.Session != "" {
 			return s.endRequestedSession(ctx, db, req)
 		}
-		// A token is accepted for a moment after it was revoked. It must not be able to flood the list in that time.
+		// Gateways accept a token for a moment after it was revoked. Its holder must not be able to flood the list of revocations in
+		// that time.
 		repeated, err := s.revocations.wasJustRevoked(ctx, db.Revocations, userID)
 		if err != nil {
 			return err
@@ -160,7 +165,7 @@ func (s *Sessions) endRequestedSession(ctx context.Context, db AccountTables, re
 	return s.revocations.revoke(ctx, db.Revocations, user.Revocation{User: req.ID, Session: req.Session})
 }
 
-// readOwnSession returns a session if it is the account's, and ErrNotFound otherwise.
+// readOwnSession returns a session if it belongs to the account, and ErrNotFound otherwise.
 func readOwnSession(ctx context.Context, sessions SessionRows, userID, id string) (Session, error) {
 	if !contract.IsText(id) {
 		return Session{}, ErrNotFound
@@ -172,15 +177,17 @@ func readOwnSession(ctx context.Context, sessions SessionRows, userID, id string
 	return s, err
 }
 
+// endSession removes a session and revokes its access tokens.
 func (s *Sessions) endSession(ctx context.Context, db AccountTables, session Session) error {
 	if err := db.Sessions.Remove(ctx, session.ID); err != nil {
 		return err
 	}
-	// After a restore, the session may have a newer access token than TokenUntil says.
+	// After a restore, the session may have an access token that expires later than TokenUntil.
 	return s.revocations.revoke(ctx, db.Revocations, user.Revocation{User: session.UserID, Session: session.ID, Until: later(session.TokenUntil, s.now().Add(s.tokenTTL))})
 }
 
-// endAllSessions ends all tokens of an account, also those without a session, except for the session keep if the account has it.
+// endAllSessions removes the sessions of an account and revokes all its tokens, also those without a session. It spares the session
+// with the ID keep, if the account has one.
 func (s *Sessions) endAllSessions(ctx context.Context, db AccountTables, userID, keep string) error {
 	kept, err := readOwnSession(ctx, db.Sessions, userID, keep)
 	if err != nil && !errors.Is(err, ErrNotFound) {
@@ -192,23 +199,25 @@ func (s *Sessions) endAllSessions(ctx context.Context, db AccountTables, userID,
 	return s.revocations.revoke(ctx, db.Revocations, user.Revocation{User: userID, Except: kept.ID})
 }
 
-// recordUse notes a sign-in or a refresh, which starts the idle time anew.
+// recordUse records a sign-in or a refresh, which restarts the session's idle time.
 func (s *Sessions) recordUse(session *Session, now time.Time, client string) {
 	session.UsedAt, session.Client = now, normalizeIP(client)
 	session.ExpiresAt = s.configuredExpiry(*session)
 }
 
-// configuredExpiry is when a session expires by the present settings.
+// configuredExpiry returns when a session expires according to the current settings.
 func (s *Sessions) configuredExpiry(session Session) time.Time {
 	return earlier(session.CreatedAt.Add(s.ttl), session.UsedAt.Add(s.idleTTL))
 }
 
-// expiry is when a session expires. Shorter lifetimes in the settings apply at once, and longer ones revive no session.
+// expiry returns when a session expires. Shortening a lifetime in the settings takes effect at once, but extending one revives no
+// session.
 func (s *Sessions) expiry(session Session) time.Time {
 	return earlier(session.ExpiresAt, s.configuredExpiry(session))
 }
 
-// normalizeIP returns "" for a client that is not an IP address, such as the text of a zero netip.Addr.
+// normalizeIP returns an IP address in its standard form, without a zone. It returns "" for other text, such as that of a zero
+// netip.Addr.
 func normalizeIP(client string) string {
 	a, err := netip.ParseAddr(client)
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 	"holon/transport/status"
 )
 
-// Login opens a session for an address and its password. Whatever is wrong, the answer and the time it takes
-// are the same, so that nobody learns which addresses have an account. Who is wrong too often has to wait.
+// Login opens a session for an email address and its password. An unknown address and a wrong password give the same error after the
+// same time, so that a caller cannot find out which addresses have an account. After too many wrong attempts, the caller has to wait.
 func (s *Sessions) Login(ctx context.Context, req user.LoginRequest) (session user.Session, err error) {
 	account, err := s.auth.verify(ctx, req)
 	if err == nil {
@@ -26,9 +26,10 @@ func (s *Sessions) Login(ctx context.Context, req user.LoginRequest) (session us
 	return session, err
 }
 
-// checkAddress follows a right password for the address that the user typed. It confirms the address, and refuses one that must be verified.
+// checkAddress runs after a correct password. It confirms the address, because the user has now entered it together with the password.
+// It then rejects an unverified address if the settings require verification.
 func (s *Sessions) checkAddress(ctx context.Context, account Account, typedEmail string) error {
-	// Equal lengths rule out an address that only folds to the typed one, as with the Kelvin sign for k.
+	// Comparing the lengths excludes an address that matches only by Unicode case folding, such as one with the Kelvin sign for k.
 	if account.EmailUnconfirmed && len(typedEmail) == len(account.Email) {
 		err := s.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
 			current, err := db.Accounts.ByID(ctx, account.ID)
@@ -38,7 +39,7 @@ func (s *Sessions) checkAddress(ctx context.Context, account Account, typedEmail
 			current.EmailUnconfirmed = false
 			return db.Accounts.Save(ctx, current)
 		})
-		if err != nil && status.CodeOf(err) != status.StorageFull { // users can sign in on a full disk
+		if err != nil && status.CodeOf(err) != status.StorageFull { // users must be able to sign in on a full disk
 			return err
 		}
 	}
@@ -58,8 +59,8 @@ func (s *Sessions) IssueSession(ctx context.Context, req user.IssueSessionReques
 	return session, StatusError(err)
 }
 
-// signIn opens a session if check accepts the account. On a full disk, the user gets an access token without a
-// session: people can still read, and admins can still make room.
+// signIn opens a session if check accepts the account. On a full disk, the user gets an access token without a session, so that users
+// can still read and admins can still free space.
 func (s *Sessions) signIn(ctx context.Context, userID, client string, check func(Account) error) (user.Session, error) {
 	var g tokenGrant
 	read := func(ctx context.Context, db AccountTables) (err error) {
@@ -83,8 +84,8 @@ func (s *Sessions) signIn(ctx context.Context, userID, client string, check func
 	return g.sign()
 }
 
-// newGrant reads what a token of an account needs. It reads the revocations before the account: outside of a transaction, a
-// change in between then revokes the token.
+// newGrant reads everything that an access token for the account needs. It reads the last revocation before the account. Outside of a
+// transaction, a change between the two reads then revokes the token.
 func (s *Sessions) newGrant(ctx context.Context, db AccountTables, userID string) (g tokenGrant, err error) {
 	if g.key, err = currentSigningKey(ctx, db.SigningKeys); err != nil {
 		return g, err
@@ -110,8 +111,8 @@ func (s *Sessions) openSession(ctx context.Context, db AccountTables, g *tokenGr
 	return s.saveSession(ctx, db, g, session, t)
 }
 
-// pruneSessions removes old rows, and lets the least recently used sessions of an account expire. Their access tokens stay valid: a
-// script that signs in for every request must not throw out the account's other clients.
+// pruneSessions removes expired sessions. If the account has reached user.MaxSessions, it also expires the least recently used ones.
+// Their access tokens stay valid, so that a script that signs in for every request does not lock out the account's other clients.
 func (s *Sessions) pruneSessions(ctx context.Context, db AccountTables, userID string, now time.Time) error {
 	if err := db.Sessions.RemoveExpired(ctx, now.Add(-expiryMargin)); err != nil {
 		return err
@@ -129,7 +130,7 @@ func (s *Sessions) pruneSessions(ctx context.Context, db AccountTables, userID s
 	return nil
 }
 
-// saveSession makes the grant one of a session, and stores the session. The access token does not outlive it.
+// saveSession stores a session and adds it to the grant. It shortens the grant if the access token would outlive the session.
 func (s *Sessions) saveSession(ctx context.Context, db AccountTables, g *tokenGrant, session Session, t refreshToken) error {
 	g.sessionID, g.refreshToken, g.expiresAt = session.ID, t.encode(), earlier(g.expiresAt, s.expiry(session))
 	session.TokenUntil = later(session.TokenUntil, g.expiresAt)

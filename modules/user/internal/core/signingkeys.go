@@ -12,18 +12,18 @@ import (
 	"holon/transport/status"
 )
 
-// The states of a signing key, in the order it passes through them. A next key is published before it signs, so that
-// whoever checks tokens knows it by then; a previous one stays until the last token it signed has expired.
+// The states of a signing key, in the order in which it passes through them. A next key is published before it signs, so that gateways
+// have it in time. A previous key stays published until the last token that it signed has expired.
 const (
 	KeyNext     = "next"
 	KeyCurrent  = "current"
 	KeyPrevious = "previous"
 )
 
-// retiredKeyMargin is how much longer than its last token a previous key is kept, for clocks that disagree.
+// retiredKeyMargin is how long a previous key is kept after its last token has expired, in case clocks differ.
 const retiredKeyMargin = time.Minute
 
-// SigningKey is an Ed25519 key pair. RetiredAt is zero until it is a previous one.
+// SigningKey is an Ed25519 key pair. RetiredAt is zero until the key's state becomes KeyPrevious.
 type SigningKey struct {
 	ID, State string
 	Private   ed25519.PrivateKey
@@ -40,7 +40,7 @@ type SigningKeyRows interface {
 	Remove(ctx context.Context, id string) error
 }
 
-// List creates, publishes and rotates the keys that sign access tokens.
+// SigningKeys creates, publishes and rotates the keys that sign access tokens.
 type SigningKeys struct {
 	store Store[SigningKeyRows]
 	now   func() time.Time
@@ -48,7 +48,7 @@ type SigningKeys struct {
 	leadTime, tokenTTL time.Duration
 }
 
-// EnsureKeys makes the first keys of a new store.
+// EnsureKeys creates the current and the next key if they are missing. The module calls it at every start.
 func (k *SigningKeys) EnsureKeys(ctx context.Context) error {
 	return k.store.Update(ctx, func(ctx context.Context, rows SigningKeyRows) error {
 		keys, err := rows.List(ctx)
@@ -67,7 +67,7 @@ func (k *SigningKeys) EnsureKeys(ctx context.Context) error {
 	})
 }
 
-// currentSigningKey returns the key that signs now. It is read each time: another node may have rotated the keys.
+// currentSigningKey returns the key that signs now. It reads the store each time, because another replica may have rotated the keys.
 func currentSigningKey(ctx context.Context, rows SigningKeyRows) (*SigningKey, error) {
 	keys, err := rows.List(ctx)
 	if err != nil {
@@ -80,7 +80,7 @@ func currentSigningKey(ctx context.Context, rows SigningKeyRows) (*SigningKey, e
 	return k, nil
 }
 
-// Keys returns the public keys.
+// Keys returns the public keys that verify access tokens.
 func (k *SigningKeys) Keys(ctx context.Context, _ user.KeysRequest) (user.KeySet, error) {
 	var keys []SigningKey
 	err := k.store.View(ctx, func(ctx context.Context, rows SigningKeyRows) (err error) {
@@ -93,7 +93,7 @@ func (k *SigningKeys) Keys(ctx context.Context, _ user.KeysRequest) (user.KeySet
 	return k.publicKeys(keys), nil
 }
 
-// RotateKeys lets the next key sign.
+// RotateKeys retires the current key, makes the next key the current one, and creates a new next key.
 func (k *SigningKeys) RotateKeys(ctx context.Context, _ user.RotateKeysRequest) (user.KeySet, error) {
 	newNext := k.newKey(KeyNext)
 	if err := k.clampFutureTimes(ctx); err != nil {
@@ -128,8 +128,8 @@ func (k *SigningKeys) RotateKeys(ctx context.Context, _ user.RotateKeysRequest) 
 	return k.publicKeys(after), nil
 }
 
-// clampFutureTimes takes keys that were made or retired in the future, by a clock that was ahead, for such of now. They would keep others
-// from signing until that time.
+// clampFutureTimes replaces creation and retirement times that lie in the future with the current time. A clock that was ahead can
+// have stored such times, and they would block rotation until then.
 func (k *SigningKeys) clampFutureTimes(ctx context.Context) error {
 	return k.store.Update(ctx, func(ctx context.Context, rows SigningKeyRows) error {
 		keys, err := rows.List(ctx)
@@ -142,7 +142,7 @@ func (k *SigningKeys) clampFutureTimes(ctx context.Context) error {
 				continue
 			}
 			key.CreatedAt, key.RetiredAt = earlier(key.CreatedAt, now), earlier(key.RetiredAt, now)
-			// Putting a key that is there leaves the time when it was made.
+			// Put does not change CreatedAt of an existing key, so remove the key first.
 			if err := errors.Join(rows.Remove(ctx, key.ID), rows.Put(ctx, key)); err != nil {
 				return err
 			}
@@ -151,7 +151,7 @@ func (k *SigningKeys) clampFutureTimes(ctx context.Context) error {
 	})
 }
 
-// rotate returns the keys as they are after a rotation.
+// rotate returns the keys as they are after a rotation. It fails if the next key has not been published for leadTime yet.
 func (k *SigningKeys) rotate(keys []SigningKey, newNext SigningKey) ([]SigningKey, error) {
 	now := k.now()
 	var after []SigningKey
@@ -177,7 +177,7 @@ func (k *SigningKeys) rotate(keys []SigningKey, newNext SigningKey) ([]SigningKe
 	return append(after, newNext), nil
 }
 
-// isExpired reports whether k is a previous key whose tokens have all expired.
+// isExpired reports whether key is a previous key whose tokens have all expired.
 func (k *SigningKeys) isExpired(key SigningKey, now time.Time) bool {
 	return key.State == KeyPrevious && now.After(key.RetiredAt.Add(k.tokenTTL+retiredKeyMargin))
 }
@@ -186,7 +186,7 @@ func (k *SigningKeys) newKey(state string) SigningKey {
 	return SigningKey{ID: newID().String(), State: state, Private: ed25519.NewKeyFromSeed(randomBytes(ed25519.SeedSize)), CreatedAt: k.now()}
 }
 
-// publicKeys leaves out what has expired since the last rotation.
+// publicKeys returns the public halves of the keys, without the keys that have expired since the last rotation.
 func (k *SigningKeys) publicKeys(keys []SigningKey) user.KeySet {
 	set := user.KeySet{Keys: []user.Key{}}
 	now := k.now()

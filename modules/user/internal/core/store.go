@@ -5,13 +5,13 @@ import (
 	"errors"
 )
 
-// What a Store answers beside its own faults.
+// The errors that the row interfaces return in addition to failures of the database.
 var (
-	// ErrNotFound means there is no such row.
+	// ErrNotFound means that the row does not exist.
 	ErrNotFound = errors.New("not found")
-	// ErrEmailTaken means another account has the address.
+	// ErrEmailTaken means that another account has the address.
 	ErrEmailTaken = errors.New("email taken")
-	// ErrKeyNameTaken means the account has an API key of this name.
+	// ErrKeyNameTaken means that the account already has an API key with this name.
 	ErrKeyNameTaken = errors.New("name of an API key taken")
 )
 

@@ -9,25 +9,26 @@ import (
 	"holon/modules/user"
 )
 
-// accessClaims are what an access token says. Roles are those of the moment when it was issued.
+// accessClaims are the claims of an access token. Roles are the account's roles at the time when the token was issued.
 type accessClaims struct {
 	jwt.RegisteredClaims
 	Roles   []string `json:"roles,omitempty"`
 	Session string   `json:"sid,omitempty"`
-	// Revocation is the last Seq of the revocations at that moment.
+	// Revocation is the Seq of the last revocation at that time. Only later revocations apply to the token.
 	Revocation int64 `json:"rev"`
 }
 
-// tokenGrant is what a transaction has decided about an access token. The token is signed after the commit.
+// tokenGrant holds the contents of an access token, as a transaction has read them. The token is signed after the commit.
 type tokenGrant struct {
 	key                 *SigningKey
 	account             Account
 	revocationSeq       int64
 	issuedAt, expiresAt time.Time
-	// sessionID and refresh are empty for a token without a session.
+	// sessionID and refreshToken are empty for a token without a session.
 	sessionID, refreshToken string
 }
 
+// sign signs the access token and returns the reply to the client.
 func (g tokenGrant) sign() (user.Session, error) {
 	token := jwt.NewWithClaims(jwt.SigningMethodEdDSA, accessClaims{
 		RegisteredClaims: jwt.RegisteredClaims{

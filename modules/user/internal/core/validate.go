@@ -12,7 +12,7 @@ import (
 	"holon/transport/status"
 )
 
-// invalidField names the field at fault, so that a program can word the error in its own way.
+// invalidField returns an Invalid error that names the field, so that a program can word the error in its own way.
 func invalidField(field, format string, args ...any) error {
 	fault := fmt.Sprintf(format, args...)
 	return status.New(status.Invalid, "", "%s %s", field, fault).WithField(field, fault)
@@ -28,7 +28,7 @@ func validateName(name string, maxLength int) error {
 	return nil
 }
 
-// ValidateEmail takes a bare address of RFC 5322; whether mail arrives there is not for this module to know.
+// ValidateEmail accepts an RFC 5322 address without a display name. It does not check that the mailbox exists.
 func ValidateEmail(email string) error {
 	a, err := mail.ParseAddress(email)
 	if err != nil || a.Address != email || a.Name != "" || !contract.IsText(email) || len(email) > user.MaxEmail {
@@ -47,11 +47,11 @@ func validatePassword(password string) error {
 	return nil
 }
 
-// EmailKey is the form in which addresses are compared: the same for two that differ only in case, and for no others.
+// EmailKey returns the form in which addresses are compared. Two addresses have the same key exactly if they differ only in case.
 func EmailKey(email string) string { return strings.Map(foldCase, email) }
 
-// foldCase returns one and the same rune for all forms of a letter. Lower case would not do: σ and ς both are, and i is
-// that of two letters.
+// foldCase maps all case forms of a letter to the same rune. Lower case would not work: σ and ς are both lower case, and i is the
+// lower case of two different letters.
 func foldCase(letter rune) rune {
 	smallest := letter
 	for f := unicode.SimpleFold(letter); f != letter; f = unicode.SimpleFold(f) {
