@@ -45,20 +45,20 @@ func (a *Addresses) read(ctx context.Context, find accountLookup, key string) (a
 // Reset stores a new password hash and ends all sessions, in the transaction of ctx. It also marks the address verified, because the
 // user has opened a link that was sent there.
 func (a *Addresses) Reset(ctx context.Context, account Account, hash string) (user.User, error) {
-	return a.verified(ctx, account, func(ctx context.Context, db AccountTables, account Account) error {
+	return a.saveVerified(ctx, account, func(ctx context.Context, db AccountTables, account Account) error {
 		return a.passwords.replacePassword(ctx, db, account, hash, "")
 	})
 }
 
 // Verify saves the account with its address marked verified, in the transaction of ctx.
 func (a *Addresses) Verify(ctx context.Context, account Account) (user.User, error) {
-	return a.verified(ctx, account, func(ctx context.Context, db AccountTables, account Account) error {
+	return a.saveVerified(ctx, account, func(ctx context.Context, db AccountTables, account Account) error {
 		return db.Accounts.Save(ctx, account)
 	})
 }
 
-// verified marks the address verified, publishes that as a change of the profile, and calls save to store the account.
-func (a *Addresses) verified(ctx context.Context, account Account, save func(context.Context, AccountTables, Account) error) (user.User, error) {
+// saveVerified marks the address verified, publishes that as a change of the profile, and calls save to store the account.
+func (a *Addresses) saveVerified(ctx context.Context, account Account, save func(context.Context, AccountTables, Account) error) (user.User, error) {
 	if !account.EmailVerified {
 		account.EmailVerified, account.Version, account.UpdatedAt = true, account.Version+1, a.now()
 		if err := a.publisher.Publish(ctx, user.WasUpdated.Fact(account.changeEvent())); err != nil {

@@ -25,8 +25,8 @@ func (a Allowance) Take(fullAt, now time.Time) time.Time {
 // timeUntilFull returns the time until the bucket is full. It ignores a fullAt that lies so far ahead that only a wrong clock can have
 // set it.
 func (a Allowance) timeUntilFull(fullAt, now time.Time) time.Duration {
-	if owed := fullAt.Sub(now); owed > 0 && owed <= time.Duration(a.Burst)*a.Interval+maxClockSkew {
-		return owed
+	if remaining := fullAt.Sub(now); remaining > 0 && remaining <= time.Duration(a.Burst)*a.Interval+maxClockSkew {
+		return remaining
 	}
 	return 0
 }

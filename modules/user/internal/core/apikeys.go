@@ -215,8 +215,8 @@ func (k *APIKeys) RevokeAPIKey(ctx context.Context, req user.RevokeAPIKeyRequest
 		if key, err = db.APIKeys.ByID(ctx, req.ID); err != nil {
 			return err
 		}
-		return errors.Join(db.APIKeys.Remove(ctx, key.ID),
-			k.revocations.revoke(ctx, db.Revocations, user.Revocation{User: key.Owner, Session: user.APIKeyPrefix + key.ID, Until: k.now().Add(keyRevocationTTL)}))
+		revocation := user.Revocation{User: key.Owner, Session: user.APIKeyPrefix + key.ID, Until: k.now().Add(keyRevocationTTL)}
+		return errors.Join(db.APIKeys.Remove(ctx, key.ID), k.revocations.revoke(ctx, db.Revocations, revocation))
 	})
 	if errors.Is(err, ErrNotFound) {
 		err = status.New(status.NotFound, "api_key_not_found", "there is no such API key").

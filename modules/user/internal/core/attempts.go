@@ -12,6 +12,17 @@ import (
 	"holon/transport/status"
 )
 
+const (
+	// attemptRefillInterval is the time after which an account allows one more wrong password.
+	attemptRefillInterval = time.Minute
+	// clientLimitFactor is how many times larger a client's limit is than an account's, and how many times faster it refills.
+	clientLimitFactor = 20
+	// knownClientTTL is how long a client stays known after a sign-in. A sign-in extends that at most once per knownClientRenewal.
+	knownClientTTL, knownClientRenewal = 90 * 24 * time.Hour, 24 * time.Hour
+	// attemptWriteTimeout limits the database write that counts an attempt.
+	attemptWriteTimeout = 5 * time.Second
+)
+
 // attemptLimiter limits how often wrong passwords may be tried. The limits are the same whether the account exists or not:
 //   - An account allows maxPerAccount wrong passwords from all unknown clients together, and then one per minute.
 //   - A client that has signed in to the account before is known. It has its own limit, so that a stranger cannot lock it out.
@@ -26,31 +37,12 @@ type attemptLimiter struct {
 	expiries      *expiryStore
 }
 
-const (
-	// attemptRefillInterval is the time after which an account allows one more wrong password.
-	attemptRefillInterval = time.Minute
-	// clientLimitFactor is how many times larger a client's limit is than an account's, and how many times faster it refills.
-	clientLimitFactor = 20
-	// knownClientTTL is how long a client stays known after a sign-in. A sign-in extends that at most once per knownClientRenewal.
-	knownClientTTL, knownClientRenewal = 90 * 24 * time.Hour, 24 * time.Hour
-	// attemptWriteTimeout limits the database write that counts an attempt.
-	attemptWriteTimeout = 5 * time.Second
-)
-
-// attemptLimit is an allowance of wrong attempts, with the key under which expiryStore keeps its state.
-type attemptLimit struct {
-	key string
-	Allowance
-}
-
-// passwordAttempt is one attempt between attemptLimiter.begin and finish, with the limits that apply to it.
-type passwordAttempt struct {
-	*attemptLimiter
-	limits []attemptLimit
-	// knownKey is the key whose entry makes this client known at this account. It is "" if the attempt lacks an account or a client.
-	knownKey string
-	// isKnownClient is true if the client has signed in to the account before.
-	isKnownClient bool
+func newAttemptLimiter(store Store[AttemptRows], s Settings, now func() time.Time) *attemptLimiter {
+	expiries := &expiryStore{now: now, local: Expiries{}}
+	if s.HasReplicas {
+		expiries.shared = store
+	}
+	return &attemptLimiter{now: now, maxPerAccount: s.MaxWrongAttempts, expiries: expiries}
 }
 
 // begin starts an attempt, and fails with Exhausted if one of its limits is used up. account is an EmailKey, and client an IP address.
@@ -81,12 +73,46 @@ func (l *attemptLimiter) begin(ctx context.Context, account, client string) (pas
 	return a, a.checkLimits(expiries, l.now())
 }
 
+// reset refills an account's limit, after a new password was set without the old one. If client is not "", it becomes known, so that a
+// stranger who keeps trying passwords cannot lock it out again.
+func (l *attemptLimiter) reset(ctx context.Context, account, client string) {
+	if l.maxPerAccount == 0 {
+		return
+	}
+	knownKey, pairKey, accountKey := attemptKeys(account, client)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), attemptWriteTimeout)
+	defer cancel()
+	_ = l.expiries.update(ctx, nil, func(Expiries) (Expiries, error) { // update returns only this function's error
+		updates := Expiries{accountKey: l.now()}
+		if client != "" {
+			updates[pairKey], updates[knownKey] = l.now(), l.now().Add(knownClientTTL)
+		}
+		return updates, nil
+	})
+}
+
+// attemptLimit is an allowance of wrong attempts, with the key under which expiryStore keeps its state.
+type attemptLimit struct {
+	key string
+	Allowance
+}
+
+// passwordAttempt is one attempt between attemptLimiter.begin and finish, with the limits that apply to it.
+type passwordAttempt struct {
+	*attemptLimiter
+	limits []attemptLimit
+	// knownKey is the key whose entry makes this client known at this account. It is "" if the attempt lacks an account or a client.
+	knownKey string
+	// isKnownClient is true if the client has signed in to the account before.
+	isKnownClient bool
+}
+
 // addPasswordLimit also counts the attempt against the account's password, which its hash identifies. Otherwise a thief with a stolen
 // token would get new attempts with each change of the address. begin cannot add this limit: it would have to read the account, and
 // its rejection must not take longer for an address that has one.
-func (a *passwordAttempt) addPasswordLimit(password string) {
-	if a.maxPerAccount > 0 && !a.isKnownClient && password != "" {
-		a.limits = append(a.limits, attemptLimit{attemptKey("password", password, ""), Allowance{a.maxPerAccount, attemptRefillInterval}})
+func (a *passwordAttempt) addPasswordLimit(passwordHash string) {
+	if a.maxPerAccount > 0 && !a.isKnownClient && passwordHash != "" {
+		a.limits = append(a.limits, attemptLimit{attemptKey("password", passwordHash, ""), Allowance{a.maxPerAccount, attemptRefillInterval}})
 	}
 }
 
@@ -129,24 +155,6 @@ func (a passwordAttempt) checkLimits(expiries Expiries, now time.Time) error {
 	return nil
 }
 
-// reset refills an account's limit, after a new password was set without the old one. If client is not "", it becomes known, so that a
-// stranger who keeps trying passwords cannot lock it out again.
-func (l *attemptLimiter) reset(ctx context.Context, account, client string) {
-	if l.maxPerAccount == 0 {
-		return
-	}
-	knownKey, pairKey, accountKey := attemptKeys(account, client)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), attemptWriteTimeout)
-	defer cancel()
-	_ = l.expiries.update(ctx, nil, func(Expiries) (Expiries, error) { // update returns only this function's error
-		updates := Expiries{accountKey: l.now()}
-		if client != "" {
-			updates[pairKey], updates[knownKey] = l.now(), l.now().Add(knownClientTTL)
-		}
-		return updates, nil
-	})
-}
-
 // attemptKeys returns three keys of expiryStore: the one that makes the client known at the account, the one for the limit of that
 // known client, and the one for the account's limit on all other clients.
 func attemptKeys(account, client string) (knownKey, pairKey, accountKey string) {
@@ -172,12 +180,4 @@ func ClientKey(client string) string {
 		return p.String()
 	}
 	return a.String()
-}
-
-func newAttemptLimiter(store Store[AttemptRows], s Settings, now func() time.Time) *attemptLimiter {
-	m := &expiryStore{now: now, local: Expiries{}}
-	if s.HasReplicas {
-		m.shared = store
-	}
-	return &attemptLimiter{now: now, maxPerAccount: s.MaxWrongAttempts, expiries: m}
 }

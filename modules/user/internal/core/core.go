@@ -1,17 +1,33 @@
 package core
 
 import (
-	"github.com/google/uuid"
-
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"log/slog"
 	"time"
 
+	"github.com/google/uuid"
+
 	"holon/transport/contract"
 	"holon/transport/status"
 )
+
+// Core joins the parts of the module, because the generated handlers need one value with all methods. It has no logic of its own,
+// and no part refers back to it.
+type Core struct {
+	*Accounts
+	*Passwords
+	*Sessions
+	*Roles
+	*APIKeys
+	*SigningKeys
+	*Revocations
+	// Addresses serves package links, and OrderTotals handles the order module's events.
+	Addresses   *Addresses
+	OrderTotals *OrderTotals
+}
 
 // Settings configure the parts of the module. Package userfx fills them from the configuration and the program's options.
 type Settings struct {
@@ -36,19 +52,20 @@ type Settings struct {
 	HasReplicas bool
 }
 
-// Core joins the parts of the module, because the generated handlers need one value with all methods. It has no logic of its own,
-// and no part refers back to it.
-type Core struct {
-	*Accounts
-	*Passwords
-	*Sessions
-	*Roles
-	*APIKeys
-	*SigningKeys
-	*Revocations
-	// Addresses serves package links, and OrderTotals handles the order module's events.
-	Addresses   *Addresses
-	OrderTotals *OrderTotals
+// Publisher publishes the module's events. The module's outbox implements it.
+type Publisher interface {
+	// Publish adds an event to the transaction of ctx. Subscribers receive the event only if that transaction commits. The caller must
+	// return any error, so that the transaction rolls back.
+	Publish(ctx context.Context, f contract.Fact) error
+}
+
+// MailQueue is notified of the changes to an account that cause a mail or invalidate a link. Each method joins the transaction of ctx.
+// links.Queue implements it.
+type MailQueue interface {
+	Registered(ctx context.Context, a Account, client string) error
+	EmailChanged(ctx context.Context, a Account, former string) error
+	PasswordChanged(ctx context.Context, a Account) error
+	Removed(ctx context.Context, id string) error
 }
 
 // New builds the parts of the module and connects them. clock is time.Now, except in tests.
@@ -62,18 +79,18 @@ func New(stores Stores, publisher Publisher, s Settings, clock func() time.Time)
 	}
 	// Times are stored and sent in UTC, with microseconds.
 	now := func() time.Time { return clock().UTC().Truncate(time.Microsecond) }
-	guesses := newAttemptLimiter(stores.Attempts, s, clock)
-	auth := &authenticator{store: stores.Accounts, hasher: hasher, attempts: guesses}
+	attempts := newAttemptLimiter(stores.Attempts, s, clock)
+	auth := &authenticator{store: stores.Accounts, hasher: hasher, attempts: attempts}
 	revocations := &Revocations{store: stores.Revocations, now: now}
 	sessions := &Sessions{
 		store: stores.Accounts, auth: auth, revocations: revocations, now: now, log: cmp.Or(s.Log, slog.New(slog.DiscardHandler)),
 		ttl: cmp.Or(s.SessionTTL, DefaultSessionTTL), idleTTL: cmp.Or(s.SessionIdle, DefaultSessionIdle),
 		tokenTTL: s.TokenTTL, requireVerified: s.RequireVerified,
 	}
-	passwords := &Passwords{store: stores.Accounts, auth: auth, hasher: hasher, attempts: guesses, sessions: sessions, mails: s.MailQueue}
+	passwords := &Passwords{store: stores.Accounts, auth: auth, hasher: hasher, attempts: attempts, sessions: sessions, mails: s.MailQueue}
 	return &Core{
 		Accounts: &Accounts{
-			store: stores.Accounts, auth: auth, hasher: hasher, attempts: guesses, sessions: sessions, mails: s.MailQueue, publisher: publisher, now: now,
+			store: stores.Accounts, auth: auth, hasher: hasher, attempts: attempts, sessions: sessions, mails: s.MailQueue, publisher: publisher, now: now,
 		},
 		Passwords: passwords, Sessions: sessions, Revocations: revocations,
 		Roles:       &Roles{store: stores.Accounts, revocations: revocations, declared: s.Roles},
@@ -97,25 +114,6 @@ func StatusError(err error) error {
 	}
 }
 
-// Publisher publishes the module's events. The module's outbox implements it.
-type Publisher interface {
-	// Publish adds an event to the transaction of ctx. Subscribers receive the event only if that transaction commits. The caller must
-	// return any error, so that the transaction rolls back.
-	Publish(ctx context.Context, f contract.Fact) error
-}
-
-// MailQueue is notified of the changes to an account that cause a mail or invalidate a link. Each method joins the transaction of ctx.
-// links.Queue implements it.
-type MailQueue interface {
-	Registered(ctx context.Context, a Account, client string) error
-	EmailChanged(ctx context.Context, a Account, former string) error
-	PasswordChanged(ctx context.Context, a Account) error
-	Removed(ctx context.Context, id string) error
-}
-
-// newID returns a UUIDv7, so that IDs sort by the time of their creation. It cannot fail, because crypto/rand never does.
-func newID() uuid.UUID { return uuid.Must(uuid.NewV7()) }
-
 // parsePage validates the limit and the cursor of a request for a page of the named list.
 func parsePage(list string, requestedLimit int, cursor string) (limit int, after string, err error) {
 	if limit, err = contract.PageLimit(requestedLimit); err != nil {
@@ -126,4 +124,13 @@ func parsePage(list string, requestedLimit int, cursor string) (limit int, after
 			With(status.DetailHint, "use next_cursor of the previous page, unchanged")
 	}
 	return limit, after, nil
+}
+
+// newID returns a UUIDv7, so that IDs sort by the time of their creation. It cannot fail, because crypto/rand never does.
+func newID() uuid.UUID { return uuid.Must(uuid.NewV7()) }
+
+func randomBytes(size int) []byte {
+	b := make([]byte, size)
+	_, _ = rand.Read(b) // crypto/rand never fails
+	return b
 }

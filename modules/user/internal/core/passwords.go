@@ -32,7 +32,7 @@ func (p *Passwords) ChangePassword(ctx context.Context, req user.ChangePasswordR
 	if err != nil {
 		return user.Session{}, err
 	}
-	var g tokenGrant
+	var grant tokenGrant
 	err = p.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
 		account, err := db.Accounts.ByID(ctx, req.ID)
 		if err != nil {
@@ -44,15 +44,15 @@ func (p *Passwords) ChangePassword(ctx context.Context, req user.ChangePasswordR
 		if err := p.replacePassword(ctx, db, account, hash, ""); err != nil {
 			return err
 		}
-		if g, err = p.sessions.newGrant(ctx, db, account.ID); err != nil {
+		if grant, err = p.sessions.newGrant(ctx, db, account.ID); err != nil {
 			return err
 		}
-		return p.sessions.openSession(ctx, db, &g, req.Client)
+		return p.sessions.openSession(ctx, db, &grant, req.Client)
 	})
 	if err != nil {
 		return user.Session{}, StatusError(err)
 	}
-	return g.sign()
+	return grant.sign()
 }
 
 // SetPassword replaces the password without the current one, for a granted module or the account itself.

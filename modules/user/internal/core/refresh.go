@@ -3,7 +3,6 @@ package core
 import (
 	"context"
 	"crypto/hmac"
-	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
 	"errors"
@@ -31,20 +30,20 @@ var (
 // Refresh replaces a refresh token and issues an access token. A token that was replaced earlier ends the session: it may have been
 // stolen, and the module cannot distinguish the thief from the owner.
 func (s *Sessions) Refresh(ctx context.Context, req user.RefreshRequest) (user.Session, error) {
-	t, ok := parseRefreshToken(req.RefreshToken)
+	token, ok := parseRefreshToken(req.RefreshToken)
 	if !ok {
 		return user.Session{}, errInvalidRefreshToken
 	}
 	var (
-		g       tokenGrant
+		grant   tokenGrant
 		session Session
 		reused  bool
 	)
 	loadSession := func(ctx context.Context, db AccountTables) (err error) {
-		if session, err = db.Sessions.ByID(ctx, t.session.String()); err != nil {
+		if session, err = db.Sessions.ByID(ctx, token.session.String()); err != nil {
 			return err
 		}
-		if !hmac.Equal(session.Family, hashSecret(t.family)) || !s.now().Before(s.expiry(session)) {
+		if !hmac.Equal(session.Family, hashSecret(token.family)) || !s.now().Before(s.expiry(session)) {
 			return ErrNotFound
 		}
 		return nil
@@ -55,14 +54,14 @@ func (s *Sessions) Refresh(ctx context.Context, req user.RefreshRequest) (user.S
 			if err := loadSession(ctx, db); err != nil {
 				return err
 			}
-			if g, err = s.newGrant(ctx, db, session.UserID); err != nil {
+			if grant, err = s.newGrant(ctx, db, session.UserID); err != nil {
 				return err
 			}
-			next, ok := s.rotateRefreshToken(&session, t, g.issuedAt, req.Client)
+			next, ok := s.rotateRefreshToken(&session, token, grant.issuedAt, req.Client)
 			if reused = !ok; reused {
 				return s.endSession(ctx, db, session)
 			}
-			return s.saveSession(ctx, db, &g, session, next)
+			return s.saveSession(ctx, db, &grant, session, next)
 		})
 	}
 	switch {
@@ -74,20 +73,20 @@ func (s *Sessions) Refresh(ctx context.Context, req user.RefreshRequest) (user.S
 		s.log.WarnContext(ctx, "session ended: its refresh token was used twice", "audit", "refusal", "user", session.UserID, "session", session.ID)
 		return user.Session{}, errRefreshReused
 	}
-	return g.sign()
+	return grant.sign()
 }
 
 // rotateRefreshToken returns the successor of a token. For the session's current token, it creates the successor and updates the
 // session. For the token before that, it returns the same successor again within refreshReuseWindow. Otherwise it returns false.
-func (s *Sessions) rotateRefreshToken(session *Session, t refreshToken, now time.Time, client string) (refreshToken, bool) {
-	if hmac.Equal(session.Secret, hashSecret(t.secret)) {
+func (s *Sessions) rotateRefreshToken(session *Session, token refreshToken, now time.Time, client string) (refreshToken, bool) {
+	if hmac.Equal(session.Secret, hashSecret(token.secret)) {
 		session.Salt = randomBytes(secretSize)
-		next := t.next(session.Salt)
+		next := token.next(session.Salt)
 		session.Secret = hashSecret(next.secret)
 		s.recordUse(session, now, client)
 		return next, true
 	}
-	next := t.next(session.Salt)
+	next := token.next(session.Salt)
 	return next, hmac.Equal(session.Secret, hashSecret(next.secret)) && now.Sub(session.UsedAt) < refreshReuseWindow
 }
 
@@ -112,12 +111,12 @@ func newRefreshToken(session uuid.UUID) refreshToken {
 
 // parseRefreshToken accepts only the exact text that encode returns.
 func parseRefreshToken(text string) (refreshToken, bool) {
-	const id = len(uuid.UUID{})
+	const idSize = len(uuid.UUID{})
 	raw, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(text, refreshPrefix))
-	if err != nil || len(raw) != id+2*secretSize {
+	if err != nil || len(raw) != idSize+2*secretSize {
 		return refreshToken{}, false
 	}
-	t := refreshToken{session: uuid.UUID(raw[:id]), family: raw[id : id+secretSize], secret: raw[id+secretSize:]}
+	t := refreshToken{session: uuid.UUID(raw[:idSize]), family: raw[idSize : idSize+secretSize], secret: raw[idSize+secretSize:]}
 	return t, hmac.Equal([]byte(t.encode()), []byte(text))
 }
 
@@ -132,12 +131,6 @@ func (t refreshToken) next(salt []byte) refreshToken {
 	mac.Write(salt)
 	t.secret = mac.Sum(nil)[:secretSize]
 	return t
-}
-
-func randomBytes(size int) []byte {
-	b := make([]byte, size)
-	_, _ = rand.Read(b) // crypto/rand never fails
-	return b
 }
 
 func hashSecret(secret []byte) []byte {

@@ -17,21 +17,8 @@ const maxRoles = 64
 
 var roleNamePattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.:-]{0,63}$`)
 
-// validateDeclaredRoles rejects a program's roles if tokens and headers cannot carry them.
-func validateDeclaredRoles(roles []string) error {
-	if len(roles) > maxRoles {
-		return fmt.Errorf("userfx.Options.Roles has %d roles: declare at most %d", len(roles), maxRoles)
-	}
-	for _, role := range roles {
-		if role == contract.RoleAdmin {
-			return fmt.Errorf("userfx.Options.Roles has %q, which every program has: remove it from the list", role)
-		}
-		if !roleNamePattern.MatchString(role) {
-			return fmt.Errorf("userfx.Options.Roles has %q: use 1 to 64 letters, digits and _.:- and begin with a letter", role)
-		}
-	}
-	return nil
-}
+var errAdminRole = status.New(status.Invalid, "unknown_role", "the role admin cannot be changed in this way").
+	With(status.DetailHint, "an operator runs holon user promote EMAIL or holon user demote EMAIL")
 
 // Roles gives roles to accounts and takes them away, also from tokens that were already issued.
 type Roles struct {
@@ -63,7 +50,8 @@ func (r *Roles) AssignRoles(ctx context.Context, req user.AssignRolesRequest) (u
 		if err := r.validateRoles(*account, named); err != nil { // removing a misspelt role must not seem to succeed
 			return err
 		}
-		return r.setDeclaredRoles(account, slices.DeleteFunc(slices.Concat(account.Roles, req.Add), func(role string) bool { return slices.Contains(req.Remove, role) }))
+		roles := slices.DeleteFunc(slices.Concat(account.Roles, req.Add), func(role string) bool { return slices.Contains(req.Remove, role) })
+		return r.setDeclaredRoles(account, roles)
 	})
 }
 
@@ -142,5 +130,18 @@ func (r *Roles) validateRoles(account Account, roles []string) error {
 	return nil
 }
 
-var errAdminRole = status.New(status.Invalid, "unknown_role", "the role admin cannot be changed in this way").
-	With(status.DetailHint, "an operator runs holon user promote EMAIL or holon user demote EMAIL")
+// validateDeclaredRoles rejects a program's roles if tokens and headers cannot carry them.
+func validateDeclaredRoles(roles []string) error {
+	if len(roles) > maxRoles {
+		return fmt.Errorf("userfx.Options.Roles has %d roles: declare at most %d", len(roles), maxRoles)
+	}
+	for _, role := range roles {
+		if role == contract.RoleAdmin {
+			return fmt.Errorf("userfx.Options.Roles has %q, which every program has: remove it from the list", role)
+		}
+		if !roleNamePattern.MatchString(role) {
+			return fmt.Errorf("userfx.Options.Roles has %q: use 1 to 64 letters, digits and _.:- and begin with a letter", role)
+		}
+	}
+	return nil
+}

@@ -89,7 +89,8 @@ func (s *Sessions) listSessions(ctx context.Context, find accountLookup, key str
 	list := user.SessionList{Items: []user.SessionInfo{}}
 	for _, session := range open {
 		if end := s.expiry(session); now.Before(end) {
-			list.Items = append(list.Items, user.SessionInfo{ID: session.ID, CreatedAt: session.CreatedAt, UsedAt: session.UsedAt, Client: session.Client, ExpiresAt: end})
+			list.Items = append(list.Items, user.SessionInfo{ID: session.ID, CreatedAt: session.CreatedAt, UsedAt: session.UsedAt,
+				Client: session.Client, ExpiresAt: end})
 		}
 	}
 	return list, nil
@@ -100,7 +101,7 @@ func (s *Sessions) EndSessions(ctx context.Context, req user.EndSessionsRequest)
 	if err := requireSignedInSelfOrAdmin(ctx, req.ID); err != nil {
 		return user.EndSessionsReply{}, err
 	}
-	return user.EndSessionsReply{}, s.signOut(ctx, req)
+	return user.EndSessionsReply{}, s.endSessions(ctx, req)
 }
 
 // SignOut ends sessions of one account or of all accounts, for operators. It checks no principal, because the contract limits who may
@@ -111,7 +112,7 @@ func (s *Sessions) SignOut(ctx context.Context, req user.SignOutRequest) (reply 
 		if err != nil {
 			return reply, StatusError(err)
 		}
-		return reply, s.signOut(ctx, user.EndSessionsRequest{ID: account.ID, Session: req.Session})
+		return reply, s.endSessions(ctx, user.EndSessionsRequest{ID: account.ID, Session: req.Session})
 	}
 	if req.Email != "" || req.Session != "" {
 		return reply, status.New(status.Invalid, "", "sign out either everybody or one account, not both")
@@ -124,9 +125,9 @@ func (s *Sessions) SignOut(ctx context.Context, req user.SignOutRequest) (reply 
 	})
 }
 
-// signOut ends one or all sessions of an account. It revokes the caller's own tokens even if a restore has lost their session or
+// endSessions ends one or all sessions of an account. It revokes the caller's own tokens even if a restore has lost their session or
 // account, because gateways still accept those tokens.
-func (s *Sessions) signOut(ctx context.Context, req user.EndSessionsRequest) error {
+func (s *Sessions) endSessions(ctx context.Context, req user.EndSessionsRequest) error {
 	userID, hasToken := req.ID, req.Current || contract.PrincipalOf(ctx).Subject == req.ID
 	return StatusError(s.store.Shrink(ctx, func(ctx context.Context, db AccountTables) error {
 		if _, err := db.Accounts.ByID(ctx, userID); err != nil && (!hasToken || !errors.Is(err, ErrNotFound)) {
@@ -183,7 +184,8 @@ func (s *Sessions) endSession(ctx context.Context, db AccountTables, session Ses
 		return err
 	}
 	// After a restore, the session may have an access token that expires later than TokenUntil.
-	return s.revocations.revoke(ctx, db.Revocations, user.Revocation{User: session.UserID, Session: session.ID, Until: later(session.TokenUntil, s.now().Add(s.tokenTTL))})
+	until := later(session.TokenUntil, s.now().Add(s.tokenTTL))
+	return s.revocations.revoke(ctx, db.Revocations, user.Revocation{User: session.UserID, Session: session.ID, Until: until})
 }
 
 // endAllSessions removes the sessions of an account and revokes all its tokens, also those without a session. It spares the session

@@ -62,18 +62,18 @@ func (s *Sessions) IssueSession(ctx context.Context, req user.IssueSessionReques
 // signIn opens a session if check accepts the account. On a full disk, the user gets an access token without a session, so that users
 // can still read and admins can still free space.
 func (s *Sessions) signIn(ctx context.Context, userID, client string, check func(Account) error) (user.Session, error) {
-	var g tokenGrant
+	var grant tokenGrant
 	read := func(ctx context.Context, db AccountTables) (err error) {
-		if g, err = s.newGrant(ctx, db, userID); err != nil {
+		if grant, err = s.newGrant(ctx, db, userID); err != nil {
 			return err
 		}
-		return check(g.account)
+		return check(grant.account)
 	}
 	err := s.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
 		if err := read(ctx, db); err != nil {
 			return err
 		}
-		return s.openSession(ctx, db, &g, client)
+		return s.openSession(ctx, db, &grant, client)
 	})
 	if status.CodeOf(err) == status.StorageFull {
 		err = s.store.View(ctx, read)
@@ -81,34 +81,37 @@ func (s *Sessions) signIn(ctx context.Context, userID, client string, check func
 	if err != nil {
 		return user.Session{}, err
 	}
-	return g.sign()
+	return grant.sign()
 }
 
 // newGrant reads everything that an access token for the account needs. It reads the last revocation before the account. Outside of a
 // transaction, a change between the two reads then revokes the token.
-func (s *Sessions) newGrant(ctx context.Context, db AccountTables, userID string) (g tokenGrant, err error) {
-	if g.key, err = currentSigningKey(ctx, db.SigningKeys); err != nil {
-		return g, err
+func (s *Sessions) newGrant(ctx context.Context, db AccountTables, userID string) (grant tokenGrant, err error) {
+	if grant.key, err = currentSigningKey(ctx, db.SigningKeys); err != nil {
+		return grant, err
 	}
-	if g.revocationSeq, err = db.Revocations.LastSeq(ctx); err != nil {
-		return g, err
+	if grant.revocationSeq, err = db.Revocations.LastSeq(ctx); err != nil {
+		return grant, err
 	}
-	g.issuedAt = s.now()
-	g.expiresAt = g.issuedAt.Add(s.tokenTTL)
-	g.account, err = db.Accounts.ByID(ctx, userID)
-	return g, err
+	grant.issuedAt = s.now()
+	grant.expiresAt = grant.issuedAt.Add(s.tokenTTL)
+	grant.account, err = db.Accounts.ByID(ctx, userID)
+	return grant, err
 }
 
 // openSession stores a new session and adds it to the grant.
-func (s *Sessions) openSession(ctx context.Context, db AccountTables, g *tokenGrant, client string) error {
-	if err := s.pruneSessions(ctx, db, g.account.ID, g.issuedAt); err != nil {
+func (s *Sessions) openSession(ctx context.Context, db AccountTables, grant *tokenGrant, client string) error {
+	if err := s.pruneSessions(ctx, db, grant.account.ID, grant.issuedAt); err != nil {
 		return err
 	}
 	id := newID()
-	t := newRefreshToken(id)
-	session := Session{ID: id.String(), UserID: g.account.ID, Family: hashSecret(t.family), Secret: hashSecret(t.secret), Salt: randomBytes(secretSize), CreatedAt: g.issuedAt}
-	s.recordUse(&session, g.issuedAt, client)
-	return s.saveSession(ctx, db, g, session, t)
+	token := newRefreshToken(id)
+	session := Session{
+		ID: id.String(), CreatedAt: grant.issuedAt, UserID: grant.account.ID,
+		Family: hashSecret(token.family), Secret: hashSecret(token.secret), Salt: randomBytes(secretSize),
+	}
+	s.recordUse(&session, grant.issuedAt, client)
+	return s.saveSession(ctx, db, grant, session, token)
 }
 
 // pruneSessions removes expired sessions. If the account has reached user.MaxSessions, it also expires the least recently used ones.
@@ -131,8 +134,8 @@ func (s *Sessions) pruneSessions(ctx context.Context, db AccountTables, userID s
 }
 
 // saveSession stores a session and adds it to the grant. It shortens the grant if the access token would outlive the session.
-func (s *Sessions) saveSession(ctx context.Context, db AccountTables, g *tokenGrant, session Session, t refreshToken) error {
-	g.sessionID, g.refreshToken, g.expiresAt = session.ID, t.encode(), earlier(g.expiresAt, s.expiry(session))
-	session.TokenUntil = later(session.TokenUntil, g.expiresAt)
+func (s *Sessions) saveSession(ctx context.Context, db AccountTables, grant *tokenGrant, session Session, token refreshToken) error {
+	grant.sessionID, grant.refreshToken, grant.expiresAt = session.ID, token.encode(), earlier(grant.expiresAt, s.expiry(session))
+	session.TokenUntil = later(session.TokenUntil, grant.expiresAt)
 	return db.Sessions.Put(ctx, session)
 }

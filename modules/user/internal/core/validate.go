@@ -14,8 +14,8 @@ import (
 
 // invalidField returns an Invalid error that names the field, so that a program can word the error in its own way.
 func invalidField(field, format string, args ...any) error {
-	fault := fmt.Sprintf(format, args...)
-	return status.New(status.Invalid, "", "%s %s", field, fault).WithField(field, fault)
+	problem := fmt.Sprintf(format, args...)
+	return status.New(status.Invalid, "", "%s %s", field, problem).WithField(field, problem)
 }
 
 func validateName(name string, maxLength int) error {

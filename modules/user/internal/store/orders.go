@@ -155,11 +155,11 @@ func decodeSums(text string) (core.Sums, error) {
 	sums := make(core.Sums, 0, strings.Count(text, "\n"))
 	for line := range strings.Lines(text) {
 		currency, remainder, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
-		first, remainder, _ := strings.Cut(remainder, " ")
-		second, third, _ := strings.Cut(remainder, " ")
-		orders, err1 := strconv.ParseInt(first, 10, 64)
-		low, err2 := strconv.ParseUint(second, 10, 64)
-		high, err3 := strconv.ParseUint(third, 10, 64)
+		ordersText, remainder, _ := strings.Cut(remainder, " ")
+		lowText, highText, _ := strings.Cut(remainder, " ")
+		orders, err1 := strconv.ParseInt(ordersText, 10, 64)
+		low, err2 := strconv.ParseUint(lowText, 10, 64)
+		high, err3 := strconv.ParseUint(highText, 10, 64)
 		if err := errors.Join(err1, err2, err3); err != nil {
 			return nil, fmt.Errorf("read the order totals of an account: %w", err)
 		}
