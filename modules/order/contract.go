@@ -2,10 +2,10 @@ package order
 
 import "holon/transport/contract"
 
-// The methods that change an order are safe to repeat only with a key, so they lack the option idempotent.
+// The methods that change an order are safe to repeat only with an idempotency key, so they do not have the option idempotent.
 //go:generate go run holon/cmd/generate
 
-// Contract is all that the module promises.
+// Contract lists the methods and topics that the module offers.
 var Contract = contract.Contract{Module: "order", Major: 1, Methods: methods,
 	Topics: []contract.AnyTopic{WasCreated, WasConfirmed, WasCancelled},
 }

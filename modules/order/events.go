@@ -2,8 +2,8 @@ package order
 
 import "holon/transport/contract"
 
-// What the module announces, keyed by the order's id. The event is the order as the change left it, so that whoever
-// listens need not ask back.
+// The module's topics. Their key is the order's ID. Each event is the whole order after the change, so subscribers need not call the
+// module.
 var (
 	WasCreated   = newTopic("order.created")
 	WasConfirmed = newTopic("order.confirmed")

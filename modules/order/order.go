@@ -1,5 +1,8 @@
-// Package order is the contract of the order module: what people have ordered and what became of it. It holds no
-// rules; those are the module's own.
+// Package order is the contract of the order module, which places, confirms and cancels orders. It is for the authors of modules that
+// call the order module or subscribe to its events. Begin with [Service].
+//
+// The module is also an example for authors. Its rules are in internal/core, its SQL in internal/store, its HTTP routes in
+// internal/api, and its declaration in orderfx.
 package order
 
 import (
@@ -9,8 +12,8 @@ import (
 	"holon/transport/contract"
 )
 
-// Status is where an order stands. Created leads to Confirmed or Cancelled, and both are final. When an account is
-// deleted its created orders are cancelled, those too that were placed before the module heard of it.
+// Status is the state of an order. An order starts as Created and becomes either Confirmed or Cancelled, which are both final. When an
+// account is deleted, all its created orders are cancelled, including any that were placed before the module received that event.
 type Status string
 
 // The states of an order.
@@ -20,14 +23,14 @@ const (
 	Cancelled Status = "cancelled"
 )
 
-// Item is a line of an order. UnitPrice is in minor units of the order's currency.
+// Item is one position of an order. UnitPrice is in minor units of the order's currency, such as cents.
 type Item struct {
 	SKU       string `json:"sku"`
 	Quantity  int64  `json:"quantity"`
 	UnitPrice int64  `json:"unit_price"`
 }
 
-// Order is what a user has ordered. Total is the sum of quantity × unit price, in minor units.
+// Order is a user's order. Total is the sum of quantity × unit price over all items, in minor units.
 type Order struct {
 	ID        string    `json:"id"`
 	UserID    string    `json:"user_id"`
@@ -37,56 +40,58 @@ type Order struct {
 	Total     int64     `json:"total"`
 	CreatedAt time.Time `json:"created_at"`
 	UpdatedAt time.Time `json:"updated_at"`
-	// Version counts the changes of the order, from 1.
+	// Version starts at 1 and grows with each change of the order.
 	Version int64 `json:"version"`
 }
 
-// Limits of an order.
+// Limits of an order: the number of its items, and the characters of an SKU.
 const (
 	MaxItems = 100
 	MaxSKU   = 64
 )
 
-// Service is what the module answers. Every method may also fail with Unavailable (nothing was begun; trying again is
-// safe), DeadlineExceeded and Internal. The three that change something take a contract.Once and answer a repeat with
-// the first answer, marked Replayed, or with Invalid "idempotency_key_reused" when the key comes with another request.
+// Service has the module's methods. Every method may also fail with Unavailable (nothing was begun, so a retry is safe),
+// DeadlineExceeded and Internal.
+//
+// Place, Confirm and Cancel take an idempotency key in contract.Once. A repeated request gets the first result, with Replayed set. A
+// different request with the same key fails with Invalid "idempotency_key_reused".
 type Service interface {
-	// Place makes an order for the principal. Invalid names the field at fault, also for a total that overflows;
-	// NotFound "user_not_found" when the principal's account is gone; StorageFull. The user module is asked only for a
-	// user this one has not heard of yet; others order while it is away.
+	// Place creates an order for the principal. It calls the user module only for a user whose event has not arrived yet, so other
+	// users can order while that module is down. Errors: Invalid, which names the field, also for a total that overflows; NotFound
+	// "user_not_found" if the principal's account was deleted; StorageFull.
 	Place(ctx context.Context, r PlaceRequest) (Result, error)
 
-	// Get returns an order to its owner or an admin. NotFound for anybody else, so that ids tell nothing.
+	// Get returns an order to its owner or to an admin. Errors: NotFound, also for all other callers, so that they cannot find out
+	// which IDs exist.
 	//holon:idempotent
 	Get(ctx context.Context, r GetRequest) (Order, error)
 
-	// List returns orders, newest first: the principal's own, or for an admin those of UserID or of everybody.
-	// PermissionDenied for others' orders; Invalid for a bad cursor, limit or status.
+	// List returns the principal's own orders, newest first. An admin gets the orders of UserID, or of all users. Errors:
+	// PermissionDenied for another user's orders; Invalid for a bad cursor, limit or status.
 	//holon:idempotent
 	List(ctx context.Context, r ListRequest) (Page, error)
 
-	// Confirm makes a created order confirmed, for an admin. PermissionDenied, NotFound; Conflict
-	// "wrong_order_status" says the state the order is in.
+	// Confirm changes an order from Created to Confirmed, for an admin. Errors: PermissionDenied; NotFound; Conflict
+	// "wrong_order_status", which names the order's status.
 	Confirm(ctx context.Context, r ChangeRequest) (Result, error)
 
-	// Cancel makes a created order cancelled, for its owner or an admin. NotFound, Conflict as for Confirm.
+	// Cancel changes an order from Created to Cancelled, for its owner or an admin. Errors: NotFound, and Conflict as for Confirm.
 	Cancel(ctx context.Context, r ChangeRequest) (Result, error)
 }
 
-// PlaceRequest asks for an order.
+// PlaceRequest describes a new order.
 type PlaceRequest struct {
 	Currency string        `json:"currency"`
 	Items    []Item        `json:"items"`
 	Once     contract.Once `json:"once"`
 }
 
-// GetRequest asks for an order.
+// GetRequest names an order by its ID.
 type GetRequest struct {
 	ID string `json:"id"`
 }
 
-// ListRequest asks for a page. Empty filters leave everything the principal may see; Limit 0 means
-// contract.DefaultPageLimit.
+// ListRequest selects a page of orders. An empty UserID or Status does not filter. A Limit of 0 means contract.DefaultPageLimit.
 type ListRequest struct {
 	UserID string `json:"user_id,omitempty"`
 	Status Status `json:"status,omitempty"`
@@ -94,7 +99,7 @@ type ListRequest struct {
 	Limit  int    `json:"limit,omitempty"`
 }
 
-// Page is a part of the list; NextCursor is empty on the last one.
+// Page is one page of orders. NextCursor is empty on the last page.
 type Page struct {
 	Items      []Order `json:"items"`
 	NextCursor string  `json:"next_cursor,omitempty"`
@@ -106,8 +111,8 @@ type ChangeRequest struct {
 	Once contract.Once `json:"once"`
 }
 
-// Result is the order as the change left it. Replayed says that an earlier request with this key made the change and
-// this is its answer.
+// Result holds the order as it was right after the change. Replayed is true if an earlier request with the same idempotency key made
+// the change, and this is that request's result.
 type Result struct {
 	Order    Order `json:"order"`
 	Replayed bool  `json:"replayed,omitempty"`

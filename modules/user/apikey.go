@@ -5,24 +5,24 @@ import (
 	"time"
 )
 
-// APIKey is what is known of a key by which a program asks in its owner's place, within the key's scopes. It carries no
-// roles: a key is never an admin, whoever its owner is. Its text is not here, because nobody keeps it.
+// APIKey describes a key with which a program acts for a user, within the key's scopes. A key has no roles, so it is never an admin,
+// even if its owner is. The key's secret text is not included, because the module does not store it.
 type APIKey struct {
 	ID string `json:"id"`
-	// Owner is the user's id, OwnerEmail the user's present address.
+	// Owner is the user's ID, and OwnerEmail is the user's current address.
 	Owner      string `json:"owner"`
 	OwnerEmail string `json:"owner_email"`
-	// Name tells the owner's keys apart.
+	// Name is unique among the owner's keys.
 	Name      string    `json:"name"`
 	Scopes    []string  `json:"scopes"`
 	CreatedAt time.Time `json:"created_at"`
-	// ExpiresAt is zero for a key that never does.
+	// ExpiresAt is zero for a key that never expires.
 	ExpiresAt time.Time `json:"expires_at,omitzero"`
 }
 
-// Limits of API keys. Names are in characters; MaxScope is of what follows the colon.
+// Limits of API keys. Lengths are in characters, and MaxScope limits the part of a scope after the colon.
 const (
-	MaxAPIKeys    = 100 // of one user, living ones
+	MaxAPIKeys    = 100 // per user, not counting expired keys
 	MaxAPIKeyName = 64
 	MaxScopes     = 32
 	MaxScope      = 64
@@ -30,8 +30,8 @@ const (
 	MaxAPIKeyTTL  = 10 * 365 * 24 * time.Hour
 )
 
-// ScopeKinds returns what a scope may be about. Besides "<kind>:<name>", where a * at the end of the name is for all that
-// begin so, there is contract.ScopeAll.
+// ScopeKinds returns the kinds that a scope may have. A scope is either contract.ScopeAll or "<kind>:<name>". A name that ends in *
+// matches all names with that prefix.
 func ScopeKinds() []string { return []string{"module", "registry", "route", "service"} }
 
 // APIKeys manages the API keys with which programs act for users.
@@ -47,18 +47,18 @@ type APIKeys interface {
 	//holon:idempotent callers=node
 	ListAPIKeys(ctx context.Context, r ListAPIKeysRequest) (APIKeyPage, error)
 
-	// RevokeAPIKey ends a key and returns it as it was, for the operator of a node. Errors: NotFound "api_key_not_found", also for a
-	// repeat.
+	// RevokeAPIKey deletes a key and returns its description, for the operator of a node. Errors: NotFound "api_key_not_found", also
+	// when the call is repeated.
 	//holon:callers=node
 	RevokeAPIKey(ctx context.Context, r RevokeAPIKeyRequest) (APIKey, error)
 
-	// CheckAPIKey tells a gateway which user a key belongs to. Errors: Unauthenticated "invalid_api_key" for an unknown ID, a wrong digest,
-	// a revoked key or a deleted owner; "api_key_expired" only if the digest is right.
+	// CheckAPIKey returns the owner and the scopes of a key to a gateway. Errors: Unauthenticated "invalid_api_key" for an unknown ID,
+	// a wrong digest, a revoked key or a deleted owner; "api_key_expired" only if the digest is correct.
 	//holon:idempotent nomiddleware
 	CheckAPIKey(ctx context.Context, r CheckAPIKeyRequest) (CheckAPIKeyReply, error)
 }
 
-// CreateAPIKeyRequest asks for a key. TTL 0 is for one that never expires.
+// CreateAPIKeyRequest describes a new key. With a TTL of 0, the key never expires.
 type CreateAPIKeyRequest struct {
 	Email  string        `json:"email"`
 	Name   string        `json:"name"`
@@ -66,13 +66,13 @@ type CreateAPIKeyRequest struct {
 	TTL    time.Duration `json:"ttl_ns,omitempty"`
 }
 
-// CreateAPIKeyReply is the only place where a key's text ever is.
+// CreateAPIKeyReply holds a new key. It is the only reply that contains the key's secret text.
 type CreateAPIKeyReply struct {
 	APIKey APIKey     `json:"api_key"`
 	Text   APIKeyText `json:"text"`
 }
 
-// ListAPIKeysRequest asks for a page of an account's keys, of all accounts' without an address. Limit 0 means
+// ListAPIKeysRequest selects a page of one account's keys, or of all keys if Email is empty. A Limit of 0 means
 // contract.DefaultPageLimit.
 type ListAPIKeysRequest struct {
 	Email  string `json:"email,omitempty"`
@@ -80,28 +80,28 @@ type ListAPIKeysRequest struct {
 	Limit  int    `json:"limit,omitempty"`
 }
 
-// APIKeyPage is a part of the list, perhaps a short one; NextCursor is empty on the last.
+// APIKeyPage is one page of API keys. It may be short or empty although more pages follow. NextCursor is empty on the last page.
 type APIKeyPage struct {
 	Items      []APIKey `json:"items"`
 	NextCursor string   `json:"next_cursor,omitempty"`
 }
 
-// RevokeAPIKeyRequest names a key by its id, never by its text.
+// RevokeAPIKeyRequest names a key by its ID, never by its secret text.
 type RevokeAPIKeyRequest struct {
 	ID string `json:"id"`
 }
 
-// CheckAPIKeyRequest is what ParseAPIKey made of a text, which itself stays where it arrived.
+// CheckAPIKeyRequest holds the results of ParseAPIKey. The key's text itself does not leave the gateway that received it.
 type CheckAPIKeyRequest struct {
 	ID     string `json:"id"`
 	Digest []byte `json:"digest"`
 }
 
-// CheckAPIKeyReply is whom a key stands for, in the words of contract.Principal. There are no roles in it.
+// CheckAPIKeyReply has the fields of contract.Principal for a request with this key. It includes no roles.
 type CheckAPIKeyReply struct {
 	Subject string   `json:"subject"`
 	Scopes  []string `json:"scopes"`
 	Key     string   `json:"key"`
-	// ExpiresAt is zero for a key that never does.
+	// ExpiresAt is zero for a key that never expires.
 	ExpiresAt time.Time `json:"expires_at,omitzero"`
 }

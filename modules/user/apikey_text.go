@@ -8,17 +8,16 @@ import (
 	"strings"
 )
 
-// The form of a key's text is holon_<id>_<secret>, of small letters and digits. The id is no secret: it is in lists and
-// logs. The secret has 200 bits at random, so a plain digest of the text is as good as the text is hard to guess, and who
-// reads the store learns no key.
+// The text of a key is holon_<id>_<secret>, in lower-case letters and digits. The ID is public and appears in lists and logs. The
+// secret has 200 random bits, so a plain SHA-256 protects it well enough: the stored digests do not reveal any key.
 const (
 	APIKeyPrefix       = "holon_"
 	APIKeyIDLength     = 16
 	APIKeySecretLength = 40
 )
 
-// ParseAPIKey takes a text apart into what may travel: the key's id, and the SHA-256 of the whole text, by which the
-// module knows the secret again. ok says that it has the form of a key, not that there is one.
+// ParseAPIKey returns the two values that may be sent to the user module in place of a key's text: the key's ID, and the SHA-256 of
+// the whole text. ok reports that the text has the form of a key, not that the key exists.
 func ParseAPIKey(text string) (id string, digest []byte, ok bool) {
 	const sep = len(APIKeyPrefix) + APIKeyIDLength
 	if len(text) != sep+1+APIKeySecretLength || !strings.HasPrefix(text, APIKeyPrefix) || text[sep] != '_' {
@@ -32,7 +31,7 @@ func ParseAPIKey(text string) (id string, digest []byte, ok bool) {
 	return id, sum[:], true
 }
 
-// IsAPIKeyID reports whether a text has the form of a key's id.
+// IsAPIKeyID reports whether a text has the form of a key's ID.
 func IsAPIKeyID(text string) bool { return len(text) == APIKeyIDLength && isLowerAlphanumeric(text) }
 
 func isLowerAlphanumeric(s string) bool {
@@ -44,8 +43,8 @@ func isLowerAlphanumeric(s string) bool {
 	return true
 }
 
-// APIKeyText is a key's whole text. It prints and logs without its secret, so that no careless line tells it; encoding
-// it, which is how it gets to whom it is for, keeps it whole, and so does string(t).
+// APIKeyText is the whole text of a key. Printing or logging it hides the secret, so that it cannot leak by accident. Encoding it, as
+// in the reply to its creator, keeps the secret, and so does string(t).
 type APIKeyText string
 
 // String returns the text without its secret.
@@ -58,13 +57,13 @@ func (t APIKeyText) String() string {
 
 // Format prints what String returns, whatever the verb.
 func (t APIKeyText) Format(s fmt.State, _ rune) {
-	_, _ = io.WriteString(s, t.String()) // fmt has nobody to tell either
+	_, _ = io.WriteString(s, t.String()) // Format cannot return an error
 }
 
 // LogValue logs what String returns.
 func (t APIKeyText) LogValue() slog.Value { return slog.StringValue(t.String()) }
 
-// LogValue logs the key without its secret. JSON logs would else encode the text inside.
+// LogValue logs the reply without the key's secret. A JSON log would otherwise encode the field Text in full.
 func (r CreateAPIKeyReply) LogValue() slog.Value {
 	return slog.GroupValue(slog.String("id", r.APIKey.ID), slog.Any("text", r.Text))
 }

@@ -2,10 +2,11 @@ package user
 
 import "holon/transport/contract"
 
-// The methods that check tokens and API keys have the option nomiddleware: a limiter around them would lock everybody out.
+// The methods that check tokens and API keys have the option nomiddleware, because a rate limiter around them could lock out all
+// users.
 //go:generate go run holon/cmd/generate
 
-// Contract is all that the module promises.
+// Contract lists the methods and topics that the module offers.
 var Contract = contract.Contract{Module: "user", Major: 1, Methods: methods,
 	Topics: []contract.AnyTopic{WasCreated, WasUpdated, WasDeleted},
 }

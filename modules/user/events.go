@@ -6,8 +6,8 @@ import (
 	"holon/transport/contract"
 )
 
-// Changed says that an account was created, changed or deleted. It has no personal data, because event logs outlive the account. A
-// subscriber that needs more must call the module.
+// Changed is the event for an account that was created, changed or deleted. It has no personal data, because event logs outlive the
+// account. A subscriber that needs more must call the module.
 type Changed struct {
 	ID string `json:"id"`
 	// Version is the profile's version after the change. A deletion counts as a change.
@@ -15,8 +15,8 @@ type Changed struct {
 	At      time.Time `json:"at"`
 }
 
-// The module's topics. Their key is the account's ID. Only changes of the profile are announced, not a promotion or a change of the
-// account's order totals.
+// The module's topics. Their key is the account's ID. Only changes of the profile are published, not changes of the account's roles or
+// order totals.
 var (
 	WasCreated = newTopic("user.created")
 	WasUpdated = newTopic("user.updated")

@@ -2,25 +2,25 @@ package user
 
 import "context"
 
-// Census tells the registry which API keys and accounts no longer exist.
+// Census lets the registry find out which API keys and accounts no longer exist.
 type Census interface {
-	// Gone tells the registry which API keys and accounts are there no more, so that nobody goes on with what was done in their
-	// name. Invalid for more than MaxGone at once.
+	// Gone returns those of the given API keys and accounts that no longer exist, so that the registry can end what was registered
+	// with them. Errors: Invalid for more than MaxGone IDs.
 	//holon:idempotent callers=registry nomiddleware
 	Gone(ctx context.Context, r GoneRequest) (GoneReply, error)
 }
 
-// MaxGone is how many keys and accounts can be asked for at once.
+// MaxGone limits the number of keys and accounts, taken together, in one GoneRequest.
 const MaxGone = 1000
 
-// GoneRequest names API keys and accounts by their ids.
+// GoneRequest names API keys and accounts by their IDs.
 type GoneRequest struct {
 	APIKeys []string `json:"api_keys,omitempty"`
 	Users   []string `json:"users,omitempty"`
 }
 
-// GoneReply has those of them that are not there: keys that are unknown, were revoked or have expired, or whose owner was deleted,
-// and accounts that are unknown or were deleted.
+// GoneReply lists the requested IDs that no longer exist. A key is gone if it is unknown, revoked or expired, or if its owner was
+// deleted. An account is gone if it is unknown or deleted.
 type GoneReply struct {
 	APIKeys []string `json:"api_keys,omitempty"`
 	Users   []string `json:"users,omitempty"`

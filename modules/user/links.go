@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Links resets passwords and verifies addresses with links that the module sends by mail. A link works once, and ends with
-// its lifetime, a newer link of its kind, or a change of the account's password or address.
+// Links resets passwords and verifies addresses with links that the module sends by mail. A link works once. It becomes invalid when
+// it expires, when a newer link of its kind is sent, or when the account's password or address changes.
 type Links interface {
 	// RequestReset queues a mail with a reset link. The reply does not show whether the address has an account.
 	// Errors: Invalid, Exhausted "too_many_mails", Unavailable "mail_not_set_up" or "mail_queue_full".
@@ -24,7 +24,7 @@ type Links interface {
 	VerifyEmail(ctx context.Context, r VerifyEmailRequest) (User, error)
 }
 
-// MailAdmin is what the operator of a node can do with addresses and mail.
+// MailAdmin has the methods with which the operator of a node manages addresses and mail.
 type MailAdmin interface {
 	// SendReset queues a mail with a reset link, without the limits of RequestReset. Errors: NotFound, Unavailable
 	// "mail_not_set_up", and Conflict "email_not_confirmed" if the address was set without the password.
@@ -37,27 +37,27 @@ type MailAdmin interface {
 	//holon:idempotent callers=node
 	MarkVerified(ctx context.Context, r AddressRequest) (User, error)
 
-	// ListMail returns the mails that wait and those that were given up.
-	//
+	// ListMail returns the mails that wait to be sent, and the mails whose delivery was given up.
 	//holon:idempotent callers=node
 	ListMail(ctx context.Context, r ListMailRequest) (MailQueue, error)
 }
 
-// LinkRequest asks for a link by mail.
+// LinkRequest requests a link by mail.
 type LinkRequest struct {
 	Email string `json:"email"`
 	// Client is the client's IP address, or "" if it is not known. Requests are limited for each client.
 	Client string `json:"client,omitempty"`
 }
 
-// LinkReply says that the request was accepted.
+// LinkReply confirms that the request was accepted.
 type LinkReply struct{}
 
 // ResetPasswordRequest sets a new password. Token is the value after "token=" in the link.
 type ResetPasswordRequest struct {
 	Token    string `json:"token"`
 	Password string `json:"password"`
-	// Client is the client's IP address, or "" if it is not known. It can then sign in, whatever wrong passwords others send.
+	// Client is the client's IP address, or "" if it is not known. After the reset, this client can sign in however many wrong
+	// passwords other clients send.
 	Client string `json:"client,omitempty"`
 }
 
@@ -71,7 +71,7 @@ type AddressRequest struct {
 	Email string `json:"email"`
 }
 
-// ListMailRequest asks for the queue.
+// ListMailRequest is the empty request of ListMail.
 type ListMailRequest struct{}
 
 // MailQueue counts the mails that were not delivered. Items has the newest 200 of them, newest first.
@@ -89,6 +89,6 @@ type QueuedMail struct {
 	Attempts int64     `json:"attempts"`
 	// NextAt is the time of the next attempt, and zero if the mail was given up.
 	NextAt time.Time `json:"next_at,omitzero"`
-	// Error says why the last attempt failed.
+	// Error is the reason why the last attempt failed.
 	Error string `json:"error,omitempty"`
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// MailKind says why a mail is sent.
+// MailKind is the reason for a mail.
 type MailKind string
 
 // The kinds of mail. Later releases may add more.
@@ -15,9 +15,9 @@ const (
 	MailReset MailKind = "reset"
 	// MailVerification carries a link that verifies the address.
 	MailVerification MailKind = "verification"
-	// MailPasswordChanged tells the owner that the password was changed or reset.
+	// MailPasswordChanged notifies the owner that the password was changed or reset.
 	MailPasswordChanged MailKind = "password_changed"
-	// MailEmailChanged goes to the former address of an account.
+	// MailEmailChanged notifies the account's former address that it was replaced.
 	MailEmailChanged MailKind = "email_changed"
 )
 
@@ -26,7 +26,7 @@ type Mail struct {
 	Kind MailKind
 	// To is the recipient's address.
 	To string
-	// UserID and Name are the account's. Anyone can sign up with another person's address, so do not trust Name.
+	// UserID and Name come from the account. Anyone can sign up with another person's address, so do not trust Name.
 	UserID, Name string
 	// Link is the address to open, and ValidFor is how long it works. Both are zero in a mail without a link.
 	Link     string
@@ -39,10 +39,10 @@ type Mail struct {
 //
 //holon:skip
 type Sender interface {
-	// Send returns nil when the mail is handed over, and must return when ctx ends. After an error the module tries again
+	// Send returns nil when the mail service has accepted the mail, and must return when ctx ends. After an error, the module retries
 	// later with a new link, unless the error wraps ErrUndeliverable.
 	Send(ctx context.Context, m Mail) error
 }
 
-// ErrUndeliverable marks an error of a Sender that a retry cannot cure, such as an unknown mailbox.
+// ErrUndeliverable marks an error of a Sender as permanent, such as one for an unknown mailbox. The module does not retry that mail.
 var ErrUndeliverable = errors.New("undeliverable")

@@ -2,8 +2,8 @@ package user
 
 import "context"
 
-// Operators has the methods behind the commands of holon user. They name an account by its email address, and answer NotFound
-// if there is none.
+// Operators has the methods behind the command holon user. They name an account by its email address, and fail with NotFound if there
+// is no such account.
 type Operators interface {
 	// Find returns an account. Grant it to a module that signs users in by their address, together with IssueSession.
 	//holon:idempotent callers=node
@@ -13,15 +13,15 @@ type Operators interface {
 	//holon:idempotent callers=node
 	FindSessions(ctx context.Context, r FindRequest) (SessionList, error)
 
-	// SignOut ends sessions.
+	// SignOut ends one session, all sessions of an account, or all sessions of all accounts.
 	//holon:callers=node
 	SignOut(ctx context.Context, r SignOutRequest) (EndSessionsReply, error)
 
-	// AssignPassword replaces the password, and ends all sessions of the account. Invalid.
+	// AssignPassword replaces the password and ends all sessions of the account. Errors: Invalid for a password that breaks a rule.
 	//holon:callers=node
 	AssignPassword(ctx context.Context, r AssignPasswordRequest) (User, error)
 
-	// AssignRoles adds and removes roles that the program declares. Invalid "unknown_role".
+	// AssignRoles adds and removes roles that the program declares. Errors: Invalid "unknown_role".
 	//holon:idempotent callers=node
 	AssignRoles(ctx context.Context, r AssignRolesRequest) (User, error)
 }

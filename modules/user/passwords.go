@@ -4,13 +4,14 @@ import "context"
 
 // Passwords changes the passwords of accounts. A new password ends the account's sessions, but not its API keys.
 type Passwords interface {
-	// ChangePassword replaces the password for the account itself, ends all its sessions and returns a new one. A wrong current
-	// password is PermissionDenied "wrong_password" and counts like one in Login, up to Exhausted. Invalid; NotFound.
+	// ChangePassword replaces the password for the account's owner, ends all sessions of the account and returns a new one. Errors:
+	// PermissionDenied "wrong_password" for a wrong current password, which counts as a wrong attempt as in Login; Exhausted after too
+	// many of those; Invalid; NotFound.
 	ChangePassword(ctx context.Context, r ChangePasswordRequest) (Session, error)
 
-	// SetPassword replaces the password without the current one, for a granted module. That module must make sure that the
-	// user may do this: refuse API keys, for example. Under Module.Allow, it works on the signed-in user's own account only.
-	// PermissionDenied; Invalid; NotFound.
+	// SetPassword replaces the password without the current one, for a granted module. That module must make sure that the user may do
+	// this, for example by rejecting API keys. Under Module.Allow, it works only on the signed-in user's own account. Errors:
+	// PermissionDenied, Invalid, NotFound.
 	//holon:callers=none
 	SetPassword(ctx context.Context, r SetPasswordRequest) (User, error)
 }
@@ -21,7 +22,7 @@ type ChangePasswordRequest struct {
 	// Current is the password that the account has now, and Password is the new one.
 	Current  string `json:"current"`
 	Password string `json:"password"`
-	// Client is the client's IP address, or "" if it is not known. Wrong passwords are counted by it.
+	// Client is the client's IP address, or "" if it is not known. Wrong passwords are limited for each client.
 	Client string `json:"client,omitempty"`
 }
 

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Revocations tells gateways which access tokens have ended early.
+// Revocations lets gateways poll for the access tokens that have ended early.
 type Revocations interface {
 	// ListRevocations returns the revocations that a gateway does not have yet. Each gateway calls it once a second.
 	//holon:idempotent nomiddleware
@@ -23,18 +23,19 @@ type Revocation struct {
 	// Session limits the revocation to one session, and Except spares one. For a revoked API key, Session is APIKeyPrefix and the key's ID.
 	Session string `json:"session,omitempty"`
 	Except  string `json:"except,omitempty"`
-	// Role, if set, is what the tokens lose. They stay valid.
+	// Role, if set, is the role that the tokens lose. The tokens themselves stay valid.
 	Role string `json:"role,omitempty"`
-	// Until is when the last of these tokens has expired.
+	// Until is when the last of the affected tokens expires.
 	Until time.Time `json:"until"`
 }
 
-// ListRevocationsRequest asks for the revocations after the one with this Seq, or for all if it is 0.
+// ListRevocationsRequest selects the revocations whose Seq is greater than After. 0 selects all.
 type ListRevocationsRequest struct {
 	After int64 `json:"after,omitempty"`
 }
 
-// RevocationPage holds revocations in the order of their Seq. One replaces an earlier one with the same User, Session and Role.
+// RevocationPage holds revocations in the order of their Seq. A revocation replaces an earlier one with the same User, Session and
+// Role.
 type RevocationPage struct {
 	Items []Revocation `json:"items,omitempty"`
 	// More reports that another page follows.

@@ -11,29 +11,29 @@ import (
 // Sessions manages the sessions that Service.Login opens. When a session ends, every gateway refuses its access tokens within
 // five seconds.
 type Sessions interface {
-	// Refresh exchanges a refresh token for a new one and an access token with the account's present roles. A repeat within 30
-	// seconds gets the same refresh token. After that, the old token ends the session: Unauthenticated "refresh_token_reused".
-	// Any other bad token is Unauthenticated "invalid_refresh_token".
+	// Refresh exchanges a refresh token for a new one, and for an access token with the account's current roles. A repeated request
+	// within 30 seconds gets the same new refresh token. Errors: Unauthenticated "refresh_token_reused" for a later repeat, which also
+	// ends the session; Unauthenticated "invalid_refresh_token" for any other bad token.
 	//holon:idempotent
 	Refresh(ctx context.Context, r RefreshRequest) (Session, error)
 
-	// ListSessions returns the sessions of an account to itself or an admin. PermissionDenied, also for API keys and users of other
-	// issuers; NotFound.
+	// ListSessions returns the sessions of an account to its owner or to an admin. Errors: PermissionDenied, also for API keys and
+	// users of other issuers; NotFound.
 	//holon:idempotent
 	ListSessions(ctx context.Context, r ListSessionsRequest) (SessionList, error)
 
-	// EndSessions ends one session of an account or all of them, for the same callers as ListSessions. NotFound "user_not_found"
-	// or "session_not_found", but not when an account ends its current session or all of its own.
+	// EndSessions ends one or all sessions of an account, for the same callers as ListSessions. Errors: NotFound "user_not_found" or
+	// "session_not_found", except when users end their current session or all of their own.
 	EndSessions(ctx context.Context, r EndSessionsRequest) (EndSessionsReply, error)
 
 	// IssueSession opens a session without a password, for a module that has identified the user in its own way. The program must
-	// grant it to that module. NotFound.
+	// grant the method to that module. Errors: NotFound.
 	//holon:idempotent callers=none
 	IssueSession(ctx context.Context, r IssueSessionRequest) (Session, error)
 }
 
-// MaxSessions is how many sessions an account has at most. A further sign-in makes the least recently used one expire: its
-// refresh token stops working, and its access token runs out.
+// MaxSessions limits the sessions of one account. A further sign-in expires the least recently used session: its refresh token stops
+// working at once, while its access token stays valid until it expires.
 const MaxSessions = 100
 
 // RefreshRequest exchanges a refresh token for new tokens.
@@ -43,14 +43,14 @@ type RefreshRequest struct {
 	Client string `json:"client,omitempty"`
 }
 
-// IssueSessionRequest asks for a session of the account with this ID.
+// IssueSessionRequest names the account that gets a session.
 type IssueSessionRequest struct {
 	ID string `json:"id"`
 	// Client is the client's IP address, or "" if it is not known.
 	Client string `json:"client,omitempty"`
 }
 
-// ListSessionsRequest asks for the sessions of the account with this ID.
+// ListSessionsRequest names the account whose sessions are listed.
 type ListSessionsRequest struct {
 	ID string `json:"id"`
 }
@@ -76,8 +76,8 @@ type EndSessionsRequest struct {
 	ID string `json:"id"`
 	// Session is the ID of the session to end. If it is empty, all sessions end.
 	Session string `json:"session,omitempty"`
-	// Current says that Session comes from a token that the gateway has accepted: see SessionID. Its tokens then end even if the module
-	// does not know the session, as after a restore.
+	// Current is true if Session comes from a token that the gateway has accepted: see SessionID. The session's tokens then end even
+	// if the module has no record of the session, as after a restore.
 	Current bool `json:"current,omitempty"`
 }
 

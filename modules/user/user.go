@@ -1,6 +1,9 @@
-// Package user is the contract of the user module: accounts, sign-in, the public keys of its tokens, and API keys. Begin with [Service];
-// [Sessions], [Passwords], [Roles] and [Links] have further methods. A constructor can take any of these interfaces if its module lists
-// "user" in Needs. The variables such as [Get] name methods for modules.Module.Allow and Grant. See docs/auth.md.
+// Package user is the contract of the user module: accounts, sign-in, the public keys of access tokens, and API keys. It is for the
+// authors of modules that call the user module.
+//
+// Begin with [Service]. [Sessions], [Passwords], [Roles] and [Links] have further methods. A constructor can take any of these
+// interfaces if its module lists "user" in Needs. The variables such as [Get] name methods for modules.Module.Allow and Grant. See
+// docs/auth.md.
 package user
 
 import (
@@ -8,8 +11,8 @@ import (
 	"time"
 )
 
-// User is an account. Its order count and totals are not part of the profile. They follow the order module's events, within moments while
-// that module runs.
+// User is an account. Its order count and totals are not part of the profile. They are updated from the order module's events, usually
+// moments after an order changes.
 type User struct {
 	ID        string    `json:"id"`
 	Name      string    `json:"name"`
@@ -17,17 +20,17 @@ type User struct {
 	Roles     []string  `json:"roles,omitempty"`
 	CreatedAt time.Time `json:"created_at"`
 	UpdatedAt time.Time `json:"updated_at"`
-	// Version counts the changes of the profile, from 1.
+	// Version starts at 1 and grows with each change of the profile.
 	Version int64 `json:"version"`
 	// OrderCount and OrderTotals count all orders that are not cancelled. OrderTotals is in minor units by currency, and leaves out
 	// currencies without such orders. A total is capped at math.MaxInt64.
 	OrderCount  int64            `json:"order_count"`
 	OrderTotals map[string]int64 `json:"order_totals"`
-	// EmailVerified says that a link sent to Email was used, or that an operator has marked it. See Links.
+	// EmailVerified is true if a link sent to Email was used, or if an operator has marked the address verified. See Links.
 	EmailVerified bool `json:"email_verified,omitempty"`
 }
 
-// Limits of the profile and the password, in characters; that of an address is in bytes, as mail counts.
+// Limits of the profile and the password. MaxEmail is in bytes, as in the mail standards, and the others are in characters.
 const (
 	MaxName     = 200
 	MaxEmail    = 254
@@ -55,10 +58,10 @@ type Service interface {
 	//holon:idempotent
 	Get(ctx context.Context, r GetRequest) (User, error)
 
-	// Update changes the given fields of a profile, for its owner or an admin. A new address is not verified. Errors: PermissionDenied;
-	// NotFound; Invalid; Conflict "email_taken"; PreconditionFailed if IfVersion is given and is not the profile's version;
-	// PermissionDenied "wrong_password" and Exhausted for a CurrentPassword, as in ChangePassword.
-	// Exhausted also follows too many addresses that were taken.
+	// Update changes the given fields of a profile, for its owner or an admin. A new address starts out unverified. Errors:
+	// PermissionDenied; NotFound; Invalid; Conflict "email_taken", and Exhausted after too many of those; PreconditionFailed if
+	// IfVersion is given and is not the profile's version; PermissionDenied "wrong_password" and Exhausted for a wrong
+	// CurrentPassword, as in ChangePassword.
 	Update(ctx context.Context, r UpdateRequest) (User, error)
 
 	// Delete removes an account with its sessions, API keys and order totals, for its owner or an admin. Errors: PermissionDenied,
@@ -69,7 +72,7 @@ type Service interface {
 	//holon:idempotent
 	List(ctx context.Context, r ListRequest) (Page, error)
 
-	// Exists tells a module whether an account exists. An unknown ID is not an error.
+	// Exists reports to another module whether an account exists. An unknown ID is not an error.
 	//holon:idempotent callers=order
 	Exists(ctx context.Context, r ExistsRequest) (ExistsReply, error)
 
@@ -78,8 +81,8 @@ type Service interface {
 	//holon:idempotent callers=node
 	Promote(ctx context.Context, r PromoteRequest) (User, error)
 
-	// RotateKeys makes the next signing key the current one, for the operator of a node. Tokens of the former key stay valid until they
-	// expire. Errors: Conflict "next_key_too_young" while gateways may not know the next key yet.
+	// RotateKeys makes the next signing key the current one, for the operator of a node. Tokens signed with the former key stay valid
+	// until they expire. Errors: Conflict "next_key_too_young" while gateways may not have fetched the next key yet.
 	//holon:callers=node
 	RotateKeys(ctx context.Context, r RotateKeysRequest) (KeySet, error)
 
@@ -88,13 +91,13 @@ type Service interface {
 
 // Demoter takes the admin role from accounts.
 type Demoter interface {
-	// Demote takes the admin role from the account with this address, for the operator of a node. It holds everywhere within five
-	// seconds, for tokens that were issued before as well. NotFound; repeating it does nothing more.
+	// Demote takes the admin role from the account with this address, for the operator of a node. It takes effect everywhere within
+	// five seconds, also for tokens that were issued before. A repeat has no further effect. Errors: NotFound.
 	//holon:idempotent callers=node
 	Demote(ctx context.Context, r DemoteRequest) (User, error)
 }
 
-// RegisterRequest asks for an account.
+// RegisterRequest describes a new account.
 type RegisterRequest struct {
 	Name     string `json:"name"`
 	Email    string `json:"email"`
@@ -103,7 +106,7 @@ type RegisterRequest struct {
 	Client string `json:"client,omitempty"`
 }
 
-// LoginRequest asks for a token.
+// LoginRequest holds the credentials of a sign-in.
 type LoginRequest struct {
 	Email    string `json:"email"`
 	Password string `json:"password"`
@@ -116,13 +119,14 @@ type Session struct {
 	AccessToken string `json:"access_token"`
 	TokenType   string `json:"token_type"`
 	ExpiresIn   int64  `json:"expires_in"`
-	// RefreshToken gets the next access token, once. It and SessionID are empty if the disk was too full to store a session.
+	// RefreshToken can be exchanged once for the next access token. RefreshToken and SessionID are empty if the disk was too full to
+	// store a session.
 	RefreshToken string `json:"refresh_token,omitempty"`
 	SessionID    string `json:"session_id,omitempty"`
 	UserID       string `json:"user_id,omitempty"`
 }
 
-// KeysRequest asks for the public keys.
+// KeysRequest is the empty request of Service.Keys.
 type KeysRequest struct{}
 
 // Key is a public Ed25519 key. State is "current", "previous" or "next".
@@ -133,17 +137,17 @@ type Key struct {
 	CreatedAt time.Time `json:"created_at"`
 }
 
-// KeySet is every public key whose tokens are or will be good.
+// KeySet holds the public keys of all tokens that are valid now, and the key that will sign next.
 type KeySet struct {
 	Keys []Key `json:"keys"`
 }
 
-// GetRequest asks for an account.
+// GetRequest names an account by its ID.
 type GetRequest struct {
 	ID string `json:"id"`
 }
 
-// UpdateRequest changes what is not nil. IfVersion 0 asks for no particular version.
+// UpdateRequest changes the fields that are not nil. An IfVersion of 0 accepts any version.
 type UpdateRequest struct {
 	ID        string  `json:"id"`
 	Name      *string `json:"name,omitempty"`
@@ -151,37 +155,37 @@ type UpdateRequest struct {
 	IfVersion int64   `json:"if_version,omitempty"`
 	// CurrentPassword is optional. An address that is set without it gets no reset link until the owner has signed in with it.
 	CurrentPassword string `json:"current_password,omitempty"`
-	// Client is the IP address of who asks, or "" if it is not known. It counts wrong passwords.
+	// Client is the client's IP address, or "" if it is not known. Wrong passwords are limited for each client.
 	Client string `json:"client,omitempty"`
 }
 
-// DeleteRequest removes an account. IfVersion 0 asks for no particular version.
+// DeleteRequest names the account to delete. An IfVersion of 0 accepts any version.
 type DeleteRequest struct {
 	ID        string `json:"id"`
 	IfVersion int64  `json:"if_version,omitempty"`
 }
 
-// DeleteReply says that it is done.
+// DeleteReply confirms that the account was deleted.
 type DeleteReply struct{}
 
-// ListRequest asks for a page. Limit 0 means contract.DefaultPageLimit.
+// ListRequest selects a page of accounts. A Limit of 0 means contract.DefaultPageLimit.
 type ListRequest struct {
 	Cursor string `json:"cursor,omitempty"`
 	Limit  int    `json:"limit,omitempty"`
 }
 
-// Page is a part of the list; NextCursor is empty on the last one.
+// Page is one page of accounts. NextCursor is empty on the last page.
 type Page struct {
 	Items      []User `json:"items"`
 	NextCursor string `json:"next_cursor,omitempty"`
 }
 
-// ExistsRequest names an account.
+// ExistsRequest names an account by its ID.
 type ExistsRequest struct {
 	ID string `json:"id"`
 }
 
-// ExistsReply tells whether there is one.
+// ExistsReply reports whether the account exists.
 type ExistsReply struct {
 	Exists bool `json:"exists"`
 }
@@ -196,10 +200,10 @@ type DemoteRequest struct {
 	Email string `json:"email"`
 }
 
-// RotateKeysRequest asks for the next key to be used.
+// RotateKeysRequest is the empty request of Service.RotateKeys.
 type RotateKeysRequest struct{}
 
-// Issuer and Audience are what the module writes into every token and gateways insist on.
+// Issuer and Audience are the claims "iss" and "aud" of every access token that the module issues. Gateways require them.
 const (
 	Issuer   = "holon"
 	Audience = "holon"

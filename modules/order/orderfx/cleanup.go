@@ -12,10 +12,10 @@ import (
 	"holon/transport/wake"
 )
 
-// cleanupInterval is how often answers that are no longer kept are removed.
+// cleanupInterval is how often expired responses are removed.
 const cleanupInterval = time.Hour
 
-// responseCleaner removes them in the background.
+// responseCleaner removes the expired responses of idempotent requests, at the module's start and then every cleanupInterval.
 type responseCleaner struct {
 	core    *core.Core
 	log     *slog.Logger

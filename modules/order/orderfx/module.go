@@ -1,4 +1,5 @@
-// Package orderfx declares the order module to the kernel. It holds no logic.
+// Package orderfx declares the order module and connects its parts. Put [Module] into a program's list of modules. Other modules call
+// it through its contract, package holon/modules/order.
 package orderfx
 
 import (
@@ -16,7 +17,7 @@ import (
 	"holon/transport/events"
 )
 
-// Module is the order module.
+// Module returns the order module.
 func Module() modules.Module {
 	return modules.Module{
 		Name:        "order",

@@ -23,7 +23,7 @@ import (
 	"holon/modules/user/internal/mailer"
 )
 
-// mailOffer wires links and mail into the module's Offer.
+// mailOffer returns the part of the module's Offer that provides links and starts the mail worker.
 func mailOffer(o Options) fx.Option {
 	var sender any = newSMTP
 	if o.Sender != nil {
@@ -44,7 +44,7 @@ func mailOffer(o Options) fx.Option {
 	)
 }
 
-// newSMTP returns nil where no server is set.
+// newSMTP returns the built-in sender, or nil if user.mail.smtp is not set.
 func newSMTP(settings *Settings, n modules.Node) (user.Sender, error) {
 	s := settings.Mail.withDefaults()
 	from, err := s.fromAddress()
@@ -65,7 +65,8 @@ func newLinks(q *links.Queue, c *core.Core) *links.Service {
 	return links.NewService(q, c.Addresses, c.Passwords)
 }
 
-// workerParams decides how a node sends mail. It does so at the start, when the node's ports are known.
+// workerParams has all that decides how a node sends mail. The decision is made at the module's start, when the node's ports are
+// known.
 type workerParams struct {
 	fx.In
 
@@ -78,7 +79,8 @@ type workerParams struct {
 	Core     *core.Core
 }
 
-// newWorker returns nil for a node that sends no mail.
+// newWorker returns the mail worker, or nil for a node that cannot send mail. Without a sender, a node on loopback writes mails into
+// files.
 func (p workerParams) newWorker() (*links.Worker, error) {
 	s, sender, ports := p.Settings.Mail.withDefaults(), p.Sender, p.Node.Ports.All()
 	switch local := allOnLoopback(ports); {
@@ -104,7 +106,8 @@ func (p workerParams) newWorker() (*links.Worker, error) {
 	}, sender), nil
 }
 
-// defaultGatewayAddr returns the address at which a node without a gateway assumes one: on this machine, at the port of http.addr.
+// defaultGatewayAddr returns the address for links on a node without a gateway. It assumes a gateway on this machine, at the port of
+// http.addr.
 func defaultGatewayAddr(httpAddr string) string {
 	host, port, err := net.SplitHostPort(httpAddr)
 	if err != nil || port == "0" {
@@ -116,7 +119,7 @@ func defaultGatewayAddr(httpAddr string) string {
 	return net.JoinHostPort(host, port)
 }
 
-// allOnLoopback reports whether no other machine can connect to the node. A Unix socket has no host.
+// allOnLoopback reports whether no other machine can connect to the node. Unix sockets have no host, and count as local.
 func allOnLoopback(ports map[string]string) bool {
 	for _, addr := range ports {
 		if host, _, err := net.SplitHostPort(addr); err == nil && !isLoopback(host) {

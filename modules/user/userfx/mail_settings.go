@@ -37,7 +37,7 @@ const (
 	autoTLS        = "auto"
 )
 
-// withDefaults has the defaults in place of zero values.
+// withDefaults returns the settings with defaults in place of zero values.
 func (s MailSettings) withDefaults() MailSettings {
 	s.TLS, s.Verify = cmp.Or(s.TLS, autoTLS), cmp.Or(s.Verify, verifyOptional)
 	s.ResetTTL, s.VerifyTTL = cmp.Or(s.ResetTTL, 10*time.Minute), cmp.Or(s.VerifyTTL, 24*time.Hour)
@@ -55,7 +55,7 @@ func (s MailSettings) validate() error {
 	)
 }
 
-// validateURL takes an empty value, or an absolute URL without the forbidden characters.
+// validateURL accepts an empty value, or an absolute URL without the forbidden characters.
 func validateURL(key, value, forbidden string) error {
 	u, err := url.Parse(value)
 	switch {
@@ -95,7 +95,8 @@ func (s MailSettings) validateServer() error {
 	return nil
 }
 
-// fromAddress has a default for mails that only become files.
+// fromAddress returns the sender's address. Its default only reaches mails that are written into files or given to the program's own
+// sender.
 func (s MailSettings) fromAddress() (*mail.Address, error) {
 	if s.From == "" {
 		return &mail.Address{Address: "no-reply@localhost"}, nil
@@ -103,7 +104,7 @@ func (s MailSettings) fromAddress() (*mail.Address, error) {
 	return mail.ParseAddress(s.From)
 }
 
-// hasPages reports whether the settings say where both kinds of link lead.
+// hasPages reports whether the settings give a URL for both kinds of link.
 func (s MailSettings) hasPages() bool { return s.URL != "" || s.ResetPage != "" && s.VerifyPage != "" }
 
 func (s MailSettings) security() mailer.Security {

@@ -57,7 +57,7 @@ func With(o Options) modules.Module {
 	return m
 }
 
-// methods implements the whole contract.
+// methods implements the whole contract by joining the core and the service for links.
 type methods struct {
 	*core.Core
 	*links.Service

@@ -29,7 +29,7 @@ func defaultSettings() *Settings {
 		Mail: MailSettings{}.withDefaults()}
 }
 
-// Validate refuses what would not work.
+// Validate returns an error for each setting that is out of range or inconsistent.
 func (s *Settings) Validate() error {
 	const year = 365 * 24 * time.Hour
 	return errors.Join(
@@ -50,10 +50,10 @@ func (s *Settings) coreSettings() core.Settings {
 	}
 }
 
-// startTimeout bounds the start, which reads and perhaps writes two rows.
+// startTimeout limits the module's start, which reads the signing keys and may create two.
 const startTimeout = 5 * time.Second
 
-// keyInitializer starts the core; nothing of it runs on.
+// keyInitializer creates missing signing keys when the module starts. It leaves nothing running.
 type keyInitializer struct{ keys *core.SigningKeys }
 
 func newKeyInitializer(c *core.Core) modules.Runner { return keyInitializer{c.SigningKeys} }

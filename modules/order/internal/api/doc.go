@@ -1,3 +1,5 @@
-// Package api puts the order module's core on the transports: handlers and client for calls, routes for HTTP. Each is
-// a translation and nothing else.
+// Package api connects the order module's core to the transports. It holds no rules, and is internal to the module.
+//
+// calls.gen.go has the generated client and handlers for calls. [NewSurface] returns the HTTP routes, which translate requests into
+// calls of that client. events.go connects the core to events.
 package api

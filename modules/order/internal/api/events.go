@@ -7,7 +7,8 @@ import (
 	"holon/transport/events"
 )
 
-// CustomersSubscriber is the module's interest in users: whom it lets order without asking, and whose orders it cancels.
+// CustomersSubscriber receives the user module's events. With them, the module accepts orders without calling the user module, and
+// cancels the orders of deleted users.
 var CustomersSubscriber = contract.Subscriber{
 	Name:       "order.customers",
 	Topics:     []contract.AnyTopic{user.WasCreated, user.WasUpdated, user.WasDeleted},
@@ -15,7 +16,7 @@ var CustomersSubscriber = contract.Subscriber{
 	Forgets:    true,
 }
 
-// Subscriptions ties the module's interests to the core.
+// Subscriptions returns the handlers of the module's subscriber.
 func Subscriptions(c *core.Core) []events.Subscription {
 	return []events.Subscription{events.Subscribe(CustomersSubscriber,
 		events.On(user.WasCreated, c.UserChanged),
@@ -25,5 +26,5 @@ func Subscriptions(c *core.Core) []events.Subscription {
 	)}
 }
 
-// StateProvider ties what others have heard of the module to the core.
+// StateProvider lets subscribers of the module's events read the current state of orders, to correct their data after a restore.
 func StateProvider(c *core.Core) events.StateProvider { return c.CurrentState }

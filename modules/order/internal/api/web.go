@@ -10,7 +10,8 @@ import (
 	"holon/transport/web"
 )
 
-// NewSurface returns the module's routes over its client.
+// NewSurface returns the module's HTTP routes. They call the module through its client, so they also work on a node that does not run
+// it.
 func NewSurface(s order.Service) web.Surface {
 	r := &routes{s}
 	return web.Surface{Module: "order", Routes: func(a *web.API) {
@@ -41,7 +42,7 @@ type item struct {
 	UnitPrice int64  `json:"unit_price" minimum:"0" doc:"In minor units." example:"4997"`
 }
 
-// document is an order as the public sees it.
+// document is an order in an HTTP response.
 type document struct {
 	ID        string    `json:"id"`
 	UserID    string    `json:"user_id"`
@@ -69,7 +70,7 @@ type placeIn struct {
 	}
 }
 
-// changeOut answers what changes an order.
+// changeOut is the response to a request that places, confirms or cancels an order.
 type changeOut struct {
 	Location string `header:"Location"`
 	Replayed string `header:"Idempotent-Replayed"`

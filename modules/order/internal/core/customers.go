@@ -9,19 +9,22 @@ import (
 	"holon/transport/status"
 )
 
-// Customer is what the module has heard of a user: from events, and version 0 from an answer of the user module. A
-// deletion is final, so its row stays. With it at hand known users order while the user module is away.
+// Customer is the module's local record of a user, which lets the user order while the user module is down. The record comes from the
+// user module's events, or with Version 0 from a call of user.Exists. A deletion is final, so the record of a deleted user stays.
 type Customer struct {
 	UserID  string
 	Version int64
 	Deleted bool
 }
 
-// errUnknownCustomer is the end of a transaction for a user nothing was heard of.
+// errUnknownCustomer rolls back an order whose user has no Customer record. Place then calls the user module.
 var errUnknownCustomer = errors.New("the user is not in the table of customers")
 
-// insertOrder adds an order of a user who was heard of or is vouched for, and remembers the latter. It belongs in one
-// transaction: of an order and a deletion one comes first, and either the order is refused or the deletion finds it.
+// insertOrder inserts an order if its user has a Customer record and is not deleted. If userExists is true, it first creates that
+// record.
+//
+// All of this must happen in one transaction. Of a concurrent order and deletion, one then commits first: either the order is
+// rejected, or the deletion finds and cancels it.
 func insertOrder(ctx context.Context, rows Rows, o order.Order, userExists bool) error {
 	if userExists {
 		if err := rows.MergeCustomer(ctx, Customer{UserID: o.UserID}); err != nil {
@@ -33,7 +36,7 @@ func insertOrder(ctx context.Context, rows Rows, o order.Order, userExists bool)
 		return err
 	}
 	switch _, err := rows.Customer(ctx, o.UserID); {
-	case err == nil: // heard of, so it is the deletion
+	case err == nil: // the record exists, so the insert was skipped because the user is deleted
 		return errUserDeleted
 	case errors.Is(err, ErrNotFound):
 		return errUnknownCustomer
@@ -42,7 +45,7 @@ func insertOrder(ctx context.Context, rows Rows, o order.Order, userExists bool)
 	}
 }
 
-// requireUserExists asks the user module for an account.
+// requireUserExists calls the user module, and fails if the account does not exist.
 func (c *Core) requireUserExists(ctx context.Context, id string) error {
 	reply, err := c.users.Exists(ctx, user.ExistsRequest{ID: id})
 	if err == nil && !reply.Exists {
@@ -53,17 +56,18 @@ func (c *Core) requireUserExists(ctx context.Context, id string) error {
 
 var errUserDeleted = status.New(status.NotFound, "user_not_found", "the account of this order was deleted")
 
-// UserChanged notes, in the transaction that ctx belongs to, that a user exists. Old news change nothing.
+// UserChanged records that a user exists, in the transaction of ctx. An outdated event changes nothing.
 func (c *Core) UserChanged(ctx context.Context, e user.Changed) error {
 	return c.store.Join(ctx, mergeCustomer(Customer{UserID: e.ID, Version: e.Version}))
 }
 
-// UserDeleted notes, in the transaction that ctx belongs to, that a user is gone for good.
+// UserDeleted records that a user was deleted, in the transaction of ctx.
 func (c *Core) UserDeleted(ctx context.Context, e user.Changed) error {
 	return c.store.Join(ctx, mergeCustomer(Customer{UserID: e.ID, Version: e.Version, Deleted: true}))
 }
 
-// ForgetCustomers forgets that users were heard of, deletions among that.
+// ForgetCustomers removes the records of users, including those of deleted users. holon calls it after a restore, and then delivers
+// the current state of each user again.
 func (c *Core) ForgetCustomers(ctx context.Context, ids []string) error {
 	return c.store.Update(ctx, func(ctx context.Context, rows Rows) error {
 		for _, id := range ids {
@@ -75,23 +79,26 @@ func (c *Core) ForgetCustomers(ctx context.Context, ids []string) error {
 	})
 }
 
+// mergeCustomer returns a function for Store.Join or Store.Update that merges c into the user's record.
 func mergeCustomer(c Customer) func(context.Context, Rows) error {
 	return func(ctx context.Context, rows Rows) error { return rows.MergeCustomer(ctx, c) }
 }
 
-// cancelBatchSize is how many orders are cancelled in one transaction: the writer is shared with those who order.
+// cancelBatchSize limits the orders that one transaction cancels, so that new orders do not wait long for the writer.
 const cancelBatchSize = 100
 
-// CancelOrders cancels the created orders of a deleted user; confirmed ones stay. It writes transactions of its own:
-// first that the user is gone, so that no order comes after those it looks for. It stops between them when ctx ends. It
-// may be repeated, and what it did before it failed stays done.
+// CancelOrders cancels the created orders of a deleted user, and leaves confirmed orders unchanged. It first records the deletion, so
+// that the user cannot place another order during the search.
+//
+// It uses several transactions of its own, and stops between them when ctx ends. It is safe to repeat, and keeps its progress after a
+// failure.
 func (c *Core) CancelOrders(ctx context.Context, e user.Changed) error {
 	if err := c.store.Update(ctx, mergeCustomer(Customer{UserID: e.ID, Version: e.Version, Deleted: true})); err != nil {
 		return err
 	}
 	for before := ""; ; {
 		var found []order.Order
-		// Looking for them may take long, so it is done where nobody waits for it.
+		// The search may be slow, so it runs outside of a transaction, where it delays no writer.
 		err := c.store.View(ctx, func(ctx context.Context, rows Rows) (err error) {
 			found, err = rows.OrdersBefore(ctx, e.ID, order.Created, before, cancelBatchSize)
 			return err
@@ -106,7 +113,7 @@ func (c *Core) CancelOrders(ctx context.Context, e user.Changed) error {
 	}
 }
 
-// cancelCreated cancels those of the orders that are still created.
+// cancelCreated reads each order again, and cancels it if its status is still Created.
 func (c *Core) cancelCreated(ctx context.Context, rows Rows, found []order.Order) error {
 	for _, o := range found {
 		o, err := rows.Order(ctx, o.ID)

@@ -1,3 +1,9 @@
-// Package core holds the rules of the order module: what an order is, what may become of it, and that a request sent
-// twice is done once. It knows no transport and no database.
+// Package core holds the rules of the order module. It imports no transport and no database. The package is internal to the module,
+// and module authors can read it as an example.
+//
+// [Core] implements the contract:
+//   - orders.go places, reads and changes orders, and validate.go checks a new one.
+//   - once.go gives a repeated request its first response, instead of running it again.
+//   - customers.go keeps a local record of users from their events, and cancels the orders of deleted users.
+//   - store.go declares what Core needs from the database, the user module and the outbox.
 package core

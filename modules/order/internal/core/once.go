@@ -11,16 +11,16 @@ import (
 	"holon/transport/status"
 )
 
-// ResponseTTL is how long a repeat is answered with the first answer.
+// ResponseTTL is how long a repeated request gets the stored response of the first one.
 const ResponseTTL = 24 * time.Hour
 
-// KeyScope is what a key is unique in: one subject's use of one operation.
+// KeyScope identifies an idempotency key. Each subject has its own keys for each operation.
 type KeyScope struct {
 	Subject, Operation, Key string
 }
 
-// StoredResponse is what a request with a key was answered. Only what was committed is kept: a refusal is found anew, since
-// the reason for it may have gone.
+// StoredResponse is the response to a request with an idempotency key. Only successful responses are stored. A request that failed
+// runs again, because the reason for the failure may be gone.
 type StoredResponse struct {
 	KeyScope
 	Fingerprint []byte
@@ -28,11 +28,11 @@ type StoredResponse struct {
 	StoredAt    time.Time
 }
 
-// idempotentRequest is one request's wish not to be done twice.
+// idempotentRequest has all that is needed to recognise a repeated request. Key is empty if the caller sent none.
 type idempotentRequest struct {
 	contract.Once
 	scope KeyScope
-	// principal asks. The answer of that time may be about what is not theirs any more, or not this token's to see.
+	// principal is the caller. A stored response is returned only if this principal may still see its order.
 	principal contract.Principal
 }
 
@@ -43,11 +43,14 @@ func newIdempotentRequest(p contract.Principal, operation string, o contract.Onc
 	return idempotentRequest{Once: o, principal: p, scope: KeyScope{Subject: p.Subject, Operation: operation, Key: o.Key}}, nil
 }
 
-// runOnce runs change in a transaction unless the request was done before; then it returns the answer of that time. The
-// answer is written in the change's own transaction, so that there is never one without the other, and its key admits
-// only one: of two requests at once the store lets one go first, and the other is undone and finds its answer. Most
-// keys are new, so nobody looks before; but whatever a request is refused for, it may have been done before, and
-// whoever sends it again learns what became of it even when it could not be made today.
+// runOnce runs change in a transaction. If a request with the same key has already succeeded, it returns that request's response
+// instead.
+//
+// The response is stored in the same transaction as the change, so neither exists without the other. A key can have only one response:
+// of two concurrent requests, the second is rolled back and then finds the response of the first.
+//
+// Most keys are new, so runOnce searches for a stored response only after the transaction has failed. It does so after any kind of
+// failure, so that a client that repeats a request gets the first result even if the request would be rejected now.
 func (c *Core) runOnce(ctx context.Context, request idempotentRequest, change func(context.Context, Rows) (order.Order, error)) (order.Result, error) {
 	var result order.Result
 	updateErr := c.store.Update(ctx, func(ctx context.Context, rows Rows) error {
@@ -70,7 +73,7 @@ func (c *Core) runOnce(ctx context.Context, request idempotentRequest, change fu
 		return result, nil
 	}
 	if status.CodeOf(updateErr) == status.DeadlineExceeded {
-		return order.Result{}, updateErr // it may have been committed, which an error of the look-up would deny
+		return order.Result{}, updateErr // the change may have committed, and an error of the lookup would wrongly deny that
 	}
 	earlier, found, err := c.findResponse(ctx, request)
 	switch {
@@ -83,12 +86,12 @@ func (c *Core) runOnce(ctx context.Context, request idempotentRequest, change fu
 	}
 }
 
-// errDuplicateKey undoes what was done before. It is seen by nobody, unless the first answer is gone again when it is
-// looked for.
+// errDuplicateKey rolls back a change whose key already has a response. A caller sees this error only if that response is gone again
+// when findResponse reads it.
 var errDuplicateKey = status.New(status.Unavailable, "", "another request with this Idempotency-Key is being rolled back; try again").
 	With(status.DetailRetryAfter, "1")
 
-// findResponse looks a key up. The same key with another request is refused.
+// findResponse returns the order in the stored response for the request's key. It fails if the key was used for a different request.
 func (c *Core) findResponse(ctx context.Context, request idempotentRequest) (earlier order.Order, found bool, err error) {
 	if request.Key == "" {
 		return order.Order{}, false, nil
@@ -114,10 +117,10 @@ func (c *Core) findResponse(ctx context.Context, request idempotentRequest) (ear
 	return response.Order, true, nil
 }
 
-// cleanupBatchSize is how many answers are removed in one transaction: the writer is shared with those who order.
+// cleanupBatchSize limits the responses that one transaction removes, so that new orders do not wait long for the writer.
 const cleanupBatchSize = 500
 
-// RemoveExpiredResponses removes answers that are no longer kept.
+// RemoveExpiredResponses removes the stored responses that are older than ResponseTTL.
 func (c *Core) RemoveExpiredResponses(ctx context.Context) error {
 	for {
 		var removed int

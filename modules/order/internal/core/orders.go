@@ -12,7 +12,7 @@ import (
 	"holon/transport/status"
 )
 
-// Core is the module.
+// Core implements order.Service and handles the user module's events.
 type Core struct {
 	store     Store
 	users     Users
@@ -20,14 +20,14 @@ type Core struct {
 	now       func() time.Time
 }
 
-// New returns the module's rules over a store. now is the clock, time.Now but in tests.
+// New returns a Core. now is time.Now, except in tests.
 func New(store Store, users Users, publisher Publisher, now func() time.Time) *Core {
 	return &Core{store: store, users: users, publisher: publisher, now: now}
 }
 
-// Place makes an order for the principal. For a user whom the module has heard of that is one transaction and no
-// question to anybody. For another, the transaction is given up, the user module is asked, because no transaction
-// waits for another module, and it is run anew.
+// Place creates an order for the principal. For a user with a Customer record, that takes one transaction and no call. For any other
+// user, the transaction is rolled back, because a transaction must not wait for another module. Place then calls the user module and
+// runs the transaction again.
 func (c *Core) Place(ctx context.Context, req order.PlaceRequest) (order.Result, error) {
 	p := contract.PrincipalOf(ctx)
 	request, err := newIdempotentRequest(p, order.Place.Name, req.Once)
@@ -42,7 +42,7 @@ func (c *Core) Place(ctx context.Context, req order.PlaceRequest) (order.Result,
 		return order.Result{}, status.New(status.Unauthenticated, "", "an order needs a signed-in user")
 	}
 	draft := order.Order{UserID: p.Subject, Currency: req.Currency, Items: req.Items, Total: total}
-	// Users of outside issuers have no account: who has a token of theirs is a customer.
+	// Users of external issuers have no account to check, so their valid token is enough.
 	result, err := c.place(ctx, request, draft, p.External())
 	if !errors.Is(err, errUnknownCustomer) {
 		return result, err
@@ -53,7 +53,8 @@ func (c *Core) Place(ctx context.Context, req order.PlaceRequest) (order.Result,
 	return c.place(ctx, request, draft, true)
 }
 
-// place makes an order out of a draft. vouched says that there is such a user.
+// place completes a draft of an order, stores it and publishes its event. userExists is true if the caller has established that the
+// user exists.
 func (c *Core) place(ctx context.Context, request idempotentRequest, o order.Order, userExists bool) (order.Result, error) {
 	o.ID, o.Status, o.Version = uuid.Must(uuid.NewV7()).String(), order.Created, 1
 	o.CreatedAt = c.timestamp()
@@ -66,9 +67,10 @@ func (c *Core) place(ctx context.Context, request idempotentRequest, o order.Ord
 	})
 }
 
+// listName identifies the list of orders in its cursors.
 const listName = "orders"
 
-// Get returns an order to its owner or an admin.
+// Get returns an order to its owner or to an admin.
 func (c *Core) Get(ctx context.Context, req order.GetRequest) (order.Order, error) {
 	var o order.Order
 	err := c.store.View(ctx, func(ctx context.Context, rows Rows) (err error) {
@@ -84,7 +86,7 @@ func (c *Core) Get(ctx context.Context, req order.GetRequest) (order.Order, erro
 	return o, nil
 }
 
-// List returns orders, newest first: ids are UUIDv7 and grow with time.
+// List returns a page of orders. Sorting by ID puts the newest first, because IDs are UUIDv7 and grow with time.
 func (c *Core) List(ctx context.Context, req order.ListRequest) (order.Page, error) {
 	p := contract.PrincipalOf(ctx)
 	switch {
@@ -126,7 +128,7 @@ func (c *Core) List(ctx context.Context, req order.ListRequest) (order.Page, err
 	return page, nil
 }
 
-// Confirm makes a created order confirmed, for an admin.
+// Confirm changes an order from Created to Confirmed, for an admin.
 func (c *Core) Confirm(ctx context.Context, req order.ChangeRequest) (order.Result, error) {
 	if !contract.PrincipalOf(ctx).Admin() {
 		return order.Result{}, status.New(status.PermissionDenied, "", "only an admin may confirm orders")
@@ -134,11 +136,12 @@ func (c *Core) Confirm(ctx context.Context, req order.ChangeRequest) (order.Resu
 	return c.changeStatus(ctx, order.Confirm.Name, req, order.Confirmed)
 }
 
-// Cancel makes a created order cancelled, for its owner or an admin.
+// Cancel changes an order from Created to Cancelled, for its owner or an admin.
 func (c *Core) Cancel(ctx context.Context, req order.ChangeRequest) (order.Result, error) {
 	return c.changeStatus(ctx, order.Cancel.Name, req, order.Cancelled)
 }
 
+// changeStatus gives a created order a final status, at most once for each idempotency key.
 func (c *Core) changeStatus(ctx context.Context, operation string, req order.ChangeRequest, to order.Status) (order.Result, error) {
 	p := contract.PrincipalOf(ctx)
 	request, err := newIdempotentRequest(p, operation, req.Once)
@@ -161,7 +164,7 @@ func (c *Core) changeStatus(ctx context.Context, operation string, req order.Cha
 	})
 }
 
-// setStatus gives an order its new state and announces it.
+// setStatus saves an order with a new status and publishes the change, in the caller's transaction.
 func (c *Core) setStatus(ctx context.Context, rows Rows, o order.Order, to order.Status) (order.Order, error) {
 	o.Status = to
 	o.Version++
@@ -172,12 +175,13 @@ func (c *Core) setStatus(ctx context.Context, rows Rows, o order.Order, to order
 	return o, c.publisher.Publish(ctx, topicByStatus[to].Fact(o))
 }
 
-// topicByStatus are the topics under which an order of a status was announced last.
+// topicByStatus maps each status to the topic on which an order is published when it reaches that status.
 var topicByStatus = map[order.Status]contract.Topic[order.Order]{
 	order.Created: order.WasCreated, order.Confirmed: order.WasConfirmed, order.Cancelled: order.WasCancelled,
 }
 
-// CurrentState returns the orders of these ids as they are now, each as it was announced last.
+// CurrentState returns the latest event of each order, and leaves out IDs that do not exist. Subscribers use it to correct their data
+// after a restore.
 func (c *Core) CurrentState(ctx context.Context, ids []string) (facts []contract.Fact, err error) {
 	err = c.store.View(ctx, func(ctx context.Context, rows Rows) error {
 		facts = nil
@@ -194,10 +198,10 @@ func (c *Core) CurrentState(ctx context.Context, ids []string) (facts []contract
 	return facts, err
 }
 
-// timestamp is the present as it is stored and sent: UTC with microseconds.
+// timestamp returns the current time in the form that is stored and sent: UTC, with microseconds.
 func (c *Core) timestamp() time.Time { return c.now().UTC().Truncate(time.Microsecond) }
 
-// checkVisible hides what belongs to others: an order is not there for whoever may not see it.
+// checkVisible accepts the order's owner and admins. All other callers get the same error as for an order that does not exist.
 func checkVisible(p contract.Principal, o order.Order) error {
 	if p.Subject != "" && (o.UserID == p.Subject || p.Admin()) {
 		return nil
@@ -207,6 +211,7 @@ func checkVisible(p contract.Principal, o order.Order) error {
 
 var errOrderNotFound = status.New(status.NotFound, "order_not_found", "no such order")
 
+// statusError turns the store's ErrNotFound into the error that the contract names.
 func statusError(err error) error {
 	if errors.Is(err, ErrNotFound) {
 		return errOrderNotFound

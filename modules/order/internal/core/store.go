@@ -10,12 +10,15 @@ import (
 	"holon/transport/contract"
 )
 
-// ErrNotFound is what a Store answers when there is no such row.
+// ErrNotFound is the error of Rows for a row that does not exist.
 var ErrNotFound = errors.New("not found")
 
-// Store keeps the rows. View reads, Update writes: what fn did is kept when fn and Update return nil, and never
-// otherwise. Join runs fn in the transaction that ctx belongs to; whoever gets an error returns it. ViewDurable is View
-// for what an answer of success rests on: when it returns nil, no failover can undo what fn has read.
+// Store runs functions on the module's database.
+//   - View runs a function that only reads.
+//   - ViewDurable is View for a read on which a successful response depends. When it returns nil, no failover can undo what fn has
+//     read.
+//   - Update runs fn in a transaction. The changes are stored only if both fn and Update return nil.
+//   - Join runs fn in the transaction that ctx belongs to. The caller must return any error, so that the transaction rolls back.
 type Store interface {
 	View(ctx context.Context, fn func(context.Context, Rows) error) error
 	ViewDurable(ctx context.Context, fn func(context.Context, Rows) error) error
@@ -23,37 +26,38 @@ type Store interface {
 	Join(ctx context.Context, fn func(context.Context, Rows) error) error
 }
 
-// Rows are the operations inside View, Update and Join.
+// Rows are the operations on the module's tables.
 type Rows interface {
 	Order(ctx context.Context, id string) (order.Order, error)
-	// OrdersBefore returns orders with ids below before ("" for all), newest first; empty filters filter nothing.
+	// OrdersBefore returns up to limit orders whose IDs are less than before, newest first. An empty userID, s or before does not
+	// filter.
 	OrdersBefore(ctx context.Context, userID string, s order.Status, before string, limit int) ([]order.Order, error)
-	// Insert adds an order if its user was heard of and is not deleted, and reports whether it did.
+	// Insert adds an order if its user has a Customer record and is not deleted. It reports whether it added the order.
 	Insert(ctx context.Context, o order.Order) (bool, error)
-	// SaveStatus keeps status, version and time of change.
+	// SaveStatus stores the order's Status, Version and UpdatedAt.
 	SaveStatus(ctx context.Context, o order.Order) error
 
 	Customer(ctx context.Context, userID string) (Customer, error)
-	// MergeCustomer adds to what was heard of a user. The highest version stays, and so does a deletion.
+	// MergeCustomer inserts or updates a user's record. It never lowers the version and never undoes a deletion.
 	MergeCustomer(ctx context.Context, c Customer) error
 	RemoveCustomer(ctx context.Context, userID string) error
 
 	Response(ctx context.Context, scope KeyScope) (StoredResponse, error)
-	// PutResponse keeps an answer, unless there is one for its key that was given after the time expired, and reports
-	// whether it did.
+	// PutResponse stores a response and reports whether it did. It replaces an existing response with the same key only if that one
+	// was stored before the time expired.
 	PutResponse(ctx context.Context, a StoredResponse, expired time.Time) (bool, error)
-	// RemoveResponses forgets up to limit answers given before a time and returns how many it forgot.
+	// RemoveResponses removes up to limit responses that were stored before a time, and returns their number.
 	RemoveResponses(ctx context.Context, before time.Time, limit int) (int, error)
 }
 
-// Users is what the module asks of the user module.
+// Users is the part of user.Service that this module calls.
 type Users interface {
 	Exists(ctx context.Context, req user.ExistsRequest) (user.ExistsReply, error)
 }
 
-// Publisher tells others what has happened.
+// Publisher publishes the module's events. The module's outbox implements it.
 type Publisher interface {
-	// Publish adds a fact to the transaction that ctx belongs to: it is kept, and then reaches everybody who listens, or
-	// undone with it. Whoever gets an error returns it.
+	// Publish adds an event to the transaction of ctx. Subscribers receive the event only if that transaction commits. The caller must
+	// return any error, so that the transaction rolls back.
 	Publish(ctx context.Context, f contract.Fact) error
 }

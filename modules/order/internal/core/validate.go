@@ -11,7 +11,7 @@ import (
 	"holon/transport/status"
 )
 
-// validateOrder refuses an order that breaks a rule and returns the total of one that does not.
+// validateOrder checks the currency and the items of a new order, and returns its total.
 func validateOrder(req order.PlaceRequest) (total int64, err error) {
 	if !isValidCurrency(req.Currency) {
 		return 0, status.New(status.Invalid, "", "currency must be an ISO 4217 code such as EUR, not %.8q", req.Currency)
@@ -37,21 +37,21 @@ func validateOrder(req order.PlaceRequest) (total int64, err error) {
 	return total, nil
 }
 
-// isPrintableText reports whether s says anything: valid characters, none of them a control, not only blanks.
+// isPrintableText reports whether s is valid UTF-8, has no control characters and is not blank.
 func isPrintableText(s string) bool {
 	return contract.IsText(s) && strings.TrimSpace(s) != ""
 }
 
-// addProduct returns sum + a×b, all of them 0 or more, and whether that still fits.
+// addProduct returns sum + a×b, and whether the result fits into an int64. No argument may be negative.
 func addProduct(sum, a, b int64) (int64, bool) {
 	high, low := bits.Mul64(uint64(a), uint64(b))
 	total, overflow := bits.Add64(uint64(sum), low, 0)
 	return int64(total), high == 0 && overflow == 0 && total <= math.MaxInt64
 }
 
-// currencies are the codes of ISO 4217 (list one, 2026) that have a minor unit, which is what amounts are counted in.
-// Left out are metals, bond market units, the SDR and the codes for tests and for no currency, which have none, and
-// codes that were withdrawn: nobody can pay in them any more, and an order that was placed before stays as it is.
+// currencies are the codes of ISO 4217 (list one, 2026) that have a minor unit, because amounts are counted in minor units. That
+// excludes metals, bond market units, the SDR, and the codes for tests and for no currency. Withdrawn codes are left out too, which
+// does not affect existing orders.
 const currencies = " AED AFN ALL AMD AOA ARS AUD AWG AZN BAM BBD BDT BHD BIF BMD BND BOB BOV BRL BSD BTN BWP BYN BZD" +
 	" CAD CDF CHE CHF CHW CLF CLP CNY COP COU CRC CUP CVE CZK DJF DKK DOP DZD EGP ERN ETB EUR FJD FKP GBP GEL GHS GIP" +
 	" GMD GNF GTQ GYD HKD HNL HTG HUF IDR ILS INR IQD IRR ISK JMD JOD JPY KES KGS KHR KMF KPW KRW KWD KYD KZT LAK LBP" +
@@ -59,7 +59,7 @@ const currencies = " AED AFN ALL AMD AOA ARS AUD AWG AZN BAM BBD BDT BHD BIF BMD
 	" PGK PHP PKR PLN PYG QAR RON RSD RUB RWF SAR SBD SCR SDG SEK SGD SHP SLE SOS SRD SSP STN SVC SYP SZL THB TJS TMT" +
 	" TND TOP TRY TTD TWD TZS UAH UGX USD USN UYI UYU UYW UZS VED VES VND VUV WST XAF XCD XCG XOF XPF YER ZAR ZMW ZWG "
 
-// isValidCurrency takes the three capital letters of a currency in which one can pay today.
+// isValidCurrency reports whether code is the three capital letters of one of the currencies.
 func isValidCurrency(code string) bool {
 	return len(code) == len("EUR") && !strings.Contains(code, " ") && strings.Contains(currencies, " "+code+" ")
 }

@@ -14,10 +14,10 @@ import (
 	"holon/modules/order/internal/store/db"
 )
 
-// rows are core.Rows over the generated queries. Times are stored as microseconds since 1970.
+// rows implements core.Rows with the generated queries. Times are stored as microseconds since 1970.
 type rows struct{ q *db.Queries }
 
-// aboveAllIDs is above every id: the start of a list that is read backwards.
+// aboveAllIDs sorts after every ID, so a list that is read backwards starts there.
 const aboveAllIDs = "~"
 
 func (r rows) Order(ctx context.Context, id string) (order.Order, error) {
@@ -117,7 +117,7 @@ func (r rows) PutResponse(ctx context.Context, a core.StoredResponse, expired ti
 	}
 	n, err := r.q.PutResponse(ctx, db.PutResponseParams{
 		Subject: a.Subject, Operation: a.Operation, Key: a.Key, Answer: string(encoded), CreatedAt: a.StoredAt.UnixMicro(),
-		Fingerprint: append([]byte{}, a.Fingerprint...), // none is stored as empty: nil would be NULL
+		Fingerprint: append([]byte{}, a.Fingerprint...), // never nil, which would be stored as NULL
 		CreatedAt_2: expired.UnixMicro(),
 	})
 	return n > 0, err
@@ -128,7 +128,7 @@ func (r rows) RemoveResponses(ctx context.Context, before time.Time, limit int) 
 	return int(n), err
 }
 
-// mapNotFound gives the database's "no rows" its name in core.
+// mapNotFound turns sql.ErrNoRows into core.ErrNotFound.
 func mapNotFound(err error) error {
 	if errors.Is(err, sql.ErrNoRows) {
 		return core.ErrNotFound

@@ -1,4 +1,5 @@
-// Package store keeps the order module's rows in its database. It holds no rules.
+// Package store implements core.Store and core.Rows with SQL, for SQLite and PostgreSQL. It holds no rules, and is internal to the
+// order module. The SQL is in the folders migrations and queries, from which sqlc generates package db.
 package store
 
 import (
@@ -22,13 +23,14 @@ func New(d *storage.DB) core.Store {
 	return store{storage.As(storage.Bind(d, prepare).MayRepeat(), func(q *db.Queries) core.Rows { return rows{q} }), d.Shared()}
 }
 
+// store implements core.Store. View, Update and Join come from storage.Rows.
 type store struct {
 	*storage.Rows[*db.Queries, core.Rows]
 	isPostgres bool
 }
 
-// ViewDurable reads in a write on a server, where a plain read may see a commit that the standby lacks. A file shows only what is on disk,
-// and can be read when that disk is full.
+// ViewDurable uses a write transaction on PostgreSQL, where a plain read may see a commit that has not reached the standby. On SQLite
+// a plain read sees only durable data, and it also works when the disk is full.
 func (s store) ViewDurable(ctx context.Context, fn func(context.Context, core.Rows) error) error {
 	if s.isPostgres {
 		return s.Update(ctx, fn)

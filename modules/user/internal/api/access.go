@@ -12,14 +12,15 @@ import (
 	"holon/transport/web"
 )
 
-// accessRoutes control the access to an account: its sessions, its password and its roles.
+// accessRoutes are the routes for an account's sessions, password and roles.
 type accessRoutes struct {
 	sessions  user.Sessions
 	passwords user.Passwords
 	roles     user.Roles
 }
 
-// add adds the routes. They yield, because a program may have built the same ones before the module had them.
+// add adds the routes to the API. They set Yields, because a program written for an earlier release may have its own routes at these
+// paths.
 func (r accessRoutes) add(a *web.API) {
 	const aboutCallers = "For the account itself and admins, but not for API keys. "
 	endCodes := []status.Code{status.PermissionDenied, status.NotFound, status.StorageFull}
@@ -61,7 +62,8 @@ func (r accessRoutes) refresh(ctx context.Context, in *refreshSessionIn) (*login
 	return tokenResponse(ctx, s, err)
 }
 
-// refreshCookie keeps the new tokens out of the body. Otherwise any script on the page could exchange the HttpOnly cookie for them.
+// refreshCookie refreshes a session from the cookie, and keeps the new tokens out of the response body. Otherwise any script on the
+// page could exchange the HttpOnly cookie for them.
 func (r accessRoutes) refreshCookie(ctx context.Context) (*loginOut, error) {
 	token := web.RefreshTokenOf(ctx)
 	if token == "" {
@@ -79,7 +81,8 @@ func (r accessRoutes) refreshCookie(ctx context.Context) (*loginOut, error) {
 	return out, err
 }
 
-// AccountQuery names the account whose sessions are meant. It is exported for huma, like Target.
+// AccountQuery selects the account whose sessions a request is about. The default is the caller's own. Like PathID, it is exported for
+// huma.
 type AccountQuery struct {
 	UserID string `query:"user_id" maxLength:"64" doc:"For admins: another account than their own."`
 }
@@ -118,7 +121,8 @@ func (r accessRoutes) list(ctx context.Context, in *AccountQuery) (*accountSessi
 
 func (r accessRoutes) signOut(ctx context.Context, _ *struct{}) (*struct{}, error) {
 	_, err := r.sessions.EndSessions(ctx, user.EndSessionsRequest{ID: contract.PrincipalOf(ctx).Subject, Session: user.SessionID(web.TokenOf(ctx)), Current: true})
-	// A user node of an earlier release answers NotFound for a session that it does not know. Its token may still work, so that is no 204.
+	// An earlier release of the user module returns NotFound for an unknown session. The token may then still work, so the response is
+	// not 204.
 	if err == nil || status.CodeOf(err) == status.NotFound {
 		web.ClearTokens(ctx)
 	}

@@ -7,11 +7,12 @@ import (
 	"holon/transport/events"
 )
 
-// OrdersSubscriber is the subscriber that counts what users have ordered. Hearing of an order again changes nothing.
+// OrdersSubscriber receives the order module's events, from which the module counts each user's orders. A repeated event changes
+// nothing.
 var OrdersSubscriber = contract.Subscriber{Name: "user.orders", Replayable: true, Forgets: true,
 	Topics: []contract.AnyTopic{order.WasCreated, order.WasConfirmed, order.WasCancelled}}
 
-// Subscriptions ties the module's subscribers to the core.
+// Subscriptions returns the handlers of the module's subscriber.
 func Subscriptions(c *core.Core) []events.Subscription {
 	return []events.Subscription{events.Subscribe(OrdersSubscriber,
 		events.On(order.WasCreated, c.OrderTotals.OrderChanged),
@@ -21,5 +22,5 @@ func Subscriptions(c *core.Core) []events.Subscription {
 	)}
 }
 
-// StateProvider ties what others have heard of the module to the core.
+// StateProvider lets subscribers of the module's events read the current state of accounts, to correct their data after a restore.
 func StateProvider(c *core.Core) events.StateProvider { return c.CurrentState }

@@ -15,7 +15,7 @@ const (
 	VerifyPath = "/users/verify-email"
 )
 
-// addLinkRoutes adds the routes that ask for links and use them.
+// addLinkRoutes adds the routes that request links and use them.
 func addLinkRoutes(a *web.API, links user.Links) {
 	const aboutReply = "The answer is the same whether or not the address has an account."
 	requestCodes := []status.Code{status.Exhausted, status.StorageFull}

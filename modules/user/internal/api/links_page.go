@@ -15,16 +15,17 @@ import (
 //go:embed links.html
 var pageSource string
 
-// pageTemplate is a text template because all its values are constants of this package.
+// pageTemplate can be a text template, without escaping, because all its values are constants of this package.
 var pageTemplate = sync.OnceValue(func() *template.Template { return template.Must(template.New("page").Parse(pageSource)) })
 
-// linkPage is what a browser shows for a link. Its button sends the token, so a mail scanner that opens the link uses nothing up.
+// linkPage is the HTML page behind a link. Only its button sends the token, so a mail scanner that opens the link does not use the
+// link up.
 type linkPage struct {
 	Title, Button, Done string
 	Password            bool
 }
 
-// Min and Max are the limits of a password, for the template.
+// Min and Max return the limits of a password's length, for the template.
 func (linkPage) Min() int { return user.MinPassword }
 func (linkPage) Max() int { return user.MaxPassword }
 
@@ -48,7 +49,7 @@ func (p linkPage) serve(context.Context, *struct{}) (*htmlOut, error) {
 	}, nil
 }
 
-// cspHashSource is the source expression that allows the page's one element of this name.
+// cspHashSource returns the Content-Security-Policy source that allows the page's only element with this name.
 func cspHashSource(html []byte, element string) string {
 	_, inner, _ := bytes.Cut(html, []byte("<"+element+">"))
 	inner, _, _ = bytes.Cut(inner, []byte("</"+element+">"))

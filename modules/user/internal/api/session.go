@@ -26,10 +26,10 @@ func (r *accountRoutes) login(ctx context.Context, in *loginIn) (*loginOut, erro
 	return tokenResponse(ctx, s, err)
 }
 
-// refreshCookieTTL is the longest that a session can last. The module decides when it ends, not the browser.
+// refreshCookieTTL is the longest possible lifetime of a session, so that the browser never drops the cookie before the session ends.
 const refreshCookieTTL = 365 * 24 * time.Hour
 
-// tokenResponse is the response that carries new tokens. It also sets the gateway's cookie, if the program has one.
+// tokenResponse returns the response that carries new tokens. It also sets the gateway's cookie, if the program has one.
 func tokenResponse(ctx context.Context, s user.Session, err error) (*loginOut, error) {
 	if err != nil {
 		return nil, err
@@ -58,7 +58,8 @@ type jwksOut struct {
 	}
 }
 
-// keys may be cached for as long as a next key is at least published before it signs.
+// keys serves the public keys. Clients may cache them for 30 seconds, because a new key is published for longer than that before it
+// signs.
 func (r *accountRoutes) keys(ctx context.Context, _ *struct{}) (*jwksOut, error) {
 	set, err := r.service.Keys(ctx, user.KeysRequest{})
 	if err != nil {

@@ -12,7 +12,8 @@ import (
 	"holon/transport/web"
 )
 
-// NewSurface returns the module's routes over its client.
+// NewSurface returns the module's HTTP routes. They call the module through its clients, so they also work on a node that does not run
+// it.
 func NewSurface(s user.Service, sessions user.Sessions, passwords user.Passwords, roles user.Roles, links user.Links) web.Surface {
 	r := &accountRoutes{s}
 	return web.Surface{Module: "user", Routes: func(a *web.API) {
@@ -44,9 +45,10 @@ func NewSurface(s user.Service, sessions user.Sessions, passwords user.Passwords
 	}}
 }
 
+// accountRoutes are the routes for accounts, the sign-in and the public keys.
 type accountRoutes struct{ service user.Service }
 
-// profile is an account as the public sees it.
+// profile is an account in an HTTP response.
 type profile struct {
 	ID          string           `json:"id"`
 	Name        string           `json:"name"`
@@ -64,7 +66,7 @@ func toProfile(u user.User) profile {
 		OrderCount: u.OrderCount, OrderTotals: u.OrderTotals}
 }
 
-// clientIP is the address of who asks, "" where it is not known.
+// clientIP returns the client's IP address, or "" if it is not known.
 func clientIP(ctx context.Context) string {
 	if a := web.ClientOf(ctx); a.IsValid() {
 		return a.String()
@@ -91,7 +93,7 @@ func (r *accountRoutes) register(ctx context.Context, in *registerIn) (*profileO
 	return &profileOut{ETag: etag(u.Version), Location: "/users/" + u.ID, Body: toProfile(u)}, err
 }
 
-// PathID names an account. It is exported, as Condition is, because huma looks into no other embedded struct.
+// PathID is the ID in a request's path. It is exported because huma ignores embedded structs that are not.
 type PathID struct {
 	ID string `path:"id" maxLength:"64"`
 }
@@ -161,15 +163,17 @@ func (r *accountRoutes) list(ctx context.Context, in *pageIn) (*pageOut, error) 
 	return out, nil
 }
 
-// etag names a version of the profile. Projections change the body and not the profile, so it serves If-Match alone.
+// etag returns the ETag for a version of the profile. Order totals change the response without changing the version, so the ETag suits
+// If-Match but not caching.
 func etag(version int64) string { return strconv.Quote("v" + strconv.FormatInt(version, 10)) }
 
-// Precondition is what a change may insist on.
+// Precondition is the If-Match header of a request that changes a profile.
 type Precondition struct {
 	IfMatch string `header:"If-Match" doc:"An ETag of GET or PATCH: change nothing if it is no longer that."`
 }
 
-// version is what If-Match insists on: 0 for nothing and for *, -1, which no profile has, for an ETag not of ours.
+// version returns the version that If-Match requires, or 0 if the header is absent or "*". For an ETag that this module did not issue
+// it returns -1, which matches no profile.
 func (p Precondition) version() (int64, error) {
 	switch {
 	case p.IfMatch == "" || p.IfMatch == "*":

@@ -12,24 +12,24 @@ import (
 	"holon/modules/user/internal/links/db"
 )
 
-// limit is an allowance of mails. Its state is in the database, so it holds over all replicas.
+// limit is a named allowance of mails. Its state is in the database, so all replicas share it.
 type limit struct {
 	name string
 	core.Allowance
 }
 
-// requestLimit limits the links that anyone can ask for. Only requests count here: if other mails did, the limit would show that
-// the address has an account.
+// requestLimit limits the links that anyone can request for an address. Only requests count against it. If other mails did, the limit
+// would reveal that the address has an account.
 func requestLimit(kind user.MailKind, address string) limit {
 	return limit{"request " + string(kind) + " " + core.EmailKey(address), core.Allowance{Burst: 3, Interval: 20 * time.Minute}}
 }
 
-// changeLimit limits the mails that changes of accounts cause. subject is an address, or the id of an account.
+// changeLimit limits the mails that changes of accounts cause. subject is an address or the ID of an account.
 func changeLimit(kind user.MailKind, subject string) limit {
 	return limit{"change " + string(kind) + " " + core.EmailKey(subject), core.Allowance{Burst: 5, Interval: 20 * time.Minute}}
 }
 
-// clientLimits limits one client over all addresses. A client that may be a proxy has no limit.
+// clientLimits returns the limit of one client over all addresses. It returns no limit for a client that may be a proxy.
 func clientLimits(client string) []limit {
 	if client = core.ClientKey(client); client == "" {
 		return nil
@@ -37,7 +37,7 @@ func clientLimits(client string) []limit {
 	return []limit{{"client " + client, core.Allowance{Burst: 30, Interval: 2 * time.Minute}}}
 }
 
-// consumeLimits counts one mail against all limits. If one is used up, it counts nothing and returns how long to wait.
+// consumeLimits counts one mail against all limits. If any limit is used up, it counts nothing and returns how long to wait.
 func consumeLimits(ctx context.Context, q *db.Queries, now time.Time, limits []limit) (wait time.Duration, err error) {
 	rows := make([]db.PutFullAtParams, len(limits))
 	for i, l := range limits {

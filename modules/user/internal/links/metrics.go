@@ -20,7 +20,7 @@ const (
 
 type metrics struct {
 	mails *prometheus.CounterVec
-	// waiting and outcomeGivenUp are the queue's rows when this node last looked.
+	// waiting and givenUp count the queue's rows as this node last read them.
 	waiting, givenUp atomic.Int64
 }
 

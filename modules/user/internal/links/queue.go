@@ -16,10 +16,10 @@ import (
 	"holon/transport/wake"
 )
 
-// maxQueueLength is the length of the queue at which requests for links are refused.
+// maxQueueLength is the number of waiting mails from which requests for links are rejected.
 const maxQueueLength = 10_000
 
-// Settings say which mails are sent without a request, and how long links work.
+// Settings select the mails that are sent without a request, and set how long links are valid.
 type Settings struct {
 	// Notify sends notices of a changed password or address.
 	Notify bool
@@ -28,7 +28,8 @@ type Settings struct {
 	ResetTTL, VerifyTTL time.Duration
 }
 
-// Queue holds the mails to send. Its exported methods join the transaction that changes an account.
+// Queue is the table of mails that wait to be sent. It implements core.MailQueue, whose methods join the transaction that changes an
+// account.
 type Queue struct {
 	settings Settings
 	queries  *storage.Queries[*db.Queries]
@@ -36,7 +37,7 @@ type Queue struct {
 	metrics  *metrics
 	now      func() time.Time
 	added    wake.Signal
-	// hasWorker is true while a Courier of this node runs.
+	// hasWorker is true once a Worker has started on this node.
 	hasWorker atomic.Bool
 }
 
@@ -47,7 +48,7 @@ func NewQueue(d *storage.DB, s Settings, log *slog.Logger, r prometheus.Register
 	return &Queue{settings: s, queries: queries, log: log, metrics: m, now: now}, err
 }
 
-// Registered sends a verification link, if the settings ask for one.
+// Registered queues a verification link, if Settings.Verify is set.
 func (q *Queue) Registered(ctx context.Context, a core.Account, client string) error {
 	if !q.settings.Verify {
 		return nil
@@ -55,7 +56,8 @@ func (q *Queue) Registered(ctx context.Context, a core.Account, client string) e
 	return q.addForChange(ctx, user.MailVerification, a.ID, a.Email, clientLimits(client)...)
 }
 
-// EmailChanged ends the account's links, tells the former address, and has the new one verified.
+// EmailChanged invalidates the account's links. Depending on the settings, it queues a notice to the former address and a verification
+// link to the new one.
 func (q *Queue) EmailChanged(ctx context.Context, a core.Account, former string) error {
 	if err := q.invalidateLinks(ctx, a.ID); err != nil {
 		return err
@@ -66,7 +68,7 @@ func (q *Queue) EmailChanged(ctx context.Context, a core.Account, former string)
 	return q.addForChange(ctx, user.MailVerification, a.ID, a.Email, changeLimit(user.MailVerification, a.ID))
 }
 
-// PasswordChanged ends the account's links and tells its owner.
+// PasswordChanged invalidates the account's links and queues a notice to its owner.
 func (q *Queue) PasswordChanged(ctx context.Context, a core.Account) error {
 	if err := q.invalidateLinks(ctx, a.ID); err != nil {
 		return err
@@ -86,7 +88,8 @@ func (q *Queue) Removed(ctx context.Context, id string) error {
 	return tx.RemoveMailsOf(ctx, id)
 }
 
-// invalidateLinks also removes reset mails that wait for a retry, since each would bring a new link.
+// invalidateLinks removes the account's links. It also removes the reset mails that wait for a retry, because each would create a new
+// link.
 func (q *Queue) invalidateLinks(ctx context.Context, id string) error {
 	tx, err := q.queries.Within(ctx)
 	if err != nil {
@@ -105,7 +108,8 @@ func (q *Queue) addNotice(ctx context.Context, kind user.MailKind, id, address s
 	return q.addForChange(ctx, kind, id, address)
 }
 
-// addForChange adds the mail that follows a change of an account. A limit drops the mail, and never refuses the change.
+// addForChange queues a mail that a change of an account has caused. If a limit is used up, the mail is dropped and the change still
+// succeeds.
 func (q *Queue) addForChange(ctx context.Context, kind user.MailKind, id, address string, limits ...limit) error {
 	wait, err := q.add(ctx, kind, id, address, append(limits, changeLimit(kind, address))...)
 	if err != nil || wait == 0 {
@@ -114,7 +118,7 @@ func (q *Queue) addForChange(ctx context.Context, kind user.MailKind, id, addres
 	return storage.AfterCommit(ctx, func() { q.metrics.count(kind, outcomeLimited) })
 }
 
-// add adds a mail in the transaction of ctx. If a limit is used up, it adds none and returns how long to wait.
+// add queues a mail in the transaction of ctx. If a limit is used up, it queues nothing and returns how long to wait.
 func (q *Queue) add(ctx context.Context, kind user.MailKind, id, address string, limits ...limit) (wait time.Duration, err error) {
 	tx, err := q.queries.Within(ctx)
 	if err != nil {
@@ -133,7 +137,7 @@ func (q *Queue) add(ctx context.Context, kind user.MailKind, id, address string,
 	return 0, storage.AfterCommit(ctx, q.added.Send)
 }
 
-// readState counts the rows, and has the metrics show that.
+// readState counts the queue's rows, and updates the metrics with the result.
 func (q *Queue) readState(ctx context.Context) (s db.QueueStateRow, err error) {
 	err = q.queries.Read(ctx, func(ctx context.Context, rows *db.Queries) (err error) {
 		s, err = rows.QueueState(ctx)

@@ -15,10 +15,10 @@ import (
 	"holon/transport/status"
 )
 
-// maxListedMails is how many mails ListMail returns.
+// maxListedMails limits the mails that ListMail returns.
 const maxListedMails = 200
 
-// Service answers the methods of user.Links and user.MailAdmin.
+// Service implements user.Links and user.MailAdmin.
 type Service struct {
 	queue       *Queue
 	accounts    *core.Addresses
@@ -26,7 +26,7 @@ type Service struct {
 	noSenderLog rate.Sometimes
 }
 
-// NewService returns the methods over a queue and the accounts in its database.
+// NewService returns a Service. The queue and the accounts must be in the same database.
 func NewService(q *Queue, accounts *core.Addresses, passwords *core.Passwords) *Service {
 	return &Service{queue: q, accounts: accounts, passwords: passwords, noSenderLog: rate.Sometimes{Interval: time.Minute}}
 }
@@ -41,7 +41,8 @@ func (s *Service) RequestVerification(ctx context.Context, r user.LinkRequest) (
 	return user.LinkReply{}, s.requestLink(ctx, user.MailVerification, r)
 }
 
-// requestLink must not read an account: its reply and its duration would show whether there is one.
+// requestLink queues a link for an address. It must not read an account, because its reply and its duration would reveal whether one
+// exists.
 func (s *Service) requestLink(ctx context.Context, kind user.MailKind, r user.LinkRequest) error {
 	if err := core.ValidateEmail(r.Email); err != nil {
 		return err
@@ -69,7 +70,7 @@ func (s *Service) requestLink(ctx context.Context, kind user.MailKind, r user.Li
 		With(status.DetailHint, "use the link in the latest mail, or ask again later")
 }
 
-// requireWorker refuses while this node has no way to send mail.
+// requireWorker fails if this node cannot send mail.
 func (s *Service) requireWorker(ctx context.Context) error {
 	if s.queue.hasWorker.Load() {
 		return nil
@@ -85,7 +86,7 @@ const SetupHint = "set user.mail.smtp, user.mail.from and user.mail.url on the n
 
 // ResetPassword uses up a reset link.
 func (s *Service) ResetPassword(ctx context.Context, r user.ResetPasswordRequest) (user.User, error) {
-	// Only a good link is worth a hash, and a hash takes too long for a transaction.
+	// Check the link first, so that an invalid one costs no hash. The hash takes too long to run inside the transaction.
 	var link db.LinkRow
 	err := s.queue.queries.Read(ctx, func(ctx context.Context, q *db.Queries) (err error) {
 		link, err = s.findLink(ctx, q, user.MailReset, r.Token)
@@ -112,7 +113,7 @@ func (s *Service) VerifyEmail(ctx context.Context, r user.VerifyEmailRequest) (u
 	return s.useLink(ctx, user.MailVerification, r.Token, s.accounts.Verify)
 }
 
-// useLink removes a link and changes its account in one transaction, so that only one of several requests succeeds.
+// useLink removes a link and changes its account in one transaction, so that only one of several requests with that link succeeds.
 func (s *Service) useLink(ctx context.Context, kind user.MailKind, token string, change func(context.Context, core.Account) (user.User, error)) (user.User, error) {
 	return s.write(ctx, func(ctx context.Context, q *db.Queries) (user.User, error) {
 		link, err := s.findLink(ctx, q, kind, token)
@@ -145,7 +146,7 @@ func (s *Service) findLink(ctx context.Context, q *db.Queries, kind user.MailKin
 var errInvalidLink = status.New(status.Invalid, "invalid_link", "the link is unknown, has expired, was used or was replaced by a newer one").
 	With(status.DetailHint, "ask for a new link")
 
-// SendReset queues a reset link for the operator, who may learn why there is none.
+// SendReset queues a reset link for an operator. Unlike RequestReset, it reports why no link can be sent.
 func (s *Service) SendReset(ctx context.Context, r user.AddressRequest) (user.User, error) {
 	if err := s.requireWorker(ctx); err != nil {
 		return user.User{}, err
@@ -164,7 +165,7 @@ func (s *Service) SendReset(ctx context.Context, r user.AddressRequest) (user.Us
 	})
 }
 
-// MarkVerified takes the operator's word that an address is the owner's.
+// MarkVerified marks an address verified and confirmed, because an operator has checked that it is the owner's.
 func (s *Service) MarkVerified(ctx context.Context, r user.AddressRequest) (user.User, error) {
 	return s.write(ctx, func(ctx context.Context, _ *db.Queries) (user.User, error) {
 		a, err := s.accounts.ByEmail(ctx, r.Email)
@@ -176,7 +177,7 @@ func (s *Service) MarkVerified(ctx context.Context, r user.AddressRequest) (user
 	})
 }
 
-// write runs a transaction that returns an account.
+// write runs a transaction that returns an account, and converts the store's errors.
 func (s *Service) write(ctx context.Context, fn func(context.Context, *db.Queries) (user.User, error)) (u user.User, err error) {
 	err = s.queue.queries.Write(ctx, func(ctx context.Context, q *db.Queries) (err error) {
 		u, err = fn(ctx, q)
@@ -188,7 +189,7 @@ func (s *Service) write(ctx context.Context, fn func(context.Context, *db.Querie
 	return u, nil
 }
 
-// ListMail returns the queue.
+// ListMail returns the queue's counts and its newest mails.
 func (s *Service) ListMail(ctx context.Context, _ user.ListMailRequest) (user.MailQueue, error) {
 	state, err := s.queue.readState(ctx)
 	if err != nil {

@@ -9,15 +9,16 @@ import (
 	"holon/modules/user"
 )
 
-// Texts writes the link, the subject and the text of a mail.
+// Texts composes the link, the subject and the text of each mail.
 type Texts struct {
 	// ResetPage and VerifyPage are the absolute URLs that links lead to.
 	ResetPage, VerifyPage string
-	// Rewrite is the program's change to each mail, or nil.
+	// Rewrite lets the program change each mail. It may be nil.
 	Rewrite func(user.Mail) user.Mail
 }
 
-// compose leaves the account's name out: whoever signs up with another person's address would choose what that person reads.
+// compose fills in the link, the subject and the text. It leaves out the account's name, because an attacker who signs up with another
+// person's address could otherwise choose what that person reads.
 func (t Texts) compose(m user.Mail, token string) user.Mail {
 	site := t.ResetPage
 	if u, err := url.Parse(site); err == nil {
@@ -50,8 +51,8 @@ func (t Texts) compose(m user.Mail, token string) user.Mail {
 	return m
 }
 
-// linkWithToken puts the token into the fragment, which a browser sends to no server. A page that has a fragment, as with a router
-// in the browser, gets it as a parameter of that.
+// linkWithToken puts the token into the URL's fragment, which a browser does not send to any server. If the page already has a
+// fragment, as with client-side routing, the token becomes a parameter of that fragment.
 func linkWithToken(page, token string) string {
 	_, fragment, hasFragment := strings.Cut(page, "#")
 	switch {

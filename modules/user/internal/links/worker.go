@@ -18,21 +18,21 @@ import (
 )
 
 const (
-	// sendTimeout bounds one attempt. A claim lasts longer, so that no other replica begins meanwhile.
+	// sendTimeout limits one attempt to send a mail. claimTTL is longer, so that no other replica takes the mail in the meantime.
 	sendTimeout = 30 * time.Second
 	claimTTL    = time.Minute
-	// recordTimeout bounds the write after an attempt, which a stop does not cancel.
+	// recordTimeout limits the write of an attempt's result, which stopping the worker does not cancel.
 	recordTimeout = 5 * time.Second
-	// maxRetryAge is the age at which a mail is not retried. Its row stays for givenUpRetention.
+	// maxRetryAge is the age from which a failed mail is given up. Its row then stays for givenUpRetention.
 	maxRetryAge      = 24 * time.Hour
 	givenUpRetention = 7 * 24 * time.Hour
-	// pollInterval is how often an idle courier reads the queue, for mails that another replica has left behind.
+	// pollInterval is how often an idle worker reads the queue, to find mails that another replica has left behind.
 	pollInterval = 30 * time.Second
-	// cleanupInterval is how often a busy courier removes links and limits that have run out.
+	// cleanupInterval is how often a busy worker removes expired links and limits.
 	cleanupInterval = time.Minute
-	// claimBatch is how many rows one transaction looks through. Requests for unknown addresses are dropped that many at a time.
+	// claimBatch is how many due rows one transaction reads. Requests for unknown addresses are dropped in batches of this size.
 	claimBatch = 200
-	// maxErrorLength is how many characters of an error are kept.
+	// maxErrorLength is how many characters of an error are stored and logged.
 	maxErrorLength = 500
 )
 
@@ -48,12 +48,12 @@ type Worker struct {
 	lastCleanup time.Time
 }
 
-// NewWorker returns a courier that does nothing until Start.
+// NewWorker returns a worker that does nothing until Start.
 func NewWorker(q *Queue, accounts *core.Addresses, texts Texts, sender user.Sender) *Worker {
 	return &Worker{queue: q, accounts: accounts, texts: texts, sender: sender}
 }
 
-// Start sends mails in the background. stop cancels an attempt that runs, and waits for its end.
+// Start sends mails in the background. The returned function cancels a running attempt and waits until the worker has ended.
 func (w *Worker) Start() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -81,7 +81,7 @@ func (w *Worker) run(ctx context.Context) {
 	}
 }
 
-// step makes at most one attempt, and returns how long nothing else is due. It writes only if a row is due.
+// step tries to send at most one mail, and returns how long the worker may sleep. It writes to the database only if a row is due.
 func (w *Worker) step(ctx context.Context) (wait time.Duration, err error) {
 	state, err := w.queue.readState(ctx)
 	if err != nil || state.Waiting+state.GivenUp == 0 {
@@ -100,6 +100,7 @@ func (w *Worker) step(ctx context.Context) (wait time.Duration, err error) {
 	return 0, w.recordResult(ctx, a, w.send(ctx, a))
 }
 
+// removeExpired removes expired links and limits, at most once per cleanupInterval.
 func (w *Worker) removeExpired(ctx context.Context) error {
 	now := w.queue.now()
 	if now.Sub(w.lastCleanup) < cleanupInterval {
@@ -114,14 +115,15 @@ func (w *Worker) removeExpired(ctx context.Context) error {
 	})
 }
 
-// attempt is a claimed row with its mail, which has no text yet.
+// attempt is a claimed row of the queue with its mail, which has no text yet.
 type attempt struct {
 	row   db.MailQueue
 	mail  user.Mail
 	token string
 }
 
-// claimNext takes the first row that is due and has a recipient, and removes those before it. It returns nil if there is none.
+// claimNext claims the first due row whose mail should be sent, and removes the due rows before it. It returns nil if there is no such
+// row.
 func (w *Worker) claimNext(ctx context.Context) (claimed *attempt, err error) {
 	err = w.queue.queries.Write(ctx, func(ctx context.Context, q *db.Queries) error {
 		claimed = nil
@@ -154,7 +156,7 @@ func (w *Worker) findRecipient(ctx context.Context, row db.MailQueue) (core.Acco
 	return w.accounts.ByID(ctx, row.AccountID)
 }
 
-// shouldSend reports whether the account, as it is now, is to get the mail.
+// shouldSend reports whether the mail still applies to the account in its current state.
 func shouldSend(row db.MailQueue, a core.Account) bool {
 	isCurrentAddress := row.AccountID == "" || row.Address == a.Email
 	switch kind := user.MailKind(row.Kind); {
@@ -169,10 +171,11 @@ func shouldSend(row db.MailQueue, a core.Account) bool {
 	}
 }
 
-// beginAttempt claims the row. If its mail has a link, it stores the digest of a new token in place of the former one.
+// beginAttempt claims the row. If the mail has a link, it creates a token and stores its digest, which replaces the account's earlier
+// link of that kind.
 func (w *Worker) beginAttempt(ctx context.Context, q *db.Queries, row db.MailQueue, a core.Account) (*attempt, error) {
 	if row.AccountID == "" {
-		// The request may spell the address in another case, which can be another mailbox.
+		// Use the account's spelling of the address. The request may differ in case, which can be a different mailbox.
 		row.AccountID, row.Address = a.ID, a.Email
 	}
 	row.Attempts++
@@ -192,7 +195,7 @@ func (w *Worker) beginAttempt(ctx context.Context, q *db.Queries, row db.MailQue
 	default:
 		return next, nil
 	}
-	// An earlier mail that still waits for a retry would only replace this link.
+	// Remove earlier mails of this kind that wait for a retry, because each would invalidate this link.
 	if err := q.RemoveOtherMails(ctx, db.RemoveOtherMailsParams{AccountID: a.ID, Kind: row.Kind, ID: row.ID}); err != nil {
 		return nil, err
 	}
@@ -202,7 +205,8 @@ func (w *Worker) beginAttempt(ctx context.Context, q *db.Queries, row db.MailQue
 	})
 }
 
-// send runs code of the program, so a panic is a failed attempt.
+// send passes the mail to the sender. The sender and Texts.Rewrite may be the program's own code, so a panic counts as a failed
+// attempt.
 func (w *Worker) send(ctx context.Context, a *attempt) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -214,7 +218,7 @@ func (w *Worker) send(ctx context.Context, a *attempt) (err error) {
 	return w.sender.Send(ctx, w.texts.compose(a.mail, a.token))
 }
 
-// recordResult removes the row of a mail that was sent, and else sets its next attempt or gives it up.
+// recordResult removes the row of a mail that was sent. After a failure, it schedules the next attempt or gives the mail up.
 func (w *Worker) recordResult(ctx context.Context, a *attempt, sendErr error) error {
 	stopping := ctx.Err() != nil
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
@@ -242,8 +246,8 @@ func (w *Worker) recordResult(ctx context.Context, a *attempt, sendErr error) er
 	return w.queue.queries.Write(ctx, func(ctx context.Context, q *db.Queries) error { return q.FailMail(ctx, row) })
 }
 
-// redactError is the error as one short line for the log and the database. Servers quote what they refuse, so the token and the
-// recipient are taken out.
+// redactError returns the error as one short line for the log and the database. It removes the token and the recipient, because mail
+// servers quote what they reject.
 func (a *attempt) redactError(err error) string {
 	text := strings.ReplaceAll(err.Error(), a.mail.To, "RECIPIENT")
 	if a.token != "" {

@@ -21,7 +21,7 @@ import (
 // maxFiles is how many mails a Folder keeps.
 const maxFiles = 100
 
-// Folder writes each mail into a file that only its owner can read, for development.
+// Folder is a sender for development. It writes each mail into a file that only the file's owner can read.
 type Folder struct {
 	Dir  string
 	From *mail.Address
@@ -43,7 +43,7 @@ func (f *Folder) Send(ctx context.Context, m user.Mail) error {
 	if err := os.MkdirAll(f.Dir, 0o700); err != nil {
 		return err
 	}
-	// The file gets its name when it is whole.
+	// Write under a temporary name, so that readers never see a partial file.
 	if err := os.WriteFile(path+".new", text.Bytes(), 0o600); err != nil {
 		return errors.Join(err, os.RemoveAll(path+".new"))
 	}

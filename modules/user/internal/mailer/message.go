@@ -1,4 +1,5 @@
-// Package mailer has the built-in senders of mail: one for an SMTP server, and one that writes files.
+// Package mailer has the user module's built-in implementations of user.Sender: [SMTP] delivers to a mail server, and [Folder] writes
+// files. It is internal to the module.
 package mailer
 
 import (
@@ -12,7 +13,8 @@ import (
 	"holon/modules/user"
 )
 
-// buildMessage builds the message. The library parses the address and encodes the subject, so neither can add a header.
+// buildMessage converts a mail for the library. The library parses the address and encodes the subject, so neither can inject a
+// header.
 func buildMessage(from *mail.Address, m user.Mail, encoding gomail.Encoding) (*gomail.Msg, error) {
 	msg := gomail.NewMsg(gomail.WithEncoding(encoding), gomail.WithNoDefaultUserAgent())
 	if err := msg.To(m.To); err != nil {
@@ -20,7 +22,7 @@ func buildMessage(from *mail.Address, m user.Mail, encoding gomail.Encoding) (*g
 	}
 	msg.FromMailAddress(from)
 	msg.Subject(m.Subject)
-	// The library's own id would name this machine.
+	// The library's default message ID would reveal this machine's name.
 	msg.SetMessageIDWithValue(rand.Text() + from.Address[strings.LastIndex(from.Address, "@"):])
 	msg.SetGenHeader("Auto-Submitted", "auto-generated")
 	msg.SetBodyString(gomail.TypeTextPlain, m.Text)

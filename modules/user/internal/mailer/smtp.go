@@ -16,7 +16,7 @@ import (
 	"holon/modules/user"
 )
 
-// Security says how the connection to the server is protected.
+// Security selects how the connection to the SMTP server is encrypted.
 type Security string
 
 // With StartTLS and Implicit, no mail and no password is sent unless the server's certificate is valid.
@@ -59,7 +59,8 @@ func (s *SMTP) Send(ctx context.Context, m user.Mail) error {
 	return errors.New(text)
 }
 
-// deliver owns the connection: the library neither closes it after a failed handshake nor watches ctx after dialling.
+// deliver opens the connection and sends the message. It manages the connection itself, because the library neither closes it after a
+// failed handshake nor watches ctx after dialling.
 func (s *SMTP) deliver(ctx context.Context, msg *gomail.Msg) error {
 	host, _, err := net.SplitHostPort(s.Addr)
 	if err != nil {
@@ -69,7 +70,7 @@ func (s *SMTP) deliver(ctx context.Context, msg *gomail.Msg) error {
 	if err != nil {
 		return err
 	}
-	closeSocket := func() { _ = socket.Close() } // the outcome is known from the server's replies
+	closeSocket := func() { _ = socket.Close() } // the server's replies already show the outcome
 	defer closeSocket()
 	defer context.AfterFunc(ctx, closeSocket)()
 
@@ -87,7 +88,7 @@ func (s *SMTP) deliver(ctx context.Context, msg *gomail.Msg) error {
 		gomail.WithTLSPolicy(policy), gomail.WithTLSConfig(config), gomail.WithoutNoop(), gomail.WithoutRset(),
 	}
 	if s.Username != "" {
-		// Over TLS, or on loopback, PLAIN is safe, and it works with every way in which a server stores passwords.
+		// PLAIN is safe over TLS or on loopback, and it works however the server stores passwords.
 		options = append(options, gomail.WithUsername(s.Username), gomail.WithPassword(s.Password),
 			gomail.WithOpportunisticSMTPAuth(gomail.SMTPAuthPlain, gomail.SMTPAuthLogin))
 	}

@@ -75,7 +75,7 @@ func (r *accountRows) Remove(ctx context.Context, id string) error {
 	return r.q.RemoveAccount(ctx, id)
 }
 
-// mapEmailTaken gives the unique index its name in core. Ids are made at random, so it can only be the address.
+// mapEmailTaken turns the violation of a unique index into core.ErrEmailTaken. IDs are random, so only the address can collide.
 func mapEmailTaken(err error) error {
 	if storage.IsUnique(err) {
 		return core.ErrEmailTaken

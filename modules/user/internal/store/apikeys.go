@@ -35,7 +35,7 @@ func (r apiKeyRows) CountByOwner(ctx context.Context, owner string) (int, error)
 	return int(n), err
 }
 
-// Insert takes a unique index that has the value already for that of the name: ids are made at random.
+// Insert reports the violation of a unique index as core.ErrKeyNameTaken. IDs are random, so only the name can collide.
 func (r apiKeyRows) Insert(ctx context.Context, k core.APIKey) error {
 	scopes, err := json.Marshal(k.Scopes)
 	if err != nil {

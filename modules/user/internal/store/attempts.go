@@ -8,7 +8,7 @@ import (
 	"holon/modules/user/internal/store/db"
 )
 
-// attemptRows implements core.GuessRows.
+// attemptRows implements core.AttemptRows.
 type attemptRows struct{ q *db.Queries }
 
 func (r attemptRows) Expiries(ctx context.Context, names []string) (core.Expiries, error) {

@@ -56,7 +56,7 @@ func (r *orderRows) Remove(ctx context.Context, userID, id string) error {
 	return r.q.RemoveUserOrder(ctx, db.RemoveUserOrderParams{UserID: userID, OrderID: id})
 }
 
-// pendingAdjustments are the changes of sums that a transaction has come to, by account.
+// pendingAdjustments collects the changes of sums during one transaction, by account ID.
 type pendingAdjustments map[string][]adjustment
 
 type adjustment struct{ before, after core.Sum }
@@ -69,9 +69,9 @@ func (r *orderRows) AdjustSums(ctx context.Context, userID string, before, after
 	return err
 }
 
-// applyAdjustments changes each account once.
+// applyAdjustments runs at the end of a transaction, and writes the sums of each account once.
 func (r *orderRows) applyAdjustments(ctx context.Context, pending pendingAdjustments) error {
-	// On a server, two transactions that change accounts in another order would wait for each other.
+	// On PostgreSQL, two transactions would deadlock if they changed accounts in different orders.
 	ids := slices.Sorted(maps.Keys(pending))
 	sums, err := r.readSums(ctx, ids)
 	if err != nil {
@@ -90,10 +90,10 @@ func (r *orderRows) applyAdjustments(ctx context.Context, pending pendingAdjustm
 	return nil
 }
 
-// selectSums is for a server, where each query costs a round trip.
+// selectSums reads the sums of many accounts at once. It is for PostgreSQL, where each query costs a round trip.
 const selectSums = `SELECT id, order_sums FROM accounts WHERE id = ANY($1)`
 
-// readSums returns the sums of those accounts that are there.
+// readSums returns the encoded sums by account ID. It leaves out accounts that do not exist.
 func (r *orderRows) readSums(ctx context.Context, ids []string) (map[string]string, error) {
 	sums := make(map[string]string, len(ids))
 	if r.postgres == nil {
@@ -110,7 +110,7 @@ func (r *orderRows) readSums(ctx context.Context, ids []string) (map[string]stri
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = list.Close() }() // Err has told
+	defer func() { _ = list.Close() }() // list.Err reports any error
 	for list.Next() {
 		var id, text string
 		if err := list.Scan(&id, &text); err != nil {
@@ -133,10 +133,9 @@ func (r *orderRows) saveSums(ctx context.Context, userID, encoded string, change
 	return r.q.SaveOrderSums(ctx, db.SaveOrderSumsParams{ID: userID, OrderSums: encodeSums(sums)})
 }
 
-// Sums are kept as text, a line a currency: its code (orders have none but letters in it), how many orders, and the low
-// and high half of the total. It is no JSON because every read of an account takes it apart, and that would take a
-// quarter of the time of the read.
-
+// encodeSums returns the stored form of sums. Each currency has one line: its code, which has only letters, the number of orders, and
+// the low and high half of the total. Every read of an account parses this text, and JSON would take a quarter of the time of that
+// read.
 func encodeSums(sums core.Sums) string {
 	var b []byte
 	for _, s := range sums {

@@ -1,4 +1,8 @@
-// Package store keeps the user module's rows in its database. It holds no rules.
+// Package store implements the Store and row interfaces of package core with SQL, for SQLite and PostgreSQL. It holds no rules, and is
+// internal to the user module.
+//
+// Each table has a row type in a file of its own, which converts between core's types and the queries that sqlc generates in package
+// db. [New] groups the row types into core.Stores.
 package store
 
 import (
@@ -22,7 +26,7 @@ var migrationFiles embed.FS
 // Migrations returns the module's goose migrations.
 func Migrations() (fs.FS, error) { return fs.Sub(migrationFiles, "migrations") }
 
-// accountCacheSize is how many accounts are kept in memory, at less than a kilobyte each.
+// accountCacheSize is how many accounts are cached in memory. Each takes less than a kilobyte.
 const accountCacheSize = 10_000
 
 // New returns the stores of a database that is not open yet.
@@ -46,7 +50,7 @@ func New(d *storage.DB) core.Stores {
 	}
 	b.queries = storage.Bind(d, prepare)
 	if b.joining = b.queries; d.Shared() {
-		b.joining = storage.Bind(d, prepare).MayRepeat() // so that the statements of many events travel together
+		b.joining = storage.Bind(d, prepare).MayRepeat() // lets PostgreSQL receive the statements of many events in one batch
 	}
 	return core.Stores{
 		Accounts: newStore(b, func(t *tables) core.AccountTables {
@@ -88,12 +92,13 @@ func newStore[R any](b *binding, pick func(*tables) R) core.Store[R] {
 	return store[R]{storage.As(b.queries, pick), storage.As(b.joining, pick), b.isPostgres}
 }
 
-// Join is for handlers of events, which leave nothing behind outside of the database.
+// Join uses queries that may be repeated, so fn must have no effects outside of the database.
 func (s store[R]) Join(ctx context.Context, fn func(context.Context, R) error) error {
 	return s.joining.Join(ctx, fn)
 }
 
-// Shrink may use the reserve of a file's disk. On a server, storage.Freeing would make the transaction READ COMMITTED.
+// Shrink may use the disk space that SQLite keeps in reserve. On PostgreSQL it is a plain Update, because storage.Freeing would lower
+// the isolation level to READ COMMITTED.
 func (s store[R]) Shrink(ctx context.Context, fn func(context.Context, R) error) error {
 	if !s.isPostgres {
 		ctx = storage.Freeing(ctx)
@@ -110,7 +115,7 @@ func convertAll[Row, T any](rows []Row, err error, convert func(Row) (T, error))
 	return out, err
 }
 
-// mapNotFound gives the database's "no rows" its name in core.
+// mapNotFound turns sql.ErrNoRows into core.ErrNotFound.
 func mapNotFound(err error) error {
 	if errors.Is(err, sql.ErrNoRows) {
 		return core.ErrNotFound
@@ -118,10 +123,10 @@ func mapNotFound(err error) error {
 	return err
 }
 
-// isStorableText reports whether a row can have this id. PostgreSQL answers the search for any other with an error.
+// isStorableText reports whether a row can have this ID. PostgreSQL fails a query for text with invalid UTF-8 or a NUL byte.
 func isStorableText(id string) bool { return utf8.ValidString(id) && !strings.ContainsRune(id, 0) }
 
-// toMicros is how a time is stored: microseconds since 1970, 0 for no time.
+// toMicros returns the stored form of a time: microseconds since 1970, or 0 for the zero time.
 func toMicros(t time.Time) int64 {
 	if t.IsZero() {
 		return 0

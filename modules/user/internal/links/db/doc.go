@@ -1,2 +1,2 @@
-// Package db is the code that sqlc makes of the queries of package links; `make generate` writes it anew.
+// Package db is the code that sqlc generates from the queries of package links. Run `make generate` to update it.
 package db

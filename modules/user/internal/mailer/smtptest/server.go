@@ -20,11 +20,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Config says how a server behaves. The zero value has no TLS, and accepts every recipient but unknown@.
+// Config sets the behaviour of a server. The zero value has no TLS, and accepts every recipient except those that begin with
+// "unknown@".
 type Config struct {
-	// StartTLS offers that extension. Implicit speaks TLS from the first byte.
+	// StartTLS offers the STARTTLS extension. Implicit uses TLS from the first byte.
 	StartTLS, Implicit bool
-	// Password, if set, is required with any user name. A wrong one is quoted in the refusal.
+	// Password, if set, is required with any user name. The server quotes a wrong password in its error.
 	Password string
 	// Refuse returns the reply to a message, or nil to accept it.
 	Refuse func(Message) error
@@ -51,7 +52,7 @@ type Server struct {
 // Start starts a server on a free port.
 func Start(t *testing.T, c Config) *Server {
 	t.Helper()
-	https := httptest.NewTLSServer(nil) // for its certificate, which names 127.0.0.1
+	https := httptest.NewTLSServer(nil) // started only for its certificate, which is valid for 127.0.0.1
 	https.Close()
 	secure := &tls.Config{Certificates: https.TLS.Certificates}
 	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -72,10 +73,10 @@ func Start(t *testing.T, c Config) *Server {
 	served := make(chan struct{})
 	go func() {
 		defer close(served)
-		_ = server.Serve(ln) // it ends with the listener
+		_ = server.Serve(ln) // Serve returns when the listener is closed
 	}()
 	t.Cleanup(func() {
-		_, _ = server.Close(), ln.Close() // Serve may not have noted the listener yet
+		_, _ = server.Close(), ln.Close() // Serve may not have registered the listener yet
 		<-served
 	})
 	return s
