@@ -13,7 +13,7 @@ import (
 	"holon/transport/status"
 )
 
-// changes are the two transitions by the state they lead to.
+// changes maps each final status to the method that leads to it.
 var changes = map[order.Status]func(context.Context, order.Service, order.ChangeRequest) (order.Result, error){
 	order.Confirmed: func(ctx context.Context, s order.Service, r order.ChangeRequest) (order.Result, error) {
 		return s.Confirm(ctx, r)

@@ -38,7 +38,7 @@ func walk(t *testing.T, n *modulestest.Node, as context.Context, r order.ListReq
 	}
 }
 
-// Every filter alone and with the other, walked by pages of every size.
+// The test pages through every combination of filters, with pages of every size.
 func TestList(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, n *modulestest.Node, _ *fakeUsers) {

@@ -16,8 +16,8 @@ import (
 	"holon/transport/status"
 )
 
-// TestAgainstModel sends what clients send, in any order, with keys that are used again rightly and wrongly, and
-// compares every answer with what a few maps say.
+// TestAgainstModel sends requests in random order, and reuses idempotency keys both correctly and incorrectly. It compares every
+// response with a model.
 func TestAgainstModel(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -51,7 +51,7 @@ func (m *machine) place(t *rapid.T) {
 
 func (m *machine) confirm(t *rapid.T) { m.change(t, m.root, order.Confirmed, "root confirms ") }
 
-// cancel is done by the owner or by an admin; they have keys of their own.
+// cancel cancels as the owner or as an admin, who have separate idempotency keys.
 func (m *machine) cancel(t *rapid.T) {
 	if rapid.Bool().Draw(t, "by the owner") {
 		m.change(t, m.ctxOf(m.owner), order.Cancelled, "owner cancels ")

@@ -11,13 +11,13 @@ import (
 	"holon/transport/status"
 )
 
-// storedResponse is what was answered under a key.
+// storedResponse is the response that the model has stored for a key.
 type storedResponse struct {
 	fingerprint string
 	order       order.Order
 }
 
-// machine is the model beside the module.
+// machine runs the module and its model side by side.
 type machine struct {
 	s     order.Service
 	root  context.Context
@@ -29,7 +29,7 @@ type machine struct {
 	responses map[string]storedResponse // by operation and key
 }
 
-// once draws no key, or one of few; the fingerprint is that of the request.
+// once draws one of a few idempotency keys, or none, and adds the request's fingerprint.
 func (m *machine) once(t *rapid.T, fingerprint string) contract.Once {
 	key := rapid.SampledFrom([]string{"", "a", "b"}).Draw(t, "key")
 	if key == "" {
@@ -38,7 +38,7 @@ func (m *machine) once(t *rapid.T, fingerprint string) contract.Once {
 	return contract.Once{Key: m.owner + key, Fingerprint: []byte(fingerprint)}
 }
 
-// expect compares an answer with the model: a replay, a refusal of the key, or what want makes of the request.
+// expect compares a response with the model. The model predicts a replay, a rejection of the key, or else the result of want.
 func (m *machine) expect(t *rapid.T, operation string, o contract.Once, r order.Result, err error, want func() error) {
 	kept, used := m.responses[operation+o.Key]
 	switch {

@@ -13,14 +13,14 @@ import (
 	"holon/transport/status"
 )
 
-// keyedRequest is book with a key and the fingerprint that the edge would have taken of body.
+// keyedRequest returns bookRequest with a key, and with the fingerprint that the gateway would compute for body.
 func keyedRequest(key, body string) order.PlaceRequest {
 	r := bookRequest()
 	r.Once = contract.Once{Key: key, Fingerprint: []byte(body)}
 	return r
 }
 
-// requireReplay requires a request to be answered as it was before.
+// requireReplay requires that a request got the response of an earlier one.
 func requireReplay(t *testing.T, want order.Order, r order.Result, err error) {
 	t.Helper()
 	require.NoError(t, err)
@@ -139,7 +139,7 @@ func TestOnceKeys(t *testing.T) {
 				require.Contains(t, e.Message, "255", operation)
 			}
 		})
-		// Only the edge takes fingerprints; another caller may have none.
+		// Only the gateway computes fingerprints, so another caller may send none.
 		t.Run("without a fingerprint", func(t *testing.T) {
 			as, r := modulestest.As(t, newUserID()), bookRequest()
 			r.Once.Key = "k"

@@ -12,7 +12,7 @@ import (
 	"holon/transport/status"
 )
 
-// A refusal is found anew each time: the reason for it may have gone.
+// A request that failed runs again, because the reason for the failure may be gone.
 func TestErrorsAreNotStored(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, n *modulestest.Node, p *fakeUsers) {
@@ -50,7 +50,7 @@ func TestErrorsAreNotStored(t *testing.T) {
 	})
 }
 
-// Whoever sends a request again learns what became of it, also while the user module is away.
+// A repeated request gets its first result, also while the user module is down.
 func TestReplayWithoutTheUserModule(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, n *modulestest.Node, _ *fakeUsers) {
@@ -70,7 +70,7 @@ func TestReplayWithoutTheUserModule(t *testing.T) {
 	})
 }
 
-// A duplicate that arrives while the first is on its way waits for it and gets its answer.
+// A duplicate that arrives while the first request is running waits for it and gets its response.
 func TestDuplicatesAtOnce(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, n *modulestest.Node, _ *fakeUsers) {

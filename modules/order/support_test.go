@@ -18,7 +18,7 @@ import (
 	"holon/transport/rpc"
 )
 
-// fakeUsers stand for the user module: everybody has an account but those who are gone.
+// fakeUsers replaces the user module. Every ID has an account, unless it is in gone.
 type fakeUsers struct{ gone sync.Map }
 
 func (p *fakeUsers) exists(_ context.Context, r user.ExistsRequest) (user.ExistsReply, error) {
@@ -26,7 +26,7 @@ func (p *fakeUsers) exists(_ context.Context, r user.ExistsRequest) (user.Exists
 	return user.ExistsReply{Exists: !gone}, nil
 }
 
-// each runs a test in every mode on a node with the order module and people.
+// each runs a test in every mode, on a node with the order module and fakeUsers.
 func each(t *testing.T, test func(*testing.T, *modulestest.Node, *fakeUsers), options ...modulestest.Option) {
 	t.Helper()
 	p := &fakeUsers{}
@@ -35,21 +35,21 @@ func each(t *testing.T, test func(*testing.T, *modulestest.Node, *fakeUsers), op
 		func(t *testing.T, n *modulestest.Node) { test(t, n, p) }, options...)
 }
 
-// public is the module as the gateway sees it.
+// public returns the client that the gateway has.
 func public(n *modulestest.Node) order.Service {
 	return modulestest.Client[order.Service](n, "order", contract.Gateway)
 }
 
-// newUserID has an id that nobody else has; mode and test share nothing by accident.
+// newUserID returns a unique ID, so that modes and tests share nothing by accident.
 func newUserID() string { return uuid.NewString() }
 
-// admin is the context of one who may see and do everything.
+// admin returns the context of an admin.
 func admin(t *testing.T) context.Context {
 	t.Helper()
 	return modulestest.As(t, "root", contract.RoleAdmin)
 }
 
-// bookRequest is an order that is fine.
+// bookRequest returns a valid order.
 func bookRequest() order.PlaceRequest {
 	return order.PlaceRequest{Currency: "EUR", Items: []order.Item{
 		{SKU: "book-1", Quantity: 2, UnitPrice: 1999}, {SKU: "bag", Quantity: 1, UnitPrice: 999},
@@ -65,7 +65,7 @@ func place(t *testing.T, n *modulestest.Node, subject string) order.Order {
 	return r.Order
 }
 
-// listAll are the orders of a subject.
+// listAll returns the orders of a subject.
 func listAll(t *testing.T, n *modulestest.Node, subject string) []order.Order {
 	t.Helper()
 	page, err := public(n).List(modulestest.As(t, subject), order.ListRequest{Limit: contract.MaxPageLimit})

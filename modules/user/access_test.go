@@ -13,7 +13,7 @@ import (
 	"holon/transport/status"
 )
 
-// accountMethods are the methods that touch one account, each in a way that changes nothing of it.
+// accountMethods calls each method that works on one account, in a way that leaves the account unchanged.
 var accountMethods = map[string]func(context.Context, user.Service, string) error{
 	"get": func(ctx context.Context, s user.Service, id string) error {
 		_, err := s.Get(ctx, user.GetRequest{ID: id})
@@ -26,7 +26,7 @@ var accountMethods = map[string]func(context.Context, user.Service, string) erro
 	"delete": func(ctx context.Context, s user.Service, id string) error {
 		_, err := s.Delete(ctx, user.DeleteRequest{ID: id, IfVersion: 99})
 		if status.CodeOf(err) == status.PreconditionFailed {
-			return nil // it was found and looked at
+			return nil // the call got as far as reading the account
 		}
 		return err
 	},
@@ -72,10 +72,10 @@ func TestWhoMayTouchAnAccount(t *testing.T) {
 	})
 }
 
-// notAllowed is what the owner's list of callers says to those who are not on it.
+// notAllowed is the error for a caller that the contract does not list.
 var notAllowed = status.New(status.PermissionDenied, "caller_not_allowed", "")
 
-// The module's methods, each with who may call it. Whoever else does is refused before the module hears of it.
+// Each method has a list of callers. Any other caller is rejected before the call reaches the module.
 func TestWhoMayCall(t *testing.T) {
 	t.Parallel()
 	const order = contract.Caller("order")
@@ -102,7 +102,7 @@ func TestWhoMayCall(t *testing.T) {
 	})
 }
 
-// everyMethod calls each method with nothing in it, which changes nothing but the keys.
+// everyMethod calls each method with an empty request, which changes nothing except the signing keys.
 func everyMethod(ctx context.Context, s user.Service) map[string]error {
 	errs := make(map[string]error)
 	_, errs["register"] = s.Register(ctx, user.RegisterRequest{})

@@ -28,7 +28,7 @@ func TestListAPIKeys(t *testing.T) {
 		var all []user.APIKey
 		for _, email := range []string{"zoe@example.com", "ada@example.com"} { // by age of the account, not by address
 			register(t, n, email)
-			// A name may be all that a name of a person may be, and make a long cursor.
+			// A key's name allows the same characters as a person's name, and can make a long cursor.
 			for _, name := range []string{"a", "b/c", strings.Repeat("é", user.MaxAPIKeyName)} {
 				all = append(all, newKey(t, n, email, name, "module:order", "route:x").APIKey)
 			}

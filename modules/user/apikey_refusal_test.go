@@ -90,7 +90,7 @@ func TestAPIKeyNames(t *testing.T) {
 		register(t, n, "ada@example.com")
 		register(t, n, "eve@example.com")
 		first := newKey(t, n, "ada@example.com", "ci", "*")
-		newKey(t, n, "eve@example.com", "ci", "*") // another's is no matter
+		newKey(t, n, "eve@example.com", "ci", "*") // another user may have a key with this name
 		again := user.CreateAPIKeyRequest{Email: "ada@example.com", Name: "ci", Scopes: []string{"*"}}
 		_, err := operator(n).CreateAPIKey(t.Context(), again)
 		e := modulestest.Refused(t, err, status.Conflict, "api_key_name_taken")
@@ -141,6 +141,6 @@ func TestAPIKeysAreBounded(t *testing.T) {
 		}
 		require.Equal(t, 5, refused)
 		require.Len(t, keyNames(t, n, "ada@example.com"), user.MaxAPIKeys)
-		newKey(t, n, "eve@example.com", "ci", "*") // hers are her own
+		newKey(t, n, "eve@example.com", "ci", "*") // the limit is per user
 	})
 }

@@ -22,8 +22,8 @@ import (
 	"holon/transport/contract"
 )
 
-// A key's secret is in the reply to who made it and nowhere else: not in what is told later, nor in log, journal, metrics
-// and files. Its digest is in the store alone.
+// A key's secret appears only in the reply to its creator: not in later replies, logs, the journal, metrics or files. Its digest
+// appears only in the store.
 func TestAPIKeySecretNeverLeaks(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -53,7 +53,7 @@ func TestAPIKeySecretNeverLeaks(t *testing.T) {
 			tell(o.CreateAPIKey(ctx, r))
 			tell(checkKey(ctx, n, made.Text))
 			tell(s.CheckAPIKey(ctx, user.CheckAPIKeyRequest{ID: made.APIKey.ID, Digest: digest[1:]}))
-			// Who takes the text for the id sends the secret, and must not hear it again.
+			// A caller that mistakes the text for the ID sends the secret. The error must not quote it.
 			tell(s.CheckAPIKey(ctx, user.CheckAPIKeyRequest{ID: string(made.Text), Digest: digest}))
 			tell(o.RevokeAPIKey(ctx, user.RevokeAPIKeyRequest{ID: string(made.Text)}))
 			tell(o.ListAPIKeys(ctx, user.ListAPIKeysRequest{}))

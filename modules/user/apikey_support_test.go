@@ -19,13 +19,13 @@ func newKey(t *testing.T, n *modulestest.Node, email, name string, scopes ...str
 	return made
 }
 
-// checkKey asks what a gateway asks that was given this text.
+// checkKey makes the call that a gateway makes when it receives this text.
 func checkKey(ctx context.Context, n *modulestest.Node, text user.APIKeyText) (user.CheckAPIKeyReply, error) {
 	id, digest, _ := user.ParseAPIKey(string(text))
 	return public(n).CheckAPIKey(ctx, user.CheckAPIKeyRequest{ID: id, Digest: digest})
 }
 
-// requireInvalidKey requires the one answer for every key that is not good.
+// requireInvalidKey requires the error that all invalid keys get.
 func requireInvalidKey(t *testing.T, err error) {
 	t.Helper()
 	e := modulestest.Refused(t, err, status.Unauthenticated, "invalid_api_key")
@@ -33,7 +33,7 @@ func requireInvalidKey(t *testing.T, err error) {
 	require.Len(t, e.Details, 1)
 }
 
-// keyNames lists the names of an account's keys, of all without an address.
+// keyNames lists the names of an account's keys, or of all keys if the address is empty.
 func keyNames(t *testing.T, n *modulestest.Node, email string) []string {
 	t.Helper()
 	page, err := operator(n).ListAPIKeys(t.Context(), user.ListAPIKeysRequest{Email: email, Limit: 200})

@@ -73,7 +73,7 @@ func TestAPIKey(t *testing.T) {
 	})
 }
 
-// Whoever could tell these apart could find out more than that a key is not good.
+// Different errors for these cases would reveal more than that a key is invalid.
 func TestSameErrorForEveryBadAPIKey(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, n *modulestest.Node) {
@@ -140,6 +140,6 @@ func TestAPIKeyExpires(t *testing.T) {
 		require.Empty(t, keyNames(t, n, ""))
 
 		_, err = public(n).CheckAPIKey(t.Context(), user.CheckAPIKeyRequest{ID: made.APIKey.ID, Digest: make([]byte, 32)})
-		requireInvalidKey(t, err) // that it has expired is for who has it
+		requireInvalidKey(t, err) // only a caller with the right secret learns that the key has expired
 	})
 }

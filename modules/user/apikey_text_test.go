@@ -41,7 +41,7 @@ func TestParseAPIKey(t *testing.T) {
 
 var keyForm = regexp.MustCompile(`^holon_([a-z0-9]{16})_[a-z0-9]{40}$`)
 
-// FuzzParseAPIKey holds the parser against the form as one would write it down, and the text's secret back.
+// FuzzParseAPIKey compares the parser with a regular expression, and checks that printing a key hides its secret.
 func FuzzParseAPIKey(f *testing.F) {
 	f.Add(sampleKey)
 	f.Add("holon_" + sampleID + "_" + strings.ToUpper(sampleSecret))
@@ -84,7 +84,7 @@ func TestAPIKeyTextKeepsItsSecret(t *testing.T) {
 	require.NotContains(t, log.String(), sampleSecret)
 }
 
-// BenchmarkParseAPIKey measures what a gateway does with every key before it knows whether it has seen it.
+// BenchmarkParseAPIKey measures the work that a gateway does for every key, before it searches its cache.
 func BenchmarkParseAPIKey(b *testing.B) {
 	b.ReportAllocs()
 	for range b.N {

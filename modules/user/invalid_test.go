@@ -11,7 +11,7 @@ import (
 	"holon/transport/status"
 )
 
-// invalidProfiles are names and addresses that nobody may take, with the field at fault. The other one is fine.
+// invalidProfiles each have either an invalid name or an invalid address, and name that field.
 var invalidProfiles = []struct{ what, field, value string }{
 	{"no name", "name", ""},
 	{"name of blanks", "name", " \u00a0\t"},

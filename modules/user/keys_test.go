@@ -16,7 +16,7 @@ import (
 	"holon/transport/status"
 )
 
-// keysByState asks for the keys, each state's in the order in which they were made.
+// keysByState returns the public keys by state, oldest first.
 func keysByState(t *testing.T, n *modulestest.Node) map[string][]user.Key {
 	t.Helper()
 	set, err := public(n).Keys(t.Context(), user.KeysRequest{})
@@ -77,7 +77,7 @@ func TestRotateKeysTooEarly(t *testing.T) {
 	}, modulestest.Settings("user", func(s *userfx.Settings) { s.KeyLead = time.Hour }))
 }
 
-// Each rotation retires the key of the one before. The key that goes on signing must be the last one.
+// Each rotation retires the key that the previous rotation made current. The key that signs in the end must be the last one.
 func TestRotateKeysAtOnce(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, n *modulestest.Node) {

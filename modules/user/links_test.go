@@ -42,7 +42,7 @@ func mailSettings(change func(*userfx.MailSettings)) modulestest.Option {
 	return modulestest.Settings("user", func(s *userfx.Settings) { change(&s.Mail) })
 }
 
-// TestLinksOverSMTP follows a user from sign-up to a reset, and then looks for the tokens in all that the node has written.
+// TestLinksOverSMTP follows a user from sign-up to a reset, and then searches everything that the node has written for the tokens.
 func TestLinksOverSMTP(t *testing.T) {
 	t.Parallel()
 	var refusing atomic.Bool

@@ -24,7 +24,7 @@ func TestLogin(t *testing.T) {
 		})
 		t.Run("address in another case", func(t *testing.T) { login(t, n, "ADA@Example.com") })
 
-		// Whoever could tell these apart could find out who has an account.
+		// Different errors for these cases would reveal which addresses have an account.
 		t.Run("one answer for every fault", func(t *testing.T) {
 			_, err := public(n).Login(t.Context(), user.LoginRequest{Email: "ada@example.com", Password: "wrong horse"})
 			want := modulestest.Refused(t, err, status.Unauthenticated, "wrong_credentials")

@@ -52,7 +52,7 @@ func TestRegister(t *testing.T) {
 	})
 }
 
-// Nothing but the store's unique index stands between two who register one address at once.
+// Only the store's unique index prevents two concurrent registrations of one address.
 func TestRegisterOneAddressAtOnce(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, n *modulestest.Node) {

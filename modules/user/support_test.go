@@ -12,7 +12,7 @@ import (
 	"holon/transport/contract"
 )
 
-// password is everybody's.
+// password is the password of every test account.
 const password = "correct horse"
 
 // each runs a test in every mode, on a node where signing keys may be rotated at any time.
@@ -24,7 +24,7 @@ func each(t *testing.T, test func(*testing.T, *modulestest.Node), options ...mod
 
 var noLead = modulestest.Settings("user", func(s *userfx.Settings) { s.KeyLead, s.Hashes = 0, 2 })
 
-// public, operator and order are the module as those see it who may call it.
+// public, operator and order return the clients of the three callers: the gateway, a node and the order module.
 func public(n *modulestest.Node) user.Service {
 	return modulestest.Client[user.Service](n, "user", contract.Gateway)
 }
@@ -37,7 +37,7 @@ func order(n *modulestest.Node) user.Service {
 	return modulestest.Client[user.Service](n, "user", "order")
 }
 
-// register makes an account; it takes as long as a hash.
+// register creates an account, which costs one password hash.
 func register(t *testing.T, n *modulestest.Node, email string) user.User {
 	t.Helper()
 	u, err := public(n).Register(t.Context(), user.RegisterRequest{Name: "Ada", Email: email, Password: password})
@@ -53,7 +53,7 @@ func login(t *testing.T, n *modulestest.Node, email string) user.Session {
 	return s
 }
 
-// exists asks as the order module does.
+// exists calls Exists as the order module.
 func exists(t *testing.T, n *modulestest.Node, id string) bool {
 	t.Helper()
 	reply, err := order(n).Exists(t.Context(), user.ExistsRequest{ID: id})

@@ -13,7 +13,7 @@ import (
 	"holon/modules/user"
 )
 
-// verifyToken checks a token's signature with the keys the module publishes, and nothing else of it.
+// verifyToken checks only a token's signature, with the keys that the module publishes.
 func verifyToken(t *testing.T, n *modulestest.Node, token string) *jwt.Token {
 	t.Helper()
 	set, err := public(n).Keys(t.Context(), user.KeysRequest{})

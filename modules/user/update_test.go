@@ -20,7 +20,7 @@ func TestUpdate(t *testing.T) {
 			r.ID = ada.ID
 			return public(n).Update(modulestest.As(t, ada.ID), r)
 		}
-		// change updates, requires what the profile has become, and goes on from there.
+		// change updates the profile and checks the result, on which the next change builds.
 		change := func(t *testing.T, r user.UpdateRequest, version int64) {
 			after, err := update(t, r)
 			require.NoError(t, err)

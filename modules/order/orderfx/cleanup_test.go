@@ -19,7 +19,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// store counts the transactions that forget, and fails them if it should.
+// store counts the cleanup's transactions, and can make them fail.
 type store struct {
 	core.Store
 	calls atomic.Int32
@@ -37,7 +37,7 @@ func (s *store) Update(ctx context.Context, _ func(context.Context, core.Rows) e
 	return s.fault
 }
 
-// pass lets time pass in a synctest bubble, where that takes none.
+// pass advances the fake clock of a synctest bubble.
 func pass(d time.Duration) { <-time.After(d) }
 
 func TestResponseCleaner(t *testing.T) {

@@ -1,6 +1,6 @@
 package orderfx
 
-// NewResponseCleaner and CleanupInterval are opened to the tests.
+// NewResponseCleaner and CleanupInterval are exported to the tests.
 var NewResponseCleaner = newResponseCleaner
 
 const CleanupInterval = cleanupInterval

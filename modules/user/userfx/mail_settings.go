@@ -95,8 +95,7 @@ func (s MailSettings) validateServer() error {
 	return nil
 }
 
-// fromAddress returns the sender's address. Its default only reaches mails that are written into files or given to the program's own
-// sender.
+// fromAddress returns the sender's address. The default is only for mails that are written into files.
 func (s MailSettings) fromAddress() (*mail.Address, error) {
 	if s.From == "" {
 		return &mail.Address{Address: "no-reply@localhost"}, nil

@@ -47,7 +47,7 @@ func TestMailSettings(t *testing.T) {
 	}
 }
 
-// TestWhoSendsMail only notes addresses as the node's ports. It opens none.
+// TestWhoSendsMail only lists addresses as the node's ports. It does not listen on them.
 func TestWhoSendsMail(t *testing.T) {
 	t.Parallel()
 	on := func(http string, s MailSettings, sender user.Sender) (*links.Worker, error) {
@@ -73,7 +73,7 @@ func TestWhoSendsMail(t *testing.T) {
 	_, err = on("127.0.0.1:8080", MailSettings{SMTP: "localhost:25"}, new(mailer.Folder))
 	require.ErrorContains(t, err, "its own sender")
 
-	// Without a courier, a request says what to set.
+	// Without a worker, the error of a request names the settings to set.
 	migrations, err := store.Migrations()
 	require.NoError(t, err)
 	log := slog.New(slog.DiscardHandler)

@@ -15,8 +15,8 @@ import (
 	"holon/transport/status"
 )
 
-// TestGrantedModule confirms an order as a module that only the program's list of modules lets do so: for itself, also while it
-// works for a user who may not.
+// TestGrantedModule confirms an order from a module to which the program has granted that method. The grant also applies while the
+// module serves a user who may not confirm orders.
 func TestGrantedModule(t *testing.T) {
 	t.Parallel()
 	payment := modules.FromHTTP(modules.HTTP{Name: "payment", Version: "1.0.0", Prefix: "/pay/", Handler: http.NotFoundHandler})

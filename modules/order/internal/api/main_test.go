@@ -23,20 +23,20 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 type object = map[string]any
 
-// orderFields are all that the public sees of an order.
+// orderFields are the fields of an order in an HTTP response.
 var orderFields = []string{"id", "user_id", "status", "currency", "items", "total", "created_at", "updated_at"}
 
-// bookJSON is an order that is fine.
+// bookJSON is a valid order.
 const bookJSON = `{"currency":"EUR","items":[{"sku":"book-1","quantity":2,"unit_price":1999},{"sku":"bag","quantity":1,"unit_price":999}]}`
 
-// each runs a test in every mode, on a node with the door, this module and the real user module.
+// each runs a test in every mode, on a node with the gateway, this module and the real user module.
 func each(t *testing.T, test func(*testing.T, *modulestest.Node)) {
 	t.Helper()
 	modulestest.Each(t, []modules.Module{gatewayfx.Module(), orderfx.Module(), userfx.Module()}, test,
 		modulestest.Settings("user", func(s *userfx.Settings) { s.Hashes = 2 }))
 }
 
-// eachWithStaleTokens is each with a gateway that has not heard yet that a token has ended, as in the moment after an account is deleted.
+// eachWithStaleTokens is each with a gateway that still accepts revoked tokens, as it does for a moment after an account is deleted.
 func eachWithStaleTokens(t *testing.T, test func(*testing.T, *modulestest.Node)) {
 	t.Helper()
 	gateway := gatewayfx.With(gatewayfx.Options{Authenticator: func(builtin web.Authenticator) *staleAuthenticator { return &staleAuthenticator{builtin: builtin} }})
@@ -44,7 +44,7 @@ func eachWithStaleTokens(t *testing.T, test func(*testing.T, *modulestest.Node))
 		modulestest.Settings("user", func(s *userfx.Settings) { s.Hashes = 2 }))
 }
 
-// staleAuthenticator accepts every token that was good once.
+// staleAuthenticator accepts every token that was valid once.
 type staleAuthenticator struct {
 	builtin web.Authenticator
 	known   sync.Map
@@ -61,7 +61,7 @@ func (l *staleAuthenticator) Authenticate(ctx context.Context, token string) (co
 	return p, err
 }
 
-// signUpAdmin makes an account that is an admin by its token.
+// signUpAdmin creates an admin and returns a token with that role.
 func signUpAdmin(t *testing.T, n *modulestest.Node) (token string) {
 	t.Helper()
 	const email = "root@example.com"
@@ -71,7 +71,7 @@ func signUpAdmin(t *testing.T, n *modulestest.Node) (token string) {
 	return n.SignIn(t, email)
 }
 
-// post sends a body, under a key if one is given.
+// post sends a body, with an idempotency key if one is given.
 func post(t *testing.T, n *modulestest.Node, path, token, key, body string) modulestest.Reply {
 	t.Helper()
 	r := modulestest.Request{Method: http.MethodPost, Path: path, Token: token}
@@ -89,7 +89,7 @@ func get(t *testing.T, n *modulestest.Node, path, token string) modulestest.Repl
 	return n.Do(t, modulestest.Request{Method: http.MethodGet, Path: path, Token: token})
 }
 
-// place places book and returns the answer.
+// place places bookJSON and returns the response.
 func place(t *testing.T, n *modulestest.Node, token string) object {
 	t.Helper()
 	return post(t, n, "/orders", token, "", bookJSON).OK(t, http.StatusCreated, orderFields...)

@@ -15,7 +15,7 @@ func TestIdempotencyKey(t *testing.T) {
 	eachWithStaleTokens(t, func(t *testing.T, n *modulestest.Node) {
 		ada, token := n.SignUp(t, "ada@example.com")
 		admin := signUpAdmin(t, n)
-		// replayed requires two answers to be the same to the byte but for the mark.
+		// replayed requires two responses to be identical, apart from the header that marks a replay.
 		replayed := func(t *testing.T, first, second modulestest.Reply) {
 			t.Helper()
 			require.Equal(t, first.Status, second.Status)

@@ -17,7 +17,7 @@ func TestPostOrders(t *testing.T) {
 	eachWithStaleTokens(t, func(t *testing.T, n *modulestest.Node) {
 		ada, token := n.SignUp(t, "ada@example.com")
 		t.Run("201 with the order and where it is", func(t *testing.T) {
-			// order asks user only about a customer whose event has not arrived yet.
+			// The order module calls the user module only for a customer whose event has not arrived yet.
 			reply := n.DoWithin(t, modulestest.Budget{Calls: 2}, modulestest.Request{Method: http.MethodPost, Path: "/orders", Token: token, Body: bookJSON})
 			o := reply.OK(t, http.StatusCreated, orderFields...)
 			require.Equal(t, "/orders/"+o["id"].(string), reply.Header.Get("Location"))

@@ -29,7 +29,7 @@ func placeMany(t *testing.T, o *core.Core, n int) []order.Order {
 	return placed
 }
 
-// cancellationFacts are the facts of a deletion: what is announced of the orders, the youngest first.
+// cancellationFacts returns the events that cancelling these orders must publish, newest order first.
 func cancellationFacts(of []order.Order, c *clock) []contract.Fact {
 	facts := []contract.Fact{}
 	for i := len(of) - 1; i >= 0; i-- {
@@ -87,7 +87,7 @@ func TestCancelOrdersResumes(t *testing.T) {
 	const created, good = 2*core.CancelBatchSize + 1, core.CancelBatchSize + 50
 	fault := errors.New("disk on fire")
 	for what, stop := range map[string]struct {
-		// at is called with each announcement's number and may make it fail.
+		// at is called with the number of each published event, and may make publishing fail.
 		at   func(cancel context.CancelFunc, nth int) error
 		want error
 	}{
@@ -128,7 +128,7 @@ func TestCancelOrdersResumes(t *testing.T) {
 	}
 }
 
-// Between the search and the transaction an admin may have been faster.
+// An admin may confirm an order between the search and the transaction.
 func TestConfirmedMeanwhileStays(t *testing.T) {
 	t.Parallel()
 	s, n := openStore(t), &factRecorder{}
@@ -149,7 +149,7 @@ func TestConfirmedMeanwhileStays(t *testing.T) {
 	require.Equal(t, fact("order.cancelled", left[0]), facts[3])
 }
 
-// Of an order and a deletion at once either the order is refused or the deletion cancels it.
+// If an order and a deletion run concurrently, either the order is rejected or the deletion cancels it.
 func TestNoOrderSlipsPastADeletion(t *testing.T) {
 	t.Parallel()
 	const rounds, callers, each = 20, 8, 10

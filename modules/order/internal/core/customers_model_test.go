@@ -13,8 +13,8 @@ import (
 	"holon/transport/contract"
 )
 
-// TestUserEventsInAnyOrder delivers a user's events late, twice and out of order, among orders of the user, and compares
-// what is known and who may order with a maximum and a flag.
+// TestUserEventsInAnyOrder delivers a user's events late, twice and out of order, while the user places orders. The model is the
+// highest version and a flag for the deletion.
 func TestUserEventsInAnyOrder(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

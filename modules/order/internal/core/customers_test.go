@@ -14,7 +14,7 @@ import (
 	"holon/transport/status"
 )
 
-// fakeUsers answer for the user module as a test says, and count how often they were asked.
+// fakeUsers replaces the user module. It replies as the test specifies, and counts its calls.
 type fakeUsers struct {
 	reply func(ctx context.Context) (exists bool, err error)
 	calls int
@@ -37,10 +37,10 @@ func missing(context.Context) (bool, error) { return false, nil }
 
 var errGone = status.New(status.NotFound, "user_not_found", "")
 
-// handler is what the module does about an event of a user.
+// handler is a method of the core that handles a user's event.
 type handler func(*core.Core, context.Context, user.Changed) error
 
-// deliver hands an event over as the inbox does, in a transaction.
+// deliver runs a handler in a transaction, as the inbox does.
 func deliver(ctx context.Context, s core.Store, o *core.Core, handle handler, e user.Changed) error {
 	return s.Update(ctx, func(ctx context.Context, _ core.Rows) error { return handle(o, ctx, e) })
 }
@@ -94,7 +94,7 @@ func TestUnknownUserIsLookedUpOnce(t *testing.T) {
 	require.Equal(t, core.Customer{UserID: "ada"}, customer(t, s, "ada"))
 }
 
-// Nothing is remembered of a refusal: the reason for it may go.
+// A rejection is not stored, because its reason may go away.
 func TestUnknownUserIsRefused(t *testing.T) {
 	t.Parallel()
 	s, p := openStore(t), &fakeUsers{}
@@ -113,7 +113,7 @@ func TestUnknownUserIsRefused(t *testing.T) {
 	require.False(t, r.Replayed)
 }
 
-// What is heard between the user module's answer and the order counts.
+// An event that arrives between the user module's reply and the order takes effect.
 func TestUserEventArrivesDuringLookup(t *testing.T) {
 	t.Parallel()
 	const version = 7
@@ -144,7 +144,7 @@ func TestUserEventArrivesDuringLookup(t *testing.T) {
 	}
 }
 
-// Whoever sends a request again learns what became of it, whatever has become of the user and the user module.
+// A repeated request gets its first result, whatever has happened to the user and the user module since.
 func TestReplayNeedsNoUser(t *testing.T) {
 	t.Parallel()
 	s, p := openStore(t), &fakeUsers{reply: exists}
@@ -161,7 +161,7 @@ func TestReplayNeedsNoUser(t *testing.T) {
 	_, err = o.Place(ada(t), penRequest("new"))
 	require.ErrorIs(t, err, errGone)
 
-	// Bob's answer is of a release that kept no list of users.
+	// Bob's response was stored by a release that had no table of customers.
 	want.Order.UserID = "bob"
 	require.NoError(t, s.Update(t.Context(), func(ctx context.Context, rows core.Rows) error {
 		_, err := rows.PutResponse(ctx, core.StoredResponse{
@@ -177,7 +177,7 @@ func TestReplayNeedsNoUser(t *testing.T) {
 	require.ErrorIs(t, err, errUnavailable)
 }
 
-// customer is what is known of a user.
+// customer reads the record of a user.
 func customer(t require.TestingT, s core.Store, id string) (c core.Customer) {
 	require.NoError(t, s.View(context.Background(), func(ctx context.Context, rows core.Rows) (err error) {
 		c, err = rows.Customer(ctx, id)
@@ -186,7 +186,7 @@ func customer(t require.TestingT, s core.Store, id string) (c core.Customer) {
 	return c
 }
 
-// orders are all orders of a user, newest first.
+// orders returns all orders of a user, newest first.
 func orders(t testing.TB, s core.Store, userID string) (all []order.Order) {
 	t.Helper()
 	require.NoError(t, s.View(t.Context(), func(ctx context.Context, rows core.Rows) (err error) {

@@ -13,13 +13,13 @@ import (
 	"holon/transport/status"
 )
 
-// asAdmin is the context of an admin.
+// asAdmin returns the context of an admin.
 func asAdmin(t *testing.T) context.Context {
 	t.Helper()
 	return contract.WithPrincipal(t.Context(), contract.Principal{Subject: "root", Roles: []string{contract.RoleAdmin}})
 }
 
-// finalChanges are the two ways in which a created order ends, by what they announce.
+// finalChanges are the two changes that end a created order, by their topics.
 var finalChanges = map[string]func(*core.Core, context.Context, order.ChangeRequest) (order.Result, error){
 	"order.confirmed": (*core.Core).Confirm,
 	"order.cancelled": (*core.Core).Cancel,
@@ -79,7 +79,7 @@ func TestRejectedChangeIsNotPublished(t *testing.T) {
 	require.Empty(t, n.take())
 }
 
-// What could not be announced has not happened.
+// A change whose event cannot be published is rolled back.
 func TestFailedPublishRollsBackTheChange(t *testing.T) {
 	t.Parallel()
 	fault := errors.New("disk on fire")

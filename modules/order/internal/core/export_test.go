@@ -2,18 +2,18 @@ package core
 
 import "time"
 
-// ValidateOrder, Stamp and what follows them are opened to the tests.
+// ValidateOrder exports validateOrder to the tests.
 var ValidateOrder = validateOrder
 
-// Timestamp is a time as it is stored and sent.
+// Timestamp converts a time to the form that is stored and sent.
 func Timestamp(at time.Time) time.Time {
 	return (&Core{now: func() time.Time { return at }}).timestamp()
 }
 
 const (
-	// Currencies are the codes that are taken.
+	// Currencies are the accepted codes.
 	Currencies = currencies
-	// CleanupBatchSize is how many answers one transaction forgets, CancelBatchSize how many orders one cancels.
+	// CleanupBatchSize and CancelBatchSize export the batch sizes to the tests.
 	CleanupBatchSize = cleanupBatchSize
 	CancelBatchSize  = cancelBatchSize
 )

@@ -14,8 +14,8 @@ import (
 	"holon/transport/contract"
 )
 
-// BenchmarkList reads a page of each list of a customer who has ordered all there is, one in a thousand of it cancelled: what a page
-// costs does not depend on how many orders there are.
+// BenchmarkList reads a page of each list, for a customer who owns all orders, with one in a thousand cancelled. The cost of a page
+// must not depend on the number of orders.
 func BenchmarkList(b *testing.B) {
 	for _, n := range []int{100, 10_000, 200_000} {
 		s := openStore(b)

@@ -37,7 +37,7 @@ func (c *clock) pass(d time.Duration) {
 	c.at.Store(&next)
 }
 
-// allUsersExist has an account.
+// allUsersExist is a user module in which every ID has an account.
 type allUsersExist struct{}
 
 func (allUsersExist) Exists(context.Context, user.ExistsRequest) (user.ExistsReply, error) {
@@ -58,13 +58,13 @@ func openStore(t testing.TB) core.Store {
 	return s
 }
 
-// ada is the context of somebody who orders.
+// ada returns the context of a customer.
 func ada(t *testing.T) context.Context {
 	t.Helper()
 	return contract.WithPrincipal(t.Context(), contract.Principal{Subject: "ada"})
 }
 
-// penRequest is an order that is fine, under a key if one is given.
+// penRequest returns a valid order, with an idempotency key if one is given.
 func penRequest(key string) order.PlaceRequest {
 	return order.PlaceRequest{
 		Currency: "EUR", Items: []order.Item{{SKU: "pen", Quantity: 1, UnitPrice: 100}},

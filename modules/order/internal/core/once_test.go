@@ -14,7 +14,7 @@ import (
 	"holon/transport/status"
 )
 
-// brokenStore fails to keep answers, or to commit.
+// brokenStore fails to store responses, or to commit.
 type brokenStore struct {
 	core.Store
 	responses, commit error
@@ -41,7 +41,7 @@ func (b brokenRows) PutResponse(ctx context.Context, a core.StoredResponse, expi
 	return b.Rows.PutResponse(ctx, a, expired)
 }
 
-// There is never an order without its answer, nor an answer without its order.
+// An order is never stored without its response, nor a response without its order.
 func TestOrderAndResponseCommitTogether(t *testing.T) {
 	t.Parallel()
 	fault := errors.New("disk on fire")
@@ -64,7 +64,7 @@ func TestOrderAndResponseCommitTogether(t *testing.T) {
 	}
 }
 
-// TestReplayChecksVisibility is not repeated to somebody who may not see the order.
+// TestReplayChecksVisibility checks that a stored response is not replayed to a caller who may not see the order.
 func TestReplayChecksVisibility(t *testing.T) {
 	t.Parallel()
 	o := core.New(openStore(t), allUsersExist{}, &factRecorder{}, newClock().now)
@@ -85,7 +85,7 @@ func TestReplayChecksVisibility(t *testing.T) {
 	}
 }
 
-// TestCustomerOfAnotherIssuer orders without an account, and sees what they have ordered.
+// TestCustomerOfAnotherIssuer checks that a user without an account can place orders and read them.
 func TestCustomerOfAnotherIssuer(t *testing.T) {
 	t.Parallel()
 	users := &fakeUsers{reply: missing}

@@ -16,7 +16,7 @@ import (
 	"holon/transport/contract"
 )
 
-// BenchmarkPlace measures durable orders with a key of users who have ordered before, through the real store.
+// BenchmarkPlace measures durable orders with an idempotency key, from known customers, through the real store.
 func BenchmarkPlace(b *testing.B) {
 	for _, callers := range []int{1, 64} {
 		b.Run(fmt.Sprintf("callers=%d", callers), func(b *testing.B) {
@@ -48,12 +48,12 @@ func BenchmarkPlace(b *testing.B) {
 	}
 }
 
-// nopPublisher is an Announcer that costs nothing.
+// nopPublisher is a Publisher that does nothing.
 type nopPublisher struct{}
 
 func (nopPublisher) Publish(context.Context, contract.Fact) error { return nil }
 
-// benchRequest is an order of two lines.
+// benchRequest returns an order with two items.
 func benchRequest(key string) order.PlaceRequest {
 	return order.PlaceRequest{
 		Currency: "EUR",

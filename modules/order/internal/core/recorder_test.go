@@ -9,9 +9,9 @@ import (
 	"holon/transport/contract"
 )
 
-// factRecorder is an Announcer whose facts are kept and undone with their transactions.
+// factRecorder is a Publisher that records the events of committed transactions.
 type factRecorder struct {
-	// fault, if there is one, says what is wrong with a fact.
+	// fault, if set, returns the error with which publishing an event fails.
 	fault func(contract.Fact) error
 
 	mu    sync.Mutex
@@ -31,7 +31,7 @@ func (n *factRecorder) Publish(ctx context.Context, f contract.Fact) error {
 	})
 }
 
-// take returns what was announced since it was last asked.
+// take returns the events that were published since its last call.
 func (n *factRecorder) take() []contract.Fact {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -40,7 +40,7 @@ func (n *factRecorder) take() []contract.Fact {
 	return facts
 }
 
-// fact is what the announcement of an order must look like.
+// fact returns the expected event for an order.
 func fact(topic string, o order.Order) contract.Fact {
 	return contract.Fact{Topic: topic, Schema: 1, Key: o.ID, Version: o.Version, Event: o}
 }

@@ -14,7 +14,7 @@ import (
 	"holon/transport/status"
 )
 
-// amounts are small, near the edges of 32 and 64 bits, or anything.
+// amounts generates small numbers, numbers near the limits of 32 and 64 bits, and arbitrary ones.
 func amounts(least int64) *rapid.Generator[int64] {
 	return rapid.OneOf(
 		rapid.Int64Range(least, 10),

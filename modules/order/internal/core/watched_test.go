@@ -8,13 +8,13 @@ import (
 	"holon/modules/order/internal/core"
 )
 
-// watchedStore counts transactions and what was done in them.
+// watchedStore counts transactions and their changes.
 type watchedStore struct {
 	core.Store
 	updates, views int
-	// removed and saved are how many answers were removed and orders changed by each transaction that did any of it.
+	// removed and saved count the removed responses and the changed orders, for each transaction that had any.
 	removed, saved []int
-	// viewed, if there is one, is called after every View.
+	// viewed, if set, is called after every View.
 	viewed func()
 }
 

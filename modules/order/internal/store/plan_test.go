@@ -17,8 +17,8 @@ import (
 	"holon/modules/storage"
 )
 
-// TestPlans holds the index that SQLite reads for each query: it chooses by what it guesses of the rows, and a query that
-// reads everybody's orders answers no worse, only later and later.
+// TestPlans pins the index that SQLite uses for each query. SQLite chooses by estimates, and a query that scans all orders still
+// returns the right result, so no other test would notice that it gets slower and slower.
 func TestPlans(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, map[string]string{
@@ -56,7 +56,7 @@ func plans(t *testing.T) map[string]string {
 	return e.plans
 }
 
-// explainer asks for the plan of everything that is prepared.
+// explainer records the plan of every statement that is prepared.
 type explainer struct {
 	storage.DBTX
 	plans map[string]string
@@ -65,7 +65,7 @@ type explainer struct {
 var (
 	queryName = regexp.MustCompile(`-- name: (\w+)`)
 	parameter = regexp.MustCompile(`\$\d`)
-	// bounded are the few rows that a query within the query has given.
+	// bounded matches the scans of the few rows that a subquery has returned.
 	bounded   = regexp.MustCompile(`^SCAN [abc]$`)
 	indexName = regexp.MustCompile(`SEARCH .* INDEX (\w+)`)
 )

@@ -20,7 +20,7 @@ import (
 	"holon/transport/web"
 )
 
-// profileModule has one route, which tells who asks. Its clients of user are what the test calls.
+// profileModule has one route, which returns the principal. The test calls the user module through this module's clients.
 func profileModule() modules.Module {
 	type who struct{ Body struct{ Roles []string } }
 	return modules.Module{

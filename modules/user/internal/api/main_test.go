@@ -17,20 +17,20 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// profileFields are all that the public sees of an account.
+// profileFields are the fields of an account in an HTTP response.
 var profileFields = []string{"id", "name", "email", "created_at", "updated_at", "order_count", "order_totals"}
 
-// sessionFields are those of the answer to a sign-in.
+// sessionFields are the fields of the response to a sign-in.
 var sessionFields = []string{"access_token", "token_type", "expires_in", "refresh_token", "session_id", "user_id"}
 
-// each runs a test in every mode, on a node with the door and this module behind it.
+// each runs a test in every mode, on a node with the gateway and this module.
 func each(t *testing.T, test func(*testing.T, *modulestest.Node)) {
 	t.Helper()
 	modulestest.Each(t, []modules.Module{gatewayfx.Module(), userfx.Module()}, test,
 		modulestest.Settings("user", func(s *userfx.Settings) { s.KeyLead, s.Hashes = 0, 2 }))
 }
 
-// signUpAdmin makes an account that is an admin by its token.
+// signUpAdmin creates an admin and returns a token with that role.
 func signUpAdmin(t *testing.T, n *modulestest.Node, email string) (id, token string) {
 	t.Helper()
 	id, _ = n.SignUp(t, email)

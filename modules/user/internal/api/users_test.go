@@ -64,7 +64,7 @@ func TestDeleteUser(t *testing.T) {
 		require.Equal(t, http.StatusNoContent, reply.Status, "%s", reply.Body)
 		require.Empty(t, reply.Body)
 		require.Empty(t, reply.Header.Values("ETag"))
-		_, token = signUpAdmin(t, n, "root@example.com") // hers ends at any moment
+		_, token = signUpAdmin(t, n, "root@example.com") // the deleted user's token may be revoked at any moment
 		remove(t, "").Problem(t, http.StatusNotFound, "user_not_found")
 		get(t, n, "/users/"+ada, token).Problem(t, http.StatusNotFound, "user_not_found")
 	})

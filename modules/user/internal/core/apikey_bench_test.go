@@ -9,7 +9,7 @@ import (
 	"holon/modules/user"
 )
 
-// BenchmarkCheckAPIKey measures what a gateway that has not seen a key asks, among 10,000 keys of 100 accounts.
+// BenchmarkCheckAPIKey measures the call for a key that a gateway has not cached, among 10,000 keys of 100 accounts.
 func BenchmarkCheckAPIKey(b *testing.B) {
 	owners := newIDs(b, 100)
 	_, u := newCoreWithAccounts(b, newClock(), owners...)

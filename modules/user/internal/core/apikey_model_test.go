@@ -17,16 +17,16 @@ import (
 	"holon/transport/status"
 )
 
-// keyModel is what must be true of the keys that were ever made: each is good until the first thing that ends it.
+// keyModel tracks all keys that were created. A key is valid until it is revoked or expires, or its owner is deleted.
 type keyModel struct {
 	owners []string
 	gone   map[string]bool
 	made   []user.CreateAPIKeyReply
-	// revoked and swept are by id; swept are those that had expired when their owner got another.
+	// revoked and swept are indexed by ID. swept has the keys that had expired when their owner created another.
 	revoked, swept map[string]bool
 }
 
-// wantReason is the reason for which a check must fail, "" for none.
+// wantReason returns the reason with which a check must fail, or "" if it must succeed.
 func (m *keyModel) wantReason(k user.APIKey, now time.Time) string {
 	switch {
 	case m.gone[k.Owner] || m.revoked[k.ID] || m.swept[k.ID]:
@@ -38,7 +38,7 @@ func (m *keyModel) wantReason(k user.APIKey, now time.Time) string {
 	}
 }
 
-// validKeys are the owner's keys as they must be listed.
+// validKeys returns the owner's keys as they must be listed.
 func (m *keyModel) validKeys(owner string, now time.Time) []user.APIKey {
 	out := []user.APIKey{}
 	for _, made := range m.made {

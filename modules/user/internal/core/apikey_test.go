@@ -14,7 +14,7 @@ import (
 	"holon/transport/status"
 )
 
-// newCoreWithAccounts is a core over a store whose accounts have the ids given.
+// newCoreWithAccounts returns a core whose store has accounts with these IDs.
 func newCoreWithAccounts(t testing.TB, c *clock, ids ...string) (core.Stores, *core.Core) {
 	t.Helper()
 	s := openStore(t)
@@ -71,7 +71,7 @@ func TestExpiredAPIKeysDoNotCountTowardsTheLimit(t *testing.T) {
 	require.Equal(t, map[string]int{"ada": 1, "eve": 1}, countKeys(t, s, "ada", "eve"), "whose turn it is not keeps hers")
 }
 
-// The release before this one removes accounts and leaves their keys.
+// An earlier release deletes accounts without deleting their keys.
 func TestAPIKeyWithoutAnOwner(t *testing.T) {
 	t.Parallel()
 	s, u := newCoreWithAccounts(t, newClock())
@@ -86,7 +86,7 @@ func TestAPIKeyWithoutAnOwner(t *testing.T) {
 	require.Empty(t, page.Items)
 }
 
-// A row that was damaged must not match by being short: nothing equals nothing.
+// A damaged row must not match: an empty digest would equal an empty digest in the request.
 func TestAPIKeyWithoutADigest(t *testing.T) {
 	t.Parallel()
 	s, u := newCoreWithAccounts(t, newClock(), "ada")
@@ -111,7 +111,7 @@ func TestDeleteLeavesNoAPIKeys(t *testing.T) {
 	require.Equal(t, map[string]int{"ada": 0, "eve": 1}, countKeys(t, s, "ada", "eve"))
 }
 
-// countKeys are the rows that the store has of each owner.
+// countKeys returns the number of stored keys for each owner.
 func countKeys(t *testing.T, s core.Stores, owners ...string) map[string]int {
 	t.Helper()
 	counts := make(map[string]int)
@@ -126,7 +126,7 @@ func countKeys(t *testing.T, s core.Stores, owners ...string) map[string]int {
 	return counts
 }
 
-// TestExpiredAPIKeysEndAPage holds that a page is not looked for in all the keys there are, and that pages together have all that live.
+// TestExpiredAPIKeysEndAPage checks that one page does not scan all keys, and that the pages together have every valid key.
 func TestExpiredAPIKeysEndAPage(t *testing.T) {
 	t.Parallel()
 	c := newClock()

@@ -40,7 +40,8 @@ func openReplicaStores(t *testing.T, n int) (stores []core.Stores) {
 	return stores
 }
 
-// TestAttemptLimitAcrossReplicas sends wrong passwords to three replicas at once. Together they reveal the results of as many as one does.
+// TestAttemptLimitAcrossReplicas sends wrong passwords to three replicas at once. Together they reveal no more results than one
+// replica would.
 func TestAttemptLimitAcrossReplicas(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -74,7 +75,7 @@ func TestAttemptLimitAcrossReplicas(t *testing.T) {
 	modulestest.Refused(t, login(2, "guess", "203.0.113.1"), status.Exhausted, "too_many_attempts")
 }
 
-// recordingStore is a store that notes the marks of each write, in the order in which they are put.
+// recordingStore records the keys that each transaction writes, in their order.
 type recordingStore struct {
 	core.Store[core.AttemptRows]
 	writes [][]string
@@ -101,7 +102,8 @@ func (r recordingRows) PutExpiry(ctx context.Context, name string, until time.Ti
 	return r.AttemptRows.PutExpiry(ctx, name, until)
 }
 
-// TestAttemptsLockRowsInOneOrder keeps replicas from deadlocking. A replica whose count takes too long counts for itself alone.
+// TestAttemptsLockRowsInOneOrder guards against deadlocks between replicas. A replica whose write times out counts the attempt only in
+// its own memory.
 func TestAttemptsLockRowsInOneOrder(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -132,7 +134,7 @@ func (fullDiskStore[R]) Update(context.Context, func(context.Context, R) error) 
 	return status.New(status.StorageFull, "", "the disk is full")
 }
 
-// TestAttemptLimitOnAFullDisk counts in memory what the database does not take.
+// TestAttemptLimitOnAFullDisk checks that attempts are counted in memory when the database rejects writes.
 func TestAttemptLimitOnAFullDisk(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -145,7 +147,7 @@ func TestAttemptLimitOnAFullDisk(t *testing.T) {
 	modulestest.Refused(t, err, status.Exhausted, "too_many_attempts")
 }
 
-// TestExpiredAttemptsAreRemoved keeps the table from growing with every address that somebody has tried.
+// TestExpiredAttemptsAreRemoved checks that the table does not grow with every address that was ever tried.
 func TestExpiredAttemptsAreRemoved(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

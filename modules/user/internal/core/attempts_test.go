@@ -17,8 +17,8 @@ import (
 	"holon/transport/status"
 )
 
-// TestAttemptLimitPerAccount lets a stranger be wrong ten times about an account, and then once a minute. Its owner signs in all the while from where
-// they did before, and from elsewhere once the stranger has stopped.
+// TestAttemptLimitPerAccount allows a stranger ten wrong passwords, and then one per minute. Meanwhile the owner can sign in from a
+// known client, and from any client once the stranger has stopped.
 func TestAttemptLimitPerAccount(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -33,7 +33,7 @@ func TestAttemptLimitPerAccount(t *testing.T) {
 		return err
 	}
 	require.NoError(t, login("ada", "correct horse", "192.0.2.1"))
-	for _, account := range []string{"ada", "nobody"} { // who learns nothing from it
+	for _, account := range []string{"ada", "nobody"} { // the limit must not reveal which account exists
 		for i := range 10 {
 			modulestest.Refused(t, login(account, "guess", "198.51.100."+strconv.Itoa(i)), status.Unauthenticated, "wrong_credentials")
 		}
@@ -49,7 +49,7 @@ func TestAttemptLimitPerAccount(t *testing.T) {
 	modulestest.Refused(t, login("ada", "guess", "198.51.100.99"), status.Unauthenticated, "wrong_credentials")
 }
 
-// TestManySignInsAtOnce lets everybody in who is right, however many come together, and from wherever in their network.
+// TestManySignInsAtOnce checks that correct passwords are never limited, however many arrive at once from one network.
 func TestManySignInsAtOnce(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -74,7 +74,7 @@ func TestManySignInsAtOnce(t *testing.T) {
 	require.NoError(t, login("correct horse", "2001:db8::b"), "whose address changes now and then")
 }
 
-// TestAttemptLimitPerClient bounds what one address may be wrong about, whatever the accounts, and whether they exist.
+// TestAttemptLimitPerClient limits the wrong attempts of one IP address over all accounts, whether they exist or not.
 func TestAttemptLimitPerClient(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -95,7 +95,7 @@ func TestAttemptLimitPerClient(t *testing.T) {
 	}
 }
 
-// TestKnownClientsAreHashedFirst serves who was right before, while many who are not known ask about an account each.
+// TestKnownClientsAreHashedFirst checks that a known client is served while many unknown clients try one account each.
 func TestKnownClientsAreHashedFirst(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -110,7 +110,7 @@ func TestKnownClientsAreHashedFirst(t *testing.T) {
 			busy.Go(func() {
 				for n := 0; ctx.Err() == nil; n++ {
 					if h.RunLimited(ctx, work, "account "+strconv.Itoa(i)+" "+strconv.Itoa(n)) != nil {
-						<-time.After(time.Millisecond) // there was no room
+						<-time.After(time.Millisecond) // the queue was full
 					}
 				}
 			})
@@ -124,7 +124,7 @@ func TestKnownClientsAreHashedFirst(t *testing.T) {
 	})
 }
 
-// TestHasherIsFair serves somebody who comes once before those who ask all the time, and gives them a place where all are taken.
+// TestHasherIsFair checks that an occasional requester is served before busy ones, and gets a place in a full queue.
 func TestHasherIsFair(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -139,7 +139,7 @@ func TestHasherIsFair(t *testing.T) {
 			busy.Go(func() {
 				for ctx.Err() == nil {
 					if h.RunLimited(ctx, work, "account bob", "client 198.51.100.1") != nil {
-						<-time.After(time.Millisecond) // there was no room
+						<-time.After(time.Millisecond) // the queue was full
 					}
 				}
 			})

@@ -15,7 +15,7 @@ import (
 	"holon/transport/status"
 )
 
-// factRecorder are the facts of transactions that were kept, as a log would have them.
+// factRecorder records the published events.
 type factRecorder struct {
 	facts []contract.Fact
 	fail  error
@@ -32,7 +32,7 @@ func (h *factRecorder) publish(ctx context.Context, f contract.Fact) error {
 	return nil
 }
 
-// take returns what was heard since the last time.
+// take returns the events that were published since its last call.
 func (h *factRecorder) take() []contract.Fact {
 	facts := h.facts
 	h.facts = nil

@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// Hasher opens the hasher to its tests.
+// Hasher exports the hasher to the tests.
 type Hasher = hasher
 
 // NewHasher returns a hasher with the cost of a released binary.
 func NewHasher(concurrency int) (*Hasher, error) { return newHasher(concurrency, hashMemory, time.Now) }
 
-// ComparePassword is compare.
+// ComparePassword exports comparePassword to the tests.
 var ComparePassword = comparePassword
 
-// Hash, Matches and Bounded are the hasher's methods.
+// Hash, Matches and RunLimited export the hasher's methods.
 func (h *hasher) Hash(ctx context.Context, password string) (string, error) {
 	return h.hash(ctx, password, requester{})
 }
@@ -27,15 +27,15 @@ func (h *hasher) RunLimited(ctx context.Context, work func(), about ...string) e
 	return h.runLimited(ctx, work, requester{names: about})
 }
 
-// RunLimitedAsKnownClient is Bounded for somebody who was right before.
+// RunLimitedAsKnownClient is RunLimited for a client that has signed in before.
 func (h *hasher) RunLimitedAsKnownClient(ctx context.Context, work func(), about ...string) error {
 	return h.runLimited(ctx, work, requester{names: about, isKnownClient: true})
 }
 
-// DummyHash is the hash that stands for unknown accounts.
+// DummyHash returns the hash that is compared for unknown accounts.
 func (h *hasher) DummyHash() string { return h.dummyHash }
 
-// QueueLimit is how many may be inside a hasher that makes one hash at once.
+// QueueLimit is how many requests may run or wait in a hasher with a concurrency of 1.
 const QueueLimit = 1 + waitersPerHash
 
 // ReadRefreshToken parses a refresh token and writes it again.

@@ -14,8 +14,8 @@ import (
 	"holon/transport/contract"
 )
 
-// BenchmarkList reads a page of each list, of as many API keys as accounts, of which one in a thousand has not expired: what a page costs
-// does not depend on how many there are.
+// BenchmarkList reads a page of accounts and a page of API keys, of which only one in a thousand has not expired. The cost of a page
+// must not depend on the number of rows.
 func BenchmarkList(b *testing.B) {
 	for _, n := range []int{100, 10_000, 200_000} {
 		s, u := newCoreWithAccounts(b, newClock())
@@ -47,7 +47,7 @@ func BenchmarkList(b *testing.B) {
 	}
 }
 
-// fillKeys inserts as many API keys as there are accounts, for the first of them as many as each may have.
+// fillKeys inserts as many API keys as there are accounts. The first accounts get the maximum number each.
 func fillKeys(b *testing.B, s core.Stores, accounts []string) {
 	b.Helper()
 	long := time.Unix(1, 0)

@@ -49,7 +49,7 @@ func openStore(t testing.TB) core.Stores {
 	return s
 }
 
-// funcPublisher is an Announcer made of a function; without one it takes everything and tells nobody.
+// funcPublisher is a Publisher made of a function. Without a function, it discards all events.
 type funcPublisher struct {
 	publish func(context.Context, contract.Fact) error
 }
@@ -61,7 +61,7 @@ func (a funcPublisher) Publish(ctx context.Context, f contract.Fact) error {
 	return a.publish(ctx, f)
 }
 
-// asUser is the context of an account that does something itself.
+// asUser returns the context of a signed-in user.
 func asUser(t testing.TB, id string) context.Context {
 	t.Helper()
 	return contract.WithPrincipal(t.Context(), contract.Principal{Subject: id})

@@ -13,7 +13,7 @@ import (
 	"holon/modules/user/internal/core"
 )
 
-// newIDs are those of things made one after the other.
+// newIDs returns n IDs in the order of their creation.
 func newIDs(b *testing.B, n int) []string {
 	b.Helper()
 	out := make([]string, n)
@@ -25,8 +25,7 @@ func newIDs(b *testing.B, n int) []string {
 	return out
 }
 
-// BenchmarkOrderChanged measures what an event costs the one goroutine that writes, 100 of them in a transaction, for
-// orders of 1000 accounts in turn.
+// BenchmarkOrderChanged measures the writer's time for one event, with 100 events per transaction, spread over 1000 accounts.
 func BenchmarkOrderChanged(b *testing.B) {
 	const batch = 100
 	orders := func(b *testing.B, users []string) []order.Order {
@@ -73,7 +72,7 @@ func BenchmarkOrderChanged(b *testing.B) {
 	}
 }
 
-// BenchmarkGet measures a read of an account that has ordered in so many currencies.
+// BenchmarkGet measures a read of an account, by the number of its currencies.
 func BenchmarkGet(b *testing.B) {
 	s, u := newCountingCore(b)
 	currencies := []string{"EUR", "JPY", "USD"}
@@ -95,7 +94,7 @@ func BenchmarkGet(b *testing.B) {
 	}
 }
 
-// BenchmarkDelete measures the end of an account with so many orders.
+// BenchmarkDelete measures the deletion of an account, by the number of its orders.
 func BenchmarkDelete(b *testing.B) {
 	for _, n := range []int{0, 100_000} {
 		b.Run(fmt.Sprintf("orders=%d", n), func(b *testing.B) {

@@ -18,15 +18,15 @@ import (
 	"holon/modules/user/internal/core"
 )
 
-// orderHistory are all that can be heard of some orders, and heard the newest that was.
+// orderHistory has all events of some orders, and the newest event of each that was delivered.
 type orderHistory struct {
 	users     []string
-	orders    [][]order.Order // of each its versions, oldest first
+	orders    [][]order.Order // the versions of each order, oldest first
 	delivered map[string]order.Order
 	gone      map[string]bool
 }
 
-// drawOrderHistory makes a world of few users, currencies and amounts, so that they meet.
+// drawOrderHistory draws orders with few users, currencies and amounts, so that they often coincide.
 func drawOrderHistory(t *rapid.T, world string) *orderHistory {
 	n := &orderHistory{delivered: make(map[string]order.Order), gone: make(map[string]bool)}
 	for i := range 3 {
@@ -40,7 +40,7 @@ func drawOrderHistory(t *rapid.T, world string) *orderHistory {
 		}
 		var versions []order.Order
 		for range 4 {
-			// More may happen to an order than today.
+			// A later release may change an order in more ways.
 			versions = append(versions, withStatus(o, rapid.SampledFrom([]order.Status{order.Created, order.Confirmed, order.Cancelled}).Draw(t, "status")))
 			o = versions[len(versions)-1]
 		}
@@ -49,7 +49,7 @@ func drawOrderHistory(t *rapid.T, world string) *orderHistory {
 	return n
 }
 
-// drawEvents draws news in any order, again and again, with gaps.
+// drawEvents draws events in any order, with duplicates and gaps.
 func (n *orderHistory) drawEvents(t *rapid.T) []order.Order {
 	one := rapid.Custom(func(t *rapid.T) order.Order {
 		return rapid.SampledFrom(rapid.SampledFrom(n.orders).Draw(t, "order")).Draw(t, "version")

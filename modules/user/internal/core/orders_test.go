@@ -14,7 +14,7 @@ import (
 	"holon/transport/contract"
 )
 
-// insertAccounts makes accounts without the price of a hash.
+// insertAccounts creates accounts without the cost of a hash.
 func insertAccounts(t testing.TB, s core.Stores, ids ...string) {
 	t.Helper()
 	require.NoError(t, s.Accounts.Update(t.Context(), func(ctx context.Context, db core.AccountTables) error {
@@ -28,7 +28,7 @@ func insertAccounts(t testing.TB, s core.Stores, ids ...string) {
 	}))
 }
 
-// deliverOrders has the core take orders into account, all in one transaction, as an inbox does.
+// deliverOrders delivers events of orders to the core in one transaction, as an inbox does.
 func deliverOrders(t testing.TB, s core.Stores, u *core.Core, orders ...order.Order) error {
 	t.Helper()
 	return s.Orders.Update(t.Context(), func(ctx context.Context, _ core.OrderRows) error {
@@ -49,7 +49,7 @@ func newCountingCore(t testing.TB) (core.Stores, *core.Core) {
 	return s, u
 }
 
-// requireTotals requires what an account's orders come to.
+// requireTotals requires an account's order count and totals.
 func requireTotals(t testing.TB, u *core.Core, id string, count int64, totals map[string]int64) {
 	t.Helper()
 	got, err := u.Get(asUser(t, id), user.GetRequest{ID: id})
@@ -114,7 +114,7 @@ func TestOrdersAreCounted(t *testing.T) {
 	})
 }
 
-// Totals stay exact beyond what can be shown.
+// Totals stay exact even while they exceed an int64.
 func TestTotalsBeyondInt64(t *testing.T) {
 	t.Parallel()
 	s, u := newCountingCore(t)
@@ -132,7 +132,7 @@ func TestTotalsBeyondInt64(t *testing.T) {
 	requireTotals(t, u, "ada", 1, map[string]int64{"EUR": 7})
 }
 
-// Of a deleted account nothing is kept, whatever is heard later.
+// Nothing is stored for a deleted account, whatever events arrive later.
 func TestOrdersGoWithTheAccount(t *testing.T) {
 	t.Parallel()
 	s, u := newCountingCore(t)
@@ -169,7 +169,7 @@ func TestCountingIsUndoneWithTheTransaction(t *testing.T) {
 	require.Error(t, u.OrderTotals.OrderChanged(t.Context(), pen), "there is nothing to join")
 }
 
-// A damaged row is neither a panic nor a wrong number.
+// A damaged row causes an error, not a panic or a wrong number.
 func TestDamagedSumsAreAnError(t *testing.T) {
 	t.Parallel()
 	s, u := newCountingCore(t)

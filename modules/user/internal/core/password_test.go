@@ -35,8 +35,8 @@ func TestHash(t *testing.T) {
 	}
 }
 
-// An unknown account must cost what a known one costs. Time is a poor witness in a test; the memory that argon2id
-// takes by design is a good one: it is taken once either way. Not parallel: others would allocate meanwhile.
+// An unknown account must cost as much as a known one. Timing is unreliable in a test, so the test measures the memory of argon2id,
+// which must be allocated once in both cases. It is not parallel, because other tests would allocate too.
 func TestUnknownAccountCostsAsMuch(t *testing.T) {
 	h := newHasher(t, 1)
 	known, err := h.Hash(t.Context(), "correct horse")
@@ -82,7 +82,7 @@ func hashWithCost(password string, memory, passes uint32, lanes uint8, length ui
 		base64.RawStdEncoding.EncodeToString(salt), base64.RawStdEncoding.EncodeToString(sum))
 }
 
-// A damaged row is nobody's password: neither a match nor a panic.
+// A damaged hash neither matches any password nor causes a panic.
 func TestCompareRefusesADamagedHash(t *testing.T) {
 	t.Parallel()
 	good := hashWithCost("correct horse", 64, 1, 1, 32)

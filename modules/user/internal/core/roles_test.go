@@ -59,7 +59,7 @@ func TestRoles(t *testing.T) {
 	}
 	require.Equal(t, []string{"ada clerk", "ada editor", "ada admin"}, lost)
 
-	u.Core = start(t, u.store, u.clock, core.Settings{}) // the program declares none any more
+	u.Core = start(t, u.store, u.clock, core.Settings{}) // the program no longer declares any role
 	are("clerk")(assign("", ""))
 	are()(assign("", "clerk"))
 	unknown(assign("clerk", ""))

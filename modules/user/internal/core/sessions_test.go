@@ -78,7 +78,7 @@ func (u sessionFixture) revocations(after int64) user.RevocationPage {
 	return page
 }
 
-// isRevoked tells whether a gateway would refuse the access token.
+// isRevoked reports whether a gateway would reject the access token.
 func (u sessionFixture) isRevoked(s user.Session) bool {
 	u.t.Helper()
 	for _, v := range u.revocations(0).Items {
@@ -126,11 +126,11 @@ func TestRefreshTokensRotate(t *testing.T) {
 	require.False(t, u.isRevoked(other))
 
 	u.refresh(u.refresh(other))
-	u.requireRefreshFails(other.RefreshToken, "refresh_token_reused") // only the predecessor has a grace
+	u.requireRefreshFails(other.RefreshToken, "refresh_token_reused") // only the direct predecessor may be reused
 	require.Empty(t, u.sessions("ada"))
 }
 
-// TestMadeUpRefreshTokens neither work nor end the session, even with its ID, which is no secret.
+// TestMadeUpRefreshTokens checks that a forged token neither works nor ends the session, even with the session's public ID.
 func TestMadeUpRefreshTokens(t *testing.T) {
 	t.Parallel()
 	u := signUp(t, openStore(t))
@@ -241,7 +241,7 @@ func TestWhatEndsSessions(t *testing.T) {
 			t.Parallel()
 			u := signUp(t, openStore(t))
 			ada, bob := u.signIn("ada"), u.signIn("bob")
-			u.clock.pass(-time.Hour) // no clock decides
+			u.clock.pass(-time.Hour) // revocation must not depend on the clock
 			require.NoError(t, end(u))
 			require.True(t, u.isRevoked(ada))
 			u.requireRefreshFails(ada.RefreshToken, "invalid_refresh_token")
@@ -296,7 +296,8 @@ func TestListOfRevocations(t *testing.T) {
 	require.Len(t, append(page.Items, rest.Items...), 2001)
 }
 
-// TestSignOutAfterARestore ends tokens that another store has issued: this one lacks their session, their account or their last refresh.
+// TestSignOutAfterARestore ends tokens that another store has issued. This store lacks their session, their account or their last
+// refresh.
 func TestSignOutAfterARestore(t *testing.T) {
 	t.Parallel()
 	u := signUp(t, openStore(t))
@@ -325,7 +326,7 @@ func TestSignOutAfterARestore(t *testing.T) {
 	require.WithinDuration(t, u.clock.now().Add(time.Hour), list[len(list)-1].Until, time.Second, "a token from a lost refresh lasts so long")
 }
 
-// hookedStore is a store that lets something happen before its next write.
+// hookedStore calls a function before its next write.
 type hookedStore struct {
 	core.Store[core.AccountTables]
 	before func()
@@ -374,7 +375,7 @@ func TestWrongCurrentPasswordCountsAsAttempt(t *testing.T) {
 	modulestest.Refused(t, err, status.Exhausted, "too_many_attempts")
 }
 
-// TestNewAddressGivesNoNewAttempts has a thief with a token, who may change the address as often as he likes.
+// TestNewAddressGivesNoNewAttempts simulates a thief with a stolen token, who keeps changing the account's address.
 func TestNewAddressGivesNoNewAttempts(t *testing.T) {
 	t.Parallel()
 	u := signUp(t, openStore(t))
@@ -393,7 +394,7 @@ func TestNewAddressGivesNoNewAttempts(t *testing.T) {
 	u.clock.pass(time.Minute)
 	require.NoError(t, guess("3@example.com", "correct horse"))
 
-	for range 20 { // nor may he try which addresses have an account
+	for range 20 { // probing for addresses that have an account is limited too
 		modulestest.Refused(t, move("bob@example.com", "198.51.100.1"), status.Conflict, "email_taken")
 	}
 	for _, email := range []string{"bob@example.com", "free@example.com"} {
@@ -401,7 +402,7 @@ func TestNewAddressGivesNoNewAttempts(t *testing.T) {
 	}
 }
 
-// TestEndOfAnIdleSession leaves gateways their place in the list, so that they need not load all of it again.
+// TestEndOfAnIdleSession checks that gateways keep their position in the list of revocations, so that they need not reload it.
 func TestEndOfAnIdleSession(t *testing.T) {
 	t.Parallel()
 	u := signUp(t, openStore(t))

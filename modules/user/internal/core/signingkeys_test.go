@@ -15,7 +15,7 @@ import (
 	"holon/transport/status"
 )
 
-// keyLead and life are how long a key is published before it signs and how long its tokens are good.
+// keyLead is how long a key is published before it signs, and tokenTTL is how long its tokens are valid.
 const (
 	keyLead  = time.Minute
 	tokenTTL = time.Hour
@@ -63,7 +63,7 @@ func TestRotationWaitsForTheNextKeyToBeKnown(t *testing.T) {
 	modulestest.Refused(t, err, status.Conflict, "next_key_too_young")
 }
 
-// TestKeysDatedInTheFuture are of now when somebody looks at them.
+// TestKeysDatedInTheFuture checks that a rotation resets times that a clock which was ahead has stored.
 func TestKeysDatedInTheFuture(t *testing.T) {
 	t.Parallel()
 	c := newClock()
@@ -83,7 +83,7 @@ func TestKeysDatedInTheFuture(t *testing.T) {
 	require.Equal(t, []string{"current", "next"}, keyStates(t, u))
 }
 
-// TestNodesSignWithOneKey has one of two nodes that share a store rotate the keys: the other signs with the new one, too.
+// TestNodesSignWithOneKey rotates the keys on one of two nodes that share a store. The other node must sign with the new key too.
 func TestNodesSignWithOneKey(t *testing.T) {
 	t.Parallel()
 	c, s := newClock(), openStore(t)

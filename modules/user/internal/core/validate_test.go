@@ -31,8 +31,8 @@ func TestEmailKey(t *testing.T) {
 	})
 	t.Run("equal exactly when only case differs", func(t *testing.T) {
 		t.Parallel()
-		// Few letters, so that equal ones meet; among them those with three forms and those whose lower case is
-		// that of another letter.
+		// Use few letters, so that equal texts occur. They include letters with three case forms, and letters that share their lower
+		// case with another.
 		texts := rapid.StringOfN(rapid.SampledFrom([]rune("aAkK\u212asSſσςΣiIıİ@ßẞǅǆ1")), 0, 3, -1)
 		rapid.Check(t, func(t *rapid.T) {
 			a, b := texts.Draw(t, "a"), texts.Draw(t, "b")
@@ -41,7 +41,7 @@ func TestEmailKey(t *testing.T) {
 	})
 }
 
-// Over the network such bytes do not even arrive; in one process they must not be taken either.
+// Such bytes cannot arrive over the network, but a local call must reject them too.
 func TestRegisterRejectsInvalidText(t *testing.T) {
 	t.Parallel()
 	u := start(t, openStore(t), newClock(), core.Settings{})

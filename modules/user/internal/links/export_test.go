@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Step lets a test drive a courier that was not started.
+// Step lets a test drive a worker that was not started.
 func (w *Worker) Step(ctx context.Context) (time.Duration, error) {
 	w.queue.hasWorker.Store(true)
 	return w.step(ctx)

@@ -26,11 +26,11 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const password = "correct horse"
 
-// testEnv is a clock that only the test moves, a sender and an announcer, which all replicas share.
+// testEnv is the fake clock, the sender and the publisher that all replicas share.
 type testEnv struct {
 	t       *testing.T
 	elapsed atomic.Int64
-	// send answers each attempt; nil accepts it.
+	// send returns the result of each attempt. If it is nil, every mail is accepted.
 	send func(context.Context, user.Mail) error
 
 	mu        sync.Mutex
@@ -55,7 +55,7 @@ func (w *testEnv) Send(ctx context.Context, m user.Mail) error {
 	return w.send(ctx, m)
 }
 
-// replica is the module on a real database, with a courier that moves only when the test says so.
+// replica is the module on a real database, with a worker that runs only when the test calls it.
 type replica struct {
 	*testEnv
 	*links.Service
@@ -66,7 +66,7 @@ type replica struct {
 	metrics *prometheus.Registry
 }
 
-// start returns a replica on a file.
+// start returns a replica on SQLite.
 func start(t *testing.T, s links.Settings) *replica { return (&testEnv{t: t}).replica(s, nil) }
 
 func (w *testEnv) replica(s links.Settings, server *storage.Server) *replica {
@@ -100,7 +100,7 @@ func (r *replica) account(email string) (id string) {
 	return id
 }
 
-// deliver runs the courier until nothing is due, and returns all attempts since the last call.
+// deliver runs the worker until nothing is due, and returns all attempts since the last call.
 func (r *replica) deliver() []user.Mail {
 	r.t.Helper()
 	for wait := time.Duration(0); wait == 0; {
@@ -115,7 +115,7 @@ func (r *replica) deliver() []user.Mail {
 	return tried
 }
 
-// requestToken asks for a link and returns its token.
+// requestToken requests a link and returns its token.
 func (r *replica) requestToken(request func(context.Context, user.LinkRequest) (user.LinkReply, error), email string) string {
 	r.t.Helper()
 	r.request(request, email)

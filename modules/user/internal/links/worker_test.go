@@ -96,7 +96,7 @@ func TestIdleWorkerWritesNothing(t *testing.T) {
 		return n
 	}
 	before := changes()
-	r.pass(24 * time.Hour) // the link and the limit have run out, and could be swept
+	r.pass(24 * time.Hour) // the link and the limit have expired, and could be removed
 	wait, err := r.worker.Step(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, 30*time.Second, wait)
