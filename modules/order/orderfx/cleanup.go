@@ -27,22 +27,22 @@ func newResponseCleaner(c *core.Core, log *slog.Logger) modules.Runner {
 	return &responseCleaner{core: c, log: log}
 }
 
-func (f *responseCleaner) Start(ctx context.Context) error {
-	ctx, f.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	f.running.Go(func() {
-		f.removeExpired(ctx)
-		wake.Every(ctx, cleanupInterval, f.removeExpired)
+func (c *responseCleaner) Start(ctx context.Context) error {
+	ctx, c.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	c.running.Go(func() {
+		c.removeExpired(ctx)
+		wake.Every(ctx, cleanupInterval, c.removeExpired)
 	})
 	return nil
 }
 
-func (f *responseCleaner) Stop() {
-	f.cancel()
-	f.running.Wait()
+func (c *responseCleaner) Stop() {
+	c.cancel()
+	c.running.Wait()
 }
 
-func (f *responseCleaner) removeExpired(ctx context.Context) {
-	if err := f.core.RemoveExpiredResponses(storage.Freeing(ctx)); err != nil && ctx.Err() == nil {
-		f.log.Error("cannot remove expired idempotent responses", "err", err)
+func (c *responseCleaner) removeExpired(ctx context.Context) {
+	if err := c.core.RemoveExpiredResponses(storage.Freeing(ctx)); err != nil && ctx.Err() == nil {
+		c.log.Error("cannot remove expired idempotent responses", "err", err)
 	}
 }

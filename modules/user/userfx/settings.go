@@ -58,10 +58,10 @@ type keyInitializer struct{ keys *core.SigningKeys }
 
 func newKeyInitializer(c *core.Core) modules.Runner { return keyInitializer{c.SigningKeys} }
 
-func (r keyInitializer) Start(ctx context.Context) error {
+func (k keyInitializer) Start(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	return r.keys.EnsureKeys(ctx)
+	return k.keys.EnsureKeys(ctx)
 }
 
 func (keyInitializer) Stop() {}

@@ -103,21 +103,21 @@ func (r rows) Response(ctx context.Context, s core.KeyScope) (core.StoredRespons
 	if err != nil {
 		return core.StoredResponse{}, mapNotFound(err)
 	}
-	a := core.StoredResponse{KeyScope: s, Fingerprint: row.Fingerprint, StoredAt: time.UnixMicro(row.CreatedAt).UTC()}
-	if err := json.Unmarshal([]byte(row.Answer), &a.Order); err != nil {
+	response := core.StoredResponse{KeyScope: s, Fingerprint: row.Fingerprint, StoredAt: time.UnixMicro(row.CreatedAt).UTC()}
+	if err := json.Unmarshal([]byte(row.Answer), &response.Order); err != nil {
 		return core.StoredResponse{}, fmt.Errorf("decode the stored response for key %q: %w", s.Key, err)
 	}
-	return a, nil
+	return response, nil
 }
 
-func (r rows) PutResponse(ctx context.Context, a core.StoredResponse, expired time.Time) (bool, error) {
-	encoded, err := json.Marshal(a.Order)
+func (r rows) PutResponse(ctx context.Context, response core.StoredResponse, expired time.Time) (bool, error) {
+	encoded, err := json.Marshal(response.Order)
 	if err != nil {
-		return false, fmt.Errorf("encode the stored response for key %q: %w", a.Key, err)
+		return false, fmt.Errorf("encode the stored response for key %q: %w", response.Key, err)
 	}
 	n, err := r.q.PutResponse(ctx, db.PutResponseParams{
-		Subject: a.Subject, Operation: a.Operation, Key: a.Key, Answer: string(encoded), CreatedAt: a.StoredAt.UnixMicro(),
-		Fingerprint: append([]byte{}, a.Fingerprint...), // never nil, which would be stored as NULL
+		Subject: response.Subject, Operation: response.Operation, Key: response.Key, Answer: string(encoded), CreatedAt: response.StoredAt.UnixMicro(),
+		Fingerprint: append([]byte{}, response.Fingerprint...), // never nil, which would be stored as NULL
 		CreatedAt_2: expired.UnixMicro(),
 	})
 	return n > 0, err

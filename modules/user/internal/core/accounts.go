@@ -164,7 +164,7 @@ func (a *Accounts) Get(ctx context.Context, req user.GetRequest) (user.User, err
 	if err := requireSelfOrAdmin(ctx, req.ID); err != nil {
 		return user.User{}, err
 	}
-	account, err := readAccount(ctx, a.store, byID, req.ID)
+	account, err := readAccount(ctx, a.store.View, byID, req.ID)
 	if err != nil {
 		return user.User{}, StatusError(err)
 	}
@@ -173,7 +173,7 @@ func (a *Accounts) Get(ctx context.Context, req user.GetRequest) (user.User, err
 
 // Find returns the account with an email address. It checks no principal, because the contract limits who may call it.
 func (a *Accounts) Find(ctx context.Context, req user.FindRequest) (user.User, error) {
-	account, err := readAccount(ctx, a.store, byEmail, req.Email)
+	account, err := readAccount(ctx, a.store.View, byEmail, req.Email)
 	if err != nil {
 		return user.User{}, StatusError(err)
 	}
@@ -347,9 +347,12 @@ func readAtVersion(ctx context.Context, accounts AccountReader, id string, ifVer
 	return a, err
 }
 
-// readAccount reads an account outside of a transaction.
-func readAccount(ctx context.Context, store Store[AccountTables], find accountLookup, key string) (a Account, err error) {
-	err = store.View(ctx, func(ctx context.Context, db AccountTables) (err error) {
+// storeMethod is View or Join of the accounts' Store.
+type storeMethod func(context.Context, func(context.Context, AccountTables) error) error
+
+// readAccount reads one account. With Store.View it reads outside of a transaction, and with Store.Join in the transaction of ctx.
+func readAccount(ctx context.Context, run storeMethod, find accountLookup, key string) (a Account, err error) {
+	err = run(ctx, func(ctx context.Context, db AccountTables) (err error) {
 		a, err = find(ctx, db.Accounts, key)
 		return err
 	})

@@ -23,7 +23,7 @@ type Addresses struct {
 
 // ByID reads an account in the transaction of ctx.
 func (a *Addresses) ByID(ctx context.Context, id string) (Account, error) {
-	return a.read(ctx, byID, id)
+	return readAccount(ctx, a.store.Join, byID, id)
 }
 
 // ByEmail reads an account in the transaction of ctx.
@@ -31,15 +31,7 @@ func (a *Addresses) ByEmail(ctx context.Context, email string) (Account, error) 
 	if !contract.IsText(email) {
 		return Account{}, ErrNotFound // PostgreSQL would fail the query
 	}
-	return a.read(ctx, byEmail, email)
-}
-
-func (a *Addresses) read(ctx context.Context, find accountLookup, key string) (account Account, err error) {
-	err = a.store.Join(ctx, func(ctx context.Context, db AccountTables) (err error) {
-		account, err = find(ctx, db.Accounts, key)
-		return err
-	})
-	return account, err
+	return readAccount(ctx, a.store.Join, byEmail, email)
 }
 
 // Reset stores a new password hash and ends all sessions, in the transaction of ctx. It also marks the address verified, because the

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"context"
 
 	"holon/modules/user"
@@ -18,10 +19,7 @@ type Passwords struct {
 
 // ChangePassword replaces the password for a user who knows the current one. It ends all sessions and opens a new one.
 func (p *Passwords) ChangePassword(ctx context.Context, req user.ChangePasswordRequest) (user.Session, error) {
-	if err := requireSelfOrModule(ctx, req.ID); err != nil {
-		return user.Session{}, err
-	}
-	if err := validatePassword(req.Password); err != nil {
+	if err := cmp.Or(requireSelfOrModule(ctx, req.ID), validatePassword(req.Password)); err != nil {
 		return user.Session{}, err
 	}
 	verified, err := p.auth.verifyByID(ctx, req.ID, req.Current, req.Client)
@@ -66,7 +64,7 @@ func (p *Passwords) SetPassword(ctx context.Context, req user.SetPasswordRequest
 // AssignPassword replaces the password of the account with an email address. It checks no principal, because the contract limits who
 // may call it.
 func (p *Passwords) AssignPassword(ctx context.Context, req user.AssignPasswordRequest) (user.User, error) {
-	account, err := readAccount(ctx, p.store, byEmail, req.Email)
+	account, err := readAccount(ctx, p.store.View, byEmail, req.Email)
 	if err != nil {
 		return user.User{}, StatusError(err)
 	}

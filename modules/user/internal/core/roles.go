@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"regexp"
@@ -30,10 +31,7 @@ type Roles struct {
 
 // SetRoles replaces the declared roles of an account, for a signed-in admin or a granted module.
 func (r *Roles) SetRoles(ctx context.Context, req user.SetRolesRequest) (user.User, error) {
-	if err := requireAdmin(ctx); err != nil {
-		return user.User{}, err
-	}
-	if err := requireSignedInSelfOrAdmin(ctx, req.ID); err != nil {
+	if err := cmp.Or(requireAdmin(ctx), requireSignedInSelfOrAdmin(ctx, req.ID)); err != nil {
 		return user.User{}, err
 	}
 	return r.changeRoles(ctx, byID, req.ID, func(account *Account) error { return r.setDeclaredRoles(account, req.Roles) })

@@ -108,7 +108,7 @@ func (s *Sessions) EndSessions(ctx context.Context, req user.EndSessionsRequest)
 // call it.
 func (s *Sessions) SignOut(ctx context.Context, req user.SignOutRequest) (reply user.EndSessionsReply, err error) {
 	if !req.Everybody {
-		account, err := readAccount(ctx, s.store, byEmail, req.Email)
+		account, err := readAccount(ctx, s.store.View, byEmail, req.Email)
 		if err != nil {
 			return reply, StatusError(err)
 		}
