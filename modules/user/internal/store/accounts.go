@@ -12,7 +12,7 @@ import (
 // accountRows implements core.AccountRows. Every method that writes an account must report that to the cache.
 type accountRows struct {
 	q     *db.Queries
-	cache *storage.Known[core.Account]
+	cache *storage.Cache[core.Account]
 }
 
 func (r *accountRows) ByID(ctx context.Context, id string) (core.Account, error) {

@@ -19,7 +19,7 @@ import (
 type orderRows struct {
 	q *db.Queries
 	// accountCache is the cache of accountRows. It must be notified when the sums of an account change.
-	accountCache *storage.Known[core.Account]
+	accountCache *storage.Cache[core.Account]
 	pending      *storage.Tally[pendingAdjustments]
 	// postgres runs the statements that only PostgreSQL understands. It is nil on SQLite.
 	postgres storage.DBTX

@@ -32,7 +32,7 @@ const accountCacheSize = 10_000
 // New returns the stores of a database that is not open yet.
 func New(d *storage.DB) core.Stores {
 	b := &binding{isPostgres: d.Shared()}
-	cache := storage.NewKnown[core.Account](d, accountCacheSize)
+	cache := storage.NewCache[core.Account](d, accountCacheSize)
 	tally := storage.NewTally(func() pendingAdjustments { return make(pendingAdjustments) }, func(ctx context.Context, pending pendingAdjustments) error {
 		t, err := b.joining.Within(ctx)
 		if err != nil {
