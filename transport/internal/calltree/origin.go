@@ -84,7 +84,7 @@ func frameAt(pc uintptr) *frame {
 	}
 	at, _ := runtime.CallersFrames([]uintptr{pc}).Next()
 	pkg, _, _ := strings.Cut(at.Function, ".")
-	parts := strings.Split(at.File, "/") // the last four are enough for order/internal/core/place.go, and show little of the build's machine
+	parts := strings.Split(at.File, "/") // the last four are enough for order/internal/core/orders.go, and show little of the build's machine
 	f := &frame{
 		site:        path.Join(parts[max(len(parts)-4, 0):]...) + ":" + strconv.Itoa(at.Line),
 		inTransport: pkg == "holon/transport/rpc" || pkg == "holon/transport/web" || pkg == "holon/transport/adapter",

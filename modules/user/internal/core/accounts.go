@@ -59,8 +59,8 @@ func (a Account) checkPasswordUnchanged(current Account) error {
 	return nil
 }
 
-// setEmail sets the address, which is then neither verified nor confirmed. If the request included the current password, proven is the
-// account as it was when that password was checked, and the address counts as confirmed. Otherwise proven is nil.
+// setEmail sets the address. A new address is neither verified nor confirmed, unless the request included the current password, which
+// confirms it. proven is then the account as it was when that password was checked. Otherwise proven is nil.
 func (a *Account) setEmail(email string, proven *Account) {
 	if email != a.Email {
 		a.Email, a.EmailVerified, a.EmailUnconfirmed = email, false, true
