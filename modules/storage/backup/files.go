@@ -7,7 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
 
 	"holon/modules/storage"
 )
@@ -100,4 +105,85 @@ func roomless(dir string, err error) error {
 		return fmt.Errorf("%w: %w", room, err)
 	}
 	return err
+}
+
+// filesOf returns the names of a module's files, the database first.
+func filesOf(module string) []string {
+	names := []string{storage.FileOf(module)}
+	for _, suffix := range storage.Suffixes {
+		names = append(names, storage.FileOf(module)+suffix)
+	}
+	return names
+}
+
+// isStore reports whether a name is that of a module's database or of a file that belongs to one.
+func isStore(name string) bool {
+	for _, suffix := range append(storage.Suffixes[:], "") {
+		if module, ok := strings.CutSuffix(name, storage.FileOf("")+suffix); ok && storage.IsModule(module) {
+			return true
+		}
+	}
+	return false
+}
+
+// removeOurs removes the entries of a folder that are ours and leaves those that are kept. When there is another it removes
+// nothing and returns its name.
+func removeOurs(dir string, ours func(name string) bool, kept ...string) (foreign string, err error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return "", err
+	}
+	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool { return slices.Contains(kept, e.Name()) })
+	for _, e := range entries {
+		if !ours(e.Name()) {
+			return e.Name(), nil
+		}
+	}
+	for _, e := range entries {
+		if err := os.Remove(filepath.Join(dir, e.Name())); err != nil {
+			return "", err
+		}
+	}
+	return "", nil
+}
+
+// within reports whether path is the folder or lies below it, by whatever name. What is not there is not within.
+func within(path, folder string) (bool, error) {
+	there, err := os.Stat(folder)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	if err == nil {
+		path, err = filepath.EvalSymlinks(path)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	for err == nil {
+		var info os.FileInfo
+		if info, err = os.Stat(path); err == nil && os.SameFile(info, there) {
+			return true, nil
+		}
+		if path == filepath.Dir(path) {
+			break
+		}
+		path = filepath.Dir(path)
+	}
+	if err != nil {
+		return false, fmt.Errorf("look where %s is: %w", path, err)
+	}
+	return false, nil
+}
+
+// inode returns the number that a file keeps under whatever name on its disk.
+func inode(path string) (uint64, error) {
+	info, err := os.Lstat(path)
+	if err != nil {
+		return 0, err
+	}
+	s, ok := info.Sys().(*syscall.Stat_t)
+	if !ok {
+		return 0, fmt.Errorf("%s has no number on its disk", path)
+	}
+	return s.Ino, nil
 }

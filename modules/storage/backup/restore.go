@@ -5,10 +5,15 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
+	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"holon/modules/storage"
+	"holon/transport/formats"
 )
 
 // RestoreParams are what Restore needs.
@@ -118,6 +123,65 @@ func Restore(ctx context.Context, p RestoreParams) (r Restored, err error) {
 	return r, nil
 }
 
+// checkFrom refuses a backup in the place where a restore keeps its work: it would be removed.
+func (p *RestoreParams) checkFrom() error {
+	inside, err := within(p.From, storage.Restoring(p.DataDir))
+	if inside {
+		err = fmt.Errorf("the backup is in %s, where a restore keeps its work: move it", storage.Restoring(p.DataDir))
+	}
+	return err
+}
+
+// finish does what an interrupted restore has left to do, nothing when there is none, and reports whether it was what p
+// asks for.
+func (p *RestoreParams) finish() (_ Restored, same bool, err error) {
+	text, err := os.ReadFile(storage.SwapFile(p.DataDir))
+	if errors.Is(err, fs.ErrNotExist) {
+		return Restored{}, false, nil
+	}
+	var left plan
+	if err == nil {
+		err = formats.Decode(storage.SwapFile(p.DataDir), text, storage.SwapFormat, &left)
+	}
+	if err != nil {
+		return Restored{}, false, fmt.Errorf("read what an interrupted restore has left to do: %w", err)
+	}
+	locks, err := p.lockModules(left.Modules)
+	if err != nil {
+		return Restored{}, false, err
+	}
+	defer func() { err = errors.Join(err, locks.release()) }()
+	p.Log.Info("finishing an interrupted restore", "from", left.From, "modules", left.Modules)
+	r, err := left.swap(p)
+	if err != nil {
+		return Restored{}, false, err
+	}
+	r.Finished = true
+	if same = p.asks(&left); !same {
+		p.Log.Warn("finished an interrupted restore first", "from", left.From, "data_dir", p.DataDir,
+			"taken_at", r.Manifest.TakenAt, "replaced", r.Replaced)
+	}
+	r.from = left.From
+	return r, same, nil
+}
+
+// asks reports whether p is the request that l came from. A backup that is not there any more, or not at the moment,
+// is not another one.
+func (p *RestoreParams) asks(l *plan) bool {
+	wanted := slices.Sorted(slices.Values(p.Only))
+	if len(wanted) == 0 {
+		wanted = l.Manifest.Modules()
+	}
+	if p.From != l.From || !slices.Equal(slices.Compact(wanted), l.Modules) {
+		return false
+	}
+	if p.Fetch != nil {
+		return true
+	}
+	m, err := Read(p.From)
+	return err != nil || m.TakenAt.Equal(l.Manifest.TakenAt)
+}
+
 func (p *RestoreParams) restore(ctx context.Context) (_ Restored, err error) {
 	from, err := p.source()
 	if err != nil {
@@ -152,11 +216,139 @@ func (p *RestoreParams) restore(ctx context.Context) (_ Restored, err error) {
 	return plan.swap(p)
 }
 
-// checkFrom refuses a backup in the place where a restore keeps its work: it would be removed.
-func (p *RestoreParams) checkFrom() error {
-	inside, err := within(p.From, storage.Restoring(p.DataDir))
-	if inside {
-		err = fmt.Errorf("the backup is in %s, where a restore keeps its work: move it", storage.Restoring(p.DataDir))
+// existing lists the files of the modules in the data dir. A journal alone counts: beside another file than its own it
+// would be taken for that one's.
+func (p *RestoreParams) existing(modules []string) (found []string, err error) {
+	for _, m := range modules {
+		for _, name := range filesOf(m) {
+			info, err := os.Lstat(filepath.Join(p.DataDir, name))
+			if errors.Is(err, fs.ErrNotExist) {
+				continue
+			}
+			if err != nil {
+				return nil, fmt.Errorf("look for data of module %s: %w", m, err)
+			}
+			if !info.Mode().IsRegular() {
+				return nil, fmt.Errorf("%s is no regular file, and what belongs to it may be elsewhere: move it away yourself",
+					filepath.Join(p.DataDir, name))
+			}
+			found = append(found, fmt.Sprintf("%s (%d bytes)", name, info.Size()))
+		}
 	}
-	return err
+	return found, nil
+}
+
+// stage copies the stores into the data dir, to where no module looks, and prepares them there.
+func (p *RestoreParams) stage(ctx context.Context, from source) (*plan, error) {
+	dir := storage.Restoring(p.DataDir)
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return nil, fmt.Errorf("make a folder for the copies: %w", err)
+	}
+	if err := p.heir.GiveDir(dir); err != nil {
+		return nil, err
+	}
+	if err := storage.SpillTo(ctx, dir); err != nil {
+		return nil, err
+	}
+	m, err := from.copyTo(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
+	plan := &plan{
+		Swap:     storage.Swap{Mark: formats.Mark{Format: storage.SwapFormat, Release: p.Release}, From: p.From, Modules: from.modules()},
+		Manifest: m, Staged: map[string]uint64{}, Memo: p.Memo,
+	}
+	for _, s := range m.Stores {
+		if !slices.Contains(plan.Modules, s.Module) {
+			continue
+		}
+		done, err := p.stageOne(ctx, s)
+		if err != nil {
+			return nil, err
+		}
+		if plan.Staged[s.Module], err = inode(filepath.Join(dir, s.File)); err != nil {
+			return nil, err
+		}
+		plan.Stores = append(plan.Stores, done)
+	}
+	return plan, errors.Join(storage.SyncDir(dir), storage.SyncDir(p.DataDir))
+}
+
+func (p *RestoreParams) stageOne(ctx context.Context, s Store) (RestoredStore, error) {
+	path := filepath.Join(storage.Restoring(p.DataDir), s.File)
+	done := RestoredStore{Module: s.Module}
+	err := storage.Edit(ctx, path, s.Module, func(ctx context.Context, tx storage.DBTX) (err error) {
+		// The store that the backup was taken of may still be somewhere, with more in it. They must not pass for each other.
+		if done.StoreID, err = storage.Renew(ctx, path, s.Module, tx); err == nil && p.Prepare != nil {
+			done.Prepared, err = p.Prepare(ctx, s.Module, tx)
+		}
+		return err
+	})
+	if err != nil {
+		return RestoredStore{}, fmt.Errorf("prepare module %s: %w", s.Module, err)
+	}
+	return done, nil
+}
+
+// clearStage removes the folder of a restore with what one keeps in it. A folder with anything else stays: it may be all
+// that somebody has of it.
+func (p *RestoreParams) clearStage() error {
+	dir := storage.Restoring(p.DataDir)
+	info, err := os.Lstat(dir)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err == nil && !info.IsDir():
+		return fmt.Errorf("%s is in the way of a restore, and is no folder: move it", dir)
+	}
+	var foreign string
+	if err == nil {
+		foreign, err = removeOurs(dir, p.isStaged)
+	}
+	if foreign != "" {
+		return fmt.Errorf("%s holds %s, which no restore has put there: move it", dir, foreign)
+	}
+	if err == nil {
+		err = os.Remove(dir)
+	}
+	if err != nil {
+		return fmt.Errorf("remove what is left of an earlier restore: %w", err)
+	}
+	return nil
+}
+
+// isStaged reports whether a restore makes a file of this name. Fetch may write MODULE.db.tmp first.
+func (p *RestoreParams) isStaged(name string) bool {
+	swap := filepath.Base(storage.SwapFile(p.DataDir))
+	return isStore(strings.TrimSuffix(name, ".tmp")) || storage.IsSpill(name) || name == swap || name == swap+unwritten
+}
+
+// held are locks.
+type held []*storage.Lock
+
+// lockModules keeps every node from the modules.
+func (p *RestoreParams) lockModules(modules []string) (locks held, err error) {
+	for _, m := range modules {
+		l, err := storage.Acquire(storage.LockFile(p.DataDir, m), storage.ThisProcess(p.Node))
+		if err != nil {
+			return nil, errors.Join(err, locks.release())
+		}
+		locks = append(locks, l)
+	}
+	return locks, nil
+}
+
+func (h held) release() error {
+	var errs []error
+	for _, l := range h {
+		errs = append(errs, l.Release())
+	}
+	return errors.Join(errs...)
+}
+
+func (p *RestoreParams) step(name string) error {
+	if p.before == nil {
+		return nil
+	}
+	return p.before(name)
 }

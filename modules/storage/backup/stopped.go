@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 
 	"holon/modules/storage"
 )
@@ -89,18 +88,4 @@ func MovedAway(dataDir, storeID string) (m Manifest, aside string) {
 		}
 	}
 	return Manifest{}, ""
-}
-
-// give hands the copies and their folder over to the heir.
-func (t *target) give(m Manifest, heir storage.FileOwner) error {
-	for _, s := range m.Stores {
-		f, err := os.OpenFile(filepath.Join(t.partial, s.File), os.O_RDONLY|syscall.O_NOFOLLOW, 0)
-		if err != nil {
-			return err
-		}
-		if err := errors.Join(heir.Give(f), f.Close()); err != nil {
-			return err
-		}
-	}
-	return heir.GiveDir(t.partial)
 }

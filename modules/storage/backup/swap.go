@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"holon/modules/storage"
 )
@@ -86,6 +87,22 @@ func (l *plan) swap(p *RestoreParams) (Restored, error) {
 	return r, nil
 }
 
+// exchange puts a module's copy in the place of what was there, and has the data dir remember the store that came.
+// Until the plan is done no module opens, so nobody meets the one without the other.
+func (l *plan) exchange(p *RestoreParams, module string) error {
+	if err := l.place(p, module); err != nil {
+		return err
+	}
+	at := slices.IndexFunc(l.Stores, func(s RestoredStore) bool { return s.Module == module })
+	if at < 0 {
+		return fmt.Errorf("%s does not say which store of module %s was restored", storage.SwapFile(p.DataDir), module)
+	}
+	if err := p.step("remember " + module); err != nil {
+		return err
+	}
+	return storage.Remember(p.DataDir, module, l.Stores[at].StoreID)
+}
+
 // place moves a module's files away and its copy to their place. The copy comes last and when everything else is known
 // to be gone: a journal of the old file beside the new one would be played into it.
 func (l *plan) place(p *RestoreParams, module string) error {
@@ -117,6 +134,19 @@ func (l *plan) place(p *RestoreParams, module string) error {
 	return storage.SyncDir(p.DataDir)
 }
 
+// checkPlaced tells a copy that is in its place already from one that somebody took away while the old file was there.
+func (l *plan) checkPlaced(module, place string) error {
+	number, err := inode(place)
+	if err != nil {
+		return fmt.Errorf("neither the copy of module %s nor its file is there: %w", module, err)
+	}
+	if staged, noted := l.Staged[module]; noted && staged != number {
+		return fmt.Errorf("the copy of module %s is gone, and %s is another file: put the copy back, or move %s away and "+
+			"restore again", module, place, filepath.Dir(storage.SwapFile(filepath.Dir(place))))
+	}
+	return nil
+}
+
 // moveAway moves a file to those that are replaced. It never takes the place of another there.
 func (l *plan) moveAway(p *RestoreParams, name string) error {
 	from := filepath.Join(p.DataDir, name)
@@ -137,11 +167,4 @@ func (l *plan) moveAway(p *RestoreParams, name string) error {
 		return fmt.Errorf("move away what is replaced: %w", err)
 	}
 	return storage.SyncDir(filepath.Dir(to))
-}
-
-func (p *RestoreParams) step(name string) error {
-	if p.before == nil {
-		return nil
-	}
-	return p.before(name)
 }

@@ -88,27 +88,6 @@ func take(ctx context.Context, p Params, t *target) (Manifest, error) {
 	return m, t.give(m, p.heir)
 }
 
-// describe reads all of a copy and notes what it holds.
-func (s *Store) describe(ctx context.Context, p Params, t *target) error {
-	path := filepath.Join(t.partial, s.File)
-	has, err := storage.Examine(ctx, path, s.Module)
-	if err != nil {
-		return fmt.Errorf("examine %s: %w", s.File, err)
-	}
-	s.StoreID, s.Schema, s.Rows = has.StoreID, has.Schema, has.Rows
-	if p.Summary != nil {
-		err := storage.View(ctx, path, s.Module, func(ctx context.Context, db storage.DBTX) (err error) {
-			s.Summary, err = p.Summary(ctx, db)
-			return err
-		})
-		if err != nil {
-			return fmt.Errorf("summarise %s: %w", s.File, err)
-		}
-	}
-	s.SHA256, s.Bytes, err = digest(ctx, path, io.Discard)
-	return err
-}
-
 // copyAll copies all stores as of one instant.
 func copyAll(ctx context.Context, p Params, t *target) (_ Manifest, err error) {
 	cut := p.stopped
@@ -143,4 +122,82 @@ func copyAll(ctx context.Context, p Params, t *target) (_ Manifest, err error) {
 		m.Stores = append(m.Stores, one)
 	}
 	return m, nil
+}
+
+// describe reads all of a copy and notes what it holds.
+func (s *Store) describe(ctx context.Context, p Params, t *target) error {
+	path := filepath.Join(t.partial, s.File)
+	has, err := storage.Examine(ctx, path, s.Module)
+	if err != nil {
+		return fmt.Errorf("examine %s: %w", s.File, err)
+	}
+	s.StoreID, s.Schema, s.Rows = has.StoreID, has.Schema, has.Rows
+	if p.Summary != nil {
+		err := storage.View(ctx, path, s.Module, func(ctx context.Context, db storage.DBTX) (err error) {
+			s.Summary, err = p.Summary(ctx, db)
+			return err
+		})
+		if err != nil {
+			return fmt.Errorf("summarise %s: %w", s.File, err)
+		}
+	}
+	s.SHA256, s.Bytes, err = digest(ctx, path, io.Discard)
+	return err
+}
+
+const (
+	// journalRoom is how many bytes stay free, beside what the node reserves, while copies are made: what writers add to
+	// the journals until the next look, many times over.
+	journalRoom = 16 << 20
+	// lookEvery is how much is copied between two looks, in bytes.
+	lookEvery = 8 << 20
+)
+
+// checkJournals fails when a disk that holds one of the stores is about to get low. As long as a store is copied its
+// journal only grows, and a node without a backup is better than one that takes no writes.
+func (p *Params) checkJournals() error {
+	if p.stopped != nil {
+		return nil // nobody writes, and a low disk is a good reason to move
+	}
+	for _, d := range p.Stores {
+		free, err := d.Free()
+		if err != nil {
+			return err
+		}
+		if need := p.Reserve + journalRoom; free < need {
+			return &RoomError{Dir: d.Dir(), Need: need, Free: free, Journals: true}
+		}
+	}
+	return nil
+}
+
+// watch returns what is told of the progress of a module's copy.
+func (p *Params) watch(module string) func(done, total int64) error {
+	var looked int64
+	return func(done, total int64) error {
+		if p.Progress != nil {
+			p.Progress(module, done, total)
+		}
+		if done-looked < lookEvery {
+			return nil
+		}
+		looked = done
+		return p.checkJournals()
+	}
+}
+
+// damaged says of damage in a module's copy that the store has it: a copy is made of the store's own pages, and it is
+// the store that somebody has to look after, not a folder that will be gone.
+func (p *Params) damaged(module string, err error) error {
+	found, is := errors.AsType[*storage.CorruptError](err)
+	if !is {
+		return err
+	}
+	path := storage.FileOf(module)
+	for _, d := range p.Stores {
+		if d.Module() == module {
+			path = filepath.Join(d.Dir(), path)
+		}
+	}
+	return &storage.CorruptError{Module: module, Path: path, Err: fmt.Errorf("found in its copy: %w", found.Err)}
 }

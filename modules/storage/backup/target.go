@@ -5,7 +5,11 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"os/user"
 	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
 	"syscall"
 
 	"holon/modules/storage"
@@ -74,26 +78,6 @@ func (t *target) own(node string) (err error) {
 	return nil
 }
 
-// lockless reports whether a folder is on a share that has no locks.
-func lockless(err error) bool {
-	return errors.Is(err, syscall.ENOLCK) || errors.Is(err, syscall.ENOSYS) || errors.Is(err, syscall.EOPNOTSUPP)
-}
-
-// checkPartial refuses a folder that cannot be what a crash of ours left: its content is going to be removed.
-func (t *target) checkPartial() error {
-	info, err := os.Lstat(t.partial)
-	switch {
-	case err != nil:
-		return err
-	case !info.IsDir():
-		return &TargetError{Dir: t.dir, Reason: t.partial + " is there, and is no folder"}
-	}
-	if s, ok := info.Sys().(*syscall.Stat_t); !ok || int(s.Uid) != os.Geteuid() {
-		return &TargetError{Dir: t.dir, Reason: t.partial + " is there, and belongs to another user"}
-	}
-	return nil
-}
-
 // publish gives the folder its name, for good. The lock keeps its name in the folder until then: another backup of this
 // name would take one without for what a crash has left. From the rename on the backup is there, whatever else fails.
 func (t *target) publish(p Params) error {
@@ -120,6 +104,20 @@ func (t *target) publish(p Params) error {
 	return nil
 }
 
+// give hands the copies and their folder over to the heir.
+func (t *target) give(m Manifest, heir storage.FileOwner) error {
+	for _, s := range m.Stores {
+		f, err := os.OpenFile(filepath.Join(t.partial, s.File), os.O_RDONLY|syscall.O_NOFOLLOW, 0)
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(heir.Give(f), f.Close()); err != nil {
+			return err
+		}
+	}
+	return heir.GiveDir(t.partial)
+}
+
 // abandon removes what there is.
 func (t *target) abandon() error {
 	err := t.clear()
@@ -133,6 +131,18 @@ func (t *target) abandon() error {
 	return nil
 }
 
+// clear removes what a backup consists of, and nothing else: the name may be that of somebody's folder.
+func (t *target) clear() error {
+	foreign, err := removeOurs(t.partial, func(name string) bool { return isStore(name) || name == manifestFile }, partialLock)
+	switch {
+	case err != nil:
+		return fmt.Errorf("remove what is left of an earlier backup: %w", err)
+	case foreign != "":
+		return &TargetError{Dir: t.dir, Reason: fmt.Sprintf("%s holds %s, which is no part of a backup", t.partial, foreign)}
+	}
+	return nil
+}
+
 // unlock takes the lock out of the folder and gives it back. Whoever waits for it by then finds that it has no name any
 // more, and makes his own.
 func (t *target) unlock() error {
@@ -141,4 +151,109 @@ func (t *target) unlock() error {
 		err = nil
 	}
 	return errors.Join(err, t.lock.Release())
+}
+
+// checkPartial refuses a folder that cannot be what a crash of ours left: its content is going to be removed.
+func (t *target) checkPartial() error {
+	info, err := os.Lstat(t.partial)
+	switch {
+	case err != nil:
+		return err
+	case !info.IsDir():
+		return &TargetError{Dir: t.dir, Reason: t.partial + " is there, and is no folder"}
+	}
+	if s, ok := info.Sys().(*syscall.Stat_t); !ok || int(s.Uid) != os.Geteuid() {
+		return &TargetError{Dir: t.dir, Reason: t.partial + " is there, and belongs to another user"}
+	}
+	return nil
+}
+
+// lockless reports whether a folder is on a share that has no locks.
+func lockless(err error) bool {
+	return errors.Is(err, syscall.ENOLCK) || errors.Is(err, syscall.ENOSYS) || errors.Is(err, syscall.EOPNOTSUPP)
+}
+
+// checkTarget refuses a folder with something in it, and names that mean something else.
+func checkTarget(dir string, stores []*storage.DB) error {
+	parent, err := os.Stat(filepath.Dir(dir))
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return &TargetError{Dir: dir, Reason: "its parent folder does not exist"}
+	case err != nil && !isDenied(err):
+		return &TargetError{Dir: dir, Reason: fmt.Sprintf("its parent folder cannot be used: %v", err), Err: err}
+	case err != nil:
+		return fmt.Errorf("look at the folder it is to be made in: %w", err)
+	case strings.HasSuffix(dir, partialSuffix):
+		return &TargetError{Dir: dir, Reason: "names that end in " + partialSuffix + " are those of backups that are not done"}
+	}
+	for _, s := range stores {
+		inside, err := within(filepath.Dir(dir), storage.Restoring(s.Dir()))
+		if err != nil {
+			return err
+		}
+		if inside {
+			return &TargetError{Dir: dir, Reason: "it is where a restore keeps its work, and removes it"}
+		}
+		if data, err := os.Stat(s.Dir()); err == nil && os.SameFile(parent, data) && isDataName(filepath.Base(dir)) {
+			return &TargetError{Dir: dir, Reason: "the data dir uses this name for something else"}
+		}
+	}
+	switch entries, err := os.ReadDir(dir); {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case errors.Is(err, syscall.ENOTDIR):
+		return &TargetError{Dir: dir, Reason: "it is not a folder"}
+	case err != nil:
+		return fmt.Errorf("look at the folder for the backup: %w", err)
+	case len(entries) > 0:
+		return &TargetError{Dir: dir, Reason: "it is not empty; a backup needs a folder of its own"}
+	}
+	// The folder is going to be replaced, which cannot be done with the root of a disk.
+	if mounted, err := isRoot(dir); err != nil || mounted {
+		return errors.Join(err, &TargetError{Dir: dir, Reason: "a disk is mounted there; name a folder in it"})
+	}
+	return nil
+}
+
+// isDataName reports whether a name in a data dir is, or may become, that of something else than a backup.
+func isDataName(name string) bool {
+	module, _, dotted := strings.Cut(name, ".")
+	if strings.Contains(module, "-") { // only a module's own files have such names, and a backup may be called before-v1.2
+		dotted = slices.ContainsFunc([]string{storage.FileOf(module), storage.NoteOf(module), storage.LockFile("", module)},
+			func(file string) bool { return strings.HasPrefix(name, file) })
+	}
+	return strings.HasPrefix(name, ".") || strings.HasPrefix(name, storage.ReplacedPrefix) ||
+		dotted && storage.IsModule(module) || slices.Contains([]string{"nodes", "acme", filepath.Base(storage.Restoring(""))}, name)
+}
+
+// isRoot reports whether dir is on another disk than the folder it is in.
+func isRoot(dir string) (bool, error) {
+	var own, parent syscall.Stat_t
+	if err := errors.Join(syscall.Stat(dir, &own), syscall.Stat(filepath.Dir(dir), &parent)); err != nil {
+		return false, fmt.Errorf("look at the folder for the backup: %w", err)
+	}
+	return own.Dev != parent.Dev, nil
+}
+
+// isDenied reports whether the system does not let this process write, or look, where it should.
+func isDenied(err error) bool {
+	return errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)
+}
+
+// denied says of such an error who was not allowed: whoever asks for a backup is somebody else, who may well write there.
+func denied(dir string, err error) error {
+	if _, told := errors.AsType[*TargetError](err); told || !isDenied(err) {
+		return err
+	}
+	return &TargetError{Dir: dir, Reason: fmt.Sprintf("%v; the node writes it itself, as %s", err, self()), Err: err}
+}
+
+// self names the user that this process runs as.
+func self() string {
+	uid := strconv.Itoa(os.Geteuid())
+	u, err := user.LookupId(uid)
+	if err != nil {
+		return "uid " + uid // an image need not know the names of its users
+	}
+	return fmt.Sprintf("user %s (uid %s)", u.Username, uid)
 }

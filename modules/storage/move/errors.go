@@ -1,6 +1,7 @@
 package move
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 )
@@ -58,3 +59,6 @@ type UnlikeError struct {
 func (e *UnlikeError) Error() string {
 	return fmt.Sprintf("table %s of module %s cannot be copied: %s", e.Table, e.Module, e.Reason)
 }
+
+// ErrBehind is in the error of a check when the data has not had all migrations. A copy runs them first, and a check must not.
+var ErrBehind = errors.New("this release has migrations that the data has not had")

@@ -265,3 +265,46 @@ func (m *Mover) place(path, module, storeID string) error {
 	}
 	return storage.Remember(m.DataDir, module, storeID)
 }
+
+// CheckToFiles is CheckToServer for ToFiles.
+func (m *Mover) CheckToFiles(ctx context.Context, module string) (r Result, err error) {
+	r.Module = module
+	conn, end, err := m.connect(ctx, module)
+	if err != nil {
+		return r, err
+	}
+	defer func() { err = errors.Join(err, end()) }()
+	server := m.server()
+	there, err := server.StandingOf(ctx, conn, module)
+	if r.StoreID = there.StoreID; err != nil || r.StoreID == "" {
+		return r, err
+	}
+	known, err := storage.Remembered(m.DataDir, module)
+	if err != nil {
+		return r, err
+	}
+	if known != "" && known != r.StoreID {
+		return r, &ExistsError{Module: module, Where: m.DataDir, StoreID: known}
+	}
+	db, err := m.Store(module, m.stage(), &server)
+	if err != nil {
+		return r, err
+	}
+	if err := m.makeEmptyFile(ctx, module); err != nil {
+		return r, err
+	}
+	err = within(ctx, conn, func(tx *sql.Tx) error {
+		if err := checkMigrated(ctx, db, tx); err != nil {
+			return err
+		}
+		tables, err := serverTables(ctx, tx, module)
+		if err != nil {
+			return err
+		}
+		return storage.Look(ctx, m.stage(), module, func(ctx context.Context, file storage.DBTX) error {
+			alike, err := matchFile(ctx, file, module, tables, true)
+			return errors.Join(err, r.survey(ctx, tx, alike, fromServer, forFile))
+		})
+	})
+	return r, err
+}

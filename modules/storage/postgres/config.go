@@ -151,3 +151,30 @@ func (c Config) Where() string {
 	first := c.source.hosts[0]
 	return net.JoinHostPort(first.name, strconv.Itoa(int(first.port))) + "/" + c.pgx.Database
 }
+
+// Unproved reports whether the certificate of a server on another machine is not verified.
+func (c Config) Unproved() bool {
+	return slices.ContainsFunc(attempts(&c.pgx.Config), func(a *pgconn.FallbackConfig) bool {
+		return !local(a.Host) && (a.TLSConfig == nil || a.TLSConfig.InsecureSkipVerify && a.TLSConfig.VerifyPeerCertificate == nil)
+	})
+}
+
+// in is the same server with another database.
+func (c Config) in(database string) Config {
+	c.pgx = c.pgx.Copy()
+	c.pgx.Database = database
+	return c
+}
+
+// ownPassword returns the password of c's user, "" for none. PGPASSWORD, or a line of the password file for all users, gives the admin and
+// c the same one. That is the admin's, unless c's address has it.
+func (c Config) ownPassword(admin Config) string {
+	written := slices.ContainsFunc(c.source.address.parameters, func(p parameter) bool { return p.key == "password" && p.value != "" })
+	if written || c.pgx.Password != admin.pgx.Password {
+		return c.pgx.Password
+	}
+	if inFile := c.source.passwordInFile(c.pgx); inFile != admin.pgx.Password {
+		return inFile
+	}
+	return ""
+}

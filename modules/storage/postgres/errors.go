@@ -170,3 +170,11 @@ func see(ctx context.Context, err error) {
 		s.err = err
 	}
 }
+
+// codeOf returns the SQLSTATE of an error, "" if it is not the server's.
+func codeOf(err error) string {
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
+		return e.Code
+	}
+	return ""
+}

@@ -6,11 +6,9 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 )
 
 // Prepare makes the role and the database that c names, and in it the schemas, as far as they are missing. The role owns them, and never
@@ -74,14 +72,6 @@ func (p *preparation) connectAnywhere(ctx context.Context) (inside bool, _ error
 	}
 	return false, fmt.Errorf("%s may connect neither to this database nor to postgres or template1; name one in the admin's address: %w",
 		p.admin.pgx.User, refusal)
-}
-
-// codeOf returns the SQLSTATE of an error, "" if it is not the server's.
-func codeOf(err error) string {
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
-		return e.Code
-	}
-	return ""
 }
 
 // unless runs create if a query about a name returns false, and notes what it has made.
@@ -177,24 +167,65 @@ func (p *preparation) makeSchema(ctx context.Context, schema string) error {
 	})
 }
 
-// in is the same server with another database.
-func (c Config) in(database string) Config {
-	c.pgx = c.pgx.Copy()
-	c.pgx.Database = database
-	return c
-}
-
-// ownPassword returns the password of c's user, "" for none. PGPASSWORD, or a line of the password file for all users, gives the admin and
-// c the same one. That is the admin's, unless c's address has it.
-func (c Config) ownPassword(admin Config) string {
-	written := slices.ContainsFunc(c.source.address.parameters, func(p parameter) bool { return p.key == "password" && p.value != "" })
-	if written || c.pgx.Password != admin.pgx.Password {
-		return c.pgx.Password
-	}
-	if inFile := c.source.passwordInFile(c.pgx); inFile != admin.pgx.Password {
-		return inFile
-	}
-	return ""
-}
-
 func quote(name string) string { return pgx.Identifier{name}.Sanitize() }
+
+// rightsInSchema says whether role $1 may use schema $2, all rows of its tables, and its sequences. CREATE is needed only as long as it has no tables.
+const rightsInSchema = `SELECT
+	has_schema_privilege($1::name, n.oid, 'USAGE')
+		AND (has_schema_privilege($1::name, n.oid, 'CREATE') OR EXISTS (SELECT FROM pg_class WHERE relnamespace = n.oid)),
+	NOT EXISTS (SELECT FROM pg_class c, unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) AS needed
+		WHERE relnamespace = n.oid AND relkind IN ('r', 'p') AND NOT has_table_privilege($1::name, c.oid, needed)),
+	NOT EXISTS (SELECT FROM pg_class c WHERE relnamespace = n.oid
+		AND CASE WHEN relkind = 'S' THEN NOT has_sequence_privilege($1::name, c.oid, 'USAGE, UPDATE') END)
+	FROM pg_namespace n WHERE nspname = $2`
+
+// checkRights returns an error with the statements that a role lacks to run a node. It grants nothing itself: the schemas may be another program's.
+func checkRights(ctx context.Context, db *sql.DB, role, database string, schemas []string) error {
+	var missing []string
+	need := func(has bool, grant string) {
+		if !has {
+			missing = append(missing, "GRANT "+grant+" TO "+quote(role)+";")
+		}
+	}
+	var login, connect bool
+	err := db.QueryRowContext(ctx, `SELECT rolcanlogin, has_database_privilege(oid, current_database(), 'CONNECT') FROM pg_roles WHERE rolname = $1`,
+		role).Scan(&login, &connect)
+	if err != nil {
+		return fmt.Errorf("read the rights of role %s: %w", role, err)
+	}
+	if !login {
+		missing = append(missing, "ALTER ROLE "+quote(role)+" LOGIN;")
+	}
+	need(connect, "CONNECT ON DATABASE "+quote(database))
+	for _, schema := range schemas {
+		var usage, tables, sequences bool
+		if err := db.QueryRowContext(ctx, rightsInSchema, role, schema).Scan(&usage, &tables, &sequences); err != nil {
+			return fmt.Errorf("read the rights of role %s in schema %s: %w", role, schema, err)
+		}
+		need(usage, "USAGE, CREATE ON SCHEMA "+quote(schema))
+		need(tables, "SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA "+quote(schema))
+		need(sequences, "USAGE, SELECT, UPDATE ON ALL SEQUENCES IN SCHEMA "+quote(schema))
+	}
+	if len(missing) > 0 {
+		return fmt.Errorf("role %s cannot use what is there already. If that is this program's, its owner can run:\n    %s", role, strings.Join(missing, "\n    "))
+	}
+	return nil
+}
+
+// ErrCollation says that a database sorts text by the rules of a language.
+var ErrCollation = errors.New("the database sorts text by the rules of a language, and not by its bytes")
+
+// CheckOrder returns ErrCollation if a column without a collation of its own does not sort by bytes. It tries some text, since a name does
+// not tell: with musl, en_US sorts by bytes.
+func CheckOrder(ctx context.Context, db interface {
+	QueryRowContext(context.Context, string, ...any) *sql.Row
+}) error {
+	var bytewise bool
+	if err := db.QueryRowContext(ctx, `SELECT '~' > 'z' AND 'a' > 'B' AND '9' > '10' AND 'b' > 'aa' AND 'aa' > 'a-b'`).Scan(&bytewise); err != nil {
+		return err
+	}
+	if !bytewise {
+		return ErrCollation
+	}
+	return nil
+}

@@ -78,10 +78,3 @@ func defaultRoots() (*x509.CertPool, error) {
 	roots.AppendCertsFromPEM(own)
 	return roots, err
 }
-
-// Unproved reports whether the certificate of a server on another machine is not verified.
-func (c Config) Unproved() bool {
-	return slices.ContainsFunc(attempts(&c.pgx.Config), func(a *pgconn.FallbackConfig) bool {
-		return !local(a.Host) && (a.TLSConfig == nil || a.TLSConfig.InsecureSkipVerify && a.TLSConfig.VerifyPeerCertificate == nil)
-	})
-}

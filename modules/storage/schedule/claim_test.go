@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/url"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/fstest"
 	"time"
@@ -199,4 +200,87 @@ func TestErrorThatIsNotText(t *testing.T) {
 		states, err := b.States(t.Context())
 		return err == nil && states[0].Fault == "read a\uFFFDb\uFFFDc"
 	}, kept, 20*time.Millisecond)
+}
+
+// TestNodesShareASchedule has three nodes with one database keep a schedule. A run is begun on one of them, whichever is asked for it; when that
+// node stops in the middle, another begins it again.
+func TestNodesShareASchedule(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	database, err := postgres.Parse(postgrestest.Database(t))
+	require.NoError(t, err)
+	_, err = postgres.Prepare(t.Context(), database, database, []string{"shop"})
+	require.NoError(t, err)
+
+	var working atomic.Int32
+	began, finish := make(chan int, 8), make(chan struct{})
+	books := make([]*Scheduler, 3)
+	for i := range books {
+		db, err := storage.New(storage.Params{Module: "shop", Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Server: &storage.Server{Database: database},
+			Migrations: fstest.MapFS{"00001_x.sql": {Data: []byte("-- +goose Up\nCREATE TABLE x (id text PRIMARY KEY);\n")}}})
+		require.NoError(t, err)
+		run := func(ctx context.Context) error {
+			if working.Add(1) > 1 {
+				t.Error("two runs at once")
+			}
+			defer working.Add(-1)
+			began <- i
+			select {
+			case <-finish:
+				return nil
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}
+		books[i], err = New(db, []Schedule{{Name: "shop.nightly", Cron: "30 2 1 1 *", Run: run}}, slog.New(slog.DiscardHandler), time.Now)
+		require.NoError(t, err)
+		require.NoError(t, db.Open(t.Context()))
+		t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
+		require.NoError(t, books[i].Start(t.Context()))
+		t.Cleanup(books[i].Stop)
+	}
+	ended := func(i int) {
+		t.Helper()
+		finish <- struct{}{}
+		require.Eventually(t, func() bool {
+			states, err := books[i].States(t.Context())
+			return err == nil && !states[0].Ended.IsZero()
+		}, 10*time.Second, 5*time.Millisecond)
+	}
+	keeper := -1
+	for i, b := range books {
+		require.True(t, b.Run("shop.nightly"))
+		at := <-began
+		if keeper < 0 {
+			keeper = at
+		}
+		require.Equal(t, keeper, at, "asked on node %d", i)
+		ended(i)
+	}
+
+	require.True(t, books[keeper].Run("shop.nightly"))
+	require.Equal(t, keeper, <-began)
+	books[keeper].Stop()
+	require.NotEqual(t, keeper, <-began, "it was interrupted, and is begun again elsewhere")
+	ended((keeper + 1) % len(books))
+}
+
+// TestWaitingNodeOnlyReads has another node keep the schedule. A request for its claim would lock the row, which shows in xmax.
+func TestWaitingNodeOnlyReads(t *testing.T) {
+	address, direct := sharedDatabase(t)
+	nothing := func(context.Context) error { return nil }
+	startNode(t, address, 0, nothing).Stop()
+	_, err := direct.ExecContext(t.Context(), "DELETE FROM shop.schedule_keepers")
+	require.NoError(t, err)
+	_, err = direct.ExecContext(t.Context(),
+		"INSERT INTO shop.schedule_keepers (name, node, until, asked) VALUES ($1, 'other', now() + interval '1 hour', 0)", nightly)
+	require.NoError(t, err)
+
+	link := postgrestest.StartLink(t, address, 0)
+	startNode(t, link.Address, 0, nothing)
+	started := link.RoundTrips()
+	require.Eventually(t, func() bool { return link.RoundTrips() >= started+3 }, time.Minute, 10*time.Millisecond)
+	var locked bool
+	require.NoError(t, direct.QueryRowContext(t.Context(), "SELECT xmax::text <> '0' FROM shop.schedule_keepers").Scan(&locked))
+	require.False(t, locked)
 }

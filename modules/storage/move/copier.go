@@ -233,18 +233,23 @@ func (m *Mover) compare(ctx context.Context, module string, server storage.DBTX)
 	return equal, err
 }
 
-// verify compares what was read of each table with what has arrived in db. All have been filled: a trigger of one may change another.
-func verify(ctx context.Context, db storage.DBTX, as func(column) string, tables []*table, sent []*sum) (done []Table, err error) {
-	for i, t := range tables {
-		arrived, err := sumOf(ctx, db, t, as, nil)
-		if err != nil {
-			return nil, err
-		}
-		if !sent[i].equals(arrived) {
-			return nil, fmt.Errorf("the copy of table %s is not like it, as when a trigger changes rows: %d rows with checksum %s became %d with %s",
-				t.name, sent[i].rows, sent[i], arrived.rows, arrived)
-		}
-		done = append(done, Table{t.name, arrived.rows, arrived.String()})
+func checkMigrated(ctx context.Context, db *storage.DB, data storage.DBTX) error {
+	behind, err := db.Behind(ctx, data)
+	if behind {
+		return fmt.Errorf("module %s cannot be checked: %w", db.Module(), ErrBehind)
 	}
-	return done, nil
+	return err
+}
+
+// survey reads all tables, also after one with values that are refused.
+func (r *Result) survey(ctx context.Context, db storage.DBTX, tables []*table, as func(column) string, convert converter) (refused error) {
+	for _, t := range tables {
+		s, err := sumOf(ctx, db, t, as, convert)
+		if _, unlike := errors.AsType[*UnlikeError](err); err != nil && !unlike {
+			return err
+		}
+		refused = errors.Join(refused, err)
+		r.Tables = append(r.Tables, Table{t.name, s.rows, s.String()})
+	}
+	return refused
 }
