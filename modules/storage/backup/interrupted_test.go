@@ -37,7 +37,7 @@ func crashAt(t *testing.T, step string) (a store, ask backup.RestoreParams) {
 func TestRestoreWhoseCopyWasTaken(t *testing.T) {
 	t.Parallel()
 	a, ask := crashAt(t, "move alpha.db")
-	staged := filepath.Join(storage.Restoring(a.Dir()), "alpha.db")
+	staged := filepath.Join(storage.RestoreDir(a.Dir()), "alpha.db")
 	aside := filepath.Join(t.TempDir(), "alpha.db")
 	require.NoError(t, os.Rename(staged, aside))
 	_, err := backup.Restore(t.Context(), ask)
@@ -70,7 +70,7 @@ func TestRefusalAfterAnInterruptedRestore(t *testing.T) {
 func TestRestoreThatCannotTidyUp(t *testing.T) {
 	t.Parallel()
 	a, ask := crashAt(t, "done")
-	letter := filepath.Join(storage.Restoring(a.Dir()), "letter.txt")
+	letter := filepath.Join(storage.RestoreDir(a.Dir()), "letter.txt")
 	require.NoError(t, os.WriteFile(letter, nil, 0o600))
 	var text bytes.Buffer
 	ask.Log = slog.New(slog.NewTextHandler(&text, nil))

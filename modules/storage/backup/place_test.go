@@ -70,7 +70,7 @@ func TestRestoreFromItsOwnPlace(t *testing.T) {
 	t.Parallel()
 	_, _, p := taken(t)
 	dir := t.TempDir()
-	place := storage.Restoring(dir)
+	place := storage.RestoreDir(dir)
 	link := filepath.Join(t.TempDir(), "link")
 	require.NoError(t, os.Symlink(place, link))
 	for name, test := range map[string]struct{ place, from string }{
@@ -100,7 +100,7 @@ func TestRestoreOfALinkedFile(t *testing.T) {
 	_, err := backup.Restore(t.Context(), backup.RestoreParams{From: p.To, DataDir: dir, Replace: true})
 	require.ErrorContains(t, err, "is no regular file")
 	require.ErrorContains(t, err, "move it away yourself")
-	require.NoDirExists(t, storage.Restoring(dir))
+	require.NoDirExists(t, storage.RestoreDir(dir))
 }
 
 // What Prepare changes is kept twice until it is done.

@@ -53,7 +53,7 @@ func TestRestoreOfALostStore(t *testing.T) {
 				require.ErrorAs(t, newStore(t, module, a.Dir()).DB.Open(t.Context()), &lost)
 			}
 			// The store that is remembered need not be the one of the backup.
-			require.NoError(t, storage.Remember(a.Dir(), "beta", "01900000-0000-7000-8000-000000000000"))
+			require.NoError(t, storage.RecordStore(a.Dir(), "beta", "01900000-0000-7000-8000-000000000000"))
 			r, err := backup.Restore(t.Context(), backup.RestoreParams{From: p.To, DataDir: a.Dir(), Replace: replace})
 			require.NoError(t, err)
 			require.Empty(t, r.Replaced)
@@ -119,7 +119,7 @@ func TestRestoreOfALostStoreIsFinished(t *testing.T) {
 			_, _, p := taken(t)
 			dir := t.TempDir()
 			for _, module := range []string{"alpha", "beta"} {
-				require.NoError(t, storage.Remember(dir, module, "01900000-0000-7000-8000-000000000000"))
+				require.NoError(t, storage.RecordStore(dir, module, "01900000-0000-7000-8000-000000000000"))
 			}
 			require.NoError(t, os.WriteFile(filepath.Join(dir, "alpha.store.new"), []byte("{"), 0o600))
 			ask := backup.RestoreParams{From: p.To, DataDir: dir}

@@ -125,9 +125,9 @@ func Restore(ctx context.Context, p RestoreParams) (r Restored, err error) {
 
 // checkFrom refuses a backup in the place where a restore keeps its work: it would be removed.
 func (p *RestoreParams) checkFrom() error {
-	inside, err := within(p.From, storage.Restoring(p.DataDir))
+	inside, err := within(p.From, storage.RestoreDir(p.DataDir))
 	if inside {
-		err = fmt.Errorf("the backup is in %s, where a restore keeps its work: move it", storage.Restoring(p.DataDir))
+		err = fmt.Errorf("the backup is in %s, where a restore keeps its work: move it", storage.RestoreDir(p.DataDir))
 	}
 	return err
 }
@@ -240,7 +240,7 @@ func (p *RestoreParams) existing(modules []string) (found []string, err error) {
 
 // stage copies the stores into the data dir, to where no module looks, and prepares them there.
 func (p *RestoreParams) stage(ctx context.Context, from source) (*plan, error) {
-	dir := storage.Restoring(p.DataDir)
+	dir := storage.RestoreDir(p.DataDir)
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make a folder for the copies: %w", err)
 	}
@@ -275,11 +275,11 @@ func (p *RestoreParams) stage(ctx context.Context, from source) (*plan, error) {
 }
 
 func (p *RestoreParams) stageOne(ctx context.Context, s Store) (RestoredStore, error) {
-	path := filepath.Join(storage.Restoring(p.DataDir), s.File)
+	path := filepath.Join(storage.RestoreDir(p.DataDir), s.File)
 	done := RestoredStore{Module: s.Module}
 	err := storage.Edit(ctx, path, s.Module, func(ctx context.Context, tx storage.DBTX) (err error) {
 		// The store that the backup was taken of may still be somewhere, with more in it. They must not pass for each other.
-		if done.StoreID, err = storage.Renew(ctx, path, s.Module, tx); err == nil && p.Prepare != nil {
+		if done.StoreID, err = storage.AssignNewID(ctx, path, s.Module, tx); err == nil && p.Prepare != nil {
 			done.Prepared, err = p.Prepare(ctx, s.Module, tx)
 		}
 		return err
@@ -293,7 +293,7 @@ func (p *RestoreParams) stageOne(ctx context.Context, s Store) (RestoredStore, e
 // clearStage removes the folder of a restore with what one keeps in it. A folder with anything else stays: it may be all
 // that somebody has of it.
 func (p *RestoreParams) clearStage() error {
-	dir := storage.Restoring(p.DataDir)
+	dir := storage.RestoreDir(p.DataDir)
 	info, err := os.Lstat(dir)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

@@ -153,11 +153,11 @@ func TestRestoreThatEndsWhileStaging(t *testing.T) {
 	}
 	_, err := backup.Restore(ctx, ask)
 	require.ErrorIs(t, err, context.Canceled)
-	require.NoDirExists(t, storage.Restoring(a.Dir()))
+	require.NoDirExists(t, storage.RestoreDir(a.Dir()))
 
 	// One that was killed there leaves this; nobody minds.
-	require.NoError(t, os.Mkdir(storage.Restoring(a.Dir()), 0o700))
-	require.NoError(t, os.WriteFile(filepath.Join(storage.Restoring(a.Dir()), "alpha.db"), []byte("torn"), 0o600))
+	require.NoError(t, os.Mkdir(storage.RestoreDir(a.Dir()), 0o700))
+	require.NoError(t, os.WriteFile(filepath.Join(storage.RestoreDir(a.Dir()), "alpha.db"), []byte("torn"), 0o600))
 	openStore(t, "alpha", a.Dir()).close(t)
 	ask.Prepare = nil
 	_, err = backup.Restore(t.Context(), ask)
@@ -212,7 +212,7 @@ func TestRestoreIsFinished(t *testing.T) {
 			require.NotEmpty(t, r.Stores[0].Prepared)
 			require.Equal(t, []string{"alpha.db", "alpha.db-wal", "alpha.store", "beta.db", "beta.store"}, names(t, r.Replaced))
 			requireNew(t, r, a, b)
-			require.NoDirExists(t, storage.Restoring(a.Dir()))
+			require.NoDirExists(t, storage.RestoreDir(a.Dir()))
 			require.Equal(t, want, openStore(t, "alpha", a.Dir()).bodies(t))
 			openStore(t, "beta", a.Dir())
 		})
@@ -265,7 +265,7 @@ func TestInterruptedRestoreOfOneModule(t *testing.T) {
 	require.Equal(t, []string{"alpha"}, unfinished.Modules)
 	openStore(t, "beta", a.Dir())
 	require.ErrorAs(t, newStore(t, "alpha", a.Dir()).DB.Open(t.Context()), &unfinished)
-	require.NoError(t, os.Remove(filepath.Join(storage.Restoring(a.Dir()), "alpha.db")))
+	require.NoError(t, os.Remove(filepath.Join(storage.RestoreDir(a.Dir()), "alpha.db")))
 	ask.Before(nil)
 	_, err = backup.Restore(t.Context(), ask)
 	require.ErrorContains(t, err, "neither the copy")
@@ -278,5 +278,5 @@ func TestRestoreOntoAFullDisk(t *testing.T) {
 	_, err := backup.Restore(t.Context(), backup.RestoreParams{From: p.To, DataDir: filepath.Join(root, "data")})
 	var room *backup.RoomError
 	require.ErrorAs(t, err, &room)
-	require.NoDirExists(t, storage.Restoring(filepath.Join(root, "data")))
+	require.NoDirExists(t, storage.RestoreDir(filepath.Join(root, "data")))
 }

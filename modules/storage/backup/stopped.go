@@ -45,7 +45,7 @@ func TakeStopped(ctx context.Context, p Params, s Stopped) (m Manifest, aside st
 // setAside moves the files of a backup's modules to a new folder in the data dir, with a copy of the manifest that tells why. The
 // data dir goes on remembering the stores, so that a node of any release finds them missing and does not make empty ones.
 func setAside(dataDir string, m Manifest, heir storage.FileOwner) (string, error) {
-	name, err := storage.Aside(dataDir)
+	name, err := storage.MakeReplacedDir(dataDir)
 	if err != nil {
 		return "", err
 	}
@@ -54,9 +54,9 @@ func setAside(dataDir string, m Manifest, heir storage.FileOwner) (string, error
 		return "", err
 	}
 	for _, s := range m.Stores {
-		known, err := storage.Remembered(dataDir, s.Module)
+		known, err := storage.RecordedStoreID(dataDir, s.Module)
 		if err == nil && known == "" { // a full disk has kept the node from noting it
-			err = storage.RememberServer(dataDir, s.Module, s.StoreID, "")
+			err = storage.RecordServerStore(dataDir, s.Module, s.StoreID, "")
 		}
 		if err != nil {
 			return "", err

@@ -47,7 +47,7 @@ func TestTakeStoppedToMove(t *testing.T) {
 	t.Parallel()
 	s := killed(t)
 	s.Modules, s.Move = []string{"alpha"}, true
-	require.NoError(t, os.Remove(filepath.Join(s.DataDir, storage.NoteOf("alpha"))))
+	require.NoError(t, os.Remove(filepath.Join(s.DataDir, storage.RecordFileOf("alpha"))))
 	m, aside, err := backup.TakeStopped(t.Context(), params(t), s)
 	require.NoError(t, err)
 	require.ErrorAs(t, newStore(t, "alpha", s.DataDir).DB.Open(t.Context()), new(*storage.LostStoreError))
@@ -81,10 +81,10 @@ func TestTakeStoppedRefuses(t *testing.T) {
 			require.NoError(t, os.WriteFile(filepath.Join(dir, "beta.db"), file, 0o600))
 		}, new(*storage.CorruptError)},
 		"another store": {func(t *testing.T, dir string) {
-			require.NoError(t, storage.Remember(dir, "beta", "another"))
+			require.NoError(t, storage.RecordStore(dir, "beta", "another"))
 		}, new(*storage.OtherStoreError)},
 		"half restored": {func(t *testing.T, dir string) {
-			require.NoError(t, os.Mkdir(storage.Restoring(dir), 0o700))
+			require.NoError(t, os.Mkdir(storage.RestoreDir(dir), 0o700))
 			require.NoError(t, os.WriteFile(storage.SwapFile(dir), []byte(`{"modules": ["beta"]}`), 0o600))
 		}, new(*storage.UnfinishedRestoreError)},
 	} {

@@ -29,7 +29,7 @@ const unwritten = ".new"
 // begin writes the plan down. From the rename on the modules do not open before it is done.
 func (l *plan) begin(p *RestoreParams, replaces bool) (err error) {
 	if replaces {
-		if l.Replaced, err = storage.Aside(p.DataDir); err != nil {
+		if l.Replaced, err = storage.MakeReplacedDir(p.DataDir); err != nil {
 			return err
 		}
 		defer func() {
@@ -58,7 +58,7 @@ func (l *plan) begin(p *RestoreParams, replaces bool) (err error) {
 // swap exchanges the files. It may be run again from whatever point it was left at. It does not look at a context:
 // being half done is the worst that can happen to it.
 func (l *plan) swap(p *RestoreParams) (Restored, error) {
-	err := storage.SyncDir(storage.Restoring(p.DataDir))
+	err := storage.SyncDir(storage.RestoreDir(p.DataDir))
 	for _, module := range l.Modules {
 		if err == nil {
 			err = l.exchange(p, module)
@@ -80,7 +80,7 @@ func (l *plan) swap(p *RestoreParams) (Restored, error) {
 	if err != nil {
 		return Restored{}, fmt.Errorf("%w: %w", &storage.UnfinishedRestoreError{Dir: p.DataDir, Swap: l.Swap}, err)
 	}
-	err = errors.Join(storage.SyncDir(storage.Restoring(p.DataDir)), p.clearStage(), storage.SyncDir(p.DataDir))
+	err = errors.Join(storage.SyncDir(storage.RestoreDir(p.DataDir)), p.clearStage(), storage.SyncDir(p.DataDir))
 	if err != nil {
 		p.Log.Warn("the restore is done, and was not tidied up or synced", "data_dir", p.DataDir, "err", err)
 	}
@@ -100,13 +100,13 @@ func (l *plan) exchange(p *RestoreParams, module string) error {
 	if err := p.step("remember " + module); err != nil {
 		return err
 	}
-	return storage.Remember(p.DataDir, module, l.Stores[at].StoreID)
+	return storage.RecordStore(p.DataDir, module, l.Stores[at].StoreID)
 }
 
 // place moves a module's files away and its copy to their place. The copy comes last and when everything else is known
 // to be gone: a journal of the old file beside the new one would be played into it.
 func (l *plan) place(p *RestoreParams, module string) error {
-	staged := filepath.Join(storage.Restoring(p.DataDir), storage.FileOf(module))
+	staged := filepath.Join(storage.RestoreDir(p.DataDir), storage.FileOf(module))
 	place := filepath.Join(p.DataDir, storage.FileOf(module))
 	if _, err := os.Lstat(staged); errors.Is(err, fs.ErrNotExist) {
 		return l.checkPlaced(module, place)
@@ -115,7 +115,7 @@ func (l *plan) place(p *RestoreParams, module string) error {
 	}
 	names := filesOf(module)
 	if l.Replaced != "" { // else there is nothing that the note could go with
-		names = append(names, storage.NoteOf(module))
+		names = append(names, storage.RecordFileOf(module))
 	}
 	for _, name := range names {
 		if err := l.moveAway(p, name); err != nil {

@@ -146,11 +146,11 @@ func TestTakeRefusesItsTarget(t *testing.T) {
 	if os.Chown(owned+".partial", os.Geteuid()+1, -1) != nil { // only root can
 		owned = linked
 	}
-	require.NoError(t, os.MkdirAll(filepath.Join(storage.Restoring(dir), "a"), 0o700))
+	require.NoError(t, os.MkdirAll(filepath.Join(storage.RestoreDir(dir), "a"), 0o700))
 	for name, to := range map[string]string{
 		"the data dir": dir, "a file": file, "no parent": filepath.Join(dir, "no", "such"),
-		"a journal": filepath.Join(dir, "alpha.db-journal"), "a place of restores": storage.Restoring(dir),
-		"below a place of restores": filepath.Join(storage.Restoring(dir), "a", "b"), "below a file": filepath.Join(file, "a", "b"),
+		"a journal": filepath.Join(dir, "alpha.db-journal"), "a place of restores": storage.RestoreDir(dir),
+		"below a place of restores": filepath.Join(storage.RestoreDir(dir), "a", "b"), "below a file": filepath.Join(file, "a", "b"),
 		"another module's": filepath.Join(dir, "gone.db"), "hidden": filepath.Join(dir, ".b"), "nodes": filepath.Join(dir, "nodes"),
 		"replaced data": filepath.Join(dir, "replaced-x"), "somebody's folder": foreign, "certificates": filepath.Join(dir, "acme"),
 		"a backup that is not done": filepath.Join(t.TempDir(), "x.partial"),

@@ -187,7 +187,7 @@ func checkTarget(dir string, stores []*storage.DB) error {
 		return &TargetError{Dir: dir, Reason: "names that end in " + partialSuffix + " are those of backups that are not done"}
 	}
 	for _, s := range stores {
-		inside, err := within(filepath.Dir(dir), storage.Restoring(s.Dir()))
+		inside, err := within(filepath.Dir(dir), storage.RestoreDir(s.Dir()))
 		if err != nil {
 			return err
 		}
@@ -219,11 +219,11 @@ func checkTarget(dir string, stores []*storage.DB) error {
 func isDataName(name string) bool {
 	module, _, dotted := strings.Cut(name, ".")
 	if strings.Contains(module, "-") { // only a module's own files have such names, and a backup may be called before-v1.2
-		dotted = slices.ContainsFunc([]string{storage.FileOf(module), storage.NoteOf(module), storage.LockFile("", module)},
+		dotted = slices.ContainsFunc([]string{storage.FileOf(module), storage.RecordFileOf(module), storage.LockFile("", module)},
 			func(file string) bool { return strings.HasPrefix(name, file) })
 	}
 	return strings.HasPrefix(name, ".") || strings.HasPrefix(name, storage.ReplacedPrefix) ||
-		dotted && storage.IsModule(module) || slices.Contains([]string{"nodes", "acme", filepath.Base(storage.Restoring(""))}, name)
+		dotted && storage.IsModule(module) || slices.Contains([]string{"nodes", "acme", filepath.Base(storage.RestoreDir(""))}, name)
 }
 
 // isRoot reports whether dir is on another disk than the folder it is in.

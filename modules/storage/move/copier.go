@@ -206,7 +206,7 @@ func (m *Mover) compare(ctx context.Context, module string, server storage.DBTX)
 		return nil, err
 	}
 	differ := &DifferError{Module: module, File: filepath.Join(m.DataDir, storage.FileOf(module)), Where: m.Server.Where()}
-	err = storage.Look(ctx, m.DataDir, module, func(ctx context.Context, file storage.DBTX) error {
+	err = storage.ViewLocked(ctx, m.DataDir, module, func(ctx context.Context, file storage.DBTX) error {
 		tables, err := matchFile(ctx, file, module, tables, false)
 		if err != nil {
 			return err
@@ -234,7 +234,7 @@ func (m *Mover) compare(ctx context.Context, module string, server storage.DBTX)
 }
 
 func checkMigrated(ctx context.Context, db *storage.DB, data storage.DBTX) error {
-	behind, err := db.Behind(ctx, data)
+	behind, err := db.NeedsMigration(ctx, data)
 	if behind {
 		return fmt.Errorf("module %s cannot be checked: %w", db.Module(), ErrBehind)
 	}

@@ -27,7 +27,7 @@ func (m *Mover) ToFiles(ctx context.Context, module string) (r Result, err error
 		return r, err
 	}
 	defer func() { err = errors.Join(err, end()) }()
-	there, err := m.server().StandingOf(ctx, conn, module)
+	there, err := m.server().SchemaStateOf(ctx, conn, module)
 	if err != nil {
 		return r, err
 	}
@@ -35,7 +35,7 @@ func (m *Mover) ToFiles(ctx context.Context, module string) (r Result, err error
 	if err != nil {
 		return r, err
 	}
-	known, err := storage.Remembered(m.DataDir, module)
+	known, err := storage.RecordedStoreID(m.DataDir, module)
 	if err != nil {
 		return r, err
 	}
@@ -263,7 +263,7 @@ func (m *Mover) place(path, module, storeID string) error {
 	if err := storage.SyncDir(m.DataDir); err != nil {
 		return err
 	}
-	return storage.Remember(m.DataDir, module, storeID)
+	return storage.RecordStore(m.DataDir, module, storeID)
 }
 
 // CheckToFiles is CheckToServer for ToFiles.
@@ -275,11 +275,11 @@ func (m *Mover) CheckToFiles(ctx context.Context, module string) (r Result, err 
 	}
 	defer func() { err = errors.Join(err, end()) }()
 	server := m.server()
-	there, err := server.StandingOf(ctx, conn, module)
+	there, err := server.SchemaStateOf(ctx, conn, module)
 	if r.StoreID = there.StoreID; err != nil || r.StoreID == "" {
 		return r, err
 	}
-	known, err := storage.Remembered(m.DataDir, module)
+	known, err := storage.RecordedStoreID(m.DataDir, module)
 	if err != nil {
 		return r, err
 	}
@@ -301,7 +301,7 @@ func (m *Mover) CheckToFiles(ctx context.Context, module string) (r Result, err 
 		if err != nil {
 			return err
 		}
-		return storage.Look(ctx, m.stage(), module, func(ctx context.Context, file storage.DBTX) error {
+		return storage.ViewLocked(ctx, m.stage(), module, func(ctx context.Context, file storage.DBTX) error {
 			alike, err := matchFile(ctx, file, module, tables, true)
 			return errors.Join(err, r.survey(ctx, tx, alike, fromServer, forFile))
 		})

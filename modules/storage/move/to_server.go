@@ -25,7 +25,7 @@ func (m *Mover) ToServer(ctx context.Context, module string) (r Result, err erro
 		return r, err
 	}
 	defer func() { err = errors.Join(err, end()) }()
-	there, err := m.server().StandingOf(ctx, conn, module)
+	there, err := m.server().SchemaStateOf(ctx, conn, module)
 	if err != nil {
 		return r, err
 	}
@@ -34,7 +34,7 @@ func (m *Mover) ToServer(ctx context.Context, module string) (r Result, err erro
 		return r, err
 	}
 	if !has {
-		known, err := storage.Remembered(m.DataDir, module)
+		known, err := storage.RecordedStoreID(m.DataDir, module)
 		if err != nil || known == "" || known == there.StoreID {
 			r.StoreID, r.Already = known, known != ""
 			return r, err
@@ -90,7 +90,7 @@ func (m *Mover) fillServer(ctx context.Context, conn *sql.Conn, module, storeID 
 		return nil, err
 	}
 	err = within(ctx, conn, func(tx *sql.Tx) error {
-		err := storage.Look(ctx, m.DataDir, module, func(ctx context.Context, file storage.DBTX) error {
+		err := storage.ViewLocked(ctx, m.DataDir, module, func(ctx context.Context, file storage.DBTX) error {
 			tables, err := matchFile(ctx, file, module, tables, false)
 			if err != nil {
 				return err
@@ -164,12 +164,12 @@ func (m *Mover) fillTables(ctx context.Context, file storage.DBTX, conn *sql.Con
 // holds the module's lock.
 func (m *Mover) moveAway(module, storeID string) (to string, err error) {
 	if m.aside == "" {
-		if m.aside, err = storage.Aside(m.DataDir); err != nil {
+		if m.aside, err = storage.MakeReplacedDir(m.DataDir); err != nil {
 			return "", err
 		}
 	}
 	to = filepath.Join(m.DataDir, m.aside)
-	if err := storage.RememberServer(m.DataDir, module, storeID, m.Server.Where()); err != nil {
+	if err := storage.RecordServerStore(m.DataDir, module, storeID, m.Server.Where()); err != nil {
 		return "", err
 	}
 	for _, suffix := range append(storage.Suffixes[:], "") {
@@ -192,14 +192,14 @@ func (m *Mover) CheckToServer(ctx context.Context, module string) (r Result, err
 		return r, err
 	}
 	defer func() { err = errors.Join(err, end()) }()
-	there, err := m.server().StandingOf(ctx, conn, module)
+	there, err := m.server().SchemaStateOf(ctx, conn, module)
 	if err != nil {
 		return r, err
 	}
 	if has, err := m.hasFile(module); err != nil || !has {
 		return r, err
 	}
-	if r.StoreID, err = storage.Remembered(m.DataDir, module); err != nil {
+	if r.StoreID, err = storage.RecordedStoreID(m.DataDir, module); err != nil {
 		return r, err
 	}
 	if there.StoreID != "" && r.StoreID != "" && there.StoreID != r.StoreID {
@@ -213,7 +213,7 @@ func (m *Mover) CheckToServer(ctx context.Context, module string) (r Result, err
 	if err != nil {
 		return r, err
 	}
-	err = storage.Look(ctx, m.DataDir, module, func(ctx context.Context, file storage.DBTX) error {
+	err = storage.ViewLocked(ctx, m.DataDir, module, func(ctx context.Context, file storage.DBTX) error {
 		if err := checkMigrated(ctx, db, file); err != nil {
 			return err
 		}
@@ -224,7 +224,7 @@ func (m *Mover) CheckToServer(ctx context.Context, module string) (r Result, err
 }
 
 // futureTables returns the tables that the server will have when the copy has migrated it.
-func (m *Mover) futureTables(ctx context.Context, conn *sql.Conn, db *storage.DB, there storage.Standing) (tables []*table, err error) {
+func (m *Mover) futureTables(ctx context.Context, conn *sql.Conn, db *storage.DB, there storage.SchemaState) (tables []*table, err error) {
 	module := db.Module()
 	tx, err := conn.BeginTx(ctx, nil)
 	if err != nil {

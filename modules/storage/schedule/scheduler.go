@@ -101,7 +101,7 @@ func New(db *storage.DB, list []Schedule, log *slog.Logger, now func() time.Time
 	}
 	db.Attach("schedule", migrations)
 	plain := func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil }
-	b.queries, b.claims = storage.Bind(db, plain), storage.BindLoose(db, plain)
+	b.queries, b.claims = storage.Bind(db, plain), storage.BindReadCommitted(db, plain)
 	return b, nil
 }
 
