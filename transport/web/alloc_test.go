@@ -12,9 +12,9 @@ import (
 	"holon/transport/web"
 )
 
-// TestRecordingCostsOneAllocation, and tracing that is off none.
+// TestRecordingCostsOneAllocation also checks that disabled tracing costs none.
 func TestRecordingCostsOneAllocation(t *testing.T) {
-	testenv.SkipIfRace(t) // pools forget at random then
+	testenv.SkipIfRace(t) // the race detector makes pools drop items at random
 	measure := func(options ...func(*web.Params)) float64 {
 		e := benchAPI(t, options...)
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "/books", nil)

@@ -19,38 +19,39 @@ import (
 	"holon/transport/web/internal/routestats"
 )
 
-// Params are what an API needs.
+// Params are the settings and dependencies of an API.
 type Params struct {
 	Title, Version, About string
-	// License is the SPDX identifier of the API's, "" for none.
+	// License is the SPDX identifier of the API's license. It may be empty.
 	License string
 	Auth    Authenticator
-	// Schemes are the accepted schemes of the Authorization header; none means Bearer.
+	// Schemes are the accepted schemes of the Authorization header. The default is Bearer.
 	Schemes []string
 	Cookie  Cookie
 	Errors  ErrorFormat
-	// Lenient is Route.Lenient for all routes.
+	// Lenient sets Route.Lenient for all routes.
 	Lenient bool
-	// Middleware wraps everything, the first outermost. It runs before routing, CORS and authentication.
+	// Middleware wraps the whole API, the first outermost. It runs before routing, CORS and authentication.
 	Middleware []func(http.Handler) http.Handler
 	Limits     Limits
 	Log        *slog.Logger
 	Metrics    prometheus.Registerer
-	// Recorder keeps what failed and what was slow; nil keeps nothing.
+	// Recorder keeps failed and slow requests. If it is nil, the API records and samples no requests.
 	Recorder *Recorder
-	// Tracer takes a span of every request; without one, requests only have a trace id.
+	// Tracer creates a span for every request. If it is nil, requests only have a trace ID.
 	Tracer trace.TracerProvider
-	// Guard may be nil.
+	// Guard applies scopes, rate limits and concurrency limits to the routes of modules. It may be nil.
 	Guard Guard
-	// Doorman may be nil.
+	// Doorman delays or rejects requests while the node is overloaded. It may be nil.
 	Doorman Admission
-	// Client tells the address of who sent a request; nil for nobody who can.
+	// Client returns the IP address of a request's client. If it is nil, ClientOf returns the zero Addr.
 	Client func(*http.Request) netip.Addr
-	// Front answers browsers that open / while nothing else takes it; nil leaves them the 404 that everyone else gets.
+	// Front serves a page to browsers that open /, unless a route matches. If it is nil, browsers get a 404 like other clients.
 	Front http.Handler
 	// Surfaces are mounted in the order of their modules' names.
 	Surfaces []Surface
-	// Prefixes are those of the modules that are plain handlers. A route with Yields is left out below them.
+	// Prefixes are the path prefixes of the modules that are plain handlers. A route with Yields is left out if a prefix covers its
+	// path.
 	Prefixes []string
 }
 
@@ -61,7 +62,7 @@ type API struct {
 	stats      *routestats.Table
 }
 
-// New mounts the surfaces. Two routes of one method and path are refused.
+// New builds an API and mounts the routes of the surfaces. It fails if two routes have the same method and path.
 func New(p Params) (*API, error) {
 	configureHuma()
 	d, err := newConventions(p)
@@ -82,7 +83,7 @@ func New(p Params) (*API, error) {
 		table: routes, conventions: d, customConventions: d.isCustom(), limits: p.Limits, log: p.Log, stats: stats, metrics: metrics,
 		frontPage: p.Front, admission: p.Doorman, overloadWarning: rate.Sometimes{Interval: time.Minute}, observer: newObserver(p),
 	}}
-	// First what is ours: a module that takes a path of it is then told so like any other.
+	// The API's own paths are registered first, so that a module which uses such a path gets the usual error for a conflict.
 	routes.mux.HandleFunc("/", a.dispatcher.serveUnmatched)
 	if err := routes.mount(a, p.Surfaces, p.Prefixes); err != nil {
 		return nil, err
@@ -95,18 +96,18 @@ func New(p Params) (*API, error) {
 	return a, nil
 }
 
-// ServeHTTP serves a request.
+// ServeHTTP serves a request. The package comment describes the steps.
 func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) { a.dispatcher.serve(rw, r) }
 
-// ServeModule serves a request on the public routes of one module, and on no other's.
+// ServeModule serves a request with the routes of one module only. The gateway calls it for a configured route that leads to a module.
 func (a *API) ServeModule(w http.ResponseWriter, r *http.Request, module string) {
 	a.dispatcher.serveModule(w, r, module)
 }
 
-// SetProxyRouter has the API ask o about every request. It is called once, before the API serves.
+// SetProxyRouter makes the API offer every request to o before it tries the routes of modules. Call it once, before the API serves.
 func (a *API) SetProxyRouter(o ProxyRouter) { a.dispatcher.proxyRouter = o }
 
-// RemoveProxyRoute ends the series of a passage that is no more.
+// RemoveProxyRoute deletes the metrics and samples of a proxy route that is no longer configured.
 func (a *API) RemoveProxyRoute(p *ProxyRoute) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -116,7 +117,7 @@ func (a *API) RemoveProxyRoute(p *ProxyRoute) {
 	p.statsByMethod = nil
 }
 
-// SetCORS says what pages of other origins may do on the routes of modules, nil for nothing.
+// SetCORS sets the CORS policy for the routes of modules. With nil, the API sends no CORS headers.
 func (a *API) SetCORS(c *CORS) { a.dispatcher.cors.Store(c) }
 
 // Document returns the OpenAPI 3.1 document as indented JSON.
@@ -135,26 +136,27 @@ func (a *API) Routes() []RouteInfo {
 	return routes
 }
 
-// Traffic returns what each route has served, by route and method.
+// Traffic returns the statistics of each route and method that has had a request, sorted by route and method.
 func (a *API) Traffic() []Traffic { return a.stats.Traffic() }
 
-// Counts returns those of the routes that were asked for.
+// Counts returns the totals of each route that has completed a request. It is cheap enough to be called every second.
 func (a *API) Counts() []Count { return a.stats.Counts() }
 
-// Samples returns the measured requests of each route that has any.
+// Samples returns the sampled requests of each route that has any, sorted by route and method. An API takes samples only if it has a
+// Recorder.
 func (a *API) Samples() []RouteSamples { return a.stats.Samples() }
 
-// unwrapAPI lets a server find the API also in what embeds it.
+// unwrapAPI lets NewServer find the API in a handler that embeds it.
 func (a *API) unwrapAPI() *API { return a }
 
-// Traffic is what a route has served.
+// Traffic has the request rate, errors and latency of one route and method since the node started.
 type Traffic = routestats.Traffic
 
-// Count is what a route has served.
+// Count has the number of requests and errors of one route since the node started, and their total duration.
 type Count = routestats.Count
 
-// Sample is a measured request.
+// Sample is one measured request, with the tree of its calls.
 type Sample = routestats.Sample
 
-// RouteSamples holds the measured requests of one route.
+// RouteSamples holds the latest samples of one route and method.
 type RouteSamples = routestats.RouteSamples

@@ -18,11 +18,11 @@ type Authenticator interface {
 	Authenticate(ctx context.Context, token string) (contract.Principal, error)
 }
 
-// The faults of a token, as RFC 6750 calls them.
+// The error codes of a WWW-Authenticate challenge (RFC 6750, section 3.1).
 const (
 	faultInvalidRequest = "invalid_request"
 	faultInvalidToken   = "invalid_token"
-	// FaultScope is that of a token that is good, but not for this.
+	// FaultScope means that the token is valid, but does not permit this request.
 	FaultScope = "insufficient_scope"
 )
 
@@ -38,16 +38,17 @@ func TokenOf(ctx context.Context) string {
 // SchemeOf returns the scheme that clients of the context's API send tokens with: the first of its Schemes, or Bearer.
 func SchemeOf(ctx context.Context) string { return conventionsOf(ctx).schemes[0] }
 
-// ErrNoToken is the cause of a 401 for a request without a token. In the function of ErrorsAs, errors.Is(p, web.ErrNoToken) tells it
-// from a token that is malformed, invalid or expired.
+// ErrNoToken is the cause of a 401 for a request without a token. In the function of ErrorsAs, errors.Is(p, web.ErrNoToken)
+// distinguishes this case from a token that is malformed, invalid or expired.
 var ErrNoToken = errors.New("the request has no token")
 
-// Identify asks who the token in an Authorization header speaks for. Its refusals say what kind of fault the token has. It accepts the
-// schemes of the API that serves the context's request.
+// Identify returns the principal of the token in an Authorization header. It accepts the schemes of the API that serves the context's
+// request. If the token is malformed or invalid, the error has the details for a WWW-Authenticate challenge.
 func Identify(ctx context.Context, a Authenticator, header []string) (contract.Principal, error) {
 	return conventionsOf(ctx).identify(ctx, a, header)
 }
 
+// identify is Identify for these conventions. If the API has no sign-in route, it replaces a hint that names that route.
 func (cv *conventions) identify(ctx context.Context, a Authenticator, header []string) (contract.Principal, error) {
 	token, err := cv.parseToken(header)
 	if err != nil {
@@ -64,10 +65,10 @@ func (cv *conventions) identify(ctx context.Context, a Authenticator, header []s
 	return p, err
 }
 
-// Bearer takes the token out of the Authorization header, or says Unauthenticated and what to send.
+// Bearer returns the bearer token in an Authorization header. If there is none, it returns Unauthenticated with a hint.
 func Bearer(header []string) (string, error) { return defaultConventions.parseToken(header) }
 
-// parseToken is Bearer for the dialect's schemes.
+// parseToken is like Bearer, but accepts the API's schemes.
 func (cv *conventions) parseToken(header []string) (string, error) {
 	if len(header) == 0 || header[0] == "" {
 		hint := "send it as "
@@ -82,13 +83,13 @@ func (cv *conventions) parseToken(header []string) (string, error) {
 		return token, nil
 	}
 	err := status.New(status.Unauthenticated, "", "the Authorization header is not a %s", cv.tokenNoun()).With(status.DetailHint, "send "+cv.exampleHeader())
-	if knownScheme || token == "" { // who comes with another scheme has not tried
+	if knownScheme || token == "" { // a header with another scheme counts as no token
 		return "", err.With(status.DetailTokenFault, faultInvalidRequest)
 	}
 	return "", err.WithCause(ErrNoToken)
 }
 
-// hasKnownScheme reports whether an Authorization header has one of the schemes.
+// hasKnownScheme reports whether an Authorization header begins with one of the API's schemes.
 func (cv *conventions) hasKnownScheme(header string) bool {
 	scheme, _, _ := strings.Cut(header, " ")
 	return slices.ContainsFunc(cv.schemes, func(own string) bool { return strings.EqualFold(scheme, own) })
@@ -103,9 +104,10 @@ func (cv *conventions) tokenNoun() string {
 
 func (cv *conventions) exampleHeader() string { return "Authorization: " + cv.schemes[0] + " TOKEN" }
 
-// challenge is the value of WWW-Authenticate.
+// challenge returns the value of the WWW-Authenticate header for a request without a token.
 func (cv *conventions) challenge() string { return cv.challengeWith("") }
 
+// challengeWith returns one challenge for each scheme, and appends the parameters in fault to each.
 func (cv *conventions) challengeWith(fault string) string {
 	all := make([]string, len(cv.schemes))
 	for i, scheme := range cv.schemes {
@@ -114,7 +116,7 @@ func (cv *conventions) challengeWith(fault string) string {
 	return strings.Join(all, ", ")
 }
 
-// challengeParams is what follows a challenge for who has come with a token that is not good enough.
+// challengeParams returns the challenge parameters that explain why a token was refused.
 func challengeParams(fault string, e *status.Error) string {
 	params := `, error="` + fault + `", error_description="` + strings.Map(sanitizeChallengeRune, e.Message) + `"`
 	if scope := e.Details[status.DetailScope]; scope != "" {
@@ -123,7 +125,7 @@ func challengeParams(fault string, e *status.Error) string {
 	return params
 }
 
-// sanitizeChallengeRune replaces what RFC 6750 keeps out of the texts of a challenge.
+// sanitizeChallengeRune replaces the characters that RFC 6750 forbids in the values of a challenge.
 func sanitizeChallengeRune(r rune) rune {
 	switch {
 	case r == '"':
@@ -134,17 +136,19 @@ func sanitizeChallengeRune(r rune) rune {
 	return r
 }
 
-// accessTokenName is that of RFC 6750, 2.3.
+// accessTokenName is the query parameter that carries a token (RFC 6750, section 2.3).
 const accessTokenName = "access_token"
 
-// MoveStreamToken puts an access token that is in the address of a page's stream where others send theirs, and reports whether there was one.
-// EventSource and WebSocket cannot set an Authorization header. All other requests can, and a token in their address is none.
+// MoveStreamToken moves an access token from the query of an EventSource or WebSocket request into the Authorization header, and
+// reports whether it did. Browsers cannot set that header on such requests. All other requests can, so a token in their query is
+// ignored.
 func MoveStreamToken(r *http.Request) bool {
 	streams := strings.EqualFold(r.Header.Get("Upgrade"), "websocket") || strings.HasPrefix(r.Header.Get("Accept"), "text/event-stream")
 	return streams && r.Method == http.MethodGet && moveQueryToken(r)
 }
 
-// moveQueryToken takes the token out of the address, so that nobody behind writes it down. Of two, neither is good.
+// moveQueryToken moves the token from the query into the Authorization header, so that no later handler logs it as part of the URL. It
+// does nothing if the request has that header already. Several tokens become several header values, which parseToken refuses.
 func moveQueryToken(r *http.Request) bool {
 	if _, sent := r.Header["Authorization"]; sent || !strings.Contains(r.URL.RawQuery, accessTokenName+"=") {
 		return false

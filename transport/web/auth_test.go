@@ -16,7 +16,7 @@ import (
 
 var ada = contract.Principal{Subject: "u1", Roles: []string{contract.RoleAdmin}}
 
-// signedInAPI is an edge with one route for whoever is signed in; check stands behind it.
+// signedInAPI is an API with one SignedIn route, whose handler calls check.
 func signedInAPI(t *testing.T, auth authFunc, check func(context.Context)) *testAPI {
 	return newTestAPI(t, func(a *web.API) {
 		r := public("POST", "/books")
@@ -42,7 +42,8 @@ func TestPrincipalIsTheTokens(t *testing.T) {
 	}
 }
 
-// TestAuthenticationPrecedesValidation sends bodies that are no JSON: who is not known learns nothing about them.
+// TestAuthenticationPrecedesValidation sends bodies that are not JSON. An unauthenticated client must learn nothing about their
+// validity.
 func TestAuthenticationPrecedesValidation(t *testing.T) {
 	t.Parallel()
 	never := func(context.Context) { t.Error("the handler ran") }

@@ -19,14 +19,14 @@ import (
 	"holon/transport/web"
 )
 
-// discardWriter is a response nobody reads.
+// discardWriter is a ResponseWriter that discards the response.
 type discardWriter struct{ header http.Header }
 
 func (n discardWriter) Header() http.Header         { return n.header }
 func (n discardWriter) Write(p []byte) (int, error) { return len(p), nil }
 func (n discardWriter) WriteHeader(int)             {}
 
-// benchAPI has a route that does nothing, for whoever is signed in.
+// benchAPI has one SignedIn route, which does nothing.
 func benchAPI(b testing.TB, options ...func(*web.Params)) *testAPI {
 	return newTestAPI(b, func(a *web.API) {
 		r := public("GET", "/books")
@@ -39,7 +39,7 @@ func benchAPI(b testing.TB, options ...func(*web.Params)) *testAPI {
 	})...)
 }
 
-// BenchmarkServeHTTP prints what the edge itself costs a request, without a network.
+// BenchmarkServeHTTP measures the API's own cost for a request, without a network.
 func BenchmarkServeHTTP(b *testing.B) {
 	run := func(b *testing.B, e *testAPI) {
 		r, err := http.NewRequestWithContext(b.Context(), http.MethodGet, "/books", nil)
@@ -82,7 +82,7 @@ func BenchmarkConnection(b *testing.B) {
 		if _, err := c.Write(ask); err != nil {
 			b.Fatal(err)
 		}
-		for { // an answer without a body ends with an empty line
+		for { // a response without a body ends with an empty line
 			line, err := in.ReadSlice('\n')
 			if err != nil {
 				b.Fatal(err)

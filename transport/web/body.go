@@ -26,18 +26,19 @@ import (
 	"holon/transport/web/internal/jsonbody"
 )
 
-// bodyReader reads request bodies within their limits.
+// bodyReader reads request bodies and forms within a size limit, and converts failures into errors for the client.
 type bodyReader struct {
-	// defaultLimit is Limits.MaxBody.
+	// defaultLimit is Limits.MaxBody. It only decides which setting a hint names.
 	defaultLimit int64
 	schemas      huma.Registry
 	metrics      *serverMetrics
 }
 
-// rawBodyKey holds the body as it was sent, for an input that has both Body and RawBody. A signature is over those bytes.
+// rawBodyKey is the context key of the body as the client sent it, for an input that has both Body and RawBody. A handler needs these
+// exact bytes to verify a signature.
 type rawBodyKey struct{}
 
-// readAndNormalize returns the body as it was sent, and leaves in the request what huma is to read.
+// readAndNormalize returns the body as the client sent it, and replaces r.Body with the normalized body that huma will read.
 func (b *bodyReader) readAndNormalize(r *http.Request, route Route, op *huma.Operation) ([]byte, error) {
 	body, err := b.readAll(r, route.MaxBody)
 	normalized := body
@@ -55,10 +56,10 @@ func (b *bodyReader) readAndNormalize(r *http.Request, route Route, op *huma.Ope
 	return body, nil
 }
 
-// readAll reads a whole body within the limit. Its error is os.ErrDeadlineExceeded for one that does not come.
+// readAll reads a whole body of at most limit bytes. It returns os.ErrDeadlineExceeded if the body does not arrive in time.
 func (b *bodyReader) readAll(r *http.Request, limit int64) ([]byte, error) {
 	if r.ContentLength > limit {
-		return nil, b.tooLargeError(limit) // unread, and a client that waits for 100 Continue does not even send it
+		return nil, b.tooLargeError(limit) // without reading, so a client that waits for 100 Continue never sends the body
 	}
 	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, limit))
 	if err != nil {
@@ -67,11 +68,11 @@ func (b *bodyReader) readAll(r *http.Request, limit int64) ([]byte, error) {
 	return body, nil
 }
 
-// readError explains why reading a body within a limit failed. It keeps os.ErrDeadlineExceeded.
+// readError converts an error from reading a body into an error for the client. It returns os.ErrDeadlineExceeded unchanged.
 func (b *bodyReader) readError(err error, limit int64) error {
 	if tooLarge, ok := errors.AsType[*http.MaxBytesError](err); ok && tooLarge.Limit == limit {
 		return b.tooLargeError(limit)
-	} else if ok { // the limit of a middleware
+	} else if ok { // a middleware has set its own limit
 		return status.New(status.TooLarge, "", "the request body is over %d bytes", tooLarge.Limit)
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
@@ -80,6 +81,7 @@ func (b *bodyReader) readError(err error, limit int64) error {
 	return status.New(status.Malformed, "", "the request body could not be read")
 }
 
+// tooLargeError counts a body that exceeds the limit, and returns the error for the client.
 func (b *bodyReader) tooLargeError(limit int64) error {
 	b.metrics.countRefusal(limitBody)
 	setting := "gateway.max_body"
@@ -101,25 +103,27 @@ func explainEncoding(r *http.Request, err error) error {
 	return p
 }
 
-// normalizeContentType leaves of the content type what formats are found by: "Application/JSON ; charset=utf-8" is JSON.
+// normalizeContentType reduces the Content-Type header to the media type by which huma finds the decoder. For example,
+// "Application/JSON ; charset=utf-8" becomes "application/json".
 func normalizeContentType(h http.Header) {
 	given := h.Get("Content-Type")
 	if given == "" || given == jsonbody.MediaType {
 		return
 	}
-	if mediaType, _, err := mime.ParseMediaType(given); err == nil && !strings.HasPrefix(mediaType, "multipart/") { // that needs its boundary
+	// multipart needs its boundary parameter
+	if mediaType, _, err := mime.ParseMediaType(given); err == nil && !strings.HasPrefix(mediaType, "multipart/") {
 		h.Set("Content-Type", mediaType)
 	}
 }
 
-// BodyTimedOut reports whether a request has ended because its body stopped, or only trickled. Its context has ended too, and reading
-// fails with os.ErrDeadlineExceeded.
+// BodyTimedOut reports whether a request has ended because its body stalled or arrived too slowly. The request's context has then
+// ended too, and reading the body fails with os.ErrDeadlineExceeded.
 func BodyTimedOut(r *http.Request) bool {
 	x := httpserver.Of(r.Context())
 	return x != nil && x.EndedBy(httpserver.SlowBody)
 }
 
-// WriteBodyTimeout answers such a request.
+// WriteBodyTimeout sends 408 for a request whose body did not arrive in time.
 func WriteBodyTimeout(w http.ResponseWriter, r *http.Request) {
 	rule := "it may pause for " + httpserver.MaxBodyStall.String() + " and must average " + formatBytes(httpserver.MinBytesPerSecond) + " a second"
 	if x := httpserver.Of(r.Context()); x != nil && x.IsStreaming() {
@@ -129,15 +133,15 @@ func WriteBodyTimeout(w http.ResponseWriter, r *http.Request) {
 }
 
 const (
-	// maxFormMemory is how many bytes of a form's files stay in memory; the others go to a temporary file.
+	// maxFormMemory is how many bytes of a form's files stay in memory. The remaining bytes go to a temporary file.
 	maxFormMemory = 1 << 20
-	// maxFormText is what multipart.Reader.ReadForm allows for the fields that are not files.
+	// maxFormText is the total size that multipart.Reader.ReadForm allows for the fields that are not files.
 	maxFormText = 10 << 20
 	// maxFormFiles limits the files of a form, since each takes file descriptors.
 	maxFormFiles = 100
 )
 
-// readForm reads a whole form, of either media type, within the limit. The caller passes it to removeForm.
+// readForm reads a whole multipart or URL-encoded form of at most limit bytes. The caller must pass the form to removeForm.
 func (b *bodyReader) readForm(r *http.Request, limit int64) (*multipart.Form, error) {
 	mediaType, params, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	switch {
@@ -165,7 +169,7 @@ func (b *bodyReader) readForm(r *http.Request, limit int64) (*multipart.Form, er
 	if err != nil {
 		return nil, b.formError(err, body, limit)
 	}
-	if _, err = io.Copy(io.Discard, body); err != nil { // the epilogue
+	if _, err = io.Copy(io.Discard, body); err != nil { // discards the epilogue after the last part
 		err = b.readError(err, limit)
 	} else {
 		err = validateForm(form)
@@ -194,6 +198,7 @@ func (b *bodyReader) formError(err error, body io.Reader, limit int64) error {
 	return status.New(status.Malformed, "", "the request body is not a complete multipart form")
 }
 
+// validateForm refuses a form that has too many files, or names or values that are not UTF-8.
 func validateForm(form *multipart.Form) error {
 	files := 0
 	for name, list := range form.File {
@@ -221,7 +226,7 @@ func removeForm(form *multipart.Form) {
 		for _, header := range list {
 			f, err := header.Open()
 			if err != nil {
-				continue // the handler has moved it
+				continue // the handler has moved the file
 			}
 			var at io.ReaderAt = f
 			if section, ok := f.(interface {
@@ -230,15 +235,16 @@ func removeForm(form *multipart.Form) {
 				at, _, _ = section.Outer()
 			}
 			if file, ok := at.(*os.File); ok {
-				_ = os.Truncate(file.Name(), 0) // removing it frees the space too, only later
+				_ = os.Truncate(file.Name(), 0) // if this fails, the space is only freed later
 			}
 			_ = f.Close() // nothing was written
 		}
 	}
-	_ = form.RemoveAll() // the system's cleaning of its temporary directory is all that is left
+	_ = form.RemoveAll() // if this fails, the system must clean up its temporary directory
 }
 
-// formDigest stands for a form in the fingerprint of a request. The bytes of the body would not do: each attempt has a new boundary.
+// formDigest returns a hash of a form's content, for the fingerprint of a request. The raw body is unsuitable, because each attempt
+// has a new boundary.
 func formDigest(form *multipart.Form) ([]byte, error) {
 	sum := sha256.New()
 	_, _ = io.WriteString(sum, url.Values(form.Value).Encode()) // a hash does not fail

@@ -17,7 +17,7 @@ type titleIn struct {
 	}
 }
 
-// titleAPI is an edge that takes a title, on a route that takes keys and on one that does not.
+// titleAPI is an API that accepts a title, on one Keyed route and one other.
 func titleAPI(t *testing.T, maxBody int64) *testAPI {
 	take := func(ctx context.Context, _ *titleIn) (*struct{}, error) {
 		web.OnceOf(ctx)

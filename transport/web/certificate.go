@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// certCheckInterval is how often the files of a certificate are looked at, at most.
+// certCheckInterval is the minimum time between two checks of the certificate's files.
 const certCheckInterval = time.Second
 
-// Certificate is a certificate and its key in two PEM files. New ones are taken up by themselves; a pair that cannot be used
-// leaves the old one in place.
+// Certificate is a TLS certificate and its key, read from two PEM files. It reloads the files when they change. If the new pair is
+// unusable, it keeps the old pair.
 type Certificate struct {
 	certFile, keyFile string
 	log               *slog.Logger
@@ -25,7 +25,7 @@ type Certificate struct {
 	checkedAt time.Time
 }
 
-// LoadCertificate reads the files. log is told of later pairs that are no good.
+// LoadCertificate reads the files. The results of later reloads go to log.
 func LoadCertificate(certFile, keyFile string, log *slog.Logger) (*Certificate, error) {
 	c := &Certificate{certFile: certFile, keyFile: keyFile, log: log, checkedAt: time.Now()}
 	c.modTimes = c.readModTimes()
@@ -37,17 +37,18 @@ func LoadCertificate(certFile, keyFile string, log *slog.Logger) (*Certificate, 
 	return c, nil
 }
 
-// Config is that of a server which shows the certificate.
+// Config returns the TLS configuration of a server that presents the certificate.
 func (c *Certificate) Config() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: c.get}
 }
 
-// Leaf returns the certificate that is in use, without those above it.
+// Leaf returns the certificate that is in use, without its chain of issuers.
 func (c *Certificate) Leaf() *x509.Certificate {
-	pair, _ := c.get(nil) // it never fails
+	pair, _ := c.get(nil) // get never fails
 	return pair.Leaf
 }
 
+// get returns the current pair, after reloading it if a file has changed.
 func (c *Certificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -61,7 +62,7 @@ func (c *Certificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	}
 	c.modTimes = modTimes
 	pair, err := tls.LoadX509KeyPair(c.certFile, c.keyFile)
-	if err != nil { // perhaps only one of the two has been written yet
+	if err != nil { // perhaps only one of the two files has been written so far
 		c.log.Warn("cannot use the new certificate, continuing with the old one", "file", c.certFile, "err", err)
 		return c.pair, nil
 	}
@@ -70,7 +71,7 @@ func (c *Certificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	return c.pair, nil
 }
 
-// readModTimes are when the files were written, the zero time for one that is not there.
+// readModTimes returns the modification times of the two files. A missing file has the zero time.
 func (c *Certificate) readModTimes() (modTimes [2]time.Time) {
 	for i, path := range [...]string{c.certFile, c.keyFile} {
 		if info, err := os.Stat(path); err == nil {

@@ -21,17 +21,18 @@ import (
 	"holon/transport/web/internal/routestats"
 )
 
-// Guard lets requests to the modules' routes in.
+// Guard decides which requests to the routes of modules may proceed. The gateway implements it with scopes, rate limits and
+// concurrency limits.
 type Guard interface {
-	// Admit is asked once it is known who asks, and before the body is read. It returns an error of the closed set for a
-	// request that may not go on, and may set headers of the answer.
+	// Admit is called after authentication and before the body is read. It returns a status.Error to reject the request, and may set
+	// response headers in h. If authentication has failed, Admit is called with the zero Principal.
 	Admit(h http.Header, r *http.Request, route *RouteInfo, who contract.Principal) error
-	// Enter is asked when all of the request is there: a client that sends slowly takes nobody's place. It returns what is
-	// to be called with the answer's status.
+	// Enter is called when the whole request has arrived, so that a slow client occupies no concurrency slot. The API calls done with
+	// the status of the response.
 	Enter(ctx context.Context, r *http.Request, route *RouteInfo, who contract.Principal) (done func(httpStatus int), err error)
 }
 
-// chainConfig is what the chains of all routes share.
+// chainConfig holds the dependencies that the chains of all routes share.
 type chainConfig struct {
 	auth        Authenticator
 	guard       Guard
@@ -42,7 +43,7 @@ type chainConfig struct {
 	metrics     *serverMetrics
 }
 
-// routeChain has the steps that a request to one route takes before huma reads it.
+// routeChain runs the steps that a request to one route passes before huma parses it. Each step either calls next or sends an error.
 type routeChain struct {
 	*chainConfig
 	route      Route
@@ -52,8 +53,11 @@ type routeChain struct {
 	middleware http.Handler
 }
 
-// steps are a route's own, outermost first. They run before huma reads anything of the request. Where a body is
-// to arrive, the clock of the work starts after it: a slow line is not slow work.
+// steps returns the route's steps, outermost first. This is the sequence of admission: authentication, Guard.Admit, roles, the
+// surface's middleware, the body, Guard.Enter.
+//
+// If the route takes a body, the route's timeout starts after the body has been read, so that a slow network does not use up the
+// handler's time.
 func (ch *routeChain) steps() huma.Middlewares {
 	r, chain := ch.route, huma.Middlewares{ch.measure}
 	if !r.takesBody && r.streamType == "" {
@@ -89,7 +93,7 @@ func (ch *routeChain) steps() huma.Middlewares {
 	if ch.conventions.cookies != nil {
 		chain = append(chain, provideCookieJar)
 	}
-	if r.Knows { // last: to the guard it is a public route, whatever an API key is for
+	if r.Knows { // after the guard, which must treat the route as public whatever the scopes of an API key are
 		chain = append(chain, ch.authenticateOptionally)
 	}
 	if len(ch.params) > 0 {
@@ -98,7 +102,7 @@ func (ch *routeChain) steps() huma.Middlewares {
 	return chain
 }
 
-// measure counts and times the requests of a route. A panic, which the door will answer, has no status yet.
+// measure counts, times and samples the route's requests. If a later step panics, the response has no status yet, and counts as 500.
 func (ch *routeChain) measure(c huma.Context, next func(huma.Context)) {
 	_, rw := humago.Unwrap(c)
 	w := rw.(*response)
@@ -113,7 +117,7 @@ func (ch *routeChain) measure(c huma.Context, next func(huma.Context)) {
 	next(c)
 }
 
-// setDeadline sets the deadline that travels with every call the route makes.
+// setDeadline applies the route's timeout to the context, and thereby to every call that the handler makes.
 func (ch *routeChain) setDeadline(c huma.Context, next func(huma.Context)) {
 	ctx, cancel := context.WithTimeout(c.Context(), ch.route.Timeout)
 	defer cancel()
@@ -123,18 +127,18 @@ func (ch *routeChain) setDeadline(c huma.Context, next func(huma.Context)) {
 	}
 }
 
-// acceptQueryToken does it for a module's stream, which nobody else asks for.
+// acceptQueryToken lets the client of a stream send its token in the query, because EventSource cannot set headers.
 func acceptQueryToken(c huma.Context, next func(huma.Context)) {
 	r, _ := humago.Unwrap(c)
 	moveQueryToken(r)
 	next(c)
 }
 
-// authenticate puts the principal into the context or answers 401.
+// authenticate puts the principal of the request's token into the context. It rejects a request without a valid token.
 func (ch *routeChain) authenticate(c huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(c)
 	p, err := ch.identify(c.Context(), r.Header.Values("Authorization"))
-	if err != nil && ch.guard != nil { // whoever guesses is counted too, by the address
+	if err != nil && ch.guard != nil { // failed attempts count towards the rate limit of the client's address
 		if limitErr := ch.guard.Admit(w.Header(), r, ch.info, contract.Principal{}); limitErr != nil {
 			err = limitErr
 		}
@@ -147,7 +151,7 @@ func (ch *routeChain) authenticate(c huma.Context, next func(huma.Context)) {
 	next(huma.WithContext(c, contract.WithPrincipal(c.Context(), p)))
 }
 
-// identify checks a token, within the route's timeout.
+// identify returns the principal of a token. If ctx has no deadline yet, the route's timeout limits the check.
 func (ch *routeChain) identify(ctx context.Context, header []string) (contract.Principal, error) {
 	if _, hasDeadline := ctx.Deadline(); !hasDeadline {
 		var cancel context.CancelFunc
@@ -157,7 +161,7 @@ func (ch *routeChain) identify(ctx context.Context, header []string) (contract.P
 	return ch.conventions.identify(ctx, ch.auth, header)
 }
 
-// guardAdmit asks the guard whether a client may ask.
+// guardAdmit rejects the request if Guard.Admit does.
 func (ch *routeChain) guardAdmit(c huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(c)
 	if err := ch.guard.Admit(w.Header(), r, ch.info, contract.PrincipalOf(c.Context())); err != nil {
@@ -167,7 +171,7 @@ func (ch *routeChain) guardAdmit(c huma.Context, next func(huma.Context)) {
 	next(c)
 }
 
-// requireRole answers 403 to callers who have none of the roles.
+// requireRole sends 403 if the caller has none of the route's roles.
 func (ch *routeChain) requireRole(c huma.Context, next func(huma.Context)) {
 	roles := contract.PrincipalOf(c.Context()).Roles
 	if !slices.ContainsFunc(ch.route.Roles, func(role string) bool { return slices.Contains(roles, role) }) {
@@ -187,7 +191,8 @@ func (ch *routeChain) provideToken(c huma.Context, next func(huma.Context)) {
 	next(c)
 }
 
-// readBody reads the whole body, and with it the Idempotency-Key of a route that has one, before anything looks inside.
+// readBody reads the whole body or form before anything parses it. On a Keyed route it also puts the Idempotency-Key and the request's
+// fingerprint into the context, for OnceOf.
 func (ch *routeChain) readBody(c huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(c)
 	var once contract.Once
@@ -204,7 +209,7 @@ func (ch *routeChain) readBody(c huma.Context, next func(huma.Context)) {
 			break
 		}
 		defer removeForm(form)
-		r.MultipartForm, r.Body = form, http.NoBody // huma takes the form from there
+		r.MultipartForm, r.Body = form, http.NoBody // huma reads the form from this field
 		if once.Key != "" {
 			body, err = formDigest(form)
 		}
@@ -229,7 +234,7 @@ func (ch *routeChain) readBody(c huma.Context, next func(huma.Context)) {
 	next(c)
 }
 
-// guardEnter asks the guard whether there is room.
+// guardEnter rejects the request if Guard.Enter does. Otherwise it reports the response's status to the guard at the end.
 func (ch *routeChain) guardEnter(c huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(c)
 	done, err := ch.guard.Enter(c.Context(), r, ch.info, contract.PrincipalOf(c.Context()))
@@ -242,16 +247,16 @@ func (ch *routeChain) guardEnter(c huma.Context, next func(huma.Context)) {
 	next(c)
 }
 
-// provideClientAddr puts the client's address into the context.
+// provideClientAddr puts the client's address into the context, for ClientOf.
 func (ch *routeChain) provideClientAddr(c huma.Context, next func(huma.Context)) {
 	r, _ := humago.Unwrap(c)
 	next(huma.WithValue(c, clientKey{}, ch.clientAddr(r)))
 }
 
-// optionalAuthTimeout is how long a public route waits to learn who asks.
+// optionalAuthTimeout limits how long a public route waits for the check of a token.
 const optionalAuthTimeout = time.Second
 
-// authenticateOptionally puts the principal of a good token into the context.
+// authenticateOptionally puts the principal of a valid token into the context. It ignores any other token.
 func (ch *routeChain) authenticateOptionally(c huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(c)
 	if _, sent := r.Header["Authorization"]; !sent {
@@ -268,7 +273,7 @@ func (ch *routeChain) authenticateOptionally(c huma.Context, next func(huma.Cont
 	next(c)
 }
 
-// checkParams refuses parameters that huma would change.
+// checkParams rejects a request with parameters that huma would silently change.
 func (ch *routeChain) checkParams(c huma.Context, next func(huma.Context)) {
 	r, _ := humago.Unwrap(c)
 	if err := ch.params.Check(r); err != nil {
@@ -278,7 +283,8 @@ func (ch *routeChain) checkParams(c huma.Context, next func(huma.Context)) {
 	next(c)
 }
 
-// accessCheck returns what tells whether a token speaks for whom it did. One of somebody who has lost a role speaks for somebody else.
+// accessCheck returns a function that authenticates the header again, for RecheckAccess. The function also fails if the caller's roles
+// have changed.
 func (c *chainConfig) accessCheck(principal contract.Principal, header []string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		current, err := c.conventions.identify(ctx, c.auth, header)

@@ -55,7 +55,7 @@ func TestConnectionsPerAddress(t *testing.T) {
 	}
 }
 
-// requestOK makes a request that is answered.
+// requestOK makes a request that must succeed.
 func requestOK(c *client) {
 	c.t.Helper()
 	c.send("GET / HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -63,7 +63,7 @@ func requestOK(c *client) {
 	require.Equal(c.t, 404, r.StatusCode)
 }
 
-// TestConnectionsPerAddressOfARealListener does it with sockets.
+// TestConnectionsPerAddressOfARealListener repeats the test with real sockets.
 func TestConnectionsPerAddressOfARealListener(t *testing.T) {
 	t.Parallel()
 	l := web.DefaultLimits()
@@ -78,7 +78,7 @@ func TestConnectionsPerAddressOfARealListener(t *testing.T) {
 		require.NoError(t, err)
 		return c
 	}
-	// answered reports whether a new connection is served; a refused one is closed or reset.
+	// responded reports whether a new connection is served. A refused one is closed or reset.
 	responded := func(c net.Conn) bool {
 		_, _ = io.WriteString(c, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
 		_, err := c.Read(make([]byte, 1))

@@ -13,14 +13,15 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
-// conventions is how an API takes tokens and writes errors. Functions that get only a request find it in the context.
+// conventions describes how an API accepts tokens and writes errors, both of which a program can customize. Functions that get only a
+// request find the conventions in its context.
 type conventions struct {
-	// schemes are those of the Authorization header. Hints name the first.
+	// schemes are the accepted schemes of the Authorization header. Hints name the first.
 	schemes []string
 	realm   string
-	// hasSignInRoute says that the API has the route signInRoute.
+	// hasSignInRoute is true if the API has the route signInRoute, so that hints may name it.
 	hasSignInRoute bool
-	// cookies is nil where tokens come in no cookie.
+	// cookies is nil if the API accepts no tokens in cookies.
 	cookies *cookieConfig
 	errors  errorWriter
 }
@@ -30,7 +31,7 @@ const (
 	signInRoute  = "POST /sessions"
 )
 
-// defaultConventions is the dialect of a context that names none.
+// defaultConventions apply if a context has no conventions attached.
 var defaultConventions = conventions{schemes: []string{bearerScheme}, realm: "holon", hasSignInRoute: true}
 
 func newConventions(p Params) (*conventions, error) {
@@ -49,7 +50,7 @@ func newConventions(p Params) (*conventions, error) {
 	return &d, errors.Join(err, p.Errors.validate())
 }
 
-// isCustom reports whether the program has chosen any of it.
+// isCustom reports whether the program has changed any of the defaults.
 func (cv *conventions) isCustom() bool {
 	return cv.cookies != nil || cv.errors.isCustom() || cv.realm != defaultConventions.realm || !slices.Equal(cv.schemes, defaultConventions.schemes)
 }
@@ -63,15 +64,15 @@ func conventionsOf(ctx context.Context) *conventions {
 	return &defaultConventions
 }
 
-// attach returns the request with the dialect in its context.
+// attach returns a copy of the request with the conventions in its context.
 func (cv *conventions) attach(r *http.Request) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), conventionsKey{}, cv))
 }
 
-// cookieScheme is the name of the cookie's security scheme in the document.
+// cookieScheme is the name of the cookie's security scheme in the OpenAPI document.
 const cookieScheme = "cookieAuth"
 
-// securitySchemes describes the ways to send a token.
+// securitySchemes describes the ways to send a token, for the OpenAPI document.
 func (cv *conventions) securitySchemes() map[string]*huma.SecurityScheme {
 	description := "An API key, or a token of an issuer that the gateway takes."
 	if cv.hasSignInRoute {
@@ -84,7 +85,7 @@ func (cv *conventions) securitySchemes() map[string]*huma.SecurityScheme {
 			out[name] = &huma.SecurityScheme{Type: "http", Scheme: name, Description: description}
 		case "basic":
 			out[name] = &huma.SecurityScheme{Type: "http", Scheme: name}
-		default: // tools know only the registered schemes
+		default: // OpenAPI tools support only registered HTTP schemes
 			out[name] = &huma.SecurityScheme{Type: "apiKey", In: "header", Name: "Authorization",
 				Description: "The header's value is `" + scheme + " TOKEN`."}
 		}
@@ -95,7 +96,8 @@ func (cv *conventions) securitySchemes() map[string]*huma.SecurityScheme {
 	return out
 }
 
-// securityRequirements lists the ways in which a route's caller may sign in. An empty list needs nothing, which is not the same as no list.
+// securityRequirements lists the ways to authenticate for a route, for the OpenAPI document. The result is never nil, because in
+// OpenAPI only an empty list means that a route needs no authentication.
 func (cv *conventions) securityRequirements(r Route) []map[string][]string {
 	requirements := []map[string][]string{}
 	if r.Knows {

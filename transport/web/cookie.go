@@ -32,34 +32,35 @@ type Cookie struct {
 
 // Tokens are what SetTokens stores in a browser.
 type Tokens struct {
-	// Access is the token that signs requests in. Refresh may be empty.
+	// Access is the token that authenticates requests. Refresh may be empty.
 	Access, Refresh string
 	// AccessTTL and RefreshTTL say how long the browser keeps them; 0 means until it is closed.
 	AccessTTL, RefreshTTL time.Duration
 }
 
-// SetTokens has the response of a typed route set the cookies. It does nothing if the gateway has no Cookie, or if the request came from
-// an origin that is not trusted.
+// SetTokens sets the cookies in the response of a typed route. It does nothing if the gateway has no Cookie, or if the request came
+// from an origin that is not trusted.
 func SetTokens(ctx context.Context, t Tokens) {
 	if j := cookieJarOf(ctx); j.header != nil {
 		j.set(j.Name, t.Access, t.AccessTTL)
-		j.set(j.refreshName(), t.Refresh, t.RefreshTTL) // without one, that of an earlier user must go
+		j.set(j.refreshName(), t.Refresh, t.RefreshTTL) // an empty token deletes the cookie of an earlier user
 	}
 }
 
-// ClearTokens has the response of a typed route delete the cookies, also if the route returns an error.
+// ClearTokens deletes the cookies in the response of a typed route, even if the route returns an error.
 func ClearTokens(ctx context.Context) { SetTokens(ctx, Tokens{}) }
 
 // RefreshTokenOf returns the refresh token in the request's cookie, "" if there is none. A route that uses it should keep the new tokens
 // out of its response body, where scripts could read them.
 func RefreshTokenOf(ctx context.Context) string { return cookieJarOf(ctx).refresh }
 
-// cookieConfig is a Cookie that has been checked.
+// cookieConfig is a validated Cookie.
 type cookieConfig struct {
 	Cookie
 	origins *http.CrossOriginProtection
 }
 
+// newCookieConfig validates c. It returns nil for the zero Cookie.
 func newCookieConfig(c Cookie) (*cookieConfig, error) {
 	if c.Name == "" && c.Domain == "" && c.SameSite == 0 && len(c.TrustedOrigins) == 0 {
 		return nil, nil
@@ -82,18 +83,19 @@ func newCookieConfig(c Cookie) (*cookieConfig, error) {
 
 func (c *cookieConfig) refreshName() string { return c.Name + "_refresh" }
 
-// presentIn reports whether a request seems to have the cookie, without parsing anything.
+// presentIn reports whether a request seems to have the cookie. It is cheap, because it parses nothing.
 func (c *cookieConfig) presentIn(r *http.Request) bool {
 	return c != nil && slices.ContainsFunc(r.Header["Cookie"], func(field string) bool { return strings.Contains(field, c.Name+"=") })
 }
 
-// extract removes both cookies from a request and returns their values. The other cookies stay as they were written.
+// extract removes the access and refresh cookies from a request's headers and returns their values. Other cookies stay as the client
+// wrote them.
 func (c *cookieConfig) extract(h http.Header) (access, refresh []string) {
 	var others []string
 	for _, field := range h["Cookie"] {
 		for pair := range strings.SplitSeq(field, ";") {
 			name, value, _ := strings.Cut(pair, "=")
-			switch textproto.TrimString(name) { // not Unicode spaces: a name that begins with one is another cookie
+			switch textproto.TrimString(name) { // trims only ASCII spaces: a name that begins with a Unicode space is another cookie
 			case c.Name:
 				access = append(access, value)
 			case c.refreshName():
@@ -112,7 +114,7 @@ func (c *cookieConfig) extract(h http.Header) (access, refresh []string) {
 	return access, refresh
 }
 
-// removeSetCookie removes both cookies from a response, whoever has set them.
+// removeSetCookie removes the access and refresh cookies from a response's headers, whichever handler has set them.
 func (c *cookieConfig) removeSetCookie(h http.Header) {
 	h["Set-Cookie"] = slices.DeleteFunc(slices.Clone(h["Set-Cookie"]), func(field string) bool {
 		name, _, _ := strings.Cut(field, "=")
@@ -121,7 +123,8 @@ func (c *cookieConfig) removeSetCookie(h http.Header) {
 	})
 }
 
-// singleCookieValue returns the value of a cookie that came once. Of two, one may have been planted by a sibling domain, so neither counts.
+// singleCookieValue returns the value of a cookie that was sent exactly once, and "" otherwise. If there are two values, a sibling
+// domain may have planted one, so neither is used.
 func singleCookieValue(values []string) string {
 	if len(values) != 1 {
 		return ""
@@ -133,7 +136,7 @@ func singleCookieValue(values []string) string {
 	return value
 }
 
-// isUntrustedOrigin reports whether a request may change something and comes from a page that is not trusted.
+// isUntrustedOrigin reports whether a request may change data and comes from a web page whose origin is not trusted.
 func (c *cookieConfig) isUntrustedOrigin(r *http.Request, cors *CORS) bool {
 	if r.Header.Get("Upgrade") != "" { // a WebSocket begins as GET, and CORS does not protect it
 		r = r.WithContext(r.Context())
@@ -142,8 +145,8 @@ func (c *cookieConfig) isUntrustedOrigin(r *http.Request, cors *CORS) bool {
 	return c.origins.Check(r) != nil && (cors == nil || !cors.Credentials || !slices.Contains(cors.Origins, r.Header.Get("Origin")))
 }
 
-// authenticateByCookie moves the token of a request's cookie into its Authorization header, where everything behind looks for it. It returns a
-// problem for a request that another site has forged. The passage is nil for the routes of modules.
+// authenticateByCookie moves the token from a request's cookie into its Authorization header, where all later steps expect it. It
+// returns a problem if another site has forged the request. p is nil for the routes of modules.
 func (cv *conventions) authenticateByCookie(w *response, r *http.Request, p *ProxyRoute) (*http.Request, *Problem) {
 	c := cv.cookies
 	access, refresh := c.extract(r.Header)
@@ -154,7 +157,7 @@ func (cv *conventions) authenticateByCookie(w *response, r *http.Request, p *Pro
 	inQuery := strings.Contains("&"+r.URL.RawQuery, "&"+accessTokenName+"=")
 	if c.isUntrustedOrigin(r, w.cors) {
 		if inHeader || inQuery && r.Method == http.MethodGet || w.cors != nil && w.cors.allows(w.origin) {
-			w.blockedCookies = c // it goes on without cookies, and cannot set any
+			w.blockedCookies = c // the request proceeds without the cookies, and its response cannot set them
 			return r, nil
 		}
 		refusal := newProblem(r.Context(), http.StatusForbidden, "the request comes from a page of another origin, which is not trusted")
@@ -166,11 +169,12 @@ func (cv *conventions) authenticateByCookie(w *response, r *http.Request, p *Pro
 		r.Header["Authorization"] = []string{cv.schemes[0] + " " + token}
 		w.signedInByCookie = true
 	}
-	secure := c.SameSite == http.SameSiteNoneMode || strings.HasPrefix(c.Name, "__") || !isPlainLoopback(w, r) // browsers insist for the first two
+	// browsers require Secure in the first two cases
+	secure := c.SameSite == http.SameSiteNoneMode || strings.HasPrefix(c.Name, "__") || !isPlainLoopback(w, r)
 	return r.WithContext(context.WithValue(r.Context(), cookieJarKey{}, cookieJar{cookieConfig: c, refresh: singleCookieValue(refresh), secure: secure})), nil
 }
 
-// markPrivate keeps a response out of shared caches, unless it says itself who may store it.
+// markPrivate keeps a response out of shared caches, unless its Cache-Control header already says who may store it.
 func markPrivate(h http.Header) {
 	cacheControl := strings.ToLower(strings.Join(h["Cache-Control"], ","))
 	if !slices.ContainsFunc([]string{"public", "s-maxage", "private", "no-store"}, func(directive string) bool { return strings.Contains(cacheControl, directive) }) {
@@ -178,7 +182,8 @@ func markPrivate(h http.Header) {
 	}
 }
 
-// isPlainLoopback reports whether the client uses http://localhost or the like, where not all clients keep a Secure cookie.
+// isPlainLoopback reports whether the client connects directly to an address such as http://localhost. Some clients discard a Secure
+// cookie there.
 func isPlainLoopback(w *response, r *http.Request) bool {
 	host := (&url.URL{Host: r.Host}).Hostname()
 	addr, _ := netip.ParseAddr(host)
@@ -187,12 +192,12 @@ func isPlainLoopback(w *response, r *http.Request) bool {
 	return (host == "localhost" || strings.HasSuffix(host, ".localhost") || addr.IsLoopback()) && !encrypted && !proxied
 }
 
-// cookieJar gives a route the cookies of a request from a trusted origin.
+// cookieJar lets a route read the refresh token and set the cookies. Only a request from a trusted origin has a jar in its context.
 type cookieJar struct {
 	*cookieConfig
 	refresh string
 	secure  bool
-	// header is the response's, nil outside of a typed route.
+	// header holds the response's headers. It is nil outside of a typed route.
 	header http.Header
 }
 
@@ -227,10 +232,10 @@ func (c appendCookiesContext) SetHeader(name, value string) {
 	c.humaContext.SetHeader(name, value)
 }
 
-// Unwrap is for humago.Unwrap.
+// Unwrap lets humago.Unwrap find the request and the writer.
 func (c appendCookiesContext) Unwrap() huma.Context { return c.humaContext }
 
-// set deletes the cookie if the value is empty.
+// set adds a cookie to the response. An empty value or a negative ttl deletes the cookie.
 func (j cookieJar) set(name, value string, ttl time.Duration) {
 	c := http.Cookie{Name: name, Value: url.PathEscape(value), Path: "/", Domain: j.Domain, HttpOnly: true, Secure: j.secure, SameSite: j.SameSite,
 		MaxAge: int((ttl + time.Second - 1) / time.Second)}

@@ -115,7 +115,7 @@ func TestRequestsOfOtherSites(t *testing.T) {
 	}
 }
 
-// FuzzCookies: what net/http would read as one of the gateway's cookies never gets past it, and the others do.
+// FuzzCookies checks that the gateway's cookies, as net/http would parse them, never reach a handler, and that other cookies do.
 func FuzzCookies(f *testing.F) {
 	for _, seed := range []string{"s=ada", "a=1;s=x; s_refresh=y ; ss=2", " s =1;;\ts=\"q\"", "s", "\u00a0a=1; s=2"} {
 		f.Add(seed)
@@ -133,7 +133,7 @@ func FuzzCookies(f *testing.F) {
 		for _, c := range r.Cookies() {
 			got = append(got, c.Name+"="+c.Value)
 		}
-		if len(line) < 1000 { // longer ones may be refused before anything looks at them
+		if len(line) < 1000 { // longer headers may be refused for their size
 			require.Equal(t, want, got)
 		}
 	})

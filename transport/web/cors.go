@@ -7,25 +7,25 @@ import (
 	"time"
 )
 
-// CORS is what browsers let pages of other origins do.
+// CORS is a policy for cross-origin requests from browsers.
 type CORS struct {
-	// Origins are those that may, as browsers send them; * is everybody.
+	// Origins are the allowed origins, written as browsers send them. "*" allows all.
 	Origins []string
-	// Methods, Headers and Expose are the methods and headers that a page may send, and the headers of answers that it may read;
-	// none means those that the gateway and its modules have a use for.
+	// Methods and Headers are the methods and request headers that a page may send. Expose are the response headers that it may read.
+	// An empty list stands for the values that the gateway and its modules use.
 	Methods, Headers, Expose []string
 	Credentials              bool
 	MaxAge                   time.Duration
 }
 
-// What a page may that was told nothing else: all that the routes of modules take and say.
+// The defaults of CORS.Methods, Headers and Expose cover everything that the routes of modules accept and send.
 var (
 	defaultCORSMethods = []string{http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}
 	defaultCORSHeaders = []string{"Authorization", "Content-Type", "Idempotency-Key", "If-Match", "If-None-Match", "Last-Event-ID", "Traceparent", "Tracestate"}
 	defaultCORSExpose  = []string{"ETag", "Idempotent-Replayed", "Location", "RateLimit", "RateLimit-Policy", "Retry-After", "WWW-Authenticate", RequestIDHeader}
 )
 
-// IsPreflight reports whether a request is a browser's question what a page of another origin may send. There is nothing else in it.
+// IsPreflight reports whether a request is a browser's CORS preflight request, without a body or an upgrade.
 func IsPreflight(r *http.Request) bool {
 	return r.Method == http.MethodOptions && r.ContentLength == 0 && r.Header.Get("Upgrade") == "" &&
 		r.Header.Get("Origin") != "" && r.Header.Get("Access-Control-Request-Method") != ""
@@ -37,10 +37,10 @@ func (c *CORS) allows(origin string) bool {
 	return c.allowsAll() || origin != "" && slices.Contains(c.Origins, origin)
 }
 
-// setHeaders lets the page read an answer, also one that is an error.
+// setHeaders adds the headers that let a page of the origin read a response, which may be an error.
 func (c *CORS) setHeaders(h http.Header, origin string) {
 	if c.allowsAll() {
-		origin = "*" // the same for all, so that a cache may give it to all
+		origin = "*" // the same for all origins, so that a cache can share the response
 	} else if !slices.Contains(h["Vary"], "Origin") {
 		h.Add("Vary", "Origin")
 	}

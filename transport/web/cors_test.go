@@ -12,7 +12,7 @@ import (
 
 const pageOrigin = "https://shop.example"
 
-// corsAPI has a route for who is signed in and one that panics, and lets pages use them.
+// corsAPI has a CORS policy, a SignedIn route and a route that panics.
 func corsAPI(t *testing.T, c *web.CORS) *testAPI {
 	t.Helper()
 	e := newTestAPI(t, func(a *web.API) {
@@ -26,7 +26,7 @@ func corsAPI(t *testing.T, c *web.CORS) *testAPI {
 	return e
 }
 
-// TestEveryResponseHasCORSHeaders: a page that cannot read an error only learns that something went wrong.
+// TestEveryResponseHasCORSHeaders includes errors, which a page could not read otherwise.
 func TestEveryResponseHasCORSHeaders(t *testing.T) {
 	t.Parallel()
 	e := corsAPI(t, &web.CORS{Origins: []string{pageOrigin}})
@@ -52,7 +52,7 @@ func TestEveryResponseHasCORSHeaders(t *testing.T) {
 	}
 }
 
-// TestPreflightNeedsNoToken: a browser asks without a token, and needs a 2xx.
+// TestPreflightNeedsNoToken reflects that a browser sends its preflight without a token, and needs a 2xx.
 func TestPreflightNeedsNoToken(t *testing.T) {
 	t.Parallel()
 	ask := func(c *web.CORS, path, origin string) (int, string) {
@@ -86,7 +86,7 @@ func TestPreflightNeedsNoToken(t *testing.T) {
 	}
 }
 
-// TestOverloadResponseHasCORSHeaders: a page that is refused learns when to come back.
+// TestOverloadResponseHasCORSHeaders checks that a page can read when to retry.
 func TestOverloadResponseHasCORSHeaders(t *testing.T) {
 	t.Parallel()
 	e, c := overloadedAPI(t, &fakeAdmission{})

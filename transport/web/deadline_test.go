@@ -11,7 +11,7 @@ import (
 	"holon/transport/web"
 )
 
-// TestDeadlineReachesTheHandler and ends what it waits for: the route's own, or else the server's.
+// TestDeadlineReachesTheHandler checks that the route's timeout, or else the server's, cancels the handler's context.
 func TestDeadlineReachesTheHandler(t *testing.T) {
 	t.Parallel()
 	for _, row := range []struct {

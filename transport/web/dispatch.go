@@ -23,17 +23,18 @@ import (
 	"holon/transport/web/internal/routestats"
 )
 
-// dispatcher takes each request through the steps that all requests share, and passes it to its route.
+// dispatcher runs the steps that all requests share, and passes each request to a proxy route or to the route table.
 type dispatcher struct {
 	table       *routeTable
 	proxyRouter ProxyRouter
 	frontPage   http.Handler
-	// middleware is the whole API's, nil for none.
+	// middleware is Params.Middleware, wrapped around resumeAfterMiddleware. It is nil if there is none.
 	middleware http.Handler
-	// cors is what pages of other origins may do on the routes of modules, nil for nothing.
+	// cors is the policy for the routes of modules. It holds nil if there is none.
 	cors        atomic.Pointer[CORS]
 	conventions *conventions
-	// customConventions says that the program has chosen the dialect. Only then does every request carry it, which costs an allocation.
+	// customConventions is true if the program has changed the default conventions. Only then are they attached to every request,
+	// which costs an allocation.
 	customConventions bool
 	limits            Limits
 	admission         Admission
@@ -45,11 +46,11 @@ type dispatcher struct {
 	log      *slog.Logger
 }
 
-// serve is the door: it names the request, refuses what is too large to look at or no text, and keeps a panic from
-// being more than one failed request.
+// serve is the entry point of every request. It waits for admission if the node is overloaded, starts the request's trace and record,
+// and keeps a panic from failing more than this request.
 func (d *dispatcher) serve(rw http.ResponseWriter, r *http.Request) {
 	w, ok := rw.(*response)
-	if !ok { // no Server of ours is in front
+	if !ok { // the API is served by something other than a Server
 		w = &response{ResponseWriter: rw}
 	}
 	if d.customConventions {
@@ -77,7 +78,7 @@ func (d *dispatcher) serve(rw http.ResponseWriter, r *http.Request) {
 	d.route(w, r)
 }
 
-// route passes a request to what serves it.
+// route rejects a request that is too large, forged or not valid text. It passes all other requests to their handlers.
 func (d *dispatcher) route(w *response, r *http.Request) {
 	p := d.findProxyRoute(r)
 	d.selectCORS(w, r, p)
@@ -96,9 +97,9 @@ func (d *dispatcher) route(w *response, r *http.Request) {
 	case !isValidText(r.URL.Path):
 		d.rejectInvalidText(w, r)
 	case r.RequestURI == "*", r.Method == http.MethodConnect && r.URL.Path == "":
-		d.serveUnmatched(w, r) // the mux would answer by itself
+		d.serveUnmatched(w, r) // the mux would send its own plain-text error
 	case p != nil:
-		d.serveProxyRoute(w, r, p) // what its query means, nobody here knows
+		d.serveProxyRoute(w, r, p) // the query is not validated: only the upstream can interpret it
 	case isGRPC(r):
 		d.rejectNoRoute(w, r, "add one with grpc: true to gateway.routes")
 	case w.servePreflight(r):
@@ -108,7 +109,8 @@ func (d *dispatcher) route(w *response, r *http.Request) {
 	}
 }
 
-// serveModuleRoute passes a request to the typed routes, if its query is text. Databases refuse what is not, as if it were a fault of ours.
+// serveModuleRoute passes a request to the typed routes, if its query is valid text. A database would refuse invalid text with an
+// error that seems to be the server's fault.
 func (d *dispatcher) serveModuleRoute(w http.ResponseWriter, r *http.Request) {
 	if query, err := url.QueryUnescape(r.URL.RawQuery); err != nil || !isValidText(query) || strings.Count(r.URL.RawQuery, "&") >= maxQueryParams {
 		d.rejectInvalidText(w, r)
@@ -120,12 +122,13 @@ func (d *dispatcher) serveModuleRoute(w http.ResponseWriter, r *http.Request) {
 	d.table.mux.ServeHTTP(w, r)
 }
 
-// maxQueryParams is how many parameters url.ParseQuery reads. Of a longer query it returns none.
+// maxQueryParams is how many parameters url.ParseQuery reads. It returns no parameters at all for a longer query.
 const maxQueryParams = 10_000
 
-// escapeSemicolons keeps a semicolon as a part of its value, as browsers mean it. url.ParseQuery would drop the value.
+// escapeSemicolons keeps a semicolon as part of a value, as browsers intend. url.ParseQuery would drop the value.
 func escapeSemicolons(query string) string { return strings.ReplaceAll(query, ";", "%3B") }
 
+// isValidText reports whether s is UTF-8 without control characters.
 func isValidText(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
 }
@@ -134,7 +137,7 @@ func (d *dispatcher) rejectInvalidText(w http.ResponseWriter, r *http.Request) {
 	d.rejectUnrouted(w, r, ProblemOf(r.Context(), status.New(status.Invalid, "", "the request's path or query is not valid text")))
 }
 
-// checkHeadLimits refuses a request that is too large to look at.
+// checkHeadLimits returns a problem if the request's target or headers exceed a limit, and nil otherwise.
 func (d *dispatcher) checkHeadLimits(r *http.Request) *Problem {
 	exceeded := func(l limitID, httpStatus int, format string, maximum int) *Problem {
 		d.metrics.countRefusal(l)
@@ -152,7 +155,7 @@ func (d *dispatcher) checkHeadLimits(r *http.Request) *Problem {
 	}
 }
 
-// headerSize returns how many header fields a request has and the bytes they took to send, Host not counted.
+// headerSize returns the number of a request's header fields, and their size in HTTP/1.1 form. It does not count Host.
 func headerSize(r *http.Request) (fields, bytes int) {
 	for name, values := range r.Header {
 		fields += len(values)
@@ -163,7 +166,8 @@ func headerSize(r *http.Request) (fields, bytes int) {
 	return fields, bytes
 }
 
-// selectCORS notes what the page may do that asks, if one does: on a passage, or on the routes of modules for nil.
+// selectCORS stores the request's origin and the CORS policy in the response. The policy is that of p, or that of the modules' routes
+// if p is nil.
 func (d *dispatcher) selectCORS(w *response, r *http.Request, p *ProxyRoute) {
 	w.origin, w.cors = r.Header.Get("Origin"), d.cors.Load()
 	if p != nil {
@@ -171,7 +175,8 @@ func (d *dispatcher) selectCORS(w *response, r *http.Request, p *ProxyRoute) {
 	}
 }
 
-// serveUnmatched answers what no route takes: the front page for a browser at /, 405 with the methods that would do, or 404.
+// serveUnmatched serves a request that matches no route. A browser that opens / gets the front page. Other requests get 405 if another
+// method would match, or else 404.
 func (d *dispatcher) serveUnmatched(w http.ResponseWriter, r *http.Request) {
 	if d.frontPage != nil && r.URL.Path == "/" && wantsHTML(r) {
 		w.Header().Add("Vary", "Accept")
@@ -193,12 +198,12 @@ func (d *dispatcher) rejectNoRoute(w http.ResponseWriter, r *http.Request, hint 
 	d.rejectUnrouted(w, r, ProblemOf(r.Context(), status.New(status.NotFound, "no_route", "no route for %s", r.URL.Path).With(status.DetailHint, hint)))
 }
 
-// wantsHTML reports whether a browser asks for a page. Clients of the API name JSON, or take anything.
+// wantsHTML reports whether a browser requests a page. API clients accept JSON or */* instead.
 func wantsHTML(r *http.Request) bool {
 	return (r.Method == http.MethodGet || r.Method == http.MethodHead) && strings.Contains(r.Header.Get("Accept"), "text/html")
 }
 
-// allowedMethods are the methods with which a request would be taken.
+// allowedMethods returns the methods with which the request would match.
 func allowedMethods(r *http.Request, matches func(probe *http.Request) bool) (allow []string) {
 	for _, method := range []string{http.MethodDelete, http.MethodGet, http.MethodHead, http.MethodPatch, http.MethodPost, http.MethodPut} {
 		probe := r.WithContext(r.Context())
@@ -210,20 +215,22 @@ func allowedMethods(r *http.Request, matches func(probe *http.Request) bool) (al
 	return allow
 }
 
-// methodNotAllowed is the answer to a request that only other methods are for.
+// methodNotAllowed sets the Allow header and returns the problem for status 405.
 func methodNotAllowed(w http.ResponseWriter, r *http.Request, allow []string) *Problem {
 	w.Header().Set("Allow", strings.Join(allow, ", "))
 	return newProblem(r.Context(), http.StatusMethodNotAllowed, r.Method+" is not allowed for this path").withHint("use " + strings.Join(allow, " or "))
 }
 
-// rejectUnrouted answers a request that comes to no route, and counts it: of such come the storms.
+// rejectUnrouted sends an error for a request that reached no route. It counts the request, because floods often consist of such
+// requests.
 func (d *dispatcher) rejectUnrouted(w http.ResponseWriter, r *http.Request, p *Problem) {
 	d.stats.CountUnrouted(p.Status)
 	writeProblem(w, r, p)
 }
 
-// recoverPanic answers 500 and logs the stack. A panic by which net/http is told to drop the connection goes on, and
-// one in the middle of an answer becomes that: half an answer must not look whole.
+// recoverPanic logs a panic with its stack and sends 500. If the response has already begun, it aborts the response with
+// http.ErrAbortHandler instead, so that a partial response cannot seem complete. A deliberate abort or a failed write also aborts the
+// response, but is not logged.
 func (d *dispatcher) recoverPanic(w *response, r *http.Request) {
 	p := recover()
 	if p == nil {
@@ -246,25 +253,27 @@ func (d *dispatcher) recoverPanic(w *response, r *http.Request) {
 	writeProblem(w, r, ProblemOf(r.Context(), status.New(status.Internal, "", "internal error")))
 }
 
-// isConnectionError reports whether an answer could not be written, which huma panics of. Clients that go away are no event.
+// isConnectionError reports whether err is a network error. Huma panics with such an error if it cannot write a response, usually
+// because the client has disconnected.
 func isConnectionError(err error) bool {
 	_, ok := errors.AsType[net.Error](err)
 	return ok
 }
 
-// middlewareCall is a request on its way through the Middleware of the whole API.
+// middlewareCall carries a request's state through Params.Middleware, which may replace the ResponseWriter.
 type middlewareCall struct {
-	// before is the visit as the middleware got it. After is set when routing returns, which may be in another goroutine.
+	// before is the state when the middleware was called. after is set when routing returns, possibly in another goroutine.
 	before requestState
 	after  atomic.Pointer[requestState]
 }
 
 type middlewareCallKey struct{}
 
-// serveThroughMiddleware serves a request through the middleware, and takes over what routing has noted.
+// serveThroughMiddleware serves a request through Params.Middleware, and then adopts the state that routing has produced. If routing
+// has not finished, as when a middleware responds itself, the request counts as unrouted.
 func (d *dispatcher) serveThroughMiddleware(w *response, r *http.Request) {
 	p := &middlewareCall{before: w.state}
-	httpStatus := http.StatusInternalServerError // if the middleware panics
+	httpStatus := http.StatusInternalServerError // remains if the middleware panics
 	defer func() {
 		if result := p.after.Load(); result != nil {
 			w.state = *result
@@ -276,7 +285,8 @@ func (d *dispatcher) serveThroughMiddleware(w *response, r *http.Request) {
 	httpStatus = cmp.Or(w.status, http.StatusOK)
 }
 
-// resumeAfterMiddleware is the handler at the end of the middleware.
+// resumeAfterMiddleware is the handler at the end of Params.Middleware. It routes the request with a new response around the
+// middleware's writer.
 func (d *dispatcher) resumeAfterMiddleware(w http.ResponseWriter, r *http.Request) {
 	p, ok := r.Context().Value(middlewareCallKey{}).(*middlewareCall)
 	if !ok {
@@ -284,7 +294,7 @@ func (d *dispatcher) resumeAfterMiddleware(w http.ResponseWriter, r *http.Reques
 		writeProblem(w, r, d.conventions.errors.logAndConvert(r.Context(), status.Wrap(errContextReplaced)))
 		return
 	}
-	r = r.WithContext(r.Context()) // the rest changes its fields
+	r = r.WithContext(r.Context()) // a copy, because later steps change its fields
 	if r.Body == nil {
 		r.Body = http.NoBody
 	}

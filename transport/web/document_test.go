@@ -19,7 +19,7 @@ type bookOut struct {
 	}
 }
 
-// documentedAPI is an edge with a route of every kind.
+// documentedAPI is an API with a route of every kind.
 func documentedAPI(t *testing.T) *testAPI {
 	return newTestAPI(t, func(a *web.API) {
 		read := func(context.Context, *struct{}) (*bookOut, error) { return &bookOut{}, nil }
@@ -34,7 +34,7 @@ func documentedAPI(t *testing.T) *testAPI {
 	})
 }
 
-// document is what the tests look at of OpenAPI.
+// document is the part of the OpenAPI document that the tests read.
 type document struct {
 	OpenAPI string `json:"openapi"`
 	Info    struct{ Title, Version string }
@@ -121,7 +121,7 @@ func TestDocumentIsServed(t *testing.T) {
 	require.Equal(t, e.Document(), w.Body.Bytes())
 }
 
-// TestDocumentAsToolsReadIt: requests are held to what is described, and answers may say more some day.
+// TestDocumentAsToolsReadIt checks that request schemas forbid additional properties, and that response schemas allow them.
 func TestDocumentAsToolsReadIt(t *testing.T) {
 	t.Parallel()
 	type Author struct {

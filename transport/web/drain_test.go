@@ -14,8 +14,8 @@ import (
 	"holon/transport/web"
 )
 
-// TestDrainingServerClosesConnections with their next answers, also with those of requests that were there before, and
-// goes on serving who comes.
+// TestDrainingServerClosesConnections checks that each response closes its connection, even for a request that began before the drain.
+// New clients are still served.
 func TestDrainingServerClosesConnections(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -88,7 +88,7 @@ func TestIdleConnectionsAreClosedAfterTheGrace(t *testing.T) {
 				s, p := serve(t, http.NotFoundHandler(), l)
 				c, began := p.dial(t), time.Now()
 				requestOK(c)
-				synctest.Wait() // the answer is there before the connection is idle
+				synctest.Wait() // the response arrives before the connection is idle
 				require.NoError(t, s.Shutdown(t.Context()))
 				require.Equal(t, grace, time.Since(began))
 				c.requireClosed()
@@ -97,7 +97,6 @@ func TestIdleConnectionsAreClosedAfterTheGrace(t *testing.T) {
 	}
 }
 
-// TestGraceCountsTowardsShutdownTimeout that a shutdown has.
 func TestGraceCountsTowardsShutdownTimeout(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

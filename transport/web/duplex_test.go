@@ -13,7 +13,7 @@ import (
 	"holon/transport/web"
 )
 
-// singleRouteRouter is a way out that takes every request.
+// singleRouteRouter is a ProxyRouter that matches every request.
 type singleRouteRouter struct{ route *web.ProxyRoute }
 
 func (o singleRouteRouter) Find(*http.Request) *web.ProxyRoute { return o.route }

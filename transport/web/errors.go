@@ -22,26 +22,27 @@ import (
 	"holon/transport/web/internal/jsonbody"
 )
 
-// WriteProblem answers a request with an error of any kind. It is for plain handlers and middleware; a typed route returns its error.
+// WriteProblem sends an error of any kind as the response. It is for plain handlers and middleware; a typed route returns its error.
 func WriteProblem(w http.ResponseWriter, r *http.Request, err error) {
 	writeProblem(w, r, ProblemOf(r.Context(), err))
 }
 
-// WriteRefusal answers with a status that the closed set of errors does not have, such as 502, a code and a sentence.
+// WriteRefusal sends an error with an HTTP status that no status.Code maps to, such as 502. code and detail become the problem's
+// fields.
 func WriteRefusal(w http.ResponseWriter, r *http.Request, httpStatus int, code, detail string) {
 	p := newProblem(r.Context(), httpStatus, detail)
 	p.Code = code
 	writeProblem(w, r, p)
 }
 
-// writeProblem answers outside of huma.
+// writeProblem sends a problem without huma, and stores its code and reason for the Recorder. A gRPC call gets a grpc-status instead.
 func writeProblem(w http.ResponseWriter, r *http.Request, p *Problem) {
 	contract.JournalOf(r.Context()).Fail(p.Code)
 	switch v := stateOf(w); {
 	case p.denialReason != "":
 		v.denialCode, v.reason = p.Code, p.denialReason
 	case p.Status >= http.StatusInternalServerError || p.Status == http.StatusRequestTimeout:
-		v.reason = p.Detail // of what clients did wrong, it could be about persons
+		v.reason = p.Detail // the detail of other client errors may contain personal data
 	}
 	if isGRPC(r) {
 		writeGRPC(w, p)
@@ -56,20 +57,21 @@ func writeProblem(w http.ResponseWriter, r *http.Request, p *Problem) {
 	body := d.errors.prepare(w.Header(), r, p)
 	w.WriteHeader(p.Status)
 	if r.Method != http.MethodHead {
-		_, _ = w.Write(body) // the client hung up: nobody is left to tell
+		_, _ = w.Write(body) // fails only if the client has disconnected
 	}
 }
 
-// errorWriter logs errors and writes them in an API's format.
+// errorWriter logs internal errors, and encodes problems in the API's ErrorFormat.
 type errorWriter struct {
 	format ErrorFormat
 	log    *slog.Logger
 }
 
-// isCustom reports whether the program has chosen the format.
+// isCustom reports whether the program has chosen its own format.
 func (ew errorWriter) isCustom() bool { return ew.format.body != nil }
 
-// logAndConvert turns an owner's error into the answer. A cause that is still there has not been logged by a call's guard.
+// logAndConvert converts an error into a problem, and logs the cause of an internal error. A call to a module logs and removes the
+// cause of its error, so a cause that is still present has not been logged yet.
 func (ew errorWriter) logAndConvert(ctx context.Context, err error) *Problem {
 	p := ProblemOf(ctx, err)
 	if e, isStatus := errors.AsType[*status.Error](p.cause); p.hiddenCauses != nil {
@@ -78,18 +80,18 @@ func (ew errorWriter) logAndConvert(ctx context.Context, err error) *Problem {
 		ew.log.ErrorContext(ctx, "request failed", "err", p.cause)
 	}
 	if isErrorStatus(p.Status) {
-		contract.JournalOf(ctx).Fail(p.Code) // huma writes it, and does not say so
+		contract.JournalOf(ctx).Fail(p.Code) // huma writes this problem, so writeProblem does not record it
 	}
 	return p
 }
 
-// reject answers before huma had a chance to.
+// reject sends an error from a step of a route's chain.
 func (ew errorWriter) reject(c huma.Context, err error) {
 	r, w := humago.Unwrap(c)
 	writeProblem(w, r, ew.logAndConvert(c.Context(), err))
 }
 
-// prepare sets the headers of an error response and returns its body. Every error that the edge sends goes through it.
+// prepare sets the headers of an error response and returns its body.
 func (ew errorWriter) prepare(h http.Header, r *http.Request, p *Problem) []byte {
 	mediaType, body, err := ew.format.encode(r, p)
 	if err != nil {
@@ -105,14 +107,16 @@ func (ew errorWriter) prepare(h http.Header, r *http.Request, p *Problem) []byte
 	return body
 }
 
-// routeError carries a route's problem through huma to transform. It has no headers, which huma would write a second time.
+// routeError carries a handler's problem through huma to routeTable.encodeResponse. It hides the problem's headers, which huma would
+// otherwise write a second time.
 type routeError struct{ problem *Problem }
 
 func (f routeError) Error() string { return f.problem.Detail }
 
 func (f routeError) GetStatus() int { return f.problem.Status }
 
-// ErrorFormat is the body of an API's error responses. The zero value is Problem, as application/problem+json. ErrorsAs makes others.
+// ErrorFormat defines the body of an API's error responses. The zero value sends a Problem as application/problem+json. ErrorsAs makes
+// other formats.
 type ErrorFormat struct {
 	body      func(*http.Request, *Problem) any
 	bodyType  reflect.Type
@@ -139,7 +143,7 @@ func (f ErrorFormat) validate() error {
 	return nil
 }
 
-// openAPIContent describes the body in the document.
+// openAPIContent describes the error body for the OpenAPI document.
 func (f ErrorFormat) openAPIContent(schemas huma.Registry) map[string]*huma.MediaType {
 	if f.body == nil {
 		return map[string]*huma.MediaType{problemMediaType: {Schema: schemas.Schema(reflect.TypeFor[Problem](), true, "Problem")}}
@@ -147,8 +151,8 @@ func (f ErrorFormat) openAPIContent(schemas huma.Registry) map[string]*huma.Medi
 	return map[string]*huma.MediaType{f.mediaType: {Schema: schemas.Schema(f.bodyType, true, "Error")}}
 }
 
-// encode returns the media type and the body for a problem. If the program's function fails, it returns the problem itself beside the error:
-// the client still gets a response, also while a panic is being answered.
+// encode returns the media type and the body for a problem. If the program's function fails, encode returns the default encoding
+// together with the error. The client thus always gets a response, even during the recovery from a panic.
 func (f ErrorFormat) encode(r *http.Request, p *Problem) (mediaType string, body []byte, err error) {
 	if f.body != nil {
 		if body, err = f.encodeCustom(r, p); err == nil {
@@ -158,12 +162,14 @@ func (f ErrorFormat) encode(r *http.Request, p *Problem) (mediaType string, body
 	body, _ = jsonbody.Marshal(p) // strings and numbers cannot fail
 	if len(p.extensions) > 0 {
 		all := maps.Clone(p.extensions)
-		_ = json.Unmarshal(body, &all) // the problem's own members win
+		_ = json.Unmarshal(body, &all) // the standard members override extensions
 		body, _ = jsonbody.Marshal(all)
 	}
 	return problemMediaType, body, err
 }
 
+// encodeCustom calls the program's function. It turns a panic into an error, and restores p.Status if the function has set a status
+// that is not an error.
 func (f ErrorFormat) encodeCustom(r *http.Request, p *Problem) (body []byte, err error) {
 	httpStatus := p.Status
 	defer func() {
@@ -182,17 +188,18 @@ func (f ErrorFormat) encodeCustom(r *http.Request, p *Problem) (body []byte, err
 
 func isErrorStatus(httpStatus int) bool { return httpStatus >= 400 && httpStatus <= 599 }
 
-// maxConvertedProblem is the size of the largest problem document that is converted.
+// maxConvertedProblem is the size in bytes of the largest problem document that is converted.
 const maxConvertedProblem = 64 << 10
 
-// problemConverter converts the problem documents of a module's plain handler to the API's ErrorFormat. The handler may run on another node,
-// which does not know the format.
+// problemConverter is a ResponseWriter that converts the problem documents of a module's plain handler to the API's ErrorFormat. The
+// handler cannot do that itself, because it may run on another node, which lacks the format.
 type problemConverter struct {
 	http.ResponseWriter
-	// status is that of the problem that is held back, 0 while there is none.
+	// status is the status of the buffered problem, or 0 if nothing is buffered.
 	status int
 	buffer bytes.Buffer
-	// passThrough says that the gateway answers itself, in the right format, which may have the media type of problems too.
+	// passThrough is true if the gateway itself writes the error. That error already has the right format, even if its media type is
+	// that of problems.
 	passThrough bool
 }
 
@@ -214,7 +221,7 @@ func (pc *problemConverter) Write(p []byte) (int, error) {
 	return pc.ResponseWriter.Write(p)
 }
 
-// FlushError sends nothing of a problem that is held back.
+// FlushError does nothing while a problem is buffered.
 func (pc *problemConverter) FlushError() error {
 	if pc.status != 0 {
 		return nil
@@ -225,20 +232,20 @@ func (pc *problemConverter) FlushError() error {
 // Unwrap lets http.ResponseController find the connection.
 func (pc *problemConverter) Unwrap() http.ResponseWriter { return pc.ResponseWriter }
 
-// sendBuffer sends what is held back as it is.
+// sendBuffer sends the status and the buffered bytes, and ends the buffering.
 func (pc *problemConverter) sendBuffer() {
 	pc.ResponseWriter.WriteHeader(pc.status)
-	_, _ = pc.ResponseWriter.Write(pc.buffer.Bytes()) // the client hung up: nobody is left to tell
+	_, _ = pc.ResponseWriter.Write(pc.buffer.Bytes()) // fails only if the client has disconnected
 	pc.status = 0
 }
 
-// finish is called when the handler has returned.
+// finish converts and sends a buffered problem. It is called when the handler has returned.
 func (pc *problemConverter) finish(r *http.Request, d *conventions) {
 	if pc.status == 0 {
 		return
 	}
 	var p Problem
-	if json.Unmarshal(pc.buffer.Bytes(), &p) == nil && p.Type == blankProblemType && p.Code != "" { // else it is not one of WriteProblem's
+	if json.Unmarshal(pc.buffer.Bytes(), &p) == nil && p.Type == blankProblemType && p.Code != "" { // converts only documents that WriteProblem made
 		p.Status = pc.status
 		if p.Status == http.StatusUnauthorized && pc.Header().Get("WWW-Authenticate") == defaultConventions.challenge() {
 			p.GetHeaders().Set("WWW-Authenticate", d.challenge())

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestBodiesThatNeverCome are waited for no longer than a body may take, and are one limit that was met, whether a
-// handler wants them or not, and whoever refused the request.
+// TestBodiesThatNeverCome checks that the wait for a missing body ends at its timeout and counts as one exceeded limit, whether a
+// handler reads the body or the request is refused.
 func TestBodiesThatNeverCome(t *testing.T) {
 	t.Parallel()
 	const (

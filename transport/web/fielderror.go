@@ -46,7 +46,8 @@ func (f FieldError) Rule() string {
 	return ""
 }
 
-// validationRules are huma's messages by keyword, the more specific first. Huma reports nothing but the message.
+// validationRules maps huma's messages to JSON Schema keywords, because huma reports only the message. More specific messages come
+// first.
 var validationRules = []struct {
 	keyword  string
 	messages []string
@@ -79,7 +80,7 @@ func newFieldError(d huma.ErrorDetailer) FieldError {
 	return FieldError{Location: d.ErrorDetail().Location, Message: d.ErrorDetail().Message}
 }
 
-// fieldErrors returns the faults that status.Error.WithField has added, sorted by field.
+// fieldErrors returns the errors that status.Error.WithField has added, sorted by field.
 func fieldErrors(e *status.Error) (out []FieldError) {
 	fields := e.Fields()
 	for _, name := range slices.Sorted(maps.Keys(fields)) {

@@ -17,7 +17,7 @@ import (
 	"holon/transport/web"
 )
 
-// TestSlowloris: five hundred clients whose headers never end keep nobody waiting, and are gone when their time is up.
+// TestSlowloris checks that 500 clients whose headers never end delay no other client, and are disconnected after the timeout.
 func TestSlowloris(t *testing.T) {
 	testenv.SkipIfShort(t)
 	const drips = 500
@@ -29,7 +29,7 @@ func TestSlowloris(t *testing.T) {
 	for i := range conns {
 		conns[i] = s.dial(t)
 		defer conns[i].Close()
-		_, err := conns[i].Write([]byte("G")) // who says nothing at all is not late
+		_, err := conns[i].Write([]byte("G")) // a client that sends nothing does not count as slow
 		require.NoError(t, err)
 	}
 	var clients sync.WaitGroup
@@ -70,7 +70,7 @@ type endlessRequest struct {
 	more []byte
 }
 
-// send writes until the server has enough, and returns how much that was and what it answered.
+// send writes until the server closes the connection, and returns the number of bytes and the response.
 func (e endlessRequest) send(t *testing.T, s *socketServer) (int64, *http.Response) {
 	t.Helper()
 	c := s.dial(t)
@@ -91,7 +91,8 @@ func (e endlessRequest) send(t *testing.T, s *socketServer) (int64, *http.Respon
 	return <-sent, r
 }
 
-// TestFloods are answered while they come, and cost the server what the limit says and the kernel buffers.
+// TestFloods checks that an endless request is refused while it arrives, and that the server takes no more than its limit plus the
+// kernel's buffers.
 func TestFloods(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -126,7 +127,7 @@ func TestFloods(t *testing.T) {
 	}
 }
 
-// TestLargeHeaders are refused whole: one of a mebibyte, ten thousand, and as many as are just too many.
+// TestLargeHeaders sends one header of a mebibyte, ten thousand headers, and just too many headers.
 func TestLargeHeaders(t *testing.T) {
 	t.Parallel()
 	e := slowAPI(t, 0)
@@ -146,7 +147,7 @@ func TestLargeHeaders(t *testing.T) {
 	require.Equal(t, 1, e.refusalCount(t, "max_header_fields"))
 }
 
-// TestPipelinedGarbage: what was good is answered, what comes behind it is refused, and that is the end.
+// TestPipelinedGarbage checks that a valid request is served, the garbage after it is refused, and the connection then ends.
 func TestPipelinedGarbage(t *testing.T) {
 	t.Parallel()
 	e := slowAPI(t, 0)
@@ -161,7 +162,7 @@ func TestPipelinedGarbage(t *testing.T) {
 	require.Equal(t, 1, e.refusalCount(t, "malformed"))
 }
 
-// TestPipelinedRequestsGetTheirOwnResponses, also when one arrives in the moment in which the one before is taken up.
+// TestPipelinedRequestsGetTheirOwnResponses includes a request that arrives just as the previous one starts to be served.
 func TestPipelinedRequestsGetTheirOwnResponses(t *testing.T) {
 	t.Parallel()
 	e := slowAPI(t, 0)
@@ -172,7 +173,7 @@ func TestPipelinedRequestsGetTheirOwnResponses(t *testing.T) {
 	go func() {
 		for range requests {
 			if _, err := io.WriteString(c, "GET /nothing HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil {
-				return // who reads finds out
+				return // the reader reports the failure
 			}
 		}
 	}()
@@ -188,7 +189,7 @@ func TestPipelinedRequestsGetTheirOwnResponses(t *testing.T) {
 	require.Zero(t, e.refusalCount(t, "malformed"))
 }
 
-// TestSlowReaders fetch nothing of a large answer, and hold no connection for longer than they may.
+// TestSlowReaders checks that clients which read nothing of a large response hold their connections no longer than the limit.
 func TestSlowReaders(t *testing.T) {
 	testenv.LongProof(t) // real sockets need a real minute; TestSlowReadersGetTheirResponse checks the same limit on a fake clock
 	t.Parallel()

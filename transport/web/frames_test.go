@@ -22,13 +22,13 @@ type frameClient struct {
 	events chan frameEvent
 }
 
-// frameEvent is what a frame has said.
+// frameEvent is the content of a received frame.
 type frameEvent struct {
 	stream uint32
 	status int
 	header http.Header
 	body   string
-	// ended and reset are of a stream, goneAway has the last stream that a GOAWAY names.
+	// ended and reset concern a stream. goneAway has the last stream that a GOAWAY names.
 	ended, reset bool
 	goneAway     *uint32
 }
@@ -105,7 +105,7 @@ func (f *frameClient) begin(method, path string, headers ...string) uint32 {
 	return id
 }
 
-// readResponse returns all that comes until a stream has ended. Nothing may come for another one meanwhile.
+// readResponse collects the frames of a stream until it ends. No frame for another stream may arrive meanwhile.
 func (f *frameClient) readResponse(id uint32) (all frameEvent) {
 	f.t.Helper()
 	for h := range f.events {

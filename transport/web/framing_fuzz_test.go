@@ -20,8 +20,8 @@ var (
 	encoded  = regexp.MustCompile(`(?i)\ntransfer-encoding:`)
 )
 
-// countUnambiguous returns how many requests net/http reads from the bytes before the first one that says in two ways where its
-// body ends, or in one that its version does not have. It is -1 where there is none such.
+// countUnambiguous returns how many requests net/http reads before the first one whose framing is ambiguous, or invalid for its HTTP
+// version. It returns -1 if there is no such request.
 func countUnambiguous(raw []byte) int {
 	source := bytes.NewReader(raw)
 	in := bufio.NewReader(source)
@@ -46,7 +46,7 @@ func countUnambiguous(raw []byte) int {
 	}
 }
 
-// FuzzFraming: in whatever pieces the bytes come, no handler sees a request whose body ends twice, or what is behind it.
+// FuzzFraming checks that no handler sees a request with ambiguous framing or any later request, however the bytes are split.
 func FuzzFraming(f *testing.F) {
 	const (
 		get  = "GET /1 HTTP/1.1\r\nHost: x\r\n\r\n"
@@ -84,7 +84,7 @@ func FuzzFraming(f *testing.F) {
 						n = min(n, int(piece))
 					}
 					if _, err := c.Write(remainder[:n]); err != nil {
-						return // the server has enough
+						return // the server has closed the connection
 					}
 					synctest.Wait()
 					remainder = remainder[n:]

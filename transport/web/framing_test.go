@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestAmbiguousFramingIsRefused is refused, in whatever pieces it arrives: behind it would be a request of somebody else's.
+// TestAmbiguousFramingIsRefused splits the request in many ways. Its body could hide another client's request.
 func TestAmbiguousFramingIsRefused(t *testing.T) {
 	t.Parallel()
 	const both = "Content-Length: 4\r\ntransfer-encoding:chunked\r\n"
@@ -29,7 +29,7 @@ func TestAmbiguousFramingIsRefused(t *testing.T) {
 					s, p := serve(t, e, e.limits)
 					defer stop(t, s)
 					c := p.dial(t)
-					// Empty lines are passed over before a second request only, and only behind a POST.
+					// net/http skips empty lines only before a second request, and only after a POST.
 					c.send("POST /books HTTP/1.1\r\nHost: x\r\nContent-Length: 13\r\n\r\n{\"title\":\"x\"}")
 					r, _ := c.receive()
 					require.Equal(t, 200, r.StatusCode)
@@ -64,7 +64,7 @@ func TestUnambiguousFramingIsAccepted(t *testing.T) {
 		for _, request := range []string{
 			"POST /books HTTP/1.1\r\nHost: x\r\nContent-Length: 13\r\n\r\n{\"title\":\"x\"}",
 			"POST /books HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\nX-Content-Length: 4\r\n\r\nd\r\n{\"title\":\"x\"}\r\n0\r\n\r\n",
-			// What looks like a header in a body is none.
+			// Text in a body that resembles a header must be ignored.
 			"POST /books HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\nf\r\n{\"title\":\"x\"}\r\n\r\n11\r\nContent-Length:4\n\r\n0\r\n\r\n",
 		} {
 			c.send(request)
@@ -75,7 +75,7 @@ func TestUnambiguousFramingIsAccepted(t *testing.T) {
 	})
 }
 
-// TestChunksOfHTTP10: there are none in it, so that what comes as a body would be taken for the next request.
+// TestChunksOfHTTP10 checks the refusal of chunks in HTTP/1.0, where the body would be parsed as the next request.
 func TestChunksOfHTTP10(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -95,8 +95,8 @@ func TestChunksOfHTTP10(t *testing.T) {
 	})
 }
 
-// TestChunkedBehindAnother: what was read together with another request was not looked at, wherever in it that ended.
-// Such a request is refused, and nothing comes after it.
+// TestChunkedBehindAnother checks that a pipelined chunked request is refused and ends the connection, however much of it was read
+// with the previous request.
 func TestChunkedBehindAnother(t *testing.T) {
 	t.Parallel()
 	const (
@@ -136,7 +136,7 @@ func TestChunkedBehindAnother(t *testing.T) {
 	}
 }
 
-// TestPlainRequestsBehindAnother are as good as any.
+// TestPlainRequestsBehindAnother checks that pipelined requests without chunks are served.
 func TestPlainRequestsBehindAnother(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

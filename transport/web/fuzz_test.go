@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// FuzzBody: whatever a client posts is answered, and never as a fault of ours.
+// FuzzBody checks that every posted body gets a response, and never a server error.
 func FuzzBody(f *testing.F) {
 	for _, body := range []string{
 		"", "{", "null", "[]", `""`, goodAccount,
@@ -34,8 +34,7 @@ func FuzzBody(f *testing.F) {
 	})
 }
 
-// FuzzConnection: whatever comes over a connection, each answer is one that HTTP knows, none is a fault of ours, and
-// the connection ends.
+// FuzzConnection checks that any bytes on a connection get only valid responses and no server error, and that the connection ends.
 func FuzzConnection(f *testing.F) {
 	for _, raw := range []string{
 		"GET / HTTP/1.1\r\nHost: x\r\n\r\n",
@@ -62,7 +61,7 @@ func FuzzConnection(f *testing.F) {
 				if err != nil {
 					break
 				}
-				_, _ = io.Copy(io.Discard, r.Body) // an answer to HEAD has none
+				_, _ = io.Copy(io.Discard, r.Body) // a response to HEAD has no body
 				require.Less(t, r.StatusCode, 500, "%s", r.Status)
 			}
 			require.Empty(t, e.log.String())

@@ -11,20 +11,21 @@ import (
 
 const grpcType = "application/grpc"
 
-// isGRPC reports whether a request is a gRPC call. It decides only how the request is refused: a client can claim it of any.
+// isGRPC reports whether a request is a gRPC call. Any client can claim that, so the result may decide how a request is refused, but
+// must not lift a limit.
 func isGRPC(r *http.Request) bool {
 	return r.ProtoMajor == 2 && r.Method == http.MethodPost && hasGRPCType(r)
 }
 
-// hasGRPCType is false for gRPC-Web, which is plain HTTP.
+// hasGRPCType reports whether a request has gRPC's content type. It is false for gRPC-Web, which is plain HTTP.
 func hasGRPCType(r *http.Request) bool {
 	suffix, ok := strings.CutPrefix(r.Header.Get("Content-Type"), grpcType)
 	return ok && (suffix == "" || suffix[0] == '+' || suffix[0] == ';')
 }
 
-// grpcResult is how a gRPC call has ended. Its response has status 200 in any case.
+// grpcResult is the outcome of a gRPC call. The HTTP status of such a call is always 200.
 type grpcResult struct {
-	// httpStatus stands for the code in metrics and records. It is 0 for other requests.
+	// httpStatus represents the gRPC code in metrics and records. It is 0 if the request is not a gRPC call.
 	httpStatus int16
 	code       uint8
 }
@@ -42,8 +43,8 @@ var grpcCodes = [...]struct {
 	codes.DataLoss: {"DATA_LOSS", 500}, codes.Unauthenticated: {"UNAUTHENTICATED", 401},
 }
 
-// SetGRPCStatus says with which grpc-status a service has ended the call of a passage. Metrics, traces and records then show the HTTP status
-// that stands for the code, which SetGRPCStatus returns.
+// SetGRPCStatus reports the grpc-status with which an upstream has ended a call on a ProxyRoute. It returns the equivalent HTTP
+// status, which metrics, traces and records then show.
 func SetGRPCStatus(w http.ResponseWriter, code uint32) (httpStatus int) {
 	if code >= uint32(len(grpcCodes)) {
 		code = uint32(codes.Unknown)
@@ -53,12 +54,13 @@ func SetGRPCStatus(w http.ResponseWriter, code uint32) (httpStatus int) {
 	v.grpc = grpcResult{known.httpStatus, uint8(code)}
 	if code != uint32(codes.OK) {
 		v.journal.Fail(strings.ToLower(known.name))
-		v.reason = "the service ended the call with grpc-status " + known.name // its message could be about persons
+		v.reason = "the service ended the call with grpc-status " + known.name // the upstream's message may contain personal data
 	}
 	return int(known.httpStatus)
 }
 
-// grpcCodeFor is the code of a refusal. Clients retry only Unavailable by default, so a limit that a retry would meet again is not that.
+// grpcCodeFor returns the gRPC code for the HTTP status of an error. By default clients retry only Unavailable, so limits that a retry
+// would exceed again get other codes.
 func grpcCodeFor(httpStatus int) codes.Code {
 	switch httpStatus {
 	case http.StatusUnauthorized:
@@ -80,7 +82,8 @@ func grpcCodeFor(httpStatus int) codes.Code {
 	}
 }
 
-// writeGRPC ends a call with a problem: in the headers if the response has not begun, else in the trailers.
+// writeGRPC ends a gRPC call with a problem. The status goes into the headers if the response has not begun, and into the trailers
+// otherwise.
 func writeGRPC(w http.ResponseWriter, p *Problem) {
 	code, prefix := grpcCodeFor(p.Status), ""
 	if a := findWriter[*response](w); a != nil {
@@ -110,7 +113,7 @@ func writeGRPC(w http.ResponseWriter, p *Problem) {
 	}
 }
 
-// percentEncode writes text as grpc-message has it.
+// percentEncode encodes text for the grpc-message header.
 func percentEncode(text string) string {
 	var b strings.Builder
 	for _, c := range []byte(text) {
@@ -123,7 +126,8 @@ func percentEncode(text string) string {
 	return b.String()
 }
 
-// checkProtocol refuses a gRPC call to a passage that is not for gRPC, and any other request to one that is. It returns nil for the rest.
+// checkProtocol returns a problem for a gRPC call to a route that is not for gRPC, and for any other request to a gRPC route.
+// Otherwise it returns nil.
 func (p *ProxyRoute) checkProtocol(r *http.Request) *Problem {
 	refusal := func(httpStatus int, code, detail, hint string) *Problem {
 		problem := newProblem(r.Context(), httpStatus, "route "+p.Name+" "+detail)

@@ -72,7 +72,7 @@ func (c *caller) post(t *testing.T, n int64) error {
 	return err
 }
 
-// TestHandover: servers follow each other on one socket, and of what clients send, once each, not one request is lost.
+// TestHandover runs servers one after another on one socket. Clients send each request once, and none may be lost.
 func TestHandover(t *testing.T) {
 	addr, next := socket(t)
 	echo := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -96,7 +96,7 @@ func TestHandover(t *testing.T) {
 	for i := range 16 {
 		clients.Go(func() {
 			c := caller{addr: addr}
-			// Some ask all the time, some every now and then, and all within the grace.
+			// Some clients send continuously and some with pauses, but all within the grace period.
 			pace := time.NewTicker(time.Duration(1+i*i) * time.Millisecond)
 			defer pace.Stop()
 			for {

@@ -32,7 +32,7 @@ func TestTooManyHeaderFields(t *testing.T) {
 	require.Equal(t, "request_header_fields_too_large", p.Code)
 }
 
-// TestTargetThatIsInvalidText: what a database would choke on does not get that far.
+// TestTargetThatIsInvalidText checks that text which a database would refuse never reaches a handler.
 func TestTargetThatIsInvalidText(t *testing.T) {
 	t.Parallel()
 	e := newTestAPI(t, func(a *web.API) {

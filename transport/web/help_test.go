@@ -19,7 +19,7 @@ import (
 	"holon/transport/web"
 )
 
-// testAPI is an API with all that it logs and counts.
+// testAPI is an API with its log and its metrics.
 type testAPI struct {
 	*web.API
 	metrics *prometheus.Registry
@@ -84,7 +84,7 @@ func (e *testAPI) do(t testing.TB, method, target string, body io.Reader, header
 	return w
 }
 
-// refused sends a request that must be answered with a problem of the given status and returns it.
+// refused sends a request that must get a problem with the given status, and returns the problem.
 func (e *testAPI) refused(t testing.TB, httpStatus int, method, target string, body io.Reader, headers ...string) web.Problem {
 	t.Helper()
 	return problemOf(t, httpStatus, e.do(t, method, target, body, headers...))
@@ -110,7 +110,7 @@ func problemOf(t testing.TB, httpStatus int, w *httptest.ResponseRecorder) web.P
 // textBody is a request body.
 func textBody(s string) io.Reader { return strings.NewReader(s) }
 
-// Routes of one line.
+// public returns a public route with an ID made from its method and path.
 func public(method, path string) web.Route {
 	return web.Route{Method: method, Path: path, ID: strings.ToLower(method) + strings.NewReplacer("/", "-", "{", "", "}", "").Replace(path),
 		Access: web.Public}

@@ -17,18 +17,18 @@ import (
 	"holon/transport/web"
 )
 
-// pathRouter finds passages by their paths.
+// pathRouter finds proxy routes by their paths.
 type pathRouter map[string]*web.ProxyRoute
 
 func (o pathRouter) Find(r *http.Request) *web.ProxyRoute { return o[r.URL.Path] }
 
-// http2Fixture is an API that is served by HTTP/2 in a bubble.
+// http2Fixture is an API that is served over HTTP/2 in a synctest bubble.
 type http2Fixture struct {
 	*testAPI
 	*pipes
 	server   *web.Server
 	recorder *web.Recorder
-	// release ends the requests to /deaf, which read nothing and take no notice of their client.
+	// release ends the requests to /deaf, whose handler reads nothing and ignores a disconnect.
 	release chan struct{}
 }
 
@@ -99,7 +99,7 @@ func TestHTTP2RefusalsEndOnlyTheirStream(t *testing.T) {
 	})
 }
 
-// TestHTTP2EarlyResponseIsAheadOfItsReset, or curl would drop it.
+// TestHTTP2EarlyResponseIsAheadOfItsReset checks the pause before the reset, without which curl would drop the response.
 func TestHTTP2EarlyResponseIsAheadOfItsReset(t *testing.T) {
 	withHTTP2(t, func(t *testing.T, w *http2Fixture) {
 		c, began := w.dial2(t), time.Now()
@@ -142,7 +142,8 @@ func TestHTTP2SlowBodies(t *testing.T) {
 	}
 }
 
-// TestHTTP2UploadsShareThePace of their connection: a browser sends all its files at once.
+// TestHTTP2UploadsShareThePace checks that the minimum throughput is shared by a connection's uploads. A browser sends all its files
+// at once.
 func TestHTTP2UploadsShareThePace(t *testing.T) {
 	withHTTP2(t, func(t *testing.T, w *http2Fixture) {
 		c := w.dial2(t)
@@ -194,7 +195,7 @@ func TestHTTP2StalledUploadsStarveNobody(t *testing.T) {
 	})
 }
 
-// TestHTTP2ClientWithoutAWindow loses the stream, also where the whole answer fits into net/http's buffer.
+// TestHTTP2ClientWithoutAWindow checks that the stream is reset, even if the whole response fits into net/http's buffer.
 func TestHTTP2ClientWithoutAWindow(t *testing.T) {
 	withHTTP2(t, func(t *testing.T, w *http2Fixture) {
 		c := w.dial2(t, http2.Setting{ID: http2.SettingInitialWindowSize, Val: 0})
@@ -278,7 +279,7 @@ func TestHTTP2IdleConnections(t *testing.T) {
 	}, func(p *web.Params) { p.Limits.MaxConns = 2 })
 }
 
-// TestHTTP2WorkIsBounded whether a client resets its streams or hangs up.
+// TestHTTP2WorkIsBounded checks the limit on handlers, whether a client resets its streams or disconnects.
 func TestHTTP2WorkIsBounded(t *testing.T) {
 	withHTTP2(t, func(t *testing.T, w *http2Fixture) {
 		c, other := w.dial2(t), w.dial2(t)
@@ -305,10 +306,10 @@ func TestHTTP2WorkIsBounded(t *testing.T) {
 	}, func(p *web.Params) { p.Limits.MaxConns, p.Limits.MaxStreams = 2, 3 })
 }
 
-// TestHTTP2AddressLeavesCapacityForOthers whether its requests work, or wait with a refusal that it does not read.
+// TestHTTP2AddressLeavesCapacityForOthers covers requests that run, and requests whose refusal the client does not read.
 func TestHTTP2AddressLeavesCapacityForOthers(t *testing.T) {
 	withHTTP2(t, func(t *testing.T, w *http2Fixture) {
-		for range 2 { // what it has used comes back
+		for range 2 { // the second round shows that the capacity is released
 			var greedy []*frameClient
 			for range 8 {
 				c := w.dial2(t, http2.Setting{ID: http2.SettingInitialWindowSize, Val: 0})

@@ -16,7 +16,7 @@ const idempotencyKeyHeader = "Idempotency-Key"
 
 type onceKey struct{}
 
-// requestOnce is a request's key and whether the surface took it.
+// requestOnce holds a request's idempotency key, and records whether the handler has called OnceOf.
 type requestOnce struct {
 	once  contract.Once
 	taken bool
@@ -33,16 +33,16 @@ func OnceOf(ctx context.Context) contract.Once {
 	return a.once
 }
 
-// errKeyIgnored is the fault of a surface that declares a route keyed and does not look at the key.
+// errKeyIgnored reports a bug in a module: the handler of a Keyed route has not called OnceOf.
 var errKeyIgnored = errors.New("the route accepts an Idempotency-Key, but its handler ignores the key: use web.OnceOf")
 
-// keyIgnored reports whether the request has a key that nobody took.
+// keyIgnored reports whether the request has an idempotency key that the handler has not read.
 func keyIgnored(ctx context.Context) bool {
 	a, ok := ctx.Value(onceKey{}).(*requestOnce)
 	return ok && !a.taken
 }
 
-// parseIdempotencyKey returns the request's key, "" for none.
+// parseIdempotencyKey validates and returns the request's Idempotency-Key. It returns "" if there is none.
 func parseIdempotencyKey(h http.Header) (string, error) {
 	values := h.Values(idempotencyKeyHeader)
 	if len(values) == 0 {
@@ -61,8 +61,8 @@ func parseIdempotencyKey(h http.Header) (string, error) {
 	return key, nil
 }
 
-// fingerprint is of the request as it came over the network: SHA-256 of the path, a zero byte and the raw body. Later
-// layers would see only what was understood of it.
+// fingerprint returns the SHA-256 of the path, a zero byte and the raw body. It is computed here, because later layers see only the
+// parsed request.
 func fingerprint(u *url.URL, body []byte) []byte {
 	sum := sha256.New()
 	sum.Write([]byte(u.EscapedPath()))

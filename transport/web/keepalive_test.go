@@ -11,7 +11,7 @@ import (
 	"holon/transport/web"
 )
 
-// TestDeadlinesEndWithTheirRequest: those of one request, long over, do not cut the next ones on its connection.
+// TestDeadlinesEndWithTheirRequest checks that the expired deadlines of one request do not abort later requests on its connection.
 func TestDeadlinesEndWithTheirRequest(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -86,7 +86,7 @@ func TestClientThatHangsUp(t *testing.T) {
 	})
 }
 
-// TestBadFraming is answered as bad: what cannot be read is no fault of ours.
+// TestBadFraming checks that an unreadable body is the client's error, and not the server's.
 func TestBadFraming(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -102,7 +102,7 @@ func TestBadFraming(t *testing.T) {
 	})
 }
 
-// TestUnwantedBodyIsNotSent: a client that asks first learns from the length alone.
+// TestUnwantedBodyIsNotSent checks that a client which waits for 100 Continue is refused by the length alone.
 func TestUnwantedBodyIsNotSent(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

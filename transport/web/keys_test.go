@@ -12,7 +12,7 @@ import (
 	"holon/transport/web"
 )
 
-// keyedAPI is an edge with two keyed routes and one that is not; they put what they got into got and title.
+// keyedAPI is an API with two Keyed routes and one other. The handlers store their input in got and title.
 func keyedAPI(t *testing.T) (e *testAPI, got *contract.Once, title *string) {
 	got, title = new(contract.Once), new(string)
 	take := func(ctx context.Context, in *titleIn) (*struct{}, error) {

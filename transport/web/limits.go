@@ -11,33 +11,33 @@ import (
 	"holon/transport/internal/httpserver"
 )
 
-// Limits bound what one client can cost. Every limit refuses; none truncates.
+// Limits bound the resources that clients can use. Input that exceeds a limit is refused, never truncated.
 type Limits struct {
-	// RequestTimeout is the deadline of a route that names none.
+	// RequestTimeout is the default of Route.Timeout.
 	RequestTimeout time.Duration
-	// ReadHeaderTimeout bounds the arrival of a request's headers.
+	// ReadHeaderTimeout is how long a client may take to send a request's headers.
 	ReadHeaderTimeout time.Duration
-	// IdleTimeout closes a kept connection that is not used.
+	// IdleTimeout is how long an unused keep-alive connection stays open.
 	IdleTimeout time.Duration
-	// MaxHeaderBytes is the size of all headers together.
+	// MaxHeaderBytes limits the total size of a request's headers.
 	MaxHeaderBytes int
-	// MaxHeaderFields is their number.
+	// MaxHeaderFields limits the number of a request's header fields.
 	MaxHeaderFields int
-	// MaxURL is the length of the request's target in bytes.
+	// MaxURL limits the length of a request's target, in bytes.
 	MaxURL int
-	// MaxBody is the size of a request's body in bytes.
+	// MaxBody limits the size of a request's body, in bytes.
 	MaxBody int64
-	// MaxConns is the number of open connections; further ones wait.
+	// MaxConns limits the number of open connections. Further clients wait.
 	MaxConns int
-	// MaxConnsPerAddress is the number of open connections of one client address; further ones are closed. 0 means
-	// no limit, which is right behind a proxy.
+	// MaxConnsPerAddress limits the open connections of one client address. Further connections are closed. 0 means no limit, which is
+	// right behind a proxy.
 	MaxConnsPerAddress int
-	// IdleGrace is how long a server that stops keeps connections open whose clients may be about to send another
-	// request, see Server.Shutdown.
+	// IdleGrace is how long a stopping server keeps idle connections open, since their clients may be about to send another request.
+	// See Server.Shutdown.
 	IdleGrace time.Duration
 	// HTTP2 says where clients may use HTTP/2: HTTP2OverTLS, HTTP2Always or HTTP2Never. Empty means never.
 	HTTP2 string
-	// MaxStreams is the number of requests that one HTTP/2 connection may have open; further ones wait in the client.
+	// MaxStreams limits the open requests of one HTTP/2 connection. Further requests wait in the client.
 	MaxStreams int
 }
 
@@ -45,13 +45,13 @@ type Limits struct {
 const (
 	// HTTP2OverTLS offers HTTP/2 in the TLS handshake.
 	HTTP2OverTLS = "tls"
-	// HTTP2Always also accepts it without TLS, from clients that begin with it (prior knowledge).
+	// HTTP2Always also accepts HTTP/2 without TLS, from clients that begin with it (prior knowledge).
 	HTTP2Always = "always"
 	// HTTP2Never serves HTTP/1.1 only.
 	HTTP2Never = "never"
 )
 
-// DefaultLimits are those of a public server that nothing protects.
+// DefaultLimits returns limits that suit a public server with no proxy in front of it.
 func DefaultLimits() Limits {
 	return Limits{
 		RequestTimeout:     10 * time.Second,
@@ -65,11 +65,11 @@ func DefaultLimits() Limits {
 		MaxConnsPerAddress: 0,
 		IdleGrace:          time.Second,
 		HTTP2:              HTTP2OverTLS,
-		MaxStreams:         128, // fewer than a gateway passes to a service at first, so that one page does not count as an overload
+		MaxStreams:         128, // below the gateway's initial concurrency limit for an upstream, so that one page cannot cause an overload
 	}
 }
 
-// limitID is one bound on what a client can cost. Its number is its line in Limits.Describe.
+// limitID identifies a limit. It is the limit's index in the result of Limits.Describe.
 type limitID uint8
 
 const (
@@ -80,29 +80,29 @@ const (
 	limitBodyTimeout
 	limitRequestTimeout
 	limitHeaderTimeout
-	// limitConnections is met by each client that had to wait for another's connection to end.
+	// limitConnections counts the clients that had to wait for another connection to end.
 	limitConnections
 	limitConnectionsPerAddress
 	limitWriteTimeout
-	// limitMalformed is what is no HTTP/1.1, also an expectation other than 100-continue, which is answered 417.
+	// limitMalformed counts invalid HTTP, and Expect headers other than 100-continue, which get 417.
 	limitMalformed
-	// limitOverload is met by requests that the node has no room for, see Doorman.
+	// limitOverload counts the requests that Admission has rejected.
 	limitOverload
 )
 
-// Limit is a bound as people look it up.
+// Limit describes one limit for operators.
 type Limit struct {
-	// Name is also the label of holon_http_refused_total.
+	// Name is the limit's name, and its label in holon_http_refused_total.
 	Name string `json:"name"`
-	// Setting is the key of what changes it, "" for what follows from others or is fixed.
+	// Setting is the key of the setting that changes the limit. It is empty if the limit is fixed or derived.
 	Setting string `json:"setting,omitempty"`
-	// Now is its value, sizes in the units of the configuration.
+	// Now is the current value. Sizes are written as in the configuration.
 	Now string `json:"now,omitempty"`
-	// Refusal is what a client meets beyond it: a status and a code, or what becomes of its connection.
+	// Refusal is the result of exceeding the limit: a status and an error code, or what happens to the connection.
 	Refusal string `json:"refusal"`
 }
 
-// Describe lists every limit that is counted.
+// Describe lists every limit that holon_http_refused_total counts.
 func (l Limits) Describe() []Limit {
 	set := func(name, now, refusal string) Limit { return Limit{name, "gateway." + name, now, refusal} }
 	return []Limit{
@@ -121,7 +121,7 @@ func (l Limits) Describe() []Limit {
 	}
 }
 
-// describeStallLimit is the limit for who stops or trickles.
+// describeStallLimit describes the limit for clients that stall or are too slow.
 func describeStallLimit(maxIdle time.Duration) string {
 	return strconv.Itoa(int(maxIdle.Seconds())) + "s without a byte, or less than " + formatBytes(httpserver.MinBytesPerSecond) + " a second"
 }
@@ -147,13 +147,13 @@ func formatBytes(n int64) string {
 	return strconv.FormatInt(n, 10) + units[i]
 }
 
-// serverMetrics count open connections, and what met a limit.
+// serverMetrics counts open connections, and the requests and connections that exceeded a limit.
 type serverMetrics struct {
 	refused *prometheus.CounterVec
-	// byLimit has a series for every limit from the start: that nothing was refused is news too.
+	// byLimit has the counter of each limitID. All exist from the start, so that monitoring shows zero instead of no data.
 	byLimit []prometheus.Counter
 	conns   prometheus.Gauge
-	// server is the one that serves the API, nil before there is one.
+	// server is the Server that serves the API. It holds nil until NewServer is called.
 	server atomic.Pointer[Server]
 }
 
@@ -174,6 +174,7 @@ func newServerMetrics() *serverMetrics {
 
 func (m *serverMetrics) countRefusal(l limitID) { m.byLimit[l].Inc() }
 
+// capacityUses reports the open connections and their limit, for the capacity metrics.
 func (m *serverMetrics) capacityUses() []capacity.Use {
 	s := m.server.Load()
 	if s == nil {

@@ -41,7 +41,7 @@ func TestLimitsAreDescribed(t *testing.T) {
 			byName["request_timeout"].Now, byName["body_timeout"].Now, byName["write_timeout"].Now})
 }
 
-// TestLimitsAreCounted meets each limit in turn, on connections in a bubble, and finds it counted once, and nothing else.
+// TestLimitsAreCounted exceeds each limit in turn, and checks that only this limit is counted, once.
 func TestLimitsAreCounted(t *testing.T) {
 	t.Parallel()
 	const get = "GET /nothing HTTP/1.1\r\nHost: x\r\n"
@@ -67,7 +67,7 @@ func TestLimitsAreCounted(t *testing.T) {
 				s, p := serve(t, e, e.limits)
 				defer stop(t, s)
 				c := p.dial(t)
-				go func() { _, _ = c.Write([]byte(row.send)) }() // the server may have enough before the end
+				go func() { _, _ = c.Write([]byte(row.send)) }() // the server may close before it has read all
 				if row.status != 0 {
 					r, body := c.receive()
 					require.Equal(t, row.status, r.StatusCode, body)
@@ -90,7 +90,7 @@ func TestLimitsAreCounted(t *testing.T) {
 	}
 }
 
-// hangingAPI is a patient edge with a route that never ends by itself.
+// hangingAPI is a slowAPI with a route that never returns by itself.
 func hangingAPI(t *testing.T) *testAPI {
 	return newTestAPI(t, func(a *web.API) {
 		web.Add(a, public("POST", "/books"), func(context.Context, *titleIn) (*bookOut, error) { return &bookOut{}, nil })
@@ -102,21 +102,21 @@ func hangingAPI(t *testing.T) *testAPI {
 	})
 }
 
-// largeResponse answers with more than a connection that nobody reads from can hold.
+// largeResponse returns more bytes than a connection can buffer.
 func largeResponse(context.Context, *struct{}) (*bookOut, error) {
 	out := &bookOut{}
 	out.Body.Title = strings.Repeat("x", 4<<20)
 	return out, nil
 }
 
-// TestIdleConnectionsMeetNoLimit, and neither do clients that go.
+// TestIdleConnectionsMeetNoLimit also covers clients that disconnect.
 func TestIdleConnectionsMeetNoLimit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		e := slowAPI(t, 0)
 		s, p := serve(t, e, e.limits)
 		defer stop(t, s)
-		p.dial(t).requireClosed() // a browser connects ahead of what it may want
+		p.dial(t).requireClosed() // browsers open connections in advance
 		idle, gone := p.dial(t), p.dial(t)
 		requestOK(idle)
 		gone.send("GET / HT")
@@ -127,7 +127,7 @@ func TestIdleConnectionsMeetNoLimit(t *testing.T) {
 		synctest.Wait()
 		require.Zero(t, e.metricValue(t, "holon_http_connections", map[string]string{}))
 		for _, l := range e.limits.Describe() {
-			if l.Name != "malformed" { // half a request line is one
+			if l.Name != "malformed" { // half a request line counts as malformed
 				require.Zero(t, e.refusalCount(t, l.Name), l.Name)
 			}
 		}

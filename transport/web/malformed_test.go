@@ -17,8 +17,7 @@ import (
 
 var errTimeout = os.ErrDeadlineExceeded
 
-// TestMalformedRequests: of ten thousand requests that no client should send, none is answered as our fault, none
-// panics, and nothing is left of them.
+// TestMalformedRequests sends ten thousand malformed requests. None may cause a server error, a panic or a leak.
 func TestMalformedRequests(t *testing.T) {
 	testenv.SkipIfShort(t)
 	e := slowAPI(t, 0)
@@ -42,7 +41,7 @@ func TestMalformedRequests(t *testing.T) {
 			}
 		}
 	}
-	send(rand.New(rand.NewPCG(0, 0))) // what is made once is made now
+	send(rand.New(rand.NewPCG(0, 0))) // warms up lazy initialization
 	require.Eventually(t, func() bool { return s.Connections() == 0 }, tolerance, time.Millisecond)
 	before := measureResources()
 	var clients sync.WaitGroup

@@ -23,7 +23,7 @@ func oneConnServer(t *testing.T, h http.Handler) (*web.Server, *pipes, *logBuffe
 	return s, p, log
 }
 
-// TestConnectionsOverTheLimitWait for one to end, where those over an address's share are closed.
+// TestConnectionsOverTheLimitWait checks that such connections wait for a slot, unlike those over the limit of an address.
 func TestConnectionsOverTheLimitWait(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -55,7 +55,7 @@ func TestConnectionsOverTheLimitWait(t *testing.T) {
 	})
 }
 
-// TestWaitingClientIsServedWhenTheServerStops: it has been accepted, so nobody else will.
+// TestWaitingClientIsServedWhenTheServerStops matters because the client has been accepted, so no other server can serve it.
 func TestWaitingClientIsServedWhenTheServerStops(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -106,7 +106,6 @@ func TestFullServerLogsAWarning(t *testing.T) {
 	}
 }
 
-// TestServerWithoutALimitIsNeverFull.
 func TestServerWithoutALimitIsNeverFull(t *testing.T) {
 	t.Parallel()
 	l := web.DefaultLimits()
@@ -115,7 +114,7 @@ func TestServerWithoutALimitIsNeverFull(t *testing.T) {
 	require.False(t, s.Full())
 }
 
-// TestLongestIdleConnectionIsEvicted for a client that waits, unless it was just at work.
+// TestLongestIdleConnectionIsEvicted checks that a waiting client evicts an idle connection, unless that was used recently.
 func TestLongestIdleConnectionIsEvicted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -135,7 +134,7 @@ func TestLongestIdleConnectionIsEvicted(t *testing.T) {
 		next := p.dial(t)
 		requestOK(next)
 		require.InDelta(t, 400*time.Millisecond, time.Since(began), float64(250*time.Millisecond), "as soon as one has been idle for a second")
-		silent.requireClosed() // it has never asked for anything
+		silent.requireClosed() // it has never sent a request
 		requestOK(old)
 		requestOK(busy)
 		<-time.After(2 * time.Second)

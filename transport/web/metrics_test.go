@@ -33,7 +33,7 @@ func (e *testAPI) metricValue(t testing.TB, name string, labels map[string]strin
 	return 0
 }
 
-// requestCount returns how many requests of a route were answered with a status.
+// requestCount returns how many requests of a route ended with a status.
 func (e *testAPI) requestCount(t testing.TB, method, route, code string) int {
 	t.Helper()
 	return e.metricValue(t, "holon_http_requests_total", map[string]string{"method": method, "route": route, "code": code})
@@ -103,7 +103,7 @@ func TestOneAPIPerRegistry(t *testing.T) {
 	require.ErrorContains(t, err, "register http metrics")
 }
 
-// refusalCount returns how often a limit was met.
+// refusalCount returns how often a limit was exceeded.
 func (e *testAPI) refusalCount(t testing.TB, limit string) int {
 	t.Helper()
 	return e.metricValue(t, "holon_http_refused_total", map[string]string{"limit": limit})

@@ -15,14 +15,15 @@ import (
 	"holon/transport/status"
 )
 
-// suspendedChain is the rest of a route's chain, while the request passes through the Middleware of its surface.
+// suspendedChain holds the remaining steps of a route's chain while the request passes through Surface.Middleware.
 type suspendedChain struct {
 	operation *huma.Operation
 	next      func(huma.Context)
-	// request is the original, and wildcards are the names of its path values.
+	// request is the request before the middleware, and wildcards are the names of its path values.
 	request   *http.Request
 	wildcards []string
-	// state is what the rest has noted. It is set when the rest returns, which may be after the response and in another goroutine.
+	// state is the request state that the remaining steps have produced. It is set when they return, which may be after the response
+	// has ended and in another goroutine.
 	state atomic.Pointer[requestState]
 }
 
@@ -38,7 +39,7 @@ func buildSurfaceMiddleware(s Surface, errs errorWriter) http.Handler {
 
 var wildcardPattern = regexp.MustCompile(`\{(\w+)`)
 
-// middlewareStep is the step of a route's chain that leads through its surface's middleware.
+// middlewareStep returns the step of a route's chain that runs the surface's middleware.
 func middlewareStep(middleware http.Handler, route Route) func(huma.Context, func(huma.Context)) {
 	var wildcards []string
 	for _, found := range wildcardPattern.FindAllStringSubmatch(route.Path, -1) {
@@ -60,15 +61,15 @@ var errContextReplaced = errors.New("an HTTP middleware replaced the request's c
 // chainResumer is the handler at the end of a surface's middleware.
 type chainResumer struct{ errors errorWriter }
 
-// ServeHTTP goes on with the route, with the request and the writer that the middleware has passed on.
+// ServeHTTP runs the remaining steps of the route's chain, with the request and the writer that the middleware has passed on.
 func (h chainResumer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s, ok := r.Context().Value(suspendedChainKey{}).(*suspendedChain)
 	if !ok {
 		writeProblem(w, r, h.errors.logAndConvert(r.Context(), status.Wrap(errContextReplaced)))
 		return
 	}
-	r = r.WithContext(r.Context()) // the rest changes its fields
-	if r.Pattern == "" {           // a new request, and not a copy
+	r = r.WithContext(r.Context()) // a copy, because later steps change its fields
+	if r.Pattern == "" {           // the middleware has made a new request, which lacks the path values
 		for _, name := range s.wildcards {
 			r.SetPathValue(name, s.request.PathValue(name))
 		}

@@ -15,7 +15,7 @@ import (
 	"holon/transport/web"
 )
 
-// middlewareAPI has routes for those who send the token "ada", inside one middleware.
+// middlewareAPI has routes inside one middleware, which accept the token "ada".
 func middlewareAPI(t *testing.T, recorder *web.Recorder, middleware func(http.Handler) http.Handler) *testAPI {
 	t.Helper()
 	type input struct {

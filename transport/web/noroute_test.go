@@ -27,7 +27,7 @@ func TestNoRoute(t *testing.T) {
 	}
 }
 
-// TestFrontIsForBrowsers shows the page at / to whoever asks for HTML. Clients of the API get the problem as at any other path.
+// TestFrontIsForBrowsers checks that a request for HTML at / gets the front page. API clients get a problem, as at any other path.
 func TestFrontIsForBrowsers(t *testing.T) {
 	t.Parallel()
 	e := newTestAPI(t, func(a *web.API) { web.Add(a, public("GET", "/books"), ok) }, func(p *web.Params) {

@@ -23,22 +23,22 @@ import (
 	"holon/transport/web/internal/routestats"
 )
 
-// RequestIDHeader carries the id that the edge gives to every request. A client's own is not taken over: it would be
-// a way to write into our logs.
+// RequestIDHeader is the response header with the ID that the API assigns to every request. An ID from the client is ignored, because
+// it would let clients write into the logs.
 const RequestIDHeader = "X-Request-Id"
 
 const tracerName = "holon/transport/web"
 
-// observer traces, logs and records requests.
+// observer traces each request, logs it, and passes it to the Recorder.
 type observer struct {
 	tracer   trace.Tracer
 	recorder *Recorder
 	log      *slog.Logger
-	// denialLogLimit bounds how many refusals are in the log: anybody can cause as many as they like.
+	// denialLogLimit limits the log messages about refused tokens, since any client can cause any number of them.
 	denialLogLimit *rate.Limiter
 }
 
-// newObserver leaves the tracer nil where nobody wants spans: requests have ids then, which cost less.
+// newObserver leaves the tracer nil if tracing is off. Requests then get only trace IDs, which are cheaper than spans.
 func newObserver(p Params) observer {
 	o := observer{recorder: p.Recorder, log: p.Log, denialLogLimit: rate.NewLimiter(rate.Every(6*time.Second), 10)}
 	if _, off := p.Tracer.(noop.TracerProvider); !off && p.Tracer != nil {
@@ -47,14 +47,14 @@ func newObserver(p Params) observer {
 	return o
 }
 
-// begin names the request, and opens what is kept of it.
+// begin assigns the request's ID, and returns a context with its trace and the journal that collects its calls.
 func (o *observer) begin(w *response, r *http.Request) context.Context {
 	v := &w.state
 	v.start, v.id, v.route = time.Now(), newRequestID(), routestats.NoRoute
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set(RequestIDHeader, v.id)
 	ctx := o.startTrace(v, r)
-	if given := contract.JournalOf(ctx); given.Measured() { // by a test
+	if given := contract.JournalOf(ctx); given.Measured() { // a test has supplied its own journal
 		v.journal = given
 	} else if o.recorder != nil {
 		ctx, v.journal = contract.WithJournal(ctx, v.start)
@@ -65,16 +65,16 @@ func (o *observer) begin(w *response, r *http.Request) context.Context {
 func newRequestID() string {
 	id, err := uuid.NewV7()
 	if err != nil {
-		return uuid.Nil.String() // no randomness left: the request matters more than its name
+		return uuid.Nil.String() // no randomness is available; serve the request anyway
 	}
 	return id.String()
 }
 
-// end is the last that happens to a request, also while a panic passes.
+// end ends the request's span, logs the request and records it. It is the last step of a request, and also runs during a panic.
 func (o *observer) end(w *response, r *http.Request) {
 	v, httpStatus := &w.state, w.reportedStatus()
 	if httpStatus == 0 && v.abortCode == "" {
-		httpStatus = http.StatusOK // net/http is about to write it
+		httpStatus = http.StatusOK // net/http is about to send this status
 	}
 	if v.span != nil {
 		endSpan(v, httpStatus)
@@ -109,21 +109,22 @@ func (o *observer) end(w *response, r *http.Request) {
 		o.recorder.add(ring, record)
 	}
 	if waiter != nil {
-		waiter <- record // there is room for one, and only one is sent
+		waiter <- record // never blocks: the channel has a capacity of 1 and gets only this value
 	}
 }
 
-// codeTokenExpired is the reason of a refusal that happens to everybody.
+// codeTokenExpired is the error code of an expired token. Expiry is routine, so logDenial skips it.
 const codeTokenExpired = "token_expired"
 
-// logDenial tells the operator why a token was refused, which its client learns only in part. Each is in the line for debugging.
+// logDenial logs why a token was refused, in more detail than the client gets. It is rate-limited, but the debug message of each
+// request has the reason too.
 func (o *observer) logDenial(ctx context.Context, v *requestState) {
 	if v.denialCode != codeTokenExpired && o.denialLogLimit.Allow() {
 		o.log.InfoContext(ctx, "token refused", "route", v.route, "why", v.reason)
 	}
 }
 
-// newRecord writes down a request. It is called for few.
+// newRecord builds the Recorder's entry for a request. Few requests need one, so it may allocate.
 func newRecord(v *requestState, r *http.Request, httpStatus int) Request {
 	out := Request{
 		Time: v.start, Method: truncateText(r.Method, maxRecordedMethod), Route: v.route, Path: truncateText(r.URL.Path, maxRecordedPath),
@@ -135,18 +136,18 @@ func newRecord(v *requestState, r *http.Request, httpStatus int) Request {
 	case v.abortCode != "":
 		out.Code = v.abortCode
 	case out.Code == "" && httpStatus >= http.StatusBadRequest:
-		out.Code = defaultCode(httpStatus) // huma's own
+		out.Code = defaultCode(httpStatus) // huma's own errors do not reach the journal
 	}
 	out.Calls, out.MoreCalls = v.journal.Calls()
 	return out
 }
 
-// startTrace joins the trace that the client sent or begins one of its own. Where spans are wanted, it opens the
-// request's: whether it is kept is for the provider to say, and nothing is written down for one that is not.
+// startTrace joins the client's trace or begins a new one. If tracing is on, it also starts the request's span. The provider's sampler
+// decides whether the span is recorded, and only a recorded span gets attributes.
 //
-// A provider says by default what the client's traceparent does: its last flag has a request kept, or not, and one
-// without the header is kept. Where clients are not to decide, set OTEL_TRACES_SAMPLER to always_on, or to traceidratio
-// with the share in OTEL_TRACES_SAMPLER_ARG; parentbased_traceidratio leaves the decision with them, where they make one.
+// The default sampler follows the sampled flag of the client's traceparent header, and records requests without that header. To keep
+// clients from deciding, set OTEL_TRACES_SAMPLER to always_on, or to traceidratio with the share in OTEL_TRACES_SAMPLER_ARG. With
+// parentbased_traceidratio, a client that sends the header still decides.
 func (o *observer) startTrace(v *requestState, r *http.Request) context.Context {
 	ctx := r.Context()
 	if r.Header.Get("Traceparent") != "" {
@@ -173,22 +174,22 @@ func urlScheme(r *http.Request) string {
 	return "http"
 }
 
-// newSpanContext begins a trace. The ids need to be unlikely to meet, not hard to guess.
+// newSpanContext returns the IDs of a new trace. They must be unlikely to collide, but need not be hard to guess.
 func newSpanContext() trace.SpanContext {
 	var traceID trace.TraceID
 	var spanID trace.SpanID
-	binary.LittleEndian.PutUint64(traceID[:8], rand.Uint64()|1) // an id of zeros is no id
+	binary.LittleEndian.PutUint64(traceID[:8], rand.Uint64()|1) // an ID of all zeros is invalid
 	binary.LittleEndian.PutUint64(traceID[8:], rand.Uint64())
 	binary.LittleEndian.PutUint64(spanID[:], rand.Uint64()|1)
 	return trace.NewSpanContext(trace.SpanContextConfig{TraceID: traceID, SpanID: spanID})
 }
 
-// endSpan says how the request ended. Only what is our fault is an error.
+// endSpan adds the request's outcome to its span and ends the span. Only a panic or a status of 500 or more counts as an error.
 func endSpan(v *requestState, httpStatus int) {
 	if v.grpc.httpStatus != 0 {
 		v.span.SetAttributes(attribute.Int("http.response.status_code", http.StatusOK), attribute.String("rpc.system", "grpc"),
 			attribute.Int("rpc.grpc.status_code", int(v.grpc.code)))
-	} else if httpStatus != 0 { // else the answer never began
+	} else if httpStatus != 0 { // 0 means that the response never began
 		v.span.SetAttributes(attribute.Int("http.response.status_code", httpStatus))
 	}
 	switch {
@@ -202,17 +203,17 @@ func endSpan(v *requestState, httpStatus int) {
 	v.span.End()
 }
 
-// knownMethods are the methods there are names for; a client may invent others.
+// knownMethods are the methods that spans and metrics show by name. Clients can invent any number of others.
 var knownMethods = []string{http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete,
 	http.MethodConnect, http.MethodOptions, http.MethodTrace}
 
-// What OpenTelemetry's conventions put in the place of an unknown method.
+// OpenTelemetry's conventions replace an unknown method with these values, in a span's name and in its attribute.
 const (
 	otherMethodInName      = "HTTP"
 	otherMethodInAttribute = "_OTHER"
 )
 
-// knownMethodOr returns a method that is known, and else the fallback.
+// knownMethodOr returns method if it is one of knownMethods, and fallback otherwise.
 func knownMethodOr(method, fallback string) string {
 	if slices.Contains(knownMethods, method) {
 		return method

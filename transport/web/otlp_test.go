@@ -16,7 +16,7 @@ import (
 	"holon/transport/web"
 )
 
-// TestTracesOfInvalidText reach a collector, together with those of others: it would refuse them all.
+// TestTracesOfInvalidText checks that such spans reach a collector. Invalid UTF-8 would make it refuse the whole batch.
 func TestTracesOfInvalidText(t *testing.T) {
 	t.Parallel()
 	paths := make(chan string, 10)

@@ -10,24 +10,25 @@ import (
 	"holon/transport/status"
 )
 
-// Admission knows what this node can do. A request that it has no room for waits before its token is checked and its body
-// is read.
+// Admission protects the node from overload. While the node has no free capacity, a request waits before its token is checked and its
+// body is read.
 type Admission interface {
-	// Busy reports whether a request has to Come. It is asked once about each.
+	// Busy reports whether a request must call Come before it proceeds. The API calls it once for each request.
 	Busy() bool
-	// Come waits until a request may begin, and reports whether it may; if so, it ends with Leave, unless at is 0. When leaving is
-	// closed, all may.
+	// Come waits for free capacity, and reports whether the request may proceed. If it may and at is not 0, the API calls Leave(at)
+	// when the request ends. Once leaving is closed, which means that the server drains, all requests may proceed.
 	Come(says AdmissionHints, leaving <-chan struct{}) (at int64, ok bool)
 	Leave(at int64)
 }
 
-// AdmissionHints is what a request says of itself, which nobody has looked at.
+// AdmissionHints describes a request by its headers, which have not been verified yet.
 type AdmissionHints struct {
-	// Known requests have an Authorization header or the Cookie, Keyed ones an Idempotency-Key.
+	// Known is true if the request has an Authorization header or the Cookie. Keyed is true if it has an Idempotency-Key.
 	Known, Keyed bool
 }
 
-// exemptFromShedding reports whether a request is for what has to answer just when there is too much to do.
+// exemptFromShedding reports whether a request must be served even under overload. That holds for Vital proxy routes, and for Alone
+// routes without path parameters.
 func (d *dispatcher) exemptFromShedding(r *http.Request) bool {
 	if p := d.findProxyRoute(r); p != nil {
 		return p.Vital
@@ -37,18 +38,18 @@ func (d *dispatcher) exemptFromShedding(r *http.Request) bool {
 	})
 }
 
-// awaitAdmission waits for a request's turn.
+// awaitAdmission calls Admission.Come for a request.
 func (d *dispatcher) awaitAdmission(r *http.Request) (turn int64, admitted bool) {
 	return d.admission.Come(AdmissionHints{Known: r.Header["Authorization"] != nil || d.conventions.cookies.presentIn(r), Keyed: r.Header["Idempotency-Key"] != nil}, drainContext(r.Context()).Done())
 }
 
-// rejectOverloaded answers a request that the node has no room for.
+// rejectOverloaded sends 503 for a request that Admission has rejected.
 func (d *dispatcher) rejectOverloaded(w *response, r *http.Request) {
 	if _, hasOrigin := r.Header["Origin"]; hasOrigin {
 		d.selectCORS(w, r, d.findProxyRoute(r))
 	}
 	if w.servePreflight(r) {
-		return // for less than a refusal costs, and the page would not see that
+		return // a preflight response is cheaper than an error, which the browser would hide from the page
 	}
 	d.metrics.countRefusal(limitOverload)
 	d.overloadWarning.Do(func() {
@@ -65,19 +66,20 @@ func (d *dispatcher) rejectOverloaded(w *response, r *http.Request) {
 	}
 	w.WriteHeader(http.StatusServiceUnavailable)
 	if r.Method != http.MethodHead {
-		_, _ = w.Write(overloadedBody) // the client hung up: nobody is left to tell
+		_, _ = w.Write(overloadedBody) // fails only if the client has disconnected
 	}
 }
 
 var errOverloaded = status.New(status.Unavailable, "crowded", "this node is overloaded").
 	With(status.DetailHint, "repeat the request after the time in Retry-After; it had no effect")
 
-// overloadedBody is the answer to all who find no room. It has no trace: nothing is written down of them.
+// overloadedBody and overloadedHeader are the response to requests that are rejected for overload. They are prepared once, to keep a
+// rejection cheap. There is no trace ID, because such requests are neither traced nor recorded.
 var overloadedBody, overloadedHeader = func() ([]byte, http.Header) {
 	p := ProblemOf(context.Background(), errOverloaded)
 	body, err := json.Marshal(p)
 	if err != nil {
-		panic(err) // it is a constant
+		panic(err) // the input is constant
 	}
 	h := p.GetHeaders()
 	h.Set("Content-Type", problemMediaType)

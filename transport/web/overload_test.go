@@ -12,7 +12,7 @@ import (
 	"holon/transport/web"
 )
 
-// fakeAdmission lets nobody in, or all, and notes what they said.
+// fakeAdmission admits all requests or none, and records their hints.
 type fakeAdmission struct {
 	open bool
 	says []web.AdmissionHints
@@ -27,7 +27,7 @@ func (d *fakeAdmission) Come(says web.AdmissionHints, _ <-chan struct{}) (int64,
 	return 7, d.open
 }
 
-// overloadedAPI is a server with a doorman, nobody to look at tokens, and a route that is always open.
+// overloadedAPI is a server with a fakeAdmission, no authenticator, and a route that is exempt from admission.
 func overloadedAPI(t *testing.T, d *fakeAdmission) (*testAPI, *client) {
 	t.Helper()
 	e := newTestAPI(t, func(a *web.API) {
@@ -89,7 +89,6 @@ func TestAdmittedRequestLeaves(t *testing.T) {
 	require.Equal(t, 1, d.left)
 }
 
-// TestVitalProxyRoutesAreNotShed pass without a turn.
 func TestVitalProxyRoutesAreNotShed(t *testing.T) {
 	t.Parallel()
 	d := &fakeAdmission{}
@@ -102,7 +101,7 @@ func TestVitalProxyRoutesAreNotShed(t *testing.T) {
 	}
 }
 
-// vitalRouter is a way out whose payments are critical.
+// vitalRouter is a ProxyRouter whose route for payments is Vital.
 type vitalRouter struct{}
 
 func (vitalRouter) Find(r *http.Request) *web.ProxyRoute {
@@ -111,7 +110,8 @@ func (vitalRouter) Find(r *http.Request) *web.ProxyRoute {
 	})}
 }
 
-// TestEveryRequestIsAdmitted by itself, whatever its connection does: also one that arrives together with another, or is the last.
+// TestEveryRequestIsAdmitted checks that each request passes admission on its own, even if it is pipelined or the last on its
+// connection.
 func TestEveryRequestIsAdmitted(t *testing.T) {
 	t.Parallel()
 	d := &fakeAdmission{open: true}

@@ -12,7 +12,7 @@ import (
 	"holon/transport/web"
 )
 
-// panickingAPI is an edge whose only route panics.
+// panickingAPI is an API whose only route panics.
 func panickingAPI(t *testing.T, value any) *testAPI {
 	return newTestAPI(t, func(a *web.API) {
 		web.Add(a, public("GET", "/books"), func(context.Context, *struct{}) (*struct{}, error) { panic(value) })
@@ -44,7 +44,7 @@ func TestAbortGoesOn(t *testing.T) {
 	require.Empty(t, e.log.String())
 }
 
-// TestPanicInTheMiddleOfAResponse cuts the connection: half an answer with a problem behind it would look whole.
+// TestPanicInTheMiddleOfAResponse checks that the connection is aborted. A partial response followed by a problem would seem complete.
 func TestPanicInTheMiddleOfAResponse(t *testing.T) {
 	t.Parallel()
 	e := newTestAPI(t, func(a *web.API) {

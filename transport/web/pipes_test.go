@@ -47,7 +47,7 @@ type client struct {
 	in *bufio.Reader
 }
 
-// dial connects from an address of nobody in particular.
+// dial connects from a default address.
 func (p *pipes) dial(t *testing.T) *client { return p.dialFrom(t, "192.0.2.1:1234") }
 
 func (p *pipes) dialFrom(t *testing.T, addr string) *client {
@@ -72,7 +72,7 @@ func (c *client) send(s string) {
 	require.NoError(c.t, err)
 }
 
-// receive reads an answer to its end.
+// receive reads a whole response.
 func (c *client) receive() (*http.Response, string) {
 	c.t.Helper()
 	r, err := http.ReadResponse(c.in, nil)

@@ -33,14 +33,14 @@ type Problem struct {
 	Details map[string]string `json:"-"`
 
 	header http.Header
-	// extensions are those of a route's own error type, which are sent beside the problem's.
+	// extensions are the additional JSON members of a route's own error type. They are sent together with the problem's members.
 	extensions map[string]json.RawMessage
 	cause      error
-	// hiddenCauses are the causes that a route has given to a 5xx error of huma. Only the log gets them.
+	// hiddenCauses are the errors that a route has passed to a 5xx error of huma. They are logged, but never sent.
 	hiddenCauses error
-	// denialReason says to the operator why a token was refused.
+	// denialReason explains to the operator why a token was refused.
 	denialReason string
-	// fromHuma says that huma is about to write the problem, and not a route that has it as its body.
+	// fromHuma is true if huma made the problem for a request that it refused. It is false if a route returns a Problem as its output.
 	fromHuma bool
 }
 
@@ -69,8 +69,8 @@ func (p *Problem) GetHeaders() http.Header {
 	return p.header
 }
 
-// ProblemOf turns any error into a problem. A status.Error and an error with the method GetStatus() int, such as huma's, keep their status
-// and message. Any other says nothing but "internal error".
+// ProblemOf turns any error into a problem. A status.Error and an error with the method GetStatus() int, such as huma's, keep their
+// status and message. Any other error becomes a 500 whose detail is only "internal error".
 func ProblemOf(ctx context.Context, err error) *Problem {
 	var p *Problem
 	if httpErr := asHTTPError(err); httpErr != nil {
@@ -82,7 +82,8 @@ func ProblemOf(ctx context.Context, err error) *Problem {
 	if headersErr, ok := asOutsideStatus[huma.HeadersError](err); ok {
 		for name, values := range errorHeader(headersErr) {
 			if name = http.CanonicalHeaderKey(name); name != "Www-Authenticate" || !slices.Equal(values, []string{defaultConventions.challenge()}) {
-				p.GetHeaders()[name] = slices.Clone(values) // huma.Error401Unauthorized cannot know the API's challenge
+				// skips the default challenge of huma.Error401Unauthorized, since the API may have another
+				p.GetHeaders()[name] = slices.Clone(values)
 			}
 		}
 	}
@@ -92,7 +93,7 @@ func ProblemOf(ctx context.Context, err error) *Problem {
 	return p
 }
 
-// errorHeader does not write to the error, as Problem.GetHeaders may: requests can share it.
+// errorHeader returns an error's headers without writing to the error, which requests may share. Problem.GetHeaders can write to it.
 func errorHeader(err huma.HeadersError) http.Header {
 	if p, ok := err.(*Problem); ok {
 		return p.header
@@ -116,10 +117,10 @@ func problemFromStatus(ctx context.Context, e *status.Error) *Problem {
 	return p
 }
 
-// statusClientGone is the customary status of a client that hung up.
+// statusClientGone is the customary status for a request whose client has disconnected.
 const statusClientGone = 499
 
-// newProblem fills in what follows from the HTTP status.
+// newProblem returns a problem with the title, code and challenge that follow from the HTTP status, and with the context's trace ID.
 func newProblem(ctx context.Context, httpStatus int, detail string) *Problem {
 	p := &Problem{Type: blankProblemType, Title: http.StatusText(httpStatus), Status: httpStatus, Detail: detail}
 	if httpStatus == statusClientGone {
@@ -141,8 +142,8 @@ func (p *Problem) withHint(hint string) *Problem {
 	return p
 }
 
-// defaultCode is the code of a failure that only HTTP knows, such as 415: the closed set's name where it has one, the
-// status in snake_case where not.
+// defaultCode returns the error code for an HTTP status. That is the name of the matching status.Code, or else the status text in
+// snake_case, as for 415.
 func defaultCode(httpStatus int) string {
 	if c := status.FromHTTP(httpStatus); c.HTTP() == httpStatus {
 		return c.String()
@@ -150,13 +151,13 @@ func defaultCode(httpStatus int) string {
 	return strings.ReplaceAll(strings.ToLower(http.StatusText(httpStatus)), " ", "_")
 }
 
-// humaProblem is how huma reports what it finds wrong with a request.
+// humaProblem builds the problem for a request that huma could not parse or validate.
 func humaProblem(ctx context.Context, httpStatus int, detail string, errs []error) *Problem {
 	p := problemWithErrors(ctx, httpStatus, detail, errs)
 	p.fromHuma = true
 	switch httpStatus {
 	case http.StatusBadRequest:
-		if len(errs) > 0 { // none means that there is no body, which the detail says
+		if len(errs) > 0 { // without errors the body is missing, and huma's detail says so
 			p.Detail = "the request body could not be read"
 		}
 	case http.StatusUnsupportedMediaType:
@@ -166,7 +167,8 @@ func humaProblem(ctx context.Context, httpStatus int, detail string, errs []erro
 	return p
 }
 
-// problemWithErrors returns a problem that lists the errors. For a failure of the server, it lists only those that are made for clients.
+// problemWithErrors returns a problem that lists errs. With a status of 500 or more, it lists only errors of the type
+// huma.ErrorDetailer, and keeps the others for the log.
 func problemWithErrors(ctx context.Context, httpStatus int, detail string, errs []error) *Problem {
 	p := newProblem(ctx, httpStatus, detail)
 	for _, err := range errs {
@@ -181,22 +183,22 @@ func problemWithErrors(ctx context.Context, httpStatus int, detail string, errs 
 	return p
 }
 
-// configureHuma makes huma speak Problem. Its switches are variables of its package, so this is done once for the process
-// and always to the same effect.
+// configureHuma makes huma use Problem for its errors, and tightens its validation. Huma's options are package variables, so they are
+// set once for the process and are the same for all APIs.
 var configureHuma = sync.OnceFunc(func() {
 	huma.NewError = func(s int, detail string, errs ...error) huma.StatusError {
 		p := problemWithErrors(context.Background(), s, detail, errs)
-		p.GetHeaders() // made now, since requests may share the error
+		p.GetHeaders() // creates the map now, since requests may share the error
 		return p
 	}
 	huma.NewErrorWithContext = func(c huma.Context, s int, detail string, errs ...error) huma.StatusError {
 		return humaProblem(c.Context(), s, detail, errs)
 	}
-	// A second "Password" would pass unchecked by the schema of "password" and be decoded into its field.
+	// Otherwise a member "Password" would skip the schema of "password", and still be decoded into that field.
 	huma.ValidateStrictCasing = true
-	// A list that is absent is an empty one; null is refused on the way in and never sent.
+	// An absent list is an empty list. Null is refused in requests, and never sent in responses.
 	huma.DefaultArrayNullable = false
-	// What the parsers of the standard library say repeats the value.
+	// Errors of the standard library's parsers repeat the value, which may be secret, so they are left out of messages.
 	huma.ErrorFormatter = func(format string, args ...any) string {
 		for _, arg := range args {
 			if _, ok := arg.(error); ok {
@@ -207,7 +209,8 @@ var configureHuma = sync.OnceFunc(func() {
 	}
 })
 
-// asHTTPError returns the error in a chain that names its own HTTP status, such as huma.Error404NotFound. It returns nil if there is none.
+// asHTTPError returns the error in err's chain that has its own HTTP status of 300 to 599, such as huma.Error404NotFound. It returns
+// nil if there is none.
 func asHTTPError(err error) huma.StatusError {
 	httpErr, ok := asOutsideStatus[huma.StatusError](err)
 	if !ok || httpErr.GetStatus() < http.StatusMultipleChoices || httpErr.GetStatus() > 599 {
@@ -216,7 +219,8 @@ func asHTTPError(err error) huma.StatusError {
 	return httpErr
 }
 
-// asOutsideStatus is errors.AsType, but does not look into a status.Error: what that wraps is a cause, which clients do not see.
+// asOutsideStatus is like errors.AsType, but ignores errors that a status.Error wraps. Such an error is an internal cause, which
+// clients must not see.
 func asOutsideStatus[E error](err error) (E, bool) {
 	found, ok := errors.AsType[E](err)
 	if !ok {
@@ -227,11 +231,12 @@ func asOutsideStatus[E error](err error) (E, bool) {
 	return found, first == inside
 }
 
-// problemFromHTTPError makes a new problem, since the error may be a variable that requests share.
+// problemFromHTTPError converts an error that has its own HTTP status. It always makes a new problem, since requests may share the
+// error.
 func problemFromHTTPError(ctx context.Context, httpErr huma.StatusError) *Problem {
 	p := newProblem(ctx, httpErr.GetStatus(), httpErr.Error())
 	if p.Status == http.StatusUnauthorized || p.Status == http.StatusForbidden {
-		p.denialReason = "the route refused the caller" // its message could be about persons
+		p.denialReason = "the route refused the caller" // the error's message may contain personal data
 	}
 	if detailed, ok := httpErr.(huma.ErrorDetailer); ok {
 		p.Errors = []FieldError{newFieldError(detailed)}
@@ -239,7 +244,8 @@ func problemFromHTTPError(ctx context.Context, httpErr huma.StatusError) *Proble
 	if original, ok := httpErr.(*Problem); ok {
 		p.Details, p.hiddenCauses = maps.Clone(original.Details), original.hiddenCauses
 	}
-	// Huma would send the error's JSON. Members that a problem has are taken over, and the others become extension members (RFC 9457).
+	// Huma would send the error as JSON. Of that JSON, code, hint and errors go into the problem's fields. Members that a problem does
+	// not have become extension members (RFC 9457).
 	raw, err := json.Marshal(httpErr)
 	if err != nil || json.Unmarshal(raw, &p.extensions) != nil {
 		return p
@@ -249,7 +255,7 @@ func problemFromHTTPError(ctx context.Context, httpErr huma.StatusError) *Proble
 	if json.Unmarshal(p.extensions["code"], &code) == nil && code != "" {
 		p.Code = code
 	}
-	_ = json.Unmarshal(p.extensions["hint"], &p.Hint) // there may be none
+	_ = json.Unmarshal(p.extensions["hint"], &p.Hint) // the hint is optional
 	if json.Unmarshal(p.extensions["errors"], &fields) == nil && !slices.Contains(fields, FieldError{}) {
 		p.Errors = append(p.Errors, fields...)
 	}
@@ -258,7 +264,7 @@ func problemFromHTTPError(ctx context.Context, httpErr huma.StatusError) *Proble
 	}
 	for name, value := range p.extensions {
 		text := string(value)
-		_ = json.Unmarshal(value, &text) // what is not a string stays JSON
+		_ = json.Unmarshal(value, &text) // a value that is not a string stays JSON text
 		if p.Details == nil {
 			p.Details = make(map[string]string)
 		}

@@ -14,7 +14,7 @@ import (
 	"holon/transport/web"
 )
 
-// failingAPI is an edge whose only route answers an error.
+// failingAPI is an API whose only route returns err.
 func failingAPI(t *testing.T, err error) *testAPI {
 	return newTestAPI(t, func(a *web.API) { web.Add(a, public("GET", "/books"), fails(err)) })
 }

@@ -13,43 +13,47 @@ import (
 	"holon/transport/web/internal/routestats"
 )
 
-// ProxyRouter finds what serves requests that go to services which are no modules.
+// ProxyRouter finds the routes that the gateway's proxy serves.
 type ProxyRouter interface {
-	// Find returns the passage that takes a request, nil where none does or where a module's route does. It is asked for
-	// every request, before the modules' routes are.
+	// Find returns the proxy route that matches a request. It returns nil if none matches, or if a module's route takes precedence.
+	// The API calls it for every request, before it tries the routes of modules.
 	Find(r *http.Request) *ProxyRoute
 }
 
-// ProxyRoute is a route to somewhere outside. It is made once and kept while there is such a route.
+// ProxyRoute is a route that the gateway's proxy serves, usually by forwarding requests to an upstream. It holds the route's
+// statistics, so keep the same value for as long as the route exists.
 type ProxyRoute struct {
-	// Name is the route's in metrics, traces and records.
+	// Name identifies the route in metrics, traces and records.
 	Name string
-	// Timeout is how long the service may be silent, and MaxBody what a request's body may have in bytes. Handler sees to both.
+	// Timeout is how long the upstream may be silent, and MaxBody limits a request's body in bytes. Handler enforces both.
 	Timeout time.Duration
 	MaxBody int64
-	// A passage that Streams gives each piece of a body and of an answer a time of its own, and so does an upgrade where it Upgrades.
+	// Streams gives each chunk of the request body and of the response a timeout of its own. Upgrades does the same for requests with
+	// an Upgrade header.
 	Streams  bool
 	Upgrades bool
-	// A GRPC passage takes gRPC calls and no other requests. Their bodies may rest for any time. Handler reports their status with SetGRPCStatus.
+	// GRPC restricts the route to gRPC calls, whose request bodies may pause for any time. Handler reports each call's status with
+	// SetGRPCStatus.
 	GRPC bool
-	// Vital passages are open also while the node is overloaded.
+	// Vital exempts the route from Admission, so that it is served even while the node is overloaded.
 	Vital bool
-	// Token says that Handler checks the request's token or passes it on. It then gets that of a Cookie too, in the Authorization header.
+	// Token is true if Handler checks or forwards the request's token. A token in the Cookie is then moved into the Authorization
+	// header.
 	Token bool
-	// Module says that a module's plain handler answers. Its problems are sent in the API's ErrorFormat.
+	// Module is true if the route leads to a module's plain handler. That handler's problems are converted to the API's ErrorFormat.
 	Module bool
 	// Owner is the name of that module, if Module is set.
 	Owner string
-	// CORS is what pages of other origins may, nil where the service behind it says so itself.
+	// CORS is the route's policy. It is nil if the upstream handles CORS itself.
 	CORS *CORS
-	// Handler serves the requests. It writes its errors with WriteProblem and says who asks with Note.
+	// Handler serves the requests. It sends errors with WriteProblem, and reports the caller with SetSubject.
 	Handler http.Handler
 
 	mu            sync.Mutex
 	statsByMethod map[string]*routestats.Route
 }
 
-// statsFor returns the series of one method.
+// statsFor returns the route's statistics for one method, and creates them on first use.
 func (p *ProxyRoute) statsFor(stats *routestats.Table, method string) *routestats.Route {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -64,8 +68,8 @@ func (p *ProxyRoute) statsFor(stats *routestats.Table, method string) *routestat
 	return b
 }
 
-// findProxyRoute returns the passage that takes a request, nil where none does or where a module's route does. Before a page of another origin
-// sends something, its browser asks by OPTIONS: that is for the route of what is to be sent.
+// findProxyRoute returns the proxy route that matches a request, or nil. A CORS preflight request is matched by the method that it
+// announces, if the route for that method has a CORS policy.
 func (d *dispatcher) findProxyRoute(r *http.Request) *ProxyRoute {
 	if d.proxyRouter == nil || !strings.HasPrefix(r.URL.Path, "/") {
 		return nil
@@ -81,7 +85,7 @@ func (d *dispatcher) findProxyRoute(r *http.Request) *ProxyRoute {
 	return d.proxyRouter.Find(r)
 }
 
-// serveProxyRoute serves a request to somewhere outside.
+// serveProxyRoute counts a request, sets its time limits and passes it to the route's Handler.
 func (d *dispatcher) serveProxyRoute(w *response, r *http.Request, p *ProxyRoute) {
 	w.state.setRoute(knownMethodOr(r.Method, otherMethodInName), p.Name)
 	m := p.statsFor(d.stats, knownMethodOr(r.Method, otherMethodInAttribute))
@@ -104,12 +108,12 @@ func (d *dispatcher) serveProxyRoute(w *response, r *http.Request, p *ProxyRoute
 	switch x := httpserver.Of(r.Context()); {
 	case x == nil:
 	case p.GRPC:
-		x.SetStreaming(httpserver.NoTimeout) // a call may have nothing to say for hours
+		x.SetStreaming(httpserver.NoTimeout) // a streaming call may be silent for hours
 	case p.Streams, p.Upgrades && r.Header.Get("Upgrade") != "":
 		x.SetStreaming(httpserver.StreamChunkTimeout)
 	}
 	if !d.customConventions && !d.conventions.hasSignInRoute && p.Token {
-		r = d.conventions.attach(r) // for the hints of Identify
+		r = d.conventions.attach(r) // so that the hints of Identify name no sign-in route
 	}
 	if !p.Module || !d.conventions.errors.isCustom() {
 		p.Handler.ServeHTTP(w, r)
@@ -120,7 +124,7 @@ func (d *dispatcher) serveProxyRoute(w *response, r *http.Request, p *ProxyRoute
 	s.finish(r, d.conventions)
 }
 
-// serveModule serves a request on the public routes of one module, and on no other's.
+// serveModule implements API.ServeModule.
 func (d *dispatcher) serveModule(w http.ResponseWriter, r *http.Request, module string) {
 	matches := func(r *http.Request) bool {
 		_, pattern := d.table.mux.Handler(r)
@@ -139,23 +143,24 @@ func (d *dispatcher) serveModule(w http.ResponseWriter, r *http.Request, module 
 	writeProblem(w, r, ProblemOf(r.Context(), status.New(status.NotFound, "no_route", "module %s has no route for %s", module, r.URL.Path)))
 }
 
-// SetSubject says for whom a passage's request is made, for records and logs.
+// SetSubject reports the authenticated caller of a request on a ProxyRoute, for the Recorder.
 func SetSubject(w http.ResponseWriter, subject string) { stateOf(w).subject = subject }
 
-// ArrivalTime returns when a passage's request arrived, before it waited for an overloaded node.
+// ArrivalTime returns when a request arrived, before any wait for admission. Outside of an API it returns the current time.
 func ArrivalTime(w http.ResponseWriter) time.Time {
 	v := stateOf(w)
 	return v.start.Add(-v.queueTime)
 }
 
-// SetFailureReason gives the reason for a failed request that holon requests shows, unless the request has one already. The client does not get it.
+// SetFailureReason sets the reason that `holon requests` shows for a failed request, unless the request has one already. The client
+// does not get the reason.
 func SetFailureReason(w http.ResponseWriter, why string) {
 	if v := stateOf(w); v.reason == "" {
 		v.reason = why
 	}
 }
 
-// SetAbortReason says why an answer is about to break off: a code, and a sentence for records.
+// SetAbortReason reports why a response is about to be aborted, as an error code and a sentence for the Recorder.
 func SetAbortReason(w http.ResponseWriter, code, why string) {
 	v := stateOf(w)
 	v.abortCode, v.reason = code, why

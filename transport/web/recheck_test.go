@@ -12,7 +12,7 @@ import (
 	"holon/transport/status"
 )
 
-// fakeAccess answers what he is told to.
+// fakeAccess is an access check whose result the test sets.
 type fakeAccess struct {
 	mu     sync.Mutex
 	result error
@@ -33,7 +33,7 @@ func (b *fakeAccess) onDenied(err error) {
 	b.ended = append(b.ended, err)
 }
 
-// after has the answer be so for a time, and returns how often he was asked by then, and what he has ended.
+// after lets the check return result for the duration d. It returns the number of checks so far, and the errors passed to onDenied.
 func (b *fakeAccess) after(d time.Duration, result error) (int, []error) {
 	b.mu.Lock()
 	b.result = result
@@ -45,7 +45,7 @@ func (b *fakeAccess) after(d time.Duration, result error) (int, []error) {
 	return b.checks, b.ended
 }
 
-// TestRecheckAccess holds that a request goes on as long as its caller may, or nobody can tell, and that nobody asks behind its end.
+// TestRecheckAccess checks that a request continues while access is granted or cannot be verified, and that no check runs after stop.
 func TestRecheckAccess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var b fakeAccess

@@ -15,8 +15,8 @@ import (
 	"holon/transport/contract"
 )
 
-// What a Recorder keeps at the most, of the last 15 minutes: 200 requests that failed by our fault, 200 that did by the
-// client's, 200 slow ones, and 200 whose token was refused.
+// A Recorder keeps requests for 15 minutes. It keeps at most 200 each of server failures, client failures, slow requests and refused
+// tokens.
 const (
 	ringSize          = 200
 	retention         = 15 * time.Minute
@@ -24,71 +24,72 @@ const (
 	maxRecordedMethod = 32
 )
 
-// The kinds of requests that are kept.
+// The kinds of recorded requests.
 const (
-	// Failed requests were answered with a status of 500 or more, with 408, 429 or 499, or not to the end.
+	// Failed requests ended with a status of 500 or more, with 408, 429 or 499, or with an aborted response.
 	Failed = "failed"
-	// Slow requests took longer than a Recorder was told, not counting what the client took to send the body and to read
-	// the answer, and did not fail.
+	// Slow requests did not fail, but took longer than the Recorder's threshold. The time in which the client sent the body or read
+	// the response does not count.
 	Slow = "slow"
-	// Refused requests came with a token or an API key that was not good, or not for this.
+	// Refused requests had a token or an API key that was invalid, or that did not permit the request.
 	Refused = "refused"
 )
 
-// Request is a request that failed or was slow, and where its time went.
+// Request is the record of a request that failed, was slow or was refused. It shows where the request's time went.
 type Request struct {
 	Time time.Time `json:"time"`
 	// Kind is Failed, Slow or Refused.
 	Kind   string `json:"kind"`
 	Method string `json:"method"`
-	// Route is its pattern, "none" where no route took the request.
+	// Route is the pattern of the request's route, or "none" if no route matched.
 	Route string `json:"route"`
-	// Path is text, is cut after 256 bytes and has no query, which may be about persons.
+	// Path is valid UTF-8 of at most 256 bytes. The query is left out, since it may contain personal data.
 	Path string `json:"path"`
-	// Status is 0 for an answer that broke off before it began.
+	// Status is 0 if the response was aborted before it began.
 	Status int `json:"status"`
-	// Code is the problem's; "upstream_timeout", "aborted" or "panicked" for an answer that broke off.
+	// Code is the problem's code. For an aborted response it is "upstream_timeout", "aborted" or "panicked".
 	Code string `json:"code,omitempty"`
-	// Why says in a sentence what went wrong, where that is known.
+	// Why explains the failure in a sentence, if the reason is known.
 	Why  string        `json:"why,omitempty"`
 	Took time.Duration `json:"took_ns"`
-	// Waited is the part of Took in which the client sent the body, Read that in which it took the answer.
+	// Waited is the part of Took that was spent waiting for the request body. Read is the part spent waiting for the client to read
+	// the response.
 	Waited    time.Duration `json:"waited_ns,omitempty"`
 	Read      time.Duration `json:"read_ns,omitempty"`
 	TraceID   string        `json:"trace_id"`
 	RequestID string        `json:"request_id"`
-	// Subject is the user's id, "" for nobody that is known.
+	// Subject is the caller's ID. It is empty if the caller is not authenticated.
 	Subject string `json:"subject,omitempty"`
-	// Calls are in the order in which they ended; MoreCalls is how many were too many to keep.
+	// Calls are the calls to modules, in the order in which they ended. MoreCalls counts the further calls that were not kept.
 	Calls     []contract.Call `json:"calls,omitempty"`
 	MoreCalls int             `json:"more_calls,omitempty"`
 }
 
-// Recorder keeps the failed, the slow and the refused requests of the last minutes in memory. Neither kind pushes out the other, and
-// what clients cause, of which they can make as many as they like, pushes out no fault of ours.
+// Recorder keeps the failed, slow and refused requests of the last minutes in memory. Each kind has its own buffer. Clients can cause
+// any number of failures, so these have a separate buffer too, and cannot evict the server's failures.
 type Recorder struct {
 	slowThreshold time.Duration
 
 	mu sync.Mutex
-	// serverFailures and theirs have failed, by whose fault; late were slow, and denied refused.
+	// mu guards these buffers and waiters. Failed requests are divided by whose fault they were.
 	serverFailures, clientFailures, slowRequests, refusedRequests requestRing
-	// waiters are told a request of a trace; awaiting is how many there are.
+	// waiters has the channels of Await by trace ID. waiterCount lets a request skip the lock while there are no waiters.
 	waiters     map[string]chan<- Request
 	waiterCount atomic.Int64
 }
 
-// NewRecorder returns a recorder for which a request is slow that takes longer than slow; 0 means that none is.
+// NewRecorder returns a recorder that counts a request as slow if it takes longer than slow. With 0, no request is slow.
 func NewRecorder(slow time.Duration) *Recorder { return &Recorder{slowThreshold: slow} }
 
-// Filter says which requests are wanted; the zero Filter is all.
+// Filter selects recorded requests. The zero Filter selects all.
 type Filter struct {
 	// Kind is Failed, Slow, Refused, or "" for all.
 	Kind string
-	// Route is a pattern, "" for all.
+	// Route is a route's pattern, or "" for all.
 	Route string
-	// TraceID is that of one request, "" for all.
+	// TraceID selects the requests of one trace. "" selects all.
 	TraceID string
-	// Limit is how many at the most, 0 for all.
+	// Limit is the maximum number of results. 0 means no limit.
 	Limit int
 }
 
@@ -96,7 +97,7 @@ func (f Filter) matches(q *Request) bool {
 	return (f.Kind == "" || f.Kind == q.Kind) && (f.Route == "" || f.Route == q.Route) && (f.TraceID == "" || f.TraceID == q.TraceID)
 }
 
-// List returns requests, newest first by their beginning. They are copies that share nothing.
+// List returns copies of the requests that match f, sorted by start time with the newest first. It also erases expired records.
 func (r *Recorder) List(f Filter) []Request {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -120,7 +121,7 @@ func (r *Recorder) List(f Filter) []Request {
 	return out
 }
 
-// classify returns where a request is kept and as what kind, nil for one that is not.
+// classify returns the buffer and the kind for a request. The buffer is nil if the request is not to be recorded.
 func (r *Recorder) classify(v *requestState, httpStatus int) (*requestRing, string) {
 	switch {
 	case v.abortCode != "" && v.abortCode != codeAborted, httpStatus >= http.StatusInternalServerError:
@@ -136,6 +137,7 @@ func (r *Recorder) classify(v *requestState, httpStatus int) (*requestRing, stri
 	}
 }
 
+// add stores a request in a buffer, in place of the oldest entry.
 func (r *Recorder) add(buffer *requestRing, q Request) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -143,8 +145,8 @@ func (r *Recorder) add(buffer *requestRing, q Request) {
 	buffer.next = (buffer.next + 1) % ringSize
 }
 
-// truncateText returns a copy of the first n bytes of s, and keeps its last character whole. What is no text in it is replaced:
-// collectors of traces refuse everything that comes together with it.
+// truncateText returns a copy of at most the first n bytes of s, without splitting a character. It replaces invalid UTF-8, because
+// trace collectors reject a whole batch that contains any.
 func truncateText(s string, n int) string {
 	s = strings.ToValidUTF8(s, "\uFFFD")
 	if len(s) > n {
@@ -156,8 +158,8 @@ func truncateText(s string, n int) string {
 	return strings.Clone(s)
 }
 
-// Await has the next request of a trace told to whoever asks, however it went, beside what is kept anyway. Stop says that nobody waits for
-// it any more.
+// Await returns a channel that receives the record of the next request with this trace ID, even if that request succeeds quickly. Call
+// stop when you no longer wait.
 func (r *Recorder) Await(traceID string) (result <-chan Request, stop func()) {
 	ch := make(chan Request, 1)
 	r.mu.Lock()
@@ -170,7 +172,7 @@ func (r *Recorder) Await(traceID string) (result <-chan Request, stop func()) {
 	return ch, func() { r.takeWaiter(traceID) }
 }
 
-// waiterFor returns who waits for a request, nil for nobody, as is usual.
+// waiterFor removes and returns the channel that waits for the context's trace. Usually there is none, and it returns nil.
 func (r *Recorder) waiterFor(ctx context.Context) chan<- Request {
 	if r.waiterCount.Load() == 0 {
 		return nil
@@ -178,7 +180,7 @@ func (r *Recorder) waiterFor(ctx context.Context) chan<- Request {
 	return r.takeWaiter(trace.SpanContextFromContext(ctx).TraceID().String())
 }
 
-// takeWaiter returns who waits for a request of a trace, and forgets it.
+// takeWaiter removes and returns the channel that waits for a trace, or nil.
 func (r *Recorder) takeWaiter(traceID string) chan<- Request {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -190,9 +192,9 @@ func (r *Recorder) takeWaiter(traceID string) chan<- Request {
 	return ch
 }
 
-// requestRing holds the last requests of one kind; its memory does not grow.
+// requestRing is a fixed-size ring buffer of the latest requests of one kind. Unused entries are zero.
 type requestRing struct {
 	requests [ringSize]Request
-	// next is where the next one goes.
+	// next is the index of the oldest entry, which the next request overwrites.
 	next int
 }

@@ -20,7 +20,7 @@ import (
 	"holon/transport/web"
 )
 
-// recordedAPI is an edge with a recorder, and routes that end in every way.
+// recordedAPI is an API with a recorder, and a route for each possible outcome.
 func recordedAPI(t testing.TB, slow time.Duration) (*testAPI, *web.Recorder) {
 	recorder := web.NewRecorder(slow)
 	get := func(path string) web.Route { return public("GET", path) }
@@ -139,7 +139,7 @@ func TestSlowRequestsAreKept(t *testing.T) {
 	})
 }
 
-// TestNeitherKindPushesOutTheOther, and of each the last ones stay.
+// TestNeitherKindPushesOutTheOther also checks that the latest requests of each kind are kept.
 func TestNeitherKindPushesOutTheOther(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -155,7 +155,6 @@ func TestNeitherKindPushesOutTheOther(t *testing.T) {
 	})
 }
 
-// TestClientFailuresEvictNoServerFailures, however many requests they make that fail by theirs.
 func TestClientFailuresEvictNoServerFailures(t *testing.T) {
 	t.Parallel()
 	e, recorder := recordedAPI(t, 0)
@@ -172,7 +171,7 @@ func TestClientFailuresEvictNoServerFailures(t *testing.T) {
 	require.Equal(t, []string{"/books/panics", "/books/away"}, []string{kept[200].Path, kept[201].Path})
 }
 
-// TestSlowSendersAreNotSlowRequests: what is late is the client's body.
+// TestSlowSendersAreNotSlowRequests checks that waiting for the client's body does not count towards the threshold.
 func TestSlowSendersAreNotSlowRequests(t *testing.T) {
 	t.Parallel()
 	for name, row := range map[string]struct {
@@ -211,7 +210,7 @@ func TestSlowSendersAreNotSlowRequests(t *testing.T) {
 	}
 }
 
-// TestRecordIsText, whatever the client made of it.
+// TestRecordIsText checks that a record is valid UTF-8, whatever the client sent.
 func TestRecordIsText(t *testing.T) {
 	t.Parallel()
 	e, recorder := recordedAPI(t, time.Nanosecond)
@@ -219,7 +218,7 @@ func TestRecordIsText(t *testing.T) {
 	require.Equal(t, "/a\uFFFD", recorder.List(web.Filter{})[0].Path)
 }
 
-// TestRecordIsBounded: a path is cut where it is text, and has no query.
+// TestRecordIsBounded checks that a path is truncated between characters, and has no query.
 func TestRecordIsBounded(t *testing.T) {
 	t.Parallel()
 	e, recorder := recordedAPI(t, time.Nanosecond)
@@ -234,7 +233,7 @@ func TestRecordIsBounded(t *testing.T) {
 	require.NotContains(t, string(raw), "ada@") // a trace id may have the letters
 }
 
-// TestCallsAreKeptWithTheirRequest: where its time went, also in what a goroutine still does after the answer.
+// TestCallsAreKeptWithTheirRequest includes calls that a goroutine still makes after the response.
 func TestCallsAreKeptWithTheirRequest(t *testing.T) {
 	t.Parallel()
 	get, recorder := newBookCall(t), web.NewRecorder(0)

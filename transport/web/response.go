@@ -17,40 +17,41 @@ import (
 	"holon/transport/web/internal/routestats"
 )
 
-// response is a response that remembers whether it has begun, and with which status.
+// response is the ResponseWriter of every request. It records the status, adds the headers that all responses need, and carries the
+// request's state from step to step.
 type response struct {
 	http.ResponseWriter
-	// status is 0 until the answer begins.
+	// status is 0 until the response begins.
 	status int
-	// exchange is nil outside of a Server.
+	// exchange is nil unless a Server has passed the request directly to this response.
 	exchange *httpserver.Exchange
-	// signedInByCookie says that a cookie has signed the request in. Caches know by the Authorization header alone that an answer is for one client.
+	// signedInByCookie is true if the token came from a cookie. The response must then be marked private, because caches recognize a
+	// personal response only by the request's Authorization header.
 	signedInByCookie bool
-	// statusOverride replaces the status that the answer begins with, unless it is 0.
+	// statusOverride, if it is not 0, replaces the status that is passed to WriteHeader.
 	statusOverride int16
-	// blockedCookies are the cookies that the answer may not set, because a page that is not trusted has asked. It is nil for other requests.
+	// blockedCookies is set if the request came from an untrusted origin. The response must not set these cookies then.
 	blockedCookies *cookieConfig
-	// cors is what pages of other origins may, nil where that is not for the edge to say; origin is that of the one that asks.
+	// cors is the policy that applies to the request, or nil if the API adds no CORS headers. origin is the request's Origin header.
 	cors   *CORS
 	origin string
-	// state is what the edge knows of the request.
-	state requestState
-	// sampling is nil unless the request is measured.
+	state  requestState
+	// sampling is nil unless the request is sampled.
 	sampling *routestats.Sampling
 }
 
-// WriteHeader begins the answer.
+// WriteHeader begins the response.
 func (w *response) WriteHeader(code int) {
 	if w.statusOverride != 0 {
 		code = int(w.statusOverride)
 	}
 	if code != http.StatusContinue && w.status < 200 && w.status != http.StatusSwitchingProtocols {
-		w.begin(code) // a provisional answer is not the answer
+		w.begin(code) // may run again, because an informational status precedes the final one
 	}
 	w.ResponseWriter.WriteHeader(code)
 }
 
-// Write begins the answer with 200 where nothing else did.
+// Write begins the response with status 200 if it has not begun yet.
 func (w *response) Write(p []byte) (int, error) {
 	if w.status == 0 {
 		w.begin(http.StatusOK)
@@ -58,7 +59,7 @@ func (w *response) Write(p []byte) (int, error) {
 	return w.ResponseWriter.Write(p)
 }
 
-// FlushError sends what there is, which begins the answer too. http.ResponseController finds it.
+// FlushError sends the buffered data, which also begins the response. http.ResponseController calls it.
 func (w *response) FlushError() error {
 	if w.status == 0 {
 		w.begin(http.StatusOK)
@@ -66,8 +67,8 @@ func (w *response) FlushError() error {
 	return http.NewResponseController(w.ResponseWriter).Flush()
 }
 
-// begin says what belongs to every answer: to pages of other origins that they may read it, and to the client of a server that stops
-// to come back on another connection.
+// begin records the status, and makes the last changes to the headers before they are sent. These concern CORS, caching, cookies and
+// whether the connection stays open.
 func (w *response) begin(code int) {
 	w.status = code
 	w.sampling.ResponseBegins(code)
@@ -85,7 +86,7 @@ func (w *response) begin(code int) {
 	}
 }
 
-// EnableFullDuplex lets the handler read the request body while it writes the answer. http.ResponseController finds it.
+// EnableFullDuplex lets the handler read the request body while it writes the response. http.ResponseController calls it.
 func (w *response) EnableFullDuplex() error {
 	if w.exchange != nil {
 		w.exchange.EnableDuplex()
@@ -93,7 +94,7 @@ func (w *response) EnableFullDuplex() error {
 	return http.NewResponseController(w.ResponseWriter).EnableFullDuplex()
 }
 
-// Hijack hands the connection over to another protocol.
+// Hijack lets the handler take over the connection for another protocol. The request then counts as status 101.
 func (w *response) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	c, rw, err := http.NewResponseController(w.ResponseWriter).Hijack()
 	if err == nil {
@@ -106,7 +107,7 @@ func (w *response) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 // Unwrap lets http.ResponseController find the connection.
 func (w *response) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// startSample begins to measure a request that a route has taken, if the route wants another sample.
+// startSample begins to sample the request. It returns nil if the route needs no further sample at present.
 func (w *response) startSample(ctx context.Context, m *routestats.Route, module string, mayStream bool) *routestats.Sampling {
 	s := m.StartSampling(ctx, w.state.journal, w.state.start, module, mayStream)
 	if s != nil {
@@ -115,12 +116,12 @@ func (w *response) startSample(ctx context.Context, m *routestats.Route, module 
 	return s
 }
 
-// endSample is called when the route returns or panics.
+// endSample stores the sample, if there is one. It is called when the route returns or panics.
 func (w *response) endSample(s *routestats.Sampling) {
 	s.End(cmp.Or(w.reportedStatus(), http.StatusInternalServerError))
 }
 
-// recordStats counts a request that a route took.
+// recordStats counts a finished request in its route's statistics.
 func (w *response) recordStats(m *routestats.Route, metrics *serverMetrics) {
 	v := &w.state
 	v.duration = time.Since(v.start)
@@ -130,12 +131,12 @@ func (w *response) recordStats(m *routestats.Route, metrics *serverMetrics) {
 	}
 }
 
-// servePreflight answers a browser's question, where it is for the edge to answer.
+// servePreflight responds to a CORS preflight request if the API has a policy for it, and reports whether it did.
 func (w *response) servePreflight(r *http.Request) bool {
 	if w.cors == nil || !IsPreflight(r) {
 		return false
 	}
-	if c, h := w.cors, w.Header(); c.allows(w.origin) { // without the headers it is a no
+	if c, h := w.cors, w.Header(); c.allows(w.origin) { // a response without these headers denies the request
 		h.Set("Access-Control-Allow-Methods", joinOrDefault(c.Methods, defaultCORSMethods))
 		h.Set("Access-Control-Allow-Headers", joinOrDefault(c.Headers, defaultCORSHeaders))
 		h.Set("Access-Control-Max-Age", strconv.Itoa(int(c.MaxAge/time.Second)))
@@ -144,7 +145,7 @@ func (w *response) servePreflight(r *http.Request) bool {
 	return true
 }
 
-// reportedStatus is the status that metrics and records show for a response.
+// reportedStatus returns the status that metrics and records show. For a gRPC call, it is derived from the grpc-status.
 func (w *response) reportedStatus() int {
 	if s := w.state.grpc.httpStatus; s != 0 {
 		return int(s)
@@ -152,47 +153,49 @@ func (w *response) reportedStatus() int {
 	return w.status
 }
 
-// endSampleAtStream ends the measurement of a request before its stream runs. Middleware may have wrapped the response.
+// endSampleAtStream ends a request's sample before its stream runs. Behind middleware there are several nested responses, so it visits
+// all of them.
 func endSampleAtStream(w http.ResponseWriter) {
 	for a := findWriter[*response](w); a != nil; a = findWriter[*response](a.ResponseWriter) {
 		a.sampling.End(http.StatusOK)
 	}
 }
 
-// requestState is what the edge remembers of a request until it has been answered.
+// requestState collects the facts about a request that its span, log message and record need at the end.
 type requestState struct {
 	start time.Time
-	// queueTime is how long the request waited for an overloaded node before that.
+	// queueTime is how long the request waited for admission before start.
 	queueTime time.Duration
-	// duration is set by the route's clock, 0 where there is no route.
+	// duration is set by recordStats. For a request without a route it is 0 until observer.end.
 	duration time.Duration
-	// bodyWait is the part of it in which the client's body arrived, read that in which the client took the answer.
+	// bodyWait and responseWait are the parts of duration that were spent waiting for the client to send the body and to read the
+	// response.
 	bodyWait, responseWait time.Duration
 	id                     string
 	route                  string
-	// subject is who asks, once that is known.
+	// subject is the caller's ID, once the caller is authenticated.
 	subject string
-	// abortCode is aborted, panicked or a code of Cut where the answer broke off.
+	// abortCode is set if the response was aborted. It is codeAborted, codePanicked or a code from SetAbortReason.
 	abortCode string
-	// reason says in a sentence what went wrong, "" where the code says it all.
+	// reason explains a failure in a sentence. It is empty if the error code is explanation enough.
 	reason string
-	// denialCode is the code with which the client's token was refused.
+	// denialCode is the error code with which the client's token was refused.
 	denialCode string
 	grpc       grpcResult
-	// journal and span are nil where nobody keeps them.
+	// journal is nil without a Recorder, and span is nil unless the trace is recorded.
 	journal *contract.Journal
 	span    trace.Span
 }
 
-// How an answer may break off.
+// The values of requestState.abortCode.
 const (
-	// aborted: by the client, or by a handler that wanted it.
+	// codeAborted means that the client disconnected, or that the handler aborted the response on purpose.
 	codeAborted = "aborted"
-	// panicked: half of it was out when the handler panicked.
+	// codePanicked means that the handler panicked after the response had begun.
 	codePanicked = "panicked"
 )
 
-// setRoute names the request's span once the route is known. A path would make a name of every id.
+// setRoute stores the route's pattern and names the span after it. Naming the span after the path would create a name for every ID.
 func (v *requestState) setRoute(method, route string) {
 	v.route = route
 	if v.span != nil {
@@ -201,7 +204,8 @@ func (v *requestState) setRoute(method, route string) {
 	}
 }
 
-// stateOf finds the visit of an answer, however it is wrapped. Outside of an API it returns a new one.
+// stateOf returns the request state of a response, even if middleware has wrapped the writer. Outside of an API it returns a throwaway
+// state, so callers need no nil check.
 func stateOf(w http.ResponseWriter) *requestState {
 	if a := findWriter[*response](w); a != nil {
 		return &a.state
@@ -209,7 +213,7 @@ func stateOf(w http.ResponseWriter) *requestState {
 	return &requestState{start: time.Now()}
 }
 
-// findWriter finds the writer of a type among those that w wraps, the zero W where there is none.
+// findWriter follows the Unwrap methods from w, and returns the first writer of type W. It returns the zero W if there is none.
 func findWriter[W http.ResponseWriter](w http.ResponseWriter) (none W) {
 	for {
 		switch writer := w.(type) {

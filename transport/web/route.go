@@ -59,12 +59,12 @@ type Route struct {
 	// Lenient ignores unknown query parameters and unknown members of a JSON body. By default they are refused with 422.
 	Lenient bool
 
-	// takesJSON says that the route's input has a body, takesBody that one is read: routes without an input body still
-	// take one where the method has a meaning for it, because they may carry a key.
+	// takesJSON is true if the input has a Body field. takesBody is true if the request body is read. That includes every POST, PUT
+	// and PATCH, because the body is part of an idempotency key's fingerprint.
 	takesJSON, takesBody bool
-	// takesRaw says that the input has a RawBody, takesForm that this is a form.
+	// takesRaw is true if the input has a RawBody field, and takesForm if that field is a form.
 	takesRaw, takesForm bool
-	// streamType is the media type of an answer that has no end in sight, "" for others.
+	// streamType is the media type of a route that AddStream has added. It is empty for other routes.
 	streamType string
 }
 
@@ -99,18 +99,18 @@ func Add[In, Out any](a *API, r Route, fn func(context.Context, *In) (*Out, erro
 	addRoute(a.table, r, fn)
 }
 
-// RouteInfo is a route as `describe` lists it.
+// RouteInfo summarizes a route for the Guard and for `holon describe`.
 type RouteInfo struct {
 	Module, Method, Path, ID string
 	Access                   Access
 	Keyed                    bool
-	// Alone routes ask no other module.
+	// Alone is Route.Alone: the route calls no module.
 	Alone bool
-	// Scope is the route's.
+	// Scope is Route.Scope.
 	Scope string
-	// Yields and Knows are the route's too.
+	// Yields and Knows are Route.Yields and Route.Knows.
 	Yields, Knows bool
-	// Roles are the route's, separated by commas.
+	// Roles is Route.Roles, separated by commas.
 	Roles string
 }
 

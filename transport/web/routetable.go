@@ -24,7 +24,8 @@ import (
 	"holon/transport/web/internal/openapi"
 )
 
-// routeTable holds the routes of modules, and their OpenAPI document.
+// routeTable registers the routes of modules with huma, and holds their OpenAPI document. It changes only during New, so it needs no
+// lock.
 type routeTable struct {
 	mux         *http.ServeMux
 	huma        huma.API
@@ -32,24 +33,25 @@ type routeTable struct {
 	conventions *conventions
 	limits      Limits
 	log         *slog.Logger
-	// chains is what the chains of all routes share.
-	chains *chainConfig
+	chains      *chainConfig
 	// lenient is Params.Lenient.
 	lenient bool
-	// lenientByID are the routes that ignore unknown input, by ID.
+	// lenientByID records for each route ID whether the route ignores unknown input.
 	lenientByID map[string]bool
-	// errorContent describes the body of errors in the document.
+	// errorContent describes the body of errors in the OpenAPI document.
 	errorContent map[string]*huma.MediaType
-	// document is rendered when it is first asked for: that takes a tenth of a node's start.
+	// document renders the OpenAPI document on first use, because rendering would take a tenth of a node's start-up time.
 	document func() []byte
 
-	// module is whose routes are being added, and wrapper is its middleware, nil for none.
+	// module is the module whose routes are being added. middleware is that module's Surface.Middleware, or nil.
 	module     string
 	middleware http.Handler
-	// yieldingRoutes are the routes that wait for all others to be added.
+	// yieldingRoutes are added after all other routes.
 	yieldingRoutes []yieldingRoute
 }
 
+// newRouteTable returns a table that serves only the OpenAPI document and its page. It completes chains with the bodyReader, which
+// needs huma's schemas.
 func newRouteTable(p Params, chains *chainConfig) *routeTable {
 	t := &routeTable{mux: http.NewServeMux(), conventions: chains.conventions, limits: p.Limits, log: p.Log, chains: chains,
 		lenient: p.Lenient, lenientByID: make(map[string]bool)}
@@ -58,9 +60,9 @@ func newRouteTable(p Params, chains *chainConfig) *routeTable {
 	if p.License != "" {
 		config.Info.License = &huma.License{Name: p.License, Identifier: p.License}
 	}
-	config.Servers = []*huma.Server{{URL: "/"}} // wherever the document came from
-	// The document is served by this package (huma builds its own lazily and unguarded), the docs page without a
-	// CDN, and no $schema is put into every answer.
+	config.Servers = []*huma.Server{{URL: "/"}} // relative to the address that serves the document
+	// Package openapi serves the document, because huma builds its copy lazily without a lock. It also serves the docs page, which
+	// huma would load from a CDN. Without CreateHooks, huma adds no $schema to responses.
 	config.OpenAPIPath, config.DocsPath, config.SchemasPath, config.CreateHooks = "", "", "", nil
 	config.Formats = jsonbody.Formats()
 	config.Components.Schemas = huma.NewMapRegistry(openapi.SchemaPrefix, t.schemaName)
@@ -87,8 +89,8 @@ type yieldingRoute struct {
 	mount      func()
 }
 
-// mount adds the surfaces' routes. Huma and the mux panic on a route they cannot take, which is a fault of whoever
-// declared it and is reported as such.
+// mount adds the routes of the surfaces. Huma and the mux panic on an invalid route. mount returns such a panic as an error that names
+// the module.
 func (t *routeTable) mount(a *API, surfaces []Surface, prefixes []string) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -114,14 +116,16 @@ func (t *routeTable) mount(a *API, surfaces []Surface, prefixes []string) (err e
 	return nil
 }
 
-// findConflict names what a route of the current module has to yield to, "" for nothing.
+// findConflict returns the prefix or the pattern of another module to which a route of the current module must yield. It returns "" if
+// there is none.
 func (t *routeTable) findConflict(r Route, prefixes []string) string {
 	for _, prefix := range prefixes {
 		if prefix != "/" && strings.HasPrefix(r.Path+"/", prefix) {
 			return prefix
 		}
 	}
-	_, servingPattern := t.mux.Handler(&http.Request{Method: r.Method, URL: &url.URL{Path: r.Path}}) // "{id}" is a value like any other
+	// a wildcard such as "{id}" matches like a literal segment
+	_, servingPattern := t.mux.Handler(&http.Request{Method: r.Method, URL: &url.URL{Path: r.Path}})
 	for _, other := range t.routes {
 		if pattern := other.Method + " " + other.Path; other.Module != t.module && (other.ID == r.ID || pattern == servingPattern || patternsConflict(r, pattern)) {
 			return pattern
@@ -130,7 +134,7 @@ func (t *routeTable) findConflict(r Route, prefixes []string) string {
 	return ""
 }
 
-// patternsConflict reports whether a mux refuses to have both the route and the pattern.
+// patternsConflict reports whether an http.ServeMux refuses to register both the route and the pattern.
 func patternsConflict(r Route, pattern string) (conflict bool) {
 	defer func() { conflict = recover() != nil }()
 	mux := http.NewServeMux()
@@ -139,9 +143,11 @@ func patternsConflict(r Route, pattern string) (conflict bool) {
 	return false
 }
 
+// addRoute builds a route's chain and its OpenAPI operation, and registers them with huma. The closure that it registers calls the
+// module's handler fn.
 func addRoute[In, Out any](t *routeTable, r Route, fn func(context.Context, *In) (*Out, error)) {
 	if err := r.validate(); err != nil {
-		panic(err) // mount reports it
+		panic(err) // mount returns it as an error
 	}
 	r.Timeout, r.MaxBody = cmp.Or(r.Timeout, t.limits.RequestTimeout), cmp.Or(r.MaxBody, t.limits.MaxBody)
 	body, takesJSON := reflect.TypeFor[In]().FieldByName("Body")
@@ -159,7 +165,7 @@ func addRoute[In, Out any](t *routeTable, r Route, fn func(context.Context, *In)
 		OperationID: r.ID, Method: r.Method, Path: r.Path, Summary: r.Summary, Description: r.About,
 		Tags: []string{t.module}, DefaultStatus: r.Status, Responses: t.documentedResponses(r),
 		Middlewares: chain.steps(), RejectUnknownQueryParameters: !r.Lenient, Security: t.conventions.securityRequirements(r),
-		// The body has been read by then, within limits that are not huma's.
+		// The chain has already read the body within holon's limits, so huma's limits are off.
 		MaxBodyBytes: -1, BodyReadTimeout: -1,
 	}
 	if r.takesForm {
@@ -194,14 +200,14 @@ func addRoute[In, Out any](t *routeTable, r Route, fn func(context.Context, *In)
 	t.routes = append(t.routes, info)
 }
 
-// matches reports whether a module's route takes a request.
+// matches reports whether the mux has a route for the request, other than the fallback.
 func (t *routeTable) matches(r *http.Request) bool {
 	_, pattern := t.mux.Handler(r)
 	return pattern != "/" && pattern != ""
 }
 
-// encodeResponse is huma's hook for response bodies. It encodes them before huma sends the status, so that a body which cannot be encoded,
-// such as one with NaN, becomes 500. It also prepares the errors of routes and those of huma's validation.
+// encodeResponse is huma's hook for response bodies. It encodes a body before huma sends the status, so that a body which cannot be
+// encoded, such as one with NaN, becomes 500. It also encodes the errors of handlers and of huma's validation.
 func (t *routeTable) encodeResponse(c huma.Context, httpStatus string, body any) (any, error) {
 	r, w := humago.Unwrap(c)
 	p, _ := body.(*Problem)
@@ -209,11 +215,11 @@ func (t *routeTable) encodeResponse(c huma.Context, httpStatus string, body any)
 		p = f.problem
 	} else if p == nil || !p.fromHuma {
 		encoded, err := binding.Encode(t.huma, w.Header().Get("Content-Type"), body)
-		if err == nil || httpStatus == "204" || httpStatus == "304" { // huma sends no body with those
+		if err == nil || httpStatus == "204" || httpStatus == "304" { // huma sends no body with these statuses
 			return encoded, nil
 		}
 		for _, name := range []string{"Cache-Control", "Content-Encoding", "Content-Length", "ETag", "Expires", "Last-Modified"} {
-			w.Header().Del(name) // they describe the lost body
+			w.Header().Del(name) // these headers describe the discarded body
 		}
 		p = t.conventions.errors.logAndConvert(c.Context(), status.Wrap(fmt.Errorf("encode the response: %w", err)))
 	}
@@ -226,11 +232,12 @@ func (t *routeTable) encodeResponse(c huma.Context, httpStatus string, body any)
 	return bytes.NewBuffer(encoded), nil
 }
 
-// schemaName puts the module before the name of its type: two modules may both have a page and know nothing of it. If another type has
-// that name already, it appends a number.
+// schemaName returns the name of a type's schema in the OpenAPI document. It prefixes the module's name, because two modules may use
+// the same type name. If another type has the resulting name already, it appends a number.
 func (t *routeTable) schemaName(typ reflect.Type, hint string) string {
 	base := huma.DefaultSchemaNamer(typ, hint)
-	if typ = binding.Deref(typ); t.module != "" && typ != reflect.TypeFor[Problem]() && typ != reflect.TypeFor[FieldError]() { // all modules answer with those
+	// all modules share these two types
+	if typ = binding.Deref(typ); t.module != "" && typ != reflect.TypeFor[Problem]() && typ != reflect.TypeFor[FieldError]() {
 		base = strings.ToUpper(t.module[:1]) + t.module[1:] + base
 	}
 	for name, n := base, 2; ; name, n = base+strconv.Itoa(n), n+1 {
@@ -240,8 +247,8 @@ func (t *routeTable) schemaName(typ reflect.Type, hint string) string {
 	}
 }
 
-// documentedResponses are the answers that the document lists for a route beside its success: the failures it names and those of the
-// edge, so that it says no code that nothing produces. Of a stream, the success is among them.
+// documentedResponses returns the error responses that the OpenAPI document lists for a route: those of Route.Codes and those that the
+// gateway can produce for this route. For a stream it also returns the successful response, which huma documents for other routes.
 func (t *routeTable) documentedResponses(r Route) map[string]*huma.Response {
 	out := make(map[string]*huma.Response)
 	add := func(httpStatus int) {
@@ -261,7 +268,7 @@ func (t *routeTable) documentedResponses(r Route) map[string]*huma.Response {
 		add(http.StatusRequestTimeout)
 	}
 	if t.conventions.cookies != nil && r.Method != http.MethodGet && r.Method != http.MethodHead && out["403"] == nil {
-		add(http.StatusForbidden) // from another origin
+		add(http.StatusForbidden) // for a request from an untrusted origin
 	}
 	if r.takesJSON || r.takesForm {
 		add(http.StatusUnsupportedMediaType)
@@ -275,14 +282,14 @@ func (t *routeTable) documentedResponses(r Route) map[string]*huma.Response {
 	return out
 }
 
-// gatewayCodes are the failures that the edge itself may answer with, whatever the owner does.
+// gatewayCodes returns the errors that the gateway itself may send for the route, whatever the handler does.
 func (r Route) gatewayCodes() []status.Code {
 	codes := []status.Code{status.Invalid}
 	if !r.Alone {
 		codes = append(codes, status.Unavailable, status.DeadlineExceeded)
 	}
 	if r.Access == SignedIn {
-		codes = append(codes, status.Unauthenticated, status.PermissionDenied, status.Unavailable) // an API key may be for other routes
+		codes = append(codes, status.Unauthenticated, status.PermissionDenied, status.Unavailable) // an API key may lack the scope for this route
 	}
 	if r.takesBody {
 		codes = append(codes, status.Malformed, status.TooLarge)
@@ -290,7 +297,7 @@ func (r Route) gatewayCodes() []status.Code {
 	return codes
 }
 
-// errorHeaders are those that clients have a use for when they are refused.
+// errorHeaders describes the useful headers of an error response, for the OpenAPI document.
 func errorHeaders(httpStatus int) map[string]*huma.Param {
 	text := &huma.Schema{Type: huma.TypeString}
 	switch httpStatus {
@@ -303,12 +310,13 @@ func errorHeaders(httpStatus int) map[string]*huma.Param {
 	}
 }
 
-// accessTokenParam tells of it in the document.
+// accessTokenParam describes the query parameter access_token for the OpenAPI document.
 func accessTokenParam() *huma.Param {
 	return &huma.Param{Name: accessTokenName, In: "query", Schema: &huma.Schema{Type: huma.TypeString},
 		Description: "An access token, for pages: EventSource cannot send an Authorization header."}
 }
 
+// idempotencyKeyParam describes the Idempotency-Key header for the OpenAPI document.
 func idempotencyKeyParam() *huma.Param {
 	minLength, maxLength := 1, contract.MaxOnceKey
 	return &huma.Param{

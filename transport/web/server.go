@@ -14,23 +14,23 @@ import (
 	"holon/transport/internal/httpserver"
 )
 
-// Server serves a handler on one or several listeners, within limits for all of them together.
+// Server serves a handler on one or several listeners. Its limits apply to all listeners together.
 type Server struct {
 	server   *httpserver.Server
 	maxConns int
 }
 
-// apiHandler handlers are an API and what embeds one.
+// apiHandler is implemented by an API, and by any handler that embeds an API.
 type apiHandler interface{ unwrapAPI() *API }
 
-// NewServer returns a server that does not serve yet. One that serves an API counts in the API's metrics, others count
-// for nobody.
+// NewServer returns a server that does not serve yet. If h is an API, the server's connections and refusals appear in that API's
+// metrics. Otherwise they are not exported.
 func NewServer(h http.Handler, l Limits, log *slog.Logger) *Server {
 	a, servesAPI := h.(apiHandler)
 	handler := &serverHandler{handler: h, servesAPI: servesAPI, maxConns: l.MaxConns, log: log, fullWarning: rate.Sometimes{Interval: time.Minute}}
 	s := &Server{maxConns: l.MaxConns, server: httpserver.New(handler, httpserver.Limits{
 		ReadHeaderTimeout: l.ReadHeaderTimeout, IdleTimeout: l.IdleTimeout, IdleGrace: l.IdleGrace,
-		MaxHeadBytes: l.MaxHeaderBytes + l.MaxURL, // what is a little too large for an API is refused by the API, which is exact
+		MaxHeadBytes: l.MaxHeaderBytes + l.MaxURL, // a rough limit; the API checks the exact ones
 		MaxConns:     l.MaxConns, MaxConnsPerAddress: l.MaxConnsPerAddress, MaxStreams: l.MaxStreams,
 		HTTP2OverTLS: l.HTTP2 == HTTP2OverTLS || l.HTTP2 == HTTP2Always, HTTP2Cleartext: l.HTTP2 == HTTP2Always,
 	}, log)}
@@ -44,64 +44,66 @@ func NewServer(h http.Handler, l Limits, log *slog.Logger) *Server {
 	return s
 }
 
-// EnableTLS has the server speak TLS, and offer HTTP/2 if its Limits allow that. It is called before Start.
+// EnableTLS makes the server use TLS, and offer HTTP/2 if its Limits allow that. Call it before Start.
 func (s *Server) EnableTLS(c *tls.Config) { s.server.EnableTLS(c) }
 
-// Start serves on ln until Shutdown, beside the listeners of earlier calls. died is called, once, when serving there ends by
-// itself: a node without its listener would be a node that only looks alive.
+// Start serves on ln until Shutdown, in addition to the listeners of earlier calls. If serving on ln fails before Shutdown, died is
+// called once. The caller must react, because a node without its listener would only seem to be alive.
 func (s *Server) Start(ln net.Listener, died func(error)) { s.server.Start(ln, died) }
 
-// InFlight returns how many requests are being answered.
+// InFlight returns how many requests are being served.
 func (s *Server) InFlight() int { return s.server.InFlight() }
 
-// Connections returns how many connections are open, used or not.
+// Connections returns how many connections are open, including idle ones.
 func (s *Server) Connections() int { return s.server.Connections() }
 
-// Full reports whether all connections that there may be are open, so that the next client waits.
+// Full reports whether Limits.MaxConns connections are open, so that the next client must wait.
 func (s *Server) Full() bool { return s.server.Full() }
 
-// StartDrain tells clients to come back on another connection: those of HTTP/2 at once, others with their next answer. The server takes
-// requests and connections as before. Streams end. The longer it is called before Shutdown, the fewer connections are left then.
+// StartDrain makes clients move to a new connection. HTTP/2 clients get a GOAWAY at once, and HTTP/1.1 clients get Connection: close
+// with their next response. Streams end. The server still accepts requests and connections. The earlier StartDrain is called before
+// Shutdown, the fewer connections remain then.
 func (s *Server) StartDrain() { s.server.StartDrain() }
 
-// Shutdown stops accepting, waits for requests in flight until ctx ends, and closes what is left. It loses no request that a client
-// sends within Limits.IdleGrace. Connections that nobody has accepted stay with the socket, for the next server that has it.
+// Shutdown stops accepting, waits for requests in flight until ctx ends, and closes the remaining connections. It loses no request
+// that a client sends within Limits.IdleGrace. Connections that have not been accepted stay queued in the socket, for the next server
+// that inherits it.
 func (s *Server) Shutdown(ctx context.Context) error { return s.server.Shutdown(ctx) }
 
-// IsTLS reports whether a request came by TLS.
+// IsTLS reports whether a request arrived over TLS.
 func IsTLS(r *http.Request) bool {
 	x := httpserver.Of(r.Context())
 	return r.TLS != nil || x != nil && x.IsTLS()
 }
 
-// OnDrain has f called, once, when the server of a request wants to be rid of its clients (see Server.Lame), unless stop is
-// called before.
+// OnDrain calls f once when the server of the context's request begins to drain (see Server.StartDrain), unless stop is called first.
 func OnDrain(ctx context.Context, f func()) (stop func() bool) {
 	return context.AfterFunc(drainContext(ctx), f)
 }
 
-// serverHandler stands between a Server's connections and its handler. It makes problems and metrics of what the connections refuse.
+// serverHandler implements httpserver.Handler for a Server. It passes requests to the Server's handler, and turns the refusals of
+// package httpserver into problems and metrics.
 type serverHandler struct {
 	handler http.Handler
-	// servesAPI says that the handler is an API, whose limits are settings.
+	// servesAPI is true if the handler is an API. Only then may hints name the gateway's settings.
 	servesAPI   bool
 	maxConns    int
 	conventions *conventions
 	metrics     *serverMetrics
 	fullWarning rate.Sometimes
 	log         *slog.Logger
-	// http2Warning warns of HTTP/2 without TLS. Such a client cannot read its refusal.
+	// http2Warning logs the first refusal of HTTP/2 without TLS, because such a client cannot read the error response.
 	http2Warning sync.Once
 }
 
-// limitByCause has the limit that each cause is counted under.
+// limitByCause maps each cause of a refusal to the limit under which it is counted.
 var limitByCause = [...]limitID{
 	httpserver.SlowHeaders: limitHeaderTimeout, httpserver.SlowBody: limitBodyTimeout, httpserver.SlowReader: limitWriteTimeout,
 	httpserver.LargeHeaders: limitHeaderSize, httpserver.Malformed: limitMalformed, httpserver.UnwantedHTTP2: limitMalformed,
 	httpserver.TooManyFromAddress: limitConnectionsPerAddress, httpserver.TooManyStreams: limitConnections,
 }
 
-// settingHints are the hints of a public server, where a setting changes what is refused.
+// settingHints replace the hints of refusals that a setting of the gateway can prevent.
 var settingHints = map[httpserver.Cause]string{
 	httpserver.LargeHeaders:   "the limits are gateway.max_header_size and gateway.max_url",
 	httpserver.UnwantedHTTP2:  "send HTTP/1.1, or set gateway.http2 to always for HTTP/2 without TLS",
@@ -112,7 +114,7 @@ func (h *serverHandler) Serve(rw http.ResponseWriter, r *http.Request, x *httpse
 	w := &response{ResponseWriter: rw, exchange: x}
 	h.handler.ServeHTTP(w, r)
 	if w.status == 0 {
-		w.begin(http.StatusOK) // net/http is about to write it
+		w.begin(http.StatusOK) // net/http is about to send this status
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 	"holon/transport/web"
 )
 
-// slowAPI is an edge whose handlers take the time the test gives them.
+// slowAPI is an API whose handlers take the given time.
 func slowAPI(t testing.TB, work time.Duration) *testAPI {
 	return newTestAPI(t, func(a *web.API) {
 		post := public("POST", "/books")
@@ -67,8 +67,8 @@ func TestIdleConnectionIsClosed(t *testing.T) {
 	})
 }
 
-// TestSlowBody gets its time and no more, on a route that reads it and where none does: net/http reads what a handler
-// leaves before it answers, and would wait for ever.
+// TestSlowBody checks the timeout of a body, whether a route reads it or not. net/http reads the remaining body before it responds,
+// and would wait for ever.
 func TestSlowBody(t *testing.T) {
 	t.Parallel()
 	for path, want := range map[string]int{"/books": 408, "/nothing": 404, "/large": 405} {
@@ -105,7 +105,7 @@ func TestBodyThatTakesItsTimeIsTaken(t *testing.T) {
 	})
 }
 
-// TestSlowReader: who does not fetch his answer loses it, and that is no event.
+// TestSlowReader checks that a client which does not read its response is disconnected, and that no error is logged.
 func TestSlowReader(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"holon/transport/web"
 )
 
-// tolerance is longer than anything here may take. Who waits for it has found a fault.
+// tolerance is longer than any step of these tests may take. Reaching it means a failure.
 const tolerance = 30 * time.Second
 
 // socketServer is a server on a real port.
@@ -43,13 +43,13 @@ func (s *socketServer) dial(t testing.TB) *net.TCPConn {
 	return c.(*net.TCPConn)
 }
 
-// exchange sends bytes, as far as the server takes them, and returns the answers up to the end of the connection.
+// exchange sends as many of the bytes as the server accepts, and returns all responses until the connection ends.
 func (s *socketServer) exchange(t testing.TB, raw []byte) []*http.Response {
 	t.Helper()
 	return s.send(t, raw, true)
 }
 
-// send is exchange for a client that may say more: net/http takes one that cannot for gone, once it has seen so.
+// send is like exchange, but can keep the sending side open. net/http treats a client that has closed that side as disconnected.
 func (s *socketServer) send(t testing.TB, raw []byte, all bool) []*http.Response {
 	t.Helper()
 	c := s.dial(t)
@@ -57,7 +57,7 @@ func (s *socketServer) send(t testing.TB, raw []byte, all bool) []*http.Response
 	sent := make(chan struct{})
 	go func() {
 		defer close(sent)
-		_, _ = c.Write(raw) // the server may have enough before the end
+		_, _ = c.Write(raw) // the server may close before it has read all
 		if all {
 			_ = c.CloseWrite()
 		}
@@ -70,7 +70,7 @@ func (s *socketServer) send(t testing.TB, raw []byte, all bool) []*http.Response
 			require.NotErrorIs(t, err, errTimeout, "the server keeps the connection, and says nothing")
 			return out
 		}
-		_, _ = io.Copy(io.Discard, r.Body) // an answer may be cut
+		_, _ = io.Copy(io.Discard, r.Body) // a response may be truncated
 		out = append(out, r)
 	}
 }

@@ -29,24 +29,24 @@ func OpenStream(w http.ResponseWriter, r *http.Request, mediaType string) *Strea
 	h := w.Header()
 	h.Set("Content-Type", mediaType)
 	h.Set("Cache-Control", "no-store")
-	h.Set("X-Accel-Buffering", "no") // nginx would keep the pieces until there are many
+	h.Set("X-Accel-Buffering", "no") // nginx would otherwise buffer the stream
 	return &Stream{w: w, control: http.NewResponseController(w), done: r.Context().Done(), draining: drainContext(r.Context()).Done()}
 }
 
-// streamWriteTimeout is how long a client may take to read a piece. Who is slower is cut off, and comes back.
+// streamWriteTimeout is how long one write to a stream may take. A slower client is disconnected, and is expected to reconnect.
 const streamWriteTimeout = 10 * time.Second
 
-// ErrStreamOver says that a stream has ended.
+// ErrStreamOver means that a stream has ended.
 var ErrStreamOver = errors.New("the stream has ended")
 
 // Write sends p to the client at once, without buffering.
 func (s *Stream) Write(p []byte) (int, error) {
 	select {
-	case <-s.done: // who has much to write may never wait
+	case <-s.done: // checked here too, because a busy writer may never call Wait
 		return 0, ErrStreamOver
 	default:
 	}
-	_ = s.control.SetWriteDeadline(time.Now().Add(streamWriteTimeout)) // a test's recorder knows no deadlines
+	_ = s.control.SetWriteDeadline(time.Now().Add(streamWriteTimeout)) // fails if the writer has no deadlines, as in tests
 	n, err := s.w.Write(p)
 	if err == nil {
 		err = s.control.Flush()
@@ -54,7 +54,7 @@ func (s *Stream) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Wait returns nil when it receives from news or when d has passed, and ErrStreamOver when the stream must end.
+// Wait returns nil when it receives from wakeup or when d has passed, and ErrStreamOver when the stream must end.
 func (s *Stream) Wait(wakeup <-chan struct{}, d time.Duration) error {
 	select {
 	case <-s.done:
@@ -89,14 +89,14 @@ func AddStream[In any](a *API, r Route, mediaType string, fn func(context.Contex
 				defer RecheckAccess(req.Context(), a.table.chains.accessCheck(principal, req.Header.Values("Authorization")), func(error) { end() })()
 			}
 			if req.Method == http.MethodHead {
-				end() // there is nothing to wait for
+				end() // a HEAD response has only headers
 			}
 			serve(OpenStream(w, req.WithContext(streamCtx), mediaType))
 		}}, nil
 	})
 }
 
-// drainContext ends when the request's server wants to be rid of its clients. It is nil outside of a Server.
+// drainContext returns a context that ends when the request's server begins to drain. Outside of a Server it never ends.
 func drainContext(ctx context.Context) context.Context {
 	x := httpserver.Of(ctx)
 	if x == nil {
@@ -105,11 +105,13 @@ func drainContext(ctx context.Context) context.Context {
 	return x.DrainContext()
 }
 
-// recheckInterval is the time between two checks. A gateway learns of a revoked token within a second, so a stream ends within five.
+// recheckInterval is the time between two checks of RecheckAccess. A gateway learns of a revoked token within a second, so a stream
+// ends within five seconds.
 const recheckInterval = 3 * time.Second
 
-// RecheckAccess asks now and then, while a request goes on, whether its caller still may. It calls no with the error, once, when that is
-// Unauthenticated or PermissionDenied; while nobody can tell, the request goes on. Stop ends it and returns when nobody asks.
+// RecheckAccess calls check every 3 s during a long request, to verify that the caller still has access. If check returns
+// Unauthenticated or PermissionDenied, it calls onDenied once and checks no more. Other errors are ignored, so the request continues
+// while access cannot be verified. stop ends the checks, and waits for a running check to return.
 func RecheckAccess(ctx context.Context, check func(context.Context) error, onDenied func(error)) (stop func()) {
 	c := &accessChecker{ctx: ctx, check: check, onDenied: onDenied}
 	c.mu.Lock()
@@ -119,21 +121,23 @@ func RecheckAccess(ctx context.Context, check func(context.Context) error, onDen
 	return c.stop
 }
 
-// accessChecker has no goroutine while it waits: most requests end before it asks at all.
+// accessChecker runs the checks of RecheckAccess. It uses a timer instead of a goroutine, because most requests end before the first
+// check.
 type accessChecker struct {
 	ctx      context.Context
 	check    func(context.Context) error
 	onDenied func(error)
-	// pending counts a question from when its timer is set.
+	// pending counts a check from when its timer is set until the check returns.
 	pending sync.WaitGroup
 
 	mu    sync.Mutex
 	timer *time.Timer
-	// cancel ends the question that is being asked.
+	// cancel cancels the running check.
 	cancel  context.CancelFunc
 	stopped bool
 }
 
+// run performs one check, and schedules the next unless access was denied.
 func (c *accessChecker) run() {
 	defer c.pending.Done()
 	ctx, cancel := context.WithTimeout(c.ctx, recheckInterval)
@@ -154,6 +158,7 @@ func (c *accessChecker) run() {
 	}
 }
 
+// begin stores the cancel function of a check, and reports whether the check may run.
 func (c *accessChecker) begin(cancel context.CancelFunc) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

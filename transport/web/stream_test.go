@@ -11,7 +11,7 @@ import (
 	"holon/transport/web"
 )
 
-// TestHeadOfAStream ends: its headers are all there is of it.
+// TestHeadOfAStream checks that a HEAD request for a stream ends after the headers.
 func TestHeadOfAStream(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"holon/transport/web"
 )
 
-// TestKeyIgnoredByHandlerFailsTheRequest: a route that promises to do nothing twice must not forget the key.
+// TestKeyIgnoredByHandlerFailsTheRequest protects the promise of a Keyed route to do nothing twice.
 func TestKeyIgnoredByHandlerFailsTheRequest(t *testing.T) {
 	t.Parallel()
 	e := newTestAPI(t, func(a *web.API) {
@@ -21,7 +21,7 @@ func TestKeyIgnoredByHandlerFailsTheRequest(t *testing.T) {
 	e.refused(t, 500, "POST", "/books", nil, "Idempotency-Key", "k")
 }
 
-// TestTypesOfOneName: modules name their types without knowing each other.
+// TestTypesOfOneName checks that two modules may use the same type name.
 func TestTypesOfOneName(t *testing.T) {
 	t.Parallel()
 	films := func() web.Surface {

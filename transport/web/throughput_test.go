@@ -15,13 +15,13 @@ import (
 	"holon/transport/web"
 )
 
-// burst is how a client sends or reads: so many bytes, then a rest.
+// burst describes how a client sends or reads: some bytes, and then a pause.
 type burst struct {
 	bytes int
 	pause time.Duration
 }
 
-// TestSlowBodiesArrive whatever their line is like, as long as it is a line: phones make 20 to 60 KB a second, and rest.
+// TestSlowBodiesArrive checks uploads over slow networks. Phones send 20 to 60 KB a second, with pauses.
 func TestSlowBodiesArrive(t *testing.T) {
 	t.Parallel()
 	for name, row := range map[string]struct {
@@ -52,7 +52,7 @@ func TestSlowBodiesArrive(t *testing.T) {
 				go func() {
 					for left := row.size; left > 0; left -= row.bytes {
 						if _, err := io.WriteString(c, strings.Repeat("x", min(left, row.bytes))); err != nil {
-							return // whoever reads the answer finds out
+							return // reading the response reports the failure
 						}
 						select {
 						case <-time.After(row.pause):
@@ -70,7 +70,8 @@ func TestSlowBodiesArrive(t *testing.T) {
 	}
 }
 
-// TestSlowReadersGetTheirResponse: who reads steadily is a customer, who stops or trickles is cut, whatever the route's time is.
+// TestSlowReadersGetTheirResponse checks that a steady reader is served, and one that stalls or trickles is disconnected, whatever the
+// route's timeout is.
 func TestSlowReadersGetTheirResponse(t *testing.T) {
 	t.Parallel()
 	for name, row := range map[string]struct {
@@ -116,7 +117,7 @@ func TestSlowReadersGetTheirResponse(t *testing.T) {
 	}
 }
 
-// TestLateBodiesAreRecorded as what they are.
+// TestLateBodiesAreRecorded checks the record of a request whose body timed out.
 func TestLateBodiesAreRecorded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

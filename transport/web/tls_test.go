@@ -87,7 +87,7 @@ func TestSpanNamesTheScheme(t *testing.T) {
 	}
 }
 
-// refusalOf sends all of a request before it reads, as Python's urllib does, and returns the answer.
+// refusalOf sends a whole request before it reads, as Python's urllib does, and returns the response.
 func refusalOf(t *testing.T, s *socketServer, raw string) string {
 	t.Helper()
 	c := s.dial(t)

@@ -12,7 +12,7 @@ import (
 	"holon/transport/web"
 )
 
-// tokenFaults is an edge that refuses tokens by their names, with what it remembers.
+// tokenFaults returns an API that refuses tokens according to their names, and its recorder.
 func tokenFaults(t *testing.T) (*testAPI, *web.Recorder) {
 	recorder := web.NewRecorder(0)
 	refusals := map[string]*status.Error{

@@ -25,7 +25,7 @@ const parent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 
 type bookRequest struct{ ID string }
 
-// newBookCall is a module that the edge's routes may ask.
+// newBookCall returns a call to another module, for the test's routes.
 func newBookCall(t testing.TB) func(context.Context, bookRequest) (bookRequest, error) {
 	t.Helper()
 	d, err := rpc.New(rpc.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
@@ -42,7 +42,7 @@ func newBookCall(t testing.TB) func(context.Context, bookRequest) (bookRequest, 
 	return rpc.Bind(d.For(contract.Gateway), method)
 }
 
-// tracedAPI is an edge whose route asks another module, with all the spans that come of it.
+// tracedAPI is an API whose route calls another module. The exporter collects all spans.
 func tracedAPI(t testing.TB, options ...sdk.TracerProviderOption) (*testAPI, *tracetest.InMemoryExporter) {
 	t.Helper()
 	spans, get := tracetest.NewInMemoryExporter(), newBookCall(t)
@@ -126,7 +126,7 @@ func TestSpanOfAFailure(t *testing.T) {
 	}
 }
 
-// TestSpanOfWhatHasNoStatus says none.
+// TestSpanOfWhatHasNoStatus checks that a response which never began has no status attribute.
 func TestSpanOfWhatHasNoStatus(t *testing.T) {
 	t.Parallel()
 	e, exporter := tracedAPI(t)
@@ -138,7 +138,7 @@ func TestSpanOfWhatHasNoStatus(t *testing.T) {
 	}
 }
 
-// TestUnsampledRequests have ids all the same, and what they call is not sampled either.
+// TestUnsampledRequests checks that such requests still have IDs, and that their calls are not sampled either.
 func TestUnsampledRequests(t *testing.T) {
 	t.Parallel()
 	e, exporter := tracedAPI(t, sdk.WithSampler(sdk.NeverSample()))

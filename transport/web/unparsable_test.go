@@ -11,7 +11,6 @@ import (
 	"holon/transport/web"
 )
 
-// TestUnparsableRequestsGetProblems is a problem like any other.
 func TestUnparsableRequestsGetProblems(t *testing.T) {
 	t.Parallel()
 	for name, row := range map[string]struct {
@@ -37,7 +36,7 @@ func TestUnparsableRequestsGetProblems(t *testing.T) {
 				s, p := serve(t, e, e.limits)
 				defer stop(t, s)
 				c := p.dial(t)
-				requestOK(c) // a connection that was good up to then
+				requestOK(c) // the connection has already served a valid request
 				go func() { _, _ = c.Write([]byte(row.send)) }()
 				r, body := c.receive()
 				require.Equal(t, row.status, r.StatusCode, body)

@@ -13,7 +13,7 @@ import (
 	"holon/transport/web"
 )
 
-// TestNobodyReads: who does not take the answer is let go, also where no API is there to set a deadline.
+// TestNobodyReads checks that a client which reads no response is disconnected, even if no API sets a deadline.
 func TestNobodyReads(t *testing.T) {
 	t.Parallel()
 	answer := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "alive") })
@@ -33,14 +33,15 @@ func TestNobodyReads(t *testing.T) {
 				p.dial(t).send(row.send)
 				<-time.After(row.took - 1)
 				require.Equal(t, 1, s.Connections())
-				<-time.After(time.Second) // net/http waits a moment where it cut a client short
+				<-time.After(time.Second) // net/http sleeps briefly after it has aborted a connection
 				require.Zero(t, s.Connections())
 			})
 		})
 	}
 }
 
-// TestHandlersMayTakeTheirTime where no API bounds them, as profiles and backups do: only who is late is cut.
+// TestHandlersMayTakeTheirTime checks that handlers outside of an API, such as profiles and backups, have no timeout. Only slow
+// clients do.
 func TestHandlersMayTakeTheirTime(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -59,7 +60,7 @@ func TestHandlersMayTakeTheirTime(t *testing.T) {
 		}), web.DefaultLimits())
 		defer stop(t, s)
 		c, began := p.dial(t), time.Now()
-		for range 2 { // whatever the first leaves behind
+		for range 2 { // the first request must leave no deadline behind
 			c.send("GET /debug/pprof/profile?seconds=1800 HTTP/1.1\r\nHost: x\r\n\r\n")
 			r, body := c.receive()
 			require.Equal(t, 200, r.StatusCode)
@@ -69,7 +70,7 @@ func TestHandlersMayTakeTheirTime(t *testing.T) {
 	})
 }
 
-// TestFlushBeginsTheResponse, so that a server that stops has said so.
+// TestFlushBeginsTheResponse checks that a flush also sends the headers of a draining server.
 func TestFlushBeginsTheResponse(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -87,7 +88,7 @@ func TestFlushBeginsTheResponse(t *testing.T) {
 	})
 }
 
-// TestFlushReportsErrors: a handler that streams learns that nobody listens.
+// TestFlushReportsErrors checks that a streaming handler learns that its client is gone.
 func TestFlushReportsErrors(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -1,5 +1,8 @@
-// Package httpchain puts ordinary HTTP middleware around a handler so that streams and upgrades keep working. It does not decide which
-// requests pass through middleware: web and adapter do.
+// Package httpchain puts ordinary HTTP middleware around a handler so that streams and upgrades keep working. The first middleware
+// gets an outerWriter, and the handler gets an innerWriter, which falls back to the outerWriter for methods that a middleware's writer
+// lacks.
+//
+// The package is holon's machinery. Packages web and adapter use it, and decide which requests pass through middleware.
 package httpchain
 
 import (
@@ -111,7 +114,8 @@ func (o *outerWriter) Hijack() (c net.Conn, rw *bufio.ReadWriter, err error) {
 
 func (o *outerWriter) Unwrap() http.ResponseWriter { return o.ResponseWriter }
 
-// innerWriter is the ResponseWriter that the handler gets in place of a middleware's. It asks that one first, and then the outer one.
+// innerWriter wraps the ResponseWriter that the last middleware passes to the handler. To flush, hijack or set a deadline, it tries
+// that writer first, and then the outerWriter.
 type innerWriter struct {
 	http.ResponseWriter
 
@@ -139,7 +143,7 @@ func (i *innerWriter) FlushError() error {
 		i.WriteHeader(http.StatusOK)
 	}
 	return i.outer.unlessFinished(func() error {
-		if !i.outer.begun { // a middleware holds the response back, and a flush would send the wrong status
+		if !i.outer.begun { // a middleware buffers the response, so a flush would send the wrong status
 			return err
 		}
 		return i.outer.controller().Flush()

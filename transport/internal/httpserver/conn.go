@@ -13,35 +13,40 @@ import (
 	"holon/transport/internal/linger"
 )
 
-// conn is a client's connection while it speaks HTTP/1.1. It knows what becomes of requests that no handler sees.
+// conn is a client's connection while it uses HTTP/1.1. It follows net/http's reads, writes and deadlines, so that it can time the
+// client, and can count and reword the refusals of requests that reach no handler.
 type conn struct {
 	net.Conn
 	server  *Server
 	release func()
-	// pendingTLS is the connection until it has shaken hands, nil without TLS. Agreed says that the handshake chose HTTP/2.
+	// pendingTLS is the TLS connection until its handshake starts, and nil otherwise. negotiatedHTTP2 is true if the handshake chose
+	// HTTP/2.
 	pendingTLS      *tls.Conn
 	negotiatedHTTP2 bool
-	// used says that it has had a request.
+	// used is true once the connection has had a request.
 	used     bool
 	exchange Exchange
 
-	// phase is a phase.
+	// phase holds a value of the type phase.
 	phase atomic.Uint32
-	// idleSince is since when it has nothing to do, as long as that is its phase; nil where the server has no limit.
+	// idleSince is when the connection last became idle. It holds nil if the server has no connection limit.
 	idleSince atomic.Pointer[time.Time]
-	// hasWriteDeadline says that somebody has set a deadline for the answer, hurried for the rest of the body.
+	// hasWriteDeadline is true if the handler or net/http has set a deadline for the response, and hasReadDeadline if one is set for
+	// the remaining body.
 	hasWriteDeadline, hasReadDeadline atomic.Bool
-	// deadlineMu makes setting a deadline atomic with checking or changing timed and hurried.
+	// deadlineMu makes setting a deadline atomic with checking or changing hasWriteDeadline and hasReadDeadline.
 	deadlineMu sync.Mutex
-	// bodyAbandoned says that the handler has ended and left a part of the body unread. Only Close reads on.
+	// bodyAbandoned is true if a full-duplex handler has returned without reading the whole body. From then on, only Close reads from
+	// the connection.
 	bodyAbandoned atomic.Bool
-	// refused says that the client was refused in the middle of a request, and may still be sending it.
+	// refused is true if the client was refused in the middle of a request, and may still be sending it.
 	refused atomic.Bool
-	// framing is of the request whose headers are arriving. Nobody else reads or asks meanwhile.
+	// framing scans the headers of the arriving request. It needs no lock, because only one goroutine uses the connection during that
+	// phase.
 	framing framingScanner
 }
 
-// Read returns what the client sent.
+// Read reads from the client. It scans headers for their framing, and applies the time budget to a body.
 func (c *conn) Read(p []byte) (int, error) {
 	if c.bodyAbandoned.Load() {
 		return 0, http.ErrBodyReadAfterClose
@@ -62,6 +67,7 @@ func (c *conn) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// handshakeAndRead reads from the connection, after the TLS handshake if that is still pending.
 func (c *conn) handshakeAndRead(p []byte) (int, error) {
 	if c.pendingTLS != nil {
 		if err := c.handshake(); err != nil {
@@ -71,7 +77,7 @@ func (c *conn) handshakeAndRead(p []byte) (int, error) {
 	return c.Conn.Read(p)
 }
 
-// readBody reads on in a body, for as long as there is patience with its sender.
+// readBody reads a part of the request body, within the client's time budget.
 func (c *conn) readBody(p []byte) (int, error) {
 	began := time.Now()
 	if until, changed := c.exchange.bodyDeadline(began); changed {
@@ -85,8 +91,8 @@ func (c *conn) readBody(p []byte) (int, error) {
 	return n, err
 }
 
-// Write sends an answer: a handler's, or what net/http has to say by itself. Without a deadline of its own it goes on for as long
-// as the client takes it, so that a handler may work as long as it likes, and a client that reads nothing keeps nobody.
+// Write sends a part of a response, which is a handler's or net/http's own. Unless the handler has set a deadline, only the time spent
+// waiting for the client is limited. A handler may thus work for any time, but a client that reads nothing cannot hold the connection.
 func (c *conn) Write(p []byte) (int, error) {
 	if c.currentPhase() < phaseReadingBody {
 		return c.writeWithoutHandler(p)
@@ -101,7 +107,7 @@ func (c *conn) Write(p []byte) (int, error) {
 	}
 }
 
-// writeChunk writes a piece of an answer.
+// writeChunk writes a part of a response, within the client's time budget.
 func (c *conn) writeChunk(p []byte) (int, error) {
 	began := time.Now()
 	c.extendDeadline(net.Conn.SetWriteDeadline, c.exchange.responseDeadline(began), &c.hasWriteDeadline)
@@ -123,7 +129,8 @@ func (c *conn) extendDeadline(set func(net.Conn, time.Time) error, until time.Ti
 	}
 }
 
-// SetReadDeadline bounds how long the next bytes may take. In the middle of a body it is for all that is left of it.
+// SetReadDeadline sets the deadline of the next reads. While a body is arriving, the deadline replaces the time budget for the
+// remaining body.
 func (c *conn) SetReadDeadline(t time.Time) error {
 	c.deadlineMu.Lock()
 	defer c.deadlineMu.Unlock()
@@ -132,7 +139,7 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 	return c.Conn.SetReadDeadline(t)
 }
 
-// SetWriteDeadline bounds how long the whole answer may take; net/http takes it off afterwards.
+// SetWriteDeadline replaces the time budget for the whole response. net/http clears the deadline after the response.
 func (c *conn) SetWriteDeadline(t time.Time) error {
 	c.deadlineMu.Lock()
 	defer c.deadlineMu.Unlock()
@@ -140,7 +147,7 @@ func (c *conn) SetWriteDeadline(t time.Time) error {
 	return c.Conn.SetWriteDeadline(t)
 }
 
-// CloseWrite lets net/http end an answer to a client that is still sending without losing it on the way.
+// CloseWrite lets net/http half-close the connection, so that a client that is still sending does not lose the response.
 func (c *conn) CloseWrite() error {
 	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
@@ -148,10 +155,10 @@ func (c *conn) CloseWrite() error {
 	return nil
 }
 
-// Close ends the connection and lets the next one in. A client that is still sending its request gets some time to finish: many
-// read the answer only then.
+// Close closes the connection and frees its slot. A client that is still sending its request gets some time to finish, because many
+// clients read the response only afterwards.
 func (c *conn) Close() error {
-	defer c.releaseSlot() // afterwards, so that there are never more open than may be
+	defer c.releaseSlot() // after closing, so that the limit is never exceeded
 	sending := c.currentPhase() == phaseReadingBody || c.refused.Load() || c.bodyAbandoned.Load() && c.exchange.cause.Load() == 0
 	if sending && !c.server.stopping.Load() {
 		return linger.Close(c.Conn)
@@ -159,13 +166,13 @@ func (c *conn) Close() error {
 	return c.Conn.Close()
 }
 
-// releaseSlot gives the connection's place back.
+// releaseSlot removes the connection from the server's counts, which lets a waiting client in.
 func (c *conn) releaseSlot() {
 	c.server.tracked.remove(c)
 	c.release()
 }
 
-// markIdle notes that the connection has nothing to do from now on.
+// markIdle records the time at which the connection became idle, if the server may need to evict it.
 func (c *conn) markIdle() {
 	if c.server.slots != nil {
 		now := time.Now()
@@ -173,32 +180,33 @@ func (c *conn) markIdle() {
 	}
 }
 
-// phase is how far a connection is with its present request. It says what a missed deadline means, and whether an
-// answer is a handler's or one that net/http makes by itself.
+// phase is the progress of a connection's current request. It determines what a missed deadline means, and whether a response is a
+// handler's or net/http's own.
 type phase uint32
 
 const (
-	// phaseIdle connections have nothing to do, since they are there or since the last answer.
+	// phaseIdle: the connection is new, or its last response has ended.
 	phaseIdle phase = iota
-	// phaseAwaitingRequest ones have been given a time for the first byte of a request. None has come: nobody is late.
+	// phaseAwaitingRequest: net/http has set a deadline for the next request, but no byte has arrived. A timeout is not the client's
+	// fault.
 	phaseAwaitingRequest
-	// arriving: the client owes the rest of the headers.
+	// phaseReadingHeaders: a request has begun, and its headers are incomplete.
 	phaseReadingHeaders
-	// receiving: a handler is in charge, and the client owes the rest of the body.
+	// phaseReadingBody: a handler runs, and the body is incomplete.
 	phaseReadingBody
-	// answering: a handler is in charge, and the client owes nothing. What it sends is not for now.
+	// phaseResponding: a handler runs, and the request is complete. Further bytes belong to the next request.
 	phaseResponding
-	// over: the client has missed a deadline or was refused. It is counted once, whatever else it does.
+	// phaseFailed: the client has missed a deadline or was refused. Further failures of the connection are not counted.
 	phaseFailed
 )
 
 func (c *conn) currentPhase() phase { return phase(c.phase.Load()) }
 
-// setPhase goes on to a phase. The goroutine that serves the connection does, while the one by which net/http watches a client
-// during an answer only looks.
+// setPhase changes the phase. The phase is atomic because net/http's background read, which detects a disconnect during a response,
+// loads it concurrently.
 func (c *conn) setPhase(p phase) { c.phase.Store(uint32(p)) }
 
-// beginRequest hands the connection over to a handler.
+// beginRequest prepares the connection for a handler.
 func (c *conn) beginRequest(hasBody bool) {
 	c.exchange.reset()
 	c.hasReadDeadline.Store(false)
@@ -209,17 +217,18 @@ func (c *conn) beginRequest(hasBody bool) {
 	c.setPhase(phaseResponding)
 }
 
-// advanceOnDeadline follows net/http, whose read deadlines tell where it is. A connection that was used gets two: one for the
-// first four bytes of a request, one for its headers. A new one gets only the second.
+// advanceOnDeadline infers net/http's progress from the read deadlines that it sets. On a reused connection, net/http sets one for the
+// first four bytes of a request, and another for the headers. On a new connection it sets only the second.
 func (c *conn) advanceOnDeadline(cleared bool) {
 	switch now := c.currentPhase(); {
 	case now == phaseIdle:
 		c.setPhase(phaseAwaitingRequest)
 	case now == phaseAwaitingRequest:
-		// Not a byte was read in between: four or more of the request had come together with the one before.
+		// No byte was read between the two deadlines, so at least four bytes of this request arrived together with the previous
+		// request.
 		c.framing.pipelined = true
 		c.setPhase(phaseReadingHeaders)
 	case cleared && (now == phaseReadingHeaders || now == phaseReadingBody):
-		c.setPhase(phaseResponding) // all of the request is there, and net/http begins to watch the client
+		c.setPhase(phaseResponding) // the request is complete, and net/http starts its background read
 	}
 }

@@ -1,6 +1,12 @@
-// Package httpserver serves the connections of HTTP clients with net/http, within limits: how many may be open, how slow a client
-// may be, and how the server stops without losing a request. It knows nothing of routes, or of what an error looks like: its Front does.
+// Package httpserver serves the connections of HTTP clients with net/http. It limits how many connections may be open and how slow a
+// client may be, and it stops without losing a request. Routes and the format of errors are left to its [Handler]. The package is
+// holon's machinery, behind web.Server.
 //
-// Every connection passes the gate and begins as a conn, which speaks HTTP/1.1. One that opens with the preface of HTTP/2 becomes a
-// mux, and each of its requests a stream. An Exchange is what a request has by either protocol.
+// [Server] (server.go) accepts connections through a limitListener (listener.go). Each connection begins as a conn (conn.go,
+// http1.go), which serves HTTP/1.1; a framingScanner (framing.go) protects it against request smuggling. A connection that opens with
+// the HTTP/2 preface becomes an http2Conn (http2.go) over an http2Transport (http2transport.go), and each of its requests is a stream
+// (stream.go).
+//
+// With either protocol, a request has an [Exchange] (exchange.go), which holds the time that the client has left to send the body and
+// to read the response.
 package httpserver

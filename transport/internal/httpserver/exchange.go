@@ -7,32 +7,33 @@ import (
 	"time"
 )
 
-// Exchange is one request and its answer, by either protocol. An HTTP/1.1 connection uses the same one for all its requests.
+// Exchange is the state of one request and its response, with either protocol. An HTTP/1.1 connection reuses one Exchange for all its
+// requests.
 type Exchange struct {
 	server *Server
-	// conn is nil for a stream of HTTP/2.
+	// conn is nil for an HTTP/2 stream.
 	conn *conn
-	// bodyBudget and answer are the patience with the client. Where the request streams, each piece has a time of its own, but for what
-	// net/http reads of a body when the request is answered.
+	// bodyBudget and responseBudget limit how long the server waits for the client. For a streaming request they are refilled for each
+	// chunk, except while net/http discards the remaining body after the response has begun.
 	bodyBudget, responseBudget timeBudget
-	// chunkTimeout is the time for each piece of a body that streams, 0 for other requests.
+	// chunkTimeout is how long each chunk of a streaming request's body may take. It is 0 for other requests.
 	chunkTimeout time.Duration
 	responded    atomic.Bool
-	// duplex says that the handler may read the request body after the answer has begun.
+	// duplex is true if the handler may read the request body after the response has begun.
 	duplex bool
-	// cause is the Cause that has ended the request.
+	// cause holds the Cause that has ended the request, or 0.
 	cause atomic.Uint32
 }
 
 type exchangeKey struct{}
 
-// Of returns the exchange of a request, nil for one that came through no Server.
+// Of returns the Exchange of a request's context, or nil if the request did not come through a Server.
 func Of(ctx context.Context) *Exchange {
 	x, _ := ctx.Value(exchangeKey{}).(*Exchange)
 	return x
 }
 
-// reset is for a new request.
+// reset prepares the Exchange for a new request.
 func (x *Exchange) reset() {
 	x.chunkTimeout, x.duplex = 0, false
 	x.bodyBudget.reset(MaxBodyStall)
@@ -41,39 +42,40 @@ func (x *Exchange) reset() {
 	x.cause.Store(0)
 }
 
-// IsTLS reports whether the request came by TLS.
+// IsTLS reports whether the request arrived over TLS.
 func (x *Exchange) IsTLS() bool { return x.server.tls != nil }
 
-// DrainContext ends when the server becomes lame.
+// DrainContext returns a context that ends when the server begins to drain.
 func (x *Exchange) DrainContext() context.Context { return x.server.drainCtx }
 
-// SetStreaming gives each piece of the body so much time, and each piece of the answer a time of its own too. It is called before either begins.
+// SetStreaming gives each chunk of the body chunkTimeout, and each chunk of the response MaxResponseStall, with no minimum throughput.
+// Call it before the body is read or the response is written.
 func (x *Exchange) SetStreaming(chunkTimeout time.Duration) { x.chunkTimeout = chunkTimeout }
 
-// IsStreaming reports whether Stream was called.
+// IsStreaming reports whether SetStreaming was called.
 func (x *Exchange) IsStreaming() bool { return x.chunkTimeout > 0 }
 
-// EnableDuplex says that the handler may read the body while it writes the answer. By HTTP/1.1 an answer that begins before the body has
-// ended is then the last on its connection: net/http would take what the handler leaves unread for the next request, if it failed
-// to discard it.
+// EnableDuplex records that the handler may read the body while it writes the response. With HTTP/1.1, a response that begins before
+// the body has ended then closes the connection. Otherwise net/http could fail to discard the unread body, and would parse it as the
+// next request.
 func (x *Exchange) EnableDuplex() { x.duplex = true }
 
-// ClientWait returns for how long the client was waited for: to send the body, and to take the answer.
+// ClientWait returns how long the server has waited for the client to send the body, and to read the response.
 func (x *Exchange) ClientWait() (body, response time.Duration) {
 	return time.Duration(x.bodyBudget.waited.Load()), time.Duration(x.responseBudget.waited.Load())
 }
 
-// EndedBy reports whether the request has ended by a cause.
+// EndedBy reports whether c has ended the request.
 func (x *Exchange) EndedBy(c Cause) bool { return x.cause.Load() == uint32(c) }
 
-// PrepareHeader is called before a status is written, and sets what the headers say about the connection.
+// PrepareHeader sets or removes the response headers that concern the connection. Call it before each status is written.
 func (x *Exchange) PrepareHeader(h http.Header, httpStatus int) {
 	if x.conn == nil {
-		// HTTP/2 forbids these, and net/http would end the whole connection for a "close".
+		// HTTP/2 forbids these headers, and "Connection: close" would make net/http end the connection with all its streams.
 		for _, name := range [...]string{"Connection", "Keep-Alive", "Proxy-Connection", "Upgrade"} {
 			delete(h, name)
 		}
-		// net/http drops it by HTTP/1.1 only, and clients of HTTP/2 would miss the body.
+		// net/http removes this header only with HTTP/1.1. An HTTP/2 client would report a missing body.
 		if httpStatus == http.StatusNoContent || httpStatus == http.StatusNotModified {
 			delete(h, "Content-Length")
 		}
@@ -88,7 +90,7 @@ func (x *Exchange) PrepareHeader(h http.Header, httpStatus int) {
 	}
 }
 
-// bodyDeadline returns when the next bytes of the body are due, and whether that is later than before.
+// bodyDeadline returns the deadline for the next bytes of the body, and whether it has changed.
 func (x *Exchange) bodyDeadline(now time.Time) (until time.Time, changed bool) {
 	if x.IsStreaming() && !x.responded.Load() {
 		x.bodyBudget.refill(x.chunkTimeout)
@@ -96,7 +98,7 @@ func (x *Exchange) bodyDeadline(now time.Time) (until time.Time, changed bool) {
 	return x.bodyBudget.deadline(now)
 }
 
-// responseDeadline returns when the client has to have taken the next piece of the answer.
+// responseDeadline returns the deadline for writing the next chunk of the response.
 func (x *Exchange) responseDeadline(now time.Time) time.Time {
 	if x.IsStreaming() {
 		x.responseBudget.refill(MaxResponseStall)
@@ -105,7 +107,8 @@ func (x *Exchange) responseDeadline(now time.Time) time.Time {
 	return until
 }
 
-// fail counts the cause that ends the request, unless one has before. By HTTP/1.1 it ends the connection too.
+// fail records why the request has ended, and reports the first such cause to the Handler. With HTTP/1.1 it also puts the connection
+// into phaseFailed.
 func (x *Exchange) fail(c Cause) {
 	first := x.cause.CompareAndSwap(0, uint32(c))
 	if x.conn != nil {
@@ -116,44 +119,47 @@ func (x *Exchange) fail(c Cause) {
 	}
 }
 
-// A client may be slow, send and read in bursts and lose its line for a while, as phones do. One that stops, or lets bytes
-// trickle to hold a connection, is cut.
+// A client may be slow, send and read in bursts, and lose its network for a while, as phones do. A client that stops, or that trickles
+// bytes to hold a connection, is disconnected.
 const (
-	// MaxBodyStall is for how long nothing of a request's body may arrive.
+	// MaxBodyStall is how long a client may send no byte of a request's body.
 	MaxBodyStall = 30 * time.Second
-	// MaxResponseStall is for how long a client may take nothing of its answer. It is longer, because systems tell of what a program
-	// has read in lumps.
+	// MaxResponseStall is how long a client may read no byte of a response. It is longer than MaxBodyStall, because operating systems
+	// report a reader's progress only in large steps.
 	MaxResponseStall = time.Minute
-	// MinBytesPerSecond is how many bytes buy another second.
+	// MinBytesPerSecond is the minimum throughput: each time this many bytes are transferred, the client gains one second.
 	MinBytesPerSecond = 4 << 10
-	// writeChunkSize is how many bytes of an answer are written before it is asked again whether the client takes them.
+	// writeChunkSize is how many bytes of a response are written between two updates of the deadline.
 	writeChunkSize = 64 << 10
-	// StreamChunkTimeout is how long each piece of a body that streams may take.
+	// StreamChunkTimeout is how long each chunk of a streaming request's body may take.
 	StreamChunkTimeout = time.Minute
-	// NoTimeout is longer than any connection lasts.
+	// NoTimeout is a duration that is longer than any connection lasts.
 	NoTimeout = 10 * 365 * 24 * time.Hour
 )
 
-// timeBudget is what is left of the time for a client that owes something. It wanes only while the client is waited for, and
-// what comes or goes restores it. So size / MinBytesPerSecond seconds and one rest are the longest that anybody can be waited for.
+// timeBudget is the time that a client has left to send a body or to read a response. It shrinks only while the server waits for the
+// client, and each transferred byte restores a little, up to max. The total wait is thus at most max plus size / MinBytesPerSecond
+// seconds.
 type timeBudget struct {
 	max, remaining time.Duration
-	// until is the deadline in force.
+	// until is the current deadline.
 	until time.Time
-	// waited is how long the client was waited for, in nanoseconds.
+	// waited is the total time spent waiting for the client, in nanoseconds.
 	waited atomic.Int64
 }
 
-// reset is for a new request, renew for a new piece of a stream.
+// reset prepares the budget for a new request.
 func (b *timeBudget) reset(maxStall time.Duration) {
 	b.refill(maxStall)
 	b.until = time.Time{}
 	b.waited.Store(0)
 }
 
+// refill restores the full budget, as for a new chunk of a stream.
 func (b *timeBudget) refill(maxStall time.Duration) { b.max, b.remaining = maxStall, maxStall }
 
-// deadline returns when the next bytes are due, and whether that has to be set: it is not moved for less than a second.
+// deadline returns the deadline for the next transfer, and whether it has changed. To keep updates rare, the deadline moves only by a
+// second or more.
 func (b *timeBudget) deadline(now time.Time) (until time.Time, changed bool) {
 	until = now.Add(b.remaining)
 	if until.Sub(b.until) < time.Second {
@@ -163,7 +169,7 @@ func (b *timeBudget) deadline(now time.Time) (until time.Time, changed bool) {
 	return until, true
 }
 
-// recordTransfer takes account of bytes that came or went.
+// recordTransfer charges the time that a transfer took, and credits its n bytes.
 func (b *timeBudget) recordTransfer(n int, took time.Duration) {
 	b.waited.Add(int64(took))
 	b.remaining = min(b.max, b.remaining-took+time.Duration(n)*time.Second/MinBytesPerSecond)

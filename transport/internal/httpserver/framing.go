@@ -5,24 +5,24 @@ import (
 	"net/http"
 )
 
-// framingScanner is how a request says where its body ends. One that says it twice is how requests are smuggled past a proxy
-// that believes the other one: net/http believes Transfer-Encoding and forgets that there was a Content-Length, so
-// this looks at what arrives. It may go on for longer than the headers, and never ends before them.
+// framingScanner scans the raw headers of an HTTP/1.1 request for Content-Length and Transfer-Encoding. A request with both can
+// smuggle another request past a proxy that uses the other header. net/http uses Transfer-Encoding and removes Content-Length, so only
+// the raw bytes show the conflict. The scan may continue beyond the headers, but never ends before them.
 type framingScanner struct {
-	// prefix is the beginning of the header line that is arriving, length is how much of the line there is.
+	// prefix holds the first bytes of the current header line, and length is the line's length so far.
 	prefix [len("transfer-encoding:")]byte
 	length int
-	// hasContent says that there is more in the line than carriage returns.
+	// hasContent is true if the current line has bytes other than carriage returns.
 	hasContent bool
 
 	hasContentLength, hasTransferEncoding bool
-	// started says that a line has passed, for there may be empty ones before the first; whole, that all headers have.
+	// started is true after the first non-empty line, which empty lines may precede. complete is true after the last header.
 	started, complete bool
-	// pipelined requests came together with the one before, in whole or in part, and were not looked at.
+	// pipelined is true if a part of the request was read together with the previous request, and was therefore not scanned.
 	pipelined bool
 }
 
-// scan reads on. What follows the headers is none of its business.
+// scan processes the next bytes. It ignores the bytes after the headers.
 func (f *framingScanner) scan(p []byte) {
 	for !f.complete && len(p) > 0 {
 		end := bytes.IndexByte(p, '\n')
@@ -43,13 +43,13 @@ func (f *framingScanner) scan(p []byte) {
 	}
 }
 
-// endLine takes a line that is there.
+// endLine processes a complete line.
 func (f *framingScanner) endLine() {
 	line := f.prefix[:min(f.length, len(f.prefix))]
 	switch {
 	case !f.hasContent:
-		// net/http passes over carriage returns before a request. Within one it takes a single one for the end of the
-		// headers and refuses more.
+		// net/http skips carriage returns before a request. Within a request, a line with at most one carriage return ends the
+		// headers, and a line with more is refused.
 		f.complete = f.started && len(line) <= 1
 	case bytes.EqualFold(line, []byte("transfer-encoding:")):
 		f.hasTransferEncoding = true
@@ -60,20 +60,19 @@ func (f *framingScanner) endLine() {
 	f.length, f.hasContent = 0, false
 }
 
-// What is said of a request that is no HTTP/1.1.
+// The detail and the hint for a request with an unsupported HTTP version.
 const (
 	unsupportedVersionDetail = "this version of HTTP is not supported"
 	unsupportedVersionHint   = "send HTTP/1.1"
 )
 
-// validate returns what is wrong with the way in which a request says where its body ends, nil for nothing. net/http leaves it
-// to handlers to refuse a client that begins to speak HTTP/2 without having asked.
+// validate returns a refusal if the end of a request's body is ambiguous, and nil otherwise. It also refuses the HTTP/2 preface, which
+// net/http passes to handlers as a request.
 //
-// One that came together with the request before it has not been looked at, so it could say it twice. Nobody but a proxy
-// that sends requests ahead makes that, which is just who could be deceived, and closing the connection behind the answer
-// would be too late: the body may have swallowed what another client sent. So it may not be chunked; with a length alone
-// net/http and the proxy agree. HTTP/1.0 has no chunks: net/http would pass over the header and take the body for the
-// next request.
+// A pipelined request was not scanned, so it could have both headers. In practice only proxies pipeline requests, and they are the
+// targets of smuggling. Closing the connection after the response would be too late, because the body may have swallowed another
+// client's request. So a pipelined request must not be chunked; with only a Content-Length, net/http and the proxy agree. HTTP/1.0 has
+// no chunks: net/http would ignore Transfer-Encoding and parse the body as the next request.
 func (f *framingScanner) validate(r *http.Request) *Refusal {
 	beforeHTTP11 := !r.ProtoAtLeast(1, 1)
 	switch {

@@ -15,13 +15,13 @@ import (
 	"holon/transport/internal/linger"
 )
 
-// newHTTP1 returns the server of conns.
+// newHTTP1 returns the http.Server that serves each conn.
 func newHTTP1(l Limits) *http.Server {
 	h := &http.Server{
 		Handler:           http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { Of(r.Context()).conn.serve(w, r) }),
 		ReadHeaderTimeout: l.ReadHeaderTimeout,
-		// The connection gives a body its time. Without any here, net/http would take the deadline off that the headers have,
-		// before there is a handler.
+		// The conn sets the real deadlines of a body. Without a ReadTimeout, net/http would clear the deadline of the headers before
+		// the handler starts.
 		ReadTimeout:    l.ReadHeaderTimeout + MaxBodyStall,
 		MaxHeaderBytes: l.MaxHeadBytes,
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
@@ -34,7 +34,7 @@ func newHTTP1(l Limits) *http.Server {
 	return h
 }
 
-// serve answers a request, or the preface of HTTP/2, which net/http takes for one.
+// serve serves an HTTP/1.1 request. net/http also passes the HTTP/2 preface as a request, and serve then switches the protocol.
 func (c *conn) serve(w http.ResponseWriter, r *http.Request) {
 	c.beginRequest(r.ContentLength != 0)
 	refusal := c.framing.validate(r)
@@ -46,12 +46,12 @@ func (c *conn) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	case c.negotiatedHTTP2:
 		c.exchange.fail(Malformed)
-		panic(http.ErrAbortHandler) // the client has asked for HTTP/2, and would not understand an answer
+		panic(http.ErrAbortHandler) // the client negotiated HTTP/2, and would not understand an HTTP/1.1 response
 	case preface && c.server.tls == nil:
 		refusal.Cause = UnwantedHTTP2
 	}
 	if refusal != nil {
-		w.Header().Set("Connection", "close") // what comes next may not be a request
+		w.Header().Set("Connection", "close") // the following bytes may not be a request
 		c.refused.Store(true)
 	}
 	defer func() {
@@ -65,7 +65,7 @@ func (c *conn) serve(w http.ResponseWriter, r *http.Request) {
 // bodyPending reports whether the client may still be sending the body of a full-duplex request.
 func (c *conn) bodyPending() bool { return c.exchange.duplex && c.currentPhase() != phaseResponding }
 
-// onStateChange follows net/http. It says idle after every answer that keeps the connection.
+// onStateChange is net/http's ConnState hook. net/http reports StateIdle after every response that keeps the connection open.
 func (c *conn) onStateChange(state http.ConnState) {
 	switch state {
 	case http.StateIdle:
@@ -73,7 +73,7 @@ func (c *conn) onStateChange(state http.ConnState) {
 		c.markIdle()
 		c.setPhase(phaseIdle)
 	case http.StateHijacked:
-		c.setPhase(phaseResponding) // the client owes nothing in another protocol
+		c.setPhase(phaseResponding) // HTTP's time limits do not apply to another protocol
 	default:
 	}
 }
@@ -81,48 +81,50 @@ func (c *conn) onStateChange(state http.ConnState) {
 // alpnHTTP2 is the name of HTTP/2 in a TLS handshake.
 const alpnHTTP2 = "h2"
 
-// handshake does so with a client of TLS, within the time that headers have. It tells one that speaks plain HTTP.
+// handshake performs the TLS handshake, within the deadline of the headers. A client that sends plain HTTP gets an error response that
+// explains its mistake.
 func (c *conn) handshake() error {
 	secure := c.pendingTLS
 	c.pendingTLS = nil
-	err := secure.HandshakeContext(context.Background()) // the read deadline bounds it
+	err := secure.HandshakeContext(context.Background()) // the read deadline limits it
 	if err == nil {
 		c.negotiatedHTTP2 = secure.ConnectionState().NegotiatedProtocol == alpnHTTP2
 		return nil
 	}
 	if record, ok := errors.AsType[tls.RecordHeaderError](err); ok && record.Conn != nil && startsWithMethod(record.RecordHeader[:]) {
-		_ = c.writeRefusal(record.Conn, malformedRequest("this port speaks HTTPS, and the request is plain HTTP", "use https:// in the address")) // it is closed anyway
+		// the connection is closed anyway
+		_ = c.writeRefusal(record.Conn, malformedRequest("this port speaks HTTPS, and the request is plain HTTP", "use https:// in the address"))
 		_ = linger.Close(record.Conn)
 	}
 	return err
 }
 
-// startsWithMethod reports whether bytes begin with what may be a method.
+// startsWithMethod reports whether p seems to begin with an HTTP method.
 func startsWithMethod(p []byte) bool {
 	method, _, _ := bytes.Cut(p, []byte(" "))
 	return len(method) >= len("GET") && !bytes.ContainsFunc(method, func(r rune) bool { return r < 'A' || r > 'Z' })
 }
 
-// writeWithoutHandler puts a refusal in the place of the text that net/http answers by itself where a request could not be read. It
-// writes such an answer in one piece, before any handler was called, and closes the connection. Anything else passes
-// as it is.
+// writeWithoutHandler handles a write that happens while no handler runs. If net/http cannot parse a request, it writes a plain-text
+// error in one piece and closes the connection. writeWithoutHandler replaces that error with the Handler's refusal. It passes other
+// bytes on unchanged.
 func (c *conn) writeWithoutHandler(p []byte) (int, error) {
 	httpStatus, ok := parseErrorStatus(p)
 	switch {
 	case !ok:
-		_ = c.Conn.SetWriteDeadline(time.Now().Add(MaxResponseStall)) // the write says so
+		_ = c.Conn.SetWriteDeadline(time.Now().Add(MaxResponseStall)) // the write reports any error
 		return c.Conn.Write(p)
-	case c.negotiatedHTTP2: // the client has asked for HTTP/2, and would not understand it
+	case c.negotiatedHTTP2: // the client would not understand an HTTP/1.1 response
 		c.exchange.fail(Malformed)
 		return len(p), nil
 	}
-	// Before it closes the connection, net/http reads what a client is still sending, as if a handler had been there.
-	_ = c.Conn.SetReadDeadline(time.Now().Add(MaxBodyStall)) // reading says so
+	// Before net/http closes the connection, it reads the bytes that the client is still sending. That read needs a deadline.
+	_ = c.Conn.SetReadDeadline(time.Now().Add(MaxBodyStall)) // the next read reports any error
 	c.refused.Store(true)
 	return len(p), c.writeRefusal(c.Conn, refusalForStatus(httpStatus))
 }
 
-// writeRefusal answers a request that could not be read.
+// writeRefusal lets the Handler build the response to a request that could not be parsed, and writes it to the connection to.
 func (c *conn) writeRefusal(to net.Conn, refusal *Refusal) error {
 	c.exchange.fail(refusal.Cause)
 	w := &bufferedResponse{Response: http.Response{ProtoMajor: 1, ProtoMinor: 1, Close: true, Header: make(http.Header)}}
@@ -131,13 +133,13 @@ func (c *conn) writeRefusal(to net.Conn, refusal *Refusal) error {
 	c.server.handler.Refuse(w, blank, refusal)
 	w.ContentLength, w.Body = int64(w.body.Len()), io.NopCloser(&w.body)
 	var whole bytes.Buffer
-	_ = w.Response.Write(&whole)                              // memory does not fail
-	_ = to.SetWriteDeadline(time.Now().Add(MaxResponseStall)) // the write says so
+	_ = w.Response.Write(&whole)                              // writing to memory cannot fail
+	_ = to.SetWriteDeadline(time.Now().Add(MaxResponseStall)) // the write reports any error
 	_, err := whole.WriteTo(to)
 	return err
 }
 
-// bufferedResponse is a ResponseWriter that keeps what it is given.
+// bufferedResponse is a ResponseWriter that collects a response in memory.
 type bufferedResponse struct {
 	http.Response
 	body bytes.Buffer
@@ -149,9 +151,9 @@ func (k *bufferedResponse) WriteHeader(httpStatus int) { k.StatusCode = httpStat
 
 func (k *bufferedResponse) Write(p []byte) (int, error) { return k.body.Write(p) }
 
-// parseErrorStatus returns the status of an answer that net/http made.
+// parseErrorStatus returns the status of a raw response. ok is true only if p begins with the status line of an error.
 func parseErrorStatus(p []byte) (httpStatus int, ok bool) {
-	const version = "HTTP/1.1 " // or HTTP/1.0, where the request was
+	const version = "HTTP/1.1 " // HTTP/1.0 has the same length
 	if len(p) < len(version)+3 || !bytes.HasPrefix(p, []byte("HTTP/1.")) {
 		return 0, false
 	}
@@ -159,13 +161,13 @@ func parseErrorStatus(p []byte) (httpStatus int, ok bool) {
 	return httpStatus, err == nil && httpStatus >= 400
 }
 
-// refusalForStatus returns what a request met that net/http has refused. It calls what it does not speak 501 and 505, which would
-// be faults of ours; they are the client's.
+// refusalForStatus returns the refusal that replaces one of net/http's own errors. net/http sends 501 and 505 for unsupported
+// features. These become 400, because the fault is the client's.
 func refusalForStatus(httpStatus int) *Refusal {
 	switch httpStatus {
 	case http.StatusRequestHeaderFieldsTooLarge:
 		return &Refusal{Cause: LargeHeaders, Status: httpStatus, Detail: "the request's headers are too large"}
-	case http.StatusExpectationFailed: // nobody sends it, and it has no limit of its own
+	case http.StatusExpectationFailed: // too rare for a Cause of its own
 		return &Refusal{Cause: Malformed, Status: httpStatus, Detail: "the only supported expectation is 100-continue"}
 	case http.StatusNotImplemented:
 		return malformedRequest("unsupported transfer encoding of the request body", "send a Content-Length, or Transfer-Encoding: chunked")

@@ -12,20 +12,20 @@ import (
 )
 
 const (
-	// streamWindow is how many bytes of a body a client may send ahead of the handler.
+	// streamWindow is how many bytes of a body a client may send before the handler reads them.
 	streamWindow = 256 << 10
-	// connWindow is that for all streams of a connection, and the most that net/http allows. It is used up only when 16 handlers
-	// do not read.
+	// connWindow is the same limit for all streams of a connection, and the maximum that net/http allows. It is exhausted only when 16
+	// handlers do not read.
 	connWindow = 4<<20 - 1
-	// maxFrameSize is the largest frame that is read, and the least that HTTP/2 allows. A connection keeps a buffer of this size, and
-	// nothing of a frame reaches a handler before its end.
+	// maxFrameSize is the largest frame that the server accepts, and the minimum that HTTP/2 allows. It is small because each
+	// connection keeps a buffer of this size, and a handler gets no byte of a frame before the frame is complete.
 	maxFrameSize = 16 << 10
-	// http2HeadFactor is how many times Limits.MaxHeadBytes is read. Beyond that net/http may end the connection with all its streams, so
-	// headers that are merely too large are left to the front.
+	// http2HeadFactor multiplies Limits.MaxHeadBytes for HTTP/2. Beyond its own limit net/http may end the connection with all its
+	// streams, so moderately oversized headers are left for the Handler to refuse.
 	http2HeadFactor = 4
 )
 
-// preface is what a client of HTTP/2 begins with. An HTTP/1.1 server takes prefaceHead for a request.
+// preface is the first bytes that an HTTP/2 client sends. An HTTP/1.1 server parses prefaceHead as a request.
 const (
 	prefaceHead = "PRI * HTTP/2.0\r\n\r\n"
 	preface     = prefaceHead + "SM\r\n\r\n"
@@ -37,7 +37,8 @@ func isPreface(r *http.Request) bool {
 
 type http2ConnKey struct{}
 
-// newHTTP2 returns the server of muxes. It has no deadlines of its own: net/http's are for a whole body or answer.
+// newHTTP2 returns the http.Server that serves each http2Conn. It has no read or write timeout, because those of net/http apply to a
+// whole body or response.
 func newHTTP2(l Limits) *http.Server {
 	h := &http.Server{
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -54,25 +55,25 @@ func newHTTP2(l Limits) *http.Server {
 			MaxReceiveBufferPerStream: streamWindow, MaxReceiveBufferPerConnection: connWindow,
 		},
 	}
-	h.Protocols.SetUnencryptedHTTP2(true) // TLS ends below net/http
+	h.Protocols.SetUnencryptedHTTP2(true) // TLS is handled below net/http
 	return h
 }
 
-// switchToHTTP2 hands the connection over to the server of HTTP/2, with what has been read of it.
+// switchToHTTP2 passes the connection to the HTTP/2 server, together with the bytes that have been read from it.
 func (c *conn) switchToHTTP2(w http.ResponseWriter) {
 	_, buffers, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		panic(http.ErrAbortHandler)
 	}
-	read, _ := buffers.Peek(buffers.Reader.Buffered()) // they are there
+	read, _ := buffers.Peek(buffers.Reader.Buffered()) // cannot fail for buffered bytes
 	ln := &oneConnListener{next: newHTTP2Conn(c, append([]byte(prefaceHead), read...)), addr: c.LocalAddr()}
-	_ = c.server.http2.Serve(ln) // it returns at once: the connection is served in a goroutine that Shutdown waits for
+	_ = c.server.http2.Serve(ln) // returns at once; a goroutine that Shutdown waits for serves the connection
 	if ln.next != nil {
 		_ = ln.next.Close() // the server has stopped
 	}
 }
 
-// oneConnListener is a listener with one connection.
+// oneConnListener is a listener that returns one connection, and then reports that it is closed.
 type oneConnListener struct {
 	next net.Conn
 	addr net.Addr
@@ -89,33 +90,34 @@ func (s *oneConnListener) Accept() (net.Conn, error) {
 func (s *oneConnListener) Close() error   { return nil }
 func (s *oneConnListener) Addr() net.Addr { return s.addr }
 
-// http2Conn is a connection that speaks HTTP/2. It keeps its place among the connections until its last handler has returned, so a client
-// gains nothing by hanging up on its requests.
+// http2Conn is a client's connection that uses HTTP/2. It keeps its connection slot until its last handler has returned, so a client
+// cannot start more work by disconnecting and reconnecting.
 type http2Conn struct {
 	net.Conn
 	conn      *conn
 	transport *http2Transport
 	addr      netip.Addr
-	// stopDrainNotice keeps the line from being told when the server becomes lame.
+	// stopDrainNotice cancels the GOAWAY that the start of a drain would send.
 	stopDrainNotice func() bool
 
 	mu sync.Mutex
-	// handlers counts the handlers. Open says that net/http has streams, which may end before or after their handlers.
+	// handlers counts the running handlers. hasStreams is true while net/http has open streams, which may end before or after their
+	// handlers.
 	handlers           int
 	hasStreams, closed bool
-	// flushTimer ends a connection whose client does not take the last bytes of answers whose handlers have returned.
+	// flushTimer closes the connection if the client does not read the last bytes of responses whose handlers have returned.
 	flushTimer *time.Timer
 }
 
 func newHTTP2Conn(c *conn, buffered []byte) *http2Conn {
 	m := &http2Conn{Conn: c.Conn, conn: c, transport: newHTTP2Transport(c, buffered), addr: clientAddr(c), stopDrainNotice: func() bool { return true }}
 	c.server.openHTTP2Conns.Begin()
-	if !c.server.draining.Load() { // else the client is told with its first answer: it would come back for ever without one
+	if !c.server.draining.Load() { // during a drain, GOAWAY waits for the first request, or else the client would reconnect for ever
 		m.stopDrainNotice = context.AfterFunc(c.server.drainCtx, m.transport.goAway)
 	}
 	m.flushTimer = time.AfterFunc(MaxResponseStall, func() {
 		c.exchange.fail(SlowReader)
-		_ = m.Close() // net/http finds it closed
+		_ = m.Close() // net/http notices the closed connection
 	})
 	m.flushTimer.Stop()
 	return m
@@ -123,7 +125,7 @@ func newHTTP2Conn(c *conn, buffered []byte) *http2Conn {
 
 func (h *http2Conn) Read(p []byte) (int, error) { return h.transport.in.Read(p) }
 
-// smallWriteBytes is the size, in bytes, below which a write costs more than its bytes.
+// smallWriteBytes is the size below which the system call costs more than copying the bytes.
 const smallWriteBytes = 1000
 
 // Write lets other goroutines run after a small write, if the connection has several requests. net/http collects their frames until
@@ -136,12 +138,12 @@ func (h *http2Conn) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// SetReadDeadline and SetWriteDeadline do nothing: the line has its own.
+// SetReadDeadline and SetWriteDeadline do nothing, because the http2Transport sets its own deadlines.
 func (h *http2Conn) SetReadDeadline(time.Time) error { return nil }
 
 func (h *http2Conn) SetWriteDeadline(time.Time) error { return nil }
 
-// onStateChange follows net/http, which says active at the first stream and idle after the last.
+// onStateChange is net/http's ConnState hook. net/http reports StateActive at the first stream, and StateIdle after the last.
 func (h *http2Conn) onStateChange(state http.ConnState) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -151,7 +153,8 @@ func (h *http2Conn) onStateChange(state http.ConnState) {
 	}
 }
 
-// beginHandler counts a handler until leave. It reports false, and counts nothing, when the connection is closed.
+// beginHandler counts a handler until endHandler, and decides whether its request is admitted. If the connection is closed, it counts
+// nothing and returns false.
 func (h *http2Conn) beginHandler() (v decision, ok bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -185,7 +188,8 @@ func (h *http2Conn) concurrency() int {
 	return max(h.handlers, 1)
 }
 
-// updateState draws the consequences of a change. It is called with mu held.
+// updateState sets the phase and the flush timer from the handlers and streams. It releases a closed connection once its last handler
+// has returned. The caller holds mu.
 func (h *http2Conn) updateState() {
 	h.flushTimer.Stop()
 	switch {
@@ -203,7 +207,7 @@ func (h *http2Conn) updateState() {
 	}
 }
 
-// Close ends the connection.
+// Close closes the connection. Its slot is freed when no handler runs any more.
 func (h *http2Conn) Close() error {
 	h.stopDrainNotice()
 	err := h.Conn.Close()
@@ -216,19 +220,21 @@ func (h *http2Conn) Close() error {
 	return err
 }
 
-// A verdict is what becomes of a request by HTTP/2.
+// decision is the streamLimiter's result for an HTTP/2 request.
 type decision uint8
 
 const (
 	admitStream decision = iota
 	refuseStream
-	// resetStream is for when clients do not even read their refusals, which take room too.
+	// resetStream sends no response. It applies when there are too many refusals in flight, as when clients do not read them.
 	resetStream
 )
 
-// streamLimiter counts the requests of HTTP/2 connections beyond the first of each, for all connections together.
+// streamLimiter limits the open HTTP/2 requests of all connections together. The first request of each connection is not counted,
+// because the connection limit covers it.
 type streamLimiter struct {
-	// capacity is how many are admitted, 0 for any number. Share is how many of them one address may count on, 0 for all.
+	// capacity is how many requests are admitted; 0 means any number. The limit in byAddress is the share that one address can rely
+	// on.
 	capacity  int64
 	used      atomic.Int64
 	byAddress addressCounter
@@ -245,8 +251,9 @@ func newStreamLimiter(l Limits) *streamLimiter {
 	return r
 }
 
-// acquire counts a request until leave, whatever the verdict. An address may go beyond its share while the room is nearly empty, as
-// several browsers behind one address do for a moment. With its refusals, it then takes half of the room at most.
+// acquire counts a request until release, whatever the decision is. An address may exceed its share while less than a quarter of the
+// capacity is in use, as several browsers behind one address do for a moment. Including its refused requests, the address then uses at
+// most half of the capacity.
 func (r *streamLimiter) acquire(from netip.Addr) decision {
 	used, size := r.used.Add(1), r.capacity
 	if !r.byAddress.add(from, 1, true) {

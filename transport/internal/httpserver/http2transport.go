@@ -13,35 +13,37 @@ import (
 )
 
 const (
-	// initialWindow is every window of HTTP/2 until the client says otherwise.
+	// initialWindow is the size of every HTTP/2 flow-control window until the client changes it.
 	initialWindow = 65535
-	// maxConnWriteStall is for how long a client may read nothing of its connection. The streams' own time ends first, so that they are counted.
+	// maxConnWriteStall is how long a client may read no byte of its connection. It is longer than MaxResponseStall, so that the
+	// streams time out first and are counted.
 	maxConnWriteStall = MaxResponseStall + 2*time.Second
-	// gracefulGoAway is a GOAWAY frame without an error and with the highest stream number. It tells the client to begin no more requests,
-	// and refuses none that is on its way (RFC 9113, section 6.8). net/http's own GOAWAY drops those.
+	// gracefulGoAway is a GOAWAY frame with no error and the highest stream number. It stops the client from starting requests, but
+	// refuses none that are already on their way (RFC 9113, section 6.8). net/http's own GOAWAY drops those requests.
 	gracefulGoAway = "\x00\x00\x08\x07\x00\x00\x00\x00\x00" + "\x7f\xff\xff\xff\x00\x00\x00\x00"
 )
 
-// http2Transport carries the bytes of an HTTP/2 connection, and does what net/http has no setting for: it gives headers a deadline, knows how
-// much the client is ready to take, and says goodbye without losing a request.
+// http2Transport reads and writes the bytes of an HTTP/2 connection. It follows the frames for three things that net/http has no
+// setting for: a deadline for headers, tracking the client's flow-control windows, and a GOAWAY that loses no request.
 type http2Transport struct {
 	conn *conn
 
-	// in saves net/http two reads for each frame.
+	// in buffers the reads, since net/http reads twice for each frame.
 	in *bufio.Reader
-	// buffered is what was read before the connection was known to be HTTP/2.
+	// buffered holds the bytes that were read before the switch to HTTP/2.
 	buffered []byte
 	received frameScanner
-	// timedBlock is the header block that the read deadline is for, plus one; 0 for none.
+	// timedBlock is 1 plus the number of the header block that the read deadline applies to. It is 0 if there is no deadline.
 	timedBlock uint64
 
 	writeMu     sync.Mutex
 	sent        frameScanner
 	writeBudget timeBudget
 
-	// goAwayDue says that the client is to be told to go.
+	// goAwayDue is true once the client should get gracefulGoAway.
 	goAwayDue atomic.Bool
-	// granted and spent are what the connection's window was given and what was sent; window is what each stream begins with.
+	// granted is the sum of the client's increments of the connection window, and dataSent is how much of that window was used. window
+	// is the initial window of each stream. They copy values of the scanners, so that streams can read them without a lock.
 	granted, dataSent, window atomic.Int64
 }
 
@@ -56,7 +58,7 @@ func newHTTP2Transport(c *conn, buffered []byte) *http2Transport {
 	return l
 }
 
-// receive reads from the client.
+// receive reads from the client, and scans the frames.
 func (t *http2Transport) receive(p []byte) (n int, err error) {
 	if len(t.buffered) > 0 {
 		n = copy(p, t.buffered)
@@ -73,7 +75,8 @@ func (t *http2Transport) receive(p []byte) (n int, err error) {
 	return n, err
 }
 
-// updateHeaderDeadline sets a deadline when a header block has to be waited for, and takes it off afterwards. No stream can go on meanwhile.
+// updateHeaderDeadline sets a read deadline while a header block is incomplete, and clears it afterwards. An incomplete header block
+// stalls all streams of the connection.
 func (t *http2Transport) updateHeaderDeadline() {
 	var block uint64
 	if t.received.inHeaderBlock() && t.conn.server.limits.ReadHeaderTimeout > 0 {
@@ -86,10 +89,10 @@ func (t *http2Transport) updateHeaderDeadline() {
 	if t.timedBlock = block; block != 0 {
 		until = time.Now().Add(t.conn.server.limits.ReadHeaderTimeout)
 	}
-	_ = t.conn.Conn.SetReadDeadline(until) // the read says so
+	_ = t.conn.Conn.SetReadDeadline(until) // the next read reports any error
 }
 
-// send writes frames of net/http, and the farewell after them if it is due.
+// send writes frames for net/http, followed by gracefulGoAway if that is due.
 func (t *http2Transport) send(p []byte) (int, error) {
 	t.writeMu.Lock()
 	defer t.writeMu.Unlock()
@@ -100,16 +103,17 @@ func (t *http2Transport) send(p []byte) (int, error) {
 	return n, err
 }
 
-// goAway tells the client to go, now or when the frame that is being written has ended.
+// goAway sends gracefulGoAway, either now or after the frame that is being written.
 func (t *http2Transport) goAway() {
 	t.goAwayDue.Store(true)
 	t.writeMu.Lock()
 	defer t.writeMu.Unlock()
 	if t.sendGoAwayIfDue() != nil {
-		_ = t.conn.Conn.Close() // half a frame may be out; net/http finds it closed
+		_ = t.conn.Conn.Close() // a partial frame may have been sent; net/http notices the closed connection
 	}
 }
 
+// sendGoAwayIfDue writes gracefulGoAway if it is due, no GOAWAY has been sent, and no frame is incomplete. The caller holds writeMu.
 func (t *http2Transport) sendGoAwayIfDue() error {
 	if !t.goAwayDue.Load() || t.sent.sawGoAway || !t.sent.atFrameBoundary() {
 		return nil
@@ -120,54 +124,56 @@ func (t *http2Transport) sendGoAwayIfDue() error {
 
 func (t *http2Transport) write(p []byte) (int, error) {
 	if until, changed := t.writeBudget.deadline(time.Now()); changed {
-		_ = t.conn.Conn.SetWriteDeadline(until) // the write says so
+		_ = t.conn.Conn.SetWriteDeadline(until) // the write reports any error
 	}
 	t.sent.scan(p)
 	t.dataSent.Store(t.sent.dataBytes)
 	return t.conn.Conn.Write(p)
 }
 
-// fitsWindows reports whether the client's windows have room for an answer of total bytes, of which the last are unsent.
+// fitsWindows reports whether a response of total bytes fits the stream's initial window, and its last unsent bytes fit the
+// connection's window.
 func (t *http2Transport) fitsWindows(total, unsent int64) bool {
 	return total <= t.window.Load() && unsent <= initialWindow+t.granted.Load()-t.dataSent.Load()
 }
 
 const frameHeaderSize = 9
 
-// frameScanner follows the frames of one direction of an HTTP/2 connection, in whatever pieces they pass. It judges nothing: net/http does.
+// frameScanner follows the frames in one direction of an HTTP/2 connection, however the bytes are split. It validates nothing, because
+// net/http does.
 type frameScanner struct {
-	// remaining is how many bytes of the present frame's payload are still to come, or of the preface.
+	// remaining is how many bytes of the current frame's payload, or of the preface, are still to come.
 	remaining int
-	// kind and stream are of the present frame.
+	// kind and stream describe the current frame.
 	kind   http2.FrameType
 	stream uint32
-	// buf collects a frame header, or an item of a payload that is read; has is how much of it there is.
+	// buf collects a frame header or an item of a payload. bufLen is how many bytes it holds.
 	buf    [frameHeaderSize]byte
 	bufLen int
-	// continued says that a header block goes on in another frame.
+	// continued is true if a header block continues in another frame.
 	continued bool
 
-	// frameCount is the number of frames that have begun, blocks that of header blocks.
+	// frameCount and headerBlocks count the frames and the header blocks that have begun.
 	frameCount, headerBlocks uint64
-	// dataBytes is the bytes of all DATA frames, granted the sum of all increments of the connection's window.
+	// dataBytes is the total size of all DATA frames. granted is the sum of all increments of the connection's window.
 	dataBytes, granted int64
-	// window is the initial window of streams, where a SETTINGS frame has named one.
+	// window is the initial window of streams. A SETTINGS frame changes it.
 	window int64
-	// sawGoAway says that there was a GOAWAY frame.
+	// sawGoAway is true after a GOAWAY frame.
 	sawGoAway bool
 }
 
-// atFrameBoundary reports whether another frame could be put in here.
+// atFrameBoundary reports whether another frame can be inserted at this point.
 func (f *frameScanner) atFrameBoundary() bool {
 	return f.frameCount > 0 && f.remaining == 0 && f.bufLen == 0 && !f.continued
 }
 
-// inHeaderBlock reports whether the preface, or a header block, has begun and not ended.
+// inHeaderBlock reports whether the preface or a header block is incomplete.
 func (f *frameScanner) inHeaderBlock() bool {
 	return f.frameCount == 0 || f.continued || f.remaining > 0 && (f.frameCount == 1 || f.kind == http2.FrameHeaders || f.kind == http2.FrameContinuation)
 }
 
-// scan reads on.
+// scan processes the next bytes.
 func (f *frameScanner) scan(p []byte) {
 	for len(p) > 0 {
 		if f.remaining == 0 {
@@ -190,7 +196,7 @@ func (f *frameScanner) scan(p []byte) {
 	}
 }
 
-// parseHeader takes a frame header.
+// parseHeader processes the complete frame header in buf.
 func (f *frameScanner) parseHeader() {
 	h := &f.buf
 	f.remaining, f.kind = int(h[0])<<16|int(h[1])<<8|int(h[2]), http2.FrameType(h[3])
@@ -211,7 +217,7 @@ func (f *frameScanner) parseHeader() {
 	}
 }
 
-// itemSize is the size of the items in the present payload, 0 where it is passed over.
+// itemSize returns the size of the items in the current payload, or 0 if the payload is skipped.
 func (f *frameScanner) itemSize() int {
 	switch {
 	case f.kind == http2.FrameSettings:
@@ -223,7 +229,7 @@ func (f *frameScanner) itemSize() int {
 	}
 }
 
-// parseItem takes a setting or an increment.
+// parseItem processes the complete setting or window increment in buf.
 func (f *frameScanner) parseItem() {
 	f.bufLen = 0
 	if f.kind == http2.FrameWindowUpdate {

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// limitListener is a listener that lets so many connections in at once, and so many of one address. Those over the second limit
-// are closed. Of those over the first, one is held and the others wait in the socket.
+// limitListener enforces the connection limits of a Server. It closes a connection that exceeds the limit of its address. At the total
+// limit, it holds one accepted connection until a slot is free, and further clients wait in the socket's backlog.
 type limitListener struct {
 	net.Listener
 	server *Server
@@ -27,7 +27,7 @@ func newLimitListener(ln net.Listener, s *Server) *limitListener {
 	return g
 }
 
-// Accept returns the next connection of a client that may have one more.
+// Accept returns the next connection that is within the limits.
 func (l *limitListener) Accept() (net.Conn, error) {
 	for {
 		c, err := l.Listener.Accept()
@@ -37,7 +37,7 @@ func (l *limitListener) Accept() (net.Conn, error) {
 		addr := clientAddr(c)
 		if !l.server.connsByAddress.add(addr, 1, false) {
 			l.server.handler.LimitExceeded(TooManyFromAddress)
-			_ = c.Close() // refused: there is nothing to add to a failure of closing it
+			_ = c.Close() // the connection is refused, so the error does not matter
 			continue
 		}
 		limitUnsent(c)
@@ -65,12 +65,15 @@ func (l *limitListener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close lets nobody in any more. Connections that are inside stay.
+// Close stops accepting. Open connections stay open.
 func (l *limitListener) Close() error { return l.close() }
 
-// acquireSlot waits for a slot, and reports whether it took one. Where there is none, the client that has been idle longest
-// makes room. It waits with a client in its hands, so that what is counted are clients that wait, and not a server that
-// has just enough. When the server stops, that client goes in without: it has been accepted, and nobody else will answer it.
+// acquireSlot waits for a connection slot, and reports whether it took one. If none is free, it evicts the connection that has been
+// idle longest.
+//
+// It runs after a connection has been accepted, so that the metric counts clients that really wait, and not a server that is exactly
+// full. If the server stops, the waiting client is served without a slot, because no other server can get a connection that has been
+// accepted.
 func (l *limitListener) acquireSlot() bool {
 	slots := l.server.slots
 	if slots == nil {
@@ -91,13 +94,13 @@ func (l *limitListener) acquireSlot() bool {
 			return true
 		case <-l.closed:
 			return false
-		case <-time.After(minIdleBeforeEvict / 4): // somebody may have been idle for long enough by now
+		case <-time.After(minIdleBeforeEvict / 4): // a connection may have been idle for long enough by now
 		}
 	}
 }
 
-// addressCounter counts the connections of each client; a nil one counts none. Those of a Unix socket are not counted either:
-// they have no address, and come from a proxy that many use.
+// addressCounter counts the connections or streams of each client address. If max is 0, it counts nothing. It also ignores the clients
+// of a Unix socket, which have no address and are usually a proxy that many clients share.
 type addressCounter struct {
 	max int
 
@@ -105,8 +108,8 @@ type addressCounter struct {
 	counts map[netip.Addr]int
 }
 
-// add changes the count of an address, and reports whether the new count is within the limit. A change that exceeds the limit is
-// made only with force.
+// add changes the count of an address, and reports whether the new count is within the limit. If it is not, the change is stored only
+// if force is true.
 func (p *addressCounter) add(a netip.Addr, change int, force bool) bool {
 	if p.max <= 0 || !a.IsValid() {
 		return true
@@ -122,7 +125,7 @@ func (p *addressCounter) add(a netip.Addr, change int, force bool) bool {
 	return n <= p.max
 }
 
-// clientAddr is the address connections are counted by; a /64 is one client in IPv6.
+// clientAddr returns the address under which a connection is counted. With IPv6, a whole /64 counts as one client.
 func clientAddr(c net.Conn) netip.Addr {
 	ap, err := netip.ParseAddrPort(c.RemoteAddr().String())
 	if err != nil {
@@ -137,11 +140,11 @@ func clientAddr(c net.Conn) netip.Addr {
 	return a
 }
 
-// minIdleBeforeEvict is for how long a connection must have been idle before it is closed to let another client in. One that was used just now
-// is likely to be used again, and its next request could cross the close.
+// minIdleBeforeEvict is how long a connection must be idle before it may be closed for a waiting client. A connection that was used
+// more recently is likely to be used again, and its next request could race with the close.
 const minIdleBeforeEvict = time.Second
 
-// connSet are the open connections of a server with a limit.
+// connSet tracks the open connections of a server that has a connection limit, so that idle ones can be evicted.
 type connSet struct {
 	mu    sync.Mutex
 	conns map[*conn]struct{}
@@ -160,7 +163,7 @@ func (s *connSet) remove(c *conn) {
 	delete(s.conns, c)
 }
 
-// closeLongestIdle closes the connection that has been idle longest, and reports whether there was one that may be closed.
+// closeLongestIdle closes the connection that has been idle longest, and reports whether any had been idle for minIdleBeforeEvict.
 func (s *connSet) closeLongestIdle() bool {
 	now := time.Now()
 	for {
@@ -177,7 +180,7 @@ func (s *connSet) closeLongestIdle() bool {
 			return false
 		}
 		if at := idlest.currentPhase(); at <= phaseAwaitingRequest && idlest.phase.CompareAndSwap(uint32(at), uint32(phaseFailed)) {
-			_ = idlest.Close() // whoever serves it finds it closed
+			_ = idlest.Close() // net/http notices the closed connection
 			return true
 		}
 	}

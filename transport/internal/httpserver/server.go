@@ -16,43 +16,43 @@ import (
 	"holon/transport/wake"
 )
 
-// Limits bound what clients can cost. web.Limits describes the fields.
+// Limits bound the resources that clients can use. web.Limits describes the fields.
 type Limits struct {
 	ReadHeaderTimeout, IdleTimeout, IdleGrace time.Duration
-	// MaxHeadBytes is the size in bytes up to which a request's target and headers together are read.
+	// MaxHeadBytes limits the size of a request's target and headers together.
 	MaxHeadBytes                             int
 	MaxConns, MaxConnsPerAddress, MaxStreams int
 	// HTTP2OverTLS and HTTP2Cleartext say where clients may use HTTP/2.
 	HTTP2OverTLS, HTTP2Cleartext bool
 }
 
-// Server serves a Front on one or several listeners, within limits for all of them together.
+// Server serves a Handler on one or several listeners. Its limits apply to all listeners together.
 type Server struct {
 	handler Handler
 	limits  Limits
-	// tls is nil for a server that speaks plainly.
+	// tls is nil if the server does not use TLS.
 	tls *tls.Config
-	// http1 serves every connection at first, and hands those of HTTP/2 over to http2.
+	// http1 serves every connection at first, and passes HTTP/2 connections to http2.
 	http1, http2 *http.Server
 
-	// listeners are those that serving goes on at.
+	// listeners has one entry for each call of Start.
 	listeners []*limitListener
 	serving   sync.WaitGroup
-	// connsByAddress is nil without a limit of connections for each client.
+	// connsByAddress enforces Limits.MaxConnsPerAddress.
 	connsByAddress addressCounter
-	// slots has room for every connection that may be open; it is nil without a limit.
+	// slots is a semaphore with a capacity of Limits.MaxConns. It is nil if there is no limit.
 	slots   chan struct{}
 	tracked connSet
 
-	// draining servers want to be rid of their clients; stopping ones have closed their listener themselves.
+	// draining is set by StartDrain. stopping is set by Shutdown, before it closes the listeners.
 	draining, stopping atomic.Bool
-	// drainCtx ends when the server becomes lame.
+	// drainCtx ends when the server begins to drain.
 	drainCtx       context.Context
 	cancelDrainCtx context.CancelFunc
 
 	inFlight    atomic.Int64
 	streamLimit *streamLimiter
-	// openConns counts all connections, muxes those of HTTP/2.
+	// openConns counts all connections, and openHTTP2Conns those that use HTTP/2. Neither is ever closed, so Begin always counts.
 	openConns, openHTTP2Conns wake.InFlight
 }
 
@@ -67,13 +67,13 @@ func New(handler Handler, l Limits, log *slog.Logger) *Server {
 	s.http1, s.http2 = newHTTP1(l), newHTTP2(l)
 	for _, h := range []*http.Server{s.http1, s.http2} {
 		h.IdleTimeout = l.IdleTimeout
-		h.DisableGeneralOptionsHandler = true                          // else net/http would answer OPTIONS * with no handler
-		h.ErrorLog = slog.NewLogLogger(log.Handler(), slog.LevelDebug) // what clients do wrong is no event
+		h.DisableGeneralOptionsHandler = true                          // otherwise net/http would respond to OPTIONS * itself
+		h.ErrorLog = slog.NewLogLogger(log.Handler(), slog.LevelDebug) // the mistakes of clients do not deserve a higher level
 	}
 	return s
 }
 
-// EnableTLS has the server speak TLS. It is called before Start.
+// EnableTLS makes the server use TLS. Call it before Start.
 func (s *Server) EnableTLS(c *tls.Config) {
 	s.tls = c.Clone()
 	s.tls.NextProtos = []string{"http/1.1"}
@@ -82,7 +82,8 @@ func (s *Server) EnableTLS(c *tls.Config) {
 	}
 }
 
-// Start serves on ln until Shutdown, beside the listeners of earlier calls. died is called, once, when serving there ends by itself.
+// Start serves on ln until Shutdown, in addition to the listeners of earlier calls. If serving on ln fails before Shutdown, died is
+// called once.
 func (s *Server) Start(ln net.Listener, died func(error)) {
 	limited := newLimitListener(ln, s)
 	s.listeners = append(s.listeners, limited)
@@ -93,16 +94,16 @@ func (s *Server) Start(ln net.Listener, died func(error)) {
 	})
 }
 
-// InFlight returns how many requests are being answered.
+// InFlight returns how many requests are being served.
 func (s *Server) InFlight() int { return int(s.inFlight.Load()) }
 
-// Connections returns how many connections are open, used or not.
+// Connections returns how many connections are open, including idle ones.
 func (s *Server) Connections() int { return s.openConns.Count() }
 
-// Full reports whether all connections that there may be are open, so that the next client waits.
+// Full reports whether Limits.MaxConns connections are open, so that the next client must wait.
 func (s *Server) Full() bool { return s.slots != nil && len(s.slots) == cap(s.slots) }
 
-// serveRequest passes a request to the front, unless there is a refusal for it.
+// serveRequest passes a request to Handler.Serve, or to Handler.Refuse if refusal is not nil.
 func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request, x *Exchange, refusal *Refusal) {
 	s.inFlight.Add(1)
 	defer s.inFlight.Add(-1)
@@ -114,28 +115,26 @@ func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request, x *Exchang
 	s.handler.Refuse(w, r, refusal)
 }
 
-// StartDrain tells clients to come back on another connection: those of HTTP/2 at once, others with their next answer. The server takes
-// requests and connections as before.
+// StartDrain makes clients move to a new connection. HTTP/2 clients get a GOAWAY at once, and HTTP/1.1 clients get Connection: close
+// with their next response. The server still accepts requests and connections.
 func (s *Server) StartDrain() {
 	s.draining.Store(true)
 	s.cancelDrainCtx()
 }
 
-// Shutdown stops accepting, waits for requests in flight until ctx ends, and closes what is left.
+// Shutdown stops accepting, waits for requests in flight until ctx ends, and closes the remaining connections.
 //
-// It loses no request that a client sends within Limits.IdleGrace. A connection that is kept but not used cannot be
-// told to go: HTTP/1.1 has words for it only in an answer. So, after the listener, the server first goes on with the
-// connections there are, each of which ends with its next answer, until none is open or the grace has passed. What is
-// still idle is closed then. A client that was idle all that time and sends at the very instant of the close, its
-// request crossing it on the way, loses the request; so does one whose request began within the grace and has not all
-// its headers there at the end of it. Clients must be ready for that at any time, for a kept connection may be closed
-// like this by every server, after its idle timeout too.
+// It loses no request that a client sends within Limits.IdleGrace. HTTP/1.1 can announce a close only in a response, so an idle
+// connection cannot be warned. After closing the listeners, the server therefore keeps serving the open connections, each of which
+// ends with its next response, until none is open or the grace period has passed. Then it closes the idle ones. A request is lost only
+// if it races with that close, or if its headers are still incomplete then. Clients must handle that anyway, because any server closes
+// connections in the same way after its idle timeout.
 //
-// A client of HTTP/2 has been told when the server became lame. After the grace net/http names the last request that it has seen,
-// so the client knows that it may repeat a later one.
+// An HTTP/2 client got a first GOAWAY when the drain began. After the grace period, net/http's GOAWAY names the last request that the
+// server has seen, so the client can safely repeat later ones.
 //
-// Connections that the kernel has finished and nobody has accepted are the listener's: they are reset with the last
-// descriptor of a socket, and wait for the next server where another one outlives this process.
+// Connections that the kernel has established and the server has not accepted belong to the socket. They are reset when its last
+// descriptor is closed. If another process keeps the socket open, they wait for the next server.
 func (s *Server) Shutdown(ctx context.Context) error {
 	if len(s.listeners) == 0 {
 		return nil
@@ -144,14 +143,14 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	s.stopping.Store(true)
 	var err error
 	for _, ln := range s.listeners {
-		if closeErr := ln.Close(); !errors.Is(closeErr, net.ErrClosed) { // else it died before, which its owner has been told
+		if closeErr := ln.Close(); !errors.Is(closeErr, net.ErrClosed) { // ErrClosed means that the listener failed earlier, which died has reported
 			err = errors.Join(err, closeErr)
 		}
 	}
 	s.serving.Wait()
 	grace, cancel := context.WithTimeout(ctx, s.limits.IdleGrace)
 	defer cancel()
-	_ = s.openConns.Wait(grace) // those that have not gone by themselves are dealt with next
+	_ = s.openConns.Wait(grace) // the remaining connections are shut down next
 	var http2Err error
 	s.serving.Go(func() { http2Err = cmp.Or(s.http2.Shutdown(ctx), s.openHTTP2Conns.Wait(ctx)) })
 	http1Err := s.http1.Shutdown(ctx)
@@ -162,39 +161,40 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	return err
 }
 
-// Handler answers the requests of a Server, and is told what becomes of its clients.
+// Handler serves the requests of a Server, and is notified of refusals and of connections.
 type Handler interface {
-	// Serve answers a request. It calls x.Answer before it writes a status.
+	// Serve serves a request. It must call x.PrepareHeader before it writes a status.
 	Serve(w http.ResponseWriter, r *http.Request, x *Exchange)
-	// Refuse answers a request that comes to no handler. The request is blank where none could be read.
+	// Refuse writes the error response for a request that the Server refuses. If the request could not be parsed, r is an empty GET
+	// request.
 	Refuse(w http.ResponseWriter, r *http.Request, f *Refusal)
-	// LimitExceeded counts a request or a connection that met a limit.
+	// LimitExceeded is called for a request or a connection that exceeded a limit.
 	LimitExceeded(c Cause)
-	// ClientWaiting says that a client has to wait for a connection.
+	// ClientWaiting is called when a client of the listener at this address must wait for a connection slot.
 	ClientWaiting(at net.Addr)
-	// ConnectionsChanged says that a connection was opened (1) or closed (-1).
+	// ConnectionsChanged is called with 1 when a connection opens, and with -1 when it closes.
 	ConnectionsChanged(change int)
 }
 
-// Cause is why a request or a connection was refused or cut.
+// Cause is the reason why a request or a connection was refused or aborted.
 type Cause uint8
 
-// The causes. The zero Cause is none.
+// The values of Cause. The zero Cause means none.
 const (
 	SlowHeaders Cause = iota + 1
 	SlowBody
 	SlowReader
 	LargeHeaders
 	Malformed
-	// UnwantedHTTP2 is the preface of HTTP/2 without TLS, where that is not allowed.
+	// UnwantedHTTP2 means that a client sent the HTTP/2 preface without TLS, and the Limits do not allow that.
 	UnwantedHTTP2
-	// TooManyFromAddress is a connection over Limits.MaxConnsPerAddress.
+	// TooManyFromAddress means that a connection exceeded Limits.MaxConnsPerAddress.
 	TooManyFromAddress
-	// TooManyStreams is a request over the limit for all HTTP/2 connections together.
+	// TooManyStreams means that a request exceeded the limit for all HTTP/2 connections together.
 	TooManyStreams
 )
 
-// Refusal is what a client is told whose request comes to no handler.
+// Refusal describes the error response for a request that the Server refuses.
 type Refusal struct {
 	Cause        Cause
 	Status       int

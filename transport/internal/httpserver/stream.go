@@ -16,31 +16,34 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
-// responseBufferSize is how many bytes of an answer net/http keeps until the handler flushes or has returned.
+// responseBufferSize is how many bytes of a response net/http buffers until the handler flushes or returns.
 const responseBufferSize = 4 << 10
 
-// resetDelay is how long an error is ahead of the reset that stops an upload. curl drops an answer that comes together with it.
+// resetDelay is the pause between an error response and the reset that stops the client's upload. curl drops a response that arrives
+// together with the reset.
 const resetDelay = 100 * time.Millisecond
 
-// expiredDeadline is a deadline that net/http acts on at once.
+// expiredDeadline is a time in the past. As a deadline, it makes net/http abort a read or write at once.
 var expiredDeadline = time.Unix(1, 0)
 
-// stream is the ResponseWriter of a request by HTTP/2. It has the patience with the client that a conn has, and ends only itself.
+// stream is the ResponseWriter of an HTTP/2 request. It applies the same time budgets as a conn, but a timeout ends only this stream
+// and not the connection.
 type stream struct {
 	http.ResponseWriter
 	conn     *http2Conn
 	exchange Exchange
 
 	readTimer, writeTimer stallTimer
-	// unreadBody is the bytes of the body that have not been read, and very many while that is not known.
+	// unreadBody is how many bytes of the body have not been read. It starts at math.MaxInt64 if the length is unknown.
 	unreadBody atomic.Int64
-	// isError says that the status is that of an error.
+	// isError is true if the response has a status of 400 or more.
 	isError bool
-	// contentLength is the answer's Content-Length. Offered is the bytes that the handler has written, unflushed those since the last flush.
+	// contentLength is the response's Content-Length, or math.MaxInt64. written counts the bytes that the handler has passed to Write,
+	// and unflushed those since the last flush.
 	contentLength, written, unflushed int64
 }
 
-// serveStream answers a request of HTTP/2.
+// serveStream serves an HTTP/2 request.
 func serveStream(m *http2Conn, w http.ResponseWriter, r *http.Request) {
 	growStack(0)
 	server := m.conn.server
@@ -75,12 +78,13 @@ func serveStream(m *http2Conn, w http.ResponseWriter, r *http.Request) {
 		}
 		body = &streamBody{r.Body, s}
 	}
-	*r = *r.WithContext(ctx) // it saves a copy
+	*r = *r.WithContext(ctx) // in place, which saves an allocation
 	r.Body = body
 	server.serveRequest(s, r, &s.exchange, refusal)
-	// What net/http sends after the handler has no deadline. A flush costs a frame, so it is for answers that may have to wait.
+	// net/http sends the buffered bytes after the handler has returned, without a deadline. Flushing them here applies the time
+	// budget, but costs a frame, so it is done only if the client's windows may be too small.
 	if s.unflushed > 0 && !m.transport.fitsWindows(s.written, min(s.unflushed, responseBufferSize)) {
-		_ = s.FlushError() // the stream has ended then
+		_ = s.FlushError() // an error means that the stream has ended
 	}
 	if s.isError && s.written > 0 && s.unreadBody.Load() > maxFrameSize && ctx.Err() == nil && s.FlushError() == nil {
 		select {
@@ -99,34 +103,35 @@ func growStack(i int) byte {
 	return pad[i]
 }
 
-// abortBody ends the request's context and makes its body fail, as a missed deadline does by HTTP/1.1. The answer can still be sent.
+// abortBody cancels the request's context and makes reads of its body fail, as a missed deadline does with HTTP/1.1. The response can
+// still be sent.
 func (s *stream) abortBody(byHandler bool, cancel func()) {
 	if !byHandler {
 		s.exchange.fail(SlowBody)
 	}
-	_ = http.NewResponseController(s.ResponseWriter).SetReadDeadline(expiredDeadline) // a stream has deadlines
+	_ = http.NewResponseController(s.ResponseWriter).SetReadDeadline(expiredDeadline) // net/http's streams always support deadlines
 	cancel()
 }
 
 // abortResponse resets the stream.
 func (s *stream) abortResponse(bool) {
 	s.exchange.fail(SlowReader)
-	_ = http.NewResponseController(s.ResponseWriter).SetWriteDeadline(expiredDeadline) // a stream has deadlines
+	_ = http.NewResponseController(s.ResponseWriter).SetWriteDeadline(expiredDeadline) // net/http's streams always support deadlines
 }
 
-// WriteHeader begins the answer.
+// WriteHeader sends the status, and records whether it is an error.
 func (s *stream) WriteHeader(httpStatus int) {
 	s.isError = s.isError || httpStatus >= http.StatusBadRequest
 	s.ResponseWriter.WriteHeader(httpStatus)
 }
 
-// Write sends a part of the answer, for as long as the client takes it. The requests of a connection share its line, so each owes
-// only its share of the pace.
+// Write sends a part of the response, within the client's time budget. The requests of a connection share its bandwidth, so each needs
+// only its share of the minimum throughput.
 func (s *stream) Write(p []byte) (sent int, err error) {
 	if s.exceedsLength(len(p)) {
 		return 0, http.ErrContentLength
 	}
-	if s.unflushed+int64(len(p)) <= responseBufferSize { // nothing is sent, so nobody is waited for
+	if s.unflushed+int64(len(p)) <= responseBufferSize { // the bytes are only buffered, so the write cannot block
 		s.unflushed += int64(len(p))
 		n, err := s.ResponseWriter.Write(p)
 		return n, asNetError(err)
@@ -144,7 +149,8 @@ func (s *stream) Write(p []byte) (sent int, err error) {
 	}
 }
 
-// exceedsLength reports whether more bytes are beyond the answer's Content-Length. By HTTP/2 net/http would send some of them.
+// exceedsLength counts more bytes as written, and reports whether the total exceeds the response's Content-Length. With HTTP/2,
+// net/http would send some of the excess.
 func (s *stream) exceedsLength(more int) bool {
 	if s.written == 0 {
 		s.contentLength = math.MaxInt64
@@ -158,7 +164,7 @@ func (s *stream) exceedsLength(more int) bool {
 	return s.written > s.contentLength
 }
 
-// FlushError sends what there is.
+// FlushError sends the buffered bytes, within the client's time budget.
 func (s *stream) FlushError() error {
 	began := time.Now()
 	s.writeTimer.setWait(s.exchange.responseDeadline(began))
@@ -169,7 +175,7 @@ func (s *stream) FlushError() error {
 	return asNetError(err)
 }
 
-// asNetError makes a net.Error of the failure to write to a stream, as that of a connection is.
+// asNetError wraps a stream's write error as a net.Error, so that callers can treat it like the error of an HTTP/1.1 connection.
 func asNetError(err error) error {
 	if err == nil || errors.Is(err, http.ErrBodyNotAllowed) {
 		return err
@@ -177,22 +183,22 @@ func asNetError(err error) error {
 	return &net.OpError{Op: "write", Net: "http2", Err: err}
 }
 
-// SetReadDeadline bounds how long all that is left of the body may take.
+// SetReadDeadline replaces the time budget for the remaining body.
 func (s *stream) SetReadDeadline(t time.Time) error {
 	s.readTimer.setHandlerDeadline(t)
 	return nil
 }
 
-// SetWriteDeadline bounds how long the whole answer may take.
+// SetWriteDeadline replaces the time budget for the whole response.
 func (s *stream) SetWriteDeadline(t time.Time) error {
 	s.writeTimer.setHandlerDeadline(t)
 	return nil
 }
 
-// Unwrap lets http.ResponseController find the rest.
+// Unwrap lets http.ResponseController find the other methods of net/http's writer.
 func (s *stream) Unwrap() http.ResponseWriter { return s.ResponseWriter }
 
-// streamBody reads a request's body for as long as there is patience with its sender.
+// streamBody reads the body of an HTTP/2 request, within the client's time budget.
 type streamBody struct {
 	io.ReadCloser
 	stream *stream
@@ -211,21 +217,22 @@ func (b *streamBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// stallTimer is the deadline of one direction of a stream. Unlike net/http's it counts only while a read or a write waits, and it
-// costs no message to the connection's goroutine.
+// stallTimer is the deadline for one direction of a stream. Unlike net/http's deadlines, it runs only while a read or a write is
+// blocked, and setting it sends no message to the connection's goroutine.
 type stallTimer struct {
-	// onExpire ends the wait. Own says that the deadline was the handler's.
+	// onExpire aborts the blocked read or write. Its argument is true if the deadline was the handler's.
 	onExpire func(own bool)
 
 	mu    sync.Mutex
 	timer *time.Timer
-	// due is when the present wait ends, zero without one. Own replaces it where the handler has set a deadline.
+	// due is the deadline of the current wait, or zero if nothing waits. handlerDeadline replaces it if the handler has set one.
 	due, handlerDeadline time.Time
-	// stopped says that it has rung, or that the handler has returned, whose ResponseWriter may not be used any more.
+	// stopped is true once the timer has expired or the handler has returned. The ResponseWriter must not be used after the handler
+	// returns.
 	stopped bool
 }
 
-// setWait begins a wait, and the zero time ends it.
+// setWait begins a wait that expires at due. The zero time ends the wait.
 func (t *stallTimer) setWait(due time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -233,7 +240,7 @@ func (t *stallTimer) setWait(due time.Time) {
 	t.update()
 }
 
-// setHandlerDeadline takes the handler's deadline, the zero time for none.
+// setHandlerDeadline sets the handler's own deadline. The zero time clears it.
 func (t *stallTimer) setHandlerDeadline(deadline time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -248,7 +255,7 @@ func (t *stallTimer) stop() {
 	t.update()
 }
 
-// update rings, or sets the timer. It is called with mu held.
+// update calls onExpire if the deadline has passed, and otherwise sets or stops the timer. The caller holds mu.
 func (t *stallTimer) update() {
 	if t.stopped || t.due.IsZero() {
 		if t.timer != nil {
@@ -275,13 +282,13 @@ func (t *stallTimer) update() {
 	}
 }
 
-// validateHTTP2Head returns what is wrong with the head of a request by HTTP/2, nil for nothing. net/http lets through what its HTTP/1.1
-// parser refuses, and a service that gets such a request by HTTP/1.1 could read another one in it. validateHTTP2Head leaves the Host and
-// Content-Length headers as that parser does.
+// validateHTTP2Head returns a refusal if the method, target or headers of an HTTP/2 request are invalid, and nil otherwise. net/http
+// accepts input over HTTP/2 that its HTTP/1.1 parser refuses, and an upstream that gets such a request over HTTP/1.1 could find a
+// second request in it. The function also normalizes the Host and Content-Length headers as that parser does.
 func validateHTTP2Head(r *http.Request) *Refusal {
 	hosts, lengths := r.Header["Host"], r.Header["Content-Length"]
 	switch target := r.RequestURI; {
-	case !httpguts.ValidHeaderFieldName(r.Method): // both are tokens
+	case !httpguts.ValidHeaderFieldName(r.Method): // methods and header names have the same syntax
 		return malformedRequest("the request's :method is not a valid method", "")
 	case strings.ContainsAny(target, " \t"):
 		return malformedRequest("the request's :path has a space", "write it as %20")

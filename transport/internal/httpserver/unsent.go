@@ -9,18 +9,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxUnsent is how many bytes of answers the system keeps for a connection that it cannot send yet.
+// maxUnsent limits how many unsent bytes the kernel buffers for a connection.
 const maxUnsent = 128 << 10
 
-// limitUnsent has the system take no more of an answer than it can soon send. It would keep megabytes, and take the next byte only
-// when a third of them has gone: to a slow client that is a minute in which nothing seems to be read.
+// limitUnsent keeps the kernel from buffering much more of a response than it can send. By default it buffers megabytes, and accepts
+// more only when a third of them have been sent. With a slow client, that can be a minute in which the server sees no progress.
 func limitUnsent(c net.Conn) {
 	tcp, ok := c.(*net.TCPConn)
 	if !ok {
 		return
 	}
 	if raw, err := tcp.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) { // a system that does not know it goes on as it does
+		_ = raw.Control(func(fd uintptr) { // a kernel without this option keeps its default
 			_ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, maxUnsent)
 		})
 	}

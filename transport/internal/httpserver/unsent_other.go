@@ -4,5 +4,5 @@ package httpserver
 
 import "net"
 
-// boundUnsent has nothing to say to this system.
+// limitUnsent does nothing on this system.
 func limitUnsent(net.Conn) {}

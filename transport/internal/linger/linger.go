@@ -1,4 +1,5 @@
-// Package linger closes a connection on which the peer is still sending a request body. It knows no HTTP: the caller says when.
+// Package linger closes a connection on which the peer is still sending a request body. It does not parse HTTP, so the caller decides
+// when to use it. The package is holon's machinery.
 package linger
 
 import (
@@ -7,15 +8,15 @@ import (
 	"time"
 )
 
-// maxLinger is how long a peer may go on sending.
+// maxLinger is how long Close waits for the peer to finish sending.
 const maxLinger = 5 * time.Second
 
-// Close ends what is sent on c, discards what arrives until the peer closes too, for 5 s at most, and closes c. A connection that
-// is closed with unread bytes is reset, and the peer may lose the response (RFC 9112, section 9.6).
+// Close shuts down the sending side of c, discards incoming bytes until the peer closes too or 5 s have passed, and then closes c.
+// Closing a connection with unread bytes would reset it, and the peer could lose the response (RFC 9112, section 9.6).
 func Close(c net.Conn) error {
 	until := time.Now().Add(maxLinger)
 	if half, ok := c.(interface{ CloseWrite() error }); ok && half.CloseWrite() == nil && c.SetReadDeadline(until) == nil {
-		_, _ = io.Copy(io.Discard, c) // however it ends, the connection is closed
+		_, _ = io.Copy(io.Discard, c) // the connection is closed whatever the error is
 	}
 	return c.Close()
 }

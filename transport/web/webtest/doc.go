@@ -1,3 +1,3 @@
-// Package webtest makes what no client should send, so that tests can see what becomes of it. It knows HTTP and no
-// route but those it is given.
+// Package webtest generates malformed HTTP requests, so that tests can check how a server handles them. It is for holon's own tests;
+// module authors do not need it.
 package webtest

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// garbageBody is a body that is JSON, or nearly, or not at all, and never what a route asks for.
+// garbageBody returns a body that no route expects. It may be valid JSON, nearly JSON, or something else.
 func garbageBody(rng *rand.Rand) string {
 	deep := 1 + rng.IntN(20_000)
 	name := pick(rng, []string{"email", "password", "title", "items", "sku", "quantity", "currency", "id", "", "\u0000"})

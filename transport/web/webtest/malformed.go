@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// Malformed returns what arrives on one connection: a request to one of the routes ("POST /orders") that is broken in
-// one to three ways, or nothing like a request at all. What is broken in a way that does not matter may well be
-// answered. The same numbers give the same bytes.
+// Malformed returns the bytes for one connection. Usually they are a request to one of the routes ("POST /orders") with one to three
+// defects, and sometimes they are not HTTP at all. Some defects are harmless, so the request may still succeed. The same random
+// numbers give the same bytes.
 func Malformed(rng *rand.Rand, routes ...string) []byte {
 	if rng.IntN(20) == 0 {
 		return []byte(pick(rng, otherProtocols()))
@@ -26,26 +26,26 @@ func Malformed(rng *rand.Rand, routes ...string) []byte {
 	}
 	raw := m.bytes()
 	switch rng.IntN(10) {
-	case 0: // it ends somewhere
+	case 0: // truncates the request
 		return raw[:rng.IntN(len(raw)+1)]
-	case 1: // some bytes are others
+	case 1: // corrupts some bytes
 		for range 1 + rng.IntN(4) {
 			raw[rng.IntN(len(raw))] = byte(rng.IntN(256))
 		}
 		return raw
-	case 2: // something comes behind it
+	case 2: // appends bytes of another protocol
 		return append(raw, pick(rng, otherProtocols())...)
 	default:
 		return raw
 	}
 }
 
-// message is a request before it is put together.
+// message holds the parts of a request before it is encoded.
 type message struct {
 	method, target, version, eol string
 	headers                      []string
 	body                         string
-	// framed says that the headers tell where the body ends, truly or not.
+	// framed is true if the headers already say where the body ends, correctly or not.
 	framed bool
 }
 
@@ -68,7 +68,7 @@ func (m *message) addFraming(headers ...string) {
 
 func pick[T any](rng *rand.Rand, from []T) T { return from[rng.IntN(len(from))] }
 
-// otherProtocols is what other protocols say first.
+// otherProtocols returns the first bytes that clients of other protocols send.
 func otherProtocols() []string {
 	return []string{
 		"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03" + strings.Repeat("\xa5", 200), // TLS

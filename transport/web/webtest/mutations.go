@@ -7,15 +7,15 @@ import (
 	"strings"
 )
 
-// mutation breaks a message.
+// mutation adds one defect to a message.
 type mutation func(*rand.Rand, *message)
 
-// mutations are all there are. Those that say where a body ends come more than once, because they are what is smuggled with.
+// mutations returns all mutations. Those of the body's length appear twice, because request smuggling relies on them.
 func mutations() []mutation {
 	return slices.Concat(requestLineMutations(), headerMutations(), lengthMutations(), lengthMutations(), chunkMutations())
 }
 
-// setOneOf chooses among texts and puts what it chose into the message.
+// setOneOf returns a mutation that calls set with a random one of the texts.
 func setOneOf(set func(*message, string), from ...string) mutation {
 	return func(rng *rand.Rand, m *message) { set(m, pick(rng, from)) }
 }

@@ -1,3 +1,8 @@
+// Package binding corrects how huma binds a request to a route's input struct. It is machinery of package web.
+//
+// When a route is added, an [Inspector] finds the parameters that huma could get wrong, and warns about fields that cannot work. For
+// each request, [Params.Check] (param.go) rewrites or refuses these parameters, and [RouteAPI] (routeapi.go) applies the defaults of
+// the JSON body.
 package binding
 
 import (
@@ -16,7 +21,8 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 )
 
-// Inspector examines the input and output types of one route while the route is added.
+// Inspector examines the input and output types of one route when the route is added. It finds the parameters that need checks, and
+// warns about fields that cannot work.
 type Inspector struct {
 	// Route is the route's method and path, for warnings.
 	Route   string
@@ -24,10 +30,11 @@ type Inspector struct {
 	Log     *slog.Logger
 }
 
-// Params returns the parameters of an input type that need checks.
+// Params returns the parameters of an input type that Params.Check must examine in each request.
 func (x Inspector) Params(input reflect.Type) Params { return x.structParams(input, false) }
 
-// structParams returns the parameters of an input, or the fields of a form, that need checkParams. It warns of fields that no request can set.
+// structParams returns the parameters of an input struct, or the fields of a form, that need checks. It warns about fields that no
+// request can set.
 func (x Inspector) structParams(t reflect.Type, inForm bool) (params []param) {
 	for f := range t.Fields() {
 		switch in, inner := paramLocation(f), Deref(f.Type); {
@@ -50,7 +57,8 @@ func (x Inspector) structParams(t reflect.Type, inForm bool) (params []param) {
 	return params
 }
 
-// fieldParams returns one parameter for most fields, one for each member of a deepObject, and none where huma needs no help.
+// fieldParams returns the parameters of a struct field. Most fields have one, a deepObject has one for each member, and a field that
+// huma handles correctly has none.
 func (x Inspector) fieldParams(f reflect.StructField, in string) (params []param) {
 	options, schema := strings.Split(f.Tag.Get(in), ","), cmp.Or(huma.SchemaFromField(x.Schemas, f, ""), new(huma.Schema))
 	p := param{in: in, name: options[0], item: f.Type, exploded: in == "form" || slices.Contains(options[1:], "explode")}
@@ -103,7 +111,7 @@ func humaCanParse(t reflect.Type, schema *huma.Schema) bool {
 		reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
 }
 
-// paramLocation returns the name of the tag that makes a field a parameter, "" for other fields.
+// paramLocation returns the name of the tag that makes a field a parameter, or "" for other fields.
 func paramLocation(f reflect.StructField) string {
 	for _, in := range []string{"path", "query", "header", "form", "cookie"} {
 		if f.Tag.Get(in) != "" {
@@ -115,12 +123,13 @@ func paramLocation(f reflect.StructField) string {
 
 func isParam(f reflect.StructField) bool { return paramLocation(f) != "" }
 
-// warnAboutField names a field that cannot work as it is declared. It is only a warning, since programs with such fields have always started.
+// warnAboutField logs a field that cannot work as it is declared. This is not an error, because existing programs with such fields
+// must still start.
 func (x Inspector) warnAboutField(f reflect.StructField, hint string) {
 	x.Log.Warn("a field of a route cannot work as it is declared", "route", x.Route, "field", f.Name, "type", f.Type.String(), "hint", hint)
 }
 
-// WarnAboutTypes names the fields, at any depth of a route's input and output, that huma ignores or takes for something else.
+// WarnAboutTypes logs the fields, at any depth of a route's input and output, that huma ignores or misinterprets.
 func (x Inspector) WarnAboutTypes(input, output reflect.Type) {
 	for _, f := range reflect.VisibleFields(output) {
 		if isJSONMember(f) && !isParam(f) && f.Name != "Body" && f.Name != "Status" {
@@ -149,7 +158,7 @@ func IsForm(t reflect.Type) bool {
 	return t == reflect.TypeFor[multipart.Form]() || strings.HasPrefix(t.Name(), "MultipartFormFiles")
 }
 
-// DescribeForm corrects what huma says of a route's form.
+// DescribeForm corrects huma's OpenAPI description of a route's form. t is the type of the input's RawBody.
 func DescribeForm(body *huma.RequestBody, t reflect.Type) {
 	form := body.Content[MultipartType]
 	if form == nil {

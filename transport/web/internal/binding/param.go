@@ -15,27 +15,27 @@ import (
 // Params are the parameters of a route that need checks.
 type Params []param
 
-// param is a parameter of a route, or a text field of its form.
+// param is a parameter of a route, or a text field of the route's form.
 type param struct {
 	// in is path, query, header, cookie or form.
 	in, name string
 	// item is the type of the value, or of the items of a list or map.
 	item reflect.Type
-	// exploded says that each item of a list is sent as a value of its own. isMap says that the parameter is a deepObject with any keys,
-	// and unsupported that huma cannot parse its type.
+	// exploded is true if each item of a list is sent as a separate value. isMap is true for a deepObject with arbitrary keys.
+	// unsupported is true if huma cannot parse the parameter's type.
 	isList, exploded, isMap, unsupported bool
-	// defaults stand for a list or a form field that is absent. Huma handles the defaults of other parameters.
+	// defaults replace a list or a form field that is absent. Huma handles the defaults of other parameters.
 	defaults []string
 }
 
-// Check is the step of a route's chain that keeps huma from giving the handler other values than were sent. By itself, huma cuts
-// a number to the size of its field, and reads only one of several values.
+// Check keeps huma from giving the handler other values than the client sent. On its own, huma truncates a number to the size of its
+// field, and reads only one of several values. Check rewrites the request so that huma reads all values, or returns an error.
 func (params Params) Check(r *http.Request) error {
-	query, _ := url.ParseQuery(r.URL.RawQuery) // serveTyped has checked it
+	query, _ := url.ParseQuery(r.URL.RawQuery) // package web has validated the query
 	rewrite := false
 	for _, p := range params {
 		source := p.requestValues(r, query)
-		// Huma reads a name without "=" as "true", whatever the field's type, and misses it before another parameter.
+		// Huma reads a name without "=" as "true", whatever the field's type, and misses such a name if another parameter follows.
 		bare := p.in == "query" && slices.Equal(query[p.name], []string{""}) && slices.Contains(strings.Split(r.URL.RawQuery, "&"), p.name)
 		if values := p.normalize(source[p.name], bare); bare || !slices.Equal(values, source[p.name]) {
 			source[p.name], rewrite = values, rewrite || p.in == "query"
@@ -45,13 +45,14 @@ func (params Params) Check(r *http.Request) error {
 		}
 	}
 	if rewrite {
-		r.URL = new(*r.URL) // middleware keeps the URL that it has seen
+		r.URL = new(*r.URL) // a copy, so that middleware keeps the original URL
 		r.URL.RawQuery = query.Encode()
 	}
 	return nil
 }
 
-// requestValues returns the values in the parameter's part of the request. Changes to them do not reach the path or the cookies.
+// requestValues returns all values of the part of the request that holds the parameter. For the path and for cookies the result is a
+// copy, so changing it does not change the request.
 func (p param) requestValues(r *http.Request, query url.Values) url.Values {
 	switch p.in {
 	case "query":
@@ -70,7 +71,7 @@ func (p param) requestValues(r *http.Request, query url.Values) url.Values {
 	return values
 }
 
-// normalize rewrites the values of a parameter so that huma reads all of them. bare says that the query has the name without "=".
+// normalize rewrites the values of a parameter so that huma reads all of them. bare is true if the query has the name without "=".
 func (p param) normalize(values []string, bare bool) []string {
 	isString, isJoined := p.item.Kind() == reflect.String && !p.isList, p.in == "query" && p.isList && !p.exploded
 	if isJoined { // an HTML form also sends the fields that were left blank
@@ -85,7 +86,7 @@ func (p param) normalize(values []string, bare bool) []string {
 	case p.in == "header" && p.isList && len(values) > 0:
 		return []string{strings.ReplaceAll(strings.Join(values, ","), ", ", ",")}
 	case p.in == "header" && isString && hasDistinctValues(values), isJoined && len(values) > 1:
-		return []string{strings.Join(values, ",")} // for a header, this means the same as several lines (RFC 9110, 5.3)
+		return []string{strings.Join(values, ",")} // equivalent to several header lines (RFC 9110, section 5.3)
 	}
 	return values
 }
@@ -94,7 +95,7 @@ func hasDistinctValues(values []string) bool {
 	return slices.ContainsFunc(values, func(v string) bool { return v != values[0] })
 }
 
-// check returns what is wrong with the parameter, "" for nothing. It looks only for the faults that huma would miss.
+// check returns a message if the parameter is invalid, and "" otherwise. It covers only the mistakes that huma would miss.
 func (p param) check(r *http.Request, source url.Values) string {
 	if p.in == "form" && r.MultipartForm.File[p.name] != nil {
 		return "expected text, not a file" // huma would count the field as given, leave it empty and not validate it
@@ -102,7 +103,7 @@ func (p param) check(r *http.Request, source url.Values) string {
 	for name, values := range source {
 		switch {
 		case name != p.name && (!p.isMap || !strings.HasPrefix(name, p.name+"[")): // another parameter
-		case hasDistinctValues(values) && (!p.isList || !p.exploded) && p.in != "cookie": // a browser sends one for each path and domain
+		case hasDistinctValues(values) && (!p.isList || !p.exploded) && p.in != "cookie": // a browser may send one cookie for each path and domain
 			return "expected at most one value, but received multiple values"
 		case hasDistinctValues(values) && values[0] == "" && p.exploded:
 			return "expected the first value not to be empty" // huma would drop all values
@@ -115,14 +116,15 @@ func (p param) check(r *http.Request, source url.Values) string {
 	return ""
 }
 
-// mayOverflow reports whether huma parses numbers that a type must not get: it parses 64 bits, and takes NaN and Inf for floats.
+// mayOverflow reports whether huma accepts numbers that are invalid for t. Huma always parses 64 bits, and accepts NaN and Inf for
+// floats.
 func mayOverflow(t reflect.Type) bool {
 	return isNumber(t) && (t.Bits() < 64 || t.Kind() == reflect.Float64)
 }
 
 // overflows reports whether a number is not finite, or beyond the range of the parameter's type.
 func (p param) overflows(text string) bool {
-	n, _ := strconv.ParseFloat(text, 64) // exact for integers of 32 bits; huma refuses text that is no number
+	n, _ := strconv.ParseFloat(text, 64) // exact for 32-bit integers; huma itself refuses text that is not a number
 	zero := reflect.Zero(p.item)
 	return math.IsNaN(n) || math.IsInf(n, 0) || p.item.Kind() == reflect.Float32 && math.IsInf(float64(float32(n)), 0) ||
 		zero.CanInt() && zero.OverflowInt(int64(n)) || zero.CanUint() && zero.OverflowUint(uint64(max(n, 0)))

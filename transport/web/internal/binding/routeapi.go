@@ -13,18 +13,20 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 )
 
-// RouteAPI is the API with which huma registers and serves one route. It takes over the defaults of the JSON body: huma would give a
-// default to every field that is zero after decoding, also to a body's false and a parameter's 0 that the client has sent.
+// RouteAPI is the huma.API with which one route is registered and served. It applies the defaults of the JSON body itself. Huma would
+// give a default to every field that is zero after decoding, even if the client has sent false or 0.
 type RouteAPI struct {
 	huma.API
 	huma.Registry
-	// Body is the type of the JSON body, nil for a route without one.
+	// Body is the type of the JSON body, or nil if the route has none.
 	Body reflect.Type
-	// defaults are those of the body's fields, by the field's type and tag. The map is nil before DocumentOperation, and without a body.
+	// defaults holds the default values of the body's fields, keyed by the field's type and tag. The map is nil before
+	// DocumentOperation, and for a route without a body.
 	defaults map[[2]any]any
 }
 
-// OpenAPI makes huma ask the RouteAPI for schemas. Huma uses nothing else of the result, because there is DocumentOperation.
+// OpenAPI returns a stub document that makes huma get its schemas from the RouteAPI. Huma uses no other part of the stub, because
+// RouteAPI implements DocumentOperation.
 func (api *RouteAPI) OpenAPI() *huma.OpenAPI {
 	return &huma.OpenAPI{Components: &huma.Components{Schemas: api}}
 }
@@ -43,8 +45,8 @@ func (api *RouteAPI) DocumentOperation(op *huma.Operation) {
 	}
 }
 
-// Schema turns huma's defaults off, for which huma has no option. Once a route with a JSON body is documented, huma asks for schemas only
-// to parse defaults, and it skips a default whose schema it cannot resolve.
+// Schema turns huma's defaults off, for which huma has no option. Once a route with a JSON body is documented, huma requests schemas
+// only to parse defaults, and it skips a default whose schema it cannot resolve.
 func (api *RouteAPI) Schema(t reflect.Type, allowRef bool, hint string) *huma.Schema {
 	if api.defaults != nil {
 		return &huma.Schema{Ref: "none"}
@@ -97,14 +99,14 @@ func (api *RouteAPI) setDefaults(v reflect.Value, sent any) {
 	}
 }
 
-// Marshal writes a response body, which transform has encoded.
+// Marshal writes a buffer that Encode has returned, and puts the buffer back into the pool.
 func (*RouteAPI) Marshal(w io.Writer, _ string, body any) error {
 	defer bufferPool.Put(body)
 	_, err := body.(*bytes.Buffer).WriteTo(w)
 	return err
 }
 
-// bufferPool hold response bodies between transform and routeAPI.Marshal.
+// bufferPool holds the buffers that carry response bodies from Encode to RouteAPI.Marshal.
 var bufferPool = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
 // Encode encodes a response body into a pooled buffer, for RouteAPI.Marshal.
@@ -114,6 +116,7 @@ func Encode(api huma.API, contentType string, body any) (*bytes.Buffer, error) {
 	return encoded, api.Marshal(encoded, contentType, body)
 }
 
+// Deref returns the type that t points to, through any number of pointers.
 func Deref(t reflect.Type) reflect.Type {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()
@@ -121,7 +124,8 @@ func Deref(t reflect.Type) reflect.Type {
 	return t
 }
 
-// eachField calls visit for the fields of each struct within a type that is not in seen. visit says whether to look into the field's type.
+// eachField calls fn for the fields of every struct within t, and skips the types in seen. If fn returns true, eachField also descends
+// into the field's type.
 func eachField(t reflect.Type, seen map[reflect.Type]bool, fn func(owner reflect.Type, f reflect.StructField) bool) {
 	if seen[t] {
 		return

@@ -1,3 +1,5 @@
+// Package jsonbody prepares JSON request bodies for huma, and has the JSON codec that huma uses. [Normalize] repairs or refuses what Go's
+// decoder would misread, and [WithoutUnknown] removes unknown members for lenient routes. It is machinery of package web.
 package jsonbody
 
 import (
@@ -13,21 +15,21 @@ import (
 // MediaType is the media type of JSON.
 const MediaType = "application/json"
 
-// Formats is JSON alone. "json" is what huma looks for behind a plus, as in application/problem+json.
+// Formats returns huma's codecs, which support only JSON. Huma uses the key "json" for media types with that suffix, such as
+// application/problem+json.
 func Formats() map[string]huma.Format {
 	f := huma.Format{Marshal: huma.DefaultJSONFormat.Marshal, Unmarshal: unmarshal}
 	return map[string]huma.Format{MediaType: f, "json": f}
 }
 
-// Marshal encodes as huma does: it leaves <, > and & readable, and ends with a newline.
+// Marshal encodes as huma does: it does not escape <, > and &, and it ends with a newline.
 func Marshal(v any) ([]byte, error) {
 	var out bytes.Buffer
 	err := huma.DefaultJSONFormat.Marshal(&out, v)
 	return out.Bytes(), err
 }
 
-// unmarshal is json.Unmarshal with errors for whoever wrote the document: they name its fields, not our types, and
-// repeat none of its values.
+// unmarshal is json.Unmarshal with errors that suit clients. They name JSON fields instead of Go types, and repeat no values.
 func unmarshal(data []byte, v any) error {
 	err := json.Unmarshal(data, v)
 	if err == nil {
@@ -37,7 +39,7 @@ func unmarshal(data []byte, v any) error {
 		return fmt.Errorf("not JSON at byte %d: %w", e.Offset, e)
 	}
 	if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		kind, _, _ := strings.Cut(e.Value, " ") // "number 1e400"
+		kind, _, _ := strings.Cut(e.Value, " ") // e.Value is like "number 1e400"
 		if e.Field == "" {
 			return fmt.Errorf("a %s is out of range", kind)
 		}
@@ -46,23 +48,23 @@ func unmarshal(data []byte, v any) error {
 	return errors.New("a value does not match the schema")
 }
 
-// WithoutUnknown returns a JSON body without the members that its schema would refuse as unknown. Letting them pass the validation would not
-// be safe: the decoder ignores case, and would put an unchecked "Title" into the field of "title".
+// WithoutUnknown returns a JSON body without the members that its schema would refuse as unknown. Merely allowing such members would
+// be unsafe: the decoder ignores case, and would put an unvalidated "Title" into the field for "title".
 func WithoutUnknown(body []byte, schema *huma.Schema, schemas huma.Registry) []byte {
 	if !json.Valid(body) {
-		return body // huma says what is wrong
+		return body // huma reports the syntax error
 	}
 	d := json.NewDecoder(bytes.NewReader(body))
-	d.UseNumber() // as they were written
+	d.UseNumber() // keeps numbers as they were written
 	var value any
 	if d.Decode(&value) != nil || !dropUnknown(value, schema, schemas) {
 		return body
 	}
-	known, _ := Marshal(value) // it was decoded above
+	known, _ := Marshal(value) // cannot fail for a decoded value
 	return known
 }
 
-// dropUnknown reports whether it has removed anything.
+// dropUnknown removes the unknown members from a decoded JSON value, and reports whether there were any.
 func dropUnknown(value any, s *huma.Schema, schemas huma.Registry) (dropped bool) {
 	if s != nil && s.Ref != "" {
 		s = schemas.SchemaFromRef(s.Ref)
@@ -91,7 +93,7 @@ func dropUnknown(value any, s *huma.Schema, schemas huma.Registry) (dropped bool
 	return dropped
 }
 
-// Schema returns the schema by which huma validates an operation's JSON body, nil if there is none.
+// Schema returns the schema by which huma validates an operation's JSON body, or nil if there is none.
 func Schema(op *huma.Operation) *huma.Schema {
 	if op.RequestBody != nil {
 		for _, content := range op.RequestBody.Content {

@@ -9,9 +9,9 @@ import (
 	"holon/transport/status"
 )
 
-// Normalize returns a JSON body as it is meant. It takes off a byte-order mark, which RFC 8259 lets a reader pass over, and writes whole
-// numbers as integers: to JSON Schema 2.0 and 1.0E7 are some, to the decoder they are none. It refuses text that is not UTF-8: the decoder
-// would put other characters in its place, and they would be kept for ever.
+// Normalize prepares a JSON body for Go's decoder. It removes a byte-order mark, as RFC 8259 allows. It rewrites whole numbers such as
+// 2.0 and 1.0E7 as integers, because JSON Schema counts them as integers and the decoder does not. It refuses text that is not UTF-8,
+// because the decoder would substitute other characters, and those would be stored for good.
 func Normalize(body []byte) ([]byte, error) {
 	if bytes.HasPrefix(body, []byte("\xff\xfe")) || bytes.HasPrefix(body, []byte("\xfe\xff")) ||
 		len(body) > 1 && (body[0] == 0) != (body[1] == 0) {
@@ -25,7 +25,7 @@ func Normalize(body []byte) ([]byte, error) {
 	return rewriteWholeNumbers(body)
 }
 
-// invalidUTF8Index returns where text stops to be UTF-8, -1 for nowhere.
+// invalidUTF8Index returns the index of the first byte that is not valid UTF-8, or -1.
 func invalidUTF8Index(text []byte) int {
 	if utf8.Valid(text) {
 		return -1
@@ -39,8 +39,8 @@ func invalidUTF8Index(text []byte) int {
 	}
 }
 
-// rewriteWholeNumbers writes numbers such as 2.0 as 2. It copies the body only where there is one, and refuses half of a pair of escapes
-// (\ud83d alone), which stands for no character.
+// rewriteWholeNumbers rewrites numbers such as 2.0 as 2. It copies the body only if there is such a number. It also refuses an
+// unpaired surrogate escape, such as \ud83d alone.
 func rewriteWholeNumbers(body []byte) ([]byte, error) {
 	var out []byte
 	copied := 0
@@ -73,10 +73,11 @@ func isNumberByte(c byte) bool {
 	return '0' <= c && c <= '9' || c == '.' || c == 'e' || c == 'E' || c == '+' || c == '-'
 }
 
-// maxIntegerDigits is how many an integer may have for anybody here.
+// maxIntegerDigits is the number of digits of the largest 64-bit integer.
 const maxIntegerDigits = 20
 
-// integerDigits returns the digits of an integer that is written as another number, "" for anything else. Java writes ten million as 1.0E7.
+// integerDigits returns the plain digits of a whole number that is written with a fraction or an exponent, and "" for any other
+// number. Java, for example, writes ten million as 1.0E7.
 func integerDigits(number []byte) string {
 	if !bytes.ContainsAny(number, ".eE") {
 		return ""
@@ -91,10 +92,10 @@ func integerDigits(number []byte) string {
 		}
 	}
 	all := digits + fraction
-	point += len(digits) // where it stands in all
+	point += len(digits) // the position of the decimal point in all
 	switch {
 	case digits == "" || hasFraction && fraction == "" || len(digits) > 1 && digits[0] == '0' || strings.Trim(all, "0123456789") != "":
-		return "" // no JSON, and not for us to mend
+		return "" // invalid JSON, which the decoder will refuse
 	case strings.Trim(all, "0") == "":
 		return "0"
 	case point < 1 || point > maxIntegerDigits || strings.Trim(all[min(point, len(all)):], "0") != "":
@@ -104,7 +105,8 @@ func integerDigits(number []byte) string {
 	return strings.TrimLeft(all+strings.Repeat("0", point-len(all)), "0")
 }
 
-// endOfString returns where the string that begins at i ends, the end of the text for one that does not.
+// endOfString returns the index of the closing quote of the string that begins at i, or the last index if the string is not closed. It
+// fails on an unpaired surrogate escape.
 func endOfString(body []byte, i int) (int, error) {
 	for i++; i < len(body) && body[i] != '"'; i++ {
 		if body[i] != '\\' {
@@ -122,7 +124,7 @@ func endOfString(body []byte, i int) (int, error) {
 	return min(i, len(body)-1), nil
 }
 
-// unicodeEscape is the value of uXXXX at i, -1 where that is not there.
+// unicodeEscape returns the value of the escape uXXXX at index i, or -1 if there is none.
 func unicodeEscape(body []byte, i int) int {
 	if i+5 > len(body) || body[i] != 'u' {
 		return -1

@@ -44,7 +44,7 @@ func TestNormalize(t *testing.T) {
 	}
 }
 
-// FuzzNormalize holds that a body means afterwards what it meant before.
+// FuzzNormalize checks that normalizing does not change the value of a body.
 func FuzzNormalize(f *testing.F) {
 	for _, seed := range []string{`{"a":2.0,"b":[1.50,"x\"3.0"]}`, `-0.0`, `[1.0e2,0.10]`, `"\ud83d\ude00"`} {
 		f.Add([]byte(seed))
@@ -59,7 +59,7 @@ func FuzzNormalize(f *testing.F) {
 	})
 }
 
-// valueOf is what a text says, with exact numbers, nil for no JSON.
+// valueOf decodes text with exact numbers. It returns nil for invalid JSON.
 func valueOf(text []byte) any {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()

@@ -1,3 +1,4 @@
+// Package openapi renders huma's OpenAPI document, and serves it with a page that shows it. It is machinery of package web.
 package openapi
 
 import (
@@ -12,16 +13,18 @@ import (
 	"github.com/swaggest/swgui/v5emb"
 )
 
-// docsPolicy lets the docs page load from this server alone. Its two inline scripts are the library's own.
+// docsPolicy is the Content-Security-Policy of the docs page, which may load resources only from this server. Inline scripts are
+// allowed because swgui's page has two.
 const docsPolicy = "default-src 'self'; script-src 'self' 'unsafe-inline'; style-src 'self' 'unsafe-inline'; " +
 	"img-src 'self' data:; frame-ancestors 'none'; base-uri 'none'; form-action 'none'"
 
-// Mount serves the document and a page that shows it, both from the binary: no CDN is asked.
+// Mount serves the document at /openapi.json, and a page that shows it at /docs/. The page's files are in the binary, so browsers
+// contact no CDN.
 func Mount(mux *http.ServeMux, title string, document func() []byte) {
 	mux.HandleFunc("GET /openapi.json", func(w http.ResponseWriter, _ *http.Request) {
 		body := document()
 		w.Header().Set("Content-Type", "application/openapi+json")
-		_, _ = w.Write(body) // the client hung up: nobody is left to tell
+		_, _ = w.Write(body) // fails only if the client has disconnected
 	})
 	page := v5emb.NewHandlerWithConfig(swgui.Config{
 		Title: title, SwaggerJSON: "/openapi.json", BasePath: "/docs/", HideCurl: false,
@@ -34,19 +37,21 @@ func Mount(mux *http.ServeMux, title string, document func() []byte) {
 	mux.Handle("GET /docs", http.RedirectHandler("/docs/", http.StatusPermanentRedirect))
 }
 
-// SchemaPrefix is where the document has its schemas.
+// SchemaPrefix is the prefix of a reference to a schema in the document.
 const SchemaPrefix = "#/components/schemas/"
 
-// Render writes the document as tools read it. Huma knows more of a schema than OpenAPI, and holds answers to the rules of requests:
-// a request has no other members than those described, and an answer may have more in a later release.
-// The operations in lenient, by ID, accept other members too.
+// Render encodes the document as JSON, with corrections for the tools that read it. It removes unused schemas, and a keyword of huma
+// that OpenAPI lacks.
+//
+// Huma forbids additional properties in all schemas. Render keeps that rule only for request bodies, because a response may gain
+// members in a later release. Operations whose ID is true in lenient accept additional properties in requests too.
 func Render(api *huma.OpenAPI, lenient map[string]bool) ([]byte, error) {
 	raw, err := json.Marshal(api)
 	if err != nil {
 		return nil, err
 	}
 	d := json.NewDecoder(bytes.NewReader(raw))
-	d.UseNumber() // as they were written
+	d.UseNumber() // keeps numbers as they were written
 	var doc map[string]any
 	if err := d.Decode(&doc); err != nil {
 		return nil, err
@@ -64,7 +69,7 @@ func Render(api *huma.OpenAPI, lenient map[string]bool) ([]byte, error) {
 	}
 	used := make(map[string]bool)
 	collectRefs(doc["paths"], schemas, used)
-	maps.DeleteFunc(schemas, func(name string, _ any) bool { return !used[name] }) // huma adds Problem whatever the ErrorFormat is
+	maps.DeleteFunc(schemas, func(name string, _ any) bool { return !used[name] }) // huma adds Problem even with a custom ErrorFormat
 	for name, schema := range schemas {
 		walkObjects(schema, func(s map[string]any) {
 			if !strictSchemas[name] && s["additionalProperties"] == false {
@@ -73,14 +78,14 @@ func Render(api *huma.OpenAPI, lenient map[string]bool) ([]byte, error) {
 		})
 	}
 	walkObjects(doc, func(s map[string]any) {
-		if _, isKeyword := s["patternDescription"].(string); isKeyword { // else it is a property of that name
+		if _, isKeyword := s["patternDescription"].(string); isKeyword { // otherwise it is a property with that name
 			delete(s, "patternDescription")
 		}
 	})
 	return json.MarshalIndent(doc, "", "  ")
 }
 
-// objectAt returns an object inside of others, nil where there is none.
+// objectAt returns the nested JSON object at a path, or nil if there is none.
 func objectAt(in map[string]any, path ...string) map[string]any {
 	for _, name := range path {
 		in, _ = in[name].(map[string]any)
@@ -88,7 +93,7 @@ func objectAt(in map[string]any, path ...string) map[string]any {
 	return in
 }
 
-// collectRefs notes the names of all schemas that a value refers to, also by others.
+// collectRefs adds to names all schemas that v refers to, directly or through other schemas.
 func collectRefs(v any, schemas map[string]any, names map[string]bool) {
 	walkObjects(v, func(s map[string]any) {
 		ref, _ := s["$ref"].(string)
@@ -100,7 +105,7 @@ func collectRefs(v any, schemas map[string]any, names map[string]bool) {
 	})
 }
 
-// walkObjects shows every object in a value.
+// walkObjects calls fn for every JSON object in v.
 func walkObjects(v any, fn func(map[string]any)) {
 	switch v := v.(type) {
 	case map[string]any:

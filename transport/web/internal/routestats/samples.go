@@ -13,37 +13,37 @@ import (
 	"holon/transport/internal/httpserver"
 )
 
-// How many measured requests a route keeps. Failed requests have their own limit, so that a flood of them pushes out no good one.
+// A route keeps this many samples. Failed requests have their own limit, so that a flood of them evicts no good sample.
 const (
 	maxGoodSamples   = 64
 	maxFailedSamples = 16
 )
 
-// Sample is a measured request, with the tree of its calls.
+// Sample is one measured request, with the tree of its calls.
 type Sample struct {
 	Time   time.Time `json:"time"`
 	Status int       `json:"status"`
-	// Took leaves out the time in which the client sent the body and read the response. For a stream it ends when the stream begins.
+	// Took excludes the time in which the client sent the body and read the response. For a stream, it ends when the stream begins.
 	Took time.Duration `json:"took_ns"`
 	Tree contract.Tree `json:"tree"`
 }
 
-// RouteSamples holds the measured requests of one route.
+// RouteSamples holds the latest samples of one route and method.
 type RouteSamples struct {
 	Method string `json:"method"`
 	// Route is the pattern, or the name of a route to a module that is an http.Handler. Module is the route's owner.
 	Route  string `json:"route"`
 	Module string `json:"module"`
-	// Requests counts all requests since the node started, measured or not.
+	// Requests counts all requests since the node started, sampled or not.
 	Requests uint64 `json:"requests"`
-	// Good are the latest 64 with a status below 400, and Failed the latest 16 others. The oldest comes first.
+	// Good are the latest 64 samples with a status below 400, and Failed the latest 16 others. The oldest comes first.
 	Good   []Sample `json:"good"`
 	Failed []Sample `json:"failed"`
-	// Largest is the one with the most calls since the node started.
+	// Largest is the sample with the most calls since the node started.
 	Largest Sample `json:"largest"`
 }
 
-// Samples returns the measured requests of each route that has any, sorted by route and method. An API measures only if it has a Recorder.
+// Samples returns the samples of each route that has any, sorted by route and method.
 func (t *Table) Samples() []RouteSamples {
 	out := []RouteSamples{}
 	for _, m := range t.sortedRoutes() {
@@ -55,7 +55,7 @@ func (t *Table) Samples() []RouteSamples {
 	return out
 }
 
-// sampleSet chooses which requests of a route are measured, and keeps the latest.
+// sampleSet chooses which requests of a route are sampled, and keeps the latest samples.
 type sampleSet struct {
 	sampler calltree.Sampler
 
@@ -63,25 +63,27 @@ type sampleSet struct {
 	kept RouteSamples
 	// largestCalls is the number of calls of kept.Largest.
 	largestCalls int
-	// goodCount counts the good samples, and siblings says that a handler has made several calls in some sample.
+	// goodCount counts the good samples. sawSiblings is true once a sample has shown a handler that makes several calls.
 	goodCount   int
 	sawSiblings bool
 }
 
-// fullSampleEvery is how often a route whose calls have no siblings still finds out where they come from.
+// fullSampleEvery is how often a route without sibling calls still takes a full sample, which records where each call comes from.
 const fullSampleEvery = 16
 
-// canBeBrief reports whether the next request can do with calltree.Brief.
+// canBeBrief reports whether the next sample may skip finding the origin of its calls (see calltree.Brief).
 func (s *sampleSet) canBeBrief() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return !s.sawSiblings && s.goodCount > fullSampleEvery && s.goodCount%fullSampleEvery != 0
 }
 
+// hasSiblings reports whether any handler in the tree has made more than one call.
 func hasSiblings(t contract.Tree) bool {
 	return len(t.Calls) > 1 || len(t.Calls) == 1 && hasSiblings(t.Calls[0].Inside)
 }
 
+// add stores a sample, and charges its cost to the sampler.
 func (s *sampleSet) add(module string, sample Sample, brief bool) {
 	calls := sample.Tree.Count()
 	s.sampler.Charge(sample.Time, sample.Took, calls)
@@ -111,30 +113,30 @@ func (s *sampleSet) snapshot() RouteSamples {
 	return out
 }
 
-// Sampling is a request that is being measured. The methods of a nil sampling do nothing.
+// Sampling is a sample in progress. The methods of a nil Sampling do nothing.
 type Sampling struct {
 	samples  *sampleSet
 	module   string
 	start    time.Time
 	journal  *contract.Journal
 	exchange *httpserver.Exchange
-	// mayStream ends the measurement when a successful response begins.
+	// mayStream is true if the response may be a stream. The sample then ends when a successful response begins.
 	mayStream bool
 	brief     bool
 	ended     atomic.Bool
 }
 
-// IsBrief reports whether the request can do with calltree.Brief.
+// IsBrief reports whether the caller should run the request with calltree.Brief.
 func (s *Sampling) IsBrief() bool { return s != nil && s.brief }
 
-// ResponseBegins is called when the response begins.
+// ResponseBegins ends the sample if the response may be a stream and has a successful status.
 func (s *Sampling) ResponseBegins(httpStatus int) {
 	if s != nil && s.mayStream && (httpStatus/100 == 2 || httpStatus == http.StatusSwitchingProtocols) {
 		s.End(httpStatus)
 	}
 }
 
-// End stores the request, the first time that it is called.
+// End stores the sample. Only the first call has an effect.
 func (s *Sampling) End(httpStatus int) {
 	if s == nil || s.ended.Swap(true) {
 		return
@@ -147,12 +149,12 @@ func (s *Sampling) End(httpStatus int) {
 	s.samples.add(s.module, Sample{Time: s.start, Status: httpStatus, Took: took, Tree: s.journal.End()}, s.brief)
 }
 
-// StartSampling begins to measure a request. It returns nil if the route has measured enough requests for now.
+// StartSampling begins to sample a request. It returns nil if journal is nil, or if the route has taken enough samples for now.
 func (r *Route) StartSampling(ctx context.Context, journal *contract.Journal, began time.Time, module string, mayStream bool) *Sampling {
 	if journal == nil || !r.samples.sampler.ShouldMeasure(began) && !journal.Measured() {
 		return nil
 	}
-	brief := !journal.Measured() && r.samples.canBeBrief() // a test gets the whole tree
+	brief := !journal.Measured() && r.samples.canBeBrief() // a test's own journal always gets the full tree
 	journal.Measure()
 	return &Sampling{samples: &r.samples, module: module, start: began, journal: journal, exchange: httpserver.Of(ctx), mayStream: mayStream, brief: brief}
 }

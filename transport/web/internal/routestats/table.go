@@ -1,3 +1,8 @@
+// Package routestats counts, times and samples the requests of each HTTP route. It is machinery of package web.
+//
+// A [Table] has one [Route] for each route and method. A request calls [Route.Begin] and [Route.End], which update the Prometheus
+// metrics, and some requests also record their tree of calls through a [Sampling] (samples.go). The table reports the results as
+// [Traffic] and [Count] (traffic.go), and as [RouteSamples].
 package routestats
 
 import (
@@ -14,18 +19,19 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Table are the edge's families. The route is its pattern, never a path, so that their number is bounded.
+// Table holds the statistics of all routes of an API, and their Prometheus metric families. Routes are labelled by pattern and never
+// by path, so the number of series is bounded.
 type Table struct {
 	requests *prometheus.CounterVec
 	duration *prometheus.HistogramVec
 	inFlight *prometheus.GaugeVec
 
 	mu sync.Mutex
-	// routes are the children of the routes that have had a request.
+	// routes has the routes that have had a request. mu guards it.
 	routes map[methodRoute]*Route
 }
 
-// methodRoute is what children are bound by.
+// methodRoute is the key of a Route, and the label values of its series.
 type methodRoute struct{ method, route string }
 
 // NewTable returns a table without routes.
@@ -53,20 +59,20 @@ func (t *Table) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{t.requests, t.duration, t.inFlight}
 }
 
-// NoRoute stands for the route of a request that no route takes.
+// NoRoute is the route label of a request that matches no route.
 const NoRoute = "none"
 
-// CountUnrouted counts a request that no route took.
+// CountUnrouted counts a request that reached no route.
 func (t *Table) CountUnrouted(httpStatus int) {
 	t.requests.WithLabelValues(NoRoute, NoRoute, strconv.Itoa(httpStatus)).Inc()
 }
 
-// NewRoute returns the statistics of a route.
+// NewRoute returns the statistics of a route. usualStatus is its most common status; 0 means 200.
 func (t *Table) NewRoute(method, route string, usualStatus int) *Route {
 	return &Route{table: t, key: methodRoute{method, route}, usualStatus: cmp.Or(usualStatus, http.StatusOK)}
 }
 
-// sortedRoutes returns the routes that have had a request, by route and method.
+// sortedRoutes returns the routes that have had a request, sorted by route and method.
 func (t *Table) sortedRoutes() []*Route {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -75,7 +81,7 @@ func (t *Table) sortedRoutes() []*Route {
 	})
 }
 
-// Remove ends the series of a route that is no more.
+// Remove deletes the series and samples of a route that no longer exists.
 func (t *Table) Remove(method, route string) {
 	labels := prometheus.Labels{"method": method, "route": route}
 	t.requests.DeletePartialMatch(labels)
@@ -86,7 +92,8 @@ func (t *Table) Remove(method, route string) {
 	delete(t.routes, methodRoute{method, route})
 }
 
-// Route are the children of one route, which its first request makes. The common status is bound once; others are looked up.
+// Route holds the statistics of one route and method. Its first request creates its series. The counter of the usual status is cached,
+// and the counters of other statuses are looked up for each request.
 type Route struct {
 	table       *Table
 	key         methodRoute
@@ -98,12 +105,13 @@ type Route struct {
 	inFlight   prometheus.Gauge
 	recent     recentRate
 	errors     atomic.Uint64
-	// requests and taken are what durations has seen: they can be read often.
+	// requests and totalNanos repeat the count and the sum of durations, because reading the histogram is too expensive for Counts.
 	requests   atomic.Uint64
 	totalNanos atomic.Int64
 	samples    sampleSet
 }
 
+// createSeries creates the route's series, and adds the route to its table.
 func (r *Route) createSeries() {
 	f, labels := r.table, prometheus.Labels{"method": r.key.method, "route": r.key.route}
 	r.usualCount = f.requests.WithLabelValues(r.key.method, r.key.route, strconv.Itoa(r.usualStatus))
@@ -119,7 +127,7 @@ func (r *Route) Begin() {
 	r.inFlight.Inc()
 }
 
-// End takes the answer's status, 0 for one that a panic kept from beginning, and when the request began.
+// End counts a finished request. A code of 0 means that a panic prevented the response, and counts as 500.
 func (r *Route) End(code int, start time.Time, duration time.Duration) {
 	if code == 0 {
 		code = http.StatusInternalServerError

@@ -8,30 +8,30 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// Traffic is what a route has served of one method since the node started. Routes that nobody asked for are not there.
+// Traffic has the statistics of one route and method since the node started.
 type Traffic struct {
 	Method string `json:"method"`
-	// Route is the pattern of a module's route, or the name of a route to somewhere outside.
+	// Route is the pattern of a module's route, or the name of a proxy route.
 	Route    string `json:"route"`
 	Requests uint64 `json:"requests"`
-	// PerSecond is how many there were of late, about a minute.
+	// PerSecond is the request rate over about the last minute.
 	PerSecond float64 `json:"per_second"`
-	// Errors are the answers from 500 on.
+	// Errors counts the responses with a status of 500 or more.
 	Errors   uint64 `json:"errors"`
 	InFlight int    `json:"in_flight"`
-	// P50 and P99 are times in milliseconds that half and 99 of 100 requests stayed under, as far as the histogram can tell.
+	// P50 and P99 are the median and the 99th percentile of the duration in milliseconds, estimated from the histogram.
 	P50 float64 `json:"p50_ms"`
 	P99 float64 `json:"p99_ms"`
 }
 
-// Traffic returns what each route has served, by route and method.
+// Traffic returns the statistics of each route that has had a request, sorted by route and method.
 func (t *Table) Traffic() []Traffic {
 	out := []Traffic{}
 	now := time.Now()
 	for _, m := range t.sortedRoutes() {
 		var h, g dto.Metric
 		if m.durations.Write(&h) != nil || m.inFlight.Write(&g) != nil {
-			continue // they never fail
+			continue // Write does not fail for these metrics
 		}
 		n := h.GetHistogram().GetSampleCount()
 		inFlight := int(g.GetGauge().GetValue())
@@ -46,14 +46,16 @@ func (t *Table) Traffic() []Traffic {
 	return out
 }
 
-// Count is how many requests a route has answered since the node started, those with a status from 500 on, and how long all took together.
+// Count has the totals of one route since the node started: its requests, those with a status of 500 or more, and the sum of all
+// durations.
 type Count struct {
 	Route            string
 	Requests, Errors uint64
 	Took             time.Duration
 }
 
-// Counts returns those of the routes that were asked for, each of all its methods. It is made to be asked every second.
+// Counts returns the totals of each route that has completed a request, summed over its methods. It is cheap enough to be called every
+// second.
 func (t *Table) Counts() []Count {
 	var out []Count
 	for _, m := range t.sortedRoutes() {
@@ -70,8 +72,8 @@ func (t *Table) Counts() []Count {
 	return out
 }
 
-// quantile reads a quantile from a histogram's buckets as Prometheus does, in milliseconds. Beyond the last bucket it is that
-// one's bound.
+// quantile estimates a quantile from a histogram's buckets as Prometheus does, in milliseconds. If the quantile lies beyond the last
+// bucket, the result is that bucket's upper bound.
 func quantile(h *dto.Histogram, q float64) float64 {
 	if h.GetSampleCount() == 0 {
 		return 0
@@ -88,17 +90,18 @@ func quantile(h *dto.Histogram, q float64) float64 {
 	return from * 1000
 }
 
-// recentRate counts what happened in this minute and the one before.
+// recentRate counts the events of the current and the previous minute, without a lock.
 type recentRate struct{ minute, current, previous atomic.Int64 }
 
 const secondsPerMinute = int64(time.Minute / time.Second)
 
-// add counts one. Where two see the minute turn at once, one count in a minute may be lost, which nobody minds.
+// add counts one event. If two goroutines see the minute change at the same time, a count may be lost, which is acceptable.
 func (r *recentRate) add(at time.Time) {
 	r.advance(at.Unix() / secondsPerMinute)
 	r.current.Add(1)
 }
 
+// advance makes to the current minute.
 func (r *recentRate) advance(to int64) {
 	switch was := r.minute.Load(); {
 	case was == to || !r.minute.CompareAndSwap(was, to):
@@ -110,7 +113,8 @@ func (r *recentRate) advance(to int64) {
 	}
 }
 
-// rate is per second: this minute, and as much of the one before as is missing.
+// rate returns the events per second over the last 60 seconds. It adds to the current minute's count a proportional part of the
+// previous minute's.
 func (r *recentRate) rate(at time.Time) float64 {
 	r.advance(at.Unix() / secondsPerMinute)
 	secondsLeft := float64(secondsPerMinute - at.Unix()%secondsPerMinute)
