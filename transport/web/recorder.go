@@ -71,7 +71,7 @@ type Recorder struct {
 	slowThreshold time.Duration
 
 	mu sync.Mutex
-	// mu guards these buffers and waiters. Failed requests are divided by whose fault they were.
+	// Each kind of request has a buffer, and failures are divided by whose fault they were. mu guards the buffers and waiters.
 	serverFailures, clientFailures, slowRequests, refusedRequests requestRing
 	// waiters has the channels of Await by trace ID. waiterCount lets a request skip the lock while there are no waiters.
 	waiters     map[string]chan<- Request
