@@ -58,14 +58,14 @@ func (d *dispatcher) serve(rw http.ResponseWriter, r *http.Request) {
 	}
 	if d.admission != nil && d.admission.Busy() && !d.exemptFromShedding(r) {
 		arrived := time.Now()
-		turn, admitted := d.awaitAdmission(r)
+		ticket, admitted := d.awaitAdmission(r)
 		w.state.queueTime = time.Since(arrived)
 		if !admitted {
 			d.rejectOverloaded(w, r)
 			return
 		}
-		if turn != 0 {
-			defer d.admission.Leave(turn)
+		if ticket != 0 {
+			defer d.admission.Leave(ticket)
 		}
 	}
 	r = r.WithContext(d.observer.begin(w, r))

@@ -38,11 +38,11 @@ func WriteRefusal(w http.ResponseWriter, r *http.Request, httpStatus int, code, 
 // writeProblem sends a problem without huma, and stores its code and reason for the Recorder. A gRPC call gets a grpc-status instead.
 func writeProblem(w http.ResponseWriter, r *http.Request, p *Problem) {
 	contract.JournalOf(r.Context()).Fail(p.Code)
-	switch v := stateOf(w); {
+	switch state := stateOf(w); {
 	case p.denialReason != "":
-		v.denialCode, v.reason = p.Code, p.denialReason
+		state.denialCode, state.reason = p.Code, p.denialReason
 	case p.Status >= http.StatusInternalServerError || p.Status == http.StatusRequestTimeout:
-		v.reason = p.Detail // the detail of other client errors may contain personal data
+		state.reason = p.Detail // the detail of other client errors may contain personal data
 	}
 	if isGRPC(r) {
 		writeGRPC(w, p)
@@ -111,9 +111,9 @@ func (ew errorWriter) prepare(h http.Header, r *http.Request, p *Problem) []byte
 // otherwise write a second time.
 type routeError struct{ problem *Problem }
 
-func (f routeError) Error() string { return f.problem.Detail }
+func (e routeError) Error() string { return e.problem.Detail }
 
-func (f routeError) GetStatus() int { return f.problem.Status }
+func (e routeError) GetStatus() int { return e.problem.Status }
 
 // ErrorFormat defines the body of an API's error responses. The zero value sends a Problem as application/problem+json. ErrorsAs makes
 // other formats.
@@ -240,7 +240,7 @@ func (pc *problemConverter) sendBuffer() {
 }
 
 // finish converts and sends a buffered problem. It is called when the handler has returned.
-func (pc *problemConverter) finish(r *http.Request, d *conventions) {
+func (pc *problemConverter) finish(r *http.Request, cv *conventions) {
 	if pc.status == 0 {
 		return
 	}
@@ -248,11 +248,11 @@ func (pc *problemConverter) finish(r *http.Request, d *conventions) {
 	if json.Unmarshal(pc.buffer.Bytes(), &p) == nil && p.Type == blankProblemType && p.Code != "" { // converts only documents that WriteProblem made
 		p.Status = pc.status
 		if p.Status == http.StatusUnauthorized && pc.Header().Get("WWW-Authenticate") == defaultConventions.challenge() {
-			p.GetHeaders().Set("WWW-Authenticate", d.challenge())
+			p.GetHeaders().Set("WWW-Authenticate", cv.challenge())
 		}
 		pc.Header().Del("Content-Length")
 		pc.buffer.Reset()
-		pc.buffer.Write(d.errors.prepare(pc.Header(), r, &p))
+		pc.buffer.Write(cv.errors.prepare(pc.Header(), r, &p))
 		pc.status = p.Status
 	}
 	pc.sendBuffer()

@@ -50,11 +50,11 @@ func SetGRPCStatus(w http.ResponseWriter, code uint32) (httpStatus int) {
 		code = uint32(codes.Unknown)
 	}
 	known := grpcCodes[code]
-	v := stateOf(w)
-	v.grpc = grpcResult{known.httpStatus, uint8(code)}
+	state := stateOf(w)
+	state.grpc = grpcResult{known.httpStatus, uint8(code)}
 	if code != uint32(codes.OK) {
-		v.journal.Fail(strings.ToLower(known.name))
-		v.reason = "the service ended the call with grpc-status " + known.name // the upstream's message may contain personal data
+		state.journal.Fail(strings.ToLower(known.name))
+		state.reason = "the service ended the call with grpc-status " + known.name // the upstream's message may contain personal data
 	}
 	return int(known.httpStatus)
 }

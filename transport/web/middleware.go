@@ -50,8 +50,8 @@ func middlewareStep(middleware http.Handler, route Route) func(huma.Context, fun
 		s := &suspendedChain{operation: c.Operation(), next: next, request: r, wildcards: wildcards}
 		middleware.ServeHTTP(w, r.WithContext(context.WithValue(c.Context(), suspendedChainKey{}, s)))
 		if result := s.state.Load(); result != nil {
-			v := stateOf(w)
-			v.subject, v.reason, v.denialCode = cmp.Or(result.subject, v.subject), cmp.Or(result.reason, v.reason), cmp.Or(result.denialCode, v.denialCode)
+			state := stateOf(w)
+			state.subject, state.reason, state.denialCode = cmp.Or(result.subject, state.subject), cmp.Or(result.reason, state.reason), cmp.Or(result.denialCode, state.denialCode)
 		}
 	}
 }

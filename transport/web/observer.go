@@ -49,15 +49,15 @@ func newObserver(p Params) observer {
 
 // begin assigns the request's ID, and returns a context with its trace and the journal that collects its calls.
 func (o *observer) begin(w *response, r *http.Request) context.Context {
-	v := &w.state
-	v.start, v.id, v.route = time.Now(), newRequestID(), routestats.NoRoute
+	state := &w.state
+	state.start, state.id, state.route = time.Now(), newRequestID(), routestats.NoRoute
 	w.Header().Set("X-Content-Type-Options", "nosniff")
-	w.Header().Set(RequestIDHeader, v.id)
-	ctx := o.startTrace(v, r)
+	w.Header().Set(RequestIDHeader, state.id)
+	ctx := o.startTrace(state, r)
 	if given := contract.JournalOf(ctx); given.Measured() { // a test has supplied its own journal
-		v.journal = given
+		state.journal = given
 	} else if o.recorder != nil {
-		ctx, v.journal = contract.WithJournal(ctx, v.start)
+		ctx, state.journal = contract.WithJournal(ctx, state.start)
 	}
 	return ctx
 }
@@ -72,22 +72,22 @@ func newRequestID() string {
 
 // end ends the request's span, logs the request and records it. It is the last step of a request, and also runs during a panic.
 func (o *observer) end(w *response, r *http.Request) {
-	v, httpStatus := &w.state, w.reportedStatus()
-	if httpStatus == 0 && v.abortCode == "" {
+	state, httpStatus := &w.state, w.reportedStatus()
+	if httpStatus == 0 && state.abortCode == "" {
 		httpStatus = http.StatusOK // net/http is about to send this status
 	}
-	if v.span != nil {
-		endSpan(v, httpStatus)
+	if state.span != nil {
+		endSpan(state, httpStatus)
 	}
-	if v.denialCode != "" {
-		o.logDenial(r.Context(), v)
+	if state.denialCode != "" {
+		o.logDenial(r.Context(), state)
 	}
-	if v.duration == 0 {
-		v.duration = time.Since(v.start)
+	if state.duration == 0 {
+		state.duration = time.Since(state.start)
 	}
 	if ctx := r.Context(); o.log.Enabled(ctx, slog.LevelDebug) {
-		attrs := []any{"method", r.Method, "route", v.route, "status", httpStatus, "took", v.duration}
-		if why := cmp.Or(v.reason, v.abortCode); why != "" {
+		attrs := []any{"method", r.Method, "route", state.route, "status", httpStatus, "took", state.duration}
+		if why := cmp.Or(state.reason, state.abortCode); why != "" {
 			attrs = append(attrs, "why", why)
 		}
 		o.log.DebugContext(ctx, "request answered", attrs...)
@@ -96,14 +96,14 @@ func (o *observer) end(w *response, r *http.Request) {
 		return
 	}
 	if w.exchange != nil {
-		v.bodyWait, v.responseWait = w.exchange.ClientWait()
+		state.bodyWait, state.responseWait = w.exchange.ClientWait()
 	}
-	ring, kind := o.recorder.classify(v, httpStatus)
+	ring, kind := o.recorder.classify(state, httpStatus)
 	waiter := o.recorder.waiterFor(r.Context())
 	if ring == nil && waiter == nil {
 		return
 	}
-	record := newRecord(v, r, httpStatus)
+	record := newRecord(state, r, httpStatus)
 	record.Kind = kind
 	if ring != nil {
 		o.recorder.add(ring, record)
@@ -118,27 +118,27 @@ const codeTokenExpired = "token_expired"
 
 // logDenial logs why a token was refused, in more detail than the client gets. It is rate-limited, but the debug message of each
 // request has the reason too.
-func (o *observer) logDenial(ctx context.Context, v *requestState) {
-	if v.denialCode != codeTokenExpired && o.denialLogLimit.Allow() {
-		o.log.InfoContext(ctx, "token refused", "route", v.route, "why", v.reason)
+func (o *observer) logDenial(ctx context.Context, state *requestState) {
+	if state.denialCode != codeTokenExpired && o.denialLogLimit.Allow() {
+		o.log.InfoContext(ctx, "token refused", "route", state.route, "why", state.reason)
 	}
 }
 
 // newRecord builds the Recorder's entry for a request. Few requests need one, so it may allocate.
-func newRecord(v *requestState, r *http.Request, httpStatus int) Request {
+func newRecord(state *requestState, r *http.Request, httpStatus int) Request {
 	out := Request{
-		Time: v.start, Method: truncateText(r.Method, maxRecordedMethod), Route: v.route, Path: truncateText(r.URL.Path, maxRecordedPath),
-		Status: httpStatus, Code: v.journal.Code(), Took: v.duration, Waited: v.bodyWait, Read: v.responseWait,
+		Time: state.start, Method: truncateText(r.Method, maxRecordedMethod), Route: state.route, Path: truncateText(r.URL.Path, maxRecordedPath),
+		Status: httpStatus, Code: state.journal.Code(), Took: state.duration, Waited: state.bodyWait, Read: state.responseWait,
 		TraceID:   trace.SpanContextFromContext(r.Context()).TraceID().String(),
-		RequestID: v.id, Subject: v.subject, Why: v.reason,
+		RequestID: state.id, Subject: state.subject, Why: state.reason,
 	}
 	switch {
-	case v.abortCode != "":
-		out.Code = v.abortCode
+	case state.abortCode != "":
+		out.Code = state.abortCode
 	case out.Code == "" && httpStatus >= http.StatusBadRequest:
 		out.Code = defaultCode(httpStatus) // huma's own errors do not reach the journal
 	}
-	out.Calls, out.MoreCalls = v.journal.Calls()
+	out.Calls, out.MoreCalls = state.journal.Calls()
 	return out
 }
 
@@ -148,7 +148,7 @@ func newRecord(v *requestState, r *http.Request, httpStatus int) Request {
 // The default sampler follows the sampled flag of the client's traceparent header, and records requests without that header. To keep
 // clients from deciding, set OTEL_TRACES_SAMPLER to always_on, or to traceidratio with the share in OTEL_TRACES_SAMPLER_ARG. With
 // parentbased_traceidratio, a client that sends the header still decides.
-func (o *observer) startTrace(v *requestState, r *http.Request) context.Context {
+func (o *observer) startTrace(state *requestState, r *http.Request) context.Context {
 	ctx := r.Context()
 	if r.Header.Get("Traceparent") != "" {
 		ctx = propagation.TraceContext{}.Extract(ctx, propagation.HeaderCarrier(r.Header))
@@ -156,7 +156,7 @@ func (o *observer) startTrace(v *requestState, r *http.Request) context.Context 
 	if o.tracer != nil {
 		var span trace.Span
 		if ctx, span = o.tracer.Start(ctx, knownMethodOr(r.Method, otherMethodInName), trace.WithSpanKind(trace.SpanKindServer)); span.IsRecording() {
-			v.span = span
+			state.span = span
 			span.SetAttributes(attribute.String("http.request.method", knownMethodOr(r.Method, otherMethodInAttribute)),
 				attribute.String("url.scheme", urlScheme(r)), attribute.String("url.path", truncateText(r.URL.EscapedPath(), maxRecordedPath)))
 		}
@@ -185,22 +185,22 @@ func newSpanContext() trace.SpanContext {
 }
 
 // endSpan adds the request's outcome to its span and ends the span. Only a panic or a status of 500 or more counts as an error.
-func endSpan(v *requestState, httpStatus int) {
-	if v.grpc.httpStatus != 0 {
-		v.span.SetAttributes(attribute.Int("http.response.status_code", http.StatusOK), attribute.String("rpc.system", "grpc"),
-			attribute.Int("rpc.grpc.status_code", int(v.grpc.code)))
+func endSpan(state *requestState, httpStatus int) {
+	if state.grpc.httpStatus != 0 {
+		state.span.SetAttributes(attribute.Int("http.response.status_code", http.StatusOK), attribute.String("rpc.system", "grpc"),
+			attribute.Int("rpc.grpc.status_code", int(state.grpc.code)))
 	} else if httpStatus != 0 { // 0 means that the response never began
-		v.span.SetAttributes(attribute.Int("http.response.status_code", httpStatus))
+		state.span.SetAttributes(attribute.Int("http.response.status_code", httpStatus))
 	}
 	switch {
-	case v.abortCode == codePanicked:
-		v.span.SetAttributes(attribute.String("error.type", codePanicked))
-		v.span.SetStatus(codes.Error, "")
+	case state.abortCode == codePanicked:
+		state.span.SetAttributes(attribute.String("error.type", codePanicked))
+		state.span.SetStatus(codes.Error, "")
 	case httpStatus >= http.StatusInternalServerError:
-		v.span.SetAttributes(attribute.String("error.type", strconv.Itoa(httpStatus)))
-		v.span.SetStatus(codes.Error, "")
+		state.span.SetAttributes(attribute.String("error.type", strconv.Itoa(httpStatus)))
+		state.span.SetStatus(codes.Error, "")
 	}
-	v.span.End()
+	state.span.End()
 }
 
 // knownMethods are the methods that spans and metrics show by name. Clients can invent any number of others.

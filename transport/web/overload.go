@@ -39,7 +39,7 @@ func (d *dispatcher) exemptFromShedding(r *http.Request) bool {
 }
 
 // awaitAdmission calls Admission.Come for a request.
-func (d *dispatcher) awaitAdmission(r *http.Request) (turn int64, admitted bool) {
+func (d *dispatcher) awaitAdmission(r *http.Request) (ticket int64, admitted bool) {
 	return d.admission.Come(AdmissionHints{Known: r.Header["Authorization"] != nil || d.conventions.cookies.presentIn(r), Keyed: r.Header["Idempotency-Key"] != nil}, drainContext(r.Context()).Done())
 }
 

@@ -148,20 +148,20 @@ func SetSubject(w http.ResponseWriter, subject string) { stateOf(w).subject = su
 
 // ArrivalTime returns when a request arrived, before any wait for admission. Outside of an API it returns the current time.
 func ArrivalTime(w http.ResponseWriter) time.Time {
-	v := stateOf(w)
-	return v.start.Add(-v.queueTime)
+	state := stateOf(w)
+	return state.start.Add(-state.queueTime)
 }
 
 // SetFailureReason sets the reason that `holon requests` shows for a failed request, unless the request has one already. The client
 // does not get the reason.
 func SetFailureReason(w http.ResponseWriter, why string) {
-	if v := stateOf(w); v.reason == "" {
-		v.reason = why
+	if state := stateOf(w); state.reason == "" {
+		state.reason = why
 	}
 }
 
 // SetAbortReason reports why a response is about to be aborted, as an error code and a sentence for the Recorder.
 func SetAbortReason(w http.ResponseWriter, code, why string) {
-	v := stateOf(w)
-	v.abortCode, v.reason = code, why
+	state := stateOf(w)
+	state.abortCode, state.reason = code, why
 }

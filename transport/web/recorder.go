@@ -122,15 +122,15 @@ func (r *Recorder) List(f Filter) []Request {
 }
 
 // classify returns the buffer and the kind for a request. The buffer is nil if the request is not to be recorded.
-func (r *Recorder) classify(v *requestState, httpStatus int) (*requestRing, string) {
+func (r *Recorder) classify(state *requestState, httpStatus int) (*requestRing, string) {
 	switch {
-	case v.abortCode != "" && v.abortCode != codeAborted, httpStatus >= http.StatusInternalServerError:
+	case state.abortCode != "" && state.abortCode != codeAborted, httpStatus >= http.StatusInternalServerError:
 		return &r.serverFailures, Failed
-	case v.abortCode == codeAborted, httpStatus == http.StatusRequestTimeout, httpStatus == http.StatusTooManyRequests, httpStatus == statusClientGone:
+	case state.abortCode == codeAborted, httpStatus == http.StatusRequestTimeout, httpStatus == http.StatusTooManyRequests, httpStatus == statusClientGone:
 		return &r.clientFailures, Failed
-	case v.denialCode != "":
+	case state.denialCode != "":
 		return &r.refusedRequests, Refused
-	case r.slowThreshold > 0 && v.duration-v.bodyWait-v.responseWait > r.slowThreshold:
+	case r.slowThreshold > 0 && state.duration-state.bodyWait-state.responseWait > r.slowThreshold:
 		return &r.slowRequests, Slow
 	default:
 		return nil, ""

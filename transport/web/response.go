@@ -123,9 +123,9 @@ func (w *response) endSample(s *routestats.Sampling) {
 
 // recordStats counts a finished request in its route's statistics.
 func (w *response) recordStats(m *routestats.Route, metrics *serverMetrics) {
-	v := &w.state
-	v.duration = time.Since(v.start)
-	m.End(w.reportedStatus(), v.start, v.duration)
+	state := &w.state
+	state.duration = time.Since(state.start)
+	m.End(w.reportedStatus(), state.start, state.duration)
 	if w.status == http.StatusGatewayTimeout {
 		metrics.countRefusal(limitRequestTimeout)
 	}
@@ -196,11 +196,11 @@ const (
 )
 
 // setRoute stores the route's pattern and names the span after it. Naming the span after the path would create a name for every ID.
-func (v *requestState) setRoute(method, route string) {
-	v.route = route
-	if v.span != nil {
-		v.span.SetName(method + " " + route)
-		v.span.SetAttributes(attribute.String("http.route", route))
+func (s *requestState) setRoute(method, route string) {
+	s.route = route
+	if s.span != nil {
+		s.span.SetName(method + " " + route)
+		s.span.SetAttributes(attribute.String("http.route", route))
 	}
 }
 

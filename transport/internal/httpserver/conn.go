@@ -79,12 +79,12 @@ func (c *conn) handshakeAndRead(p []byte) (int, error) {
 
 // readBody reads a part of the request body, within the client's time budget.
 func (c *conn) readBody(p []byte) (int, error) {
-	began := time.Now()
-	if until, changed := c.exchange.bodyDeadline(began); changed {
+	start := time.Now()
+	if until, changed := c.exchange.bodyDeadline(start); changed {
 		c.extendDeadline(net.Conn.SetReadDeadline, until, &c.hasReadDeadline)
 	}
 	n, err := c.Conn.Read(p)
-	c.exchange.bodyBudget.recordTransfer(n, time.Since(began))
+	c.exchange.bodyBudget.recordTransfer(n, time.Since(start))
 	if err != nil && errors.Is(err, os.ErrDeadlineExceeded) && !c.hasReadDeadline.Load() {
 		c.exchange.fail(SlowBody)
 	}
@@ -109,10 +109,10 @@ func (c *conn) Write(p []byte) (int, error) {
 
 // writeChunk writes a part of a response, within the client's time budget.
 func (c *conn) writeChunk(p []byte) (int, error) {
-	began := time.Now()
-	c.extendDeadline(net.Conn.SetWriteDeadline, c.exchange.responseDeadline(began), &c.hasWriteDeadline)
+	start := time.Now()
+	c.extendDeadline(net.Conn.SetWriteDeadline, c.exchange.responseDeadline(start), &c.hasWriteDeadline)
 	n, err := c.Conn.Write(p)
-	c.exchange.responseBudget.recordTransfer(n, time.Since(began))
+	c.exchange.responseBudget.recordTransfer(n, time.Since(start))
 	if err != nil && errors.Is(err, os.ErrDeadlineExceeded) {
 		c.exchange.fail(SlowReader)
 	}

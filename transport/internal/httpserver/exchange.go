@@ -170,7 +170,7 @@ func (b *timeBudget) deadline(now time.Time) (until time.Time, changed bool) {
 }
 
 // recordTransfer charges the time that a transfer took, and credits its n bytes.
-func (b *timeBudget) recordTransfer(n int, took time.Duration) {
-	b.waited.Add(int64(took))
-	b.remaining = min(b.max, b.remaining-took+time.Duration(n)*time.Second/MinBytesPerSecond)
+func (b *timeBudget) recordTransfer(n int, elapsed time.Duration) {
+	b.waited.Add(int64(elapsed))
+	b.remaining = min(b.max, b.remaining-elapsed+time.Duration(n)*time.Second/MinBytesPerSecond)
 }

@@ -145,11 +145,11 @@ type bufferedResponse struct {
 	body bytes.Buffer
 }
 
-func (k *bufferedResponse) Header() http.Header { return k.Response.Header }
+func (b *bufferedResponse) Header() http.Header { return b.Response.Header }
 
-func (k *bufferedResponse) WriteHeader(httpStatus int) { k.StatusCode = httpStatus }
+func (b *bufferedResponse) WriteHeader(httpStatus int) { b.StatusCode = httpStatus }
 
-func (k *bufferedResponse) Write(p []byte) (int, error) { return k.body.Write(p) }
+func (b *bufferedResponse) Write(p []byte) (int, error) { return b.body.Write(p) }
 
 // parseErrorStatus returns the status of a raw response. ok is true only if p begins with the status line of an error.
 func parseErrorStatus(p []byte) (httpStatus int, ok bool) {

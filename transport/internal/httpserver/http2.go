@@ -79,16 +79,16 @@ type oneConnListener struct {
 	addr net.Addr
 }
 
-func (s *oneConnListener) Accept() (net.Conn, error) {
-	c := s.next
-	if s.next = nil; c == nil {
+func (l *oneConnListener) Accept() (net.Conn, error) {
+	c := l.next
+	if l.next = nil; c == nil {
 		return nil, net.ErrClosed
 	}
 	return c, nil
 }
 
-func (s *oneConnListener) Close() error   { return nil }
-func (s *oneConnListener) Addr() net.Addr { return s.addr }
+func (l *oneConnListener) Close() error   { return nil }
+func (l *oneConnListener) Addr() net.Addr { return l.addr }
 
 // http2Conn is a client's connection that uses HTTP/2. It keeps its connection slot until its last handler has returned, so a client
 // cannot start more work by disconnecting and reconnecting.
@@ -254,13 +254,13 @@ func newStreamLimiter(l Limits) *streamLimiter {
 // acquire counts a request until release, whatever the decision is. An address may exceed its share while less than a quarter of the
 // capacity is in use, as several browsers behind one address do for a moment. Including its refused requests, the address then uses at
 // most half of the capacity.
-func (r *streamLimiter) acquire(from netip.Addr) decision {
-	used, size := r.used.Add(1), r.capacity
-	if !r.byAddress.add(from, 1, true) {
+func (l *streamLimiter) acquire(from netip.Addr) decision {
+	used, size := l.used.Add(1), l.capacity
+	if !l.byAddress.add(from, 1, true) {
 		size /= 4
 	}
 	switch {
-	case r.capacity == 0 || used <= size:
+	case l.capacity == 0 || used <= size:
 		return admitStream
 	case used <= 2*size:
 		return refuseStream
@@ -269,7 +269,7 @@ func (r *streamLimiter) acquire(from netip.Addr) decision {
 	}
 }
 
-func (r *streamLimiter) release(from netip.Addr) {
-	r.byAddress.add(from, -1, true)
-	r.used.Add(-1)
+func (l *streamLimiter) release(from netip.Addr) {
+	l.byAddress.add(from, -1, true)
+	l.used.Add(-1)
 }

@@ -110,19 +110,19 @@ type addressCounter struct {
 
 // add changes the count of an address, and reports whether the new count is within the limit. If it is not, the change is stored only
 // if force is true.
-func (p *addressCounter) add(a netip.Addr, change int, force bool) bool {
-	if p.max <= 0 || !a.IsValid() {
+func (c *addressCounter) add(a netip.Addr, change int, force bool) bool {
+	if c.max <= 0 || !a.IsValid() {
 		return true
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	n := p.counts[a] + change
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	n := c.counts[a] + change
 	if n == 0 {
-		delete(p.counts, a)
-	} else if n <= p.max || force {
-		p.counts[a] = n
+		delete(c.counts, a)
+	} else if n <= c.max || force {
+		c.counts[a] = n
 	}
-	return n <= p.max
+	return n <= c.max
 }
 
 // clientAddr returns the address under which a connection is counted. With IPv6, a whole /64 counts as one client.

@@ -71,7 +71,7 @@ func serveStream(m *http2Conn, w http.ResponseWriter, r *http.Request) {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithCancel(ctx)
 		defer cancel()
-		s.readTimer.onExpire = func(own bool) { s.abortBody(own, cancel) }
+		s.readTimer.onExpire = func(byHandler bool) { s.abortBody(byHandler, cancel) }
 		defer s.readTimer.stop()
 		if s.unreadBody.Store(r.ContentLength); r.ContentLength < 0 {
 			s.unreadBody.Store(math.MaxInt64)
@@ -137,11 +137,11 @@ func (s *stream) Write(p []byte) (sent int, err error) {
 		return n, asNetError(err)
 	}
 	for {
-		concurrency, began := s.conn.concurrency(), time.Now()
-		s.writeTimer.setWait(s.exchange.responseDeadline(began))
+		concurrency, start := s.conn.concurrency(), time.Now()
+		s.writeTimer.setWait(s.exchange.responseDeadline(start))
 		n, err := s.ResponseWriter.Write(p[sent:min(len(p), sent+max(maxFrameSize, writeChunkSize/concurrency))])
 		s.writeTimer.setWait(time.Time{})
-		s.exchange.responseBudget.recordTransfer(n*concurrency, time.Since(began))
+		s.exchange.responseBudget.recordTransfer(n*concurrency, time.Since(start))
 		s.unflushed += int64(n)
 		if sent += n; err != nil || sent == len(p) {
 			return sent, asNetError(err)
@@ -166,11 +166,11 @@ func (s *stream) exceedsLength(more int) bool {
 
 // FlushError sends the buffered bytes, within the client's time budget.
 func (s *stream) FlushError() error {
-	began := time.Now()
-	s.writeTimer.setWait(s.exchange.responseDeadline(began))
+	start := time.Now()
+	s.writeTimer.setWait(s.exchange.responseDeadline(start))
 	err := http.NewResponseController(s.ResponseWriter).Flush()
 	s.writeTimer.setWait(time.Time{})
-	s.exchange.responseBudget.recordTransfer(0, time.Since(began))
+	s.exchange.responseBudget.recordTransfer(0, time.Since(start))
 	s.unflushed = 0
 	return asNetError(err)
 }
@@ -205,15 +205,15 @@ type streamBody struct {
 }
 
 func (b *streamBody) Read(p []byte) (int, error) {
-	s, began := b.stream, time.Now()
-	until, _ := s.exchange.bodyDeadline(began)
+	s, start := b.stream, time.Now()
+	until, _ := s.exchange.bodyDeadline(start)
 	s.readTimer.setWait(until)
 	n, err := b.ReadCloser.Read(p)
 	s.readTimer.setWait(time.Time{})
 	if s.unreadBody.Add(-int64(n)); err != nil {
 		s.unreadBody.Store(0)
 	}
-	s.exchange.bodyBudget.recordTransfer(n*s.conn.concurrency(), time.Since(began))
+	s.exchange.bodyBudget.recordTransfer(n*s.conn.concurrency(), time.Since(start))
 	return n, err
 }
 
@@ -221,7 +221,7 @@ func (b *streamBody) Read(p []byte) (int, error) {
 // blocked, and setting it sends no message to the connection's goroutine.
 type stallTimer struct {
 	// onExpire aborts the blocked read or write. Its argument is true if the deadline was the handler's.
-	onExpire func(own bool)
+	onExpire func(byHandler bool)
 
 	mu    sync.Mutex
 	timer *time.Timer

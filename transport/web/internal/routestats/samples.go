@@ -141,20 +141,20 @@ func (s *Sampling) End(httpStatus int) {
 	if s == nil || s.ended.Swap(true) {
 		return
 	}
-	took := time.Since(s.start)
+	duration := time.Since(s.start)
 	if s.exchange != nil {
 		waited, read := s.exchange.ClientWait()
-		took = max(took-waited-read, 0)
+		duration = max(duration-waited-read, 0)
 	}
-	s.samples.add(s.module, Sample{Time: s.start, Status: httpStatus, Took: took, Tree: s.journal.End()}, s.brief)
+	s.samples.add(s.module, Sample{Time: s.start, Status: httpStatus, Took: duration, Tree: s.journal.End()}, s.brief)
 }
 
 // StartSampling begins to sample a request. It returns nil if journal is nil, or if the route has taken enough samples for now.
-func (r *Route) StartSampling(ctx context.Context, journal *contract.Journal, began time.Time, module string, mayStream bool) *Sampling {
-	if journal == nil || !r.samples.sampler.ShouldMeasure(began) && !journal.Measured() {
+func (r *Route) StartSampling(ctx context.Context, journal *contract.Journal, start time.Time, module string, mayStream bool) *Sampling {
+	if journal == nil || !r.samples.sampler.ShouldMeasure(start) && !journal.Measured() {
 		return nil
 	}
 	brief := !journal.Measured() && r.samples.canBeBrief() // a test's own journal always gets the full tree
 	journal.Measure()
-	return &Sampling{samples: &r.samples, module: module, start: began, journal: journal, exchange: httpserver.Of(ctx), mayStream: mayStream, brief: brief}
+	return &Sampling{samples: &r.samples, module: module, start: start, journal: journal, exchange: httpserver.Of(ctx), mayStream: mayStream, brief: brief}
 }
