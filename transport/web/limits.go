@@ -29,8 +29,8 @@ type Limits struct {
 	MaxBody int64
 	// MaxConns limits the number of open connections. Further clients wait.
 	MaxConns int
-	// MaxConnsPerAddress limits the open connections of one client address. Further connections are closed. 0 means no limit, which is
-	// right behind a proxy.
+	// MaxConnsPerAddress limits the open connections of one client address. Further connections are closed. 0 means no limit. Use 0
+	// behind a proxy, where all clients share one address.
 	MaxConnsPerAddress int
 	// IdleGrace is how long a stopping server keeps idle connections open, since their clients may be about to send another request.
 	// See Server.Shutdown.

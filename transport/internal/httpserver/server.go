@@ -52,7 +52,7 @@ type Server struct {
 
 	inFlight    atomic.Int64
 	streamLimit *streamLimiter
-	// openConns counts all connections, and openHTTP2Conns those that use HTTP/2. Neither is ever closed, so Begin always counts.
+	// openConns counts all connections, and openHTTP2Conns those that use HTTP/2. The server never calls their Close methods.
 	openConns, openHTTP2Conns wake.InFlight
 }
 
