@@ -2,8 +2,10 @@ package registryfx
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -185,30 +187,21 @@ const localPollInterval = 500 * time.Millisecond
 
 // Watch returns a channel that receives a value whenever the view may have changed, and a function that stops watching.
 func (v *view) Watch() (<-chan struct{}, func()) {
-	out, done, ended := make(chan struct{}, 1), make(chan struct{}), make(chan struct{})
-	var views <-chan *cluster.View
-	stop := func() {}
+	changed := make(chan struct{}, 1)
+	ctx, cancel := context.WithCancel(context.Background())
+	var group sync.WaitGroup
+	group.Go(func() { wake.Every(ctx, localPollInterval, func(context.Context) { wake.Notify(changed) }) })
+	stopViews := func() {}
 	if v.cluster != nil {
-		views, stop = v.cluster.Watch()
-	}
-	go func() {
-		defer close(ended)
-		tick := time.NewTicker(localPollInterval)
-		defer tick.Stop()
-		for {
-			select {
-			case <-done:
-				return
-			case <-tick.C:
-			case _, open := <-views:
-				if !open {
-					views = nil
-				}
+		var views <-chan *cluster.View
+		views, stopViews = v.cluster.Watch()
+		group.Go(func() {
+			for range views {
+				wake.Notify(changed)
 			}
-			wake.Notify(out)
-		}
-	}()
-	return out, func() { stop(); close(done); <-ended }
+		})
+	}
+	return changed, func() { stopViews(); cancel(); group.Wait() }
 }
 
 // moduleState returns the module's own state if its node is ready, and otherwise the node's state.

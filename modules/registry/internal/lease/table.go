@@ -233,13 +233,6 @@ func (t *Table) All() []State {
 	return all
 }
 
-// Len returns the number of leases, without tombstones.
-func (t *Table) Len() int {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.owners.live
-}
-
 // now returns the time since the table's start, in which all deadlines are measured.
 func (t *Table) now() time.Duration { return t.params.Now().Sub(t.start) }
 
