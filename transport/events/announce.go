@@ -54,7 +54,7 @@ func (o *Outbox) encode(ctx context.Context, f contract.Fact) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encode %s: %w", f.Topic, err)
 	}
-	if len(data) > maxData {
+	if len(data) > maxPayload {
 		return nil, fmt.Errorf("announce %s: %w: %d bytes", f.Topic, errTooLarge, len(data))
 	}
 	return data, nil

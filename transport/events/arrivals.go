@@ -15,7 +15,7 @@ import (
 )
 
 // MaxPayload is the size of the largest payload that an event may have, in bytes.
-const MaxPayload = maxData
+const MaxPayload = maxPayload
 
 // Arrival is a message from outside the program that an inlet announces. It is for the kernel; modules do not need it.
 type Arrival struct {
@@ -51,7 +51,7 @@ func (o *Outbox) Receive(ctx context.Context, log ArrivalLog, batch []*Arrival) 
 		if t == nil {
 			return fmt.Errorf("announce %q: module %s has no such topic", e.Topic, o.module)
 		}
-		e.Schema, e.Time, a.Subscribers, a.Reason = t.info.Schema, now, t.subscribers, brief(a.Reason, maxReason)
+		e.Schema, e.Time, a.Subscribers, a.Reason = t.info.Schema, now, t.subscribers, firstLine(a.Reason, maxReasonLength)
 		e.Trace = traceparent(trace.SpanContextFromContext(withTrace(context.Background(), e.Trace)))
 	}
 	return log.Receive(ctx, batch, func(a *Arrival, deliveries []Delivery) {
@@ -82,13 +82,13 @@ func (o *Outbox) InletCapacity(ctx context.Context, share float64) (int, error) 
 	return 0, backlogFull("the inlets of module %s wait: %d or more of its deliveries are waiting (%.0f %% of delivery.max_backlog)", o.module, limit, 100*share)
 }
 
-// badMessage returns an error if a payload is a message that an inlet has stored as text, with the reason in its first line.
-func badMessage(data []byte) error {
+// badMessageError returns an error if a payload is a message that an inlet has stored as text, with the reason in its first line.
+func badMessageError(data []byte) error {
 	text, bad := bytes.CutPrefix(data, []byte("bad message: "))
 	if !bad {
 		return nil
 	}
-	return fmt.Errorf("%w: drop this event, and have its message sent again: %s", errHopeless, brief(string(text), maxReason))
+	return fmt.Errorf("%w: drop this event, and have its message sent again: %s", errPermanent, firstLine(string(text), maxReasonLength))
 }
 
 // inletMark stands before an inlet in the name of a node. No subscriber begins with it.
@@ -120,7 +120,7 @@ func (o *Outbox) Reads(inlet string) bool {
 
 // TidyArrivals removes old receipts until ctx ends. They are kept as long as those of the inbox. One node does it for all.
 func (o *Outbox) TidyArrivals(ctx context.Context, log ArrivalLog) {
-	tidy(ctx, o.clock, o.log, "receipts of inlets", o.settings.Keep+inboxGrace, func(ctx context.Context, before time.Time, limit int) (int, error) {
+	tidy(ctx, o.clock, o.log, "receipts of inlets", o.settings.Keep+receiptGrace, func(ctx context.Context, before time.Time, limit int) (int, error) {
 		if !o.leads() {
 			return 0, nil
 		}

@@ -109,15 +109,15 @@ func (o *Outbox) tellStrangers() {
 
 // Counted returns the backlog as it was counted last, some seconds ago, without asking any disk. A module whose backlog
 // was not counted yet is left out.
-func (o *Admin) Counted() []ModuleBacklog {
+func (a *Admin) Counted() []ModuleBacklog {
 	var out []ModuleBacklog
-	for _, box := range o.outboxes {
-		counted := box.counted.Load()
+	for _, o := range a.outboxes {
+		counted := o.counted.Load()
 		if counted == nil {
 			continue
 		}
 		for _, b := range *counted {
-			out = append(out, ModuleBacklog{Module: box.module, Backlog: b})
+			out = append(out, ModuleBacklog{Module: o.module, Backlog: b})
 		}
 	}
 	return out

@@ -50,7 +50,7 @@ func benchEvents(b *testing.B, announce bool, subscribers []contract.Subscriber)
 	metrics, err := events.NewMetrics(prometheus.NewRegistry())
 	require.NoError(b, err)
 	settings := events.DefaultSettings()
-	box, err := events.NewOutbox(events.OutboxParams{Module: "shop", Topics: []contract.AnyTopic{boughtTopic},
+	o, err := events.NewOutbox(events.OutboxParams{Module: "shop", Topics: []contract.AnyTopic{boughtTopic},
 		Subscribers: subscribers, Store: shop, Publisher: local, Settings: settings,
 		Free: func() (int64, error) { return 1 << 40, nil }, Log: log, Metrics: metrics})
 	require.NoError(b, err)
@@ -75,8 +75,8 @@ func benchEvents(b *testing.B, announce bool, subscribers []contract.Subscriber)
 		require.NoError(b, in.Start(b.Context()))
 		defer in.Stop()
 	}
-	require.NoError(b, box.Start(b.Context()))
-	defer box.Stop()
+	require.NoError(b, o.Start(b.Context()))
+	defer o.Stop()
 
 	var next atomic.Int64
 	before := cpuTime(b)
@@ -91,7 +91,7 @@ func benchEvents(b *testing.B, announce bool, subscribers []contract.Subscriber)
 					if !announce {
 						return nil
 					}
-					return box.Publish(ctx, boughtTopic.Fact(e))
+					return o.Publish(ctx, boughtTopic.Fact(e))
 				}); err != nil {
 					b.Error(err)
 				}

@@ -46,7 +46,7 @@ func (l *line) catchUp(ctx context.Context) bool {
 			l.mu.Unlock()
 			return true
 		}
-		l.rest.more(time.Now(), brief(err.Error(), maxWhy))
+		l.rest.more(time.Now(), firstLine(err.Error(), maxPauseReasonLength))
 		l.mu.Unlock()
 		if !l.pause(ctx) {
 			return false
@@ -146,7 +146,7 @@ func (l *Local) Listens(subscriber string, since map[string]time.Time) {
 func (l *Local) Since(_ context.Context, subscriber string) (map[string]time.Time, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	if l.queues[subscriber] == nil {
+	if l.subscriptions[subscriber] == nil {
 		return nil, fmt.Errorf("ask %s: %w", subscriber, ErrNobody)
 	}
 	return l.since[subscriber], nil
@@ -155,22 +155,22 @@ func (l *Local) Since(_ context.Context, subscriber string) (map[string]time.Tim
 // Since asks the subscriber's side, by a batch without messages. What crosses is for how long it has listened: clocks differ.
 func (d *Direct) Since(ctx context.Context, subscriber string) (map[string]time.Time, error) {
 	since, err := d.local.Since(ctx, subscriber)
-	if d.carrier == nil || !errors.Is(err, ErrNobody) {
+	if d.transport == nil || !errors.Is(err, ErrNobody) {
 		return since, err
 	}
 	raw, err := encodeBatch(nil)
 	if err != nil {
 		return nil, err
 	}
-	a, err := ask(ctx, subscriber, raw, d.carrier.Carry)
+	resp, err := roundTrip(ctx, subscriber, raw, d.transport.Carry)
 	if errors.Is(err, ErrFirstRelease) {
 		// It has the subscriber and cannot tell since when. As its release had it, no other has left it out.
-		if raw, err = encodeFirstBatch(nil); err == nil {
-			_, err = ask(ctx, subscriber, raw, d.carrier.CarryFirst)
+		if raw, err = encodeLegacyBatch(nil); err == nil {
+			_, err = roundTrip(ctx, subscriber, raw, d.transport.CarryFirst)
 		}
 	}
-	since = make(map[string]time.Time, len(a.Listens))
-	for topic, us := range a.Listens {
+	since = make(map[string]time.Time, len(resp.ListeningFor))
+	for topic, us := range resp.ListeningFor {
 		since[topic] = time.Now().Add(-time.Duration(us) * time.Microsecond)
 	}
 	return since, err

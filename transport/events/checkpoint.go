@@ -84,7 +84,7 @@ func (l *line) strays(ctx context.Context, side Inquired, after string, found fu
 		if err != nil {
 			return err
 		}
-		if err := found(gapsOf(after, r.Handled, unknown)); err != nil || len(r.Handled) < comparePage {
+		if err := found(gapsOf(after, r.Handled, unknown)); err != nil || len(r.Handled) < comparePageSize {
 			return err
 		}
 		after = r.Handled[len(r.Handled)-1]

@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// jumpLeast is what counts as a jump; less is how clocks are set right. jumpTrusted is how long the clock must have
-// stayed where it jumped to before anything is forgotten by it. sleepLeast is what counts as a sleep of the machine: its
+// minClockJump is what counts as a jump; less is how clocks are set right. jumpTrustDelay is how long the clock must have
+// stayed where it jumped to before anything is forgotten by it. minSleep is what counts as a sleep of the machine: its
 // uptime is known to the second.
 const (
-	jumpLeast   = time.Minute
-	jumpTrusted = time.Hour
-	sleepLeast  = 5 * time.Second
+	minClockJump   = time.Minute
+	jumpTrustDelay = time.Hour
+	minSleep       = 5 * time.Second
 )
 
 // Clock tells by what time events and receipts are old. A wall clock that is set ahead by a week makes all of them old
@@ -29,11 +29,11 @@ type Clock struct {
 	uptime func() time.Duration
 
 	mu sync.Mutex
-	// trusted is what the wall clock said at a moment, or would have said had it not jumped; at and up are the same moment
+	// trustedWall is what the wall clock said at a moment, or would have said had it not jumped; at and up are the same moment
 	// on the monotonic clock and by the uptime.
-	trusted, at time.Time
-	up          time.Duration
-	jump        ClockJump
+	trustedWall, trustedAt time.Time
+	trustedUptime          time.Duration
+	jump                   ClockJump
 }
 
 // ClockJump is a jump of the wall clock that nothing goes by yet.
@@ -47,7 +47,7 @@ type ClockJump struct {
 // NewClock returns a clock that trusts the time it is made at. All outboxes and intakes of a node share one.
 func NewClock(log *slog.Logger) *Clock {
 	now := time.Now()
-	return &Clock{log: log, wall: time.Now, uptime: uptime, trusted: now.Round(0), at: now, up: uptime()}
+	return &Clock{log: log, wall: time.Now, uptime: uptime, trustedWall: now.Round(0), trustedAt: now, trustedUptime: uptime()}
 }
 
 // Jump returns the jump that nothing goes by yet, the zero value for none.
@@ -64,35 +64,35 @@ func (c *Clock) now() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now, wall, up := time.Now(), c.wall().Round(0), c.uptime() // Round leaves the monotonic reading off
-	passed := now.Sub(c.at)
-	if slept := up - c.up - passed; slept >= sleepLeast {
+	passed := now.Sub(c.trustedAt)
+	if slept := up - c.trustedUptime - passed; slept >= minSleep {
 		passed += slept
 	}
-	steady := c.trusted.Add(passed)
-	by := wall.Sub(steady)
+	expected := c.trustedWall.Add(passed)
+	offset := wall.Sub(expected)
 	switch {
-	case by.Abs() < jumpLeast:
+	case offset.Abs() < minClockJump:
 		if c.jump.By != 0 {
-			c.log.Info("the clock is back at the right time", "after", steady.Sub(c.jump.Since))
+			c.log.Info("the clock is back at the right time", "after", expected.Sub(c.jump.Since))
 		}
 		c.trust(wall, now, up)
-	case (by - c.jump.By).Abs() >= jumpLeast:
-		c.jump = ClockJump{By: by, Since: steady}
-		c.log.Warn("the clock jumped: nothing expires until it has stayed there for a while", "by", by.Round(time.Second),
-			"while", jumpTrusted)
-	case steady.Sub(c.jump.Since) >= jumpTrusted:
-		c.log.Info("the clock has stayed there since its jump, and is trusted again", "by", by.Round(time.Second))
+	case (offset - c.jump.By).Abs() >= minClockJump:
+		c.jump = ClockJump{By: offset, Since: expected}
+		c.log.Warn("the clock jumped: nothing expires until it has stayed there for a while", "by", offset.Round(time.Second),
+			"while", jumpTrustDelay)
+	case expected.Sub(c.jump.Since) >= jumpTrustDelay:
+		c.log.Info("the clock has stayed there since its jump, and is trusted again", "by", offset.Round(time.Second))
 		c.trust(wall, now, up)
 		return wall
 	}
-	if wall.Before(steady) {
+	if wall.Before(expected) {
 		return wall
 	}
-	return steady
+	return expected
 }
 
-// due returns a time as things are due by it: what has passed by the wall clock has passed, also while that is not trusted.
-func (c *Clock) due(at time.Time) time.Time {
+// dueTime returns a time as things are due by it: what has passed by the wall clock has passed, also while that is not trusted.
+func (c *Clock) dueTime(at time.Time) time.Time {
 	if now := c.now(); at.After(now) && !at.After(c.wall()) {
 		return now
 	}
@@ -101,5 +101,5 @@ func (c *Clock) due(at time.Time) time.Time {
 
 // trust goes by the wall clock as it is. The caller holds mu.
 func (c *Clock) trust(wall, now time.Time, up time.Duration) {
-	c.trusted, c.at, c.up, c.jump = wall, now, up, ClockJump{}
+	c.trustedWall, c.trustedAt, c.trustedUptime, c.jump = wall, now, up, ClockJump{}
 }

@@ -105,13 +105,13 @@ type StateProvider func(ctx context.Context, keys []string) ([]contract.Fact, er
 func (o *Outbox) SetStateProvider(p StateProvider) { o.present = p }
 
 const (
-	// asIs begins the replay id of messages that tell how things are. Their receipts name no key, or they would be found in gaps.
+	// currentStatePrefix begins the replay id of messages that tell how things are. Their receipts name no key, or they would be found in gaps.
 	// The inbox does not count a receipt with such a replay id as proof that its event was handled.
-	asIs = "as-is-"
-	// comparePage is how many keys or events are compared at once, compareRead how many deliveries are read for it: each read looks at
+	currentStatePrefix = "as-is-"
+	// comparePageSize is how many keys or events are compared at once, compareRead how many deliveries are read for it: each read looks at
 	// all that are open.
-	comparePage = 500
-	compareRead = 50_000
+	comparePageSize = 500
+	compareRead     = 50_000
 	// askTimeout bounds a question and its answer. A subscriber's side may have to look through all it has.
 	askTimeout = time.Minute
 )
@@ -252,7 +252,7 @@ func (l *line) tell(ctx context.Context, event string, keys []string) error {
 			if e.ID == "" {
 				e.ID = uuid.Nil.String()
 			}
-			messages[i] = l.message(ctx, &e, asIs+newID())
+			messages[i] = l.message(ctx, &e, currentStatePrefix+newID())
 		}
 		failures, err := l.publish(ctx, messages)
 		refused = append(append(refused, failures...), err)
@@ -298,7 +298,7 @@ func (l *line) missed(ctx context.Context, log ComparedLog, side Inquired, after
 			return nil, "", err
 		}
 		after = done[len(done)-1].EventID
-		for some := range slices.Chunk(done, comparePage) {
+		for some := range slices.Chunk(done, comparePageSize) {
 			ids := make([]string, len(some))
 			for i, d := range some {
 				ids[i] = d.EventID

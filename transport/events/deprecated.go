@@ -78,7 +78,7 @@ func (o *Outbox) Lines() []RelayState { return o.RelayStates() }
 // Deprecated: Use [Admin.RelayStates].
 //
 //go:fix inline
-func (o *Admin) Lines() []RelayState { return o.RelayStates() }
+func (a *Admin) Lines() []RelayState { return a.RelayStates() }
 
 // Deprecated: Use [Permanent].
 //

@@ -75,11 +75,11 @@ func (l *line) revive(deliveries []Delivery) {
 	}
 	l.mu.Lock()
 	l.changes++
-	here := l.lanes.revive(asked)
+	here := l.lanes.resetAttempts(asked)
 	l.reads.until = time.Time{}
 	if l.rest.on() {
 		l.rest.hurry()
-		l.lanes.hurry()
+		l.lanes.retryPostponed()
 	}
 	for id := range asked {
 		if !here[id] {
@@ -104,9 +104,9 @@ func (l *line) remove(ids map[int64]bool) {
 
 // Wake has events for a module's subscribers handed over at once where they wait because it could not be reached: somebody
 // has seen it come.
-func (o *Admin) Wake(module string) {
-	for _, box := range o.outboxes {
-		for name, l := range box.lines {
+func (a *Admin) Wake(module string) {
+	for _, o := range a.outboxes {
+		for name, l := range o.lines {
 			if of, _, _ := strings.Cut(name, "."); of == module {
 				l.hurry()
 			}
@@ -125,7 +125,7 @@ func (l *line) endPauses() {
 	if l.rest.on() {
 		l.rest.hurry()
 	}
-	l.lanes.hurry()
+	l.lanes.retryPostponed()
 	l.mu.Unlock()
 	l.nudge()
 }

@@ -43,7 +43,7 @@ func (r *road) carried() []int {
 	return slices.Clone(r.sizes)
 }
 
-func (r *road) Carry(ctx context.Context, subscriber string, batch []byte, take func([]byte) error) error {
+func (r *road) Carry(ctx context.Context, subscriber string, batch []byte, onResponse func([]byte) error) error {
 	r.mu.Lock()
 	r.sizes = append(r.sizes, len(batch))
 	blocked, lost := r.blocked, r.lost
@@ -61,7 +61,7 @@ func (r *road) Carry(ctx context.Context, subscriber string, batch []byte, take 
 	if lost {
 		return errors.New("the answer was lost")
 	}
-	return take(reply.Bytes())
+	return onResponse(reply.Bytes())
 }
 
 // apart has the house's subscriber on another node than its publisher.

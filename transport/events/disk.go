@@ -60,10 +60,10 @@ func (o *Outbox) Disk() DiskState {
 }
 
 // Disks tells of the disk below every store of this node.
-func (o *Admin) Disks() []DiskState {
-	out := make([]DiskState, 0, len(o.outboxes))
-	for _, box := range o.outboxes {
-		out = append(out, box.Disk())
+func (a *Admin) Disks() []DiskState {
+	out := make([]DiskState, 0, len(a.outboxes))
+	for _, o := range a.outboxes {
+		out = append(out, o.Disk())
 	}
 	return out
 }

@@ -91,13 +91,13 @@ const (
 	attrTimer      = "timerid"
 	attrReplay     = "replayid"
 	attrRelease    = "release"
-	// attrAtOnce marks a job that waits at another instance, and must not wait at this one too.
-	attrAtOnce = "atonce"
+	// attrNoWait marks a job that waits at another instance, and must not wait at this one too.
+	attrNoWait = "atonce"
 )
 
 const (
-	// attributes is how many there are at most.
-	attributes = 14
+	// maxAttributes is how many there are at most.
+	maxAttributes = 14
 
 	specVersion = "1.0"
 	contentType = "application/json"
@@ -108,7 +108,7 @@ const (
 // toMessage puts an event into the form in which it is handed over.
 func toMessage(e *Event, replay string) *message.Message {
 	m := message.NewMessage(e.ID, e.Data)
-	meta := make(message.Metadata, attributes)
+	meta := make(message.Metadata, maxAttributes)
 	meta[attrID], meta[attrSource], meta[attrType], meta[attrSubject] = e.ID, sourcePrefix+e.Module(), e.Topic, e.Key
 	meta[attrTime], meta[attrSpec], meta[attrContentType] = e.Time.Format(time.RFC3339Nano), specVersion, contentType
 	meta[attrKeyVersion], meta[attrSchema] = strconv.FormatInt(e.Version, 10), strconv.Itoa(e.Schema)

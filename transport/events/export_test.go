@@ -26,12 +26,12 @@ func SetLanesLimit(o *Outbox, n int) {
 }
 
 // SetPatience sets how long the intake waits for handlers when it stops. It must be called before Start.
-func SetPatience(in *Consumer, d time.Duration) { in.patience = d }
+func SetPatience(in *Consumer, d time.Duration) { in.stopTimeout = d }
 
 // NewClockOn returns a clock that reads its wall time and its uptime elsewhere.
 func NewClockOn(log *slog.Logger, wall func() time.Time, uptime func() time.Duration) *Clock {
 	c := NewClock(log)
-	c.wall, c.trusted, c.uptime, c.up = wall, wall(), uptime, uptime()
+	c.wall, c.trustedWall, c.uptime, c.trustedUptime = wall, wall(), uptime, uptime()
 	return c
 }
 
@@ -50,19 +50,19 @@ const (
 	MarkEvery   = markEvery
 	MarkRest    = markRest
 	MaxMarks    = maxMarks
-	MaxReason   = maxReason
-	MaxWhy      = maxWhy
+	MaxReason   = maxReasonLength
+	MaxWhy      = maxPauseReasonLength
 	PollEvery   = pollEvery
 	SilentAfter = silentAfter
 	Slots       = slots
-	TidyEvery   = tidyEvery
-	TidyBatch   = tidyBatch
+	TidyEvery   = cleanupInterval
+	TidyBatch   = cleanupBatchSize
 )
 
 // DecodeAnswers returns verdicts and reasons.
 func DecodeAnswers(raw []byte) (out [][2]string, err error) {
-	a, err := decodeAnswers(raw)
-	for _, one := range a.Answers {
+	a, err := decodeResponse(raw)
+	for _, one := range a.Results {
 		out = append(out, [2]string{one.Verdict, one.Reason})
 	}
 	return out, err

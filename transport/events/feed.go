@@ -20,19 +20,19 @@ import (
 // is ready for use.
 type Feed[E any] struct {
 	mu sync.Mutex
-	// recent has the event number n at n % feedSize. sent is the number of the next one.
+	// recent has the event number n at n % maxFeedLag. sent is the number of the next one.
 	recent []E
 	sent   int
-	// round grows with each Disconnect.
-	round int
-	news  wake.Signal
+	// generation grows with each Disconnect.
+	generation int
+	changed    wake.Signal
 }
 
 const (
-	// feedSize is how many events a client may be behind.
-	feedSize = 1024
-	// keepAlive is the longest silence of a stream. It is shorter than the time that proxies and web.Stream give a write.
-	keepAlive = 5 * time.Second
+	// maxFeedLag is how many events a client may be behind.
+	maxFeedLag = 1024
+	// keepAliveInterval is the longest silence of a stream. It is shorter than the time that proxies and web.Stream give a write.
+	keepAliveInterval = 5 * time.Second
 )
 
 // ErrMissed says that a client of a Feed was disconnected because it has missed events.
@@ -50,32 +50,32 @@ func (f *Feed[E]) Watch(topics ...contract.Topic[E]) []Watcher {
 // Send gives an event to the clients that are connected. It never waits for them.
 func (f *Feed[E]) Send(_ context.Context, e E) {
 	f.mu.Lock()
-	if len(f.recent) < feedSize {
+	if len(f.recent) < maxFeedLag {
 		f.recent = append(f.recent, e)
 	} else {
-		f.recent[f.sent%feedSize] = e
+		f.recent[f.sent%maxFeedLag] = e
 	}
 	f.sent++
 	f.mu.Unlock()
-	f.news.Send()
+	f.changed.Send()
 }
 
 // Disconnect ends the streams of all clients, so that they connect again and load the current state.
 func (f *Feed[E]) Disconnect(context.Context) {
 	f.mu.Lock()
-	f.round++
+	f.generation++
 	f.mu.Unlock()
-	f.news.Send()
+	f.changed.Send()
 }
 
 // Follow returns the events that are sent from this call on, for a WebSocket or a long poll. The sequence ends when ctx does, or
 // when the client has missed events.
 func (f *Feed[E]) Follow(ctx context.Context) iter.Seq[E] {
-	at := f.now()
+	pos := f.currentPosition()
 	return func(yield func(E) bool) {
 		for ctx.Err() == nil {
-			news := f.news.Next()
-			batch, err := f.since(&at)
+			changed := f.changed.Next()
+			batch, err := f.readFrom(&pos)
 			if err != nil {
 				return
 			}
@@ -85,7 +85,7 @@ func (f *Feed[E]) Follow(ctx context.Context) iter.Seq[E] {
 				}
 			}
 			select {
-			case <-news:
+			case <-changed:
 			case <-ctx.Done():
 			}
 		}
@@ -102,12 +102,12 @@ type Stream interface {
 // JSON, or false if it may not see the event. Serve returns nil when the client has gone or the node stops, [ErrMissed] when the client
 // has missed events, and otherwise the error of the encoding.
 func (f *Feed[E]) Serve(s Stream, view func(E) (data any, ok bool)) error {
-	at := f.now()
+	pos := f.currentPosition()
 	var out bytes.Buffer
 	var written time.Time
 	for {
-		news := f.news.Next()
-		batch, err := f.since(&at)
+		changed := f.changed.Next()
+		batch, err := f.readFrom(&pos)
 		if err != nil {
 			return err
 		}
@@ -120,40 +120,40 @@ func (f *Feed[E]) Serve(s Stream, view func(E) (data any, ok bool)) error {
 				fmt.Fprintf(&out, "data: %s\n\n", text)
 			}
 		}
-		if out.Len() == 0 && time.Since(written) >= keepAlive {
+		if out.Len() == 0 && time.Since(written) >= keepAliveInterval {
 			out.WriteString(":\n\n") // a comment; the first one tells the client that it is connected
 		}
 		if out.Len() > 0 {
-			if _, gone := out.WriteTo(s); gone != nil {
+			if _, err := out.WriteTo(s); err != nil {
 				return nil //nolint:nilerr // a client that leaves is the usual end
 			}
 			written = time.Now()
 		}
-		if over := s.Wait(news, keepAlive-time.Since(written)); over != nil {
+		if err := s.Wait(changed, keepAliveInterval-time.Since(written)); err != nil {
 			return nil //nolint:nilerr // so is a node that stops
 		}
 	}
 }
 
-// position is how far a client has read.
-type position struct{ next, round int }
+// feedPosition is how far a client has read.
+type feedPosition struct{ next, generation int }
 
-func (f *Feed[E]) now() position {
+func (f *Feed[E]) currentPosition() feedPosition {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return position{f.sent, f.round}
+	return feedPosition{f.sent, f.generation}
 }
 
-// since returns the events from a position on, and moves the position past them.
-func (f *Feed[E]) since(at *position) ([]E, error) {
+// readFrom returns the events from a position on, and moves the position past them.
+func (f *Feed[E]) readFrom(pos *feedPosition) ([]E, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if at.round != f.round || f.sent-at.next > feedSize {
+	if pos.generation != f.generation || f.sent-pos.next > maxFeedLag {
 		return nil, ErrMissed
 	}
-	batch := make([]E, 0, f.sent-at.next)
-	for ; at.next < f.sent; at.next++ {
-		batch = append(batch, f.recent[at.next%feedSize])
+	batch := make([]E, 0, f.sent-pos.next)
+	for ; pos.next < f.sent; pos.next++ {
+		batch = append(batch, f.recent[pos.next%maxFeedLag])
 	}
 	return batch, nil
 }

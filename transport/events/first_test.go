@@ -25,7 +25,7 @@ func (r firstRoad) Carry(context.Context, string, []byte, func([]byte) error) er
 	return events.ErrFirstRelease
 }
 
-func (r firstRoad) CarryFirst(ctx context.Context, subscriber string, batch []byte, take func([]byte) error) error {
+func (r firstRoad) CarryFirst(ctx context.Context, subscriber string, batch []byte, onResponse func([]byte) error) error {
 	var parcels []struct {
 		_        struct{} `cbor:",toarray"`
 		ID       string
@@ -44,7 +44,7 @@ func (r firstRoad) CarryFirst(ctx context.Context, subscriber string, batch []by
 			raw, err := cbor.Marshal([]answer{{Verdict: "hopeless", Reason: "trying again is of no use: subscriber " + subscriber +
 				" does not know topic " + r.unknown}})
 			require.NoError(r.t, err)
-			return take(raw)
+			return onResponse(raw)
 		}
 	}
 	var reply bytes.Buffer
@@ -54,7 +54,7 @@ func (r firstRoad) CarryFirst(ctx context.Context, subscriber string, batch []by
 	var answers []answer
 	require.NoError(r.t, cbor.Unmarshal(reply.Bytes(), &answers))
 	require.Len(r.t, answers, len(parcels))
-	return take(reply.Bytes())
+	return onResponse(reply.Bytes())
 }
 
 // TestNodesOfTheFirstRelease get what they understand, in the form that they read. The rest waits for their upgrade.

@@ -12,7 +12,7 @@ import (
 )
 
 // hand hands deliveries over until each is settled. Those whose jobs are at work stay in flight, and are handed over again and again.
-func (l *line) hand(ctx context.Context, batch []*item) {
+func (l *line) hand(ctx context.Context, batch []*queuedDelivery) {
 	instance, hurries := batch[0].instance, l.hurries.Load()
 	atWork, waits := l.handOnce(ctx, instance, batch, mayWait)
 	l.landed(batch)
@@ -29,13 +29,13 @@ func (l *line) hand(ctx context.Context, batch []*item) {
 		l.nudge() // the answer may have ended a rest, or freed other keys
 		select {
 		case <-ctx.Done():
-		case <-time.After(askAgain):
+		case <-time.After(jobPollInterval):
 		}
 		l.mu.Lock()
-		atWork = slices.DeleteFunc(atWork, func(it *item) bool {
-			over := ctx.Err() != nil || it.removed || it.outdated
+		atWork = slices.DeleteFunc(atWork, func(d *queuedDelivery) bool {
+			over := ctx.Err() != nil || d.removed || d.outdated
 			if over {
-				l.lanes.later(it, time.Time{})
+				l.lanes.requeue(d, time.Time{})
 			}
 			return over
 		})
@@ -54,7 +54,7 @@ func (l *line) hand(ctx context.Context, batch []*item) {
 
 // tryElsewhere offers a job that waits for its turn to another instance, and returns the one that has it then. The job moves only if it begins
 // there at once: other nodes may have filled that instance too, and a job that went from queue to queue would never get to the front.
-func (l *line) tryElsewhere(ctx context.Context, from string, job []*item) (instance string, atWork []*item) {
+func (l *line) tryElsewhere(ctx context.Context, from string, job []*queuedDelivery) (instance string, atWork []*queuedDelivery) {
 	l.mu.Lock()
 	to, room := l.spread.placeBeside(time.Now(), from)
 	l.mu.Unlock()
@@ -78,7 +78,7 @@ const mayWait, atOnce urgency = false, true
 
 // handOnce hands deliveries over in one Publish and settles each by its answer. It returns those whose jobs are at work, and whether
 // one of them only waits for its turn.
-func (l *line) handOnce(relay context.Context, instance string, batch []*item, when urgency) (atWork []*item, waits bool) {
+func (l *line) handOnce(relay context.Context, instance string, batch []*queuedDelivery, when urgency) (atWork []*queuedDelivery, waits bool) {
 	ctx := relay
 	switch {
 	case l.spread != nil:
@@ -106,21 +106,21 @@ func (l *line) handOnce(relay context.Context, instance string, batch []*item, w
 	}
 	messages := make([]*message.Message, 0, len(batch))
 	sent, sentEvents := batch[:0:0], events[:0]
-	for i, it := range batch {
+	for i, d := range batch {
 		switch e := events[i]; {
 		case e == nil:
-			l.settle(it, nil, &RefusedError{verdict: hopeless, reason: "the event is no longer in the log"})
+			l.settle(d, nil, &RefusedError{verdict: verdictPermanent, reason: "the event is no longer in the log"})
 		case slices.Contains(l.outbox.settings.Park, e.ID):
-			l.settle(it, nil, &RefusedError{verdict: hopeless, reason: "the setting delivery.park names the event"})
+			l.settle(d, nil, &RefusedError{verdict: verdictPermanent, reason: "the setting delivery.park names the event"})
 		default:
-			messages, sent, sentEvents = append(messages, l.message(ctx, e, it.Replay)), append(sent, it), append(sentEvents, e)
+			messages, sent, sentEvents = append(messages, l.message(ctx, e, d.Replay)), append(sent, d), append(sentEvents, e)
 		}
 	}
 	if len(sent) == 0 {
 		return nil, false
 	}
 	if when == atOnce {
-		messages[0].Metadata[attrAtOnce] = "true"
+		messages[0].Metadata[attrNoWait] = "true"
 	}
 	began := time.Now()
 	failures, err := l.publish(ctx, messages)
@@ -157,23 +157,23 @@ func (l *line) handOnce(relay context.Context, instance string, batch []*item, w
 		l.putBack(ctx, sent, failures[0])
 		return nil, false
 	}
-	for i, it := range sent {
+	for i, d := range sent {
 		var failure error
 		if failures != nil {
 			failure = failures[i]
 		}
-		if failure != nil && (verdictOf(failure) == working || verdictOf(failure) == queued) {
-			atWork, waits = append(atWork, it), verdictOf(failure) == queued
+		if failure != nil && (verdictOf(failure) == verdictJobRunning || verdictOf(failure) == verdictJobQueued) {
+			atWork, waits = append(atWork, d), verdictOf(failure) == verdictJobQueued
 			continue
 		}
-		l.settle(it, sentEvents[i], failure)
+		l.settle(d, sentEvents[i], failure)
 	}
 	return atWork, waits
 }
 
 // turnedAway reports whether the answer to a job says that another instance might do better.
 func turnedAway(failures []error) bool {
-	return tookNone(failures) || failures != nil && verdictOf(failures[0]) == tooNew
+	return tookNone(failures) || failures != nil && verdictOf(failures[0]) == verdictNeedsUpgrade
 }
 
 // message is an event in the form in which it is handed over.
@@ -224,13 +224,13 @@ func (l *line) publish(ctx context.Context, messages []*message.Message) (failur
 }
 
 // load returns the events of a batch, reading those that are not at hand.
-func (l *line) load(ctx context.Context, batch []*item) ([]*Event, error) {
+func (l *line) load(ctx context.Context, batch []*queuedDelivery) ([]*Event, error) {
 	events := make([]*Event, len(batch))
 	var missing []*Delivery
 	var places []int
-	for i, it := range batch {
-		if events[i] = it.Event; it.Event == nil {
-			d := Delivery{ID: it.ID, EventID: it.EventID}
+	for i, d := range batch {
+		if events[i] = d.Event; d.Event == nil {
+			d := Delivery{ID: d.ID, EventID: d.EventID}
 			missing, places = append(missing, &d), append(places, i)
 		}
 	}
@@ -245,49 +245,49 @@ func (l *line) load(ctx context.Context, batch []*item) ([]*Event, error) {
 }
 
 // settle decides what becomes of a delivery.
-func (l *line) settle(it *item, e *Event, failure error) {
+func (l *line) settle(d *queuedDelivery, e *Event, failure error) {
 	now := time.Now()
 	o := l.outbox
 	if failure == nil {
-		l.metrics.delivered(now.Sub(e.Time), it.Replay != "")
-		if it.Replay != "" && l.outlet != nil {
-			l.noteReplayed(it)
+		l.metrics.delivered(now.Sub(e.Time), d.Replay != "")
+		if d.Replay != "" && l.outlet != nil {
+			l.noteReplayed(d)
 		}
-		l.mark(it, Outcome{State: Delivered})
-		l.done(it)
+		l.mark(d, Outcome{State: Delivered})
+		l.done(d)
 		return
 	}
-	v, reason := verdictOf(failure), brief(failure.Error(), maxReason) // the subscriber's node may be of a release that cleans less
+	v, reason := verdictOf(failure), firstLine(failure.Error(), maxReasonLength) // the subscriber's node may be of a release that cleans less
 	l.mu.Lock()
-	attempts := it.Attempts + 1 // of which an operator may set the first part to zero
+	attempts := d.Attempts + 1 // of which an operator may set the first part to zero
 	l.mu.Unlock()
 	switch {
-	case v == notNow:
+	case v == verdictPostponed:
 		l.metrics.postponed(1)
-		l.noteDelay(it, failure)
-		l.later(it, func() time.Time {
-			it.rests++
-			it.off = now
-			return now.Add(jitter(min(pause<<min(it.rests, 10), longPause)))
+		l.noteDelay(d, failure)
+		l.later(d, func() time.Time {
+			d.postponements++
+			d.postponedAt = now
+			return now.Add(jitter(min(pause<<min(d.postponements, 10), longPause)))
 		})
-	case v == tooNew:
+	case v == verdictNeedsUpgrade:
 		l.metrics.postponed(1)
-		l.later(it, func() time.Time {
-			it.rests++
-			return now.Add(jitter(min(pause<<min(it.rests, 10), upgradePause)))
+		l.later(d, func() time.Time {
+			d.postponements++
+			return now.Add(jitter(min(pause<<min(d.postponements, 10), upgradePause)))
 		})
-	case v == hopeless || attempts > len(o.settings.Retry):
+	case v == verdictPermanent || attempts > len(o.settings.Retry):
 		l.metrics.parked()
-		o.log.Error("event parked", "subscriber", l.name, "event", it.EventID, "key", it.Key, "attempts", attempts,
-			"err", failure, "hint", "holon events retry --id "+it.EventID)
-		l.mark(it, Outcome{State: Parked, Attempts: attempts, Reason: reason})
-		l.done(it)
+		o.log.Error("event parked", "subscriber", l.name, "event", d.EventID, "key", d.Key, "attempts", attempts,
+			"err", failure, "hint", "holon events retry --id "+d.EventID)
+		l.mark(d, Outcome{State: Parked, Attempts: attempts, Reason: reason})
+		l.done(d)
 	default:
 		l.metrics.retried()
 		due := now.Add(jitter(o.settings.Retry[attempts-1]))
-		l.mark(it, Outcome{State: Retrying, Attempts: attempts, Reason: reason, Due: due})
-		l.later(it, func() time.Time {
-			it.Attempts = attempts
+		l.mark(d, Outcome{State: Retrying, Attempts: attempts, Reason: reason, Due: due})
+		l.later(d, func() time.Time {
+			d.Attempts = attempts
 			return due
 		})
 	}
@@ -295,22 +295,22 @@ func (l *line) settle(it *item, e *Event, failure error) {
 
 // noteDelay has the reason written down for which a delivery in flight is postponed, unless that is the first time or nothing new. It stays
 // waiting, with no attempt counted. A reason may differ each time, by a port or a request's id, so it is replaced only now and then.
-func (l *line) noteDelay(it *item, failure error) {
-	reason := brief(failure.Error(), maxReason)
+func (l *line) noteDelay(d *queuedDelivery, failure error) {
+	reason := firstLine(failure.Error(), maxReasonLength)
 	l.mu.Lock()
-	attempts, news := it.Attempts, !it.off.IsZero() && it.delay != reason && time.Since(it.delayNoted) >= tellEvery
+	attempts, news := d.Attempts, !d.postponedAt.IsZero() && d.savedReason != reason && time.Since(d.reasonSavedAt) >= tellEvery
 	if news {
-		it.delay, it.delayNoted = reason, time.Now()
+		d.savedReason, d.reasonSavedAt = reason, time.Now()
 	}
 	l.mu.Unlock()
 	if news {
-		l.mark(it, Outcome{State: Retrying, Attempts: attempts, Reason: reason})
+		l.mark(d, Outcome{State: Retrying, Attempts: attempts, Reason: reason})
 	}
 }
 
 // mark has what became of a delivery written down.
-func (l *line) mark(it *item, out Outcome) {
-	out.ID, out.Epoch, out.line, out.event = it.ID, it.epoch, l, it.EventID
+func (l *line) mark(d *queuedDelivery, out Outcome) {
+	out.ID, out.Epoch, out.line, out.event = d.ID, d.epoch, l, d.EventID
 	l.outbox.marks.add(out)
 }
 
@@ -319,21 +319,21 @@ func verdictOf(failure error) verdict {
 	if r, ok := errors.AsType[*RefusedError](failure); ok {
 		return r.verdict
 	}
-	if errors.Is(failure, errNoAnswer) {
-		return refused
+	if errors.Is(failure, errNoResponse) {
+		return verdictRejected
 	}
-	return notNow
+	return verdictPostponed
 }
 
-func (l *line) done(it *item) {
+func (l *line) done(d *queuedDelivery) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.lanes.done(it)
+	l.lanes.done(d)
 }
 
 // later puts an item back; due is asked under the lock that guards the item.
-func (l *line) later(it *item, due func() time.Time) {
+func (l *line) later(d *queuedDelivery, due func() time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.lanes.later(it, due())
+	l.lanes.requeue(d, due())
 }

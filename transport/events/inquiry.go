@@ -19,16 +19,16 @@ func Forget(forget func(ctx context.Context, keys []string) error) Handler {
 	return Handler{forget: forget}
 }
 
-// checkForget refuses a subscriber that is not as it declares, or could not tell whose keys it forgets.
-func checkForget(s contract.Subscriber, has bool) error {
+// validateForget refuses a subscriber that is not as it declares, or could not tell whose keys it forgets.
+func validateForget(s contract.Subscriber, hasForget bool) error {
 	switch {
-	case s.Forgets && !has:
+	case s.Forgets && !hasForget:
 		return fmt.Errorf("subscriber %q declares that it forgets and has no handler for that (events.Forget)", s.Name)
-	case has && !s.Forgets:
+	case hasForget && !s.Forgets:
 		return fmt.Errorf("subscriber %q has events.Forget and does not declare it (Forgets)", s.Name)
-	case has && !s.Replayable:
+	case hasForget && !s.Replayable:
 		return fmt.Errorf("subscriber %q has events.Forget and is not Replayable: it would hear of things again", s.Name)
-	case !has:
+	case !hasForget:
 		return nil
 	}
 	for _, t := range s.Topics {
@@ -53,7 +53,7 @@ type asked struct {
 }
 
 // newAsked returns nil for a subscriber that cannot be compared. It is called before the subscriber hears anything.
-func (h *handling) newAsked(ctx context.Context) (*asked, error) {
+func (h *subscriberHandler) newAsked(ctx context.Context) (*asked, error) {
 	inbox := h.intake.inbox
 	if h.forget == nil || inbox.compared == nil {
 		return nil, nil
@@ -120,7 +120,7 @@ func (a *asked) rewind(ctx context.Context, q Question, epoch string) error {
 	if err := inbox.SetCheckpoint(ctx, correctionCheckpoint(a.subscriber), id, epoch); err != nil {
 		return err
 	}
-	return inbox.Rewind(ctx, a.subscriber, inboxCheckpoint(a.subscriber), asIs+id, q.Gaps, q.Forget)
+	return inbox.Rewind(ctx, a.subscriber, inboxCheckpoint(a.subscriber), currentStatePrefix+id, q.Gaps, q.Forget)
 }
 
 func (a *asked) answer(ctx context.Context, q Question) (Reply, error) {
@@ -129,7 +129,7 @@ func (a *asked) answer(ctx context.Context, q Question) (Reply, error) {
 		return r, err
 	}
 	if r.Lists && q.HandledAfter != nil {
-		if r.Handled, err = a.inbox.lister.Handled(ctx, a.subscriber, *q.HandledAfter, comparePage); err != nil {
+		if r.Handled, err = a.inbox.lister.Handled(ctx, a.subscriber, *q.HandledAfter, comparePageSize); err != nil {
 			return r, err
 		}
 	}
@@ -145,7 +145,7 @@ func (a *asked) answer(ctx context.Context, q Question) (Reply, error) {
 		return r, a.inbox.compared.Unhear(ctx, a.subscriber, q.Gaps, q.Unhear)
 	}
 	if len(q.Gaps) > 0 {
-		if r.Keys, err = a.inbox.compared.Heard(ctx, a.subscriber, q.Gaps, comparePage); err != nil {
+		if r.Keys, err = a.inbox.compared.Heard(ctx, a.subscriber, q.Gaps, comparePageSize); err != nil {
 			return r, err
 		}
 	}
@@ -157,9 +157,9 @@ func (a *asked) answer(ctx context.Context, q Question) (Reply, error) {
 	return r, nil
 }
 
-// ask answers a question. The intake waits for that when it stops, as it does for a job.
-func (h *handling) ask(ctx context.Context, q Question) (Reply, error) {
-	if h.asked == nil {
+// respond answers a question. The intake waits for that when it stops, as it does for a job.
+func (h *subscriberHandler) respond(ctx context.Context, q Question) (Reply, error) {
+	if h.responder == nil {
 		return Reply{}, nil
 	}
 	if !h.intake.begin() {
@@ -169,55 +169,55 @@ func (h *handling) ask(ctx context.Context, q Question) (Reply, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(h.intake.stopped, cancel)()
-	return h.asked.answer(ctx, q)
+	return h.responder.answer(ctx, q)
 }
 
 // attach has Since and Ask answered for a subscriber of this process, until detach. A second one of the same name changes nothing:
 // Subscribe refuses it.
-func (l *Local) attach(h *handling, since map[string]time.Time) {
+func (l *Local) attach(h *subscriberHandler, since map[string]time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if name := h.subscriber.Name; l.asked[name] == nil {
-		l.asked[name], l.since[name] = h, since
+	if name := h.subscriber.Name; l.responders[name] == nil {
+		l.responders[name], l.since[name] = h, since
 	}
 }
 
-func (l *Local) detach(h *handling) {
+func (l *Local) detach(h *subscriberHandler) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if name := h.subscriber.Name; l.asked[name] == h {
-		delete(l.asked, name)
+	if name := h.subscriber.Name; l.responders[name] == h {
+		delete(l.responders, name)
 		delete(l.since, name)
 	}
 }
 
 // Ask answers for a subscriber that has a subscription here, ErrNobody for others.
-func (l *Local) Ask(ctx context.Context, subscriber string, q Question) (Reply, error) {
+func (l *Local) Ask(ctx context.Context, subscriber string, sub Question) (Reply, error) {
 	l.mu.RLock()
-	h, subscribed := l.asked[subscriber], l.queues[subscriber] != nil
+	h, subscribed := l.responders[subscriber], l.subscriptions[subscriber] != nil
 	l.mu.RUnlock()
 	if h == nil || !subscribed {
 		return Reply{}, fmt.Errorf("ask %s: %w", subscriber, ErrNobody)
 	}
-	return h.ask(ctx, q)
+	return h.respond(ctx, sub)
 }
 
 // Ask brings the question to where the subscriber runs, in a batch without messages. Nodes of earlier releases answer nothing.
 func (d *Direct) Ask(ctx context.Context, subscriber string, q Question) (Reply, error) {
 	r, err := d.local.Ask(ctx, subscriber, q)
-	if d.carrier == nil || !errors.Is(err, ErrNobody) {
+	if d.transport == nil || !errors.Is(err, ErrNobody) {
 		return r, err
 	}
-	raw, err := encodeQuestion(q)
+	raw, err := encodeReconcileRequest(q)
 	if err != nil {
 		return Reply{}, err
 	}
-	a, err := ask(ctx, subscriber, raw, d.carrier.Carry)
+	resp, err := roundTrip(ctx, subscriber, raw, d.transport.Carry)
 	switch {
 	case errors.Is(err, ErrFirstRelease):
 		return Reply{}, nil
-	case err != nil || a.Reply == nil:
+	case err != nil || resp.Reconcile == nil:
 		return Reply{}, err
 	}
-	return *a.Reply, nil
+	return *resp.Reconcile, nil
 }

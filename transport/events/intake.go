@@ -25,11 +25,11 @@ type Consumer struct {
 	inbox  inboxStore
 	// inquired is nil for a Source that only brings messages.
 	inquired inquiredSource
-	handlers []*handling
-	applier  applier
-	// patience is how long Stop waits for handlers.
-	patience time.Duration
-	stop     func()
+	handlers []*subscriberHandler
+	writer   effectWriter
+	// stopTimeout is how long Stop waits for handlers.
+	stopTimeout time.Duration
+	stop        func()
 	// working are the jobs of all subscribers, and stopped ends their contexts. holder is the name in which they are claimed.
 	// Handlers and questions count as working too. Once the intake is closed, none begins.
 	working sync.WaitGroup
@@ -68,11 +68,11 @@ func NewConsumer(p ConsumerParams) (*Consumer, error) {
 	if p.Clock == nil {
 		p.Clock = NewClock(p.Log)
 	}
-	in := &Consumer{module: p.Module, params: p, patience: closeTimeout, holder: uuid.NewString()}
+	in := &Consumer{module: p.Module, params: p, stopTimeout: stopTimeout, holder: uuid.NewString()}
 	var lacks missing
 	in.inbox, in.inquired = adaptInbox(p.Inbox, &lacks), optional[inquiredSource](p.Source, nil, &lacks, catchingUp, comparison)
 	lacks.warn(p.Log, p.Module, "give NewIntake an events.Store as its Inbox and an *events.Local as its Source")
-	in.applier = applier{inbox: p.Inbox, pace: newPace(in.inbox.shared), overruns: overruns{limit: p.Settings.Timeout, log: p.Log, stuck: make(map[Receipt]bool)}}
+	in.writer = effectWriter{inbox: p.Inbox, sizer: newBatchSizer(in.inbox.shared), watchdog: watchdog{timeout: p.Settings.Timeout, log: p.Log, stuck: make(map[Receipt]bool)}}
 	var errs []error
 	handled := make(map[string]bool)
 	for _, s := range p.Subscriptions {
@@ -86,7 +86,7 @@ func NewConsumer(p ConsumerParams) (*Consumer, error) {
 			errs = append(errs, fmt.Errorf("module %q handles subscriber %q twice", p.Module, s.Name))
 		default:
 			handled[s.Name] = true
-			h, err := newHandling(in, s, p.Declared[at])
+			h, err := newSubscriberHandler(in, s, p.Declared[at])
 			in.handlers, errs = append(in.handlers, h), append(errs, err)
 		}
 	}
@@ -99,73 +99,73 @@ func NewConsumer(p ConsumerParams) (*Consumer, error) {
 }
 
 // Module returns the name of the module.
-func (in *Consumer) Module() string { return in.module }
+func (c *Consumer) Module() string { return c.module }
 
-// closeTimeout is how long handlers that are under way may take when the intake stops.
-const closeTimeout = 10 * time.Second
+// stopTimeout is how long handlers that are under way may take when the intake stops.
+const stopTimeout = 10 * time.Second
 
 // Start opens the module to events. They may come before it returns. A module that starts again gets a new intake, after the old one
 // has stopped.
-func (in *Consumer) Start(ctx context.Context) error {
-	router, err := message.NewRouter(message.RouterConfig{CloseTimeout: in.patience}, quiet{in.params.Log})
+func (c *Consumer) Start(ctx context.Context) error {
+	router, err := message.NewRouter(message.RouterConfig{CloseTimeout: c.stopTimeout}, routerLogger{c.params.Log})
 	if err != nil {
-		return fmt.Errorf("make the router of %s: %w", in.module, err)
+		return fmt.Errorf("make the router of %s: %w", c.module, err)
 	}
-	life, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	stopped, stopJobs := context.WithCancel(life)
-	in.stopped = stopped
-	in.setClosed(false)
+	runCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stopped, stopJobs := context.WithCancel(runCtx)
+	c.stopped = stopped
+	c.setClosed(false)
 	var running sync.WaitGroup
-	end := func() {
+	shutDown := func() {
 		stopJobs()
 		cancel()
 		running.Wait()
-		in.detach()
+		c.detach()
 	}
-	for _, h := range in.handlers {
+	for _, h := range c.handlers {
 		if err := h.listen(ctx); err != nil {
-			end()
+			shutDown()
 			return err
 		}
-		router.AddConsumerHandler(h.subscriber.Name, h.subscriber.Name, source{in.params.Source}, h.consume)
+		router.AddConsumerHandler(h.subscriber.Name, h.subscriber.Name, unclosedSource{c.params.Source}, h.consume)
 	}
-	over := make(chan error, 1)
-	running.Go(func() { over <- router.Run(life) })
+	routerErr := make(chan error, 1)
+	running.Go(func() { routerErr <- router.Run(runCtx) })
 	running.Go(func() {
-		tidy(life, in.params.Clock, in.params.Log, "receipts", in.params.Settings.Keep+inboxGrace, in.params.Inbox.ForgetReceipts)
+		tidy(runCtx, c.params.Clock, c.params.Log, "receipts", c.params.Settings.Keep+receiptGrace, c.params.Inbox.ForgetReceipts)
 	})
 	select {
 	case <-router.Running():
-	case err := <-over:
-		end()
-		return fmt.Errorf("run the router of %s: %w", in.module, err)
+	case err := <-routerErr:
+		shutDown()
+		return fmt.Errorf("run the router of %s: %w", c.module, err)
 	}
-	for _, h := range in.handlers {
-		in.params.Metrics.watchJobs(h.jobs, true)
+	for _, h := range c.handlers {
+		c.params.Metrics.watchJobs(h.jobs, true)
 	}
-	in.stop = func() {
-		defer time.AfterFunc(in.patience/2, stopJobs).Stop()
-		in.setClosed(true)
-		if router.Close() != nil || !ended(&in.working, in.patience) {
-			in.params.Log.Error("handlers still at work when the intake closed")
+	c.stop = func() {
+		defer time.AfterFunc(c.stopTimeout/2, stopJobs).Stop()
+		c.setClosed(true)
+		if router.Close() != nil || !ended(&c.working, c.stopTimeout) {
+			c.params.Log.Error("handlers still at work when the intake closed")
 		}
-		end()
+		shutDown()
 	}
 	return nil
 }
 
 // Stop takes no more events and waits for the handlers that are at work. The contexts of preparations end after five seconds. Then
 // the store may be closed, and neither the Metrics nor the Source refer to the intake.
-func (in *Consumer) Stop() {
-	if in.stop != nil {
-		in.stop()
-		in.stop = nil
+func (c *Consumer) Stop() {
+	if c.stop != nil {
+		c.stop()
+		c.stop = nil
 	}
-	in.detach()
+	c.detach()
 }
 
 // listen says since when the subscriber listens and answers questions for it, where that can be remembered and told.
-func (h *handling) listen(ctx context.Context) (err error) {
+func (h *subscriberHandler) listen(ctx context.Context) (err error) {
 	inbox, source := h.intake.inbox.listener, h.intake.inquired
 	if inbox == nil || source == nil {
 		return nil
@@ -176,7 +176,7 @@ func (h *handling) listen(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if h.asked, err = h.newAsked(ctx); err != nil {
+	if h.responder, err = h.newAsked(ctx); err != nil {
 		return err
 	}
 	source.attach(h, since)
@@ -184,69 +184,69 @@ func (h *handling) listen(ctx context.Context) (err error) {
 }
 
 // detach has the Metrics and the Source forget the intake.
-func (in *Consumer) detach() {
-	for _, h := range in.handlers {
-		in.params.Metrics.unwatchJobs(h.jobs)
-		if in.inquired != nil {
-			in.inquired.detach(h)
+func (c *Consumer) detach() {
+	for _, h := range c.handlers {
+		c.params.Metrics.unwatchJobs(h.jobs)
+		if c.inquired != nil {
+			c.inquired.detach(h)
 		}
 	}
 }
 
-func (in *Consumer) setClosed(closed bool) {
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	in.closed = closed
+func (c *Consumer) setClosed(closed bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closed = closed
 }
 
 // begin counts a handler or a question as working, or reports false if the intake is closed.
-func (in *Consumer) begin() bool {
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	if !in.closed {
-		in.working.Add(1)
+func (c *Consumer) begin() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.closed {
+		c.working.Add(1)
 	}
-	return !in.closed
+	return !c.closed
 }
 
 // consume is the router's handler. The router does not wait for a message that arrives while it closes, so the intake does.
-func (h *handling) consume(m *message.Message) error {
+func (h *subscriberHandler) consume(m *message.Message) error {
 	if !h.intake.begin() {
-		refuse(m, errStopping)
+		nack(m, errStopping)
 		return errStopping
 	}
 	defer h.intake.working.Done()
 	return h.handle(m)
 }
 
-// source keeps the router from closing what it does not own when it closes.
-type source struct{ message.Subscriber }
+// unclosedSource keeps the router from closing what it does not own when it closes.
+type unclosedSource struct{ message.Subscriber }
 
-func (source) Close() error { return nil }
+func (unclosedSource) Close() error { return nil }
 
 // levelHandled is the level of the line that says an event was handled.
 const levelHandled = slog.LevelDebug
 
-// quiet keeps little of watermill's log, at debug level: what matters of it, this package says itself and with more.
-type quiet struct{ log *slog.Logger }
+// routerLogger keeps little of watermill's log, at debug level: what matters of it, this package says itself and with more.
+type routerLogger struct{ log *slog.Logger }
 
 // Error is of handlers, whose refusals this package logs itself.
-func (q quiet) Error(msg string, err error, f watermill.LogFields) {
-	q.Info(msg, f.Add(watermill.LogFields{"err": err}))
+func (l routerLogger) Error(msg string, err error, f watermill.LogFields) {
+	l.Info(msg, f.Add(watermill.LogFields{"err": err}))
 }
 
-func (q quiet) Info(msg string, f watermill.LogFields) {
-	q.log.Debug("watermill", append(attrs(f), "says", msg)...)
+func (l routerLogger) Info(msg string, f watermill.LogFields) {
+	l.log.Debug("watermill", append(fieldsToAttrs(f), "says", msg)...)
 }
 
-func (quiet) Debug(string, watermill.LogFields) {}
-func (quiet) Trace(string, watermill.LogFields) {}
+func (routerLogger) Debug(string, watermill.LogFields) {}
+func (routerLogger) Trace(string, watermill.LogFields) {}
 
-func (q quiet) With(f watermill.LogFields) watermill.LoggerAdapter {
-	return quiet{q.log.With(attrs(f)...)}
+func (l routerLogger) With(f watermill.LogFields) watermill.LoggerAdapter {
+	return routerLogger{l.log.With(fieldsToAttrs(f)...)}
 }
 
-func attrs(f watermill.LogFields) []any {
+func fieldsToAttrs(f watermill.LogFields) []any {
 	out := make([]any, 0, 2*len(f))
 	for _, name := range slices.Sorted(maps.Keys(f)) {
 		out = append(out, name, f[name])
@@ -254,4 +254,4 @@ func attrs(f watermill.LogFields) []any {
 	return out
 }
 
-var _ watermill.LoggerAdapter = quiet{}
+var _ watermill.LoggerAdapter = routerLogger{}

@@ -16,13 +16,13 @@ import (
 // lanesModel says in the plainest way what lanes promise: per key a list, of which the head alone may be taken, once it
 // is due.
 type lanesModel struct {
-	lanes  *lanes
+	lanes  *keyQueues
 	now    time.Time
 	nextID int64
 	open   map[string][]int64 // by key, the head first
 	due    map[int64]time.Time
 	tried  map[int64]bool // refused before
-	flying map[int64]*item
+	flying map[int64]*queuedDelivery
 	gone   map[int64]bool // dropped in flight
 }
 
@@ -55,21 +55,21 @@ func (m *lanesModel) take(t *rapid.T) {
 		}
 	}
 	n, k := rapid.IntRange(0, 6).Draw(t, "first-comers"), rapid.IntRange(0, 3).Draw(t, "tried")
-	gotFresh, gotTried := m.lanes.take(m.now, n, k)
+	gotFresh, gotTried := m.lanes.takeDue(m.now, n, k)
 	m.took(t, gotFresh, n, fresh)
 	m.took(t, gotTried, k, tried)
 }
 
-func (m *lanesModel) took(t *rapid.T, got []*item, n int, want []int64) {
+func (m *lanesModel) took(t *rapid.T, got []*queuedDelivery, n int, want []int64) {
 	require.Len(t, got, min(n, len(want)))
-	for _, it := range got {
-		require.Contains(t, want, it.ID, "only heads that are due, each among its kind")
-		require.Nil(t, m.flying[it.ID], "never twice")
-		m.flying[it.ID] = it
+	for _, d := range got {
+		require.Contains(t, want, d.ID, "only heads that are due, each among its kind")
+		require.Nil(t, m.flying[d.ID], "never twice")
+		m.flying[d.ID] = d
 	}
 }
 
-func (m *lanesModel) pick(t *rapid.T) *item {
+func (m *lanesModel) pick(t *rapid.T) *queuedDelivery {
 	ids := make([]int64, 0, len(m.flying))
 	for id := range m.flying {
 		ids = append(ids, id)
@@ -92,27 +92,27 @@ func (m *lanesModel) leave(key string, id int64) {
 }
 
 func (m *lanesModel) done(t *rapid.T) {
-	it := m.pick(t)
-	m.lanes.done(it)
-	m.leave(it.Key, it.ID)
+	d := m.pick(t)
+	m.lanes.done(d)
+	m.leave(d.Key, d.ID)
 }
 
 func (m *lanesModel) later(t *rapid.T) {
-	it := m.pick(t)
+	d := m.pick(t)
 	due := m.now.Add(time.Duration(rapid.IntRange(1, 20).Draw(t, "in")) * time.Second)
 	if rapid.Bool().Draw(t, "refused") {
-		it.Attempts++
-		m.tried[it.ID] = true
+		d.Attempts++
+		m.tried[d.ID] = true
 	} else {
-		it.off = m.now
+		d.postponedAt = m.now
 	}
-	m.lanes.later(it, due)
-	if m.gone[it.ID] {
-		m.leave(it.Key, it.ID)
+	m.lanes.requeue(d, due)
+	if m.gone[d.ID] {
+		m.leave(d.Key, d.ID)
 		return
 	}
-	delete(m.flying, it.ID)
-	m.due[it.ID] = due
+	delete(m.flying, d.ID)
+	m.due[d.ID] = due
 }
 
 func (m *lanesModel) remove(t *rapid.T) {
@@ -158,12 +158,12 @@ func (m *lanesModel) revive(t *rapid.T) {
 			here[id] = true
 		}
 	}
-	require.Equal(t, here, m.lanes.revive(ids))
+	require.Equal(t, here, m.lanes.resetAttempts(ids))
 }
 
 // hurry makes those due that were put off and not refused.
 func (m *lanesModel) hurry(*rapid.T) {
-	m.lanes.hurry()
+	m.lanes.retryPostponed()
 	for _, ids := range m.open {
 		if head := ids[0]; m.flying[head] == nil && !m.tried[head] {
 			m.due[head] = time.Time{}
@@ -183,14 +183,14 @@ func (m *lanesModel) check(t *rapid.T) {
 	require.Equal(t, size, m.lanes.size)
 	loaded := 0
 	for _, lane := range m.lanes.byKey {
-		for _, it := range lane {
-			if it.Event != nil {
+		for _, d := range lane {
+			if d.Event != nil {
 				loaded++
 			}
 		}
 	}
-	require.Equal(t, loaded, m.lanes.loaded)
-	if next, ok := m.lanes.next(); ok && next.After(m.now) {
+	require.Equal(t, loaded, m.lanes.loadedEvents)
+	if next, ok := m.lanes.nextDue(); ok && next.After(m.now) {
 		require.Equal(t, first, next)
 	}
 	require.Equal(t, size >= 50, m.lanes.full())
@@ -200,8 +200,8 @@ func TestLanesKeepTheirOrder(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		m := &lanesModel{lanes: newLanes(50), now: time.Unix(1e9, 0), open: make(map[string][]int64),
-			due: make(map[int64]time.Time), tried: make(map[int64]bool), flying: make(map[int64]*item), gone: make(map[int64]bool)}
+		m := &lanesModel{lanes: newKeyQueues(50), now: time.Unix(1e9, 0), open: make(map[string][]int64),
+			due: make(map[int64]time.Time), tried: make(map[int64]bool), flying: make(map[int64]*queuedDelivery), gone: make(map[int64]bool)}
 		t.Repeat(map[string]func(*rapid.T){
 			"add": m.add, "take": m.take, "done": m.done, "later": m.later, "remove": m.remove, "revive": m.revive,
 			"hurry": m.hurry,
@@ -215,17 +215,17 @@ func TestLanesKeepTheirOrder(t *testing.T) {
 
 func TestLanesKeepFewPayloads(t *testing.T) {
 	t.Parallel()
-	l := newLanes(2 * payloadLimit)
-	for i := range payloadLimit + 10 {
+	l := newKeyQueues(2 * maxLoadedEvents)
+	for i := range maxLoadedEvents + 10 {
 		l.add(Delivery{ID: int64(i), Key: fmt.Sprint(i), Event: &Event{}})
 	}
-	require.Equal(t, payloadLimit, l.loaded)
-	taken, _ := l.take(time.Now(), payloadLimit+10, 0)
-	require.Nil(t, taken[payloadLimit].Event, "it is read again when its turn comes")
-	for _, it := range taken {
-		l.done(it)
+	require.Equal(t, maxLoadedEvents, l.loadedEvents)
+	taken, _ := l.takeDue(time.Now(), maxLoadedEvents+10, 0)
+	require.Nil(t, taken[maxLoadedEvents].Event, "it is read again when its turn comes")
+	for _, d := range taken {
+		l.done(d)
 	}
-	require.Zero(t, l.loaded)
+	require.Zero(t, l.loadedEvents)
 	require.Zero(t, l.size)
 	require.Empty(t, l.byKey)
 }

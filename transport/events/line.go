@@ -33,7 +33,7 @@ type line struct {
 	mu sync.Mutex
 	// room is how many more first-comers may be in flight.
 	room  int
-	lanes *lanes
+	lanes *keyQueues
 	// cursor is the highest id taken into the lanes, latest the highest that the line was told of. While it is behind,
 	// the line reads what lies between from the log.
 	cursor, latest int64
@@ -78,7 +78,7 @@ func newLine(o *Outbox, s contract.Subscriber) *line {
 	l := &line{
 		outbox: o, name: s.Name, forgets: s.Forgets, metrics: o.metrics.line(o.module, s.Name),
 		wake: make(chan struct{}, 1), slots: make(chan struct{}, publishes), trials: make(chan struct{}, trials), spread: jobs, room: room,
-		batch: batch, lanes: newLanes(lanesLimit), behind: o.share == nil,
+		batch: batch, lanes: newKeyQueues(maxQueued), behind: o.share == nil,
 	}
 	l.shared.known, l.shared.deep = make(map[deliveryKey]vintage), make(map[string]bool)
 	return l
@@ -129,11 +129,11 @@ func (l *line) run(ctx context.Context) {
 			l.fill(ctx)
 		}
 		fresh, tried, wait := l.next(time.Now())
-		for _, it := range tried {
+		for _, d := range tried {
 			l.trials <- struct{}{} // next took no more than there is room for
 			hands.Go(func() {
 				defer func() { <-l.trials; l.nudge() }()
-				l.hand(ctx, []*item{it})
+				l.hand(ctx, []*queuedDelivery{d})
 			})
 		}
 		if len(fresh) > 0 {
@@ -159,7 +159,7 @@ func (l *line) run(ctx context.Context) {
 
 // handFresh hands first-comers over, and gives back the slot and the room that they have taken. A slow batch gives its slot back early, or
 // eight slow events would stop all others.
-func (l *line) handFresh(ctx context.Context, batch []*item) {
+func (l *line) handFresh(ctx context.Context, batch []*queuedDelivery) {
 	free := func() { <-l.slots; l.nudge() }
 	slow := time.AfterFunc(slowAfter, free)
 	l.hand(ctx, batch)
@@ -187,7 +187,7 @@ func (l *line) doubt() {
 
 // next returns what may be handed over now, first-comers in a batch and those that were refused before, or how long
 // there is nothing to do.
-func (l *line) next(now time.Time) (fresh, tried []*item, wait time.Duration) {
+func (l *line) next(now time.Time) (fresh, tried []*queuedDelivery, wait time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.endIdle(now)
@@ -211,16 +211,16 @@ func (l *line) next(now time.Time) (fresh, tried []*item, wait time.Duration) {
 	if l.rest.on() {
 		fresh, tried = l.probe(now, min(n, batchSize), m)
 	} else {
-		fresh, tried = l.lanes.take(now, n, m)
+		fresh, tried = l.lanes.takeDue(now, n, m)
 	}
 	l.room -= len(fresh)
 	l.throttle.spend(now, len(fresh)+len(tried))
 	if l.spread != nil {
-		for _, it := range slices.Concat(fresh, tried) {
-			it.instance = l.spread.place(now)
+		for _, d := range slices.Concat(fresh, tried) {
+			d.instance = l.spread.place(now)
 		}
 	}
-	if due, ok := l.lanes.next(); ok {
+	if due, ok := l.lanes.nextDue(); ok {
 		wait = min(wait, max(due.Sub(now), 0))
 	}
 	return fresh, tried, wait
@@ -288,7 +288,7 @@ func (l *line) read(ctx context.Context, after int64) (open []Delivery, skipped 
 func (l *line) noteRead(ctx context.Context, err error) {
 	l.mu.Lock()
 	if err != nil {
-		l.reads.more(time.Now(), brief("deliveries not read: "+err.Error(), maxWhy))
+		l.reads.more(time.Now(), firstLine("deliveries not read: "+err.Error(), maxPauseReasonLength))
 	} else {
 		l.reads.over(time.Now())
 	}

@@ -13,49 +13,49 @@ import (
 // Local hands messages over inside this process: a watermill Publisher and Subscriber. Unlike watermill's own GoChannel it
 // never drops one: a Publish without a subscriber is an error, and one that returns nil was handled.
 type Local struct {
-	mu     sync.RWMutex
-	queues map[string]*queue
+	mu            sync.RWMutex
+	subscriptions map[string]*subscription
 	// since is since when subscribers listen to their topics, as far as they have said.
 	since map[string]map[string]time.Time
-	// asked are those who answer questions for subscribers.
-	asked  map[string]*handling
-	closed bool
+	// responders are those who answer questions for subscribers.
+	responders map[string]*subscriberHandler
+	closed     bool
 }
 
-// queue is a subscription to one topic.
-type queue struct {
+// subscription is a subscription to one topic.
+type subscription struct {
 	messages chan *message.Message
-	// over is closed when the subscription ends; sending guards messages against being closed under a sender.
-	over    chan struct{}
-	ends    sync.Once
-	sending sync.RWMutex
+	// closed is closed when the subscription ends; sending guards messages against being closed under a sender.
+	closed    chan struct{}
+	closeOnce sync.Once
+	sending   sync.RWMutex
 }
 
 // ErrNobody is in the chain of the error of a Publish to a topic that nobody here subscribes to.
 var ErrNobody = errors.New("no subscriber in this process")
 
 var (
-	errClosed   = errors.New("closed")
-	errNoAnswer = errors.New("the subscriber gave no answer in time")
+	errClosed     = errors.New("closed")
+	errNoResponse = errors.New("the subscriber gave no answer in time")
 )
 
 // NewLocal returns a Pub/Sub without subscriptions.
 func NewLocal() *Local {
-	return &Local{queues: make(map[string]*queue), since: make(map[string]map[string]time.Time), asked: make(map[string]*handling)}
+	return &Local{subscriptions: make(map[string]*subscription), since: make(map[string]map[string]time.Time), responders: make(map[string]*subscriberHandler)}
 }
 
 // Publish hands messages to the topic's subscriber and returns when each is settled, or its context has ended.
 func (l *Local) Publish(topic string, messages ...*message.Message) error {
-	q := l.queueOf(topic)
-	if q == nil {
+	sub := l.subscriptionOf(topic)
+	if sub == nil {
 		return fmt.Errorf("publish to %s: %w", topic, ErrNobody)
 	}
 	// Once a message is handed over, its context is the router's to change.
-	ends := make([]<-chan struct{}, len(messages))
+	deadlines := make([]<-chan struct{}, len(messages))
 	for i, m := range messages {
-		ends[i] = m.Context().Done()
+		deadlines[i] = m.Context().Done()
 	}
-	sent := q.send(messages, ends)
+	sent := sub.send(messages, deadlines)
 	if sent == 0 && len(messages) > 0 {
 		return fmt.Errorf("publish to %s: %w", topic, ErrNobody)
 	}
@@ -66,7 +66,7 @@ func (l *Local) Publish(topic string, messages ...*message.Message) error {
 		case i >= sent:
 			errs[i] = fmt.Errorf("publish to %s: %w", topic, ErrNobody)
 		default:
-			errs[i] = settled(topic, m, ends[i])
+			errs[i] = awaitResult(topic, m, deadlines[i])
 			failed = failed || errs[i] != nil
 		}
 	}
@@ -76,48 +76,48 @@ func (l *Local) Publish(topic string, messages ...*message.Message) error {
 	return nil
 }
 
-// queueOf returns the subscription to a topic, nil for none.
-func (l *Local) queueOf(topic string) *queue {
+// subscriptionOf returns the subscription to a topic, nil for none.
+func (l *Local) subscriptionOf(topic string) *subscription {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	return l.queues[topic]
+	return l.subscriptions[topic]
 }
 
-// settled waits for the answer to a message until its context ends. An answer that is there counts, also after the end: one
+// awaitResult waits for the answer to a message until its context ends. An answer that is there counts, also after the end: one
 // message that is never answered must not take its neighbours along.
-func settled(topic string, m *message.Message, end <-chan struct{}) error {
+func awaitResult(topic string, m *message.Message, deadline <-chan struct{}) error {
 	select {
 	case <-m.Acked():
 		return nil
 	case <-m.Nacked():
-		return refusal(m)
-	case <-end:
+		return nackError(m)
+	case <-deadline:
 	}
 	select {
 	case <-m.Acked():
 		return nil
 	case <-m.Nacked():
-		return refusal(m)
+		return nackError(m)
 	default:
-		return fmt.Errorf("publish to %s: %w", topic, errNoAnswer)
+		return fmt.Errorf("publish to %s: %w", topic, errNoResponse)
 	}
 }
 
 // send returns how many messages the subscriber took before it ended.
-func (q *queue) send(messages []*message.Message, ends []<-chan struct{}) int {
-	q.sending.RLock()
-	defer q.sending.RUnlock()
+func (s *subscription) send(messages []*message.Message, deadlines []<-chan struct{}) int {
+	s.sending.RLock()
+	defer s.sending.RUnlock()
 	for i, m := range messages {
 		select {
-		case <-q.over:
+		case <-s.closed:
 			return i
 		default:
 		}
 		select {
-		case q.messages <- m:
-		case <-q.over:
+		case s.messages <- m:
+		case <-s.closed:
 			return i
-		case <-ends[i]:
+		case <-deadlines[i]:
 			return i
 		}
 	}
@@ -132,27 +132,27 @@ func (l *Local) Subscribe(ctx context.Context, topic string) (<-chan *message.Me
 	switch {
 	case l.closed:
 		return nil, fmt.Errorf("subscribe to %s: %w", topic, errClosed)
-	case l.queues[topic] != nil:
+	case l.subscriptions[topic] != nil:
 		return nil, fmt.Errorf("subscribe to %s: it has a subscription already", topic)
 	}
-	q := &queue{messages: make(chan *message.Message), over: make(chan struct{})}
-	l.queues[topic] = q
-	context.AfterFunc(ctx, func() { l.end(topic, q) })
-	return q.messages, nil
+	sub := &subscription{messages: make(chan *message.Message), closed: make(chan struct{})}
+	l.subscriptions[topic] = sub
+	context.AfterFunc(ctx, func() { l.unsubscribe(topic, sub) })
+	return sub.messages, nil
 }
 
-// end closes a subscription.
-func (l *Local) end(topic string, q *queue) {
+// unsubscribe closes a subscription.
+func (l *Local) unsubscribe(topic string, sub *subscription) {
 	l.mu.Lock()
-	if l.queues[topic] == q {
-		delete(l.queues, topic)
+	if l.subscriptions[topic] == sub {
+		delete(l.subscriptions, topic)
 	}
 	l.mu.Unlock()
-	q.ends.Do(func() {
-		close(q.over)
-		q.sending.Lock()
-		defer q.sending.Unlock()
-		close(q.messages)
+	sub.closeOnce.Do(func() {
+		close(sub.closed)
+		sub.sending.Lock()
+		defer sub.sending.Unlock()
+		close(sub.messages)
 	})
 }
 
@@ -160,11 +160,11 @@ func (l *Local) end(topic string, q *queue) {
 func (l *Local) Close() error {
 	l.mu.Lock()
 	l.closed = true
-	queues := l.queues
-	l.queues = make(map[string]*queue)
+	subscriptions := l.subscriptions
+	l.subscriptions = make(map[string]*subscription)
 	l.mu.Unlock()
-	for topic, q := range queues {
-		l.end(topic, q)
+	for topic, sub := range subscriptions {
+		l.unsubscribe(topic, sub)
 	}
 	return nil
 }

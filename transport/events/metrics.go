@@ -20,29 +20,29 @@ var handleBuckets = []float64{100e-6, 500e-6, 2.5e-3, 10e-3, 50e-3, 250e-3, 1, 5
 
 // Metrics are those of all outboxes and intakes of a node. When a module restarts, its counters go on and its gauges show the new run.
 type Metrics struct {
-	announcedTotal *prometheus.CounterVec
+	publishedTotal *prometheus.CounterVec
 	refusedTotal   *prometheus.CounterVec
 	droppedTotal   *prometheus.CounterVec
 	outcomes       *prometheus.CounterVec
 	lag            *prometheus.HistogramVec
-	handling       *prometheus.HistogramVec
+	handlingTime   *prometheus.HistogramVec
 
-	backlog, parkedNow, age    *prometheus.Desc
-	resting, diskLow, diskFree *prometheus.Desc
+	backlog, parked, backlogAge *prometheus.Desc
+	paused, diskLow, diskFree   *prometheus.Desc
 
 	mu sync.Mutex
-	// running are the outboxes between Start and Stop, by module. places are those of each subscriber's jobs.
-	running map[string]*Outbox
-	places  map[string]chan struct{}
-	// traffic counts delivered events by module and subscriber, across the outboxes that a module has had.
-	traffic map[[2]string]*atomic.Uint64
+	// outboxes are the outboxes between Start and Stop, by module. places are those of each subscriber's jobs.
+	outboxes map[string]*Outbox
+	jobSlots map[string]chan struct{}
+	// delivered counts delivered events by module and subscriber, across the outboxes that a module has had.
+	delivered map[[2]string]*atomic.Uint64
 }
 
 // NewMetrics registers the families.
 func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
 	m := &Metrics{
-		running: make(map[string]*Outbox), places: make(map[string]chan struct{}), traffic: make(map[[2]string]*atomic.Uint64),
-		announcedTotal: prometheus.NewCounterVec(prometheus.CounterOpts{
+		outboxes: make(map[string]*Outbox), jobSlots: make(map[string]chan struct{}), delivered: make(map[[2]string]*atomic.Uint64),
+		publishedTotal: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "holon_events_announced_total", Help: "Events committed to a module's log, by topic."}, []string{"topic"}),
 		refusedTotal: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "holon_events_refused_total",
@@ -58,24 +58,24 @@ func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
 		lag: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "holon_event_lag_seconds", Help: "Time from announcing an event until its batch was answered, by subscriber; replays apart.", Buckets: lagBuckets,
 		}, []string{"subscriber"}),
-		handling: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		handlingTime: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "holon_event_handling_seconds", Help: "Time a subscriber took for an event, with its commit, by subscriber.",
 			Buckets: handleBuckets,
 		}, []string{"subscriber"}),
 		backlog: prometheus.NewDesc("holon_event_backlog", "Deliveries that wait or are retried, by module and subscriber.",
 			[]string{"module", "subscriber"}, nil),
-		parkedNow: prometheus.NewDesc("holon_event_parked", "Deliveries that are parked as dead letters, by module and subscriber.",
+		parked: prometheus.NewDesc("holon_event_parked", "Deliveries that are parked as dead letters, by module and subscriber.",
 			[]string{"module", "subscriber"}, nil),
-		age: prometheus.NewDesc("holon_event_backlog_age_seconds", "Age of the oldest event that waits or is retried, by module and subscriber.",
+		backlogAge: prometheus.NewDesc("holon_event_backlog_age_seconds", "Age of the oldest event that waits or is retried, by module and subscriber.",
 			[]string{"module", "subscriber"}, nil),
 	}
-	m.resting = prometheus.NewDesc("holon_event_line_resting",
+	m.paused = prometheus.NewDesc("holon_event_line_resting",
 		"1 while events wait because the subscriber's side can take nothing, by module and subscriber.", []string{"module", "subscriber"}, nil)
 	m.diskLow = prometheus.NewDesc("holon_disk_low", "1 while business writes are refused because the disk is low, by module.",
 		[]string{"module"}, nil)
 	m.diskFree = prometheus.NewDesc("holon_disk_free_bytes", "Free space of the disk below a module's store, as seen last.",
 		[]string{"module"}, nil)
-	for _, c := range []prometheus.Collector{m.announcedTotal, m.refusedTotal, m.droppedTotal, m.outcomes, m.lag, m.handling, m, capacity.Collector(m.uses)} {
+	for _, c := range []prometheus.Collector{m.publishedTotal, m.refusedTotal, m.droppedTotal, m.outcomes, m.lag, m.handlingTime, m, capacity.Collector(m.capacityUses)} {
 		if err := r.Register(c); err != nil {
 			return nil, err
 		}
@@ -97,15 +97,15 @@ func (m *Metrics) line(module, subscriber string) lineMetrics {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	key := [2]string{module, subscriber}
-	if m.traffic[key] == nil {
-		m.traffic[key] = new(atomic.Uint64)
+	if m.delivered[key] == nil {
+		m.delivered[key] = new(atomic.Uint64)
 	}
-	return lineMetrics{name: subscriber, lag: atFirstUse(m.lag, subscriber), traffic: m.traffic[key],
+	return lineMetrics{name: subscriber, lag: lazyHistogram(m.lag, subscriber), traffic: m.delivered[key],
 		handed: m.outcomes.WithLabelValues(subscriber, "delivered"), outcomes: m.outcomes}
 }
 
-// atFirstUse returns a subscriber's histogram, which has no series until it is asked for.
-func atFirstUse(family *prometheus.HistogramVec, subscriber string) func() prometheus.Observer {
+// lazyHistogram returns a subscriber's histogram, which has no series until it is asked for.
+func lazyHistogram(family *prometheus.HistogramVec, subscriber string) func() prometheus.Observer {
 	return sync.OnceValue(func() prometheus.Observer { return family.WithLabelValues(subscriber) })
 }
 
@@ -126,58 +126,58 @@ func (m *lineMetrics) unreachable(n int) {
 	m.outcomes.WithLabelValues(m.name, "unreachable").Add(float64(n))
 }
 
-func (m *Metrics) announced(topic string) func() { return m.announcedTotal.WithLabelValues(topic).Inc }
+func (m *Metrics) announced(topic string) func() { return m.publishedTotal.WithLabelValues(topic).Inc }
 
 // watch has an outbox's backlog shown, in the place of an earlier outbox of its module.
 func (m *Metrics) watch(o *Outbox) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.running[o.module] = o
+	m.outboxes[o.module] = o
 }
 
 func (m *Metrics) unwatch(o *Outbox) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.running[o.module] == o {
-		delete(m.running, o.module)
+	if m.outboxes[o.module] == o {
+		delete(m.outboxes, o.module)
 	}
 }
 
 // watchJobs has the places of a subscriber's jobs shown, if it declares limits. Those of an intake that has not started yet do not
 // replace others.
-func (m *Metrics) watchJobs(js *jobs, started bool) {
+func (m *Metrics) watchJobs(js *jobRunner, started bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if js.places != nil && (started || m.places[js.subscriber.Name] == nil) {
-		m.places[js.subscriber.Name] = js.places
+	if js.slots != nil && (started || m.jobSlots[js.subscriber.Name] == nil) {
+		m.jobSlots[js.subscriber.Name] = js.slots
 	}
 }
 
-func (m *Metrics) unwatchJobs(js *jobs) {
+func (m *Metrics) unwatchJobs(js *jobRunner) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.places[js.subscriber.Name] == js.places {
-		delete(m.places, js.subscriber.Name)
+	if m.jobSlots[js.subscriber.Name] == js.slots {
+		delete(m.jobSlots, js.subscriber.Name)
 	}
 }
 
-func (m *Metrics) uses() (all []capacity.Use) {
+func (m *Metrics) capacityUses() (all []capacity.Use) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, o := range m.running {
+	for _, o := range m.outboxes {
 		if len(o.lines) > 0 {
 			all = append(all, capacity.Use{Resource: "backlog", Name: o.module, Used: int(max(o.open.Load(), 0)), Limit: o.settings.MaxBacklog})
 		}
 	}
-	for subscriber, places := range m.places {
-		all = append(all, capacity.Use{Resource: "jobs", Name: subscriber, Used: len(places), Limit: cap(places)})
+	for subscriber, slots := range m.jobSlots {
+		all = append(all, capacity.Use{Resource: "jobs", Name: subscriber, Used: len(slots), Limit: cap(slots)})
 	}
 	return all
 }
 
 // Describe is for the registry.
 func (m *Metrics) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{m.backlog, m.parkedNow, m.age, m.resting, m.diskLow, m.diskFree} {
+	for _, d := range []*prometheus.Desc{m.backlog, m.parked, m.backlogAge, m.paused, m.diskLow, m.diskFree} {
 		ch <- d
 	}
 }
@@ -186,17 +186,17 @@ func (m *Metrics) Describe(ch chan<- *prometheus.Desc) {
 // show.
 func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 	m.mu.Lock()
-	running := slices.Collect(maps.Values(m.running))
+	running := slices.Collect(maps.Values(m.outboxes))
 	m.mu.Unlock()
 	gauge := func(d *prometheus.Desc, value float64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)
 	}
 	for _, o := range running {
 		disk := o.Disk()
-		gauge(m.diskLow, oneIf(disk.Low), o.module)
+		gauge(m.diskLow, boolGauge(disk.Low), o.module)
 		gauge(m.diskFree, float64(disk.Free), o.module)
 		for _, l := range o.RelayStates() {
-			gauge(m.resting, oneIf(l.Resting), o.module, l.Subscriber)
+			gauge(m.paused, boolGauge(l.Resting), o.module, l.Subscriber)
 		}
 		backlog := o.counted.Load()
 		if backlog == nil {
@@ -208,13 +208,13 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 				age = max(time.Since(b.Oldest), 0).Seconds()
 			}
 			gauge(m.backlog, float64(b.Open), o.module, b.Subscriber)
-			gauge(m.parkedNow, float64(b.Parked), o.module, b.Subscriber)
-			gauge(m.age, age, o.module, b.Subscriber)
+			gauge(m.parked, float64(b.Parked), o.module, b.Subscriber)
+			gauge(m.backlogAge, age, o.module, b.Subscriber)
 		}
 	}
 }
 
-func oneIf(yes bool) float64 {
+func boolGauge(yes bool) float64 {
 	if yes {
 		return 1
 	}

@@ -21,13 +21,13 @@ import (
 // a middleware may wait, repeat or skip, and the event still has at most one effect. Every event of a subscriber with middleware is a
 // job: a hand-over that times out while a middleware waits must not start the middleware again.
 
-// chain builds a subscriber's middleware once. The first is the outermost. It returns nil for none.
-func chain(middleware []message.HandlerMiddleware) message.HandlerFunc {
+// buildChain builds a subscriber's middleware once. The first is the outermost. It returns nil for none.
+func buildChain(middleware []message.HandlerMiddleware) message.HandlerFunc {
 	if len(middleware) == 0 {
 		return nil
 	}
 	next := message.HandlerFunc(func(m *message.Message) ([]*message.Message, error) {
-		w, ok := m.Context().Value(wrappedKey{}).(*wrappedEvent)
+		w, ok := m.Context().Value(middlewareCallKey{}).(*middlewareCall)
 		if !ok {
 			return nil, errors.New("a middleware replaced the message's context: derive the new context from msg.Context()")
 		}
@@ -39,43 +39,43 @@ func chain(middleware []message.HandlerMiddleware) message.HandlerFunc {
 	return next
 }
 
-type wrappedKey struct{}
+type middlewareCallKey struct{}
 
-// wrappedEvent is one event on its way through middleware.
-type wrappedEvent struct {
+// middlewareCall is one event on its way through middleware.
+type middlewareCall struct {
 	event   *Event
 	handler Handler
-	// try prepares the event and writes its effect.
-	try func(context.Context, *Event, Handler) (ran bool, err error)
-	// job is the context that the middleware was given.
-	job context.Context
+	// runAttempt prepares the event and writes its effect.
+	runAttempt func(context.Context, *Event, Handler) (ran bool, err error)
+	// jobCtx is the context that the middleware was given.
+	jobCtx context.Context
 
 	// mu has attempts run one after the other.
 	mu             sync.Mutex
 	committed, ran bool
 	// returned is set when the middleware has returned. A later attempt could take effect after the next event of the key.
 	returned bool
-	// failed is the error of the last attempt.
-	failed error
+	// lastErr is the error of the last attempt.
+	lastErr error
 	// repeat is set by Repeat, and cleared by the next attempt.
 	repeat atomic.Bool
 }
 
-// throughMiddleware handles an event that has no receipt yet.
-func (js *jobs) throughMiddleware(ctx context.Context, j *job, r Receipt, e *Event, handler Handler) (ran bool, err error) {
-	w := &wrappedEvent{event: e, handler: handler, job: ctx}
-	w.try = func(ctx context.Context, e *Event, h Handler) (bool, error) {
+// runWithMiddleware handles an event that has no receipt yet.
+func (jr *jobRunner) runWithMiddleware(ctx context.Context, j *job, r Receipt, e *Event, handler Handler) (ran bool, err error) {
+	w := &middlewareCall{event: e, handler: handler, jobCtx: ctx}
+	w.runAttempt = func(ctx context.Context, e *Event, h Handler) (bool, error) {
 		if w.repeat.Swap(false) {
-			if err := js.attemptAndRollBack(ctx, j, r, e, h); err != nil {
+			if err := jr.attemptAndRollBack(ctx, j, r, e, h); err != nil {
 				return false, err
 			}
 		}
-		return js.attempt(ctx, j, r, e, h, false)
+		return jr.attempt(ctx, j, r, e, h, false)
 	}
 	m := toMessage(e, r.Replay) // a copy: Ack must not reach the relay before the commit
 	m.Payload = bytes.Clone(m.Payload)
-	m.SetContext(context.WithValue(ctx, wrappedKey{}, w))
-	err = runChain(js.middleware, m)
+	m.SetContext(context.WithValue(ctx, middlewareCallKey{}, w))
+	err = runChain(jr.middleware, m)
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -83,20 +83,20 @@ func (js *jobs) throughMiddleware(ctx context.Context, j *job, r Receipt, e *Eve
 	switch {
 	case w.committed:
 		if err != nil {
-			js.intake.params.Log.ErrorContext(ctx, "a middleware failed after the event's effect was committed", append(js.attrs(e), "err", err)...)
+			jr.intake.params.Log.ErrorContext(ctx, "a middleware failed after the event's effect was committed", append(jr.logAttrs(e), "err", err)...)
 		}
 		return w.ran, nil
 	case ctx.Err() != nil:
 		return false, context.Cause(ctx)
-	case w.failed != nil && judge(w.failed) == notNow:
-		return false, w.failed // a full disk or a module that is away must not cost the event, whatever the middleware has made of it
-	case err != nil && w.failed == nil && slices.Contains(breakerOpen, err.Error()):
+	case w.lastErr != nil && classify(w.lastErr) == verdictPostponed:
+		return false, w.lastErr // a full disk or a module that is away must not cost the event, whatever the middleware has made of it
+	case err != nil && w.lastErr == nil && slices.Contains(breakerErrors, err.Error()):
 		return false, status.New(status.Unavailable, "circuit_open", "a circuit breaker holds the event back").WithCause(err)
 	case err != nil:
 		return false, err
 	}
 	// The middleware has dropped the event. Without a receipt it would come again after the next start.
-	return js.write(ctx, r, func(context.Context) error { return nil })
+	return jr.writeEffect(ctx, r, func(context.Context) error { return nil })
 }
 
 // runChain returns the error of the middleware. A panic is one too.
@@ -107,14 +107,14 @@ func runChain(middleware message.HandlerFunc, m *message.Message) (err error) {
 		}
 	}()
 	produced, err := middleware(m)
-	return cmp.Or(err, unsupported(m, produced))
+	return cmp.Or(err, unsupportedUseError(m, produced))
 }
 
-// breakerOpen are the errors of watermill's CircuitBreaker, by their text, so that programs without one do not link gobreaker.
-var breakerOpen = []string{"circuit breaker is open", "too many requests"}
+// breakerErrors are the errors of watermill's CircuitBreaker, by their text, so that programs without one do not link gobreaker.
+var breakerErrors = []string{"circuit breaker is open", "too many requests"}
 
-// unsupported returns an error for what a middleware has asked of watermill's router by other means than an error.
-func unsupported(m *message.Message, produced []*message.Message) error {
+// unsupportedUseError returns an error for what a middleware has asked of watermill's router by other means than an error.
+func unsupportedUseError(m *message.Message, produced []*message.Message) error {
 	if len(produced) > 0 {
 		return fmt.Errorf("a middleware returned %d messages, which holon does not publish: publish them in the middleware, or announce events in the handler",
 			len(produced))
@@ -128,7 +128,7 @@ func unsupported(m *message.Message, produced []*message.Message) error {
 }
 
 // attempt is the innermost handler.
-func (w *wrappedEvent) attempt(m *message.Message) error {
+func (w *middlewareCall) attempt(m *message.Message) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	ctx := m.Context()
@@ -138,68 +138,68 @@ func (w *wrappedEvent) attempt(m *message.Message) error {
 	case w.returned:
 		return errors.New("a middleware called the next handler after it had returned")
 	case ctx.Err() != nil:
-		return cmp.Or(w.failed, endedByMiddleware(ctx))
+		return cmp.Or(w.lastErr, middlewareCancelError(ctx))
 	}
 	e := *w.event
 	e.Data = m.Payload
-	var own error
+	var handlerErr error
 	// slow says that a middleware ended the context while the event's own code ran, and that no more than half of the attempt's time
 	// went to waiting for the store.
 	var slow bool
 	began := time.Now()
-	queued := began
-	ended := func() bool { return ctx.Err() != nil && w.job.Err() == nil }
+	queuedAt := began
+	canceled := func() bool { return ctx.Err() != nil && w.jobCtx.Err() == nil }
 	h := w.handler
 	h.handle = func(tx context.Context, e *Event) error {
-		if ended() {
-			return errWaited
+		if canceled() {
+			return errStoreWait
 		}
-		waited := time.Since(queued)
-		tooSlow := func() bool { return ended() && 2*waited <= time.Since(began) }
+		waited := time.Since(queuedAt)
+		tooSlow := func() bool { return canceled() && 2*waited <= time.Since(began) }
 		defer func() { slow = tooSlow() }()
-		own = bounded(ctx, tx, ended, func(tx context.Context) error { return w.handler.handle(tx, e) })
-		if own != nil && ended() && !tooSlow() {
-			own = errWaited
+		handlerErr = runWithCancel(ctx, tx, canceled, func(tx context.Context) error { return w.handler.handle(tx, e) })
+		if handlerErr != nil && canceled() && !tooSlow() {
+			handlerErr = errStoreWait
 		}
-		return own
+		return handlerErr
 	}
 	if h.prepare != nil {
 		h.prepare = func(ctx context.Context, e *Event) error {
-			own = w.handler.prepare(ctx, e)
-			slow, queued = ended(), time.Now()
-			return own
+			handlerErr = w.handler.prepare(ctx, e)
+			slow, queuedAt = canceled(), time.Now()
+			return handlerErr
 		}
 	}
-	w.ran, w.failed = w.try(ctx, &e, h)
-	w.committed = w.failed == nil
+	w.ran, w.lastErr = w.runAttempt(ctx, &e, h)
+	w.committed = w.lastErr == nil
 	switch {
-	case !w.committed && slow && own != nil:
-		w.failed = fmt.Errorf("%w: %s", endedByMiddleware(ctx), own.Error())
+	case !w.committed && slow && handlerErr != nil:
+		w.lastErr = fmt.Errorf("%w: %s", middlewareCancelError(ctx), handlerErr.Error())
 	case !w.committed && slow:
-		w.failed = endedByMiddleware(ctx)
-	case own != nil && errors.Is(w.failed, own):
-		w.failed = &causedError{error: w.failed, cause: own}
+		w.lastErr = middlewareCancelError(ctx)
+	case handlerErr != nil && errors.Is(w.lastErr, handlerErr):
+		w.lastErr = &causedError{error: w.lastErr, cause: handlerErr}
 	}
-	return w.failed
+	return w.lastErr
 }
 
-// errWaited does not count as an attempt: another event or write has used up the time.
-var errWaited = status.New(status.Unavailable, "", "the store did not come to the event within the time limit of a middleware")
+// errStoreWait does not count as an attempt: another event or write has used up the time.
+var errStoreWait = status.New(status.Unavailable, "", "the store did not come to the event within the time limit of a middleware")
 
-// bounded runs a handler in its transaction, and ends its context when a middleware ends the message's. A transaction's context does not
+// runWithCancel runs a handler in its transaction, and ends its context when a middleware ends the message's. A transaction's context does not
 // inherit that, because the events of a batch share the transaction.
-func bounded(msg, tx context.Context, ended func() bool, handle func(context.Context) error) error {
+func runWithCancel(msg, tx context.Context, canceled func() bool, handle func(context.Context) error) error {
 	tx, cancel := context.WithCancelCause(tx)
 	defer context.AfterFunc(msg, func() {
-		if ended() {
+		if canceled() {
 			cancel(context.Cause(msg))
 		}
 	})()
 	return handle(tx)
 }
 
-// endedByMiddleware counts as an attempt, which context.Canceled would not.
-func endedByMiddleware(ctx context.Context) error {
+// middlewareCancelError counts as an attempt, which context.Canceled would not.
+func middlewareCancelError(ctx context.Context) error {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return fmt.Errorf("the time limit of a middleware has passed: %w", ctx.Err())
 	}

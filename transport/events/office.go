@@ -35,32 +35,32 @@ type ModuleBacklog struct {
 }
 
 // Backlog counts what is not done, by module and subscriber.
-func (o *Admin) Backlog(ctx context.Context) ([]ModuleBacklog, error) {
+func (a *Admin) Backlog(ctx context.Context) ([]ModuleBacklog, error) {
 	var out []ModuleBacklog
-	for _, box := range o.outboxes {
-		backlog, err := box.Backlog(ctx)
+	for _, o := range a.outboxes {
+		backlog, err := o.Backlog(ctx)
 		if err != nil {
 			return nil, err
 		}
 		for _, b := range backlog {
-			out = append(out, ModuleBacklog{Module: box.module, Backlog: b})
+			out = append(out, ModuleBacklog{Module: o.module, Backlog: b})
 		}
 	}
 	return out, nil
 }
 
 // List returns entries that the filter takes, newest event first, at least one page of f.Limit where there is so much.
-func (o *Admin) List(ctx context.Context, f Filter) ([]Entry, error) {
-	if err := o.check(ctx, f); err != nil {
+func (a *Admin) List(ctx context.Context, f Filter) ([]Entry, error) {
+	if err := a.validateFilter(ctx, f); err != nil {
 		return nil, err
 	}
 	var all []Entry
-	for _, box := range o.outboxes {
-		entries, err := box.store.List(ctx, f)
+	for _, o := range a.outboxes {
+		entries, err := o.store.List(ctx, f)
 		if err != nil {
-			return nil, fmt.Errorf("list events of %s: %w", box.module, err)
+			return nil, fmt.Errorf("list events of %s: %w", o.module, err)
 		}
-		box.marks.explain(entries)
+		o.marks.explain(entries)
 		all = append(all, entries...)
 	}
 	slices.SortStableFunc(all, func(a, b Entry) int { return strings.Compare(b.Event.ID, a.Event.ID) })
@@ -75,20 +75,20 @@ func (o *Admin) List(ctx context.Context, f Filter) ([]Entry, error) {
 }
 
 // Event returns an event with its payload and its entries. NotFound when no log of this node has it.
-func (o *Admin) Event(ctx context.Context, id string) (*Event, []Entry, error) {
-	for _, box := range o.outboxes {
-		e, err := box.store.Event(ctx, id)
+func (a *Admin) Event(ctx context.Context, id string) (*Event, []Entry, error) {
+	for _, o := range a.outboxes {
+		e, err := o.store.Event(ctx, id)
 		if err != nil {
-			return nil, nil, fmt.Errorf("read event %s of %s: %w", id, box.module, err)
+			return nil, nil, fmt.Errorf("read event %s of %s: %w", id, o.module, err)
 		}
 		if e == nil {
 			continue
 		}
-		entries, err := box.store.List(ctx, Filter{ID: id})
+		entries, err := o.store.List(ctx, Filter{ID: id})
 		if err != nil {
 			return nil, nil, fmt.Errorf("list deliveries of event %s: %w", id, err)
 		}
-		box.marks.explain(entries)
+		o.marks.explain(entries)
 		return e, entries, nil
 	}
 	return nil, nil, status.New(status.NotFound, "event_not_found", "no log of this node has event %q", id).
@@ -96,25 +96,25 @@ func (o *Admin) Event(ctx context.Context, id string) (*Event, []Entry, error) {
 }
 
 // Retry makes refused deliveries due at once and returns how many.
-func (o *Admin) Retry(ctx context.Context, f Filter) (int, error) {
-	return o.each(ctx, f, func(box *Outbox) (int, error) { return box.Retry(ctx, f) })
+func (a *Admin) Retry(ctx context.Context, f Filter) (int, error) {
+	return a.changeEach(ctx, f, func(o *Outbox) (int, error) { return o.Retry(ctx, f) })
 }
 
 // Drop removes deliveries that are not done, for good, and returns how many.
-func (o *Admin) Drop(ctx context.Context, f Filter) (int, error) {
-	return o.each(ctx, f, func(box *Outbox) (int, error) { return box.Drop(ctx, f) })
+func (a *Admin) Drop(ctx context.Context, f Filter) (int, error) {
+	return a.changeEach(ctx, f, func(o *Outbox) (int, error) { return o.Drop(ctx, f) })
 }
 
 // Replay makes new deliveries to the filter's subscriber out of the logs, under one replay id, and returns both how many
 // and the id. Invalid when no subscriber is named, Conflict "replay_forbidden" when its handlers forbid it.
-func (o *Admin) Replay(ctx context.Context, f Filter) (n int, replay string, err error) {
-	at := slices.IndexFunc(o.subscribers, func(s contract.Subscriber) bool { return s.Name == f.Subscriber })
+func (a *Admin) Replay(ctx context.Context, f Filter) (n int, replay string, err error) {
+	at := slices.IndexFunc(a.subscribers, func(s contract.Subscriber) bool { return s.Name == f.Subscriber })
 	switch {
 	case f.Subscriber == "":
 		return 0, "", status.New(status.Invalid, "", "a replay is for one subscriber, and none is named")
 	case at < 0:
-		return 0, "", o.unknownSubscriber(f.Subscriber)
-	case !o.subscribers[at].Replayable:
+		return 0, "", a.unknownSubscriberError(f.Subscriber)
+	case !a.subscribers[at].Replayable:
 		return 0, "", status.New(status.Conflict, "replay_forbidden",
 			"subscriber %s forbids replays: its effects would happen again", f.Subscriber)
 	}
@@ -122,20 +122,20 @@ func (o *Admin) Replay(ctx context.Context, f Filter) (n int, replay string, err
 	if err != nil {
 		return 0, "", fmt.Errorf("make a replay id: %w", err)
 	}
-	if f.Topic != "" && !slices.ContainsFunc(o.subscribers[at].Topics, func(t contract.AnyTopic) bool { return t.Info().Name == f.Topic }) {
+	if f.Topic != "" && !slices.ContainsFunc(a.subscribers[at].Topics, func(t contract.AnyTopic) bool { return t.Info().Name == f.Topic }) {
 		return 0, "", status.New(status.Invalid, "", "subscriber %s does not listen to topic %s", f.Subscriber, f.Topic)
 	}
-	n, err = o.each(ctx, f, func(box *Outbox) (int, error) { return box.Replay(ctx, f.Subscriber, id.String(), f) })
+	n, err = a.changeEach(ctx, f, func(o *Outbox) (int, error) { return o.Replay(ctx, f.Subscriber, id.String(), f) })
 	return n, id.String(), err
 }
 
-func (o *Admin) each(ctx context.Context, f Filter, do func(*Outbox) (int, error)) (int, error) {
-	if err := o.check(ctx, f); err != nil {
+func (a *Admin) changeEach(ctx context.Context, f Filter, do func(*Outbox) (int, error)) (int, error) {
+	if err := a.validateFilter(ctx, f); err != nil {
 		return 0, err
 	}
 	total := 0
-	for _, box := range o.outboxes {
-		n, err := do(box)
+	for _, o := range a.outboxes {
+		n, err := do(o)
 		total += n
 		if err != nil {
 			return total, err
@@ -144,27 +144,27 @@ func (o *Admin) each(ctx context.Context, f Filter, do func(*Outbox) (int, error
 	return total, nil
 }
 
-// check refuses a filter that can match nothing because a name in it is misspelt. A subscriber that the binary does not
+// validateFilter refuses a filter that can match nothing because a name in it is misspelt. A subscriber that the binary does not
 // have any more is let through while deliveries wait for it.
-func (o *Admin) check(ctx context.Context, f Filter) error {
+func (a *Admin) validateFilter(ctx context.Context, f Filter) error {
 	if f.State != "" && !slices.Contains(States(), f.State) {
 		return status.New(status.Invalid, "", "state must be waiting, retrying, parked or delivered, not %q", f.State)
 	}
-	if f.Subscriber != "" && !o.has(f.Subscriber) {
-		backlog, err := o.Backlog(ctx)
+	if f.Subscriber != "" && !a.hasSubscriber(f.Subscriber) {
+		backlog, err := a.Backlog(ctx)
 		if err != nil {
 			return err
 		}
 		if !slices.ContainsFunc(backlog, func(b ModuleBacklog) bool { return b.Subscriber == f.Subscriber }) {
-			return o.unknownSubscriber(f.Subscriber)
+			return a.unknownSubscriberError(f.Subscriber)
 		}
 	}
 	if f.Topic == "" {
 		return nil
 	}
 	var topics []string
-	for _, box := range o.outboxes {
-		for name := range box.topics {
+	for _, o := range a.outboxes {
+		for name := range o.topics {
 			topics = append(topics, name)
 		}
 	}
@@ -176,13 +176,13 @@ func (o *Admin) check(ctx context.Context, f Filter) error {
 	return nil
 }
 
-func (o *Admin) has(subscriber string) bool {
-	return slices.ContainsFunc(o.subscribers, func(s contract.Subscriber) bool { return s.Name == subscriber })
+func (a *Admin) hasSubscriber(subscriber string) bool {
+	return slices.ContainsFunc(a.subscribers, func(s contract.Subscriber) bool { return s.Name == subscriber })
 }
 
-func (o *Admin) unknownSubscriber(name string) error {
+func (a *Admin) unknownSubscriberError(name string) error {
 	var names []string
-	for _, s := range o.subscribers {
+	for _, s := range a.subscribers {
 		names = append(names, s.Name)
 	}
 	slices.Sort(names)
@@ -215,26 +215,26 @@ func (o *Outbox) RelayStates() []RelayState {
 }
 
 // RelayStates tells of every subscriber of every module on this node.
-func (o *Admin) RelayStates() []RelayState {
+func (a *Admin) RelayStates() []RelayState {
 	var out []RelayState
-	for _, box := range o.outboxes {
-		out = append(out, box.RelayStates()...)
+	for _, o := range a.outboxes {
+		out = append(out, o.RelayStates()...)
 	}
 	return out
 }
 
 // ClockJump returns the jump of this node's clock that nothing goes by yet, the zero value for none.
-func (o *Admin) ClockJump() ClockJump {
-	if len(o.outboxes) == 0 {
+func (a *Admin) ClockJump() ClockJump {
+	if len(a.outboxes) == 0 {
 		return ClockJump{}
 	}
-	return o.outboxes[0].clock.Jump()
+	return a.outboxes[0].clock.Jump()
 }
 
 func (l *line) state() RelayState {
 	s := RelayState{Module: l.outbox.module, Subscriber: l.name}
 	if since, err := l.outbox.marks.unwritten.last(); err != nil && l.outbox.marks.wait() > 0 {
-		s.Resting, s.Since, s.Reason = true, since, brief("deliveries not marked: "+err.Error(), maxWhy)
+		s.Resting, s.Since, s.Reason = true, since, firstLine("deliveries not marked: "+err.Error(), maxPauseReasonLength)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -141,7 +141,7 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 	var errs []error
 	for _, t := range p.Topics {
 		info := t.Info()
-		errs = append(errs, checkTopic(p.Module, info))
+		errs = append(errs, validateTopic(p.Module, info))
 		if o.topics[info.Name] != nil {
 			errs = append(errs, fmt.Errorf("module %q has topic %q twice", p.Module, info.Name))
 		}
@@ -184,7 +184,7 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 	return o, errors.Join(errs...)
 }
 
-func checkTopic(module string, info contract.TopicInfo) error {
+func validateTopic(module string, info contract.TopicInfo) error {
 	switch {
 	case info.Module() != module:
 		return fmt.Errorf("module %q declares topic %q of %q", module, info.Name, info.Module())
@@ -216,7 +216,7 @@ func (o *Outbox) Start(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(last)
 	o.stop = func() {
 		cancel()
-		if !ended(&o.running, closeTimeout) {
+		if !ended(&o.running, stopTimeout) {
 			o.log.Warn("handlers still at work; what they do is handed over again, and found done")
 		}
 		o.marks.close(last)
@@ -314,10 +314,10 @@ func tidy(
 	ctx context.Context, clock *Clock, log *slog.Logger, what string, keep time.Duration,
 	forget func(ctx context.Context, before time.Time, limit int) (int, error),
 ) {
-	wake.Every(ctx, tidyEvery, func(ctx context.Context) {
-		for n := tidyBatch; n == tidyBatch; {
+	wake.Every(ctx, cleanupInterval, func(ctx context.Context) {
+		for n := cleanupBatchSize; n == cleanupBatchSize; {
 			var err error
-			if n, err = forget(ctx, clock.now().Add(-keep), tidyBatch); err != nil && ctx.Err() == nil {
+			if n, err = forget(ctx, clock.now().Add(-keep), cleanupBatchSize); err != nil && ctx.Err() == nil {
 				log.Error("not forgotten", "what", what, "err", err)
 			}
 		}

@@ -36,18 +36,18 @@ func (e *PartialError) Error() string {
 type verdict string
 
 const (
-	// refused counts as an attempt.
-	refused verdict = "refused"
-	// notNow does not: who should have handled the event could not.
-	notNow verdict = "later"
-	// tooNew does not count either: the event is of a later release than the subscriber's node, and waits by itself for its upgrade.
-	tooNew verdict = "upgrade"
-	// working is no failure: the event's job is at work, and the relay asks again.
-	working verdict = "working"
-	// queued is working for a job that waits for its turn, so that the relay may give it to another instance.
-	queued verdict = "queued"
-	// hopeless parks the event.
-	hopeless verdict = "hopeless"
+	// verdictRejected counts as an attempt.
+	verdictRejected verdict = "refused"
+	// verdictPostponed does not: who should have handled the event could not.
+	verdictPostponed verdict = "later"
+	// verdictNeedsUpgrade does not count either: the event is of a later release than the subscriber's node, and waits by itself for its upgrade.
+	verdictNeedsUpgrade verdict = "upgrade"
+	// verdictJobRunning is no failure: the event's job is at work, and the relay asks again.
+	verdictJobRunning verdict = "working"
+	// verdictJobQueued is working for a job that waits for its turn, so that the relay may give it to another instance.
+	verdictJobQueued verdict = "queued"
+	// verdictPermanent parks the event.
+	verdictPermanent verdict = "hopeless"
 )
 
 // RefusedError is what a subscriber's side said of one message.
@@ -61,45 +61,45 @@ type RefusedError struct {
 }
 
 // Refused returns err as a Publisher's refusal of one event. It counts as an attempt: the event is retried, and parked after the last one.
-func Refused(err error) error { return &RefusedError{verdict: refused, reason: err.Error()} }
+func Refused(err error) error { return &RefusedError{verdict: verdictRejected, reason: err.Error()} }
 
 // Permanent returns err as a Publisher's refusal that no retry can change. The event is parked at once.
-func Permanent(err error) error { return &RefusedError{verdict: hopeless, reason: err.Error()} }
+func Permanent(err error) error { return &RefusedError{verdict: verdictPermanent, reason: err.Error()} }
 
 // RetryAfter returns err as a Publisher's request to send nothing for a while, at most an hour. It counts as no attempt. An outlet
 // also slows down, as for [Throttled] with one event in a request.
 func RetryAfter(err error, pause time.Duration) error {
-	return &RefusedError{verdict: notNow, reason: err.Error(), pause: pause, eventsPerRequest: 1}
+	return &RefusedError{verdict: verdictPostponed, reason: err.Error(), pause: pause, eventsPerRequest: 1}
 }
 
 // Throttled returns err as the refusal of a receiver that limits the rate of requests, each of which carries up to eventsPerRequest
 // events. The outlet slows down to the rate that the receiver allows. It counts as no attempt.
 func Throttled(err error, eventsPerRequest int) error {
-	return &RefusedError{verdict: notNow, reason: err.Error(), eventsPerRequest: max(eventsPerRequest, 1)}
+	return &RefusedError{verdict: verdictPostponed, reason: err.Error(), eventsPerRequest: max(eventsPerRequest, 1)}
 }
 
 // Error is the reason.
 func (e *RefusedError) Error() string { return e.reason }
 
-// judge finds what an error of a handler means.
-func judge(err error) verdict {
-	if errors.Is(err, errHopeless) {
-		return hopeless
+// classify finds what an error of a handler means.
+func classify(err error) verdict {
+	if errors.Is(err, errPermanent) {
+		return verdictPermanent
 	}
-	if errors.Is(err, errQueued) {
-		return queued
+	if errors.Is(err, errJobQueued) {
+		return verdictJobQueued
 	}
-	if errors.Is(err, errWorking) {
-		return working
+	if errors.Is(err, errJobRunning) {
+		return verdictJobRunning
 	}
-	if _, later := errors.AsType[*laterError](err); later {
-		return tooNew
+	if _, later := errors.AsType[*needsUpgradeError](err); later {
+		return verdictNeedsUpgrade
 	}
 	switch status.From(err).Code {
 	case status.Unavailable, status.StorageFull, status.Canceled:
-		return notNow
+		return verdictPostponed
 	default:
-		return refused
+		return verdictRejected
 	}
 }
 
@@ -109,31 +109,31 @@ const (
 	attrReason  = "holon-reason"
 )
 
-// maxReason bounds what is kept of a reason, in bytes; maxWhy what is told of a line that rests.
+// maxReasonLength bounds what is kept of a reason, in bytes; maxPauseReasonLength what is told of a line that rests.
 const (
-	maxReason = 1024
-	maxWhy    = 200
+	maxReasonLength      = 1024
+	maxPauseReasonLength = 200
 )
 
-// brief is the first line of a text, at most n bytes of it, without what PostgreSQL cannot store: NUL and invalid UTF-8.
-func brief(text string, n int) string {
+// firstLine is the first line of a text, at most n bytes of it, without what PostgreSQL cannot store: NUL and invalid UTF-8.
+func firstLine(text string, n int) string {
 	first, _, _ := strings.Cut(strings.ReplaceAll(text, "\x00", ""), "\n")
 	return strings.ToValidUTF8(first[:min(len(first), n)], "")
 }
 
-// refuse notes on a message why it is not acknowledged, and says so. The reason is the first line of the error: the
+// nack notes on a message why it is not acknowledged, and says so. The reason is the first line of the error: the
 // stack of a panic stays in the log of this node.
-func refuse(m *message.Message, err error) {
-	m.Metadata[attrVerdict] = string(judge(err))
-	m.Metadata[attrReason] = brief(err.Error(), maxReason)
+func nack(m *message.Message, err error) {
+	m.Metadata[attrVerdict] = string(classify(err))
+	m.Metadata[attrReason] = firstLine(err.Error(), maxReasonLength)
 	m.Nack()
 }
 
-// refusal reads what refuse noted, once the message is nacked.
-func refusal(m *message.Message) *RefusedError {
+// nackError reads what refuse noted, once the message is nacked.
+func nackError(m *message.Message) *RefusedError {
 	v := verdict(m.Metadata[attrVerdict])
 	if v == "" {
-		v = refused // by somebody else's handler, who said no more
+		v = verdictRejected // by somebody else's handler, who said no more
 	}
 	return &RefusedError{verdict: v, reason: m.Metadata[attrReason]}
 }

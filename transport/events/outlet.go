@@ -100,7 +100,7 @@ func (l *line) dropOldest(ctx context.Context, n int) error {
 		}
 	}()
 	for after := int64(0); len(gone) < n; {
-		oldest, err := l.outbox.store.trimmed.DropOldest(ctx, l.name, after, min(n-len(gone), tidyBatch))
+		oldest, err := l.outbox.store.trimmed.DropOldest(ctx, l.name, after, min(n-len(gone), cleanupBatchSize))
 		if err != nil || len(oldest) == 0 {
 			return err
 		}
@@ -136,7 +136,7 @@ func (l *line) tellDropped(ctx context.Context, before dropped) {
 
 // noteReplayed forgets what was dropped when its first event comes again, by a replay that was made after its last. Both ids are UUIDv7s.
 // If the first cannot come again, any of them will do.
-func (l *line) noteReplayed(it *item) {
+func (l *line) noteReplayed(it *queuedDelivery) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	d := &l.outlet.dropped
@@ -149,23 +149,23 @@ func (l *line) noteReplayed(it *item) {
 //
 // Each event lowers the rate only once. If it is refused again while others pass, the limit may concern only that event, which then backs
 // off by itself. A receiver that takes nothing is down rather than slow: the line backs off, and keeps its rate for later.
-func (l *line) adjustRate(ctx context.Context, began time.Time, sent []*item, failures []error) {
+func (l *line) adjustRate(ctx context.Context, began time.Time, sent []*queuedDelivery, failures []error) {
 	l.mu.Lock()
 	accepted := len(sent)
-	var refused *item
+	var refused *queuedDelivery
 	var refusal *RefusedError
 	for i, failure := range failures {
 		if failure != nil {
 			accepted--
 		}
-		if r, ok := errors.AsType[*RefusedError](failure); ok && r.eventsPerRequest > 0 && (!sent[i].slowed || !l.passed(sent[i])) {
-			sent[i].rests = 0 // the event is not to blame, so its own backoff does not grow
+		if r, ok := errors.AsType[*RefusedError](failure); ok && r.eventsPerRequest > 0 && (!sent[i].loweredRate || !l.passed(sent[i])) {
+			sent[i].postponements = 0 // the event is not to blame, so its own backoff does not grow
 			refused, refusal = cmp.Or(refused, sent[i]), r
 		}
 	}
 	lowered := l.throttle.record(began, accepted, refusal)
 	if lowered {
-		refused.slowed = true
+		refused.loweredRate = true
 	}
 	l.mu.Unlock()
 	if lowered && l.outlet.limited.again(refusal) {

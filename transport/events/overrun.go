@@ -9,11 +9,11 @@ import (
 	"time"
 )
 
-// overruns bounds the time that handlers take in their transaction, and knows those that have passed it and not returned. A handler
+// watchdog bounds the time that handlers take in their transaction, and knows those that have passed it and not returned. A handler
 // cannot be left behind: it has the module's connection, and would go on to write in somebody else's transaction.
-type overruns struct {
-	limit time.Duration
-	log   *slog.Logger
+type watchdog struct {
+	timeout time.Duration
+	log     *slog.Logger
 
 	mu    sync.Mutex
 	stuck map[Receipt]bool
@@ -21,55 +21,55 @@ type overruns struct {
 
 // run runs a handler with a context that ends at the limit, and reports whether it did. The context does not end when the handler
 // returns in time.
-func (o *overruns) run(ctx context.Context, r Receipt, handle func(context.Context) error) (overran bool, err error) {
+func (w *watchdog) run(ctx context.Context, r Receipt, handle func(context.Context) error) (timedOut bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	timer := time.AfterFunc(o.limit, func() {
-		o.set(r, true)
-		o.log.ErrorContext(ctx, "an event handler holds its transaction for longer than delivery.timeout, and writes of the module wait for it",
-			"subscriber", r.Subscriber, "event", r.Event, "limit", o.limit,
+	timer := time.AfterFunc(w.timeout, func() {
+		w.setStuck(r, true)
+		w.log.ErrorContext(ctx, "an event handler holds its transaction for longer than delivery.timeout, and writes of the module wait for it",
+			"subscriber", r.Subscriber, "event", r.Event, "limit", w.timeout,
 			"hint", "holon events drop "+r.Event+" --subscriber "+r.Subscriber+"; if the handler does not return, restart this node with HOLON_DELIVERY_PARK="+r.Event)
 		cancel(context.DeadlineExceeded)
 	})
 	defer func() {
-		if overran = !timer.Stop(); overran {
+		if timedOut = !timer.Stop(); timedOut {
 			<-ctx.Done()
-			o.set(r, false)
+			w.setStuck(r, false)
 		}
 	}()
 	return false, handle(ctx)
 }
 
-func (o *overruns) set(r Receipt, stuck bool) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+func (w *watchdog) setStuck(r Receipt, stuck bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	if stuck {
-		o.stuck[r] = true
+		w.stuck[r] = true
 	} else {
-		delete(o.stuck, r)
+		delete(w.stuck, r)
 	}
 }
 
-// any returns the receipt of a handler that is stuck.
-func (o *overruns) any() (r Receipt, found bool) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	for r := range o.stuck {
+// anyStuck returns the receipt of a handler that is stuck.
+func (w *watchdog) anyStuck() (r Receipt, found bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for r := range w.stuck {
 		return r, true
 	}
 	return r, false
 }
 
-// stuckOn returns the refusal of an event whose handler is stuck, nil for another event.
-func (o *overruns) stuckOn(r Receipt) error {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if !o.stuck[r] {
+// stuckError returns the refusal of an event whose handler is stuck, nil for another event.
+func (w *watchdog) stuckError(r Receipt) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.stuck[r] {
 		return nil
 	}
-	return o.refusal(errors.New("it ignores its context, and has not returned"))
+	return w.timeoutError(errors.New("it ignores its context, and has not returned"))
 }
 
-// refusal is the error of a handler that has passed the limit. It counts as an attempt, whatever the code of err.
-func (o *overruns) refusal(err error) error {
-	return fmt.Errorf("the handler takes longer than delivery.timeout (%s) in its transaction: %s", o.limit, err.Error())
+// timeoutError is the error of a handler that has passed the limit. It counts as an attempt, whatever the code of err.
+func (w *watchdog) timeoutError(err error) error {
+	return fmt.Errorf("the handler takes longer than delivery.timeout (%s) in its transaction: %s", w.timeout, err.Error())
 }

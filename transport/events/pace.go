@@ -2,72 +2,72 @@ package events
 
 import "time"
 
-// pace says how an applier divides effects into transactions. A file has one writer, so there it is one batch after the other. So it is on a
+// batchSizer says how an applier divides effects into transactions. A file has one writer, so there it is one batch after the other. So it is on a
 // server as long as handlers only write: their statements travel together. But a handler that reads waits for a round trip each time, and then
 // several small batches run at once. The server keeps them in one order. If it has to undo many for that, it is one batch again for a while.
-type pace struct {
-	// width is how many batches are written at once, and size how many effects each has at most.
-	width, size int
-	shared      bool
-	// limit caps the size after conflicts. It drops to half of a contended batch, and rises by one with each batch after that.
-	limit int
-	// undone rises with each run of a batch that was undone, and falls with each batch that needed only one.
-	undone int
-	// narrowUntil is when several batches may be tried again.
-	narrowUntil time.Time
+type batchSizer struct {
+	// concurrency is how many batches are written at once, and size how many effects each has at most.
+	concurrency, size int
+	shared            bool
+	// sizeLimit caps the size after conflicts. It drops to half of a contended batch, and rises by one with each batch after that.
+	sizeLimit int
+	// rollbackScore rises with each run of a batch that was undone, and falls with each batch that needed only one.
+	rollbackScore int
+	// serialUntil is when several batches may be tried again.
+	serialUntil time.Time
 }
 
 const (
 	// The sizes of batches: in a file, on a server, and on a server when handlers wait, which keeps rows locked.
-	fileBatch, serverBatch, waitingBatch = 128, 512, 64
-	// wideBatches of wideBatch effects run at once. The more effects are under way, the likelier two change the same row.
-	wideBatches, wideBatch = 8, 2
-	// roundTrip is the least time that a handler takes which waits for a server.
-	roundTrip = 150 * time.Microsecond
-	// contendedRuns is how often a batch may run before it is divided.
-	contendedRuns = 4
-	// Batches run one at a time for narrowFor when undone has reached undoneLimit.
-	undoneLimit = 24
-	narrowFor   = 30 * time.Second
+	sqliteBatchSize, postgresBatchSize, readingBatchSize = 128, 512, 64
+	// parallelBatches of parallelBatchSize effects run at once. The more effects are under way, the likelier two change the same row.
+	parallelBatches, parallelBatchSize = 8, 2
+	// minRoundTrip is the least time that a handler takes which waits for a server.
+	minRoundTrip = 150 * time.Microsecond
+	// maxBatchRuns is how often a batch may run before it is divided.
+	maxBatchRuns = 4
+	// Batches run one at a time for serialPeriod when undone has reached maxRollbackScore.
+	maxRollbackScore = 24
+	serialPeriod     = 30 * time.Second
 )
 
-func newPace(shared bool) pace {
+func newBatchSizer(shared bool) batchSizer {
 	if shared {
-		return pace{width: 1, size: waitingBatch, limit: serverBatch, shared: true}
+		return batchSizer{concurrency: 1, size: readingBatchSize, sizeLimit: postgresBatchSize, shared: true}
 	}
-	return pace{width: 1, size: fileBatch, limit: serverBatch}
+	return batchSizer{concurrency: 1, size: sqliteBatchSize, sizeLimit: postgresBatchSize}
 }
 
 // nextSize is how many effects the next batch may have.
-func (p *pace) nextSize() int { return min(p.size, p.limit) }
+func (s *batchSizer) nextSize() int { return min(s.size, s.sizeLimit) }
 
-// learn sets the pace by a batch that has ended.
-func (p *pace) learn(batch []*turn, now time.Time) {
-	p.limit = min(p.limit+1, serverBatch)
+// observe sets the pace by a batch that has ended.
+func (s *batchSizer) observe(batch []*pendingEffect, now time.Time) {
+	s.sizeLimit = min(s.sizeLimit+1, postgresBatchSize)
 	ran, waited, runs := 0, 0, 0
-	for _, t := range batch {
-		ran, runs = ran+min(t.runs, 1), max(runs, t.runs)
-		if t.took >= roundTrip {
+	for _, effect := range batch {
+		ran, runs = ran+min(effect.runs, 1), max(runs, effect.runs)
+		if effect.lastDuration >= minRoundTrip {
 			waited++
 		}
 	}
-	if !p.shared || ran == 0 {
+	if !s.shared || ran == 0 {
 		return
 	}
-	if runs == 1 || p.width == 1 {
-		p.undone = max(p.undone-1, 0)
+	if runs == 1 || s.concurrency == 1 {
+		s.rollbackScore = max(s.rollbackScore-1, 0)
 	} else {
-		p.undone += runs - 1
+		s.rollbackScore += runs - 1
 	}
-	if p.undone >= undoneLimit {
-		p.undone, p.narrowUntil = 0, now.Add(narrowFor)
+	if s.rollbackScore >= maxRollbackScore {
+		s.rollbackScore, s.serialUntil = 0, now.Add(serialPeriod)
 	}
 	switch {
 	case 2*waited <= ran:
-		p.width, p.size = 1, serverBatch
-	case now.Before(p.narrowUntil):
-		p.width, p.size = 1, waitingBatch
+		s.concurrency, s.size = 1, postgresBatchSize
+	case now.Before(s.serialUntil):
+		s.concurrency, s.size = 1, readingBatchSize
 	default:
-		p.width, p.size = wideBatches, wideBatch
+		s.concurrency, s.size = parallelBatches, parallelBatchSize
 	}
 }

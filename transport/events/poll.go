@@ -140,8 +140,8 @@ func (l *line) revise(r Revision) {
 // forgetRead forgets what is not in flight, and how far the log was read. The caller holds mu.
 func (l *line) forgetRead() {
 	s := &l.shared
-	for _, it := range l.lanes.forget() {
-		delete(s.known, deliveryKey{it.ID, it.EventID})
+	for _, d := range l.lanes.clearIdle() {
+		delete(s.known, deliveryKey{d.ID, d.EventID})
 	}
 	for key := range s.known {
 		s.known[key] = earlier
@@ -173,14 +173,14 @@ func (l *line) fillShared(ctx context.Context) time.Time {
 // mayRead reports whether there is anything to read for, and room for it. The caller holds mu, and begins the read if so.
 func (l *line) mayRead(ctx context.Context) bool {
 	s := &l.shared
-	if l.lanes.outdated {
+	if l.lanes.hasOutdated {
 		l.forgetRead()
 	}
 	for _, key := range s.landed { // a read that begins now does not see them any more
 		delete(s.known, key)
 	}
 	s.landed = s.landed[:0]
-	return len(s.shards) > 0 && l.lanes.size <= l.lanes.limit/2 && len(l.lanes.ready.first) < fillBatch &&
+	return len(s.shards) > 0 && l.lanes.size <= l.lanes.limit/2 && len(l.lanes.firstAttempts.regular) < fillBatch &&
 		l.reads.left(time.Now()) == 0 && ctx.Err() == nil
 }
 
@@ -195,7 +195,7 @@ func (l *line) poll(ctx context.Context) bool {
 	if s.polled, s.hinted = time.Now(), false; s.polled.Sub(s.swept) >= sweepEvery {
 		s.floor, s.swept = 0, s.polled
 	}
-	p := Poll{Subscriber: l.name, Shards: s.shards, After: s.floor, Limit: fillBatch, Events: l.lanes.loaded+fillBatch <= payloadLimit}
+	p := Poll{Subscriber: l.name, Shards: s.shards, After: s.floor, Limit: fillBatch, Events: l.lanes.loadedEvents+fillBatch <= maxLoadedEvents}
 	for key, v := range s.known {
 		if key.id > s.floor && v != earlier {
 			p.SkipIDs = append(p.SkipIDs, key.id)

@@ -60,8 +60,8 @@ func (plain) instances(string) []string                                   { retu
 // inquiredSource is a message.Subscriber that also brings a Publisher's questions to the intake.
 type inquiredSource interface {
 	// attach has Since and Ask answered for a subscriber until detach.
-	attach(h *handling, since map[string]time.Time)
-	detach(h *handling)
+	attach(h *subscriberHandler, since map[string]time.Time)
+	detach(h *subscriberHandler)
 }
 
 var _ inquiredSource = (*Local)(nil)
@@ -90,8 +90,8 @@ type plainCarrier struct{ Transport }
 
 func (plainCarrier) Instances(string) []string { return nil }
 
-func (c plainCarrier) CarryTo(ctx context.Context, _, subscriber string, batch []byte, take func([]byte) error) error {
-	return c.Carry(ctx, subscriber, batch, take)
+func (c plainCarrier) CarryTo(ctx context.Context, _, subscriber string, batch []byte, onResponse func([]byte) error) error {
+	return c.Carry(ctx, subscriber, batch, onResponse)
 }
 
 func (plainCarrier) CarryFirst(context.Context, string, []byte, func([]byte) error) error {

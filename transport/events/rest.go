@@ -79,40 +79,40 @@ func jitter(d time.Duration) time.Duration {
 // rest gets long, a whole batch asks, and eight of those that were refused before, each time others than the last: so an
 // event that is new is asked about at the next probe, whatever waits before it, and the price of a probe is some tens of
 // undone transactions every ten seconds.
-func (l *line) probe(now time.Time, n, m int) (fresh, tried []*item) {
+func (l *line) probe(now time.Time, n, m int) (fresh, tried []*queuedDelivery) {
 	if l.probes > 0 {
-		return l.lanes.take(now, 0, 0) // none, but what has become due no longer wakes the line
+		return l.lanes.takeDue(now, 0, 0) // none, but what has become due no longer wakes the line
 	}
 	if l.rest.long() {
-		fresh, tried = l.lanes.take(now, n, m)
-	} else if fresh, _ = l.lanes.take(now, min(n, 1), 0); len(fresh) == 0 {
-		_, tried = l.lanes.take(now, 0, min(m, 1))
+		fresh, tried = l.lanes.takeDue(now, n, m)
+	} else if fresh, _ = l.lanes.takeDue(now, min(n, 1), 0); len(fresh) == 0 {
+		_, tried = l.lanes.takeDue(now, 0, min(m, 1))
 	}
 	if len(fresh) > 0 {
-		fresh[0].probe = true
+		fresh[0].isProbe = true
 		l.probes++
 	}
-	for _, it := range tried { // each goes alone
-		it.probe = true
+	for _, d := range tried { // each goes alone
+		d.isProbe = true
 		l.probes++
 	}
 	return fresh, tried
 }
 
 // unreachable puts back what could not be handed over.
-func (l *line) unreachable(ctx context.Context, batch []*item, why error) {
+func (l *line) unreachable(ctx context.Context, batch []*queuedDelivery, why error) {
 	l.metrics.unreachable(len(batch))
 	l.putBack(ctx, batch, why)
 }
 
 // putBack puts back what nobody has refused, in its order and with no attempt counted. The line rests a while.
-func (l *line) putBack(ctx context.Context, batch []*item, why error) {
+func (l *line) putBack(ctx context.Context, batch []*queuedDelivery, why error) {
 	l.mu.Lock()
 	now := time.Now()
-	l.rest.more(now, brief(why.Error(), maxWhy))
-	for _, it := range batch {
-		it.off = now
-		l.lanes.later(it, l.rest.until)
+	l.rest.more(now, firstLine(why.Error(), maxPauseReasonLength))
+	for _, d := range batch {
+		d.postponedAt = now
+		l.lanes.requeue(d, l.rest.until)
 	}
 	long := l.rest.long()
 	l.mu.Unlock()
@@ -135,7 +135,7 @@ func (l *line) obey(ctx context.Context, failures ...error) {
 	}
 	l.mu.Lock()
 	now := time.Now()
-	l.rest.more(now, brief(why.Error(), maxWhy))
+	l.rest.more(now, firstLine(why.Error(), maxPauseReasonLength))
 	if until := now.Add(longest); until.After(l.rest.asked) {
 		l.rest.asked = until
 	}
@@ -166,11 +166,11 @@ func (l *line) reached(ctx context.Context) {
 }
 
 // landed notes that a hand-over is over, whatever became of it.
-func (l *line) landed(batch []*item) {
+func (l *line) landed(batch []*queuedDelivery) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if batch[0].probe {
-		batch[0].probe = false
+	if batch[0].isProbe {
+		batch[0].isProbe = false
 		l.probes--
 	}
 }
@@ -191,7 +191,7 @@ const sideInDoubt = time.Minute
 // tookNone reports whether every answer to a Publish is "not now".
 func tookNone(failures []error) bool {
 	return failures != nil && !slices.ContainsFunc(failures, func(failure error) bool {
-		return failure == nil || verdictOf(failure) != notNow
+		return failure == nil || verdictOf(failure) != verdictPostponed
 	})
 }
 
@@ -203,20 +203,20 @@ func tookNone(failures []error) bool {
 // it may be a disk that had room for a few: they have the line rest once more, and are known for what they are the next
 // time. So those that are stuck cost the others a pause or two, and a full disk is not asked about each event again and
 // again.
-func (l *line) nothingNow(sent []*item) bool {
+func (l *line) nothingNow(sent []*queuedDelivery) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	several := len(sent) > 1
 	rests := l.rest.on() || len(l.lanes.byKey) > 1 && time.Since(l.took) >= sideInDoubt
-	for _, it := range sent {
-		if it.rests == 0 && (several || !l.passed(it)) {
+	for _, d := range sent {
+		if d.postponements == 0 && (several || !l.passed(d)) {
 			rests = true
 		}
 	}
-	if rests && !sent[0].probe { // a probe that is refused tells no more of its events than the rest did
-		for _, it := range sent {
-			if l.passed(it) {
-				it.rests++
+	if rests && !sent[0].isProbe { // a probe that is refused tells no more of its events than the rest did
+		for _, d := range sent {
+			if l.passed(d) {
+				d.postponements++
 			}
 		}
 	}
@@ -224,4 +224,6 @@ func (l *line) nothingNow(sent []*item) bool {
 }
 
 // passed reports whether others were taken since an item was put off last. The caller holds mu.
-func (l *line) passed(it *item) bool { return !it.off.IsZero() && l.took.After(it.off) }
+func (l *line) passed(d *queuedDelivery) bool {
+	return !d.postponedAt.IsZero() && l.took.After(d.postponedAt)
+}

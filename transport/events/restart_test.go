@@ -180,17 +180,17 @@ func TestNodeKeepsNoOldRun(t *testing.T) {
 	h := newHouse(t)
 	var gone []func() bool
 	for _, start := range []bool{true, false} {
-		box, err := events.NewOutbox(h.outboxParams())
+		o, err := events.NewOutbox(h.outboxParams())
 		require.NoError(t, err)
 		state := new([64]byte) // stands for all that the module's handlers refer to
 		in := h.forgetfulIntake(t, func(context.Context, []string) error { state[0]++; return nil })
 		if start {
 			require.NoError(t, in.Start(t.Context()))
-			require.NoError(t, box.Start(t.Context()))
-			box.Stop()
+			require.NoError(t, o.Start(t.Context()))
+			o.Stop()
 			in.Stop()
 		}
-		gone = append(gone, collected(box), collected(in), collected(state))
+		gone = append(gone, collected(o), collected(in), collected(state))
 	}
 	for _, isGone := range gone {
 		require.Eventually(t, isGone, 10*time.Second, 10*time.Millisecond)

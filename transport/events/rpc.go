@@ -15,12 +15,12 @@ import (
 
 // What a subscriber's batches are called on their way between nodes; no method is named like that. Nodes of the first release
 // know the second name only, and read nothing but its form.
-func batches(subscriber string) string      { return subscriber + "#batches" }
-func firstBatches(subscriber string) string { return subscriber + "#events" }
+func batchMethod(subscriber string) string       { return subscriber + "#batches" }
+func legacyBatchMethod(subscriber string) string { return subscriber + "#events" }
 
-// rpcCarrier takes batches to other nodes on the same roads as calls.
-type rpcCarrier struct {
-	d *rpc.Dispatcher
+// rpcTransport takes batches to other nodes on the same roads as calls.
+type rpcTransport struct {
+	dispatcher *rpc.Dispatcher
 	// remote is nil on a node that knows no others.
 	remote *rpc.Remote
 	// affinity has the subscribers whose batches all go to one instance: two would roll back each other's transactions. The relay divides jobs.
@@ -28,21 +28,21 @@ type rpcCarrier struct {
 }
 
 var (
-	_ InstanceTransport = rpcCarrier{}
-	_ FirstTransport    = rpcCarrier{}
+	_ InstanceTransport = rpcTransport{}
+	_ FirstTransport    = rpcTransport{}
 )
 
-func (c rpcCarrier) Carry(ctx context.Context, subscriber string, batch []byte, take func([]byte) error) error {
-	return c.CarryTo(ctx, c.affinity[subscriber], subscriber, batch, take)
+func (t rpcTransport) Carry(ctx context.Context, subscriber string, batch []byte, onResponse func([]byte) error) error {
+	return t.CarryTo(ctx, t.affinity[subscriber], subscriber, batch, onResponse)
 }
 
 // Instances leaves out those that drain or have failed.
-func (c rpcCarrier) Instances(subscriber string) (ids []string) {
-	if c.remote == nil {
+func (t rpcTransport) Instances(subscriber string) (ids []string) {
+	if t.remote == nil {
 		return nil
 	}
 	module, _, _ := strings.Cut(subscriber, ".")
-	for _, s := range c.remote.States(module) {
+	for _, s := range t.remote.States(module) {
 		if !s.Instance.Draining && !time.Now().Before(s.Until) {
 			ids = append(ids, s.Instance.ID)
 		}
@@ -50,21 +50,21 @@ func (c rpcCarrier) Instances(subscriber string) (ids []string) {
 	return ids
 }
 
-func (c rpcCarrier) CarryTo(ctx context.Context, instance, subscriber string, batch []byte, take func([]byte) error) error {
-	err := c.d.SendRawFor(ctx, instance, contract.Node, batches(subscriber), batch, take)
+func (t rpcTransport) CarryTo(ctx context.Context, instance, subscriber string, batch []byte, onResponse func([]byte) error) error {
+	err := t.dispatcher.SendRawFor(ctx, instance, contract.Node, batchMethod(subscriber), batch, onResponse)
 	if errors.Is(err, rpc.ErrUnknownMethod) {
 		return fmt.Errorf("%w: %w", ErrFirstRelease, err)
 	}
 	return err
 }
 
-func (c rpcCarrier) CarryFirst(ctx context.Context, subscriber string, batch []byte, take func([]byte) error) error {
-	return c.d.SendRaw(ctx, contract.Node, firstBatches(subscriber), batch, take)
+func (t rpcTransport) CarryFirst(ctx context.Context, subscriber string, batch []byte, onResponse func([]byte) error) error {
+	return t.dispatcher.SendRaw(ctx, contract.Node, legacyBatchMethod(subscriber), batch, onResponse)
 }
 
 // NewTransport returns the Carrier of a node. remote is nil on a node that knows no others. Subscribers are those of every module of the binary.
 func NewTransport(d *rpc.Dispatcher, remote *rpc.Remote, subscribers []contract.Subscriber) Transport {
-	c := rpcCarrier{d: d, remote: remote, affinity: make(map[string]string)}
+	c := rpcTransport{dispatcher: d, remote: remote, affinity: make(map[string]string)}
 	for _, s := range subscribers {
 		if concurrencyOf(s) == 0 {
 			c.affinity[s.Name] = s.Name
@@ -77,14 +77,14 @@ func NewTransport(d *rpc.Dispatcher, remote *rpc.Remote, subscribers []contract.
 func (l *Local) Register(d *rpc.Dispatcher, subscribers []contract.Subscriber) error {
 	var errs []error
 	for _, s := range subscribers {
-		take := func(ctx context.Context, r *wire.Request, reply *bytes.Buffer) error {
+		handle := func(ctx context.Context, r *wire.Request, reply *bytes.Buffer) error {
 			err := l.ReceiveFrom(ctx, s.Name, r.Peer.Speaks, r.Body, reply)
 			if errors.Is(err, ErrNobody) {
 				return wire.NotBegun(err)
 			}
 			return err
 		}
-		errs = append(errs, d.HandleRaw(batches(s.Name), take), d.HandleRaw(firstBatches(s.Name), take))
+		errs = append(errs, d.HandleRaw(batchMethod(s.Name), handle), d.HandleRaw(legacyBatchMethod(s.Name), handle))
 	}
 	return errors.Join(errs...)
 }

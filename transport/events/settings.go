@@ -46,8 +46,8 @@ const (
 	sharedBatch, sharedRoom = 256, 1024
 	// slowAfter is when a Publish gives its slot back although it is not over. Its deliveries still count as in flight.
 	slowAfter = 250 * time.Millisecond
-	// askAgain is the pause before an event is handed over again whose job is at work.
-	askAgain = time.Second
+	// jobPollInterval is the pause before an event is handed over again whose job is at work.
+	jobPollInterval = time.Second
 	// defaultConcurrency is that of a subscriber that declares only a time limit. maxConcurrency is a quarter of the calls that a node takes
 	// at once: the hand-over of each job is one. A line has no more in flight, however many instances there are.
 	defaultConcurrency = 64
@@ -75,13 +75,13 @@ const (
 	upgradePause = time.Minute
 	// answerGrace is how much longer than the handler's time the relay waits for an answer.
 	answerGrace = 5 * time.Second
-	// maxData bounds an event's payload, in bytes.
-	maxData = 256 << 10
-	// inboxGrace is how much longer than events their receipts are kept, so that no event outlives its receipt.
-	inboxGrace = 24 * time.Hour
-	// tidyEvery is how often what is no longer kept is removed, tidyBatch how much in one transaction.
-	tidyEvery = 10 * time.Minute
-	tidyBatch = 500
+	// maxPayload bounds an event's payload, in bytes.
+	maxPayload = 256 << 10
+	// receiptGrace is how much longer than events their receipts are kept, so that no event outlives its receipt.
+	receiptGrace = 24 * time.Hour
+	// cleanupInterval is how often what is no longer kept is removed, cleanupBatchSize how much in one transaction.
+	cleanupInterval  = 10 * time.Minute
+	cleanupBatchSize = 500
 )
 
 // concurrencyOf returns how many jobs of a subscriber run at once, 0 for a subscriber that declares no limits.
@@ -92,8 +92,8 @@ func concurrencyOf(s contract.Subscriber) int {
 	return max(s.Concurrency, 0)
 }
 
-// checkLimits refuses limits that a subscriber cannot have meant.
-func checkLimits(s contract.Subscriber) error {
+// validateLimits refuses limits that a subscriber cannot have meant.
+func validateLimits(s contract.Subscriber) error {
 	switch {
 	case s.Timeout != 0 && s.Timeout < time.Millisecond:
 		return fmt.Errorf("subscriber %q has the Timeout %s: give it a unit, as in 5 * time.Minute, or leave it out", s.Name, s.Timeout)

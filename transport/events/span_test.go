@@ -29,8 +29,8 @@ func traced(t *testing.T, handle func(context.Context, sale) error) (*house, *sd
 	return h, provider, out
 }
 
-// attributes are those of a span, by name.
-func attributes(s tracetest.SpanStub) map[string]any {
+// maxAttributes are those of a span, by name.
+func maxAttributes(s tracetest.SpanStub) map[string]any {
 	out := make(map[string]any)
 	for _, a := range s.Attributes {
 		out[string(a.Key)] = a.Value.AsInterface()
@@ -57,7 +57,7 @@ func TestSpan(t *testing.T) {
 		require.Equal(t, map[string]any{
 			"messaging.system": "holon", "messaging.destination.name": "shop.sold", "messaging.message.id": h.sales(t)[0].ID,
 			"holon.subscriber": "till.ledger", "holon.key": "a", "holon.again": false,
-		}, attributes(span))
+		}, maxAttributes(span))
 		require.Contains(t, h.postings(t)[0].Trace, span.SpanContext.SpanID().String())
 	})
 }
@@ -84,7 +84,7 @@ func TestSpanOfAnEventThatComesAgain(t *testing.T) {
 		m := events.ToMessage(&h.sales(t)[0], "")
 		m.SetContext(t.Context())
 		require.NoError(t, h.local.Publish(ledger.Name, m))
-		require.Equal(t, true, attributes(out.GetSpans()[1])["holon.again"])
+		require.Equal(t, true, maxAttributes(out.GetSpans()[1])["holon.again"])
 	})
 }
 

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// usual stands for the instance that gets a subscriber's events when nobody chooses: this process if it runs the subscriber.
-const usual = ""
+// defaultInstance stands for the instance that gets a subscriber's events when nobody chooses: this process if it runs the subscriber.
+const defaultInstance = ""
 
 // spreader is a Publisher that reaches each instance of a subscriber's module. It finds the one to use in the context of the messages.
 type spreader interface {
@@ -48,7 +48,7 @@ func (s *spread) usable(now time.Time) []string {
 	all := s.list()
 	maps.DeleteFunc(s.rests, func(instance string, _ *rest) bool { return !slices.Contains(all, instance) })
 	if len(all) == 0 {
-		return []string{usual}
+		return []string{defaultInstance}
 	}
 	awake := slices.DeleteFunc(slices.Clone(all), func(instance string) bool { return s.resting(now, instance) })
 	if len(awake) == 0 {
@@ -66,12 +66,12 @@ func (s *spread) resting(now time.Time, instance string) bool {
 func (s *spread) freest(now time.Time, leaveOut ...string) (instance string, room bool) {
 	usable := slices.DeleteFunc(s.usable(now), func(instance string) bool { return slices.Contains(leaveOut, instance) })
 	if len(usable) == 0 {
-		return usual, false
+		return defaultInstance, false
 	}
 	rand.Shuffle(len(usable), func(i, j int) { usable[i], usable[j] = usable[j], usable[i] })
 	instance = usable[0]
 	for _, other := range usable[1:] {
-		if more := s.jobs[other] - s.jobs[instance]; more < 0 || more == 0 && other == usual {
+		if more := s.jobs[other] - s.jobs[instance]; more < 0 || more == 0 && other == defaultInstance {
 			instance = other
 		}
 	}

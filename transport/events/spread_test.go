@@ -62,18 +62,18 @@ func (c *crew) Instances(string) []string {
 	return c.names
 }
 
-func (c *crew) Carry(ctx context.Context, subscriber string, batch []byte, take func([]byte) error) error {
-	return c.CarryTo(ctx, "n1", subscriber, batch, take)
+func (c *crew) Carry(ctx context.Context, subscriber string, batch []byte, onResponse func([]byte) error) error {
+	return c.CarryTo(ctx, "n1", subscriber, batch, onResponse)
 }
 
-func (c *crew) CarryTo(ctx context.Context, instance, subscriber string, batch []byte, take func([]byte) error) error {
+func (c *crew) CarryTo(ctx context.Context, instance, subscriber string, batch []byte, onResponse func([]byte) error) error {
 	c.mu.Lock()
 	r := c.roads[instance]
 	c.mu.Unlock()
 	if r == nil {
 		return errors.New("no such instance")
 	}
-	return r.Carry(ctx, subscriber, batch, take)
+	return r.Carry(ctx, subscriber, batch, onResponse)
 }
 
 // runs counts the jobs that all instances have begun.

@@ -25,32 +25,32 @@ type Handler struct {
 // handle must wait for nothing but its own statements, because the module's other writes wait for it. Its context ends after
 // delivery.timeout.
 func On[E any](t contract.Topic[E], handle func(ctx context.Context, e E) error) Handler {
-	return Handler{topic: t.Info(), handle: typed(handle)}
+	return Handler{topic: t.Info(), handle: decoding(handle)}
 }
 
 // OnPrepared is [On] with a step before the transaction, for calls of other modules and for long work. prepare may run again for the same
 // event, even after handle has run, so it must be idempotent. Its context ends after the subscriber's Timeout, or when the node stops. If
 // it returns nil later than that, the event still has its effect.
 func OnPrepared[E any](t contract.Topic[E], prepare, handle func(ctx context.Context, e E) error) Handler {
-	return Handler{topic: t.Info(), prepare: typed(prepare), handle: typed(handle)}
+	return Handler{topic: t.Info(), prepare: decoding(prepare), handle: decoding(handle)}
 }
 
-// typed decodes an event's payload. Unknown fields are ignored: the other side may be a release newer.
-func typed[E any](fn func(context.Context, E) error) func(context.Context, *Event) error {
+// decoding decodes an event's payload. Unknown fields are ignored: the other side may be a release newer.
+func decoding[E any](fn func(context.Context, E) error) func(context.Context, *Event) error {
 	return func(ctx context.Context, event *Event) error {
-		if err := badMessage(event.Data); err != nil {
+		if err := badMessageError(event.Data); err != nil {
 			return err
 		}
 		var e E
 		if err := json.Unmarshal(event.Data, &e); err != nil {
-			return fmt.Errorf("%w: decode %s: %w", errHopeless, event.Topic, err)
+			return fmt.Errorf("%w: decode %s: %w", errPermanent, event.Topic, err)
 		}
 		return fn(ctx, e)
 	}
 }
 
-// errHopeless is in the chain of a refusal that no repetition will change: the event is parked at once.
-var errHopeless = errors.New("trying again is of no use")
+// errPermanent is in the chain of a refusal that no repetition will change: the event is parked at once.
+var errPermanent = errors.New("trying again is of no use")
 
 // Subscription is a subscriber together with its handlers.
 type Subscription struct {

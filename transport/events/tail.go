@@ -17,56 +17,56 @@ import (
 //
 // The wait also ends when an outbox stops. The cursor keeps its place in a log that is closed or missing, so it can be given to
 // the office that has the module's next outbox.
-func (o *Admin) Tail(ctx context.Context, cursor string, limit int, wait time.Duration) ([]Event, string, error) {
-	after, err := readCursor(cursor)
+func (a *Admin) Tail(ctx context.Context, cursor string, limit int, wait time.Duration) ([]Event, string, error) {
+	after, err := parseCursor(cursor)
 	if err != nil {
 		return nil, "", err
 	}
 	waiting, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	for stopped := o.stopped(); ; {
+	for stopped := a.countStopped(); ; {
 		// The signals are taken before looking, so that nothing is missed in between.
-		signals := []reflect.SelectCase{receiving(waiting.Done())}
-		for _, box := range o.outboxes {
-			signals = append(signals, receiving(box.tell.Next()))
+		signals := []reflect.SelectCase{receiveCase(waiting.Done())}
+		for _, o := range a.outboxes {
+			signals = append(signals, receiveCase(o.tell.Next()))
 		}
-		out, err := o.since(ctx, after, limit)
-		if err != nil || len(out) > 0 || o.stopped() != stopped {
-			return out, writeCursor(after), err
+		out, err := a.readAfter(ctx, after, limit)
+		if err != nil || len(out) > 0 || a.countStopped() != stopped {
+			return out, formatCursor(after), err
 		}
 		if chosen, _, _ := reflect.Select(signals); chosen == 0 {
-			return nil, writeCursor(after), nil
+			return nil, formatCursor(after), nil
 		}
 	}
 }
 
-func receiving(signal <-chan struct{}) reflect.SelectCase {
+func receiveCase(signal <-chan struct{}) reflect.SelectCase {
 	return reflect.SelectCase{Dir: reflect.SelectRecv, Chan: reflect.ValueOf(signal)}
 }
 
-// stopped counts the outboxes that have stopped.
-func (o *Admin) stopped() (n int) {
-	for _, box := range o.outboxes {
-		if box.stopped.Load() {
+// countStopped counts the outboxes that have stopped.
+func (a *Admin) countStopped() (n int) {
+	for _, o := range a.outboxes {
+		if o.stopped.Load() {
 			n++
 		}
 	}
 	return n
 }
 
-// since reads what each log has after its place, and moves the places on.
-func (o *Admin) since(ctx context.Context, after map[string]string, limit int) ([]Event, error) {
+// readAfter reads what each log has after its place, and moves the places on.
+func (a *Admin) readAfter(ctx context.Context, after map[string]string, limit int) ([]Event, error) {
 	var out []Event
-	for _, box := range o.outboxes {
-		events, err := box.store.Tail(ctx, after[box.module], limit)
+	for _, o := range a.outboxes {
+		events, err := o.store.Tail(ctx, after[o.module], limit)
 		switch {
-		case err != nil && box.stopped.Load(): // its store is closed
+		case err != nil && o.stopped.Load(): // its store is closed
 		case err != nil:
-			return nil, fmt.Errorf("follow events of %s: %w", box.module, err)
+			return nil, fmt.Errorf("follow events of %s: %w", o.module, err)
 		case len(events) > 0:
-			after[box.module] = events[len(events)-1].ID
-		case after[box.module] == "":
-			after[box.module] = start
+			after[o.module] = events[len(events)-1].ID
+		case after[o.module] == "":
+			after[o.module] = emptyLogCursor
 		}
 		out = append(out, events...)
 	}
@@ -74,11 +74,11 @@ func (o *Admin) since(ctx context.Context, after map[string]string, limit int) (
 	return out, nil
 }
 
-// start stands in a cursor for a log that was empty: below every id.
-const start = "0"
+// emptyLogCursor stands in a cursor for a log that was empty: below every id.
+const emptyLogCursor = "0"
 
-// readCursor reads where each log was left: "order=<event id>,user=<event id>".
-func readCursor(s string) (map[string]string, error) {
+// parseCursor reads where each log was left: "order=<event id>,user=<event id>".
+func parseCursor(s string) (map[string]string, error) {
 	out := make(map[string]string)
 	if s == "" {
 		return out, nil
@@ -93,7 +93,7 @@ func readCursor(s string) (map[string]string, error) {
 	return out, nil
 }
 
-func writeCursor(after map[string]string) string {
+func formatCursor(after map[string]string) string {
 	parts := make([]string, 0, len(after))
 	for module, id := range after {
 		parts = append(parts, module+"="+id)

@@ -70,7 +70,7 @@ func (o *Outbox) PublishAt(ctx context.Context, at time.Time, f contract.Fact) e
 	if err != nil {
 		return err
 	}
-	t := Timer{Topic: f.Topic, Key: f.Key, Due: o.clock.due(at).UTC().Truncate(time.Microsecond), Version: f.Version, Schema: f.Schema, Data: data}
+	t := Timer{Topic: f.Topic, Key: f.Key, Due: o.clock.dueTime(at).UTC().Truncate(time.Microsecond), Version: f.Version, Schema: f.Schema, Data: data}
 	return log.SetTimer(ctx, t, func() {
 		if t.Due.UnixMicro() < o.timers.until.Load() {
 			o.timers.now()
@@ -168,18 +168,18 @@ func (o *Outbox) goOff(ctx context.Context, t Timer) error {
 }
 
 // Timers returns up to limit timers of this node's modules, the first due first, of all topics or keys where none is given.
-func (o *Admin) Timers(ctx context.Context, topic, key string, limit int) (all []Timer, err error) {
-	if err := o.check(ctx, Filter{Topic: topic}); err != nil {
+func (a *Admin) Timers(ctx context.Context, topic, key string, limit int) (all []Timer, err error) {
+	if err := a.validateFilter(ctx, Filter{Topic: topic}); err != nil {
 		return nil, err
 	}
-	for _, box := range o.outboxes {
-		log := box.store.timed
+	for _, o := range a.outboxes {
+		log := o.store.timed
 		if log == nil {
 			continue
 		}
 		some, err := log.Timers(ctx, topic, key, limit)
 		if err != nil {
-			return nil, fmt.Errorf("list timers of %s: %w", box.module, err)
+			return nil, fmt.Errorf("list timers of %s: %w", o.module, err)
 		}
 		all = append(all, some...)
 	}
@@ -198,39 +198,39 @@ type TimerCount struct {
 }
 
 // TimerCounts returns those of this node's modules that have any.
-func (o *Admin) TimerCounts(ctx context.Context) (all []TimerCount, err error) {
-	for _, box := range o.outboxes {
-		log := box.store.counter
+func (a *Admin) TimerCounts(ctx context.Context) (all []TimerCount, err error) {
+	for _, o := range a.outboxes {
+		log := o.store.counter
 		if log == nil {
 			continue
 		}
 		n, next, err := log.CountTimers(ctx, MaxTimersCounted)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", box.module, err)
+			return nil, fmt.Errorf("%s: %w", o.module, err)
 		}
 		if n > 0 {
-			all = append(all, TimerCount{Module: box.module, Waiting: n, Next: next})
+			all = append(all, TimerCount{Module: o.module, Waiting: n, Next: next})
 		}
 	}
 	return all, nil
 }
 
 // MoveTimer has a timer go off at another time, or never where that is the zero time. NotFound where there is none.
-func (o *Admin) MoveTimer(ctx context.Context, topic, key string, due time.Time) error {
-	if err := o.check(ctx, Filter{Topic: topic}); err != nil {
+func (a *Admin) MoveTimer(ctx context.Context, topic, key string, due time.Time) error {
+	if err := a.validateFilter(ctx, Filter{Topic: topic}); err != nil {
 		return err
 	}
-	for _, box := range o.outboxes {
-		log := box.store.timed
-		if log == nil || box.topics[topic] == nil {
+	for _, o := range a.outboxes {
+		log := o.store.timed
+		if log == nil || o.topics[topic] == nil {
 			continue
 		}
 		if !due.IsZero() {
-			due = box.clock.due(due)
+			due = o.clock.dueTime(due)
 		}
 		was, err := log.MoveTimer(ctx, topic, key, due)
 		if was {
-			box.timers.now()
+			o.timers.now()
 		}
 		if was || err != nil {
 			return err

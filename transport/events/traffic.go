@@ -19,19 +19,19 @@ type Traffic struct {
 }
 
 // Traffic tells of every subscriber of every module on this node. It is made to be asked every second.
-func (o *Admin) Traffic() []Traffic {
+func (a *Admin) Traffic() []Traffic {
 	var out []Traffic
-	for _, box := range o.outboxes {
+	for _, o := range a.outboxes {
 		var counted []Backlog
-		if last := box.counted.Load(); last != nil {
+		if last := o.counted.Load(); last != nil {
 			counted = *last
 		}
-		for _, name := range slices.Sorted(maps.Keys(box.lines)) {
-			t := Traffic{Module: box.module, Subscriber: name}
+		for _, name := range slices.Sorted(maps.Keys(o.lines)) {
+			t := Traffic{Module: o.module, Subscriber: name}
 			if at := slices.IndexFunc(counted, func(b Backlog) bool { return b.Subscriber == name }); at >= 0 {
 				t.Open, t.Parked, t.Oldest = counted[at].Open, counted[at].Parked, counted[at].Oldest
 			}
-			box.lines[name].traffic(&t)
+			o.lines[name].traffic(&t)
 			out = append(out, t)
 		}
 	}

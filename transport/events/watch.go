@@ -11,7 +11,7 @@ import (
 // and modules.Watches takes a list of them.
 type Watcher struct {
 	topic contract.TopicInfo
-	hear  func(context.Context, *Event) error
+	call  func(context.Context, *Event) error
 }
 
 // Watch calls fn for each event of a topic, on every running instance of the module, after the event's commit. Nothing is stored
@@ -21,7 +21,7 @@ type Watcher struct {
 // An instance calls its watchers one after the other. A slow one delays only these, and loses events when 4,096 are waiting.
 // The context has no user and no transaction, and ends when the module stops.
 func Watch[E any](t contract.Topic[E], fn func(ctx context.Context, e E)) Watcher {
-	return Watcher{topic: t.Info(), hear: typed(func(ctx context.Context, e E) error {
+	return Watcher{topic: t.Info(), call: decoding(func(ctx context.Context, e E) error {
 		fn(ctx, e)
 		return nil
 	})}
@@ -30,7 +30,7 @@ func Watch[E any](t contract.Topic[E], fn func(ctx context.Context, e E)) Watche
 // Missed calls fn when this instance learns that it has missed events of the topics that it watches, because it was too slow,
 // could not be reached, or a watcher failed. It does not learn of events that a node had not sent yet when it crashed.
 func Missed(fn func(ctx context.Context)) Watcher {
-	return Watcher{hear: func(ctx context.Context, _ *Event) error {
+	return Watcher{call: func(ctx context.Context, _ *Event) error {
 		fn(ctx)
 		return nil
 	}}
@@ -43,10 +43,10 @@ func (w Watcher) Topic() contract.TopicInfo { return w.topic }
 // takes nil.
 func (w Watcher) Hear(ctx context.Context, e *Event) error {
 	if e == nil {
-		return w.hear(ctx, nil)
+		return w.call(ctx, nil)
 	}
 	if e.Schema > w.topic.Schema {
 		return fmt.Errorf("%s has schema %d, and this release knows schema %d: upgrade this node", e.Topic, e.Schema, w.topic.Schema)
 	}
-	return w.hear(withTrace(ctx, e.Trace), e)
+	return w.call(withTrace(ctx, e.Trace), e)
 }
