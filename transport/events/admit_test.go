@@ -201,7 +201,7 @@ func TestDiskOfAnIdleModule(t *testing.T) {
 		require.Equal(t, map[string]float64{"shop": 0}, series(t, h.registry, "holon_disk_low"))
 
 		disk.set(90<<20, nil)
-		pass(events.IdleLook)
+		pass(events.IdleDiskCheckInterval)
 		low := office.Disks()[0]
 		require.Equal(t, events.DiskState{
 			Module: "shop", Low: true, Since: low.Looked, Free: 90 << 20, MinFree: 100 << 20, Need: 125 << 20, Looked: low.Looked,
@@ -211,7 +211,7 @@ func TestDiskOfAnIdleModule(t *testing.T) {
 		require.Len(t, h.logs.of("the disk is low: business writes are refused"), 1)
 
 		disk.set(1<<30, nil)
-		pass(events.IdleLook)
+		pass(events.IdleDiskCheckInterval)
 		require.False(t, office.Disks()[0].Low)
 		require.Zero(t, office.Disks()[0].Since)
 		require.Len(t, h.logs.of("the disk has space again: business writes are accepted"), 1)

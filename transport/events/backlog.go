@@ -3,19 +3,64 @@ package events
 import (
 	"context"
 	"fmt"
-	"maps"
+	"log/slog"
 	"slices"
+	"sync/atomic"
 	"time"
+
+	"holon/transport/events/internal/model"
+	"holon/transport/events/internal/relay"
+	"holon/transport/status"
+	"holon/transport/wake"
 )
 
-// Backlog counts what is not done, by subscriber, with all those that the binary has. It reads every open delivery,
-// which takes a while when there are many.
-func (o *Outbox) Backlog(ctx context.Context) ([]Backlog, error) {
-	backlog, err := o.store.Backlog(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("count the backlog of %s: %w", o.module, err)
+const (
+	// countInterval is the shortest pause between two counts of the backlog. After a slow count, the pause is countPauseFactor times as long
+	// as the count took.
+	countInterval    = 5 * time.Second
+	countPauseFactor = 20
+)
+
+// backlogCounter keeps track of how many deliveries of a module are waiting, for admission and for the metrics.
+type backlogCounter struct {
+	module string
+	store  model.FullStore
+	relay  *relay.Relay
+	log    *slog.Logger
+	// open is the number that admission uses: the unfinished deliveries, without replays and without those of outlets. Between two counts
+	// it is an estimate.
+	open atomic.Int64
+	// counted is the result of the last count, and nil before the first.
+	counted atomic.Pointer[[]Backlog]
+	// arrived counts the deliveries that this node's inlets have added, and arrivedAtCount is its value at the start of the last count.
+	arrived, arrivedAtCount atomic.Int64
+}
+
+// run counts the backlog from time to time until ctx ends, and has the outlets trimmed after each count.
+func (c *backlogCounter) run(ctx context.Context) {
+	outage := model.NewOutage(c.log, "the backlog can be counted again")
+	for first := true; ctx.Err() == nil; first = false {
+		started := time.Now()
+		err := c.recount(ctx)
+		duration := time.Since(started)
+		outage.Report(ctx, "could not count the backlog", err)
+		if first {
+			c.warnOfUnknownSubscribers()
+		}
+		if err == nil {
+			c.relay.TrimOutlets(ctx, c.last())
+		}
+		_ = wake.Sleep(ctx, max(countInterval, countPauseFactor*duration))
 	}
-	for _, name := range slices.Sorted(maps.Keys(o.lines)) {
+}
+
+// read returns the backlog from the log, with an empty entry for each subscriber that has none.
+func (c *backlogCounter) read(ctx context.Context) ([]Backlog, error) {
+	backlog, err := c.store.Backlog(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("count the backlog of %s: %w", c.module, err)
+	}
+	for _, name := range c.relay.Subscribers() {
 		if !slices.ContainsFunc(backlog, func(b Backlog) bool { return b.Subscriber == name }) {
 			backlog = append(backlog, Backlog{Subscriber: name})
 		}
@@ -23,102 +68,50 @@ func (o *Outbox) Backlog(ctx context.Context) ([]Backlog, error) {
 	return backlog, nil
 }
 
-// count counts the backlog anew for metrics and admission.
-func (o *Outbox) count(ctx context.Context) error {
-	arrived := o.arrived.Load()
-	backlog, err := o.Backlog(ctx)
+// recount reads the backlog, and replaces the estimate with it.
+func (c *backlogCounter) recount(ctx context.Context) error {
+	arrived := c.arrived.Load()
+	backlog, err := c.read(ctx)
 	if err != nil {
 		return err
 	}
 	open := 0
 	for _, b := range backlog {
-		if !o.isOutlet(b.Subscriber) {
+		if !c.relay.IsOutlet(b.Subscriber) {
 			open += b.Open - b.Replays
 		}
 	}
-	o.open.Store(int64(open))
-	o.arrivedCounted.Store(arrived)
-	o.counted.Store(&backlog)
+	c.open.Store(int64(open))
+	c.arrivedAtCount.Store(arrived)
+	c.counted.Store(&backlog)
 	return nil
 }
 
-// estimate keeps the number of open deliveries up to date between two counts. In a shared log only counts tell: one node announces what
-// another delivers.
-func (o *Outbox) estimate(l *line, change int) {
-	if o.share == nil && l.outlet == nil {
-		o.open.Add(int64(change))
+// last returns the result of the last count, or nil before the first.
+func (c *backlogCounter) last() []Backlog {
+	if backlog := c.counted.Load(); backlog != nil {
+		return *backlog
 	}
+	return nil
 }
 
-// countEvery is how often the backlog is counted; when it is long, counting takes no more than one part in countShare of
-// the time.
-const (
-	countEvery = 5 * time.Second
-	countShare = 20
-)
-
-// keepCount counts the backlog from time to time.
-func (o *Outbox) keepCount(ctx context.Context) {
-	var uncounted trouble
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	for first := true; ; first = false {
-		select {
-		case <-ctx.Done():
-			return
-		case <-timer.C:
-		}
-		started := time.Now()
-		err := o.count(ctx)
-		took := time.Since(started)
-		if err != nil {
-			if ctx.Err() == nil && uncounted.again(err) {
-				o.log.Error("could not count the backlog", "err", err)
-			}
-		} else if lasted, tell := uncounted.over(); tell {
-			o.log.Info("the backlog can be counted again", "after", lasted)
-		}
-		if first {
-			o.tellStrangers()
-		}
-		if err == nil {
-			o.trim(ctx, *o.counted.Load())
-		}
-		timer.Reset(max(countEvery, countShare*took))
-	}
-}
-
-// tellStrangers says what waits for subscribers that are gone.
-func (o *Outbox) tellStrangers() {
-	backlog := o.counted.Load()
-	if backlog == nil {
-		return
-	}
-	for _, b := range *backlog {
+// warnOfUnknownSubscribers logs the deliveries that wait for a subscriber which no longer exists.
+func (c *backlogCounter) warnOfUnknownSubscribers() {
+	for _, b := range c.last() {
 		switch {
-		case o.lines[b.Subscriber] != nil:
-		case o.isOutlet(b.Subscriber):
-			o.log.Warn("deliveries wait for an outlet that this node does not have", "subscriber", b.Subscriber, "deliveries", b.Open+b.Parked,
+		case slices.Contains(c.relay.Subscribers(), b.Subscriber):
+		case c.relay.IsOutlet(b.Subscriber):
+			c.log.Warn("deliveries wait for an outlet that this node does not have", "subscriber", b.Subscriber, "deliveries", b.Open+b.Parked,
 				"hint", "put the outlet back into the configuration; or, if it is gone for good: holon events drop --subscriber "+b.Subscriber)
 		default:
-			o.log.Warn("deliveries wait for a subscriber that this binary does not have", "subscriber", b.Subscriber,
+			c.log.Warn("deliveries wait for a subscriber that this binary does not have", "subscriber", b.Subscriber,
 				"deliveries", b.Open+b.Parked, "hint", "holon events drop --subscriber "+b.Subscriber)
 		}
 	}
 }
 
-// Counted returns the backlog as it was counted last, some seconds ago, without asking any disk. A module whose backlog
-// was not counted yet is left out.
-func (a *Admin) Counted() []ModuleBacklog {
-	var out []ModuleBacklog
-	for _, o := range a.outboxes {
-		counted := o.counted.Load()
-		if counted == nil {
-			continue
-		}
-		for _, b := range *counted {
-			out = append(out, ModuleBacklog{Module: o.module, Backlog: b})
-		}
-	}
-	return out
+func backlogFullError(format string, args ...any) error {
+	return status.New(status.Unavailable, "event_backlog_full", format, args...).
+		With(status.DetailRetryAfter, "5").
+		With(status.DetailHint, "see which subscriber they wait for: holon events ls --state retrying, or --state waiting")
 }

@@ -10,7 +10,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
-	"holon/transport/events"
+	"holon/transport/events/internal/model"
 )
 
 // spanned returns the context of a request with a trace.
@@ -32,7 +32,7 @@ func TestTraceAndCause(t *testing.T) {
 		pass(markTime)
 
 		first := h.sales(t)[0]
-		require.Equal(t, events.Traceparent(span), first.Trace)
+		require.Equal(t, model.Traceparent(span), first.Trace)
 		require.Empty(t, first.Cause, "a request caused it")
 		second := h.postings(t)[0]
 		require.Equal(t, first.Trace, second.Trace)
@@ -83,7 +83,7 @@ func TestHandledAgain(t *testing.T) {
 		h.sell(t, sale{Key: "a", Version: 1})
 		pass(markTime)
 		e := h.sales(t)[0]
-		m := events.ToMessage(&e, "")
+		m := model.ToMessage(&e, "")
 		m.SetContext(t.Context())
 		require.NoError(t, h.local.Publish(ledger.Name, m))
 		handled := h.logs.of("event handled")

@@ -93,7 +93,7 @@ func TestClockThatIsAdjusted(t *testing.T) {
 		c, wall, logs := newClock()
 		for i := range 100 {
 			wall.set(time.Duration(i) * 50 * time.Second)
-			pass(events.IdleLook)
+			pass(events.IdleDiskCheckInterval)
 			_ = c.Jump()
 		}
 		require.True(t, wall.now().Equal(events.OldBy(c)))

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/events"
+	"holon/transport/events/internal/relay"
 	"holon/transport/status"
 )
 
@@ -70,7 +71,7 @@ func TestRefusedKeepNobodyWaiting(t *testing.T) {
 		}
 		h.sell(t, slow...)
 		pass(2 * time.Second)
-		require.EqualValues(t, many+events.Slots, tries.Load())
+		require.EqualValues(t, many+relay.MaxSends, tries.Load())
 		for i := range 10 {
 			h.sell(t, sale{Key: fmt.Sprint("quick-", i), Version: 1})
 		}

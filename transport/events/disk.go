@@ -3,170 +3,158 @@ package events
 import (
 	"context"
 	"errors"
+	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
+
+	"holon/transport/events/internal/model"
+	"holon/transport/status"
+	"holon/transport/wake"
 )
 
-// disk remembers what was last seen of the free space, so that not every announcement asks.
-type disk struct {
-	last atomic.Pointer[look]
-	// asked is when the look began that is under way, nil for none; wanted wakes the one who looks.
-	asked  atomic.Pointer[time.Time]
-	wanted chan struct{}
-	// silence is a disk that gives no answer.
-	silence trouble
-}
+const (
+	// maxDiskStateAge is the age at which a write triggers a new check of the disk. idleDiskCheckInterval is how often an idle module checks.
+	maxDiskStateAge       = time.Second
+	idleDiskCheckInterval = 5 * time.Second
+	// diskTimeout is how long a check may take before the disk is reported as not responding.
+	diskTimeout = 5 * time.Second
+)
 
-// look is what was seen. Its times have the monotonic clock's reading: one that is set back must not keep anybody from
-// looking again.
-type look struct {
-	at   time.Time
-	free int64
-	// reusable is what the store's own file had free.
-	reusable int64
-	low      bool
-	// since is when it became low.
-	since time.Time
-}
+var errDiskTimeout = errors.New("the disk did not report its free space")
 
-// DiskState is what was last seen of the disk below a module's store.
+// DiskState is the result of the last check of the disk that holds a module's store.
 type DiskState struct {
 	Module string `json:"module"`
-	// Low says that business writes are refused since Since, until as much as Need is free.
+	// Low is true while business writes are refused. That began at Since, and ends when Need bytes are free.
 	Low   bool      `json:"low"`
 	Since time.Time `json:"since,omitzero"`
-	// Free, Reusable, MinFree (data.min_free) and Need are bytes. Reusable ones are free in the module's own file and count
-	// as if the disk had them, as long as half of MinFree is free there. Need is more than MinFree while the disk is low.
+	// Free, Reusable, MinFree (data.min_free) and Need are bytes. Reusable bytes are free inside the module's own file. They count as free
+	// as long as the disk itself has half of MinFree free. Need is larger than MinFree while the disk is low.
 	Free     int64 `json:"free_bytes"`
 	Reusable int64 `json:"reusable_bytes"`
 	MinFree  int64 `json:"min_free_bytes"`
 	Need     int64 `json:"need_bytes"`
-	// Looked is when, zero before the start.
+	// Looked is the time of the last check. It is zero before the first.
 	Looked time.Time `json:"looked,omitzero"`
-	// SilentSince is when the disk was asked if it has given no answer for seconds, zero when it answers. Writes to it are
-	// likely to hang, too.
+	// SilentSince is the start of a check that has been hanging for seconds, and zero otherwise. Writes to such a disk are likely to hang too.
 	SilentSince time.Time `json:"silent_since,omitzero"`
-	// Elsewhere says that a server keeps the module's data, whose disk is not known here.
+	// Elsewhere is true if the module's data is on PostgreSQL, whose disk this node cannot see.
 	Elsewhere bool `json:"elsewhere,omitempty"`
 }
 
-// Disk tells what was last seen of the disk below the module's store. It asks nobody, and so does not wait.
-func (o *Outbox) Disk() DiskState {
-	l := o.disk.last.Load()
-	return DiskState{
-		Module: o.module, Low: l.low, Since: l.since, Free: l.free, Reusable: l.reusable, MinFree: o.settings.MinFree, Need: o.need(l.low), Looked: l.at,
-		SilentSince: o.disk.silent(), Elsewhere: o.share != nil,
-	}
+// diskMonitor checks the free space of a module's disk in the background. Writes use its last result and never wait for a check, because
+// a network disk that is unavailable can block a check for any time.
+type diskMonitor struct {
+	free     func() (int64, error)
+	reusable func() int64
+	clock    *Clock
+	log      *slog.Logger
+	outage   *model.Outage
+	// checkWanted wakes run.
+	checkWanted chan struct{}
+	started     atomic.Bool
+	// last is never nil. Its times include the monotonic clock's reading, so a wall clock that is set back does not delay the next check.
+	last atomic.Pointer[DiskState]
+	// checkingSince is the start of the running check, or nil.
+	checkingSince atomic.Pointer[time.Time]
 }
 
-// Disks tells of the disk below every store of this node.
-func (a *Admin) Disks() []DiskState {
-	out := make([]DiskState, 0, len(a.outboxes))
-	for _, o := range a.outboxes {
-		out = append(out, o.Disk())
+func newDiskMonitor(p OutboxParams, clock *Clock) *diskMonitor {
+	m := &diskMonitor{
+		free: p.Free, reusable: p.Reusable, clock: clock, log: p.Log, checkWanted: make(chan struct{}, 1),
+		outage: model.NewOutage(p.Log, "the disk responds again"),
 	}
-	return out
+	if m.reusable == nil {
+		m.reusable = func() int64 { return 0 }
+	}
+	m.last.Store(&DiskState{Module: p.Module, MinFree: p.Settings.MinFree, Need: p.Settings.MinFree})
+	return m
 }
 
-// room is how much the module can still write. What its own file has free is for its own data alone: journals and the
-// modules that handle its events need some of the disk, too.
-func (o *Outbox) room(l look) int64 {
-	if l.free < o.settings.MinFree/2 {
-		return l.free
-	}
-	return l.free + l.reusable
-}
-
-// need is how much must be free for the disk not to be low. Once it was, it must have a quarter more before it is well
-// again, so that the answer does not flicker.
-func (o *Outbox) need(low bool) int64 {
-	if low {
-		return o.settings.MinFree + o.settings.MinFree/4
-	}
-	return o.settings.MinFree
-}
-
-// silent returns since when the disk gives no answer, zero when it does.
-func (d *disk) silent() time.Time {
-	if asked := d.asked.Load(); asked != nil && time.Since(*asked) >= silentAfter {
-		return *asked
-	}
-	return time.Time{}
-}
-
-// lookEvery is for how long a look at the disk is good; idleLook is how often there is one when nobody announces.
-// silentAfter is how long a look may take before the disk is said to be silent.
-const (
-	lookEvery   = time.Second
-	idleLook    = 5 * time.Second
-	silentAfter = 5 * time.Second
-)
-
-var errSilent = errors.New("the disk did not report its free space")
-
-// diskLow reports whether the disk had too little room when it was last looked at, and has it looked at again when that is
-// a while ago. It does not wait for that: a network disk that is away keeps whoever asks for as long as it likes. Only
-// before the start, when nobody else looks, the caller does.
-func (o *Outbox) diskLow() bool {
-	if time.Since(o.disk.last.Load().at) >= lookEvery {
-		if !o.started.Load() {
-			o.look()
+// checkSpace returns a StorageFull error if the disk was low at the last check. It triggers a new check if that one is old. Only before
+// start, while run is not running, does the caller wait for the check.
+func (m *diskMonitor) checkSpace() error {
+	if m.isStale() {
+		if !m.started.Load() {
+			m.check()
 		}
-		select {
-		case o.disk.wanted <- struct{}{}:
-		default:
-		}
+		wake.Notify(m.checkWanted)
 	}
-	return o.disk.last.Load().low
+	if s := m.last.Load(); s.Low {
+		return status.New(status.StorageFull, "", "the disk below module %s has less than %d MiB free (data.min_free)", s.Module, s.MinFree>>20).
+			With(status.DetailRetryAfter, "30").
+			With(status.DetailHint, "free space on the disk that holds the data dir, or set data.min_free lower; all confirmed data is safe")
+	}
+	return nil
 }
 
-// keepLooking looks at the disk when somebody wants to know and once in a while, and at the clock, until ctx ends.
-func (o *Outbox) keepLooking(ctx context.Context) {
-	tick := time.NewTicker(idleLook)
+// start checks the disk once, so that a low disk is logged at once and no write is admitted on an unchecked one.
+func (m *diskMonitor) start() {
+	m.check()
+	m.started.Store(true)
+}
+
+// run checks the disk on request and periodically, until ctx ends.
+func (m *diskMonitor) run(ctx context.Context) {
+	var checks sync.WaitGroup
+	defer checks.Wait()
+	tick := time.NewTicker(idleDiskCheckInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-o.disk.wanted:
+		case <-m.checkWanted:
 		case <-tick.C:
-			o.clock.now()
-			if since := o.disk.silent(); !since.IsZero() && o.disk.silence.again(errSilent) {
-				o.log.Error("the disk does not respond", "since", since, "err", errSilent)
+			m.clock.now() // so that an idle node notices a jump of the clock too
+			if since := m.state().SilentSince; !since.IsZero() && m.outage.Failed(errDiskTimeout) {
+				m.log.Error("the disk does not respond", "since", since, "err", errDiskTimeout)
 			}
 		}
-		if o.disk.asked.Load() == nil && time.Since(o.disk.last.Load().at) >= lookEvery {
-			o.running.Go(o.look)
+		if m.checkingSince.Load() == nil && m.isStale() {
+			checks.Go(m.check)
 		}
 	}
 }
 
-// look asks for the free space, unless somebody does already, and waits for the answer.
-func (o *Outbox) look() {
+// check reads the free space and updates last. It does nothing if another check is running.
+func (m *diskMonitor) check() {
 	now := time.Now()
-	if !o.disk.asked.CompareAndSwap(nil, &now) {
+	if !m.checkingSince.CompareAndSwap(nil, &now) {
 		return
 	}
-	defer o.disk.asked.Store(nil)
-	free, err := o.free()
-	if lasted, tell := o.disk.silence.over(); tell {
-		o.log.Info("the disk responds again", "after", lasted)
+	defer m.checkingSince.Store(nil)
+	free, err := m.free()
+	m.outage.Recovered(context.Background())
+	s := *m.last.Load()
+	s.Looked = time.Now()
+	defer m.last.Store(&s)
+	if err != nil {
+		return // a write to a broken disk reports its own error
 	}
-	last := o.disk.last.Load()
-	seen := *last
-	seen.at = time.Now()
-	if err == nil { // otherwise the write itself will tell
-		seen.free, seen.reusable = free, o.reusable()
-		seen.low = o.room(seen) < o.need(seen.low)
+	s.Free, s.Reusable = free, m.reusable()
+	available := free
+	if free >= s.MinFree/2 { // reusable space serves only the module's own data, but journals and other modules need the disk too
+		available += s.Reusable
 	}
-	switch {
-	case seen.low && !last.low:
-		seen.since = seen.at
-		o.log.Error("the disk is low: business writes are refused", "free_bytes", free, "reusable_bytes", seen.reusable,
-			"min_free", o.settings.MinFree, "hint", "free space there, or set data.min_free lower")
-	case last.low && !seen.low:
-		seen.since = time.Time{}
-		o.log.Info("the disk has space again: business writes are accepted", "free_bytes", free, "reusable_bytes", seen.reusable)
+	switch low := available < s.Need; {
+	case low && !s.Low:
+		s.Low, s.Since, s.Need = true, s.Looked, s.MinFree+s.MinFree/4 // the margin keeps the state from flapping
+		m.log.Error("the disk is low: business writes are refused", "free_bytes", free, "reusable_bytes", s.Reusable,
+			"min_free", s.MinFree, "hint", "free space there, or set data.min_free lower")
+	case !low && s.Low:
+		s.Low, s.Since, s.Need = false, time.Time{}, s.MinFree
+		m.log.Info("the disk has space again: business writes are accepted", "free_bytes", free, "reusable_bytes", s.Reusable)
 	}
-	o.disk.last.Store(&seen)
+}
+
+func (m *diskMonitor) isStale() bool { return time.Since(m.last.Load().Looked) >= maxDiskStateAge }
+
+func (m *diskMonitor) state() DiskState {
+	s := *m.last.Load()
+	if since := m.checkingSince.Load(); since != nil && time.Since(*since) >= diskTimeout {
+		s.SilentSince = *since
+	}
+	return s
 }

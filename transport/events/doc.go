@@ -1,50 +1,71 @@
-// Package events delivers events from the module that committed them to their subscribers, with retries and dead letters. Begin with
-// [Outbox.Announce] to send an event, [Subscribe] and [On] to handle one, and [Watch] and [Feed] to hear it on every instance.
-// docs/recipes.md shows them in use, and docs/reference.md lists the names that an author needs. The other names are the kernel's.
+// Package events delivers events from the module that committed them to their subscribers, with retries and dead letters.
 //
-// Events travel as watermill messages. The package knows no module and no database: [Store] is what it needs of a database, and [Publisher]
-// what it needs to reach a subscriber.
+// Module authors need only a few names: [Outbox.Publish] to send an event, [Subscribe] and [On] to handle one, and [Watch] and [Feed] to
+// receive one on every instance without storing it. docs/recipes.md shows them in use, and docs/reference.md lists them. All other names are
+// holon's machinery.
 //
-// # The life of an event
+// # The parts
 //
-// A module calls [Outbox.Announce] inside the transaction that makes a fact true. The fact becomes a row of the module's event log, and
-// one delivery for each subscriber of its topic. After the commit, the outbox's relay publishes the deliveries. The subscriber's [Consumer]
-// runs the handler in one transaction with a receipt in its inbox, so a delivery that comes again does nothing. The relay then records
-// the result: done, to be retried, or parked as a dead letter. docs/design/events.md names the function of each step.
+//   - [Outbox] (outbox.go) writes a module's events to its event log. It refuses writes when the backlog (backlog.go) is full or the disk
+//     (disk.go) is low, and it fires timers (timers.go).
+//   - internal/relay reads the log and sends each subscriber its events, in order and with retries.
+//   - internal/bus carries the messages within this process ([Local]) or to another node ([Direct]).
+//   - internal/consumer ([Consumer]) runs the subscribers' handlers, so that each event has its effect once.
+//   - internal/reconcile repairs differences between a log and a subscriber, after an upgrade or a restore.
+//   - [Admin] (admin.go) serves an operator's commands for all outboxes of a node.
+//   - internal/model has the data types and the two ports, which ports.go exports. [Store] is what the package needs of a database, and
+//     modules/storage/eventlog implements it. [Publisher] is what the relay needs to reach a subscriber.
 //
-// A module that only wants to know of events, on every instance and without storage, uses [Watch], and a [Feed] for its streams.
+// # From Publish to the subscriber's commit
+//
+//  1. A module calls [Outbox.Publish] inside its transaction. The store adds the event, and one delivery for each subscriber of its topic,
+//     to that transaction.
+//  2. After the commit, the store calls Relay.Committed, which passes each delivery to the reader of its subscriber. On SQLite,
+//     cursorReader.committed puts it into a queue in memory. On PostgreSQL, pollReader.poll reads it from the table, on the one node that
+//     delivers to this subscriber.
+//  3. subscriberRelay.run takes a batch from the queue, with at most one delivery of each key. sender.send turns it into watermill messages
+//     and calls Direct.Publish.
+//  4. Direct.Publish calls Local.Publish if the subscriber runs in this process. Otherwise it sends the batch to Local.ReceiveFrom on another
+//     node, which calls Local.Publish there. Local.Publish passes the messages to the consumer's watermill router, and waits for the results.
+//  5. The router calls subscriberHandler.consume for each message, and subscriberHandler.dispatch finds the topic's handler. An event with a
+//     preparation or with middleware first goes through jobRunner.await.
+//  6. effectWriter.runOnce collects the events that arrive together, and calls the store's OnceEach. That runs their handlers and writes
+//     their receipts in one transaction: the subscriber's commit. An event that already has a receipt is skipped.
+//  7. The results return the same way. The relay's recorder finishes, retries or parks each delivery, and resultWriter.flush saves that in
+//     the log. If a crash comes first, the event is sent again, and its receipt prevents a second effect.
+//
+// docs/design/events.md links each step to its file, and explains the reasons.
 //
 // # Order
 //
-// A subscriber gets the events of one key one after the other, in the order they were committed, whatever their topics.
-// An event that is retried holds back only its own key. After a parked event, its key goes on.
+// A subscriber gets the events of one key one after the other, in the order of their commits, whatever their topics. An event that is being
+// retried blocks only its own key. After an event is parked, its key continues.
 //
 // # When a subscriber is unavailable
 //
-// When a subscriber can take no events, because its disk is full or its module does not run, the relay pauses its deliveries and counts no
-// attempt. It sends a few events from time to time until one is taken. [Admin.Lines] lists such pauses with their reasons. If the
-// subscriber takes other events, only the event that it could not take is postponed.
+// If a subscriber accepts no events, because its disk is full or its module does not run, the relay pauses its deliveries and counts no
+// attempt. It sends a few events from time to time until one is accepted. [Admin.RelayStates] lists such pauses with their reasons. If the
+// subscriber accepts other events, only the event that it could not handle is postponed.
 //
 // # Outlets
 //
-// An outlet is a subscriber outside the program, named in [OutboxParams]. Its deliveries never make a module refuse writes: beyond the
-// outlet's own limit, the oldest are dropped, and a replay brings them back.
+// An outlet is a subscriber outside the program, named in [OutboxParams]. Its deliveries never make a module refuse writes. Beyond the
+// outlet's own limit the oldest are dropped, and a replay brings them back.
 //
 // # Restarts
 //
-// An [Outbox] and an [Consumer] belong to one run of a module, and the next run makes new ones. [Local], [Direct], [Clock] and [Metrics]
-// belong to the node. To replace an intake, stop it, start the new one, and call [Admin.Wake].
+// An [Outbox] and a [Consumer] belong to one run of a module, and the next run creates new ones. [Local], [Direct], [Clock] and [Metrics]
+// belong to the node. To replace a consumer, stop it, start the new one, and call [Admin.Wake].
 //
 // # Releases
 //
 // Nodes of several releases work together while a cluster is upgraded. If the subscriber's node does not know an event's topic or schema,
-// the event waits until that node is upgraded (handle.go). If the publisher's node does not know a subscriber yet, it delivers the
-// missed events after its own upgrade (catchup.go). batch.go has the formats in which events travel between nodes.
+// the event waits until that node is upgraded. If the publishing node does not know a subscriber yet, it delivers the missed events after
+// its own upgrade. internal/bus/batch.go has the formats in which events travel between nodes.
 //
 // # The envelope
 //
-// A message's payload is the event as JSON. Its metadata are CloudEvents 1.0 attributes: id (UUIDv7), source, type (the
-// topic), subject (the key), time, specversion, datacontenttype, traceparent; and as extensions keyversion (the key's
-// version), schemaversion, cause (the id of the event whose handling announced this one), timerid, replayid and release (of the
-// publisher).
+// A message's payload is the event as JSON. Its metadata are the CloudEvents 1.0 attributes id (a UUIDv7), source, type (the topic), subject
+// (the key), time, specversion, datacontenttype and traceparent. The extensions are keyversion (the key's version), schemaversion, cause (the
+// id of the event whose handler published this one), timerid, replayid and release (that of the publishing node).
 package events

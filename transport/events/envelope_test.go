@@ -11,6 +11,7 @@ import (
 
 	"holon/modules/modulestest/testenv"
 	"holon/transport/events"
+	"holon/transport/events/internal/model"
 )
 
 // TestEnvelope holds the form of a message, which other programs read, too.
@@ -22,7 +23,7 @@ func TestEnvelope(t *testing.T) {
 		Trace: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01", Cause: "01a206c4-8c3d-7c81-9ad9-f950c66cf283",
 		Data: []byte(`{"id":"o-1"}`),
 	}
-	m := events.ToMessage(e, "r-1")
+	m := model.ToMessage(e, "r-1")
 	require.Equal(t, e.ID, m.UUID)
 	require.JSONEq(t, `{"id":"o-1"}`, string(m.Payload))
 	require.Equal(t, message.Metadata{
@@ -32,7 +33,7 @@ func TestEnvelope(t *testing.T) {
 	}, m.Metadata)
 
 	e.Trace, e.Cause = "", ""
-	m = events.ToMessage(e, "")
+	m = model.ToMessage(e, "")
 	for _, name := range []string{"traceparent", "cause", "replayid"} {
 		require.NotContains(t, m.Metadata, name, "what there is none of is not there")
 	}
@@ -51,7 +52,7 @@ func TestEnvelopeRoundTrip(t *testing.T) {
 			Data: rapid.SliceOf(rapid.Byte()).Draw(t, "data"),
 		}
 		replay := rapid.String().Draw(t, "replay")
-		got, gotReplay, err := events.FromMessage(events.ToMessage(e, replay))
+		got, gotReplay, err := model.FromMessage(model.ToMessage(e, replay))
 		require.NoError(t, err)
 		require.Equal(t, e, got)
 		require.Equal(t, replay, gotReplay)
@@ -73,9 +74,9 @@ func TestEnvelopeThatIsNotOurs(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			m := events.ToMessage(&events.Event{ID: "e-1", Topic: "shop.sold", Key: "a", Time: time.Unix(0, 0).UTC()}, "")
+			m := model.ToMessage(&events.Event{ID: "e-1", Topic: "shop.sold", Key: "a", Time: time.Unix(0, 0).UTC()}, "")
 			m.Metadata[row.attr] = row.value
-			_, _, err := events.FromMessage(m)
+			_, _, err := model.FromMessage(m)
 			require.ErrorContains(t, err, row.want)
 		})
 	}
@@ -94,13 +95,13 @@ func FuzzEnvelope(f *testing.F) {
 		} {
 			m.Metadata[name] = value
 		}
-		e, gotReplay, err := events.FromMessage(m)
+		e, gotReplay, err := model.FromMessage(m)
 		if err != nil {
 			require.Nil(t, e)
 			return
 		}
 		require.Equal(t, replay, gotReplay)
-		again, againReplay, err := events.FromMessage(events.ToMessage(e, gotReplay))
+		again, againReplay, err := model.FromMessage(model.ToMessage(e, gotReplay))
 		require.NoError(t, err)
 		require.Equal(t, e, again)
 		require.Equal(t, replay, againReplay)
@@ -118,13 +119,13 @@ func TestTraceparentRoundTrip(t *testing.T) {
 			c.TraceFlags = trace.FlagsSampled
 		}
 		want := trace.NewSpanContext(c)
-		text := events.Traceparent(want)
+		text := model.Traceparent(want)
 		if !want.IsValid() {
 			require.Empty(t, text)
 			return
 		}
 		require.Regexp(t, `^00-[0-9a-f]{32}-[0-9a-f]{16}-0[01]$`, text)
-		require.True(t, want.Equal(trace.SpanContextFromContext(events.WithTrace(t.Context(), text))))
+		require.True(t, want.Equal(trace.SpanContextFromContext(model.WithTrace(t.Context(), text))))
 	})
 }
 
@@ -135,6 +136,6 @@ func TestTraceparentThatCannotBeRead(t *testing.T) {
 		"00-00000000000000000000000000000000-b7ad6b7169203331-01", "00-0af7651916cd43dd8448eb211c80319c-0000000000000000-01",
 		"ff-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01", "00-0AF7651916CD43DD8448EB211C80319C-b7ad6b7169203331-01",
 	} {
-		require.False(t, trace.SpanContextFromContext(events.WithTrace(t.Context(), text)).IsValid(), text)
+		require.False(t, trace.SpanContextFromContext(model.WithTrace(t.Context(), text)).IsValid(), text)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/events/internal/relay"
 )
 
 // nearAndFar runs a test with the subscriber in the publisher's process, and on another node.
@@ -190,7 +191,7 @@ func TestSlowEventsLeaveTheirSlots(t *testing.T) {
 	nearAndFar(t, func(t *testing.T, h *house) {
 		w := &worker{takes: 20 * time.Second}
 		h.only(t, events.OnPrepared(sold, w.prepare, h.post))
-		for i := range 2 * events.Slots {
+		for i := range 2 * relay.MaxSends {
 			h.sell(t, sale{Key: fmt.Sprint("key-", i), Version: 1})
 			pass(200 * time.Millisecond)
 		}

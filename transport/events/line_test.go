@@ -13,6 +13,7 @@ import (
 
 	"holon/modules/modulestest/testenv"
 	"holon/transport/events"
+	"holon/transport/events/internal/relay"
 )
 
 // requireOrder requires n postings, those of each key in the order of their versions.
@@ -44,7 +45,7 @@ func TestMoreThanFitInMemory(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
 		h.build(t)
-		events.SetLanesLimit(h.box, 8)
+		events.SetQueueLimit(h.box, 8)
 		h.sellEach(t, 5, 1, 10)
 		h.subscribe(t)
 		h.relay(t)
@@ -60,13 +61,13 @@ func TestMoreThanOneRead(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
 		h.build(t)
-		h.sellEach(t, 100, 1, events.FillBatch/100+2)
+		h.sellEach(t, 100, 1, relay.ReadBatchSize/100+2)
 		h.shop.exec(t, `INSERT INTO deliveries SELECT id + 10000, event, 'some.other', key, replay, 0, 0, 0, '' FROM deliveries`)
-		h.sellEach(t, 100, events.FillBatch/100+3, events.FillBatch/100+4)
+		h.sellEach(t, 100, relay.ReadBatchSize/100+3, relay.ReadBatchSize/100+4)
 		h.subscribe(t)
 		h.relay(t)
 		pass(markTime)
-		h.requireOrder(t, 100*(events.FillBatch/100+4))
+		h.requireOrder(t, 100*(relay.ReadBatchSize/100+4))
 	})
 }
 
@@ -75,7 +76,7 @@ func TestCommitsRaceWithReads(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
 		h.build(t)
-		events.SetLanesLimit(h.box, 4)
+		events.SetQueueLimit(h.box, 4)
 		h.subscribe(t)
 		h.relay(t)
 		var sellers sync.WaitGroup
@@ -153,7 +154,7 @@ func TestDeliveriesNobodyToldOf(t *testing.T) {
 		require.NoError(t, err)
 		h.box, other = other, h.box
 		h.sell(t, sale{Key: "a", Version: 2})
-		pass(events.PollEvery - 2*markTime)
+		pass(relay.RecheckInterval - 2*markTime)
 		h.requireOrder(t, 1)
 		pass(2 * markTime)
 		h.requireOrder(t, 2)

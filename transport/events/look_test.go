@@ -54,12 +54,12 @@ func TestDiskThatIsSilent(t *testing.T) {
 		asked := time.Now()
 		h.sell(t, sale{Key: "a", Version: 1})
 		require.Zero(t, time.Since(asked))
-		pass(events.SilentAfter - time.Millisecond)
+		pass(events.DiskTimeout - time.Millisecond)
 		require.Zero(t, h.box.Disk().SilentSince)
 		pass(time.Millisecond)
 		require.True(t, asked.Equal(h.box.Disk().SilentSince))
 		for v := int64(2); v < 5; v++ {
-			pass(events.IdleLook)
+			pass(events.IdleDiskCheckInterval)
 			h.sell(t, sale{Key: "a", Version: v})
 		}
 		pass(markTime)
@@ -72,7 +72,7 @@ func TestDiskThatIsSilent(t *testing.T) {
 		pass(0)
 		require.Zero(t, h.box.Disk().SilentSince)
 		require.Len(t, h.logs.of("the disk responds again"), 1)
-		pass(2 * events.IdleLook)
+		pass(2 * events.IdleDiskCheckInterval)
 		require.Greater(t, looks.Load(), int64(2))
 	})
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/modulestest/testenv"
-	"holon/transport/events"
+	"holon/transport/events/internal/relay"
 )
 
 // open counts what shop's log has open.
@@ -41,11 +41,11 @@ func TestMarksThatAreRefused(t *testing.T) {
 		pass(markTime)
 		require.Equal(t, 1, h.open(t))
 		h.sell(t, sale{Key: "a", Version: 2})
-		pass(2 * events.MarkRest)
+		pass(2 * relay.FlushRetryDelay)
 		require.Equal(t, 2, h.open(t))
 		require.EqualValues(t, 3, failures.Load())
 		require.Len(t, h.logs.of("could not mark deliveries as done; they are repeated unless a later attempt succeeds"), 1, "told when it begins")
-		pass(events.MarkRest)
+		pass(relay.FlushRetryDelay)
 		require.Zero(t, h.open(t))
 		require.Len(t, h.logs.of("deliveries can be marked again"), 1, "and when it is over")
 		h.requireOrder(t, 2)
@@ -98,7 +98,7 @@ func TestTooManyMarks(t *testing.T) {
 			return nil
 		}}
 		h.build(t)
-		const keys, transactions = 500, events.MaxMarks/500 + 6
+		const keys, transactions = 500, relay.MaxUnsavedResults/500 + 6
 		h.sellEach(t, keys, 1, transactions)
 		h.relay(t)
 		pass(10 * time.Minute)
@@ -106,8 +106,8 @@ func TestTooManyMarks(t *testing.T) {
 		state := h.box.RelayStates()[0]
 		require.True(t, state.Resting)
 		require.Equal(t, "deliveries not marked: a bad sector", state.Reason)
-		require.GreaterOrEqual(t, int(handed.Load()), events.MaxMarks)
-		require.LessOrEqual(t, int(handed.Load()), events.MaxMarks+events.Slots*events.BatchSize)
+		require.GreaterOrEqual(t, int(handed.Load()), relay.MaxUnsavedResults)
+		require.LessOrEqual(t, int(handed.Load()), relay.MaxUnsavedResults+relay.MaxSends*relay.BatchSize)
 		broken.Store(false)
 		pass(10 * time.Second)
 		require.EqualValues(t, keys*transactions, handed.Load())

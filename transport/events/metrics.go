@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"holon/transport/capacity"
+	"holon/transport/events/internal/relay"
 )
 
 // lagBuckets span a hand-over in this process to one that waited for a retry, in seconds.
@@ -83,25 +84,18 @@ func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
 	return m, nil
 }
 
-// lineMetrics are the children of one subscriber. Those of a rare outcome are made when it happens.
-type lineMetrics struct {
-	name     string
-	lag      func() prometheus.Observer
-	handed   prometheus.Counter
-	outcomes *prometheus.CounterVec
-	// traffic is handed for the events of one module.
-	traffic *atomic.Uint64
-}
-
-func (m *Metrics) line(module, subscriber string) lineMetrics {
+// forRelay returns the metrics of the deliveries from a module to a subscriber.
+func (m *Metrics) forRelay(module, subscriber string) relay.Metrics {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	key := [2]string{module, subscriber}
 	if m.delivered[key] == nil {
 		m.delivered[key] = new(atomic.Uint64)
 	}
-	return lineMetrics{name: subscriber, lag: lazyHistogram(m.lag, subscriber), traffic: m.delivered[key],
-		handed: m.outcomes.WithLabelValues(subscriber, "delivered"), outcomes: m.outcomes}
+	return relay.Metrics{
+		Subscriber: subscriber, Outcomes: m.outcomes, Delivered: m.outcomes.WithLabelValues(subscriber, "delivered"),
+		Lag: lazyHistogram(m.lag, subscriber), Total: m.delivered[key],
+	}
 }
 
 // lazyHistogram returns a subscriber's histogram, which has no series until it is asked for.
@@ -109,33 +103,14 @@ func lazyHistogram(family *prometheus.HistogramVec, subscriber string) func() pr
 	return sync.OnceValue(func() prometheus.Observer { return family.WithLabelValues(subscriber) })
 }
 
-// delivered counts an event; a replayed one has no lag.
-func (m *lineMetrics) delivered(lag time.Duration, replayed bool) {
-	m.handed.Inc()
-	m.traffic.Add(1)
-	if !replayed {
-		m.lag().Observe(max(lag, 0).Seconds())
-	}
-}
-func (m *lineMetrics) retried() { m.outcomes.WithLabelValues(m.name, "retried").Inc() }
-func (m *lineMetrics) parked()  { m.outcomes.WithLabelValues(m.name, "parked").Inc() }
-func (m *lineMetrics) postponed(n int) {
-	m.outcomes.WithLabelValues(m.name, "postponed").Add(float64(n))
-}
-func (m *lineMetrics) unreachable(n int) {
-	m.outcomes.WithLabelValues(m.name, "unreachable").Add(float64(n))
-}
-
-func (m *Metrics) announced(topic string) func() { return m.publishedTotal.WithLabelValues(topic).Inc }
-
-// watch has an outbox's backlog shown, in the place of an earlier outbox of its module.
-func (m *Metrics) watch(o *Outbox) {
+// addOutbox has an outbox's backlog shown, in the place of an earlier outbox of its module.
+func (m *Metrics) addOutbox(o *Outbox) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.outboxes[o.module] = o
 }
 
-func (m *Metrics) unwatch(o *Outbox) {
+func (m *Metrics) removeOutbox(o *Outbox) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.outboxes[o.module] == o {
@@ -143,30 +118,12 @@ func (m *Metrics) unwatch(o *Outbox) {
 	}
 }
 
-// watchJobs has the places of a subscriber's jobs shown, if it declares limits. Those of an intake that has not started yet do not
-// replace others.
-func (m *Metrics) watchJobs(js *jobRunner, started bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if js.slots != nil && (started || m.jobSlots[js.subscriber.Name] == nil) {
-		m.jobSlots[js.subscriber.Name] = js.slots
-	}
-}
-
-func (m *Metrics) unwatchJobs(js *jobRunner) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.jobSlots[js.subscriber.Name] == js.slots {
-		delete(m.jobSlots, js.subscriber.Name)
-	}
-}
-
 func (m *Metrics) capacityUses() (all []capacity.Use) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, o := range m.outboxes {
-		if len(o.lines) > 0 {
-			all = append(all, capacity.Use{Resource: "backlog", Name: o.module, Used: int(max(o.open.Load(), 0)), Limit: o.settings.MaxBacklog})
+		if len(o.relay.Subscribers()) > 0 {
+			all = append(all, capacity.Use{Resource: "backlog", Name: o.module, Used: int(max(o.backlog.open.Load(), 0)), Limit: o.settings.MaxBacklog})
 		}
 	}
 	for subscriber, slots := range m.jobSlots {
@@ -198,11 +155,7 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 		for _, l := range o.RelayStates() {
 			gauge(m.paused, boolGauge(l.Resting), o.module, l.Subscriber)
 		}
-		backlog := o.counted.Load()
-		if backlog == nil {
-			continue // not counted yet
-		}
-		for _, b := range *backlog {
+		for _, b := range o.backlog.last() {
 			age := 0.0
 			if !b.Oldest.IsZero() {
 				age = max(time.Since(b.Oldest), 0).Seconds()
@@ -219,4 +172,27 @@ func boolGauge(yes bool) float64 {
 		return 1
 	}
 	return 0
+}
+
+// consumerMetrics implements consumer.Metrics. It is a type of its own, so that Metrics does not export these methods.
+type consumerMetrics struct{ *Metrics }
+
+func (m consumerMetrics) HandlingTime(subscriber string) func() prometheus.Observer {
+	return lazyHistogram(m.handlingTime, subscriber)
+}
+
+func (m consumerMetrics) ShowJobSlots(subscriber string, slots chan struct{}, replace bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if slots != nil && (replace || m.jobSlots[subscriber] == nil) {
+		m.jobSlots[subscriber] = slots
+	}
+}
+
+func (m consumerMetrics) HideJobSlots(subscriber string, slots chan struct{}) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.jobSlots[subscriber] == slots {
+		delete(m.jobSlots, subscriber)
+	}
 }

@@ -1,187 +1,156 @@
 package events
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
-	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/prometheus/client_golang/prometheus"
+	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
+	"holon/transport/events/internal/bus"
+	"holon/transport/events/internal/model"
+	"holon/transport/events/internal/relay"
 	"holon/transport/wake"
 )
 
-// Outbox announces a module's events. It writes them to the module's event log, and its relay delivers them to the subscribers. A
-// constructor can take it if the module has modules.Storage. A module needs only Announce, Later and Cancel; the other methods are for the
-// kernel.
+// Outbox publishes a module's events. It writes them to the module's event log, and its relay delivers them to the subscribers. A
+// constructor can take an Outbox if the module has modules.Storage. A module needs only Publish, PublishAt and Cancel; the other methods
+// are holon's machinery.
 type Outbox struct {
-	module    string
-	release   string
-	store     logStore
-	publisher publisher
-	settings  Settings
-	log       *slog.Logger
-	metrics   *Metrics
-	free      func() (int64, error)
-	reusable  func() int64
-	// topics and lines are made at wiring and not changed.
+	module   string
+	store    model.FullStore
+	settings Settings
+	log      *slog.Logger
+	metrics  *Metrics
+	clock    *Clock
+	// topics does not change after NewOutbox.
 	topics map[string]*topic
-	lines  map[string]*line
-	marks  *marks
-	disk   disk
-	clock  *Clock
-	// share is nil where no other node delivers from the log.
-	share *share
-	// draining says that the relay hands nothing over, and leaves its share to other nodes.
-	draining atomic.Bool
-	gate     gate
-	// present may be nil.
-	present StateProvider
-	// refused counts what was not admitted.
-	refused prometheus.Counter
-	// open is how many deliveries are not done, as admission counts them: without those of outlets, without replays, and
-	// near enough between two counts of the backlog. counted is what the last one found.
-	open    atomic.Int64
-	counted atomic.Pointer[[]Backlog]
-	// arrived is how many deliveries this node's inlets have added, and arrivedCounted how many of them the last count included.
-	arrived, arrivedCounted atomic.Int64
-	// timers are what is to be announced at a time.
-	timers timers
-	// tell wakes those who follow the log.
-	tell wake.Signal
+	// appendEvent is the store's Append on SQLite, and its AppendLast on PostgreSQL.
+	appendEvent func(ctx context.Context, e *Event, subscribers []string, committed func([]Delivery)) error
 
-	started atomic.Bool
+	relay   *relay.Relay
+	backlog *backlogCounter
+	disk    *diskMonitor
+	timers  *timerRunner
+	// refusedTotal counts the writes that admit has refused.
+	refusedTotal prometheus.Counter
+	// logChanged wakes the callers of Admin.Tail.
+	logChanged wake.Signal
+
 	stopped atomic.Bool
-	stop    func()
-	running sync.WaitGroup
+	// stop is nil before Start and after Stop.
+	stop func()
 }
 
-// topic is one that the module may announce, and who gets it.
-type topic struct {
-	info        contract.TopicInfo
-	subscribers []string
-	// committed is what follows when an event of the topic is on disk.
-	committed func([]Delivery)
-	// watched takes each event after its commit. It is nil for a topic that nobody watches.
-	watched func(*Event)
-}
-
-// afterCommit returns what follows when this event is on disk.
-func (t *topic) afterCommit(e *Event) func([]Delivery) {
-	if t.watched == nil {
-		return t.committed
-	}
-	return func(ds []Delivery) {
-		t.committed(ds)
-		t.watched(e)
-	}
-}
-
-// OutboxParams are what an Outbox needs.
+// OutboxParams are the arguments of NewOutbox.
 type OutboxParams struct {
 	Module string
-	// Topics are those of the module's contract, Subscribers those of every module of the binary, placed or not.
+	// Topics are those of the module's contract. Subscribers are those of every module of the program, wherever it runs.
 	Topics      []contract.AnyTopic
 	Subscribers []contract.Subscriber
-	// Store should implement the interface Store.
+	// Store should implement the interface [Store].
 	Store Log
-	// Publisher hands a subscriber's messages over, under the subscriber's name as the topic. It should implement this package's Publisher.
+	// Publisher sends messages to a subscriber, with the subscriber's name as the topic. It should implement the interface [Publisher].
 	Publisher message.Publisher
 	Settings  Settings
-	// Free tells how many bytes the disk below the store has free.
+	// Free returns the free bytes of the disk that holds the store.
 	Free func() (int64, error)
-	// Reusable tells how many bytes the store can take in without any of the disk; nil for none.
+	// Reusable returns the free bytes inside the store's own file. It may be nil.
 	Reusable func() int64
 	Log      *slog.Logger
 	Metrics  *Metrics
-	// Clock tells which events are old; nil for one of the outbox's own.
+	// Clock decides when timers are due and events expire. If it is nil, the outbox creates its own.
 	Clock *Clock
-	// Release is the program's version, which messages name; it may be empty.
+	// Release is the program's version, which each message names. It may be empty.
 	Release string
-	// Boot is the id of this start of the node, without a comma; empty for one of the outbox's own. Shared logs whose nodes give the
-	// same ids choose the same node to deliver to a subscriber.
+	// Boot identifies this start of the node, and contains no comma. If it is empty, the outbox creates an id. Shared logs whose nodes pass
+	// the same ids choose the same node to deliver to a subscriber.
 	Boot string
-	// Watched has a function for each topic that is watched. It gets the topic's events after their commit, and must not wait.
+	// Watched has a function for each watched topic. The function receives each event after its commit, and must not block.
 	Watched map[string]func(*Event)
-	// Outlets has those of the Subscribers that are outside the program, each with the number of deliveries beyond which its oldest are
-	// dropped. Their deliveries do not count towards Settings.MaxBacklog.
+	// Outlets names the Subscribers that are outside the program, each with the number of deliveries beyond which its oldest are dropped.
+	// Their deliveries do not count towards Settings.MaxBacklog.
 	Outlets map[string]int
 	// Inlets are the names of the module's inlets on this node.
 	Inlets []string
 }
 
-// NewOutbox checks the topics against the subscribers and returns an outbox that delivers from Start on. Announcing
-// works before.
+// topic is a topic that the module may publish, with its subscribers.
+type topic struct {
+	info contract.TopicInfo
+	// subscribers is sorted.
+	subscribers []string
+	// committed counts an event, and passes its deliveries to the relay.
+	committed func([]Delivery)
+	// notifyWatchers is nil for a topic without watchers.
+	notifyWatchers func(*Event)
+}
+
+// afterCommit returns the function that the store calls after the commit of e.
+func (t *topic) afterCommit(e *Event) func([]Delivery) {
+	if t.notifyWatchers == nil {
+		return t.committed
+	}
+	return func(deliveries []Delivery) {
+		t.committed(deliveries)
+		t.notifyWatchers(e)
+	}
+}
+
+// NewOutbox validates the topics against the subscribers, and returns an outbox. It accepts events at once, and delivers them after Start.
 func NewOutbox(p OutboxParams) (*Outbox, error) {
+	store, publisher := adaptOutboxParams(p)
 	o := &Outbox{
-		module: p.Module, release: p.Release, settings: p.Settings, log: p.Log, free: p.Free, reusable: p.Reusable,
-		topics: make(map[string]*topic), lines: make(map[string]*line), clock: p.Clock, metrics: p.Metrics,
+		module: p.Module, store: store, settings: p.Settings, log: p.Log, metrics: p.Metrics, clock: cmp.Or(p.Clock, NewClock(p.Log)),
+		topics: make(map[string]*topic), appendEvent: store.Append, refusedTotal: p.Metrics.refusedTotal.WithLabelValues(p.Module),
+		backlog: &backlogCounter{module: p.Module, store: store, log: p.Log},
 	}
-	if o.reusable == nil {
-		o.reusable = func() int64 { return 0 }
+	if store.Shared() {
+		o.appendEvent = store.AppendLast
 	}
-	if o.clock == nil {
-		o.clock = NewClock(p.Log)
+	o.disk = newDiskMonitor(p, o.clock)
+	o.timers = &timerRunner{store: store, clock: o.clock, log: p.Log, changed: make(chan struct{}, 1), isLeader: o.Leads, admit: o.checkCapacity, fire: o.publishTimer}
+	cfg := relay.Config{
+		Module: p.Module, Release: p.Release, Boot: p.Boot, Outlets: p.Outlets, Inlets: p.Inlets, Topics: make(map[string][]string),
+		Store: store, Publisher: publisher, Instances: bus.InstanceLister(p.Publisher), Settings: p.Settings, Log: p.Log,
+		Metrics: func(subscriber string) relay.Metrics { return p.Metrics.forRelay(p.Module, subscriber) },
+		DroppedCounter: func(outlet string) prometheus.Counter {
+			return p.Metrics.droppedTotal.WithLabelValues(outlet, p.Module)
+		},
+		OpenDeliveries: &o.backlog.open, LogChanged: &o.logChanged, OnNextTimer: o.timers.wakeIfSoon,
 	}
-	var lacks missing
-	o.store, o.publisher = adaptLog(p.Store, &lacks), adaptPublisher(p.Publisher, &lacks)
-	lacks.warn(p.Log, p.Module, "give NewOutbox an events.Store and an events.Publisher")
-	o.share = newShare(o)
-	o.disk.last.Store(&look{})
-	o.disk.wanted = make(chan struct{}, 1)
-	o.timers.wake = make(chan struct{}, 1)
-	o.marks, o.refused = newMarks(o), p.Metrics.refusedTotal.WithLabelValues(p.Module)
+	err := errors.Join(o.addTopics(p), o.addSubscribers(p.Subscribers, &cfg))
+	o.relay = relay.New(cfg)
+	o.backlog.relay = o.relay
+	return o, err
+}
+
+// addTopics validates the module's topics and fills o.topics.
+func (o *Outbox) addTopics(p OutboxParams) error {
 	var errs []error
 	for _, t := range p.Topics {
 		info := t.Info()
-		errs = append(errs, validateTopic(p.Module, info))
+		errs = append(errs, validateTopic(o.module, info))
 		if o.topics[info.Name] != nil {
-			errs = append(errs, fmt.Errorf("module %q has topic %q twice", p.Module, info.Name))
+			errs = append(errs, fmt.Errorf("module %q has topic %q twice", o.module, info.Name))
 		}
-		count := p.Metrics.announced(info.Name)
-		o.topics[info.Name] = &topic{info: info, watched: p.Watched[info.Name], committed: func(ds []Delivery) {
-			count()
-			o.committed(ds)
+		published := o.metrics.publishedTotal.WithLabelValues(info.Name)
+		o.topics[info.Name] = &topic{info: info, notifyWatchers: p.Watched[info.Name], committed: func(deliveries []Delivery) {
+			published.Inc()
+			o.relay.Committed(deliveries)
 		}}
 	}
-	for _, s := range p.Subscribers {
-		for _, t := range s.Topics {
-			info := t.Info()
-			if info.Module() != p.Module {
-				continue
-			}
-			own := o.topics[info.Name]
-			if own == nil || own.info != info {
-				errs = append(errs, fmt.Errorf("subscriber %q listens to %q, which module %q does not announce so", s.Name, info.Name, p.Module))
-				continue
-			}
-			own.subscribers = append(own.subscribers, s.Name)
-			if o.lines[s.Name] == nil {
-				o.lines[s.Name] = newLine(o, s)
-			}
-		}
-	}
-	for _, t := range o.topics {
-		slices.Sort(t.subscribers)
-	}
-	for name, l := range o.lines {
-		l.topics = o.topicsOf(name)
-		if limit, ok := p.Outlets[name]; ok {
-			counter := p.Metrics.droppedTotal.WithLabelValues(strings.TrimPrefix(name, outletPrefix), p.Module)
-			l.outlet = &outlet{limit: limit, counter: counter, behind: o.share != nil}
-		}
-	}
-	if o.share != nil {
-		o.share.node = withInlets(nameOf(p.Boot, o.lines), p.Inlets)
-	}
-	return o, errors.Join(errs...)
+	return errors.Join(errs...)
 }
 
 func validateTopic(module string, info contract.TopicInfo) error {
@@ -194,132 +163,269 @@ func validateTopic(module string, info contract.TopicInfo) error {
 	return contract.Plain(info.Name+" event", info.Event)
 }
 
-// Module returns the name of the module.
-func (o *Outbox) Module() string { return o.module }
+// addSubscribers adds the subscribers that listen to this module to its topics, and to the relay's configuration.
+func (o *Outbox) addSubscribers(subscribers []contract.Subscriber, cfg *relay.Config) error {
+	var errs []error
+	for _, s := range subscribers {
+		for _, wanted := range s.Topics {
+			info := wanted.Info()
+			if info.Module() != o.module {
+				continue
+			}
+			t := o.topics[info.Name]
+			if t == nil || t.info != info {
+				errs = append(errs, fmt.Errorf("subscriber %q listens to %q, which module %q does not announce so", s.Name, info.Name, o.module))
+				continue
+			}
+			if cfg.Topics[s.Name] == nil {
+				cfg.Subscribers = append(cfg.Subscribers, s)
+			}
+			t.subscribers, cfg.Topics[s.Name] = append(t.subscribers, s.Name), append(cfg.Topics[s.Name], info.Name)
+			slices.Sort(t.subscribers)
+		}
+	}
+	for name, topics := range cfg.Topics {
+		cfg.Topics[name] = slices.Compact(slices.Sorted(slices.Values(topics)))
+	}
+	return errors.Join(errs...)
+}
 
-// Start begins to deliver. An outbox is started once: a module that starts again gets a new one.
+// Publish adds an event to the transaction that ctx belongs to. The event is delivered if, and only if, the transaction commits. Publish
+// fails outside a transaction, and for a topic of another module.
+//
+// It fails with Unavailable "event_backlog_full" if too many deliveries are waiting, and with StorageFull if the disk is low. Event handlers
+// are exempt from both, because a backlog shrinks only if they can finish.
+func (o *Outbox) Publish(ctx context.Context, f contract.Fact) error {
+	data, err := o.encode(ctx, f)
+	if err != nil {
+		return err
+	}
+	t := o.topics[f.Topic]
+	e := &Event{
+		Topic: f.Topic, Key: f.Key, Version: f.Version, Schema: f.Schema, Time: eventTime(),
+		Trace: model.Traceparent(trace.SpanContextFromContext(ctx)), Cause: contract.CauseOf(ctx), Data: data,
+	}
+	return o.appendEvent(ctx, e, t.subscribers, t.afterCommit(e))
+}
+
+// PublishAt sets a timer that publishes an event at the given time. The timer is set if, and only if, the transaction of ctx commits. There
+// is one timer for each topic and key, so a second call moves it. A time in the past means at once. The event carries the time at which it
+// is published, which is later than the given time if the module did not run then.
+func (o *Outbox) PublishAt(ctx context.Context, at time.Time, f contract.Fact) error {
+	data, err := o.encode(ctx, f)
+	if err != nil {
+		return err
+	}
+	t := Timer{Topic: f.Topic, Key: f.Key, Due: o.clock.dueTime(at).UTC().Truncate(time.Microsecond), Version: f.Version, Schema: f.Schema, Data: data}
+	return o.store.SetTimer(ctx, t, func() { o.timers.wakeIfEarlier(t.Due) })
+}
+
+// Cancel removes the timer that PublishAt has set for a topic and key, in the transaction that ctx belongs to. It reports whether the timer
+// was still waiting.
+func (o *Outbox) Cancel(ctx context.Context, topic contract.AnyTopic, key string) (bool, error) {
+	if !contract.InTransaction(ctx) {
+		return false, fmt.Errorf("cancel %s: not inside a transaction: use the context that the write function was given", topic.Info().Name)
+	}
+	return o.store.DropTimer(ctx, topic.Info().Name, key)
+}
+
+// publishTimer publishes the event of a due timer. A timer whose topic this release does not know is postponed for one that does.
+func (o *Outbox) publishTimer(ctx context.Context, timer Timer) error {
+	t := o.topics[timer.Topic]
+	if t == nil {
+		o.log.WarnContext(ctx, "an event that is due has a topic that this release does not know: it waits for an hour", "topic", timer.Topic, "key", timer.Key)
+		timer.Due = timer.Due.Add(max(time.Since(timer.Due), 0) + time.Hour)
+		return o.store.SetTimer(ctx, timer, func() {})
+	}
+	e := &Event{Topic: timer.Topic, Key: timer.Key, Version: timer.Version, Schema: timer.Schema, Time: eventTime(), Timer: timer.ID, Data: timer.Data}
+	return o.store.Append(ctx, e, t.subscribers, t.afterCommit(e))
+}
+
+// eventTime returns the current time with the precision that the log stores.
+func eventTime() time.Time { return time.Now().UTC().Truncate(time.Microsecond) }
+
+// MaxPayload is the size of the largest payload that an event may have, in bytes.
+const MaxPayload = 256 << 10
+
+// encode checks that the module may publish a fact now, and returns its payload.
+func (o *Outbox) encode(ctx context.Context, f contract.Fact) ([]byte, error) {
+	switch {
+	case !contract.InTransaction(ctx):
+		return nil, fmt.Errorf("announce %s: not inside a transaction: use the context that the write function was given", f.Topic)
+	case o.topics[f.Topic] == nil:
+		return nil, fmt.Errorf("announce %q: module %s has no such topic", f.Topic, o.module)
+	case f.Key == "":
+		return nil, fmt.Errorf("announce %s: the event has no key", f.Topic)
+	}
+	if contract.CauseOf(ctx) == "" { // otherwise the caller is an event handler
+		if err := o.admit(); err != nil {
+			return nil, err
+		}
+	}
+	data, err := json.Marshal(f.Event)
+	if err != nil {
+		return nil, fmt.Errorf("encode %s: %w", f.Topic, err)
+	}
+	if len(data) > MaxPayload {
+		return nil, fmt.Errorf("announce %s: the event is larger than 256 KiB: %d bytes", f.Topic, len(data))
+	}
+	return data, nil
+}
+
+// admit is checkCapacity, and counts a refusal in the metrics.
+func (o *Outbox) admit() error {
+	err := o.checkCapacity()
+	if err != nil {
+		o.refusedTotal.Inc()
+	}
+	return err
+}
+
+// checkCapacity returns an error if the backlog is full or the disk is low.
+func (o *Outbox) checkCapacity() error {
+	if open := o.backlog.open.Load(); open >= int64(o.settings.MaxBacklog) {
+		return backlogFullError("module %s refuses writes: %d of its deliveries are waiting (delivery.max_backlog)", o.module, open)
+	}
+	return o.disk.checkSpace()
+}
+
+// SetStateProvider lets the outbox correct subscribers that have handled events which a restore has undone. Call it before Start.
+func (o *Outbox) SetStateProvider(p StateProvider) { o.relay.SetStateProvider(p) }
+
+// Start begins to deliver. An outbox is started only once: a module that starts again gets a new one.
 func (o *Outbox) Start(ctx context.Context) error {
-	if log := o.store.compared; log != nil {
-		if err := log.Resume(ctx); err != nil {
-			return err
-		}
+	if err := o.relay.Prepare(ctx); err != nil {
+		return err
 	}
-	for _, l := range o.lines {
-		if err := l.setCheckpoint(ctx, ""); err != nil {
-			return err
-		}
+	o.disk.start()
+	o.metrics.addOutbox(o)
+	flushCtx := context.WithoutCancel(ctx)
+	ctx, cancel := context.WithCancel(flushCtx)
+	var running wake.InFlight
+	for _, run := range []func(context.Context){o.relay.Run, o.backlog.run, o.timers.run, o.disk.run, o.cleanUpEvents} {
+		running.Begin()
+		go func() {
+			defer running.End()
+			run(ctx)
+		}()
 	}
-	o.look() // before anything is admitted, and to say so at once
-	o.started.Store(true)
-	o.metrics.watch(o)
-	last := context.WithoutCancel(ctx)
-	ctx, cancel := context.WithCancel(last)
 	o.stop = func() {
 		cancel()
-		if !ended(&o.running, stopTimeout) {
+		select {
+		case <-running.Idle():
+		case <-time.After(model.StopTimeout):
 			o.log.Warn("handlers still at work; what they do is handed over again, and found done")
 		}
-		o.marks.close(last)
+		o.relay.Flush(flushCtx)
 	}
-	if o.share != nil {
-		o.running.Go(func() { o.keepShare(ctx) })
-	}
-	for _, l := range o.lines {
-		o.running.Go(func() { l.run(ctx) })
-	}
-	o.running.Go(func() { o.marks.run(ctx) })
-	o.running.Go(func() { tidy(ctx, o.clock, o.log, "events", o.settings.Keep, o.forget) })
-	o.running.Go(func() { o.keepCount(ctx) })
-	if log := o.store.timed; log != nil {
-		o.running.Go(func() { o.keepTimers(ctx, log) })
-	}
-	o.running.Go(func() { o.keepLooking(ctx) })
 	return nil
 }
 
-// Stop hands nothing more over, waits for the answers that are still due, and writes them down. Then the store may be closed, and
-// the Metrics no longer refer to the outbox.
+// Stop sends nothing more, waits for the outstanding responses, and saves their results. Afterwards the store may be closed, and the
+// Metrics no longer refer to the outbox.
 func (o *Outbox) Stop() {
 	if o.stop != nil {
 		o.stop()
 		o.stop = nil
 	}
-	o.metrics.unwatch(o)
+	o.metrics.removeOutbox(o)
 	o.stopped.Store(true)
-	o.tell.Send()
+	o.logChanged.Send()
 }
 
-// errDraining is why a node that drains hands nothing over: another may take its place any moment.
-var errDraining = errors.New("this node is draining and delivers no events (holon undrain)")
+func (o *Outbox) cleanUpEvents(ctx context.Context) {
+	o.cleanUpAsLeader(ctx, "events", o.settings.Keep, o.store.Forget)
+}
 
-// SetDraining pauses the relay, or resumes it at once. It may be called before Start. During the pause, deliveries that are under way
-// finish, and the others wait in order with no attempt counted. The other nodes of a shared log take over this node's keys and timers
-// within two seconds. Announcing goes on.
-func (o *Outbox) SetDraining(on bool) {
-	o.draining.Store(on)
-	if !on {
-		for _, l := range o.lines {
-			l.hurry()
+// cleanUpAsLeader runs model.CleanUp until ctx ends, but removes rows only while this node is the leader.
+func (o *Outbox) cleanUpAsLeader(ctx context.Context, what string, keep time.Duration, remove model.RemoveFunc) {
+	model.CleanUp(ctx, o.clock.now, o.log, what, keep, func(ctx context.Context, before time.Time, limit int) (int, error) {
+		if !o.Leads() {
+			return 0, nil
+		}
+		return remove(ctx, before, limit)
+	})
+}
+
+// Hold stops sending, and waits for the outstanding responses or until ctx ends, so that Stop has nothing to wait for. Publish keeps
+// working. Resume undoes Hold, also after an error.
+func (o *Outbox) Hold(ctx context.Context) error { return o.relay.Hold(ctx) }
+
+// Resume undoes Hold, and sends the waiting deliveries at once.
+func (o *Outbox) Resume() { o.relay.Resume() }
+
+// SetDraining pauses the relay, or resumes it at once. It may be called before Start. During the pause, deliveries in flight finish, and the
+// others wait in order with no attempt counted. The other nodes of a shared log take over this node's keys and timers within two seconds.
+// Publish keeps working.
+func (o *Outbox) SetDraining(on bool) { o.relay.SetDraining(on) }
+
+// Module returns the name of the module.
+func (o *Outbox) Module() string { return o.module }
+
+// Leads reports whether this node does the work that only one of the module's nodes should do. For some seconds after a node has died or was
+// frozen, there may be no leader, or two.
+func (o *Outbox) Leads() bool { return o.relay.IsLeader() }
+
+// Backlog counts the unfinished deliveries of each subscriber, and includes the subscribers without any. It reads every open delivery, so it
+// is slow if there are many.
+func (o *Outbox) Backlog(ctx context.Context) ([]Backlog, error) { return o.backlog.read(ctx) }
+
+// Disk returns the result of the last check of the disk that holds the module's store. It never blocks.
+func (o *Outbox) Disk() DiskState {
+	s := o.disk.state()
+	s.Elsewhere = o.store.Shared()
+	return s
+}
+
+// RelayStates returns the state of the deliveries to each subscriber, sorted by subscriber.
+func (o *Outbox) RelayStates() []RelayState {
+	states := []RelayState{}
+	for _, subscriber := range o.relay.Subscribers() {
+		states = append(states, o.relay.State(subscriber))
+	}
+	return states
+}
+
+// Retry makes the matching retrying and parked deliveries due at once, resets their attempts, and returns their number.
+func (o *Outbox) Retry(ctx context.Context, f Filter) (int, error) {
+	deliveries, err := o.store.Retry(ctx, f)
+	o.relay.Retried(f.Subscriber, deliveries)
+	return len(deliveries), o.recountAfter(ctx, "retry", err)
+}
+
+// Drop permanently removes the matching unfinished deliveries, and returns their number.
+func (o *Outbox) Drop(ctx context.Context, f Filter) (int, error) {
+	ids, err := o.store.Drop(ctx, f)
+	o.relay.Dropped(ids)
+	return len(ids), o.recountAfter(ctx, "drop", err)
+}
+
+// Replay creates a new delivery to one subscriber for each matching event in the log, and returns their number.
+func (o *Outbox) Replay(ctx context.Context, subscriber, replay string, f Filter) (int, error) {
+	var topics []string
+	for _, name := range slices.Sorted(maps.Keys(o.topics)) {
+		if slices.Contains(o.topics[name].subscribers, subscriber) && (f.Topic == "" || f.Topic == name) {
+			topics = append(topics, name)
 		}
 	}
-}
-
-// committed takes what was just written to the log. It is called by the store's writer and must not wait.
-func (o *Outbox) committed(deliveries []Delivery) {
-	for _, d := range deliveries {
-		o.estimate(o.lines[d.Subscriber], 1)
-	}
-	o.deliver(deliveries)
-}
-
-// forget removes old events. One node does it for all.
-func (o *Outbox) forget(ctx context.Context, before time.Time, limit int) (int, error) {
-	if !o.leads() {
+	if len(topics) == 0 {
 		return 0, nil
 	}
-	return o.store.Forget(ctx, before, limit)
-}
-
-func (o *Outbox) deliver(deliveries []Delivery) {
-	for _, d := range deliveries {
-		switch l := o.lines[d.Subscriber]; {
-		case l == nil:
-		case o.share == nil:
-			l.offer(d)
-		default:
-			l.hint()
-		}
+	admit := o.admit
+	if o.relay.IsOutlet(subscriber) { // an outlet's deliveries do not count towards the backlog
+		admit = o.disk.checkSpace
 	}
-	o.tell.Send()
-}
-
-// ended waits for a group, and reports false when it takes too long.
-func ended(group *sync.WaitGroup, patience time.Duration) bool {
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		group.Wait()
-	}()
-	select {
-	case <-done:
-		return true
-	case <-time.After(patience):
-		return false
+	if err := admit(); err != nil {
+		return 0, err
 	}
+	n, err := o.store.Replay(ctx, subscriber, replay, topics, f, o.relay.Enqueue)
+	return n, o.recountAfter(ctx, "replay", err)
 }
 
-// tidy removes what is older than keep until ctx ends, a batch at a time because writers of the module wait meanwhile.
-// The first time comes a while after the start: what was handed over before a crash must find its receipt.
-func tidy(
-	ctx context.Context, clock *Clock, log *slog.Logger, what string, keep time.Duration,
-	forget func(ctx context.Context, before time.Time, limit int) (int, error),
-) {
-	wake.Every(ctx, cleanupInterval, func(ctx context.Context) {
-		for n := cleanupBatchSize; n == cleanupBatchSize; {
-			var err error
-			if n, err = forget(ctx, clock.now().Add(-keep), cleanupBatchSize); err != nil && ctx.Err() == nil {
-				log.Error("not forgotten", "what", what, "err", err)
-			}
-		}
-	})
+// recountAfter counts the backlog after an operator's command, or wraps the command's error.
+func (o *Outbox) recountAfter(ctx context.Context, command string, err error) error {
+	if err != nil {
+		return fmt.Errorf("%s events of %s: %w", command, o.module, err)
+	}
+	return o.backlog.recount(ctx)
 }

@@ -15,6 +15,8 @@ import (
 	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/events/internal/consumer"
+	"holon/transport/events/internal/model"
 	"holon/transport/status"
 )
 
@@ -205,7 +207,7 @@ func (h *house) onlyAs(t *testing.T, s contract.Subscriber, handler events.Handl
 	h.in, err = events.NewConsumer(p)
 	require.NoError(t, err)
 	if h.patience > 0 {
-		events.SetPatience(h.in, h.patience)
+		consumer.SetStopTimeout(h.in, h.patience)
 	}
 	h.subscribe(t)
 	h.relay(t)
@@ -289,8 +291,8 @@ func TestReasonIsShort(t *testing.T) {
 				h.sell(t, sale{Key: "a", Version: 1})
 				pass(markTime)
 				reason := h.entries(t, events.Retrying)[0].Reason
-				require.LessOrEqual(t, len(reason), events.MaxReason)
-				require.GreaterOrEqual(t, len(reason), events.MaxReason-2)
+				require.LessOrEqual(t, len(reason), model.MaxReasonLength)
+				require.GreaterOrEqual(t, len(reason), model.MaxReasonLength-2)
 				require.True(t, utf8.ValidString(reason))
 			})
 		})

@@ -2,11 +2,14 @@ package events_test
 
 import (
 	"bytes"
+	"context"
 	"testing"
 
+	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/events"
+	"holon/transport/events/internal/model"
 	"holon/transport/formats/formatstest"
 )
 
@@ -27,7 +30,7 @@ func TestEarlierReleases(t *testing.T) {
 			got := make(chan *events.Event, 1)
 			go func() {
 				m := <-in
-				e, _, _ := events.FromMessage(m)
+				e, _, _ := model.FromMessage(m)
 				got <- e
 				m.Ack()
 			}()
@@ -37,9 +40,17 @@ func TestEarlierReleases(t *testing.T) {
 			require.Equal(t, []any{"shop.sold", "a", int64(4), 1, `{"key":"a","version":4}`}, []any{e.Topic, e.Key, e.Version, e.Schema, string(e.Data)})
 			require.Equal(t, accepted, reply.Bytes())
 
-			answers, err := events.DecodeAnswers(kept["answers"])
-			require.NoError(t, err)
-			require.Equal(t, [][2]string{{"", ""}, {"refused", "closed: the books are closed"}}, answers)
+			direct := events.NewDirect(events.NewLocal(), cannedResponse(kept["answers"]))
+			var partial *events.PartialError
+			require.ErrorAs(t, direct.Publish("till.ledger", message.NewMessage("1", nil), message.NewMessage("2", nil)), &partial)
+			require.Equal(t, []error{nil, model.NewRefusal("refused", "closed: the books are closed")}, partial.Errs)
 		})
 	}
+}
+
+// cannedResponse is a transport that returns the same response to every batch.
+type cannedResponse []byte
+
+func (r cannedResponse) Carry(_ context.Context, _ string, _ []byte, onResponse func([]byte) error) error {
+	return onResponse(r)
 }

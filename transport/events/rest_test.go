@@ -15,6 +15,7 @@ import (
 
 	"holon/modules/modulestest/testenv"
 	"holon/transport/events"
+	"holon/transport/events/internal/relay"
 	"holon/transport/status"
 )
 
@@ -57,22 +58,22 @@ func TestLineRests(t *testing.T) {
 		widths := h.widths()
 		h.build(t)
 		office := events.NewAdmin([]*events.Outbox{h.box}, h.subscribers)
-		keys := (events.Slots + 1) * events.BatchSize
+		keys := (relay.MaxSends + 1) * relay.BatchSize
 		if testenv.Race {
-			keys = 2 * events.BatchSize
+			keys = 2 * relay.BatchSize
 		}
 		h.sellEach(t, keys, 1, 1)
 		began := time.Now()
 		h.subscribe(t)
 		h.relay(t)
 		pass(100 * time.Millisecond)
-		require.LessOrEqual(t, len(widths()), events.Slots)
+		require.LessOrEqual(t, len(widths()), relay.MaxSends)
 		pass(10 * time.Minute)
 		asked := widths()
 		require.Greater(t, len(asked), 50)
 		require.Less(t, len(asked), 90, "ten seconds apart, in the end")
-		require.Equal(t, []int{1, 1, 1, events.BatchSize}, asked[:4], "more than one when it gets long")
-		require.LessOrEqual(t, slices.Max(asked), events.BatchSize)
+		require.Equal(t, []int{1, 1, 1, relay.BatchSize}, asked[:4], "more than one when it gets long")
+		require.LessOrEqual(t, slices.Max(asked), relay.BatchSize)
 		state := office.RelayStates()[0]
 		require.Equal(t, []string{"shop", "till.ledger"}, []string{state.Module, state.Subscriber})
 		require.True(t, state.Resting)
@@ -90,7 +91,7 @@ func TestLineRests(t *testing.T) {
 		full.Store(false)
 		pass(12*time.Second + markTime)
 		h.requireOrder(t, keys)
-		require.Equal(t, events.BatchSize, widths()[0])
+		require.Equal(t, relay.BatchSize, widths()[0])
 		require.Equal(t, events.RelayState{Module: "shop", Subscriber: "till.ledger"}, office.RelayStates()[0])
 		require.Equal(t, map[string]float64{"shop till.ledger": 0}, series(t, h.registry, "holon_event_line_resting"))
 		require.Len(t, h.logs.of("a subscriber accepts events again"), 1)
@@ -191,7 +192,7 @@ func TestRoomForAFew(t *testing.T) {
 		h.handle = r.handle(h.post)
 		widths := h.widths()
 		h.build(t)
-		h.sellEach(t, 4*events.BatchSize, 1, 1)
+		h.sellEach(t, 4*relay.BatchSize, 1, 1)
 		h.subscribe(t)
 		h.relay(t)
 		pass(time.Minute)
@@ -199,7 +200,7 @@ func TestRoomForAFew(t *testing.T) {
 		r.more(1)
 		pass(12 * time.Second)
 		h.requireOrder(t, 1)
-		require.LessOrEqual(t, len(widths()), 1+events.Slots+1, "one was taken, the others were not, and the line rests as long as before")
+		require.LessOrEqual(t, len(widths()), 1+relay.MaxSends+1, "one was taken, the others were not, and the line rests as long as before")
 		require.True(t, h.box.RelayStates()[0].Resting)
 	})
 }
@@ -252,7 +253,7 @@ func TestReasonOfARest(t *testing.T) {
 		h.run(t)
 		h.sell(t, sale{Key: "a", Version: 1})
 		pass(time.Second)
-		require.Equal(t, strings.Repeat("x", events.MaxWhy), h.box.RelayStates()[0].Reason)
+		require.Equal(t, strings.Repeat("x", relay.MaxPauseReasonLength), h.box.RelayStates()[0].Reason)
 		_, err := h.box.Drop(t.Context(), events.Filter{})
 		require.NoError(t, err)
 		pass(15 * time.Second)

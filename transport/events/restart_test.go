@@ -14,6 +14,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/events/internal/model"
 )
 
 // limitedIntake makes an intake of till whose subscriber has a limit of jobs.
@@ -127,7 +128,7 @@ func TestIntakeWaitsForAComparison(t *testing.T) {
 			return ctx.Err()
 		})
 		require.NoError(t, in.Start(t.Context()))
-		go func() { _, _ = h.local.Ask(t.Context(), ledger.Name, events.Question{Forget: []string{"a"}}) }()
+		go func() { _, _ = h.local.Ask(t.Context(), ledger.Name, events.ReconcileRequest{Forget: []string{"a"}}) }()
 		synctest.Wait()
 		require.True(t, forgetting.Load())
 		in.Stop()
@@ -162,7 +163,7 @@ func TestNoHandlerRunsAfterStop(t *testing.T) {
 			return nil
 		}
 		p := h.intakeParams()
-		p.Source = lateSource{last: events.ToMessage(&events.Event{
+		p.Source = lateSource{last: model.ToMessage(&events.Event{
 			ID: "00dc6acf-ac00-7209-8a2f-6c2ac77bb7d5", Topic: sold.Name, Key: "a", Version: 1, Schema: 1, Time: time.Now(), Data: []byte("{}"),
 		}, "")}
 		in, err := events.NewConsumer(p)

@@ -11,7 +11,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 	"go.opentelemetry.io/otel/trace"
 
-	"holon/transport/events"
+	"holon/transport/events/internal/model"
 	"holon/transport/status"
 )
 
@@ -81,7 +81,7 @@ func TestSpanOfAnEventThatComesAgain(t *testing.T) {
 		h, _, out := traced(t, nil)
 		h.sell(t, sale{Key: "a", Version: 1})
 		pass(markTime)
-		m := events.ToMessage(&h.sales(t)[0], "")
+		m := model.ToMessage(&h.sales(t)[0], "")
 		m.SetContext(t.Context())
 		require.NoError(t, h.local.Publish(ledger.Name, m))
 		require.Equal(t, true, maxAttributes(out.GetSpans()[1])["holon.again"])

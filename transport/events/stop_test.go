@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/events"
+	"holon/transport/events/internal/relay"
 )
 
 // TestStop waits for the answers that are due, writes them down, and hands nothing more over.
@@ -48,14 +49,14 @@ func TestStopWithMoreToHandOver(t *testing.T) {
 			return h.local.Publish(topic, messages...)
 		})
 		h.run(t)
-		const keys = (events.Slots + 2) * events.BatchSize
+		const keys = (relay.MaxSends + 2) * relay.BatchSize
 		h.sellEach(t, keys, 1, 1)
 		pass(time.Second)
 		time.AfterFunc(time.Second, func() { close(release) })
 		h.box.Stop()
 		posted := len(h.postings(t))
 		require.Positive(t, posted, "what was handed over is waited for")
-		require.LessOrEqual(t, posted, events.Slots*events.BatchSize, "and no more is handed over")
+		require.LessOrEqual(t, posted, relay.MaxSends*relay.BatchSize, "and no more is handed over")
 		h.in.Stop()
 		h.publisher = h.local
 		h.run(t)

@@ -13,6 +13,7 @@ import (
 
 	"holon/modules/modulestest/testenv"
 	"holon/transport/events"
+	"holon/transport/events/internal/relay"
 )
 
 // longest is how long a line rests at most, and the marks that follow.
@@ -45,10 +46,10 @@ func TestManyStuckKeys(t *testing.T) {
 		h := newHouse(t)
 		h.refuses()
 		h.run(t)
-		h.sellStuck(t, 5*events.BatchSize)
+		h.sellStuck(t, 5*relay.BatchSize)
 		pass(time.Minute)
 		require.True(t, h.box.RelayStates()[0].Resting)
-		const keys = 2 * events.BatchSize
+		const keys = 2 * relay.BatchSize
 		h.sellEach(t, keys, 1, 1)
 		pass(longest)
 		h.requireOrder(t, keys)
@@ -62,7 +63,7 @@ func TestManyStuckKeys(t *testing.T) {
 			h.requireOrder(t, int(v)*keys)
 			require.False(t, h.box.RelayStates()[0].Resting)
 		}
-		require.Len(t, h.entries(t, events.Waiting), 5*events.BatchSize)
+		require.Len(t, h.entries(t, events.Waiting), 5*relay.BatchSize)
 	})
 }
 
@@ -79,7 +80,7 @@ func TestPutOffBehindStuckKeys(t *testing.T) {
 			return h.post(ctx, s)
 		}
 		h.build(t)
-		h.sellStuck(t, events.BatchSize+10)
+		h.sellStuck(t, relay.BatchSize+10)
 		h.sellEach(t, 10, 1, 1)
 		h.subscribe(t)
 		h.relay(t)
@@ -124,7 +125,7 @@ func TestDiskThatFlickers(t *testing.T) {
 		h.handle = r.handle(h.post)
 		widths := h.widths()
 		h.run(t)
-		const keys = 3 * events.BatchSize
+		const keys = 3 * relay.BatchSize
 		h.sellEach(t, keys, 1, 1)
 		pass(time.Minute)
 		for range 10 {
@@ -136,7 +137,7 @@ func TestDiskThatFlickers(t *testing.T) {
 		tries := r.tried()
 		pass(5 * time.Minute)
 		require.Less(t, len(widths()), 45)
-		require.Less(t, r.tried()-tries, 45*2*events.BatchSize, "each once in its batch and once alone")
+		require.Less(t, r.tried()-tries, 45*2*relay.BatchSize, "each once in its batch and once alone")
 		require.True(t, h.box.RelayStates()[0].Resting)
 		r.more(keys)
 		pass(longest)

@@ -3,20 +3,17 @@ package events
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 
+	"github.com/ThreeDotsLabs/watermill/message"
+
 	"holon/transport/contract"
+	"holon/transport/events/internal/consumer"
+	"holon/transport/events/internal/model"
 )
 
 // Handler is a subscriber's function for one topic. [On], [OnPrepared] and [Forget] make one.
-type Handler struct {
-	topic contract.TopicInfo
-	// prepare may be nil.
-	prepare, handle func(context.Context, *Event) error
-	// forget makes it one of Forget, which is for no topic.
-	forget func(context.Context, []string) error
-}
+type Handler struct{ handler consumer.Handler }
 
 // On calls handle for every event of a topic, so that its effect happens once. ctx belongs to the transaction that also records the event
 // in the inbox, and that commits if handle returns nil. After an error the event is retried as delivery.retry says. An error with the code
@@ -25,14 +22,14 @@ type Handler struct {
 // handle must wait for nothing but its own statements, because the module's other writes wait for it. Its context ends after
 // delivery.timeout.
 func On[E any](t contract.Topic[E], handle func(ctx context.Context, e E) error) Handler {
-	return Handler{topic: t.Info(), handle: decoding(handle)}
+	return Handler{consumer.Handler{Topic: t.Info(), Handle: decoding(handle)}}
 }
 
 // OnPrepared is [On] with a step before the transaction, for calls of other modules and for long work. prepare may run again for the same
 // event, even after handle has run, so it must be idempotent. Its context ends after the subscriber's Timeout, or when the node stops. If
 // it returns nil later than that, the event still has its effect.
 func OnPrepared[E any](t contract.Topic[E], prepare, handle func(ctx context.Context, e E) error) Handler {
-	return Handler{topic: t.Info(), prepare: decoding(prepare), handle: decoding(handle)}
+	return Handler{consumer.Handler{Topic: t.Info(), Prepare: decoding(prepare), Handle: decoding(handle)}}
 }
 
 // decoding decodes an event's payload. Unknown fields are ignored: the other side may be a release newer.
@@ -43,22 +40,36 @@ func decoding[E any](fn func(context.Context, E) error) func(context.Context, *E
 		}
 		var e E
 		if err := json.Unmarshal(event.Data, &e); err != nil {
-			return fmt.Errorf("%w: decode %s: %w", errPermanent, event.Topic, err)
+			return fmt.Errorf("%w: decode %s: %w", model.ErrPermanent, event.Topic, err)
 		}
 		return fn(ctx, e)
 	}
 }
 
-// errPermanent is in the chain of a refusal that no repetition will change: the event is parked at once.
-var errPermanent = errors.New("trying again is of no use")
-
 // Subscription is a subscriber together with its handlers.
 type Subscription struct {
 	contract.Subscriber
-	handlers []Handler
+	handlers []consumer.Handler
 }
 
 // Subscribe gives a subscriber the handlers of its topics.
 func Subscribe(s contract.Subscriber, handlers ...Handler) Subscription {
-	return Subscription{Subscriber: s, handlers: handlers}
+	sub := Subscription{Subscriber: s}
+	for _, h := range handlers {
+		sub.handlers = append(sub.handlers, h.handler)
+	}
+	return sub
 }
+
+// Forget lets holon correct a subscriber's data after its module, or the module that it subscribes to, was restored from a backup. forget
+// must delete all that the subscriber keeps about the keys. The subscriber then gets the current state of each key that still exists.
+// forget uses transactions of its own, and may be called again for the same keys.
+//
+// The subscriber must be Replayable, and all its topics must be of one module.
+func Forget(forget func(ctx context.Context, keys []string) error) Handler {
+	return Handler{consumer.Handler{Forget: forget}}
+}
+
+// Repeat is a middleware for tests. It runs an event's preparation and handler, rolls the transaction back, and runs both again, as after a
+// crash just before the commit. A correct subscriber has the same effect as without it. Other middleware sees one attempt.
+func Repeat(next message.HandlerFunc) message.HandlerFunc { return consumer.Repeat(next) }

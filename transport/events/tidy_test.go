@@ -10,7 +10,7 @@ import (
 
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
-	"holon/transport/events"
+	"holon/transport/events/internal/model"
 )
 
 // TestTidy forgets events and receipts that are older than what is kept, in batches, and says so when it cannot.
@@ -24,21 +24,21 @@ func TestTidy(t *testing.T) {
 		h.log = log
 		h.run(t)
 		for range 3 {
-			h.sellEach(t, events.TidyBatch/2, 1, 1)
+			h.sellEach(t, model.CleanupBatchSize/2, 1, 1)
 			h.shop.exec(t, `DELETE FROM deliveries`)
 		}
 		h.sell(t, sale{Key: "a", Version: 1})
 		pass(markTime)
 		all := len(h.sales(t))
-		require.Equal(t, 3*(events.TidyBatch/2)+1, all)
-		pass(time.Hour - events.TidyEvery)
+		require.Equal(t, 3*(model.CleanupBatchSize/2)+1, all)
+		pass(time.Hour - model.CleanupInterval)
 		require.Len(t, h.sales(t), all)
 		log.fail(&log.forget, func() error { return errors.New("a bad sector") })
-		pass(2 * events.TidyEvery)
+		pass(2 * model.CleanupInterval)
 		require.Len(t, h.sales(t), all)
 		require.Equal(t, "events", h.logs.of("not forgotten")[0].attrs["what"])
 		log.fail(&log.forget, nil)
-		pass(events.TidyEvery)
+		pass(model.CleanupInterval)
 		require.Empty(t, h.sales(t))
 		require.NotZero(t, h.receipts(t), "they outlive the events by a day")
 		h.box.Stop() // which would look into its log every few seconds

@@ -1,10 +1,19 @@
 package events
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
+	"iter"
+	"sync"
+	"time"
 
 	"holon/transport/contract"
+	"holon/transport/events/internal/model"
+	"holon/transport/wake"
 )
 
 // Watcher is a function that every running instance of a module calls for the events of a topic. [Watch] and [Missed] make one,
@@ -48,5 +57,148 @@ func (w Watcher) Hear(ctx context.Context, e *Event) error {
 	if e.Schema > w.topic.Schema {
 		return fmt.Errorf("%s has schema %d, and this release knows schema %d: upgrade this node", e.Topic, e.Schema, w.topic.Schema)
 	}
-	return w.call(withTrace(ctx, e.Trace), e)
+	return w.call(model.WithTrace(ctx, e.Trace), e)
+}
+
+// Feed passes events on to any number of clients of one instance, such as open streams. A slow client delays nobody: it is
+// disconnected when it is more than 1,024 events behind. All clients get the same value, so none may change it. The zero Feed
+// is ready for use.
+type Feed[E any] struct {
+	mu sync.Mutex
+	// recent has the event number n at n % maxFeedLag. sent is the number of the next one.
+	recent []E
+	sent   int
+	// generation grows with each Disconnect.
+	generation int
+	changed    wake.Signal
+}
+
+const (
+	// maxFeedLag is how many events a client may be behind.
+	maxFeedLag = 1024
+	// keepAliveInterval is the longest silence of a stream. It is shorter than the time that proxies and web.Stream give a write.
+	keepAliveInterval = 5 * time.Second
+)
+
+// ErrMissed says that a client of a Feed was disconnected because it has missed events.
+var ErrMissed = errors.New("the client has missed events")
+
+// Watch returns the watchers that send the events of these topics to the feed, and disconnect its clients when events were missed.
+func (f *Feed[E]) Watch(topics ...contract.Topic[E]) []Watcher {
+	watchers := []Watcher{Missed(f.Disconnect)}
+	for _, t := range topics {
+		watchers = append(watchers, Watch(t, f.Send))
+	}
+	return watchers
+}
+
+// Send gives an event to the clients that are connected. It never waits for them.
+func (f *Feed[E]) Send(_ context.Context, e E) {
+	f.mu.Lock()
+	if len(f.recent) < maxFeedLag {
+		f.recent = append(f.recent, e)
+	} else {
+		f.recent[f.sent%maxFeedLag] = e
+	}
+	f.sent++
+	f.mu.Unlock()
+	f.changed.Send()
+}
+
+// Disconnect ends the streams of all clients, so that they connect again and load the current state.
+func (f *Feed[E]) Disconnect(context.Context) {
+	f.mu.Lock()
+	f.generation++
+	f.mu.Unlock()
+	f.changed.Send()
+}
+
+// Follow returns the events that are sent from this call on, for a WebSocket or a long poll. The sequence ends when ctx does, or
+// when the client has missed events.
+func (f *Feed[E]) Follow(ctx context.Context) iter.Seq[E] {
+	pos := f.currentPosition()
+	return func(yield func(E) bool) {
+		for ctx.Err() == nil {
+			changed := f.changed.Next()
+			batch, err := f.readFrom(&pos)
+			if err != nil {
+				return
+			}
+			for _, e := range batch {
+				if !yield(e) {
+					return
+				}
+			}
+			select {
+			case <-changed:
+			case <-ctx.Done():
+			}
+		}
+	}
+}
+
+// Stream is the part of a *web.Stream that a Feed writes to.
+type Stream interface {
+	io.Writer
+	Wait(news <-chan struct{}, d time.Duration) error
+}
+
+// Serve writes the events from now on to a *web.Stream as server-sent events. For each one, view returns what this client gets as
+// JSON, or false if it may not see the event. Serve returns nil when the client has gone or the node stops, [ErrMissed] when the client
+// has missed events, and otherwise the error of the encoding.
+func (f *Feed[E]) Serve(s Stream, view func(E) (data any, ok bool)) error {
+	pos := f.currentPosition()
+	var out bytes.Buffer
+	var written time.Time
+	for {
+		changed := f.changed.Next()
+		batch, err := f.readFrom(&pos)
+		if err != nil {
+			return err
+		}
+		for _, e := range batch {
+			if data, ok := view(e); ok {
+				text, err := json.Marshal(data)
+				if err != nil {
+					return fmt.Errorf("encode a server-sent event: %w", err)
+				}
+				fmt.Fprintf(&out, "data: %s\n\n", text)
+			}
+		}
+		if out.Len() == 0 && time.Since(written) >= keepAliveInterval {
+			out.WriteString(":\n\n") // a comment; the first one tells the client that it is connected
+		}
+		if out.Len() > 0 {
+			if _, err := out.WriteTo(s); err != nil {
+				return nil //nolint:nilerr // a client that leaves is the usual end
+			}
+			written = time.Now()
+		}
+		if err := s.Wait(changed, keepAliveInterval-time.Since(written)); err != nil {
+			return nil //nolint:nilerr // so is a node that stops
+		}
+	}
+}
+
+// feedPosition is how far a client has read.
+type feedPosition struct{ next, generation int }
+
+func (f *Feed[E]) currentPosition() feedPosition {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return feedPosition{f.sent, f.generation}
+}
+
+// readFrom returns the events from a position on, and moves the position past them.
+func (f *Feed[E]) readFrom(pos *feedPosition) ([]E, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if pos.generation != f.generation || f.sent-pos.next > maxFeedLag {
+		return nil, ErrMissed
+	}
+	batch := make([]E, 0, f.sent-pos.next)
+	for ; pos.next < f.sent; pos.next++ {
+		batch = append(batch, f.recent[pos.next%maxFeedLag])
+	}
+	return batch, nil
 }

@@ -119,9 +119,9 @@ func (p *Publisher) Since(ctx context.Context, subscriber string) (map[string]ti
 }
 
 // Ask answers for an outlet that it cannot be compared with the log: a broker does not tell what it has got.
-func (p *Publisher) Ask(ctx context.Context, subscriber string, q events.Question) (events.Reply, error) {
+func (p *Publisher) Ask(ctx context.Context, subscriber string, q events.ReconcileRequest) (events.ReconcileResponse, error) {
 	if p.outlets[subscriber] != nil {
-		return events.Reply{}, nil
+		return events.ReconcileResponse{}, nil
 	}
 	return p.Direct.Ask(ctx, subscriber, q)
 }

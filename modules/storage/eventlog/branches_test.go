@@ -44,9 +44,9 @@ func (h *history) run(order, billing string, version int64, keys ...string) {
 	f.deliver(h.t, f.local)
 	// The relay compares before it delivers, so the comparison is over once this change has arrived.
 	f.change(h.t, version, keys...)
-	reply, err := f.local.Ask(h.t.Context(), bills.Name, events.Question{})
+	reply, err := f.local.Ask(h.t.Context(), bills.Name, events.ReconcileRequest{})
 	require.NoError(h.t, err)
-	_, err = f.local.Ask(h.t.Context(), bills.Name, events.Question{Compared: reply.Run})
+	_, err = f.local.Ask(h.t.Context(), bills.Name, events.ReconcileRequest{Compared: reply.Run})
 	require.NoError(h.t, err)
 	f.close(h.t)
 }
@@ -115,7 +115,7 @@ type stopAfterForget struct {
 	forgot chan struct{}
 }
 
-func (s stopAfterForget) Ask(ctx context.Context, subscriber string, q events.Question) (events.Reply, error) {
+func (s stopAfterForget) Ask(ctx context.Context, subscriber string, q events.ReconcileRequest) (events.ReconcileResponse, error) {
 	reply, err := s.Local.Ask(ctx, subscriber, q)
 	if len(q.Forget) == 0 {
 		return reply, err

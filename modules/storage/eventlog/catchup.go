@@ -294,8 +294,3 @@ func scanOpenAfter(r row) (d events.Delivery, err error) {
 
 // between puts names between commas, as statements look for one among several.
 func between(names ...string) string { return "," + strings.Join(names, ",") + "," }
-
-var (
-	_ events.Listener  = (*Log)(nil)
-	_ events.Latecomer = (*Log)(nil)
-)

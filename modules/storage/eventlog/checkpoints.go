@@ -129,5 +129,3 @@ func (l *Log) Unknown(ctx context.Context, ids []string) (unknown []string, err 
 	}
 	return unknown, nil
 }
-
-var _ events.Checkpointed = (*Log)(nil)

@@ -38,5 +38,3 @@ func (l *Log) Claim(ctx context.Context, r events.Receipt, holder string, during
 	}
 	return mine, nil
 }
-
-var _ events.JobInbox = (*Log)(nil)

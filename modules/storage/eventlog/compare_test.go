@@ -180,8 +180,8 @@ func (f *firm) agree(t *testing.T) {
 // mute is a publisher that brings events and no questions.
 type mute struct{ message.Publisher }
 
-func (mute) Ask(context.Context, string, events.Question) (events.Reply, error) {
-	return events.Reply{}, events.ErrNobody
+func (mute) Ask(context.Context, string, events.ReconcileRequest) (events.ReconcileResponse, error) {
+	return events.ReconcileResponse{}, events.ErrNobody
 }
 
 // TestNotComparedYet puts billing back from a backup and has it handle a new event before it could be compared. What it had missed before

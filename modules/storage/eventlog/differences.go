@@ -163,9 +163,3 @@ func (l *Log) Missed(ctx context.Context, subscriber string, ids []string) (miss
 	}
 	return missed, nil
 }
-
-var (
-	_ events.ComparedLog   = (*Log)(nil)
-	_ events.ComparedInbox = (*Log)(nil)
-	_ events.SharedInbox   = (*Log)(nil)
-)

@@ -69,5 +69,3 @@ func (l *Log) Poll(ctx context.Context, p events.Poll) (open []events.Delivery, 
 	slices.SortFunc(open, func(a, b events.Delivery) int { return cmp.Compare(a.ID, b.ID) })
 	return open, revision, nil
 }
-
-var _ events.PolledLog = (*Log)(nil)

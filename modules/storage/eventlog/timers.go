@@ -154,5 +154,3 @@ func (l *Log) Fire(ctx context.Context, due []events.Timer, fn func(context.Cont
 		return nil
 	})
 }
-
-var _ events.TimedLog = (*Log)(nil)

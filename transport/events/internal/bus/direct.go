@@ -1,0 +1,328 @@
+package bus
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"holon/transport/events/internal/model"
+	"holon/transport/status"
+)
+
+// Transport takes a batch to an instance of the subscriber's module on another node, and its answer back. An error says that
+// the answer is not known: nobody has handled the batch, or somebody has.
+type Transport interface {
+	Carry(ctx context.Context, subscriber string, batch []byte, onResponse func(answer []byte) error) error
+}
+
+// InstanceTransport is a Carrier that reaches each instance of a subscriber's module, so that jobs can be divided among them.
+type InstanceTransport interface {
+	// Instances returns the ids of those on other nodes that should get new jobs.
+	Instances(subscriber string) []string
+	// CarryTo is Carry to one of them, or to another if that one is gone.
+	CarryTo(ctx context.Context, instance, subscriber string, batch []byte, onResponse func(answer []byte) error) error
+}
+
+// FullTransport is a Transport with both optional parts. NewTransport returns one, and package events adapts other transports.
+type FullTransport interface {
+	Transport
+	InstanceTransport
+	FirstTransport
+}
+
+// Direct hands messages over to where their subscriber runs: in this process when it does, else on another node. It is the
+// Publisher that a node uses.
+type Direct struct {
+	local *Local
+	// transport is nil where there are no other nodes.
+	transport FullTransport
+}
+
+// NewDirect returns a Direct that reaches other nodes through t, or only this process if t is nil.
+func NewDirect(local *Local, t FullTransport) *Direct { return &Direct{local: local, transport: t} }
+
+// maxBatchBytes bounds a batch on its way, in bytes of payloads: a quarter of what the wire takes in one message.
+const maxBatchBytes = 1 << 20
+
+// Publish hands messages to the topic's subscriber and returns when each is settled.
+func (d *Direct) Publish(topic string, messages ...*message.Message) error {
+	if len(messages) == 0 || model.InstanceOf(messages[0].Context()) == model.DefaultInstance {
+		err := d.local.Publish(topic, messages...)
+		if d.transport == nil || len(messages) == 0 || !errors.Is(err, ErrNobody) {
+			return err
+		}
+		if _, partial := errors.AsType[*model.PartialError](err); partial {
+			return err // it has just gone, and has answered for some
+		}
+	}
+	var errs []error
+	for len(messages) > 0 {
+		n := batchLength(messages)
+		results, err := d.sendBatch(topic, messages[:n])
+		switch {
+		case err != nil && len(errs) == 0 && n == len(messages):
+			return err // nobody has any of them, as far as is known
+		case err != nil:
+			results = slices.Repeat([]error{err}, n)
+		}
+		errs, messages = append(errs, results...), messages[n:]
+	}
+	return partialError(errs)
+}
+
+// InstanceLister returns a function that lists the instances of a subscriber's module which accept new jobs. The list is empty unless p is
+// a *Direct or embeds one.
+func InstanceLister(p message.Publisher) func(subscriber string) []string {
+	if d, ok := p.(interface{ instances(string) []string }); ok {
+		return d.instances
+	}
+	return func(string) []string { return nil }
+}
+
+func (d *Direct) instances(subscriber string) (all []string) {
+	if d.local.subscriptionOf(subscriber) != nil {
+		all = append(all, model.DefaultInstance)
+	}
+	if d.transport != nil {
+		all = append(all, d.transport.Instances(subscriber)...)
+	}
+	return all
+}
+
+// sendToInstance is the carrier's Carry to the instance that the context names.
+func (d *Direct) sendToInstance(ctx context.Context, subscriber string, batch []byte, onResponse func([]byte) error) error {
+	if model.InstanceOf(ctx) != model.DefaultInstance {
+		return d.transport.CarryTo(ctx, model.InstanceOf(ctx), subscriber, batch, onResponse)
+	}
+	return d.transport.Carry(ctx, subscriber, batch, onResponse)
+}
+
+// Close does nothing: what it uses is not its own.
+func (d *Direct) Close() error { return nil }
+
+// batchLength returns how many of the messages go in one batch.
+func batchLength(messages []*message.Message) int {
+	size := 0
+	for i, m := range messages {
+		if size += len(m.Payload); size > maxBatchBytes && i > 0 {
+			return i
+		}
+	}
+	return len(messages)
+}
+
+// sendBatch takes a batch to another node and returns what became of each message.
+func (d *Direct) sendBatch(topic string, messages []*message.Message) ([]error, error) {
+	raw, err := encodeBatch(messages)
+	if err != nil {
+		return nil, fmt.Errorf("encode a batch for %s: %w", topic, err)
+	}
+	resp, err := roundTrip(messages[0].Context(), topic, raw, d.sendToInstance)
+	if errors.Is(err, ErrFirstRelease) {
+		return sendLegacyBatch(topic, messages, d.transport)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return resultErrors(topic, resp, len(messages))
+}
+
+// roundTrip carries a batch and reads the answers.
+func roundTrip(ctx context.Context, topic string, raw []byte,
+	send func(context.Context, string, []byte, func([]byte) error) error,
+) (resp batchResponse, err error) {
+	err = send(ctx, topic, raw, func(raw []byte) (err error) {
+		resp, err = decodeResponse(raw)
+		return err
+	})
+	if err != nil {
+		return batchResponse{}, fmt.Errorf("publish to %s: %w", topic, err)
+	}
+	return resp, nil
+}
+
+// resultErrors returns what became of each message, nil for an acknowledged one.
+func resultErrors(topic string, resp batchResponse, messages int) ([]error, error) {
+	if len(resp.Results) != messages {
+		return nil, fmt.Errorf("publish to %s: %d answers to %d messages", topic, len(resp.Results), messages)
+	}
+	errs := make([]error, messages)
+	for i, result := range resp.Results {
+		switch {
+		case result.JobQueued:
+			result.Verdict = string(model.VerdictJobQueued)
+		case result.JobRunning:
+			result.Verdict = string(model.VerdictJobRunning)
+		}
+		if result.Verdict != "" {
+			errs[i] = model.NewRefusal(model.Verdict(result.Verdict), result.Reason)
+		}
+	}
+	return errs, nil
+}
+
+// responseMargin is what is left of the sender's patience for the answer to reach it.
+const responseMargin = 2 * time.Second
+
+// Receive hands over a batch that another node has carried here, and writes the answer.
+func (l *Local) Receive(ctx context.Context, subscriber string, batch []byte, reply *bytes.Buffer) error {
+	return l.ReceiveFrom(ctx, subscriber, func(string) bool { return true }, batch, reply)
+}
+
+// ReceiveFrom is Receive for a node that may tell only what some modules have announced.
+func (l *Local) ReceiveFrom(ctx context.Context, subscriber string, mayPublishFor func(module string) bool, batch []byte, reply *bytes.Buffer) error {
+	messages, err := decodeBatch(batch)
+	if err != nil {
+		return fmt.Errorf("batch for %s: %w", subscriber, err)
+	}
+	for _, m := range messages {
+		if module, _, _ := strings.Cut(m.Metadata[model.AttrType], "."); !mayPublishFor(module) {
+			return status.New(status.PermissionDenied, "sender_unproved",
+				"the sender's certificate does not name the module %s, whose event %s this is", module, m.Metadata[model.AttrType])
+		}
+	}
+	// Whoever sent the batch waits no longer than ctx lasts. What became of each message must be told before.
+	waitCtx, cancel := ctx, context.CancelFunc(func() {})
+	if deadline, ok := ctx.Deadline(); ok {
+		waitCtx, cancel = context.WithDeadline(ctx, deadline.Add(-min(responseMargin, time.Until(deadline)/4)))
+	}
+	defer cancel()
+	for _, m := range messages {
+		m.SetContext(waitCtx)
+	}
+	out := batchResponse{Results: make([]messageResult, len(messages))}
+	if sub := decodeReconcileRequest(batch); sub != nil && len(messages) == 0 {
+		r, err := l.Ask(waitCtx, subscriber, *sub)
+		if err != nil {
+			return err
+		}
+		out.Reconcile = &r
+	} else if len(messages) == 0 {
+		since, err := l.Since(ctx, subscriber)
+		if err != nil {
+			return err
+		}
+		out.ListeningFor = make(map[string]int64, len(since))
+		for topic, from := range since {
+			out.ListeningFor[topic] = max(time.Since(from).Microseconds(), 0)
+		}
+	}
+	err = l.Publish(subscriber, messages...)
+	partial, known := errors.AsType[*model.PartialError](err)
+	switch {
+	case known:
+		for i, e := range partial.Errs {
+			if e != nil {
+				out.Results[i] = resultOf(e)
+			}
+		}
+	case err != nil:
+		return err
+	}
+	raw, err := encodeResponse(out, isLegacyFormat(batch))
+	if err != nil {
+		return fmt.Errorf("encode the answer to a batch: %w", err)
+	}
+	reply.Write(raw)
+	return nil
+}
+
+// resultOf is how a failure crosses to the sender.
+func resultOf(failure error) messageResult {
+	result := messageResult{Verdict: string(model.VerdictOf(failure)), Reason: model.FirstLine(failure.Error(), model.MaxReasonLength)}
+	if v := model.Verdict(result.Verdict); v == model.VerdictJobRunning || v == model.VerdictJobQueued {
+		result.Verdict, result.JobRunning, result.JobQueued = string(model.VerdictPostponed), true, v == model.VerdictJobQueued
+	}
+	return result
+}
+
+// ErrFirstRelease is in the chain of a Carrier's error when the subscriber's node is of the first release, 0.1.
+var ErrFirstRelease = errors.New("the subscriber's node is of the first release")
+
+// FirstTransport is a Carrier that reaches nodes of the first release too. They are upgraded one by one, beside others.
+type FirstTransport interface {
+	CarryFirst(ctx context.Context, subscriber string, batch []byte, onResponse func(answer []byte) error) error
+}
+
+// legacySchema is the only schema whose events are given to nodes of the first release: of a higher one they would take what they
+// know and put zero values in the place of the rest.
+const legacySchema = "1"
+
+// sendLegacyBatch hands messages over to a node of the first release, but for those that it would misread. They wait for its upgrade.
+func sendLegacyBatch(topic string, messages []*message.Message, c FirstTransport) ([]error, error) {
+	errs := make([]error, len(messages))
+	sent, indexes := messages[:0:0], []int(nil)
+	for i, m := range messages {
+		if schema := m.Metadata[model.AttrSchema]; schema != legacySchema {
+			errs[i] = model.NewRefusal(model.VerdictNeedsUpgrade, fmt.Sprintf("%v, which does not know schema %s of %s", ErrFirstRelease, schema, m.Metadata[model.AttrType]))
+			continue
+		}
+		sent, indexes = append(sent, m), append(indexes, i)
+	}
+	if len(sent) == 0 {
+		return errs, nil
+	}
+	raw, err := encodeLegacyBatch(sent)
+	if err != nil {
+		return nil, fmt.Errorf("encode a batch for %s: %w", topic, err)
+	}
+	resp, err := roundTrip(sent[0].Context(), topic, raw, c.CarryFirst)
+	if err != nil {
+		return nil, err
+	}
+	failures, err := resultErrors(topic, resp, len(sent))
+	for i, failure := range failures {
+		errs[indexes[i]] = failure
+	}
+	return errs, err
+}
+
+// Since asks the subscriber's side, by a batch without messages. What crosses is for how long it has listened: clocks differ.
+func (d *Direct) Since(ctx context.Context, subscriber string) (map[string]time.Time, error) {
+	since, err := d.local.Since(ctx, subscriber)
+	if d.transport == nil || !errors.Is(err, ErrNobody) {
+		return since, err
+	}
+	raw, err := encodeBatch(nil)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := roundTrip(ctx, subscriber, raw, d.transport.Carry)
+	if errors.Is(err, ErrFirstRelease) {
+		// It has the subscriber and cannot tell since when. As its release had it, no other has left it out.
+		if raw, err = encodeLegacyBatch(nil); err == nil {
+			_, err = roundTrip(ctx, subscriber, raw, d.transport.CarryFirst)
+		}
+	}
+	since = make(map[string]time.Time, len(resp.ListeningFor))
+	for topic, us := range resp.ListeningFor {
+		since[topic] = time.Now().Add(-time.Duration(us) * time.Microsecond)
+	}
+	return since, err
+}
+
+// Ask brings the question to where the subscriber runs, in a batch without messages. Nodes of earlier releases answer nothing.
+func (d *Direct) Ask(ctx context.Context, subscriber string, q model.ReconcileRequest) (model.ReconcileResponse, error) {
+	r, err := d.local.Ask(ctx, subscriber, q)
+	if d.transport == nil || !errors.Is(err, ErrNobody) {
+		return r, err
+	}
+	raw, err := encodeReconcileRequest(q)
+	if err != nil {
+		return model.ReconcileResponse{}, err
+	}
+	resp, err := roundTrip(ctx, subscriber, raw, d.transport.Carry)
+	switch {
+	case errors.Is(err, ErrFirstRelease):
+		return model.ReconcileResponse{}, nil
+	case err != nil || resp.Reconcile == nil:
+		return model.ReconcileResponse{}, err
+	}
+	return *resp.Reconcile, nil
+}

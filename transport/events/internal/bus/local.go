@@ -1,0 +1,232 @@
+package bus
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"holon/transport/events/internal/model"
+)
+
+// Local hands messages over inside this process: a watermill Publisher and Subscriber. Unlike watermill's own GoChannel it
+// never drops one: a Publish without a subscriber is an error, and one that returns nil was handled.
+type Local struct {
+	mu            sync.RWMutex
+	subscriptions map[string]*subscription
+	// since is since when subscribers listen to their topics, as far as they have said.
+	since map[string]map[string]time.Time
+	// responders are those who answer questions for subscribers.
+	responders map[string]*model.RespondFunc
+	closed     bool
+}
+
+// subscription is a subscription to one topic.
+type subscription struct {
+	messages chan *message.Message
+	// closed is closed when the subscription ends; sending guards messages against being closed under a sender.
+	closed    chan struct{}
+	closeOnce sync.Once
+	sending   sync.RWMutex
+}
+
+// ErrNobody is in the chain of the error of a Publish to a topic that nobody here subscribes to.
+var ErrNobody = errors.New("no subscriber in this process")
+
+var errClosed = errors.New("closed")
+
+// NewLocal returns a Pub/Sub without subscriptions.
+func NewLocal() *Local {
+	return &Local{subscriptions: make(map[string]*subscription), since: make(map[string]map[string]time.Time), responders: make(map[string]*model.RespondFunc)}
+}
+
+// Publish hands messages to the topic's subscriber and returns when each is settled, or its context has ended.
+func (l *Local) Publish(topic string, messages ...*message.Message) error {
+	sub := l.subscriptionOf(topic)
+	if sub == nil {
+		return fmt.Errorf("publish to %s: %w", topic, ErrNobody)
+	}
+	// Once a message is handed over, its context is the router's to change.
+	deadlines := make([]<-chan struct{}, len(messages))
+	for i, m := range messages {
+		deadlines[i] = m.Context().Done()
+	}
+	sent := sub.send(messages, deadlines)
+	if sent == 0 && len(messages) > 0 {
+		return fmt.Errorf("publish to %s: %w", topic, ErrNobody)
+	}
+	errs := make([]error, len(messages))
+	for i, m := range messages {
+		if i < sent {
+			errs[i] = awaitResult(topic, m, deadlines[i])
+		} else {
+			errs[i] = fmt.Errorf("publish to %s: %w", topic, ErrNobody)
+		}
+	}
+	return partialError(errs)
+}
+
+// partialError returns the results of a Publish as its error, or nil if all messages were acknowledged.
+func partialError(errs []error) error {
+	if cmp.Or(errs...) == nil {
+		return nil
+	}
+	return &model.PartialError{Errs: errs}
+}
+
+// subscriptionOf returns the subscription to a topic, nil for none.
+func (l *Local) subscriptionOf(topic string) *subscription {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.subscriptions[topic]
+}
+
+// awaitResult waits for the response to a message until its deadline. A response that is there counts even after the deadline, so that one
+// message without a response does not fail the others of its batch.
+func awaitResult(topic string, m *message.Message, deadline <-chan struct{}) error {
+	select {
+	case <-m.Acked():
+	case <-m.Nacked():
+	case <-deadline:
+	}
+	select {
+	case <-m.Acked():
+		return nil
+	case <-m.Nacked():
+		return nackError(m)
+	default:
+		return fmt.Errorf("publish to %s: %w", topic, model.ErrNoResponse)
+	}
+}
+
+// send returns how many messages the subscriber took before it ended.
+func (s *subscription) send(messages []*message.Message, deadlines []<-chan struct{}) int {
+	s.sending.RLock()
+	defer s.sending.RUnlock()
+	for i, m := range messages {
+		select {
+		case <-s.closed:
+			return i
+		default:
+		}
+		select {
+		case s.messages <- m:
+		case <-s.closed:
+			return i
+		case <-deadlines[i]:
+			return i
+		}
+	}
+	return len(messages)
+}
+
+// Subscribe returns the topic's messages until ctx ends or Close. A topic has one subscription at a time: a subscriber
+// has one name, and a second one of that name would be somebody else's.
+func (l *Local) Subscribe(ctx context.Context, topic string) (<-chan *message.Message, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case l.closed:
+		return nil, fmt.Errorf("subscribe to %s: %w", topic, errClosed)
+	case l.subscriptions[topic] != nil:
+		return nil, fmt.Errorf("subscribe to %s: it has a subscription already", topic)
+	}
+	sub := &subscription{messages: make(chan *message.Message), closed: make(chan struct{})}
+	l.subscriptions[topic] = sub
+	context.AfterFunc(ctx, func() { l.unsubscribe(topic, sub) })
+	return sub.messages, nil
+}
+
+// unsubscribe closes a subscription.
+func (l *Local) unsubscribe(topic string, sub *subscription) {
+	l.mu.Lock()
+	if l.subscriptions[topic] == sub {
+		delete(l.subscriptions, topic)
+	}
+	l.mu.Unlock()
+	sub.closeOnce.Do(func() {
+		close(sub.closed)
+		sub.sending.Lock()
+		defer sub.sending.Unlock()
+		close(sub.messages)
+	})
+}
+
+// Close ends all subscriptions.
+func (l *Local) Close() error {
+	l.mu.Lock()
+	l.closed = true
+	subscriptions := l.subscriptions
+	l.subscriptions = make(map[string]*subscription)
+	l.mu.Unlock()
+	for topic, sub := range subscriptions {
+		l.unsubscribe(topic, sub)
+	}
+	return nil
+}
+
+// Listens notes since when a subscriber of this process listens to each of its topics.
+func (l *Local) Listens(subscriber string, since map[string]time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.since[subscriber] = since
+}
+
+// Since returns since when a subscriber listens that has a subscription here, ErrNobody for others. One that has not said gets no
+// earlier events.
+func (l *Local) Since(_ context.Context, subscriber string) (map[string]time.Time, error) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	if l.subscriptions[subscriber] == nil {
+		return nil, fmt.Errorf("ask %s: %w", subscriber, ErrNobody)
+	}
+	return l.since[subscriber], nil
+}
+
+// AttachFuncOf returns the function that registers a subscriber with source. It returns nil unless source is a *Local or embeds one.
+func AttachFuncOf(source message.Subscriber) model.AttachFunc {
+	if l, ok := source.(interface{ local() *Local }); ok {
+		return l.local().attach
+	}
+	return nil
+}
+
+func (l *Local) local() *Local { return l }
+
+// attach is the AttachFunc of a Local. It ignores a second subscriber with the same name, which Subscribe then rejects.
+func (l *Local) attach(subscriber string, since map[string]time.Time, respond model.RespondFunc) (detach func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.responders[subscriber] == nil {
+		l.responders[subscriber], l.since[subscriber] = &respond, since
+	}
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if l.responders[subscriber] == &respond {
+			delete(l.responders, subscriber)
+			delete(l.since, subscriber)
+		}
+	}
+}
+
+// Ask answers for a subscriber that has a subscription here, ErrNobody for others.
+func (l *Local) Ask(ctx context.Context, subscriber string, req model.ReconcileRequest) (model.ReconcileResponse, error) {
+	l.mu.RLock()
+	respond, subscribed := l.responders[subscriber], l.subscriptions[subscriber] != nil
+	l.mu.RUnlock()
+	if respond == nil || !subscribed {
+		return model.ReconcileResponse{}, fmt.Errorf("ask %s: %w", subscriber, ErrNobody)
+	}
+	return (*respond)(ctx, req)
+}
+
+// nackError returns the refusal that the consumer has written into a nacked message. A third-party handler writes none, which counts as an
+// attempt.
+func nackError(m *message.Message) error {
+	return model.NewRefusal(cmp.Or(model.Verdict(m.Metadata[model.AttrVerdict]), model.VerdictRejected), m.Metadata[model.AttrReason])
+}

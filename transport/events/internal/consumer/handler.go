@@ -1,0 +1,342 @@
+package consumer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/prometheus/client_golang/prometheus"
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/codes"
+	"go.opentelemetry.io/otel/trace"
+	"go.opentelemetry.io/otel/trace/noop"
+
+	"holon/transport/contract"
+	"holon/transport/events/internal/bus"
+	"holon/transport/events/internal/model"
+	"holon/transport/events/internal/reconcile"
+	"holon/transport/status"
+)
+
+// subscriberHandler handles the messages of one subscriber. It passes each event to the effectWriter, directly or through a job.
+type subscriberHandler struct {
+	cfg        *Config
+	subscriber contract.Subscriber
+	work       *activeWork
+	writer     *effectWriter
+	jobs       *jobRunner
+	byTopic    map[string]Handler
+	// forget is nil for a subscriber without events.Forget.
+	forget       func(context.Context, []string) error
+	handlingTime func() prometheus.Observer
+	// tracer is nil if tracing is off.
+	tracer trace.Tracer
+	// upgradeWarning limits the warnings about events of a later release.
+	upgradeWarning model.Outage
+	// detach undoes attach.
+	detach func()
+}
+
+// newSubscriberHandler validates the handlers against the declaration of their subscriber.
+func newSubscriberHandler(jobs *jobRunner, handlers []Handler) (*subscriberHandler, error) {
+	cfg, s := jobs.cfg, jobs.subscriber
+	h := &subscriberHandler{
+		cfg: cfg, subscriber: s, work: jobs.work, writer: jobs.writer, jobs: jobs, byTopic: make(map[string]Handler, len(handlers)),
+		handlingTime: cfg.Metrics.HandlingTime(s.Name), detach: func() {},
+	}
+	if cfg.Tracer != nil {
+		h.tracer = cfg.Tracer.Tracer(tracerName)
+	}
+	errs := []error{validateLimits(s)}
+	for _, handler := range handlers {
+		if handler.Forget != nil {
+			h.forget = handler.Forget
+			continue
+		}
+		if _, twice := h.byTopic[handler.Topic.Name]; twice {
+			errs = append(errs, fmt.Errorf("subscriber %q handles %q twice", s.Name, handler.Topic.Name))
+		}
+		if !slices.ContainsFunc(s.Topics, func(t contract.AnyTopic) bool { return t.Info().Name == handler.Topic.Name }) {
+			errs = append(errs, fmt.Errorf("subscriber %q handles %q and does not declare that it listens to it", s.Name, handler.Topic.Name))
+		}
+		h.byTopic[handler.Topic.Name] = handler
+	}
+	errs = append(errs, validateForget(s, h.forget != nil))
+	for _, t := range s.Topics {
+		info := t.Info()
+		handler, ok := h.byTopic[info.Name]
+		switch {
+		case !ok:
+			errs = append(errs, fmt.Errorf("subscriber %q listens to %q and has no handler for it (events.On)", s.Name, info.Name))
+		case handler.Topic != info:
+			errs = append(errs, fmt.Errorf("subscriber %q listens to %q and handles another shape of it", s.Name, info.Name))
+		}
+	}
+	return h, errors.Join(errs...)
+}
+
+// attach registers the subscriber with the source, which can then answer since when it has listened, and forward reconcile requests.
+func (h *subscriberHandler) attach(ctx context.Context) (err error) {
+	if h.cfg.Attach == nil {
+		return nil
+	}
+	name, since := h.subscriber.Name, make(map[string]time.Time, len(h.byTopic))
+	for topic := range h.byTopic {
+		if since[topic], err = h.cfg.Inbox.Listen(ctx, name, topic); err != nil {
+			return err
+		}
+	}
+	var responder *reconcile.Responder
+	if h.forget != nil {
+		if responder, err = reconcile.NewResponder(ctx, name, h.cfg.Inbox, h.forget); err != nil {
+			return err
+		}
+	}
+	h.detach = h.cfg.Attach(name, since, func(ctx context.Context, req model.ReconcileRequest) (model.ReconcileResponse, error) {
+		return h.respond(ctx, responder, req)
+	})
+	return nil
+}
+
+// respond executes a reconcile request. Like a job, the request is canceled and awaited when the consumer stops.
+func (h *subscriberHandler) respond(ctx context.Context, responder *reconcile.Responder, req model.ReconcileRequest) (model.ReconcileResponse, error) {
+	if responder == nil {
+		return model.ReconcileResponse{}, nil
+	}
+	if !h.work.requests.Begin() {
+		return model.ReconcileResponse{}, fmt.Errorf("ask %s: %w", h.subscriber.Name, bus.ErrNobody)
+	}
+	defer h.work.requests.End()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(h.work.stopping, cancel)()
+	return responder.Respond(ctx, req)
+}
+
+// consume is the router's handler. It counts the message as running work, because the router does not wait for a message that arrives while
+// it closes. The router only nacks after an error, so consume writes the reason into the message.
+func (h *subscriberHandler) consume(m *message.Message) error {
+	var err error = errStopping
+	if h.work.requests.Begin() {
+		defer h.work.requests.End()
+		err = h.handle(m)
+	}
+	if err != nil {
+		m.Metadata[model.AttrVerdict] = string(classify(err))
+		m.Metadata[model.AttrReason] = model.FirstLine(err.Error(), model.MaxReasonLength) // the stack of a panic stays in this node's log
+		m.Nack()
+	}
+	return err
+}
+
+// handle runs for every message. The error is for the router, which says no more than that there was one; why travels
+// on the message.
+func (h *subscriberHandler) handle(m *message.Message) error {
+	started := time.Now()
+	ctx := m.Context()
+	e, replay, err := model.FromMessage(m)
+	if err != nil {
+		err = fmt.Errorf("%w: %w", model.ErrPermanent, err)
+		h.cfg.Log.ErrorContext(ctx, "could not decode an event", "subscriber", h.subscriber.Name, "err", err)
+		return err
+	}
+	ctx, span := h.startSpan(model.WithTrace(ctx, e.Trace), e)
+	ctx = contract.WithCause(ctx, e.ID)
+	ran, err := h.dispatch(ctx, e, replay, m.Metadata)
+	if errors.Is(err, errJobRunning) {
+		span.End()
+		return err
+	}
+	endSpan(span, ran, err)
+	duration := time.Since(started)
+	h.handlingTime().Observe(duration.Seconds())
+	if err != nil {
+		level := slog.LevelWarn
+		if v := classify(err); v == model.VerdictPostponed || v == model.VerdictNeedsUpgrade {
+			level = slog.LevelDebug // it comes again and again, and the backlog's age tells
+		}
+		if _, later := errors.AsType[*needsUpgradeError](err); later && h.upgradeWarning.Failed(err) {
+			level = slog.LevelWarn // somebody has to upgrade this node
+		}
+		h.cfg.Log.Log(ctx, level, "subscriber returned an error", append(logAttrs(h.subscriber.Name, e), "took", duration, "err", err)...)
+		return err
+	}
+	if log := h.cfg.Log; log.Enabled(ctx, slog.LevelDebug) {
+		log.Log(ctx, slog.LevelDebug, "event handled", append(logAttrs(h.subscriber.Name, e), "again", !ran, "took", duration)...)
+	}
+	return nil
+}
+
+// logAttrs are what the log lines of a handler say of the event; the trace comes with the context.
+func logAttrs(subscriber string, e *model.Event) []any {
+	out := []any{"subscriber", subscriber, "topic", e.Topic, "event", e.ID, "key", e.Key, "version", e.Version}
+	if e.Cause != "" {
+		out = append(out, "cause", e.Cause)
+	}
+	return out
+}
+
+// dispatch runs the handler in one transaction with the receipt. A handler's panic is its own refusal.
+func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay string, attrs message.Metadata) (ran bool, err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			err = panicError(r)
+		}
+	}()
+	handler, err := h.handlerFor(e, attrs[model.AttrRelease])
+	if err != nil {
+		return false, err
+	}
+	r := model.Receipt{Subscriber: h.subscriber.Name, Event: e.ID, Replay: replay}
+	switch {
+	case h.forget == nil:
+		r.Timer = e.Timer // a subscriber that forgets loses the timer's first effect after a restore, and needs the second
+	case !strings.HasPrefix(replay, reconcile.CurrentStatePrefix):
+		r.Key = e.Key
+	}
+	if handler.Prepare != nil || h.jobs.middleware != nil {
+		return h.jobs.await(ctx, r, e, handler, attrs[model.AttrNoWait] != "")
+	}
+	ctx, cancel := context.WithTimeout(ctx, h.cfg.Settings.Timeout)
+	defer cancel()
+	return h.writer.runOnce(ctx, r,
+		func(ctx context.Context) error { return handler.Handle(ctx, e) })
+}
+
+// needsUpgradeError says that an event is of a later release than its subscriber's node. It waits until that node is upgraded, as it
+// would for a module that is away: parked it would be forgotten, and handled it would be half understood.
+//
+// So a subscriber keeps a handler for each topic of which events may still be open, or an operator drops those.
+type needsUpgradeError struct {
+	subscriber, topic string
+	// schema is the event's, knows the subscriber's, 0 where it does not know the topic.
+	schema, knownSchema int
+	// publisherRelease and ours are the releases, "" where one is not known.
+	publisherRelease, subscriberRelease string
+}
+
+func (e *needsUpgradeError) Error() string {
+	knows := "does not know the topic"
+	if e.knownSchema > 0 {
+		knows = fmt.Sprintf("knows schema %d", e.knownSchema)
+	}
+	return fmt.Sprintf("%s (schema %d%s) waits for an upgrade: subscriber %s%s %s",
+		e.topic, e.schema, model.ReleaseSuffix(e.publisherRelease), e.subscriber, model.ReleaseSuffix(e.subscriberRelease), knows)
+}
+
+// As lets status.From see what it means to the relay: not now.
+func (e *needsUpgradeError) As(target any) bool {
+	s, ok := target.(**status.Error)
+	if ok {
+		*s = status.New(status.Unavailable, "later_release", "%s", e.Error())
+	}
+	return ok
+}
+
+// handlerFor returns the handler of an event, or a *needsUpgradeError when this release cannot know what it means.
+func (h *subscriberHandler) handlerFor(e *model.Event, release string) (Handler, error) {
+	handler, ok := h.byTopic[e.Topic]
+	if ok && e.Schema <= handler.Topic.Schema {
+		return handler, nil
+	}
+	return Handler{}, &needsUpgradeError{
+		subscriber: h.subscriber.Name, topic: e.Topic, schema: e.Schema, knownSchema: handler.Topic.Schema,
+		publisherRelease: release, subscriberRelease: h.cfg.Release,
+	}
+}
+
+const tracerName = "holon/transport/events"
+
+// startSpan opens the span of an event's handling, below the request that announced the event. Without a provider nobody
+// pays.
+func (h *subscriberHandler) startSpan(ctx context.Context, e *model.Event) (context.Context, trace.Span) {
+	if h.tracer == nil {
+		return ctx, noop.Span{}
+	}
+	return h.tracer.Start(ctx, "process "+h.subscriber.Name,
+		trace.WithSpanKind(trace.SpanKindConsumer),
+		trace.WithAttributes(
+			attribute.String("messaging.system", "holon"),
+			attribute.String("messaging.destination.name", e.Topic),
+			attribute.String("messaging.message.id", e.ID),
+			attribute.String("holon.subscriber", h.subscriber.Name),
+			attribute.String("holon.key", e.Key)))
+}
+
+// endSpan says what came of it; ran is false when the event had been handled before.
+func endSpan(span trace.Span, ran bool, err error) {
+	if span.IsRecording() {
+		if err != nil {
+			span.SetStatus(codes.Error, status.From(err).Name())
+		} else {
+			span.SetAttributes(attribute.Bool("holon.again", !ran))
+		}
+	}
+	span.End()
+}
+
+// classify finds what an error of a handler means.
+func classify(err error) model.Verdict {
+	if errors.Is(err, model.ErrPermanent) {
+		return model.VerdictPermanent
+	}
+	if errors.Is(err, errJobQueued) {
+		return model.VerdictJobQueued
+	}
+	if errors.Is(err, errJobRunning) {
+		return model.VerdictJobRunning
+	}
+	if _, later := errors.AsType[*needsUpgradeError](err); later {
+		return model.VerdictNeedsUpgrade
+	}
+	switch status.From(err).Code {
+	case status.Unavailable, status.StorageFull, status.Canceled:
+		return model.VerdictPostponed
+	default:
+		return model.VerdictRejected
+	}
+}
+
+// validateLimits refuses limits that a subscriber cannot have meant.
+func validateLimits(s contract.Subscriber) error {
+	switch {
+	case s.Timeout != 0 && s.Timeout < time.Millisecond:
+		return fmt.Errorf("subscriber %q has the Timeout %s: give it a unit, as in 5 * time.Minute, or leave it out", s.Name, s.Timeout)
+	case s.Concurrency < 0 || s.Concurrency > model.MaxConcurrency:
+		return fmt.Errorf("subscriber %q has the Concurrency %d: use 1 to %d, or leave it out", s.Name, s.Concurrency, model.MaxConcurrency)
+	case s.Forgets && model.ConcurrencyOf(s) > 0: // a correction after a restore would wait for its jobs, or be undone by them
+		return fmt.Errorf("subscriber %q declares Forgets and a Timeout or Concurrency: give the long work a subscriber of its own", s.Name)
+	}
+	return nil
+}
+
+// validateForget refuses a subscriber that is not as it declares, or could not tell whose keys it forgets.
+func validateForget(s contract.Subscriber, hasForget bool) error {
+	switch {
+	case s.Forgets && !hasForget:
+		return fmt.Errorf("subscriber %q declares that it forgets and has no handler for that (events.Forget)", s.Name)
+	case hasForget && !s.Forgets:
+		return fmt.Errorf("subscriber %q has events.Forget and does not declare it (Forgets)", s.Name)
+	case hasForget && !s.Replayable:
+		return fmt.Errorf("subscriber %q has events.Forget and is not Replayable: it would hear of things again", s.Name)
+	case !hasForget:
+		return nil
+	}
+	for _, t := range s.Topics {
+		if t.Info().Module() != s.Topics[0].Info().Module() {
+			return fmt.Errorf("subscriber %q has events.Forget and listens to several modules: a key could be any of theirs", s.Name)
+		}
+	}
+	return nil
+}
+
+// panicError converts a recovered panic into an error that counts as an attempt. Call it in the deferred function, so that the stack is right.
+func panicError(value any) error {
+	return status.Wrap(fmt.Errorf("panic: %v\n%s", value, debug.Stack()))
+}

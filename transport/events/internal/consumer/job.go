@@ -1,0 +1,322 @@
+package consumer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"holon/transport/contract"
+	"holon/transport/events/internal/model"
+	"holon/transport/status"
+	"holon/transport/wake"
+)
+
+const (
+	// A job is claimed for claimDuration, again after each claimRenewInterval. So that of a node that has died begins elsewhere within claimDuration.
+	claimDuration      = 30 * time.Second
+	claimRenewInterval = 10 * time.Second
+	// maxJobWait is how long a hand-over waits for a job that is declared to take long. A node that stops waits for the hand-over, and
+	// so do other keys if it is a probe.
+	maxJobWait = 3 * time.Second
+	// abandonCheckInterval is how often a job that waits for its turn checks that it is still asked for. If not, it has gone to another instance, or was
+	// dropped.
+	abandonCheckInterval = 2 * model.JobPollInterval
+	// jobErrorRetention is how long the error of a job waits for a hand-over to take it to the relay.
+	jobErrorRetention = time.Minute
+)
+
+// errJobRunning says that the event's job is at work, here or on another node.
+var errJobRunning = errors.New("the subscriber is still working on the event")
+
+// errJobQueued is errJobRunning for a job that waits for its turn.
+var errJobQueued = fmt.Errorf("%w: it waits for its turn", errJobRunning)
+
+// errStopping is what becomes of a job that its node's stop has ended. It does not count as an attempt.
+var errStopping = status.New(status.Unavailable, "", "the subscriber's node is stopping")
+
+// jobRunner are those of one subscriber in this process.
+type jobRunner struct {
+	cfg        *Config
+	subscriber contract.Subscriber
+	work       *activeWork
+	writer     *effectWriter
+	// middleware is nil if the module has none.
+	middleware message.HandlerFunc
+	// claimHolder is the name under which this consumer claims jobs.
+	claimHolder string
+	// prepareTimeout is how long a preparation may take.
+	prepareTimeout time.Duration
+	// slots has an element for each job at work. It is nil where the subscriber declares no limits.
+	slots chan struct{}
+
+	mu        sync.Mutex
+	byReceipt map[model.Receipt]*job
+}
+
+// job is the handling of one event.
+type job struct {
+	// prepareCtx is the context of the preparation while that runs.
+	prepareCtx atomic.Pointer[context.Context]
+	// waiters counts the hand-overs that wait for it.
+	waiters atomic.Int32
+	// polled is set when a hand-over stops waiting for it, begun when it has a place.
+	polled, started atomic.Bool
+	// done is closed when ran and err are set.
+	done chan struct{}
+	ran  bool
+	err  error
+}
+
+func newJobRunner(cfg *Config, s contract.Subscriber, work *activeWork, writer *effectWriter, claimHolder string) *jobRunner {
+	jr := &jobRunner{
+		cfg: cfg, subscriber: s, work: work, writer: writer, middleware: buildChain(cfg.Middleware), claimHolder: claimHolder,
+		prepareTimeout: cmp.Or(max(s.Timeout, 0), cfg.Settings.Timeout), byReceipt: make(map[model.Receipt]*job),
+	}
+	if n := model.ConcurrencyOf(s); n > 0 {
+		jr.slots = make(chan struct{}, n)
+	}
+	return jr
+}
+
+// await waits for the event's job, and begins it unless it is there. ctx is the hand-over's.
+func (jr *jobRunner) await(ctx context.Context, r model.Receipt, e *model.Event, handler Handler, noWait bool) (ran bool, err error) {
+	jr.mu.Lock()
+	j := jr.byReceipt[r]
+	if j == nil && noWait && jr.slotsFull() {
+		jr.mu.Unlock()
+		return false, errJobQueued
+	}
+	if j == nil {
+		j = &job{done: make(chan struct{})}
+		jr.byReceipt[r] = j
+		jr.work.jobs.Begin()
+		go jr.run(context.WithoutCancel(ctx), j, r, e, handler)
+	}
+	j.waiters.Add(1)
+	jr.mu.Unlock()
+	defer j.waiters.Add(-1)
+	defer j.polled.Store(true)
+	if deadline, ok := ctx.Deadline(); ok { // the answer needs time to get there
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-min(time.Second, time.Until(deadline)/4)))
+		defer cancel()
+	}
+	if jr.slots != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, maxJobWait)
+		defer cancel()
+	}
+	select {
+	case <-j.done:
+		jr.remove(r, j)
+		return j.ran, j.err
+	case <-ctx.Done():
+	}
+	if p := j.prepareCtx.Load(); p != nil && errors.Is((*p).Err(), context.DeadlineExceeded) {
+		return false, fmt.Errorf("prepare: ignores its context, and %s", jr.timeoutText())
+	}
+	if err := jr.writer.watchdog.stuckError(r); err != nil {
+		return false, err
+	}
+	if jr.slots != nil && !j.started.Load() {
+		return false, errJobQueued
+	}
+	return false, errJobRunning
+}
+
+func (jr *jobRunner) timeoutText() string {
+	if jr.subscriber.Timeout > 0 {
+		return fmt.Sprintf("takes longer than the subscriber's Timeout of %s", jr.prepareTimeout)
+	}
+	return fmt.Sprintf("takes longer than delivery.timeout (%s): declare a Timeout for the subscriber", jr.prepareTimeout)
+}
+
+func (jr *jobRunner) remove(r model.Receipt, j *job) {
+	jr.mu.Lock()
+	defer jr.mu.Unlock()
+	if jr.byReceipt[r] == j {
+		delete(jr.byReceipt, r)
+	}
+}
+
+// run is the job's goroutine.
+func (jr *jobRunner) run(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler) {
+	defer jr.work.jobs.End()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(jr.work.stopping, func() { cancel(errStopping) })()
+	defer func() {
+		if p := recover(); p != nil {
+			j.err = panicError(p)
+		}
+		if j.err != nil && !errors.Is(j.err, errJobRunning) && j.waiters.Load() == 0 {
+			time.AfterFunc(jobErrorRetention, func() { jr.remove(r, j) })
+		} else {
+			jr.remove(r, j)
+		}
+		close(j.done)
+	}()
+	handled := jr.finishedMeanwhile(ctx, r)
+	if jr.slots != nil && !handled {
+		if j.err = jr.acquireSlot(ctx, j); j.err != nil {
+			return
+		}
+		defer func() { <-jr.slots }()
+		if jr.cfg.Inbox.Shared() {
+			var release func()
+			if release, j.err = jr.claim(ctx, j, r, cancel); j.err != nil {
+				return
+			}
+			defer release()
+		}
+	}
+	j.ran, j.err = jr.process(ctx, j, r, e, handler, handled)
+}
+
+// slotsFull reports whether a new job would have to wait for its turn.
+func (jr *jobRunner) slotsFull() bool { return jr.slots != nil && len(jr.slots) == cap(jr.slots) }
+
+// finishedMeanwhile looks for the receipt of a job that would have to wait. One that ended between two hand-overs must not queue again to say so.
+func (jr *jobRunner) finishedMeanwhile(ctx context.Context, r model.Receipt) bool {
+	if !jr.slotsFull() {
+		return false
+	}
+	has, err := jr.cfg.Inbox.Has(ctx, r)
+	return has && err == nil // work asks again, and reports the error
+}
+
+// acquireSlot waits for the job's turn, as long as hand-overs ask for the job.
+func (jr *jobRunner) acquireSlot(ctx context.Context, j *job) error {
+	waiting, abandon := context.WithCancel(ctx)
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	defer abandon()
+	watcher.Go(func() { // beside the send, which would go to the end of the queue each time that it began again
+		for tick := time.Tick(abandonCheckInterval); ; {
+			select {
+			case <-waiting.Done():
+				return
+			case <-tick:
+			}
+			if j.waiters.Load() == 0 && !j.polled.Swap(false) {
+				abandon()
+			}
+		}
+	})
+	select {
+	case jr.slots <- struct{}{}:
+		j.started.Store(true)
+		return nil
+	case <-waiting.Done():
+		if ctx.Err() != nil {
+			return errStopping
+		}
+		return errJobQueued
+	}
+}
+
+// claim keeps other nodes from the job until release is called. If another node takes it all the same, because the server could not be
+// reached for too long, lost is called.
+func (jr *jobRunner) claim(ctx context.Context, j *job, r model.Receipt, onLost context.CancelCauseFunc) (release func(), err error) {
+	holder := jr.claimHolder
+	if claimed, err := jr.cfg.Inbox.Claim(ctx, r, holder, claimDuration); err != nil {
+		return nil, err
+	} else if !claimed {
+		return nil, errJobRunning
+	}
+	ctx = context.WithoutCancel(ctx)
+	renewing, stop := context.WithCancel(ctx)
+	var renewer sync.WaitGroup
+	renewer.Go(func() {
+		wake.Every(renewing, claimRenewInterval, func(ctx context.Context) {
+			if claimed, err := jr.cfg.Inbox.Claim(ctx, r, holder, claimDuration); err == nil && !claimed {
+				onLost(errJobRunning)
+			}
+		})
+	})
+	return func() {
+		stop()
+		renewer.Wait()
+		if j.err != nil && classify(j.err) == model.VerdictRejected && j.waiters.Load() == 0 {
+			return // the relay should hear of the failure before another node begins again
+		}
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		_, _ = jr.cfg.Inbox.Claim(ctx, r, holder, 0) // or it runs out
+	}, nil
+}
+
+// process prepares the event, unless it has been handled, and writes its effect.
+func (jr *jobRunner) process(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler, handled bool) (ran bool, err error) {
+	if !handled {
+		if handled, err = jr.cfg.Inbox.Has(ctx, r); err != nil {
+			return false, err
+		}
+	}
+	if !handled && jr.middleware != nil {
+		return jr.runWithMiddleware(ctx, j, r, e, handler)
+	}
+	return jr.attempt(ctx, j, r, e, handler, handled)
+}
+
+// attempt is one try at preparation and effect. A middleware may ask for several.
+func (jr *jobRunner) attempt(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler, handled bool) (ran bool, err error) {
+	if !handled && handler.Prepare != nil {
+		if err := jr.prepare(ctx, j, e, handler); err != nil {
+			return false, err
+		}
+	}
+	// Work that has ended well counts, however late. Long work is not done again because the store is away for a moment.
+	for until := time.Now().Add(jr.prepareTimeout); ; {
+		var handlerErr error
+		ran, err = jr.writeEffect(ctx, r, func(ctx context.Context) error {
+			if handlerErr = errReceiptLost; !handled {
+				handlerErr = handler.Handle(ctx, e)
+			}
+			return handlerErr
+		})
+		if jr.slots == nil || !isUnavailable(err) || isUnavailable(handlerErr) || time.Now().After(until) {
+			return ran, err
+		}
+		if wake.Sleep(ctx, time.Second) != nil {
+			return false, err
+		}
+	}
+}
+
+func (jr *jobRunner) writeEffect(ctx context.Context, r model.Receipt, run func(context.Context) error) (bool, error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), jr.cfg.Settings.Timeout)
+	defer cancel()
+	return jr.writer.runOnce(ctx, r, run)
+}
+
+// prepare runs the preparation within its limit.
+func (jr *jobRunner) prepare(ctx context.Context, j *job, e *model.Event, handler Handler) error {
+	limited, cancel := context.WithTimeout(ctx, jr.prepareTimeout)
+	defer cancel()
+	j.prepareCtx.Store(&limited)
+	defer j.prepareCtx.Store(nil)
+	began := time.Now()
+	err := handler.Prepare(limited, e)
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return context.Cause(ctx)
+	case err != nil && limited.Err() != nil:
+		return fmt.Errorf("prepare: %s: %s", jr.timeoutText(), err.Error()) // not wrapped: it counts as an attempt, whatever its code
+	case err != nil:
+		return fmt.Errorf("prepare: %w", err)
+	case errors.Is(limited.Err(), context.DeadlineExceeded):
+		jr.cfg.Log.WarnContext(ctx, "the preparation of an event has ended well after its time limit",
+			append(logAttrs(jr.subscriber.Name, e), "took", time.Since(began), "hint", "it "+jr.timeoutText())...)
+	}
+	return nil
+}
+
+// errReceiptLost is the error of an event whose receipt was there a moment ago, as before a restore.
+var errReceiptLost = status.New(status.Unavailable, "", "the event was handled, and its receipt is gone")

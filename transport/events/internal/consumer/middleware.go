@@ -1,0 +1,251 @@
+package consumer
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"holon/transport/events/internal/model"
+	"holon/transport/status"
+)
+
+// Middleware runs outside the transaction. Each call of the innermost handler is a whole attempt, with its own transaction and receipt. So
+// a middleware may wait, repeat or skip, and the event still has at most one effect. Every event of a subscriber with middleware is a
+// job: a hand-over that times out while a middleware waits must not start the middleware again.
+
+// buildChain builds a subscriber's middleware once. The first is the outermost. It returns nil for none.
+func buildChain(middleware []message.HandlerMiddleware) message.HandlerFunc {
+	if len(middleware) == 0 {
+		return nil
+	}
+	next := message.HandlerFunc(func(m *message.Message) ([]*message.Message, error) {
+		w, ok := m.Context().Value(middlewareCallKey{}).(*middlewareCall)
+		if !ok {
+			return nil, errors.New("a middleware replaced the message's context: derive the new context from msg.Context()")
+		}
+		return nil, w.attempt(m)
+	})
+	for _, m := range slices.Backward(middleware) {
+		next = m(next)
+	}
+	return next
+}
+
+type middlewareCallKey struct{}
+
+// middlewareCall is one event on its way through middleware.
+type middlewareCall struct {
+	event   *model.Event
+	handler Handler
+	// runAttempt prepares the event and writes its effect.
+	runAttempt func(context.Context, *model.Event, Handler) (ran bool, err error)
+	// jobCtx is the context that the middleware was given.
+	jobCtx context.Context
+
+	// mu has attempts run one after the other.
+	mu             sync.Mutex
+	committed, ran bool
+	// returned is set when the middleware has returned. A later attempt could take effect after the next event of the key.
+	returned bool
+	// lastErr is the error of the last attempt.
+	lastErr error
+	// repeat is set by Repeat, and cleared by the next attempt.
+	repeat atomic.Bool
+}
+
+// runWithMiddleware handles an event that has no receipt yet.
+func (jr *jobRunner) runWithMiddleware(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler) (ran bool, err error) {
+	w := &middlewareCall{event: e, handler: handler, jobCtx: ctx}
+	w.runAttempt = func(ctx context.Context, e *model.Event, h Handler) (bool, error) {
+		if w.repeat.Swap(false) {
+			if err := jr.attemptAndRollBack(ctx, j, r, e, h); err != nil {
+				return false, err
+			}
+		}
+		return jr.attempt(ctx, j, r, e, h, false)
+	}
+	m := model.ToMessage(e, r.Replay) // a copy: Ack must not reach the relay before the commit
+	m.Payload = bytes.Clone(m.Payload)
+	m.SetContext(context.WithValue(ctx, middlewareCallKey{}, w))
+	err = runChain(jr.middleware, m)
+
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.returned = true
+	switch {
+	case w.committed:
+		if err != nil {
+			jr.cfg.Log.ErrorContext(ctx, "a middleware failed after the event's effect was committed", append(logAttrs(jr.subscriber.Name, e), "err", err)...)
+		}
+		return w.ran, nil
+	case ctx.Err() != nil:
+		return false, context.Cause(ctx)
+	case w.lastErr != nil && classify(w.lastErr) == model.VerdictPostponed:
+		return false, w.lastErr // a full disk or a module that is away must not cost the event, whatever the middleware has made of it
+	case err != nil && w.lastErr == nil && slices.Contains(breakerErrors, err.Error()):
+		return false, status.New(status.Unavailable, "circuit_open", "a circuit breaker holds the event back").WithCause(err)
+	case err != nil:
+		return false, err
+	}
+	// The middleware has dropped the event. Without a receipt it would come again after the next start.
+	return jr.writeEffect(ctx, r, func(context.Context) error { return nil })
+}
+
+// runChain returns the error of the middleware. A panic is one too.
+func runChain(middleware message.HandlerFunc, m *message.Message) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = panicError(p)
+		}
+	}()
+	produced, err := middleware(m)
+	return cmp.Or(err, unsupportedUseError(m, produced))
+}
+
+// breakerErrors are the errors of watermill's CircuitBreaker, by their text, so that programs without one do not link gobreaker.
+var breakerErrors = []string{"circuit breaker is open", "too many requests"}
+
+// unsupportedUseError returns an error for what a middleware has asked of watermill's router by other means than an error.
+func unsupportedUseError(m *message.Message, produced []*message.Message) error {
+	if len(produced) > 0 {
+		return fmt.Errorf("a middleware returned %d messages, which holon does not publish: publish them in the middleware, or announce events in the handler",
+			len(produced))
+	}
+	select {
+	case <-m.Nacked():
+		return errors.New("a middleware called Nack")
+	default:
+		return nil
+	}
+}
+
+// attempt is the innermost handler.
+func (w *middlewareCall) attempt(m *message.Message) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	ctx := m.Context()
+	switch {
+	case w.committed:
+		return nil
+	case w.returned:
+		return errors.New("a middleware called the next handler after it had returned")
+	case ctx.Err() != nil:
+		return cmp.Or(w.lastErr, middlewareCancelError(ctx))
+	}
+	e := *w.event
+	e.Data = m.Payload
+	var handlerErr error
+	// slow says that a middleware ended the context while the event's own code ran, and that no more than half of the attempt's time
+	// went to waiting for the store.
+	var slow bool
+	began := time.Now()
+	queuedAt := began
+	canceled := func() bool { return ctx.Err() != nil && w.jobCtx.Err() == nil }
+	h := w.handler
+	h.Handle = func(tx context.Context, e *model.Event) error {
+		if canceled() {
+			return errStoreWait
+		}
+		waited := time.Since(queuedAt)
+		tooSlow := func() bool { return canceled() && 2*waited <= time.Since(began) }
+		defer func() { slow = tooSlow() }()
+		handlerErr = runWithCancel(ctx, tx, canceled, func(tx context.Context) error { return w.handler.Handle(tx, e) })
+		if handlerErr != nil && canceled() && !tooSlow() {
+			handlerErr = errStoreWait
+		}
+		return handlerErr
+	}
+	if h.Prepare != nil {
+		h.Prepare = func(ctx context.Context, e *model.Event) error {
+			handlerErr = w.handler.Prepare(ctx, e)
+			slow, queuedAt = canceled(), time.Now()
+			return handlerErr
+		}
+	}
+	w.ran, w.lastErr = w.runAttempt(ctx, &e, h)
+	w.committed = w.lastErr == nil
+	switch {
+	case !w.committed && slow && handlerErr != nil:
+		w.lastErr = fmt.Errorf("%w: %s", middlewareCancelError(ctx), handlerErr.Error())
+	case !w.committed && slow:
+		w.lastErr = middlewareCancelError(ctx)
+	case handlerErr != nil && errors.Is(w.lastErr, handlerErr):
+		w.lastErr = &causedError{error: w.lastErr, cause: handlerErr}
+	}
+	return w.lastErr
+}
+
+// errStoreWait does not count as an attempt: another event or write has used up the time.
+var errStoreWait = status.New(status.Unavailable, "", "the store did not come to the event within the time limit of a middleware")
+
+// runWithCancel runs a handler in its transaction, and ends its context when a middleware ends the message's. A transaction's context does not
+// inherit that, because the events of a batch share the transaction.
+func runWithCancel(msg, tx context.Context, canceled func() bool, handle func(context.Context) error) error {
+	tx, cancel := context.WithCancelCause(tx)
+	defer context.AfterFunc(msg, func() {
+		if canceled() {
+			cancel(context.Cause(msg))
+		}
+	})()
+	return handle(tx)
+}
+
+// middlewareCancelError counts as an attempt, which context.Canceled would not.
+func middlewareCancelError(ctx context.Context) error {
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return fmt.Errorf("the time limit of a middleware has passed: %w", ctx.Err())
+	}
+	return errors.New("a middleware has canceled the message's context")
+}
+
+// causedError leads errors.Cause of github.com/pkg/errors, which watermill's IgnoreErrors uses, to the handler's own error.
+type causedError struct {
+	error
+
+	cause error
+}
+
+func (e *causedError) Unwrap() error { return e.error }
+
+func (e *causedError) Cause() error { return e.cause }
+
+// Repeat is a middleware for tests. It runs an event's preparation and handler, rolls the transaction back, and runs both again, as after a
+// crash just before the commit. A correct subscriber has the same effect as without it. Other middleware sees one attempt.
+func Repeat(next message.HandlerFunc) message.HandlerFunc {
+	return func(m *message.Message) ([]*message.Message, error) {
+		if w, ok := m.Context().Value(middlewareCallKey{}).(*middlewareCall); ok {
+			w.repeat.Store(true)
+		}
+		return next(m)
+	}
+}
+
+var errRolledBack = errors.New("rolled back by events.Repeat")
+
+// attemptAndRollBack is an attempt whose commit is lost. It joins no batch, which would be rolled back with it.
+func (jr *jobRunner) attemptAndRollBack(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler) error {
+	if handler.Prepare != nil {
+		if err := jr.prepare(ctx, j, e, handler); err != nil {
+			return err
+		}
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), jr.cfg.Settings.Timeout)
+	defer cancel()
+	a := jr.writer
+	err := a.runAlone(ctx, &pendingEffect{effect: model.Effect{Receipt: r, Run: func(ctx context.Context) error {
+		_, err := a.watchdog.run(ctx, r, func(ctx context.Context) error { return handler.Handle(ctx, e) })
+		return cmp.Or(err, errRolledBack)
+	}}})
+	if errors.Is(err, errRolledBack) {
+		return nil
+	}
+	return err
+}

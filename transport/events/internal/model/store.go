@@ -1,0 +1,308 @@
+package model
+
+import (
+	"context"
+	"time"
+)
+
+// FullStore is the store that holon's machinery works with. It has three methods more than the released interface Store, which cannot
+// grow. eventlog.Log implements it, and package events adapts a store that lacks some of the methods.
+type FullStore interface {
+	Store
+	// Skip returns an id up to which the subscriber has no open delivery above after. It lets a reader jump over the backlog of others.
+	Skip(ctx context.Context, subscriber string, after int64) (upTo int64, err error)
+	// DropOldest drops and returns up to limit of an outlet's oldest unfinished deliveries above an id. It leaves replays alone.
+	DropOldest(ctx context.Context, subscriber string, after int64, limit int) ([]Delivery, error)
+	// Rewind marks the receipts of some keys in the gaps with a replay id, so that their events count as missed. It moves the checkpoint
+	// back to the last receipt before them.
+	Rewind(ctx context.Context, subscriber, checkpoint, replay string, gaps []Gap, keys []string) error
+}
+
+// Store is everything that an outbox and a consumer need of a module's database. They also accept a plain Log or Inbox, and log a warning
+// that names the features which are then missing.
+type Store interface {
+	Log
+	Inbox
+	// Shared reports whether several nodes use the database at once, as on PostgreSQL.
+	Shared() bool
+
+	// Timers:
+
+	// SetTimer writes a timer in the transaction that ctx belongs to, and replaces a timer with the same topic and key. committed is called
+	// after the commit, and must not block.
+	SetTimer(ctx context.Context, t Timer, committed func()) error
+	// DropTimer removes a timer in the transaction that ctx belongs to, and reports whether it existed.
+	DropTimer(ctx context.Context, topic, key string) (bool, error)
+	// DueTimers returns up to limit timers that are due by a time, earliest first, and the due time of the first timer after that time.
+	DueTimers(ctx context.Context, by time.Time, limit int) (due []Timer, next time.Time, err error)
+	// Fire removes timers and calls fn with the current content of each, all in one transaction. It skips a timer that was moved or dropped.
+	Fire(ctx context.Context, due []Timer, fn func(context.Context, Timer) error) error
+	// Timers returns up to limit timers, earliest first. An empty topic or key matches all.
+	Timers(ctx context.Context, topic, key string, limit int) ([]Timer, error)
+	// CountTimers counts the timers up to a limit, and returns the due time of the first.
+	CountTimers(ctx context.Context, limit int) (int, time.Time, error)
+	// MoveTimer changes a timer's due time, or removes the timer if due is zero. It reports whether the timer existed.
+	MoveTimer(ctx context.Context, topic, key string, due time.Time) (bool, error)
+
+	// Running a job only once:
+
+	// Has reports whether the inbox has a receipt.
+	Has(ctx context.Context, r Receipt) (bool, error)
+	// Claim reserves the job of a receipt for a holder, for a duration from now. It returns false while another holder has the claim. A
+	// duration of 0 releases it. Claim may be called only if the store is shared.
+	Claim(ctx context.Context, r Receipt, holder string, during time.Duration) (bool, error)
+
+	// Catching up a new subscriber:
+
+	// Listen returns since when a subscriber has listened to a topic. The first call stores the current time in the inbox.
+	Listen(ctx context.Context, subscriber, topic string) (since time.Time, err error)
+	// Lacks reports whether the log has events of the topics without a delivery for the subscriber.
+	Lacks(ctx context.Context, subscriber string, topics []string) (bool, error)
+	// CatchUp creates deliveries for such events, from the given time of each topic on, and returns their number. It orders them by event
+	// together with the open ones. Unless the store is shared, none of the subscriber's deliveries is in flight meanwhile.
+	CatchUp(ctx context.Context, subscriber string, since map[string]time.Time) (int, error)
+
+	// Reconciliation after a restore, in the log:
+
+	// Resume records the last event of the log. It is called at each start, before any delivery.
+	Resume(ctx context.Context) error
+	// Gaps returns the ranges of ids between the last event before each start and the first one after it.
+	Gaps(ctx context.Context) ([]Gap, error)
+	// Unknown returns those of the events that the log does not have, and has not removed for their age either.
+	Unknown(ctx context.Context, events []string) ([]string, error)
+	// Delivered returns up to limit finished deliveries to a subscriber, of events after an id and since a time, oldest first.
+	Delivered(ctx context.Context, subscriber, after string, since time.Time, limit int) ([]Delivery, error)
+	// Again creates new deliveries of the same events, under a replay id. It calls committed as Append does.
+	Again(ctx context.Context, subscriber, replay string, of []Delivery, committed func([]Delivery)) error
+
+	// Reconciliation after a restore, in the inbox:
+
+	// Store returns the identity of a shared database, so that a log is compared with it once and not with each node in turn. It is empty
+	// for the database of a single node, which may have been replaced at each start.
+	Store() string
+	// Latest returns the id of the newest event that a subscriber has handled, or "".
+	Latest(ctx context.Context, subscriber string) (event string, err error)
+	// Handled returns up to limit events after an id that a subscriber has handled and can forget, oldest first.
+	Handled(ctx context.Context, subscriber, after string, limit int) ([]string, error)
+	// Missed returns those of the events that a subscriber has not handled.
+	Missed(ctx context.Context, subscriber string, events []string) ([]string, error)
+	// Heard returns up to limit keys of the events in the gaps that a subscriber has handled.
+	Heard(ctx context.Context, subscriber string, gaps []Gap, limit int) (keys []string, err error)
+	// Unhear removes a subscriber's receipts for the events of some keys in the gaps.
+	Unhear(ctx context.Context, subscriber string, gaps []Gap, keys []string) error
+
+	// Reconciliation after a restore, on both sides. These methods and Unknown are called only if the store is shared or has Rewind:
+
+	// Epoch returns a value that changes whenever the data may have been restored.
+	Epoch(ctx context.Context) (string, error)
+	// Checkpoint returns an id below those of all events that were committed after the checkpoint was set. If there is no such checkpoint,
+	// the id is below those of all events.
+	Checkpoint(ctx context.Context, name string) (after string, err error)
+	// SetCheckpoint moves a checkpoint to an event, unless the epoch has changed. With an empty epoch it only creates a missing checkpoint.
+	SetCheckpoint(ctx context.Context, name, event, epoch string) error
+
+	// Delivering from a shared log. Each node delivers some of the shards. If two nodes claim the same shard, as after one has joined or was
+	// frozen, that only costs duplicate work: each sends a key's events in order, and receipts prevent a second effect.
+
+	// AppendLast is like Append, but assigns the event's id as late as the commit.
+	AppendLast(ctx context.Context, e *Event, subscribers []string, committed func([]Delivery)) error
+	// Enlist renews a node's lease for a duration from now, or ends it if that is 0. It returns all nodes with a lease, sorted, and how
+	// often an operator has changed deliveries.
+	Enlist(ctx context.Context, node string, during time.Duration) (nodes []string, changes int64, err error)
+	// Heartbeat is like Enlist, and returns everything that a relay checks each second.
+	Heartbeat(ctx context.Context, node string, during time.Duration) (Heartbeat, error)
+	// LastID returns the highest id that was assigned to a delivery, committed or not.
+	LastID(ctx context.Context) (int64, error)
+	// Poll returns the first open deliveries that p selects, ordered by id, and the log's revision, both from one snapshot.
+	Poll(ctx context.Context, p Poll) ([]Delivery, Revision, error)
+	// Next returns the first open deliveries of some keys to a subscriber.
+	Next(ctx context.Context, subscriber string, keys []string) (Page, error)
+	// Mine returns a page of the open deliveries to a subscriber in some shards. It is used only for a store without Poll.
+	Mine(ctx context.Context, subscriber string, shards []int64, after int64, limit int) (Page, error)
+}
+
+// Log is the event log of one module: what it has announced and who has yet to get it.
+type Log interface {
+	// Append adds an event and a delivery for each subscriber to the transaction that ctx belongs to. It gives the event
+	// its ID. committed is called with the deliveries once they are on disk, in the order of commits, and never when
+	// the transaction is undone; it must not wait for anything.
+	Append(ctx context.Context, e *Event, subscribers []string, committed func([]Delivery)) error
+
+	// Open returns deliveries that are neither done nor parked, with ids above after, ascending, at most limit, without
+	// their events.
+	Open(ctx context.Context, after int64, limit int) ([]Delivery, error)
+
+	// Load fills in the events of deliveries. One whose event is not there keeps a nil Event.
+	Load(ctx context.Context, deliveries []*Delivery) error
+
+	// Settle writes down, in one transaction, what became of deliveries. Those that are no longer there are passed over.
+	Settle(ctx context.Context, outcomes []Outcome) error
+
+	// Backlog counts what is not done, by subscriber.
+	Backlog(ctx context.Context) ([]Backlog, error)
+
+	// Forget removes up to limit events that are older than before and have no delivery left; it returns how many.
+	Forget(ctx context.Context, before time.Time, limit int) (int, error)
+
+	LogAdmin
+}
+
+// Outcome is what became of a delivery.
+type Outcome struct {
+	ID    int64
+	State State // Delivered, Retrying or Parked
+	// For the latter two: how often it was refused by now, why the last time, and when it is due again.
+	Attempts int
+	Reason   string
+	Due      time.Time
+	// Epoch is the one in which the delivery was read from a Checkpointed log, "" for another log.
+	Epoch string
+}
+
+// Backlog is what a subscriber has yet to get from one log.
+type Backlog struct {
+	Subscriber string
+	// Open are waiting or retrying. Of those, Replays are of events that had been delivered before, and Oldest is the time
+	// of the oldest event of the others, zero for none.
+	Open, Replays int
+	Oldest        time.Time
+	Parked        int
+}
+
+// LogAdmin is what an operator does with a log.
+type LogAdmin interface {
+	// List returns entries that the filter takes, newest event first.
+	List(ctx context.Context, f Filter) ([]Entry, error)
+	// Tail returns events with ids above after, oldest first, at most limit. With after "" it returns none but the last.
+	Tail(ctx context.Context, after string, limit int) ([]Event, error)
+	// Event returns an event with its payload; nil when the log has none with this id.
+	Event(ctx context.Context, id string) (*Event, error)
+	// Retry makes retrying and parked deliveries that the filter takes due at once, as if they had never been refused,
+	// and returns them without their events.
+	Retry(ctx context.Context, f Filter) ([]Delivery, error)
+	// Drop removes waiting, retrying and parked deliveries that the filter takes, for good, and returns their ids.
+	Drop(ctx context.Context, f Filter) ([]int64, error)
+	// Replay makes a new delivery to one subscriber out of every event of the topics that the filter takes, oldest
+	// first, under the given replay id, and returns how many. committed is called as by Append.
+	Replay(ctx context.Context, subscriber, replay string, topics []string, f Filter, committed func([]Delivery)) (int, error)
+}
+
+// Filter takes what agrees with all of its fields; a zero field agrees with everything.
+type Filter struct {
+	ID         string
+	Topic      string
+	Key        string
+	Subscriber string
+	State      State
+	// Since and Until bound the event's time: Since is in, Until is out.
+	Since, Until time.Time
+	// Before, an event's id, leaves only older ones: the next page of a list.
+	Before string
+	// Limit is how many entries List returns at most; the others ignore it.
+	Limit int
+}
+
+// Entry is an event and what became of it for one subscriber. An event of a topic without subscribers has an entry
+// without one, in state Delivered.
+type Entry struct {
+	Event      Event // without payload
+	Subscriber string
+	State      State
+	Replay     string
+	Attempts   int
+	Due        time.Time
+	Reason     string
+}
+
+// Inbox is what one module remembers of the events it has handled.
+type Inbox interface {
+	// Once runs fn in one transaction with the receipt, unless the receipt is there already. It reports whether fn ran.
+	// What fn wrote stays when fn and Once return nil, and never otherwise.
+	Once(ctx context.Context, r Receipt, fn func(context.Context) error) (ran bool, err error)
+	// OnceEach is Once for several at once, in one transaction: it sets Ran of each, or undoes all and returns an error
+	// when one of them fails. Each runs with the values of its own context.
+	OnceEach(ctx context.Context, effects []*Effect) error
+	// ForgetReceipts removes up to limit receipts that are older than before, and returns how many.
+	ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error)
+}
+
+// Effect is what one event is to do, in a transaction with its receipt.
+type Effect struct {
+	Receipt
+	// Context is that of the event's handler; Run gets its values and the transaction's.
+	Context context.Context
+	Run     func(context.Context) error
+	// Ran is false when the receipt was there already.
+	Ran bool
+}
+
+// Receipt identifies a delivery on the side of its subscriber.
+type Receipt struct {
+	Subscriber, Event, Replay string
+	// Key is the event's, where the subscriber can forget it.
+	Key string
+	// Timer is the event's, where another event of the same timer must have no effect.
+	Timer string
+}
+
+// Timer is an event that is to be announced at a time.
+type Timer struct {
+	// ID is given by the log when the timer is set. It stays when an operator moves the timer.
+	ID         string
+	Topic, Key string
+	Due        time.Time
+	Version    int64
+	Schema     int
+	Data       []byte
+}
+
+// Gap is a range of event ids, without its ends.
+type Gap struct {
+	After  string `cbor:"1,keyasint"`
+	Before string `cbor:"2,keyasint"`
+}
+
+// Page is what SharedLog.Mine has found: deliveries with ids above the one asked for, and of each of their keys all that are open and come
+// before, as far as they were committed.
+type Page struct {
+	Open []Delivery
+	// Last is the highest id that was looked at, and More says that there are further ones.
+	Last int64
+	More bool
+	// Deep are keys with more open deliveries than were returned.
+	Deep []string
+}
+
+// Shards is how many parts a SharedLog divides the keys into. It is in the data: each delivery names its shard.
+const Shards = 64
+
+// Revision changes whenever what a relay has read from a shared log may no longer be true.
+type Revision struct {
+	// Epoch is that of Checkpointed, and Changes counts how often an operator has changed deliveries.
+	Epoch   string
+	Changes int64
+}
+
+// Heartbeat is the state of a shared log.
+type Heartbeat struct {
+	Revision
+	// Nodes are those that deliver, sorted.
+	Nodes []string
+	// LastID is that of PolledLog. Every delivery with an id up to Horizon is committed, or never will be in this epoch.
+	LastID, Horizon int64
+	// NextTimer is when the first timer is due, zero for none.
+	NextTimer time.Time
+}
+
+// Poll selects open deliveries to a subscriber.
+type Poll struct {
+	Subscriber string
+	Shards     []int64
+	// After is the id above which it begins. Deliveries with SkipIDs or SkipKeys are left out.
+	After    int64
+	SkipIDs  []int64
+	SkipKeys []string
+	Limit    int
+	// Events asks for the deliveries' events too. Large ones may still be left to Load.
+	Events bool
+}

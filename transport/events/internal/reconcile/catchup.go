@@ -1,0 +1,71 @@
+// Package reconcile repairs differences between a module's event log and a subscriber's inbox. It is holon's machinery.
+//
+//   - [CatchUp] creates the deliveries that are missing because the publishing node did not know the subscriber yet.
+//   - [Reconciler] compares the log with the inbox after either may have been restored from a backup, and corrects the subscriber.
+//   - [Responder] is the Reconciler's counterpart on the subscriber's node.
+//
+// The relay runs the first two for each subscriber, and the consumer runs the third. Their requests travel through the model.Publisher.
+package reconcile
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"holon/transport/events/internal/model"
+)
+
+// requestTimeout bounds a request to the subscriber, which may have to search its whole inbox.
+const requestTimeout = time.Minute
+
+// Peer is a subscriber as the publishing node sees it, with the log from which it gets its events.
+type Peer struct {
+	Subscriber string
+	Store      model.FullStore
+	Publisher  model.Publisher
+	Log        *slog.Logger
+}
+
+// CatchUp creates deliveries for events that were published while the subscriber was unknown.
+//
+// During a rolling upgrade, a new subscriber may listen on one node before the publishing node knows it, so that node creates no deliveries
+// for it. After its own upgrade, the publishing node requests since when the subscriber has listened, and creates them from that time on.
+type CatchUp struct {
+	Peer
+	// Topics are the module's topics that the subscriber gets.
+	Topics []string
+	// OnCreated is called with the number of new deliveries, if there are any.
+	OnCreated func(n int)
+}
+
+// Needed reports whether the log has events of the topics without a delivery for the subscriber.
+func (c *CatchUp) Needed(ctx context.Context) (bool, error) {
+	return c.Store.Lacks(ctx, c.Subscriber, c.Topics)
+}
+
+// Run creates the missing deliveries.
+func (c *CatchUp) Run(ctx context.Context) error {
+	requestCtx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	since, err := c.Publisher.Since(requestCtx, c.Subscriber)
+	if errors.Is(err, model.ErrPublishOnly) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("not known since when %s listens: %w", c.Subscriber, err)
+	}
+	from := make(map[string]time.Time, len(c.Topics))
+	for _, topic := range c.Topics {
+		if at, listens := since[topic]; listens { // otherwise the subscriber's release does not know the topic yet
+			from[topic] = at
+		}
+	}
+	n, err := c.Store.CatchUp(ctx, c.Subscriber, from)
+	if n > 0 {
+		c.OnCreated(n)
+		c.Log.InfoContext(ctx, "a new subscriber gets earlier events", "subscriber", c.Subscriber, "events", n)
+	}
+	return err
+}

@@ -1,0 +1,296 @@
+package relay
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"holon/transport/events/internal/model"
+)
+
+const (
+	// Polls are at least minPollPause apart. After a poll that found busyPollSize deliveries the pause is busyPollPause, so that the next one
+	// finds a larger batch. Each empty poll doubles the pause. From maxPollPause on, the reader polls only while ids above its floor exist.
+	minPollPause, busyPollPause, maxPollPause = 4 * time.Millisecond, 20 * time.Millisecond, 250 * time.Millisecond
+	busyPollSize                              = 8
+	// fullScanInterval is how often the reader ignores its floor, to find rows that were changed or loaded with SQL.
+	fullScanInterval = 30 * time.Second
+	// maxQueuedPerKey is how many deliveries of one key a poll queues. The others stay in the log, where they delay no other key.
+	maxQueuedPerKey = 256
+)
+
+// deliveryKey identifies a delivery. Its id alone does not, because a database that was restored assigns ids again.
+type deliveryKey struct {
+	id    int64
+	event string
+}
+
+// pollReader is the reader for PostgreSQL, where several nodes write to the log. queue.mu guards its fields.
+//
+// Deliveries are not committed in the order of their ids there, so the reader cannot continue after the last id that it has read. Instead
+// it has a floor, up to which it has read every open delivery. A poll returns the deliveries above the floor that are not in memory yet,
+// and the floor follows the log's horizon. The events of a key stay in order, because a snapshot with one of them has all earlier ones.
+type pollReader struct {
+	readerBase
+	// shards are those that this node delivers to the subscriber. revision is the log's revision when the queue was filled.
+	shards   []int64
+	revision model.Revision
+	// lastID and horizon are those of model.Heartbeat.
+	floor, lastID, horizon int64
+	// inMemory has the queued deliveries, and the finished ones whose results are not saved yet. The value is true for a stale delivery,
+	// which was read before the last reset: its id may be another delivery's by now, and its result may be ignored. If a poll finds it again,
+	// its key waits until the result is saved, and is then read separately.
+	inMemory map[deliveryKey]bool
+	// savedSinceRead are the deliveries whose results were saved since the last read began.
+	savedSinceRead []deliveryKey
+	// separateKeys are left out of polls. readSeparateKeys reads their deliveries.
+	separateKeys map[string]bool
+	// polledAt is when the last poll ended, and scannedAt when the last poll without a floor began.
+	polledAt, scannedAt time.Time
+	// The next poll is due after pause, or after minPause if hasNews says that there is something to find.
+	pause, minPause time.Duration
+	hasNews         bool
+}
+
+func (r *pollReader) read(ctx context.Context) (next time.Time) {
+	r.readSeparateKeys(ctx)
+	for {
+		if due := r.nextPoll(); due.After(time.Now()) {
+			return due
+		}
+		if !r.poll(ctx) {
+			return time.Now().Add(maxPollPause) // or sooner, because each finished send wakes the loop
+		}
+	}
+}
+
+// nextPoll returns when the next poll is due.
+func (r *pollReader) nextPoll() time.Time {
+	r.queue.mu.Lock()
+	defer r.queue.mu.Unlock()
+	switch {
+	case r.queue.readBackoff.remaining(time.Now()) > 0:
+		return r.queue.readBackoff.until
+	case r.hasNews:
+		return r.polledAt.Add(r.minPause)
+	case r.pause < maxPollPause || r.floor < r.lastID:
+		return r.polledAt.Add(r.pause)
+	default:
+		return r.scannedAt.Add(fullScanInterval)
+	}
+}
+
+// poll reads a page of new deliveries into the queue. It returns false if it could not read.
+func (r *pollReader) poll(ctx context.Context) bool {
+	q := r.queue
+	q.mu.Lock()
+	if !r.beginRead(ctx) {
+		q.mu.Unlock()
+		return false
+	}
+	if r.polledAt, r.hasNews = time.Now(), false; r.polledAt.Sub(r.scannedAt) >= fullScanInterval {
+		r.floor, r.scannedAt = 0, r.polledAt
+	}
+	query := model.Poll{
+		Subscriber: r.subscriber, Shards: r.shards, After: r.floor, SkipKeys: slices.Collect(maps.Keys(r.separateKeys)),
+		Limit: ReadBatchSize, Events: q.keys.loadedEvents+ReadBatchSize <= maxLoadedEvents,
+	}
+	for key, stale := range r.inMemory {
+		if key.id > r.floor && !stale {
+			query.SkipIDs = append(query.SkipIDs, key.id)
+		}
+	}
+	generation, horizon := r.generation, r.horizon // a horizon is valid only for snapshots that are taken after it
+	q.mu.Unlock()
+
+	open, revision, err := r.cfg.Store.Poll(ctx, query)
+	r.recordRead(ctx, err)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	r.polledAt = time.Now() // otherwise polls that take longer than their pause would leave no time for sending
+	switch {
+	case err != nil:
+		r.hasNews = true
+		return false
+	case r.generation != generation: // the reader was reset meanwhile
+		return true
+	case revision != r.revision:
+		r.reset(revision)
+		return true
+	}
+	for _, d := range open {
+		if r.separateKeys[d.Key] || len(q.keys.byKey[d.Key]) >= maxQueuedPerKey || !r.add(d) {
+			r.separateKeys[d.Key] = true
+		}
+	}
+	switch n := len(open); {
+	case n >= query.Limit:
+		horizon, r.minPause, r.pause = min(horizon, open[n-1].ID), 0, 0
+	case n >= busyPollSize:
+		r.minPause, r.pause = busyPollPause, busyPollPause
+	case n > 0:
+		r.minPause, r.pause = minPollPause, busyPollPause
+	default:
+		r.minPause, r.pause = minPollPause, min(max(2*r.pause, busyPollPause), maxPollPause)
+	}
+	r.floor = max(r.floor, horizon)
+	return true
+}
+
+// readSeparateKeys reads the next deliveries of those separate keys that have none in the queue.
+func (r *pollReader) readSeparateKeys(ctx context.Context) {
+	q := r.queue
+	q.mu.Lock()
+	var keys []string
+	if r.beginRead(ctx) {
+		for key := range r.separateKeys {
+			if len(keys) < BatchSize && q.keys.byKey[key] == nil {
+				keys = append(keys, key)
+			}
+		}
+	}
+	generation := r.generation
+	q.mu.Unlock()
+	if len(keys) == 0 {
+		return
+	}
+	page, err := r.cfg.Store.Next(ctx, r.subscriber, keys)
+	r.recordRead(ctx, err)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if err != nil || r.generation != generation {
+		return
+	}
+	blocked := make(map[string]bool)
+	for _, d := range page.Open {
+		blocked[d.Key] = blocked[d.Key] || !r.add(d)
+	}
+	for _, key := range keys {
+		if !blocked[key] && !slices.Contains(page.Deep, key) { // the key was read completely, so polls can include it again
+			delete(r.separateKeys, key)
+			r.hasNews = true
+		}
+	}
+}
+
+// beginRead reports whether the reader may read now. The caller holds queue.mu, and starts the read if so.
+func (r *pollReader) beginRead(ctx context.Context) bool {
+	q := r.queue
+	if q.keys.hasOutdated {
+		r.clearQueue()
+	}
+	for _, key := range r.savedSinceRead { // a read that begins now no longer finds them
+		delete(r.inMemory, key)
+	}
+	r.savedSinceRead = r.savedSinceRead[:0]
+	return len(r.shards) > 0 && q.keys.wantsMore() && len(q.keys.firstAttempts.regular) < ReadBatchSize &&
+		q.readBackoff.remaining(time.Now()) == 0 && ctx.Err() == nil
+}
+
+// add queues a delivery, unless it is in memory already. It returns false if the delivery's key must wait. The caller holds queue.mu.
+func (r *pollReader) add(d model.Delivery) bool {
+	key := deliveryKey{d.ID, d.EventID}
+	stale, known := r.inMemory[key]
+	if !known {
+		r.inMemory[key] = false
+		r.enqueue(d).epoch = r.revision.Epoch
+	}
+	return !stale
+}
+
+// reset makes the reader begin again at a revision of the log. Deliveries in flight are marked outdated, and are discarded if they come
+// back unfinished: by then they may be dropped, or belong to another node. The caller holds queue.mu.
+func (r *pollReader) reset(revision model.Revision) {
+	if r.revision.Epoch != revision.Epoch {
+		r.horizon = 0
+	}
+	if r.revision.Changes != revision.Changes {
+		r.queue.sendBackoff.skipPause() // an operator's command may have gone to another node
+	}
+	r.revision = revision
+	r.clearQueue()
+	for _, deliveries := range r.queue.keys.byKey {
+		deliveries[0].outdated = true
+	}
+}
+
+// clearQueue discards the floor and all deliveries that are not in flight. The caller holds queue.mu.
+func (r *pollReader) clearQueue() {
+	for _, d := range r.queue.keys.clearIdle() {
+		delete(r.inMemory, deliveryKey{d.ID, d.EventID})
+	}
+	for key := range r.inMemory {
+		r.inMemory[key] = true
+	}
+	r.floor, r.scannedAt, r.hasNews = 0, time.Now(), true
+	clear(r.separateKeys)
+	r.generation++
+}
+
+// applyHeartbeat updates the reader's shards and horizon. revised is true if the revision differs from that of the previous heartbeat.
+// A comparison with r.revision alone would not do, because a poll may have seen a later revision.
+func (r *pollReader) applyHeartbeat(h model.Heartbeat, shards []int64, revised bool) {
+	r.queue.mu.Lock()
+	if revised && r.revision != h.Revision || !slices.Equal(r.shards, shards) {
+		r.shards = shards
+		r.reset(h.Revision)
+	}
+	if r.revision.Epoch == h.Epoch {
+		r.horizon = h.Horizon
+	}
+	r.queue.mu.Unlock()
+	r.setLastID(h.LastID)
+}
+
+// setLastID makes the reader poll soon if the log has assigned new ids.
+func (r *pollReader) setLastID(id int64) {
+	r.queue.mu.Lock()
+	r.hasNews, r.lastID = r.hasNews || id != r.lastID, id
+	r.queue.mu.Unlock()
+	r.queue.notify()
+}
+
+// committed only makes the reader poll soon, because the delivery may belong to another node's shards.
+func (r *pollReader) committed(model.Delivery) {
+	r.queue.mu.Lock()
+	hadNews := r.hasNews
+	r.hasNews = true
+	r.queue.mu.Unlock()
+	if !hadNews {
+		r.queue.notify()
+	}
+}
+
+func (r *pollReader) saved(key deliveryKey) {
+	r.queue.mu.Lock()
+	r.savedSinceRead = append(r.savedSinceRead, key)
+	awaited := r.inMemory[key] || len(r.separateKeys) > 0
+	r.queue.mu.Unlock()
+	if awaited {
+		r.queue.notify()
+	}
+}
+
+func (r *pollReader) reread() {
+	r.queue.mu.Lock()
+	r.reset(r.revision)
+	r.queue.mu.Unlock()
+	r.queue.notify()
+}
+
+func (r *pollReader) retried(map[int64]bool) {
+	r.reread()
+	r.queue.retryNow()
+}
+
+// isLeader is true on the node that delivers the subscriber's first shard.
+func (r *pollReader) isLeader() bool {
+	r.queue.mu.Lock()
+	defer r.queue.mu.Unlock()
+	return slices.Contains(r.shards, 0)
+}
+
+func (r *pollReader) dropped(map[int64]bool) { r.reread() }
+func (r *pollReader) hasShards() bool        { return len(r.shards) > 0 }
+func (*pollReader) recheck()                 {}

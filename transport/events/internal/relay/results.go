@@ -1,0 +1,264 @@
+package relay
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"holon/transport/events/internal/model"
+	"holon/transport/wake"
+)
+
+const (
+	// FlushInterval and FlushSize are the limits.flushInterval and limits.flushSize of SQLite.
+	FlushInterval = 20 * time.Millisecond
+	FlushSize     = 256
+	// FlushRetryDelay is the pause after results could not be saved.
+	FlushRetryDelay = time.Second
+	// MaxUnsavedResults is the number of unsaved results at which the relay stops sending.
+	MaxUnsavedResults = 8192
+)
+
+// upgradePauses are the pauses of a delivery that waits for the upgrade of its subscriber's node. The node's start ends them early.
+var upgradePauses = wake.Backoff{Min: minPause, Max: time.Minute}
+
+// Metrics are the metrics of the deliveries from one module to one subscriber.
+type Metrics struct {
+	// Outcomes has the labels subscriber and outcome, and Delivered is its counter for successes. The others are created on first use.
+	Subscriber string
+	Outcomes   *prometheus.CounterVec
+	Delivered  prometheus.Counter
+	Lag        func() prometheus.Observer
+	// Total is like Delivered, but counts only the events of this module.
+	Total *atomic.Uint64
+}
+
+func (m *Metrics) count(outcome string, n int) {
+	m.Outcomes.WithLabelValues(m.Subscriber, outcome).Add(float64(n))
+}
+
+// recorder applies the result of a delivery: it finishes, retries, postpones or parks the delivery, and has that saved.
+type recorder struct {
+	cfg        *Config
+	subscriber string
+	queue      *queue
+	reader     reader
+	results    *resultWriter
+	metrics    Metrics
+	// estimatesBacklog is false for an outlet, whose deliveries do not count towards the backlog. It is also false on PostgreSQL, where one
+	// node publishes what another delivers, so that only a count is meaningful.
+	estimatesBacklog bool
+}
+
+func (r *recorder) recordSuccess(d *queuedDelivery, e *model.Event) {
+	r.metrics.Delivered.Inc()
+	r.metrics.Total.Add(1)
+	if d.Replay == "" { // a replay has no meaningful lag
+		r.metrics.Lag().Observe(max(time.Since(e.Time), 0).Seconds())
+	}
+	r.save(d, model.Outcome{State: model.Delivered})
+	r.queue.done(d)
+}
+
+func (r *recorder) recordFailure(d *queuedDelivery, failure error) {
+	now, retryDelays := time.Now(), r.cfg.Settings.Retry
+	reason := model.FirstLine(failure.Error(), model.MaxReasonLength) // the subscriber's node may run a release that sanitizes less
+	r.queue.mu.Lock()
+	attempts := d.Attempts + 1 // under the lock, because an operator's retry resets the field
+	r.queue.mu.Unlock()
+	switch v := model.VerdictOf(failure); {
+	case v == model.VerdictPostponed:
+		r.metrics.count("postponed", 1)
+		r.savePostponeReason(d, failure)
+		r.queue.requeue(d, func() time.Time {
+			d.postponements++
+			d.postponedAt = now
+			return now.Add(wake.Jitter(pauses.Delay(d.postponements)))
+		})
+	case v == model.VerdictNeedsUpgrade:
+		r.metrics.count("postponed", 1)
+		r.queue.requeue(d, func() time.Time {
+			d.postponements++
+			return now.Add(wake.Jitter(upgradePauses.Delay(d.postponements)))
+		})
+	case v == model.VerdictPermanent || attempts > len(retryDelays):
+		r.metrics.count("parked", 1)
+		r.cfg.Log.Error("event parked", "subscriber", r.subscriber, "event", d.EventID, "key", d.Key, "attempts", attempts,
+			"err", failure, "hint", "holon events retry --id "+d.EventID)
+		r.save(d, model.Outcome{State: model.Parked, Attempts: attempts, Reason: reason})
+		r.queue.done(d)
+	default:
+		r.metrics.count("retried", 1)
+		due := now.Add(wake.Jitter(retryDelays[attempts-1]))
+		r.save(d, model.Outcome{State: model.Retrying, Attempts: attempts, Reason: reason, Due: due})
+		r.queue.requeue(d, func() time.Time {
+			d.Attempts = attempts
+			return due
+		})
+	}
+}
+
+// savePostponeReason saves why a delivery is postponed, from the second time on, without counting an attempt. The text may differ each time
+// by a port or a request id, so a saved reason is replaced at most once in each model.LogInterval.
+func (r *recorder) savePostponeReason(d *queuedDelivery, failure error) {
+	reason := model.FirstLine(failure.Error(), model.MaxReasonLength)
+	r.queue.mu.Lock()
+	attempts, changed := d.Attempts, !d.postponedAt.IsZero() && d.savedReason != reason && time.Since(d.reasonSavedAt) >= model.LogInterval
+	if changed {
+		d.savedReason, d.reasonSavedAt = reason, time.Now()
+	}
+	r.queue.mu.Unlock()
+	if changed {
+		r.save(d, model.Outcome{State: model.Retrying, Attempts: attempts, Reason: reason})
+	}
+}
+
+// save passes an outcome to the resultWriter.
+func (r *recorder) save(d *queuedDelivery, outcome model.Outcome) {
+	outcome.ID, outcome.Epoch = d.ID, d.epoch
+	r.results.add(result{Outcome: outcome, event: d.EventID, recorder: r})
+}
+
+// finished is called when the log has the result of a delivery that is done or parked.
+func (r *recorder) finished(key deliveryKey) {
+	r.addOpen(-1)
+	r.reader.saved(key)
+}
+
+// addOpen adjusts the estimate of the module's backlog.
+func (r *recorder) addOpen(n int) {
+	if r.estimatesBacklog {
+		r.cfg.OpenDeliveries.Add(int64(n))
+	}
+}
+
+// result is an outcome that waits to be saved.
+type result struct {
+	model.Outcome
+	event    string
+	recorder *recorder
+}
+
+// resultWriter collects the results of all subscribers, and saves them in the log in batches. If a crash loses a result, the event is sent
+// once more, and the subscriber's receipt prevents a second effect.
+type resultWriter struct {
+	store     model.FullStore
+	interval  time.Duration
+	batchSize int
+	outage    *model.Outage
+	added     chan struct{}
+
+	mu      sync.Mutex
+	pending []result
+}
+
+func newResultWriter(cfg *Config, lim limits) *resultWriter {
+	return &resultWriter{
+		store: cfg.Store, interval: lim.flushInterval, batchSize: lim.flushSize, added: make(chan struct{}, 1),
+		outage: model.NewOutage(cfg.Log, "deliveries can be marked again"),
+	}
+}
+
+func (w *resultWriter) add(r result) {
+	w.mu.Lock()
+	w.pending = append(w.pending, r)
+	w.mu.Unlock()
+	wake.Notify(w.added)
+}
+
+// run saves results until ctx ends. Later ones are left to flushAll.
+func (w *resultWriter) run(ctx context.Context) {
+	flushCtx := context.WithoutCancel(ctx) // a batch that has begun is finished
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-w.added:
+		}
+		for wait := w.interval; wait > 0; wait = w.flush(flushCtx) {
+			if wake.Sleep(ctx, wait) != nil {
+				return
+			}
+		}
+	}
+}
+
+// flushAll saves the remaining results, and gives up at the first error.
+func (w *resultWriter) flushAll(ctx context.Context) {
+	for {
+		if wait := w.flush(ctx); wait == 0 || wait == FlushRetryDelay {
+			return
+		}
+	}
+}
+
+// flush saves one batch and returns the pause before the next. That is 0 if nothing is left, and FlushRetryDelay after an error.
+func (w *resultWriter) flush(ctx context.Context) time.Duration {
+	w.mu.Lock()
+	batch := slices.Clone(w.pending[:min(len(w.pending), w.batchSize)])
+	w.mu.Unlock()
+	if len(batch) == 0 {
+		return 0
+	}
+	outcomes := make([]model.Outcome, len(batch))
+	for i, r := range batch {
+		outcomes[i] = r.Outcome
+	}
+	err := w.store.Settle(ctx, outcomes)
+	w.outage.Report(ctx, "could not mark deliveries as done; they are repeated unless a later attempt succeeds", err)
+	if err != nil {
+		return FlushRetryDelay
+	}
+	for _, r := range batch {
+		if r.State != model.Retrying {
+			r.recorder.finished(deliveryKey{r.ID, r.event})
+		}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.pending = slices.Delete(w.pending, 0, len(batch))
+	switch {
+	case len(w.pending) == 0:
+		return 0
+	case len(w.pending) >= w.batchSize:
+		return time.Nanosecond // a full batch is waiting already
+	default:
+		return w.interval
+	}
+}
+
+// backpressure returns for how long the relay should send nothing because too many results are unsaved, or 0.
+func (w *resultWriter) backpressure() time.Duration {
+	w.mu.Lock()
+	unsaved := len(w.pending)
+	w.mu.Unlock()
+	if unsaved < MaxUnsavedResults {
+		return 0
+	}
+	if _, err := w.outage.LastError(); err != nil {
+		return FlushRetryDelay
+	}
+	return w.interval
+}
+
+// addUnsavedFailures adds pending failures to entries. They can stay pending for long: a stuck handler of the module's own events holds
+// the database in which they are saved.
+func (w *resultWriter) addUnsavedFailures(entries []model.Entry) {
+	failures := make(map[[2]string]model.Outcome)
+	w.mu.Lock()
+	for _, r := range w.pending {
+		if r.State != model.Delivered {
+			failures[[2]string{r.event, r.recorder.subscriber}] = r.Outcome
+		}
+	}
+	w.mu.Unlock()
+	for i, e := range entries {
+		if outcome, failed := failures[[2]string{e.Event.ID, e.Subscriber}]; failed && e.State != model.Delivered {
+			entries[i].Attempts, entries[i].Reason = outcome.Attempts, outcome.Reason
+		}
+	}
+}

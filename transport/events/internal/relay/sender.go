@@ -1,0 +1,308 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"holon/transport/events/internal/model"
+	"holon/transport/wake"
+)
+
+// responseGrace is how much longer than Settings.Timeout the sender waits for a response.
+const responseGrace = 5 * time.Second
+
+// sender publishes batches to one subscriber, and passes the result of each delivery to the recorder.
+type sender struct {
+	cfg        *Config
+	subscriber string
+	queue      *queue
+	dest       destination
+	publisher  *guardedPublisher
+	recorder   *recorder
+	// loadOutage logs failed reads of events, and subscriberDown logs that the subscriber accepts nothing.
+	loadOutage, subscriberDown *model.Outage
+}
+
+func newSender(rec *recorder, dest destination, publisher *guardedPublisher) *sender {
+	return &sender{
+		cfg: rec.cfg, subscriber: rec.subscriber, queue: rec.queue, dest: dest, publisher: publisher, recorder: rec,
+		loadOutage:     model.NewOutage(rec.cfg.Log, "events can be read again", "subscriber", rec.subscriber),
+		subscriberDown: model.NewOutage(rec.cfg.Log, "a subscriber accepts events again", "subscriber", rec.subscriber),
+	}
+}
+
+// attempt is one Publish with its results.
+type attempt struct {
+	// instance is the instance of the subscriber's module that gets the batch.
+	instance string
+	// noWait is true for a job that is queued at another instance, and must not be queued at this one too.
+	noWait bool
+	began  time.Time
+	// sent are the published deliveries, and events has the event of each.
+	sent   []*queuedDelivery
+	events []*model.Event
+	// failures has the error of each delivery, and is nil if all succeeded. err is set instead if the results are unknown.
+	failures []error
+	err      error
+}
+
+// allPostponed reports whether the subscriber has postponed every delivery.
+func (a attempt) allPostponed() bool {
+	return a.failures != nil && !slices.ContainsFunc(a.failures, func(err error) bool { return err == nil || model.VerdictOf(err) != model.VerdictPostponed })
+}
+
+// deliver sends a batch and records each result. A delivery whose job is still running stays in flight, and is sent again until the job ends.
+func (s *sender) deliver(ctx context.Context, batch []*queuedDelivery) {
+	instance, retryNowCalls := batch[0].instance, s.queue.retryNowCalls.Load()
+	running, queued := s.send(ctx, batch, attempt{instance: instance})
+	s.queue.endProbe(batch)
+	if s.queue.retryNowCalls.Load() != retryNowCalls { // the subscriber has appeared while the batch went to its old address
+		s.queue.skipPauses()
+	}
+	for {
+		if queued {
+			instance, running = s.tryOtherInstance(ctx, instance, running)
+		}
+		if len(running) > 0 {
+			running = s.waitToPoll(ctx, running)
+		}
+		if len(running) == 0 {
+			break
+		}
+		running, queued = s.send(ctx, running, attempt{instance: instance})
+	}
+	s.dest.release(instance)
+}
+
+// waitToPoll pauses between two polls of running jobs, and returns those that are still to be polled. It requeues the others.
+func (s *sender) waitToPoll(ctx context.Context, running []*queuedDelivery) []*queuedDelivery {
+	s.queue.notify() // the response may have ended a backoff, or unblocked other keys
+	_ = wake.Sleep(ctx, model.JobPollInterval)
+	s.queue.mu.Lock()
+	defer s.queue.mu.Unlock()
+	return slices.DeleteFunc(running, func(d *queuedDelivery) bool {
+		abandoned := ctx.Err() != nil || d.removed || d.outdated
+		if abandoned {
+			s.queue.keys.requeue(d, time.Time{})
+		}
+		return abandoned
+	})
+}
+
+// tryOtherInstance offers a queued job to another instance, and returns the instance that has the job afterwards. The job moves only if it
+// starts there at once. Other nodes may have filled that instance too, and a job that went from queue to queue would never reach the front.
+func (s *sender) tryOtherInstance(ctx context.Context, from string, job []*queuedDelivery) (instance string, running []*queuedDelivery) {
+	to, ok := s.dest.reserveOther(from)
+	if !ok {
+		return from, job
+	}
+	running, queued := s.send(ctx, job, attempt{instance: to, noWait: true})
+	if queued {
+		from, to = to, from
+	}
+	s.dest.release(from)
+	return to, running
+}
+
+// send publishes a batch once and records the results. It returns the deliveries whose jobs are still running, and whether the last of
+// those jobs is only queued.
+func (s *sender) send(relayCtx context.Context, batch []*queuedDelivery, a attempt) (running []*queuedDelivery, queued bool) {
+	ctx, endSend := s.dest.sendContext(relayCtx, a.instance)
+	defer endSend()
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.Settings.Timeout+responseGrace)
+	defer cancel()
+	messages := s.buildMessages(ctx, batch, &a)
+	if len(messages) == 0 {
+		return nil, false
+	}
+	a.began = time.Now()
+	a.failures, a.err = s.publisher.publish(ctx, messages)
+	action := s.dest.observe(relayCtx, a)
+	s.honorRequestedPause(ctx, a)
+	switch {
+	case action == leaveRunning || action == leaveQueued:
+		return a.sent, action == leaveQueued
+	case action == retryOnOtherInstance:
+		s.recorder.metrics.count("unreachable", 1)
+		s.queue.requeue(a.sent[0], func() time.Time { return time.Time{} })
+		return nil, false
+	case a.err != nil:
+		s.cfg.Log.DebugContext(ctx, "could not reach a subscriber", "subscriber", s.subscriber, "err", a.err)
+		s.backOff(ctx, a.sent, "unreachable", a.err)
+		return nil, false
+	case !a.allPostponed():
+		if s.queue.recordAccepted(s.dest.resetsBackoff()) {
+			s.subscriberDown.Recovered(ctx)
+		}
+	case s.queue.blamesSubscriber(a.sent):
+		s.dest.postponed(a)
+		s.backOff(ctx, a.sent, "postponed", a.failures[0])
+		return nil, false
+	}
+	for i, d := range a.sent {
+		if a.failures == nil || a.failures[i] == nil {
+			s.dest.delivered(d)
+			s.recorder.recordSuccess(d, a.events[i])
+		} else if v := model.VerdictOf(a.failures[i]); v == model.VerdictJobRunning || v == model.VerdictJobQueued {
+			running, queued = append(running, d), v == model.VerdictJobQueued
+		} else {
+			s.recorder.recordFailure(d, a.failures[i])
+		}
+	}
+	return running, queued
+}
+
+// buildMessages returns the messages of a batch, and sets a.sent and a.events. It parks deliveries that must not be sent, and requeues the
+// batch if its events cannot be read.
+func (s *sender) buildMessages(ctx context.Context, batch []*queuedDelivery, a *attempt) []*message.Message {
+	events, err := s.loadEvents(ctx, batch)
+	s.loadOutage.Report(context.Background(), "could not read events", err) //nolint:contextcheck // the end of ctx is a failure too
+	if err != nil {
+		s.backOff(ctx, batch, "unreachable", fmt.Errorf("events not read: %w", err))
+		return nil
+	}
+	messages := make([]*message.Message, 0, len(batch))
+	a.events = events[:0]
+	for i, d := range batch {
+		switch e := events[i]; {
+		case e == nil:
+			s.recorder.recordFailure(d, model.NewRefusal(model.VerdictPermanent, "the event is no longer in the log"))
+		case slices.Contains(s.cfg.Settings.Park, e.ID):
+			s.recorder.recordFailure(d, model.NewRefusal(model.VerdictPermanent, "the setting delivery.park names the event"))
+		default:
+			messages, a.sent, a.events = append(messages, s.publisher.newMessage(ctx, e, d.Replay)), append(a.sent, d), append(a.events, e)
+		}
+	}
+	if a.noWait && len(messages) > 0 {
+		messages[0].Metadata[model.AttrNoWait] = "true"
+	}
+	return messages
+}
+
+// loadEvents returns the events of a batch, and reads those from the log that are not in memory.
+func (s *sender) loadEvents(ctx context.Context, batch []*queuedDelivery) ([]*model.Event, error) {
+	events := make([]*model.Event, len(batch))
+	var missing []*model.Delivery
+	var indexes []int
+	for i, d := range batch {
+		if events[i] = d.Event; d.Event == nil {
+			missing, indexes = append(missing, &model.Delivery{ID: d.ID, EventID: d.EventID}), append(indexes, i)
+		}
+	}
+	if len(missing) == 0 {
+		return events, nil
+	}
+	err := s.cfg.Store.Load(ctx, missing)
+	for i, d := range missing {
+		events[indexes[i]] = d.Event
+	}
+	return events, err
+}
+
+// backOff requeues a batch without counting an attempt, and pauses the queue. outcome is the label for the metrics.
+func (s *sender) backOff(ctx context.Context, batch []*queuedDelivery, outcome string, reason error) {
+	s.recorder.metrics.count(outcome, len(batch))
+	if s.queue.requeueAndBackOff(batch, reason) && s.subscriberDown.Failed(reason) {
+		s.cfg.Log.WarnContext(ctx, "a subscriber accepts no events, so they wait", "subscriber", s.subscriber, "err", reason)
+	}
+}
+
+// honorRequestedPause pauses the queue for the longest time that an error of the attempt requests with events.RetryAfter.
+func (s *sender) honorRequestedPause(ctx context.Context, a attempt) {
+	pause, reason := min(model.RateLimitOf(a.err).Pause, maxRequestedPause), a.err
+	for _, err := range a.failures {
+		if requested := model.RateLimitOf(err).Pause; requested > pause {
+			pause, reason = min(requested, maxRequestedPause), err
+		}
+	}
+	if pause <= 0 {
+		return
+	}
+	s.queue.pauseFor(pause, reason)
+	if pause > maxPause && s.subscriberDown.Failed(reason) {
+		s.cfg.Log.WarnContext(ctx, "a subscriber has asked for a pause, so its events wait", "subscriber", s.subscriber, "pause", pause, "err", reason,
+			"hint", "to end the pause: holon events retry --subscriber "+s.subscriber)
+	}
+}
+
+var (
+	// errDraining is the error of a Publish on a draining node, whose shards another node may take over at any moment.
+	errDraining = errors.New("this node is draining and delivers no events (holon undrain)")
+	// errHeld is the error of a Publish between Relay.Hold and Relay.Resume.
+	errHeld = errors.New("the module is about to move")
+	// errFaultyPublisher is wrapped by the error of a Publish that panicked or returned the wrong number of results.
+	errFaultyPublisher = errors.New("the publisher is faulty")
+)
+
+// guardedPublisher calls Config.Publisher for one subscriber. It refuses while the relay is held or draining, and it survives a faulty
+// publisher, which may be third-party code.
+type guardedPublisher struct {
+	cfg        *Config
+	subscriber string
+	// sends and draining are those of the Relay.
+	sends    *wake.InFlight
+	draining *atomic.Bool
+	outage   *model.Outage
+}
+
+func newGuardedPublisher(cfg *Config, subscriber string, sends *wake.InFlight, draining *atomic.Bool) *guardedPublisher {
+	outage := model.NewOutage(cfg.Log, "publisher keeps its promise again", "subscriber", subscriber)
+	return &guardedPublisher{cfg: cfg, subscriber: subscriber, sends: sends, draining: draining, outage: outage}
+}
+
+func (p *guardedPublisher) newMessage(ctx context.Context, e *model.Event, replay string) *message.Message {
+	m := model.ToMessage(e, replay)
+	if p.cfg.Release != "" {
+		m.Metadata[model.AttrRelease] = p.cfg.Release
+	}
+	m.SetContext(ctx)
+	return m
+}
+
+// publish returns the error of each message, or nil if all succeeded. It returns err instead if the results are unknown.
+func (p *guardedPublisher) publish(ctx context.Context, messages []*message.Message) (failures []error, err error) {
+	if p.draining.Load() {
+		return nil, errDraining
+	}
+	if !p.sends.Begin() {
+		return nil, errHeld
+	}
+	defer p.sends.End()
+	defer func() {
+		if r := recover(); r != nil {
+			failures, err = nil, fmt.Errorf("%w: panic: %v\n%s", errFaultyPublisher, r, debug.Stack())
+		}
+		if errors.Is(err, errFaultyPublisher) {
+			p.outage.Report(context.WithoutCancel(ctx), "publisher broke its promise", err)
+		} else {
+			p.outage.Recovered(ctx)
+		}
+	}()
+	err = p.cfg.Publisher.Publish(p.subscriber, messages...)
+	partial, ok := errors.AsType[*model.PartialError](err)
+	switch {
+	case !ok:
+		return nil, err
+	case len(partial.Errs) != len(messages):
+		return nil, fmt.Errorf("%w: %d answers to %d messages", errFaultyPublisher, len(partial.Errs), len(messages))
+	default:
+		return partial.Errs, nil
+	}
+}
+
+// publishUnlogged publishes deliveries that are not in the log, and returns all their errors joined.
+func (p *guardedPublisher) publishUnlogged(ctx context.Context, deliveries []model.Delivery) error {
+	messages := make([]*message.Message, len(deliveries))
+	for i, d := range deliveries {
+		messages[i] = p.newMessage(ctx, d.Event, d.Replay)
+	}
+	failures, err := p.publish(ctx, messages)
+	return errors.Join(errors.Join(failures...), err)
+}
