@@ -22,7 +22,7 @@ type absent struct {
 }
 
 // readAbsent follows isolate. The option that it returns fills in the values, and comes last in the node's graph.
-func (l *layout) readAbsent(node wiring.Use) fx.Option {
+func (l *layout) readAbsent(node wiring.Usage) fx.Option {
 	a := &absent{values: make(wiring.Values), fixed: make(map[string]string)}
 	if l.absent = a; !slices.Contains(node.Takes, wiring.KeyOf[*Host]()) {
 		return fx.Options()
@@ -45,14 +45,14 @@ func (l *layout) readAbsent(node wiring.Use) fx.Option {
 			a.fixed[p.owner] = p.why
 		}
 	}
-	return wiring.Take(a.wanted(node, wiring.Read(l.place.kernel(l))), a.values)
+	return wiring.CollectInto(a.wanted(node, wiring.Inspect(l.place.kernel(l))), a.values)
 }
 
 // wanted returns the node's values that the offers take. Those are the kernel's, and those that the node takes itself: no other constructor
 // may run, and perhaps fail, for a module that is not here.
-func (a *absent) wanted(node, kernel wiring.Use) (keys []wiring.Key) {
+func (a *absent) wanted(node, kernel wiring.Usage) (keys []wiring.Key) {
 	for _, p := range a.offers {
-		for _, k := range p.use.Open() {
+		for _, k := range p.use.ExternalKeys() {
 			switch {
 			case a.fixed[p.owner] != "":
 			case k == wiring.KeyOf[Node](), k == wiring.KeyOf[trace.TracerProvider](), slices.Contains(kernel.Public, k):

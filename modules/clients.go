@@ -17,13 +17,13 @@ func (m Module) clients() clients.Constructors {
 
 // gives reports whether a constructor that takes the key gets the module's client.
 func (m Module) gives(k wiring.Key) bool {
-	return k.Name == "" && k.Type != nil && m.clients().Has(k.Type)
+	return k.Name == "" && k.Type != nil && m.clients().CanProvide(k.Type)
 }
 
 // interfaces provides the further interfaces of the needed contracts that a scope takes.
 func interfaces(needed []Module, scope []fx.Option) fx.Option {
 	var options []fx.Option
-	for _, k := range wiring.Read(scope...).Open() {
+	for _, k := range wiring.Inspect(scope...).ExternalKeys() {
 		if i := slices.IndexFunc(needed, func(m Module) bool { return m.gives(k) }); i >= 0 {
 			options = append(options, needed[i].clients().Provide(k.Type))
 		}
@@ -36,7 +36,7 @@ func (p Placement) surfaceClients(m Module) (names []string) {
 	if m.Client != nil {
 		names = []string{m.Name}
 	}
-	taken := slices.DeleteFunc(wiring.Read(fx.Provide(m.Surface)).Takes, m.gives)
+	taken := slices.DeleteFunc(wiring.Inspect(fx.Provide(m.Surface)).Takes, m.gives)
 	for _, other := range p.All {
 		if slices.Contains(p.clients(m), other.Name) && slices.ContainsFunc(taken, other.gives) {
 			names = append(names, other.Name)
@@ -49,7 +49,7 @@ func (p Placement) surfaceClients(m Module) (names []string) {
 // leave out a method that it never calls, or set its function later.
 func warnOfUnbound(log *slog.Logger, all []Module) {
 	for _, m := range all {
-		if unbound := m.clients().Unbound(); unbound != nil {
+		if unbound := m.clients().UnboundMethods(); unbound != nil {
 			log.Warn("a module's Client does not bind all of its methods: a call of these will panic", "module", m.Name, "methods", unbound,
 				"hint", "add rpc.Bind to its constructor, or generate it with holon/cmd/generate")
 		}
@@ -62,7 +62,7 @@ func (l *layout) missingClient(p *part, k wiring.Key) string {
 		switch {
 		case m.gives(k):
 			return fmt.Sprintf("%s takes %v: add %q to its Needs", p.title, k, m.Name)
-		case k.Name == "" && m.clients().InContract(k.Type) && slices.Contains(p.use.Provides, wiring.Key{Type: m.clients().Type()}):
+		case k.Name == "" && m.clients().IsContractInterface(k.Type) && slices.Contains(p.use.Provides, wiring.Key{Type: m.clients().ClientType()}):
 			return fmt.Sprintf("%s takes %v, which the Client of module %s does not implement: run go generate ./..., or add the methods to "+
 				"a hand-written client. If the interface is not for calls, provide it with fx.Provide", p.title, k, m.Name)
 		}

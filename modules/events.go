@@ -65,7 +65,7 @@ func newOutbox(d delivery, db *storage.DB, store *eventlog.Log, out *outlets.Pub
 	return events.NewOutbox(events.OutboxParams{
 		Module: owner.Name, Topics: owner.Contract.Topics, Subscribers: d.Place.subscribers(), Store: store, Publisher: publisher,
 		Settings: d.Place.Delivery, Free: db.Free, Reusable: db.Reusable, Log: d.Log, Metrics: d.Metrics, Clock: d.Clock,
-		Release: d.Node.Version, Boot: d.Node.Boot, Watched: d.Hub.Watched(owner.Contract.Topics), Outlets: d.Place.outletLimits(),
+		Release: d.Node.Version, Boot: d.Node.Boot, Watched: d.Hub.CommitHooks(owner.Contract.Topics), Outlets: d.Place.outletLimits(),
 		Inlets: d.Place.sourcesOf(owner.Name),
 	})
 }

@@ -41,13 +41,13 @@ var stored = []wiring.Key{wiring.KeyOf[*storage.DB](), wiring.KeyOf[*eventlog.Lo
 func (l *layout) explain(parts []*part, cause error) error {
 	var texts []string
 	for _, p := range parts {
-		for _, k := range p.use.Missing(cause) {
+		for _, k := range p.use.MissingKeys(cause) {
 			texts = append(texts, l.missing(p, k))
 		}
-		for _, k := range p.use.Twice(cause) {
+		for _, k := range p.use.DuplicateKeys(cause) {
 			texts = append(texts, p.twice(k))
 		}
-		if t := p.use.NotConstructor(cause); t != nil {
+		if t := p.use.NonConstructorType(cause); t != nil {
 			texts = append(texts, p.notConstructor(t))
 		}
 		if p.use.InCycle(cause) {
@@ -72,7 +72,7 @@ func (l *layout) explain(parts []*part, cause error) error {
 func (l *layout) missing(p *part, k wiring.Key) string {
 	takes := fmt.Sprintf("%s takes %v", p.title, k)
 	for _, m := range l.place.All {
-		client := wiring.Read(fx.Provide(m.Client))
+		client := wiring.Inspect(fx.Provide(m.Client))
 		if len(client.Provides) > 0 && slices.Contains(p.use.Provides, client.Provides[0]) && slices.Contains(client.Takes, k) {
 			return fmt.Sprintf("the Client of module %s takes %v, which its callers do not have: a Client takes only an rpc.Link", m.Name, k)
 		}
@@ -97,7 +97,7 @@ func (l *layout) missing(p *part, k wiring.Key) string {
 		switch {
 		case m.Settings != nil && reflect.TypeOf(m.Settings()) == k.Type:
 			return fmt.Sprintf("%s, the settings of module %s: declare settings of its own in Module.Settings", takes, m.Name)
-		case slices.Contains(wiring.Read(m.Offer).Provides, k):
+		case slices.Contains(wiring.Inspect(m.Offer).Provides, k):
 			owners = append(owners, m.Name)
 		}
 	}
@@ -130,7 +130,7 @@ func (p *part) twice(k wiring.Key) string {
 }
 
 func (p *part) notConstructor(t reflect.Type) string {
-	for _, k := range p.use.Open() {
+	for _, k := range p.use.ExternalKeys() {
 		if option, ok := results[k]; ok && k.Name == "" { // middleware is open wherever a module has none
 			return fmt.Sprintf("%s gives %s a value of type %v: give it a constructor that returns %v", p.title, option, t, k)
 		}
@@ -142,7 +142,7 @@ func (p *part) notConstructor(t reflect.Type) string {
 func clashes(parts []*part, cause error) (texts []string) {
 	for i, p := range parts {
 		for _, other := range parts[:i] {
-			for _, k := range (wiring.Use{Provides: slices.Concat(other.use.Public, p.use.Public)}).Twice(cause) {
+			for _, k := range (wiring.Usage{Provides: slices.Concat(other.use.Public, p.use.Public)}).DuplicateKeys(cause) {
 				texts = append(texts, fmt.Sprintf("%s and %s both provide %v, and both are wired into the node's graph (%s: %s; %s: %s): add fx.Private",
 					other.title, p.title, k, other.owner, other.why, p.owner, p.why))
 			}

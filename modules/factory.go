@@ -100,7 +100,7 @@ func (f *factory) next(p *part, unseen bool) (i *instance, err error) {
 
 // wire makes the app of a run. It changes values.
 func (f *factory) wire(p *part, values wiring.Values, options ...fx.Option) (*instance, error) {
-	i := &instance{services: f.services, name: p.owner, part: p, hooks: new(wiring.Lifecycle), metrics: f.metrics.Begin()}
+	i := &instance{services: f.services, name: p.owner, part: p, hooks: new(wiring.Lifecycle), metrics: f.metrics.NewRun()}
 	wiring.Set[prometheus.Registerer](values, i.metrics)
 	if err := f.layout.wireApp(p, values, f.log, i.hooks, fx.Options(options...), fx.Invoke(func(parts placed) { i.placed = parts })); err != nil {
 		i.metrics.End()

@@ -127,7 +127,7 @@ func (h *HTTP) takes(all []Module) (names []string) {
 	make := reflect.TypeOf(h.Handler)
 	for i := range make.NumIn() {
 		for _, m := range all {
-			if m.clients().Has(make.In(i)) {
+			if m.clients().CanProvide(make.In(i)) {
 				names = append(names, m.Name)
 			}
 		}

@@ -52,7 +52,7 @@ func newInletRun(
 	if err != nil {
 		return nil, err
 	}
-	params := inlets.Params{
+	params := inlets.RunParams{
 		Topics: m.Inbound, Subscribers: p.subscribers(), Outbox: outbox,
 		Env: broker.Env{Program: n.Program, Node: n.Name, Log: log, Roots: n.Roots},
 	}
@@ -83,7 +83,7 @@ func (p Placement) hookSurfaces() (parts []*part, err error) {
 		if err != nil {
 			return nil, err
 		}
-		options, err := Part(p.All, m.Name+".hook."+in.Name, contract.Gateway, nil, surface(func(l rpc.Link) web.Surface { return inlets.Surface(l, in) }))
+		options, err := Part(p.All, m.Name+".hook."+in.Name, contract.Gateway, nil, surface(func(l rpc.Link) web.Surface { return inlets.HookSurface(l, in) }))
 		if err != nil {
 			return nil, err
 		}

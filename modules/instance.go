@@ -51,7 +51,7 @@ func (i *instance) register() error {
 		handlers = append(handlers, o.handlers...)
 	}
 	for _, r := range i.Inlets {
-		methods, hooks := r.Hooks()
+		methods, hooks := r.HookMethods()
 		m.Contract.Methods, handlers = slices.Concat(m.Contract.Methods, methods), append(handlers, hooks...)
 		m.Contract.Module = cmp.Or(m.Contract.Module, m.Name) // a module without methods may leave it out
 	}
@@ -90,7 +90,7 @@ func (i *instance) openBrokers() error {
 	}
 	for _, r := range i.Runners {
 		if p, ok := r.Runner.(*outlets.Publisher); ok {
-			errs = append(errs, p.Try())
+			errs = append(errs, p.CheckSenders())
 		}
 	}
 	return errors.Join(errs...)

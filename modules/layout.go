@@ -35,7 +35,7 @@ type part struct {
 	// title names the part in errors, and owner is the module that it starts and stops with.
 	title, owner string
 	options      fx.Option
-	use          wiring.Use
+	use          wiring.Usage
 	// ownApp says that each run has an fx.App of its own. If not, why is the reason.
 	ownApp bool
 	why    string
@@ -100,7 +100,7 @@ var nodeOnly = map[wiring.Key]string{
 }
 
 // isolate gives each module an app of its own, except the gateway and those that share a value with the node or with another module.
-func (l *layout) isolate(node wiring.Use) {
+func (l *layout) isolate(node wiring.Usage) {
 	for _, p := range slices.Concat(l.offers, l.surfaces) {
 		p.read()
 	}
@@ -112,13 +112,13 @@ func (l *layout) isolate(node wiring.Use) {
 
 // read finds out what a part takes and provides, and gives it an app of its own unless it is the gateway's.
 func (p *part) read() {
-	p.use = wiring.Read(p.options)
+	p.use = wiring.Inspect(p.options)
 	p.ownApp, p.why = p.owner != gateway, "it is part of the node itself"
 }
 
 // pinShared keeps the parts in the node's graph that share a value with the node or with another module.
-func (l *layout) pinShared(node wiring.Use) {
-	for _, k := range node.Open() {
+func (l *layout) pinShared(node wiring.Usage) {
+	for _, k := range node.ExternalKeys() {
 		if k.Group == "" { // the host takes its groups from each app
 			for _, from := range l.providers(k) {
 				from.pin(fmt.Sprintf("the node itself uses its %v", k))
@@ -126,7 +126,7 @@ func (l *layout) pinShared(node wiring.Use) {
 		}
 	}
 	for _, to := range slices.Concat(l.offers, l.surfaces) {
-		for _, k := range to.use.Open() {
+		for _, k := range to.use.ExternalKeys() {
 			if why, ok := nodeOnly[k]; ok && slices.Contains(node.Public, k) {
 				to.pin(why)
 			}
@@ -179,9 +179,9 @@ func (l *layout) scoped(p *part, hooks *wiring.Lifecycle) fx.Option {
 
 // wireApp makes the own app of a part from the node's values.
 func (l *layout) wireApp(p *part, values wiring.Values, log *slog.Logger, hooks *wiring.Lifecycle, more ...fx.Option) error {
-	if err := fx.New(wiring.Logger(log), values.Provide(p.use.Open()), l.scoped(p, hooks), fx.Options(more...)).Err(); err != nil {
+	if err := fx.New(wiring.DebugLogger(log), values.Provide(p.use.ExternalKeys()), l.scoped(p, hooks), fx.Options(more...)).Err(); err != nil {
 		log.Debug("wiring failed", "module", p.owner, "err", err)
-		return l.explain([]*part{p}, wiring.Cause(err))
+		return l.explain([]*part{p}, wiring.RootCause(err))
 	}
 	return nil
 }
@@ -197,7 +197,7 @@ func (l *layout) nodeParts() fx.Option {
 	var wanted []wiring.Key
 	for _, p := range slices.Concat(l.offers, l.surfaces) {
 		if p.ownApp {
-			wanted = append(wanted, p.use.Open()...)
+			wanted = append(wanted, p.use.ExternalKeys()...)
 		} else {
 			options = append(options, l.scoped(p, l.hooks[p.owner]))
 		}
@@ -208,7 +208,7 @@ func (l *layout) nodeParts() fx.Option {
 // ordered returns runs in the order of a start.
 func (l *layout) ordered(all instances) (sorted instances) {
 	names := gather(all, func(i *instance) []string { return []string{i.name} })
-	for _, name := range wiring.Order(names, l.dependencies, l.sources) {
+	for _, name := range wiring.SortByDependencies(names, l.dependencies, l.sources) {
 		sorted = append(sorted, all.find(name))
 	}
 	return sorted

@@ -53,12 +53,12 @@ func (p Placement) wire(log *slog.Logger, node []fx.Option) error {
 		return err
 	}
 	own := fx.Options(p.kernel(l), fx.Supply(log), fx.Options(node...))
-	use := wiring.Read(own)
+	use := wiring.Inspect(own)
 	l.isolate(use)
 	var values wiring.Values
-	if err := fx.New(wiring.Logger(log), l.nodeParts(), own, l.idleTracing(use), fx.Populate(&values), l.readAbsent(use)).Err(); err != nil {
+	if err := fx.New(wiring.DebugLogger(log), l.nodeParts(), own, l.idleTracing(use), fx.Populate(&values), l.readAbsent(use)).Err(); err != nil {
 		log.Debug("wiring failed", "err", err)
-		return l.explain(l.inNode(), wiring.Cause(err))
+		return l.explain(l.inNode(), wiring.RootCause(err))
 	}
 	for _, p := range l.offers {
 		if p.ownApp && !l.hosted {

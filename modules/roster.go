@@ -46,7 +46,7 @@ func (r *roster) set(all instances) {
 	r.all = r.layout.ordered(all)
 	working := slices.DeleteFunc(slices.Clone(all), r.isHeld)
 	r.office = events.NewAdmin(working.outboxes(), r.layout.place.subscribers())
-	r.inlets.Show(all.modules())
+	r.inlets.SetPlacedModules(all.modules())
 }
 
 // isHeld needs mu held.

@@ -12,7 +12,7 @@ import (
 
 // idleTracing provides a trace.TracerProvider that records nothing, unless the node or a module provides one. So a constructor can take
 // one whether tracing is on or off.
-func (l *layout) idleTracing(node wiring.Use) fx.Option {
+func (l *layout) idleTracing(node wiring.Usage) fx.Option {
 	if k := wiring.KeyOf[trace.TracerProvider](); slices.Contains(node.Public, k) || len(l.exporters(k)) > 0 {
 		return fx.Options()
 	}

@@ -64,7 +64,7 @@ func newReceiver(name partName, p Placement, hub *watching.Hub, watchers []event
 func surfaceWatchers(m Module) fx.Option {
 	w := surfaceWatches(m)
 	switch {
-	case slices.Contains(wiring.Read(fx.Provide(m.Surface)).Provides, wiring.KeyOf[[]events.Watcher]()):
+	case slices.Contains(wiring.Inspect(fx.Provide(m.Surface)).Provides, wiring.KeyOf[[]events.Watcher]()):
 		return receiving(w.receiver)
 	case len(w.Topics) > 0:
 		return fx.Error(fmt.Errorf("%s has no watchers for the topics in %s: let its constructor return (web.Surface, []events.Watcher)", w.title, w.field))

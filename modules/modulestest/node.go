@@ -157,7 +157,7 @@ func (n *Node) inOrder() (units []*unit) {
 	if len(n.units) <= 1 {
 		return n.units
 	}
-	for _, name := range wiring.Order(modules.Names(n.placed), n.needs) {
+	for _, name := range wiring.SortByDependencies(modules.Names(n.placed), n.needs) {
 		units = append(units, n.unit(name))
 	}
 	return units
@@ -185,7 +185,7 @@ func (n *Node) AwaitEvents(t *testing.T) {
 	require.Eventually(t, func() bool {
 		var left, entered uint64
 		for _, u := range n.units {
-			left += u.hub.Left()
+			left += u.hub.FinishedCount()
 		}
 		open := slices.ContainsFunc(n.units, func(u *unit) bool {
 			backlog, err := u.host.Events().Backlog(t.Context())
@@ -193,7 +193,7 @@ func (n *Node) AwaitEvents(t *testing.T) {
 			return slices.ContainsFunc(backlog, func(b events.ModuleBacklog) bool { return b.Open > 0 })
 		})
 		for _, u := range n.units {
-			entered += u.hub.Entered()
+			entered += u.hub.EnqueuedCount()
 		}
 		return !open && left == entered
 	}, settledWithin, settledLook, "events wait for ever")
@@ -230,7 +230,7 @@ func Client[S any](n *Node, module string, caller contract.Caller) S {
 	n.t.Helper()
 	for _, m := range n.placed {
 		if m.Name == module {
-			client := clients.Constructors{Client: m.Client, Base: m.BaseClient}.Make(reflect.TypeFor[S](), n.caller.For(caller))
+			client := clients.Constructors{Client: m.Client, Base: m.BaseClient}.NewClient(reflect.TypeFor[S](), n.caller.For(caller))
 			require.True(n.t, client.IsValid(), "module %s has no client that is a %v", module, reflect.TypeFor[S]())
 			return client.Interface().(S)
 		}

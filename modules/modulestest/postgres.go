@@ -38,12 +38,12 @@ func databaseOf(t *testing.T, dir string) string {
 	if address, made := databases.Load(dir); made {
 		return address.(string)
 	}
-	server, name := os.Getenv(serverVariable), pgserver.DatabaseName()
+	server, name := os.Getenv(serverVariable), pgserver.NewDatabaseName()
 	borrowed := server != ""
 	if !borrowed {
-		bin := pgserver.Find()
+		bin := pgserver.FindBinDir()
 		if bin == "" {
-			pgserver.Missing(t, "PostgreSQL server", "install one (apt-get install postgresql), or set "+serverVariable+"=postgres://user@host:5432/postgres")
+			pgserver.SkipMissingProgram(t, "PostgreSQL server", "install one (apt-get install postgresql), or set "+serverVariable+"=postgres://user@host:5432/postgres")
 		}
 		server = pgserver.Shared(t, bin).URL("postgres")
 	}

@@ -17,33 +17,33 @@ type Constructors struct{ Client, Base any }
 
 var linkType = reflect.TypeFor[rpc.Link]()
 
-// Type returns what Client provides, or nil.
-func (c Constructors) Type() reflect.Type {
-	if provides := wiring.Read(fx.Provide(c.Client)).Provides; len(provides) > 0 {
+// ClientType returns what Client provides, or nil.
+func (c Constructors) ClientType() reflect.Type {
+	if provides := wiring.Inspect(fx.Provide(c.Client)).Provides; len(provides) > 0 {
 		return provides[0].Type
 	}
 	return nil
 }
 
-// InContract reports whether t is an interface from the package of the client's type.
-func (c Constructors) InContract(t reflect.Type) bool {
+// IsContractInterface reports whether t is an interface from the package of the client's type.
+func (c Constructors) IsContractInterface(t reflect.Type) bool {
 	if t == nil || t.Kind() != reflect.Interface || t.PkgPath() == "" {
 		return false
 	}
-	own := c.Type()
+	own := c.ClientType()
 	return own != nil && own.PkgPath() == t.PkgPath()
 }
 
-// Has reports whether t is the client's type, or an interface of the contract that one of the clients implements.
-func (c Constructors) Has(t reflect.Type) bool {
-	if own := c.Type(); own == nil || own == t {
+// CanProvide reports whether t is the client's type, or an interface of the contract that one of the clients implements.
+func (c Constructors) CanProvide(t reflect.Type) bool {
+	if own := c.ClientType(); own == nil || own == t {
 		return own != nil
 	}
-	return c.InContract(t) && (c.Type().Implements(t) || c.Make(t, idleLink()).IsValid())
+	return c.IsContractInterface(t) && (c.ClientType().Implements(t) || c.NewClient(t, idleLink()).IsValid())
 }
 
-// Make returns the first of the two clients that is a t, bound to a link. The result is invalid if neither is.
-func (c Constructors) Make(t reflect.Type, l rpc.Link) reflect.Value {
+// NewClient returns the first of the two clients that is a t, bound to a link. The result is invalid if neither is.
+func (c Constructors) NewClient(t reflect.Type, l rpc.Link) reflect.Value {
 	for _, constructor := range []any{c.Client, c.Base} {
 		if client := call(constructor, l); is(client, t) {
 			return client.Convert(t)
@@ -54,7 +54,7 @@ func (c Constructors) Make(t reflect.Type, l rpc.Link) reflect.Value {
 
 // Provide gives a scope that has the client another interface, for which Has is true.
 func (c Constructors) Provide(t reflect.Type) fx.Option {
-	signature := reflect.FuncOf([]reflect.Type{c.Type(), linkType}, []reflect.Type{t}, false)
+	signature := reflect.FuncOf([]reflect.Type{c.ClientType(), linkType}, []reflect.Type{t}, false)
 	return fx.Provide(fx.Private, reflect.MakeFunc(signature, func(in []reflect.Value) []reflect.Value {
 		if client := reflect.ValueOf(in[0].Interface()); is(client, t) {
 			return []reflect.Value{client.Convert(t)}

@@ -8,11 +8,11 @@ import (
 	"strings"
 )
 
-// Unbound returns the methods of a hand-written client that would call a nil function, because an rpc.Bind was forgotten.
+// UnboundMethods returns the methods of a hand-written client that would call a nil function, because an rpc.Bind was forgotten.
 //
 // A nil field alone proves nothing: a client may bind late, or have an optional hook. So a method that has the type of a nil field is
 // called once, with a cancelled context and on a link that leads nowhere. The methods of other clients are never called.
-func (c Constructors) Unbound() (methods []string) {
+func (c Constructors) UnboundMethods() (methods []string) {
 	client := call(c.Client, idleLink())
 	unset := nilFunctions(client, maxDepth)
 	if unset == nil {

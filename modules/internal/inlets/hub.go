@@ -43,8 +43,8 @@ func NewHub(configured []broker.Inlet, metrics prometheus.Registerer) (*Hub, err
 	return h, nil
 }
 
-// Show reports the inlets of these modules from now on.
-func (h *Hub) Show(placed []string) { h.placed.Store(&placed) }
+// SetPlacedModules reports the inlets of these modules from now on.
+func (h *Hub) SetPlacedModules(placed []string) { h.placed.Store(&placed) }
 
 func (h *Hub) shown() []*inlet {
 	placed := h.placed.Load()

@@ -144,7 +144,7 @@ func recorded(t *testing.T) (*Run, *recorder) {
 	require.NoError(t, err)
 	hub, err := NewHub([]broker.Inlet{{Name: "bank", Module: "pay", Topic: topic.Name, Hook: anybody{}}}, registry)
 	require.NoError(t, err)
-	run, err := hub.NewRun(Params{Topics: topics, Outbox: outbox, Store: store, Env: broker.Env{Log: log}})
+	run, err := hub.NewRun(RunParams{Topics: topics, Outbox: outbox, Store: store, Env: broker.Env{Log: log}})
 	require.NoError(t, err)
 	require.NoError(t, run.Open())
 	return run, store
@@ -201,7 +201,7 @@ func TestRequestOfAnEarlierGateway(t *testing.T) {
 	close(store.release)
 	d, err := rpc.New(rpc.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
 	require.NoError(t, err)
-	methods, handlers := run.Hooks()
+	methods, handlers := run.HookMethods()
 	require.NoError(t, d.Register(contract.Contract{Module: "pay", Methods: methods}, handlers...))
 	d.Serve("pay")
 	request := &wire.Request{Method: "pay.bank#hook", Caller: "gateway", Body: formatstest.Kept(t, "ef92411")["hook"]}

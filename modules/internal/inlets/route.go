@@ -35,8 +35,8 @@ func (in *hookInput) Resolve(ctx huma.Context) []error {
 	return nil
 }
 
-// Surface returns the route of an inlet with a Hook. The link is the gateway's.
-func Surface(link rpc.Link, in broker.Inlet) web.Surface {
+// HookSurface returns the route of an inlet with a Hook. The link is the gateway's.
+func HookSurface(link rpc.Link, in broker.Inlet) web.Surface {
 	call := rpc.Bind(link, hookMethod(in))
 	route := web.Route{
 		Method: http.MethodPost, Path: hookPath(in.Name), ID: "hook-" + in.Name, Access: web.Public, Status: http.StatusAccepted,

@@ -17,8 +17,8 @@ import (
 // stopTimeout is how long a module that stops waits for its receivers.
 const stopTimeout = 5 * time.Second
 
-// Params are what a Run needs.
-type Params struct {
+// RunParams are what a Run needs.
+type RunParams struct {
 	// Topics are the module's Inbound ones, and Subscribers those of the whole program.
 	Topics      []contract.AnyTopic
 	Subscribers []contract.Subscriber
@@ -31,7 +31,7 @@ type Params struct {
 
 // Run is a module's inlets during one run of the module. Call Open, Start and Stop in this order.
 type Run struct {
-	params    Params
+	params    RunParams
 	receivers []*receiver
 	hooks     []*hook
 
@@ -41,7 +41,7 @@ type Run struct {
 }
 
 // NewRun returns the inlets of the outbox's module. It reads no file and uses no network.
-func (h *Hub) NewRun(p Params) (*Run, error) {
+func (h *Hub) NewRun(p RunParams) (*Run, error) {
 	r := &Run{params: p}
 	for _, in := range h.inlets {
 		if in.Module != r.Module() {
@@ -67,8 +67,8 @@ func (h *Hub) NewRun(p Params) (*Run, error) {
 // Module returns the name of the module.
 func (r *Run) Module() string { return r.params.Outbox.Module() }
 
-// Hooks returns the methods by which gateways pass on requests, and their handlers. These may be called after Open.
-func (r *Run) Hooks() (methods []contract.Described, handlers []rpc.Handler) {
+// HookMethods returns the methods by which gateways pass on requests, and their handlers. These may be called after Open.
+func (r *Run) HookMethods() (methods []contract.Described, handlers []rpc.Handler) {
 	for _, h := range r.hooks {
 		m := hookMethod(h.Inlet)
 		methods, handlers = append(methods, m), append(handlers, rpc.Handle(m, h.handle))

@@ -74,8 +74,8 @@ func (p *Publisher) Start(ctx context.Context) error {
 	return nil
 }
 
-// Try opens and closes the senders, which reads their secrets and certificates. It needs no store.
-func (p *Publisher) Try() error {
+// CheckSenders opens and closes the senders, which reads their secrets and certificates. It needs no store.
+func (p *Publisher) CheckSenders() error {
 	for _, name := range slices.Sorted(maps.Keys(p.outlets)) {
 		o := p.outlets[name]
 		sender, err := o.Target.Open(o.env)

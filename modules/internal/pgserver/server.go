@@ -121,15 +121,15 @@ func Start(t testing.TB, bin string, fill []string, settings ...string) *Server 
 // Database returns the address of a new, empty database on the server.
 func (s *Server) Database(t testing.TB) string {
 	t.Helper()
-	name := DatabaseName()
+	name := NewDatabaseName()
 	if err := s.Exec("CREATE DATABASE " + name); err != nil {
 		t.Fatal(err)
 	}
 	return s.URL(name)
 }
 
-// Find returns the folder of the server's programs, "" if none is installed.
-func Find() string {
+// FindBinDir returns the folder of the server's programs, "" if none is installed.
+func FindBinDir() string {
 	if path, err := exec.LookPath("initdb"); err == nil {
 		if target, err := filepath.EvalSymlinks(path); err == nil { // the other programs may have no link
 			path = target
@@ -144,8 +144,8 @@ func Find() string {
 	return ""
 }
 
-// Missing skips a test that needs a program, and fails it in CI.
-func Missing(t testing.TB, program, advice string) {
+// SkipMissingProgram skips a test that needs a program, and fails it in CI.
+func SkipMissingProgram(t testing.TB, program, advice string) {
 	t.Helper()
 	if os.Getenv("CI") != "" {
 		t.Fatalf("no %s is installed: %s", program, advice)
@@ -248,5 +248,5 @@ func (s *Server) exec(ctx context.Context, statement string) error {
 	return conn.Exec(ctx, statement).Close()
 }
 
-// DatabaseName returns a name that no database has.
-func DatabaseName() string { return "test_" + strings.ToLower(rand.Text()) }
+// NewDatabaseName returns a name that no database has.
+func NewDatabaseName() string { return "test_" + strings.ToLower(rand.Text()) }

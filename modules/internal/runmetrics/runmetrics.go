@@ -52,8 +52,8 @@ type Run struct {
 	ended     bool
 }
 
-// Begin returns the registerer of a new run.
-func (n *Node) Begin() *Run {
+// NewRun returns the registerer of a new run.
+func (n *Node) NewRun() *Run {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	r := &Run{node: n, checked: make(map[string]prometheus.Collector)}

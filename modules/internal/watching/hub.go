@@ -97,8 +97,8 @@ func NewHub(p Params) (*Hub, error) {
 	return h, nil
 }
 
-// Watched returns what an outbox calls after a commit, for those of its topics that somebody watches.
-func (h *Hub) Watched(topics []contract.AnyTopic) map[string]func(*events.Event) {
+// CommitHooks returns what an outbox calls after a commit, for those of its topics that somebody watches.
+func (h *Hub) CommitHooks(topics []contract.AnyTopic) map[string]func(*events.Event) {
 	watched := make(map[string]func(*events.Event))
 	for _, t := range topics {
 		info := t.Info()
@@ -140,9 +140,9 @@ func (h *Hub) CloseTimeout(module string) time.Duration {
 	return time.Second
 }
 
-// Entered counts the events that were put into a queue of this node.
-func (h *Hub) Entered() uint64 { return h.entered.Load() }
+// EnqueuedCount counts the events that were put into a queue of this node.
+func (h *Hub) EnqueuedCount() uint64 { return h.entered.Load() }
 
-// Left counts those that are handled, sent or dropped. If the sum of Left over all nodes equals a later sum of Entered, no event
+// FinishedCount counts those that are handled, sent or dropped. If the sum of Left over all nodes equals a later sum of Entered, no event
 // was on its way in between.
-func (h *Hub) Left() uint64 { return h.left.Load() }
+func (h *Hub) FinishedCount() uint64 { return h.left.Load() }

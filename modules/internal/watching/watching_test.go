@@ -129,7 +129,7 @@ func (n *node) watch(t *testing.T) *node {
 }
 
 func (n *node) commit(numbers ...int) {
-	watched := n.hub.Watched(topics)[counted.Name]
+	watched := n.hub.CommitHooks(topics)[counted.Name]
 	for _, i := range numbers {
 		watched(&events.Event{Topic: counted.Name, Schema: 1, Data: []byte(strconv.Itoa(i))})
 	}
@@ -150,7 +150,7 @@ func (n *node) hears(t *testing.T, want ...int) {
 // idle waits until no event is in a queue of the node.
 func (n *node) idle(t *testing.T) {
 	t.Helper()
-	require.Eventually(t, func() bool { return n.hub.Left() == n.hub.Entered() }, time.Minute, time.Millisecond)
+	require.Eventually(t, func() bool { return n.hub.FinishedCount() == n.hub.EnqueuedCount() }, time.Minute, time.Millisecond)
 }
 
 // dropped returns the counts by reason.
@@ -184,10 +184,10 @@ func TestEveryInstanceHears(t *testing.T) {
 	sky2.commit(4)
 	one.hears(t, 4)
 	two.hears(t, 4)
-	require.Eventually(t, func() bool { return sky2.hub.Left() >= 3 }, time.Minute, time.Millisecond)
+	require.Eventually(t, func() bool { return sky2.hub.FinishedCount() >= 3 }, time.Minute, time.Millisecond)
 	sky2.hub.Close(t.Context(), "sky")
 	require.Equal(t, map[string]int{"unreachable": 1}, sky2.dropped(t), "the old node misses nothing that it watches")
-	require.Zero(t, other.hub.Entered())
+	require.Zero(t, other.hub.EnqueuedCount())
 }
 
 func TestOnlyTheAnnouncerMaySend(t *testing.T) {
@@ -199,7 +199,7 @@ func TestOnlyTheAnnouncerMaySend(t *testing.T) {
 		err := ear.hub.Dispatcher.SendRawAt(t.Context(), "eye", caller, "eye.eye#watch", []byte(`{"events":[{"topic":"sky.counted","schema":1,"data":1}]}`))
 		require.Equal(t, status.PermissionDenied, status.CodeOf(err))
 	}
-	require.Zero(t, eye.hub.Entered())
+	require.Zero(t, eye.hub.EnqueuedCount())
 }
 
 // TestKeptBatch reads a batch as the first release with watchers sends it, with a field, a topic and a schema of a later one.
@@ -239,7 +239,7 @@ func TestSlowWatcherLosesTheOldestEvents(t *testing.T) {
 			r.Start()
 			n.commit(0)
 			<-began
-			want, watched := []int{0, missed}, n.hub.Watched(topics)[counted.Name]
+			want, watched := []int{0, missed}, n.hub.CommitHooks(topics)[counted.Name]
 			for i := 1; i <= row.kept+5; i++ {
 				watched(&events.Event{Topic: counted.Name, Schema: 1, Data: []byte(strconv.Itoa(i) + strings.Repeat(" ", row.padding))})
 				if i > 5 {
@@ -282,7 +282,7 @@ func TestInstanceThatWasAway(t *testing.T) {
 	// It refuses events for a moment.
 	eye.hub.Dispatcher.Withdraw("eye")
 	sky.commit(5)
-	require.Never(t, func() bool { return sky.hub.Left() == sky.hub.Entered() }, 50*time.Millisecond, 10*time.Millisecond)
+	require.Never(t, func() bool { return sky.hub.FinishedCount() == sky.hub.EnqueuedCount() }, 50*time.Millisecond, 10*time.Millisecond)
 	eye.hub.Dispatcher.Serve("eye")
 	eye.hears(t, 5)
 }

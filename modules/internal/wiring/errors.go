@@ -9,8 +9,8 @@ import (
 	"go.uber.org/dig"
 )
 
-// Cause returns what is wrong, without the chain of constructors that led there.
-func Cause(err error) error {
+// RootCause returns what is wrong, without the chain of constructors that led there.
+func RootCause(err error) error {
 	cause := dig.RootCause(err)
 	if _, own := errors.AsType[dig.Error](cause); own {
 		return errors.New(cause.Error()) // or the graph around this one would cut off what the caller adds
@@ -18,8 +18,8 @@ func Cause(err error) error {
 	return cause
 }
 
-// Missing returns those of the open keys that a cause names as missing.
-func (u Use) Missing(cause error) []Key {
+// MissingKeys returns those of the open keys that a cause names as missing.
+func (u Usage) MissingKeys(cause error) []Key {
 	text, ok := strings.CutPrefix(cause.Error(), "missing type")
 	if !ok {
 		return nil
@@ -30,11 +30,11 @@ func (u Use) Missing(cause error) []Key {
 		name, _, _ := strings.Cut(entry, " (did you mean")
 		names = append(names, name)
 	}
-	return slices.DeleteFunc(u.Open(), func(k Key) bool { return !slices.Contains(names, k.String()) })
+	return slices.DeleteFunc(u.ExternalKeys(), func(k Key) bool { return !slices.Contains(names, k.String()) })
 }
 
-// Twice returns the keys that the options provide more than once, if that is the cause.
-func (u Use) Twice(cause error) (twice []Key) {
+// DuplicateKeys returns the keys that the options provide more than once, if that is the cause.
+func (u Usage) DuplicateKeys(cause error) (twice []Key) {
 	if !strings.HasPrefix(cause.Error(), "already provided") {
 		return nil
 	}
@@ -46,8 +46,8 @@ func (u Use) Twice(cause error) (twice []Key) {
 	return twice
 }
 
-// NotConstructor returns the type of what the options give in place of a constructor, if that is the cause. Otherwise it returns nil.
-func (u Use) NotConstructor(cause error) reflect.Type {
+// NonConstructorType returns the type of what the options give in place of a constructor, if that is the cause. Otherwise it returns nil.
+func (u Usage) NonConstructorType(cause error) reflect.Type {
 	for _, t := range u.values {
 		if text := cause.Error(); strings.HasSuffix(text, "(type "+t.String()+")") || text == t.String()+" must provide at least one non-error type" {
 			return t
@@ -57,7 +57,7 @@ func (u Use) NotConstructor(cause error) reflect.Type {
 }
 
 // InCycle reports whether the cause is a cycle through a constructor of the options.
-func (u Use) InCycle(cause error) bool {
+func (u Usage) InCycle(cause error) bool {
 	return strings.Contains(cause.Error(), "\n\tdepends on ") &&
 		slices.ContainsFunc(u.Provides, func(k Key) bool { return strings.Contains(cause.Error(), " "+k.String()+" provided by ") })
 }

@@ -8,8 +8,8 @@ import (
 	"go.uber.org/fx/fxevent"
 )
 
-// Logger has an app log at debug level.
-func Logger(log *slog.Logger) fx.Option {
+// DebugLogger has an app log at debug level.
+func DebugLogger(log *slog.Logger) fx.Option {
 	// A graph with a cycle cannot make its logger. Fx then prints all its events, by default to stderr.
 	fallback := fx.Logger(slog.NewLogLogger(log.Handler(), slog.LevelDebug))
 	if !log.Enabled(context.Background(), slog.LevelDebug) {

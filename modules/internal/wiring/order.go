@@ -2,9 +2,9 @@ package wiring
 
 import "slices"
 
-// Order sorts names so that each comes after those that it depends on, and alphabetically otherwise. Of a cycle, the first name comes last.
+// SortByDependencies sorts names so that each comes after those that it depends on, and alphabetically otherwise. Of a cycle, the first name comes last.
 // Each further function names dependencies that win over the earlier ones where they form a cycle together.
-func Order(names []string, dependencies ...func(name string) []string) []string {
+func SortByDependencies(names []string, dependencies ...func(name string) []string) []string {
 	sorted := slices.Sorted(slices.Values(names))
 	for _, of := range dependencies {
 		sorted = after(sorted, of)

@@ -32,8 +32,8 @@ func (k Key) String() string {
 	}
 }
 
-// Use is what the constructors, decorators and invoked functions of some options take and provide, in the order of the options.
-type Use struct {
+// Usage is what the constructors, decorators and invoked functions of some options take and provide, in the order of the options.
+type Usage struct {
 	Takes, Provides []Key
 	// Public is the part of Provides that is not marked fx.Private.
 	Public []Key
@@ -44,8 +44,8 @@ type Use struct {
 	unmet, visible []Key
 }
 
-// Open returns what the options take and do not provide. A value group is always open, because others may add to it.
-func (u Use) Open() (open []Key) {
+// ExternalKeys returns what the options take and do not provide. A value group is always open, because others may add to it.
+func (u Usage) ExternalKeys() (open []Key) {
 	for _, k := range u.unmet {
 		if (k.Group != "" || !slices.Contains(u.visible, k)) && !slices.Contains(open, k) {
 			open = append(open, k)
@@ -54,15 +54,15 @@ func (u Use) Open() (open []Key) {
 	return open
 }
 
-// Read looks into options. Fx reports what a function takes only by running it, and an optional value or a group that another app has
-// would go missing without an error. So Read uses the names of fx's private types; TestRead has every form of option.
-func Read(options ...fx.Option) Use {
-	var u Use
+// Inspect looks into options. Fx reports what a function takes only by running it, and an optional value or a group that another app has
+// would go missing without an error. So Read uses the names of fx's private types; TestInspect has every form of option.
+func Inspect(options ...fx.Option) Usage {
+	var u Usage
 	u.options(reflect.ValueOf(options))
 	return u
 }
 
-func (u *Use) options(list reflect.Value) {
+func (u *Usage) options(list reflect.Value) {
 	for _, o := range elements(list) {
 		switch o.Type().Name() {
 		case "optionGroup":
@@ -84,21 +84,21 @@ func (u *Use) options(list reflect.Value) {
 	}
 }
 
-func (u *Use) module(options reflect.Value) {
-	var inner Use
+func (u *Usage) module(options reflect.Value) {
+	var inner Usage
 	inner.options(options)
 	u.Takes, u.Provides, u.Public = append(u.Takes, inner.Takes...), append(u.Provides, inner.Provides...), append(u.Public, inner.Public...)
-	u.unmet, u.visible, u.values = append(u.unmet, inner.Open()...), append(u.visible, inner.Public...), append(u.values, inner.values...)
+	u.unmet, u.visible, u.values = append(u.unmet, inner.ExternalKeys()...), append(u.visible, inner.Public...), append(u.values, inner.values...)
 }
 
 // take notes what a function takes, and returns its results.
-func (u *Use) take(target reflect.Value) []Key {
+func (u *Usage) take(target reflect.Value) []Key {
 	takes, results := signature(target)
 	u.Takes, u.unmet = append(u.Takes, takes...), append(u.unmet, takes...)
 	return results
 }
 
-func (u *Use) provide(targets []reflect.Value, private bool) {
+func (u *Usage) provide(targets []reflect.Value, private bool) {
 	for _, target := range targets {
 		results := u.take(target)
 		u.Provides, u.visible = append(u.Provides, results...), append(u.visible, results...)

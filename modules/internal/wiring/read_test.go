@@ -13,7 +13,7 @@ import (
 	"holon/modules/internal/wiring"
 )
 
-func TestRead(t *testing.T) {
+func TestInspect(t *testing.T) {
 	t.Parallel()
 	type nested struct {
 		fx.In
@@ -64,26 +64,26 @@ func TestRead(t *testing.T) {
 		},
 		"what fx refuses": {fx.Options(nil, fx.Provide(nil, 1, fx.Annotate(nil), fx.Annotated{}), fx.Error(io.EOF)), "[]", "[]", "[]"},
 	} {
-		u := wiring.Read(row.option)
+		u := wiring.Inspect(row.option)
 		require.Equal(t, []string{row.takes, row.provides, row.public}, []string{fmt.Sprint(u.Takes), fmt.Sprint(u.Provides), fmt.Sprint(u.Public)}, name)
 	}
 }
 
 func TestBothSidesOfAGroupHaveOneKey(t *testing.T) {
 	t.Parallel()
-	taken := wiring.Read(fx.Invoke(fx.Annotate(func([][]byte) {}, fx.ParamTags(`group:"g,soft"`)))).Open()
+	taken := wiring.Inspect(fx.Invoke(fx.Annotate(func([][]byte) {}, fx.ParamTags(`group:"g,soft"`)))).ExternalKeys()
 	for _, provide := range []any{
 		fx.Annotated{Group: "g", Target: func() []byte { return nil }},
 		fx.Annotated{Group: "g,flatten", Target: func() [][]byte { return nil }},
 		fx.Annotate(func() []byte { return nil }, fx.ResultTags(`group:"g"`)),
 		fx.Annotate(func() [][]byte { return nil }, fx.ResultTags(`group:"g,flatten"`)),
 	} {
-		require.Equal(t, taken, wiring.Read(fx.Provide(provide)).Public)
+		require.Equal(t, taken, wiring.Inspect(fx.Provide(provide)).Public)
 	}
 }
 
-func TestOrder(t *testing.T) {
+func TestSortByDependencies(t *testing.T) {
 	t.Parallel()
 	needs := map[string][]string{"a": {"d", "elsewhere"}, "b": {"c"}, "c": {"b"}}
-	require.Equal(t, []string{"d", "a", "c", "b", "e"}, wiring.Order([]string{"e", "d", "c", "b", "a"}, func(name string) []string { return needs[name] }))
+	require.Equal(t, []string{"d", "a", "c", "b", "e"}, wiring.SortByDependencies([]string{"e", "d", "c", "b", "a"}, func(name string) []string { return needs[name] }))
 }

@@ -23,8 +23,8 @@ func Collect(wanted []Key) fx.Option {
 	}).Interface())
 }
 
-// Take is Collect for values that nothing in the app needs: an invoked function adds them to into.
-func Take(wanted []Key, into Values) fx.Option {
+// CollectInto is Collect for values that nothing in the app needs: an invoked function adds them to into.
+func CollectInto(wanted []Key, into Values) fx.Option {
 	params, read := asking(wanted)
 	return fx.Invoke(reflect.MakeFunc(reflect.FuncOf(params, nil, false), func(in []reflect.Value) []reflect.Value {
 		maps.Copy(into, read(in[0]))

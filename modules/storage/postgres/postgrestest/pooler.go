@@ -24,7 +24,7 @@ func Pooler(t testing.TB, address, mode string, settings ...string) string {
 	bin, err := exec.LookPath("pgbouncer")
 	if err != nil {
 		if bin, err = exec.LookPath("/usr/sbin/pgbouncer"); err != nil {
-			pgserver.Missing(t, "PgBouncer", "apt-get install pgbouncer")
+			pgserver.SkipMissingProgram(t, "PgBouncer", "apt-get install pgbouncer")
 		}
 	}
 	u := parse(t, address)

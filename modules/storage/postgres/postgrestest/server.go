@@ -39,9 +39,9 @@ func Start(t testing.TB, settings ...string) *Server {
 
 func find(t testing.TB) string {
 	t.Helper()
-	bin := pgserver.Find()
+	bin := pgserver.FindBinDir()
 	if bin == "" {
-		pgserver.Missing(t, "PostgreSQL server", "apt-get install postgresql")
+		pgserver.SkipMissingProgram(t, "PostgreSQL server", "apt-get install postgresql")
 	}
 	return bin
 }
