@@ -44,8 +44,6 @@ type RestoreParams struct {
 
 	// before is called by tests before each step of the exchange; an error ends the restore as a crash would.
 	before func(step string) error
-	// heir is to whom all belongs that is made in the data dir.
-	heir storage.FileOwner
 }
 
 // Restored is what a restore has done.
@@ -82,7 +80,8 @@ const restoreLock = ".restore.lock"
 // is data and Replace is not set, *RoomError, *storage.UnfinishedRestoreError when it failed amid the exchange and has
 // to be run again, ctx's, Prepare's, and those of the file system. *FinishedError is around them when another restore
 // was finished first.
-func Restore(ctx context.Context, p RestoreParams) (r Restored, err error) {
+func Restore(ctx context.Context, params RestoreParams) (r Restored, err error) {
+	p := &restorer{RestoreParams: params}
 	if p.Log == nil {
 		p.Log = slog.New(slog.DiscardHandler)
 	}
@@ -123,8 +122,15 @@ func Restore(ctx context.Context, p RestoreParams) (r Restored, err error) {
 	return r, nil
 }
 
+// restorer is one call of Restore. It verifies the backup, stages the copies, and then runs a plan that swaps them in.
+type restorer struct {
+	RestoreParams
+	// heir owns all files that the restore creates in the data dir.
+	heir storage.FileOwner
+}
+
 // checkFrom refuses a backup in the place where a restore keeps its work: it would be removed.
-func (p *RestoreParams) checkFrom() error {
+func (p *restorer) checkFrom() error {
 	inside, err := within(p.From, storage.RestoreDir(p.DataDir))
 	if inside {
 		err = fmt.Errorf("the backup is in %s, where a restore keeps its work: move it", storage.RestoreDir(p.DataDir))
@@ -134,7 +140,7 @@ func (p *RestoreParams) checkFrom() error {
 
 // finish does what an interrupted restore has left to do, nothing when there is none, and reports whether it was what p
 // asks for.
-func (p *RestoreParams) finish() (_ Restored, same bool, err error) {
+func (p *restorer) finish() (_ Restored, same bool, err error) {
 	text, err := os.ReadFile(storage.SwapFile(p.DataDir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return Restored{}, false, nil
@@ -167,7 +173,7 @@ func (p *RestoreParams) finish() (_ Restored, same bool, err error) {
 
 // asks reports whether p is the request that l came from. A backup that is not there any more, or not at the moment,
 // is not another one.
-func (p *RestoreParams) asks(l *plan) bool {
+func (p *restorer) asks(l *plan) bool {
 	wanted := slices.Sorted(slices.Values(p.Only))
 	if len(wanted) == 0 {
 		wanted = l.Manifest.Modules()
@@ -182,7 +188,7 @@ func (p *RestoreParams) asks(l *plan) bool {
 	return err != nil || m.TakenAt.Equal(l.Manifest.TakenAt)
 }
 
-func (p *RestoreParams) restore(ctx context.Context) (_ Restored, err error) {
+func (p *restorer) restore(ctx context.Context) (_ Restored, err error) {
 	from, err := p.source()
 	if err != nil {
 		return Restored{}, err
@@ -218,7 +224,7 @@ func (p *RestoreParams) restore(ctx context.Context) (_ Restored, err error) {
 
 // existing lists the files of the modules in the data dir. A journal alone counts: beside another file than its own it
 // would be taken for that one's.
-func (p *RestoreParams) existing(modules []string) (found []string, err error) {
+func (p *restorer) existing(modules []string) (found []string, err error) {
 	for _, m := range modules {
 		for _, name := range filesOf(m) {
 			info, err := os.Lstat(filepath.Join(p.DataDir, name))
@@ -239,7 +245,7 @@ func (p *RestoreParams) existing(modules []string) (found []string, err error) {
 }
 
 // stage copies the stores into the data dir, to where no module looks, and prepares them there.
-func (p *RestoreParams) stage(ctx context.Context, from source) (*plan, error) {
+func (p *restorer) stage(ctx context.Context, from source) (*plan, error) {
 	dir := storage.RestoreDir(p.DataDir)
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make a folder for the copies: %w", err)
@@ -274,7 +280,7 @@ func (p *RestoreParams) stage(ctx context.Context, from source) (*plan, error) {
 	return plan, errors.Join(storage.SyncDir(dir), storage.SyncDir(p.DataDir))
 }
 
-func (p *RestoreParams) stageOne(ctx context.Context, s Store) (RestoredStore, error) {
+func (p *restorer) stageOne(ctx context.Context, s Store) (RestoredStore, error) {
 	path := filepath.Join(storage.RestoreDir(p.DataDir), s.File)
 	done := RestoredStore{Module: s.Module}
 	err := storage.Edit(ctx, path, s.Module, func(ctx context.Context, tx storage.DBTX) (err error) {
@@ -292,7 +298,7 @@ func (p *RestoreParams) stageOne(ctx context.Context, s Store) (RestoredStore, e
 
 // clearStage removes the folder of a restore with what one keeps in it. A folder with anything else stays: it may be all
 // that somebody has of it.
-func (p *RestoreParams) clearStage() error {
+func (p *restorer) clearStage() error {
 	dir := storage.RestoreDir(p.DataDir)
 	info, err := os.Lstat(dir)
 	switch {
@@ -318,7 +324,7 @@ func (p *RestoreParams) clearStage() error {
 }
 
 // isStaged reports whether a restore makes a file of this name. Fetch may write MODULE.db.tmp first.
-func (p *RestoreParams) isStaged(name string) bool {
+func (p *restorer) isStaged(name string) bool {
 	swap := filepath.Base(storage.SwapFile(p.DataDir))
 	return isStore(strings.TrimSuffix(name, ".tmp")) || storage.IsSpill(name) || name == swap || name == swap+unwritten
 }
@@ -327,7 +333,7 @@ func (p *RestoreParams) isStaged(name string) bool {
 type held []*storage.Lock
 
 // lockModules keeps every node from the modules.
-func (p *RestoreParams) lockModules(modules []string) (locks held, err error) {
+func (p *restorer) lockModules(modules []string) (locks held, err error) {
 	for _, m := range modules {
 		l, err := storage.Acquire(storage.LockFile(p.DataDir, m), storage.ThisProcess(p.Node))
 		if err != nil {
@@ -346,7 +352,7 @@ func (h held) release() error {
 	return errors.Join(errs...)
 }
 
-func (p *RestoreParams) step(name string) error {
+func (p *restorer) step(name string) error {
 	if p.before == nil {
 		return nil
 	}

@@ -21,7 +21,7 @@ type source interface {
 	copyTo(ctx context.Context, dir string) (Manifest, error)
 }
 
-func (p *RestoreParams) source() (source, error) {
+func (p *restorer) source() (source, error) {
 	if p.Fetch != nil {
 		if len(p.Only) == 0 {
 			return nil, errors.New("a restore with Fetch needs Only, to know the modules")
@@ -44,7 +44,7 @@ func (p *RestoreParams) source() (source, error) {
 
 // inFolder is a backup that Take has written.
 type inFolder struct {
-	p           *RestoreParams
+	p           *restorer
 	all, chosen Manifest
 }
 
@@ -69,7 +69,7 @@ func (f inFolder) copyTo(ctx context.Context, dir string) (Manifest, error) {
 }
 
 // fetched is a backup that RestoreParams.Fetch provides.
-type fetched struct{ p *RestoreParams }
+type fetched struct{ p *restorer }
 
 func (f fetched) modules() []string { return slices.Compact(slices.Sorted(slices.Values(f.p.Only))) }
 

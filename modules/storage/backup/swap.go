@@ -27,7 +27,7 @@ type plan struct {
 const unwritten = ".new"
 
 // begin writes the plan down. From the rename on the modules do not open before it is done.
-func (l *plan) begin(p *RestoreParams, replaces bool) (err error) {
+func (l *plan) begin(p *restorer, replaces bool) (err error) {
 	if replaces {
 		if l.Replaced, err = storage.MakeReplacedDir(p.DataDir); err != nil {
 			return err
@@ -57,7 +57,7 @@ func (l *plan) begin(p *RestoreParams, replaces bool) (err error) {
 
 // swap exchanges the files. It may be run again from whatever point it was left at. It does not look at a context:
 // being half done is the worst that can happen to it.
-func (l *plan) swap(p *RestoreParams) (Restored, error) {
+func (l *plan) swap(p *restorer) (Restored, error) {
 	err := storage.SyncDir(storage.RestoreDir(p.DataDir))
 	for _, module := range l.Modules {
 		if err == nil {
@@ -89,7 +89,7 @@ func (l *plan) swap(p *RestoreParams) (Restored, error) {
 
 // exchange puts a module's copy in the place of what was there, and has the data dir remember the store that came.
 // Until the plan is done no module opens, so nobody meets the one without the other.
-func (l *plan) exchange(p *RestoreParams, module string) error {
+func (l *plan) exchange(p *restorer, module string) error {
 	if err := l.place(p, module); err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func (l *plan) exchange(p *RestoreParams, module string) error {
 
 // place moves a module's files away and its copy to their place. The copy comes last and when everything else is known
 // to be gone: a journal of the old file beside the new one would be played into it.
-func (l *plan) place(p *RestoreParams, module string) error {
+func (l *plan) place(p *restorer, module string) error {
 	staged := filepath.Join(storage.RestoreDir(p.DataDir), storage.FileOf(module))
 	place := filepath.Join(p.DataDir, storage.FileOf(module))
 	if _, err := os.Lstat(staged); errors.Is(err, fs.ErrNotExist) {
@@ -148,7 +148,7 @@ func (l *plan) checkPlaced(module, place string) error {
 }
 
 // moveAway moves a file to those that are replaced. It never takes the place of another there.
-func (l *plan) moveAway(p *RestoreParams, name string) error {
+func (l *plan) moveAway(p *restorer, name string) error {
 	from := filepath.Join(p.DataDir, name)
 	if _, err := os.Lstat(from); errors.Is(err, fs.ErrNotExist) {
 		return nil

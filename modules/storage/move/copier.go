@@ -87,49 +87,105 @@ func Begin(p Params) (*Mover, error) {
 	if _, err := os.Lstat(storage.SwapFile(p.DataDir)); !errors.Is(err, fs.ErrNotExist) {
 		return nil, errors.Join(fmt.Errorf("a restore in %s was interrupted: run it again first", p.DataDir), m.lock.Release())
 	}
-	if err := m.clear(); err != nil { // of what a crash has left
+	if err := removeStage(p.DataDir); err != nil { // of what a crash has left
 		return nil, errors.Join(err, m.lock.Release())
 	}
 	return m, nil
 }
 
-// Close gives the data dir back.
-func (m *Mover) Close() error { return errors.Join(m.clear(), m.lock.Release()) }
-
-func (m *Mover) stage() string { return filepath.Join(m.DataDir, stageDir) }
-
-func (m *Mover) server() storage.Server {
-	return storage.Server{Database: m.Server, Prefix: m.Prefix, Writers: 1}
+// ToServer copies a module's data from its file to the server, and moves the file out of the way. A module without data has no effect.
+//
+// Errors: *storage.LockedError when a node has the file, *storage.NoSchemaError when this account may make none, *ExistsError and
+// *storage.ForeignError when the server has something else there, *DifferError, *UnlikeError, *storage.LaterSchemaError, those of
+// storage.DB.Open, and the server's.
+func (m *Mover) ToServer(ctx context.Context, module string) (Result, error) {
+	return m.run(ctx, module, (*moduleCopy).toServer)
 }
 
-// schema is the name of a module's schema.
-func (m *Mover) schema(module string) string { return m.Prefix + module }
+// ToFiles copies a module's data from the server to a file in the data dir, and gives the schema a name that no node looks for. A module
+// without data has no effect.
+//
+// Errors: *RunningError when nodes use the data, *ExistsError when the data dir has, or had, other data of the module, *DifferError,
+// *UnlikeError, *storage.LaterSchemaError, those of storage.DB.Open, and the server's.
+func (m *Mover) ToFiles(ctx context.Context, module string) (Result, error) {
+	return m.run(ctx, module, (*moduleCopy).toFiles)
+}
 
-func (m *Mover) clear() error {
-	if err := os.RemoveAll(m.stage()); err != nil {
+// CheckToServer reads what ToServer would copy, and changes nothing. Nodes may be running. The result has the tables as they are now.
+//
+// Errors: an *UnlikeError for each column that the copy would refuse, joined; ErrBehind, *ExistsError, *storage.LaterSchemaError,
+// *storage.NoSchemaError, and the server's.
+func (m *Mover) CheckToServer(ctx context.Context, module string) (Result, error) {
+	return m.run(ctx, module, (*moduleCopy).checkToServer)
+}
+
+// CheckToFiles is CheckToServer for ToFiles.
+func (m *Mover) CheckToFiles(ctx context.Context, module string) (Result, error) {
+	return m.run(ctx, module, (*moduleCopy).checkToFiles)
+}
+
+// Close gives the data dir back.
+func (m *Mover) Close() error { return errors.Join(removeStage(m.DataDir), m.lock.Release()) }
+
+// run connects to the schema of a module, reads the schema's state, and calls work.
+func (m *Mover) run(ctx context.Context, module string, work func(*moduleCopy, context.Context) error) (_ Result, err error) {
+	c := &moduleCopy{Params: m.Params, module: module, replacedDir: m.replacedDir, result: Result{Module: module}}
+	schema, err := c.server().Schema(module)
+	if err != nil {
+		return c.result, err
+	}
+	pool := m.Server.Open(postgres.Role{Schema: schema, Name: presence.SessionName(schema, "copy"), Loose: true, Patient: true}, 1)
+	defer func() { err = errors.Join(err, pool.Close()) }()
+	if c.conn, err = pool.Conn(ctx); err != nil {
+		return c.result, err
+	}
+	defer func() { err = errors.Join(err, c.conn.Close()) }()
+	if c.serverState, err = c.server().SchemaStateOf(ctx, c.conn, module); err == nil {
+		err = work(c, ctx)
+	}
+	return c.result, err
+}
+
+// replacedDir returns the folder for the SQLite files that have been copied. The first call creates the folder.
+func (m *Mover) replacedDir() (_ string, err error) {
+	if m.aside == "" {
+		m.aside, err = storage.MakeReplacedDir(m.DataDir)
+	}
+	return filepath.Join(m.DataDir, m.aside), err
+}
+
+func removeStage(dataDir string) error {
+	if err := os.RemoveAll(filepath.Join(dataDir, stageDir)); err != nil {
 		return fmt.Errorf("remove what a copy has left: %w", err)
 	}
 	return nil
 }
 
-// makeStage makes an empty folder for the copy of a module.
-func (m *Mover) makeStage() error {
-	if err := m.clear(); err != nil {
-		return err
-	}
-	heir, err := storage.FileOwnerOf(m.DataDir)
-	if err == nil {
-		err = os.Mkdir(m.stage(), 0o700)
-	}
-	if err == nil {
-		err = heir.GiveDir(m.stage())
-	}
-	return err
+// moduleCopy is one copy, or one check, of one module's data.
+type moduleCopy struct {
+	Params
+	module string
+	// conn is the connection to PostgreSQL. The module's schema comes first in its search path.
+	conn *sql.Conn
+	// serverState is the state of the module's schema before the copy.
+	serverState storage.SchemaState
+	// replacedDir returns the folder to which a copied SQLite file moves.
+	replacedDir func() (string, error)
+	// result is filled in as the copy proceeds.
+	result Result
+}
+
+func (c *moduleCopy) stage() string { return filepath.Join(c.DataDir, stageDir) }
+
+func (c *moduleCopy) schema() string { return c.Prefix + c.module }
+
+func (c *moduleCopy) server() storage.Server {
+	return storage.Server{Database: c.Server, Prefix: c.Prefix, Writers: 1}
 }
 
 // prepare opens a store and closes it again: it is checked and migrated then, and has no journal.
-func (m *Mover) prepare(ctx context.Context, module, dataDir string, server *storage.Server) (storeID string, err error) {
-	db, err := m.Store(module, dataDir, server)
+func (c *moduleCopy) prepare(ctx context.Context, dataDir string, server *storage.Server) (storeID string, err error) {
+	db, err := c.Store(c.module, dataDir, server)
 	if err != nil {
 		return "", err
 	}
@@ -140,20 +196,27 @@ func (m *Mover) prepare(ctx context.Context, module, dataDir string, server *sto
 	return db.StoreID(), errors.Join(err, db.Close(context.WithoutCancel(ctx)))
 }
 
-// prepareServer does so on the server. What the store remembers in a data dir goes with the stage.
-func (m *Mover) prepareServer(ctx context.Context, module string, anew bool) error {
-	if err := m.makeStage(); err != nil {
+// prepareInStage empties the staging folder, and migrates the store with that folder as its data dir.
+func (c *moduleCopy) prepareInStage(ctx context.Context, server *storage.Server) error {
+	if err := removeStage(c.DataDir); err != nil {
 		return err
 	}
-	server := m.server()
-	server.Copy = anew
-	_, err := m.prepare(ctx, module, m.stage(), &server)
+	heir, err := storage.FileOwnerOf(c.DataDir)
+	if err == nil {
+		err = os.Mkdir(c.stage(), 0o700)
+	}
+	if err == nil {
+		err = heir.GiveDir(c.stage())
+	}
+	if err == nil {
+		_, err = c.prepare(ctx, c.stage(), server)
+	}
 	return err
 }
 
 // hasFile reports whether the data dir has a file of the module. A journal without its file is in the way of everything.
-func (m *Mover) hasFile(module string) (bool, error) {
-	path := filepath.Join(m.DataDir, storage.FileOf(module))
+func (c *moduleCopy) hasFile() (bool, error) {
+	path := filepath.Join(c.DataDir, storage.FileOf(c.module))
 	switch _, err := os.Stat(path); {
 	case err == nil:
 		return true, nil
@@ -166,20 +229,6 @@ func (m *Mover) hasFile(module string) (bool, error) {
 		}
 	}
 	return false, nil
-}
-
-// connect returns a connection to the schema of a module.
-func (m *Mover) connect(ctx context.Context, module string) (_ *sql.Conn, end func() error, err error) {
-	schema, err := m.server().Schema(module)
-	if err != nil {
-		return nil, nil, err
-	}
-	pool := m.Server.Open(postgres.Role{Schema: schema, Name: presence.SessionName(schema, "copy"), Loose: true, Patient: true}, 1)
-	conn, err := pool.Conn(ctx)
-	if err != nil {
-		return nil, nil, errors.Join(err, pool.Close())
-	}
-	return conn, func() error { return errors.Join(conn.Close(), pool.Close()) }, nil
 }
 
 // within runs work in a transaction of the server.
@@ -200,14 +249,14 @@ func within(ctx context.Context, on *sql.Conn, work func(*sql.Tx) error) error {
 }
 
 // compare reads all tables on both sides, and returns a *DifferError when they are not equal.
-func (m *Mover) compare(ctx context.Context, module string, server storage.DBTX) (equal []Table, err error) {
-	tables, err := serverTables(ctx, server, module)
+func (c *moduleCopy) compare(ctx context.Context, server storage.DBTX) (equal []Table, err error) {
+	tables, err := serverTables(ctx, server, c.module)
 	if err != nil {
 		return nil, err
 	}
-	differ := &DifferError{Module: module, File: filepath.Join(m.DataDir, storage.FileOf(module)), Where: m.Server.Where()}
-	err = storage.ViewLocked(ctx, m.DataDir, module, func(ctx context.Context, file storage.DBTX) error {
-		tables, err := matchFile(ctx, file, module, tables, false)
+	differ := &DifferError{Module: c.module, File: filepath.Join(c.DataDir, storage.FileOf(c.module)), Where: c.Server.Where()}
+	err = storage.ViewLocked(ctx, c.DataDir, c.module, func(ctx context.Context, file storage.DBTX) error {
+		tables, err := matchFile(ctx, file, c.module, tables, false)
 		if err != nil {
 			return err
 		}

@@ -13,89 +13,76 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-// ToServer copies a module's data from its file to the server, and moves the file out of the way. A module without data has no effect.
-//
-// Errors: *storage.LockedError when a node has the file, *storage.NoSchemaError when this account may make none, *ExistsError and
-// *storage.ForeignError when the server has something else there, *DifferError, *UnlikeError, *storage.LaterSchemaError, those of
-// storage.DB.Open, and the server's.
-func (m *Mover) ToServer(ctx context.Context, module string) (r Result, err error) {
-	r.Module = module
-	conn, end, err := m.connect(ctx, module)
+func (c *moduleCopy) toServer(ctx context.Context) (err error) {
+	has, err := c.hasFile()
 	if err != nil {
-		return r, err
-	}
-	defer func() { err = errors.Join(err, end()) }()
-	there, err := m.server().SchemaStateOf(ctx, conn, module)
-	if err != nil {
-		return r, err
-	}
-	has, err := m.hasFile(module)
-	if err != nil {
-		return r, err
+		return err
 	}
 	if !has {
-		known, err := storage.RecordedStoreID(m.DataDir, module)
-		if err != nil || known == "" || known == there.StoreID {
-			r.StoreID, r.Already = known, known != ""
-			return r, err
+		known, err := storage.RecordedStoreID(c.DataDir, c.module)
+		if err != nil || known == "" || known == c.serverState.StoreID {
+			c.result.StoreID, c.result.Already = known, known != ""
+			return err
 		} // else opening it says what is missing
 	}
-	if r.StoreID, err = m.prepare(ctx, module, m.DataDir, nil); err != nil {
-		return r, err
+	if c.result.StoreID, err = c.prepare(ctx, c.DataDir, nil); err != nil {
+		return err
 	}
-	lock, err := storage.Acquire(storage.LockFile(m.DataDir, module), storage.ThisProcess(m.Node))
+	lock, err := storage.Acquire(storage.LockFile(c.DataDir, c.module), storage.ThisProcess(c.Node))
 	if err != nil {
-		return r, err
+		return err
 	}
 	defer func() { err = errors.Join(err, lock.Release()) }()
-	switch there.StoreID {
-	case r.StoreID:
-		m.Tell("comparing " + module + " with what an earlier copy has left on the server")
-		r.Already = true
-		err = within(ctx, conn, func(tx *sql.Tx) (err error) {
-			r.Tables, err = m.compare(ctx, module, tx)
+	switch c.serverState.StoreID {
+	case c.result.StoreID:
+		c.Tell("comparing " + c.module + " with what an earlier copy has left on the server")
+		c.result.Already = true
+		err = within(ctx, c.conn, func(tx *sql.Tx) (err error) {
+			c.result.Tables, err = c.compare(ctx, tx)
 			return err
 		})
 	case "":
-		m.Tell("copying " + module)
-		r.Tables, err = m.fillServer(ctx, conn, module, r.StoreID, there.Schema)
+		c.Tell("copying " + c.module)
+		c.result.Tables, err = c.fillServer(ctx)
 	default:
-		err = &ExistsError{Module: module, Where: m.Server.Where(), StoreID: there.StoreID, Server: true}
+		err = &ExistsError{Module: c.module, Where: c.Server.Where(), StoreID: c.serverState.StoreID, Server: true}
 	}
 	if err == nil { // the commit of this copy or of an earlier one may have stopped waiting for the standby
-		err = postgres.Session{Conn: conn}.Confirm(ctx)
+		err = postgres.Session{Conn: c.conn}.Confirm(ctx)
 	}
 	if err != nil {
-		return r, err
+		return err
 	}
-	if err := m.before("move away " + module); err != nil {
-		return r, err
+	if err := c.before("move away " + c.module); err != nil {
+		return err
 	}
-	r.Replaced, err = m.moveAway(module, r.StoreID)
-	return r, err
+	c.result.Replaced, err = c.moveAway()
+	return err
 }
 
 // fillServer makes the module's schema and fills it. Nothing of it counts before the last statement is committed.
-func (m *Mover) fillServer(ctx context.Context, conn *sql.Conn, module, storeID string, hasSchema bool) (done []Table, err error) {
-	if !hasSchema {
-		if err := m.makeSchema(ctx, conn, module); err != nil {
+func (c *moduleCopy) fillServer(ctx context.Context) (done []Table, err error) {
+	if !c.serverState.Schema {
+		if err := c.makeSchema(ctx, c.conn); err != nil {
 			return nil, err
 		}
 	}
-	if err := m.prepareServer(ctx, module, true); err != nil {
+	server := c.server()
+	server.Copy = true
+	if err := c.prepareInStage(ctx, &server); err != nil {
 		return nil, err
 	}
-	tables, err := serverTables(ctx, conn, module)
+	tables, err := serverTables(ctx, c.conn, c.module)
 	if err != nil {
 		return nil, err
 	}
-	err = within(ctx, conn, func(tx *sql.Tx) error {
-		err := storage.ViewLocked(ctx, m.DataDir, module, func(ctx context.Context, file storage.DBTX) error {
-			tables, err := matchFile(ctx, file, module, tables, false)
+	err = within(ctx, c.conn, func(tx *sql.Tx) error {
+		err := storage.ViewLocked(ctx, c.DataDir, c.module, func(ctx context.Context, file storage.DBTX) error {
+			tables, err := matchFile(ctx, file, c.module, tables, false)
 			if err != nil {
 				return err
 			}
-			done, err = m.fillTables(ctx, file, conn, tx, tables)
+			done, err = c.fillTables(ctx, file, tx, tables)
 			return err
 		})
 		for _, t := range tables { // by name: the database may have other applications' tables
@@ -104,29 +91,29 @@ func (m *Mover) fillServer(ctx context.Context, conn *sql.Conn, module, storeID 
 			}
 		}
 		if err == nil {
-			err = storage.CompleteCopy(ctx, tx, module, storeID)
+			err = storage.CompleteCopy(ctx, tx, c.module, c.result.StoreID)
 		}
 		if err == nil {
-			err = m.before("commit " + module)
+			err = c.before("commit " + c.module)
 		}
 		return err
 	})
 	return done, err
 }
 
-func (m *Mover) makeSchema(ctx context.Context, db storage.DBTX, module string) error {
-	_, err := db.ExecContext(ctx, "CREATE SCHEMA "+quoted(m.schema(module)))
+func (c *moduleCopy) makeSchema(ctx context.Context, db storage.DBTX) error {
+	_, err := db.ExecContext(ctx, "CREATE SCHEMA "+quoted(c.schema()))
 	if postgres.KindOf(err) == postgres.Refused {
-		return &storage.NoSchemaError{Module: module, Where: m.Server.Where()}
+		return &storage.NoSchemaError{Module: c.module, Where: c.Server.Where()}
 	}
 	if err != nil {
-		return fmt.Errorf("make schema %s: %w", m.schema(module), err)
+		return fmt.Errorf("make schema %s: %w", c.schema(), err)
 	}
 	return nil
 }
 
 // fillTables copies all tables in a transaction of the connection. Foreign keys are checked at the end, as tables may refer to each other.
-func (m *Mover) fillTables(ctx context.Context, file storage.DBTX, conn *sql.Conn, tx storage.DBTX, tables []*table) (done []Table, err error) {
+func (c *moduleCopy) fillTables(ctx context.Context, file, tx storage.DBTX, tables []*table) (done []Table, err error) {
 	var dropKeys, addKeys string
 	err = tx.QueryRowContext(ctx, `SELECT coalesce(string_agg(format('ALTER TABLE %s DROP CONSTRAINT %I;', conrelid::regclass, conname), ''), ''),
 			coalesce(string_agg(format('ALTER TABLE %s ADD CONSTRAINT %I %s;', conrelid::regclass, conname, pg_get_constraintdef(k.oid)), ''), '')
@@ -144,10 +131,10 @@ func (m *Mover) fillTables(ctx context.Context, file storage.DBTX, conn *sql.Con
 	}
 	sent := make([]*sum, len(tables))
 	for i, t := range tables {
-		if err := m.before("fill " + t.name); err != nil {
+		if err := c.before("fill " + t.name); err != nil {
 			return nil, err
 		}
-		if sent[i], err = toServer(ctx, file, conn, t); err != nil {
+		if sent[i], err = toServer(ctx, file, c.conn, t); err != nil {
 			return nil, err
 		}
 	}
@@ -162,71 +149,52 @@ func (m *Mover) fillTables(ctx context.Context, file storage.DBTX, conn *sql.Con
 
 // moveAway has the data dir remember that the server has the module's store now, and moves its file to where no node looks. The caller
 // holds the module's lock.
-func (m *Mover) moveAway(module, storeID string) (to string, err error) {
-	if m.aside == "" {
-		if m.aside, err = storage.MakeReplacedDir(m.DataDir); err != nil {
-			return "", err
-		}
+func (c *moduleCopy) moveAway() (to string, err error) {
+	if to, err = c.replacedDir(); err != nil {
+		return "", err
 	}
-	to = filepath.Join(m.DataDir, m.aside)
-	if err := storage.RecordServerStore(m.DataDir, module, storeID, m.Server.Where()); err != nil {
+	if err := storage.RecordServerStore(c.DataDir, c.module, c.result.StoreID, c.Server.Where()); err != nil {
 		return "", err
 	}
 	for _, suffix := range append(storage.Suffixes[:], "") {
-		name := storage.FileOf(module) + suffix
-		if err := os.Rename(filepath.Join(m.DataDir, name), filepath.Join(to, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		name := storage.FileOf(c.module) + suffix
+		if err := os.Rename(filepath.Join(c.DataDir, name), filepath.Join(to, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return "", fmt.Errorf("move away what was copied: %w", err)
 		}
 	}
-	return to, errors.Join(storage.SyncDir(to), storage.SyncDir(m.DataDir))
+	return to, errors.Join(storage.SyncDir(to), storage.SyncDir(c.DataDir))
 }
 
-// CheckToServer reads what ToServer would copy, and changes nothing. Nodes may be running. The result has the tables as they are now.
-//
-// Errors: an *UnlikeError for each column that the copy would refuse, joined; ErrBehind, *ExistsError, *storage.LaterSchemaError,
-// *storage.NoSchemaError, and the server's.
-func (m *Mover) CheckToServer(ctx context.Context, module string) (r Result, err error) {
-	r.Module = module
-	conn, end, err := m.connect(ctx, module)
+func (c *moduleCopy) checkToServer(ctx context.Context) (err error) {
+	if has, err := c.hasFile(); err != nil || !has {
+		return err
+	}
+	if c.result.StoreID, err = storage.RecordedStoreID(c.DataDir, c.module); err != nil {
+		return err
+	}
+	if c.serverState.StoreID != "" && c.result.StoreID != "" && c.serverState.StoreID != c.result.StoreID {
+		return &ExistsError{Module: c.module, Where: c.Server.Where(), StoreID: c.serverState.StoreID, Server: true}
+	}
+	db, err := c.Store(c.module, c.DataDir, nil)
 	if err != nil {
-		return r, err
+		return err
 	}
-	defer func() { err = errors.Join(err, end()) }()
-	there, err := m.server().SchemaStateOf(ctx, conn, module)
+	tables, err := c.futureTables(ctx, db)
 	if err != nil {
-		return r, err
+		return err
 	}
-	if has, err := m.hasFile(module); err != nil || !has {
-		return r, err
-	}
-	if r.StoreID, err = storage.RecordedStoreID(m.DataDir, module); err != nil {
-		return r, err
-	}
-	if there.StoreID != "" && r.StoreID != "" && there.StoreID != r.StoreID {
-		return r, &ExistsError{Module: module, Where: m.Server.Where(), StoreID: there.StoreID, Server: true}
-	}
-	db, err := m.Store(module, m.DataDir, nil)
-	if err != nil {
-		return r, err
-	}
-	tables, err := m.futureTables(ctx, conn, db, there)
-	if err != nil {
-		return r, err
-	}
-	err = storage.ViewLocked(ctx, m.DataDir, module, func(ctx context.Context, file storage.DBTX) error {
+	return storage.ViewLocked(ctx, c.DataDir, c.module, func(ctx context.Context, file storage.DBTX) error {
 		if err := checkMigrated(ctx, db, file); err != nil {
 			return err
 		}
-		alike, err := matchFile(ctx, file, module, tables, false)
-		return errors.Join(err, r.survey(ctx, file, alike, fromFile, forServer))
+		alike, err := matchFile(ctx, file, c.module, tables, false)
+		return errors.Join(err, c.result.survey(ctx, file, alike, fromFile, forServer))
 	})
-	return r, err
 }
 
 // futureTables returns the tables that the server will have when the copy has migrated it.
-func (m *Mover) futureTables(ctx context.Context, conn *sql.Conn, db *storage.DB, there storage.SchemaState) (tables []*table, err error) {
-	module := db.Module()
-	tx, err := conn.BeginTx(ctx, nil)
+func (c *moduleCopy) futureTables(ctx context.Context, db *storage.DB) (tables []*table, err error) {
+	tx, err := c.conn.BeginTx(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -234,22 +202,22 @@ func (m *Mover) futureTables(ctx context.Context, conn *sql.Conn, db *storage.DB
 	if _, err := tx.ExecContext(ctx, "SET LOCAL lock_timeout = '5s'"); err != nil {
 		return nil, err
 	}
-	if tables, err = serverTables(ctx, tx, module); err != nil {
+	if tables, err = serverTables(ctx, tx, c.module); err != nil {
 		return nil, err
 	}
 	switch {
-	case there.StoreID != "":
+	case c.serverState.StoreID != "":
 		return tables, nil
-	case !there.Schema:
-		err = m.makeSchema(ctx, tx, module)
+	case !c.serverState.Schema:
+		err = c.makeSchema(ctx, tx)
 	case len(tables) > 0: // of a copy that did not finish, perhaps with fewer migrations
-		_, err = tx.ExecContext(ctx, "ALTER SCHEMA "+quoted(m.schema(module))+" RENAME TO holon_rehearsal; CREATE SCHEMA "+quoted(m.schema(module)))
+		_, err = tx.ExecContext(ctx, "ALTER SCHEMA "+quoted(c.schema())+" RENAME TO holon_rehearsal; CREATE SCHEMA "+quoted(c.schema()))
 	}
 	if err != nil {
 		return nil, err
 	}
 	if err := db.Rehearse(ctx, tx); err != nil {
-		return nil, fmt.Errorf("try the migrations of module %s on the server, in one transaction: %w", module, err)
+		return nil, fmt.Errorf("try the migrations of module %s on the server, in one transaction: %w", c.module, err)
 	}
-	return serverTables(ctx, tx, module)
+	return serverTables(ctx, tx, c.module)
 }
