@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -17,22 +18,28 @@ import (
 	"holon/modules/storage"
 )
 
-const digestSize = sha256.Size
-
-// writeFile makes a file that only its owner reads, on disk when it returns; the entry in its folder is not yet.
-func writeFile(path string, content []byte, heir storage.FileOwner) error {
+// createFile creates a file with mode 0600, calls write, sets the owner and syncs the file. The caller must sync the folder.
+func createFile(path string, heir storage.FileOwner, write func(io.Writer) error) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(content)
-	if err == nil {
+	if err = write(f); err == nil {
 		err = heir.Give(f)
 	}
 	if err == nil {
 		err = f.Sync()
 	}
 	return errors.Join(err, f.Close())
+}
+
+// writeJSON creates a file, as createFile does, that holds v as indented JSON.
+func writeJSON(path string, v any, heir storage.FileOwner) error {
+	return createFile(path, heir, func(w io.Writer) error {
+		encoder := json.NewEncoder(w)
+		encoder.SetIndent("", "  ")
+		return encoder.Encode(v)
+	})
 }
 
 // digest reads a file and writes it to w, and returns its SHA-256 and size.
@@ -66,21 +73,13 @@ func (p patient) Read(b []byte) (int, error) {
 // copyFile copies a store's file to a new one, on disk when it returns, and fails when what it read is not what the
 // manifest says: whatever was verified before, this is what will be used.
 func copyFile(ctx context.Context, from, to string, s Store, heir storage.FileOwner) error {
-	f, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
+	return createFile(to, heir, func(w io.Writer) error {
+		sum, bytes, err := digest(ctx, from, w)
+		if err == nil && (sum != s.SHA256 || bytes != s.Bytes) {
+			err = fmt.Errorf("%s changed while it was copied", from)
+		}
 		return err
-	}
-	sum, bytes, err := digest(ctx, from, f)
-	if err == nil && (sum != s.SHA256 || bytes != s.Bytes) {
-		err = fmt.Errorf("%s changed while it was copied", from)
-	}
-	if err == nil {
-		err = heir.Give(f)
-	}
-	if err == nil {
-		err = f.Sync()
-	}
-	return errors.Join(err, f.Close())
+	})
 }
 
 // checkRoom fails when the disk that holds dir has no room for so many bytes and a little more: journals, manifests,
@@ -150,9 +149,6 @@ func removeOurs(dir string, ours func(name string) bool, kept ...string) (foreig
 // within reports whether path is the folder or lies below it, by whatever name. What is not there is not within.
 func within(path, folder string) (bool, error) {
 	there, err := os.Stat(folder)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
 	if err == nil {
 		path, err = filepath.EvalSymlinks(path)
 	}

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
@@ -74,16 +75,15 @@ func (m Manifest) Modules() []string {
 }
 
 // Read returns the manifest of the backup in dir without looking at its files.
-func Read(dir string) (Manifest, error) {
+func Read(dir string) (m Manifest, err error) {
 	f, err := os.Open(filepath.Join(dir, manifestFile))
 	if err != nil {
 		return Manifest{}, bad(dir, err)
 	}
 	text, err := io.ReadAll(io.LimitReader(f, maxManifest+1))
-	if err = errors.Join(err, f.Close()); err != nil {
-		return Manifest{}, bad(dir, fmt.Errorf("read %s: %w", manifestFile, err))
+	if err = errors.Join(err, f.Close()); err == nil {
+		m, err = Parse(text)
 	}
-	m, err := Parse(text)
 	if err != nil {
 		return Manifest{}, bad(dir, fmt.Errorf("read %s: %w", manifestFile, err))
 	}
@@ -135,19 +135,10 @@ func (s Store) validate() error {
 		return fmt.Errorf("%q is no module's name", s.Module)
 	case s.File != storage.FileOf(s.Module):
 		return fmt.Errorf("the file of module %s is called %q and not %s", s.Module, s.File, storage.FileOf(s.Module))
-	case err != nil || len(digest) != digestSize || s.SHA256 != strings.ToLower(s.SHA256):
+	case err != nil || len(digest) != sha256.Size || s.SHA256 != strings.ToLower(s.SHA256):
 		return fmt.Errorf("module %s has no SHA-256", s.Module)
 	case s.Bytes <= 0:
 		return fmt.Errorf("module %s has a file of %d bytes", s.Module, s.Bytes)
 	}
 	return nil
-}
-
-// write puts the manifest into dir, on disk.
-func (m Manifest) write(dir string, heir storage.FileOwner) error {
-	text, err := json.MarshalIndent(m, "", "  ")
-	if err != nil {
-		return err
-	}
-	return writeFile(filepath.Join(dir, manifestFile), append(text, '\n'), heir)
 }

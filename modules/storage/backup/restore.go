@@ -85,6 +85,9 @@ func Restore(ctx context.Context, params RestoreParams) (r Restored, err error) 
 	if p.Log == nil {
 		p.Log = slog.New(slog.DiscardHandler)
 	}
+	if p.before == nil {
+		p.before = func(string) error { return nil }
+	}
 	if p.DataDir, err = filepath.Abs(p.DataDir); err == nil && p.Fetch == nil {
 		p.From, err = filepath.Abs(p.From)
 	}
@@ -127,6 +130,10 @@ type restorer struct {
 	RestoreParams
 	// heir owns all files that the restore creates in the data dir.
 	heir storage.FileOwner
+	// modules are the modules to restore, sorted by name.
+	modules []string
+	// manifest describes the whole backup. With Fetch, it is empty until the files have been fetched.
+	manifest Manifest
 }
 
 // checkFrom refuses a backup in the place where a restore keeps its work: it would be removed.
@@ -156,7 +163,7 @@ func (p *restorer) finish() (_ Restored, same bool, err error) {
 	if err != nil {
 		return Restored{}, false, err
 	}
-	defer func() { err = errors.Join(err, locks.release()) }()
+	defer func() { err = errors.Join(err, releaseAll(locks)) }()
 	p.Log.Info("finishing an interrupted restore", "from", left.From, "modules", left.Modules)
 	r, err := left.swap(p)
 	if err != nil {
@@ -189,30 +196,29 @@ func (p *restorer) asks(l *plan) bool {
 }
 
 func (p *restorer) restore(ctx context.Context) (_ Restored, err error) {
-	from, err := p.source()
+	if err := p.selectModules(); err != nil {
+		return Restored{}, err
+	}
+	locks, err := p.lockModules(p.modules)
 	if err != nil {
 		return Restored{}, err
 	}
-	locks, err := p.lockModules(from.modules())
-	if err != nil {
-		return Restored{}, err
-	}
-	defer func() { err = errors.Join(err, locks.release()) }()
-	there, err := p.existing(from.modules())
+	defer func() { err = errors.Join(err, releaseAll(locks)) }()
+	there, err := p.existing()
 	if err != nil {
 		return Restored{}, err
 	}
 	if len(there) > 0 && !p.Replace {
 		return Restored{}, &ExistsError{Dir: p.DataDir, Files: there}
 	}
-	if err := from.verify(ctx); err != nil {
+	if err := verify(ctx, p.From, p.selectedStores()); err != nil { // there are none yet with Fetch, which verifies its own files
 		return Restored{}, err
 	}
 	// What an earlier restore left there had not been used for anything.
 	if err := p.clearStage(); err != nil {
 		return Restored{}, err
 	}
-	plan, err := p.stage(ctx, from)
+	plan, err := p.stage(ctx)
 	if err == nil {
 		err = plan.begin(p, len(there) > 0)
 	}
@@ -224,8 +230,8 @@ func (p *restorer) restore(ctx context.Context) (_ Restored, err error) {
 
 // existing lists the files of the modules in the data dir. A journal alone counts: beside another file than its own it
 // would be taken for that one's.
-func (p *restorer) existing(modules []string) (found []string, err error) {
-	for _, m := range modules {
+func (p *restorer) existing() (found []string, err error) {
+	for _, m := range p.modules {
 		for _, name := range filesOf(m) {
 			info, err := os.Lstat(filepath.Join(p.DataDir, name))
 			if errors.Is(err, fs.ErrNotExist) {
@@ -245,7 +251,7 @@ func (p *restorer) existing(modules []string) (found []string, err error) {
 }
 
 // stage copies the stores into the data dir, to where no module looks, and prepares them there.
-func (p *restorer) stage(ctx context.Context, from source) (*plan, error) {
+func (p *restorer) stage(ctx context.Context) (*plan, error) {
 	dir := storage.RestoreDir(p.DataDir)
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make a folder for the copies: %w", err)
@@ -256,18 +262,18 @@ func (p *restorer) stage(ctx context.Context, from source) (*plan, error) {
 	if err := storage.SpillTo(ctx, dir); err != nil {
 		return nil, err
 	}
-	m, err := from.copyTo(ctx, dir)
-	if err != nil {
+	copyTo := p.copyFromFolder
+	if p.Fetch != nil {
+		copyTo = p.fetch
+	}
+	if err := copyTo(ctx, dir); err != nil {
 		return nil, err
 	}
 	plan := &plan{
-		Swap:     storage.Swap{Mark: formats.Mark{Format: storage.SwapFormat, Release: p.Release}, From: p.From, Modules: from.modules()},
-		Manifest: m, Staged: map[string]uint64{}, Memo: p.Memo,
+		Swap:     storage.Swap{Mark: formats.Mark{Format: storage.SwapFormat, Release: p.Release}, From: p.From, Modules: p.modules},
+		Manifest: p.manifest, Staged: map[string]uint64{}, Memo: p.Memo,
 	}
-	for _, s := range m.Stores {
-		if !slices.Contains(plan.Modules, s.Module) {
-			continue
-		}
+	for _, s := range p.selectedStores() {
 		done, err := p.stageOne(ctx, s)
 		if err != nil {
 			return nil, err
@@ -329,32 +335,21 @@ func (p *restorer) isStaged(name string) bool {
 	return isStore(strings.TrimSuffix(name, ".tmp")) || storage.IsSpill(name) || name == swap || name == swap+unwritten
 }
 
-// held are locks.
-type held []*storage.Lock
-
 // lockModules keeps every node from the modules.
-func (p *restorer) lockModules(modules []string) (locks held, err error) {
+func (p *restorer) lockModules(modules []string) (locks []*storage.Lock, err error) {
 	for _, m := range modules {
 		l, err := storage.Acquire(storage.LockFile(p.DataDir, m), storage.ThisProcess(p.Node))
 		if err != nil {
-			return nil, errors.Join(err, locks.release())
+			return nil, errors.Join(err, releaseAll(locks))
 		}
 		locks = append(locks, l)
 	}
 	return locks, nil
 }
 
-func (h held) release() error {
-	var errs []error
-	for _, l := range h {
-		errs = append(errs, l.Release())
+func releaseAll(locks []*storage.Lock) (err error) {
+	for _, l := range locks {
+		err = errors.Join(err, l.Release())
 	}
-	return errors.Join(errs...)
-}
-
-func (p *restorer) step(name string) error {
-	if p.before == nil {
-		return nil
-	}
-	return p.before(name)
+	return err
 }

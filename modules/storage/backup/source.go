@@ -11,89 +11,71 @@ import (
 	"syscall"
 )
 
-// source is where a restore gets its files.
-type source interface {
-	// modules are those to restore, in order.
-	modules() []string
-	// verify checks what can be checked before anything is written.
-	verify(ctx context.Context) error
-	// copyTo writes the modules' files into dir, and returns the manifest of the backup.
-	copyTo(ctx context.Context, dir string) (Manifest, error)
-}
-
-func (p *restorer) source() (source, error) {
+// selectModules determines which modules to restore. For a backup in a folder, it also reads the manifest.
+func (p *restorer) selectModules() (err error) {
+	p.modules = slices.Compact(slices.Sorted(slices.Values(p.Only)))
 	if p.Fetch != nil {
 		if len(p.Only) == 0 {
-			return nil, errors.New("a restore with Fetch needs Only, to know the modules")
+			return errors.New("a restore with Fetch needs Only, to know the modules")
 		}
-		return fetched{p}, nil
+		return nil
 	}
-	m, err := Read(p.From)
-	if err != nil {
-		return nil, err
+	if p.manifest, err = Read(p.From); err != nil {
+		return err
 	}
+	available := p.manifest.Modules()
 	for _, name := range p.Only {
-		if !slices.Contains(m.Modules(), name) {
-			return nil, fmt.Errorf("backup %s has no module %q, but %s", p.From, name, strings.Join(m.Modules(), ", "))
+		if !slices.Contains(available, name) {
+			return fmt.Errorf("backup %s has no module %q, but %s", p.From, name, strings.Join(available, ", "))
 		}
 	}
-	return inFolder{p: p, all: m, chosen: Manifest{Stores: slices.DeleteFunc(slices.Clone(m.Stores), func(s Store) bool {
-		return len(p.Only) > 0 && !slices.Contains(p.Only, s.Module)
-	})}}, nil
+	if len(p.Only) == 0 {
+		p.modules = available
+	}
+	return nil
 }
 
-// inFolder is a backup that Take has written.
-type inFolder struct {
-	p           *restorer
-	all, chosen Manifest
+// selectedStores returns the manifest's entries for the modules to restore.
+func (p *restorer) selectedStores() []Store {
+	return slices.DeleteFunc(slices.Clone(p.manifest.Stores), func(s Store) bool { return !slices.Contains(p.modules, s.Module) })
 }
 
-func (f inFolder) modules() []string { return f.chosen.Modules() }
-
-func (f inFolder) verify(ctx context.Context) error { return verify(ctx, f.p.From, f.chosen.Stores) }
-
-func (f inFolder) copyTo(ctx context.Context, dir string) (Manifest, error) {
-	need := f.chosen.Bytes()
-	if f.p.Prepare != nil {
+// copyFromFolder copies the selected files of a backup that Take has written into dir.
+func (p *restorer) copyFromFolder(ctx context.Context, dir string) error {
+	need := Manifest{Stores: p.selectedStores()}.Bytes()
+	if p.Prepare != nil {
 		need *= 2 // it may change every page, and keeps what was there until it is done
 	}
-	if err := checkRoom(f.p.DataDir, need, 0); err != nil {
-		return Manifest{}, err
+	if err := checkRoom(p.DataDir, need, 0); err != nil {
+		return err
 	}
-	for _, s := range f.chosen.Stores {
-		if err := copyFile(ctx, filepath.Join(f.p.From, s.File), filepath.Join(dir, s.File), s, f.p.heir); err != nil {
-			return Manifest{}, fmt.Errorf("copy module %s: %w", s.Module, err)
+	for _, s := range p.selectedStores() {
+		if err := copyFile(ctx, filepath.Join(p.From, s.File), filepath.Join(dir, s.File), s, p.heir); err != nil {
+			return fmt.Errorf("copy module %s: %w", s.Module, err)
 		}
 	}
-	return f.all, nil
+	return nil
 }
 
-// fetched is a backup that RestoreParams.Fetch provides.
-type fetched struct{ p *restorer }
-
-func (f fetched) modules() []string { return slices.Compact(slices.Sorted(slices.Values(f.p.Only))) }
-
-func (fetched) verify(context.Context) error { return nil }
-
-func (f fetched) copyTo(ctx context.Context, dir string) (Manifest, error) {
-	m, err := f.p.Fetch(ctx, dir)
-	if err != nil {
-		return Manifest{}, err
+// fetch calls Fetch to write the files into dir. It validates the manifest, and sets the mode and the owner of each file.
+func (p *restorer) fetch(ctx context.Context, dir string) (err error) {
+	if p.manifest, err = p.Fetch(ctx, dir); err != nil {
+		return err
 	}
-	if !slices.Equal(m.Modules(), f.modules()) {
-		return Manifest{}, fmt.Errorf("fetched the modules %v instead of %v", m.Modules(), f.modules())
+	if !slices.Equal(p.manifest.Modules(), p.modules) {
+		return fmt.Errorf("fetched the modules %v instead of %v", p.manifest.Modules(), p.modules)
 	}
-	for _, s := range m.Stores {
+	for _, s := range p.manifest.Stores {
 		if err := s.validate(); err != nil {
-			return Manifest{}, err
+			return err
 		}
 		file, err := os.OpenFile(filepath.Join(dir, s.File), os.O_RDWR|syscall.O_NOFOLLOW, 0)
 		if err != nil {
-			return Manifest{}, err
+			return err
 		}
-		if err := errors.Join(file.Chmod(0o600), f.p.heir.Give(file), file.Sync(), file.Close()); err != nil {
-			return Manifest{}, err
+		if err := errors.Join(file.Chmod(0o600), p.heir.Give(file), file.Sync(), file.Close()); err != nil {
+			return err
 		}
 	}
-	return m, nil
+	return nil
 }

@@ -50,7 +50,7 @@ func setAside(dataDir string, m Manifest, heir storage.FileOwner) (string, error
 		return "", err
 	}
 	aside := filepath.Join(dataDir, name)
-	if err := m.write(aside, heir); err != nil {
+	if err := writeJSON(filepath.Join(aside, manifestFile), m, heir); err != nil {
 		return "", err
 	}
 	for _, s := range m.Stores {

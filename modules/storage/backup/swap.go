@@ -38,15 +38,11 @@ func (l *plan) begin(p *restorer, replaces bool) (err error) {
 			}
 		}()
 	}
-	text, err := json.MarshalIndent(l, "", "  ")
-	if err != nil {
-		return err
-	}
 	file := storage.SwapFile(p.DataDir)
-	if err := writeFile(file+unwritten, append(text, '\n'), p.heir); err != nil {
+	if err := writeJSON(file+unwritten, l, p.heir); err != nil {
 		return fmt.Errorf("write down what is to be exchanged: %w", err)
 	}
-	if err := p.step("begin"); err != nil {
+	if err := p.before("begin"); err != nil {
 		return err
 	}
 	if err := os.Rename(file+unwritten, file); err != nil {
@@ -72,7 +68,7 @@ func (l *plan) swap(p *restorer) (Restored, error) {
 		err = p.Placed(r, l.Memo)
 	}
 	if err == nil {
-		err = p.step("done")
+		err = p.before("done")
 	}
 	if err == nil {
 		err = os.Remove(storage.SwapFile(p.DataDir))
@@ -97,7 +93,7 @@ func (l *plan) exchange(p *restorer, module string) error {
 	if at < 0 {
 		return fmt.Errorf("%s does not say which store of module %s was restored", storage.SwapFile(p.DataDir), module)
 	}
-	if err := p.step("remember " + module); err != nil {
+	if err := p.before("remember " + module); err != nil {
 		return err
 	}
 	return storage.RecordStore(p.DataDir, module, l.Stores[at].StoreID)
@@ -125,7 +121,7 @@ func (l *plan) place(p *restorer, module string) error {
 	if err := storage.SyncDir(p.DataDir); err != nil {
 		return err
 	}
-	if err := p.step("place " + module); err != nil {
+	if err := p.before("place " + module); err != nil {
 		return err
 	}
 	if err := os.Rename(staged, place); err != nil {
@@ -160,7 +156,7 @@ func (l *plan) moveAway(p *restorer, name string) error {
 	if _, err := os.Lstat(to); !errors.Is(err, fs.ErrNotExist) {
 		return errors.Join(fmt.Errorf("%s is in the way", to), err)
 	}
-	if err := p.step("move " + name); err != nil {
+	if err := p.before("move " + name); err != nil {
 		return err
 	}
 	if err := os.Rename(from, to); err != nil {

@@ -82,7 +82,7 @@ func take(ctx context.Context, p Params, t *target) (Manifest, error) {
 			return Manifest{}, fmt.Errorf("copy of module %s: %w", m.Stores[i].Module, p.damaged(m.Stores[i].Module, err))
 		}
 	}
-	if err := m.write(t.partial, p.heir); err != nil {
+	if err := writeJSON(filepath.Join(t.partial, manifestFile), m, p.heir); err != nil {
 		return Manifest{}, err
 	}
 	return m, t.give(m, p.heir)

@@ -29,17 +29,7 @@ func Verify(ctx context.Context, dir string) (Manifest, error) {
 // verify looks at the given files of a backup only.
 func verify(ctx context.Context, dir string, stores []Store) error {
 	for _, s := range stores {
-		path := filepath.Join(dir, s.File)
-		sum, bytes, err := digest(ctx, path, io.Discard)
-		switch {
-		case err != nil:
-			return bad(dir, err)
-		case bytes != s.Bytes:
-			return bad(dir, fmt.Errorf("%s has %d bytes and not %d", s.File, bytes, s.Bytes))
-		case sum != s.SHA256:
-			return bad(dir, fmt.Errorf("%s was changed: its SHA-256 is %s and not %s", s.File, sum, s.SHA256))
-		}
-		if err := examine(ctx, path, s); err != nil {
+		if err := examine(ctx, filepath.Join(dir, s.File), s); err != nil {
 			return bad(dir, err)
 		}
 	}
@@ -48,6 +38,14 @@ func verify(ctx context.Context, dir string, stores []Store) error {
 
 // examine has the database look at a file and compares what it holds with what it should.
 func examine(ctx context.Context, path string, s Store) error {
+	switch sum, bytes, err := digest(ctx, path, io.Discard); {
+	case err != nil:
+		return err
+	case bytes != s.Bytes:
+		return fmt.Errorf("%s has %d bytes and not %d", s.File, bytes, s.Bytes)
+	case sum != s.SHA256:
+		return fmt.Errorf("%s was changed: its SHA-256 is %s and not %s", s.File, sum, s.SHA256)
+	}
 	has, err := storage.Examine(ctx, path, s.Module)
 	switch {
 	case err != nil:

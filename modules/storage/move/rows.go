@@ -24,10 +24,9 @@ type source struct {
 	table *table
 	rows  *sql.Rows
 	// row is the present one, and into are pointers to its values.
-	row   []any
-	into  []any
-	key   int
-	shard bool
+	row  []any
+	into []any
+	key  int
 	// convert is forServer or forFile, or nil when the rows are only summed up.
 	convert converter
 	// values are those of the present row for the other side.
@@ -63,8 +62,15 @@ func read(ctx context.Context, db storage.DBTX, t *table, as func(column) string
 	return s, nil
 }
 
-func fromFile(c column) string   { return inFile(quoted(c.name)) }
-func fromServer(c column) string { return c.kind.onServer(quoted(c.name)) }
+// fromFile returns the SQL expression that selects a column from SQLite. The unary plus hides the column's declared type from the
+// driver, which then returns the value as it is stored.
+func fromFile(c column) string { return "+" + quoted(c.name) }
+
+// fromServer returns the SQL expression that selects a column from PostgreSQL.
+func fromServer(c column) string { return quoted(c.name) + casts[c.kind] }
+
+// casts holds the cast with which a kind of column is selected from PostgreSQL. The other kinds need none.
+var casts = map[kind]string{isText: "::text", isDecimal: "::text", isDocument: "::text", isInteger: "::int8", isFloat: "::float8"}
 
 // Next goes to the next row that can be copied. It reads on after one that cannot, so that Err names every column.
 func (s *source) Next() bool {
@@ -124,7 +130,7 @@ func (s *source) rowName() string {
 
 // Values returns the present row.
 func (s *source) Values() ([]any, error) {
-	if !s.shard {
+	if !s.table.shard {
 		return s.values, nil
 	}
 	key, _ := s.row[s.key].(string)
@@ -168,13 +174,13 @@ func toServer(ctx context.Context, file storage.DBTX, server *sql.Conn, t *table
 	if err != nil {
 		return nil, err
 	}
-	columns := make([]string, 0, len(t.columns)+1)
+	var columns []string
 	for _, c := range t.columns {
 		columns = append(columns, c.name)
 	}
-	if s.shard = t.shard; s.shard {
+	if t.shard {
 		columns = append(columns, shard)
-		s.key = slices.IndexFunc(t.columns, func(c column) bool { return c.name == "key" })
+		s.key = slices.Index(columns, "key")
 	}
 	if err := postgres.CopyInto(ctx, server, t.name, columns, s); err != nil && s.Err() == nil { // else the server only repeats that
 		return nil, errors.Join(fmt.Errorf("fill table %s: %w", t.name, err), s.rows.Close())
@@ -192,11 +198,6 @@ func toFile(ctx context.Context, server, file storage.DBTX, t *table) (_ *sum, e
 	}
 	row := "(" + strings.TrimSuffix(strings.Repeat("?, ", len(t.columns)), ", ") + ")"
 	text := "INSERT INTO " + quoted(t.name) + " (" + strings.Join(t.names(), ", ") + ") VALUES " + row
-	one, err := file.PrepareContext(ctx, text)
-	if err != nil {
-		return nil, fmt.Errorf("fill table %s: %w", t.name, err)
-	}
-	defer func() { err = errors.Join(err, one.Close()) }()
 	many, err := file.PrepareContext(ctx, text+strings.Repeat(", "+row, perInsert-1))
 	if err != nil {
 		return nil, fmt.Errorf("fill table %s: %w", t.name, err)
@@ -219,7 +220,7 @@ func toFile(ctx context.Context, server, file storage.DBTX, t *table) (_ *sum, e
 		batch = batch[:0]
 	}
 	for rest := range slices.Chunk(batch, n) {
-		if _, err := one.ExecContext(ctx, rest...); err != nil {
+		if _, err := file.ExecContext(ctx, text, rest...); err != nil {
 			return nil, fmt.Errorf("fill table %s: %w", t.name, err)
 		}
 	}

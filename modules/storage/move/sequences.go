@@ -19,26 +19,19 @@ type sequence struct {
 
 // sequencesOf returns those of serial and identity columns, those in defaults, and that of deliveries.
 func sequencesOf(ctx context.Context, server storage.DBTX) (found []sequence, err error) {
-	rows, err := server.QueryContext(ctx, `SELECT s.seqrelid::regclass::text, c.relname::text, a.attname::text
+	const query = `SELECT s.seqrelid::regclass::text, c.relname::text, a.attname::text
 		FROM (SELECT objid, refobjid, refobjsubid FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype IN ('a', 'i')
 			UNION SELECT d.refobjid, f.adrelid, f.adnum FROM pg_attrdef f JOIN pg_depend d ON d.classid = 'pg_attrdef'::regclass AND d.objid = f.oid
 		) AS uses (sequence, relation, attribute)
 			JOIN pg_sequence s ON s.seqrelid = uses.sequence AND s.seqincrement > 0 JOIN pg_class c ON c.oid = uses.relation
 			JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum = uses.attribute AND a.atttypid IN ('int2'::regtype, 'int4'::regtype, 'int8'::regtype)
 			JOIN pg_namespace n ON n.oid = c.relnamespace AND n.nspname = current_schema()
-		UNION ALL SELECT relname::text, 'deliveries', 'id' FROM pg_class WHERE oid = to_regclass(format('%I.delivery_ids', current_schema()))`)
-	if err != nil {
+		UNION ALL SELECT relname::text, 'deliveries', 'id' FROM pg_class WHERE oid = to_regclass(format('%I.delivery_ids', current_schema()))`
+	var s sequence
+	if err := forEachRow(ctx, server, query, []any{&s.name, &s.table, &s.column}, func() { found = append(found, s) }); err != nil {
 		return nil, fmt.Errorf("look for sequences: %w", err)
 	}
-	defer func() { _ = rows.Close() }() // rows.Err has told
-	for rows.Next() {
-		var s sequence
-		if err := rows.Scan(&s.name, &s.table, &s.column); err != nil {
-			return nil, err
-		}
-		found = append(found, s)
-	}
-	return found, rows.Err()
+	return found, nil
 }
 
 // counted reports whether the file can have a counter for the column, and where that is. A table without AUTOINCREMENT ignores it.

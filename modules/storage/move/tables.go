@@ -47,7 +47,7 @@ const (
 
 // serverTables returns the tables in a module's schema.
 func serverTables(ctx context.Context, db storage.DBTX, module string) ([]*table, error) {
-	rows, err := db.QueryContext(ctx, `SELECT c.relname::text, a.attname::text, t.typname::text, format_type(t.oid, NULL),
+	const query = `SELECT c.relname::text, a.attname::text, t.typname::text, format_type(t.oid, NULL),
 			CASE WHEN a.atttypmod < 0 THEN -1 WHEN t.typname = 'varchar' THEN a.atttypmod - 4
 				WHEN t.typname = 'numeric' THEN (a.atttypmod - 4) >> 16 ELSE a.atttypmod END,
 			(((a.atttypmod - 4) & 2047) # 1024) - 1024, a.attnotnull,
@@ -55,30 +55,23 @@ func serverTables(ctx context.Context, db storage.DBTX, module string) ([]*table
 		FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 			JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated = ''
 			JOIN pg_type t ON t.oid = a.atttypid
-		WHERE n.nspname = current_schema() AND c.relkind = 'r' ORDER BY c.relname, a.attname`)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = rows.Close() }() // rows.Err has told
+		WHERE n.nspname = current_schema() AND c.relkind = 'r' ORDER BY c.relname, a.attname`
 	var found []*table
-	for rows.Next() {
-		var name string
-		var c column
-		if err := rows.Scan(&name, &c.name, &c.typ, &c.declared, &c.length, &c.scale, &c.required, &c.key); err != nil {
-			return nil, err
-		}
+	var name string
+	var c column
+	err := forEachRow(ctx, db, query, []any{&name, &c.name, &c.typ, &c.declared, &c.length, &c.scale, &c.required, &c.key}, func() {
 		if len(found) == 0 || found[len(found)-1].name != name {
 			found = append(found, &table{module: module, name: name})
 		}
 		t := found[len(found)-1]
 		if name == deliveries && c.name == shard {
 			t.shard = true
-			continue
+			return
 		}
 		c.kind = kinds[c.typ]
 		t.columns = append(t.columns, c)
-	}
-	return slices.DeleteFunc(found, func(t *table) bool { return slices.Contains(ofServer, t.name) || t.isBook() }), rows.Err()
+	})
+	return slices.DeleteFunc(found, func(t *table) bool { return slices.Contains(ofServer, t.name) || t.isBook() }), err
 }
 
 func (t *table) unlike(reason string) error {
@@ -102,6 +95,22 @@ func (t *table) names() []string {
 		names[i] = quoted(c.name)
 	}
 	return names
+}
+
+// forEachRow runs a query. For each row of the result, it scans the row into dest and then calls visit.
+func forEachRow(ctx context.Context, db storage.DBTX, query string, dest []any, visit func()) error {
+	rows, err := db.QueryContext(ctx, query)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = rows.Close() }() // rows.Err reports any error
+	for rows.Next() {
+		if err := rows.Scan(dest...); err != nil {
+			return err
+		}
+		visit()
+	}
+	return rows.Err()
 }
 
 func quoted(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
@@ -166,22 +175,15 @@ func (c column) mismatch(toFile bool) string {
 
 // fileTables returns the tables of a file by their names.
 func fileTables(ctx context.Context, file storage.DBTX, module string) (map[string]*table, error) {
-	rows, err := file.QueryContext(ctx, `SELECT t.name, c.name, c.type FROM sqlite_schema t, pragma_table_info(t.name) c
-		WHERE t.type = 'table' AND t.name NOT LIKE 'sqlite\_%' ESCAPE '\' ORDER BY t.name, c.name`)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = rows.Close() }() // rows.Err has told
+	const query = `SELECT t.name, c.name, c.type FROM sqlite_schema t, pragma_table_info(t.name) c
+		WHERE t.type = 'table' AND t.name NOT LIKE 'sqlite\_%' ESCAPE '\' ORDER BY t.name, c.name`
 	found := make(map[string]*table)
-	for rows.Next() {
-		var name, col, declared string
-		if err := rows.Scan(&name, &col, &declared); err != nil {
-			return nil, err
-		}
+	var name, col, declared string
+	err := forEachRow(ctx, file, query, []any{&name, &col, &declared}, func() {
 		if found[name] == nil {
 			found[name] = &table{module: module, name: name}
 		}
 		found[name].columns = append(found[name].columns, column{name: col, inFile: portable.ParseType(declared)})
-	}
-	return found, rows.Err()
+	})
+	return found, err
 }

@@ -13,6 +13,7 @@ import (
 
 	"holon/modules/storage"
 	"holon/modules/storage/internal/presence"
+	"holon/transport/wake"
 )
 
 func (c *moduleCopy) toFiles(ctx context.Context) (err error) {
@@ -125,10 +126,8 @@ func (c *moduleCopy) checkStopped(ctx context.Context) error {
 			c.Tell("waiting for the lease of node " + strings.Join(presence.Names(nodes), ", ") + " to end")
 			told = true
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(lookEvery):
+		if err := wake.Sleep(ctx, lookEvery); err != nil {
+			return err
 		}
 	}
 }

@@ -41,23 +41,6 @@ var kinds = map[string]kind{
 	"timestamptz": isTime, "timestamp": isTime, "date": isDate, "numeric": isDecimal, "jsonb": isDocument,
 }
 
-// onServer is how a statement asks the server for a column.
-func (k kind) onServer(column string) string {
-	switch k {
-	case isText, isDecimal, isDocument:
-		return column + "::text"
-	case isInteger:
-		return column + "::int8"
-	case isFloat:
-		return column + "::float8"
-	default:
-		return column
-	}
-}
-
-// inFile is how a statement asks a file for a column: as it was written, whatever the column's type is called.
-func inFile(column string) string { return "+" + column }
-
 // value returns what a column holds in one form for both sides. It refuses what has no equal in that form.
 func (c column) value(v any) (any, error) {
 	if v == nil {

@@ -8,7 +8,7 @@ import (
 	"io"
 	"net"
 	"regexp"
-	"sync"
+	"sync/atomic"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -109,29 +109,21 @@ var badSetting = map[string]bool{"42704": true, "22023": true, "42601": true, "5
 var poolerRefusal = regexp.MustCompile(`authentication failed|^no such (user|database)|" does not exist$|^unsupported startup parameter|^SSL required`)
 
 // IsUnique reports whether a unique index had the value already.
-func IsUnique(err error) bool {
-	e, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && e.Code == "23505"
-}
+func IsUnique(err error) bool { return codeOf(err) == "23505" }
 
 // IsNotText reports whether the server has refused a string with a NUL or with invalid UTF-8. SQLite keeps such strings.
-func IsNotText(err error) bool {
-	e, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && (e.Code == "22021" || e.Code == "22P05")
-}
+func IsNotText(err error) bool { return codeOf(err) == "22021" || codeOf(err) == "22P05" }
 
 // IsThere reports whether somebody has made the same row, table or type at the same moment. IF NOT EXISTS does not keep a statement from that:
 // it depends on the moment which of the server's indexes, or which check, finds it.
 func IsThere(err error) bool {
-	e, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && (e.Code == "23505" || e.Code == "42710" || e.Code == "42P07")
+	return IsUnique(err) || codeOf(err) == "42710" || codeOf(err) == "42P07"
 }
 
 // Seen is the first error that the server gave to the statements of a context. A module may have put an error of its own in the
 // place of that one, or nothing.
 type Seen struct {
-	mu  sync.Mutex
-	err error
+	first atomic.Pointer[error]
 }
 
 type seenKey struct{}
@@ -142,32 +134,18 @@ func Watch(ctx context.Context) (context.Context, *Seen) {
 	return context.WithValue(ctx, seenKey{}, s), s
 }
 
-// Forget has what a context's statements have met with not count: the work begins anew.
-func Forget(ctx context.Context) {
-	if s, watched := ctx.Value(seenKey{}).(*Seen); watched {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.err = nil
-	}
-}
-
 // Err returns what was seen, nil for nothing.
 func (s *Seen) Err() error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.err
+	if err := s.first.Load(); err != nil {
+		return *err
+	}
+	return nil
 }
 
 // see notes the error of a statement for whoever watches its context.
 func see(ctx context.Context, err error) {
-	s, watched := ctx.Value(seenKey{}).(*Seen)
-	if !watched {
-		return
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.err == nil {
-		s.err = err
+	if s, watched := ctx.Value(seenKey{}).(*Seen); watched {
+		s.first.CompareAndSwap(nil, &err)
 	}
 }
 

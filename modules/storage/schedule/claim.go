@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holon/modules/storage"
+	"holon/transport/wake"
 )
 
 // Where a server has the module's data, several nodes have the same book. The one that holds a schedule's claim keeps it, as the only node
@@ -96,22 +97,17 @@ func (b *Scheduler) hold(ctx context.Context, e *entry, sent time.Time) {
 	}()
 	beside.Go(func() { b.watch(working, turn, e) })
 	beside.Go(func() {
-		tick := time.NewTicker(claimEvery)
-		defer tick.Stop()
-		for {
-			select {
-			case <-working.Done():
-				return
-			case <-tick.C:
-			}
+		renewing, stopRenewing := context.WithCancel(working)
+		defer stopRenewing()
+		wake.Every(renewing, claimEvery, func(ctx context.Context) {
 			sent := time.Now()
-			if err := b.renewClaim(working, e, turn.Err() == nil); err == nil {
+			if err := b.renewClaim(ctx, e, turn.Err() == nil); err == nil {
 				expiry.Reset(safeFor(sent))
 			} else if errors.Is(err, errClaimLost) {
 				end(errClaimLost)
-				return
+				stopRenewing()
 			}
-		}
+		})
 	})
 	b.keep(turn, e)
 	if ctx.Err() == nil {
@@ -137,9 +133,7 @@ func (b *Scheduler) renewClaim(ctx context.Context, e *entry, begins bool) error
 // watch warns of a run that is still working when its time to return is over.
 func (b *Scheduler) watch(working, turn context.Context, e *entry) {
 	<-turn.Done()
-	select {
-	case <-working.Done():
-	case <-time.After(windDown):
+	if wake.Sleep(working, windDown) == nil {
 		b.log.Warn("scheduled work has not returned since its context ended, and may overlap with a run on another node",
 			"schedule", e.Name, "err", context.Cause(turn))
 	}

@@ -16,6 +16,7 @@ import (
 
 	"holon/modules/storage"
 	"holon/modules/storage/internal/upkeep"
+	"holon/transport/wake"
 )
 
 // Schedule describes work that runs at calendar times. modules.Schedules takes a list of them.
@@ -142,10 +143,7 @@ func (b *Scheduler) States(ctx context.Context) ([]State, error) {
 func (b *Scheduler) Run(name string) bool {
 	for _, e := range b.list {
 		if e.Name == name {
-			select {
-			case e.asked <- struct{}{}:
-			default: // it is about to
-			}
+			wake.Notify(e.asked)
 			return true
 		}
 	}

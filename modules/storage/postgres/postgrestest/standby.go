@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holon/modules/internal/pgserver"
+	"holon/transport/wake"
 )
 
 // Pair is a primary whose commits wait for a synchronous standby.
@@ -38,10 +39,7 @@ func (p *Pair) CancelWaits(t testing.TB) (stop func()) {
 		for ctx.Err() == nil {
 			// It fails while the primary is down, and then nothing waits.
 			_ = p.Primary.process.Exec(`SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'`)
-			select {
-			case <-ctx.Done():
-			case <-time.After(50 * time.Millisecond):
-			}
+			_ = wake.Sleep(ctx, 50*time.Millisecond) // the loop checks ctx
 		}
 	})
 	stop = func() { cancel(); running.Wait() }
