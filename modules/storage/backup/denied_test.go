@@ -14,8 +14,8 @@ import (
 	"holon/modules/storage/backup"
 )
 
-// closedFolder returns a folder that this process may not write to, whoever it is.
-func closedFolder(t *testing.T) string {
+// unwritableFolder returns a folder that this process may not write to, whoever it is.
+func unwritableFolder(t *testing.T) string {
 	t.Helper()
 	if os.Geteuid() == 0 {
 		if runtime.GOOS != "linux" {
@@ -32,7 +32,7 @@ func closedFolder(t *testing.T) string {
 func TestTakeWhereTheNodeMayNotWrite(t *testing.T) {
 	t.Parallel()
 	p := params(t, openStore(t, "alpha", t.TempDir()))
-	p.To = filepath.Join(closedFolder(t), "holon-monday")
+	p.To = filepath.Join(unwritableFolder(t), "holon-monday")
 	_, err := backup.Take(t.Context(), p)
 	var target *backup.TargetError
 	require.ErrorAs(t, err, &target)
@@ -42,15 +42,15 @@ func TestTakeWhereTheNodeMayNotWrite(t *testing.T) {
 	require.Regexp(t, `; the node writes it itself, as (user .+ \()?uid `+strconv.Itoa(os.Geteuid()), err.Error())
 }
 
-func TestDenied(t *testing.T) {
+func TestExplainDenied(t *testing.T) {
 	t.Parallel()
 	for _, cause := range []error{syscall.EACCES, syscall.EPERM, syscall.EROFS} {
-		err := backup.Denied("/b/monday", &fs.PathError{Op: "mkdir", Path: "/b/monday.partial", Err: cause})
+		err := backup.ExplainDenied("/b/monday", &fs.PathError{Op: "mkdir", Path: "/b/monday.partial", Err: cause})
 		var target *backup.TargetError
 		require.ErrorAs(t, err, &target)
 		require.ErrorIs(t, err, cause)
-		require.Same(t, target, backup.Denied("/b", target), "said once")
+		require.Same(t, target, backup.ExplainDenied("/b", target), "said once")
 	}
-	require.Equal(t, syscall.ENOSPC, backup.Denied("/b", syscall.ENOSPC))
-	require.NoError(t, backup.Denied("/b", nil))
+	require.Equal(t, syscall.ENOSPC, backup.ExplainDenied("/b", syscall.ENOSPC))
+	require.NoError(t, backup.ExplainDenied("/b", nil))
 }

@@ -8,24 +8,24 @@ import (
 	"time"
 )
 
-// BadError says that a folder is no whole backup, or no longer.
-type BadError struct {
+// DamagedError says that a folder is no whole backup, or no longer.
+type DamagedError struct {
 	Dir string
 	Err error
 }
 
 // Error names the folder and what is wrong with it.
-func (e *BadError) Error() string { return fmt.Sprintf("backup %s is damaged: %v", e.Dir, e.Err) }
+func (e *DamagedError) Error() string { return fmt.Sprintf("backup %s is damaged: %v", e.Dir, e.Err) }
 
 // Unwrap returns what is wrong.
-func (e *BadError) Unwrap() error { return e.Err }
+func (e *DamagedError) Unwrap() error { return e.Err }
 
-// bad says what is wrong with the backup in dir. That nobody waits any more is nothing wrong with it.
-func bad(dir string, err error) error {
+// newDamagedError says what is wrong with the backup in dir. That nobody waits any more is nothing wrong with it.
+func newDamagedError(dir string, err error) error {
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("verify backup %s: %w", dir, err)
 	}
-	return &BadError{Dir: dir, Err: err}
+	return &DamagedError{Dir: dir, Err: err}
 }
 
 // TargetError says that a folder cannot become a backup.
@@ -41,8 +41,8 @@ func (e *TargetError) Error() string { return fmt.Sprintf("no backup to %s: %s",
 // Unwrap returns what the system said.
 func (e *TargetError) Unwrap() error { return e.Err }
 
-// RoomError says that a disk has no room.
-type RoomError struct {
+// NoSpaceError says that a disk has no room.
+type NoSpaceError struct {
 	Dir        string
 	Need, Free int64
 	// Journals says that Dir is a data dir, whose journals grow as long as copies are made of its databases.
@@ -50,7 +50,7 @@ type RoomError struct {
 }
 
 // Error names both numbers.
-func (e *RoomError) Error() string {
+func (e *NoSpaceError) Error() string {
 	text := fmt.Sprintf("not enough space in %s: %d bytes are needed and %d are free", e.Dir, e.Need, e.Free)
 	if e.Journals {
 		text += ", as its journals grow as long as the backup is copied"
@@ -58,9 +58,9 @@ func (e *RoomError) Error() string {
 	return text
 }
 
-// FinishedError says that a restore was refused after it had finished another, interrupted one: the data dir is not as
+// PriorRestoreFinishedError says that a restore was refused after it had finished another, interrupted one: the data dir is not as
 // it was before.
-type FinishedError struct {
+type PriorRestoreFinishedError struct {
 	// Dir is the data dir, and From the backup that it is as of.
 	Dir, From string
 	TakenAt   time.Time
@@ -69,13 +69,13 @@ type FinishedError struct {
 }
 
 // Error says first what was done.
-func (e *FinishedError) Error() string {
+func (e *PriorRestoreFinishedError) Error() string {
 	return fmt.Sprintf("an interrupted restore was finished first, and %s is now as of the backup %s, taken at %s: %v",
 		e.Dir, e.From, e.TakenAt.Format(time.RFC3339), e.Err)
 }
 
 // Unwrap returns why nothing more was done.
-func (e *FinishedError) Unwrap() error { return e.Err }
+func (e *PriorRestoreFinishedError) Unwrap() error { return e.Err }
 
 // ExistsError says that a data dir holds what a restore was not told to replace.
 type ExistsError struct {

@@ -19,13 +19,13 @@ import (
 )
 
 // createFile creates a file with mode 0600, calls write, sets the owner and syncs the file. The caller must sync the folder.
-func createFile(path string, heir storage.FileOwner, write func(io.Writer) error) error {
+func createFile(path string, owner storage.FileOwner, write func(io.Writer) error) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
 	if err = write(f); err == nil {
-		err = heir.Give(f)
+		err = owner.Give(f)
 	}
 	if err == nil {
 		err = f.Sync()
@@ -34,47 +34,47 @@ func createFile(path string, heir storage.FileOwner, write func(io.Writer) error
 }
 
 // writeJSON creates a file, as createFile does, that holds v as indented JSON.
-func writeJSON(path string, v any, heir storage.FileOwner) error {
-	return createFile(path, heir, func(w io.Writer) error {
+func writeJSON(path string, v any, owner storage.FileOwner) error {
+	return createFile(path, owner, func(w io.Writer) error {
 		encoder := json.NewEncoder(w)
 		encoder.SetIndent("", "  ")
 		return encoder.Encode(v)
 	})
 }
 
-// digest reads a file and writes it to w, and returns its SHA-256 and size.
-func digest(ctx context.Context, path string, w io.Writer) (sum string, bytes int64, err error) {
+// hashFile reads a file and writes it to w, and returns its SHA-256 and size.
+func hashFile(ctx context.Context, path string, w io.Writer) (sum string, bytes int64, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return "", 0, err
 	}
 	defer func() { _ = f.Close() }() // it only read
 	h := sha256.New()
-	bytes, err = io.CopyBuffer(io.MultiWriter(h, w), struct{ io.Reader }{patient{ctx, f}}, make([]byte, 1<<20))
+	bytes, err = io.CopyBuffer(io.MultiWriter(h, w), struct{ io.Reader }{contextReader{ctx, f}}, make([]byte, 1<<20))
 	if err != nil {
 		return "", 0, fmt.Errorf("read %s: %w", path, err)
 	}
 	return hex.EncodeToString(h.Sum(nil)), bytes, nil
 }
 
-// patient reads until its context ends.
-type patient struct {
+// contextReader reads until its context ends.
+type contextReader struct {
 	ctx context.Context
 	r   io.Reader
 }
 
-func (p patient) Read(b []byte) (int, error) {
-	if err := p.ctx.Err(); err != nil {
+func (c contextReader) Read(b []byte) (int, error) {
+	if err := c.ctx.Err(); err != nil {
 		return 0, err
 	}
-	return p.r.Read(b)
+	return c.r.Read(b)
 }
 
 // copyFile copies a store's file to a new one, on disk when it returns, and fails when what it read is not what the
 // manifest says: whatever was verified before, this is what will be used.
-func copyFile(ctx context.Context, from, to string, s Store, heir storage.FileOwner) error {
-	return createFile(to, heir, func(w io.Writer) error {
-		sum, bytes, err := digest(ctx, from, w)
+func copyFile(ctx context.Context, from, to string, s Store, owner storage.FileOwner) error {
+	return createFile(to, owner, func(w io.Writer) error {
+		sum, bytes, err := hashFile(ctx, from, w)
 		if err == nil && (sum != s.SHA256 || bytes != s.Bytes) {
 			err = fmt.Errorf("%s changed while it was copied", from)
 		}
@@ -82,32 +82,32 @@ func copyFile(ctx context.Context, from, to string, s Store, heir storage.FileOw
 	})
 }
 
-// checkRoom fails when the disk that holds dir has no room for so many bytes and a little more: journals, manifests,
+// checkFreeSpace fails when the disk that holds dir has no room for so many bytes and a little more: journals, manifests,
 // and what the file system keeps for itself.
-func checkRoom(dir string, bytes, reserve int64) error {
+func checkFreeSpace(dir string, bytes, reserve int64) error {
 	free, err := storage.Free(dir)
 	if err != nil {
 		return err
 	}
 	if need := bytes + bytes/64 + 1<<20 + reserve; free < need {
-		return &RoomError{Dir: dir, Need: need, Free: free}
+		return &NoSpaceError{Dir: dir, Need: need, Free: free}
 	}
 	return nil
 }
 
-// roomless says so when what failed below dir has met a full disk: few of the errors that come of it do.
-func roomless(dir string, err error) error {
-	if _, told := errors.AsType[*RoomError](err); told || err == nil {
+// explainFullDisk says so when what failed below dir has met a full disk: few of the errors that come of it do.
+func explainFullDisk(dir string, err error) error {
+	if _, isNoSpace := errors.AsType[*NoSpaceError](err); isNoSpace || err == nil {
 		return err
 	}
-	if room := checkRoom(dir, 0, 0); room != nil {
-		return fmt.Errorf("%w: %w", room, err)
+	if spaceErr := checkFreeSpace(dir, 0, 0); spaceErr != nil {
+		return fmt.Errorf("%w: %w", spaceErr, err)
 	}
 	return err
 }
 
-// filesOf returns the names of a module's files, the database first.
-func filesOf(module string) []string {
+// moduleFileNames returns the names of a module's files, the database first.
+func moduleFileNames(module string) []string {
 	names := []string{storage.FileOf(module)}
 	for _, suffix := range storage.Suffixes {
 		names = append(names, storage.FileOf(module)+suffix)
@@ -115,8 +115,8 @@ func filesOf(module string) []string {
 	return names
 }
 
-// isStore reports whether a name is that of a module's database or of a file that belongs to one.
-func isStore(name string) bool {
+// isStoreFile reports whether a name is that of a module's database or of a file that belongs to one.
+func isStoreFile(name string) bool {
 	for _, suffix := range append(storage.Suffixes[:], "") {
 		if module, ok := strings.CutSuffix(name, storage.FileOf("")+suffix); ok && storage.IsModule(module) {
 			return true
@@ -125,16 +125,16 @@ func isStore(name string) bool {
 	return false
 }
 
-// removeOurs removes the entries of a folder that are ours and leaves those that are kept. When there is another it removes
+// removeKnownFiles removes the entries of a folder that are ours and leaves those that are kept. When there is another it removes
 // nothing and returns its name.
-func removeOurs(dir string, ours func(name string) bool, kept ...string) (foreign string, err error) {
+func removeKnownFiles(dir string, isKnown func(name string) bool, keep ...string) (unknownFile string, err error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return "", err
 	}
-	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool { return slices.Contains(kept, e.Name()) })
+	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool { return slices.Contains(keep, e.Name()) })
 	for _, e := range entries {
-		if !ours(e.Name()) {
+		if !isKnown(e.Name()) {
 			return e.Name(), nil
 		}
 	}
@@ -146,9 +146,9 @@ func removeOurs(dir string, ours func(name string) bool, kept ...string) (foreig
 	return "", nil
 }
 
-// within reports whether path is the folder or lies below it, by whatever name. What is not there is not within.
-func within(path, folder string) (bool, error) {
-	there, err := os.Stat(folder)
+// isInside reports whether path is the folder or lies below it, by whatever name. What is not there is not within.
+func isInside(path, folder string) (bool, error) {
+	folderInfo, err := os.Stat(folder)
 	if err == nil {
 		path, err = filepath.EvalSymlinks(path)
 	}
@@ -157,7 +157,7 @@ func within(path, folder string) (bool, error) {
 	}
 	for err == nil {
 		var info os.FileInfo
-		if info, err = os.Stat(path); err == nil && os.SameFile(info, there) {
+		if info, err = os.Stat(path); err == nil && os.SameFile(info, folderInfo) {
 			return true, nil
 		}
 		if path == filepath.Dir(path) {
@@ -171,8 +171,8 @@ func within(path, folder string) (bool, error) {
 	return false, nil
 }
 
-// inode returns the number that a file keeps under whatever name on its disk.
-func inode(path string) (uint64, error) {
+// inodeNumber returns the number that a file keeps under whatever name on its disk.
+func inodeNumber(path string) (uint64, error) {
 	info, err := os.Lstat(path)
 	if err != nil {
 		return 0, err

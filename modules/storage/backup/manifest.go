@@ -22,8 +22,8 @@ const Format = 1
 
 const (
 	manifestFile = "manifest.json"
-	// maxManifest bounds what is read of a manifest, in bytes: a hundred times what fifty modules come to.
-	maxManifest = 4 << 20
+	// maxManifestBytes bounds what is read of a manifest, in bytes: a hundred times what fifty modules come to.
+	maxManifestBytes = 4 << 20
 )
 
 // Manifest is what a backup says of itself.
@@ -78,21 +78,21 @@ func (m Manifest) Modules() []string {
 func Read(dir string) (m Manifest, err error) {
 	f, err := os.Open(filepath.Join(dir, manifestFile))
 	if err != nil {
-		return Manifest{}, bad(dir, err)
+		return Manifest{}, newDamagedError(dir, err)
 	}
-	text, err := io.ReadAll(io.LimitReader(f, maxManifest+1))
+	text, err := io.ReadAll(io.LimitReader(f, maxManifestBytes+1))
 	if err = errors.Join(err, f.Close()); err == nil {
 		m, err = Parse(text)
 	}
 	if err != nil {
-		return Manifest{}, bad(dir, fmt.Errorf("read %s: %w", manifestFile, err))
+		return Manifest{}, newDamagedError(dir, fmt.Errorf("read %s: %w", manifestFile, err))
 	}
 	return m, nil
 }
 
 // Parse reads a manifest. It trusts nothing of it: names of files are those that this package gives.
 func Parse(text []byte) (m Manifest, err error) {
-	if len(text) > maxManifest {
+	if len(text) > maxManifestBytes {
 		return Manifest{}, errors.New("it is too large")
 	}
 	// The format first: another one may have other types in the same places.

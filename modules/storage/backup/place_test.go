@@ -18,7 +18,7 @@ import (
 // nobody owns the data dir of a node that root restores for.
 const nobody = 65534
 
-func requireNobodys(t *testing.T, dir string) {
+func requireOwnedByNobody(t *testing.T, dir string) {
 	t.Helper()
 	require.NoError(t, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 		require.NoError(t, err)
@@ -35,40 +35,40 @@ func TestRestoreByRoot(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can restore for a node of another user")
 	}
-	_, _, p := taken(t)
+	_, _, p := storesWithBackup(t)
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "alpha.db"), []byte("old"), 0o600))
 	require.NoError(t, os.Chown(dir, nobody, nobody))
 	require.NoError(t, os.Chown(filepath.Join(dir, "alpha.db"), nobody, nobody))
-	ask := backup.RestoreParams{From: p.To, DataDir: dir, Prepare: rearm}
-	_, err := backup.Restore(t.Context(), ask)
+	request := backup.RestoreParams{From: p.To, DataDir: dir, Prepare: rearm}
+	_, err := backup.Restore(t.Context(), request)
 	var exists *backup.ExistsError
 	require.ErrorAs(t, err, &exists)
-	require.Contains(t, names(t, dir), "alpha.lock")
-	requireNobodys(t, dir)
+	require.Contains(t, dirEntries(t, dir), "alpha.lock")
+	requireOwnedByNobody(t, dir)
 
-	ask.Replace = true
-	ask.Before(func(step string) error {
-		requireNobodys(t, dir)
+	request.Replace = true
+	request.BeforeStep(func(step string) error {
+		requireOwnedByNobody(t, dir)
 		if step == "place alpha" {
 			return errors.New("crash")
 		}
 		return nil
 	})
-	_, err = backup.Restore(t.Context(), ask)
+	_, err = backup.Restore(t.Context(), request)
 	require.ErrorContains(t, err, "crash")
 	require.FileExists(t, storage.SwapFile(dir))
-	ask.Before(nil)
-	r, err := backup.Restore(t.Context(), ask)
+	request.BeforeStep(nil)
+	r, err := backup.Restore(t.Context(), request)
 	require.NoError(t, err)
 	require.DirExists(t, r.Replaced)
-	requireNobodys(t, dir)
+	requireOwnedByNobody(t, dir)
 }
 
 // A restore removes what it finds in its own place, and a backup there would be gone before it is used.
-func TestRestoreFromItsOwnPlace(t *testing.T) {
+func TestRestoreFromTheStagingDir(t *testing.T) {
 	t.Parallel()
-	_, _, p := taken(t)
+	_, _, p := storesWithBackup(t)
 	dir := t.TempDir()
 	place := storage.RestoreDir(dir)
 	link := filepath.Join(t.TempDir(), "link")
@@ -94,7 +94,7 @@ func TestRestoreFromItsOwnPlace(t *testing.T) {
 
 func TestRestoreOfALinkedFile(t *testing.T) {
 	t.Parallel()
-	_, _, p := taken(t)
+	_, _, p := storesWithBackup(t)
 	dir := t.TempDir()
 	require.NoError(t, os.Symlink(filepath.Join(t.TempDir(), "alpha.db"), filepath.Join(dir, "alpha.db")))
 	_, err := backup.Restore(t.Context(), backup.RestoreParams{From: p.To, DataDir: dir, Replace: true})
@@ -104,7 +104,7 @@ func TestRestoreOfALinkedFile(t *testing.T) {
 }
 
 // What Prepare changes is kept twice until it is done.
-func TestRestoreHasRoomToPrepare(t *testing.T) {
+func TestRestoreNeedsSpaceForPrepare(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	a := openStore(t, "alpha", t.TempDir())
@@ -113,11 +113,11 @@ func TestRestoreHasRoomToPrepare(t *testing.T) {
 	m, err := backup.Take(t.Context(), p)
 	require.NoError(t, err)
 	root := smallDisk(t, int(m.Bytes()+m.Bytes()/2+2<<20))
-	ask := backup.RestoreParams{From: p.To, DataDir: filepath.Join(root, "data"), Prepare: rearm}
-	_, err = backup.Restore(t.Context(), ask)
-	var room *backup.RoomError
+	request := backup.RestoreParams{From: p.To, DataDir: filepath.Join(root, "data"), Prepare: rearm}
+	_, err = backup.Restore(t.Context(), request)
+	var room *backup.NoSpaceError
 	require.ErrorAs(t, err, &room)
-	ask.Prepare = nil
-	_, err = backup.Restore(t.Context(), ask)
+	request.Prepare = nil
+	_, err = backup.Restore(t.Context(), request)
 	require.NoError(t, err)
 }

@@ -37,17 +37,17 @@ type RestoreParams struct {
 	Fetch func(ctx context.Context, dir string) (Manifest, error)
 	// Placed is called when all files are in place, before a node can open them; it may be nil. After an error or a crash the
 	// next restore calls its own Placed again, with the Memo of the interrupted one.
-	Placed func(r Restored, memo json.RawMessage) error
+	Placed func(r RestoreResult, memo json.RawMessage) error
 	Memo   json.RawMessage
 	// Log may be nil.
 	Log *slog.Logger
 
-	// before is called by tests before each step of the exchange; an error ends the restore as a crash would.
-	before func(step string) error
+	// beforeStep is called by tests before each step of the exchange; an error ends the restore as a crash would.
+	beforeStep func(step string) error
 }
 
-// Restored is what a restore has done.
-type Restored struct {
+// RestoreResult is what a restore has done.
+type RestoreResult struct {
 	Manifest Manifest        `json:"manifest"`
 	Stores   []RestoredStore `json:"stores"`
 	// Replaced is the folder with the files that were there before, "" when there were none.
@@ -55,8 +55,8 @@ type Restored struct {
 	// Finished says that an earlier restore had been interrupted, and that this one did only what was left of it.
 	Finished bool `json:"finished,omitempty"`
 
-	// from is the backup.
-	from string
+	// backupDir is the backup.
+	backupDir string
 }
 
 // RestoredStore is one module's.
@@ -68,172 +68,172 @@ type RestoredStore struct {
 	Prepared map[string]int64 `json:"prepared,omitempty"`
 }
 
-// restoreLock lets one restore at a time work in a data dir. No module has this name.
-const restoreLock = ".restore.lock"
+// restoreLockFile lets one restore at a time work in a data dir. No module has this name.
+const restoreLockFile = ".restore.lock"
 
 // Restore puts the databases of a backup into a data dir. The backup is verified before, and all copies are ready before
 // the first file is exchanged; an error up to then leaves everything as it was. A restore that was interrupted while it
 // exchanged files is finished first, and when it was this same one that is all. What root makes in a data dir belongs to
 // the dir's owner.
 //
-// Errors: *BadError for a backup that is not good, *storage.LockedError when a module is in use, *ExistsError when there
-// is data and Replace is not set, *RoomError, *storage.UnfinishedRestoreError when it failed amid the exchange and has
-// to be run again, ctx's, Prepare's, and those of the file system. *FinishedError is around them when another restore
+// Errors: *DamagedError for a backup that is not good, *storage.LockedError when a module is in use, *ExistsError when there
+// is data and Replace is not set, *NoSpaceError, *storage.UnfinishedRestoreError when it failed amid the exchange and has
+// to be run again, ctx's, Prepare's, and those of the file system. *PriorRestoreFinishedError is around them when another restore
 // was finished first.
-func Restore(ctx context.Context, params RestoreParams) (r Restored, err error) {
-	p := &restorer{RestoreParams: params}
-	if p.Log == nil {
-		p.Log = slog.New(slog.DiscardHandler)
+func Restore(ctx context.Context, params RestoreParams) (result RestoreResult, err error) {
+	r := &restorer{RestoreParams: params}
+	if r.Log == nil {
+		r.Log = slog.New(slog.DiscardHandler)
 	}
-	if p.before == nil {
-		p.before = func(string) error { return nil }
+	if r.beforeStep == nil {
+		r.beforeStep = func(string) error { return nil }
 	}
-	if p.DataDir, err = filepath.Abs(p.DataDir); err == nil && p.Fetch == nil {
-		p.From, err = filepath.Abs(p.From)
+	if r.DataDir, err = filepath.Abs(r.DataDir); err == nil && r.Fetch == nil {
+		r.From, err = filepath.Abs(r.From)
 	}
 	if err != nil {
-		return Restored{}, fmt.Errorf("restore: %w", err)
+		return RestoreResult{}, fmt.Errorf("restore: %w", err)
 	}
-	if err := storage.MkdirAllSynced(p.DataDir); err != nil {
-		return Restored{}, fmt.Errorf("restore: make data dir: %w", err)
+	if err := storage.MkdirAllSynced(r.DataDir); err != nil {
+		return RestoreResult{}, fmt.Errorf("restore: make data dir: %w", err)
 	}
-	if p.heir, err = storage.FileOwnerOf(p.DataDir); err != nil {
-		return Restored{}, fmt.Errorf("restore: %w", err)
+	if r.owner, err = storage.FileOwnerOf(r.DataDir); err != nil {
+		return RestoreResult{}, fmt.Errorf("restore: %w", err)
 	}
-	if err := p.checkFrom(); err != nil {
-		return Restored{}, fmt.Errorf("restore: %w", err)
+	if err := r.checkBackupLocation(); err != nil {
+		return RestoreResult{}, fmt.Errorf("restore: %w", err)
 	}
-	lock, err := storage.Acquire(filepath.Join(p.DataDir, restoreLock), storage.ThisProcess(p.Node))
+	lock, err := storage.Acquire(filepath.Join(r.DataDir, restoreLockFile), storage.ThisProcess(r.Node))
 	if err != nil {
-		return Restored{}, fmt.Errorf("restore: %w", err)
+		return RestoreResult{}, fmt.Errorf("restore: %w", err)
 	}
 	defer func() { err = errors.Join(err, lock.Release()) }()
-	earlier, same, err := p.finish()
-	if r = earlier; err == nil && !same {
-		r, err = p.restore(ctx)
+	earlier, same, err := r.finishInterrupted()
+	if result = earlier; err == nil && !same {
+		result, err = r.restore(ctx)
 	}
-	if end := ctx.Err(); err != nil && end != nil && !errors.Is(err, end) {
-		err = fmt.Errorf("%w: %w", end, err) // the database says only that it was interrupted
+	if ctxErr := ctx.Err(); err != nil && ctxErr != nil && !errors.Is(err, ctxErr) {
+		err = fmt.Errorf("%w: %w", ctxErr, err) // the database says only that it was interrupted
 	}
 	if err != nil && earlier.Finished {
-		err = &FinishedError{Dir: p.DataDir, From: earlier.from, TakenAt: earlier.Manifest.TakenAt, Err: err}
+		err = &PriorRestoreFinishedError{Dir: r.DataDir, From: earlier.backupDir, TakenAt: earlier.Manifest.TakenAt, Err: err}
 	}
 	if err != nil {
-		return Restored{}, fmt.Errorf("restore: %w", err)
+		return RestoreResult{}, fmt.Errorf("restore: %w", err)
 	}
-	p.Log.Info("restored", "from", p.From, "data_dir", p.DataDir, "taken_at", r.Manifest.TakenAt, "replaced", r.Replaced)
-	return r, nil
+	r.Log.Info("restored", "from", r.From, "data_dir", r.DataDir, "taken_at", result.Manifest.TakenAt, "replaced", result.Replaced)
+	return result, nil
 }
 
 // restorer is one call of Restore. It verifies the backup, stages the copies, and then runs a plan that swaps them in.
 type restorer struct {
 	RestoreParams
-	// heir owns all files that the restore creates in the data dir.
-	heir storage.FileOwner
+	// owner owns all files that the restore creates in the data dir.
+	owner storage.FileOwner
 	// modules are the modules to restore, sorted by name.
 	modules []string
 	// manifest describes the whole backup. With Fetch, it is empty until the files have been fetched.
 	manifest Manifest
 }
 
-// checkFrom refuses a backup in the place where a restore keeps its work: it would be removed.
-func (p *restorer) checkFrom() error {
-	inside, err := within(p.From, storage.RestoreDir(p.DataDir))
+// checkBackupLocation refuses a backup in the place where a restore keeps its work: it would be removed.
+func (r *restorer) checkBackupLocation() error {
+	inside, err := isInside(r.From, storage.RestoreDir(r.DataDir))
 	if inside {
-		err = fmt.Errorf("the backup is in %s, where a restore keeps its work: move it", storage.RestoreDir(p.DataDir))
+		err = fmt.Errorf("the backup is in %s, where a restore keeps its work: move it", storage.RestoreDir(r.DataDir))
 	}
 	return err
 }
 
-// finish does what an interrupted restore has left to do, nothing when there is none, and reports whether it was what p
+// finishInterrupted does what an interrupted restore has left to do, nothing when there is none, and reports whether it was what p
 // asks for.
-func (p *restorer) finish() (_ Restored, same bool, err error) {
-	text, err := os.ReadFile(storage.SwapFile(p.DataDir))
+func (r *restorer) finishInterrupted() (_ RestoreResult, same bool, err error) {
+	text, err := os.ReadFile(storage.SwapFile(r.DataDir))
 	if errors.Is(err, fs.ErrNotExist) {
-		return Restored{}, false, nil
+		return RestoreResult{}, false, nil
 	}
-	var left plan
+	var interrupted swapPlan
 	if err == nil {
-		err = formats.Decode(storage.SwapFile(p.DataDir), text, storage.SwapFormat, &left)
+		err = formats.Decode(storage.SwapFile(r.DataDir), text, storage.SwapFormat, &interrupted)
 	}
 	if err != nil {
-		return Restored{}, false, fmt.Errorf("read what an interrupted restore has left to do: %w", err)
+		return RestoreResult{}, false, fmt.Errorf("read what an interrupted restore has left to do: %w", err)
 	}
-	locks, err := p.lockModules(left.Modules)
+	locks, err := r.lockModules(interrupted.Modules)
 	if err != nil {
-		return Restored{}, false, err
+		return RestoreResult{}, false, err
 	}
 	defer func() { err = errors.Join(err, releaseAll(locks)) }()
-	p.Log.Info("finishing an interrupted restore", "from", left.From, "modules", left.Modules)
-	r, err := left.swap(p)
+	r.Log.Info("finishing an interrupted restore", "from", interrupted.From, "modules", interrupted.Modules)
+	result, err := interrupted.execute(r)
 	if err != nil {
-		return Restored{}, false, err
+		return RestoreResult{}, false, err
 	}
-	r.Finished = true
-	if same = p.asks(&left); !same {
-		p.Log.Warn("finished an interrupted restore first", "from", left.From, "data_dir", p.DataDir,
-			"taken_at", r.Manifest.TakenAt, "replaced", r.Replaced)
+	result.Finished = true
+	if same = r.isSameRequest(&interrupted); !same {
+		r.Log.Warn("finished an interrupted restore first", "from", interrupted.From, "data_dir", r.DataDir,
+			"taken_at", result.Manifest.TakenAt, "replaced", result.Replaced)
 	}
-	r.from = left.From
-	return r, same, nil
+	result.backupDir = interrupted.From
+	return result, same, nil
 }
 
-// asks reports whether p is the request that l came from. A backup that is not there any more, or not at the moment,
+// isSameRequest reports whether p is the request that l came from. A backup that is not there any more, or not at the moment,
 // is not another one.
-func (p *restorer) asks(l *plan) bool {
-	wanted := slices.Sorted(slices.Values(p.Only))
+func (r *restorer) isSameRequest(plan *swapPlan) bool {
+	wanted := slices.Sorted(slices.Values(r.Only))
 	if len(wanted) == 0 {
-		wanted = l.Manifest.Modules()
+		wanted = plan.Manifest.Modules()
 	}
-	if p.From != l.From || !slices.Equal(slices.Compact(wanted), l.Modules) {
+	if r.From != plan.From || !slices.Equal(slices.Compact(wanted), plan.Modules) {
 		return false
 	}
-	if p.Fetch != nil {
+	if r.Fetch != nil {
 		return true
 	}
-	m, err := Read(p.From)
-	return err != nil || m.TakenAt.Equal(l.Manifest.TakenAt)
+	m, err := Read(r.From)
+	return err != nil || m.TakenAt.Equal(plan.Manifest.TakenAt)
 }
 
-func (p *restorer) restore(ctx context.Context) (_ Restored, err error) {
-	if err := p.selectModules(); err != nil {
-		return Restored{}, err
+func (r *restorer) restore(ctx context.Context) (_ RestoreResult, err error) {
+	if err := r.selectModules(); err != nil {
+		return RestoreResult{}, err
 	}
-	locks, err := p.lockModules(p.modules)
+	locks, err := r.lockModules(r.modules)
 	if err != nil {
-		return Restored{}, err
+		return RestoreResult{}, err
 	}
 	defer func() { err = errors.Join(err, releaseAll(locks)) }()
-	there, err := p.existing()
+	existing, err := r.existingFiles()
 	if err != nil {
-		return Restored{}, err
+		return RestoreResult{}, err
 	}
-	if len(there) > 0 && !p.Replace {
-		return Restored{}, &ExistsError{Dir: p.DataDir, Files: there}
+	if len(existing) > 0 && !r.Replace {
+		return RestoreResult{}, &ExistsError{Dir: r.DataDir, Files: existing}
 	}
-	if err := verify(ctx, p.From, p.selectedStores()); err != nil { // there are none yet with Fetch, which verifies its own files
-		return Restored{}, err
+	if err := verifyStores(ctx, r.From, r.selectedStores()); err != nil { // there are none yet with Fetch, which verifies its own files
+		return RestoreResult{}, err
 	}
 	// What an earlier restore left there had not been used for anything.
-	if err := p.clearStage(); err != nil {
-		return Restored{}, err
+	if err := r.removeStagingDir(); err != nil {
+		return RestoreResult{}, err
 	}
-	plan, err := p.stage(ctx)
+	plan, err := r.stage(ctx)
 	if err == nil {
-		err = plan.begin(p, len(there) > 0)
+		err = plan.save(r, len(existing) > 0)
 	}
 	if err != nil {
-		return Restored{}, errors.Join(roomless(p.DataDir, err), p.clearStage())
+		return RestoreResult{}, errors.Join(explainFullDisk(r.DataDir, err), r.removeStagingDir())
 	}
-	return plan.swap(p)
+	return plan.execute(r)
 }
 
-// existing lists the files of the modules in the data dir. A journal alone counts: beside another file than its own it
+// existingFiles lists the files of the modules in the data dir. A journal alone counts: beside another file than its own it
 // would be taken for that one's.
-func (p *restorer) existing() (found []string, err error) {
-	for _, m := range p.modules {
-		for _, name := range filesOf(m) {
-			info, err := os.Lstat(filepath.Join(p.DataDir, name))
+func (r *restorer) existingFiles() (files []string, err error) {
+	for _, m := range r.modules {
+		for _, name := range moduleFileNames(m) {
+			info, err := os.Lstat(filepath.Join(r.DataDir, name))
 			if errors.Is(err, fs.ErrNotExist) {
 				continue
 			}
@@ -242,70 +242,70 @@ func (p *restorer) existing() (found []string, err error) {
 			}
 			if !info.Mode().IsRegular() {
 				return nil, fmt.Errorf("%s is no regular file, and what belongs to it may be elsewhere: move it away yourself",
-					filepath.Join(p.DataDir, name))
+					filepath.Join(r.DataDir, name))
 			}
-			found = append(found, fmt.Sprintf("%s (%d bytes)", name, info.Size()))
+			files = append(files, fmt.Sprintf("%s (%d bytes)", name, info.Size()))
 		}
 	}
-	return found, nil
+	return files, nil
 }
 
 // stage copies the stores into the data dir, to where no module looks, and prepares them there.
-func (p *restorer) stage(ctx context.Context) (*plan, error) {
-	dir := storage.RestoreDir(p.DataDir)
+func (r *restorer) stage(ctx context.Context) (*swapPlan, error) {
+	dir := storage.RestoreDir(r.DataDir)
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make a folder for the copies: %w", err)
 	}
-	if err := p.heir.GiveDir(dir); err != nil {
+	if err := r.owner.GiveDir(dir); err != nil {
 		return nil, err
 	}
 	if err := storage.SpillTo(ctx, dir); err != nil {
 		return nil, err
 	}
-	copyTo := p.copyFromFolder
-	if p.Fetch != nil {
-		copyTo = p.fetch
+	copyTo := r.copyFromFolder
+	if r.Fetch != nil {
+		copyTo = r.fetch
 	}
 	if err := copyTo(ctx, dir); err != nil {
 		return nil, err
 	}
-	plan := &plan{
-		Swap:     storage.Swap{Mark: formats.Mark{Format: storage.SwapFormat, Release: p.Release}, From: p.From, Modules: p.modules},
-		Manifest: p.manifest, Staged: map[string]uint64{}, Memo: p.Memo,
+	plan := &swapPlan{
+		Swap:     storage.Swap{Mark: formats.Mark{Format: storage.SwapFormat, Release: r.Release}, From: r.From, Modules: r.modules},
+		Manifest: r.manifest, Staged: map[string]uint64{}, Memo: r.Memo,
 	}
-	for _, s := range p.selectedStores() {
-		done, err := p.stageOne(ctx, s)
+	for _, s := range r.selectedStores() {
+		restored, err := r.prepareCopy(ctx, s)
 		if err != nil {
 			return nil, err
 		}
-		if plan.Staged[s.Module], err = inode(filepath.Join(dir, s.File)); err != nil {
+		if plan.Staged[s.Module], err = inodeNumber(filepath.Join(dir, s.File)); err != nil {
 			return nil, err
 		}
-		plan.Stores = append(plan.Stores, done)
+		plan.Stores = append(plan.Stores, restored)
 	}
-	return plan, errors.Join(storage.SyncDir(dir), storage.SyncDir(p.DataDir))
+	return plan, errors.Join(storage.SyncDir(dir), storage.SyncDir(r.DataDir))
 }
 
-func (p *restorer) stageOne(ctx context.Context, s Store) (RestoredStore, error) {
-	path := filepath.Join(storage.RestoreDir(p.DataDir), s.File)
-	done := RestoredStore{Module: s.Module}
+func (r *restorer) prepareCopy(ctx context.Context, s Store) (RestoredStore, error) {
+	path := filepath.Join(storage.RestoreDir(r.DataDir), s.File)
+	restored := RestoredStore{Module: s.Module}
 	err := storage.Edit(ctx, path, s.Module, func(ctx context.Context, tx storage.DBTX) (err error) {
 		// The store that the backup was taken of may still be somewhere, with more in it. They must not pass for each other.
-		if done.StoreID, err = storage.AssignNewID(ctx, path, s.Module, tx); err == nil && p.Prepare != nil {
-			done.Prepared, err = p.Prepare(ctx, s.Module, tx)
+		if restored.StoreID, err = storage.AssignNewID(ctx, path, s.Module, tx); err == nil && r.Prepare != nil {
+			restored.Prepared, err = r.Prepare(ctx, s.Module, tx)
 		}
 		return err
 	})
 	if err != nil {
 		return RestoredStore{}, fmt.Errorf("prepare module %s: %w", s.Module, err)
 	}
-	return done, nil
+	return restored, nil
 }
 
-// clearStage removes the folder of a restore with what one keeps in it. A folder with anything else stays: it may be all
+// removeStagingDir removes the folder of a restore with what one keeps in it. A folder with anything else stays: it may be all
 // that somebody has of it.
-func (p *restorer) clearStage() error {
-	dir := storage.RestoreDir(p.DataDir)
+func (r *restorer) removeStagingDir() error {
+	dir := storage.RestoreDir(r.DataDir)
 	info, err := os.Lstat(dir)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -313,12 +313,12 @@ func (p *restorer) clearStage() error {
 	case err == nil && !info.IsDir():
 		return fmt.Errorf("%s is in the way of a restore, and is no folder: move it", dir)
 	}
-	var foreign string
+	var unknownFile string
 	if err == nil {
-		foreign, err = removeOurs(dir, p.isStaged)
+		unknownFile, err = removeKnownFiles(dir, r.isStagingFile)
 	}
-	if foreign != "" {
-		return fmt.Errorf("%s holds %s, which no restore has put there: move it", dir, foreign)
+	if unknownFile != "" {
+		return fmt.Errorf("%s holds %s, which no restore has put there: move it", dir, unknownFile)
 	}
 	if err == nil {
 		err = os.Remove(dir)
@@ -329,16 +329,16 @@ func (p *restorer) clearStage() error {
 	return nil
 }
 
-// isStaged reports whether a restore makes a file of this name. Fetch may write MODULE.db.tmp first.
-func (p *restorer) isStaged(name string) bool {
-	swap := filepath.Base(storage.SwapFile(p.DataDir))
-	return isStore(strings.TrimSuffix(name, ".tmp")) || storage.IsSpill(name) || name == swap || name == swap+unwritten
+// isStagingFile reports whether a restore makes a file of this name. Fetch may write MODULE.db.tmp first.
+func (r *restorer) isStagingFile(name string) bool {
+	swap := filepath.Base(storage.SwapFile(r.DataDir))
+	return isStoreFile(strings.TrimSuffix(name, ".tmp")) || storage.IsSpill(name) || name == swap || name == swap+unsavedSuffix
 }
 
 // lockModules keeps every node from the modules.
-func (p *restorer) lockModules(modules []string) (locks []*storage.Lock, err error) {
+func (r *restorer) lockModules(modules []string) (locks []*storage.Lock, err error) {
 	for _, m := range modules {
-		l, err := storage.Acquire(storage.LockFile(p.DataDir, m), storage.ThisProcess(p.Node))
+		l, err := storage.Acquire(storage.LockFile(r.DataDir, m), storage.ThisProcess(r.Node))
 		if err != nil {
 			return nil, errors.Join(err, releaseAll(locks))
 		}

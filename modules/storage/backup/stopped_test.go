@@ -12,8 +12,8 @@ import (
 	"holon/modules/storage/backup"
 )
 
-// killed returns a data dir as a killed node leaves it: the rows of alpha and beta are in their journals.
-func killed(t *testing.T) backup.Stopped {
+// killedNode returns a data dir as a killed node leaves it: the rows of alpha and beta are in their journals.
+func killedNode(t *testing.T) backup.StoppedModules {
 	t.Helper()
 	dir, left := t.TempDir(), t.TempDir()
 	openStore(t, "alpha", dir).fill(t, 50)
@@ -22,18 +22,18 @@ func killed(t *testing.T) backup.Stopped {
 	journal, err := os.Stat(filepath.Join(left, "alpha.db-wal"))
 	require.NoError(t, err)
 	require.Greater(t, journal.Size(), int64(50_000))
-	return backup.Stopped{DataDir: left, Modules: []string{"beta", "alpha", "beta"}}
+	return backup.StoppedModules{DataDir: left, Modules: []string{"beta", "alpha", "beta"}}
 }
 
 func TestTakeStopped(t *testing.T) {
 	t.Parallel()
-	s, p := killed(t), params(t)
-	p.Published(func(bool) {
+	s, p := killedNode(t), params(t)
+	p.OnPublish(func(bool) {
 		require.ErrorAs(t, newStore(t, "beta", s.DataDir).DB.Open(t.Context()), new(*storage.LockedError))
 	})
-	m, aside, err := backup.TakeStopped(t.Context(), p, s)
+	m, replacedDir, err := backup.TakeStopped(t.Context(), p, s)
 	require.NoError(t, err)
-	require.Empty(t, aside)
+	require.Empty(t, replacedDir)
 	verified, err := backup.Verify(t.Context(), p.To)
 	require.NoError(t, err)
 	require.Equal(t, m, verified)
@@ -45,22 +45,22 @@ func TestTakeStopped(t *testing.T) {
 
 func TestTakeStoppedToMove(t *testing.T) {
 	t.Parallel()
-	s := killed(t)
+	s := killedNode(t)
 	s.Modules, s.Move = []string{"alpha"}, true
 	require.NoError(t, os.Remove(filepath.Join(s.DataDir, storage.RecordFileOf("alpha"))))
-	m, aside, err := backup.TakeStopped(t.Context(), params(t), s)
+	m, replacedDir, err := backup.TakeStopped(t.Context(), params(t), s)
 	require.NoError(t, err)
 	require.ErrorAs(t, newStore(t, "alpha", s.DataDir).DB.Open(t.Context()), new(*storage.LostStoreError))
-	_, found := backup.MovedAway(s.DataDir, m.Stores[0].StoreID)
-	require.Equal(t, aside, found)
+	_, differences := backup.FindMovedStore(s.DataDir, m.Stores[0].StoreID)
+	require.Equal(t, replacedDir, differences)
 	beta := openStore(t, "beta", s.DataDir)
-	_, found = backup.MovedAway(s.DataDir, beta.StoreID())
-	require.Empty(t, found)
-	require.Len(t, openStore(t, "alpha", aside).bodies(t), 50)
+	_, differences = backup.FindMovedStore(s.DataDir, beta.StoreID())
+	require.Empty(t, differences)
+	require.Len(t, openStore(t, "alpha", replacedDir).bodies(t), 50)
 
-	require.NoError(t, os.Rename(filepath.Join(aside, "alpha.db"), filepath.Join(s.DataDir, "alpha.db")))
-	_, found = backup.MovedAway(s.DataDir, m.Stores[0].StoreID)
-	require.Empty(t, found, "the move was undone: if the file is missing later, it is lost")
+	require.NoError(t, os.Rename(filepath.Join(replacedDir, "alpha.db"), filepath.Join(s.DataDir, "alpha.db")))
+	_, differences = backup.FindMovedStore(s.DataDir, m.Stores[0].StoreID)
+	require.Empty(t, differences, "the move was undone: if the file is missing later, it is lost")
 }
 
 // TestTakeStoppedRefuses leaves no backup and moves nothing.
@@ -90,12 +90,12 @@ func TestTakeStoppedRefuses(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s, p := killed(t), params(t)
+			s, p := killedNode(t), params(t)
 			s.Move = true
 			c.harm(t, s.DataDir)
 			_, _, err := backup.TakeStopped(t.Context(), p, s)
 			require.ErrorAs(t, err, c.want)
-			require.Empty(t, names(t, filepath.Dir(p.To)))
+			require.Empty(t, dirEntries(t, filepath.Dir(p.To)))
 			require.FileExists(t, filepath.Join(s.DataDir, "beta.db"))
 			require.Len(t, openStore(t, "alpha", s.DataDir).bodies(t), 50)
 		})

@@ -65,8 +65,8 @@ func (s store) insert(ctx context.Context, n int, body string) error {
 	return s.exec(ctx, `INSERT INTO rows (n, body) VALUES (?, ?)`, n, body)
 }
 
-// number returns what a query of a single number gives.
-func (s store) number(t testing.TB, text string) (n int) {
+// queryInt returns what a query of a single number gives.
+func (s store) queryInt(t testing.TB, text string) (n int) {
 	t.Helper()
 	require.NoError(t, s.sql.Read(t.Context(), func(ctx context.Context, db storage.DBTX) error {
 		return db.QueryRowContext(ctx, text).Scan(&n)
@@ -96,15 +96,15 @@ func (s store) bodies(t testing.TB) (all map[int]string) {
 	return all
 }
 
-// announced is the time of all events.
-var announced = time.UnixMicro(1_790_000_000_000_000)
+// eventTime is the time of all events.
+var eventTime = time.UnixMicro(1_790_000_000_000_000)
 
-// announce appends n events with a delivery each, and returns the deliveries.
-func (s store) announce(t testing.TB, n int) (all []events.Delivery) {
+// publish appends n events with a delivery each, and returns the deliveries.
+func (s store) publish(t testing.TB, n int) (all []events.Delivery) {
 	t.Helper()
 	require.NoError(t, s.sql.Write(t.Context(), func(ctx context.Context, _ storage.DBTX) error {
 		for i := range n {
-			e := &events.Event{Topic: "rows.added", Key: strconv.Itoa(i), Time: announced, Data: []byte("{}")}
+			e := &events.Event{Topic: "rows.added", Key: strconv.Itoa(i), Time: eventTime, Data: []byte("{}")}
 			err := s.Append(ctx, e, []string{"mail.rows"}, func(ds []events.Delivery) { all = append(all, ds...) })
 			if err != nil {
 				return err
@@ -129,8 +129,8 @@ func (s store) fill(t testing.TB, n int) {
 	}))
 }
 
-// taken returns two open stores with some rows, and a backup of them.
-func taken(t *testing.T) (a, b store, p backup.Params) {
+// storesWithBackup returns two open stores with some rows, and a backup of them.
+func storesWithBackup(t *testing.T) (a, b store, p backup.Params) {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
 	a, b = openStore(t, "alpha", dir), openStore(t, "beta", dir)
@@ -153,8 +153,8 @@ func params(t testing.TB, stores ...store) backup.Params {
 	return p
 }
 
-// spoil changes a byte in the middle of a file.
-func spoil(t *testing.T, path string) {
+// corruptFile changes a byte in the middle of a file.
+func corruptFile(t *testing.T, path string) {
 	t.Helper()
 	b, err := os.ReadFile(path)
 	require.NoError(t, err)
@@ -162,7 +162,7 @@ func spoil(t *testing.T, path string) {
 	require.NoError(t, os.WriteFile(path, b, 0o600))
 }
 
-func names(t *testing.T, dir string) (names []string) {
+func dirEntries(t *testing.T, dir string) (names []string) {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
 	require.NoError(t, err)

@@ -32,17 +32,17 @@ type Params struct {
 	// Log may be nil.
 	Log *slog.Logger
 
-	// published is called by tests just before and after the folder gets its name.
-	published func(after bool)
-	// stopped is the cut of stores that no node runs, and heir who gets their backup.
-	stopped *storage.Cut
-	heir    storage.FileOwner
+	// onPublish is called by tests just before and after the folder gets its name.
+	onPublish func(after bool)
+	// stoppedCut is the cut of stores that no node runs, and heir who gets their backup.
+	stoppedCut *storage.Cut
+	owner      storage.FileOwner
 }
 
 // Take makes a backup of running stores in the folder p.To. Writers stand still for a moment at its beginning and reads
 // never. The folder is there when Take returns nil, verified, and not at all when it returns an error.
 //
-// Errors: *TargetError before anything is written, *RoomError then and when a disk gets low meanwhile,
+// Errors: *TargetError before anything is written, *NoSpaceError then and when a disk gets low meanwhile,
 // *storage.LockedError when another process makes the same backup, *storage.CorruptError when a store is damaged,
 // Unavailable when one is closed or its writer does not stand still, ctx's, and those of the file system.
 func Take(ctx context.Context, p Params) (m Manifest, err error) {
@@ -53,44 +53,44 @@ func Take(ctx context.Context, p Params) (m Manifest, err error) {
 	if p.Log == nil {
 		p.Log = slog.New(slog.DiscardHandler)
 	}
-	if err := p.checkJournals(); err != nil {
+	if err := p.checkJournalSpace(); err != nil {
 		return Manifest{}, fmt.Errorf("take a backup: %w", err)
 	}
-	t, err := claim(p.To, p)
+	t, err := createTarget(p.To, p)
 	if err != nil {
 		return Manifest{}, fmt.Errorf("take a backup: %w", err)
 	}
-	if m, err = take(ctx, p, t); err == nil {
+	if m, err = writeBackup(ctx, p, t); err == nil {
 		err = t.publish(p)
 	}
 	if err != nil {
-		return Manifest{}, errors.Join(fmt.Errorf("take a backup: %w", roomless(t.partial, err)), t.abandon())
+		return Manifest{}, errors.Join(fmt.Errorf("take a backup: %w", explainFullDisk(t.partialDir, err)), t.discard())
 	}
 	p.Log.Info("backup taken", "dir", t.dir, "bytes", m.Bytes(),
 		"held", (time.Duration(m.HeldMicros) * time.Microsecond).String(), "took", time.Since(began).String())
 	return m, nil
 }
 
-func take(ctx context.Context, p Params, t *target) (Manifest, error) {
-	m, err := copyAll(ctx, p, t)
+func writeBackup(ctx context.Context, p Params, t *targetDir) (Manifest, error) {
+	m, err := copyStores(ctx, p, t)
 	if err != nil {
 		return Manifest{}, err
 	}
 	// No snapshot is open any more: nobody's journal grows while the copies are read.
 	for i := range m.Stores {
-		if err := m.Stores[i].describe(ctx, p, t); err != nil {
-			return Manifest{}, fmt.Errorf("copy of module %s: %w", m.Stores[i].Module, p.damaged(m.Stores[i].Module, err))
+		if err := m.Stores[i].readContents(ctx, p, t); err != nil {
+			return Manifest{}, fmt.Errorf("copy of module %s: %w", m.Stores[i].Module, p.attributeCorruption(m.Stores[i].Module, err))
 		}
 	}
-	if err := writeJSON(filepath.Join(t.partial, manifestFile), m, p.heir); err != nil {
+	if err := writeJSON(filepath.Join(t.partialDir, manifestFile), m, p.owner); err != nil {
 		return Manifest{}, err
 	}
-	return m, t.give(m, p.heir)
+	return m, t.setOwner(m, p.owner)
 }
 
-// copyAll copies all stores as of one instant.
-func copyAll(ctx context.Context, p Params, t *target) (_ Manifest, err error) {
-	cut := p.stopped
+// copyStores copies all stores as of one instant.
+func copyStores(ctx context.Context, p Params, t *targetDir) (_ Manifest, err error) {
+	cut := p.stoppedCut
 	if cut == nil {
 		if cut, err = storage.TakeCut(ctx, p.Stores); err != nil {
 			return Manifest{}, err
@@ -105,33 +105,33 @@ func copyAll(ctx context.Context, p Params, t *target) (_ Manifest, err error) {
 		}
 		total += n
 	}
-	if err := checkRoom(t.partial, total, p.Reserve); err != nil {
+	if err := checkFreeSpace(t.partialDir, total, p.Reserve); err != nil {
 		return Manifest{}, err
 	}
 	p.Log.Info("taking a backup", "dir", t.dir, "bytes", total, "held", cut.Held.String())
 	m := Manifest{
-		Format: Format, Holon: p.Version, Node: p.Node, TakenAt: cut.At, HeldMicros: cut.Held.Microseconds(), Stopped: p.stopped != nil,
+		Format: Format, Holon: p.Version, Node: p.Node, TakenAt: cut.At, HeldMicros: cut.Held.Microseconds(), Stopped: p.stoppedCut != nil,
 		Topology: p.Topology,
 	}
 	for _, s := range cut.Snapshots {
-		one := Store{Module: s.Module(), File: storage.FileOf(s.Module())}
-		err := s.Copy(ctx, filepath.Join(t.partial, one.File), p.watch(one.Module))
+		store := Store{Module: s.Module(), File: storage.FileOf(s.Module())}
+		err := s.Copy(ctx, filepath.Join(t.partialDir, store.File), p.progressFunc(store.Module))
 		if err := errors.Join(err, s.Close(ctx)); err != nil {
 			return Manifest{}, err
 		}
-		m.Stores = append(m.Stores, one)
+		m.Stores = append(m.Stores, store)
 	}
 	return m, nil
 }
 
-// describe reads all of a copy and notes what it holds.
-func (s *Store) describe(ctx context.Context, p Params, t *target) error {
-	path := filepath.Join(t.partial, s.File)
-	has, err := storage.Examine(ctx, path, s.Module)
+// readContents reads all of a copy and notes what it holds.
+func (s *Store) readContents(ctx context.Context, p Params, t *targetDir) error {
+	path := filepath.Join(t.partialDir, s.File)
+	contents, err := storage.Examine(ctx, path, s.Module)
 	if err != nil {
 		return fmt.Errorf("examine %s: %w", s.File, err)
 	}
-	s.StoreID, s.Schema, s.Rows = has.StoreID, has.Schema, has.Rows
+	s.StoreID, s.Schema, s.Rows = contents.StoreID, contents.Schema, contents.Rows
 	if p.Summary != nil {
 		err := storage.View(ctx, path, s.Module, func(ctx context.Context, db storage.DBTX) (err error) {
 			s.Summary, err = p.Summary(ctx, db)
@@ -141,22 +141,22 @@ func (s *Store) describe(ctx context.Context, p Params, t *target) error {
 			return fmt.Errorf("summarise %s: %w", s.File, err)
 		}
 	}
-	s.SHA256, s.Bytes, err = digest(ctx, path, io.Discard)
+	s.SHA256, s.Bytes, err = hashFile(ctx, path, io.Discard)
 	return err
 }
 
 const (
-	// journalRoom is how many bytes stay free, beside what the node reserves, while copies are made: what writers add to
+	// journalReserveBytes is how many bytes stay free, beside what the node reserves, while copies are made: what writers add to
 	// the journals until the next look, many times over.
-	journalRoom = 16 << 20
-	// lookEvery is how much is copied between two looks, in bytes.
-	lookEvery = 8 << 20
+	journalReserveBytes = 16 << 20
+	// spaceCheckBytes is how much is copied between two looks, in bytes.
+	spaceCheckBytes = 8 << 20
 )
 
-// checkJournals fails when a disk that holds one of the stores is about to get low. As long as a store is copied its
+// checkJournalSpace fails when a disk that holds one of the stores is about to get low. As long as a store is copied its
 // journal only grows, and a node without a backup is better than one that takes no writes.
-func (p *Params) checkJournals() error {
-	if p.stopped != nil {
+func (p *Params) checkJournalSpace() error {
+	if p.stoppedCut != nil {
 		return nil // nobody writes, and a low disk is a good reason to move
 	}
 	for _, d := range p.Stores {
@@ -164,33 +164,33 @@ func (p *Params) checkJournals() error {
 		if err != nil {
 			return err
 		}
-		if need := p.Reserve + journalRoom; free < need {
-			return &RoomError{Dir: d.Dir(), Need: need, Free: free, Journals: true}
+		if need := p.Reserve + journalReserveBytes; free < need {
+			return &NoSpaceError{Dir: d.Dir(), Need: need, Free: free, Journals: true}
 		}
 	}
 	return nil
 }
 
-// watch returns what is told of the progress of a module's copy.
-func (p *Params) watch(module string) func(done, total int64) error {
-	var looked int64
+// progressFunc returns what is told of the progress of a module's copy.
+func (p *Params) progressFunc(module string) func(done, total int64) error {
+	var checkedAt int64
 	return func(done, total int64) error {
 		if p.Progress != nil {
 			p.Progress(module, done, total)
 		}
-		if done-looked < lookEvery {
+		if done-checkedAt < spaceCheckBytes {
 			return nil
 		}
-		looked = done
-		return p.checkJournals()
+		checkedAt = done
+		return p.checkJournalSpace()
 	}
 }
 
-// damaged says of damage in a module's copy that the store has it: a copy is made of the store's own pages, and it is
+// attributeCorruption says of damage in a module's copy that the store has it: a copy is made of the store's own pages, and it is
 // the store that somebody has to look after, not a folder that will be gone.
-func (p *Params) damaged(module string, err error) error {
-	found, is := errors.AsType[*storage.CorruptError](err)
-	if !is {
+func (p *Params) attributeCorruption(module string, err error) error {
+	corrupt, ok := errors.AsType[*storage.CorruptError](err)
+	if !ok {
 		return err
 	}
 	path := storage.FileOf(module)
@@ -199,5 +199,5 @@ func (p *Params) damaged(module string, err error) error {
 			path = filepath.Join(d.Dir(), path)
 		}
 	}
-	return &storage.CorruptError{Module: module, Path: path, Err: fmt.Errorf("found in its copy: %w", found.Err)}
+	return &storage.CorruptError{Module: module, Path: path, Err: fmt.Errorf("found in its copy: %w", corrupt.Err)}
 }

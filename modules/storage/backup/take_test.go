@@ -26,7 +26,7 @@ func TestTake(t *testing.T) {
 	dir := t.TempDir()
 	a, b := openStore(t, "alpha", dir), openStore(t, "beta", dir)
 	a.fill(t, 300)
-	b.announce(t, 3)
+	b.publish(t, 3)
 	p := params(t, b, a)
 	var last [2]int64
 	p.Progress = func(module string, done, total int64) {
@@ -48,15 +48,15 @@ func TestTake(t *testing.T) {
 	require.Equal(t, map[string]int64{"alpha": 1, "eventlog": 5}, alpha.Schema)
 	require.EqualValues(t, 300, alpha.Rows["rows"])
 	require.Equal(t, map[string]int64{"events": 0, "open": 0, "parked": 0, "receipts": 0}, alpha.Summary)
-	require.Equal(t, map[string]int64{"events": 3, "open": 3, "parked": 0, "receipts": 0, "oldest_open_us": announced.UnixMicro()}, beta.Summary)
+	require.Equal(t, map[string]int64{"events": 3, "open": 3, "parked": 0, "receipts": 0, "oldest_open_us": eventTime.UnixMicro()}, beta.Summary)
 	require.Equal(t, [2]int64{alpha.Bytes, alpha.Bytes}, last)
 
-	require.Equal(t, []string{"alpha.db", "beta.db", "manifest.json"}, names(t, p.To), "no journals")
+	require.Equal(t, []string{"alpha.db", "beta.db", "manifest.json"}, dirEntries(t, p.To), "no journals")
 	require.NoDirExists(t, p.To+".partial")
 	info, err := os.Stat(p.To)
 	require.NoError(t, err)
 	require.Equal(t, os.FileMode(0o700), info.Mode().Perm())
-	for _, name := range names(t, p.To) {
+	for _, name := range dirEntries(t, p.To) {
 		info, err := os.Stat(filepath.Join(p.To, name))
 		require.NoError(t, err)
 		require.Equal(t, os.FileMode(0o600), info.Mode().Perm(), name)
@@ -97,7 +97,7 @@ func TestTakeIsOneInstant(t *testing.T) {
 		p := params(t, stores...)
 		m, err := backup.Take(t.Context(), p)
 		require.NoError(t, err)
-		require.Empty(t, missing(t, p.To), "the last store refers to what the first does not hold")
+		require.Empty(t, rowsMissingInFirstStore(t, p.To), "the last store refers to what the first does not hold")
 		ahead := m.Stores[0].Rows["rows"] - m.Stores[len(m.Stores)-1].Rows["rows"]
 		require.LessOrEqual(t, ahead, int64(callers), "the first store holds what the last had long answered")
 	}
@@ -105,8 +105,8 @@ func TestTakeIsOneInstant(t *testing.T) {
 	writers.Wait()
 }
 
-// missing returns the rows of the last store in a backup that the first has none for.
-func missing(t *testing.T, dir string) (found []int) {
+// rowsMissingInFirstStore returns the rows of the last store in a backup that the first has none for.
+func rowsMissingInFirstStore(t *testing.T, dir string) (differences []int) {
 	t.Helper()
 	db, err := sql.Open("sqlite", filepath.Join(dir, "alpha.db"))
 	require.NoError(t, err)
@@ -120,10 +120,10 @@ func missing(t *testing.T, dir string) (found []int) {
 	for rows.Next() {
 		var n int
 		require.NoError(t, rows.Scan(&n))
-		found = append(found, n)
+		differences = append(differences, n)
 	}
 	require.NoError(t, rows.Err())
-	return found
+	return differences
 }
 
 func TestTakeRefusesItsTarget(t *testing.T) {
@@ -132,9 +132,9 @@ func TestTakeRefusesItsTarget(t *testing.T) {
 	a := openStore(t, "alpha", dir)
 	file := filepath.Join(t.TempDir(), "file")
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
-	foreign := filepath.Join(t.TempDir(), "x")
-	require.NoError(t, os.Mkdir(foreign+".partial", 0o700))
-	letter := filepath.Join(foreign+".partial", "letter.txt")
+	unknownFile := filepath.Join(t.TempDir(), "x")
+	require.NoError(t, os.Mkdir(unknownFile+".partial", 0o700))
+	letter := filepath.Join(unknownFile+".partial", "letter.txt")
 	require.NoError(t, os.WriteFile(letter, nil, 0o600))
 	linked := filepath.Join(t.TempDir(), "x")
 	behind := t.TempDir()
@@ -152,7 +152,7 @@ func TestTakeRefusesItsTarget(t *testing.T) {
 		"a journal": filepath.Join(dir, "alpha.db-journal"), "a place of restores": storage.RestoreDir(dir),
 		"below a place of restores": filepath.Join(storage.RestoreDir(dir), "a", "b"), "below a file": filepath.Join(file, "a", "b"),
 		"another module's": filepath.Join(dir, "gone.db"), "hidden": filepath.Join(dir, ".b"), "nodes": filepath.Join(dir, "nodes"),
-		"replaced data": filepath.Join(dir, "replaced-x"), "somebody's folder": foreign, "certificates": filepath.Join(dir, "acme"),
+		"replaced data": filepath.Join(dir, "replaced-x"), "somebody's folder": unknownFile, "certificates": filepath.Join(dir, "acme"),
 		"a backup that is not done": filepath.Join(t.TempDir(), "x.partial"),
 		"a link in the way":         linked, "another user's folder": owned,
 	} {
@@ -191,7 +191,7 @@ func TestTakeReplacesWhatACrashLeft(t *testing.T) {
 	}
 	_, err := backup.Take(t.Context(), p)
 	require.NoError(t, err)
-	require.Equal(t, []string{"alpha.db", "manifest.json"}, names(t, p.To))
+	require.Equal(t, []string{"alpha.db", "manifest.json"}, dirEntries(t, p.To))
 }
 
 func TestTakeTwiceAtOnce(t *testing.T) {
@@ -214,7 +214,7 @@ func TestTakeTwiceAtTheEnd(t *testing.T) {
 	a := openStore(t, "alpha", t.TempDir())
 	p := params(t, a)
 	second := p
-	p.Published(func(after bool) {
+	p.OnPublish(func(after bool) {
 		_, err := backup.Take(t.Context(), second)
 		if after {
 			require.ErrorContains(t, err, "not empty")
@@ -228,17 +228,17 @@ func TestTakeTwiceAtTheEnd(t *testing.T) {
 	verified, err := backup.Verify(t.Context(), p.To)
 	require.NoError(t, err)
 	require.Equal(t, m, verified)
-	require.Equal(t, []string{"alpha.db", "manifest.json"}, names(t, p.To))
-	require.Equal(t, []string{"monday"}, names(t, filepath.Dir(p.To)))
+	require.Equal(t, []string{"alpha.db", "manifest.json"}, dirEntries(t, p.To))
+	require.Equal(t, []string{"monday"}, dirEntries(t, filepath.Dir(p.To)))
 }
 
-func TestTakeThatCannotTidyUp(t *testing.T) {
+func TestTakeWithFailingCleanup(t *testing.T) {
 	t.Parallel()
 	a := openStore(t, "alpha", t.TempDir())
 	p := params(t, a)
 	var text bytes.Buffer
 	p.Log = slog.New(slog.NewTextHandler(&text, nil))
-	p.Published(func(after bool) {
+	p.OnPublish(func(after bool) {
 		if after {
 			require.NoError(t, os.Remove(filepath.Join(p.To, "lock")))
 		}
@@ -258,15 +258,15 @@ func TestTakeThatIsCancelledLeavesNothing(t *testing.T) {
 	p.Progress = func(string, int64, int64) { cancel() }
 	_, err := backup.Take(ctx, p)
 	require.ErrorIs(t, err, context.Canceled)
-	require.Empty(t, names(t, filepath.Dir(p.To)))
+	require.Empty(t, dirEntries(t, filepath.Dir(p.To)))
 
 	p.Summary = func(context.Context, storage.DBTX) (map[string]int64, error) { return nil, errors.New("no") }
 	_, err = backup.Take(t.Context(), p)
 	require.ErrorContains(t, err, "no")
-	require.Empty(t, names(t, filepath.Dir(p.To)))
+	require.Empty(t, dirEntries(t, filepath.Dir(p.To)))
 }
 
-func TestTakeEndsWithItsStore(t *testing.T) {
+func TestTakeFailsWhenAStoreCloses(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	a := openStore(t, "alpha", t.TempDir())
@@ -283,7 +283,7 @@ func TestTakeEndsWithItsStore(t *testing.T) {
 	_, err := backup.Take(t.Context(), p)
 	closing.Wait()
 	require.Equal(t, status.Unavailable, status.From(err).Code, "%v", err)
-	require.Empty(t, names(t, filepath.Dir(p.To)))
+	require.Empty(t, dirEntries(t, filepath.Dir(p.To)))
 	_, err = backup.Take(t.Context(), p)
 	require.Equal(t, status.Unavailable, status.From(err).Code, "%v", err)
 }
@@ -323,7 +323,7 @@ func TestTakeOfADamagedStore(t *testing.T) {
 	require.Equal(t, filepath.Join(dir, "alpha.db"), corrupt.Path, "the store and not its copy")
 	require.ErrorContains(t, err, "rows_by_body")
 	require.NotContains(t, err.Error(), ".partial")
-	require.Equal(t, []string{"monday"}, names(t, filepath.Dir(p.To)))
+	require.Equal(t, []string{"monday"}, dirEntries(t, filepath.Dir(p.To)))
 	_, err = backup.Verify(t.Context(), p.To)
 	require.NoError(t, err)
 }
@@ -337,10 +337,10 @@ func TestTakeOntoAFullDisk(t *testing.T) {
 	p := params(t, a)
 	p.To = filepath.Join(root, "monday")
 	_, err := backup.Take(t.Context(), p)
-	var room *backup.RoomError
+	var room *backup.NoSpaceError
 	require.ErrorAs(t, err, &room)
 	require.Equal(t, root, filepath.Dir(room.Dir))
-	require.Empty(t, names(t, root))
+	require.Empty(t, dirEntries(t, root))
 
 	p.To = root
 	_, err = backup.Take(t.Context(), p)
@@ -356,11 +356,11 @@ func TestTakeOntoAFullDisk(t *testing.T) {
 	}
 	_, err = backup.Take(t.Context(), p)
 	require.ErrorAs(t, err, &room)
-	require.Equal(t, []string{"filler"}, names(t, root))
+	require.Equal(t, []string{"filler"}, dirEntries(t, root))
 }
 
 // As long as a copy is made the journal only grows, and the node needs the room more than the backup does.
-func TestTakeLeavesRoomForJournals(t *testing.T) {
+func TestTakeLeavesSpaceForJournals(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	root := smallDisk(t, 128<<20)
@@ -380,13 +380,13 @@ func TestTakeLeavesRoomForJournals(t *testing.T) {
 	for _, when := range []string{"while it is copied", "from the start"} {
 		copied = false
 		_, err := backup.Take(t.Context(), p)
-		var room *backup.RoomError
+		var room *backup.NoSpaceError
 		require.ErrorAs(t, err, &room, when)
 		require.True(t, room.Journals)
 		require.Equal(t, when != "from the start", copied)
 		require.Equal(t, a.Dir(), room.Dir)
 		require.EqualValues(t, 24<<20, room.Need)
-		require.Empty(t, names(t, filepath.Dir(p.To)))
+		require.Empty(t, dirEntries(t, filepath.Dir(p.To)))
 	}
 	require.NoError(t, os.Remove(filler))
 	p.Progress = nil

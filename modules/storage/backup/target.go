@@ -15,38 +15,38 @@ import (
 	"holon/modules/storage"
 )
 
-// target is the folder that becomes the backup. Until it is whole it has another name beside its own.
-type target struct {
-	dir, partial string
-	lock         *storage.Lock
+// targetDir is the folder that becomes the backup. Until it is whole it has another name beside its own.
+type targetDir struct {
+	dir, partialDir string
+	lock            *storage.Lock
 }
 
 const (
 	partialSuffix = ".partial"
-	// partialLock may be in a backup too, for a moment or after a crash. It is no part of it.
-	partialLock = "lock"
+	// lockFileName may be in a backup too, for a moment or after a crash. It is no part of it.
+	lockFileName = "lock"
 )
 
-// claim makes the folder under its other name, for this process alone, and takes away what a crash left in it.
-func claim(to string, p Params) (_ *target, err error) {
+// createTarget makes the folder under its other name, for this process alone, and takes away what a crash left in it.
+func createTarget(to string, p Params) (_ *targetDir, err error) {
 	dir, err := filepath.Abs(to)
 	if err != nil {
 		return nil, fmt.Errorf("find the folder for the backup: %w", err)
 	}
-	defer func() { err = denied(dir, err) }()
+	defer func() { err = explainDenied(dir, err) }()
 	if err := checkTarget(dir, p.Stores); err != nil {
 		return nil, err
 	}
-	t := &target{dir: dir, partial: dir + partialSuffix}
-	if err := t.own(p.Node); err != nil {
+	t := &targetDir{dir: dir, partialDir: dir + partialSuffix}
+	if err := t.createAndLock(p.Node); err != nil {
 		return nil, err
 	}
 	// Another that had it until now may have made its backup meanwhile.
 	if err := checkTarget(dir, p.Stores); err != nil {
-		return nil, errors.Join(err, t.abandon())
+		return nil, errors.Join(err, t.discard())
 	}
-	if err = t.clear(); err == nil {
-		err = os.Chmod(t.partial, 0o700)
+	if err = t.removeContents(); err == nil {
+		err = os.Chmod(t.partialDir, 0o700)
 	}
 	if err != nil {
 		return nil, errors.Join(err, t.unlock())
@@ -54,21 +54,21 @@ func claim(to string, p Params) (_ *target, err error) {
 	return t, nil
 }
 
-// own makes the folder, or takes that of a crash, and locks it. Between the two another that is done may take its own
+// createAndLock makes the folder, or takes that of a crash, and locks it. Between the two another that is done may take its own
 // away, name and all.
-func (t *target) own(node string) (err error) {
+func (t *targetDir) createAndLock(node string) (err error) {
 	for range 3 {
-		if err = os.Mkdir(t.partial, 0o700); errors.Is(err, fs.ErrExist) {
+		if err = os.Mkdir(t.partialDir, 0o700); errors.Is(err, fs.ErrExist) {
 			err = t.checkPartial()
 		}
 		if err == nil {
-			t.lock, err = storage.Acquire(filepath.Join(t.partial, partialLock), storage.ThisProcess(node))
+			t.lock, err = storage.Acquire(filepath.Join(t.partialDir, lockFileName), storage.ThisProcess(node))
 		}
 		if !errors.Is(err, fs.ErrNotExist) {
 			break
 		}
 	}
-	if lockless(err) {
+	if isLockUnsupported(err) {
 		// Two backups of one name at the same time are then for whoever asks for them to avoid.
 		t.lock, err = &storage.Lock{}, nil
 	}
@@ -80,73 +80,73 @@ func (t *target) own(node string) (err error) {
 
 // publish gives the folder its name, for good. The lock keeps its name in the folder until then: another backup of this
 // name would take one without for what a crash has left. From the rename on the backup is there, whatever else fails.
-func (t *target) publish(p Params) error {
-	if err := storage.SyncDir(t.partial); err != nil {
+func (t *targetDir) publish(p Params) error {
+	if err := storage.SyncDir(t.partialDir); err != nil {
 		return err
 	}
-	if p.published != nil {
-		p.published(false)
+	if p.onPublish != nil {
+		p.onPublish(false)
 	}
 	if err := os.Remove(t.dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("take the place of the empty folder: %w", err)
 	}
-	if err := os.Rename(t.partial, t.dir); err != nil {
+	if err := os.Rename(t.partialDir, t.dir); err != nil {
 		return fmt.Errorf("finish the backup: %w", err)
 	}
-	if p.published != nil {
-		p.published(true)
+	if p.onPublish != nil {
+		p.onPublish(true)
 	}
 	err := errors.Join(storage.SyncDir(filepath.Dir(t.dir)),
-		os.Remove(filepath.Join(t.dir, partialLock)), storage.SyncDir(t.dir), t.lock.Release())
+		os.Remove(filepath.Join(t.dir, lockFileName)), storage.SyncDir(t.dir), t.lock.Release())
 	if err != nil {
 		p.Log.Warn("the backup is there, and was not tidied up or synced", "dir", t.dir, "err", err)
 	}
 	return nil
 }
 
-// give hands the copies and their folder over to the heir.
-func (t *target) give(m Manifest, heir storage.FileOwner) error {
+// setOwner hands the copies and their folder over to the heir.
+func (t *targetDir) setOwner(m Manifest, owner storage.FileOwner) error {
 	for _, s := range m.Stores {
-		f, err := os.OpenFile(filepath.Join(t.partial, s.File), os.O_RDONLY|syscall.O_NOFOLLOW, 0)
+		f, err := os.OpenFile(filepath.Join(t.partialDir, s.File), os.O_RDONLY|syscall.O_NOFOLLOW, 0)
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(heir.Give(f), f.Close()); err != nil {
+		if err := errors.Join(owner.Give(f), f.Close()); err != nil {
 			return err
 		}
 	}
-	return heir.GiveDir(t.partial)
+	return owner.GiveDir(t.partialDir)
 }
 
-// abandon removes what there is.
-func (t *target) abandon() error {
-	err := t.clear()
+// discard removes what there is.
+func (t *targetDir) discard() error {
+	err := t.removeContents()
 	if err := errors.Join(err, t.unlock()); err != nil {
 		return err
 	}
 	// Between the two another may have come, and the folder is his.
-	if err := os.Remove(t.partial); err != nil && !errors.Is(err, syscall.ENOTEMPTY) && !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Remove(t.partialDir); err != nil && !errors.Is(err, syscall.ENOTEMPTY) && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
 }
 
-// clear removes what a backup consists of, and nothing else: the name may be that of somebody's folder.
-func (t *target) clear() error {
-	foreign, err := removeOurs(t.partial, func(name string) bool { return isStore(name) || name == manifestFile }, partialLock)
+// removeContents removes what a backup consists of, and nothing else: the name may be that of somebody's folder.
+func (t *targetDir) removeContents() error {
+	unknownFile, err := removeKnownFiles(t.partialDir, func(name string) bool { return isStoreFile(name) || name == manifestFile }, lockFileName)
 	switch {
 	case err != nil:
 		return fmt.Errorf("remove what is left of an earlier backup: %w", err)
-	case foreign != "":
-		return &TargetError{Dir: t.dir, Reason: fmt.Sprintf("%s holds %s, which is no part of a backup", t.partial, foreign)}
+	case unknownFile != "":
+		return &TargetError{Dir: t.dir, Reason: fmt.Sprintf("%s holds %s, which is no part of a backup", t.partialDir, unknownFile)}
 	}
 	return nil
 }
 
 // unlock takes the lock out of the folder and gives it back. Whoever waits for it by then finds that it has no name any
 // more, and makes his own.
-func (t *target) unlock() error {
-	err := os.Remove(filepath.Join(t.partial, partialLock))
+func (t *targetDir) unlock() error {
+	err := os.Remove(filepath.Join(t.partialDir, lockFileName))
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
@@ -154,22 +154,22 @@ func (t *target) unlock() error {
 }
 
 // checkPartial refuses a folder that cannot be what a crash of ours left: its content is going to be removed.
-func (t *target) checkPartial() error {
-	info, err := os.Lstat(t.partial)
+func (t *targetDir) checkPartial() error {
+	info, err := os.Lstat(t.partialDir)
 	switch {
 	case err != nil:
 		return err
 	case !info.IsDir():
-		return &TargetError{Dir: t.dir, Reason: t.partial + " is there, and is no folder"}
+		return &TargetError{Dir: t.dir, Reason: t.partialDir + " is there, and is no folder"}
 	}
 	if s, ok := info.Sys().(*syscall.Stat_t); !ok || int(s.Uid) != os.Geteuid() {
-		return &TargetError{Dir: t.dir, Reason: t.partial + " is there, and belongs to another user"}
+		return &TargetError{Dir: t.dir, Reason: t.partialDir + " is there, and belongs to another user"}
 	}
 	return nil
 }
 
-// lockless reports whether a folder is on a share that has no locks.
-func lockless(err error) bool {
+// isLockUnsupported reports whether a folder is on a share that has no locks.
+func isLockUnsupported(err error) bool {
 	return errors.Is(err, syscall.ENOLCK) || errors.Is(err, syscall.ENOSYS) || errors.Is(err, syscall.EOPNOTSUPP)
 }
 
@@ -187,14 +187,14 @@ func checkTarget(dir string, stores []*storage.DB) error {
 		return &TargetError{Dir: dir, Reason: "names that end in " + partialSuffix + " are those of backups that are not done"}
 	}
 	for _, s := range stores {
-		inside, err := within(filepath.Dir(dir), storage.RestoreDir(s.Dir()))
+		inside, err := isInside(filepath.Dir(dir), storage.RestoreDir(s.Dir()))
 		if err != nil {
 			return err
 		}
 		if inside {
 			return &TargetError{Dir: dir, Reason: "it is where a restore keeps its work, and removes it"}
 		}
-		if data, err := os.Stat(s.Dir()); err == nil && os.SameFile(parent, data) && isDataName(filepath.Base(dir)) {
+		if data, err := os.Stat(s.Dir()); err == nil && os.SameFile(parent, data) && isReservedName(filepath.Base(dir)) {
 			return &TargetError{Dir: dir, Reason: "the data dir uses this name for something else"}
 		}
 	}
@@ -209,14 +209,14 @@ func checkTarget(dir string, stores []*storage.DB) error {
 		return &TargetError{Dir: dir, Reason: "it is not empty; a backup needs a folder of its own"}
 	}
 	// The folder is going to be replaced, which cannot be done with the root of a disk.
-	if mounted, err := isRoot(dir); err != nil || mounted {
+	if mounted, err := isMountPoint(dir); err != nil || mounted {
 		return errors.Join(err, &TargetError{Dir: dir, Reason: "a disk is mounted there; name a folder in it"})
 	}
 	return nil
 }
 
-// isDataName reports whether a name in a data dir is, or may become, that of something else than a backup.
-func isDataName(name string) bool {
+// isReservedName reports whether a name in a data dir is, or may become, that of something else than a backup.
+func isReservedName(name string) bool {
 	module, _, dotted := strings.Cut(name, ".")
 	if strings.Contains(module, "-") { // only a module's own files have such names, and a backup may be called before-v1.2
 		dotted = slices.ContainsFunc([]string{storage.FileOf(module), storage.RecordFileOf(module), storage.LockFile("", module)},
@@ -226,8 +226,8 @@ func isDataName(name string) bool {
 		dotted && storage.IsModule(module) || slices.Contains([]string{"nodes", "acme", filepath.Base(storage.RestoreDir(""))}, name)
 }
 
-// isRoot reports whether dir is on another disk than the folder it is in.
-func isRoot(dir string) (bool, error) {
+// isMountPoint reports whether dir is on another disk than the folder it is in.
+func isMountPoint(dir string) (bool, error) {
 	var own, parent syscall.Stat_t
 	if err := errors.Join(syscall.Stat(dir, &own), syscall.Stat(filepath.Dir(dir), &parent)); err != nil {
 		return false, fmt.Errorf("look at the folder for the backup: %w", err)
@@ -240,16 +240,16 @@ func isDenied(err error) bool {
 	return errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)
 }
 
-// denied says of such an error who was not allowed: whoever asks for a backup is somebody else, who may well write there.
-func denied(dir string, err error) error {
-	if _, told := errors.AsType[*TargetError](err); told || !isDenied(err) {
+// explainDenied says of such an error who was not allowed: whoever asks for a backup is somebody else, who may well write there.
+func explainDenied(dir string, err error) error {
+	if _, isTargetError := errors.AsType[*TargetError](err); isTargetError || !isDenied(err) {
 		return err
 	}
-	return &TargetError{Dir: dir, Reason: fmt.Sprintf("%v; the node writes it itself, as %s", err, self()), Err: err}
+	return &TargetError{Dir: dir, Reason: fmt.Sprintf("%v; the node writes it itself, as %s", err, currentUserName()), Err: err}
 }
 
-// self names the user that this process runs as.
-func self() string {
+// currentUserName names the user that this process runs as.
+func currentUserName() string {
 	uid := strconv.Itoa(os.Geteuid())
 	u, err := user.LookupId(uid)
 	if err != nil {

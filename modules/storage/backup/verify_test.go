@@ -16,8 +16,8 @@ import (
 	"holon/modules/storage/backup"
 )
 
-// altered changes the manifest of a backup.
-func altered(change func(*backup.Manifest)) func(*testing.T, string) {
+// alterManifest changes the manifest of a backup.
+func alterManifest(change func(*backup.Manifest)) func(*testing.T, string) {
 	return func(t *testing.T, dir string) {
 		path := filepath.Join(dir, "manifest.json")
 		m, err := backup.Read(dir)
@@ -29,7 +29,7 @@ func altered(change func(*backup.Manifest)) func(*testing.T, string) {
 	}
 }
 
-func TestVerifyFinds(t *testing.T) {
+func TestVerifyFindsDamage(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
@@ -37,7 +37,7 @@ func TestVerifyFinds(t *testing.T) {
 		spoil func(*testing.T, string)
 		says  string
 	}{
-		"a changed byte": {func(t *testing.T, dir string) { spoil(t, filepath.Join(dir, "beta.db")) }, "beta.db was changed"},
+		"a changed byte": {func(t *testing.T, dir string) { corruptFile(t, filepath.Join(dir, "beta.db")) }, "beta.db was changed"},
 		"a file cut short": {func(t *testing.T, dir string) {
 			require.NoError(t, os.Truncate(filepath.Join(dir, "beta.db"), 4096))
 		}, "beta.db has 4096 bytes"},
@@ -50,32 +50,32 @@ func TestVerifyFinds(t *testing.T) {
 		"a torn manifest": {func(t *testing.T, dir string) {
 			require.NoError(t, os.Truncate(filepath.Join(dir, "manifest.json"), 100))
 		}, "manifest.json"},
-		"a newer format":     {altered(func(m *backup.Manifest) { m.Format = 2 }), "format 2, written by release 1.2.3"},
-		"no format":          {altered(func(m *backup.Manifest) { m.Format = 0 }), "no format"},
-		"no stores":          {altered(func(m *backup.Manifest) { m.Stores = nil }), "no stores"},
-		"a module twice":     {altered(func(m *backup.Manifest) { m.Stores[1] = m.Stores[0] }), "twice"},
-		"a way out":          {altered(func(m *backup.Manifest) { m.Stores[0].File = "../alpha.db" }), "is called"},
-		"a module's way out": {altered(func(m *backup.Manifest) { m.Stores[0].Module = "../alpha" }), "no module's name"},
-		"no checksum":        {altered(func(m *backup.Manifest) { m.Stores[0].SHA256 = "" }), "no SHA-256"},
-		"other rows":         {altered(func(m *backup.Manifest) { m.Stores[1].Rows["rows"]++ }), "beta: rows has 20 rows, the manifest says 21"},
-		"another schema":     {altered(func(m *backup.Manifest) { m.Stores[1].Schema["beta"]++ }), "beta: the schema of beta has version 1, the manifest says 2"},
-		"a table more":       {altered(func(m *backup.Manifest) { delete(m.Stores[1].Rows, "rows") }), "beta: rows has 20 rows, the manifest has no such name"},
-		"a table less":       {altered(func(m *backup.Manifest) { m.Stores[1].Rows["cats"] = 3 }), "beta: cats is missing, the manifest says 3"},
-		"much else": {altered(func(m *backup.Manifest) {
+		"a newer format":     {alterManifest(func(m *backup.Manifest) { m.Format = 2 }), "format 2, written by release 1.2.3"},
+		"no format":          {alterManifest(func(m *backup.Manifest) { m.Format = 0 }), "no format"},
+		"no stores":          {alterManifest(func(m *backup.Manifest) { m.Stores = nil }), "no stores"},
+		"a module twice":     {alterManifest(func(m *backup.Manifest) { m.Stores[1] = m.Stores[0] }), "twice"},
+		"a way out":          {alterManifest(func(m *backup.Manifest) { m.Stores[0].File = "../alpha.db" }), "is called"},
+		"a module's way out": {alterManifest(func(m *backup.Manifest) { m.Stores[0].Module = "../alpha" }), "no module's name"},
+		"no checksum":        {alterManifest(func(m *backup.Manifest) { m.Stores[0].SHA256 = "" }), "no SHA-256"},
+		"other rows":         {alterManifest(func(m *backup.Manifest) { m.Stores[1].Rows["rows"]++ }), "beta: rows has 20 rows, the manifest says 21"},
+		"another schema":     {alterManifest(func(m *backup.Manifest) { m.Stores[1].Schema["beta"]++ }), "beta: the schema of beta has version 1, the manifest says 2"},
+		"a table more":       {alterManifest(func(m *backup.Manifest) { delete(m.Stores[1].Rows, "rows") }), "beta: rows has 20 rows, the manifest has no such name"},
+		"a table less":       {alterManifest(func(m *backup.Manifest) { m.Stores[1].Rows["cats"] = 3 }), "beta: cats is missing, the manifest says 3"},
+		"much else": {alterManifest(func(m *backup.Manifest) {
 			for _, name := range "abcdefgh" {
 				m.Stores[1].Rows[string(name)] = 1
 			}
 		}), "e is missing, the manifest says 1; and 3 more"},
-		"another store": {altered(func(m *backup.Manifest) { m.Stores[1].StoreID = "x" }), "is store"},
+		"another store": {alterManifest(func(m *backup.Manifest) { m.Stores[1].StoreID = "x" }), "is store"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			_, _, p := taken(t)
+			_, _, p := storesWithBackup(t)
 			_, err := backup.Verify(t.Context(), p.To)
 			require.NoError(t, err)
 			test.spoil(t, p.To)
 			_, err = backup.Verify(t.Context(), p.To)
-			var bad *backup.BadError
+			var bad *backup.DamagedError
 			require.ErrorAs(t, err, &bad)
 			require.Equal(t, p.To, bad.Dir)
 			require.ErrorContains(t, err, test.says)
@@ -84,9 +84,9 @@ func TestVerifyFinds(t *testing.T) {
 }
 
 // A checksum proves that a file is what was written, and not that it was good.
-func TestVerifyLooksIntoTheFile(t *testing.T) {
+func TestVerifyChecksIntegrity(t *testing.T) {
 	t.Parallel()
-	_, _, p := taken(t)
+	_, _, p := storesWithBackup(t)
 	path := filepath.Join(p.To, "alpha.db")
 	b, err := os.ReadFile(path)
 	require.NoError(t, err)
@@ -94,7 +94,7 @@ func TestVerifyLooksIntoTheFile(t *testing.T) {
 		b[i] = 0xff
 	}
 	require.NoError(t, os.WriteFile(path, b, 0o600))
-	altered(func(m *backup.Manifest) { m.Stores[0].SHA256 = sumOf(b) })(t, p.To)
+	alterManifest(func(m *backup.Manifest) { m.Stores[0].SHA256 = sha256Hex(b) })(t, p.To)
 	_, err = backup.Verify(t.Context(), p.To)
 	require.ErrorIs(t, err, storage.ErrCorrupt)
 	require.ErrorContains(t, err, path)
@@ -102,18 +102,18 @@ func TestVerifyLooksIntoTheFile(t *testing.T) {
 
 func TestVerifyHonoursItsContext(t *testing.T) {
 	t.Parallel()
-	_, _, p := taken(t)
+	_, _, p := storesWithBackup(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	_, err := backup.Verify(ctx, p.To)
 	require.ErrorIs(t, err, context.Canceled)
-	var bad *backup.BadError
+	var bad *backup.DamagedError
 	require.NotErrorAs(t, err, &bad)
 }
 
-func TestParseTakesNewFields(t *testing.T) {
+func TestParseAcceptsNewFields(t *testing.T) {
 	t.Parallel()
-	_, _, p := taken(t)
+	_, _, p := storesWithBackup(t)
 	text, err := os.ReadFile(filepath.Join(p.To, "manifest.json"))
 	require.NoError(t, err)
 	m, err := backup.Parse(bytes.Replace(text, []byte(`"format": 1,`), []byte(`"format": 1, "colour": "red",`), 1))

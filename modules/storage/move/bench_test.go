@@ -11,8 +11,8 @@ import (
 	"holon/modules/storage"
 )
 
-// BenchmarkMove takes orders to a server and back, each with a line and an event. One event in ten is still to be delivered.
-func BenchmarkMove(b *testing.B) {
+// BenchmarkCopy takes orders to a server and back, each with a line and an event. One event in ten is still to be delivered.
+func BenchmarkCopy(b *testing.B) {
 	orders := 100_000
 	if testenv.Proving() {
 		orders = 1_000_000
@@ -37,7 +37,7 @@ func BenchmarkMove(b *testing.B) {
 		})
 		m.close(b)
 		began := time.Now()
-		_, err := toServer.run(b, dir, server, nil)
+		_, err := copyTableToPostgres.run(b, dir, server, nil)
 		require.NoError(b, err)
 		there := time.Now()
 		_, err = toFiles.run(b, dir, server, nil)

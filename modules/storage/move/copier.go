@@ -29,8 +29,8 @@ type Params struct {
 	// Tell is told what is done now; it may be nil.
 	Tell func(what string)
 
-	// before is called by tests before steps; an error ends the copy as a crash would.
-	before func(step string) error
+	// beforeStep is called by tests before steps; an error ends the copy as a crash would.
+	beforeStep func(step string) error
 }
 
 // Result is what became of a module's data.
@@ -54,108 +54,108 @@ type Table struct {
 }
 
 const (
-	// copyLock lets one copy at a time work in a data dir. No module has this name.
-	copyLock = ".copy.lock"
-	// stageDir is the folder in a data dir where a copy keeps its work. It is removed with all that it has.
-	stageDir = ".holon-copy"
+	// copyLockFile lets one copy at a time work in a data dir. No module has this name.
+	copyLockFile = ".copy.lock"
+	// stagingDirName is the folder in a data dir where a copy keeps its work. It is removed with all that it has.
+	stagingDirName = ".holon-copy"
 )
 
-// Mover copies the data of modules, one after the other.
-type Mover struct {
+// Copier copies the data of modules, one after the other.
+type Copier struct {
 	Params
 	lock *storage.Lock
-	// aside is the folder for files that were copied, "" before the first.
-	aside string
+	// replacedName is the folder for files that were copied, "" before the first.
+	replacedName string
 }
 
-// Begin takes the data dir for copies; Close must be called. Errors: *storage.LockedError when another copy is at work there.
-func Begin(p Params) (*Mover, error) {
+// NewCopier takes the data dir for copies; Close must be called. Errors: *storage.LockedError when another copy is at work there.
+func NewCopier(p Params) (*Copier, error) {
 	if p.Tell == nil {
 		p.Tell = func(string) {}
 	}
-	if p.before == nil {
-		p.before = func(string) error { return nil }
+	if p.beforeStep == nil {
+		p.beforeStep = func(string) error { return nil }
 	}
 	err := storage.MkdirAllSynced(p.DataDir)
 	if err != nil {
 		return nil, fmt.Errorf("make data dir: %w", err)
 	}
-	m := &Mover{Params: p}
-	if m.lock, err = storage.Acquire(filepath.Join(p.DataDir, copyLock), storage.ThisProcess(p.Node)); err != nil {
+	c := &Copier{Params: p}
+	if c.lock, err = storage.Acquire(filepath.Join(p.DataDir, copyLockFile), storage.ThisProcess(p.Node)); err != nil {
 		return nil, err
 	}
 	if _, err := os.Lstat(storage.SwapFile(p.DataDir)); !errors.Is(err, fs.ErrNotExist) {
-		return nil, errors.Join(fmt.Errorf("a restore in %s was interrupted: run it again first", p.DataDir), m.lock.Release())
+		return nil, errors.Join(fmt.Errorf("a restore in %s was interrupted: run it again first", p.DataDir), c.lock.Release())
 	}
-	if err := removeStage(p.DataDir); err != nil { // of what a crash has left
-		return nil, errors.Join(err, m.lock.Release())
+	if err := removeStagingDir(p.DataDir); err != nil { // of what a crash has left
+		return nil, errors.Join(err, c.lock.Release())
 	}
-	return m, nil
+	return c, nil
 }
 
-// ToServer copies a module's data from its file to the server, and moves the file out of the way. A module without data has no effect.
+// CopyToPostgres copies a module's data from its file to the server, and moves the file out of the way. A module without data has no effect.
 //
 // Errors: *storage.LockedError when a node has the file, *storage.NoSchemaError when this account may make none, *ExistsError and
-// *storage.ForeignError when the server has something else there, *DifferError, *UnlikeError, *storage.LaterSchemaError, those of
+// *storage.ForeignError when the server has something else there, *MismatchError, *IncompatibleError, *storage.LaterSchemaError, those of
 // storage.DB.Open, and the server's.
-func (m *Mover) ToServer(ctx context.Context, module string) (Result, error) {
-	return m.run(ctx, module, (*moduleCopy).toServer)
+func (c *Copier) CopyToPostgres(ctx context.Context, module string) (Result, error) {
+	return c.run(ctx, module, (*moduleCopy).copyToPostgres)
 }
 
-// ToFiles copies a module's data from the server to a file in the data dir, and gives the schema a name that no node looks for. A module
+// CopyToSQLite copies a module's data from the server to a file in the data dir, and gives the schema a name that no node looks for. A module
 // without data has no effect.
 //
-// Errors: *RunningError when nodes use the data, *ExistsError when the data dir has, or had, other data of the module, *DifferError,
-// *UnlikeError, *storage.LaterSchemaError, those of storage.DB.Open, and the server's.
-func (m *Mover) ToFiles(ctx context.Context, module string) (Result, error) {
-	return m.run(ctx, module, (*moduleCopy).toFiles)
+// Errors: *RunningError when nodes use the data, *ExistsError when the data dir has, or had, other data of the module, *MismatchError,
+// *IncompatibleError, *storage.LaterSchemaError, those of storage.DB.Open, and the server's.
+func (c *Copier) CopyToSQLite(ctx context.Context, module string) (Result, error) {
+	return c.run(ctx, module, (*moduleCopy).copyToSQLite)
 }
 
-// CheckToServer reads what ToServer would copy, and changes nothing. Nodes may be running. The result has the tables as they are now.
+// CheckCopyToPostgres reads what CopyToPostgres would copy, and changes nothing. Nodes may be running. The result has the tables as they are now.
 //
-// Errors: an *UnlikeError for each column that the copy would refuse, joined; ErrBehind, *ExistsError, *storage.LaterSchemaError,
+// Errors: an *IncompatibleError for each column that the copy would refuse, joined; ErrPendingMigrations, *ExistsError, *storage.LaterSchemaError,
 // *storage.NoSchemaError, and the server's.
-func (m *Mover) CheckToServer(ctx context.Context, module string) (Result, error) {
-	return m.run(ctx, module, (*moduleCopy).checkToServer)
+func (c *Copier) CheckCopyToPostgres(ctx context.Context, module string) (Result, error) {
+	return c.run(ctx, module, (*moduleCopy).checkCopyToPostgres)
 }
 
-// CheckToFiles is CheckToServer for ToFiles.
-func (m *Mover) CheckToFiles(ctx context.Context, module string) (Result, error) {
-	return m.run(ctx, module, (*moduleCopy).checkToFiles)
+// CheckCopyToSQLite is CheckCopyToPostgres for CopyToSQLite.
+func (c *Copier) CheckCopyToSQLite(ctx context.Context, module string) (Result, error) {
+	return c.run(ctx, module, (*moduleCopy).checkCopyToSQLite)
 }
 
 // Close gives the data dir back.
-func (m *Mover) Close() error { return errors.Join(removeStage(m.DataDir), m.lock.Release()) }
+func (c *Copier) Close() error { return errors.Join(removeStagingDir(c.DataDir), c.lock.Release()) }
 
 // run connects to the schema of a module, reads the schema's state, and calls work.
-func (m *Mover) run(ctx context.Context, module string, work func(*moduleCopy, context.Context) error) (_ Result, err error) {
-	c := &moduleCopy{Params: m.Params, module: module, replacedDir: m.replacedDir, result: Result{Module: module}}
-	schema, err := c.server().Schema(module)
+func (c *Copier) run(ctx context.Context, module string, work func(*moduleCopy, context.Context) error) (_ Result, err error) {
+	job := &moduleCopy{Params: c.Params, module: module, replacedDir: c.replacedDir, result: Result{Module: module}}
+	schema, err := job.server().Schema(module)
 	if err != nil {
-		return c.result, err
+		return job.result, err
 	}
-	pool := m.Server.Open(postgres.Role{Schema: schema, Name: presence.SessionName(schema, "copy"), Loose: true, Patient: true}, 1)
+	pool := c.Server.Open(postgres.SessionOptions{Schema: schema, Name: presence.SessionName(schema, "copy"), Loose: true, Patient: true}, 1)
 	defer func() { err = errors.Join(err, pool.Close()) }()
-	if c.conn, err = pool.Conn(ctx); err != nil {
-		return c.result, err
+	if job.conn, err = pool.Conn(ctx); err != nil {
+		return job.result, err
 	}
-	defer func() { err = errors.Join(err, c.conn.Close()) }()
-	if c.serverState, err = c.server().SchemaStateOf(ctx, c.conn, module); err == nil {
-		err = work(c, ctx)
+	defer func() { err = errors.Join(err, job.conn.Close()) }()
+	if job.schemaState, err = job.server().SchemaStateOf(ctx, job.conn, module); err == nil {
+		err = work(job, ctx)
 	}
-	return c.result, err
+	return job.result, err
 }
 
 // replacedDir returns the folder for the SQLite files that have been copied. The first call creates the folder.
-func (m *Mover) replacedDir() (_ string, err error) {
-	if m.aside == "" {
-		m.aside, err = storage.MakeReplacedDir(m.DataDir)
+func (c *Copier) replacedDir() (_ string, err error) {
+	if c.replacedName == "" {
+		c.replacedName, err = storage.MakeReplacedDir(c.DataDir)
 	}
-	return filepath.Join(m.DataDir, m.aside), err
+	return filepath.Join(c.DataDir, c.replacedName), err
 }
 
-func removeStage(dataDir string) error {
-	if err := os.RemoveAll(filepath.Join(dataDir, stageDir)); err != nil {
+func removeStagingDir(dataDir string) error {
+	if err := os.RemoveAll(filepath.Join(dataDir, stagingDirName)); err != nil {
 		return fmt.Errorf("remove what a copy has left: %w", err)
 	}
 	return nil
@@ -167,24 +167,24 @@ type moduleCopy struct {
 	module string
 	// conn is the connection to PostgreSQL. The module's schema comes first in its search path.
 	conn *sql.Conn
-	// serverState is the state of the module's schema before the copy.
-	serverState storage.SchemaState
+	// schemaState is the state of the module's schema before the copy.
+	schemaState storage.SchemaState
 	// replacedDir returns the folder to which a copied SQLite file moves.
 	replacedDir func() (string, error)
 	// result is filled in as the copy proceeds.
 	result Result
 }
 
-func (c *moduleCopy) stage() string { return filepath.Join(c.DataDir, stageDir) }
+func (c *moduleCopy) stagingDir() string { return filepath.Join(c.DataDir, stagingDirName) }
 
-func (c *moduleCopy) schema() string { return c.Prefix + c.module }
+func (c *moduleCopy) schemaName() string { return c.Prefix + c.module }
 
 func (c *moduleCopy) server() storage.Server {
 	return storage.Server{Database: c.Server, Prefix: c.Prefix, Writers: 1}
 }
 
-// prepare opens a store and closes it again: it is checked and migrated then, and has no journal.
-func (c *moduleCopy) prepare(ctx context.Context, dataDir string, server *storage.Server) (storeID string, err error) {
+// migrate opens a store and closes it again: it is checked and migrated then, and has no journal.
+func (c *moduleCopy) migrate(ctx context.Context, dataDir string, server *storage.Server) (storeID string, err error) {
 	db, err := c.Store(c.module, dataDir, server)
 	if err != nil {
 		return "", err
@@ -196,20 +196,20 @@ func (c *moduleCopy) prepare(ctx context.Context, dataDir string, server *storag
 	return db.StoreID(), errors.Join(err, db.Close(context.WithoutCancel(ctx)))
 }
 
-// prepareInStage empties the staging folder, and migrates the store with that folder as its data dir.
-func (c *moduleCopy) prepareInStage(ctx context.Context, server *storage.Server) error {
-	if err := removeStage(c.DataDir); err != nil {
+// migrateInStagingDir empties the staging folder, and migrates the store with that folder as its data dir.
+func (c *moduleCopy) migrateInStagingDir(ctx context.Context, server *storage.Server) error {
+	if err := removeStagingDir(c.DataDir); err != nil {
 		return err
 	}
-	heir, err := storage.FileOwnerOf(c.DataDir)
+	owner, err := storage.FileOwnerOf(c.DataDir)
 	if err == nil {
-		err = os.Mkdir(c.stage(), 0o700)
+		err = os.Mkdir(c.stagingDir(), 0o700)
 	}
 	if err == nil {
-		err = heir.GiveDir(c.stage())
+		err = owner.GiveDir(c.stagingDir())
 	}
 	if err == nil {
-		_, err = c.prepare(ctx, c.stage(), server)
+		_, err = c.migrate(ctx, c.stagingDir(), server)
 	}
 	return err
 }
@@ -231,9 +231,9 @@ func (c *moduleCopy) hasFile() (bool, error) {
 	return false, nil
 }
 
-// within runs work in a transaction of the server.
-func within(ctx context.Context, on *sql.Conn, work func(*sql.Tx) error) error {
-	tx, err := on.BeginTx(ctx, nil)
+// inTransaction runs work in a transaction of the server.
+func inTransaction(ctx context.Context, conn *sql.Conn, work func(*sql.Tx) error) error {
+	tx, err := conn.BeginTx(ctx, nil)
 	if err != nil {
 		return err
 	}
@@ -248,36 +248,36 @@ func within(ctx context.Context, on *sql.Conn, work func(*sql.Tx) error) error {
 	return tx.Commit()
 }
 
-// compare reads all tables on both sides, and returns a *DifferError when they are not equal.
-func (c *moduleCopy) compare(ctx context.Context, server storage.DBTX) (equal []Table, err error) {
-	tables, err := serverTables(ctx, server, c.module)
+// compareTables reads all tables on both sides, and returns a *MismatchError when they are not equal.
+func (c *moduleCopy) compareTables(ctx context.Context, server storage.DBTX) (equal []Table, err error) {
+	tables, err := postgresTables(ctx, server, c.module)
 	if err != nil {
 		return nil, err
 	}
-	differ := &DifferError{Module: c.module, File: filepath.Join(c.DataDir, storage.FileOf(c.module)), Where: c.Server.Where()}
+	mismatch := &MismatchError{Module: c.module, File: filepath.Join(c.DataDir, storage.FileOf(c.module)), Where: c.Server.Where()}
 	err = storage.ViewLocked(ctx, c.DataDir, c.module, func(ctx context.Context, file storage.DBTX) error {
-		tables, err := matchFile(ctx, file, c.module, tables, false)
+		tables, err := matchTables(ctx, file, c.module, tables, false)
 		if err != nil {
 			return err
 		}
 		for _, t := range tables {
-			here, err := sumOf(ctx, file, t, fromFile, nil)
+			sqliteSum, err := checksumTable(ctx, file, t, selectFromSQLite, nil)
 			if err != nil {
 				return err
 			}
-			there, err := sumOf(ctx, server, t, fromServer, nil)
+			postgresSum, err := checksumTable(ctx, server, t, selectFromPostgres, nil)
 			if err != nil {
 				return err
 			}
-			if !here.equals(there) {
-				differ.Tables = append(differ.Tables, t.name)
+			if !sqliteSum.equals(postgresSum) {
+				mismatch.Tables = append(mismatch.Tables, t.name)
 			}
-			equal = append(equal, Table{t.name, here.rows, here.String()})
+			equal = append(equal, Table{t.name, sqliteSum.rows, sqliteSum.String()})
 		}
 		return nil
 	})
-	if err == nil && len(differ.Tables) > 0 {
-		err = differ
+	if err == nil && len(mismatch.Tables) > 0 {
+		err = mismatch
 	}
 	return equal, err
 }
@@ -285,16 +285,16 @@ func (c *moduleCopy) compare(ctx context.Context, server storage.DBTX) (equal []
 func checkMigrated(ctx context.Context, db *storage.DB, data storage.DBTX) error {
 	behind, err := db.NeedsMigration(ctx, data)
 	if behind {
-		return fmt.Errorf("module %s cannot be checked: %w", db.Module(), ErrBehind)
+		return fmt.Errorf("module %s cannot be checked: %w", db.Module(), ErrPendingMigrations)
 	}
 	return err
 }
 
-// survey reads all tables, also after one with values that are refused.
-func (r *Result) survey(ctx context.Context, db storage.DBTX, tables []*table, as func(column) string, convert converter) (refused error) {
+// checkTables reads all tables, also after one with values that are refused.
+func (r *Result) checkTables(ctx context.Context, db storage.DBTX, tables []*table, selectExpr func(column) string, convert converter) (refused error) {
 	for _, t := range tables {
-		s, err := sumOf(ctx, db, t, as, convert)
-		if _, unlike := errors.AsType[*UnlikeError](err); err != nil && !unlike {
+		s, err := checksumTable(ctx, db, t, selectExpr, convert)
+		if _, incompatible := errors.AsType[*IncompatibleError](err); err != nil && !incompatible {
 			return err
 		}
 		refused = errors.Join(refused, err)

@@ -165,35 +165,35 @@ func database(t testing.TB) *storage.Server {
 	return &storage.Server{Database: config, Writers: 2}
 }
 
-// copying moves a module's data in one direction or the other.
-type copying func(*move.Mover, context.Context, string) (move.Result, error)
+// copyFunc moves a module's data in one direction or the other.
+type copyFunc func(*move.Copier, context.Context, string) (move.Result, error)
 
 var (
-	toServer copying = (*move.Mover).ToServer
-	toFiles  copying = (*move.Mover).ToFiles
+	copyTableToPostgres copyFunc = (*move.Copier).CopyToPostgres
+	toFiles             copyFunc = (*move.Copier).CopyToSQLite
 )
 
 // run does it once. before may be nil.
-func (c copying) run(t testing.TB, dir string, server *storage.Server, before func(string) error) (r move.Result, err error) {
+func (c copyFunc) run(t testing.TB, dir string, server *storage.Server, before func(string) error) (r move.Result, err error) {
 	t.Helper()
 	return c.runWith(t, schema, dir, server, before)
 }
 
 // runWith is run for a module with other migrations.
-func (c copying) runWith(t testing.TB, migrations fs.FS, dir string, server *storage.Server, before func(string) error) (r move.Result, err error) {
+func (c copyFunc) runWith(t testing.TB, migrations fs.FS, dir string, server *storage.Server, before func(string) error) (r move.Result, err error) {
 	t.Helper()
 	p := move.Params{DataDir: dir, Server: server.Database, Store: func(name, dir string, server *storage.Server) (*storage.DB, error) {
 		m, err := newModule(name, dir, server, migrations)
 		return m.db, err
 	}}
-	p.Before(before)
-	m, err := move.Begin(p)
+	p.BeforeStep(before)
+	m, err := move.NewCopier(p)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, m.Close()) }()
 	return c(m, t.Context(), "order")
 }
 
-func TestThereAndBack(t *testing.T) {
+func TestCopyToPostgresAndBack(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	dir, server := t.TempDir(), database(t)
@@ -205,17 +205,17 @@ func TestThereAndBack(t *testing.T) {
 	before := rows(t, filepath.Join(dir, "order.db"))
 	require.Len(t, before["deliveries"], 160)
 
-	r, err := toServer.run(t, dir, server, nil)
+	r, err := copyTableToPostgres.run(t, dir, server, nil)
 	require.NoError(t, err)
 	require.Equal(t, m.db.StoreID(), r.StoreID)
 	require.NoFileExists(t, filepath.Join(dir, "order.db"))
 	require.Equal(t, before, rows(t, filepath.Join(r.Replaced, "order.db")), "what was copied is kept")
-	counts := make(map[string]int64)
+	hasCounter := make(map[string]int64)
 	for _, table := range r.Tables {
-		counts[table.Name] = table.Rows
+		hasCounter[table.Name] = table.Rows
 	}
 	require.Equal(t, map[string]int64{"orders": 100, "lines": 200, "currencies": 1, "events": 100, "deliveries": 160, "inbox": 200, "timers": 100,
-		"schedules": 1, "listening": 1, "caught_up": 0, "resumed": 0, "dropped": 0, "forgotten": 0}, counts)
+		"schedules": 1, "listening": 1, "caught_up": 0, "resumed": 0, "dropped": 0, "forgotten": 0}, hasCounter)
 
 	// A start without the server does not begin with nothing.
 	alone, err := newModule("order", dir, nil, schema)
@@ -234,7 +234,7 @@ func TestThereAndBack(t *testing.T) {
 	require.NotEmpty(t, page.Open, "who has the shard of a key finds its deliveries")
 	m.close(t)
 
-	again, err := toServer.run(t, dir, server, nil)
+	again, err := copyTableToPostgres.run(t, dir, server, nil)
 	require.NoError(t, err)
 	require.Equal(t, move.Result{Module: "order", StoreID: r.StoreID, Already: true}, again)
 
@@ -265,7 +265,7 @@ func TestNewDeliveries(t *testing.T) {
 	m := open(t, dir, nil)
 	m.fill(t)
 	m.close(t)
-	_, err := toServer.run(t, dir, server, nil)
+	_, err := copyTableToPostgres.run(t, dir, server, nil)
 	require.NoError(t, err)
 	for _, where := range []*storage.Server{server, nil} {
 		m = open(t, dir, where)
@@ -287,8 +287,8 @@ func TestNewDeliveries(t *testing.T) {
 	}
 }
 
-// TestInterrupted ends copies at every step. The next one always comes to the same.
-func TestInterrupted(t *testing.T) {
+// TestInterruptedCopy ends copies at every step. The next one always comes to the same.
+func TestInterruptedCopy(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	crash := errors.New("crash")
@@ -298,10 +298,10 @@ func TestInterrupted(t *testing.T) {
 	m.close(t)
 	want := rows(t, filepath.Join(dir, "order.db"))
 	for _, direction := range []struct {
-		copying
+		copyFunc
 		steps []string
 	}{
-		{toServer, []string{"fill deliveries", "fill orders", "commit order", "move away order"}},
+		{copyTableToPostgres, []string{"fill deliveries", "fill orders", "commit order", "move away order"}},
 		{toFiles, []string{"fill deliveries", "fill orders", "place order", "rename order"}},
 	} {
 		for _, at := range direction.steps {
@@ -342,16 +342,16 @@ func TestServerDies(t *testing.T) {
 	m.close(t)
 	want := rows(t, filepath.Join(dir, "order.db"))
 	for _, direction := range []struct {
-		copying
+		copyFunc
 		at string
-	}{{toServer, "fill orders"}, {toServer, "commit order"}, {toFiles, "fill orders"}, {toFiles, "rename order"}} {
+	}{{copyTableToPostgres, "fill orders"}, {copyTableToPostgres, "commit order"}, {toFiles, "fill orders"}, {toFiles, "rename order"}} {
 		_, err := direction.run(t, dir, server, func(step string) error {
 			if step == direction.at {
 				return postgresql.Kill()
 			}
 			return nil
 		})
-		require.Equal(t, postgres.Away, postgres.KindOf(err), "%s: %v", direction.at, err)
+		require.Equal(t, postgres.Unavailable, postgres.KindOf(err), "%s: %v", direction.at, err)
 		require.NoError(t, postgresql.Run())
 		if direction.at != "fill orders" {
 			_, err = direction.run(t, dir, server, nil)
@@ -368,7 +368,7 @@ func TestRefusals(t *testing.T) {
 	dir, server := t.TempDir(), database(t)
 	m := open(t, dir, nil)
 	m.fill(t)
-	_, err := toServer.run(t, dir, server, nil)
+	_, err := copyTableToPostgres.run(t, dir, server, nil)
 	var locked *storage.LockedError
 	require.ErrorAs(t, err, &locked, "a node has the file")
 	m.close(t)
@@ -377,9 +377,9 @@ func TestRefusals(t *testing.T) {
 	other, exists := database(t), (*move.ExistsError)(nil)
 	elsewhere := t.TempDir()
 	open(t, elsewhere, nil).close(t)
-	_, err = toServer.run(t, elsewhere, other, nil)
+	_, err = copyTableToPostgres.run(t, elsewhere, other, nil)
 	require.NoError(t, err)
-	_, err = toServer.run(t, dir, other, nil)
+	_, err = copyTableToPostgres.run(t, dir, other, nil)
 	require.ErrorAs(t, err, &exists)
 	require.True(t, exists.Server)
 	require.FileExists(t, filepath.Join(dir, "order.db"))
@@ -388,7 +388,7 @@ func TestRefusals(t *testing.T) {
 	_, err = toFiles.run(t, dir, other, nil)
 	require.ErrorAs(t, err, &exists)
 	require.False(t, exists.Server)
-	_, err = toServer.run(t, dir, server, nil)
+	_, err = copyTableToPostgres.run(t, dir, server, nil)
 	require.NoError(t, err)
 	_, err = toFiles.run(t, dir, other, nil)
 	require.ErrorAs(t, err, &exists)
@@ -403,7 +403,7 @@ func TestRunningNode(t *testing.T) {
 	t.Parallel()
 	dir, server := t.TempDir(), database(t)
 	open(t, dir, nil).close(t)
-	_, err := toServer.run(t, dir, server, nil)
+	_, err := copyTableToPostgres.run(t, dir, server, nil)
 	require.NoError(t, err)
 	m := open(t, dir, server)
 	refused := func() {
@@ -416,7 +416,7 @@ func TestRunningNode(t *testing.T) {
 	refused()
 	m.close(t)
 
-	earlier := server.Database.Open(postgres.Role{Schema: "order", Name: "holon order n1", Loose: true}, 1)
+	earlier := server.Database.Open(postgres.SessionOptions{Schema: "order", Name: "holon order n1", Loose: true}, 1)
 	_, err = earlier.ExecContext(t.Context(), `INSERT INTO holon_nodes VALUES ('of a dump', 'n2', '', now() + interval '1 hour')`)
 	require.NoError(t, err)
 	refused()
@@ -426,8 +426,8 @@ func TestRunningNode(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// TestUsedAfterACrash has both sides with the same store, and one of them goes on.
-func TestUsedAfterACrash(t *testing.T) {
+// TestOneSideChangesAfterACrash has both sides with the same store, and one of them goes on.
+func TestOneSideChangesAfterACrash(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	dir, server := t.TempDir(), database(t)
@@ -435,7 +435,7 @@ func TestUsedAfterACrash(t *testing.T) {
 	m.fill(t)
 	m.close(t)
 	crash := errors.New("crash")
-	_, err := toServer.run(t, dir, server, func(step string) error {
+	_, err := copyTableToPostgres.run(t, dir, server, func(step string) error {
 		if step == "move away order" {
 			return crash
 		}
@@ -448,9 +448,9 @@ func TestUsedAfterACrash(t *testing.T) {
 		return err
 	})
 	m.close(t)
-	for _, again := range []copying{toServer, toFiles} {
+	for _, again := range []copyFunc{copyTableToPostgres, toFiles} {
 		_, err = again.run(t, dir, server, nil)
-		var differ *move.DifferError
+		var differ *move.MismatchError
 		require.ErrorAs(t, err, &differ)
 		require.Equal(t, []string{"orders"}, differ.Tables)
 	}
@@ -471,7 +471,7 @@ func TestLaterRelease(t *testing.T) {
 	}
 	dir, server := t.TempDir(), database(t)
 	run(newModule("order", dir, nil, later))
-	_, err := toServer.run(t, dir, server, nil)
+	_, err := copyTableToPostgres.run(t, dir, server, nil)
 	var newer *storage.LaterSchemaError
 	require.ErrorAs(t, err, &newer)
 	require.Equal(t, [...]int64{2, 1}, [...]int64{newer.Has, newer.Knows})
@@ -479,7 +479,7 @@ func TestLaterRelease(t *testing.T) {
 
 	dir = t.TempDir()
 	open(t, dir, nil).close(t)
-	_, err = toServer.run(t, dir, server, nil)
+	_, err = copyTableToPostgres.run(t, dir, server, nil)
 	require.NoError(t, err)
 	run(newModule("order", dir, server, later))
 	_, err = toFiles.run(t, dir, server, nil)

@@ -14,7 +14,7 @@
 //  2. A new file is filled in the folder .holon-copy of the data dir, read again and compared, and then moved to its place.
 //  3. The schema gets a name that no node looks for.
 //
-// CheckToServer and CheckToFiles name every column that a copy would refuse, and change nothing.
+// CheckCopyToPostgres and CheckCopyToSQLite name every column that a copy would refuse, and change nothing.
 //
 // A crash before the second step has ended leaves what has no effect, and the next copy starts over. After it both sides have the store. The
 // next copy then compares them, and does what is left when they are equal.

@@ -39,26 +39,26 @@ func (e *ExistsError) Error() string {
 	return text
 }
 
-// DifferError says that both sides have the same store, with different rows in some tables.
-type DifferError struct {
+// MismatchError says that both sides have the same store, with different rows in some tables.
+type MismatchError struct {
 	Module, File, Where string
 	Tables              []string
 }
 
 // Error names the tables.
-func (e *DifferError) Error() string {
+func (e *MismatchError) Error() string {
 	return fmt.Sprintf("%s and %s both have the data of module %s, and differ in %s", e.File, e.Where, e.Module, strings.Join(e.Tables, ", "))
 }
 
-// UnlikeError says that rows cannot be copied as they are: the table has another form on the other side, or that would change a value.
-type UnlikeError struct {
+// IncompatibleError says that rows cannot be copied as they are: the table has another form on the other side, or that would change a value.
+type IncompatibleError struct {
 	Module, Table, Reason string
 }
 
 // Error names the table.
-func (e *UnlikeError) Error() string {
+func (e *IncompatibleError) Error() string {
 	return fmt.Sprintf("table %s of module %s cannot be copied: %s", e.Table, e.Module, e.Reason)
 }
 
-// ErrBehind is in the error of a check when the data has not had all migrations. A copy runs them first, and a check must not.
-var ErrBehind = errors.New("this release has migrations that the data has not had")
+// ErrPendingMigrations is in the error of a check when the data has not had all migrations. A copy runs them first, and a check must not.
+var ErrPendingMigrations = errors.New("this release has migrations that the data has not had")

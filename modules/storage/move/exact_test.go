@@ -18,27 +18,27 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// own is a module's data with migrations of the test's own.
-type own struct {
+// customModule is a module's data with migrations of the test's own.
+type customModule struct {
 	t          *testing.T
 	migrations fstest.MapFS
 	dir        string
 	server     *storage.Server
 }
 
-// newOwn takes the SQL for a file and that for a server.
-func newOwn(t *testing.T, file, server string) own {
+// newCustomModule takes the SQL for a file and that for a server.
+func newCustomModule(t *testing.T, file, server string) customModule {
 	t.Helper()
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	up := func(text string) *fstest.MapFile {
 		return &fstest.MapFile{Data: []byte("-- +goose Up\n-- +holon breaks older releases\n-- +goose StatementBegin\n" + text + ";\n-- +goose StatementEnd\n")}
 	}
-	return own{t, fstest.MapFS{"00001_own.sql": up(file), "postgres/00001_own.sql": up(server)}, t.TempDir(), database(t)}
+	return customModule{t, fstest.MapFS{"00001_own.sql": up(file), "postgres/00001_own.sql": up(server)}, t.TempDir(), database(t)}
 }
 
-// do runs statements on the server, or with nil in the file, and returns the value that the last one gives.
-func (o own) do(where *storage.Server, statements ...string) (value string) {
+// exec runs statements on the server, or with nil in the file, and returns the value that the last one gives.
+func (o customModule) exec(where *storage.Server, statements ...string) (value string) {
 	o.t.Helper()
 	m := openWith(o.t, o.migrations, o.dir, where)
 	defer m.close(o.t)
@@ -54,7 +54,7 @@ func (o own) do(where *storage.Server, statements ...string) (value string) {
 	return value
 }
 
-func (o own) copy(c copying) error {
+func (o customModule) copy(c copyFunc) error {
 	_, err := c.runWith(o.t, o.migrations, o.dir, o.server, nil)
 	return err
 }
@@ -62,8 +62,8 @@ func (o own) copy(c copying) error {
 // TestIDsAreNotUsedAgain after the rows that had them were deleted, in both directions.
 func TestIDsAreNotUsedAgain(t *testing.T) {
 	testenv.SkipIfRace(t)
-	const counts = " (id integer PRIMARY KEY AUTOINCREMENT, n bigint)"
-	o := newOwn(t, "CREATE TABLE serials"+counts+"; CREATE TABLE emptied"+counts+"; CREATE TABLE unowned"+counts+"; CREATE TABLE unused"+counts,
+	const hasCounter = " (id integer PRIMARY KEY AUTOINCREMENT, n bigint)"
+	o := newCustomModule(t, "CREATE TABLE serials"+hasCounter+"; CREATE TABLE emptied"+hasCounter+"; CREATE TABLE unowned"+hasCounter+"; CREATE TABLE unused"+hasCounter,
 		`CREATE TABLE serials (id bigserial PRIMARY KEY, n bigint);
 		CREATE TABLE emptied (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, n bigint);
 		CREATE SEQUENCE numbers; CREATE TABLE unowned (id bigint PRIMARY KEY DEFAULT nextval('numbers'), n bigint);
@@ -73,16 +73,16 @@ func TestIDsAreNotUsedAgain(t *testing.T) {
 		t.Helper()
 		for table, gone := range map[string]string{"serials": "n > 1", "emptied": "true", "unowned": "n > 1"} {
 			insert := "INSERT INTO " + table + " (n) VALUES "
-			require.Equal(t, last, o.do(where, insert+"(1), (2)", insert+"(3) RETURNING id"), table)
-			o.do(where, "DELETE FROM "+table+" WHERE "+gone, "SELECT 1")
+			require.Equal(t, last, o.exec(where, insert+"(1), (2)", insert+"(3) RETURNING id"), table)
+			o.exec(where, "DELETE FROM "+table+" WHERE "+gone, "SELECT 1")
 		}
 	}
 	use(nil, "3")
-	require.NoError(t, o.copy(toServer))
+	require.NoError(t, o.copy(copyTableToPostgres))
 	use(o.server, "6")
 	require.NoError(t, o.copy(toFiles))
 	use(nil, "9")
-	require.Equal(t, "1", o.do(nil, "INSERT INTO unused (n) VALUES (1) RETURNING id"))
+	require.Equal(t, "1", o.exec(nil, "INSERT INTO unused (n) VALUES (1) RETURNING id"))
 }
 
 // TestValuesThatWouldChange are refused by their table, column and row, and the copy succeeds once they are mended.
@@ -90,25 +90,25 @@ func TestValuesThatWouldChange(t *testing.T) {
 	testenv.SkipIfRace(t)
 	const columns = `(id text PRIMARY KEY, price real, weight double precision, paid boolean, small smallint, medium integer,
 		note text, code varchar(3), token uuid, extra json)`
-	o := newOwn(t, "CREATE TABLE things "+columns, "CREATE TABLE things "+columns)
-	o.do(nil, `INSERT INTO things VALUES ('fine', 1.5, 0.1, true, -32768, 2147483647, 'é', 'ééé', '0a1b2c3d-0000-4000-8000-00000000000f', '{"a":  1}')`,
+	o := newCustomModule(t, "CREATE TABLE things "+columns, "CREATE TABLE things "+columns)
+	o.exec(nil, `INSERT INTO things VALUES ('fine', 1.5, 0.1, true, -32768, 2147483647, 'é', 'ééé', '0a1b2c3d-0000-4000-8000-00000000000f', '{"a":  1}')`,
 		"INSERT INTO things (id) VALUES ('odd') RETURNING id")
-	refused := func(c copying, where *storage.Server, column, value string) {
+	refused := func(c copyFunc, where *storage.Server, column, value string) {
 		t.Helper()
-		o.do(where, "UPDATE things SET "+column+" = "+value+" WHERE id = 'odd' RETURNING id")
-		var unlike *move.UnlikeError
+		o.exec(where, "UPDATE things SET "+column+" = "+value+" WHERE id = 'odd' RETURNING id")
+		var unlike *move.IncompatibleError
 		require.ErrorAs(t, o.copy(c), &unlike, "%s = %s", column, value)
 		require.ErrorContains(t, unlike, `table things of module order cannot be copied: column `+column+` of the row with id = "odd"`)
-		o.do(where, "UPDATE things SET "+column+" = NULL WHERE id = 'odd' RETURNING id")
+		o.exec(where, "UPDATE things SET "+column+" = NULL WHERE id = 'odd' RETURNING id")
 	}
 	for _, odd := range [][2]string{
 		{"price", "1234567.89"}, {"price", "1e300"}, {"paid", "2"}, {"small", "32768"}, {"medium", "2147483648"}, {"medium", "'many'"},
 		{"note", "'a' || char(0) || 'b'"}, {"note", "CAST(x'ff' AS text)"}, {"code", "'abc '"},
 		{"token", "'0A1B2C3D-0000-4000-8000-00000000000F'"}, {"extra", "'{'"},
 	} {
-		refused(toServer, nil, odd[0], odd[1])
+		refused(copyTableToPostgres, nil, odd[0], odd[1])
 	}
-	require.NoError(t, o.copy(toServer))
+	require.NoError(t, o.copy(copyTableToPostgres))
 	refused(toFiles, o.server, "weight", "'NaN'")
 	refused(toFiles, o.server, "extra", "'1.50'") // which SQLite takes for a number in a column of that type
 	require.NoError(t, o.copy(toFiles))
@@ -117,49 +117,49 @@ func TestValuesThatWouldChange(t *testing.T) {
 // TestTriggerThatAddsRows to a table that was copied before does not go unnoticed.
 func TestTriggerThatAddsRows(t *testing.T) {
 	const tables = "CREATE TABLE audit (what text); CREATE TABLE things (id text)"
-	o := newOwn(t, tables, tables+`;
+	o := newCustomModule(t, tables, tables+`;
 		CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO audit VALUES (NEW.id); RETURN NEW; END';
 		CREATE TRIGGER audit AFTER INSERT ON things FOR EACH ROW EXECUTE FUNCTION audit()`)
-	o.do(nil, "INSERT INTO things VALUES ('a') RETURNING id")
-	require.ErrorContains(t, o.copy(toServer), "table audit")
+	o.exec(nil, "INSERT INTO things VALUES ('a') RETURNING id")
+	require.ErrorContains(t, o.copy(copyTableToPostgres), "table audit")
 }
 
 func TestTablesThatReferToEachOther(t *testing.T) {
 	testenv.SkipIfRace(t)
 	const members = "CREATE TABLE members (id text PRIMARY KEY, team text NOT NULL REFERENCES teams (id) ON DELETE RESTRICT)"
-	o := newOwn(t, "CREATE TABLE teams (id text PRIMARY KEY, owner text REFERENCES members (id));"+members,
+	o := newCustomModule(t, "CREATE TABLE teams (id text PRIMARY KEY, owner text REFERENCES members (id));"+members,
 		"CREATE TABLE teams (id text PRIMARY KEY, owner text);"+members+"; ALTER TABLE teams ADD FOREIGN KEY (owner) REFERENCES members (id)")
-	o.do(nil, "INSERT INTO teams VALUES ('red', NULL)", "INSERT INTO members VALUES ('ada', 'red')", "UPDATE teams SET owner = 'ada' RETURNING id")
-	require.NoError(t, o.copy(toServer))
+	o.exec(nil, "INSERT INTO teams VALUES ('red', NULL)", "INSERT INTO members VALUES ('ada', 'red')", "UPDATE teams SET owner = 'ada' RETURNING id")
+	require.NoError(t, o.copy(copyTableToPostgres))
 	require.Equal(t, "members_team_fkey FOREIGN KEY (team) REFERENCES teams(id) ON DELETE RESTRICT, teams_owner_fkey FOREIGN KEY (owner) REFERENCES members(id)",
-		o.do(o.server, "SELECT string_agg(conname || ' ' || pg_get_constraintdef(oid), ', ' ORDER BY conname) FROM pg_constraint WHERE contype = 'f'"))
+		o.exec(o.server, "SELECT string_agg(conname || ' ' || pg_get_constraintdef(oid), ', ' ORDER BY conname) FROM pg_constraint WHERE contype = 'f'"))
 	require.NoError(t, o.copy(toFiles))
-	require.Equal(t, "ada", o.do(nil, "SELECT owner FROM teams"))
+	require.Equal(t, "ada", o.exec(nil, "SELECT owner FROM teams"))
 }
 
 // TestErrorTextsThatAreNotText were stored by earlier releases, and no command changes them.
 func TestErrorTextsThatAreNotText(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	o := own{t, schema, t.TempDir(), database(t)}
+	o := customModule{t, schema, t.TempDir(), database(t)}
 	m := open(t, o.dir, nil)
 	m.fill(t)
 	m.close(t)
 	const odd = "'a' || char(0) || 'b' || CAST(x'ff' AS text)"
-	o.do(nil, "UPDATE deliveries SET reason = "+odd, "UPDATE schedules SET outcome = "+odd, "SELECT 1")
-	require.NoError(t, o.copy(toServer))
-	require.Equal(t, "a\uFFFDb\uFFFD", o.do(o.server, "SELECT DISTINCT reason FROM deliveries JOIN schedules ON reason = outcome"))
+	o.exec(nil, "UPDATE deliveries SET reason = "+odd, "UPDATE schedules SET outcome = "+odd, "SELECT 1")
+	require.NoError(t, o.copy(copyTableToPostgres))
+	require.Equal(t, "a\uFFFDb\uFFFD", o.exec(o.server, "SELECT DISTINCT reason FROM deliveries JOIN schedules ON reason = outcome"))
 }
 
 // TestNodeThatWritesDuringACopy has no lease, and had no connection when the copy looked for nodes. Its write waits, and then fails.
 func TestNodeThatWritesDuringACopy(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	o := own{t, schema, t.TempDir(), database(t)}
+	o := customModule{t, schema, t.TempDir(), database(t)}
 	open(t, o.dir, nil).close(t)
-	require.NoError(t, o.copy(toServer))
-	node := o.server.Database.Open(postgres.Role{Schema: "order", Name: "holon order n1", Patient: true}, 1)
-	admin := o.server.Database.Open(postgres.Role{Name: "test", Loose: true}, 1)
+	require.NoError(t, o.copy(copyTableToPostgres))
+	node := o.server.Database.Open(postgres.SessionOptions{Schema: "order", Name: "holon order n1", Patient: true}, 1)
+	admin := o.server.Database.Open(postgres.SessionOptions{Name: "test", Loose: true}, 1)
 	defer func() { require.NoError(t, errors.Join(admin.Close(), node.Close())) }()
 	const ofNode = " FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'holon order n1'"
 
@@ -189,9 +189,9 @@ func TestCopyThatTheStandbyLacks(t *testing.T) {
 	pair := postgrestest.StartPair(t)
 	config, err := postgres.Parse(pair.Database)
 	require.NoError(t, err)
-	o := own{t, schema, t.TempDir(), &storage.Server{Database: config, Writers: 1}}
-	o.do(nil, "INSERT INTO currencies VALUES ('JPY') RETURNING name")
-	_, err = toServer.run(t, o.dir, o.server, func(step string) error {
+	o := customModule{t, schema, t.TempDir(), &storage.Server{Database: config, Writers: 1}}
+	o.exec(nil, "INSERT INTO currencies VALUES ('JPY') RETURNING name")
+	_, err = copyTableToPostgres.run(t, o.dir, o.server, func(step string) error {
 		if step != "commit order" {
 			return nil
 		}
@@ -199,9 +199,9 @@ func TestCopyThatTheStandbyLacks(t *testing.T) {
 		return pair.Standby.Kill()
 	})
 	require.ErrorContains(t, err, "standby")
-	require.ErrorContains(t, o.copy(toServer), "standby", "nor does the next copy take it for done")
+	require.ErrorContains(t, o.copy(copyTableToPostgres), "standby", "nor does the next copy take it for done")
 	require.FileExists(t, filepath.Join(o.dir, "order.db"))
 	pair.FailOver(t)
-	require.NoError(t, o.copy(toServer))
-	require.Equal(t, "2", o.do(o.server, "SELECT count(*) FROM currencies"))
+	require.NoError(t, o.copy(copyTableToPostgres))
+	require.Equal(t, "2", o.exec(o.server, "SELECT count(*) FROM currencies"))
 }

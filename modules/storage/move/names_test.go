@@ -19,7 +19,7 @@ func TestNamesThatDifferInADash(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir, server := t.TempDir(), database(t)
-	mover, err := move.Begin(move.Params{DataDir: dir, Server: server.Database, Store: func(name, dir string, server *storage.Server) (*storage.DB, error) {
+	mover, err := move.NewCopier(move.Params{DataDir: dir, Server: server.Database, Store: func(name, dir string, server *storage.Server) (*storage.DB, error) {
 		m, err := newModule(name, dir, server, schema)
 		return m.db, err
 	}})
@@ -35,23 +35,23 @@ func TestNamesThatDifferInADash(t *testing.T) {
 		})
 		m.close(t)
 
-		r, err := mover.ToFiles(t.Context(), name)
+		r, err := mover.CopyToSQLite(t.Context(), name)
 		require.NoError(t, err)
 		require.Equal(t, m.db.StoreID(), r.StoreID)
 		require.Contains(t, r.Replaced, name+"_replaced_")
 	}
-	r, err := mover.ToServer(t.Context(), "gift-card")
+	r, err := mover.CopyToPostgres(t.Context(), "gift-card")
 	require.NoError(t, err)
 	require.NotEmpty(t, r.Tables)
 }
 
-// TestLongNamesThatBeginAlike differ after the part of a name that fits before _replaced_.
-func TestLongNamesThatBeginAlike(t *testing.T) {
+// TestLongNamesWithACommonPrefix differ after the part of a name that fits before _replaced_.
+func TestLongNamesWithACommonPrefix(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir, server := t.TempDir(), database(t)
-	mover, err := move.Begin(move.Params{DataDir: dir, Server: server.Database, Store: func(name, dir string, server *storage.Server) (*storage.DB, error) {
+	mover, err := move.NewCopier(move.Params{DataDir: dir, Server: server.Database, Store: func(name, dir string, server *storage.Server) (*storage.DB, error) {
 		m, err := newModule(name, dir, server, schema)
 		return m.db, err
 	}})
@@ -66,13 +66,13 @@ func TestLongNamesThatBeginAlike(t *testing.T) {
 	long := strings.Repeat("n", 37)
 	for _, name := range []string{long + "_a", long + "_b"} {
 		require.NoError(t, open(name, dir), "the other module's replaced schema is not this one's")
-		r, err := mover.ToFiles(t.Context(), name)
+		r, err := mover.CopyToSQLite(t.Context(), name)
 		require.NoError(t, err)
 		require.LessOrEqual(t, len(r.Replaced), 63)
 		require.ErrorContains(t, open(name, t.TempDir()), r.Replaced)
 	}
 
-	db := server.Database.Open(postgres.Role{Name: "test", Loose: true, Patient: true}, 1)
+	db := server.Database.Open(postgres.SessionOptions{Name: "test", Loose: true, Patient: true}, 1)
 	defer func() { require.NoError(t, db.Close()) }()
 	_, err = db.ExecContext(t.Context(), "CREATE SCHEMA "+long+"_replaced_1")
 	require.NoError(t, err)

@@ -19,158 +19,158 @@ import (
 	"holon/transport/events"
 )
 
-// source reads a table of either side from its start, and sums up what it has read.
-type source struct {
+// tableReader reads a table of either side from its start, and sums up what it has read.
+type tableReader struct {
 	table *table
 	rows  *sql.Rows
 	// row is the present one, and into are pointers to its values.
-	row  []any
-	into []any
-	key  int
-	// convert is forServer or forFile, or nil when the rows are only summed up.
+	row         []any
+	scanTargets []any
+	keyIndex    int
+	// convert is convertForPostgres or convertForSQLite, or nil when the rows are only summed up.
 	convert converter
-	// values are those of the present row for the other side.
-	values []any
-	// seen counts the rows, also those that were refused.
-	seen    int64
-	refused []refusal
-	sum     sum
-	err     error
+	// converted are those of the present row for the other side.
+	converted []any
+	// rowCount counts the rows, also those that were refused.
+	rowCount int64
+	invalid  []invalidValues
+	sum      checksum
+	err      error
 }
 
 type converter func(column, any) (any, error)
 
-// refusal is the first value of a column that cannot be copied, and how many there are.
-type refusal struct {
+// invalidValues is the first value of a column that cannot be copied, and how many there are.
+type invalidValues struct {
 	reason string
 	rows   int64
 }
 
-// read begins to read a table. as is how a statement asks for a column.
-func read(ctx context.Context, db storage.DBTX, t *table, as func(column) string, convert converter) (*source, error) {
+// newTableReader begins to read a table. as is how a statement asks for a column.
+func newTableReader(ctx context.Context, db storage.DBTX, t *table, selectExpr func(column) string, convert converter) (*tableReader, error) {
 	columns := make([]string, len(t.columns))
 	n := len(t.columns)
-	s := &source{table: t, row: make([]any, n), into: make([]any, n), values: make([]any, n), refused: make([]refusal, n), convert: convert}
+	r := &tableReader{table: t, row: make([]any, n), scanTargets: make([]any, n), converted: make([]any, n), invalid: make([]invalidValues, n), convert: convert}
 	for i, c := range t.columns {
-		columns[i], s.into[i] = as(c), &s.row[i]
+		columns[i], r.scanTargets[i] = selectExpr(c), &r.row[i]
 	}
-	rows, err := db.QueryContext(ctx, "SELECT "+strings.Join(columns, ", ")+" FROM "+quoted(t.name)) //nolint:rowserrcheck // Err does
+	rows, err := db.QueryContext(ctx, "SELECT "+strings.Join(columns, ", ")+" FROM "+quoteName(t.name)) //nolint:rowserrcheck // Err does
 	if err != nil {
 		return nil, fmt.Errorf("read table %s: %w", t.name, err)
 	}
-	s.rows = rows
-	return s, nil
+	r.rows = rows
+	return r, nil
 }
 
-// fromFile returns the SQL expression that selects a column from SQLite. The unary plus hides the column's declared type from the
+// selectFromSQLite returns the SQL expression that selects a column from SQLite. The unary plus hides the column's declared type from the
 // driver, which then returns the value as it is stored.
-func fromFile(c column) string { return "+" + quoted(c.name) }
+func selectFromSQLite(c column) string { return "+" + quoteName(c.name) }
 
-// fromServer returns the SQL expression that selects a column from PostgreSQL.
-func fromServer(c column) string { return quoted(c.name) + casts[c.kind] }
+// selectFromPostgres returns the SQL expression that selects a column from PostgreSQL.
+func selectFromPostgres(c column) string { return quoteName(c.name) + postgresCasts[c.kind] }
 
-// casts holds the cast with which a kind of column is selected from PostgreSQL. The other kinds need none.
-var casts = map[kind]string{isText: "::text", isDecimal: "::text", isDocument: "::text", isInteger: "::int8", isFloat: "::float8"}
+// postgresCasts holds the cast with which a kind of column is selected from PostgreSQL. The other kinds need none.
+var postgresCasts = map[columnKind]string{kindText: "::text", kindDecimal: "::text", kindJSONB: "::text", kindInteger: "::int8", kindFloat: "::float8"}
 
 // Next goes to the next row that can be copied. It reads on after one that cannot, so that Err names every column.
-func (s *source) Next() bool {
-	for s.err == nil && s.rows.Next() {
-		s.seen++
-		if s.err = s.rows.Scan(s.into...); s.err == nil && s.take() {
-			s.sum.add(s.row)
+func (r *tableReader) Next() bool {
+	for r.err == nil && r.rows.Next() {
+		r.rowCount++
+		if r.err = r.rows.Scan(r.scanTargets...); r.err == nil && r.convertRow() {
+			r.sum.add(r.row)
 			return true
 		}
 	}
 	return false
 }
 
-// take converts the present row, and reports whether it can be copied.
-func (s *source) take() (ok bool) {
+// convertRow converts the present row, and reports whether it can be copied.
+func (r *tableReader) convertRow() (ok bool) {
 	ok = true
-	for i, c := range s.table.columns {
-		v, err := c.value(s.row[i])
-		if text, is := v.(string); is && isErrorText(s.table.name, c.name) {
-			v = asText(text)
+	for i, c := range r.table.columns {
+		v, err := c.normalize(r.row[i])
+		if text, ok := v.(string); ok && isErrorColumn(r.table.name, c.name) {
+			v = sanitizeText(text)
 		}
 		if err == nil {
-			s.row[i] = v
+			r.row[i] = v
 		}
-		if err == nil && s.convert != nil {
-			s.values[i], err = s.convert(c, v)
+		if err == nil && r.convert != nil {
+			r.converted[i], err = r.convert(c, v)
 		}
 		if err == nil {
 			continue
 		}
 		ok = false
-		if s.refused[i].rows++; s.refused[i].rows == 1 {
-			s.refused[i].reason = fmt.Sprintf("column %s of %s %v", c.name, s.rowName(), err)
+		if r.invalid[i].rows++; r.invalid[i].rows == 1 {
+			r.invalid[i].reason = fmt.Sprintf("column %s of %s %v", c.name, r.describeRow(), err)
 		}
 	}
 	return ok
 }
 
-// rowName names the present row by its primary key, or by its place.
-func (s *source) rowName() string {
+// describeRow names the present row by its primary key, or by its place.
+func (r *tableReader) describeRow() string {
 	var keys []string
-	for i, c := range s.table.columns {
-		if !c.key || s.row[i] == nil {
+	for i, c := range r.table.columns {
+		if !c.isKey || r.row[i] == nil {
 			continue
 		}
-		if text, is := s.row[i].(fmt.Stringer); is {
+		if text, ok := r.row[i].(fmt.Stringer); ok {
 			keys = append(keys, c.name+" = "+text.String())
 		} else {
-			keys = append(keys, fmt.Sprintf("%s = %#v", c.name, s.row[i]))
+			keys = append(keys, fmt.Sprintf("%s = %#v", c.name, r.row[i]))
 		}
 	}
 	if len(keys) == 0 {
-		return fmt.Sprint("row number ", s.seen)
+		return fmt.Sprint("row number ", r.rowCount)
 	}
 	return "the row with " + strings.Join(keys, " and ")
 }
 
 // Values returns the present row.
-func (s *source) Values() ([]any, error) {
-	if !s.table.shard {
-		return s.values, nil
+func (r *tableReader) Values() ([]any, error) {
+	if !r.table.hasShardColumn {
+		return r.converted, nil
 	}
-	key, _ := s.row[s.key].(string)
-	return append(slices.Clip(s.values), events.ShardOf(key)), nil
+	key, _ := r.row[r.keyIndex].(string)
+	return append(slices.Clip(r.converted), events.ShardOf(key)), nil
 }
 
-// Err returns why there are no more rows, or an *UnlikeError for each column with a value that was refused.
-func (s *source) Err() error {
-	if err := cmp.Or(s.err, s.rows.Err()); err != nil {
-		return fmt.Errorf("read table %s: %w", s.table.name, err)
+// Err returns why there are no more rows, or an *IncompatibleError for each column with a value that was refused.
+func (r *tableReader) Err() error {
+	if err := cmp.Or(r.err, r.rows.Err()); err != nil {
+		return fmt.Errorf("read table %s: %w", r.table.name, err)
 	}
 	var errs []error
-	for _, r := range s.refused {
-		if r.rows > 1 {
-			r.reason += fmt.Sprintf(" (%d rows in all)", r.rows)
+	for _, invalid := range r.invalid {
+		if invalid.rows > 1 {
+			invalid.reason += fmt.Sprintf(" (%d rows in all)", invalid.rows)
 		}
-		if r.rows > 0 {
-			errs = append(errs, s.table.unlike(r.reason))
+		if invalid.rows > 0 {
+			errs = append(errs, r.table.incompatibleError(invalid.reason))
 		}
 	}
 	return errors.Join(errs...)
 }
 
 // close ends the reading.
-func (s *source) close() error { return errors.Join(s.Err(), s.rows.Close()) }
+func (r *tableReader) close() error { return errors.Join(r.Err(), r.rows.Close()) }
 
-// sumOf reads all of a table. convert may be nil.
-func sumOf(ctx context.Context, db storage.DBTX, t *table, as func(column) string, convert converter) (*sum, error) {
-	s, err := read(ctx, db, t, as, convert)
+// checksumTable reads all of a table. convert may be nil.
+func checksumTable(ctx context.Context, db storage.DBTX, t *table, selectExpr func(column) string, convert converter) (*checksum, error) {
+	r, err := newTableReader(ctx, db, t, selectExpr, convert)
 	if err != nil {
 		return nil, err
 	}
-	for s.Next() {
+	for r.Next() {
 	}
-	return &s.sum, s.close()
+	return &r.sum, r.close()
 }
 
-// toServer copies a table of a file to the server.
-func toServer(ctx context.Context, file storage.DBTX, server *sql.Conn, t *table) (*sum, error) {
-	s, err := read(ctx, file, t, fromFile, forServer)
+// copyTableToPostgres copies a table of a file to the server.
+func copyTableToPostgres(ctx context.Context, file storage.DBTX, server *sql.Conn, t *table) (*checksum, error) {
+	r, err := newTableReader(ctx, file, t, selectFromSQLite, convertForPostgres)
 	if err != nil {
 		return nil, err
 	}
@@ -178,65 +178,65 @@ func toServer(ctx context.Context, file storage.DBTX, server *sql.Conn, t *table
 	for _, c := range t.columns {
 		columns = append(columns, c.name)
 	}
-	if t.shard {
-		columns = append(columns, shard)
-		s.key = slices.Index(columns, "key")
+	if t.hasShardColumn {
+		columns = append(columns, shardColumn)
+		r.keyIndex = slices.Index(columns, "key")
 	}
-	if err := postgres.CopyInto(ctx, server, t.name, columns, s); err != nil && s.Err() == nil { // else the server only repeats that
-		return nil, errors.Join(fmt.Errorf("fill table %s: %w", t.name, err), s.rows.Close())
+	if err := postgres.CopyInto(ctx, server, t.name, columns, r); err != nil && r.Err() == nil { // else the server only repeats that
+		return nil, errors.Join(fmt.Errorf("fill table %s: %w", t.name, err), r.rows.Close())
 	}
-	return &s.sum, s.close()
+	return &r.sum, r.close()
 }
 
-// perInsert is how many rows a file gets with one statement.
-const perInsert = 32
+// rowsPerInsert is how many rows a file gets with one statement.
+const rowsPerInsert = 32
 
-// toFile copies a table of the server to a file.
-func toFile(ctx context.Context, server, file storage.DBTX, t *table) (_ *sum, err error) {
-	if _, err := file.ExecContext(ctx, "DELETE FROM "+quoted(t.name)); err != nil { // of what migrations have put there
+// copyTableToSQLite copies a table of the server to a file.
+func copyTableToSQLite(ctx context.Context, server, file storage.DBTX, t *table) (_ *checksum, err error) {
+	if _, err := file.ExecContext(ctx, "DELETE FROM "+quoteName(t.name)); err != nil { // of what migrations have put there
 		return nil, fmt.Errorf("empty table %s: %w", t.name, err)
 	}
 	row := "(" + strings.TrimSuffix(strings.Repeat("?, ", len(t.columns)), ", ") + ")"
-	text := "INSERT INTO " + quoted(t.name) + " (" + strings.Join(t.names(), ", ") + ") VALUES " + row
-	many, err := file.PrepareContext(ctx, text+strings.Repeat(", "+row, perInsert-1))
+	insertOne := "INSERT INTO " + quoteName(t.name) + " (" + strings.Join(t.quotedColumns(), ", ") + ") VALUES " + row
+	insertBatch, err := file.PrepareContext(ctx, insertOne+strings.Repeat(", "+row, rowsPerInsert-1))
 	if err != nil {
 		return nil, fmt.Errorf("fill table %s: %w", t.name, err)
 	}
-	defer func() { err = errors.Join(err, many.Close()) }()
-	s, err := read(ctx, server, t, fromServer, forFile)
+	defer func() { err = errors.Join(err, insertBatch.Close()) }()
+	r, err := newTableReader(ctx, server, t, selectFromPostgres, convertForSQLite)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, s.close()) }()
+	defer func() { err = errors.Join(err, r.close()) }()
 	n := len(t.columns)
-	batch := make([]any, 0, perInsert*n)
-	for s.Next() {
-		if batch = append(batch, s.values...); len(batch) < cap(batch) {
+	batch := make([]any, 0, rowsPerInsert*n)
+	for r.Next() {
+		if batch = append(batch, r.converted...); len(batch) < cap(batch) {
 			continue
 		}
-		if _, err := many.ExecContext(ctx, batch...); err != nil {
+		if _, err := insertBatch.ExecContext(ctx, batch...); err != nil {
 			return nil, fmt.Errorf("fill table %s: %w", t.name, err)
 		}
 		batch = batch[:0]
 	}
-	for rest := range slices.Chunk(batch, n) {
-		if _, err := file.ExecContext(ctx, text, rest...); err != nil {
+	for remaining := range slices.Chunk(batch, n) {
+		if _, err := file.ExecContext(ctx, insertOne, remaining...); err != nil {
 			return nil, fmt.Errorf("fill table %s: %w", t.name, err)
 		}
 	}
-	return &s.sum, nil
+	return &r.sum, nil
 }
 
-// sum tells the rows of a table from others, in whatever order they are read: it adds up what SHA-256 makes of each.
-type sum struct {
-	rows  int64
-	parts [4]uint64
-	row   []byte
+// checksum tells the rows of a table from others, in whatever order they are read: it adds up what SHA-256 makes of each.
+type checksum struct {
+	rows   int64
+	parts  [4]uint64
+	buffer []byte
 }
 
 // add takes a row of values as column.value returns them.
-func (s *sum) add(row []any) {
-	b := s.row[:0]
+func (s *checksum) add(row []any) {
+	b := s.buffer[:0]
 	for _, v := range row {
 		switch v := v.(type) {
 		case nil:
@@ -258,11 +258,11 @@ func (s *sum) add(row []any) {
 			b = binary.BigEndian.AppendUint64(append(b, 6), uint64(v.UnixMicro()))
 		case portable.Decimal:
 			b = appendSized(b, 7, v.Key())
-		case document:
-			b = appendSized(b, 8, v.key)
+		case jsonDocument:
+			b = appendSized(b, 8, v.canonical)
 		}
 	}
-	s.row = b
+	s.buffer = b
 	hash := sha256.Sum256(b)
 	for i := range s.parts {
 		s.parts[i] += binary.BigEndian.Uint64(hash[8*i:])
@@ -275,23 +275,23 @@ func appendSized[T string | []byte](b []byte, tag byte, v T) []byte {
 }
 
 // equals reports whether both have seen the same rows.
-func (s *sum) equals(o *sum) bool { return s.rows == o.rows && s.parts == o.parts }
+func (s *checksum) equals(o *checksum) bool { return s.rows == o.rows && s.parts == o.parts }
 
 // String is the sum for people.
-func (s *sum) String() string { return fmt.Sprintf("%016x", s.parts[0]) }
+func (s *checksum) String() string { return fmt.Sprintf("%016x", s.parts[0]) }
 
-// verify compares what was read of each table with what has arrived in db. All have been filled: a trigger of one may change another.
-func verify(ctx context.Context, db storage.DBTX, as func(column) string, tables []*table, sent []*sum) (done []Table, err error) {
+// verifyTables compares what was read of each table with what has arrived in db. All have been filled: a trigger of one may change another.
+func verifyTables(ctx context.Context, db storage.DBTX, selectExpr func(column) string, tables []*table, sourceSums []*checksum) (copied []Table, err error) {
 	for i, t := range tables {
-		arrived, err := sumOf(ctx, db, t, as, nil)
+		targetSum, err := checksumTable(ctx, db, t, selectExpr, nil)
 		if err != nil {
 			return nil, err
 		}
-		if !sent[i].equals(arrived) {
+		if !sourceSums[i].equals(targetSum) {
 			return nil, fmt.Errorf("the copy of table %s is not like it, as when a trigger changes rows: %d rows with checksum %s became %d with %s",
-				t.name, sent[i].rows, sent[i], arrived.rows, arrived)
+				t.name, sourceSums[i].rows, sourceSums[i], targetSum.rows, targetSum)
 		}
-		done = append(done, Table{t.name, arrived.rows, arrived.String()})
+		copied = append(copied, Table{t.name, targetSum.rows, targetSum.String()})
 	}
-	return done, nil
+	return copied, nil
 }

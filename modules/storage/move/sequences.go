@@ -17,8 +17,8 @@ type sequence struct {
 	name, table, column string
 }
 
-// sequencesOf returns those of serial and identity columns, those in defaults, and that of deliveries.
-func sequencesOf(ctx context.Context, server storage.DBTX) (found []sequence, err error) {
+// postgresSequences returns those of serial and identity columns, those in defaults, and that of deliveries.
+func postgresSequences(ctx context.Context, server storage.DBTX) (found []sequence, err error) {
 	const query = `SELECT s.seqrelid::regclass::text, c.relname::text, a.attname::text
 		FROM (SELECT objid, refobjid, refobjsubid FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype IN ('a', 'i')
 			UNION SELECT d.refobjid, f.adrelid, f.adnum FROM pg_attrdef f JOIN pg_depend d ON d.classid = 'pg_attrdef'::regclass AND d.objid = f.oid
@@ -34,31 +34,31 @@ func sequencesOf(ctx context.Context, server storage.DBTX) (found []sequence, er
 	return found, nil
 }
 
-// counted reports whether the file can have a counter for the column, and where that is. A table without AUTOINCREMENT ignores it.
-func (s sequence) counted(ctx context.Context, file storage.DBTX) (counts bool, last int64, err error) {
+// sqliteCounter reports whether the file can have a counter for the column, and where that is. A table without AUTOINCREMENT ignores it.
+func (s sequence) sqliteCounter(ctx context.Context, file storage.DBTX) (hasCounter bool, last int64, err error) {
 	err = file.QueryRowContext(ctx, `SELECT count(*) FROM pragma_table_info($1)
-		WHERE name = $2 AND pk = 1 AND EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_sequence')`, s.table, s.column).Scan(&counts)
-	if err == nil && counts {
+		WHERE name = $2 AND pk = 1 AND EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_sequence')`, s.table, s.column).Scan(&hasCounter)
+	if err == nil && hasCounter {
 		err = file.QueryRowContext(ctx, `SELECT coalesce(max(seq), 0) FROM sqlite_sequence WHERE name = $1`, s.table).Scan(&last)
 	}
-	return counts, last, err
+	return hasCounter, last, err
 }
 
-// toServer has the sequence go on above the rows that were copied and above the file's counter. It never goes back.
-func (s sequence) toServer(ctx context.Context, file, server storage.DBTX) error {
-	_, last, err := s.counted(ctx, file)
+// copyToPostgres has the sequence go on above the rows that were copied and above the file's counter. It never goes back.
+func (s sequence) copyToPostgres(ctx context.Context, file, server storage.DBTX) error {
+	_, last, err := s.sqliteCounter(ctx, file)
 	if err != nil {
 		return err
 	}
 	_, err = server.ExecContext(ctx, `SELECT setval($1::text::regclass, used)
-		FROM `+s.name+`, greatest($2::bigint, (SELECT max(`+quoted(s.column)+`) FROM `+quoted(s.table)+`)) AS used WHERE used >= last_value`, s.name, last)
+		FROM `+s.name+`, greatest($2::bigint, (SELECT max(`+quoteName(s.column)+`) FROM `+quoteName(s.table)+`)) AS used WHERE used >= last_value`, s.name, last)
 	return err
 }
 
-// toFile has the file's counter go on where the sequence is. It never goes back.
-func (s sequence) toFile(ctx context.Context, file, server storage.DBTX) error {
-	counts, last, err := s.counted(ctx, file)
-	if err != nil || !counts {
+// copyToSQLite has the file's counter go on where the sequence is. It never goes back.
+func (s sequence) copyToSQLite(ctx context.Context, file, server storage.DBTX) error {
+	hasCounter, last, err := s.sqliteCounter(ctx, file)
+	if err != nil || !hasCounter {
 		return err
 	}
 	var used int64
@@ -72,10 +72,10 @@ func (s sequence) toFile(ctx context.Context, file, server storage.DBTX) error {
 	return err
 }
 
-// carryCounters calls carry, which is toServer or toFile, for the sequences of some tables. Their rows have been copied.
-func carryCounters(ctx context.Context, file, server storage.DBTX, tables []*table,
-	carry func(sequence, context.Context, storage.DBTX, storage.DBTX) error) error {
-	sequences, err := sequencesOf(ctx, server)
+// copyCounters calls carry, which is copyToPostgres or copyTableToSQLite, for the sequences of some tables. Their rows have been copied.
+func copyCounters(ctx context.Context, file, server storage.DBTX, tables []*table,
+	copyCounter func(sequence, context.Context, storage.DBTX, storage.DBTX) error) error {
+	sequences, err := postgresSequences(ctx, server)
 	if err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func carryCounters(ctx context.Context, file, server storage.DBTX, tables []*tab
 		if !slices.ContainsFunc(tables, func(t *table) bool { return t.name == s.table }) {
 			continue
 		}
-		if err := carry(s, ctx, file, server); err != nil {
+		if err := copyCounter(s, ctx, file, server); err != nil {
 			return fmt.Errorf("carry over the counter of column %s of table %s: %w", s.column, s.table, err)
 		}
 	}

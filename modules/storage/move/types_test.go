@@ -22,14 +22,14 @@ import (
 )
 
 var (
-	checkToServer copying = (*move.Mover).CheckToServer
-	checkToFiles  copying = (*move.Mover).CheckToFiles
+	checkToServer copyFunc = (*move.Copier).CheckCopyToPostgres
+	checkToFiles  copyFunc = (*move.Copier).CheckCopyToSQLite
 )
 
-// newOneSet takes one migration for both engines.
-func newOneSet(t *testing.T, sql string) own {
+// newPortableModule takes one migration for both engines.
+func newPortableModule(t *testing.T, sql string) customModule {
 	t.Helper()
-	o := newOwn(t, sql, "")
+	o := newCustomModule(t, sql, "")
 	delete(o.migrations, "postgres/00001_own.sql")
 	return o
 }
@@ -86,7 +86,7 @@ func randomSale(r *rand.Rand) (args []any, want sale) {
 // TestValuesSurviveCopies writes random values on each engine, and reads the same values in the same order after each copy.
 func TestValuesSurviveCopies(t *testing.T) {
 	testenv.SkipIfRace(t)
-	o := newOneSet(t, `-- +holon portable
+	o := newPortableModule(t, `-- +holon portable
 		CREATE TABLE sales (id bigserial PRIMARY KEY, at timestamptz, day date, price numeric(20,2), exact numeric, extra jsonb, token uuid, paid boolean);
 		CREATE INDEX sales_by_price ON sales (price)`)
 	r := rand.New(rand.NewPCG(34, 1))
@@ -133,7 +133,7 @@ func TestValuesSurviveCopies(t *testing.T) {
 		}
 	}
 	use(nil)
-	require.NoError(t, o.copy(toServer))
+	require.NoError(t, o.copy(copyTableToPostgres))
 	use(o.server)
 	require.NoError(t, o.copy(toFiles))
 	use(nil)
@@ -142,28 +142,28 @@ func TestValuesSurviveCopies(t *testing.T) {
 // TestColumnsThatWereNotAdapted are copied as far as SQLite keeps their values.
 func TestColumnsThatWereNotAdapted(t *testing.T) {
 	testenv.SkipIfRace(t)
-	o := newOneSet(t, "CREATE TABLE sales (id text PRIMARY KEY, at timestamptz, day date, price numeric(20,2), extra jsonb)")
-	o.do(nil, `INSERT INTO sales VALUES ('a', '2026-01-31 13:00:00.123456789 +0100 CET m=+0.96', '2026-01-31', 19.9, '{"b":1e2,"a":1,"a":"\ud83d\ude00"}'),
+	o := newPortableModule(t, "CREATE TABLE sales (id text PRIMARY KEY, at timestamptz, day date, price numeric(20,2), extra jsonb)")
+	o.exec(nil, `INSERT INTO sales VALUES ('a', '2026-01-31 13:00:00.123456789 +0100 CET m=+0.96', '2026-01-31', 19.9, '{"b":1e2,"a":1,"a":"\ud83d\ude00"}'),
 		('b', NULL, NULL, 7, '1.5') RETURNING id`)
-	require.NoError(t, o.copy(toServer))
+	require.NoError(t, o.copy(copyTableToPostgres))
 	require.Equal(t, `2026-01-31 12:00:00.123456 2026-01-31 19.90 {"a": "😀", "b": 100}`,
-		o.do(o.server, "SELECT concat_ws(' ', at AT TIME ZONE 'UTC', day, price, extra) FROM sales WHERE id = 'a'"))
+		o.exec(o.server, "SELECT concat_ws(' ', at AT TIME ZONE 'UTC', day, price, extra) FROM sales WHERE id = 'a'"))
 
-	o.do(o.server, "UPDATE sales SET price = 123456789012345678.91, at = 'infinity', day = '10000-01-01' WHERE id = 'b' RETURNING id")
+	o.exec(o.server, "UPDATE sales SET price = 123456789012345678.91, at = 'infinity', day = '10000-01-01' WHERE id = 'b' RETURNING id")
 	err := o.copy(checkToFiles)
 	require.ErrorContains(t, err, `column price of the row with id = "b" holds 123456789012345678.91, which SQLite would round`)
 	require.ErrorContains(t, err, `column at of the row with id = "b" holds a value that is not a time`)
 	require.ErrorContains(t, err, `column day of the row with id = "b" holds a time out of range`)
-	o.do(o.server, "DELETE FROM sales WHERE id = 'b' RETURNING id")
+	o.exec(o.server, "DELETE FROM sales WHERE id = 'b' RETURNING id")
 	require.NoError(t, o.copy(toFiles))
-	require.Equal(t, `2026-01-31 12:00:00.123456 +0000 UTC 19.9 😀`, o.do(nil, "SELECT concat_ws(' ', at, price, extra ->> 'a') FROM sales"))
+	require.Equal(t, `2026-01-31 12:00:00.123456 +0000 UTC 19.9 😀`, o.exec(nil, "SELECT concat_ws(' ', at, price, extra ->> 'a') FROM sales"))
 }
 
 // TestCheckNamesAllColumns and leaves the file as it was.
 func TestCheckNamesAllColumns(t *testing.T) {
-	o := newOneSet(t, `CREATE TABLE a (id bigserial PRIMARY KEY, took interval, price numeric(4,2), tags text[]);
+	o := newPortableModule(t, `CREATE TABLE a (id bigserial PRIMARY KEY, took interval, price numeric(4,2), tags text[]);
 		CREATE TABLE b (id text PRIMARY KEY, day date, extra jsonb, at timestamptz(3), fine text)`)
-	o.do(nil, "INSERT INTO a (price) VALUES (0.1 + 0.2), (100)",
+	o.exec(nil, "INSERT INTO a (price) VALUES (0.1 + 0.2), (100)",
 		`INSERT INTO b VALUES ('x', '2026-01-31 12:00', '"\u0000"', '2026-01-31 12:00:00.0001', 'ok') RETURNING id`)
 	file := filepath.Join(o.dir, "order.db")
 	before, err := os.ReadFile(file)
@@ -183,15 +183,15 @@ func TestCheckNamesAllColumns(t *testing.T) {
 	require.Equal(t, before, after)
 
 	o.migrations["00002_more.sql"] = &fstest.MapFile{Data: []byte("-- +goose Up\nDROP TABLE b;")}
-	require.ErrorIs(t, o.copy(checkToServer), move.ErrBehind)
-	require.ErrorContains(t, o.copy(toServer), "column took is of type interval")
+	require.ErrorIs(t, o.copy(checkToServer), move.ErrPendingMigrations)
+	require.ErrorContains(t, o.copy(copyTableToPostgres), "column took is of type interval")
 	require.ErrorContains(t, o.copy(checkToServer), "column took is of type interval", "beside what that copy has left")
 }
 
 // TestCheckLeavesNoSchema even when a migration commits, and refuses a file that would leave ids NULL.
 func TestCheckLeavesNoSchema(t *testing.T) {
 	const table = "CREATE TABLE a (id bigserial PRIMARY KEY)"
-	o := newOwn(t, table, table+"; CREATE INDEX CONCURRENTLY b ON a (id)")
+	o := newCustomModule(t, table, table+"; CREATE INDEX CONCURRENTLY b ON a (id)")
 	node := openWith(t, o.migrations, o.dir, nil)
 	require.NoError(t, o.copy(checkToServer))
 	node.close(t)
@@ -200,6 +200,6 @@ func TestCheckLeavesNoSchema(t *testing.T) {
 
 	o.migrations["postgres/00001_own.sql"] = o.migrations["00001_own.sql"]
 	o.dir = t.TempDir()
-	require.Equal(t, "1", o.do(o.server, "INSERT INTO a DEFAULT VALUES RETURNING id"), "a node takes the database for a new one")
+	require.Equal(t, "1", o.exec(o.server, "INSERT INTO a DEFAULT VALUES RETURNING id"), "a node takes the database for a new one")
 	require.ErrorContains(t, o.copy(toFiles), "column id is of type bigserial: SQLite does not fill it")
 }

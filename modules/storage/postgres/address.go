@@ -14,8 +14,8 @@ import (
 type address struct {
 	// scheme is "" for the form key=value.
 	scheme string
-	// head is a URL up to its query, without the password.
-	head       string
+	// urlPrefix is a URL up to its query, without the password.
+	urlPrefix  string
 	parameters []parameter
 }
 
@@ -23,52 +23,52 @@ type address struct {
 type parameter struct{ key, value, text string }
 
 var (
-	urlScheme = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]*://`)
-	// server is a host, or an IPv6 address in brackets, with or without a port.
-	server = regexp.MustCompile(`^(?:\[([^\]]+)\]|([^:\[\]]*))(?::(\d*))?$`)
-	// beforeServer is an @ that ends a password rather than being part of a name: a host with a port or a database follows.
-	beforeServer = regexp.MustCompile(`@[^&]*[:/]`)
-	// lastKey is the key of the parameter in which a text ends.
-	lastKey = regexp.MustCompile(`[?&](\w+)=[^&]*$`)
-	// pair begins a string of the form key=value. A value is in quotes or ends at a blank, and a backslash escapes.
-	pair    = regexp.MustCompile(`(?s)^([^=\s]+)\s*=\s*(?:'((?:[^'\\]|\\.)*)'|((?:[^'\s\\]|\\.)(?:[^\s\\]|\\.)*)?\\?(?:\s|$))`)
-	escaped = regexp.MustCompile(`(?s)\\(.)`)
-	// strayPassword is in the value of another parameter, as in "host= password=x" or "dbname=postgres://ada:x@db".
-	strayPassword = regexp.MustCompile(`(?i)(?:^|[^\w.])(?:ssl)?password\s*=|://[^/]*:.*@`)
+	schemePattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]*://`)
+	// hostPortPattern is a host, or an IPv6 address in brackets, with or without a port.
+	hostPortPattern = regexp.MustCompile(`^(?:\[([^\]]+)\]|([^:\[\]]*))(?::(\d*))?$`)
+	// atBeforeHostPattern is an @ that ends a password rather than being part of a name: a host with a port or a database follows.
+	atBeforeHostPattern = regexp.MustCompile(`@[^&]*[:/]`)
+	// lastKeyPattern is the key of the parameter in which a text ends.
+	lastKeyPattern = regexp.MustCompile(`[?&](\w+)=[^&]*$`)
+	// keyValuePattern begins a string of the form key=value. A value is in quotes or ends at a blank, and a backslash escapes.
+	keyValuePattern = regexp.MustCompile(`(?s)^([^=\s]+)\s*=\s*(?:'((?:[^'\\]|\\.)*)'|((?:[^'\s\\]|\\.)(?:[^\s\\]|\\.)*)?\\?(?:\s|$))`)
+	escapePattern   = regexp.MustCompile(`(?s)\\(.)`)
+	// strayPasswordPattern is in the value of another parameter, as in "host= password=x" or "dbname=postgres://ada:x@db".
+	strayPasswordPattern = regexp.MustCompile(`(?i)(?:^|[^\w.])(?:ssl)?password\s*=|://[^/]*:.*@`)
 
-	errNoAddress = errors.New(`use postgres://user@host:5432/name or "host=HOST user=USER dbname=NAME"`)
-	errUnclear   = errors.New("in a URL, write the characters / % & and @ of a password or a name as %2F %25 %26 and %40")
+	errNoAddress    = errors.New(`use postgres://user@host:5432/name or "host=HOST user=USER dbname=NAME"`)
+	errAmbiguousURL = errors.New("in a URL, write the characters / % & and @ of a password or a name as %2F %25 %26 and %40")
 )
 
-// readAddress parses a connection string if it is clear which parts of it are passwords. A password with a character that should be
+// parseAddress parses a connection string if it is clear which parts of it are passwords. A password with a character that should be
 // escaped can pass for a port, a database or a parameter, and errors print those.
-func readAddress(text string) (a address, err error) {
+func parseAddress(text string) (a address, err error) {
 	trimmed := strings.TrimSpace(text) // a file often has blanks around it, and a URL writes its own as %20
-	if scheme := urlScheme.FindString(trimmed); scheme != "" {
-		a, err = readURL(strings.ToLower(strings.TrimSuffix(scheme, "://")), trimmed[len(scheme):])
+	if scheme := schemePattern.FindString(trimmed); scheme != "" {
+		a, err = parseURL(strings.ToLower(strings.TrimSuffix(scheme, "://")), trimmed[len(scheme):])
 	} else {
-		a, err = readPairs(text)
+		a, err = parseKeyValues(text)
 	}
 	for _, p := range a.parameters {
 		switch {
 		case strings.ContainsRune(p.key+p.value, 0):
 			err = errors.New("it has a NUL")
-		case !p.secret() && strayPassword.MatchString(p.value):
+		case !p.isSecret() && strayPasswordPattern.MatchString(p.value):
 			err = errors.New("a password is inside the value of another parameter: check for an empty value or a missing separator before it")
 		}
 	}
 	return a, err
 }
 
-// readPairs reads "host=db dbname='my shop'".
-func readPairs(text string) (a address, err error) {
+// parseKeyValues reads "host=db dbname='my shop'".
+func parseKeyValues(text string) (a address, err error) {
 	const blanks = " \t\n\v\f\r"
 	for text = strings.TrimLeft(text, blanks); text != ""; text = strings.TrimLeft(text, blanks) {
-		m := pair.FindStringSubmatch(text)
-		if m == nil || !known(m[1]) {
+		m := keyValuePattern.FindStringSubmatch(text)
+		if m == nil || !isLibpqParameter(m[1]) {
 			break
 		}
-		p := parameter{key: m[1], value: escaped.ReplaceAllString(m[2]+m[3], "$1")}
+		p := parameter{key: m[1], value: escapePattern.ReplaceAllString(m[2]+m[3], "$1")}
 		p.text = p.key + "=" + quoteValue(p.value)
 		a.parameters, text = append(a.parameters, p), text[len(m[0]):]
 	}
@@ -90,38 +90,38 @@ func quoteValue(value string) string {
 	return "'" + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(value) + "'"
 }
 
-// readURL reads what follows the scheme: user:password@host:port,host:port/database?key=value&key=value.
-func readURL(scheme, rest string) (address, error) {
-	credentials, rest, hasUser := cutCredentials(rest)
+// parseURL reads what follows the scheme: user:password@host:port,host:port/database?key=value&key=value.
+func parseURL(scheme, remainder string) (address, error) {
+	credentials, remainder, hasUser := cutCredentials(remainder)
 	user, password, _ := strings.Cut(credentials, ":")
-	rest, query, _ := strings.Cut(rest, "?")
-	servers, database, hasPath := strings.Cut(rest, "/")
-	if beforeServer.MatchString(database) || !hasPath && beforeServer.MatchString(query) ||
+	remainder, query, _ := strings.Cut(remainder, "?")
+	servers, database, hasPath := strings.Cut(remainder, "/")
+	if atBeforeHostPattern.MatchString(database) || !hasPath && atBeforeHostPattern.MatchString(query) ||
 		!hasUser && strings.Contains(servers, ":") && strings.Contains(database, "@") {
-		return address{}, errUnclear
+		return address{}, errAmbiguousURL
 	}
 	var hosts, ports []string
-	for one := range strings.SplitSeq(servers, ",") {
-		m := server.FindStringSubmatch(one)
+	for hostPort := range strings.SplitSeq(servers, ",") {
+		m := hostPortPattern.FindStringSubmatch(hostPort)
 		if m == nil {
-			return address{}, fmt.Errorf("a server is not HOST:PORT or [IPV6]:PORT; %w", errUnclear)
+			return address{}, fmt.Errorf("a server is not HOST:PORT or [IPV6]:PORT; %w", errAmbiguousURL)
 		}
 		hosts, ports = append(hosts, m[1]+m[2]), append(ports, m[3])
 	}
 	// With each @ of a name encoded, libpq reads the printed address in the same way.
 	encode := strings.NewReplacer("@", "%40").Replace
-	a := address{scheme: scheme, head: encode(rest)}
+	a := address{scheme: scheme, urlPrefix: encode(remainder)}
 	if user != "" {
-		a.head = encode(user) + "@" + a.head
+		a.urlPrefix = encode(user) + "@" + a.urlPrefix
 	}
 	a.parameters = slices.DeleteFunc([]parameter{
 		{key: "user", value: user}, {key: "password", value: password}, {key: "dbname", value: database},
 		{key: "host", value: strings.Join(hosts, ",")}, {key: "port", value: strings.Join(ports, ",")},
 	}, func(p parameter) bool { return p.value == "" })
 	for text := range strings.FieldsFuncSeq(query, func(r rune) bool { return r == '&' }) {
-		key, value, has := strings.Cut(text, "=")
-		if !has || key == "" || strings.Contains(key, "@") || !known(key) && beforeServer.MatchString(value) {
-			return address{}, fmt.Errorf("a parameter is not key=value; %w", errUnclear)
+		key, value, hasValue := strings.Cut(text, "=")
+		if !hasValue || key == "" || strings.Contains(key, "@") || !isLibpqParameter(key) && atBeforeHostPattern.MatchString(value) {
+			return address{}, fmt.Errorf("a parameter is not key=value; %w", errAmbiguousURL)
 		}
 		a.parameters = append(a.parameters, parameter{key, value, encode(text)})
 	}
@@ -129,7 +129,7 @@ func readURL(scheme, rest string) (address, error) {
 		key, badKey := url.PathUnescape(p.key)
 		value, badValue := url.PathUnescape(p.value)
 		if badKey != nil || badValue != nil {
-			return address{}, errUnclear
+			return address{}, errAmbiguousURL
 		}
 		a.parameters[i].key, a.parameters[i].value = key, value
 	}
@@ -138,14 +138,14 @@ func readURL(scheme, rest string) (address, error) {
 
 // cutCredentials finds the @ after the user and the password. libpq takes the first one before any slash. Where that leaves it with no
 // host to connect to, this takes the last one, or none if it is in a parameter, as in postgres://db?user=ada@example.
-func cutCredentials(text string) (credentials, rest string, found bool) {
+func cutCredentials(text string) (credentials, remainder string, found bool) {
 	beforePath, _, _ := strings.Cut(text, "/")
 	first := strings.IndexByte(beforePath, '@')
 	if first < 0 {
 		return "", text, false
 	}
 	if start, _, isQuery := strings.Cut(text[:first], "?"); isQuery {
-		if m := lastKey.FindStringSubmatch(text[:first]); !strings.Contains(start, ":") || m != nil && known(m[1]) {
+		if m := lastKeyPattern.FindStringSubmatch(text[:first]); !strings.Contains(start, ":") || m != nil && isLibpqParameter(m[1]) {
 			return "", text, false
 		}
 	}
@@ -154,8 +154,8 @@ func cutCredentials(text string) (credentials, rest string, found bool) {
 	return text[:last], text[last+1:], true
 }
 
-// secret reports whether a parameter is password, sslpassword or the like.
-func (p parameter) secret() bool {
+// isSecret reports whether a parameter is password, sslpassword or the like.
+func (p parameter) isSecret() bool {
 	key := strings.ToLower(p.key)
 	return strings.Contains(key, "password") || strings.Contains(key, "secret") || strings.HasPrefix(key, "scram_")
 }
@@ -164,7 +164,7 @@ func (p parameter) secret() bool {
 func (a address) redacted() string {
 	var texts []string
 	for _, p := range a.parameters {
-		if p.text != "" && !p.secret() {
+		if p.text != "" && !p.isSecret() {
 			texts = append(texts, p.text)
 		}
 	}
@@ -172,15 +172,15 @@ func (a address) redacted() string {
 		return strings.Join(texts, " ")
 	}
 	if len(texts) == 0 {
-		return a.scheme + "://" + a.head
+		return a.scheme + "://" + a.urlPrefix
 	}
-	return a.scheme + "://" + a.head + "?" + strings.Join(texts, "&")
+	return a.scheme + "://" + a.urlPrefix + "?" + strings.Join(texts, "&")
 }
 
 // Redact returns an address without its passwords, fit for a command that finds them in PGPASSWORD or ~/.pgpass. It returns "(unreadable)"
 // for other text, which may have a password anywhere.
 func Redact(text string) string {
-	a, err := readAddress(text)
+	a, err := parseAddress(text)
 	if err != nil {
 		return "(unreadable)"
 	}
@@ -189,6 +189,6 @@ func Redact(text string) string {
 
 // HasPassword reports whether an address has a password in it.
 func HasPassword(text string) bool {
-	a, err := readAddress(text)
-	return err == nil && slices.ContainsFunc(a.parameters, parameter.secret)
+	a, err := parseAddress(text)
+	return err == nil && slices.ContainsFunc(a.parameters, parameter.isSecret)
 }

@@ -13,8 +13,8 @@ import (
 	"holon/configs"
 )
 
-// TestPasswordsStayOut of everything that is printed of an address. Each has "hunter" in its password.
-func TestPasswordsStayOut(t *testing.T) {
+// TestPasswordsAreRedacted of everything that is printed of an address. Each has "hunter" in its password.
+func TestPasswordsAreRedacted(t *testing.T) {
 	t.Parallel()
 	for address, want := range map[string]struct{ redacted, password string }{
 		"postgres://ada:hunter2@db/shop":                                        {"postgres://ada@db/shop", "hunter2"},
@@ -101,18 +101,18 @@ func FuzzAddress(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		a, err := readAddress(text)
+		a, err := parseAddress(text)
 		if err != nil {
 			require.Equal(t, "(unreadable)", Redact(text))
 			return
 		}
 		public, got := settings{}, settings{}
 		for _, p := range a.parameters {
-			if !p.secret() {
+			if !p.isSecret() {
 				public[p.key] = p.value
 			}
 		}
-		if again, err := readAddress(a.redacted()); err == nil {
+		if again, err := parseAddress(a.redacted()); err == nil {
 			for _, p := range again.parameters {
 				got[p.key] = p.value
 			}
@@ -128,7 +128,7 @@ func FuzzAddress(f *testing.F) {
 			}
 		}
 		if a.scheme != "" && (!strings.HasPrefix(text, "postgres://") || strings.Contains(a.redacted(), "%40") || strings.Contains(text, " ") ||
-			strings.Count(text, "@") != strings.Count(a.head, "@")) {
+			strings.Count(text, "@") != strings.Count(a.urlPrefix, "@")) {
 			return
 		}
 		if theirs, err := pgconn.ParseConfig(text); err == nil {

@@ -22,55 +22,55 @@ type Kind int
 const (
 	// Other is an error of the statement itself, or none of the server's.
 	Other Kind = iota
-	// Again means that another transaction came first: the same work may succeed when it is run again.
-	Again
+	// Conflict means that another transaction came first: the same work may succeed when it is run again.
+	Conflict
 	// Busy means that something took too long: a lock, a statement.
 	Busy
-	// Away means that the server cannot be reached, is starting or stopping, takes no writes, or lacks its synchronous standby.
-	Away
-	// Full means that its disk is.
-	Full
+	// Unavailable means that the server cannot be reached, is starting or stopping, takes no writes, or lacks its synchronous standby.
+	Unavailable
+	// DiskFull means that its disk is.
+	DiskFull
 	// Damaged means that the server has found damage in its data.
 	Damaged
 	// Refused means that the server lets this user or database not in: somebody has to change a setting.
 	Refused
 )
 
-var kinds = map[string]Kind{
-	"40001": Again, "40P01": Again,
+var kindByCode = map[string]Kind{
+	"40001": Conflict, "40P01": Conflict,
 	"55P03": Busy, "57014": Busy, "25P03": Busy, "25P04": Busy,
-	"25006": Away, "53300": Away, "57P01": Away, "57P02": Away, "57P03": Away, "57P05": Away,
-	"53100": Full,
+	"25006": Unavailable, "53300": Unavailable, "57P01": Unavailable, "57P02": Unavailable, "57P03": Unavailable, "57P05": Unavailable,
+	"53100": DiskFull,
 	"XX001": Damaged, "XX002": Damaged,
 	"28P01": Refused, "28000": Refused, "3D000": Refused, "42501": Refused,
 }
 
 // KindOf finds what an error means.
 func KindOf(err error) Kind {
-	e, said := errors.AsType[*pgconn.PgError](err)
+	e, isServerError := errors.AsType[*pgconn.PgError](err)
 	switch {
 	case err == nil:
 		return Other
-	case Refusal(err) != "":
+	case RefusalReason(err) != "":
 		return Refused
-	case !WasConnected(err) && Lost(err):
-		return Away
+	case !WasConnected(err) && IsConnectionLost(err):
+		return Unavailable
 	case errors.Is(err, pgdriver.ErrStale):
-		return Again
+		return Conflict
 	case errors.Is(err, pgdriver.ErrNoneFree):
 		return Busy
-	case said && e.Code[:2] == "08":
-		return Away
-	case said:
-		return kinds[e.Code]
-	case Lost(err) || errors.Is(err, pgdriver.ErrUnconfirmed):
-		return Away
+	case isServerError && e.Code[:2] == "08":
+		return Unavailable
+	case isServerError:
+		return kindByCode[e.Code]
+	case IsConnectionLost(err) || errors.Is(err, pgdriver.ErrUnconfirmed):
+		return Unavailable
 	}
 	return Other
 }
 
-// Lost reports whether the connection is gone, or never was.
-func Lost(err error) bool {
+// IsConnectionLost reports whether the connection is gone, or never was.
+func IsConnectionLost(err error) bool {
 	if _, ok := errors.AsType[*pgdriver.ConnectError](err); ok {
 		return true // also where a host's time was over
 	}
@@ -89,68 +89,68 @@ func Lost(err error) bool {
 
 // WasConnected reports whether a connection that is lost had been there.
 func WasConnected(err error) bool {
-	_, never := errors.AsType[*pgconn.ConnectError](err)
-	return !never
+	_, isConnectError := errors.AsType[*pgconn.ConnectError](err)
+	return !isConnectError
 }
 
-// Refusal returns why the server does not let a user or a database in, "" for other errors.
-func Refusal(err error) string {
+// RefusalReason returns why the server does not let a user or a database in, "" for other errors.
+func RefusalReason(err error) string {
 	e, ok := errors.AsType[*pgconn.PgError](err)
-	if ok && (kinds[e.Code] == Refused || !WasConnected(err) && badSetting[e.Code] || e.Code == "08P01" && poolerRefusal.MatchString(e.Message)) {
+	if ok && (kindByCode[e.Code] == Refused || !WasConnected(err) && badSettingCodes[e.Code] || e.Code == "08P01" && poolerRefusalPattern.MatchString(e.Message)) {
 		return e.Message
 	}
 	return ""
 }
 
-// badSetting has the codes for a setting in the address that is unknown, has a wrong value, cannot be read, or is not a session's.
-var badSetting = map[string]bool{"42704": true, "22023": true, "42601": true, "55P02": true}
+// badSettingCodes has the codes for a setting in the address that is unknown, has a wrong value, cannot be read, or is not a session's.
+var badSettingCodes = map[string]bool{"42704": true, "22023": true, "42601": true, "55P02": true}
 
-// poolerRefusal finds PgBouncer's refusals among its errors, which all have one code.
-var poolerRefusal = regexp.MustCompile(`authentication failed|^no such (user|database)|" does not exist$|^unsupported startup parameter|^SSL required`)
+// poolerRefusalPattern finds PgBouncer's refusals among its errors, which all have one code.
+var poolerRefusalPattern = regexp.MustCompile(`authentication failed|^no such (user|database)|" does not exist$|^unsupported startup parameter|^SSL required`)
 
-// IsUnique reports whether a unique index had the value already.
-func IsUnique(err error) bool { return codeOf(err) == "23505" }
+// IsUniqueViolation reports whether a unique index had the value already.
+func IsUniqueViolation(err error) bool { return sqlState(err) == "23505" }
 
-// IsNotText reports whether the server has refused a string with a NUL or with invalid UTF-8. SQLite keeps such strings.
-func IsNotText(err error) bool { return codeOf(err) == "22021" || codeOf(err) == "22P05" }
+// IsInvalidText reports whether the server has refused a string with a NUL or with invalid UTF-8. SQLite keeps such strings.
+func IsInvalidText(err error) bool { return sqlState(err) == "22021" || sqlState(err) == "22P05" }
 
-// IsThere reports whether somebody has made the same row, table or type at the same moment. IF NOT EXISTS does not keep a statement from that:
+// IsAlreadyExists reports whether somebody has made the same row, table or type at the same moment. IF NOT EXISTS does not keep a statement from that:
 // it depends on the moment which of the server's indexes, or which check, finds it.
-func IsThere(err error) bool {
-	return IsUnique(err) || codeOf(err) == "42710" || codeOf(err) == "42P07"
+func IsAlreadyExists(err error) bool {
+	return IsUniqueViolation(err) || sqlState(err) == "42710" || sqlState(err) == "42P07"
 }
 
-// Seen is the first error that the server gave to the statements of a context. A module may have put an error of its own in the
+// ErrorRecorder is the first error that the server gave to the statements of a context. A module may have put an error of its own in the
 // place of that one, or nothing.
-type Seen struct {
+type ErrorRecorder struct {
 	first atomic.Pointer[error]
 }
 
-type seenKey struct{}
+type recorderKey struct{}
 
-// Watch has the errors of a context's statements noted.
-func Watch(ctx context.Context) (context.Context, *Seen) {
-	s := &Seen{}
-	return context.WithValue(ctx, seenKey{}, s), s
+// RecordErrors has the errors of a context's statements noted.
+func RecordErrors(ctx context.Context) (context.Context, *ErrorRecorder) {
+	r := &ErrorRecorder{}
+	return context.WithValue(ctx, recorderKey{}, r), r
 }
 
 // Err returns what was seen, nil for nothing.
-func (s *Seen) Err() error {
-	if err := s.first.Load(); err != nil {
+func (r *ErrorRecorder) Err() error {
+	if err := r.first.Load(); err != nil {
 		return *err
 	}
 	return nil
 }
 
-// see notes the error of a statement for whoever watches its context.
-func see(ctx context.Context, err error) {
-	if s, watched := ctx.Value(seenKey{}).(*Seen); watched {
-		s.first.CompareAndSwap(nil, &err)
+// recordError notes the error of a statement for whoever watches its context.
+func recordError(ctx context.Context, err error) {
+	if r, ok := ctx.Value(recorderKey{}).(*ErrorRecorder); ok {
+		r.first.CompareAndSwap(nil, &err)
 	}
 }
 
-// codeOf returns the SQLSTATE of an error, "" if it is not the server's.
-func codeOf(err error) string {
+// sqlState returns the SQLSTATE of an error, "" if it is not the server's.
+func sqlState(err error) string {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
 		return e.Code
 	}

@@ -12,20 +12,20 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// TestTablesMadeAtOnce meets with nothing but what IsThere knows.
+// TestTablesMadeAtOnce meets with nothing but what IsAlreadyExists knows.
 func TestTablesMadeAtOnce(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	c, err := Parse(postgrestest.Database(t))
 	require.NoError(t, err)
-	db := c.Open(Role{Name: "test", Loose: true}, 4)
+	db := c.Open(SessionOptions{Name: "test", Loose: true}, 4)
 	defer func() { require.NoError(t, db.Close()) }()
 	for round := range 50 {
 		var nodes sync.WaitGroup
 		for range 4 {
 			nodes.Go(func() {
 				_, err := db.ExecContext(context.WithoutCancel(t.Context()), fmt.Sprintf("CREATE TABLE IF NOT EXISTS t%d (id bigint PRIMARY KEY)", round))
-				if err != nil && !IsThere(err) {
+				if err != nil && !IsAlreadyExists(err) {
 					t.Error(err)
 				}
 			})

@@ -20,12 +20,12 @@ import (
 // host is one of the servers of an address.
 type host struct {
 	// name is what the certificate and the password file call it, and at what the driver dials. They differ with hostaddr.
-	name, at string
-	port     uint16
+	name, dialHost string
+	port           uint16
 }
 
-// abstract begins the path that the driver gets for a socket in Linux's abstract namespace, which libpq writes as @name.
-const abstract = "/@"
+// abstractSocketPrefix begins the path that the driver gets for a socket in Linux's abstract namespace, which libpq writes as @name.
+const abstractSocketPrefix = "/@"
 
 // hosts returns the servers in the order of the address.
 func (s settings) hosts() ([]host, error) {
@@ -44,56 +44,56 @@ func (s settings) hosts() ([]host, error) {
 	hosts := make([]host, len(names))
 	for i, name := range names {
 		if _, err := netip.ParseAddr(addresses[i]); err != nil && addresses[i] != "" {
-			return nil, fmt.Errorf("%s is %q: use an IP address", named("hostaddr"), addresses[i])
+			return nil, fmt.Errorf("%s is %q: use an IP address", describeKey("hostaddr"), addresses[i])
 		}
 		port, err := strconv.ParseUint(cmp.Or(strings.TrimSpace(ports[i%len(ports)]), "5432"), 10, 16)
 		if err != nil || port == 0 {
-			return nil, fmt.Errorf("%s is not a number from 1 to 65535", named("port"))
+			return nil, fmt.Errorf("%s is not a number from 1 to 65535", describeKey("port"))
 		}
 		if name = cmp.Or(name, addresses[i]); name == "" {
-			name = defaultSocket()
+			name = defaultSocketDir()
 		}
-		h := host{name: name, at: cmp.Or(addresses[i], name), port: uint16(port)}
-		if strings.HasPrefix(h.at, "@") {
-			h.at = abstract + h.at[1:]
+		h := host{name: name, dialHost: cmp.Or(addresses[i], name), port: uint16(port)}
+		if strings.HasPrefix(h.dialHost, "@") {
+			h.dialHost = abstractSocketPrefix + h.dialHost[1:]
 		}
-		if isSocket(h.at) && s["requirepeer"] != "" {
-			return nil, errors.New(named("requirepeer") + " is refused: holon cannot check who owns a socket: leave it out to connect without that check")
+		if isSocket(h.dialHost) && s["requirepeer"] != "" {
+			return nil, errors.New(describeKey("requirepeer") + " is refused: holon cannot check who owns a socket: leave it out to connect without that check")
 		}
 		hosts[i] = h
 	}
 	return hosts, nil
 }
 
-// defaultSocket returns the folder in which the system's packages of PostgreSQL have their socket.
-func defaultSocket() string {
-	const ofLinux = "/var/run/postgresql"
-	if _, err := os.Stat(ofLinux); err == nil {
-		return ofLinux
+// defaultSocketDir returns the folder in which the system's packages of PostgreSQL have their socket.
+func defaultSocketDir() string {
+	const linuxDir = "/var/run/postgresql"
+	if _, err := os.Stat(linuxDir); err == nil {
+		return linuxDir
 	}
 	return "/tmp"
 }
 
-func isSocket(at string) bool { return strings.HasPrefix(at, "/") }
+func isSocket(dialHost string) bool { return strings.HasPrefix(dialHost, "/") }
 
-// local reports whether a host is this machine: a socket, or a loopback address.
-func local(at string) bool {
-	ip, err := netip.ParseAddr(at)
-	return isSocket(at) || at == "localhost" || err == nil && ip.IsLoopback()
+// isLocalHost reports whether a host is this machine: a socket, or a loopback address.
+func isLocalHost(dialHost string) bool {
+	ip, err := netip.ParseAddr(dialHost)
+	return isSocket(dialHost) || dialHost == "localhost" || err == nil && ip.IsLoopback()
 }
 
 // dialer returns what connects as the parameters for TCP say, and how long a connection to one host may take.
 func (s settings) dialer() (pgconn.DialFunc, time.Duration, error) {
 	var errs []error
 	number := func(key string) int {
-		n, err := s.number(key)
+		n, err := s.intValue(key)
 		errs = append(errs, err)
 		return n
 	}
 	seconds := func(key string) time.Duration { return time.Duration(number(key)) * time.Second }
 	d := &net.Dialer{
 		// 0 means no limit to libpq, but a node that waited for ever would never try the next host.
-		Timeout:   cmp.Or(seconds("connect_timeout"), connectTimeout),
+		Timeout:   cmp.Or(seconds("connect_timeout"), defaultConnectTimeout),
 		KeepAlive: -1, // only KeepAliveConfig turns them on
 		KeepAliveConfig: net.KeepAliveConfig{
 			Enable: s["keepalives"] == "" || number("keepalives") != 0,
@@ -108,15 +108,15 @@ func (s settings) dialer() (pgconn.DialFunc, time.Duration, error) {
 			return setUserTimeout(c, ms)
 		}
 	}
-	return func(ctx context.Context, network, at string) (net.Conn, error) {
-		if strings.HasPrefix(at, abstract) {
-			at = at[1:]
+	return func(ctx context.Context, network, dialHost string) (net.Conn, error) {
+		if strings.HasPrefix(dialHost, abstractSocketPrefix) {
+			dialHost = dialHost[1:]
 		}
-		return d.DialContext(ctx, network, at)
+		return d.DialContext(ctx, network, dialHost)
 	}, d.Timeout, errors.Join(errs...)
 }
 
-// hostOf returns the host that the driver dials so, or else the first.
-func hostOf(hosts []host, at string, port uint16) host {
-	return hosts[max(slices.IndexFunc(hosts, func(h host) bool { return h.at == at && h.port == port }), 0)]
+// findHost returns the host that the driver dials so, or else the first.
+func findHost(hosts []host, dialHost string, port uint16) host {
+	return hosts[max(slices.IndexFunc(hosts, func(h host) bool { return h.dialHost == dialHost && h.port == port }), 0)]
 }

@@ -9,7 +9,7 @@ import (
 
 // setUserTimeout has the kernel end a connection whose data has not been acknowledged for so many milliseconds.
 func setUserTimeout(c syscall.RawConn, ms int) error {
-	var set error
-	err := c.Control(func(fd uintptr) { set = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, ms) })
-	return errors.Join(err, set)
+	var setErr error
+	err := c.Control(func(fd uintptr) { setErr = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, ms) })
+	return errors.Join(err, setErr)
 }

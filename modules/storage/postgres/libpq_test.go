@@ -22,13 +22,13 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// secured is a server with TLS, passwords, sockets and IPv6. Its certificate is for db.test, and is in dir as server.crt.
-type secured struct {
+// tlsServer is a server with TLS, passwords, sockets and IPv6. Its certificate is for db.test, and is in dir as server.crt.
+type tlsServer struct {
 	dir, port, psql string
 	version         int
 }
 
-func startSecured(t *testing.T) secured {
+func startTLSServer(t *testing.T) tlsServer {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "holon-tls-") // the server may run as another user, who cannot reach the test's folder
 	require.NoError(t, err)
@@ -55,9 +55,9 @@ func startSecured(t *testing.T) secured {
 	}
 	admin := postgrestest.Start(t, "ssl=on", "ssl_cert_file="+dir+"/server.crt", "ssl_key_file="+dir+"/server.key", "hba_file="+dir+"/hba",
 		"ssl_ca_file="+dir+"/server.crt", "unix_socket_directories="+dir+",@"+dir, "listen_addresses=127.0.0.1,::1").Database(t)
-	at, err := url.Parse(admin)
+	dialHost, err := url.Parse(admin)
 	require.NoError(t, err)
-	s := secured{dir: dir, port: at.Port()}
+	s := tlsServer{dir: dir, port: dialHost.Port()}
 	db, err := sql.Open("pgx", admin)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, db.Close()) }()
@@ -78,7 +78,7 @@ const session = `SELECT concat_ws(' ', current_user, nullif(current_database(), 
 	FROM pg_stat_ssl WHERE pid = pg_backend_pid()`
 
 func sessionOf(ctx context.Context, c Config) (got string, err error) {
-	db := c.Open(Role{Name: "test", Loose: true, Patient: true}, 1)
+	db := c.Open(SessionOptions{Name: "test", Loose: true, Patient: true}, 1)
 	defer func() { _ = db.Close() }() // nothing was written
 	err = db.QueryRowContext(ctx, session).Scan(&got)
 	return got, err
@@ -102,7 +102,7 @@ func withoutSettings(t *testing.T) string {
 func TestAddressesAsInPsql(t *testing.T) {
 	testenv.SkipIfShort(t)
 	home := withoutSettings(t)
-	s := startSecured(t)
+	s := startTLSServer(t)
 	fill := strings.NewReplacer("{url}", "postgres://ada:secret@127.0.0.1:"+s.port+"/postgres", "{ada}", "user=ada password=secret dbname=postgres port="+s.port,
 		"{port}", s.port, "{dir}", s.dir, "{%dir}", url.PathEscape(s.dir), "{home}", home).Replace
 	for name, content := range map[string]string{
@@ -189,7 +189,7 @@ func TestAddressesAsInPsql(t *testing.T) {
 			require.NoError(t, err)
 			c.pgx.LookupFunc = func(context.Context, string) ([]string, error) { return []string{"127.0.0.1"}, nil }
 			_, err = sessionOf(t.Context(), c)
-			return c.Unproved(), err
+			return c.HasUnverifiedHost(), err
 		}
 		unproved, err := connect("{dir}/none,db.test")
 		require.ErrorContains(t, err, "unknown authority")
@@ -210,8 +210,8 @@ func TestAddressesAsInPsql(t *testing.T) {
 	})
 }
 
-// TestParametersThatCannotBeFollowed are refused by their names, wherever they are stated.
-func TestParametersThatCannotBeFollowed(t *testing.T) {
+// TestUnsupportedParameters are refused by their names, wherever they are stated.
+func TestUnsupportedParameters(t *testing.T) {
 	withoutSettings(t)
 	for _, parameter := range []string{
 		"gssencmode=require", "sslcrl=revoked.pem", "sslcrldir=revoked", "requirepeer=postgres", "replication=database", "scram_client_key=x",
@@ -220,7 +220,7 @@ func TestParametersThatCannotBeFollowed(t *testing.T) {
 		key, value, _ := strings.Cut(parameter, "=")
 		_, err := Parse("host=/run/db,db " + parameter)
 		require.ErrorContains(t, err, key+" is refused")
-		if variable := libpq[key]; variable != "" {
+		if variable := libpqParameters[key]; variable != "" {
 			t.Setenv(variable, value)
 			_, err := Parse("host=/run/db,db")
 			require.ErrorContains(t, err, variable+") is refused")

@@ -12,16 +12,16 @@ import (
 
 // Limits of a session, which the server keeps: a statement that hangs, or a lock that is not given back, ends as an error.
 const (
-	statementTimeout = 15 * time.Second
-	lockTimeout      = 5 * time.Second
-	idleTimeout      = 30 * time.Second
-	connectTimeout   = 5 * time.Second
-	// lateAnswer is how long after the end of a statement the server may still be silent.
-	lateAnswer = 5 * time.Second
+	defaultStatementTimeout  = 15 * time.Second
+	defaultLockTimeout       = 5 * time.Second
+	idleInTransactionTimeout = 30 * time.Second
+	defaultConnectTimeout    = 5 * time.Second
+	// responseGrace is how long after the end of a statement the server may still be silent.
+	responseGrace = 5 * time.Second
 )
 
-// shared is the pool of a node, which is made when it is first used.
-type shared struct {
+// sharedPool is the pool of a node, which is made when it is first used.
+type sharedPool struct {
 	limit int
 	once  sync.Once
 	pool  *pgdriver.Pool
@@ -29,22 +29,24 @@ type shared struct {
 
 // WithConnections returns the same database with a pool of its own, of at most n connections; 0 for the default.
 func (c Config) WithConnections(n int) Config {
-	c.shared = &shared{limit: n}
+	c.sharedPool = &sharedPool{limit: n}
 	return c
 }
 
 // WithStatementTimeout returns the same database with a pool of its own, in which a statement may run for d; 0 for the default of 15 s.
 // A write waits 5 s longer than that for a synchronous standby, and at least 20 s.
 func (c Config) WithStatementTimeout(d time.Duration) Config {
-	c.statement, c.silence = cmp.Or(d, statementTimeout), max(d, statementTimeout)+lateAnswer
-	return c.WithConnections(c.shared.limit)
+	c.statementTimeout, c.responseTimeout = cmp.Or(d, defaultStatementTimeout), max(d, defaultStatementTimeout)+responseGrace
+	return c.WithConnections(c.sharedPool.limit)
 }
 
 // Connections returns how many connections of the shared pool are in use or waited for, and how many it may open.
-func (c Config) Connections() (used, limit int) { return c.poolOf(Role{Shared: true}, 0).Use() }
+func (c Config) Connections() (used, limit int) {
+	return c.poolFor(SessionOptions{Shared: true}, 0).Use()
+}
 
-// Role is what a session is for. It decides how its statements stand to those of others.
-type Role struct {
+// SessionOptions is what a session is for. It decides how its statements stand to those of others.
+type SessionOptions struct {
 	// Schema is where tables without a schema are looked for first; empty for only the server's default.
 	Schema string
 	// Name is shown in pg_stat_activity.
@@ -66,33 +68,33 @@ type Role struct {
 
 // Open returns a pool of sessions, which connects when it is used. Unless the role is shared, each of the size sessions has a connection
 // of its own. Behind a pooler, what is set on a session lasts no longer than its transaction.
-func (c Config) Open(r Role, size int) *sql.DB {
-	settings := pgdriver.Settings{Schema: r.Schema, OnlySchema: r.OnlySchema, Name: r.Name, Lock: r.LockTimeout, Scans: r.Patient}
-	if !r.Patient {
-		settings.Statement, settings.Lock, settings.IdleInTransaction = c.statement, cmp.Or(r.LockTimeout, lockTimeout), idleTimeout
+func (c Config) Open(options SessionOptions, size int) *sql.DB {
+	settings := pgdriver.Settings{Schema: options.Schema, OnlySchema: options.OnlySchema, Name: options.Name, Lock: options.LockTimeout, Scans: options.Patient}
+	if !options.Patient {
+		settings.Statement, settings.Lock, settings.IdleInTransaction = c.statementTimeout, cmp.Or(options.LockTimeout, defaultLockTimeout), idleInTransactionTimeout
 	}
-	db := c.poolOf(r, size).Open(pgdriver.Role{Settings: settings, Reads: r.Reads, Loose: r.Loose, UTC: r.UTC})
+	db := c.poolFor(options, size).Open(pgdriver.Role{Settings: settings, Reads: options.Reads, Loose: options.Loose, UTC: options.UTC})
 	db.SetMaxOpenConns(size)
 	db.SetMaxIdleConns(size)
-	if !r.Shared {
+	if !options.Shared {
 		db.SetConnMaxIdleTime(5 * time.Minute)
 	}
 	return db
 }
 
-func (c Config) poolOf(r Role, size int) *pgdriver.Pool {
-	config := pgdriver.Config{Server: c.pgx, BeforeConnect: c.renewPassword, Failed: see, Silence: c.silence}
-	if r.Shared {
-		c.shared.once.Do(func() {
-			config.Limit = c.shared.limit
-			c.shared.pool = pgdriver.NewPool(config)
+func (c Config) poolFor(options SessionOptions, size int) *pgdriver.Pool {
+	config := pgdriver.Config{Server: c.pgx, BeforeConnect: c.reloadPassword, Failed: recordError, Silence: c.responseTimeout}
+	if options.Shared {
+		c.sharedPool.once.Do(func() {
+			config.Limit = c.sharedPool.limit
+			c.sharedPool.pool = pgdriver.NewPool(config)
 		})
-		return c.shared.pool
+		return c.sharedPool.pool
 	}
 	if config.Limit, config.Private = size, true; size < 1 { // which is no limit to database/sql
 		config.Limit = math.MaxInt
 	}
-	if r.Patient {
+	if options.Patient {
 		config.Silence = 0
 	}
 	return pgdriver.NewPool(config)

@@ -15,8 +15,8 @@ import (
 	"github.com/jackc/pgservicefile"
 )
 
-// libpq has the parameters of libpq 15 to 18, each with its environment variable.
-var libpq = map[string]string{
+// libpqParameters has the parameters of libpq 15 to 18, each with its environment variable.
+var libpqParameters = map[string]string{
 	// The driver follows these.
 	"host": "PGHOST", "port": "PGPORT", "dbname": "PGDATABASE", "user": "PGUSER", "password": "PGPASSWORD", "passfile": "PGPASSFILE",
 	"service": "PGSERVICE", "options": "PGOPTIONS", "application_name": "PGAPPNAME", "target_session_attrs": "PGTARGETSESSIONATTRS",
@@ -38,13 +38,13 @@ var libpq = map[string]string{
 	"oauth_issuer": "", "oauth_client_id": "", "oauth_client_secret": "", "oauth_scope": "", "client_encoding": "",
 }
 
-func known(key string) bool {
-	_, is := libpq[key]
-	return is
+func isLibpqParameter(key string) bool {
+	_, ok := libpqParameters[key]
+	return ok
 }
 
-// choices are the values of the parameters that have few, where the driver does not name them.
-var choices = map[string][]string{
+// allowedValues are the values of the parameters that have few, where the driver does not name them.
+var allowedValues = map[string][]string{
 	"sslmode":                  {"disable", "allow", "prefer", "require", "verify-ca", "verify-full"},
 	"sslnegotiation":           {"postgres", "direct"},
 	"gssencmode":               {"disable", "prefer", "require"},
@@ -68,37 +68,37 @@ func (s settings) set(key, value string) {
 	s[key] = value
 }
 
-// stated returns what the address says, or else its service, or else the environment.
-func (a address) stated() (settings, error) {
-	s, written := settings{}, settings{}
+// resolveSettings returns what the address says, or else its service, or else the environment.
+func (a address) resolveSettings() (settings, error) {
+	s, inAddress := settings{}, settings{}
 	s.set("requiressl", os.Getenv("PGREQUIRESSL"))
-	for key, variable := range libpq {
+	for key, variable := range libpqParameters {
 		if value := os.Getenv(variable); value != "" {
 			s[key] = value
 		}
 	}
 	for _, p := range a.parameters {
-		written.set(p.key, p.value)
+		inAddress.set(p.key, p.value)
 	}
-	if name := cmp.Or(written["service"], s["service"]); name != "" {
-		file, service, err := findService(name, written["servicefile"])
+	if name := cmp.Or(inAddress["service"], s["service"]); name != "" {
+		file, service, err := findService(name, inAddress["servicefile"])
 		if err != nil {
 			return nil, err
 		}
 		for _, key := range slices.Sorted(maps.Keys(service)) {
 			s.set(key, service[key])
 		}
-		written["service"], written["servicefile"] = name, file // the driver looks it up too
+		inAddress["service"], inAddress["servicefile"] = name, file // the driver looks it up too
 	}
-	maps.Copy(s, written)
-	return s, s.check()
+	maps.Copy(s, inAddress)
+	return s, s.validate()
 }
 
 // findService looks for a service in the user's file, and then in that of the system.
-func findService(name, own string) (file string, _ map[string]string, err error) {
+func findService(name, userFile string) (file string, _ map[string]string, err error) {
 	home, _ := os.UserHomeDir() // without one there is no such file
 	files := []string{
-		cmp.Or(own, os.Getenv("PGSERVICEFILE"), filepath.Join(cmp.Or(home, "/"), ".pg_service.conf")),
+		cmp.Or(userFile, os.Getenv("PGSERVICEFILE"), filepath.Join(cmp.Or(home, "/"), ".pg_service.conf")),
 		filepath.Join(cmp.Or(os.Getenv("PGSYSCONFDIR"), "/etc/postgresql-common"), "pg_service.conf"),
 	}
 	for _, file := range files {
@@ -116,62 +116,62 @@ func findService(name, own string) (file string, _ map[string]string, err error)
 	return "", nil, fmt.Errorf("service %q is neither in %s nor in %s", name, files[0], files[1])
 }
 
-// check refuses wrong values, and what holon cannot do and must not ignore.
-func (s settings) check() error {
-	for _, key := range slices.Sorted(maps.Keys(choices)) {
-		if s[key] != "" && !slices.ContainsFunc(choices[key], func(choice string) bool {
+// validate refuses wrong values, and what holon cannot do and must not ignore.
+func (s settings) validate() error {
+	for _, key := range slices.Sorted(maps.Keys(allowedValues)) {
+		if s[key] != "" && !slices.ContainsFunc(allowedValues[key], func(choice string) bool {
 			return choice == s[key] || strings.HasSuffix(key, "_version") && strings.EqualFold(choice, s[key])
 		}) {
-			return fmt.Errorf("%s is %q: use one of %s", named(key), s[key], strings.Join(choices[key], ", "))
+			return fmt.Errorf("%s is %q: use one of %s", describeKey(key), s[key], strings.Join(allowedValues[key], ", "))
 		}
 	}
-	is := func(key string, values ...string) bool { return slices.Contains(values, strings.ToLower(s[key])) }
-	const noLists = "holon cannot check certificates against a revocation list: leave it out to connect without that check"
-	const noKeys = "holon cannot sign in with SCRAM keys: give it the password"
+	hasValue := func(key string, values ...string) bool { return slices.Contains(values, strings.ToLower(s[key])) }
+	const noRevocationLists = "holon cannot check certificates against a revocation list: leave it out to connect without that check"
+	const noSCRAMKeys = "holon cannot sign in with SCRAM keys: give it the password"
 	for _, rule := range []struct {
 		key     string
 		refused bool
 		why     string
 	}{
-		{"target_session_attrs", is("target_session_attrs", "read-only", "standby", "prefer-standby"),
+		{"target_session_attrs", hasValue("target_session_attrs", "read-only", "standby", "prefer-standby"),
 			"it asks for a standby or a read-only server, and holon writes: use read-write, or leave it out"},
-		{"gssencmode", is("gssencmode", "require"), "holon cannot encrypt with GSSAPI: use gssencmode=disable and sslmode=verify-full"},
-		{"sslnegotiation", is("sslnegotiation", "direct") && is("sslmode", "disable", "allow"), "direct needs TLS: use sslmode=verify-full"},
-		{"sslcrl", s["sslcrl"] != "" && !is("sslmode", "disable"), noLists},
-		{"sslcrldir", s["sslcrldir"] != "" && !is("sslmode", "disable"), noLists},
-		{"replication", !is("replication", "", "0", "false", "no", "off"), "holon needs ordinary connections: leave it out"},
-		{"scram_client_key", s["scram_client_key"] != "", noKeys},
-		{"scram_server_key", s["scram_server_key"] != "", noKeys},
+		{"gssencmode", hasValue("gssencmode", "require"), "holon cannot encrypt with GSSAPI: use gssencmode=disable and sslmode=verify-full"},
+		{"sslnegotiation", hasValue("sslnegotiation", "direct") && hasValue("sslmode", "disable", "allow"), "direct needs TLS: use sslmode=verify-full"},
+		{"sslcrl", s["sslcrl"] != "" && !hasValue("sslmode", "disable"), noRevocationLists},
+		{"sslcrldir", s["sslcrldir"] != "" && !hasValue("sslmode", "disable"), noRevocationLists},
+		{"replication", !hasValue("replication", "", "0", "false", "no", "off"), "holon needs ordinary connections: leave it out"},
+		{"scram_client_key", s["scram_client_key"] != "", noSCRAMKeys},
+		{"scram_server_key", s["scram_server_key"] != "", noSCRAMKeys},
 	} {
 		if rule.refused {
-			return fmt.Errorf("%s is refused: %s", named(rule.key), rule.why)
+			return fmt.Errorf("%s is refused: %s", describeKey(rule.key), rule.why)
 		}
 	}
 	return nil
 }
 
-// named returns a key for an error, with its variable if that is set.
-func named(key string) string {
-	if os.Getenv(libpq[key]) != "" {
-		return key + " (or " + libpq[key] + ")"
+// describeKey returns a key for an error, with its variable if that is set.
+func describeKey(key string) string {
+	if os.Getenv(libpqParameters[key]) != "" {
+		return key + " (or " + libpqParameters[key] + ")"
 	}
 	return key
 }
 
-// number returns the value of a parameter, 0 for none or a negative one.
-func (s settings) number(key string) (int, error) {
+// intValue returns the value of a parameter, 0 for none or a negative one.
+func (s settings) intValue(key string) (int, error) {
 	n, err := strconv.ParseInt(cmp.Or(strings.TrimSpace(s[key]), "0"), 10, 32)
 	if err != nil {
-		return 0, fmt.Errorf("%s is %q: use a whole number", named(key), s[key])
+		return 0, fmt.Errorf("%s is %q: use a whole number", describeKey(key), s[key])
 	}
 	return max(int(n), 0), nil
 }
 
-// forServer reports whether a parameter that the driver has no use for is sent to the server. Keys that libpq does not know are settings
+// isServerParameter reports whether a parameter that the driver has no use for is sent to the server. Keys that libpq does not know are settings
 // of the server, such as timezone.
-func forServer(key, value string) bool {
+func isServerParameter(key, value string) bool {
 	if key == "client_encoding" { // Go's text is UTF-8, which any other value would have the server garble
 		return strings.EqualFold(strings.ReplaceAll(value, "-", ""), "UTF8")
 	}
-	return !known(key) || value != "" && (key == "options" || key == "application_name")
+	return !isLibpqParameter(key) || value != "" && (key == "options" || key == "application_name")
 }

@@ -15,57 +15,57 @@ import (
 // gets the admin's password. Prepare connects as admin, who needs CREATEROLE and CREATEDB only for what is missing, and becomes a member of
 // the role where that takes it. It returns what it has made, and an error if the role cannot use what was there.
 func Prepare(ctx context.Context, admin, c Config, schemas []string) (made []string, err error) {
-	p := &preparation{admin: admin, role: c.pgx.User, database: c.pgx.Database}
+	p := &provisioner{admin: admin, role: c.pgx.User, database: c.pgx.Database}
 	defer func() {
-		if made = p.made; p.db != nil {
+		if made = p.created; p.db != nil {
 			err = errors.Join(err, p.db.Close())
 		}
 	}()
-	inside, err := p.connectAnywhere(ctx)
+	inTargetDatabase, err := p.connectAnywhere(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err := p.makeRole(ctx, c.ownPassword(admin)); err != nil {
+	if err := p.createRole(ctx, c.ownPassword(admin)); err != nil {
 		return nil, err
 	}
-	if !inside {
-		if err := p.enterDatabase(ctx); err != nil {
+	if !inTargetDatabase {
+		if err := p.createAndEnterDatabase(ctx); err != nil {
 			return nil, err
 		}
 	}
 	for _, schema := range schemas {
-		if err := p.makeSchema(ctx, schema); err != nil {
+		if err := p.createSchema(ctx, schema); err != nil {
 			return nil, err
 		}
 	}
-	return nil, checkRights(ctx, p.db, p.role, p.database, schemas)
+	return nil, checkPrivileges(ctx, p.db, p.role, p.database, schemas)
 }
 
-// preparation is one run of Prepare.
-type preparation struct {
+// provisioner is one run of Prepare.
+type provisioner struct {
 	admin          Config
 	role, database string
 	// db is the admin's connection.
-	db   *sql.DB
-	made []string
+	db      *sql.DB
+	created []string
 }
 
 // connect moves the admin's connection to a database.
-func (p *preparation) connect(ctx context.Context, database string) error {
+func (p *provisioner) connect(ctx context.Context, database string) error {
 	if p.db != nil {
 		_ = p.db.Close() // its statements have been committed
 	}
-	p.db = p.admin.in(database).Open(Role{Name: "holon db init", Loose: true, Patient: true}, 1)
+	p.db = p.admin.withDatabase(database).Open(SessionOptions{Name: "holon db init", Loose: true, Patient: true}, 1)
 	return p.db.PingContext(ctx)
 }
 
 // connectAnywhere connects to the database that is to be prepared, and says so, or else to one that lets the admin in.
-func (p *preparation) connectAnywhere(ctx context.Context) (inside bool, _ error) {
+func (p *provisioner) connectAnywhere(ctx context.Context) (inTargetDatabase bool, _ error) {
 	refusal := p.connect(ctx, p.database)
-	if code := codeOf(refusal); code == "" || code == "28P01" { // another database changes nothing about a wrong password
+	if code := sqlState(refusal); code == "" || code == "28P01" { // another database changes nothing about a wrong password
 		return refusal == nil, refusal
 	}
-	for _, other := range []string{cmp.Or(p.admin.source.settings["dbname"], p.database), "postgres", "template1"} {
+	for _, other := range []string{cmp.Or(p.admin.origin.settings["dbname"], p.database), "postgres", "template1"} {
 		if other != p.database && p.connect(ctx, other) == nil {
 			return false, nil
 		}
@@ -74,103 +74,103 @@ func (p *preparation) connectAnywhere(ctx context.Context) (inside bool, _ error
 		p.admin.pgx.User, refusal)
 }
 
-// unless runs create if a query about a name returns false, and notes what it has made.
-func (p *preparation) unless(ctx context.Context, query, name string, create func() (what string, _ error)) error {
-	var there bool
-	if err := p.db.QueryRowContext(ctx, query, name).Scan(&there); err != nil || there {
+// createIfMissing runs create if a query about a name returns false, and notes what it has made.
+func (p *provisioner) createIfMissing(ctx context.Context, query, name string, create func() (description string, _ error)) error {
+	var exists bool
+	if err := p.db.QueryRowContext(ctx, query, name).Scan(&exists); err != nil || exists {
 		return err
 	}
-	what, err := create()
+	description, err := create()
 	if err != nil {
-		return fmt.Errorf("make %s: %w", what, err)
+		return fmt.Errorf("make %s: %w", description, err)
 	}
-	p.made = append(p.made, what)
+	p.created = append(p.created, description)
 	return nil
 }
 
-func (p *preparation) makeRole(ctx context.Context, password string) error {
-	return p.unless(ctx, `SELECT EXISTS (SELECT FROM pg_roles WHERE rolname = $1)`, p.role, func() (string, error) {
-		what, statement := "role "+p.role, "CREATE ROLE "+quote(p.role)+" LOGIN"
+func (p *provisioner) createRole(ctx context.Context, password string) error {
+	return p.createIfMissing(ctx, `SELECT EXISTS (SELECT FROM pg_roles WHERE rolname = $1)`, p.role, func() (string, error) {
+		description, statement := "role "+p.role, "CREATE ROLE "+quoteName(p.role)+" LOGIN"
 		if password != "" {
 			statement += " PASSWORD E'" + strings.NewReplacer(`'`, `''`, `\`, `\\`).Replace(password) + "'"
 		}
 		_, err := p.db.ExecContext(ctx, statement)
 		if err == nil && password == "" && p.admin.pgx.Password != "" {
-			what += ` without a password: if the server asks for one, set it in psql with \password ` + quote(p.role)
+			description += ` without a password: if the server asks for one, set it in psql with \password ` + quoteName(p.role)
 		}
-		return what, err
+		return description, err
 	})
 }
 
 // joinRole lets the admin act as the role, which PostgreSQL demands of whoever gives it a database or a schema. Since version 16, the
 // maker of a role is its member at once, but without that right.
-func (p *preparation) joinRole(ctx context.Context) error {
-	const may = `SELECT pg_has_role($1::name, CASE WHEN current_setting('server_version_num')::int < 160000 THEN 'MEMBER' ELSE 'SET' END)`
-	return p.unless(ctx, may, p.role, func() (string, error) {
-		_, err := p.db.ExecContext(ctx, "GRANT "+quote(p.role)+" TO "+quote(p.admin.pgx.User))
+func (p *provisioner) joinRole(ctx context.Context) error {
+	const canActAsRole = `SELECT pg_has_role($1::name, CASE WHEN current_setting('server_version_num')::int < 160000 THEN 'MEMBER' ELSE 'SET' END)`
+	return p.createIfMissing(ctx, canActAsRole, p.role, func() (string, error) {
+		_, err := p.db.ExecContext(ctx, "GRANT "+quoteName(p.role)+" TO "+quoteName(p.admin.pgx.User))
 		return p.admin.pgx.User + " a member of role " + p.role, err
 	})
 }
 
-// enterDatabase makes the database if it is missing, and connects to it.
-func (p *preparation) enterDatabase(ctx context.Context) error {
+// createAndEnterDatabase makes the database if it is missing, and connects to it.
+func (p *provisioner) createAndEnterDatabase(ctx context.Context) error {
 	if err := p.joinRole(ctx); err != nil {
 		return err
 	}
-	err := p.unless(ctx, `SELECT EXISTS (SELECT FROM pg_database WHERE datname = $1)`, p.database, func() (string, error) { return p.makeDatabase(ctx) })
+	err := p.createIfMissing(ctx, `SELECT EXISTS (SELECT FROM pg_database WHERE datname = $1)`, p.database, func() (string, error) { return p.createDatabase(ctx) })
 	if err != nil {
 		return err
 	}
 	return p.connect(ctx, p.database)
 }
 
-// makeDatabase makes one that sorts by bytes, as files do and earlier releases demand, and knows the upper and lower case of all letters.
-func (p *preparation) makeDatabase(ctx context.Context) (what string, err error) {
-	what = "database " + p.database
+// createDatabase makes one that sorts by bytes, as files do and earlier releases demand, and knows the upper and lower case of all letters.
+func (p *provisioner) createDatabase(ctx context.Context) (description string, err error) {
+	description = "database " + p.database
 	var provider string // the server's default may be ICU, which ignores LC_COLLATE
 	const since15 = `SELECT CASE WHEN current_setting('server_version_num')::int < 150000 THEN '' ELSE ' LOCALE_PROVIDER libc' END`
 	if err := p.db.QueryRowContext(ctx, since15).Scan(&provider); err != nil {
-		return what, err
+		return description, err
 	}
-	statement := "CREATE DATABASE " + quote(p.database) + " OWNER " + quote(p.role) + " TEMPLATE template0 ENCODING 'UTF8'" + provider + " LC_COLLATE 'C'"
+	statement := "CREATE DATABASE " + quoteName(p.database) + " OWNER " + quoteName(p.role) + " TEMPLATE template0 ENCODING 'UTF8'" + provider + " LC_COLLATE 'C'"
 	for _, locale := range []string{"C.UTF-8", "en_US.UTF-8"} {
-		if _, err := p.db.ExecContext(ctx, statement+" LC_CTYPE '"+locale+"'"); codeOf(err) != "42809" { // the server has no such locale
-			return what, err
+		if _, err := p.db.ExecContext(ctx, statement+" LC_CTYPE '"+locale+"'"); sqlState(err) != "42809" { // the server has no such locale
+			return description, err
 		}
 	}
 	if _, err = p.db.ExecContext(ctx, statement+" LC_CTYPE 'C'"); err == nil {
-		what += ", in which only ASCII letters have a case: the server has no UTF-8 locale"
+		description += ", in which only ASCII letters have a case: the server has no UTF-8 locale"
 	}
-	return what, err
+	return description, err
 }
 
-func (p *preparation) makeSchema(ctx context.Context, schema string) error {
-	return p.unless(ctx, `SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname = $1)`, schema, func() (what string, _ error) {
-		what = "schema " + schema
+func (p *provisioner) createSchema(ctx context.Context, schema string) error {
+	return p.createIfMissing(ctx, `SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname = $1)`, schema, func() (description string, _ error) {
+		description = "schema " + schema
 		if err := p.joinRole(ctx); err != nil {
-			return what, err
+			return description, err
 		}
 		tx, err := p.db.BeginTx(ctx, nil)
 		if err != nil {
-			return what, err
+			return description, err
 		}
 		defer func() { _ = tx.Rollback() }() // after a commit there is nothing to roll back
 		// An admin who does not inherit the role's rights has them only as the role.
 		_, err = tx.ExecContext(ctx, `SELECT set_config('role', $1, true) WHERE NOT has_database_privilege(current_database(), 'CREATE')`, p.role)
 		if err == nil {
-			_, err = tx.ExecContext(ctx, "CREATE SCHEMA "+quote(schema)+" AUTHORIZATION "+quote(p.role))
+			_, err = tx.ExecContext(ctx, "CREATE SCHEMA "+quoteName(schema)+" AUTHORIZATION "+quoteName(p.role))
 		}
 		if err != nil {
-			return what, err
+			return description, err
 		}
-		return what, tx.Commit()
+		return description, tx.Commit()
 	})
 }
 
-func quote(name string) string { return pgx.Identifier{name}.Sanitize() }
+func quoteName(name string) string { return pgx.Identifier{name}.Sanitize() }
 
-// rightsInSchema says whether role $1 may use schema $2, all rows of its tables, and its sequences. CREATE is needed only as long as it has no tables.
-const rightsInSchema = `SELECT
+// schemaPrivilegesSQL says whether role $1 may use schema $2, all rows of its tables, and its sequences. CREATE is needed only as long as it has no tables.
+const schemaPrivilegesSQL = `SELECT
 	has_schema_privilege($1::name, n.oid, 'USAGE')
 		AND (has_schema_privilege($1::name, n.oid, 'CREATE') OR EXISTS (SELECT FROM pg_class WHERE relnamespace = n.oid)),
 	NOT EXISTS (SELECT FROM pg_class c, unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) AS needed
@@ -179,12 +179,12 @@ const rightsInSchema = `SELECT
 		AND CASE WHEN relkind = 'S' THEN NOT has_sequence_privilege($1::name, c.oid, 'USAGE, UPDATE') END)
 	FROM pg_namespace n WHERE nspname = $2`
 
-// checkRights returns an error with the statements that a role lacks to run a node. It grants nothing itself: the schemas may be another program's.
-func checkRights(ctx context.Context, db *sql.DB, role, database string, schemas []string) error {
+// checkPrivileges returns an error with the statements that a role lacks to run a node. It grants nothing itself: the schemas may be another program's.
+func checkPrivileges(ctx context.Context, db *sql.DB, role, database string, schemas []string) error {
 	var missing []string
 	need := func(has bool, grant string) {
 		if !has {
-			missing = append(missing, "GRANT "+grant+" TO "+quote(role)+";")
+			missing = append(missing, "GRANT "+grant+" TO "+quoteName(role)+";")
 		}
 	}
 	var login, connect bool
@@ -194,17 +194,17 @@ func checkRights(ctx context.Context, db *sql.DB, role, database string, schemas
 		return fmt.Errorf("read the rights of role %s: %w", role, err)
 	}
 	if !login {
-		missing = append(missing, "ALTER ROLE "+quote(role)+" LOGIN;")
+		missing = append(missing, "ALTER ROLE "+quoteName(role)+" LOGIN;")
 	}
-	need(connect, "CONNECT ON DATABASE "+quote(database))
+	need(connect, "CONNECT ON DATABASE "+quoteName(database))
 	for _, schema := range schemas {
 		var usage, tables, sequences bool
-		if err := db.QueryRowContext(ctx, rightsInSchema, role, schema).Scan(&usage, &tables, &sequences); err != nil {
+		if err := db.QueryRowContext(ctx, schemaPrivilegesSQL, role, schema).Scan(&usage, &tables, &sequences); err != nil {
 			return fmt.Errorf("read the rights of role %s in schema %s: %w", role, schema, err)
 		}
-		need(usage, "USAGE, CREATE ON SCHEMA "+quote(schema))
-		need(tables, "SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA "+quote(schema))
-		need(sequences, "USAGE, SELECT, UPDATE ON ALL SEQUENCES IN SCHEMA "+quote(schema))
+		need(usage, "USAGE, CREATE ON SCHEMA "+quoteName(schema))
+		need(tables, "SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA "+quoteName(schema))
+		need(sequences, "USAGE, SELECT, UPDATE ON ALL SEQUENCES IN SCHEMA "+quoteName(schema))
 	}
 	if len(missing) > 0 {
 		return fmt.Errorf("role %s cannot use what is there already. If that is this program's, its owner can run:\n    %s", role, strings.Join(missing, "\n    "))
@@ -215,9 +215,9 @@ func checkRights(ctx context.Context, db *sql.DB, role, database string, schemas
 // ErrCollation says that a database sorts text by the rules of a language.
 var ErrCollation = errors.New("the database sorts text by the rules of a language, and not by its bytes")
 
-// CheckOrder returns ErrCollation if a column without a collation of its own does not sort by bytes. It tries some text, since a name does
+// CheckCollation returns ErrCollation if a column without a collation of its own does not sort by bytes. It tries some text, since a name does
 // not tell: with musl, en_US sorts by bytes.
-func CheckOrder(ctx context.Context, db interface {
+func CheckCollation(ctx context.Context, db interface {
 	QueryRowContext(context.Context, string, ...any) *sql.Row
 }) error {
 	var bytewise bool

@@ -11,18 +11,18 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// hosted is a server as a provider hands it over: only the superuser may connect to the databases postgres and template1, and new databases
+// hostedServer is a server as a provider hands it over: only the superuser may connect to the databases postgres and template1, and new databases
 // get an ICU locale.
-type hosted struct {
+type hostedServer struct {
 	t    *testing.T
 	host string
 }
 
-func startHosted(t *testing.T) hosted {
-	at, err := url.Parse(postgrestest.Start(t).Database(t))
+func startHosted(t *testing.T) hostedServer {
+	dialHost, err := url.Parse(postgrestest.Start(t).Database(t))
 	require.NoError(t, err)
-	h := hosted{t, at.Host}
-	h.do("holon", "postgres", `REVOKE CONNECT ON DATABASE postgres, template1 FROM PUBLIC`,
+	h := hostedServer{t, dialHost.Host}
+	h.exec("holon", "postgres", `REVOKE CONNECT ON DATABASE postgres, template1 FROM PUBLIC`,
 		`CREATE DATABASE icu TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'en-US' IS_TEMPLATE true ALLOW_CONNECTIONS false`,
 		`ALTER DATABASE template0 RENAME TO former`, `ALTER DATABASE icu RENAME TO template0`,
 		`UPDATE pg_database SET datcollversion = NULL WHERE datname = 'template0'`, // as initdb leaves it
@@ -30,11 +30,11 @@ func startHosted(t *testing.T) hosted {
 	return h
 }
 
-func (h hosted) url(user, database string) string {
+func (h hostedServer) url(user, database string) string {
 	return "postgres://" + user + "@" + h.host + "/" + database
 }
 
-func (h hosted) do(user, database string, statements ...string) {
+func (h hostedServer) exec(user, database string, statements ...string) {
 	h.t.Helper()
 	db, err := sql.Open("pgx", h.url(user, database))
 	require.NoError(h.t, err)
@@ -45,7 +45,7 @@ func (h hosted) do(user, database string, statements ...string) {
 	}
 }
 
-func (h hosted) prepare(admin, database string) ([]string, error) {
+func (h hostedServer) prepare(admin, database string) ([]string, error) {
 	a, err := Parse(admin)
 	require.NoError(h.t, err)
 	c, err := Parse(database)
@@ -60,27 +60,27 @@ func TestPrepareWithoutASuperuser(t *testing.T) {
 	boss := server.url("boss", "lobby")
 
 	t.Run("an admin who may only make roles and databases", func(t *testing.T) {
-		h := hosted{t, server.host}
+		h := hostedServer{t, server.host}
 		made, err := h.prepare(boss, h.url("shop", "shop"))
 		require.NoError(t, err)
 		require.Equal(t, []string{"role shop", "boss a member of role shop", "database shop", "schema order"}, made)
-		h.do("shop", "shop", `CREATE TABLE "order".orders ()`, `DO $$ BEGIN ASSERT 'Émile' ILIKE 'émile'; ASSERT 'a' > 'B'; END $$`)
+		h.exec("shop", "shop", `CREATE TABLE "order".orders ()`, `DO $$ BEGIN ASSERT 'Émile' ILIKE 'émile'; ASSERT 'a' > 'B'; END $$`)
 		made, err = h.prepare(boss, h.url("shop", "shop"))
 		require.NoError(t, err)
 		require.Empty(t, made)
 	})
 
 	t.Run("an admin who does not inherit rights", func(t *testing.T) {
-		h := hosted{t, server.host}
-		h.do("holon", "postgres", `CREATE ROLE careful LOGIN CREATEDB CREATEROLE NOINHERIT`)
+		h := hostedServer{t, server.host}
+		h.exec("holon", "postgres", `CREATE ROLE careful LOGIN CREATEDB CREATEROLE NOINHERIT`)
 		_, err := h.prepare(h.url("careful", "lobby"), h.url("stall", "stall"))
 		require.NoError(t, err)
-		h.do("stall", "stall", `CREATE TABLE "order".orders ()`)
+		h.exec("stall", "stall", `CREATE TABLE "order".orders ()`)
 	})
 
 	t.Run("an owner who may connect to nothing else", func(t *testing.T) {
-		h := hosted{t, server.host}
-		h.do("holon", "postgres", `CREATE ROLE tenant LOGIN`, `CREATE DATABASE rented OWNER tenant TEMPLATE template0`)
+		h := hostedServer{t, server.host}
+		h.exec("holon", "postgres", `CREATE ROLE tenant LOGIN`, `CREATE DATABASE rented OWNER tenant TEMPLATE template0`)
 		made, err := h.prepare(h.url("tenant", "rented"), h.url("tenant", "rented"))
 		require.NoError(t, err)
 		require.Equal(t, []string{"schema order"}, made)
@@ -90,9 +90,9 @@ func TestPrepareWithoutASuperuser(t *testing.T) {
 	})
 
 	t.Run("a role that cannot use what is there", func(t *testing.T) {
-		h := hosted{t, server.host}
-		h.do("holon", "postgres", `CREATE ROLE guest`, `CREATE DATABASE taken`, `REVOKE CONNECT ON DATABASE taken FROM PUBLIC`)
-		h.do("holon", "taken", `CREATE SCHEMA "order"`, `CREATE TABLE "order".orders (id serial)`)
+		h := hostedServer{t, server.host}
+		h.exec("holon", "postgres", `CREATE ROLE guest`, `CREATE DATABASE taken`, `REVOKE CONNECT ON DATABASE taken FROM PUBLIC`)
+		h.exec("holon", "taken", `CREATE SCHEMA "order"`, `CREATE TABLE "order".orders (id serial)`)
 		for _, grant := range []string{
 			`ALTER ROLE "guest" LOGIN`, `GRANT CONNECT ON DATABASE "taken" TO "guest"`, `GRANT USAGE, CREATE ON SCHEMA "order" TO "guest"`,
 			`GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA "order" TO "guest"`,
@@ -100,9 +100,9 @@ func TestPrepareWithoutASuperuser(t *testing.T) {
 		} {
 			_, err := h.prepare(h.url("holon", ""), h.url("guest", "taken"))
 			require.ErrorContains(t, err, grant)
-			h.do("holon", "taken", grant)
+			h.exec("holon", "taken", grant)
 		}
-		h.do("holon", "taken", `REVOKE CREATE ON SCHEMA "order" FROM guest`)
+		h.exec("holon", "taken", `REVOKE CREATE ON SCHEMA "order" FROM guest`)
 		_, err := h.prepare(h.url("guest", "taken"), h.url("guest", "taken"))
 		require.NoError(t, err, "the rights to the rows are enough for a migrated schema")
 	})

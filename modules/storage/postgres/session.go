@@ -15,8 +15,8 @@ type Session struct {
 	*sql.Conn
 }
 
-// Last is a statement that is sent together with the commit.
-type Last struct {
+// CommitStatement is a statement that is sent together with the commit.
+type CommitStatement struct {
 	SQL  string
 	Args []any
 	// Row takes a row of the result; nil for a statement without rows.
@@ -27,8 +27,8 @@ type Last struct {
 	Proven []any
 }
 
-// ErrUndone is the error of a commit that the server turned into a rollback: a statement had failed before.
-var ErrUndone = pgdriver.ErrUndone
+// ErrRolledBack is the error of a commit that the server turned into a rollback: a statement had failed before.
+var ErrRolledBack = pgdriver.ErrUndone
 
 // Begin begins a transaction with its first statement. A loose one has no place in the one order that the others are in.
 func (s Session) Begin(loose bool) error {
@@ -40,7 +40,7 @@ func (s Session) Begin(loose bool) error {
 
 // Commit runs the last statements and commits, in one message. A commit that the server turns into a rollback is an error, though it
 // reports success for it. So is one whose wait for the standby was cancelled: its Kind is Away, and a failover may lose it or not.
-func (s Session) Commit(ctx context.Context, last []Last) error {
+func (s Session) Commit(ctx context.Context, last []CommitStatement) error {
 	all := make([]pgdriver.Last, len(last))
 	for i, l := range last {
 		all[i] = pgdriver.Last(l)
@@ -73,8 +73,8 @@ func (s Session) Confirm(ctx context.Context) error {
 }
 
 // CopyInto adds rows to a table, much faster than statements do, in the transaction that the connection is in.
-func CopyInto(ctx context.Context, on *sql.Conn, table string, columns []string, rows pgx.CopyFromSource) error {
-	return pgdriver.SessionOf(on, func(s *pgdriver.Session) error {
+func CopyInto(ctx context.Context, conn *sql.Conn, table string, columns []string, rows pgx.CopyFromSource) error {
+	return pgdriver.SessionOf(conn, func(s *pgdriver.Session) error {
 		return s.Native(ctx, func(conn *pgx.Conn) error {
 			_, err := conn.CopyFrom(ctx, pgx.Identifier{table}, columns, rows)
 			return err

@@ -17,8 +17,8 @@ func TestServerThatHangs(t *testing.T) {
 	t.Parallel()
 	c, err := Parse(postgrestest.Database(t))
 	require.NoError(t, err)
-	c.silence = time.Second
-	db := c.Open(Role{Name: "test"}, 1)
+	c.responseTimeout = time.Second
+	db := c.Open(SessionOptions{Name: "test"}, 1)
 	defer func() { require.NoError(t, db.Close()) }()
 	conn, err := db.Conn(t.Context())
 	require.NoError(t, err)
@@ -27,19 +27,19 @@ func TestServerThatHangs(t *testing.T) {
 	require.NoError(t, syscall.Kill(pid, syscall.SIGSTOP))
 	defer func() { require.NoError(t, syscall.Kill(pid, syscall.SIGCONT)) }()
 	_, err = conn.ExecContext(t.Context(), "SELECT 1")
-	require.Equal(t, Away, KindOf(err), "%v", err)
+	require.Equal(t, Unavailable, KindOf(err), "%v", err)
 	_ = conn.Close() // it is lost
 	_, err = db.ExecContext(t.Context(), "SELECT 1")
 	require.NoError(t, err)
 }
 
-// TestAddressThatAsksForWrites is also that of sessions that only read.
-func TestAddressThatAsksForWrites(t *testing.T) {
+// TestReadWriteAddressAllowsReadOnlySessions is also that of sessions that only read.
+func TestReadWriteAddressAllowsReadOnlySessions(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	c, err := Parse(postgrestest.Database(t) + "?target_session_attrs=read-write")
 	require.NoError(t, err)
-	db := c.Open(Role{Name: "test", Reads: true}, 1)
+	db := c.Open(SessionOptions{Name: "test", Reads: true}, 1)
 	defer func() { require.NoError(t, db.Close()) }()
 	require.NoError(t, db.PingContext(t.Context()))
 }
@@ -51,11 +51,11 @@ func TestStatementTimeout(t *testing.T) {
 	require.NoError(t, err)
 	for limit, want := range map[time.Duration]string{0: "15s", time.Second: "1s", 2 * time.Minute: "2min"} {
 		c := c.WithStatementTimeout(limit)
-		db := c.Open(Role{Name: "test", Shared: true}, 1)
+		db := c.Open(SessionOptions{Name: "test", Shared: true}, 1)
 		var got string
 		require.NoError(t, db.QueryRowContext(t.Context(), "SHOW statement_timeout").Scan(&got))
 		require.NoError(t, db.Close())
 		require.Equal(t, want, got)
-		require.Greater(t, c.silence, limit, "the node waits for a statement that takes all its time")
+		require.Greater(t, c.responseTimeout, limit, "the node waits for a statement that takes all its time")
 	}
 }

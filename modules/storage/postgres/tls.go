@@ -25,28 +25,28 @@ func tlsVersion(name string) uint16 {
 	return tls.VersionTLS10 + uint16(i)
 }
 
-// attempts returns the ways in which the driver tries to connect, in their order: to each host with TLS, without it, or both.
-func attempts(c *pgconn.Config) []*pgconn.FallbackConfig {
+// connectAttempts returns the ways in which the driver tries to connect, in their order: to each host with TLS, without it, or both.
+func connectAttempts(c *pgconn.Config) []*pgconn.FallbackConfig {
 	return append([]*pgconn.FallbackConfig{{Host: c.Host, Port: c.Port, TLSConfig: c.TLSConfig}}, c.Fallbacks...)
 }
 
-// secure completes the driver's TLS settings. Unless sslmode is stated, a host on another machine gets verify-full. It changes them in
+// configureTLS completes the driver's TLS settings. Unless sslmode is stated, a host on another machine gets verify-full. It changes them in
 // place, since the driver finds the client's certificate by their pointers.
-func (s settings) secure(c *pgconn.Config, hosts []host) error {
-	least, most := tlsVersion(s["ssl_min_protocol_version"]), tlsVersion(s["ssl_max_protocol_version"])
-	if most != 0 && least > most {
+func (s settings) configureTLS(c *pgconn.Config, hosts []host) error {
+	minVersion, maxVersion := tlsVersion(s["ssl_min_protocol_version"]), tlsVersion(s["ssl_max_protocol_version"])
+	if maxVersion != 0 && minVersion > maxVersion {
 		return errors.New("ssl_min_protocol_version is above ssl_max_protocol_version")
 	}
 	var kept []*pgconn.FallbackConfig
-	for _, a := range attempts(c) {
-		verify, t := s["sslmode"] == "" && !local(a.Host), a.TLSConfig
+	for _, a := range connectAttempts(c) {
+		verify, t := s["sslmode"] == "" && !isLocalHost(a.Host), a.TLSConfig
 		if t == nil && verify {
 			continue
 		}
 		if kept = append(kept, a); t == nil {
 			continue
 		}
-		t.MinVersion, t.MaxVersion = least, most
+		t.MinVersion, t.MaxVersion = minVersion, maxVersion
 		if verify {
 			t.InsecureSkipVerify, t.VerifyPeerCertificate = false, nil
 		}
@@ -57,7 +57,7 @@ func (s settings) secure(c *pgconn.Config, hosts []host) error {
 			}
 		}
 		if !t.InsecureSkipVerify || s["sslsni"] != "0" { // Go verifies the name that it sends
-			t.ServerName = hostOf(hosts, a.Host, a.Port).name
+			t.ServerName = findHost(hosts, a.Host, a.Port).name
 		}
 	}
 	c.Host, c.Port, c.TLSConfig, c.Fallbacks = kept[0].Host, kept[0].Port, kept[0].TLSConfig, kept[1:]
@@ -74,7 +74,7 @@ func defaultRoots() (*x509.CertPool, error) {
 	if err != nil {
 		return nil, err
 	}
-	own, err := os.ReadFile(filepath.Join(home, ".postgresql", "root.crt"))
-	roots.AppendCertsFromPEM(own)
+	userRoots, err := os.ReadFile(filepath.Join(home, ".postgresql", "root.crt"))
+	roots.AppendCertsFromPEM(userRoots)
 	return roots, err
 }

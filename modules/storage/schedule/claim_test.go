@@ -58,8 +58,8 @@ func startNode(t *testing.T, address string, ahead time.Duration, run func(conte
 	return b
 }
 
-// relay passes connections on to a database. While silent is locked it passes no byte on, and closes nothing.
-func relay(t *testing.T, address string, silent *sync.RWMutex) string {
+// startGatedProxy passes connections on to a database. While silent is locked it passes no byte on, and closes nothing.
+func startGatedProxy(t *testing.T, address string, silent *sync.RWMutex) string {
 	t.Helper()
 	u, err := url.Parse(address)
 	require.NoError(t, err)
@@ -73,17 +73,17 @@ func relay(t *testing.T, address string, silent *sync.RWMutex) string {
 	server := u.Host
 	all.Go(func() {
 		for {
-			in, err := ln.Accept()
+			location, err := ln.Accept()
 			if err != nil {
 				return
 			}
 			out, err := net.Dial("tcp", server)
 			if err != nil {
-				t.Error(errors.Join(err, in.Close()))
+				t.Error(errors.Join(err, location.Close()))
 				return
 			}
-			all.Go(func() { pass(in, out) })
-			all.Go(func() { pass(out, in) })
+			all.Go(func() { pass(location, out) })
+			all.Go(func() { pass(out, location) })
 		}
 	})
 	t.Cleanup(func() {
@@ -105,8 +105,8 @@ func (w gatedWriter) Write(p []byte) (int, error) {
 	return w.to.Write(p)
 }
 
-// stubborn starts a run that ignores its context until finish is called, and returns that context.
-func stubborn(t *testing.T, address string) (b *Scheduler, run context.Context, finish func()) {
+// startBlockedRun starts a run that ignores its context until finish is called, and returns that context.
+func startBlockedRun(t *testing.T, address string) (b *Scheduler, run context.Context, finish func()) {
 	t.Helper()
 	began, done := make(chan context.Context, 8), make(chan struct{})
 	b = startNode(t, address, 0, func(ctx context.Context) error {
@@ -131,7 +131,7 @@ func requireRenewed(t *testing.T, direct *sql.DB) {
 	t.Helper()
 	for range 2 {
 		before := claimEnd(t, direct)
-		require.Eventually(t, func() bool { return claimEnd(t, direct).After(before) }, kept, 20*time.Millisecond, "the claim is not renewed")
+		require.Eventually(t, func() bool { return claimEnd(t, direct).After(before) }, claimDuration, 20*time.Millisecond, "the claim is not renewed")
 	}
 }
 
@@ -140,7 +140,7 @@ func requireRenewed(t *testing.T, direct *sql.DB) {
 func TestSilentDatabase(t *testing.T) {
 	address, _ := sharedDatabase(t)
 	var silent sync.RWMutex
-	first, run, finish := stubborn(t, relay(t, address, &silent))
+	first, run, finish := startBlockedRun(t, startGatedProxy(t, address, &silent))
 	found := make(chan error, 8)
 	second := startNode(t, address, time.Hour, func(context.Context) error {
 		found <- run.Err()
@@ -165,7 +165,7 @@ func TestSilentDatabase(t *testing.T) {
 // TestResultAfterTheClaimIsLost is what a node finds that was frozen: another has the claim, and has begun the run again.
 func TestResultAfterTheClaimIsLost(t *testing.T) {
 	address, direct := sharedDatabase(t)
-	b, run, finish := stubborn(t, address)
+	b, run, finish := startBlockedRun(t, address)
 	_, err := direct.ExecContext(t.Context(), "UPDATE shop.schedule_keepers SET node = 'other', until = now() + interval '1 hour'")
 	require.NoError(t, err)
 	<-run.Done()
@@ -179,7 +179,7 @@ func TestResultAfterTheClaimIsLost(t *testing.T) {
 // TestClaimLastsUntilTheRunReturns, also on a node that stops.
 func TestClaimLastsUntilTheRunReturns(t *testing.T) {
 	address, direct := sharedDatabase(t)
-	b, run, finish := stubborn(t, address)
+	b, run, finish := startBlockedRun(t, address)
 	var stopping sync.WaitGroup
 	defer stopping.Wait()
 	defer finish()
@@ -199,7 +199,7 @@ func TestErrorThatIsNotText(t *testing.T) {
 	require.Eventually(t, func() bool {
 		states, err := b.States(t.Context())
 		return err == nil && states[0].Fault == "read a\uFFFDb\uFFFDc"
-	}, kept, 20*time.Millisecond)
+	}, claimDuration, 20*time.Millisecond)
 }
 
 // TestNodesShareASchedule has three nodes with one database keep a schedule. A run is begun on one of them, whichever is asked for it; when that

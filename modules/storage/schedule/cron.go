@@ -11,41 +11,41 @@ import (
 
 // calendar is a cron expression. It knows no zone: its times are readings of a clock, written as UTC.
 type calendar struct {
-	minutes, hours, days, months, weekdays set
-	// doubt says why the expression is unlikely to be what its author meant.
-	doubt string
+	minutes, hours, days, months, weekdays valueSet
+	// warning says why the expression is unlikely to be what its author meant.
+	warning string
 }
 
-// set is what one field takes.
-type set struct {
+// valueSet is what one field takes.
+type valueSet struct {
 	// values has a bit for each value.
 	values uint64
-	// any says that the field has a *.
-	any bool
+	// isWildcard says that the field has a *.
+	isWildcard bool
 	// last has a bit for each weekday that is taken in the last week of a month. For days, bit 0 is the last one.
 	last uint64
 	// nth has a bit for each weekday that is taken in the first to fifth week of a month.
 	nth [5]uint64
 }
 
-// field describes one of the five fields.
-type field struct {
+// cronField describes one of the five fields.
+type cronField struct {
 	name     string
 	min, max int
-	// words are the names of the values from min on.
-	words []string
-	// takes lists for errors what the field may have.
-	takes string
+	// valueNames are the names of the values from min on.
+	valueNames []string
+	// usage lists for errors what the field may have.
+	usage string
 }
 
 var (
-	minuteField = field{name: "minute", max: 59, takes: "0 to 59"}
-	hourField   = field{name: "hour", max: 23, takes: "0 to 23"}
-	dayField    = field{name: "day", min: 1, max: 31, takes: "1 to 31, or L for the last day of the month"}
-	monthField  = field{name: "month", min: 1, max: 12, takes: "1 to 12, or JAN to DEC",
-		words: strings.Fields("january february march april may june july august september october november december")}
-	weekdayField = field{name: "weekday", max: 6, takes: "0 to 7, SUN to SAT, MON#1 for the first Monday of the month, or FRIL for its last Friday",
-		words: strings.Fields("sunday monday tuesday wednesday thursday friday saturday")}
+	minuteField = cronField{name: "minute", max: 59, usage: "0 to 59"}
+	hourField   = cronField{name: "hour", max: 23, usage: "0 to 23"}
+	dayField    = cronField{name: "day", min: 1, max: 31, usage: "1 to 31, or L for the last day of the month"}
+	monthField  = cronField{name: "month", min: 1, max: 12, usage: "1 to 12, or JAN to DEC",
+		valueNames: strings.Fields("january february march april may june july august september october november december")}
+	weekdayField = cronField{name: "weekday", max: 6, usage: "0 to 7, SUN to SAT, MON#1 for the first Monday of the month, or FRIL for its last Friday",
+		valueNames: strings.Fields("sunday monday tuesday wednesday thursday friday saturday")}
 )
 
 var shorthands = map[string]string{
@@ -63,25 +63,25 @@ func parseCron(spec string) (*calendar, error) {
 		return nil, fmt.Errorf("it has %d fields, and needs five: minute, hour, day, month, weekday", len(texts))
 	}
 	c := new(calendar)
-	into := []*set{&c.minutes, &c.hours, &c.days, &c.months, &c.weekdays}
-	for i, f := range []*field{&minuteField, &hourField, &dayField, &monthField, &weekdayField} {
+	into := []*valueSet{&c.minutes, &c.hours, &c.days, &c.months, &c.weekdays}
+	for i, f := range []*cronField{&minuteField, &hourField, &dayField, &monthField, &weekdayField} {
 		for item := range strings.FieldsFuncSeq(texts[i], func(r rune) bool { return r == ',' }) {
-			step, ok := f.add(into[i], item)
+			step, ok := f.addItem(into[i], item)
 			if !ok {
-				return nil, fmt.Errorf("the %s is %q; write *, a range, a step such as */2, or %s", f.name, item, f.takes)
+				return nil, fmt.Errorf("the %s is %q; write *, a range, a step such as */2, or %s", f.name, item, f.usage)
 			}
 			if step > f.size() {
-				c.doubt = f.longStep(step)
+				c.warning = f.longStepWarning(step)
 			}
 		}
 	}
 	return c, nil
 }
 
-func (f *field) size() int { return f.max - f.min + 1 }
+func (f *cronField) size() int { return f.max - f.min + 1 }
 
-// longStep explains a step that is longer than the field.
-func (f *field) longStep(step int) string {
+// longStepWarning explains a step that is longer than the field.
+func (f *cronField) longStepWarning(step int) string {
 	why := fmt.Sprintf("a step of %d is longer than the field of the %s, so only its first value counts", step, f.name)
 	if f == &minuteField || f == &hourField || f == &dayField {
 		why += fmt.Sprintf("; for an interval write @every %d%s", step, f.name[:1])
@@ -89,19 +89,19 @@ func (f *field) longStep(step int) string {
 	return why
 }
 
-// add puts one item of a field's list into the set, and returns its step.
-func (f *field) add(s *set, item string) (step int, ok bool) {
+// addItem puts one item of a field's list into the set, and returns its step.
+func (f *cronField) addItem(s *valueSet, item string) (step int, ok bool) {
 	if f == &dayField && item == "l" {
 		s.last = 1
 		return 1, true
 	}
 	if name, last := strings.CutSuffix(item, "l"); last && f == &weekdayField {
-		weekday, ok := f.value(name)
+		weekday, ok := f.parseValue(name)
 		s.last |= 1 << (weekday % 7)
 		return 1, ok
 	}
 	if name, week, nth := strings.Cut(item, "#"); nth && f == &weekdayField {
-		weekday, ok := f.value(name)
+		weekday, ok := f.parseValue(name)
 		n, err := strconv.Atoi(week)
 		if !ok || err != nil || n < 1 || n > len(s.nth) {
 			return 0, false
@@ -113,21 +113,21 @@ func (f *field) add(s *set, item string) (step int, ok bool) {
 }
 
 // addRange is add for *, a value or a range, with or without a step. A range may go round, as 22-2 and FRI-MON do.
-func (f *field) addRange(s *set, item string) (step int, ok bool) {
-	span, by, stepped := strings.Cut(item, "/")
+func (f *cronField) addRange(s *valueSet, item string) (step int, ok bool) {
+	span, stepText, stepped := strings.Cut(item, "/")
 	step = 1
 	if stepped {
 		var err error
-		if step, err = strconv.Atoi(by); err != nil || step < 1 {
+		if step, err = strconv.Atoi(stepText); err != nil || step < 1 {
 			return 0, false
 		}
 	}
 	low, high, ranged := strings.Cut(span, "-")
-	from, okFrom := f.value(low)
-	to, okTo := f.value(high)
+	from, okFrom := f.parseValue(low)
+	to, okTo := f.parseValue(high)
 	switch {
 	case low == "*" || low == "?":
-		from, to, s.any = f.min, f.max, s.any || step == 1
+		from, to, s.isWildcard = f.min, f.max, s.isWildcard || step == 1
 	case !okFrom || ranged && !okTo:
 		return 0, false
 	case !ranged && stepped:
@@ -144,10 +144,10 @@ func (f *field) addRange(s *set, item string) (step int, ok bool) {
 	return step, true
 }
 
-// value reads a number, a name, or a name's first three letters or more. Sunday may be 7.
-func (f *field) value(text string) (int, bool) {
-	for i, word := range f.words {
-		if len(text) >= 3 && strings.HasPrefix(word, text) {
+// parseValue reads a number, a name, or a name's first three letters or more. Sunday may be 7.
+func (f *cronField) parseValue(text string) (int, bool) {
+	for i, name := range f.valueNames {
+		if len(text) >= 3 && strings.HasPrefix(name, text) {
 			return f.min + i, true
 		}
 	}
@@ -158,28 +158,28 @@ func (f *field) value(text string) (int, bool) {
 	return n, true
 }
 
-func has(bits uint64, value int) bool { return bits>>value&1 == 1 }
+func hasBit(bits uint64, value int) bool { return bits>>value&1 == 1 }
 
-func (c *calendar) everyHour() bool { return c.hours.values == 1<<24-1 }
+func (c *calendar) matchesEveryHour() bool { return c.hours.values == 1<<24-1 }
 
-// horizon is how many years are searched for a date. A fifth Monday in February can be 40 years away.
-const horizon = 41
+// maxSearchYears is how many years are searched for a date. A fifth Monday in February can be 40 years away.
+const maxSearchYears = 41
 
-// following returns the first reading of the clock after another that the calendar takes, zero for none.
-func (c *calendar) following(wall time.Time) time.Time {
+// nextMatch returns the first reading of the clock after another that the calendar takes, zero for none.
+func (c *calendar) nextMatch(wall time.Time) time.Time {
 	if c.minutes.values == 0 || c.hours.values == 0 {
 		return time.Time{}
 	}
-	end := wall.AddDate(horizon, 0, 0)
+	end := wall.AddDate(maxSearchYears, 0, 0)
 	for t := wall.Truncate(time.Minute).Add(time.Minute); t.Before(end); {
 		switch {
-		case !has(c.months.values, int(t.Month())):
+		case !hasBit(c.months.values, int(t.Month())):
 			t = time.Date(t.Year(), t.Month()+1, 1, 0, 0, 0, 0, time.UTC)
-		case !c.takesDay(t):
+		case !c.matchesDay(t):
 			t = t.Truncate(day).Add(day)
-		case !has(c.hours.values, t.Hour()):
+		case !hasBit(c.hours.values, t.Hour()):
 			t = t.Truncate(time.Hour).Add(time.Hour)
-		case !has(c.minutes.values, t.Minute()):
+		case !hasBit(c.minutes.values, t.Minute()):
 			t = t.Add(time.Minute)
 		default:
 			return t
@@ -188,12 +188,12 @@ func (c *calendar) following(wall time.Time) time.Time {
 	return time.Time{}
 }
 
-// takesDay follows cron: where both the day and the weekday are given, either is enough.
-func (c *calendar) takesDay(t time.Time) bool {
+// matchesDay follows cron: where both the day and the weekday are given, either is enough.
+func (c *calendar) matchesDay(t time.Time) bool {
 	weekday := int(t.Weekday())
-	byDay := has(c.days.values, t.Day()) || c.days.last != 0 && t.Add(day).Day() == 1
-	byWeekday := has(c.weekdays.values|c.weekdays.nth[(t.Day()-1)/7], weekday) || has(c.weekdays.last, weekday) && t.Add(7*day).Month() != t.Month()
-	if c.days.any || c.weekdays.any {
+	byDay := hasBit(c.days.values, t.Day()) || c.days.last != 0 && t.Add(day).Day() == 1
+	byWeekday := hasBit(c.weekdays.values|c.weekdays.nth[(t.Day()-1)/7], weekday) || hasBit(c.weekdays.last, weekday) && t.Add(7*day).Month() != t.Month()
+	if c.days.isWildcard || c.weekdays.isWildcard {
 		return byDay && byWeekday
 	}
 	return byDay || byWeekday

@@ -20,32 +20,32 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// house is a module's database, which is opened and closed as its node starts and stops, and the clock on its wall.
-type house struct {
+// testNode is a module's database, which is opened and closed as its node starts and stops, and the clock on its wall.
+type testNode struct {
 	t     *testing.T
 	dir   string
 	ahead atomic.Int64 // nanoseconds
 	run   func(context.Context) error
 }
 
-func (h *house) now() time.Time { return time.Now().Add(time.Duration(h.ahead.Load())) }
+func (h *testNode) now() time.Time { return time.Now().Add(time.Duration(h.ahead.Load())) }
 
-// set has the clock show a time.
-func (h *house) set(stamp string) {
+// setClock has the clock show a time.
+func (h *testNode) setClock(stamp string) {
 	h.t.Helper()
 	at, err := time.Parse(time.RFC3339, stamp)
 	require.NoError(h.t, err)
 	h.ahead.Store(int64(time.Until(at)))
 }
 
-// pass lets time go by, and waits until all that it brings is done.
-func pass(d time.Duration) {
+// advanceTime lets time go by, and waits until all that it brings is done.
+func advanceTime(d time.Duration) {
 	<-time.After(d)
 	synctest.Wait()
 }
 
 // open runs the schedules until the returned function is called.
-func (h *house) open(cron string) (b *Scheduler, stop func()) {
+func (h *testNode) open(cron string) (b *Scheduler, stop func()) {
 	h.t.Helper()
 	db, err := storage.New(storage.Params{Module: "shop", Dir: h.dir, Log: slog.New(slog.DiscardHandler), Migrations: fstest.MapFS{
 		"00001_x.sql": {Data: []byte("-- +goose Up\nCREATE TABLE x (id text PRIMARY KEY);\n")},
@@ -61,14 +61,14 @@ func (h *house) open(cron string) (b *Scheduler, stop func()) {
 	}
 }
 
-// diary is when the work ran, in Berlin.
-type diary struct {
-	h    *house
+// runLog is when the work ran, in Berlin.
+type runLog struct {
+	h    *testNode
 	mu   sync.Mutex
 	runs []string
 }
 
-func (d *diary) note(context.Context) error {
+func (d *runLog) record(context.Context) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	berlin, err := time.LoadLocation("Europe/Berlin")
@@ -76,9 +76,9 @@ func (d *diary) note(context.Context) error {
 	return err
 }
 
-// TestNightsOfRestarts starts a node anew every hour in the nights in which the clocks change. The work runs once in each, also when the
+// TestRestartsAcrossClockChanges starts a node anew every hour in the nights in which the clocks change. The work runs once in each, also when the
 // node is away at its time.
-func TestNightsOfRestarts(t *testing.T) {
+func TestRestartsAcrossClockChanges(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	for name, row := range map[string]struct {
@@ -94,15 +94,15 @@ func TestNightsOfRestarts(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
 			synctest.Test(t, func(t *testing.T) {
-				h := &house{t: t, dir: dir}
-				d := &diary{h: h}
-				h.run = d.note
-				h.set(row.from)
+				h := &testNode{t: t, dir: dir}
+				d := &runLog{h: h}
+				h.run = d.record
+				h.setClock(row.from)
 				for range 16 {
 					_, stop := h.open("30 2 * * *")
-					pass(50 * time.Minute)
+					advanceTime(50 * time.Minute)
 					stop()
-					pass(10 * time.Minute)
+					advanceTime(10 * time.Minute)
 				}
 				require.Equal(t, row.want, d.runs)
 			})
@@ -110,20 +110,20 @@ func TestNightsOfRestarts(t *testing.T) {
 	}
 }
 
-// TestClockThatIsSet holds that no run comes twice by a clock that is set back, that runs which the clock jumps over are made up for by one,
+// TestClockAdjustments holds that no run comes twice by a clock that is set back, that runs which the clock jumps over are made up for by one,
 // and that a clock which was far ahead keeps none away when it is right again.
-func TestClockThatIsSet(t *testing.T) {
+func TestClockAdjustments(t *testing.T) {
 	testenv.SkipIfShort(t)
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		h := &house{t: t, dir: dir}
-		d := &diary{h: h}
+		h := &testNode{t: t, dir: dir}
+		d := &runLog{h: h}
 		var slow atomic.Bool
 		h.run = func(ctx context.Context) error {
 			if slow.Load() {
-				h.set("2026-06-03T01:30:00+02:00") // in the middle of a run
+				h.setClock("2026-06-03T01:30:00+02:00") // in the middle of a run
 			}
-			return d.note(ctx)
+			return d.record(ctx)
 		}
 		came := func(want ...string) {
 			t.Helper()
@@ -132,27 +132,27 @@ func TestClockThatIsSet(t *testing.T) {
 			require.Equal(t, want, d.runs)
 			d.runs = nil
 		}
-		h.set("2026-06-02T02:20:00+02:00")
+		h.setClock("2026-06-02T02:20:00+02:00")
 		_, stop := h.open("30 2 * * *")
-		pass(20 * time.Minute)
+		advanceTime(20 * time.Minute)
 		came("2026-06-02T02:30:00+02:00")
-		h.set("2026-06-02T01:30:00+02:00")
-		pass(80 * time.Minute)
+		h.setClock("2026-06-02T01:30:00+02:00")
+		advanceTime(80 * time.Minute)
 		came()
 
-		h.set("2026-06-03T02:20:00+02:00")
+		h.setClock("2026-06-03T02:20:00+02:00")
 		slow.Store(true)
-		pass(12 * time.Minute)
+		advanceTime(12 * time.Minute)
 		came("2026-06-03T01:30:00+02:00")
 		slow.Store(false)
-		pass(80 * time.Minute)
+		advanceTime(80 * time.Minute)
 		came()
 
-		h.set("2027-01-10T12:00:00+01:00")
-		pass(2 * time.Minute)
+		h.setClock("2027-01-10T12:00:00+01:00")
+		advanceTime(2 * time.Minute)
 		came("2027-01-10T12:01:00+01:00") // it looks at the clock once a minute
-		h.set("2026-06-04T02:20:00+02:00")
-		pass(12 * time.Minute)
+		h.setClock("2026-06-04T02:20:00+02:00")
+		advanceTime(12 * time.Minute)
 		came("2026-06-04T02:30:00+02:00")
 		stop()
 	})
@@ -163,20 +163,20 @@ func TestTimesDuringRun(t *testing.T) {
 	testenv.SkipIfShort(t)
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		h := &house{t: t, dir: dir}
-		d := &diary{h: h}
-		h.set("2026-06-01T11:59:00+02:00")
+		h := &testNode{t: t, dir: dir}
+		d := &runLog{h: h}
+		h.setClock("2026-06-01T11:59:00+02:00")
 		h.run = func(ctx context.Context) error {
-			if err := d.note(ctx); err != nil || len(d.runs) > 1 {
+			if err := d.record(ctx); err != nil || len(d.runs) > 1 {
 				return err
 			}
 			<-time.After(150 * time.Minute)
 			return nil
 		}
 		b, stop := h.open("0 * * * *")
-		pass(3 * time.Hour)
+		advanceTime(3 * time.Hour)
 		require.True(t, b.Run("shop.nightly"))
-		pass(50 * time.Minute)
+		advanceTime(50 * time.Minute)
 		require.Equal(t, []string{
 			"2026-06-01T12:00:00+02:00", "2026-06-01T14:30:00+02:00", "2026-06-01T14:59:00+02:00", "2026-06-01T15:00:00+02:00",
 		}, d.runs, "at its time, for 13 and 14 o'clock, by hand, and at its time")
@@ -190,7 +190,7 @@ func TestRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := make(chan struct{}, 8)
 		finish := make(chan error)
-		h := &house{t: t, dir: dir, run: func(ctx context.Context) error {
+		h := &testNode{t: t, dir: dir, run: func(ctx context.Context) error {
 			began <- struct{}{}
 			select {
 			case err := <-finish:
@@ -229,7 +229,7 @@ func TestRuns(t *testing.T) {
 	})
 }
 
-func TestSchedulesThatMeanNothing(t *testing.T) {
+func TestInvalidSchedules(t *testing.T) {
 	t.Parallel()
 	run := func(context.Context) error { return nil }
 	for want, list := range map[string][]Schedule{

@@ -45,94 +45,94 @@ type State struct {
 }
 
 //go:embed migrations/*.sql migrations/postgres/*.sql
-var embedded embed.FS
+var migrationFiles embed.FS
 
-// lookAgain is how often the time is looked at: a clock that is set wakes nobody. unwritten is the pause when the store cannot be asked.
+// clockCheckInterval is how often the time is looked at: a clock that is set wakes nobody. unwritten is the pause when the store cannot be asked.
 const (
-	lookAgain = time.Minute
-	unwritten = 5 * time.Second
+	clockCheckInterval = time.Minute
+	storeRetryDelay    = 5 * time.Second
 )
 
 // Scheduler has the schedules of one module.
 type Scheduler struct {
-	list    []*entry
+	entries []*entry
 	queries *storage.Queries[storage.DBTX]
-	// claims are for reads of who keeps a schedule, which need no transaction.
-	claims *storage.Queries[storage.DBTX]
-	log    *slog.Logger
-	now    func() time.Time
-	// node names this book where several nodes have the schedules, and is empty elsewhere.
-	node    string
-	cancel  context.CancelFunc
-	running sync.WaitGroup
+	// claimReads are for reads of who keeps a schedule, which need no transaction.
+	claimReads *storage.Queries[storage.DBTX]
+	log        *slog.Logger
+	now        func() time.Time
+	// claimantID names this book where several nodes have the schedules, and is empty elsewhere.
+	claimantID string
+	cancel     context.CancelFunc
+	running    sync.WaitGroup
 }
 
 // entry is a schedule in the book.
 type entry struct {
 	Schedule
-	next func(time.Time) time.Time
-	// asked is told when somebody wants a run now.
-	asked chan struct{}
+	nextTime func(time.Time) time.Time
+	// runRequests is told when somebody wants a run now.
+	runRequests chan struct{}
 }
 
 // New returns the book of a module whose database is not open yet. now is the clock.
 func New(db *storage.DB, list []Schedule, log *slog.Logger, now func() time.Time) (*Scheduler, error) {
-	b := &Scheduler{log: log, now: now}
+	s := &Scheduler{log: log, now: now}
 	if db.Shared() {
-		b.node = rand.Text()
+		s.claimantID = rand.Text()
 	}
 	seen := make(map[string]bool)
-	for _, s := range list {
-		if !strings.HasPrefix(s.Name, db.Module()+".") || seen[s.Name] || s.Run == nil {
-			return nil, fmt.Errorf("schedule %q of module %s: it needs a name of its own that begins with %s., and a Run", s.Name, db.Module(), db.Module())
+	for _, schedule := range list {
+		if !strings.HasPrefix(schedule.Name, db.Module()+".") || seen[schedule.Name] || schedule.Run == nil {
+			return nil, fmt.Errorf("schedule %q of module %s: it needs a name of its own that begins with %s., and a Run", schedule.Name, db.Module(), db.Module())
 		}
-		seen[s.Name] = true
-		next, doubt, err := times(s.Cron, s.Zone)
+		seen[schedule.Name] = true
+		next, warning, err := parseSchedule(schedule.Cron, schedule.Zone)
 		if err != nil {
-			return nil, fmt.Errorf("schedule %q: %w", s.Name, err)
+			return nil, fmt.Errorf("schedule %q: %w", schedule.Name, err)
 		}
-		if doubt != "" {
-			log.Warn("a schedule may not run as meant", "schedule", s.Name, "cron", s.Cron, "why", doubt)
+		if warning != "" {
+			log.Warn("a schedule may not run as meant", "schedule", schedule.Name, "cron", schedule.Cron, "why", warning)
 		}
-		b.list = append(b.list, &entry{Schedule: s, next: next, asked: make(chan struct{}, 1)})
+		s.entries = append(s.entries, &entry{Schedule: schedule, nextTime: next, runRequests: make(chan struct{}, 1)})
 	}
-	migrations, err := fs.Sub(embedded, "migrations")
+	migrations, err := fs.Sub(migrationFiles, "migrations")
 	if err != nil {
 		return nil, err
 	}
 	db.Attach("schedule", migrations)
-	plain := func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil }
-	b.queries, b.claims = storage.Bind(db, plain), storage.BindReadCommitted(db, plain)
-	return b, nil
+	identity := func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil }
+	s.queries, s.claimReads = storage.Bind(db, identity), storage.BindReadCommitted(db, identity)
+	return s, nil
 }
 
 // Start begins to keep the times.
-func (b *Scheduler) Start(ctx context.Context) error {
-	ctx, b.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	for _, e := range b.list {
-		if b.node != "" {
-			b.running.Go(func() { b.share(ctx, e) })
+func (s *Scheduler) Start(ctx context.Context) error {
+	ctx, s.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	for _, e := range s.entries {
+		if s.claimantID != "" {
+			s.running.Go(func() { s.claimLoop(ctx, e) })
 			continue
 		}
-		b.running.Go(func() { b.keep(ctx, e) })
+		s.running.Go(func() { s.runLoop(ctx, e) })
 	}
 	return nil
 }
 
 // Stop ends runs that are at work, and returns when they have.
-func (b *Scheduler) Stop() {
-	if b.cancel != nil {
-		b.cancel()
-		b.running.Wait()
+func (s *Scheduler) Stop() {
+	if s.cancel != nil {
+		s.cancel()
+		s.running.Wait()
 	}
 }
 
 // States tells of all schedules, as they were declared.
-func (b *Scheduler) States(ctx context.Context) ([]State, error) {
-	out := make([]State, len(b.list))
-	for i, e := range b.list {
+func (s *Scheduler) States(ctx context.Context) ([]State, error) {
+	out := make([]State, len(s.entries))
+	for i, e := range s.entries {
 		var err error
-		if out[i], _, err = b.read(ctx, e); err != nil {
+		if out[i], _, err = s.readState(ctx, e); err != nil {
 			return nil, err
 		}
 	}
@@ -140,99 +140,99 @@ func (b *Scheduler) States(ctx context.Context) ([]State, error) {
 }
 
 // Run has a schedule run now, or as soon as the run that is at work has ended. It reports whether the book has one of that name.
-func (b *Scheduler) Run(name string) bool {
-	for _, e := range b.list {
+func (s *Scheduler) Run(name string) bool {
+	for _, e := range s.entries {
 		if e.Name == name {
-			wake.Notify(e.asked)
+			wake.Notify(e.runRequests)
 			return true
 		}
 	}
 	return false
 }
 
-// keep runs a schedule at its times until ctx ends.
-func (b *Scheduler) keep(ctx context.Context, e *entry) {
+// runLoop runs a schedule at its times until ctx ends.
+func (s *Scheduler) runLoop(ctx context.Context, e *entry) {
 	for ctx.Err() == nil {
-		wait, err := b.look(ctx, e)
+		wait, err := s.runIfDue(ctx, e)
 		if err != nil && ctx.Err() == nil {
-			b.log.Error("schedule not kept, trying again", "schedule", e.Name, "err", err)
-			wait = unwritten
+			s.log.Error("schedule not kept, trying again", "schedule", e.Name, "err", err)
+			wait = storeRetryDelay
 		}
 		select {
 		case <-ctx.Done():
 		case <-time.After(wait):
-		case <-e.asked:
-			if err := b.run(ctx, e); err != nil && ctx.Err() == nil {
-				b.log.Error("run not noted", "schedule", e.Name, "err", err)
+		case <-e.runRequests:
+			if err := s.runOnce(ctx, e); err != nil && ctx.Err() == nil {
+				s.log.Error("run not noted", "schedule", e.Name, "err", err)
 			}
 		}
 	}
 }
 
-// look runs what is due, and returns how long there is nothing to do.
-func (b *Scheduler) look(ctx context.Context, e *entry) (time.Duration, error) {
-	s, spec, err := b.read(ctx, e)
+// runIfDue runs what is due, and returns how long there is nothing to do.
+func (s *Scheduler) runIfDue(ctx context.Context, e *entry) (time.Duration, error) {
+	state, spec, err := s.readState(ctx, e)
 	if err != nil {
 		return 0, err
 	}
-	now := b.now()
-	interrupted := !s.Began.IsZero() && s.Ended.IsZero()
+	now := s.now()
+	interrupted := !state.Began.IsZero() && state.Ended.IsZero()
 	switch {
-	case spec != e.spec() || e.tooFar(s.Next, now):
-		s.Next = e.next(now)
-		if err := b.write(ctx, e, s); err != nil {
+	case spec != e.spec() || e.isTooFarAhead(state.Next, now):
+		state.Next = e.nextTime(now)
+		if err := s.writeState(ctx, e, state); err != nil {
 			return 0, err
 		}
-	case interrupted || !s.Next.IsZero() && !s.Next.After(now):
-		return 0, b.run(ctx, e)
+	case interrupted || !state.Next.IsZero() && !state.Next.After(now):
+		return 0, s.runOnce(ctx, e)
 	}
-	if s.Next.IsZero() {
-		return lookAgain, nil
+	if state.Next.IsZero() {
+		return clockCheckInterval, nil
 	}
-	return min(max(s.Next.Sub(now), 0), lookAgain), nil
+	return min(max(state.Next.Sub(now), 0), clockCheckInterval), nil
 }
 
-// tooFar reports whether the next run comes after two others would: it was set by a clock that was ahead and has been set back by more
+// isTooFarAhead reports whether the next run comes after two others would: it was set by a clock that was ahead and has been set back by more
 // than the time between two runs. After less than that the run has been, and does not come twice.
-func (e *entry) tooFar(next, now time.Time) bool {
-	first := e.next(now)
+func (e *entry) isTooFarAhead(next, now time.Time) bool {
+	first := e.nextTime(now)
 	if first.IsZero() || !next.After(first) {
 		return false
 	}
-	second := e.next(first)
+	second := e.nextTime(first)
 	return !second.IsZero() && next.After(second)
 }
 
-// run does the work and notes what came of it. A run by hand leaves the next one where it is. Times that pass during a run are made up for
+// runOnce does the work and notes what came of it. A run by hand leaves the next one where it is. Times that pass during a run are made up for
 // by the next one.
-func (b *Scheduler) run(ctx context.Context, e *entry) error {
-	s, _, err := b.read(ctx, e)
+func (s *Scheduler) runOnce(ctx context.Context, e *entry) error {
+	state, _, err := s.readState(ctx, e)
 	if err != nil {
 		return err
 	}
-	s.Began, s.Ended, s.Fault = b.now(), time.Time{}, ""
-	if !s.Next.After(s.Began) {
-		s.Next = e.next(s.Began)
+	state.Began, state.Ended, state.Fault = s.now(), time.Time{}, ""
+	if !state.Next.After(state.Began) {
+		state.Next = e.nextTime(state.Began)
 	}
-	if err := b.write(ctx, e, s); err != nil {
+	if err := s.writeState(ctx, e, state); err != nil {
 		return err
 	}
-	err = work(ctx, e)
+	err = callRun(ctx, e)
 	if err != nil && ctx.Err() != nil {
 		return ctx.Err() // the next start finds that it has not ended
 	}
 	if err != nil {
-		s.Fault = strings.ToValidUTF8(strings.ReplaceAll(err.Error(), "\x00", "\uFFFD"), "\uFFFD") // PostgreSQL stores no other text
-		b.log.Error("scheduled run failed", "schedule", e.Name, "err", err)
+		state.Fault = strings.ToValidUTF8(strings.ReplaceAll(err.Error(), "\x00", "\uFFFD"), "\uFFFD") // PostgreSQL stores no other text
+		s.log.Error("scheduled run failed", "schedule", e.Name, "err", err)
 	}
-	if s.Ended = b.now(); s.Ended.Before(s.Began) { // the clock was set back
-		s.Ended = s.Began
+	if state.Ended = s.now(); state.Ended.Before(state.Began) { // the clock was set back
+		state.Ended = state.Began
 	}
-	return b.write(context.WithoutCancel(ctx), e, s) // what is done is done, also when the node stops
+	return s.writeState(context.WithoutCancel(ctx), e, state) // what is done is done, also when the node stops
 }
 
-// work calls the module's code, whose panic is a failure of this run alone.
-func work(ctx context.Context, e *entry) (err error) {
+// callRun calls the module's code, whose panic is a failure of this run alone.
+func callRun(ctx context.Context, e *entry) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("panic: %v\n%s", r, debug.Stack())
@@ -246,42 +246,42 @@ func work(ctx context.Context, e *entry) (err error) {
 
 func (e *entry) spec() string { return e.Zone + " " + e.Cron }
 
-func (b *Scheduler) read(ctx context.Context, e *entry) (s State, spec string, err error) {
+func (s *Scheduler) readState(ctx context.Context, e *entry) (state State, spec string, err error) {
 	var next, began, ended int64
-	err = b.queries.Read(ctx, func(ctx context.Context, q storage.DBTX) error {
+	err = s.queries.Read(ctx, func(ctx context.Context, q storage.DBTX) error {
 		err := q.QueryRowContext(ctx, "SELECT spec, next, began, ended, outcome FROM schedules WHERE name = $1", e.Name).
-			Scan(&spec, &next, &began, &ended, &s.Fault)
+			Scan(&spec, &next, &began, &ended, &state.Fault)
 		if errors.Is(err, sql.ErrNoRows) {
 			return nil
 		}
 		return err
 	})
-	s.Name, s.Cron, s.Zone = e.Name, e.Cron, e.Zone
-	s.Next, s.Began, s.Ended = at(next), at(began), at(ended)
-	return s, spec, err
+	state.Name, state.Cron, state.Zone = e.Name, e.Cron, e.Zone
+	state.Next, state.Began, state.Ended = fromMicros(next), fromMicros(began), fromMicros(ended)
+	return state, spec, err
 }
 
-func (b *Scheduler) write(ctx context.Context, e *entry, s State) error {
-	return b.queries.Write(upkeep.Mark(ctx), func(ctx context.Context, q storage.DBTX) error {
-		if err := b.fence(ctx, q, e); err != nil {
+func (s *Scheduler) writeState(ctx context.Context, e *entry, state State) error {
+	return s.queries.Write(upkeep.Mark(ctx), func(ctx context.Context, q storage.DBTX) error {
+		if err := s.fence(ctx, q, e); err != nil {
 			return err
 		}
 		_, err := q.ExecContext(ctx, `INSERT INTO schedules (name, spec, next, began, ended, outcome) VALUES ($1, $2, $3, $4, $5, $6)
 			ON CONFLICT (name) DO UPDATE SET spec = excluded.spec, next = excluded.next, began = excluded.began, ended = excluded.ended,
-				outcome = excluded.outcome`, e.Name, e.spec(), micros(s.Next), micros(s.Began), micros(s.Ended), s.Fault)
+				outcome = excluded.outcome`, e.Name, e.spec(), toMicros(state.Next), toMicros(state.Began), toMicros(state.Ended), state.Fault)
 		return err
 	})
 }
 
 // Times are kept as microseconds since 1970, and 0 is none.
-func micros(t time.Time) int64 {
+func toMicros(t time.Time) int64 {
 	if t.IsZero() {
 		return 0
 	}
 	return t.UnixMicro()
 }
 
-func at(micros int64) time.Time {
+func fromMicros(micros int64) time.Time {
 	if micros == 0 {
 		return time.Time{}
 	}

@@ -11,66 +11,66 @@ import (
 
 const day = 24 * time.Hour
 
-// times returns a function that says when a schedule comes next, zero for never. doubt says why the schedule is unlikely to be what its
+// parseSchedule returns a function that says when a schedule comes next, zero for never. doubt says why the schedule is unlikely to be what its
 // author meant. That is no error, because programs with such schedules must keep starting.
-func times(spec, zone string) (next func(after time.Time) time.Time, doubt string, err error) {
-	in, err := time.LoadLocation(zone)
+func parseSchedule(spec, zone string) (next func(after time.Time) time.Time, warning string, err error) {
+	location, err := time.LoadLocation(zone)
 	if err != nil {
 		return nil, "", fmt.Errorf("zone %q: use a name such as Europe/Berlin, or none for UTC", zone)
 	}
 	if strings.Contains(spec, "TZ=") {
 		return nil, "", fmt.Errorf("%q: the zone has a field of its own", spec)
 	}
-	if words := strings.Fields(spec); len(words) > 0 && strings.EqualFold(words[0], "@every") {
-		return interval(strings.Join(words[1:], ""), in)
+	if fields := strings.Fields(spec); len(fields) > 0 && strings.EqualFold(fields[0], "@every") {
+		return parseInterval(strings.Join(fields[1:], ""), location)
 	}
 	c, err := parseCron(spec)
 	if err != nil {
 		return nil, "", fmt.Errorf("%q is not a cron expression such as \"30 2 * * *\": %w", spec, err)
 	}
-	if c.following(time.Unix(0, 0).UTC()).IsZero() {
-		c.doubt = "this date never comes, so it runs only when an operator starts it; L is the last day of a month"
+	if c.nextMatch(time.Unix(0, 0).UTC()).IsZero() {
+		c.warning = "this date never comes, so it runs only when an operator starts it; L is the last day of a month"
 	}
-	return func(after time.Time) time.Time { return nextIn(c, in, after) }, c.doubt, nil
+	return func(after time.Time) time.Time { return nextTimeInZone(c, location, after) }, c.warning, nil
 }
 
-// interval is times for what follows @every.
-func interval(text string, in *time.Location) (next func(after time.Time) time.Time, doubt string, err error) {
+// parseInterval is times for what follows @every.
+func parseInterval(text string, location *time.Location) (next func(after time.Time) time.Time, warning string, err error) {
 	given, err := configs.ParseDuration(text)
 	if err != nil {
 		return nil, "", fmt.Errorf("@every needs an interval such as 90s, 10m, 12h or 7d, not %q", text)
 	}
 	every := max(given.Truncate(time.Second), time.Second)
 	if every != given {
-		doubt = fmt.Sprintf("intervals are whole seconds, so it runs every %s; write @every %[1]s or more", every)
+		warning = fmt.Sprintf("intervals are whole seconds, so it runs every %s; write @every %[1]s or more", every)
 	}
-	return func(after time.Time) time.Time { return after.Truncate(time.Second).Add(every).In(in) }, doubt, nil
+	return func(after time.Time) time.Time { return after.Truncate(time.Second).Add(every).In(location) }, warning, nil
 }
 
-// nextIn returns the first moment after a time at which the clocks of a zone show a time of the calendar. Near a change of the clocks,
+// nextTimeInZone returns the first moment after a time at which the clocks of a zone show a time of the calendar. Near a change of the clocks,
 // later readings can stand for earlier moments, so it looks at all readings that could come first.
-func nextIn(c *calendar, in *time.Location, after time.Time) (first time.Time) {
-	before, later := offsets(after, in)
-	for wall := c.following(after.Add(min(before, later)).UTC()); !wall.IsZero(); wall = c.following(wall) {
-		before, later = offsets(wall, in)
+func nextTimeInZone(c *calendar, location *time.Location, after time.Time) (first time.Time) {
+	before, later := offsetsAround(after, location)
+	for wall := c.nextMatch(after.Add(min(before, later)).UTC()); !wall.IsZero(); wall = c.nextMatch(wall) {
+		before, later = offsetsAround(wall, location)
 		if !first.IsZero() && !wall.Add(-max(before, later)).Before(first) {
 			break
 		}
-		for _, at := range moments(wall, in, c.everyHour()) {
+		for _, at := range dueInstants(wall, location, c.matchesEveryHour()) {
 			if at.After(after) && (first.IsZero() || at.Before(first)) {
-				first = at.In(in)
+				first = at.In(location)
 			}
 		}
 	}
 	return first
 }
 
-// moments returns when work for a reading of the clock is due. Work for every hour is due whenever the clock shows it: twice or never
+// dueInstants returns when work for a reading of the clock is due. Work for every hour is due whenever the clock shows it: twice or never
 // where the clocks change. Other work is due once: the first time, or when the clock would have shown it had it not jumped.
-func moments(wall time.Time, in *time.Location, everyHour bool) (due []time.Time) {
-	before, later := offsets(wall, in)
-	for _, by := range []time.Duration{before, later} {
-		if at := wall.Add(-by); offset(at, in) == by {
+func dueInstants(wall time.Time, location *time.Location, everyHour bool) (due []time.Time) {
+	before, later := offsetsAround(wall, location)
+	for _, zoneOffset := range []time.Duration{before, later} {
+		if at := wall.Add(-zoneOffset); utcOffset(at, location) == zoneOffset {
 			due = append(due, at)
 		}
 	}
@@ -80,12 +80,12 @@ func moments(wall time.Time, in *time.Location, everyHour bool) (due []time.Time
 	return append(due, wall.Add(-before))[:1]
 }
 
-// offsets returns how far a zone is ahead of UTC on the day before a time, and on the day after.
-func offsets(t time.Time, in *time.Location) (before, later time.Duration) {
-	return offset(t.Add(-day), in), offset(t.Add(day), in)
+// offsetsAround returns how far a zone is ahead of UTC on the day before a time, and on the day after.
+func offsetsAround(t time.Time, location *time.Location) (before, later time.Duration) {
+	return utcOffset(t.Add(-day), location), utcOffset(t.Add(day), location)
 }
 
-func offset(t time.Time, in *time.Location) time.Duration {
-	_, seconds := t.In(in).Zone()
+func utcOffset(t time.Time, location *time.Location) time.Duration {
+	_, seconds := t.In(location).Zone()
 	return time.Duration(seconds) * time.Second
 }

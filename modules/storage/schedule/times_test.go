@@ -37,9 +37,9 @@ func TestTimes(t *testing.T) {
 		{"0 0 29 2 *", "", "2096-03-01T00:00Z 2104-02-29T00:00Z"},
 		{"@every 1d", "", "2027-01-01T10:00Z 2027-01-02T10:00Z"},
 	} {
-		next, doubt, err := times(row.spec, row.zone)
+		next, warning, err := parseSchedule(row.spec, row.zone)
 		require.NoError(t, err)
-		require.Empty(t, doubt, row.spec)
+		require.Empty(t, warning, row.spec)
 		want := strings.Fields(row.times)
 		at, err := time.Parse(form, want[0])
 		require.NoError(t, err)
@@ -56,13 +56,13 @@ func TestOnceADayInEveryKindOfZone(t *testing.T) {
 	for _, zone := range strings.Fields(`America/New_York America/Havana America/Santiago America/Nuuk America/St_Johns Europe/Dublin Africa/Cairo
 		Africa/Casablanca Asia/Beirut Asia/Kathmandu Australia/Lord_Howe Pacific/Chatham Pacific/Kiritimati Antarctica/Troll`) {
 		for _, hour := range []int{0, 1, 2, 3, 23} {
-			next, _, err := times(fmt.Sprintf("15 %d * * *", hour), zone)
+			next, _, err := parseSchedule(fmt.Sprintf("15 %d * * *", hour), zone)
 			require.NoError(t, err)
 			at := next(time.Date(2027, 1, 1, 12, 0, 0, 0, time.UTC))
 			want := time.Date(at.Year(), at.Month(), at.Day(), hour, 15, 0, 0, time.UTC)
 			for range 366 {
-				late := at.Add(offset(at, at.Location())).Sub(want)
-				jump := offset(at, at.Location()) - offset(at.Add(-3*time.Hour), at.Location())
+				late := at.Add(utcOffset(at, at.Location())).Sub(want)
+				jump := utcOffset(at, at.Location()) - utcOffset(at.Add(-3*time.Hour), at.Location())
 				if late != 0 && (late != jump || jump < 0) {
 					require.Failf(t, "not on time", "%s: %s for %s", zone, at, want)
 				}
@@ -72,25 +72,25 @@ func TestOnceADayInEveryKindOfZone(t *testing.T) {
 	}
 }
 
-func TestDoubtfulAndWrongSchedules(t *testing.T) {
+func TestScheduleWarningsAndErrors(t *testing.T) {
 	t.Parallel()
 	for spec, want := range map[string]string{
 		"0 0 30 2 *": "never comes", "*/90 * * * *": "@every 90m", "0 */36 * * *": "@every 36h",
 		"@every 0s": "every 1s", "@every -5m": "every 1s", "@every 100ms": "every 1s", "@every 2500ms": "every 2s",
 	} {
-		_, doubt, err := times(spec, "")
+		_, warning, err := parseSchedule(spec, "")
 		require.NoError(t, err)
-		require.Contains(t, doubt, want, spec)
+		require.Contains(t, warning, want, spec)
 	}
 	for spec, want := range map[string]string{
 		"30 2 * *": "has 4 fields", "* * * * * *": "has 6 fields", "": "has 0 fields", "@reboot": "hourly, daily", "@every week": "such as 90s",
 		"CRON_TZ=UTC 0 0 * * *": "field of its own", "60 * * * *": "0 to 59", "0 0 15W * *": "L for the last day", "0 0 * * 1#6": "MON#1",
 		"0 0 * * L": "FRIL", "*/0 * * * *": "the minute", "0 0 * ma *": "JAN to DEC",
 	} {
-		_, _, err := times(spec, "")
+		_, _, err := parseSchedule(spec, "")
 		require.ErrorContains(t, err, want, spec)
 	}
-	_, _, err := times("@daily", "Mars")
+	_, _, err := parseSchedule("@daily", "Mars")
 	require.ErrorContains(t, err, "Europe/Berlin")
 }
 
@@ -100,7 +100,7 @@ func FuzzCron(f *testing.F) {
 		f.Add(spec, uint32(1_800_000_000))
 	}
 	f.Fuzz(func(t *testing.T, spec string, seconds uint32) {
-		next, _, err := times(spec, "")
+		next, _, err := parseSchedule(spec, "")
 		if strings.Contains(spec, "TZ=") {
 			return
 		}

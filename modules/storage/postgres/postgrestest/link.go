@@ -17,30 +17,30 @@ type Link struct {
 	// Address leads to the database through the link.
 	Address string
 
-	server string
-	delay  time.Duration
+	serverAddr string
+	delay      time.Duration
 
-	roundTrips, open atomic.Int64
-	// silence is closed when the link passes bytes on again. It is nil while it does.
-	silence atomic.Pointer[chan struct{}]
-	cutIf   atomic.Pointer[func([]byte) bool]
+	roundTrips, openConns atomic.Int64
+	// silenceEnd is closed when the link passes bytes on again. It is nil while it does.
+	silenceEnd atomic.Pointer[chan struct{}]
+	cutIf      atomic.Pointer[func([]byte) bool]
 
 	mu sync.Mutex
-	// current ends with the next Cut, and with it the connections that were opened since the last.
-	current context.Context
-	cut     context.CancelFunc
+	// connCtx ends with the next Cut, and with it the connections that were opened since the last.
+	connCtx     context.Context
+	cancelConns context.CancelFunc
 }
 
 // StartLink starts a link to the one server that the URL address names. It adds delay to each round trip, and lasts until the test ends.
 func StartLink(t testing.TB, address string, delay time.Duration) *Link {
 	t.Helper()
-	u := parse(t, address)
+	u := parseAddress(t, address)
 	listener, err := pgserver.Listen()
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := &Link{server: u.Host, delay: delay}
-	l.current, l.cut = context.WithCancel(context.Background())
+	l := &Link{serverAddr: u.Host, delay: delay}
+	l.connCtx, l.cancelConns = context.WithCancel(context.Background())
 	u.Host = listener.Addr().String()
 	l.Address = u.String()
 
@@ -52,7 +52,7 @@ func StartLink(t testing.TB, address string, delay time.Duration) *Link {
 				return
 			}
 			l.mu.Lock()
-			ctx := l.current
+			ctx := l.connCtx
 			l.mu.Unlock()
 			serving.Go(func() {
 				if err := l.serve(ctx, client); err != nil {
@@ -75,16 +75,16 @@ func StartLink(t testing.TB, address string, delay time.Duration) *Link {
 func (l *Link) RoundTrips() int { return int(l.roundTrips.Load()) }
 
 // Connections counts the connections that neither side has closed.
-func (l *Link) Connections() int { return int(l.open.Load()) }
+func (l *Link) Connections() int { return int(l.openConns.Load()) }
 
 // Silence has the link take connections and bytes but pass nothing on, not even that one side has closed. The other side seems to have
 // vanished, except that the kernel still acknowledges packets and TCP keepalives. After end is called, all that was held back arrives.
 func (l *Link) Silence() (end func()) {
-	over := make(chan struct{})
-	l.silence.Store(&over)
+	silenceEnd := make(chan struct{})
+	l.silenceEnd.Store(&silenceEnd)
 	return sync.OnceFunc(func() {
-		l.silence.CompareAndSwap(&over, nil)
-		close(over)
+		l.silenceEnd.CompareAndSwap(&silenceEnd, nil)
+		close(silenceEnd)
 	})
 }
 
@@ -92,38 +92,38 @@ func (l *Link) Silence() (end func()) {
 func (l *Link) Cut() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.cut()
-	l.current, l.cut = context.WithCancel(context.Background())
+	l.cancelConns()
+	l.connCtx, l.cancelConns = context.WithCancel(context.Background())
 }
 
 // CutIf shows lose each piece that the server sends, from many goroutines. When it returns true, that piece is lost and its connection is
 // closed: a response that contains "COMMIT", for example, leaves the client in doubt about a commit that was made. Nil ends this.
-func (l *Link) CutIf(lose func(response []byte) bool) { l.cutIf.Store(&lose) }
+func (l *Link) CutIf(shouldCut func(response []byte) bool) { l.cutIf.Store(&shouldCut) }
 
-// piece is what one read has returned.
-type piece struct {
-	bytes []byte
-	read  time.Time
+// chunk is what one read has returned.
+type chunk struct {
+	bytes  []byte
+	readAt time.Time
 }
 
 // serve joins a client to the server until one of them closes or ctx ends.
 func (l *Link) serve(ctx context.Context, client net.Conn) error {
-	l.open.Add(1)
-	closed := sync.OnceFunc(func() { l.open.Add(-1) })
+	l.openConns.Add(1)
+	closed := sync.OnceFunc(func() { l.openConns.Add(-1) })
 	ctx, end := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer end()
 
 	// receive reads ahead, so that the delay of one piece does not add to that of the next.
-	receive := func(from net.Conn) <-chan piece {
-		pieces := make(chan piece, 1024)
+	receive := func(from net.Conn) <-chan chunk {
+		chunks := make(chan chunk, 1024)
 		running.Go(func() {
 			<-ctx.Done()
 			_ = from.Close() // that is the purpose
 		})
 		running.Go(func() {
-			defer close(pieces)
+			defer close(chunks)
 			defer closed()
 			for buffer := make([]byte, 64<<10); ; {
 				n, err := from.Read(buffer)
@@ -131,63 +131,63 @@ func (l *Link) serve(ctx context.Context, client net.Conn) error {
 					return
 				}
 				select {
-				case pieces <- piece{bytes.Clone(buffer[:n]), time.Now()}:
+				case chunks <- chunk{bytes.Clone(buffer[:n]), time.Now()}:
 				case <-ctx.Done():
 					return
 				}
 			}
 		})
-		return pieces
+		return chunks
 	}
 	// send ends the connection after the last piece, or at one that may not pass.
-	send := func(to net.Conn, pieces <-chan piece, passes func(piece) bool) {
+	send := func(to net.Conn, chunks <-chan chunk, mayPass func(chunk) bool) {
 		defer end()
-		for p := range pieces {
-			if !l.audible(ctx) || !passes(p) {
+		for p := range chunks {
+			if !l.waitWhileSilent(ctx) || !mayPass(p) {
 				return
 			}
 			_, _ = to.Write(p.bytes) // a side that has closed ends the connection when its last bytes are passed on
 		}
-		l.audible(ctx)
+		l.waitWhileSilent(ctx)
 	}
 
 	requests := receive(client)
-	if !l.audible(ctx) {
+	if !l.waitWhileSilent(ctx) {
 		return nil
 	}
-	clock, err := newAlarm()
+	timer, err := newAlarm()
 	if err != nil {
 		return err
 	}
-	defer clock.close()
-	server, err := new(net.Dialer).DialContext(ctx, "tcp", l.server)
+	defer timer.close()
+	server, err := new(net.Dialer).DialContext(ctx, "tcp", l.serverAddr)
 	if err != nil {
 		return nil //nolint:nilerr // the server is down, and the client sees its connection closed
 	}
-	var asked atomic.Bool
+	var requestPending atomic.Bool
 	running.Go(func() {
-		send(server, requests, func(piece) bool { asked.Store(true); return true })
+		send(server, requests, func(chunk) bool { requestPending.Store(true); return true })
 	})
-	send(client, receive(server), func(p piece) bool {
-		if lose := l.cutIf.Load(); lose != nil && *lose != nil && (*lose)(p.bytes) {
+	send(client, receive(server), func(p chunk) bool {
+		if shouldCut := l.cutIf.Load(); shouldCut != nil && *shouldCut != nil && (*shouldCut)(p.bytes) {
 			return false
 		}
-		if asked.Swap(false) {
+		if requestPending.Swap(false) {
 			l.roundTrips.Add(1)
 		}
-		if left := l.delay - time.Since(p.read); left > 0 {
-			err = clock.sleep(left)
+		if remaining := l.delay - time.Since(p.readAt); remaining > 0 {
+			err = timer.sleep(remaining)
 		}
-		return err == nil && l.audible(ctx)
+		return err == nil && l.waitWhileSilent(ctx)
 	})
 	return err
 }
 
-// audible waits while the link is silent, and reports whether the connection is still there.
-func (l *Link) audible(ctx context.Context) bool {
-	if over := l.silence.Load(); over != nil {
+// waitWhileSilent waits while the link is silent, and reports whether the connection is still there.
+func (l *Link) waitWhileSilent(ctx context.Context) bool {
+	if silenceEnd := l.silenceEnd.Load(); silenceEnd != nil {
 		select {
-		case <-*over:
+		case <-*silenceEnd:
 		case <-ctx.Done():
 		}
 	}

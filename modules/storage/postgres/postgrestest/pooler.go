@@ -27,7 +27,7 @@ func Pooler(t testing.TB, address, mode string, settings ...string) string {
 			pgserver.SkipMissingProgram(t, "PgBouncer", "apt-get install pgbouncer")
 		}
 	}
-	u := parse(t, address)
+	u := parseAddress(t, address)
 	dir, err := pgserver.TempDir()
 	if err != nil {
 		t.Fatal(err)
@@ -69,33 +69,33 @@ pool_mode = %s
 }
 
 // runPooler returns when PgBouncer takes connections, and kills it when the test ends.
-func runPooler(t testing.TB, run *exec.Cmd) error {
-	log, err := run.StderrPipe()
+func runPooler(t testing.TB, cmd *exec.Cmd) error {
+	log, err := cmd.StderrPipe()
 	if err != nil {
 		return err
 	}
-	if err := run.Start(); err != nil {
+	if err := cmd.Start(); err != nil {
 		return err
 	}
 	var reading sync.WaitGroup
 	t.Cleanup(func() {
-		_ = run.Process.Kill() // it may have ended by itself
+		_ = cmd.Process.Kill() // it may have ended by itself
 		reading.Wait()
-		_ = run.Wait() // it did not end well
+		_ = cmd.Wait() // it did not end well
 	})
-	said := ""
-	for lines := bufio.NewScanner(log); lines.Scan(); {
-		if strings.Contains(lines.Text(), "process up") {
+	output := ""
+	for scanner := bufio.NewScanner(log); scanner.Scan(); {
+		if strings.Contains(scanner.Text(), "process up") {
 			reading.Go(func() { _, _ = io.Copy(io.Discard, log) }) // until it ends
 			return nil
 		}
-		said += "\n" + lines.Text()
+		output += "\n" + scanner.Text()
 	}
-	return errors.New("PgBouncer does not come up:" + said)
+	return errors.New("PgBouncer does not come up:" + output)
 }
 
-// parse reads a URL with one host and its port.
-func parse(t testing.TB, address string) *url.URL {
+// parseAddress reads a URL with one host and its port.
+func parseAddress(t testing.TB, address string) *url.URL {
 	t.Helper()
 	u, err := url.Parse(address)
 	if err != nil || u.Port() == "" || strings.Contains(u.Host, ",") {

@@ -19,25 +19,25 @@ type Server struct{ process *pgserver.Server }
 func Database(t testing.TB) string {
 	t.Helper()
 	if mode := os.Getenv("HOLON_TEST_POOLER"); mode != "" {
-		return Pooler(t, direct(t), mode)
+		return Pooler(t, directDatabase(t), mode)
 	}
-	return direct(t)
+	return directDatabase(t)
 }
 
-// direct makes a database on the shared server.
-func direct(t testing.TB) string {
+// directDatabase makes a database on the shared server.
+func directDatabase(t testing.TB) string {
 	t.Helper()
-	return pgserver.Shared(t, find(t)).Database(t)
+	return pgserver.Shared(t, findBinaries(t)).Database(t)
 }
 
 // Start returns a server that is the test's alone, so that it can be stopped and started again. Settings are as in postgresql.conf, such
 // as "fsync=on": without it commits do not wait for the disk.
 func Start(t testing.TB, settings ...string) *Server {
 	t.Helper()
-	return &Server{pgserver.Start(t, find(t), nil, settings...)}
+	return &Server{pgserver.Start(t, findBinaries(t), nil, settings...)}
 }
 
-func find(t testing.TB) string {
+func findBinaries(t testing.TB) string {
 	t.Helper()
 	bin := pgserver.FindBinDir()
 	if bin == "" {

@@ -13,19 +13,19 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-func (c *moduleCopy) toServer(ctx context.Context) (err error) {
-	has, err := c.hasFile()
+func (c *moduleCopy) copyToPostgres(ctx context.Context) (err error) {
+	fileExists, err := c.hasFile()
 	if err != nil {
 		return err
 	}
-	if !has {
-		known, err := storage.RecordedStoreID(c.DataDir, c.module)
-		if err != nil || known == "" || known == c.serverState.StoreID {
-			c.result.StoreID, c.result.Already = known, known != ""
+	if !fileExists {
+		recordedID, err := storage.RecordedStoreID(c.DataDir, c.module)
+		if err != nil || recordedID == "" || recordedID == c.schemaState.StoreID {
+			c.result.StoreID, c.result.Already = recordedID, recordedID != ""
 			return err
 		} // else opening it says what is missing
 	}
-	if c.result.StoreID, err = c.prepare(ctx, c.DataDir, nil); err != nil {
+	if c.result.StoreID, err = c.migrate(ctx, c.DataDir, nil); err != nil {
 		return err
 	}
 	lock, err := storage.Acquire(storage.LockFile(c.DataDir, c.module), storage.ThisProcess(c.Node))
@@ -33,19 +33,19 @@ func (c *moduleCopy) toServer(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, lock.Release()) }()
-	switch c.serverState.StoreID {
+	switch c.schemaState.StoreID {
 	case c.result.StoreID:
 		c.Tell("comparing " + c.module + " with what an earlier copy has left on the server")
 		c.result.Already = true
-		err = within(ctx, c.conn, func(tx *sql.Tx) (err error) {
-			c.result.Tables, err = c.compare(ctx, tx)
+		err = inTransaction(ctx, c.conn, func(tx *sql.Tx) (err error) {
+			c.result.Tables, err = c.compareTables(ctx, tx)
 			return err
 		})
 	case "":
 		c.Tell("copying " + c.module)
-		c.result.Tables, err = c.fillServer(ctx)
+		c.result.Tables, err = c.fillSchema(ctx)
 	default:
-		err = &ExistsError{Module: c.module, Where: c.Server.Where(), StoreID: c.serverState.StoreID, Server: true}
+		err = &ExistsError{Module: c.module, Where: c.Server.Where(), StoreID: c.schemaState.StoreID, Server: true}
 	}
 	if err == nil { // the commit of this copy or of an earlier one may have stopped waiting for the standby
 		err = postgres.Session{Conn: c.conn}.Confirm(ctx)
@@ -53,67 +53,67 @@ func (c *moduleCopy) toServer(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := c.before("move away " + c.module); err != nil {
+	if err := c.beforeStep("move away " + c.module); err != nil {
 		return err
 	}
-	c.result.Replaced, err = c.moveAway()
+	c.result.Replaced, err = c.moveFileToReplaced()
 	return err
 }
 
-// fillServer makes the module's schema and fills it. Nothing of it counts before the last statement is committed.
-func (c *moduleCopy) fillServer(ctx context.Context) (done []Table, err error) {
-	if !c.serverState.Schema {
-		if err := c.makeSchema(ctx, c.conn); err != nil {
+// fillSchema makes the module's schema and fills it. Nothing of it counts before the last statement is committed.
+func (c *moduleCopy) fillSchema(ctx context.Context) (copied []Table, err error) {
+	if !c.schemaState.Schema {
+		if err := c.createSchema(ctx, c.conn); err != nil {
 			return nil, err
 		}
 	}
 	server := c.server()
 	server.Copy = true
-	if err := c.prepareInStage(ctx, &server); err != nil {
+	if err := c.migrateInStagingDir(ctx, &server); err != nil {
 		return nil, err
 	}
-	tables, err := serverTables(ctx, c.conn, c.module)
+	tables, err := postgresTables(ctx, c.conn, c.module)
 	if err != nil {
 		return nil, err
 	}
-	err = within(ctx, c.conn, func(tx *sql.Tx) error {
+	err = inTransaction(ctx, c.conn, func(tx *sql.Tx) error {
 		err := storage.ViewLocked(ctx, c.DataDir, c.module, func(ctx context.Context, file storage.DBTX) error {
-			tables, err := matchFile(ctx, file, c.module, tables, false)
+			tables, err := matchTables(ctx, file, c.module, tables, false)
 			if err != nil {
 				return err
 			}
-			done, err = c.fillTables(ctx, file, tx, tables)
+			copied, err = c.fillTables(ctx, file, tx, tables)
 			return err
 		})
 		for _, t := range tables { // by name: the database may have other applications' tables
 			if err == nil {
-				_, err = tx.ExecContext(ctx, "ANALYZE "+quoted(t.name))
+				_, err = tx.ExecContext(ctx, "ANALYZE "+quoteName(t.name))
 			}
 		}
 		if err == nil {
 			err = storage.CompleteCopy(ctx, tx, c.module, c.result.StoreID)
 		}
 		if err == nil {
-			err = c.before("commit " + c.module)
+			err = c.beforeStep("commit " + c.module)
 		}
 		return err
 	})
-	return done, err
+	return copied, err
 }
 
-func (c *moduleCopy) makeSchema(ctx context.Context, db storage.DBTX) error {
-	_, err := db.ExecContext(ctx, "CREATE SCHEMA "+quoted(c.schema()))
+func (c *moduleCopy) createSchema(ctx context.Context, db storage.DBTX) error {
+	_, err := db.ExecContext(ctx, "CREATE SCHEMA "+quoteName(c.schemaName()))
 	if postgres.KindOf(err) == postgres.Refused {
 		return &storage.NoSchemaError{Module: c.module, Where: c.Server.Where()}
 	}
 	if err != nil {
-		return fmt.Errorf("make schema %s: %w", c.schema(), err)
+		return fmt.Errorf("make schema %s: %w", c.schemaName(), err)
 	}
 	return nil
 }
 
 // fillTables copies all tables in a transaction of the connection. Foreign keys are checked at the end, as tables may refer to each other.
-func (c *moduleCopy) fillTables(ctx context.Context, file, tx storage.DBTX, tables []*table) (done []Table, err error) {
+func (c *moduleCopy) fillTables(ctx context.Context, file, tx storage.DBTX, tables []*table) (copied []Table, err error) {
 	var dropKeys, addKeys string
 	err = tx.QueryRowContext(ctx, `SELECT coalesce(string_agg(format('ALTER TABLE %s DROP CONSTRAINT %I;', conrelid::regclass, conname), ''), ''),
 			coalesce(string_agg(format('ALTER TABLE %s ADD CONSTRAINT %I %s;', conrelid::regclass, conname, pg_get_constraintdef(k.oid)), ''), '')
@@ -125,31 +125,31 @@ func (c *moduleCopy) fillTables(ctx context.Context, file, tx storage.DBTX, tabl
 		return nil, fmt.Errorf("put foreign keys aside: %w", err)
 	}
 	for _, t := range tables {
-		if _, err := tx.ExecContext(ctx, "TRUNCATE "+quoted(t.name)); err != nil { // of what migrations have put there
+		if _, err := tx.ExecContext(ctx, "TRUNCATE "+quoteName(t.name)); err != nil { // of what migrations have put there
 			return nil, fmt.Errorf("empty table %s: %w", t.name, err)
 		}
 	}
-	sent := make([]*sum, len(tables))
+	sourceSums := make([]*checksum, len(tables))
 	for i, t := range tables {
-		if err := c.before("fill " + t.name); err != nil {
+		if err := c.beforeStep("fill " + t.name); err != nil {
 			return nil, err
 		}
-		if sent[i], err = toServer(ctx, file, c.conn, t); err != nil {
+		if sourceSums[i], err = copyTableToPostgres(ctx, file, c.conn, t); err != nil {
 			return nil, err
 		}
 	}
 	if _, err := tx.ExecContext(ctx, "SET CONSTRAINTS ALL IMMEDIATE;"+addKeys); err != nil {
 		return nil, fmt.Errorf("check foreign keys: %w", err)
 	}
-	if err := carryCounters(ctx, file, tx, tables, sequence.toServer); err != nil {
+	if err := copyCounters(ctx, file, tx, tables, sequence.copyToPostgres); err != nil {
 		return nil, err
 	}
-	return verify(ctx, tx, fromServer, tables, sent)
+	return verifyTables(ctx, tx, selectFromPostgres, tables, sourceSums)
 }
 
-// moveAway has the data dir remember that the server has the module's store now, and moves its file to where no node looks. The caller
+// moveFileToReplaced has the data dir remember that the server has the module's store now, and moves its file to where no node looks. The caller
 // holds the module's lock.
-func (c *moduleCopy) moveAway() (to string, err error) {
+func (c *moduleCopy) moveFileToReplaced() (to string, err error) {
 	if to, err = c.replacedDir(); err != nil {
 		return "", err
 	}
@@ -165,21 +165,21 @@ func (c *moduleCopy) moveAway() (to string, err error) {
 	return to, errors.Join(storage.SyncDir(to), storage.SyncDir(c.DataDir))
 }
 
-func (c *moduleCopy) checkToServer(ctx context.Context) (err error) {
-	if has, err := c.hasFile(); err != nil || !has {
+func (c *moduleCopy) checkCopyToPostgres(ctx context.Context) (err error) {
+	if fileExists, err := c.hasFile(); err != nil || !fileExists {
 		return err
 	}
 	if c.result.StoreID, err = storage.RecordedStoreID(c.DataDir, c.module); err != nil {
 		return err
 	}
-	if c.serverState.StoreID != "" && c.result.StoreID != "" && c.serverState.StoreID != c.result.StoreID {
-		return &ExistsError{Module: c.module, Where: c.Server.Where(), StoreID: c.serverState.StoreID, Server: true}
+	if c.schemaState.StoreID != "" && c.result.StoreID != "" && c.schemaState.StoreID != c.result.StoreID {
+		return &ExistsError{Module: c.module, Where: c.Server.Where(), StoreID: c.schemaState.StoreID, Server: true}
 	}
 	db, err := c.Store(c.module, c.DataDir, nil)
 	if err != nil {
 		return err
 	}
-	tables, err := c.futureTables(ctx, db)
+	tables, err := c.tablesAfterMigration(ctx, db)
 	if err != nil {
 		return err
 	}
@@ -187,13 +187,13 @@ func (c *moduleCopy) checkToServer(ctx context.Context) (err error) {
 		if err := checkMigrated(ctx, db, file); err != nil {
 			return err
 		}
-		alike, err := matchFile(ctx, file, c.module, tables, false)
-		return errors.Join(err, c.result.survey(ctx, file, alike, fromFile, forServer))
+		compatible, err := matchTables(ctx, file, c.module, tables, false)
+		return errors.Join(err, c.result.checkTables(ctx, file, compatible, selectFromSQLite, convertForPostgres))
 	})
 }
 
-// futureTables returns the tables that the server will have when the copy has migrated it.
-func (c *moduleCopy) futureTables(ctx context.Context, db *storage.DB) (tables []*table, err error) {
+// tablesAfterMigration returns the tables that the server will have when the copy has migrated it.
+func (c *moduleCopy) tablesAfterMigration(ctx context.Context, db *storage.DB) (tables []*table, err error) {
 	tx, err := c.conn.BeginTx(ctx, nil)
 	if err != nil {
 		return nil, err
@@ -202,16 +202,16 @@ func (c *moduleCopy) futureTables(ctx context.Context, db *storage.DB) (tables [
 	if _, err := tx.ExecContext(ctx, "SET LOCAL lock_timeout = '5s'"); err != nil {
 		return nil, err
 	}
-	if tables, err = serverTables(ctx, tx, c.module); err != nil {
+	if tables, err = postgresTables(ctx, tx, c.module); err != nil {
 		return nil, err
 	}
 	switch {
-	case c.serverState.StoreID != "":
+	case c.schemaState.StoreID != "":
 		return tables, nil
-	case !c.serverState.Schema:
-		err = c.makeSchema(ctx, tx)
+	case !c.schemaState.Schema:
+		err = c.createSchema(ctx, tx)
 	case len(tables) > 0: // of a copy that did not finish, perhaps with fewer migrations
-		_, err = tx.ExecContext(ctx, "ALTER SCHEMA "+quoted(c.schema())+" RENAME TO holon_rehearsal; CREATE SCHEMA "+quoted(c.schema()))
+		_, err = tx.ExecContext(ctx, "ALTER SCHEMA "+quoteName(c.schemaName())+" RENAME TO holon_rehearsal; CREATE SCHEMA "+quoteName(c.schemaName()))
 	}
 	if err != nil {
 		return nil, err
@@ -219,5 +219,5 @@ func (c *moduleCopy) futureTables(ctx context.Context, db *storage.DB) (tables [
 	if err := db.Rehearse(ctx, tx); err != nil {
 		return nil, fmt.Errorf("try the migrations of module %s on the server, in one transaction: %w", c.module, err)
 	}
-	return serverTables(ctx, tx, c.module)
+	return postgresTables(ctx, tx, c.module)
 }

@@ -14,8 +14,8 @@ import (
 	"holon/modules/storage/backup"
 )
 
-// remembered returns the id of the store that the data dir remembers of a module.
-func remembered(t *testing.T, dir, module string) string {
+// recordedStoreID returns the id of the store that the data dir remembers of a module.
+func recordedStoreID(t *testing.T, dir, module string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(dir, module+".store"))
 	require.NoError(t, err)
@@ -28,11 +28,11 @@ func remembered(t *testing.T, dir, module string) string {
 	return n.StoreID
 }
 
-// requireNew requires that a restore in the place of stores has made others of them, and that the data dir knows these.
-func requireNew(t *testing.T, r backup.Restored, was ...store) {
+// requireNewStoreIDs requires that a restore in the place of stores has made others of them, and that the data dir knows these.
+func requireNewStoreIDs(t *testing.T, r backup.RestoreResult, was ...store) {
 	t.Helper()
 	for at, s := range was {
-		require.Equal(t, r.Stores[at].StoreID, remembered(t, s.Dir(), s.Module()))
+		require.Equal(t, r.Stores[at].StoreID, recordedStoreID(t, s.Dir(), s.Module()))
 		require.NotEqual(t, s.StoreID(), r.Stores[at].StoreID)
 	}
 }
@@ -43,7 +43,7 @@ func TestRestoreOfALostStore(t *testing.T) {
 	for name, replace := range map[string]bool{"as it is": false, "told to replace": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			a, b, p := taken(t)
+			a, b, p := storesWithBackup(t)
 			want := a.bodies(t)
 			a.close(t)
 			b.close(t)
@@ -57,7 +57,7 @@ func TestRestoreOfALostStore(t *testing.T) {
 			r, err := backup.Restore(t.Context(), backup.RestoreParams{From: p.To, DataDir: a.Dir(), Replace: replace})
 			require.NoError(t, err)
 			require.Empty(t, r.Replaced)
-			requireNew(t, r, a, b)
+			requireNewStoreIDs(t, r, a, b)
 			require.Equal(t, want, openStore(t, "alpha", a.Dir()).bodies(t))
 			openStore(t, "beta", a.Dir())
 		})
@@ -67,19 +67,19 @@ func TestRestoreOfALostStore(t *testing.T) {
 // An empty file is a file, so it takes the word to replace it.
 func TestRestoreOfAnEmptiedStore(t *testing.T) {
 	t.Parallel()
-	a, b, p := taken(t)
+	a, b, p := storesWithBackup(t)
 	a.close(t)
 	b.close(t)
 	require.NoError(t, os.Truncate(filepath.Join(a.Dir(), "alpha.db"), 0))
-	ask := backup.RestoreParams{From: p.To, DataDir: a.Dir(), Only: []string{"alpha"}}
-	_, err := backup.Restore(t.Context(), ask)
+	request := backup.RestoreParams{From: p.To, DataDir: a.Dir(), Only: []string{"alpha"}}
+	_, err := backup.Restore(t.Context(), request)
 	var exists *backup.ExistsError
 	require.ErrorAs(t, err, &exists)
 	require.Equal(t, []string{"alpha.db (0 bytes)"}, exists.Files)
-	ask.Replace = true
-	r, err := backup.Restore(t.Context(), ask)
+	request.Replace = true
+	r, err := backup.Restore(t.Context(), request)
 	require.NoError(t, err)
-	require.Equal(t, []string{"alpha.db", "alpha.store"}, names(t, r.Replaced))
+	require.Equal(t, []string{"alpha.db", "alpha.store"}, dirEntries(t, r.Replaced))
 	openStore(t, "alpha", a.Dir())
 }
 
@@ -87,22 +87,22 @@ func TestRestoreOfAnEmptiedStore(t *testing.T) {
 func TestRestoreOverAnotherStore(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	a, _, p := taken(t)
+	a, _, p := storesWithBackup(t)
 	dir := t.TempDir()
 	other := newStore(t, "alpha", dir)
 	require.NoError(t, other.DB.Open(t.Context()))
 	require.NoError(t, other.insert(t.Context(), 1, "other"))
 	other.close(t)
-	ask := backup.RestoreParams{From: p.To, DataDir: dir, Only: []string{"alpha"}, Replace: true}
-	r, err := backup.Restore(t.Context(), ask)
+	request := backup.RestoreParams{From: p.To, DataDir: dir, Only: []string{"alpha"}, Replace: true}
+	r, err := backup.Restore(t.Context(), request)
 	require.NoError(t, err)
-	require.Equal(t, r.Stores[0].StoreID, remembered(t, dir, "alpha"))
+	require.Equal(t, r.Stores[0].StoreID, recordedStoreID(t, dir, "alpha"))
 	newlyThere := openStore(t, "alpha", dir)
 	require.Equal(t, a.bodies(t), newlyThere.bodies(t))
 	newlyThere.close(t)
 
-	require.Equal(t, other.StoreID(), remembered(t, r.Replaced, "alpha"))
-	for _, name := range names(t, r.Replaced) {
+	require.Equal(t, other.StoreID(), recordedStoreID(t, r.Replaced, "alpha"))
+	for _, name := range dirEntries(t, r.Replaced) {
 		require.NoError(t, os.Rename(filepath.Join(r.Replaced, name), filepath.Join(dir, name)))
 	}
 	require.Equal(t, map[int]string{1: "other"}, openStore(t, "alpha", dir).bodies(t))
@@ -116,28 +116,28 @@ func TestRestoreOfALostStoreIsFinished(t *testing.T) {
 	for _, last := range []string{"begin", "place alpha", "remember alpha", "place beta", "remember beta", "done"} {
 		t.Run(last, func(t *testing.T) {
 			t.Parallel()
-			_, _, p := taken(t)
+			_, _, p := storesWithBackup(t)
 			dir := t.TempDir()
 			for _, module := range []string{"alpha", "beta"} {
 				require.NoError(t, storage.RecordStore(dir, module, "01900000-0000-7000-8000-000000000000"))
 			}
 			require.NoError(t, os.WriteFile(filepath.Join(dir, "alpha.store.new"), []byte("{"), 0o600))
-			ask := backup.RestoreParams{From: p.To, DataDir: dir}
-			ask.Before(func(step string) error {
+			request := backup.RestoreParams{From: p.To, DataDir: dir}
+			request.BeforeStep(func(step string) error {
 				if step == last {
 					return errors.New("crash")
 				}
 				return nil
 			})
-			_, err := backup.Restore(t.Context(), ask)
+			_, err := backup.Restore(t.Context(), request)
 			require.ErrorContains(t, err, "crash")
-			ask.Before(nil)
-			r, err := backup.Restore(t.Context(), ask)
+			request.BeforeStep(nil)
+			r, err := backup.Restore(t.Context(), request)
 			require.NoError(t, err)
 			require.Equal(t, last != "begin", r.Finished)
-			require.Equal(t, []string{".restore.lock", "alpha.db", "alpha.lock", "alpha.store", "beta.db", "beta.lock", "beta.store"}, names(t, dir))
+			require.Equal(t, []string{".restore.lock", "alpha.db", "alpha.lock", "alpha.store", "beta.db", "beta.lock", "beta.store"}, dirEntries(t, dir))
 			for at, module := range []string{"alpha", "beta"} {
-				require.Equal(t, r.Stores[at].StoreID, remembered(t, dir, module))
+				require.Equal(t, r.Stores[at].StoreID, recordedStoreID(t, dir, module))
 				openStore(t, module, dir)
 			}
 		})

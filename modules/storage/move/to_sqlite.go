@@ -1,0 +1,274 @@
+package move
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"holon/modules/storage"
+	"holon/modules/storage/internal/presence"
+	"holon/transport/wake"
+)
+
+func (c *moduleCopy) copyToSQLite(ctx context.Context) (err error) {
+	fileExists, err := c.hasFile()
+	if err != nil {
+		return err
+	}
+	recordedID, err := storage.RecordedStoreID(c.DataDir, c.module)
+	if err != nil {
+		return err
+	}
+	if c.schemaState.StoreID == "" {
+		if fileExists {
+			c.result.StoreID, c.result.Already = recordedID, true
+		}
+		return nil
+	}
+	if c.result.StoreID = c.schemaState.StoreID; !fileExists && recordedID != "" && recordedID != c.result.StoreID {
+		return &ExistsError{Module: c.module, Where: c.DataDir, StoreID: recordedID}
+	}
+	if err := c.waitForNodesToStop(ctx); err != nil {
+		return err
+	}
+	if err := c.checkRenamePrivilege(ctx); err != nil {
+		return err
+	}
+	if fileExists {
+		id, err := c.migrate(ctx, c.DataDir, nil)
+		if err == nil && id != c.result.StoreID {
+			err = &ExistsError{Module: c.module, Where: c.DataDir, StoreID: id}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	lock, err := storage.Acquire(storage.LockFile(c.DataDir, c.module), storage.ThisProcess(c.Node))
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, lock.Release()) }()
+	if err := c.migrateInStagingDir(ctx, new(c.server())); err != nil {
+		return err
+	}
+	return inTransaction(ctx, c.conn, func(tx *sql.Tx) error {
+		if err := c.blockNewLeases(ctx, tx); err != nil {
+			return err
+		}
+		tables, err := lockTables(ctx, tx, c.module)
+		if err != nil {
+			return err
+		}
+		if fileExists {
+			c.Tell("comparing " + c.module + " with what an earlier copy has left in " + c.DataDir)
+			c.result.Already = true
+			c.result.Tables, err = c.compareTables(ctx, tx)
+		} else {
+			c.Tell("copying " + c.module)
+			c.result.Tables, err = c.fillFile(ctx, tx, tables)
+		}
+		if err != nil {
+			return err
+		}
+		if err := c.beforeStep("rename " + c.module); err != nil {
+			return err
+		}
+		if c.result.Replaced, err = replacedSchemaName(ctx, tx, c.schemaName()); err != nil {
+			return err
+		}
+		_, err = tx.ExecContext(ctx, "ALTER SCHEMA "+quoteName(c.schemaName())+" RENAME TO "+quoteName(c.result.Replaced))
+		return err
+	})
+}
+
+// replacedSchemaName returns the name for a schema that is moved out of the way now. If a copy in the same second has taken it, it has a later second.
+func replacedSchemaName(ctx context.Context, db storage.DBTX, schema string) (string, error) {
+	for at := time.Now().UTC(); ; at = at.Add(time.Second) {
+		name, taken := storage.ReplacedSchema(schema, storage.ReplacedPrefix+at.Format("20060102T150405Z")), false
+		err := db.QueryRowContext(ctx, `SELECT EXISTS (SELECT 1 FROM pg_namespace WHERE nspname = $1)`, name).Scan(&taken)
+		if err != nil || !taken {
+			return name, err
+		}
+	}
+}
+
+// deadSessionGrace is how long the sessions of a node that was killed may still be there, and nodePollInterval the pause between two looks.
+const (
+	deadSessionGrace = 4 * time.Second
+	nodePollInterval = 100 * time.Millisecond
+)
+
+// waitForNodesToStop refuses a module that nodes have open. It waits for leases that nobody renews: those of nodes that were killed, and those
+// that came with a dump.
+func (c *moduleCopy) waitForNodesToStop(ctx context.Context) error {
+	var first []presence.Node
+	for start, reported := time.Now(), false; ; {
+		nodes, err := presence.Nodes(ctx, c.conn, c.schemaName())
+		if err != nil || len(nodes) == 0 {
+			return err
+		}
+		if first == nil {
+			first = nodes
+		}
+		graceOver := time.Since(start) > deadSessionGrace
+		if slices.ContainsFunc(nodes, func(n presence.Node) bool {
+			return n.Until.IsZero() && graceOver || !n.Until.IsZero() && !slices.ContainsFunc(first, func(was presence.Node) bool { return was.Until.Equal(n.Until) })
+		}) {
+			return c.runningError(nodes)
+		}
+		if graceOver && !reported {
+			c.Tell("waiting for the lease of node " + strings.Join(presence.Names(nodes), ", ") + " to end")
+			reported = true
+		}
+		if err := wake.Sleep(ctx, nodePollInterval); err != nil {
+			return err
+		}
+	}
+}
+
+func (c *moduleCopy) runningError(nodes []presence.Node) error {
+	return &RunningError{Module: c.module, Where: c.Server.Where(), Nodes: len(presence.Names(nodes))}
+}
+
+// blockNewLeases keeps nodes from taking a lease until the transaction ends, and refuses if one has come since waitForNodesToStop.
+func (c *moduleCopy) blockNewLeases(ctx context.Context, tx storage.DBTX) error {
+	if _, err := tx.ExecContext(ctx, "LOCK TABLE "+presence.Table+" IN EXCLUSIVE MODE"); err != nil {
+		return fmt.Errorf("keep nodes from starting: %w", err)
+	}
+	nodes, err := presence.Nodes(ctx, tx, c.schemaName())
+	if nodes = slices.DeleteFunc(nodes, func(n presence.Node) bool { return n.Until.IsZero() }); err == nil && len(nodes) > 0 {
+		return c.runningError(nodes)
+	}
+	return err
+}
+
+// checkRenamePrivilege finds out before the copy whether its last step is allowed.
+func (c *moduleCopy) checkRenamePrivilege(ctx context.Context) error {
+	var allowed bool
+	var user, database string
+	err := c.conn.QueryRowContext(ctx, `SELECT has_database_privilege(current_database(), 'CREATE'), current_user::text, current_database()::text`).
+		Scan(&allowed, &user, &database)
+	if err == nil && !allowed {
+		err = fmt.Errorf("%s may not rename schemas on %s: have an administrator run GRANT CREATE ON DATABASE %s TO %s",
+			user, c.Server.Where(), quoteName(database), quoteName(user))
+	}
+	return err
+}
+
+// lockTables keeps everybody from writing to the schema until the transaction ends, and returns the tables to copy.
+func lockTables(ctx context.Context, tx storage.DBTX, module string) ([]*table, error) {
+	tables, err := postgresTables(ctx, tx, module)
+	if err != nil {
+		return nil, err
+	}
+	names := []string{"holon_store"} // which a node of a release without leases writes to when it starts
+	for _, t := range tables {
+		names = append(names, quoteName(t.name))
+	}
+	if _, err := tx.ExecContext(ctx, "LOCK TABLE "+strings.Join(names, ", ")+" IN SHARE MODE"); err != nil {
+		return nil, fmt.Errorf("keep others from writing: %w", err)
+	}
+	return tables, nil
+}
+
+// fillFile makes a file of the module, fills it, and puts it in its place when it is whole. The caller holds the module's lock.
+func (c *moduleCopy) fillFile(ctx context.Context, server storage.DBTX, tables []*table) (copied []Table, err error) {
+	if err := c.migrateInStagingDir(ctx, nil); err != nil {
+		return nil, err
+	}
+	var sourceSums []*checksum
+	err = storage.Fill(ctx, c.stagingDir(), c.module, c.result.StoreID, func(ctx context.Context, file storage.DBTX) error {
+		if tables, err = matchTables(ctx, file, c.module, tables, true); err != nil {
+			return err
+		}
+		sourceSums = make([]*checksum, len(tables))
+		for i, t := range tables {
+			if err := c.beforeStep("fill " + t.name); err != nil {
+				return err
+			}
+			if sourceSums[i], err = copyTableToSQLite(ctx, server, file, t); err != nil {
+				return err
+			}
+		}
+		return copyCounters(ctx, file, server, tables, sequence.copyToSQLite)
+	})
+	if err != nil {
+		return nil, err
+	}
+	path := filepath.Join(c.stagingDir(), storage.FileOf(c.module))
+	if _, err := storage.Examine(ctx, path, c.module); err != nil {
+		return nil, err
+	}
+	err = storage.View(ctx, path, c.module, func(ctx context.Context, file storage.DBTX) error {
+		copied, err = verifyTables(ctx, file, selectFromSQLite, tables, sourceSums)
+		return err
+	})
+	if err == nil {
+		err = c.installFile(path)
+	}
+	return copied, err
+}
+
+// installFile puts a file where nodes find it.
+func (c *moduleCopy) installFile(path string) error {
+	if err := c.beforeStep("place " + c.module); err != nil {
+		return err
+	}
+	owner, err := storage.FileOwnerOf(c.DataDir)
+	if err != nil {
+		return err
+	}
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(owner.Give(f), f.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(path, filepath.Join(c.DataDir, storage.FileOf(c.module))); err != nil {
+		return fmt.Errorf("put the copy in its place: %w", err)
+	}
+	if err := storage.SyncDir(c.DataDir); err != nil {
+		return err
+	}
+	return storage.RecordStore(c.DataDir, c.module, c.result.StoreID)
+}
+
+func (c *moduleCopy) checkCopyToSQLite(ctx context.Context) error {
+	if c.result.StoreID = c.schemaState.StoreID; c.result.StoreID == "" {
+		return nil
+	}
+	recordedID, err := storage.RecordedStoreID(c.DataDir, c.module)
+	if err != nil {
+		return err
+	}
+	if recordedID != "" && recordedID != c.result.StoreID {
+		return &ExistsError{Module: c.module, Where: c.DataDir, StoreID: recordedID}
+	}
+	db, err := c.Store(c.module, c.stagingDir(), new(c.server()))
+	if err != nil {
+		return err
+	}
+	if err := c.migrateInStagingDir(ctx, nil); err != nil {
+		return err
+	}
+	return inTransaction(ctx, c.conn, func(tx *sql.Tx) error {
+		if err := checkMigrated(ctx, db, tx); err != nil {
+			return err
+		}
+		tables, err := postgresTables(ctx, tx, c.module)
+		if err != nil {
+			return err
+		}
+		return storage.ViewLocked(ctx, c.stagingDir(), c.module, func(ctx context.Context, file storage.DBTX) error {
+			compatible, err := matchTables(ctx, file, c.module, tables, true)
+			return errors.Join(err, c.result.checkTables(ctx, tx, compatible, selectFromPostgres, convertForSQLite))
+		})
+	})
+}

@@ -1,0 +1,92 @@
+package postgres
+
+import (
+	"context"
+	"database/sql"
+)
+
+// Forget clears the error that has been recorded for ctx.
+//
+// Deprecated: Use a new context from [RecordErrors] for each attempt.
+func Forget(ctx context.Context) {
+	if r, ok := ctx.Value(recorderKey{}).(*ErrorRecorder); ok {
+		r.first.Store(nil)
+	}
+}
+
+// Deprecated: Use [Config.HasUnverifiedHost].
+//
+//go:fix inline
+func (c Config) Unproved() bool { return c.HasUnverifiedHost() }
+
+// Deprecated: Use [Conflict].
+//
+//go:fix inline
+const Again = Conflict
+
+// Deprecated: Use [Unavailable].
+//
+//go:fix inline
+const Away = Unavailable
+
+// Deprecated: Use [DiskFull].
+//
+//go:fix inline
+const Full = DiskFull
+
+// Deprecated: Use [IsConnectionLost].
+//
+//go:fix inline
+func Lost(err error) bool { return IsConnectionLost(err) }
+
+// Deprecated: Use [RefusalReason].
+//
+//go:fix inline
+func Refusal(err error) string { return RefusalReason(err) }
+
+// Deprecated: Use [IsUniqueViolation].
+//
+//go:fix inline
+func IsUnique(err error) bool { return IsUniqueViolation(err) }
+
+// Deprecated: Use [IsInvalidText].
+//
+//go:fix inline
+func IsNotText(err error) bool { return IsInvalidText(err) }
+
+// Deprecated: Use [IsAlreadyExists].
+//
+//go:fix inline
+func IsThere(err error) bool { return IsAlreadyExists(err) }
+
+// Deprecated: Use [ErrorRecorder].
+//
+//go:fix inline
+type Seen = ErrorRecorder
+
+// Deprecated: Use [RecordErrors].
+//
+//go:fix inline
+func Watch(ctx context.Context) (context.Context, *ErrorRecorder) { return RecordErrors(ctx) }
+
+// Deprecated: Use [SessionOptions].
+//
+//go:fix inline
+type Role = SessionOptions
+
+// Deprecated: Use [CheckCollation].
+//
+//go:fix inline
+func CheckOrder(ctx context.Context, db interface {
+	QueryRowContext(context.Context, string, ...any) *sql.Row
+}) error {
+	return CheckCollation(ctx, db)
+}
+
+// Deprecated: Use [CommitStatement].
+//
+//go:fix inline
+type Last = CommitStatement
+
+// Deprecated: Use [ErrRolledBack].
+var ErrUndone = ErrRolledBack
