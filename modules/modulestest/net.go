@@ -1,7 +1,7 @@
 package modulestest
 
 import (
-	stdnet "net"
+	"net"
 	"slices"
 	"testing"
 	"time"
@@ -19,15 +19,16 @@ import (
 	"holon/transport/trust"
 )
 
-// net is a part's way to the others: real sockets, and addresses that are known beforehand instead of gossip.
-type net struct {
+// peer connects one unit to the others: real sockets, and addresses that are known beforehand instead of gossip.
+type peer struct {
 	name string
-	ln   stdnet.Listener
+	ln   net.Listener
 	// where has the instance of each module, for all parts.
 	where map[string][]string
 	// door has each part prove that it is its module.
 	door *trust.PeerAuth
 	mesh *mesh.Node
+	unit *unit
 }
 
 // patience is how long a call waits for a module. It is short, because tests ask for some that nobody serves.
@@ -40,35 +41,36 @@ const (
 	gatewayConns = 4096
 )
 
-// apart makes a part for each module, and one without any, from which tests call.
-func (n *Node) apart(c *config) {
-	n.t.Helper()
+// newPeers makes a peer for each module, and a last one without any, from which tests call.
+func newPeers(t *testing.T, c *config, placed []modules.Module) (peers []*peer) {
+	t.Helper()
 	where := make(map[string][]string)
 	authority, err := trust.NewAuthority("test")
-	require.NoError(n.t, err)
-	var nets []*net
-	for i := range len(n.placed) + 1 {
-		var lc stdnet.ListenConfig
-		ln, err := lc.Listen(n.t.Context(), "tcp", "127.0.0.1:0")
-		require.NoError(n.t, err)
-		who := trust.Subject{Node: "outside", Modules: callers(n.placed), Operator: true}
-		if i < len(n.placed) {
-			who = trust.Subject{Node: n.placed[i].Name, Modules: []string{n.placed[i].Name}}
-			where[who.Node] = []string{balance.Instance{ID: who.Node + "~" + boot, Addr: ln.Addr().String()}.String()}
-		}
-		w := &net{name: who.Node, ln: ln, where: where}
+	require.NoError(t, err)
+	add := func(who trust.Subject) *peer {
+		w := &peer{name: who.Node, where: where}
+		w.ln, err = new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+		require.NoError(t, err)
 		w.door, err = trust.NewPeerAuth(trust.Issued(authority, who), false)
-		require.NoError(n.t, err)
-		nets = append(nets, w)
+		require.NoError(t, err)
+		peers = append(peers, w)
+		return w
 	}
-	for i, w := range nets {
-		var placed []string
-		if i < len(n.placed) {
-			placed = []string{n.placed[i].Name}
+	names := modules.Names(placed)
+	for _, name := range names {
+		w := add(trust.Subject{Node: name, Modules: []string{name}})
+		where[name] = []string{balance.Instance{ID: name + "~" + boot, Addr: w.ln.Addr().String()}.String()}
+	}
+	add(trust.Subject{Node: "outside", Modules: callers(placed), Operator: true})
+	for i, w := range peers {
+		var own []string
+		if i < len(names) {
+			own = []string{names[i]}
 		}
-		n.units = append(n.units, newUnit(n.t, c, n.placed, placed, false, w))
+		w.unit = newUnit(t, c, placed, own, false, w.option(c, slices.Concat(placed, c.elsewhere)))
+		require.NoError(t, w.mesh.Attach(w.unit.dispatcher, w.unit.adapter, gatewayConns))
 	}
-	n.caller = n.units[len(n.placed)].dispatcher
+	return peers
 }
 
 // callers are all in whose name a test may call.
@@ -89,10 +91,7 @@ func callers(placed []modules.Module) []string {
 }
 
 // option gives the graph its way to other parts. A part by itself has none.
-func (w *net) option(c *config, all []modules.Module) fx.Option {
-	if w == nil {
-		return fx.Options()
-	}
+func (w *peer) option(c *config, all []modules.Module) fx.Option {
 	p := mesh.Params{
 		Name: w.name, Boot: boot, Contracts: modules.Contracts(all), Trust: w.door, Wait: patience, Log: c.log,
 		Cluster:   func() string { return "test" },
@@ -108,41 +107,26 @@ func (w *net) option(c *config, all []modules.Module) fx.Option {
 	}))
 }
 
-// attach has the part answer the others.
-func (w *net) attach(t *testing.T, u *unit) {
-	t.Helper()
-	if w != nil {
-		require.NoError(t, w.mesh.Attach(u.dispatcher, u.adapter, gatewayConns))
-	}
-}
-
-func (w *net) listen() error {
-	if w == nil {
-		return nil
-	}
+func (w *peer) listen() {
 	w.mesh.Listen(w.ln, func(error) {})
 	w.mesh.Remote().Start()
-	return nil
 }
 
 // connect opens the connections to these modules in advance. On a busy machine a TLS handshake can outlast the patience of a call.
-func (w *net) connect(t *testing.T, d *rpc.Dispatcher, callees []string) {
+func (w *peer) connect(t *testing.T, callees []string) {
 	t.Helper()
 	for _, module := range callees {
-		if w == nil || module == w.name || w.where[module] == nil {
+		if module == w.name || w.where[module] == nil {
 			continue
 		}
 		require.Eventually(t, func() bool {
-			_ = d.SendRaw(t.Context(), "", module+".", nil, nil) // it dials, and then finds that there is no such method
+			_ = w.unit.dispatcher.SendRaw(t.Context(), "", module+".", nil, nil) // it dials, and then finds that there is no such method
 			return slices.ContainsFunc(w.mesh.Remote().States(module), func(s rpc.State) bool { return s.Connected })
 		}, settledWithin, time.Millisecond, "%s cannot connect to module %s", w.name, module)
 	}
 }
 
-func (w *net) hangUp() error {
-	if w == nil {
-		return nil
-	}
+func (w *peer) hangUp() error {
 	w.mesh.Remote().Stop()
 	return w.mesh.Close()
 }

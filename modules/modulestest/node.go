@@ -18,7 +18,6 @@ import (
 	"holon/modules/internal/wiring"
 	"holon/transport/contract"
 	"holon/transport/events"
-	"holon/transport/rpc"
 	"holon/transport/web"
 )
 
@@ -36,8 +35,8 @@ type Node struct {
 	placed []modules.Module
 	// units are its parts: one, or one for each module and one without any.
 	units []*unit
-	// caller is whose clients a test asks.
-	caller *rpc.Dispatcher
+	// peers connect the units. There are none if one unit runs all modules.
+	peers []*peer
 	// feeds are the sources of Feed, by topic.
 	feeds map[string]feed
 }
@@ -99,10 +98,13 @@ func Start(t *testing.T, mode Mode, placed []modules.Module, options ...Option) 
 	n := &Node{t: t, placed: placed, Dir: c.dir, Database: c.database, feeds: c.addFeeds(placed)}
 	t.Cleanup(n.Stop)
 	if mode.apart {
-		n.apart(&c)
+		n.peers = newPeers(t, &c, placed)
+		for _, p := range n.peers {
+			n.units = append(n.units, p.unit)
+		}
 	} else {
-		n.units = []*unit{newUnit(t, &c, placed, modules.Names(placed), mode.strict, nil)}
-		n.caller, n.Metrics = n.units[0].dispatcher, n.units[0].metrics
+		n.units = []*unit{newUnit(t, &c, placed, modules.Names(placed), mode.strict)}
+		n.Metrics = n.units[0].metrics
 	}
 	for name := range c.settings {
 		require.True(t, slices.ContainsFunc(placed, func(m modules.Module) bool { return m.Name == name && m.Settings != nil }),
@@ -119,18 +121,18 @@ func Start(t *testing.T, mode Mode, placed []modules.Module, options ...Option) 
 
 // start has all parts listen, starts each after those that it needs, and connects them.
 func (n *Node) start() {
-	for _, u := range n.units {
-		require.NoError(n.t, u.listen())
+	for _, p := range n.peers {
+		p.listen()
 	}
 	for _, u := range n.inOrder() {
 		require.NoError(n.t, u.start(n.t.Context()))
 	}
-	for _, u := range n.units {
+	for _, p := range n.peers {
 		callees := modules.Names(n.placed) // of the gateway and of the test
-		if u.api == nil && len(u.placed) == 1 {
-			callees = n.needs(u.placed[0])
+		if p.unit.api == nil && len(p.unit.placed) == 1 {
+			callees = n.needs(p.name)
 		}
-		u.net.connect(n.t, u.dispatcher, callees)
+		p.connect(n.t, callees)
 	}
 }
 
@@ -146,8 +148,8 @@ func (n *Node) Stop() {
 	for _, u := range slices.Backward(n.inOrder()) {
 		errs = append(errs, u.stop())
 	}
-	for _, u := range n.units {
-		errs = append(errs, u.hangUp())
+	for _, p := range n.peers {
+		errs = append(errs, p.hangUp())
 	}
 	require.NoError(n.t, errors.Join(errs...))
 }
@@ -230,7 +232,7 @@ func Client[S any](n *Node, module string, caller contract.Caller) S {
 	n.t.Helper()
 	for _, m := range n.placed {
 		if m.Name == module {
-			client := clients.Constructors{Client: m.Client, Base: m.BaseClient}.NewClient(reflect.TypeFor[S](), n.caller.For(caller))
+			client := clients.Constructors{Client: m.Client, Base: m.BaseClient}.NewClient(reflect.TypeFor[S](), n.units[len(n.units)-1].dispatcher.For(caller))
 			require.True(n.t, client.IsValid(), "module %s has no client that is a %v", module, reflect.TypeFor[S]())
 			return client.Interface().(S)
 		}

@@ -27,14 +27,12 @@ type unit struct {
 	host       *modules.Host
 	hub        *watching.Hub
 	metrics    *prometheus.Registry
-	// net is its way to the other parts, nil for a part by itself.
-	net *net
 	// stop ends its modules, unless one of them has asked for that before.
 	stop func() error
 }
 
 // newUnit wires a part. It has the settings of all modules, as the gateway serves the routes of all.
-func newUnit(t *testing.T, c *config, all []modules.Module, placed []string, strict bool, n *net) *unit {
+func newUnit(t *testing.T, c *config, all []modules.Module, placed []string, strict bool, extra ...fx.Option) *unit {
 	t.Helper()
 	p := modules.Placement{
 		All: slices.Concat(all, c.elsewhere), Placed: placed, Settings: make(map[string]any), Strict: strict, Delivery: events.DefaultSettings(),
@@ -54,20 +52,19 @@ func newUnit(t *testing.T, c *config, all []modules.Module, placed []string, str
 		}
 		p.Settings[m.Name] = s
 	}
-	u := &unit{placed: placed, net: n, stop: func() error { return nil }}
+	u := &unit{placed: placed, stop: func() error { return nil }}
 	var out struct {
 		fx.In
 
 		API *web.API `optional:"true"`
 	}
-	require.NoError(t, p.Wire(c.log, n.option(c, p.All), fx.Populate(&out, &u.dispatcher, &u.adapter, &u.host, &u.hub),
+	require.NoError(t, p.Wire(c.log, fx.Options(extra...), fx.Populate(&out, &u.dispatcher, &u.adapter, &u.host, &u.hub),
 		fx.Supply(modules.Node{Name: "test", Version: "test", Boot: "boot", DataDir: c.dir, Dir: c.dir, Server: serverAt(t, c.database)}),
 		fx.Provide(func() prometheus.Registerer {
 			u.metrics = prometheus.NewRegistry()
 			return u.metrics
 		})))
 	u.api = out.API
-	n.attach(t, u)
 	return u
 }
 
@@ -90,6 +87,3 @@ func (u *unit) start(ctx context.Context) error {
 	})
 	return nil
 }
-
-func (u *unit) listen() error { return u.net.listen() }
-func (u *unit) hangUp() error { return u.net.hangUp() }
