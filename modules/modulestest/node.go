@@ -2,9 +2,9 @@ package modulestest
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"log/slog"
-	"reflect"
 	"slices"
 	"testing"
 	"time"
@@ -14,11 +14,17 @@ import (
 
 	"holon/modules"
 	"holon/modules/broker"
-	"holon/modules/internal/clients"
 	"holon/modules/internal/wiring"
+	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/web"
+)
+
+// How long Settled waits, and how often it looks.
+const (
+	settledWithin = 30 * time.Second
+	settledLook   = 10 * time.Millisecond
 )
 
 // Node is a node in the test's own process. Its data dir is deleted after the test.
@@ -39,50 +45,6 @@ type Node struct {
 	peers []*peer
 	// feeds are the sources of Feed, by topic.
 	feeds map[string]feed
-}
-
-// Option changes a node before it starts.
-type Option func(*config)
-
-type config struct {
-	dir            string
-	log            *slog.Logger
-	settings       map[string]func(any)
-	elsewhere      []modules.Module
-	delivery       []func(*events.Settings)
-	inlets         []broker.Inlet
-	together       bool
-	alsoOnPostgres bool
-	// database is Node.Database.
-	database string
-}
-
-// Dir keeps the node's data in the given folder, so that the test can start another node on it. On PostgreSQL, nodes with the same folder
-// get the same database, until the test that started the first one ends.
-func Dir(dir string) Option { return func(c *config) { c.dir = dir } }
-
-// Log sends the node's log to l. By default it is discarded.
-func Log(l *slog.Logger) Option { return func(c *config) { c.log = l } }
-
-// Settings changes the settings of a module; S is the type its Settings function returns.
-func Settings[S any](module string, change func(S)) Option {
-	return func(c *config) { c.settings[module] = func(s any) { change(s.(S)) } }
-}
-
-// Delivery changes how events are delivered.
-func Delivery(change func(*events.Settings)) Option {
-	return func(c *config) { c.delivery = append(c.delivery, change) }
-}
-
-// Together leaves out the modes that give each module a node of its own. Use it for tests of what one node reports, such as its metrics.
-func Together() Option { return func(c *config) { c.together = true } }
-
-// AlsoOnPostgres has Each run the test once more, on PostgreSQL: see [Mode.OnPostgres]. -short leaves that run out.
-func AlsoOnPostgres() Option { return func(c *config) { c.alsoOnPostgres = true } }
-
-// Elsewhere adds modules that the program has but no node runs. Their clients and routes exist, and calls of them fail as unavailable.
-func Elsewhere(m ...modules.Module) Option {
-	return func(c *config) { c.elsewhere = append(c.elsewhere, m...) }
 }
 
 // Start runs the modules until the test ends or Stop is called. Depending on the mode, they share one node or each has its own.
@@ -119,6 +81,34 @@ func Start(t *testing.T, mode Mode, placed []modules.Module, options ...Option) 
 	return n
 }
 
+// Each runs a test once in every mode, as parallel subtests, each on a fresh node that runs the given modules. With -short it uses only the
+// last mode, since calls that work between nodes nearly always work in one process.
+func Each(t *testing.T, placed []modules.Module, test func(*testing.T, *Node), options ...Option) {
+	t.Helper()
+	var c config
+	c.settings = make(map[string]func(any))
+	for _, o := range options {
+		o(&c)
+	}
+	modes := Modes()
+	if c.together {
+		modes = slices.DeleteFunc(modes, func(m Mode) bool { return m.apart })
+	}
+	quick := modes[len(modes)-1]
+	if c.alsoOnPostgres {
+		modes = append(modes, quick.OnPostgres())
+	}
+	for _, mode := range modes {
+		t.Run(mode.Name, func(t *testing.T) {
+			if mode != quick {
+				testenv.SkipIfShort(t)
+			}
+			t.Parallel()
+			test(t, Start(t, mode, placed, options...))
+		})
+	}
+}
+
 // start has all parts listen, starts each after those that it needs, and connects them.
 func (n *Node) start() {
 	for _, p := range n.peers {
@@ -136,12 +126,6 @@ func (n *Node) start() {
 	}
 }
 
-// needs returns the modules that a module may call.
-func (n *Node) needs(module string) []string {
-	m := n.placed[slices.IndexFunc(n.placed, func(m modules.Module) bool { return m.Name == module })]
-	return slices.Concat(m.Needs, m.Uses)
-}
-
 // Stop stops the node. A test may call it early, and more than once.
 func (n *Node) Stop() {
 	var errs []error
@@ -154,17 +138,6 @@ func (n *Node) Stop() {
 	require.NoError(n.t, errors.Join(errs...))
 }
 
-// inOrder returns the parts that run modules, in the order of a start.
-func (n *Node) inOrder() (units []*unit) {
-	if len(n.units) <= 1 {
-		return n.units
-	}
-	for _, name := range wiring.SortByDependencies(modules.Names(n.placed), n.needs) {
-		units = append(units, n.unit(name))
-	}
-	return units
-}
-
 // Restart stops a module and starts a new run of it on the same data, as holon restart does.
 func (n *Node) Restart(t *testing.T, module string) {
 	t.Helper()
@@ -172,6 +145,16 @@ func (n *Node) Restart(t *testing.T, module string) {
 	require.NoError(t, host.CanRestart(module))
 	require.NoError(t, host.StopModules(t.Context(), module))
 	require.NoError(t, host.StartModules(t.Context(), module))
+}
+
+// Withdraw makes a module unavailable, as if no node ran it; Serve brings it back.
+func (n *Node) Withdraw(module string) { n.unit(module).host.Withdraw(module) }
+
+// Serve undoes Withdraw.
+func (n *Node) Serve(module string) {
+	u := n.unit(module)
+	u.dispatcher.Serve(module)
+	u.adapter.Serve(module)
 }
 
 // Events lets a test inspect and control deliveries, in the modes that run all modules on one node.
@@ -201,20 +184,32 @@ func (n *Node) AwaitEvents(t *testing.T) {
 	}, settledWithin, settledLook, "events wait for ever")
 }
 
-// How long Settled waits, and how often it looks.
-const (
-	settledWithin = 30 * time.Second
-	settledLook   = 10 * time.Millisecond
-)
-
-// Withdraw makes a module unavailable, as if no node ran it; Serve brings it back.
-func (n *Node) Withdraw(module string) { n.unit(module).host.Withdraw(module) }
-
-// Serve undoes Withdraw.
-func (n *Node) Serve(module string) {
-	u := n.unit(module)
-	u.dispatcher.Serve(module)
-	u.adapter.Serve(module)
+// Feed sends a message to an Inbound topic through an inlet, and returns when it is stored. Call [Node.Settled] to wait for its effect.
+// A []byte is sent as it is, and any other data as JSON. A message with an id that the topic has had is a repeat, and a bad one is parked.
+func (n *Node) Feed(t *testing.T, topic contract.AnyTopic, id string, data any) {
+	t.Helper()
+	name := topic.Info().Name
+	source := n.feeds[name]
+	require.NotNil(t, source, "no module of this node has %s in its Inbound topics", name)
+	body, isRaw := data.([]byte)
+	if !isRaw {
+		var err error
+		body, err = json.Marshal(data)
+		require.NoError(t, err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), settledWithin)
+	defer cancel()
+	for {
+		select {
+		case sink := <-source:
+			if sink.Store(ctx, []broker.Message{{ID: id, Body: body}}) == nil {
+				return
+			}
+			<-time.After(settledLook) // the module restarts
+		case <-ctx.Done():
+			require.FailNow(t, "the module has not stored the message: it is stopped, or its backlog is full", name)
+		}
+	}
 }
 
 // unit returns the part that runs a module; any, when none does.
@@ -227,22 +222,19 @@ func (n *Node) unit(module string) *unit {
 	return n.units[0]
 }
 
-// Client returns a module's client, whose calls come from the given caller. S is any interface of the contract.
-func Client[S any](n *Node, module string, caller contract.Caller) S {
-	n.t.Helper()
-	for _, m := range n.placed {
-		if m.Name == module {
-			client := clients.Constructors{Client: m.Client, Base: m.BaseClient}.NewClient(reflect.TypeFor[S](), n.units[len(n.units)-1].dispatcher.For(caller))
-			require.True(n.t, client.IsValid(), "module %s has no client that is a %v", module, reflect.TypeFor[S]())
-			return client.Interface().(S)
-		}
+// inOrder returns the parts that run modules, in the order of a start.
+func (n *Node) inOrder() (units []*unit) {
+	if len(n.units) <= 1 {
+		return n.units
 	}
-	require.FailNow(n.t, "module is not placed", module)
-	panic("unreachable")
+	for _, name := range wiring.SortByDependencies(modules.Names(n.placed), n.needs) {
+		units = append(units, n.unit(name))
+	}
+	return units
 }
 
-// As returns the test's context with a principal, as the gateway would make it from a token.
-func As(t *testing.T, subject string, roles ...string) context.Context {
-	t.Helper()
-	return contract.WithPrincipal(t.Context(), contract.Principal{Subject: subject, Roles: roles})
+// needs returns the modules that a module may call.
+func (n *Node) needs(module string) []string {
+	m := n.placed[slices.IndexFunc(n.placed, func(m modules.Module) bool { return m.Name == module })]
+	return slices.Concat(m.Needs, m.Uses)
 }

@@ -11,8 +11,10 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
+	"holon/configs"
 	"holon/modules/broker"
 	"holon/modules/storage/eventlog"
+	"holon/transport/events"
 )
 
 // outlet is one module's part of an outlet. Its Topics are those of that module.
@@ -129,4 +131,66 @@ func (o *outlet) send(ctx context.Context, batch []broker.Event) ([]error, error
 		return nil, err
 	}
 	return results(ctx, r.sender.Send(ctx, batch), len(batch))
+}
+
+// passed are the attributes that leave as they are. The relay's others, such as release, stay inside.
+var passed = [...]string{
+	"id", "type", "subject", "time", "specversion", "datacontenttype", "traceparent", "keyversion", "schemaversion", "cause", "timerid", "replayid",
+}
+
+// envelope returns a message of the relay as a CloudEvent.
+func envelope(m *message.Message, source string) broker.Event {
+	attributes := make(map[string]string, len(passed)+2)
+	for _, name := range passed {
+		if value := m.Metadata[name]; value != "" {
+			attributes[name] = value
+		}
+	}
+	attributes["source"], attributes["partitionkey"] = source, attributes["subject"]
+	return broker.Event{Attributes: attributes, Data: m.Payload}
+}
+
+// results turns the error of a Send of n events into the result of each, or into an error that blames the broker.
+func results(ctx context.Context, err error, n int) ([]error, error) {
+	if err == nil {
+		return nil, nil
+	}
+	partial, known := errors.AsType[*events.PartialError](err)
+	_, judged := errors.AsType[*events.RefusedError](err)
+	switch {
+	case known && len(partial.Errs) != n:
+		return nil, fmt.Errorf("the broker's client returned %d results for %d events", len(partial.Errs), n)
+	case known:
+		errs := make([]error, n)
+		for i, err := range partial.Errs {
+			errs[i] = reason(ctx, err)
+		}
+		return errs, nil
+	case judged:
+		return slices.Repeat([]error{reason(ctx, err)}, n), nil
+	default:
+		return nil, reason(ctx, err)
+	}
+}
+
+// reason is a sender's error as the relay may store and log it. After ctx has ended, no error blames an event.
+func reason(ctx context.Context, err error) error {
+	if err == nil || ctx.Err() == nil {
+		return hide(err)
+	}
+	return errors.New("the broker has not confirmed in time: " + configs.HideSecrets(err.Error()))
+}
+
+// hidden is an error whose text has no secrets.
+type hidden struct{ error }
+
+func (h hidden) Error() string { return configs.HideSecrets(h.error.Error()) }
+
+func (h hidden) Unwrap() error { return h.error }
+
+func hide(err error) error {
+	if err == nil {
+		return nil
+	}
+	return hidden{err}
 }

@@ -1,0 +1,69 @@
+package modulestest
+
+import (
+	"context"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
+
+	"holon/modules"
+	"holon/modules/internal/clients"
+	"holon/transport/contract"
+	"holon/transport/rpc"
+	"holon/transport/status"
+)
+
+// Client returns a module's client, whose calls come from the given caller. S is any interface of the contract.
+func Client[S any](n *Node, module string, caller contract.Caller) S {
+	n.t.Helper()
+	for _, m := range n.placed {
+		if m.Name == module {
+			client := clients.Constructors{Client: m.Client, Base: m.BaseClient}.NewClient(reflect.TypeFor[S](), n.units[len(n.units)-1].dispatcher.For(caller))
+			require.True(n.t, client.IsValid(), "module %s has no client that is a %v", module, reflect.TypeFor[S]())
+			return client.Interface().(S)
+		}
+	}
+	require.FailNow(n.t, "module is not placed", module)
+	panic("unreachable")
+}
+
+// As returns the test's context with a principal, as the gateway would make it from a token.
+func As(t *testing.T, subject string, roles ...string) context.Context {
+	t.Helper()
+	return contract.WithPrincipal(t.Context(), contract.Principal{Subject: subject, Roles: roles})
+}
+
+// Refused fails the test unless err has this code and, if name is not empty, this name (see status.Error.Name). It returns the error as the
+// caller saw it.
+func Refused(t *testing.T, err error, code status.Code, name string) *status.Error {
+	t.Helper()
+	require.Error(t, err)
+	e := status.From(err)
+	require.Equal(t, code.String(), e.Code.String(), "%v", e)
+	if name != "" {
+		require.Equal(t, name, e.Name())
+	}
+	require.NotEmpty(t, e.Message, "a failure says something to a person")
+	return e
+}
+
+// Fake returns a module with its real client, contract and routes, and with the test's handlers behind them. A method without a handler
+// fails as if no node served it.
+func Fake(real modules.Module, handlers ...rpc.Handler) modules.Module {
+	fake := real
+	fake.Needs, fake.Subscribers, fake.Watches = nil, nil, nil
+	fake.Public, fake.Inbound = nil, nil
+	fake.Uses = slices.Concat(real.Uses, real.Needs) // its routes may call them
+	fake.Contract.Methods, fake.Contract.Topics = nil, nil
+	for _, m := range real.Contract.Methods {
+		handled := func(h rpc.Handler) bool { return h.Info().Name == m.Info().Name }
+		if slices.ContainsFunc(handlers, handled) {
+			fake.Contract.Methods = append(slices.Clip(fake.Contract.Methods), m)
+		}
+	}
+	fake.Offer = fx.Options(modules.Methods(func() []rpc.Handler { return handlers }))
+	return fake
+}
