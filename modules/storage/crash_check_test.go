@@ -20,7 +20,7 @@ const pageSize = 4096
 
 // crashedStore returns the parameters of a store whose process ended without closing it: 300 rows in the file and one
 // more in the journal.
-func requestAbandoned(t *testing.T) (storage.Params, string) {
+func crashedStore(t *testing.T) (storage.Params, string) {
 	t.Helper()
 	p, path := filledStore(t)
 	s := openStore(t, p)
@@ -77,7 +77,7 @@ func TestDamageAfterAnUncleanStop(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p, path := requestAbandoned(t)
+			p, path := crashedStore(t)
 			bad, journal := spoil(mustRead(t, path)), mustRead(t, path+"-wal")
 			require.NoError(t, os.WriteFile(path, bad, 0o600))
 			s := newStore(t, p)
@@ -106,7 +106,7 @@ func TestTornJournal(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p, path := requestAbandoned(t)
+			p, path := crashedStore(t)
 			require.NoError(t, os.WriteFile(path+"-wal", test.spoil(mustRead(t, path+"-wal")), 0o600))
 			all := openStore(t, p).all(t, t.Context())
 			if test.kept {
@@ -120,7 +120,7 @@ func TestTornJournal(t *testing.T) {
 
 func TestCheckAfterAnUncleanStop(t *testing.T) {
 	t.Parallel()
-	p, _ := requestAbandoned(t)
+	p, _ := crashedStore(t)
 	log, text := bufferLogger()
 	p.Log = log
 	ctx, cancel := context.WithCancel(t.Context())

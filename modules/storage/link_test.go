@@ -31,7 +31,7 @@ func TestLinkedFile(t *testing.T) {
 
 func TestLinkedFileAfterAnUncleanStop(t *testing.T) {
 	t.Parallel()
-	_, path := requestAbandoned(t)
+	_, path := crashedStore(t)
 	whole := mustRead(t, path)
 	bad := append([]byte{}, whole...)
 	clear(bad[len(bad)/2:])
@@ -45,7 +45,7 @@ func TestLinkedFileAfterAnUncleanStop(t *testing.T) {
 
 func TestLinkedJournalWithoutItsFile(t *testing.T) {
 	t.Parallel()
-	_, path := requestAbandoned(t)
+	_, path := crashedStore(t)
 	journal := mustRead(t, path+"-wal")
 	require.NoError(t, os.Remove(path))
 	relative := params(t.TempDir())

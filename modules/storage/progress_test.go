@@ -33,7 +33,7 @@ var migrating = regexp.MustCompile(`not open yet: migration 3 of 4 of order(, .*
 
 func TestProgressOfACheck(t *testing.T) {
 	t.Parallel()
-	p, _ := requestAbandoned(t)
+	p, _ := crashedStore(t)
 	var s store
 	var progress string
 	p.Log = slog.New(logHook{Handler: slog.DiscardHandler, message: "database checked", fn: func() { progress = s.Progress() }})

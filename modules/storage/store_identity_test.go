@@ -111,7 +111,7 @@ func requireOutcome(t *testing.T, p storage.Params, id, want string) {
 // TestLostStoreWithItsJournal checks that no new store is ever created beside the journal of a lost one, which holds the last commits.
 func TestLostStoreWithItsJournal(t *testing.T) {
 	t.Parallel()
-	p, path := requestAbandoned(t)
+	p, path := crashedStore(t)
 	openStore(t, p).Close(t.Context())
 	whole := mustRead(t, path)
 	require.NoError(t, os.Rename(path, path+".aside"))
@@ -153,7 +153,7 @@ func TestOtherStoreThatWasNotClosed(t *testing.T) {
 	t.Parallel()
 	p := params(t.TempDir())
 	closedStore(t, p)
-	from, _ := requestAbandoned(t)
+	from, _ := crashedStore(t)
 	for _, name := range []string{"order.db", "order.db-wal"} {
 		require.NoError(t, os.Rename(filepath.Join(from.Dir, name), filepath.Join(p.Dir, name)))
 	}
