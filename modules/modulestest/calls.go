@@ -19,15 +19,11 @@ import (
 // Client returns a module's client, whose calls come from the given caller. S is any interface of the contract.
 func Client[S any](n *Node, module string, caller contract.Caller) S {
 	n.t.Helper()
-	for _, m := range n.placed {
-		if m.Name == module {
-			client := clients.Constructors{Client: m.Client, Base: m.BaseClient}.NewClient(reflect.TypeFor[S](), n.units[len(n.units)-1].dispatcher.For(caller))
-			require.True(n.t, client.IsValid(), "module %s has no client that is a %v", module, reflect.TypeFor[S]())
-			return client.Interface().(S)
-		}
-	}
-	require.FailNow(n.t, "module is not placed", module)
-	panic("unreachable")
+	m := n.module(module)
+	link := n.units[len(n.units)-1].dispatcher.For(caller) // of several units, the last one runs no module
+	client := clients.Constructors{Client: m.Client, Base: m.BaseClient}.NewClient(reflect.TypeFor[S](), link)
+	require.True(n.t, client.IsValid(), "module %s has no client that is a %v", module, reflect.TypeFor[S]())
+	return client.Interface().(S)
 }
 
 // As returns the test's context with a principal, as the gateway would make it from a token.
@@ -57,13 +53,10 @@ func Fake(real modules.Module, handlers ...rpc.Handler) modules.Module {
 	fake.Needs, fake.Subscribers, fake.Watches = nil, nil, nil
 	fake.Public, fake.Inbound = nil, nil
 	fake.Uses = slices.Concat(real.Uses, real.Needs) // its routes may call them
-	fake.Contract.Methods, fake.Contract.Topics = nil, nil
-	for _, m := range real.Contract.Methods {
-		handled := func(h rpc.Handler) bool { return h.Info().Name == m.Info().Name }
-		if slices.ContainsFunc(handlers, handled) {
-			fake.Contract.Methods = append(slices.Clip(fake.Contract.Methods), m)
-		}
-	}
+	fake.Contract.Topics = nil
+	fake.Contract.Methods = slices.DeleteFunc(slices.Clone(real.Contract.Methods), func(m contract.Described) bool {
+		return !slices.ContainsFunc(handlers, func(h rpc.Handler) bool { return h.Info().Name == m.Info().Name })
+	})
 	fake.Offer = fx.Options(modules.Methods(func() []rpc.Handler { return handlers }))
 	return fake
 }

@@ -1,6 +1,7 @@
 package modulestest
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"os"
@@ -42,9 +43,7 @@ func Golden(t *testing.T, c contract.Contract) {
 	path := filepath.Join("testdata", "contract.golden")
 	now := render(c)
 	raw, err := os.ReadFile(path)
-	if os.IsNotExist(err) && *update {
-		raw = nil
-	} else {
+	if !os.IsNotExist(err) || !*update {
 		require.NoError(t, err, "make the file with: go test -update")
 	}
 	before := strings.FieldsFunc(string(raw), func(r rune) bool { return r == '\n' })
@@ -92,29 +91,19 @@ func render(c contract.Contract) []string {
 		if m.Idempotent {
 			lines = append(lines, m.Name+" is idempotent")
 		}
-		callers := slices.Clone(m.Callers)
-		slices.Sort(callers)
-		for _, caller := range callers {
+		for _, caller := range slices.Sorted(slices.Values(m.Callers)) {
 			lines = append(lines, fmt.Sprintf("%s for %s", m.Name, caller))
 		}
 		lines = append(lines, fields(m.Name+" request", m.Req)...)
 		lines = append(lines, fields(m.Name+" reply", m.Resp)...)
 	}
-	for _, t := range topics(c) {
+	byName := func(a, b contract.AnyTopic) int { return strings.Compare(a.Info().Name, b.Info().Name) }
+	for _, topic := range slices.SortedFunc(slices.Values(c.Topics), byName) {
+		t := topic.Info()
 		lines = append(lines, t.Name+" event", fmt.Sprintf("%s schema %d", t.Name, t.Schema))
 		lines = append(lines, fields(t.Name+" event", t.Event)...)
 	}
 	return lines
-}
-
-// topics returns what the module announces, sorted by name.
-func topics(c contract.Contract) []contract.TopicInfo {
-	var infos []contract.TopicInfo
-	for _, t := range c.Topics {
-		infos = append(infos, t.Info())
-	}
-	slices.SortFunc(infos, func(a, b contract.TopicInfo) int { return strings.Compare(a.Name, b.Name) })
-	return infos
 }
 
 func fields(at string, t reflect.Type) []string {
@@ -125,15 +114,12 @@ func fields(at string, t reflect.Type) []string {
 		return []string{at + ": text"}
 	case t.Kind() == reflect.Struct:
 		var out []string
-		for i := range t.NumField() {
-			name, options, _ := strings.Cut(t.Field(i).Tag.Get("json"), ",")
-			if name == "" {
-				name = t.Field(i).Name
-			}
+		for field := range t.Fields() {
+			name, options, _ := strings.Cut(field.Tag.Get("json"), ",")
 			if options != "" {
 				options = " (" + options + ")"
 			}
-			for _, line := range fields(at+"."+name, t.Field(i).Type) {
+			for _, line := range fields(at+"."+cmp.Or(name, field.Name), field.Type) {
 				out = append(out, line+options)
 			}
 		}

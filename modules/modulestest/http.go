@@ -118,21 +118,22 @@ const needsUserRoutes = `SignUp and SignIn need the routes of the user module. W
 // hashes. In a program without those routes, call Register and Login of the user module's [Client] instead.
 func (n *Node) SignUp(t *testing.T, email string) (id, token string) {
 	t.Helper()
-	made := n.Do(t, Request{Method: http.MethodPost, Path: "/users",
-		Body: map[string]string{"name": "Ada", "email": email, "password": Password}})
-	require.Equal(t, http.StatusCreated, made.Status, "POST /users: %s\n%s", made.Body, needsUserRoutes)
-	id, ok := decode(t, made.Body)["id"].(string)
-	require.True(t, ok)
+	id = n.create(t, "/users", map[string]string{"name": "Ada", "email": email, "password": Password}, "id")
 	return id, n.SignIn(t, email)
 }
 
 // SignIn returns a new access token for an account that SignUp made.
 func (n *Node) SignIn(t *testing.T, email string) (token string) {
 	t.Helper()
-	session := n.Do(t, Request{Method: http.MethodPost, Path: "/sessions",
-		Body: map[string]string{"email": email, "password": Password}})
-	require.Equal(t, http.StatusCreated, session.Status, "POST /sessions: %s\n%s", session.Body, needsUserRoutes)
-	token, ok := decode(t, session.Body)["access_token"].(string)
+	return n.create(t, "/sessions", map[string]string{"email": email, "password": Password}, "access_token")
+}
+
+// create posts a body to a route of the user module, and returns one string member of the response.
+func (n *Node) create(t *testing.T, path string, body any, member string) string {
+	t.Helper()
+	reply := n.Do(t, Request{Method: http.MethodPost, Path: path, Body: body})
+	require.Equal(t, http.StatusCreated, reply.Status, "POST %s: %s\n%s", path, reply.Body, needsUserRoutes)
+	value, ok := decode(t, reply.Body)[member].(string)
 	require.True(t, ok)
-	return token
+	return value
 }

@@ -1,10 +1,10 @@
 package modulestest
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
-	"log/slog"
 	"slices"
 	"testing"
 	"time"
@@ -50,22 +50,19 @@ type Node struct {
 // Start runs the modules until the test ends or Stop is called. Depending on the mode, they share one node or each has its own.
 func Start(t *testing.T, mode Mode, placed []modules.Module, options ...Option) *Node {
 	t.Helper()
-	c := config{dir: t.TempDir(), log: slog.New(slog.DiscardHandler), settings: make(map[string]func(any))}
-	for _, o := range options {
-		o(&c)
-	}
+	c := newConfig(t.TempDir(), options...)
 	if mode.postgres || allOnPostgres(t) {
 		c.database = databaseOf(t, c.dir)
 	}
 	n := &Node{t: t, placed: placed, Dir: c.dir, Database: c.database, feeds: c.addFeeds(placed)}
 	t.Cleanup(n.Stop)
 	if mode.apart {
-		n.peers = newPeers(t, &c, placed)
+		n.peers = newPeers(t, c, placed)
 		for _, p := range n.peers {
 			n.units = append(n.units, p.unit)
 		}
 	} else {
-		n.units = []*unit{newUnit(t, &c, placed, modules.Names(placed), mode.strict)}
+		n.units = []*unit{newUnit(t, c, placed, modules.Names(placed), mode.strict)}
 		n.Metrics = n.units[0].metrics
 	}
 	for name := range c.settings {
@@ -73,9 +70,7 @@ func Start(t *testing.T, mode Mode, placed []modules.Module, options ...Option) 
 			"settings of module %s, which is not placed or has none", name)
 	}
 	for _, u := range n.units {
-		if u.api != nil {
-			n.API = u.api
-		}
+		n.API = cmp.Or(u.api, n.API)
 	}
 	n.start()
 	return n
@@ -85,11 +80,7 @@ func Start(t *testing.T, mode Mode, placed []modules.Module, options ...Option) 
 // last mode, since calls that work between nodes nearly always work in one process.
 func Each(t *testing.T, placed []modules.Module, test func(*testing.T, *Node), options ...Option) {
 	t.Helper()
-	var c config
-	c.settings = make(map[string]func(any))
-	for _, o := range options {
-		o(&c)
-	}
+	c := newConfig("", options...)
 	modes := Modes()
 	if c.together {
 		modes = slices.DeleteFunc(modes, func(m Mode) bool { return m.apart })
@@ -235,6 +226,14 @@ func (n *Node) inOrder() (units []*unit) {
 
 // needs returns the modules that a module may call.
 func (n *Node) needs(module string) []string {
-	m := n.placed[slices.IndexFunc(n.placed, func(m modules.Module) bool { return m.Name == module })]
+	m := n.module(module)
 	return slices.Concat(m.Needs, m.Uses)
+}
+
+// module returns the placed module with this name, or fails the test.
+func (n *Node) module(name string) modules.Module {
+	n.t.Helper()
+	i := slices.IndexFunc(n.placed, func(m modules.Module) bool { return m.Name == name })
+	require.NotEqual(n.t, -1, i, "module %s is not placed", name)
+	return n.placed[i]
 }

@@ -50,6 +50,15 @@ type config struct {
 	database string
 }
 
+// newConfig applies the options to the defaults.
+func newConfig(dir string, options ...Option) *config {
+	c := &config{dir: dir, log: slog.New(slog.DiscardHandler), settings: make(map[string]func(any))}
+	for _, o := range options {
+		o(c)
+	}
+	return c
+}
+
 // Dir keeps the node's data in the given folder, so that the test can start another node on it. On PostgreSQL, nodes with the same folder
 // get the same database, until the test that started the first one ends.
 func Dir(dir string) Option { return func(c *config) { c.dir = dir } }

@@ -1,7 +1,6 @@
 package modulestest
 
 import (
-	"log/slog"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -22,8 +21,8 @@ func Portable(t *testing.T, module modules.Module, needs ...modules.Module) {
 
 func problemsOf(t *testing.T, module modules.Module, needs []modules.Module) (problems []string) {
 	t.Helper()
-	c := config{dir: t.TempDir(), log: slog.New(slog.DiscardHandler), elsewhere: needs}
-	host := newUnit(t, &c, []modules.Module{module}, []string{module.Name}, false).host
+	c := newConfig(t.TempDir(), Elsewhere(needs...))
+	host := newUnit(t, c, []modules.Module{module}, []string{module.Name}, false).host
 	require.NoError(t, host.OpenStores(t.Context()))
 	for _, store := range host.Stores() {
 		for _, p := range store.Problems() {

@@ -41,10 +41,7 @@ func databaseOf(t *testing.T, dir string) string {
 	server, name := os.Getenv(serverVariable), pgserver.NewDatabaseName()
 	borrowed := server != ""
 	if !borrowed {
-		bin := pgserver.FindBinDir()
-		if bin == "" {
-			pgserver.SkipMissingProgram(t, "PostgreSQL server", "install one (apt-get install postgresql), or set "+serverVariable+"=postgres://user@host:5432/postgres")
-		}
+		bin := pgserver.FindBinDir(t, "install one (apt-get install postgresql), or set "+serverVariable+"=postgres://user@host:5432/postgres")
 		server = pgserver.Shared(t, bin).URL("postgres")
 	}
 	admin, address := parse(t, server), withDatabase(server, name)

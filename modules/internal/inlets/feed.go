@@ -11,6 +11,7 @@ import (
 
 	"holon/modules/broker"
 	"holon/transport/events"
+	"holon/transport/wake"
 )
 
 // A transaction has at most maxPiece messages, and ends with the one that reaches maxPieceBytes, because the module's other writes may
@@ -36,7 +37,9 @@ type feed struct {
 	reader *reader
 	outbox *events.Outbox
 	store  events.ArrivalLog
-	log    *slog.Logger
+	// env is passed to the broker.
+	env broker.Env
+	log *slog.Logger
 	// parkedLog limits the log to one line a minute.
 	parkedLog rate.Sometimes
 }
@@ -87,7 +90,7 @@ func (f *feed) awaitCapacity(ctx context.Context) (int, error) {
 		return f.outbox.InletCapacity(ctx, hookShare)
 	}
 	for {
-		if n, err := f.outbox.InletCapacity(ctx, receiverShare); err == nil || !sleep(ctx, firstWritePause) {
+		if n, err := f.outbox.InletCapacity(ctx, receiverShare); err == nil || wake.Sleep(ctx, writeBackoff.Min) != nil {
 			return n, err
 		}
 	}

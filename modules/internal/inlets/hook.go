@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 	"golang.org/x/time/rate"
@@ -59,10 +58,6 @@ type group struct {
 	err  error
 }
 
-func newHook(f *feed) *hook {
-	return &hook{feed: f, unverifiedLog: rate.Sometimes{Interval: time.Minute}, writing: make(chan struct{}, 1)}
-}
-
 func (h *hook) handle(ctx context.Context, req hookRequest) (none struct{}, err error) {
 	header := make(http.Header, len(req.Header))
 	for _, field := range req.Header {
@@ -86,14 +81,11 @@ func (h *hook) handle(ctx context.Context, req hookRequest) (none struct{}, err 
 	if len(arrivals) == 0 {
 		return none, nil
 	}
-	switch err := h.writeShared(ctx, arrivals); {
-	case err == nil:
-		return none, nil
-	case status.CodeOf(err) == status.StorageFull, status.CodeOf(err) == status.Unavailable:
-		return none, err
-	default: // the inlet's state and the log have the reason
-		return none, notNow(h.Name)
+	err = h.writeShared(ctx, arrivals)
+	if err != nil && status.CodeOf(err) != status.StorageFull && status.CodeOf(err) != status.Unavailable {
+		return none, notNow(h.Name) // the inlet's state and the log have the reason
 	}
+	return none, err
 }
 
 // notNow is the error that makes a sender try again.

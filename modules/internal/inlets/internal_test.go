@@ -26,6 +26,7 @@ import (
 	"holon/transport/formats/formatstest"
 	"holon/transport/rpc"
 	"holon/transport/status"
+	"holon/transport/wake"
 	"holon/transport/wire"
 )
 
@@ -67,7 +68,7 @@ func TestReceiveIsCalledAgain(t *testing.T) {
 				sink.Connected()
 			case 9:
 				sink.Connected()
-				sleep(ctx, time.Minute)
+				_ = wake.Sleep(ctx, time.Minute)
 			case 10:
 				stop()
 			}
@@ -190,7 +191,7 @@ func TestReceiptsOutliveTheirEventsByADay(t *testing.T) {
 		run, store := recorded(t)
 		run.Start()
 		defer run.Stop()
-		sleep(t.Context(), 11*time.Minute)
+		require.NoError(t, wake.Sleep(t.Context(), 11*time.Minute))
 		require.InDelta(t, (events.DefaultSettings().Keep + 24*time.Hour).Hours(), time.Duration(store.kept.Load()).Hours(), 0.5)
 	})
 }

@@ -9,18 +9,21 @@ import (
 	"time"
 
 	"holon/modules/broker"
+	"holon/transport/wake"
 )
 
 const (
-	// The pause after a failed Receive doubles from firstPause to longestPause. It begins anew when a connection has lasted for steadyAfter.
-	firstPause   = 250 * time.Millisecond
-	longestPause = 10 * time.Second
-	steadyAfter  = 5 * time.Second
+	// steadyAfter is how long a connection must last to reset the backoff.
+	steadyAfter = 5 * time.Second
 	// leaderEvery is how often a receiver looks whether it is its node's turn.
 	leaderEvery = 100 * time.Millisecond
-	// The pause after a failed write doubles between these two.
-	firstWritePause   = 50 * time.Millisecond
-	longestWritePause = time.Second
+)
+
+var (
+	// reconnectBackoff spaces the calls of Receive.
+	reconnectBackoff = wake.Backoff{Min: 250 * time.Millisecond, Max: 10 * time.Second}
+	// writeBackoff spaces the attempts to store a batch.
+	writeBackoff = wake.Backoff{Min: 50 * time.Millisecond, Max: time.Second}
 )
 
 // receiver keeps a broker.Receiver running while it is this node's turn.
@@ -31,16 +34,14 @@ type receiver struct {
 	client broker.Receiver
 
 	// pause is the last one, and failingSince when the fault began. Both are zero without a fault.
-	pause        time.Duration
+	failures     int
 	failingSince time.Time
 }
 
 func (r *receiver) run(ctx context.Context) {
 	var leader <-chan time.Time
 	if !r.client.Shared() {
-		tick := time.NewTicker(leaderEvery)
-		defer tick.Stop()
-		leader = tick.C
+		leader = time.Tick(leaderEvery)
 	}
 	// end is nil while nothing is received.
 	var end context.CancelFunc
@@ -86,19 +87,18 @@ func (r *receiver) idle() (state, reason string) {
 func (r *receiver) begin(ctx context.Context, turn *sync.WaitGroup) context.CancelFunc {
 	ctx, end := context.WithCancel(ctx)
 	turn.Go(func() {
-		for {
+		for ctx.Err() == nil {
 			err := r.connect(ctx)
 			if ctx.Err() != nil {
 				return
 			}
 			r.set(failing, err.Error())
-			if r.failingSince.IsZero() {
+			if r.failures == 0 {
 				r.failingSince = time.Now()
 				r.log.Warn("the inlet cannot receive, and keeps trying", "from", r.from(), "err", err)
 			}
-			if r.pause = min(max(2*r.pause, firstPause), longestPause); !sleep(ctx, r.pause) {
-				return
-			}
+			r.failures++
+			_ = wake.Sleep(ctx, reconnectBackoff.Delay(r.failures-1)) // the loop checks ctx
 		}
 	})
 	return end
@@ -124,10 +124,10 @@ func (r *receiver) connect(ctx context.Context) error {
 				steady = time.After(steadyAfter)
 			}
 		case <-steady:
-			if !r.failingSince.IsZero() {
+			if r.failures > 0 {
 				r.log.Info("the inlet receives again", "after", (time.Since(r.failingSince) - steadyAfter).Round(time.Millisecond))
 			}
-			r.pause, r.failingSince = 0, time.Time{}
+			r.failures = 0
 		}
 	}
 }
@@ -136,7 +136,7 @@ func (r *receiver) connect(ctx context.Context) error {
 func (r *receiver) receive(ctx context.Context, s *sink) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			if err = fmt.Errorf("the broker's client panicked: %v", p); r.pause == 0 {
+			if err = fmt.Errorf("the broker's client panicked: %v", p); r.failures == 0 {
 				r.log.Error("the client of a broker panicked", "err", err, "stack", string(debug.Stack()))
 			}
 		}
@@ -156,12 +156,7 @@ type sink struct {
 }
 
 // Connected is that of broker.Sink.
-func (s *sink) Connected() {
-	select {
-	case s.connected <- struct{}{}:
-	default:
-	}
-}
+func (s *sink) Connected() { wake.Notify(s.connected) }
 
 // Store is that of broker.Sink. It also gives up when Receive has to return, whatever context the client passes.
 func (s *sink) Store(ctx context.Context, batch []broker.Message) error {
@@ -172,23 +167,13 @@ func (s *sink) Store(ctx context.Context, batch []broker.Message) error {
 	defer cancel()
 	defer context.AfterFunc(s.life, cancel)()
 	left := s.feed.read(batch)
-	for pause := firstWritePause; ; pause = min(2*pause, longestWritePause) {
+	for failures := 0; ; failures++ {
 		var err error
 		if left, err = s.feed.write(ctx, left); err == nil {
 			return nil
 		}
-		if !sleep(ctx, pause) {
-			return ctx.Err()
+		if err := wake.Sleep(ctx, writeBackoff.Delay(failures)); err != nil {
+			return err
 		}
-	}
-}
-
-// sleep reports false if ctx ends before the time is over.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return ctx.Err() == nil
-	case <-ctx.Done():
-		return false
 	}
 }

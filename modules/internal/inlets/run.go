@@ -51,12 +51,11 @@ func (h *Hub) NewRun(p RunParams) (*Run, error) {
 		if err != nil {
 			return nil, err
 		}
-		f := &feed{
-			inlet: in, reader: reader, outbox: p.Outbox, store: p.Store, log: p.Env.Log.With("inlet", in.Name),
-			parkedLog: rate.Sometimes{Interval: time.Minute},
-		}
+		env := p.Env
+		env.Name, env.Log = in.Name, env.Log.With("inlet", in.Name)
+		f := &feed{inlet: in, reader: reader, outbox: p.Outbox, store: p.Store, env: env, log: env.Log, parkedLog: rate.Sometimes{Interval: time.Minute}}
 		if in.Hook != nil {
-			r.hooks = append(r.hooks, newHook(f))
+			r.hooks = append(r.hooks, &hook{feed: f, unverifiedLog: rate.Sometimes{Interval: time.Minute}, writing: make(chan struct{}, 1)})
 		} else {
 			r.receivers = append(r.receivers, &receiver{feed: f, hub: h})
 		}
@@ -78,18 +77,13 @@ func (r *Run) HookMethods() (methods []contract.Described, handlers []rpc.Handle
 
 // Open reads the secrets and certificates of the inlets.
 func (r *Run) Open() (err error) {
-	env := func(f *feed) broker.Env {
-		e := r.params.Env
-		e.Name, e.Log = f.Name, f.log
-		return e
-	}
 	for _, rec := range r.receivers {
-		if rec.client, err = rec.Source.Open(env(rec.feed)); err != nil {
+		if rec.client, err = rec.Source.Open(rec.env); err != nil {
 			return fmt.Errorf("inlet %s: %s: %w", rec.Name, rec.Kind, err)
 		}
 	}
 	for _, h := range r.hooks {
-		if h.verify, err = h.Hook.Open(env(h.feed)); err != nil {
+		if h.verify, err = h.Hook.Open(h.env); err != nil {
 			return fmt.Errorf("inlet %s: %s: %w", h.Name, h.Kind, err)
 		}
 	}

@@ -41,7 +41,10 @@ type Publisher struct {
 
 // New returns nil if no outlet has a topic of the module. It opens nothing.
 func New(p Params) *Publisher {
-	public := topicNames(p.Public)
+	var public []string
+	for _, t := range p.Public {
+		public = append(public, t.Info().Name)
+	}
 	outlets := make(map[string]*outlet)
 	for _, o := range p.Outlets {
 		o.Topics = slices.DeleteFunc(slices.Clone(o.Topics), func(topic string) bool { return !slices.Contains(public, topic) })
@@ -53,13 +56,6 @@ func New(p Params) *Publisher {
 		return nil
 	}
 	return &Publisher{Direct: p.Direct, outlets: outlets}
-}
-
-func topicNames(topics []contract.AnyTopic) (names []string) {
-	for _, t := range topics {
-		names = append(names, t.Info().Name)
-	}
-	return names
 }
 
 // Start opens the senders. It is called while the module's store is open, before the relay starts.

@@ -20,6 +20,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"holon/transport/wake"
 )
 
 // Server is a running server on a port of its own, with a temporary folder.
@@ -50,7 +52,7 @@ func fillShared(s *Server) error {
 		unpack.Stdin = bytes.NewReader(shared.emptyData)
 		return run(unpack)
 	}
-	if err := fillWith(initdb)(s); err != nil {
+	if err := s.fill(initdb); err != nil {
 		return err
 	}
 	archive, err := Command(s.dir, "tar", "-c", "-f", "-", "data").Output()
@@ -60,11 +62,9 @@ func fillShared(s *Server) error {
 	return err
 }
 
-// fillWith returns a function that makes a server's data folder with a program of PostgreSQL.
-func fillWith(args []string) func(*Server) error {
-	return func(s *Server) error {
-		return run(s.command(args[0], slices.Concat(args[1:], []string{"-D", filepath.Join(s.dir, "data"), "--no-sync"})...))
-	}
+// fill makes the server's data folder with a program of PostgreSQL.
+func (s *Server) fill(args []string) error {
+	return run(s.command(args[0], slices.Concat(args[1:], []string{"-D", filepath.Join(s.dir, "data"), "--no-sync"})...))
 }
 
 func run(c *exec.Cmd) error {
@@ -106,7 +106,7 @@ func Start(t testing.TB, bin string, fill []string, settings ...string) *Server 
 	if fill == nil {
 		fill = initdb
 	}
-	s, err := start(bin, fillWith(fill), settings...)
+	s, err := start(bin, func(s *Server) error { return s.fill(fill) }, settings...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,8 +128,9 @@ func (s *Server) Database(t testing.TB) string {
 	return s.URL(name)
 }
 
-// FindBinDir returns the folder of the server's programs, "" if none is installed.
-func FindBinDir() string {
+// FindBinDir returns the folder of the server's programs. If none is installed, it calls SkipMissingProgram with the advice.
+func FindBinDir(t testing.TB, advice string) string {
+	t.Helper()
 	if path, err := exec.LookPath("initdb"); err == nil {
 		if target, err := filepath.EvalSymlinks(path); err == nil { // the other programs may have no link
 			path = target
@@ -141,6 +142,7 @@ func FindBinDir() string {
 			return filepath.Dir(found[len(found)-1])
 		}
 	}
+	SkipMissingProgram(t, "PostgreSQL server", advice)
 	return ""
 }
 
@@ -200,10 +202,8 @@ func (s *Server) Run() error {
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if wake.Sleep(ctx, 20*time.Millisecond) != nil {
 			return fmt.Errorf("the server does not come up: %w: %s", err, s.out.String())
-		case <-time.After(20 * time.Millisecond):
 		}
 	}
 }

@@ -4,6 +4,7 @@ package runmetrics
 
 import (
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -19,12 +20,13 @@ type Node struct {
 	mu sync.Mutex
 	// users counts the runs that have a collector, by its id. Runs share one through prometheus.AlreadyRegisteredError.
 	users map[string]int
-	runs  []*Run
+	// unchecked has the collectors that describe nothing.
+	unchecked map[*Run][]prometheus.Collector
 }
 
 // New registers one collector, for those that a registry cannot unregister: the ones that describe nothing.
 func New(registry prometheus.Registerer) (*Node, error) {
-	n := &Node{registry: registry, users: make(map[string]int)}
+	n := &Node{registry: registry, users: make(map[string]int), unchecked: make(map[*Run][]prometheus.Collector)}
 	return n, registry.Register(n)
 }
 
@@ -33,11 +35,8 @@ func (*Node) Describe(chan<- *prometheus.Desc) {}
 
 // Collect asks the collectors that describe nothing.
 func (n *Node) Collect(to chan<- prometheus.Metric) {
-	var all []prometheus.Collector
 	n.mu.Lock()
-	for _, r := range n.runs {
-		all = append(all, r.unchecked...)
-	}
+	all := slices.Concat(slices.Collect(maps.Values(n.unchecked))...)
 	n.mu.Unlock()
 	for _, c := range all {
 		c.Collect(to)
@@ -46,20 +45,13 @@ func (n *Node) Collect(to chan<- prometheus.Metric) {
 
 // Run is the prometheus.Registerer of one run. Node.mu guards its fields.
 type Run struct {
-	node      *Node
-	checked   map[string]prometheus.Collector
-	unchecked []prometheus.Collector
-	ended     bool
+	node    *Node
+	checked map[string]prometheus.Collector
+	ended   bool
 }
 
 // NewRun returns the registerer of a new run.
-func (n *Node) NewRun() *Run {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	r := &Run{node: n, checked: make(map[string]prometheus.Collector)}
-	n.runs = append(n.runs, r)
-	return r
-}
+func (n *Node) NewRun() *Run { return &Run{node: n, checked: make(map[string]prometheus.Collector)} }
 
 // Register adds a collector until the run ends. What a run registers after its end is not exported.
 func (r *Run) Register(c prometheus.Collector) error {
@@ -70,7 +62,7 @@ func (r *Run) Register(c prometheus.Collector) error {
 	case r.ended:
 		return nil
 	case id == "":
-		r.unchecked = append(r.unchecked, c)
+		n.unchecked[r] = append(n.unchecked[r], c)
 		return nil
 	}
 	err := n.registry.Register(c)
@@ -115,8 +107,8 @@ func (r *Run) End() {
 	for id := range r.checked {
 		r.release(id)
 	}
-	r.ended, r.unchecked = true, nil
-	n.runs = slices.DeleteFunc(n.runs, func(other *Run) bool { return other == r })
+	r.ended = true
+	delete(n.unchecked, r)
 }
 
 func (r *Run) release(id string) bool {

@@ -90,7 +90,7 @@ func NewHub(p Params) (*Hub, error) {
 		for _, t := range d.Topics {
 			from := t.Info().Module()
 			if !slices.ContainsFunc(h.routes[from], func(r *route) bool { return r.to == w }) {
-				h.routes[from] = append(h.routes[from], newRoute(from, w))
+				h.routes[from] = append(h.routes[from], &route{from: from, to: w, behind: make(map[string]time.Time)})
 			}
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"holon/transport/events"
+	"holon/transport/wake"
 )
 
 // The limits of a queue, and of the payloads in a batch.
@@ -48,7 +49,7 @@ func (q *queue) push(e *events.Event) {
 		q.pop()
 		q.dropped(1, full)
 	}
-	q.wake()
+	wake.Notify(q.ready)
 }
 
 // take removes up to n events, and the notice of missed ones. The caller passes the events to done or to drop.
@@ -70,7 +71,7 @@ func (q *queue) drop(n int, reason string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.dropped(n, reason)
-	q.wake()
+	wake.Notify(q.ready)
 }
 
 // close empties the queue for good. It returns how many events it had, and whether a notice of missed ones was waiting.
@@ -95,12 +96,5 @@ func (q *queue) dropped(n int, reason string) {
 	if n > 0 {
 		q.to.hub.dropped.WithLabelValues(q.to.Name, reason).Add(float64(n))
 		q.done(n)
-	}
-}
-
-func (q *queue) wake() {
-	select {
-	case q.ready <- struct{}{}:
-	default: // the reader will look anyway
 	}
 }

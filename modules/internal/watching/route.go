@@ -28,10 +28,6 @@ type route struct {
 	running sync.WaitGroup
 }
 
-func newRoute(from string, to *watcher) *route {
-	return &route{from: from, to: to, behind: make(map[string]time.Time)}
-}
-
 func (r *route) open() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -189,13 +189,13 @@ func (a annotations) signature(fn reflect.Type) (takes, results []Key) {
 			t = a.from[i]
 		}
 		if variadic := fn.IsVariadic() && i == fn.NumIn()-1; !variadic || tag != "" {
-			takes = append(takes, keys(t, tag, reflect.TypeFor[fx.In]())...)
+			takes = append(takes, keys(t, tag, true)...)
 		}
 	}
 	for i := range fn.NumOut() {
 		if fn.Out(i) != reflect.TypeFor[error]() {
 			for _, t := range a.resultTypes(i, fn.Out(i)) {
-				results = append(results, keys(t, tagAt(a.resultTags, i), reflect.TypeFor[fx.Out]())...)
+				results = append(results, keys(t, tagAt(a.resultTags, i), false)...)
 			}
 		}
 	}
@@ -224,29 +224,17 @@ func tagAt(tags reflect.Value, i int) reflect.StructTag {
 	return reflect.StructTag(tags.Index(i).String())
 }
 
-// keys returns the key of a type, or those of its fields if it embeds the marker, which is fx.In or fx.Out.
-func keys(t reflect.Type, tag reflect.StructTag, marker reflect.Type) (found []Key) {
-	if !embeds(t, marker) {
-		return []Key{key(t, tag.Get("name"), tag.Get("group"), marker == reflect.TypeFor[fx.In]())}
+// keys returns the key of a type, or those of its fields if it is a parameter that embeds fx.In or a result that embeds fx.Out.
+func keys(t reflect.Type, tag reflect.StructTag, taken bool) (found []Key) {
+	if hasFields := taken && dig.IsIn(t) || !taken && dig.IsOut(t); !hasFields {
+		return []Key{key(t, tag.Get("name"), tag.Get("group"), taken)}
 	}
 	for f := range t.Fields() {
-		if f.Type != marker && f.IsExported() {
-			found = append(found, keys(f.Type, f.Tag, marker)...)
+		if f.IsExported() {
+			found = append(found, keys(f.Type, f.Tag, taken)...)
 		}
 	}
 	return found
-}
-
-func embeds(t, marker reflect.Type) bool {
-	if t.Kind() != reflect.Struct {
-		return false
-	}
-	for f := range t.Fields() {
-		if f.Anonymous && (f.Type == marker || embeds(f.Type, marker)) {
-			return true
-		}
-	}
-	return false
 }
 
 // key is the same on both sides of a group, which is taken as a slice and provided as one value or a flattened slice.

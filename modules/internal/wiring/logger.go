@@ -15,15 +15,11 @@ func DebugLogger(log *slog.Logger) fx.Option {
 	if !log.Enabled(context.Background(), slog.LevelDebug) {
 		return fx.Options(fallback, fx.NopLogger)
 	}
-	return fx.Options(fallback, fx.WithLogger(func() fxevent.Logger { return quietFx(log) }))
-}
-
-// quietFx puts fx's own lines at debug, its errors too: they come back from Start and Stop and are told once.
-func quietFx(log *slog.Logger) fxevent.Logger {
+	// Errors are logged at debug level too, because Start and Stop return them and the caller reports them.
 	l := &fxevent.SlogLogger{Logger: slog.New(shortFx{log.Handler()})}
 	l.UseLogLevel(slog.LevelDebug)
 	l.UseErrorLevel(slog.LevelDebug)
-	return l
+	return fx.Options(fallback, fx.WithLogger(func() fxevent.Logger { return l }))
 }
 
 // shortFx leaves out the stack that fx adds to every line: what is wired where is in the code.

@@ -39,11 +39,7 @@ func Start(t testing.TB, settings ...string) *Server {
 
 func findBinaries(t testing.TB) string {
 	t.Helper()
-	bin := pgserver.FindBinDir()
-	if bin == "" {
-		pgserver.SkipMissingProgram(t, "PostgreSQL server", "apt-get install postgresql")
-	}
-	return bin
+	return pgserver.FindBinDir(t, "apt-get install postgresql")
 }
 
 // Database returns the address of a new, empty database on the server.
