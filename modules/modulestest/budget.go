@@ -29,45 +29,45 @@ func (n *Node) DoWithin(t *testing.T, b Budget, r Request) Reply {
 	journal.Measure()
 	reply := n.do(ctx, t, r)
 	tree := journal.End()
-	if excess := b.excess(tree); excess != nil {
-		t.Errorf("%s %s exceeds its budget: %s\n%s", r.Method, r.Path, strings.Join(excess, "; "), strings.TrimSpace(outline(tree, "")))
+	if exceeded := b.exceededLimits(tree); exceeded != nil {
+		t.Errorf("%s %s exceeds its budget: %s\n%s", r.Method, r.Path, strings.Join(exceeded, "; "), strings.TrimSpace(formatCallTree(tree, "")))
 	}
 	return reply
 }
 
-// excess names each limit that the tree exceeds.
-func (b Budget) excess(tree contract.Tree) (limits []string) {
+// exceededLimits names each limit that the tree exceeds.
+func (b Budget) exceededLimits(tree contract.Tree) (limits []string) {
 	if calls := tree.Count(); calls > b.Calls {
 		limits = append(limits, fmt.Sprintf("Calls is %d, and it made %d", b.Calls, calls))
 	}
 	if depth := tree.Depth(); b.InARow != 0 && depth > b.InARow {
 		limits = append(limits, fmt.Sprintf("InARow is %d, and it made %d in a row", b.InARow, depth))
 	}
-	if others := b.otherModules(tree); b.Modules != nil && len(others) > 0 {
+	if others := b.forbiddenModules(tree); b.Modules != nil && len(others) > 0 {
 		limits = append(limits, fmt.Sprintf("Modules is %v, and it called %s", b.Modules, strings.Join(others, ", ")))
 	}
 	return limits
 }
 
-// otherModules returns the modules that were called at any level and are not in Modules, sorted by name.
-func (b Budget) otherModules(tree contract.Tree) (others []string) {
+// forbiddenModules returns the modules that were called at any level and are not in Modules, sorted by name.
+func (b Budget) forbiddenModules(tree contract.Tree) (others []string) {
 	for _, c := range tree.Calls {
 		if !slices.Contains(b.Modules, c.Module()) {
 			others = append(others, c.Module())
 		}
-		others = append(others, b.otherModules(c.Inside)...)
+		others = append(others, b.forbiddenModules(c.Inside)...)
 	}
 	slices.Sort(others)
 	return slices.Compact(others)
 }
 
-// outline has a line for each call, with the calls inside it indented below. Equal calls share a line, so that a loop takes one.
-func outline(tree contract.Tree, indent string) string {
+// formatCallTree has a line for each call, with the calls inside it indented below. Equal calls share a line, so that a loop takes one.
+func formatCallTree(tree contract.Tree, indent string) string {
 	type entry struct{ call, inside string }
 	var entries []entry
-	times, more := make(map[entry]int), tree.More
+	counts, omitted := make(map[entry]int), tree.More
 	for _, c := range tree.Calls {
-		e := entry{fmt.Sprintf("%s calls %s", c.Caller, c.Method), outline(c.Inside, indent+"  ")}
+		e := entry{fmt.Sprintf("%s calls %s", c.Caller, c.Method), formatCallTree(c.Inside, indent+"  ")}
 		if c.Site != "" {
 			e.call += " at " + c.Site
 		}
@@ -77,22 +77,22 @@ func outline(tree contract.Tree, indent string) string {
 		if c.Code != "ok" {
 			e.call += ", fails with " + c.Code
 		}
-		if times[e] == 0 {
+		if counts[e] == 0 {
 			entries = append(entries, e)
 		}
-		times[e] += 1 + c.Again
-		more -= c.Again * (1 + c.Inside.Count())
+		counts[e] += 1 + c.Again
+		omitted -= c.Again * (1 + c.Inside.Count())
 	}
 	var text strings.Builder
 	for _, e := range entries {
 		text.WriteString(indent + e.call)
-		if times[e] > 1 {
-			fmt.Fprintf(&text, ", %d times", times[e])
+		if counts[e] > 1 {
+			fmt.Fprintf(&text, ", %d times", counts[e])
 		}
 		text.WriteString("\n" + e.inside)
 	}
-	if more > 0 {
-		fmt.Fprintf(&text, "%sand %d more\n", indent, more)
+	if omitted > 0 {
+		fmt.Fprintf(&text, "%sand %d more\n", indent, omitted)
 	}
 	return text.String()
 }

@@ -29,24 +29,24 @@ type basket struct {
 }
 
 type (
-	totals func(context.Context, basket) (struct{}, error)
-	prices func(context.Context, struct{}) (struct{}, error)
+	totalClient func(context.Context, basket) (struct{}, error)
+	priceClient func(context.Context, struct{}) (struct{}, error)
 )
 
-// till is a program in which GET /total calls cart, and cart calls price once for each item.
-func till() []modules.Module {
+// shopModules is a program in which GET /total calls cart, and cart calls price once for each item.
+func shopModules() []modules.Module {
 	total := contract.Method[basket, struct{}]{Name: "cart.total", Callers: []contract.Caller{contract.Gateway}}
 	get := contract.Method[struct{}, struct{}]{Name: "price.get", Callers: []contract.Caller{"cart"}}
 	return []modules.Module{gatewayfx.Module(), {
 		Name: "price", Contract: contract.Contract{Module: "price", Major: 1, Methods: []contract.Described{get}},
-		Client: func(l rpc.Link) prices { return rpc.Bind(l, get) },
+		Client: func(l rpc.Link) priceClient { return rpc.Bind(l, get) },
 		Offer: modules.Methods(func() []rpc.Handler {
 			return []rpc.Handler{rpc.Handle(get, func(context.Context, struct{}) (struct{}, error) { return struct{}{}, nil })}
 		}),
 	}, {
 		Name: "cart", Needs: []string{"price"}, Contract: contract.Contract{Module: "cart", Major: 1, Methods: []contract.Described{total}},
-		Client: func(l rpc.Link) totals { return rpc.Bind(l, total) },
-		Surface: func(call totals) web.Surface {
+		Client: func(l rpc.Link) totalClient { return rpc.Bind(l, total) },
+		Surface: func(call totalClient) web.Surface {
 			return web.Surface{Module: "cart", Routes: func(a *web.API) {
 				web.Add(a, web.Route{Method: http.MethodGet, Path: "/total", ID: "total", Summary: "Add up", Access: web.Public},
 					func(ctx context.Context, b *basket) (*struct{}, error) {
@@ -55,7 +55,7 @@ func till() []modules.Module {
 					})
 			}}
 		},
-		Offer: modules.Methods(func(price prices) []rpc.Handler {
+		Offer: modules.Methods(func(price priceClient) []rpc.Handler {
 			return []rpc.Handler{rpc.Handle(total, func(ctx context.Context, b basket) (struct{}, error) {
 				if b.Items < 0 {
 					return struct{}{}, status.New(status.Invalid, "too_few", "items must not be negative")
@@ -63,11 +63,11 @@ func till() []modules.Module {
 				var wg sync.WaitGroup
 				errs := make([]error, b.Items)
 				for i := range errs {
-					ask := func() { _, errs[i] = price(ctx, struct{}{}) }
+					callPrice := func() { _, errs[i] = price(ctx, struct{}{}) }
 					if b.Parallel {
-						wg.Go(ask)
+						wg.Go(callPrice)
 					} else {
-						ask()
+						callPrice()
 					}
 				}
 				wg.Wait()
@@ -83,7 +83,7 @@ func get(path string) modulestest.Request {
 
 func TestBudgetKept(t *testing.T) {
 	t.Parallel()
-	modulestest.Each(t, till(), func(t *testing.T, n *modulestest.Node) {
+	modulestest.Each(t, shopModules(), func(t *testing.T, n *modulestest.Node) {
 		for path, budget := range map[string]modulestest.Budget{
 			"/total":                       {Calls: 1, Modules: []string{"cart"}},
 			"/total?items=3":               {Calls: 4, InARow: 4, Modules: []string{"price", "cart"}},
@@ -100,7 +100,7 @@ func TestBudgetExceeded(t *testing.T) {
 	t.Parallel()
 	const inChild = "EXCEED_BUDGETS"
 	if os.Getenv(inChild) != "" {
-		modulestest.Each(t, till(), func(t *testing.T, n *modulestest.Node) {
+		modulestest.Each(t, shopModules(), func(t *testing.T, n *modulestest.Node) {
 			for range 100 { // more than a route measures by itself
 				n.Do(t, get("/total"))
 			}

@@ -19,7 +19,7 @@ import (
 // Client returns a module's client, whose calls come from the given caller. S is any interface of the contract.
 func Client[S any](n *Node, module string, caller contract.Caller) S {
 	n.t.Helper()
-	m := n.module(module)
+	m := n.placedModule(module)
 	link := n.units[len(n.units)-1].dispatcher.For(caller) // of several units, the last one runs no module
 	client := clients.Constructors{Client: m.Client, Base: m.BaseClient}.NewClient(reflect.TypeFor[S](), link)
 	require.True(n.t, client.IsValid(), "module %s has no client that is a %v", module, reflect.TypeFor[S]())

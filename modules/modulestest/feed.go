@@ -7,16 +7,16 @@ import (
 	"holon/modules/broker"
 )
 
-// feed is a broker.Source that hands its sink to whoever has a message.
-type feed chan broker.Sink
+// feedSource is a broker.Source that hands its sink to whoever has a message.
+type feedSource chan broker.Sink
 
 // addFeeds gives each Inbound topic an inlet of its name.
-func (c *config) addFeeds(placed []modules.Module) map[string]feed {
-	feeds := make(map[string]feed)
+func (c *config) addFeeds(placed []modules.Module) map[string]feedSource {
+	feeds := make(map[string]feedSource)
 	for _, m := range placed {
 		for _, t := range m.Inbound {
 			name := t.Info().Name
-			feeds[name] = make(feed)
+			feeds[name] = make(feedSource)
 			c.inlets = append(c.inlets, broker.Inlet{Name: name, Module: m.Name, Topic: name, Kind: "test", Source: feeds[name]})
 		}
 	}
@@ -24,16 +24,16 @@ func (c *config) addFeeds(placed []modules.Module) map[string]feed {
 }
 
 // String is that of broker.Source.
-func (feed) String() string { return "the test" }
+func (feedSource) String() string { return "the test" }
 
 // Open is that of broker.Source.
-func (f feed) Open(broker.Env) (broker.Receiver, error) { return f, nil }
+func (f feedSource) Open(broker.Env) (broker.Receiver, error) { return f, nil }
 
 // Shared is that of broker.Receiver.
-func (feed) Shared() bool { return true }
+func (feedSource) Shared() bool { return true }
 
 // Receive is that of broker.Receiver.
-func (f feed) Receive(ctx context.Context, sink broker.Sink) error {
+func (f feedSource) Receive(ctx context.Context, sink broker.Sink) error {
 	for sink.Connected(); ; {
 		select {
 		case f <- sink:

@@ -30,10 +30,10 @@ func Generated(t *testing.T) {
 	}
 }
 
-var update = flag.Bool("update", false, "write golden files anew")
+var updateFlag = flag.Bool("update", false, "write golden files anew")
 
 // Updating reports whether the test was run with -update.
-func Updating() bool { return *update }
+func Updating() bool { return *updateFlag }
 
 // Golden compares a contract with testdata/contract.golden. Nodes of two releases run side by side, so within a major a contract may only
 // grow. If a line of the file is no longer true, the test fails until the major is raised, even with -update. The schema of a topic may be
@@ -41,16 +41,16 @@ func Updating() bool { return *update }
 func Golden(t *testing.T, c contract.Contract) {
 	t.Helper()
 	path := filepath.Join("testdata", "contract.golden")
-	now := render(c)
+	current := renderContract(c)
 	raw, err := os.ReadFile(path)
-	if !os.IsNotExist(err) || !*update {
+	if !os.IsNotExist(err) || !*updateFlag {
 		require.NoError(t, err, "make the file with: go test -update")
 	}
 	before := strings.FieldsFunc(string(raw), func(r rune) bool { return r == '\n' })
-	require.Empty(t, lost(before, now), "the contract of %s lost this: keep it, or raise its Major. If it was never released, "+
+	require.Empty(t, removedLines(before, current), "the contract of %s lost this: keep it, or raise its Major. If it was never released, "+
 		"delete %s and run go generate ./...", c.Module, path)
-	text := strings.Join(now, "\n") + "\n"
-	if *update {
+	text := strings.Join(current, "\n") + "\n"
+	if *updateFlag {
 		require.NoError(t, os.MkdirAll("testdata", 0o755))
 		require.NoError(t, os.WriteFile(path, []byte(text), 0o644))
 		return
@@ -58,33 +58,33 @@ func Golden(t *testing.T, c contract.Contract) {
 	require.Equal(t, string(raw), text, "the contract of %s has grown; look at it and write it down with go generate ./... or go test -update", c.Module)
 }
 
-// lost returns the lines that are no longer true, none where the major is another.
-func lost(before, now []string) (gone []string) {
-	if len(before) == 0 || before[0] != now[0] {
+// removedLines returns the lines that are no longer true, none where the major is another.
+func removedLines(before, current []string) (removed []string) {
+	if len(before) == 0 || before[0] != current[0] {
 		return nil
 	}
 	for _, line := range before {
-		raised := func(now string) bool {
-			topic, old, of := schemaOf(line)
-			same, schema, is := schemaOf(now)
-			return of && is && topic == same && schema > old
+		raisesSchema := func(current string) bool {
+			topic, oldSchema, wasSchema := parseSchemaLine(line)
+			currentTopic, schema, isSchema := parseSchemaLine(current)
+			return wasSchema && isSchema && topic == currentTopic && schema > oldSchema
 		}
-		if !slices.Contains(now, line) && !slices.ContainsFunc(now, raised) {
-			gone = append(gone, line)
+		if !slices.Contains(current, line) && !slices.ContainsFunc(current, raisesSchema) {
+			removed = append(removed, line)
 		}
 	}
-	return gone
+	return removed
 }
 
-// schemaOf reads the line that names a topic's schema; ok is false for every other line.
-func schemaOf(line string) (topic string, schema int, ok bool) {
+// parseSchemaLine reads the line that names a topic's schema; ok is false for every other line.
+func parseSchemaLine(line string) (topic string, schema int, ok bool) {
 	topic, number, ok := strings.Cut(line, " schema ")
 	schema, err := strconv.Atoi(number)
 	return topic, schema, ok && err == nil
 }
 
-// render says a contract line by line, each line true or false by itself.
-func render(c contract.Contract) []string {
+// renderContract says a contract line by line, each line true or false by itself.
+func renderContract(c contract.Contract) []string {
 	lines := []string{fmt.Sprintf("%s v%d", c.Module, c.Major)}
 	for _, m := range c.Infos() {
 		lines = append(lines, m.Name)
@@ -94,24 +94,24 @@ func render(c contract.Contract) []string {
 		for _, caller := range slices.Sorted(slices.Values(m.Callers)) {
 			lines = append(lines, fmt.Sprintf("%s for %s", m.Name, caller))
 		}
-		lines = append(lines, fields(m.Name+" request", m.Req)...)
-		lines = append(lines, fields(m.Name+" reply", m.Resp)...)
+		lines = append(lines, renderFields(m.Name+" request", m.Req)...)
+		lines = append(lines, renderFields(m.Name+" reply", m.Resp)...)
 	}
 	byName := func(a, b contract.AnyTopic) int { return strings.Compare(a.Info().Name, b.Info().Name) }
 	for _, topic := range slices.SortedFunc(slices.Values(c.Topics), byName) {
 		t := topic.Info()
 		lines = append(lines, t.Name+" event", fmt.Sprintf("%s schema %d", t.Name, t.Schema))
-		lines = append(lines, fields(t.Name+" event", t.Event)...)
+		lines = append(lines, renderFields(t.Name+" event", t.Event)...)
 	}
 	return lines
 }
 
-func fields(at string, t reflect.Type) []string {
+func renderFields(path string, t reflect.Type) []string {
 	switch {
 	case t == reflect.TypeFor[time.Time]():
-		return []string{at + ": time"}
+		return []string{path + ": time"}
 	case contract.CrossesAsText(t):
-		return []string{at + ": text"}
+		return []string{path + ": text"}
 	case t.Kind() == reflect.Struct:
 		var out []string
 		for field := range t.Fields() {
@@ -119,26 +119,26 @@ func fields(at string, t reflect.Type) []string {
 			if options != "" {
 				options = " (" + options + ")"
 			}
-			for _, line := range fields(at+"."+cmp.Or(name, field.Name), field.Type) {
+			for _, line := range renderFields(path+"."+cmp.Or(name, field.Name), field.Type) {
 				out = append(out, line+options)
 			}
 		}
 		return out
 	case t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8:
-		return []string{at + ": bytes"}
+		return []string{path + ": bytes"}
 	case t.Kind() == reflect.Slice:
-		return fields(at+"[]", t.Elem())
+		return renderFields(path+"[]", t.Elem())
 	case t.Kind() == reflect.Map:
-		return fields(at+"{"+keyKind(t.Key())+"}", t.Elem())
+		return renderFields(path+"{"+mapKeyKind(t.Key())+"}", t.Elem())
 	case t.Kind() == reflect.Pointer:
-		return fields(at+"?", t.Elem())
+		return renderFields(path+"?", t.Elem())
 	default:
-		return []string{at + ": " + t.Kind().String()}
+		return []string{path + ": " + t.Kind().String()}
 	}
 }
 
-// keyKind names how the keys of a map are encoded, and is empty for strings.
-func keyKind(t reflect.Type) string {
+// mapKeyKind names how the keys of a map are encoded, and is empty for strings.
+func mapKeyKind(t reflect.Type) string {
 	switch zero := reflect.Zero(t); {
 	case t.Kind() == reflect.String:
 		return ""

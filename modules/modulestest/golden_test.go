@@ -13,16 +13,18 @@ import (
 	"holon/transport/contract"
 )
 
-// has happened.
-type has struct {
+// thingEvent happened.
+type thingEvent struct {
 	ID    string   `json:"id"`
 	Parts []string `json:"parts,omitempty"`
 }
 
-func thing(major, schema int) contract.Contract {
-	topic := func(name string) contract.Topic[has] { return contract.Topic[has]{Name: name, Schema: schema} }
+func thingContract(major, schema int) contract.Contract {
+	topic := func(name string) contract.Topic[thingEvent] {
+		return contract.Topic[thingEvent]{Name: name, Schema: schema}
+	}
 	return contract.Contract{Module: "thing", Major: major,
-		Methods: []contract.Described{contract.Method[has, struct{}]{Name: "thing.put", Callers: []contract.Caller{contract.Gateway}}},
+		Methods: []contract.Described{contract.Method[thingEvent, struct{}]{Name: "thing.put", Callers: []contract.Caller{contract.Gateway}}},
 		Topics:  []contract.AnyTopic{topic("thing.was_put"), topic("thing.broke")}}
 }
 
@@ -42,13 +44,13 @@ func TestRender(t *testing.T) {
 		"thing.was_put schema 2",
 		"thing.was_put event.id: string",
 		"thing.was_put event.parts[]: string (omitempty)",
-	}, render(thing(1, 2)))
+	}, renderContract(thingContract(1, 2)))
 }
 
 func TestRenderTextMarshalers(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, []string{"x.Level: int", "x.Share?: text", "x.ByName{}[]: text", "x.ByID{int64}: string", "x.ByAddr{text}: bool"},
-		fields("x", reflect.TypeFor[struct {
+		renderFields("x", reflect.TypeFor[struct {
 			Level  slog.Level
 			Share  *big.Rat
 			ByName map[string][]netip.Addr
@@ -59,7 +61,7 @@ func TestRenderTextMarshalers(t *testing.T) {
 
 func TestAContractOnlyGrows(t *testing.T) {
 	t.Parallel()
-	was := render(thing(1, 2))
+	was := renderContract(thingContract(1, 2))
 	without := func(line string) []string {
 		i := slices.Index(was, line)
 		return slices.Delete(slices.Clone(was), i, i+1)
@@ -73,14 +75,14 @@ func TestAContractOnlyGrows(t *testing.T) {
 		{"one line more", append(slices.Clone(was), "thing.burnt event"), nil},
 		{"a topic's field gone", without("thing.was_put event.id: string"), []string{"thing.was_put event.id: string"}},
 		{"a topic's schema gone", without("thing.broke schema 2"), []string{"thing.broke schema 2"}},
-		{"schemas raised", render(thing(1, 10)), nil},
-		{"schemas lowered", render(thing(1, 1)), []string{"thing.broke schema 2", "thing.was_put schema 2"}},
-		{"another major", render(thing(2, 1)), nil},
+		{"schemas raised", renderContract(thingContract(1, 10)), nil},
+		{"schemas lowered", renderContract(thingContract(1, 1)), []string{"thing.broke schema 2", "thing.was_put schema 2"}},
+		{"another major", renderContract(thingContract(2, 1)), nil},
 	} {
 		t.Run(row.what, func(t *testing.T) {
 			t.Parallel()
-			require.Equal(t, row.lost, lost(was, row.now))
+			require.Equal(t, row.lost, removedLines(was, row.now))
 		})
 	}
-	require.Empty(t, lost(nil, was), "a new contract has lost nothing")
+	require.Empty(t, removedLines(nil, was), "a new contract has lost nothing")
 }

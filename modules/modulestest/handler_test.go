@@ -15,8 +15,8 @@ import (
 	"holon/transport/contract"
 )
 
-// market is a plain module that says who asks. A request waits for it half of its Timeout.
-func market() []modules.Module {
+// marketModules is a plain module that says who asks. A request waits for it half of its Timeout.
+func marketModules() []modules.Module {
 	return []modules.Module{gatewayfx.Module(), userfx.Module(), modules.FromHTTP(modules.HTTP{
 		Name: "market", About: "Sells things.", Version: "1.0.0", Prefix: "/market/", Timeout: 2 * time.Second,
 		Handler: func() http.Handler {
@@ -27,9 +27,9 @@ func market() []modules.Module {
 	})}
 }
 
-func TestPlainModuleAnswersUntilItIsWithdrawn(t *testing.T) {
+func TestPlainModuleRespondsUntilItIsWithdrawn(t *testing.T) {
 	t.Parallel()
-	modulestest.Each(t, market(), func(t *testing.T, n *modulestest.Node) {
+	modulestest.Each(t, marketModules(), func(t *testing.T, n *modulestest.Node) {
 		id, token := n.SignUp(t, "ada@example.com")
 		items := modulestest.Request{Method: http.MethodGet, Path: "/market/items", Token: token}
 		require.Equal(t, "for "+id, string(n.DoWithin(t, modulestest.Budget{Calls: 1, Modules: []string{"market"}}, items).Body))

@@ -40,7 +40,7 @@ func (n *Node) Do(t *testing.T, r Request) Reply {
 func (n *Node) do(ctx context.Context, t *testing.T, r Request) Reply {
 	t.Helper()
 	require.NotNil(t, n.API, "the gateway is not among the modules")
-	req := httptest.NewRequestWithContext(ctx, r.Method, r.Path, body(t, r.Body))
+	req := httptest.NewRequestWithContext(ctx, r.Method, r.Path, encodeBody(t, r.Body))
 	if r.Body != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}
@@ -55,7 +55,7 @@ func (n *Node) do(ctx context.Context, t *testing.T, r Request) Reply {
 	return Reply{Status: w.Code, Header: w.Header(), Body: w.Body.Bytes()}
 }
 
-func body(t *testing.T, b any) io.Reader {
+func encodeBody(t *testing.T, b any) io.Reader {
 	t.Helper()
 	switch b := b.(type) {
 	case nil:
@@ -73,7 +73,7 @@ func (r Reply) OK(t *testing.T, status int, names ...string) map[string]any {
 	t.Helper()
 	require.Equal(t, status, r.Status, "%s", r.Body)
 	require.Equal(t, "application/json", r.Header.Get("Content-Type"))
-	object := decode(t, r.Body)
+	object := decodeObject(t, r.Body)
 	HasNames(t, object, names...)
 	return object
 }
@@ -85,7 +85,7 @@ func (r Reply) Problem(t *testing.T, status int, code string) map[string]any {
 	require.Equal(t, status, r.Status, "%s", r.Body)
 	require.Equal(t, "application/problem+json", r.Header.Get("Content-Type"),
 		"not a problem document: %s\nIf the program has its own error body, check it with Reply.OK", r.Body)
-	object := decode(t, r.Body)
+	object := decodeObject(t, r.Body)
 	require.Equal(t, code, object["code"], "%s", r.Body)
 	require.EqualValues(t, status, object["status"])
 	require.NotEmpty(t, object["detail"])
@@ -93,7 +93,7 @@ func (r Reply) Problem(t *testing.T, status int, code string) map[string]any {
 	return object
 }
 
-func decode(t *testing.T, raw []byte) map[string]any {
+func decodeObject(t *testing.T, raw []byte) map[string]any {
 	t.Helper()
 	var object map[string]any
 	require.NoError(t, json.Unmarshal(raw, &object), "%s", raw)
@@ -111,29 +111,29 @@ func HasNames(t *testing.T, object any, names ...string) {
 // Password is the password of every account that SignUp makes.
 const Password = "correct horse battery"
 
-const needsUserRoutes = `SignUp and SignIn need the routes of the user module. With NoRoutes, call Register and Login of ` +
+const userRoutesHint = `SignUp and SignIn need the routes of the user module. With NoRoutes, call Register and Login of ` +
 	`modulestest.Client[user.Service](n, "user", contract.Gateway)`
 
 // SignUp makes an account through the API and signs it in. It needs the user module with its routes, and takes the time of two password
 // hashes. In a program without those routes, call Register and Login of the user module's [Client] instead.
 func (n *Node) SignUp(t *testing.T, email string) (id, token string) {
 	t.Helper()
-	id = n.create(t, "/users", map[string]string{"name": "Ada", "email": email, "password": Password}, "id")
+	id = n.postToUserModule(t, "/users", map[string]string{"name": "Ada", "email": email, "password": Password}, "id")
 	return id, n.SignIn(t, email)
 }
 
 // SignIn returns a new access token for an account that SignUp made.
 func (n *Node) SignIn(t *testing.T, email string) (token string) {
 	t.Helper()
-	return n.create(t, "/sessions", map[string]string{"email": email, "password": Password}, "access_token")
+	return n.postToUserModule(t, "/sessions", map[string]string{"email": email, "password": Password}, "access_token")
 }
 
-// create posts a body to a route of the user module, and returns one string member of the response.
-func (n *Node) create(t *testing.T, path string, body any, member string) string {
+// postToUserModule posts a body to a route of the user module, and returns one string member of the response.
+func (n *Node) postToUserModule(t *testing.T, path string, body any, member string) string {
 	t.Helper()
 	reply := n.Do(t, Request{Method: http.MethodPost, Path: path, Body: body})
-	require.Equal(t, http.StatusCreated, reply.Status, "POST %s: %s\n%s", path, reply.Body, needsUserRoutes)
-	value, ok := decode(t, reply.Body)[member].(string)
+	require.Equal(t, http.StatusCreated, reply.Status, "POST %s: %s\n%s", path, reply.Body, userRoutesHint)
+	value, ok := decodeObject(t, reply.Body)[member].(string)
 	require.True(t, ok)
 	return value
 }

@@ -23,8 +23,8 @@ import (
 
 // How long Settled waits, and how often it looks.
 const (
-	settledWithin = 30 * time.Second
-	settledLook   = 10 * time.Millisecond
+	waitTimeout  = 30 * time.Second
+	pollInterval = 10 * time.Millisecond
 )
 
 // Node is a node in the test's own process. Its data dir is deleted after the test.
@@ -44,7 +44,7 @@ type Node struct {
 	// peers connect the units. There are none if one unit runs all modules.
 	peers []*peer
 	// feeds are the sources of Feed, by topic.
-	feeds map[string]feed
+	feeds map[string]feedSource
 }
 
 // Start runs the modules until the test ends or Stop is called. Depending on the mode, they share one node or each has its own.
@@ -52,11 +52,11 @@ func Start(t *testing.T, mode Mode, placed []modules.Module, options ...Option) 
 	t.Helper()
 	c := newConfig(t.TempDir(), options...)
 	if mode.postgres || allOnPostgres(t) {
-		c.database = databaseOf(t, c.dir)
+		c.database = databaseForDir(t, c.dir)
 	}
 	n := &Node{t: t, placed: placed, Dir: c.dir, Database: c.database, feeds: c.addFeeds(placed)}
 	t.Cleanup(n.Stop)
-	if mode.apart {
+	if mode.separateNodes {
 		n.peers = newPeers(t, c, placed)
 		for _, p := range n.peers {
 			n.units = append(n.units, p.unit)
@@ -65,7 +65,7 @@ func Start(t *testing.T, mode Mode, placed []modules.Module, options ...Option) 
 		n.units = []*unit{newUnit(t, c, placed, modules.Names(placed), mode.strict)}
 		n.Metrics = n.units[0].metrics
 	}
-	for name := range c.settings {
+	for name := range c.settingsChanges {
 		require.True(t, slices.ContainsFunc(placed, func(m modules.Module) bool { return m.Name == name && m.Settings != nil }),
 			"settings of module %s, which is not placed or has none", name)
 	}
@@ -83,15 +83,15 @@ func Each(t *testing.T, placed []modules.Module, test func(*testing.T, *Node), o
 	c := newConfig("", options...)
 	modes := Modes()
 	if c.together {
-		modes = slices.DeleteFunc(modes, func(m Mode) bool { return m.apart })
+		modes = slices.DeleteFunc(modes, func(m Mode) bool { return m.separateNodes })
 	}
-	quick := modes[len(modes)-1]
+	shortMode := modes[len(modes)-1]
 	if c.alsoOnPostgres {
-		modes = append(modes, quick.OnPostgres())
+		modes = append(modes, shortMode.OnPostgres())
 	}
 	for _, mode := range modes {
 		t.Run(mode.Name, func(t *testing.T) {
-			if mode != quick {
+			if mode != shortMode {
 				testenv.SkipIfShort(t)
 			}
 			t.Parallel()
@@ -105,13 +105,13 @@ func (n *Node) start() {
 	for _, p := range n.peers {
 		p.listen()
 	}
-	for _, u := range n.inOrder() {
+	for _, u := range n.unitsInStartOrder() {
 		require.NoError(n.t, u.start(n.t.Context()))
 	}
 	for _, p := range n.peers {
 		callees := modules.Names(n.placed) // of the gateway and of the test
 		if p.unit.api == nil && len(p.unit.placed) == 1 {
-			callees = n.needs(p.name)
+			callees = n.dependencies(p.name)
 		}
 		p.connect(n.t, callees)
 	}
@@ -120,11 +120,11 @@ func (n *Node) start() {
 // Stop stops the node. A test may call it early, and more than once.
 func (n *Node) Stop() {
 	var errs []error
-	for _, u := range slices.Backward(n.inOrder()) {
+	for _, u := range slices.Backward(n.unitsInStartOrder()) {
 		errs = append(errs, u.stop())
 	}
 	for _, p := range n.peers {
-		errs = append(errs, p.hangUp())
+		errs = append(errs, p.close())
 	}
 	require.NoError(n.t, errors.Join(errs...))
 }
@@ -132,18 +132,18 @@ func (n *Node) Stop() {
 // Restart stops a module and starts a new run of it on the same data, as holon restart does.
 func (n *Node) Restart(t *testing.T, module string) {
 	t.Helper()
-	host := n.unit(module).host
+	host := n.unitFor(module).host
 	require.NoError(t, host.CanRestart(module))
 	require.NoError(t, host.StopModules(t.Context(), module))
 	require.NoError(t, host.StartModules(t.Context(), module))
 }
 
 // Withdraw makes a module unavailable, as if no node ran it; Serve brings it back.
-func (n *Node) Withdraw(module string) { n.unit(module).host.Withdraw(module) }
+func (n *Node) Withdraw(module string) { n.unitFor(module).host.Withdraw(module) }
 
 // Serve undoes Withdraw.
 func (n *Node) Serve(module string) {
-	u := n.unit(module)
+	u := n.unitFor(module)
 	u.dispatcher.Serve(module)
 	u.adapter.Serve(module)
 }
@@ -159,20 +159,20 @@ func (n *Node) Events() *events.Admin {
 func (n *Node) AwaitEvents(t *testing.T) {
 	t.Helper()
 	require.Eventually(t, func() bool {
-		var left, entered uint64
+		var finished, enqueued uint64
 		for _, u := range n.units {
-			left += u.hub.FinishedCount()
+			finished += u.watchHub.FinishedCount()
 		}
-		open := slices.ContainsFunc(n.units, func(u *unit) bool {
+		hasBacklog := slices.ContainsFunc(n.units, func(u *unit) bool {
 			backlog, err := u.host.Events().Backlog(t.Context())
 			require.NoError(t, err)
 			return slices.ContainsFunc(backlog, func(b events.ModuleBacklog) bool { return b.Open > 0 })
 		})
 		for _, u := range n.units {
-			entered += u.hub.EnqueuedCount()
+			enqueued += u.watchHub.EnqueuedCount()
 		}
-		return !open && left == entered
-	}, settledWithin, settledLook, "events wait for ever")
+		return !hasBacklog && finished == enqueued
+	}, waitTimeout, pollInterval, "events wait for ever")
 }
 
 // Feed sends a message to an Inbound topic through an inlet, and returns when it is stored. Call [Node.Settled] to wait for its effect.
@@ -188,7 +188,7 @@ func (n *Node) Feed(t *testing.T, topic contract.AnyTopic, id string, data any) 
 		body, err = json.Marshal(data)
 		require.NoError(t, err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), settledWithin)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	for {
 		select {
@@ -196,15 +196,15 @@ func (n *Node) Feed(t *testing.T, topic contract.AnyTopic, id string, data any) 
 			if sink.Store(ctx, []broker.Message{{ID: id, Body: body}}) == nil {
 				return
 			}
-			<-time.After(settledLook) // the module restarts
+			<-time.After(pollInterval) // the module restarts
 		case <-ctx.Done():
 			require.FailNow(t, "the module has not stored the message: it is stopped, or its backlog is full", name)
 		}
 	}
 }
 
-// unit returns the part that runs a module; any, when none does.
-func (n *Node) unit(module string) *unit {
+// unitFor returns the part that runs a module; any, when none does.
+func (n *Node) unitFor(module string) *unit {
 	for _, u := range n.units {
 		if slices.Contains(u.placed, module) {
 			return u
@@ -213,25 +213,25 @@ func (n *Node) unit(module string) *unit {
 	return n.units[0]
 }
 
-// inOrder returns the parts that run modules, in the order of a start.
-func (n *Node) inOrder() (units []*unit) {
+// unitsInStartOrder returns the parts that run modules, in the order of a start.
+func (n *Node) unitsInStartOrder() (units []*unit) {
 	if len(n.units) <= 1 {
 		return n.units
 	}
-	for _, name := range wiring.SortByDependencies(modules.Names(n.placed), n.needs) {
-		units = append(units, n.unit(name))
+	for _, name := range wiring.SortByDependencies(modules.Names(n.placed), n.dependencies) {
+		units = append(units, n.unitFor(name))
 	}
 	return units
 }
 
-// needs returns the modules that a module may call.
-func (n *Node) needs(module string) []string {
-	m := n.module(module)
+// dependencies returns the modules that a module may call.
+func (n *Node) dependencies(module string) []string {
+	m := n.placedModule(module)
 	return slices.Concat(m.Needs, m.Uses)
 }
 
-// module returns the placed module with this name, or fails the test.
-func (n *Node) module(name string) modules.Module {
+// placedModule returns the placed module with this name, or fails the test.
+func (n *Node) placedModule(name string) modules.Module {
 	n.t.Helper()
 	i := slices.IndexFunc(n.placed, func(m modules.Module) bool { return m.Name == name })
 	require.NotEqual(n.t, -1, i, "module %s is not placed", name)

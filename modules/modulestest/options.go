@@ -12,14 +12,14 @@ import (
 type Mode struct {
 	Name string
 	// strict encodes calls inside the process; apart gives each module a node of its own, with sockets between.
-	strict, apart bool
+	strict, separateNodes bool
 	// postgres keeps the data on a server.
 	postgres bool
 }
 
 // Modes returns every way for calls to travel: in one process, in one process but encoded, and between nodes. They keep data in files.
 func Modes() []Mode {
-	return []Mode{{Name: "in-process"}, {Name: "strict", strict: true}, {Name: "wire", apart: true}}
+	return []Mode{{Name: "in-process"}, {Name: "strict", strict: true}, {Name: "wire", separateNodes: true}}
 }
 
 // OnPostgres returns the same mode with the modules' data in a new PostgreSQL database, which is dropped when the test ends.
@@ -38,21 +38,21 @@ func (m Mode) OnPostgres() Mode {
 type Option func(*config)
 
 type config struct {
-	dir            string
-	log            *slog.Logger
-	settings       map[string]func(any)
-	elsewhere      []modules.Module
-	delivery       []func(*events.Settings)
-	inlets         []broker.Inlet
-	together       bool
-	alsoOnPostgres bool
+	dir             string
+	log             *slog.Logger
+	settingsChanges map[string]func(any)
+	elsewhere       []modules.Module
+	deliveryChanges []func(*events.Settings)
+	inlets          []broker.Inlet
+	together        bool
+	alsoOnPostgres  bool
 	// database is Node.Database.
 	database string
 }
 
 // newConfig applies the options to the defaults.
 func newConfig(dir string, options ...Option) *config {
-	c := &config{dir: dir, log: slog.New(slog.DiscardHandler), settings: make(map[string]func(any))}
+	c := &config{dir: dir, log: slog.New(slog.DiscardHandler), settingsChanges: make(map[string]func(any))}
 	for _, o := range options {
 		o(c)
 	}
@@ -68,12 +68,12 @@ func Log(l *slog.Logger) Option { return func(c *config) { c.log = l } }
 
 // Settings changes the settings of a module; S is the type its Settings function returns.
 func Settings[S any](module string, change func(S)) Option {
-	return func(c *config) { c.settings[module] = func(s any) { change(s.(S)) } }
+	return func(c *config) { c.settingsChanges[module] = func(s any) { change(s.(S)) } }
 }
 
 // Delivery changes how events are delivered.
 func Delivery(change func(*events.Settings)) Option {
-	return func(c *config) { c.delivery = append(c.delivery, change) }
+	return func(c *config) { c.deliveryChanges = append(c.deliveryChanges, change) }
 }
 
 // Together leaves out the modes that give each module a node of its own. Use it for tests of what one node reports, such as its metrics.

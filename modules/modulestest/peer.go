@@ -21,60 +21,60 @@ import (
 
 // peer connects one unit to the others: real sockets, and addresses that are known beforehand instead of gossip.
 type peer struct {
-	name string
-	ln   net.Listener
-	// where has the instance of each module, for all parts.
-	where map[string][]string
-	// door has each part prove that it is its module.
-	door *trust.PeerAuth
+	name     string
+	listener net.Listener
+	// instances has the instance of each module, for all parts.
+	instances map[string][]string
+	// auth has each part prove that it is its module.
+	auth *trust.PeerAuth
 	mesh *mesh.Node
 	unit *unit
 }
 
-// patience is how long a call waits for a module. It is short, because tests ask for some that nobody serves.
-const patience = 500 * time.Millisecond
+// instanceWaitTimeout is how long a call waits for a module. It is short, because tests ask for some that nobody serves.
+const instanceWaitTimeout = 500 * time.Millisecond
 
 const (
-	// boot is that of every part.
-	boot = "boot"
-	// gatewayConns is how many connections of the gateway a part takes.
-	gatewayConns = 4096
+	// bootID is that of every part.
+	bootID = "boot"
+	// maxGatewayConns is how many connections of the gateway a part takes.
+	maxGatewayConns = 4096
 )
 
 // newPeers makes a peer for each module, and a last one without any, from which tests call.
 func newPeers(t *testing.T, c *config, placed []modules.Module) (peers []*peer) {
 	t.Helper()
-	where := make(map[string][]string)
+	instances := make(map[string][]string)
 	authority, err := trust.NewAuthority("test")
 	require.NoError(t, err)
-	add := func(who trust.Subject) *peer {
-		w := &peer{name: who.Node, where: where}
-		w.ln, err = new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	add := func(subject trust.Subject) *peer {
+		p := &peer{name: subject.Node, instances: instances}
+		p.listener, err = new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 		require.NoError(t, err)
-		w.door, err = trust.NewPeerAuth(trust.Issued(authority, who), false)
+		p.auth, err = trust.NewPeerAuth(trust.Issued(authority, subject), false)
 		require.NoError(t, err)
-		peers = append(peers, w)
-		return w
+		peers = append(peers, p)
+		return p
 	}
 	names := modules.Names(placed)
 	for _, name := range names {
-		w := add(trust.Subject{Node: name, Modules: []string{name}})
-		where[name] = []string{balance.Instance{ID: name + "~" + boot, Addr: w.ln.Addr().String()}.String()}
+		p := add(trust.Subject{Node: name, Modules: []string{name}})
+		instances[name] = []string{balance.Instance{ID: name + "~" + bootID, Addr: p.listener.Addr().String()}.String()}
 	}
-	add(trust.Subject{Node: "outside", Modules: callers(placed), Operator: true})
-	for i, w := range peers {
-		var own []string
+	add(trust.Subject{Node: "outside", Modules: callerNames(placed), Operator: true})
+	for i, p := range peers {
+		var unitModules []string
 		if i < len(names) {
-			own = []string{names[i]}
+			unitModules = []string{names[i]}
 		}
-		w.unit = newUnit(t, c, placed, own, false, w.option(c, slices.Concat(placed, c.elsewhere)))
-		require.NoError(t, w.mesh.Attach(w.unit.dispatcher, w.unit.adapter, gatewayConns))
+		p.unit = newUnit(t, c, placed, unitModules, false, p.meshOption(c, slices.Concat(placed, c.elsewhere)))
+		require.NoError(t, p.mesh.Attach(p.unit.dispatcher, p.unit.adapter, maxGatewayConns))
 	}
 	return peers
 }
 
-// callers are all in whose name a test may call.
-func callers(placed []modules.Module) []string {
+// callerNames are all in whose name a test may call.
+func callerNames(placed []modules.Module) []string {
 	names := []string{string(contract.Gateway)}
 	for _, m := range placed {
 		names = append(names, m.Name)
@@ -90,43 +90,43 @@ func callers(placed []modules.Module) []string {
 	return names
 }
 
-// option gives the graph its way to other parts. A part by itself has none.
-func (w *peer) option(c *config, all []modules.Module) fx.Option {
-	p := mesh.Params{
-		Name: w.name, Boot: boot, Contracts: modules.Contracts(all), Trust: w.door, Wait: patience, Log: c.log,
+// meshOption gives the graph its way to other parts. A part by itself has none.
+func (p *peer) meshOption(c *config, all []modules.Module) fx.Option {
+	params := mesh.Params{
+		Name: p.name, Boot: bootID, Contracts: modules.Contracts(all), Trust: p.auth, Wait: instanceWaitTimeout, Log: c.log,
 		Cluster:   func() string { return "test" },
-		Instancer: func(module string) sd.Instancer { return sd.FixedInstancer(w.where[module]) },
+		Instancer: func(module string) sd.Instancer { return sd.FixedInstancer(p.instances[module]) },
 		Version: func(module string, _ balance.Instance) string {
 			return all[slices.IndexFunc(all, func(m modules.Module) bool { return m.Name == module })].HTTP.Version
 		},
 	}
-	return fx.Options(fx.Supply(w.door), fx.Provide((*mesh.Node).Remote, func(r prometheus.Registerer) (_ *mesh.Node, err error) {
-		p.Metrics = r
-		w.mesh, err = mesh.New(p)
-		return w.mesh, err
+	return fx.Options(fx.Supply(p.auth), fx.Provide((*mesh.Node).Remote, func(r prometheus.Registerer) (_ *mesh.Node, err error) {
+		params.Metrics = r
+		p.mesh, err = mesh.New(params)
+		return p.mesh, err
 	}))
 }
 
-func (w *peer) listen() {
-	w.mesh.Listen(w.ln, func(error) {})
-	w.mesh.Remote().Start()
+func (p *peer) listen() {
+	p.mesh.Listen(p.listener, func(error) {})
+	p.mesh.Remote().Start()
 }
 
 // connect opens the connections to these modules in advance. On a busy machine a TLS handshake can outlast the patience of a call.
-func (w *peer) connect(t *testing.T, callees []string) {
+func (p *peer) connect(t *testing.T, callees []string) {
 	t.Helper()
 	for _, module := range callees {
-		if module == w.name || w.where[module] == nil {
+		if module == p.name || p.instances[module] == nil {
 			continue
 		}
 		require.Eventually(t, func() bool {
-			_ = w.unit.dispatcher.SendRaw(t.Context(), "", module+".", nil, nil) // it dials, and then finds that there is no such method
-			return slices.ContainsFunc(w.mesh.Remote().States(module), func(s rpc.State) bool { return s.Connected })
-		}, settledWithin, time.Millisecond, "%s cannot connect to module %s", w.name, module)
+			_ = p.unit.dispatcher.SendRaw(t.Context(), "", module+".", nil, nil) // it dials, and then finds that there is no such method
+			return slices.ContainsFunc(p.mesh.Remote().States(module), func(s rpc.State) bool { return s.Connected })
+		}, waitTimeout, time.Millisecond, "%s cannot connect to module %s", p.name, module)
 	}
 }
 
-func (w *peer) hangUp() error {
-	w.mesh.Remote().Stop()
-	return w.mesh.Close()
+func (p *peer) close() error {
+	p.mesh.Remote().Stop()
+	return p.mesh.Close()
 }

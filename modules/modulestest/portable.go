@@ -14,12 +14,12 @@ import (
 // The module is wired but not started. List the modules that it needs after it.
 func Portable(t *testing.T, module modules.Module, needs ...modules.Module) {
 	t.Helper()
-	for _, problem := range problemsOf(t, module, needs) {
+	for _, problem := range portabilityProblems(t, module, needs) {
 		t.Errorf("module %s: %s", module.Name, problem)
 	}
 }
 
-func problemsOf(t *testing.T, module modules.Module, needs []modules.Module) (problems []string) {
+func portabilityProblems(t *testing.T, module modules.Module, needs []modules.Module) (problems []string) {
 	t.Helper()
 	c := newConfig(t.TempDir(), Elsewhere(needs...))
 	host := newUnit(t, c, []modules.Module{module}, []string{module.Name}, false).host

@@ -20,7 +20,7 @@ func TestPortable(t *testing.T) {
 	m := modules.Module{Name: "shop", Offer: modules.Storage(func() (fs.FS, error) {
 		return fstest.MapFS{"00001_a.sql": {Data: []byte("-- +goose Up\nCREATE TABLE prices (id bigserial PRIMARY KEY, amount numeric);")}}, nil
 	})}
-	problems := problemsOf(t, m, nil)
+	problems := portabilityProblems(t, m, nil)
 	require.Len(t, problems, 2)
 	require.Contains(t, problems[0], "column prices.id (bigserial): SQLite does not fill it, so every id is NULL; declare it bigserial PRIMARY KEY in")
 }

@@ -29,33 +29,33 @@ func allOnPostgres(t *testing.T) bool {
 	return engine == "postgres"
 }
 
-// databases has the address of the database that belongs to a data dir.
-var databases sync.Map
+// databaseByDir has the address of the database that belongs to a data dir.
+var databaseByDir sync.Map
 
-// databaseOf returns the address of a data dir's database. It makes a new one as holon db init does.
-func databaseOf(t *testing.T, dir string) string {
+// databaseForDir returns the address of a data dir's database. It makes a new one as holon db init does.
+func databaseForDir(t *testing.T, dir string) string {
 	t.Helper()
-	if address, made := databases.Load(dir); made {
+	if address, ok := databaseByDir.Load(dir); ok {
 		return address.(string)
 	}
 	server, name := os.Getenv(serverVariable), pgserver.NewDatabaseName()
-	borrowed := server != ""
-	if !borrowed {
+	isExternal := server != ""
+	if !isExternal {
 		bin := pgserver.FindBinDir(t, "install one (apt-get install postgresql), or set "+serverVariable+"=postgres://user@host:5432/postgres")
 		server = pgserver.Shared(t, bin).URL("postgres")
 	}
-	admin, address := parse(t, server), withDatabase(server, name)
-	if borrowed { // an own server goes with all that it has
-		t.Cleanup(func() { drop(t, admin, name) })
+	admin, address := parseAddress(t, server), withDatabase(server, name)
+	if isExternal { // an own server goes with all that it has
+		t.Cleanup(func() { dropDatabase(t, admin, name) })
 	}
-	_, err := postgres.Prepare(t.Context(), admin, parse(t, address), nil)
+	_, err := postgres.Prepare(t.Context(), admin, parseAddress(t, address), nil)
 	require.NoError(t, err, "make a database on %s: %s must name a running server, and a role with CREATEDB", admin.Where(), serverVariable)
-	databases.Store(dir, address)
-	t.Cleanup(func() { databases.Delete(dir) })
+	databaseByDir.Store(dir, address)
+	t.Cleanup(func() { databaseByDir.Delete(dir) })
 	return address
 }
 
-func parse(t *testing.T, address string) postgres.Config {
+func parseAddress(t *testing.T, address string) postgres.Config {
 	t.Helper()
 	c, err := postgres.Parse(address)
 	require.NoError(t, err, serverVariable)
@@ -73,7 +73,7 @@ func withDatabase(address, name string) string {
 	return address + "?dbname=" + name
 }
 
-func drop(t *testing.T, admin postgres.Config, name string) {
+func dropDatabase(t *testing.T, admin postgres.Config, name string) {
 	db := admin.Open(postgres.Role{Name: "holon test", Loose: true, Patient: true}, 1)
 	defer func() { _ = db.Close() }() // the statement has told
 	_, err := db.ExecContext(context.Background(), "DROP DATABASE IF EXISTS "+name)
@@ -85,12 +85,12 @@ func drop(t *testing.T, admin postgres.Config, name string) {
 	}
 }
 
-// serverAt returns modules.Node.Server for the address of a database, with a pool of its own. It returns nil for "".
-func serverAt(t *testing.T, address string) func(module string) *storage.Server {
+// storageServer returns modules.Node.Server for the address of a database, with a pool of its own. It returns nil for "".
+func storageServer(t *testing.T, address string) func(module string) *storage.Server {
 	t.Helper()
 	if address == "" {
 		return nil
 	}
-	database := parse(t, address)
+	database := parseAddress(t, address)
 	return func(string) *storage.Server { return &storage.Server{Database: database} }
 }

@@ -27,8 +27,8 @@ import (
 )
 
 var (
-	wasSaid = contract.Topic[string]{Name: "echo.said", Schema: 1, Key: func(s string) string { return s }, Version: func(string) int64 { return 1 }}
-	hears   = contract.Subscriber{Name: "echo.hears", Topics: []contract.AnyTopic{wasSaid}}
+	wasSaid        = contract.Topic[string]{Name: "echo.said", Schema: 1, Key: func(s string) string { return s }, Version: func(string) int64 { return 1 }}
+	echoSubscriber = contract.Subscriber{Name: "echo.hears", Topics: []contract.AnyTopic{wasSaid}}
 )
 
 // echo is a module that stores the words that it has announced. It has the handle and the outbox of the module's last run.
@@ -40,14 +40,14 @@ type echo struct {
 func (e *echo) modules() []modules.Module {
 	migrations := fstest.MapFS{"00001_words.sql": {Data: []byte("-- +goose Up\nCREATE TABLE words (word text PRIMARY KEY);")}}
 	return []modules.Module{{
-		Name: "echo", Contract: contract.Contract{Module: "echo", Topics: []contract.AnyTopic{wasSaid}}, Subscribers: []contract.Subscriber{hears},
+		Name: "echo", Contract: contract.Contract{Module: "echo", Topics: []contract.AnyTopic{wasSaid}}, Subscribers: []contract.Subscriber{echoSubscriber},
 		Offer: fx.Options(
 			modules.Storage(func() (fs.FS, error) { return migrations, nil }),
 			fx.Provide(storage.SQL, fx.Private),
 			modules.Subscriptions(func(db *sql.DB, outbox *events.Outbox) []events.Subscription {
 				e.db.Store(db)
 				e.outbox.Store(outbox)
-				return []events.Subscription{events.Subscribe(hears, events.On(wasSaid, func(ctx context.Context, word string) error {
+				return []events.Subscription{events.Subscribe(echoSubscriber, events.On(wasSaid, func(ctx context.Context, word string) error {
 					_, err := db.ExecContext(ctx, `INSERT INTO words VALUES ($1)`, word)
 					return err
 				}))}
@@ -55,13 +55,13 @@ func (e *echo) modules() []modules.Module {
 	}}
 }
 
-func (e *echo) say(ctx context.Context, word string, verdict error) error {
+func (e *echo) publish(ctx context.Context, word string, result error) error {
 	return storage.Transact(ctx, e.db.Load(), func(ctx context.Context) error {
-		return errors.Join(e.outbox.Load().Publish(ctx, wasSaid.Fact(word)), verdict)
+		return errors.Join(e.outbox.Load().Publish(ctx, wasSaid.Fact(word)), result)
 	})
 }
 
-func (e *echo) ask(t *testing.T, query string) (n int) {
+func (e *echo) queryInt(t *testing.T, query string) (n int) {
 	t.Helper()
 	require.NoError(t, e.db.Load().QueryRowContext(t.Context(), query).Scan(&n))
 	return n
@@ -79,18 +79,18 @@ func TestOnPostgres(t *testing.T) {
 			var e echo
 			n := modulestest.Start(t, mode, e.modules())
 			require.NoFileExists(t, filepath.Join(n.Dir, "echo.db"))
-			require.Equal(t, 1, e.ask(t, `SELECT count(*) WHERE 'Émile' ILIKE 'émile'`), "as in a database of holon db init")
+			require.Equal(t, 1, e.queryInt(t, `SELECT count(*) WHERE 'Émile' ILIKE 'émile'`), "as in a database of holon db init")
 			for i, word := range []string{"a", "b"} {
-				require.NoError(t, e.say(t.Context(), word, nil))
-				require.ErrorIs(t, e.say(t.Context(), "never", fs.ErrInvalid), fs.ErrInvalid)
+				require.NoError(t, e.publish(t.Context(), word, nil))
+				require.ErrorIs(t, e.publish(t.Context(), "never", fs.ErrInvalid), fs.ErrInvalid)
 				n.AwaitEvents(t)
-				require.Equal(t, i+1, e.ask(t, countWords))
+				require.Equal(t, i+1, e.queryInt(t, countWords))
 				n.Restart(t, "echo")
 			}
 			n.Stop()
 			next := modulestest.Start(t, mode, e.modules(), modulestest.Dir(n.Dir))
 			require.Equal(t, n.Database, next.Database)
-			require.Equal(t, 2, e.ask(t, countWords))
+			require.Equal(t, 2, e.queryInt(t, countWords))
 		})
 	}
 }

@@ -25,7 +25,7 @@ type unit struct {
 	dispatcher *rpc.Dispatcher
 	adapter    *adapter.Adapter
 	host       *modules.Host
-	hub        *watching.Hub
+	watchHub   *watching.Hub
 	metrics    *prometheus.Registry
 	// stop ends its modules, unless one of them has asked for that before.
 	stop func() error
@@ -39,7 +39,7 @@ func newUnit(t *testing.T, c *config, all []modules.Module, placed []string, str
 		Inlets: c.inlets,
 	}
 	p.Delivery.MinFree = 0 // the disk of a test's machine is its own business
-	for _, change := range c.delivery {
+	for _, change := range c.deliveryChanges {
 		change(&p.Delivery)
 	}
 	for _, m := range p.All {
@@ -47,7 +47,7 @@ func newUnit(t *testing.T, c *config, all []modules.Module, placed []string, str
 			continue
 		}
 		s := m.Settings()
-		if change, ok := c.settings[m.Name]; ok {
+		if change, ok := c.settingsChanges[m.Name]; ok {
 			change(s)
 		}
 		p.Settings[m.Name] = s
@@ -58,8 +58,8 @@ func newUnit(t *testing.T, c *config, all []modules.Module, placed []string, str
 
 		API *web.API `optional:"true"`
 	}
-	require.NoError(t, p.Wire(c.log, fx.Options(extra...), fx.Populate(&out, &u.dispatcher, &u.adapter, &u.host, &u.hub),
-		fx.Supply(modules.Node{Name: "test", Version: "test", Boot: "boot", DataDir: c.dir, Dir: c.dir, Server: serverAt(t, c.database)}),
+	require.NoError(t, p.Wire(c.log, fx.Options(extra...), fx.Populate(&out, &u.dispatcher, &u.adapter, &u.host, &u.watchHub),
+		fx.Supply(modules.Node{Name: "test", Version: "test", Boot: "boot", DataDir: c.dir, Dir: c.dir, Server: storageServer(t, c.database)}),
 		fx.Provide(func() prometheus.Registerer {
 			u.metrics = prometheus.NewRegistry()
 			return u.metrics
@@ -73,16 +73,16 @@ func (u *unit) start(ctx context.Context) error {
 	if err := u.host.StartModules(ctx, u.placed...); err != nil {
 		return err
 	}
-	over, stopped := make(chan struct{}), make(chan error)
+	stopCalled, stopped := make(chan struct{}), make(chan error)
 	go func() {
 		select {
-		case <-over:
+		case <-stopCalled:
 		case <-u.host.StopRequests():
 		}
 		stopped <- u.host.StopModules(context.WithoutCancel(ctx), u.placed...)
 	}()
 	u.stop = sync.OnceValue(func() error {
-		close(over)
+		close(stopCalled)
 		return <-stopped
 	})
 	return nil

@@ -34,22 +34,22 @@ func (c Constructors) IsContractInterface(t reflect.Type) bool {
 	if t == nil || t.Kind() != reflect.Interface || t.PkgPath() == "" {
 		return false
 	}
-	own := c.ClientType()
-	return own != nil && own.PkgPath() == t.PkgPath()
+	clientType := c.ClientType()
+	return clientType != nil && clientType.PkgPath() == t.PkgPath()
 }
 
 // CanProvide reports whether t is the client's type, or an interface of the contract that one of the clients implements.
 func (c Constructors) CanProvide(t reflect.Type) bool {
-	if own := c.ClientType(); own == nil || own == t {
-		return own != nil
+	if clientType := c.ClientType(); clientType == nil || clientType == t {
+		return clientType != nil
 	}
-	return c.IsContractInterface(t) && (c.ClientType().Implements(t) || c.NewClient(t, idleLink()).IsValid())
+	return c.IsContractInterface(t) && (c.ClientType().Implements(t) || c.NewClient(t, disconnectedLink()).IsValid())
 }
 
 // NewClient returns the first of the two clients that is a t, bound to a link. The result is invalid if neither is.
 func (c Constructors) NewClient(t reflect.Type, l rpc.Link) reflect.Value {
 	for _, constructor := range []any{c.Client, c.Base} {
-		if client := call(constructor, l); is(client, t) {
+		if client := construct(constructor, l); isAssignable(client, t) {
 			return client.Convert(t)
 		}
 	}
@@ -60,17 +60,19 @@ func (c Constructors) NewClient(t reflect.Type, l rpc.Link) reflect.Value {
 func (c Constructors) Provide(t reflect.Type) fx.Option {
 	signature := reflect.FuncOf([]reflect.Type{c.ClientType(), linkType}, []reflect.Type{t}, false)
 	return fx.Provide(fx.Private, reflect.MakeFunc(signature, func(in []reflect.Value) []reflect.Value {
-		if client := reflect.ValueOf(in[0].Interface()); is(client, t) {
+		if client := reflect.ValueOf(in[0].Interface()); isAssignable(client, t) {
 			return []reflect.Value{client.Convert(t)}
 		}
-		return []reflect.Value{call(c.Base, in[1].Interface().(rpc.Link)).Convert(t)}
+		return []reflect.Value{construct(c.Base, in[1].Interface().(rpc.Link)).Convert(t)}
 	}).Interface())
 }
 
-func is(v reflect.Value, t reflect.Type) bool { return v.IsValid() && v.Type().AssignableTo(t) }
+func isAssignable(v reflect.Value, t reflect.Type) bool {
+	return v.IsValid() && v.Type().AssignableTo(t)
+}
 
-// call runs a constructor that takes only a link. The result is invalid for any other, and for one that fails.
-func call(constructor any, l rpc.Link) reflect.Value {
+// construct runs a constructor that takes only a link. The result is invalid for any other, and for one that fails.
+func construct(constructor any, l rpc.Link) reflect.Value {
 	f := reflect.ValueOf(constructor)
 	if f.Kind() != reflect.Func || f.Type().NumIn() != 1 || f.Type().In(0) != linkType || f.Type().NumOut() == 0 {
 		return reflect.Value{}
@@ -82,8 +84,8 @@ func call(constructor any, l rpc.Link) reflect.Value {
 	return reflect.ValueOf(out[0].Interface())
 }
 
-// idleLink leads to no handler and to no node's metrics. A client on it is only for looking at.
-func idleLink() rpc.Link {
+// disconnectedLink leads to no handler and to no node's metrics. A client on it is only for looking at.
+func disconnectedLink() rpc.Link {
 	d, err := rpc.New(rpc.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
 	if err != nil {
 		panic(err) // the registry is empty, and all else is constant
@@ -96,39 +98,39 @@ func idleLink() rpc.Link {
 // A nil field alone proves nothing: a client may bind late, or have an optional hook. So a method that has the type of a nil field is
 // called once, with a cancelled context and on a link that leads nowhere. The methods of other clients are never called.
 func (c Constructors) UnboundMethods() (methods []string) {
-	client := call(c.Client, idleLink())
-	unset := nilFunctions(client, maxDepth)
-	if unset == nil {
+	client := construct(c.Client, disconnectedLink())
+	nilTypes := nilFunctionTypes(client, maxSearchDepth)
+	if nilTypes == nil {
 		return nil
 	}
 	for m, method := range client.Methods() {
-		if slices.ContainsFunc(unset, method.Type().ConvertibleTo) && dereferencesNil(method) {
+		if slices.ContainsFunc(nilTypes, method.Type().ConvertibleTo) && dereferencesNil(method) {
 			methods = append(methods, m.Name)
 		}
 	}
 	return methods
 }
 
-// maxDepth is how many pointers and structs deep a client's functions are looked for. It also ends cycles.
-const maxDepth = 6
+// maxSearchDepth is how many pointers and structs deep a client's functions are looked for. It also ends cycles.
+const maxSearchDepth = 6
 
-// nilFunctions returns the types of the nil functions in a value.
-func nilFunctions(v reflect.Value, depth int) (types []reflect.Type) {
+// nilFunctionTypes returns the types of the nil functions in a value.
+func nilFunctionTypes(v reflect.Value, depth int) (types []reflect.Type) {
 	switch {
 	case depth < 0:
 	case v.Kind() == reflect.Func && v.IsNil():
 		return []reflect.Type{v.Type()}
 	case v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface:
-		return nilFunctions(v.Elem(), depth-1)
+		return nilFunctionTypes(v.Elem(), depth-1)
 	case v.Kind() == reflect.Struct && v.Type() != linkType:
 		for _, field := range v.Fields() {
-			types = append(types, nilFunctions(field, depth-1)...)
+			types = append(types, nilFunctionTypes(field, depth-1)...)
 		}
 	}
 	return types
 }
 
-func dereferencesNil(method reflect.Value) (does bool) {
+func dereferencesNil(method reflect.Value) (panicked bool) {
 	t := method.Type()
 	if t.NumIn() == 0 || t.In(0) != reflect.TypeFor[context.Context]() || t.IsVariadic() {
 		return false
@@ -140,8 +142,8 @@ func dereferencesNil(method reflect.Value) (does bool) {
 		args = append(args, reflect.Zero(t.In(i)))
 	}
 	defer func() {
-		err, is := recover().(runtime.Error)
-		does = is && strings.Contains(err.Error(), "nil pointer")
+		err, isRuntimeError := recover().(runtime.Error)
+		panicked = isRuntimeError && strings.Contains(err.Error(), "nil pointer")
 	}()
 	method.Call(args)
 	return false

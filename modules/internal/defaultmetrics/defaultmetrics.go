@@ -10,9 +10,9 @@ import (
 )
 
 var (
-	original = prometheus.DefaultRegisterer
-	// constructing keeps constructors from reading prometheus.DefaultRegisterer while it is replaced.
-	constructing sync.RWMutex
+	originalRegisterer = prometheus.DefaultRegisterer
+	// registererMu keeps constructors from reading prometheus.DefaultRegisterer while it is replaced.
+	registererMu sync.RWMutex
 )
 
 // Construct calls wire, which runs constructors. If one of them panics because a collector is registered already, Construct wraps
@@ -20,58 +20,58 @@ var (
 //
 // The wrapper comes no sooner because programs may assert that the default is a *prometheus.Registry. Calls must not be nested.
 func Construct(wire func() error) error {
-	again, err := attempt(wire)
-	if !again {
+	retry, err := tryWire(wire)
+	if !retry {
 		return err
 	}
-	constructing.Lock()
-	if r, ok := original.(*prometheus.Registry); ok && prometheus.DefaultRegisterer == original {
-		prometheus.DefaultRegisterer = &replacing{Registry: r}
+	registererMu.Lock()
+	if r, ok := originalRegisterer.(*prometheus.Registry); ok && prometheus.DefaultRegisterer == originalRegisterer {
+		prometheus.DefaultRegisterer = &replacingRegistry{Registry: r}
 	}
-	constructing.Unlock()
-	constructing.RLock()
-	defer constructing.RUnlock()
+	registererMu.Unlock()
+	registererMu.RLock()
+	defer registererMu.RUnlock()
 	return wire()
 }
 
-// attempt reports whether wire has failed in a way that the wrapper may prevent. fx returns a panic as an error if it is told to.
-func attempt(wire func() error) (again bool, err error) {
-	constructing.RLock()
-	defer constructing.RUnlock()
-	if prometheus.DefaultRegisterer != original { // it is wrapped, or the program has set its own
+// tryWire reports whether wire has failed in a way that the wrapper may prevent. fx returns a panic as an error if it is told to.
+func tryWire(wire func() error) (retry bool, err error) {
+	registererMu.RLock()
+	defer registererMu.RUnlock()
+	if prometheus.DefaultRegisterer != originalRegisterer { // it is wrapped, or the program has set its own
 		return false, wire()
 	}
 	defer func() {
 		if r := recover(); r != nil {
-			if again = isRepeat(r); !again {
+			if retry = isAlreadyRegistered(r); !retry {
 				panic(r)
 			}
 		}
 	}()
 	err = wire()
 	recovered, _ := errors.AsType[dig.PanicError](err)
-	return isRepeat(recovered.Panic), err
+	return isAlreadyRegistered(recovered.Panic), err
 }
 
-func isRepeat(panicked any) bool {
-	_, is := panicked.(prometheus.AlreadyRegisteredError)
-	return is
+func isAlreadyRegistered(panicValue any) bool {
+	_, ok := panicValue.(prometheus.AlreadyRegisteredError)
+	return ok
 }
 
-// replacing leaves Register as it is: its callers may go on with the existing collector, and then all of them share that one.
-type replacing struct {
+// replacingRegistry leaves Register as it is: its callers may go on with the existing collector, and then all of them share that one.
+type replacingRegistry struct {
 	*prometheus.Registry
 
 	mu sync.Mutex
 }
 
-func (r *replacing) MustRegister(all ...prometheus.Collector) {
+func (r *replacingRegistry) MustRegister(collectors ...prometheus.Collector) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, c := range all {
+	for _, c := range collectors {
 		err := r.Register(c)
-		if again, ok := errors.AsType[prometheus.AlreadyRegisteredError](err); ok {
-			r.Unregister(again.ExistingCollector)
+		if existing, ok := errors.AsType[prometheus.AlreadyRegisteredError](err); ok {
+			r.Unregister(existing.ExistingCollector)
 			err = r.Register(c)
 		}
 		if err != nil {

@@ -38,20 +38,20 @@ func hookMethod(in broker.Inlet) contract.Method[hookRequest, struct{}] {
 
 // hook verifies and stores the requests of one inlet, on a node of its module.
 type hook struct {
-	*feed
+	*writer
 
 	verify broker.Verifier
 	// unverifiedLog limits the log to one line a minute.
 	unverifiedLog rate.Sometimes
 
-	// writing is full while a group is written. Requests that come meanwhile join the group next.
-	writing chan struct{}
-	mu      sync.Mutex
-	next    *group
+	// writeLock is full while a group is written. Requests that come meanwhile join the group next.
+	writeLock chan struct{}
+	mu        sync.Mutex
+	nextGroup *writeGroup
 }
 
-// group is the requests that share a transaction. The first of them writes it.
-type group struct {
+// writeGroup is the requests that share a transaction. The first of them writes it.
+type writeGroup struct {
 	arrivals []*events.Arrival
 	// done is closed when err is set.
 	done chan struct{}
@@ -65,10 +65,10 @@ func (h *hook) handle(ctx context.Context, req hookRequest) (none struct{}, err 
 	}
 	m, err := h.verify(header, req.Body)
 	if status.CodeOf(err) == status.Unavailable {
-		if h.block("requests cannot be checked: " + err.Error()) {
+		if h.markBlocked("requests cannot be checked: " + err.Error()) {
 			h.log.WarnContext(ctx, "the inlet cannot check requests, and takes none", "err", err)
 		}
-		return none, notNow(h.Name)
+		return none, errTryAgain(h.Name)
 	}
 	if err != nil {
 		total := h.unverified.Add(1)
@@ -77,34 +77,34 @@ func (h *hook) handle(ctx context.Context, req hookRequest) (none struct{}, err 
 		})
 		return none, status.New(status.Unauthenticated, "hook_unverified", "%s", err)
 	}
-	arrivals := h.read([]broker.Message{m})
+	arrivals := h.convertBatch([]broker.Message{m})
 	if len(arrivals) == 0 {
 		return none, nil
 	}
-	err = h.writeShared(ctx, arrivals)
+	err = h.writeInGroup(ctx, arrivals)
 	if err != nil && status.CodeOf(err) != status.StorageFull && status.CodeOf(err) != status.Unavailable {
-		return none, notNow(h.Name) // the inlet's state and the log have the reason
+		return none, errTryAgain(h.Name) // the inlet's state and the log have the reason
 	}
 	return none, err
 }
 
-// notNow is the error that makes a sender try again.
-func notNow(inlet string) error {
+// errTryAgain is the error that makes a sender try again.
+func errTryAgain(inlet string) error {
 	return status.New(status.Unavailable, "inlet_unavailable", "inlet %s cannot store the message now: send it again", inlet).
 		With(status.DetailRetryAfter, "5")
 }
 
-// writeShared writes arrivals together with those of concurrent requests.
-func (h *hook) writeShared(ctx context.Context, arrivals []*events.Arrival) error {
+// writeInGroup writes arrivals together with those of concurrent requests.
+func (h *hook) writeInGroup(ctx context.Context, arrivals []*events.Arrival) error {
 	h.mu.Lock()
-	first := h.next == nil
-	if first {
-		h.next = &group{done: make(chan struct{})}
+	isLeader := h.nextGroup == nil
+	if isLeader {
+		h.nextGroup = &writeGroup{done: make(chan struct{})}
 	}
-	g := h.next
+	g := h.nextGroup
 	g.arrivals = append(g.arrivals, arrivals...)
 	h.mu.Unlock()
-	if !first {
+	if !isLeader {
 		select {
 		case <-g.done:
 			return g.err
@@ -112,19 +112,19 @@ func (h *hook) writeShared(ctx context.Context, arrivals []*events.Arrival) erro
 			return ctx.Err()
 		}
 	}
-	h.writing <- struct{}{}
-	defer func() { <-h.writing }()
+	h.writeLock <- struct{}{}
+	defer func() { <-h.writeLock }()
 	defer close(g.done)
 	h.mu.Lock()
-	h.next = nil
+	h.nextGroup = nil
 	h.mu.Unlock()
-	g.err = notNow(h.Name) // for the others, if the write panics
+	g.err = errTryAgain(h.Name) // for the others, if the write panics
 	_, g.err = h.write(context.WithoutCancel(ctx), g.arrivals)
 	return g.err
 }
 
-// maxHookBody has room for the largest payload in base64, with its attributes.
-const maxHookBody = 512 << 10
+// maxHookBodyBytes has room for the largest payload in base64, with its attributes.
+const maxHookBodyBytes = 512 << 10
 
 func hookPath(inlet string) string { return "/hooks/" + inlet }
 
@@ -152,21 +152,21 @@ func HookSurface(link rpc.Link, in broker.Inlet) web.Surface {
 		Summary: "Send a message to the inlet " + in.Name,
 		About: "Takes a CloudEvent or plain JSON. The request must prove its sender (" + in.Hook.String() + "). " +
 			"202 says that the message is stored; one with a known id has no further effect. After 429, 503 or 507, send it again.",
-		Codes: []status.Code{status.Unauthenticated, status.StorageFull}, MaxBody: maxHookBody, Lenient: true,
+		Codes: []status.Code{status.Unauthenticated, status.StorageFull}, MaxBody: maxHookBodyBytes, Lenient: true,
 	}
 	return web.Surface{Module: in.Module, Routes: func(a *web.API) {
 		web.Add(a, route, func(ctx context.Context, req *hookInput) (*struct{}, error) {
 			_, err := call(ctx, hookRequest{Header: req.header, Body: bytes.Clone(req.RawBody)}) // huma reuses its buffer
 			if err != nil {
-				return nil, forSender(in, err)
+				return nil, senderError(in, err)
 			}
 			return nil, nil
 		})
 	}}
 }
 
-// forSender makes 503 of every failure that a retry may mend: senders give up on other statuses, and a retry is always safe.
-func forSender(in broker.Inlet, err error) error {
+// senderError makes 503 of every failure that a retry may mend: senders give up on other statuses, and a retry is always safe.
+func senderError(in broker.Inlet, err error) error {
 	switch e := status.From(err); {
 	case e.Name() == "module_incompatible":
 		return status.New(status.Unavailable, "inlet_unavailable", "no node of module %s has the inlet %s", in.Module, in.Name).
@@ -175,6 +175,6 @@ func forSender(in broker.Inlet, err error) error {
 	case e.Code == status.Unauthenticated, e.Code == status.StorageFull, e.Code == status.Unavailable, e.Code == status.Canceled:
 		return err
 	default:
-		return notNow(in.Name)
+		return errTryAgain(in.Name)
 	}
 }

@@ -22,10 +22,10 @@ type Hub struct {
 	// inlets are sorted by name.
 	inlets   []*inlet
 	draining atomic.Bool
-	// placed are the modules whose inlets are reported; nil for all.
-	placed atomic.Pointer[[]string]
-	// changed wakes the receivers when draining changes.
-	changed wake.Signal
+	// placedModules are the modules whose inlets are reported; nil for all.
+	placedModules atomic.Pointer[[]string]
+	// drainingChanged wakes the receivers when draining changes.
+	drainingChanged wake.Signal
 }
 
 // NewHub takes the inlets of all modules.
@@ -33,7 +33,7 @@ func NewHub(configured []broker.Inlet, metrics prometheus.Registerer) (*Hub, err
 	h := new(Hub)
 	for _, c := range configured {
 		in := &inlet{Inlet: c}
-		in.set(paused, notRunning)
+		in.setState(statePaused, reasonNotRunning)
 		h.inlets = append(h.inlets, in)
 	}
 	slices.SortFunc(h.inlets, func(a, b *inlet) int { return strings.Compare(a.Name, b.Name) })
@@ -44,22 +44,22 @@ func NewHub(configured []broker.Inlet, metrics prometheus.Registerer) (*Hub, err
 }
 
 // SetPlacedModules reports the inlets of these modules from now on.
-func (h *Hub) SetPlacedModules(placed []string) { h.placed.Store(&placed) }
+func (h *Hub) SetPlacedModules(placed []string) { h.placedModules.Store(&placed) }
 
-func (h *Hub) shown() []*inlet {
-	placed := h.placed.Load()
+func (h *Hub) placedInlets() []*inlet {
+	placed := h.placedModules.Load()
 	return slices.DeleteFunc(slices.Clone(h.inlets), func(in *inlet) bool { return placed != nil && !slices.Contains(*placed, in.Module) })
 }
 
 // SetDraining pauses the receivers, or resumes them. Hooks go on, like all requests to a draining node.
 func (h *Hub) SetDraining(on bool) {
 	h.draining.Store(on)
-	h.changed.Send()
+	h.drainingChanged.Send()
 }
 
 // States describes the inlets, sorted by name.
 func (h *Hub) States() (states []State) {
-	for _, in := range h.shown() {
+	for _, in := range h.placedInlets() {
 		states = append(states, in.state())
 	}
 	return states
@@ -83,7 +83,7 @@ func (collector) Describe(ch chan<- *prometheus.Desc) {
 
 // Collect is that of prometheus.Collector.
 func (c collector) Collect(ch chan<- prometheus.Metric) {
-	for _, in := range c.hub.shown() {
+	for _, in := range c.hub.placedInlets() {
 		s := in.state()
 		counts := map[string]int64{"stored": s.Stored, "repeated": s.Repeated, "parked": s.Parked, "ignored": s.Ignored}
 		if in.Hook != nil {
@@ -92,10 +92,10 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		for result, n := range counts {
 			ch <- prometheus.MustNewConstMetric(messagesDesc, prometheus.CounterValue, float64(n), s.Name, result)
 		}
-		var fails float64
-		if s.State == failing {
-			fails = 1
+		var isFailing float64
+		if s.State == stateFailing {
+			isFailing = 1
 		}
-		ch <- prometheus.MustNewConstMetric(failingDesc, prometheus.GaugeValue, fails, s.Name)
+		ch <- prometheus.MustNewConstMetric(failingDesc, prometheus.GaugeValue, isFailing, s.Name)
 	}
 }

@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// steadyAfter is how long a connection must last to reset the backoff.
-	steadyAfter = 5 * time.Second
-	// leaderEvery is how often a receiver looks whether it is its node's turn.
-	leaderEvery = 100 * time.Millisecond
+	// stableConnectionAge is how long a connection must last to reset the backoff.
+	stableConnectionAge = 5 * time.Second
+	// leaderPollInterval is how often a receiver looks whether it is its node's turn.
+	leaderPollInterval = 100 * time.Millisecond
 )
 
 var (
@@ -28,7 +28,7 @@ var (
 
 // receiver keeps a broker.Receiver running while it is this node's turn.
 type receiver struct {
-	*feed
+	*writer
 
 	hub    *Hub
 	client broker.Receiver
@@ -39,101 +39,101 @@ type receiver struct {
 }
 
 func (r *receiver) run(ctx context.Context) {
-	var leader <-chan time.Time
+	var leaderPoll <-chan time.Time
 	if !r.client.Shared() {
-		leader = time.Tick(leaderEvery)
+		leaderPoll = time.Tick(leaderPollInterval)
 	}
-	// end is nil while nothing is received.
-	var end context.CancelFunc
-	var turn sync.WaitGroup
-	defer turn.Wait()
+	// stopReceiving is nil while nothing is received.
+	var stopReceiving context.CancelFunc
+	var receiveLoop sync.WaitGroup
+	defer receiveLoop.Wait()
 	for {
-		changed := r.hub.changed.Next()
-		switch state, reason := r.idle(); {
-		case state == "" && end == nil:
-			r.set(connecting, "")
-			end = r.begin(ctx, &turn)
+		changed := r.hub.drainingChanged.Next()
+		switch state, reason := r.idleState(); {
+		case state == "" && stopReceiving == nil:
+			r.setState(stateConnecting, "")
+			stopReceiving = r.startReceiving(ctx, &receiveLoop)
 		case state != "":
-			if end != nil {
-				end()
-				turn.Wait()
-				end = nil
+			if stopReceiving != nil {
+				stopReceiving()
+				receiveLoop.Wait()
+				stopReceiving = nil
 			}
 			if ctx.Err() == nil { // else the state may be that of the next run
-				r.set(state, reason)
+				r.setState(state, reason)
 			}
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-changed:
-		case <-leader:
+		case <-leaderPoll:
 		}
 	}
 }
 
-// idle returns the state and the reason if this node must not receive now, and empty texts if it may.
-func (r *receiver) idle() (state, reason string) {
+// idleState returns the state and the reason if this node must not receive now, and empty texts if it may.
+func (r *receiver) idleState() (state, reason string) {
 	switch {
 	case r.hub.draining.Load():
-		return paused, "this node is draining (holon undrain)"
+		return statePaused, "this node is draining (holon undrain)"
 	case !r.client.Shared() && !r.outbox.Reads(r.Name):
-		return standby, "only one replica of the module receives, and it is not this one"
+		return stateStandby, "only one replica of the module receives, and it is not this one"
 	}
 	return "", ""
 }
 
-// begin calls Receive again and again, until ctx ends or the function that it returns is called.
-func (r *receiver) begin(ctx context.Context, turn *sync.WaitGroup) context.CancelFunc {
-	ctx, end := context.WithCancel(ctx)
-	turn.Go(func() {
+// startReceiving calls Receive again and again, until ctx ends or the function that it returns is called.
+func (r *receiver) startReceiving(ctx context.Context, receiveLoop *sync.WaitGroup) context.CancelFunc {
+	ctx, cancel := context.WithCancel(ctx)
+	receiveLoop.Go(func() {
 		for ctx.Err() == nil {
-			err := r.connect(ctx)
+			err := r.runConnection(ctx)
 			if ctx.Err() != nil {
 				return
 			}
-			r.set(failing, err.Error())
+			r.setState(stateFailing, err.Error())
 			if r.failures == 0 {
 				r.failingSince = time.Now()
-				r.log.Warn("the inlet cannot receive, and keeps trying", "from", r.from(), "err", err)
+				r.log.Warn("the inlet cannot receive, and keeps trying", "from", r.describeSource(), "err", err)
 			}
 			r.failures++
 			_ = wake.Sleep(ctx, reconnectBackoff.Delay(r.failures-1)) // the loop checks ctx
 		}
 	})
-	return end
+	return cancel
 }
 
-// connect calls Receive once, and returns why it has ended.
-func (r *receiver) connect(ctx context.Context) error {
+// runConnection calls Receive once, and returns why it has ended.
+func (r *receiver) runConnection(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	s := &sink{feed: r.feed, life: ctx, connected: make(chan struct{}, 1)}
+	s := &sink{writer: r.writer, receiveCtx: ctx, connected: make(chan struct{}, 1)}
 	ended := make(chan error, 1)
-	go func() { ended <- r.receive(ctx, s) }()
-	var steady <-chan time.Time
+	go func() { ended <- r.callReceive(ctx, s) }()
+	var stable <-chan time.Time
 	for {
 		select {
 		case err := <-ended:
 			return err
 		case <-s.connected:
 			if ctx.Err() == nil {
-				r.set(receiving, "")
+				r.setState(stateReceiving, "")
 			}
-			if steady == nil {
-				steady = time.After(steadyAfter)
+			if stable == nil {
+				stable = time.After(stableConnectionAge)
 			}
-		case <-steady:
+		case <-stable:
 			if r.failures > 0 {
-				r.log.Info("the inlet receives again", "after", (time.Since(r.failingSince) - steadyAfter).Round(time.Millisecond))
+				r.log.Info("the inlet receives again", "after", (time.Since(r.failingSince) - stableConnectionAge).Round(time.Millisecond))
 			}
 			r.failures = 0
 		}
 	}
 }
 
-// receive never returns nil.
-func (r *receiver) receive(ctx context.Context, s *sink) (err error) {
+// callReceive never returns nil.
+func (r *receiver) callReceive(ctx context.Context, s *sink) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			if err = fmt.Errorf("the broker's client panicked: %v", p); r.failures == 0 {
@@ -149,10 +149,10 @@ func (r *receiver) receive(ctx context.Context, s *sink) (err error) {
 
 // sink is the broker.Sink of one call of Receive.
 type sink struct {
-	feed *feed
-	// life is the context of that call.
-	life      context.Context
-	connected chan struct{}
+	writer *writer
+	// receiveCtx is the context of that call.
+	receiveCtx context.Context
+	connected  chan struct{}
 }
 
 // Connected is that of broker.Sink.
@@ -160,16 +160,16 @@ func (s *sink) Connected() { wake.Notify(s.connected) }
 
 // Store is that of broker.Sink. It also gives up when Receive has to return, whatever context the client passes.
 func (s *sink) Store(ctx context.Context, batch []broker.Message) error {
-	if err := s.life.Err(); err != nil {
+	if err := s.receiveCtx.Err(); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(s.life, cancel)()
-	left := s.feed.read(batch)
+	defer context.AfterFunc(s.receiveCtx, cancel)()
+	remaining := s.writer.convertBatch(batch)
 	for failures := 0; ; failures++ {
 		var err error
-		if left, err = s.feed.write(ctx, left); err == nil {
+		if remaining, err = s.writer.write(ctx, remaining); err == nil {
 			return nil
 		}
 		if err := wake.Sleep(ctx, writeBackoff.Delay(failures)); err != nil {

@@ -47,17 +47,17 @@ func (h *Hub) NewRun(p RunParams) (*Run, error) {
 		if in.Module != r.Module() {
 			continue
 		}
-		reader, err := newReader(in.Inlet, p.Topics, p.Subscribers)
+		conv, err := newConverter(in.Inlet, p.Topics, p.Subscribers)
 		if err != nil {
 			return nil, err
 		}
 		env := p.Env
 		env.Name, env.Log = in.Name, env.Log.With("inlet", in.Name)
-		f := &feed{inlet: in, reader: reader, outbox: p.Outbox, store: p.Store, env: env, log: env.Log, parkedLog: rate.Sometimes{Interval: time.Minute}}
+		w := &writer{inlet: in, converter: conv, outbox: p.Outbox, store: p.Store, env: env, log: env.Log, parkedLog: rate.Sometimes{Interval: time.Minute}}
 		if in.Hook != nil {
-			r.hooks = append(r.hooks, &hook{feed: f, unverifiedLog: rate.Sometimes{Interval: time.Minute}, writing: make(chan struct{}, 1)})
+			r.hooks = append(r.hooks, &hook{writer: w, unverifiedLog: rate.Sometimes{Interval: time.Minute}, writeLock: make(chan struct{}, 1)})
 		} else {
-			r.receivers = append(r.receivers, &receiver{feed: f, hub: h})
+			r.receivers = append(r.receivers, &receiver{writer: w, hub: h})
 		}
 	}
 	return r, nil
@@ -102,7 +102,7 @@ func (r *Run) Start() {
 		r.running.Go(func() { rec.run(ctx) })
 	}
 	for _, h := range r.hooks {
-		h.set(receiving, "")
+		h.setState(stateReceiving, "")
 	}
 }
 
@@ -124,9 +124,9 @@ func (r *Run) Stop() {
 		r.params.Env.Log.Warn("the module stops although an inlet has not closed its connection", "waited", stopTimeout)
 	}
 	for _, rec := range r.receivers {
-		rec.set(paused, notRunning)
+		rec.setState(statePaused, reasonNotRunning)
 	}
 	for _, h := range r.hooks {
-		h.set(paused, notRunning)
+		h.setState(statePaused, reasonNotRunning)
 	}
 }

@@ -18,8 +18,8 @@ import (
 
 func TestADeadOutletStopsNoWrite(t *testing.T) {
 	t.Parallel()
-	s := onFiles(t)
-	s.broker.fails(errAway)
+	s := onSQLite(t)
+	s.broker.failWith(errBrokerDown)
 	small := func(p *modules.Placement) {
 		if p.Delivery.MaxBacklog = 3; len(p.Outlets) > 0 {
 			p.Outlets[0].Topics = []string{returned.Name}
@@ -27,7 +27,7 @@ func TestADeadOutletStopsNoWrite(t *testing.T) {
 	}
 	n := s.start(t, small)
 	for i := range int64(10) {
-		require.NoError(t, n.announce(returned.Fact(sale{"a", i})))
+		require.NoError(t, n.publish(returned.Fact(sale{"a", i})))
 	}
 	n.stop()
 
@@ -35,7 +35,7 @@ func TestADeadOutletStopsNoWrite(t *testing.T) {
 	await(t, func() bool {
 		return strings.Contains(n.log.String(), "gone for good: holon events drop --subscriber outlet.far")
 	})
-	require.NoError(t, n.announce(audited.Fact(sale{"a", 10})), "nor does one that was removed")
+	require.NoError(t, n.publish(audited.Fact(sale{"a", 10})), "nor does one that was removed")
 	n.stop()
 
 	n = s.start(t, small)
@@ -43,8 +43,8 @@ func TestADeadOutletStopsNoWrite(t *testing.T) {
 	n.sell("b", 1, 3)
 	_, err := n.Events().Retry(t.Context(), events.Filter{}) // which counts
 	require.NoError(t, err)
-	require.ErrorContains(t, n.announce(sold.Fact(sale{"b", 4})), "3 of its deliveries are waiting", "the limit holds for other subscribers")
-	replayed, _, err := n.Events().Replay(t.Context(), events.Filter{Subscriber: far})
+	require.ErrorContains(t, n.publish(sold.Fact(sale{"b", 4})), "3 of its deliveries are waiting", "the limit holds for other subscribers")
+	replayed, _, err := n.Events().Replay(t.Context(), events.Filter{Subscriber: farOutlet})
 	require.NoError(t, err)
 	require.Equal(t, 10, replayed)
 }
@@ -61,15 +61,15 @@ func (n *node) replayHint() events.Filter {
 
 func TestTheOldestAreDroppedAndAReplayBringsThemBack(t *testing.T) {
 	testenv.SkipIfShort(t)
-	onBoth(t, func(t *testing.T, s *site) {
+	onBothEngines(t, func(t *testing.T, s *shopFixture) {
 		const total, limit = 700, 100 // more than one piece is dropped
-		s.broker.failsFor(map[string]error{"parked": events.Permanent(errors.New("no"))})
+		s.broker.failKeys(map[string]error{"parked": events.Permanent(errors.New("no"))})
 		n := s.start(t)
 		n.sell("parked", 1, 1)
-		n.settled(far)
-		s.broker.fails(errAway)
+		n.awaitDelivered(farOutlet)
+		s.broker.failWith(errBrokerDown)
 		for first := int64(1); first <= total; first += 100 {
-			require.NoError(t, n.announce(sales(first, first+99)...))
+			require.NoError(t, n.publish(sales(first, first+99)...))
 		}
 		n.stop()
 
@@ -77,34 +77,34 @@ func TestTheOldestAreDroppedAndAReplayBringsThemBack(t *testing.T) {
 		n = s.start(t, limited)
 		hint := n.replayHint()
 		require.NotContains(t, n.log.String(), "are lost")
-		require.Equal(t, []int{limit, 0}, []int{n.backlog(far).Open, n.backlog(far).Parked})
-		require.EqualValues(t, total+1-limit, n.line().Dropped)
-		require.Equal(t, hint.Since, n.line().DroppedSince.Truncate(time.Second))
-		require.InDelta(t, total+1-limit, n.counter("holon_outlet_dropped_total"), 0)
-		require.Equal(t, map[events.State]int{events.Dropped: total + 1 - limit, events.Waiting: limit}, n.states())
+		require.Equal(t, []int{limit, 0}, []int{n.backlog(farOutlet).Open, n.backlog(farOutlet).Parked})
+		require.EqualValues(t, total+1-limit, n.relayState().Dropped)
+		require.Equal(t, hint.Since, n.relayState().DroppedSince.Truncate(time.Second))
+		require.InDelta(t, total+1-limit, n.counterValue("holon_outlet_dropped_total"), 0)
+		require.Equal(t, map[events.State]int{events.Dropped: total + 1 - limit, events.Waiting: limit}, n.countByState())
 		require.Empty(t, n.entries(events.Delivered))
 		if s.database != "" {
-			require.Zero(t, n.number(`SELECT n FROM desk_changes`), "no other line has read anew")
+			require.Zero(t, n.queryInt(`SELECT n FROM desk_changes`), "no other line has read anew")
 		}
 
-		s.broker.answers(nil)
+		s.broker.respondWith(nil)
 		n.ResumeRelays() // which ends the rest
-		n.settled(far)
-		require.Equal(t, span(total-limit+1, total), slices.Sorted(slices.Values(s.broker.versions(""))), "the newest were kept")
+		n.awaitDelivered(farOutlet)
+		require.Equal(t, numbersBetween(total-limit+1, total), slices.Sorted(slices.Values(s.broker.versions(""))), "the newest were kept")
 
 		replayed, _, err := n.Events().Replay(t.Context(), hint)
 		require.NoError(t, err)
 		require.Equal(t, total+1, replayed)
-		n.settled(far)
+		n.awaitDelivered(farOutlet)
 		require.Len(t, s.broker.events(), limit+total+1)
-		require.Zero(t, n.line().Dropped)
-		require.Equal(t, map[events.State]int{events.Delivered: total + 1}, n.states())
+		require.Zero(t, n.relayState().Dropped)
+		require.Equal(t, map[events.State]int{events.Delivered: total + 1}, n.countByState())
 	})
 }
 
-// states counts the outlet's entries by state.
-func (n *node) states() map[events.State]int {
-	list, err := n.Events().List(n.t.Context(), events.Filter{Subscriber: far})
+// countByState counts the outlet's entries by state.
+func (n *node) countByState() map[events.State]int {
+	list, err := n.Events().List(n.t.Context(), events.Filter{Subscriber: farOutlet})
 	require.NoError(n.t, err)
 	states := make(map[events.State]int)
 	for _, e := range list {
@@ -115,8 +115,8 @@ func (n *node) states() map[events.State]int {
 
 func TestDroppedEventsThatAreTooOldAreReportedAsLost(t *testing.T) {
 	t.Parallel()
-	s := onFiles(t)
-	s.broker.fails(errAway)
+	s := onSQLite(t)
+	s.broker.failWith(errBrokerDown)
 	n := s.start(t)
 	n.sell("a", 1, 3)
 	n.stop()
@@ -128,24 +128,24 @@ func TestDroppedEventsThatAreTooOldAreReportedAsLost(t *testing.T) {
 
 func TestAReplayIsNotDropped(t *testing.T) {
 	t.Parallel()
-	s := onFiles(t)
+	s := onSQLite(t)
 	n := s.start(t)
 	n.sell("a", 1, 10)
-	n.settled(far)
-	s.broker.fails(errAway)
-	_, _, err := n.Events().Replay(t.Context(), events.Filter{Subscriber: far})
+	n.awaitDelivered(farOutlet)
+	s.broker.failWith(errBrokerDown)
+	_, _, err := n.Events().Replay(t.Context(), events.Filter{Subscriber: farOutlet})
 	require.NoError(t, err)
 	n.sell("a", 11, 15)
 	n.stop()
 
 	n = s.start(t, func(p *modules.Placement) { p.Outlets[0].MaxBacklog = 3 })
 	n.replayHint()
-	s.broker.answers(nil)
-	n.settled(far)
-	require.Equal(t, slices.Concat(span(1, 10), span(1, 10), span(13, 15)), s.broker.versions("a"))
+	s.broker.respondWith(nil)
+	n.awaitDelivered(farOutlet)
+	require.Equal(t, slices.Concat(numbersBetween(1, 10), numbersBetween(1, 10), numbersBetween(13, 15)), s.broker.versions("a"))
 }
 
-func (n *node) counter(name string) float64 {
+func (n *node) counterValue(name string) float64 {
 	families, err := n.metrics.Gather()
 	require.NoError(n.t, err)
 	for _, f := range families {
@@ -159,16 +159,16 @@ func (n *node) counter(name string) float64 {
 func TestASubscriberFindsItsEventsAmongThoseOfADeadOutlet(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	s := onFiles(t)
-	s.broker.fails(errAway)
+	s := onSQLite(t)
+	s.broker.failWith(errBrokerDown)
 	returns := func(p *modules.Placement) { p.Outlets[0].Topics = []string{returned.Name} }
 	n := s.start(t, returns)
 	n.PauseRelays()
 	for i := range int64(2) {
-		require.NoError(t, n.announce(slices.Repeat([]contract.Fact{returned.Fact(sale{"b", 1})}, 2100)...)) // two pages
+		require.NoError(t, n.publish(slices.Repeat([]contract.Fact{returned.Fact(sale{"b", 1})}, 2100)...)) // two pages
 		n.sell("a", i, i)
 	}
 	n.stop()
-	s.start(t, returns).settled(books.Name)
+	s.start(t, returns).awaitDelivered(books.Name)
 	require.EqualValues(t, 2, s.booked.Load())
 }

@@ -12,9 +12,9 @@ import (
 // BenchmarkBesideADeadOutlet measures a module and its other subscriber while an outlet has no backlog, and while it has a large one.
 func BenchmarkBesideADeadOutlet(b *testing.B) {
 	const backlog, step = 300_000, 1000
-	for name, place := range map[string]func(testing.TB) *site{"files": onFiles, "server": onServer} {
+	for name, place := range map[string]func(testing.TB) *shopFixture{"files": onSQLite, "server": onPostgres} {
 		s := place(b)
-		s.broker.fails(errAway)
+		s.broker.failWith(errBrokerDown)
 		measure := func(when string, changes ...func(*modules.Placement)) {
 			b.Run(name+"/"+when, func(b *testing.B) {
 				for b.Loop() {
@@ -25,9 +25,9 @@ func BenchmarkBesideADeadOutlet(b *testing.B) {
 		measure("empty")
 		n := s.start(b)
 		for first := int64(1); first <= backlog; first += step {
-			require.NoError(b, n.announce(sales(first, first+step-1)...))
+			require.NoError(b, n.publish(sales(first, first+step-1)...))
 		}
-		n.settled(books.Name)
+		n.awaitDelivered(books.Name)
 		n.stop()
 		measure("backlog")
 		measure("dropping", func(p *modules.Placement) { p.Outlets[0].MaxBacklog = backlog - 50_000 })
@@ -35,7 +35,7 @@ func BenchmarkBesideADeadOutlet(b *testing.B) {
 }
 
 // measure starts a node, and announces one event after the other for a while.
-func (s *site) measure(b *testing.B, changes ...func(*modules.Placement)) {
+func (s *shopFixture) measure(b *testing.B, changes ...func(*modules.Placement)) {
 	const during = 8 * time.Second // two counts of the backlog
 	booked := s.booked.Load()
 	n := s.start(b, changes...)
@@ -49,10 +49,10 @@ func (s *site) measure(b *testing.B, changes ...func(*modules.Placement)) {
 	for began = time.Now(); time.Since(began) < during; {
 		writes++
 		one := time.Now()
-		require.NoError(b, n.announce(sales(writes, writes)...))
+		require.NoError(b, n.publish(sales(writes, writes)...))
 		slowest, behind = max(slowest, time.Since(one)), max(behind, booked+1+writes-s.booked.Load())
 	}
-	n.settled(books.Name)
+	n.awaitDelivered(books.Name)
 	b.ReportMetric(float64(writes)/during.Seconds(), "writes/s")
 	b.ReportMetric(float64(slowest.Milliseconds()), "ms-slowest-write")
 	b.ReportMetric(float64(behind), "most-behind")

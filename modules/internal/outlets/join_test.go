@@ -22,32 +22,32 @@ func nextMillisecond(t *testing.T) {
 }
 
 func TestAnOutletGetsEventsFromItsFirstStartOn(t *testing.T) {
-	onBoth(t, func(t *testing.T, s *site) {
+	onBothEngines(t, func(t *testing.T, s *shopFixture) {
 		run := func(number int64, changes ...func(*modules.Placement)) {
 			nextMillisecond(t)
 			n := s.start(t, changes...)
-			require.NoError(t, n.announce(sold.Fact(sale{"a", number}), returned.Fact(sale{"b", number})))
-			n.settled(far)
+			require.NoError(t, n.publish(sold.Fact(sale{"a", number}), returned.Fact(sale{"b", number})))
+			n.awaitDelivered(farOutlet)
 			n.stop()
 		}
 		run(1, withoutOutlet)
 		run(2)
 		run(3, withoutOutlet)
 		run(4, func(p *modules.Placement) { p.Outlets[0].Topics = []string{returned.Name, sold.Name} })
-		require.Equal(t, span(2, 4), s.broker.versions("a"), "a short absence loses nothing")
-		require.Equal(t, span(4, 4), s.broker.versions("b"), "a topic that is added begins then")
+		require.Equal(t, numbersBetween(2, 4), s.broker.versions("a"), "a short absence loses nothing")
+		require.Equal(t, numbersBetween(4, 4), s.broker.versions("b"), "a topic that is added begins then")
 	})
 }
 
 func TestReplicasGetTheOutletOneAfterTheOther(t *testing.T) {
 	t.Parallel()
-	s := onServer(t)
+	s := onPostgres(t)
 	old := s.start(t, withoutOutlet)
 	old.sell("before", 1, 1)
 	nextMillisecond(t)
 	first := s.start(t)
 	await(t, func() bool { return strings.Contains(first.log.String(), "a replica lacks an outlet") })
-	require.Contains(t, first.line().Reason, "only 1 of the 2 replicas of module shop have this outlet")
+	require.Contains(t, first.relayState().Reason, "only 1 of the 2 replicas of module shop have this outlet")
 	second := s.start(t) // before the old one leaves, so no start catches up with what that announces
 
 	const keys = 20
@@ -67,7 +67,7 @@ func TestReplicasGetTheOutletOneAfterTheOther(t *testing.T) {
 	require.Empty(t, s.broker.events(), "events would overtake those of the old replica")
 	old.stop()
 
-	ctx, enough := context.WithCancel(t.Context())
+	ctx, cancel := context.WithCancel(t.Context())
 	var selling sync.WaitGroup
 	selling.Go(func() { // also during the catch-up
 		for ctx.Err() == nil {
@@ -75,9 +75,9 @@ func TestReplicasGetTheOutletOneAfterTheOther(t *testing.T) {
 		}
 	})
 	await(t, func() bool { return len(s.broker.events()) > 0 })
-	enough()
+	cancel()
 	selling.Wait()
-	first.settled(far)
+	first.awaitDelivered(farOutlet)
 	for key := range keys {
 		var seen []int64
 		for _, n := range s.broker.versions(fmt.Sprint(key)) {
@@ -85,34 +85,34 @@ func TestReplicasGetTheOutletOneAfterTheOther(t *testing.T) {
 				seen = append(seen, n)
 			}
 		}
-		require.Equal(t, span(1, number), seen)
+		require.Equal(t, numbersBetween(1, number), seen)
 	}
 	require.Empty(t, s.broker.versions("before"))
-	require.False(t, first.line().Resting)
+	require.False(t, first.relayState().Resting)
 }
 
 // A replica that drains is not among those that deliver, so nobody sees that it lacks the outlet.
 func TestEventsOfAnUnseenReplicaAreCaughtUp(t *testing.T) {
 	testenv.LongProof(t) // it may wait for a minute
 	t.Parallel()
-	s := onServer(t)
+	s := onPostgres(t)
 	old, err := s.wire(t, withoutOutlet)
 	require.NoError(t, err)
 	old.PauseRelays()
 	n := s.start(t)
 	require.NoError(t, old.StartModules(t.Context(), "shop"))
 	n.sell("a", 1, 1)
-	n.settled(far)
+	n.awaitDelivered(farOutlet)
 	old.sell("a", 2, 3)
 	require.NoError(t, old.StopModules(t.Context(), "shop"))
 	await(t, func() bool { return len(s.broker.events()) == 3 })
-	require.Equal(t, span(1, 3), s.broker.versions("a"))
+	require.Equal(t, numbersBetween(1, 3), s.broker.versions("a"))
 }
 
 func TestEventsOfAReplicaThatLacksATopicAreCaughtUp(t *testing.T) {
 	testenv.LongProof(t) // it may wait for a minute
 	t.Parallel()
-	s := onServer(t)
+	s := onPostgres(t)
 	old := s.start(t)
 	n, err := s.wire(t, func(p *modules.Placement) { p.Outlets[0].Topics = []string{returned.Name, sold.Name} })
 	require.NoError(t, err)
@@ -120,7 +120,7 @@ func TestEventsOfAReplicaThatLacksATopicAreCaughtUp(t *testing.T) {
 	require.NoError(t, n.StartModules(t.Context(), "shop"))
 	defer func() { require.NoError(t, n.StopModules(t.Context(), "shop")) }()
 	old.sell("a", 1, 1)
-	old.settled(far)
-	require.NoError(t, old.announce(returned.Fact(sale{"b", 1})))
+	old.awaitDelivered(farOutlet)
+	require.NoError(t, old.publish(returned.Fact(sale{"b", 1})))
 	await(t, func() bool { return len(s.broker.versions("b")) == 1 })
 }

@@ -23,15 +23,15 @@ type outlet struct {
 
 	env   broker.Env
 	store *eventlog.Log
-	// public are the module's topics that may leave, and source is the attribute of that name.
-	public []string
-	source string
-	// run is nil while the outlet is not open.
-	run atomic.Pointer[run]
+	// publicTopics are the module's topics that may leave, and source is the attribute of that name.
+	publicTopics []string
+	source       string
+	// session is nil while the outlet is not open.
+	session atomic.Pointer[session]
 }
 
-// run is an open outlet.
-type run struct {
+// session is an open outlet.
+type session struct {
 	sender broker.Sender
 	// since says, by topic, from when on the outlet gets events.
 	since map[string]time.Time
@@ -40,27 +40,27 @@ type run struct {
 func newOutlet(o broker.Outlet, public []string, p Params) *outlet {
 	env := p.Env
 	env.Name, env.Log = o.Name, env.Log.With("outlet", o.Name)
-	return &outlet{Outlet: o, env: env, store: p.Store, public: public, source: cmp.Or(o.Source, "holon") + "/" + p.Module}
+	return &outlet{Outlet: o, env: env, store: p.Store, publicTopics: public, source: cmp.Or(o.Source, "holon") + "/" + p.Module}
 }
 
 func (o *outlet) open(ctx context.Context) error {
 	sender, err := o.Target.Open(o.env)
 	if err != nil {
-		return hide(err)
+		return redact(err)
 	}
-	since, err := o.listen(ctx)
+	since, err := o.subscribe(ctx)
 	if err != nil {
-		return errors.Join(err, hide(sender.Close()))
+		return errors.Join(err, redact(sender.Close()))
 	}
-	o.run.Store(&run{sender: sender, since: since})
+	o.session.Store(&session{sender: sender, since: since})
 	return nil
 }
 
 // maxAbsence is how long an outlet may have been missing from the configuration, and still get the events of that time by itself.
 const maxAbsence = 15 * time.Minute
 
-// listen notes in the module's log that the outlet gets its topics from now on, unless an earlier start or another replica has done so.
-func (o *outlet) listen(ctx context.Context) (map[string]time.Time, error) {
+// subscribe notes in the module's log that the outlet gets its topics from now on, unless an earlier start or another replica has done so.
+func (o *outlet) subscribe(ctx context.Context) (map[string]time.Time, error) {
 	since := make(map[string]time.Time, len(o.Topics))
 	for _, topic := range o.Topics {
 		from, missed, err := o.store.Rejoin(ctx, o.Subscriber(), topic, maxAbsence)
@@ -76,16 +76,16 @@ func (o *outlet) listen(ctx context.Context) (map[string]time.Time, error) {
 }
 
 func (o *outlet) close() {
-	if r := o.run.Swap(nil); r != nil {
-		if err := r.sender.Close(); err != nil {
-			o.env.Log.Warn("an outlet did not close cleanly", "err", hide(err))
+	if s := o.session.Swap(nil); s != nil {
+		if err := s.sender.Close(); err != nil {
+			o.env.Log.Warn("an outlet did not close cleanly", "err", redact(err))
 		}
 	}
 }
 
-func (o *outlet) running() (*run, error) {
-	if r := o.run.Load(); r != nil {
-		return r, nil
+func (o *outlet) currentSession() (*session, error) {
+	if s := o.session.Load(); s != nil {
+		return s, nil
 	}
 	return nil, fmt.Errorf("outlet %s is not open", o.Name)
 }
@@ -95,8 +95,8 @@ func (o *outlet) publish(messages []*message.Message) error {
 	batch := make([]broker.Event, 0, len(messages))
 	var errs []error
 	for i, m := range messages {
-		e := envelope(m, o.source)
-		if slices.Contains(o.public, e.Type()) {
+		e := toCloudEvent(m, o.source)
+		if slices.Contains(o.publicTopics, e.Type()) {
 			batch = append(batch, e)
 			continue
 		}
@@ -126,22 +126,22 @@ func (o *outlet) publish(messages []*message.Message) error {
 
 // send returns the result of each event, nil if all were confirmed, or an error that blames the broker.
 func (o *outlet) send(ctx context.Context, batch []broker.Event) ([]error, error) {
-	r, err := o.running()
+	s, err := o.currentSession()
 	if err != nil {
 		return nil, err
 	}
-	return results(ctx, r.sender.Send(ctx, batch), len(batch))
+	return splitResults(ctx, s.sender.Send(ctx, batch), len(batch))
 }
 
-// passed are the attributes that leave as they are. The relay's others, such as release, stay inside.
-var passed = [...]string{
+// exportedAttributes are the attributes that leave as they are. The relay's others, such as release, stay inside.
+var exportedAttributes = [...]string{
 	"id", "type", "subject", "time", "specversion", "datacontenttype", "traceparent", "keyversion", "schemaversion", "cause", "timerid", "replayid",
 }
 
-// envelope returns a message of the relay as a CloudEvent.
-func envelope(m *message.Message, source string) broker.Event {
-	attributes := make(map[string]string, len(passed)+2)
-	for _, name := range passed {
+// toCloudEvent returns a message of the relay as a CloudEvent.
+func toCloudEvent(m *message.Message, source string) broker.Event {
+	attributes := make(map[string]string, len(exportedAttributes)+2)
+	for _, name := range exportedAttributes {
 		if value := m.Metadata[name]; value != "" {
 			attributes[name] = value
 		}
@@ -150,47 +150,47 @@ func envelope(m *message.Message, source string) broker.Event {
 	return broker.Event{Attributes: attributes, Data: m.Payload}
 }
 
-// results turns the error of a Send of n events into the result of each, or into an error that blames the broker.
-func results(ctx context.Context, err error, n int) ([]error, error) {
+// splitResults turns the error of a Send of n events into the result of each, or into an error that blames the broker.
+func splitResults(ctx context.Context, err error, n int) ([]error, error) {
 	if err == nil {
 		return nil, nil
 	}
-	partial, known := errors.AsType[*events.PartialError](err)
-	_, judged := errors.AsType[*events.RefusedError](err)
+	partial, isPartial := errors.AsType[*events.PartialError](err)
+	_, isRefused := errors.AsType[*events.RefusedError](err)
 	switch {
-	case known && len(partial.Errs) != n:
+	case isPartial && len(partial.Errs) != n:
 		return nil, fmt.Errorf("the broker's client returned %d results for %d events", len(partial.Errs), n)
-	case known:
+	case isPartial:
 		errs := make([]error, n)
 		for i, err := range partial.Errs {
-			errs[i] = reason(ctx, err)
+			errs[i] = sanitizeSendError(ctx, err)
 		}
 		return errs, nil
-	case judged:
-		return slices.Repeat([]error{reason(ctx, err)}, n), nil
+	case isRefused:
+		return slices.Repeat([]error{sanitizeSendError(ctx, err)}, n), nil
 	default:
-		return nil, reason(ctx, err)
+		return nil, sanitizeSendError(ctx, err)
 	}
 }
 
-// reason is a sender's error as the relay may store and log it. After ctx has ended, no error blames an event.
-func reason(ctx context.Context, err error) error {
+// sanitizeSendError is a sender's error as the relay may store and log it. After ctx has ended, no error blames an event.
+func sanitizeSendError(ctx context.Context, err error) error {
 	if err == nil || ctx.Err() == nil {
-		return hide(err)
+		return redact(err)
 	}
 	return errors.New("the broker has not confirmed in time: " + configs.HideSecrets(err.Error()))
 }
 
-// hidden is an error whose text has no secrets.
-type hidden struct{ error }
+// redactedError is an error whose text has no secrets.
+type redactedError struct{ error }
 
-func (h hidden) Error() string { return configs.HideSecrets(h.error.Error()) }
+func (e redactedError) Error() string { return configs.HideSecrets(e.error.Error()) }
 
-func (h hidden) Unwrap() error { return h.error }
+func (e redactedError) Unwrap() error { return e.error }
 
-func hide(err error) error {
+func redact(err error) error {
 	if err == nil {
 		return nil
 	}
-	return hidden{err}
+	return redactedError{err}
 }

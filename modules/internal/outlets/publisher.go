@@ -79,7 +79,7 @@ func (p *Publisher) CheckSenders() error {
 			err = sender.Close()
 		}
 		if err != nil {
-			return fmt.Errorf("outlet %s: %w", o.Name, hide(err))
+			return fmt.Errorf("outlet %s: %w", o.Name, redact(err))
 		}
 	}
 	return nil
@@ -105,11 +105,11 @@ func (p *Publisher) Publish(subscriber string, messages ...*message.Message) err
 // Since returns since when a subscriber listens to each of its topics.
 func (p *Publisher) Since(ctx context.Context, subscriber string) (map[string]time.Time, error) {
 	if o := p.outlets[subscriber]; o != nil {
-		run, err := o.running()
+		s, err := o.currentSession()
 		if err != nil {
 			return nil, err
 		}
-		return run.since, nil
+		return s.since, nil
 	}
 	return p.Direct.Since(ctx, subscriber)
 }

@@ -46,27 +46,27 @@ var (
 	books                   = contract.Subscriber{Name: "shop.books", Topics: []contract.AnyTopic{sold}}
 )
 
-const far = "outlet.far"
+const farOutlet = "outlet.far"
 
-// site is where a shop's data is. Each start of it is a node.
-type site struct {
+// shopFixture is where a shop's data is. Each start of it is a node.
+type shopFixture struct {
 	dir, database string
 	broker        fakeBroker
 	// booked counts the events that books has handled.
 	booked atomic.Int64
 }
 
-func onFiles(t testing.TB) *site { return &site{dir: t.TempDir()} }
+func onSQLite(t testing.TB) *shopFixture { return &shopFixture{dir: t.TempDir()} }
 
-func onServer(t testing.TB) *site {
+func onPostgres(t testing.TB) *shopFixture {
 	testenv.SkipIfShort(t)
-	return &site{database: postgrestest.Database(t)}
+	return &shopFixture{database: postgrestest.Database(t)}
 }
 
-func onBoth(t *testing.T, test func(*testing.T, *site)) {
+func onBothEngines(t *testing.T, test func(*testing.T, *shopFixture)) {
 	t.Parallel()
-	t.Run("files", func(t *testing.T) { t.Parallel(); test(t, onFiles(t)) })
-	t.Run("server", func(t *testing.T) { testenv.SkipIfRace(t); t.Parallel(); test(t, onServer(t)) })
+	t.Run("files", func(t *testing.T) { t.Parallel(); test(t, onSQLite(t)) })
+	t.Run("server", func(t *testing.T) { testenv.SkipIfRace(t); t.Parallel(); test(t, onPostgres(t)) })
 }
 
 type node struct {
@@ -82,7 +82,7 @@ type node struct {
 
 func withoutOutlet(p *modules.Placement) { p.Outlets = nil }
 
-func (s *site) wire(t testing.TB, changes ...func(*modules.Placement)) (*node, error) {
+func (s *shopFixture) wire(t testing.TB, changes ...func(*modules.Placement)) (*node, error) {
 	n := &node{t: t, metrics: prometheus.NewRegistry()}
 	schema := fstest.MapFS{"00001_sales.sql": {Data: []byte("-- +goose Up\nCREATE TABLE sales (id text PRIMARY KEY);\n")}}
 	shop := modules.Module{
@@ -116,7 +116,7 @@ func (s *site) wire(t testing.TB, changes ...func(*modules.Placement)) (*node, e
 		fx.Provide(func() prometheus.Registerer { return n.metrics }))
 }
 
-func (s *site) start(t testing.TB, changes ...func(*modules.Placement)) *node {
+func (s *shopFixture) start(t testing.TB, changes ...func(*modules.Placement)) *node {
 	t.Helper()
 	n, err := s.wire(t, changes...)
 	require.NoError(t, err)
@@ -126,7 +126,7 @@ func (s *site) start(t testing.TB, changes ...func(*modules.Placement)) *node {
 	return n
 }
 
-func (n *node) announce(facts ...contract.Fact) error {
+func (n *node) publish(facts ...contract.Fact) error {
 	return n.sql.Write(n.t.Context(), func(ctx context.Context, _ storage.DBTX) error {
 		for _, f := range facts {
 			if err := n.outbox.Publish(ctx, f); err != nil {
@@ -141,37 +141,37 @@ func (n *node) announce(facts ...contract.Fact) error {
 func (n *node) sell(key string, first, last int64) {
 	n.t.Helper()
 	var facts []contract.Fact
-	for _, i := range span(first, last) {
+	for _, i := range numbersBetween(first, last) {
 		facts = append(facts, sold.Fact(sale{key, i}))
 	}
-	require.NoError(n.t, n.announce(facts...))
+	require.NoError(n.t, n.publish(facts...))
 }
 
 // sales returns sales with the numbers from first to last, of 200 keys.
 func sales(first, last int64) (facts []contract.Fact) {
-	for _, i := range span(first, last) {
+	for _, i := range numbersBetween(first, last) {
 		facts = append(facts, sold.Fact(sale{fmt.Sprint(i % 200), i}))
 	}
 	return facts
 }
 
-func (n *node) number(query string) (number int) {
+func (n *node) queryInt(query string) (number int) {
 	require.NoError(n.t, n.sql.Read(n.t.Context(), func(ctx context.Context, db storage.DBTX) error {
 		return db.QueryRowContext(ctx, query).Scan(&number)
 	}))
 	return number
 }
 
-func span(first, last int64) (all []int64) {
+func numbersBetween(first, last int64) (all []int64) {
 	for i := first; i <= last; i++ {
 		all = append(all, i)
 	}
 	return all
 }
 
-func (n *node) line() events.RelayState {
+func (n *node) relayState() events.RelayState {
 	lines := n.Events().RelayStates()
-	return lines[slices.IndexFunc(lines, func(l events.RelayState) bool { return l.Subscriber == far })]
+	return lines[slices.IndexFunc(lines, func(l events.RelayState) bool { return l.Subscriber == farOutlet })]
 }
 
 func (n *node) backlog(subscriber string) events.Backlog {
@@ -187,7 +187,7 @@ func (n *node) backlog(subscriber string) events.Backlog {
 
 // entries returns the outlet's deliveries in a state, by key.
 func (n *node) entries(state events.State) map[string]events.Entry {
-	list, err := n.Events().List(n.t.Context(), events.Filter{Subscriber: far, State: state})
+	list, err := n.Events().List(n.t.Context(), events.Filter{Subscriber: farOutlet, State: state})
 	require.NoError(n.t, err)
 	byKey := make(map[string]events.Entry)
 	for _, e := range list {
@@ -196,7 +196,7 @@ func (n *node) entries(state events.State) map[string]events.Entry {
 	return byKey
 }
 
-func (n *node) settled(subscriber string) {
+func (n *node) awaitDelivered(subscriber string) {
 	n.t.Helper()
 	await(n.t, func() bool { return n.backlog(subscriber).Open == 0 })
 }
@@ -226,19 +226,19 @@ func (b *logBuffer) String() string {
 // fakeBroker is a Target and its Senders.
 type fakeBroker struct {
 	opened, closed, sends atomic.Int64
-	unopenable            error
+	openErr               error
 
 	mu sync.Mutex
-	// answer is the result of a Send. Without one, all events are confirmed.
-	answer func(context.Context, []broker.Event) error
-	got    []broker.Event
+	// respond is the result of a Send. Without one, all events are confirmed.
+	respond  func(context.Context, []broker.Event) error
+	received []broker.Event
 }
 
 func (*fakeBroker) String() string { return "fake" }
 
 func (b *fakeBroker) Open(broker.Env) (broker.Sender, error) {
 	b.opened.Add(1)
-	return b, b.unopenable
+	return b, b.openErr
 }
 
 func (b *fakeBroker) Close() error {
@@ -248,39 +248,39 @@ func (b *fakeBroker) Close() error {
 
 func (b *fakeBroker) Send(ctx context.Context, batch []broker.Event) error {
 	b.mu.Lock()
-	answer := b.answer
+	respond := b.respond
 	b.mu.Unlock()
 	b.sends.Add(1)
-	if answer != nil {
-		return answer(ctx, batch)
+	if respond != nil {
+		return respond(ctx, batch)
 	}
-	b.take(batch...)
+	b.record(batch...)
 	return nil
 }
 
-func (b *fakeBroker) take(batch ...broker.Event) {
+func (b *fakeBroker) record(batch ...broker.Event) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.got = append(b.got, batch...)
+	b.received = append(b.received, batch...)
 }
 
-func (b *fakeBroker) answers(answer func(context.Context, []broker.Event) error) {
+func (b *fakeBroker) respondWith(respond func(context.Context, []broker.Event) error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.answer = answer
+	b.respond = respond
 }
 
-func (b *fakeBroker) fails(err error) {
-	b.answers(func(context.Context, []broker.Event) error { return err })
+func (b *fakeBroker) failWith(err error) {
+	b.respondWith(func(context.Context, []broker.Event) error { return err })
 }
 
-// failsFor gives the events of some keys an error, and confirms the others.
-func (b *fakeBroker) failsFor(byKey map[string]error) {
-	b.answers(func(_ context.Context, batch []broker.Event) error {
+// failKeys gives the events of some keys an error, and confirms the others.
+func (b *fakeBroker) failKeys(byKey map[string]error) {
+	b.respondWith(func(_ context.Context, batch []broker.Event) error {
 		errs := make([]error, len(batch))
 		for i, e := range batch {
 			if errs[i] = byKey[e.Key()]; errs[i] == nil {
-				b.take(e)
+				b.record(e)
 			}
 		}
 		return broker.Results(errs)
@@ -290,7 +290,7 @@ func (b *fakeBroker) failsFor(byKey map[string]error) {
 func (b *fakeBroker) events() []broker.Event {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return slices.Clone(b.got)
+	return slices.Clone(b.received)
 }
 
 // versions returns the numbers of a key's events as they have arrived, or of all events for "".

@@ -9,8 +9,8 @@ import (
 	"syscall"
 )
 
-// nobody is whom the programs run as when the test is root: they refuse to run as root.
-const nobody = 65534
+// nobodyID is whom the programs run as when the test is root: they refuse to run as root.
+const nobodyID = 65534
 
 // TempDir makes a folder that the programs may write to.
 func TempDir() (string, error) {
@@ -18,7 +18,7 @@ func TempDir() (string, error) {
 	if err != nil || os.Geteuid() != 0 {
 		return dir, err
 	}
-	if err := os.Chown(dir, nobody, nobody); err != nil {
+	if err := os.Chown(dir, nobodyID, nobodyID); err != nil {
 		return "", errors.Join(err, os.Remove(dir))
 	}
 	return dir, nil
@@ -29,7 +29,7 @@ func Command(dir, path string, args ...string) *exec.Cmd {
 	c := exec.CommandContext(context.Background(), path, args...)
 	c.Dir, c.Env = dir, append(os.Environ(), "LC_ALL=C", "HOME="+dir)
 	if os.Geteuid() == 0 {
-		c.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
+		c.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobodyID, Gid: nobodyID}}
 	}
 	return c
 }

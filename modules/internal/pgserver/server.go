@@ -26,13 +26,13 @@ import (
 
 // Server is a running server on a port of its own, with a temporary folder.
 type Server struct {
-	Port int
-	dir  string
-	Bin  string
+	Port   int
+	dir    string
+	BinDir string
 	// settings are beside those that all have.
 	settings []string
-	run      *exec.Cmd
-	out      bytes.Buffer
+	process  *exec.Cmd
+	output   bytes.Buffer
 }
 
 // shared is the server of this process's tests, running as long as one of them uses it.
@@ -45,14 +45,14 @@ var shared struct {
 	emptyData []byte
 }
 
-// fillShared makes the data folder of the shared server. The caller holds shared.mu.
-func fillShared(s *Server) error {
+// initSharedData makes the data folder of the shared server. The caller holds shared.mu.
+func initSharedData(s *Server) error {
 	if shared.emptyData != nil {
 		unpack := Command(s.dir, "tar", "-x", "-f", "-")
 		unpack.Stdin = bytes.NewReader(shared.emptyData)
-		return run(unpack)
+		return runCommand(unpack)
 	}
-	if err := s.fill(initdb); err != nil {
+	if err := s.initData(initdbCommand); err != nil {
 		return err
 	}
 	archive, err := Command(s.dir, "tar", "-c", "-f", "-", "data").Output()
@@ -62,12 +62,12 @@ func fillShared(s *Server) error {
 	return err
 }
 
-// fill makes the server's data folder with a program of PostgreSQL.
-func (s *Server) fill(args []string) error {
-	return run(s.command(args[0], slices.Concat(args[1:], []string{"-D", filepath.Join(s.dir, "data"), "--no-sync"})...))
+// initData makes the server's data folder with a program of PostgreSQL.
+func (s *Server) initData(args []string) error {
+	return runCommand(s.command(args[0], slices.Concat(args[1:], []string{"-D", filepath.Join(s.dir, "data"), "--no-sync"})...))
 }
 
-func run(c *exec.Cmd) error {
+func runCommand(c *exec.Cmd) error {
 	if out, err := c.CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w: %s", filepath.Base(c.Path), err, out)
 	}
@@ -75,12 +75,12 @@ func run(c *exec.Cmd) error {
 }
 
 // Shared returns the server that the tests of this process share. It runs at least until the test ends.
-func Shared(t testing.TB, bin string) *Server {
+func Shared(t testing.TB, binDir string) *Server {
 	t.Helper()
 	shared.mu.Lock()
 	defer shared.mu.Unlock()
 	if shared.users == 0 {
-		s, err := start(bin, fillShared)
+		s, err := start(binDir, initSharedData)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -101,12 +101,12 @@ func Shared(t testing.TB, bin string) *Server {
 }
 
 // Start returns a server that is the test's alone. The command fill makes its data folder; nil is for initdb.
-func Start(t testing.TB, bin string, fill []string, settings ...string) *Server {
+func Start(t testing.TB, binDir string, initCommand []string, settings ...string) *Server {
 	t.Helper()
-	if fill == nil {
-		fill = initdb
+	if initCommand == nil {
+		initCommand = initdbCommand
 	}
-	s, err := start(bin, func(s *Server) error { return s.fill(fill) }, settings...)
+	s, err := start(binDir, func(s *Server) error { return s.initData(initCommand) }, settings...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -155,12 +155,12 @@ func SkipMissingProgram(t testing.TB, program, advice string) {
 	t.Skipf("skipped: no %s is installed: %s", program, advice)
 }
 
-// initdb is the command that makes the data folder of a new server.
-var initdb = []string{"initdb", "-U", "holon", "-A", "trust", "-E", "UTF8", "--locale=C"}
+// initdbCommand is the command that makes the data folder of a new server.
+var initdbCommand = []string{"initdb", "-U", "holon", "-A", "trust", "-E", "UTF8", "--locale=C"}
 
 // start runs a server on the data folder that fill makes.
-func start(bin string, fill func(*Server) error, settings ...string) (_ *Server, err error) {
-	s := &Server{Bin: bin, settings: settings}
+func start(binDir string, initData func(*Server) error, settings ...string) (_ *Server, err error) {
+	s := &Server{BinDir: binDir, settings: settings}
 	if s.dir, err = TempDir(); err != nil {
 		return nil, err
 	}
@@ -169,7 +169,7 @@ func start(bin string, fill func(*Server) error, settings ...string) (_ *Server,
 			err = errors.Join(err, os.RemoveAll(s.dir))
 		}
 	}()
-	if err := fill(s); err != nil {
+	if err := initData(s); err != nil {
 		return nil, err
 	}
 	if s.Port, err = FreePort(); err != nil {
@@ -179,7 +179,7 @@ func start(bin string, fill func(*Server) error, settings ...string) (_ *Server,
 }
 
 func (s *Server) command(name string, args ...string) *exec.Cmd {
-	return Command(s.dir, filepath.Join(s.Bin, name), args...)
+	return Command(s.dir, filepath.Join(s.BinDir, name), args...)
 }
 
 // Run starts the server, after Kill once more, and returns when it takes connections.
@@ -189,10 +189,10 @@ func (s *Server) Run() error {
 		"shared_buffers=64MB", "logging_collector=off"}, s.settings...) {
 		args = append(args, "-c", setting)
 	}
-	s.run = s.command("postgres", args...)
-	s.out.Reset()
-	s.run.Stdout, s.run.Stderr = &s.out, &s.out
-	if err := s.run.Start(); err != nil {
+	s.process = s.command("postgres", args...)
+	s.output.Reset()
+	s.process.Stdout, s.process.Stderr = &s.output, &s.output
+	if err := s.process.Start(); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
@@ -203,7 +203,7 @@ func (s *Server) Run() error {
 			return nil
 		}
 		if wake.Sleep(ctx, 20*time.Millisecond) != nil {
-			return fmt.Errorf("the server does not come up: %w: %s", err, s.out.String())
+			return fmt.Errorf("the server does not come up: %w: %s", err, s.output.String())
 		}
 	}
 }
@@ -211,10 +211,10 @@ func (s *Server) Run() error {
 // Kill ends the server at once, as a crash would.
 func (s *Server) Kill() error {
 	// Its children notice within moments that it is gone; SIGQUIT has it end them, and leaves recovery to the next start all the same.
-	if err := s.run.Process.Signal(syscall.SIGQUIT); err != nil {
+	if err := s.process.Process.Signal(syscall.SIGQUIT); err != nil {
 		return err
 	}
-	_ = s.run.Wait() // it did not end well
+	_ = s.process.Wait() // it did not end well
 	return nil
 }
 
@@ -229,7 +229,7 @@ func (s *Server) Close() error {
 }
 
 // Running reports whether the server has not been killed since its last start.
-func (s *Server) Running() bool { return s.run.ProcessState == nil }
+func (s *Server) Running() bool { return s.process.ProcessState == nil }
 
 // URL returns the address of a database, for the superuser holon.
 func (s *Server) URL(database string) string {

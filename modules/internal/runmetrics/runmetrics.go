@@ -18,15 +18,15 @@ type Node struct {
 	registry prometheus.Registerer
 
 	mu sync.Mutex
-	// users counts the runs that have a collector, by its id. Runs share one through prometheus.AlreadyRegisteredError.
-	users map[string]int
+	// refCounts counts the runs that have a collector, by its id. Runs share one through prometheus.AlreadyRegisteredError.
+	refCounts map[string]int
 	// unchecked has the collectors that describe nothing.
 	unchecked map[*Run][]prometheus.Collector
 }
 
 // New registers one collector, for those that a registry cannot unregister: the ones that describe nothing.
 func New(registry prometheus.Registerer) (*Node, error) {
-	n := &Node{registry: registry, users: make(map[string]int), unchecked: make(map[*Run][]prometheus.Collector)}
+	n := &Node{registry: registry, refCounts: make(map[string]int), unchecked: make(map[*Run][]prometheus.Collector)}
 	return n, registry.Register(n)
 }
 
@@ -34,12 +34,12 @@ func New(registry prometheus.Registerer) (*Node, error) {
 func (*Node) Describe(chan<- *prometheus.Desc) {}
 
 // Collect asks the collectors that describe nothing.
-func (n *Node) Collect(to chan<- prometheus.Metric) {
+func (n *Node) Collect(ch chan<- prometheus.Metric) {
 	n.mu.Lock()
-	all := slices.Concat(slices.Collect(maps.Values(n.unchecked))...)
+	collectors := slices.Concat(slices.Collect(maps.Values(n.unchecked))...)
 	n.mu.Unlock()
-	for _, c := range all {
-		c.Collect(to)
+	for _, c := range collectors {
+		c.Collect(ch)
 	}
 }
 
@@ -55,7 +55,7 @@ func (n *Node) NewRun() *Run { return &Run{node: n, checked: make(map[string]pro
 
 // Register adds a collector until the run ends. What a run registers after its end is not exported.
 func (r *Run) Register(c prometheus.Collector) error {
-	id, n := idOf(c), r.node
+	id, n := collectorID(c), r.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	switch {
@@ -67,16 +67,16 @@ func (r *Run) Register(c prometheus.Collector) error {
 	}
 	err := n.registry.Register(c)
 	_, exists := errors.AsType[prometheus.AlreadyRegisteredError](err)
-	if r.checked[id] == nil && (err == nil || exists && n.users[id] > 0) {
+	if r.checked[id] == nil && (err == nil || exists && n.refCounts[id] > 0) {
 		r.checked[id] = c
-		n.users[id]++
+		n.refCounts[id]++
 	}
 	return err
 }
 
 // MustRegister panics where Register fails.
-func (r *Run) MustRegister(all ...prometheus.Collector) {
-	for _, c := range all {
+func (r *Run) MustRegister(collectors ...prometheus.Collector) {
+	for _, c := range collectors {
 		if err := r.Register(c); err != nil {
 			panic(err)
 		}
@@ -85,7 +85,7 @@ func (r *Run) MustRegister(all ...prometheus.Collector) {
 
 // Unregister removes a collector of this run, and reports whether it was one.
 func (r *Run) Unregister(c prometheus.Collector) bool {
-	id := idOf(c)
+	id := collectorID(c)
 	r.node.mu.Lock()
 	defer r.node.mu.Unlock()
 	return r.release(id)
@@ -117,24 +117,24 @@ func (r *Run) release(id string) bool {
 		return false
 	}
 	delete(r.checked, id)
-	if n.users[id]--; n.users[id] == 0 {
-		delete(n.users, id)
+	if n.refCounts[id]--; n.refCounts[id] == 0 {
+		delete(n.refCounts, id)
 		n.registry.Unregister(c)
 	}
 	return true
 }
 
-// idOf identifies a collector as a registry does, by what it describes.
-func idOf(c prometheus.Collector) string {
-	described := make(chan *prometheus.Desc, 16)
+// collectorID identifies a collector as a registry does, by what it describes.
+func collectorID(c prometheus.Collector) string {
+	descs := make(chan *prometheus.Desc, 16)
 	go func() {
-		defer close(described)
-		c.Describe(described)
+		defer close(descs)
+		c.Describe(descs)
 	}()
-	var all []string
-	for d := range described {
-		all = append(all, d.String())
+	var descriptions []string
+	for d := range descs {
+		descriptions = append(descriptions, d.String())
 	}
-	slices.Sort(all)
-	return strings.Join(slices.Compact(all), "\n")
+	slices.Sort(descriptions)
+	return strings.Join(slices.Compact(descriptions), "\n")
 }

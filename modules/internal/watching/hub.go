@@ -28,10 +28,10 @@ type Declaration struct {
 	Topics     []contract.AnyTopic
 }
 
-// method is the name under which batches travel. No method of a contract has a name like it.
-func (d Declaration) method() string { return d.Host + "." + d.Name + "#watch" }
+// methodName is the name under which batches travel. No method of a contract has a name like it.
+func (d Declaration) methodName() string { return d.Host + "." + d.Name + "#watch" }
 
-func (d Declaration) has(topic contract.TopicInfo) bool {
+func (d Declaration) hasTopic(topic contract.TopicInfo) bool {
 	return slices.ContainsFunc(d.Topics, func(t contract.AnyTopic) bool { return t.Info() == topic })
 }
 
@@ -54,9 +54,9 @@ type Hub struct {
 	watchers map[string]*watcher
 	routes   map[string][]*route
 
-	heard, dropped *prometheus.CounterVec
-	// entered and left count the events of all queues. One has left when it is handled, sent or dropped.
-	entered, left atomic.Uint64
+	handledEvents, droppedEvents *prometheus.CounterVec
+	// enqueued and left count the events of all queues. One has left when it is handled, sent or dropped.
+	enqueued, finished atomic.Uint64
 }
 
 // watcher is a declaration on this node.
@@ -64,22 +64,22 @@ type watcher struct {
 	Declaration
 
 	hub *Hub
-	// local is the queue of its Receiver, nil while none runs.
-	local atomic.Pointer[queue]
+	// localQueue is the queue of its Receiver, nil while none runs.
+	localQueue atomic.Pointer[queue]
 }
 
 // NewHub returns a hub that sends nothing to other nodes before Open.
 func NewHub(p Params) (*Hub, error) {
 	h := &Hub{
 		Params: p, watchers: make(map[string]*watcher), routes: make(map[string][]*route),
-		heard: prometheus.NewCounterVec(prometheus.CounterOpts{
+		handledEvents: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "holon_watch_events_total", Help: "Events that the watchers on this node have handled, by watcher.",
 		}, []string{"watcher"}),
-		dropped: prometheus.NewCounterVec(prometheus.CounterOpts{
+		droppedEvents: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "holon_watch_dropped_total", Help: "Events that an instance of a watcher has missed, by watcher and reason (full, unreachable, failed).",
 		}, []string{"watcher", "reason"}),
 	}
-	for _, c := range []prometheus.Collector{h.heard, h.dropped} {
+	for _, c := range []prometheus.Collector{h.handledEvents, h.droppedEvents} {
 		if err := p.Metrics.Register(c); err != nil {
 			return nil, fmt.Errorf("register the metrics of watchers: %w", err)
 		}
@@ -88,9 +88,9 @@ func NewHub(p Params) (*Hub, error) {
 		w := &watcher{Declaration: d, hub: h}
 		h.watchers[d.Name] = w
 		for _, t := range d.Topics {
-			from := t.Info().Module()
-			if !slices.ContainsFunc(h.routes[from], func(r *route) bool { return r.to == w }) {
-				h.routes[from] = append(h.routes[from], &route{from: from, to: w, behind: make(map[string]time.Time)})
+			module := t.Info().Module()
+			if !slices.ContainsFunc(h.routes[module], func(r *route) bool { return r.watcher == w }) {
+				h.routes[module] = append(h.routes[module], &route{module: module, watcher: w, missedSince: make(map[string]time.Time)})
 			}
 		}
 	}
@@ -99,19 +99,19 @@ func NewHub(p Params) (*Hub, error) {
 
 // CommitHooks returns what an outbox calls after a commit, for those of its topics that somebody watches.
 func (h *Hub) CommitHooks(topics []contract.AnyTopic) map[string]func(*events.Event) {
-	watched := make(map[string]func(*events.Event))
+	hooks := make(map[string]func(*events.Event))
 	for _, t := range topics {
 		info := t.Info()
-		routes := slices.DeleteFunc(slices.Clone(h.routes[info.Module()]), func(r *route) bool { return !r.to.has(info) })
+		routes := slices.DeleteFunc(slices.Clone(h.routes[info.Module()]), func(r *route) bool { return !r.watcher.hasTopic(info) })
 		if len(routes) > 0 {
-			watched[info.Name] = func(e *events.Event) {
+			hooks[info.Name] = func(e *events.Event) {
 				for _, r := range routes {
 					r.publish(e)
 				}
 			}
 		}
 	}
-	return watched
+	return hooks
 }
 
 // Open lets a module's events go to other nodes, until Close.
@@ -125,11 +125,11 @@ func (h *Hub) Open(module string) {
 func (h *Hub) Close(ctx context.Context, module string) {
 	ctx, cancel := context.WithTimeout(ctx, h.CloseTimeout(module))
 	defer cancel()
-	var closing sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, r := range h.routes[module] {
-		closing.Go(func() { r.close(ctx) })
+		wg.Go(func() { r.close(ctx) })
 	}
-	closing.Wait()
+	wg.Wait()
 }
 
 // CloseTimeout is the longest that Close takes.
@@ -141,8 +141,8 @@ func (h *Hub) CloseTimeout(module string) time.Duration {
 }
 
 // EnqueuedCount counts the events that were put into a queue of this node.
-func (h *Hub) EnqueuedCount() uint64 { return h.entered.Load() }
+func (h *Hub) EnqueuedCount() uint64 { return h.enqueued.Load() }
 
 // FinishedCount counts those that are handled, sent or dropped. If the sum of Left over all nodes equals a later sum of Entered, no event
 // was on its way in between.
-func (h *Hub) FinishedCount() uint64 { return h.left.Load() }
+func (h *Hub) FinishedCount() uint64 { return h.finished.Load() }

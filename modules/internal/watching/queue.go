@@ -9,21 +9,21 @@ import (
 
 // The limits of a queue, and of the payloads in a batch.
 const (
-	maxEvents     = 4096
-	maxBytes      = 16 << 20
-	maxBatchBytes = 1 << 20
+	maxQueueEvents = 4096
+	maxQueueBytes  = 16 << 20
+	maxBatchBytes  = 1 << 20
 )
 
 // The reasons for which events are dropped.
 const (
-	full        = "full"
-	unreachable = "unreachable"
-	failed      = "failed"
+	dropFull        = "full"
+	dropUnreachable = "unreachable"
+	dropFailed      = "failed"
 )
 
 // queue holds the events for one instance of a watcher. Writers never wait; one goroutine reads.
 type queue struct {
-	to *watcher
+	watcher *watcher
 	// ready has a value when there may be something to take.
 	ready chan struct{}
 
@@ -34,7 +34,7 @@ type queue struct {
 	missed, closed bool
 }
 
-func newQueue(to *watcher) *queue { return &queue{to: to, ready: make(chan struct{}, 1)} }
+func newQueue(w *watcher) *queue { return &queue{watcher: w, ready: make(chan struct{}, 1)} }
 
 // push adds an event, and drops the oldest ones if the queue is full.
 func (q *queue) push(e *events.Event) {
@@ -43,11 +43,11 @@ func (q *queue) push(e *events.Event) {
 	if q.closed {
 		return
 	}
-	q.to.hub.entered.Add(1)
+	q.watcher.hub.enqueued.Add(1)
 	q.events, q.bytes = append(q.events, e), q.bytes+len(e.Data)
-	for len(q.events) > maxEvents || q.bytes > maxBytes {
-		q.pop()
-		q.dropped(1, full)
+	for len(q.events) > maxQueueEvents || q.bytes > maxQueueBytes {
+		q.popLocked()
+		q.dropLocked(1, dropFull)
 	}
 	wake.Notify(q.ready)
 }
@@ -57,20 +57,20 @@ func (q *queue) take(n int) (batch []*events.Event, missed bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for before := q.bytes; len(q.events) > 0 && len(batch) < n && before-q.bytes < maxBatchBytes; {
-		batch = append(batch, q.pop())
+		batch = append(batch, q.popLocked())
 	}
 	missed, q.missed = q.missed, false
 	return batch, missed
 }
 
-// done records that n taken events need nothing more.
-func (q *queue) done(n int) { q.to.hub.left.Add(uint64(n)) }
+// markFinished records that n taken events need nothing more.
+func (q *queue) markFinished(n int) { q.watcher.hub.finished.Add(uint64(n)) }
 
 // drop records that the instance has missed n taken events. With 0 it has missed events that were counted elsewhere.
 func (q *queue) drop(n int, reason string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.dropped(n, reason)
+	q.dropLocked(n, reason)
 	wake.Notify(q.ready)
 }
 
@@ -84,17 +84,17 @@ func (q *queue) close() (n int, missed bool) {
 
 // The caller of the following methods holds mu.
 
-func (q *queue) pop() *events.Event {
+func (q *queue) popLocked() *events.Event {
 	e := q.events[0]
 	q.events[0] = nil
 	q.events, q.bytes = q.events[1:], q.bytes-len(e.Data)
 	return e
 }
 
-func (q *queue) dropped(n int, reason string) {
+func (q *queue) dropLocked(n int, reason string) {
 	q.missed = true
 	if n > 0 {
-		q.to.hub.dropped.WithLabelValues(q.to.Name, reason).Add(float64(n))
-		q.done(n)
+		q.watcher.hub.droppedEvents.WithLabelValues(q.watcher.Name, reason).Add(float64(n))
+		q.markFinished(n)
 	}
 }

@@ -34,16 +34,16 @@ var (
 	topics  = []contract.AnyTopic{counted}
 )
 
-// missed stands among the numbers that a node has heard for a call of its events.Missed.
-const missed = -1
+// missedMarker stands among the numbers that a node has heard for a call of its events.Missed.
+const missedMarker = -1
 
 // cluster is nodes with sockets and certificates. It is also the instancer of the module eye, which watches.
 type cluster struct {
 	t         *testing.T
 	authority *trust.Authority
 
-	mu   sync.Mutex
-	told []chan<- sd.Event
+	mu        sync.Mutex
+	listeners []chan<- sd.Event
 }
 
 func newCluster(t *testing.T) *cluster {
@@ -55,19 +55,19 @@ func newCluster(t *testing.T) *cluster {
 func (c *cluster) Register(ch chan<- sd.Event) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.told = append(c.told, ch)
+	c.listeners = append(c.listeners, ch)
 }
 func (c *cluster) Deregister(chan<- sd.Event) {}
 func (c *cluster) Stop()                      {}
 
-// show makes these the instances of eye, and waits until a node knows.
-func (c *cluster) show(to *node, eyes ...*node) {
+// setInstances makes these the instances of eye, and waits until a node knows.
+func (c *cluster) setInstances(w *node, eyes ...*node) {
 	var instances []string
 	for _, n := range eyes {
 		instances = append(instances, n.instance)
 	}
-	_, changed := to.hub.Remote.Instances("eye")
-	for _, ch := range c.told {
+	_, changed := w.hub.Remote.Instances("eye")
+	for _, ch := range c.listeners {
 		ch <- sd.Event{Instances: instances}
 	}
 	<-changed
@@ -77,19 +77,19 @@ type node struct {
 	hub      *watching.Hub
 	instance string
 	metrics  *prometheus.Registry
-	heard    chan int
+	received chan int
 }
 
-// node starts one whose certificate names a module.
-func (c *cluster) node(name, module string) *node {
+// startNode starts one whose certificate names a module.
+func (c *cluster) startNode(name, module string) *node {
 	t, log := c.t, slog.New(slog.DiscardHandler)
 	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	n := &node{metrics: prometheus.NewRegistry(), instance: balance.Instance{ID: name + "~boot", Addr: ln.Addr().String()}.String(), heard: make(chan int)}
-	door, err := trust.NewPeerAuth(trust.Issued(c.authority, trust.Subject{Node: name, Modules: []string{module}}), false)
+	n := &node{metrics: prometheus.NewRegistry(), instance: balance.Instance{ID: name + "~boot", Addr: ln.Addr().String()}.String(), received: make(chan int)}
+	auth, err := trust.NewPeerAuth(trust.Issued(c.authority, trust.Subject{Node: name, Modules: []string{module}}), false)
 	require.NoError(t, err)
 	m, err := mesh.New(mesh.Params{
-		Name: name, Boot: "boot", Contracts: []contract.Contract{{Module: "eye"}}, Trust: door, Log: log, Metrics: n.metrics,
+		Name: name, Boot: "boot", Contracts: []contract.Contract{{Module: "eye"}}, Trust: auth, Log: log, Metrics: n.metrics,
 		Cluster: func() string { return "test" }, Instancer: func(string) sd.Instancer { return c },
 	})
 	require.NoError(t, err)
@@ -113,13 +113,13 @@ func (c *cluster) node(name, module string) *node {
 
 // watch runs the module eye on the node. Its watcher waits until the test takes each event.
 func (n *node) watch(t *testing.T) *node {
-	hear := func(ctx context.Context, i int) {
+	record := func(ctx context.Context, i int) {
 		select {
-		case n.heard <- i:
+		case n.received <- i:
 		case <-ctx.Done():
 		}
 	}
-	r, err := n.hub.NewReceiver("eye", "", "", []events.Watcher{events.Watch(counted, hear), events.Missed(func(ctx context.Context) { hear(ctx, missed) })})
+	r, err := n.hub.NewReceiver("eye", "", "", []events.Watcher{events.Watch(counted, record), events.Missed(func(ctx context.Context) { record(ctx, missedMarker) })})
 	require.NoError(t, err)
 	require.NoError(t, r.Register())
 	r.Start()
@@ -135,11 +135,11 @@ func (n *node) commit(numbers ...int) {
 	}
 }
 
-func (n *node) hears(t *testing.T, want ...int) {
+func (n *node) requireReceived(t *testing.T, want ...int) {
 	t.Helper()
 	for _, i := range want {
 		select {
-		case got := <-n.heard:
+		case got := <-n.received:
 			require.Equal(t, i, got)
 		case <-time.After(time.Minute):
 			require.FailNow(t, "not heard", "%d", i)
@@ -147,14 +147,14 @@ func (n *node) hears(t *testing.T, want ...int) {
 	}
 }
 
-// idle waits until no event is in a queue of the node.
-func (n *node) idle(t *testing.T) {
+// awaitIdle waits until no event is in a queue of the node.
+func (n *node) awaitIdle(t *testing.T) {
 	t.Helper()
 	require.Eventually(t, func() bool { return n.hub.FinishedCount() == n.hub.EnqueuedCount() }, time.Minute, time.Millisecond)
 }
 
-// dropped returns the counts by reason.
-func (n *node) dropped(t *testing.T) map[string]int {
+// droppedByReason returns the counts by reason.
+func (n *node) droppedByReason(t *testing.T) map[string]int {
 	families, err := n.metrics.Gather()
 	require.NoError(t, err)
 	counts := make(map[string]int)
@@ -168,33 +168,33 @@ func (n *node) dropped(t *testing.T) map[string]int {
 	return counts
 }
 
-// TestEveryInstanceHears has two nodes announce. One instance is of a release without the watcher, and one has a certificate for
+// TestEveryInstanceReceivesEvents has two nodes announce. One instance is of a release without the watcher, and one has a certificate for
 // another module.
-func TestEveryInstanceHears(t *testing.T) {
+func TestEveryInstanceReceivesEvents(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	sky1, sky2 := c.node("sky1", "sky"), c.node("sky2", "sky")
-	one, two, old, other := c.node("one", "eye").watch(t), c.node("two", "eye").watch(t), c.node("old", "eye"), c.node("other", "ear").watch(t)
+	sky1, sky2 := c.startNode("sky1", "sky"), c.startNode("sky2", "sky")
+	one, two, old, other := c.startNode("one", "eye").watch(t), c.startNode("two", "eye").watch(t), c.startNode("old", "eye"), c.startNode("other", "ear").watch(t)
 	require.NoError(t, old.hub.Dispatcher.HandleRaw("eye.something#batches", nil))
-	c.show(sky1, one, two, old, other)
-	c.show(sky2, one, two, old, other)
+	c.setInstances(sky1, one, two, old, other)
+	c.setInstances(sky2, one, two, old, other)
 	sky1.commit(1, 2, 3)
-	one.hears(t, 1, 2, 3)
-	two.hears(t, 1, 2, 3)
+	one.requireReceived(t, 1, 2, 3)
+	two.requireReceived(t, 1, 2, 3)
 	sky2.commit(4)
-	one.hears(t, 4)
-	two.hears(t, 4)
+	one.requireReceived(t, 4)
+	two.requireReceived(t, 4)
 	require.Eventually(t, func() bool { return sky2.hub.FinishedCount() >= 3 }, time.Minute, time.Millisecond)
 	sky2.hub.Close(t.Context(), "sky")
-	require.Equal(t, map[string]int{"unreachable": 1}, sky2.dropped(t), "the old node misses nothing that it watches")
+	require.Equal(t, map[string]int{"unreachable": 1}, sky2.droppedByReason(t), "the old node misses nothing that it watches")
 	require.Zero(t, other.hub.EnqueuedCount())
 }
 
-func TestOnlyTheAnnouncerMaySend(t *testing.T) {
+func TestOnlyThePublisherMaySend(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	eye, ear := c.node("eye", "eye").watch(t), c.node("ear", "ear")
-	c.show(ear, eye)
+	eye, ear := c.startNode("eye", "eye").watch(t), c.startNode("ear", "ear")
+	c.setInstances(ear, eye)
 	for _, caller := range []contract.Caller{"sky", "ear"} {
 		err := ear.hub.Dispatcher.SendRawAt(t.Context(), "eye", caller, "eye.eye#watch", []byte(`{"events":[{"topic":"sky.counted","schema":1,"data":1}]}`))
 		require.Equal(t, status.PermissionDenied, status.CodeOf(err))
@@ -202,19 +202,19 @@ func TestOnlyTheAnnouncerMaySend(t *testing.T) {
 	require.Zero(t, eye.hub.EnqueuedCount())
 }
 
-// TestKeptBatch reads a batch as the first release with watchers sends it, with a field, a topic and a schema of a later one.
-func TestKeptBatch(t *testing.T) {
+// TestBatchOfOtherReleasesIsRead reads a batch as the first release with watchers sends it, with a field, a topic and a schema of a later one.
+func TestBatchOfOtherReleasesIsRead(t *testing.T) {
 	t.Parallel()
-	eye := newCluster(t).node("eye", "eye").watch(t)
+	eye := newCluster(t).startNode("eye", "eye").watch(t)
 	receive := func(body string) error {
 		return eye.hub.Dispatcher.Answer(t.Context(), &wire.Request{Method: "eye.eye#watch", Caller: "sky", Body: []byte(body)}, new(bytes.Buffer))
 	}
 	require.NoError(t, receive(`{"missed":true,"later":1,"events":[{"topic":"sky.other","schema":1,"data":6},
 		{"topic":"sky.counted","schema":1,"trace":"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01","data":7},
 		{"topic":"sky.counted","schema":2,"data":8}]}`))
-	eye.hears(t, missed, 7, missed)
-	eye.idle(t)
-	require.Equal(t, map[string]int{"failed": 1}, eye.dropped(t))
+	eye.requireReceived(t, missedMarker, 7, missedMarker)
+	eye.awaitIdle(t)
+	require.Equal(t, map[string]int{"failed": 1}, eye.droppedByReason(t))
 	require.Equal(t, status.Malformed, status.CodeOf(receive(`{"events":`)))
 }
 
@@ -223,7 +223,7 @@ func TestSlowWatcherLosesTheOldestEvents(t *testing.T) {
 	for name, row := range map[string]struct{ padding, kept int }{"many": {0, 4096}, "large": {256<<10 - 10, 64}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			n := newCluster(t).node("both", "sky")
+			n := newCluster(t).startNode("both", "sky")
 			began, release := make(chan struct{}, 1), make(chan struct{})
 			var got []int
 			r, err := n.hub.NewReceiver("eye", "", "", []events.Watcher{
@@ -233,13 +233,13 @@ func TestSlowWatcherLosesTheOldestEvents(t *testing.T) {
 						<-release
 					}
 				}),
-				events.Missed(func(context.Context) { got = append(got, missed) }),
+				events.Missed(func(context.Context) { got = append(got, missedMarker) }),
 			})
 			require.NoError(t, err)
 			r.Start()
 			n.commit(0)
 			<-began
-			want, watched := []int{0, missed}, n.hub.CommitHooks(topics)[counted.Name]
+			want, watched := []int{0, missedMarker}, n.hub.CommitHooks(topics)[counted.Name]
 			for i := 1; i <= row.kept+5; i++ {
 				watched(&events.Event{Topic: counted.Name, Schema: 1, Data: []byte(strconv.Itoa(i) + strings.Repeat(" ", row.padding))})
 				if i > 5 {
@@ -247,29 +247,29 @@ func TestSlowWatcherLosesTheOldestEvents(t *testing.T) {
 				}
 			}
 			close(release)
-			n.idle(t)
+			n.awaitIdle(t)
 			require.NoError(t, r.Stop(t.Context()))
 			require.Equal(t, want, got)
-			require.Equal(t, map[string]int{"full": 5}, n.dropped(t))
+			require.Equal(t, map[string]int{"full": 5}, n.droppedByReason(t))
 		})
 	}
 }
 
-func TestInstanceThatWasAway(t *testing.T) {
+func TestUnreachableInstanceIsNotifiedOfMissedEvents(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	sky, eye := c.node("sky", "sky"), c.node("eye", "eye").watch(t)
-	c.show(sky, eye)
+	sky, eye := c.startNode("sky", "sky"), c.startNode("eye", "eye").watch(t)
+	c.setInstances(sky, eye)
 	sky.commit(1)
-	eye.hears(t, 1)
-	sky.idle(t)
+	eye.requireReceived(t, 1)
+	sky.awaitIdle(t)
 
 	// The cluster loses sight of it.
-	c.show(sky)
+	c.setInstances(sky)
 	sky.commit(2)
-	c.show(sky, eye)
+	c.setInstances(sky, eye)
 	sky.commit(3)
-	eye.hears(t, missed, 3)
+	eye.requireReceived(t, missedMarker, 3)
 
 	// It refuses events while the announcing module restarts.
 	eye.hub.Dispatcher.Withdraw("eye")
@@ -277,12 +277,12 @@ func TestInstanceThatWasAway(t *testing.T) {
 	sky.hub.Close(t.Context(), "sky")
 	eye.hub.Dispatcher.Serve("eye")
 	sky.hub.Open("sky")
-	eye.hears(t, missed)
+	eye.requireReceived(t, missedMarker)
 
 	// It refuses events for a moment.
 	eye.hub.Dispatcher.Withdraw("eye")
 	sky.commit(5)
 	require.Never(t, func() bool { return sky.hub.FinishedCount() == sky.hub.EnqueuedCount() }, 50*time.Millisecond, 10*time.Millisecond)
 	eye.hub.Dispatcher.Serve("eye")
-	eye.hears(t, 5)
+	eye.requireReceived(t, 5)
 }

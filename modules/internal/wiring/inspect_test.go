@@ -71,14 +71,14 @@ func TestInspect(t *testing.T) {
 
 func TestBothSidesOfAGroupHaveOneKey(t *testing.T) {
 	t.Parallel()
-	taken := wiring.Inspect(fx.Invoke(fx.Annotate(func([][]byte) {}, fx.ParamTags(`group:"g,soft"`)))).ExternalKeys()
+	isParam := wiring.Inspect(fx.Invoke(fx.Annotate(func([][]byte) {}, fx.ParamTags(`group:"g,soft"`)))).ExternalKeys()
 	for _, provide := range []any{
 		fx.Annotated{Group: "g", Target: func() []byte { return nil }},
 		fx.Annotated{Group: "g,flatten", Target: func() [][]byte { return nil }},
 		fx.Annotate(func() []byte { return nil }, fx.ResultTags(`group:"g"`)),
 		fx.Annotate(func() [][]byte { return nil }, fx.ResultTags(`group:"g,flatten"`)),
 	} {
-		require.Equal(t, taken, wiring.Inspect(fx.Provide(provide)).Public)
+		require.Equal(t, isParam, wiring.Inspect(fx.Provide(provide)).Public)
 	}
 }
 

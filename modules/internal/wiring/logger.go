@@ -16,16 +16,16 @@ func DebugLogger(log *slog.Logger) fx.Option {
 		return fx.Options(fallback, fx.NopLogger)
 	}
 	// Errors are logged at debug level too, because Start and Stop return them and the caller reports them.
-	l := &fxevent.SlogLogger{Logger: slog.New(shortFx{log.Handler()})}
+	l := &fxevent.SlogLogger{Logger: slog.New(stacklessHandler{log.Handler()})}
 	l.UseLogLevel(slog.LevelDebug)
 	l.UseErrorLevel(slog.LevelDebug)
 	return fx.Options(fallback, fx.WithLogger(func() fxevent.Logger { return l }))
 }
 
-// shortFx leaves out the stack that fx adds to every line: what is wired where is in the code.
-type shortFx struct{ slog.Handler }
+// stacklessHandler leaves out the stack that fx adds to every line: what is wired where is in the code.
+type stacklessHandler struct{ slog.Handler }
 
-func (f shortFx) Handle(ctx context.Context, r slog.Record) error {
+func (h stacklessHandler) Handle(ctx context.Context, r slog.Record) error {
 	short := slog.NewRecord(r.Time, r.Level, "fx "+r.Message, r.PC)
 	r.Attrs(func(a slog.Attr) bool {
 		if a.Key != "stacktrace" && a.Key != "moduletrace" {
@@ -33,5 +33,5 @@ func (f shortFx) Handle(ctx context.Context, r slog.Record) error {
 		}
 		return true
 	})
-	return f.Handler.Handle(ctx, short)
+	return h.Handler.Handle(ctx, short)
 }

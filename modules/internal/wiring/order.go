@@ -6,18 +6,18 @@ import "slices"
 // Each further function names dependencies that win over the earlier ones where they form a cycle together.
 func SortByDependencies(names []string, dependencies ...func(name string) []string) []string {
 	sorted := slices.Sorted(slices.Values(names))
-	for _, of := range dependencies {
-		sorted = after(sorted, of)
+	for _, dependenciesOf := range dependencies {
+		sorted = moveDependenciesFirst(sorted, dependenciesOf)
 	}
 	return sorted
 }
 
-// after moves the dependencies of each name before it.
-func after(names []string, dependencies func(name string) []string) (sorted []string) {
+// moveDependenciesFirst moves the dependencies of each name before it.
+func moveDependenciesFirst(names []string, dependencies func(name string) []string) (sorted []string) {
 	seen := make(map[string]bool)
 	var visit func([]string)
-	visit = func(some []string) {
-		for _, name := range some {
+	visit = func(batch []string) {
+		for _, name := range batch {
 			if !seen[name] && slices.Contains(names, name) {
 				seen[name] = true
 				visit(slices.Sorted(slices.Values(dependencies(name))))

@@ -16,7 +16,7 @@ import (
 // make check finds such tests by the words "left out by" in their output.
 func SkipIfShort(t testing.TB) {
 	t.Helper()
-	if _, proof := proofs.Load(topLevel(t)); testing.Short() && !proof {
+	if _, proof := proofTests.Load(topLevelName(t)); testing.Short() && !proof {
 		t.Skip("left out by -short: make check runs it")
 	}
 }
@@ -33,7 +33,7 @@ func SkipIfRace(t testing.TB) {
 func Proof(t testing.TB) {
 	t.Helper()
 	if Proving() {
-		proofs.Store(topLevel(t), true)
+		proofTests.Store(topLevelName(t), true)
 	}
 	SkipIfShort(t)
 }
@@ -50,12 +50,12 @@ func LongProof(t testing.TB) {
 // Proving reports whether this is make prove.
 func Proving() bool { return os.Getenv("HOLON_TEST_LONG") != "" }
 
-// proofs has the names of the tests that have called Proof under make prove. That run uses -short to leave out the other slow tests,
+// proofTests has the names of the tests that have called Proof under make prove. That run uses -short to leave out the other slow tests,
 // and a helper that calls SkipIfShort must not skip a proof.
-var proofs sync.Map
+var proofTests sync.Map
 
-// topLevel returns the name of the test that t is, or is a subtest of.
-func topLevel(t testing.TB) string {
+// topLevelName returns the name of the test that t is, or is a subtest of.
+func topLevelName(t testing.TB) string {
 	name, _, _ := strings.Cut(t.Name(), "/")
 	return name
 }

@@ -23,7 +23,7 @@ type Pair struct {
 func StartPair(t testing.TB, settings ...string) *Pair {
 	t.Helper()
 	primary := Start(t, append(settings, "synchronous_standby_names=*")...)
-	standby := pgserver.Start(t, primary.process.Bin,
+	standby := pgserver.Start(t, primary.process.BinDir,
 		[]string{"pg_basebackup", "-d", primary.process.URL("postgres"), "--write-recovery-conf", "--checkpoint=fast"}, "wal_retrieve_retry_interval=100ms")
 	p := &Pair{Primary: primary, Standby: &Server{standby}}
 	host := fmt.Sprintf("127.0.0.1:%d", primary.process.Port)

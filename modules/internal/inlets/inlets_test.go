@@ -33,17 +33,17 @@ import (
 // Tests that need a running node are in modules/inlets_*_test.go. Here they would make Go compile the kernel and the gateway again.
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// scripted is a broker whose Receive is a function of the number of the call.
-type scripted struct {
+// scriptedBroker is a broker whose Receive is a function of the number of the call.
+type scriptedBroker struct {
 	calls   []time.Time
 	receive func(ctx context.Context, call int, sink broker.Sink) error
 }
 
-func (*scripted) String() string                             { return "the broker" }
-func (*scripted) Shared() bool                               { return true }
-func (s *scripted) Open(broker.Env) (broker.Receiver, error) { return s, nil }
+func (*scriptedBroker) String() string                             { return "the broker" }
+func (*scriptedBroker) Shared() bool                               { return true }
+func (s *scriptedBroker) Open(broker.Env) (broker.Receiver, error) { return s, nil }
 
-func (s *scripted) Receive(ctx context.Context, sink broker.Sink) error {
+func (s *scriptedBroker) Receive(ctx context.Context, sink broker.Sink) error {
 	s.calls = append(s.calls, time.Now())
 	return s.receive(ctx, len(s.calls), sink)
 }
@@ -55,7 +55,7 @@ func TestReceiveIsCalledAgain(t *testing.T) {
 		defer stop()
 		var log bytes.Buffer
 		var states []string
-		in, client := new(inlet), new(scripted)
+		in, client := new(inlet), new(scriptedBroker)
 		in.Source = client
 		client.receive = func(ctx context.Context, call int, sink broker.Sink) error {
 			states = append(states, in.state().State+" "+in.state().Reason)
@@ -74,7 +74,7 @@ func TestReceiveIsCalledAgain(t *testing.T) {
 			}
 			return errors.New("refused\nby the broker")
 		}
-		r := &receiver{feed: &feed{inlet: in, log: slog.New(slog.NewTextHandler(&log, nil))}, hub: new(Hub), client: client}
+		r := &receiver{writer: &writer{inlet: in, log: slog.New(slog.NewTextHandler(&log, nil))}, hub: new(Hub), client: client}
 		var running sync.WaitGroup
 		running.Go(func() { r.run(ctx) })
 		running.Wait()
@@ -92,50 +92,50 @@ func TestReceiveIsCalledAgain(t *testing.T) {
 	})
 }
 
-type named struct{ Name string }
+type namedEvent struct{ Name string }
 
-var topic = contract.Topic[named]{Name: "pay.named", Schema: 1, Key: func(n named) string { return n.Name }}
+var topic = contract.Topic[namedEvent]{Name: "pay.named", Schema: 1, Key: func(n namedEvent) string { return n.Name }}
 
-// recorder notes what an inlet asks of its store. Each write waits for release.
-type recorder struct {
+// recordingLog notes what an inlet asks of its store. Each write waits for release.
+type recordingLog struct {
 	release chan error
 	writes  [][]*events.Arrival
-	// kept is the age of the receipts that were last to be forgotten.
-	kept atomic.Int64
+	// retention is the age of the receipts that were last to be forgotten.
+	retention atomic.Int64
 }
 
-func (r *recorder) Receive(_ context.Context, batch []*events.Arrival, _ func(*events.Arrival, []events.Delivery)) error {
+func (r *recordingLog) Receive(_ context.Context, batch []*events.Arrival, _ func(*events.Arrival, []events.Delivery)) error {
 	r.writes = append(r.writes, batch)
 	return <-r.release
 }
 
-func (r *recorder) ForgetReceipts(_ context.Context, before time.Time, _ int) (int, error) {
-	r.kept.Store(int64(time.Since(before)))
+func (r *recordingLog) ForgetReceipts(_ context.Context, before time.Time, _ int) (int, error) {
+	r.retention.Store(int64(time.Since(before)))
 	return 0, nil
 }
 
-func (r *recorder) sizes() (sizes []int) {
+func (r *recordingLog) sizes() (sizes []int) {
 	for _, w := range r.writes {
 		sizes = append(sizes, len(w))
 	}
 	return sizes
 }
 
-// anybody is a hook that takes every request.
-type anybody struct{}
+// openHook is a hook that takes every request.
+type openHook struct{}
 
-func (anybody) String() string { return "no signature" }
+func (openHook) String() string { return "no signature" }
 
-func (anybody) Open(broker.Env) (broker.Verifier, error) {
+func (openHook) Open(broker.Env) (broker.Verifier, error) {
 	return func(h http.Header, body []byte) (broker.Message, error) {
 		return broker.Message{ID: h.Get("Id"), Body: body}, nil
 	}, nil
 }
 
-// recorded returns an open run with one hook.
-func recorded(t *testing.T) (*Run, *recorder) {
+// newRecordedRun returns an open run with one hook.
+func newRecordedRun(t *testing.T) (*Run, *recordingLog) {
 	t.Helper()
-	log, registry, store := slog.New(slog.DiscardHandler), prometheus.NewRegistry(), &recorder{release: make(chan error)}
+	log, registry, store := slog.New(slog.DiscardHandler), prometheus.NewRegistry(), &recordingLog{release: make(chan error)}
 	metrics, err := events.NewMetrics(registry)
 	require.NoError(t, err)
 	topics := []contract.AnyTopic{topic}
@@ -143,7 +143,7 @@ func recorded(t *testing.T) (*Run, *recorder) {
 		Module: "pay", Topics: topics, Settings: events.DefaultSettings(), Free: func() (int64, error) { return 1 << 40, nil }, Log: log, Metrics: metrics,
 	})
 	require.NoError(t, err)
-	hub, err := NewHub([]broker.Inlet{{Name: "bank", Module: "pay", Topic: topic.Name, Hook: anybody{}}}, registry)
+	hub, err := NewHub([]broker.Inlet{{Name: "bank", Module: "pay", Topic: topic.Name, Hook: openHook{}}}, registry)
 	require.NoError(t, err)
 	run, err := hub.NewRun(RunParams{Topics: topics, Outbox: outbox, Store: store, Env: broker.Env{Log: log}})
 	require.NoError(t, err)
@@ -154,29 +154,29 @@ func recorded(t *testing.T) (*Run, *recorder) {
 func TestRequestsShareATransaction(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		run, store := recorded(t)
-		answers := make(chan error, 10)
-		for range cap(answers) {
+		run, store := newRecordedRun(t)
+		results := make(chan error, 10)
+		for range cap(results) {
 			go func() {
 				_, err := run.hooks[0].handle(t.Context(), hookRequest{Header: []headerField{{"Id", []byte("1")}}, Body: []byte(`{"Name":"ada"}`)})
-				answers <- err
+				results <- err
 			}()
 			synctest.Wait()
 		}
-		require.Empty(t, answers, "nothing is stored yet")
+		require.Empty(t, results, "nothing is stored yet")
 		store.release <- nil
-		require.NoError(t, <-answers)
+		require.NoError(t, <-results)
 		store.release <- errors.New("a bad sector")
 		for range 9 {
-			require.Equal(t, status.Unavailable, status.CodeOf(<-answers))
+			require.Equal(t, status.Unavailable, status.CodeOf(<-results))
 		}
 		require.Equal(t, []int{1, 9}, store.sizes())
 	})
 }
 
-func TestBatchesAreWrittenInPieces(t *testing.T) {
+func TestLargeBatchIsSplitIntoTransactions(t *testing.T) {
 	t.Parallel()
-	run, store := recorded(t)
+	run, store := newRecordedRun(t)
 	close(store.release)
 	small := &events.Arrival{Event: events.Event{Topic: topic.Name}}
 	large := &events.Arrival{Event: events.Event{Topic: topic.Name, Data: make([]byte, events.MaxPayload)}}
@@ -188,17 +188,17 @@ func TestBatchesAreWrittenInPieces(t *testing.T) {
 func TestReceiptsOutliveTheirEventsByADay(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		run, store := recorded(t)
+		run, store := newRecordedRun(t)
 		run.Start()
 		defer run.Stop()
 		require.NoError(t, wake.Sleep(t.Context(), 11*time.Minute))
-		require.InDelta(t, (events.DefaultSettings().Keep + 24*time.Hour).Hours(), time.Duration(store.kept.Load()).Hours(), 0.5)
+		require.InDelta(t, (events.DefaultSettings().Keep + 24*time.Hour).Hours(), time.Duration(store.retention.Load()).Hours(), 0.5)
 	})
 }
 
 func TestRequestOfAnEarlierGateway(t *testing.T) {
 	t.Parallel()
-	run, store := recorded(t)
+	run, store := newRecordedRun(t)
 	close(store.release)
 	d, err := rpc.New(rpc.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
 	require.NoError(t, err)
@@ -213,17 +213,17 @@ func TestRequestOfAnEarlierGateway(t *testing.T) {
 }
 
 func FuzzRead(f *testing.F) {
-	r, err := newReader(broker.Inlet{Name: "in", Types: map[string]string{"": topic.Name, "t": topic.Name}}, []contract.AnyTopic{topic}, nil)
+	c, err := newConverter(broker.Inlet{Name: "in", Types: map[string]string{"": topic.Name, "t": topic.Name}}, []contract.AnyTopic{topic}, nil)
 	require.NoError(f, err)
 	f.Add("1", "k", []byte(`{"Name":"a\u0000"}`))
 	f.Add("", "\xff", []byte("\xff\x00"))
 	f.Add("1", "", []byte(`{"specversion":"1.0","id":"\u0000","source":"s","type":"t","data_base64":"e30="}`))
 	f.Fuzz(func(t *testing.T, id, key string, body []byte) {
-		a := r.read(broker.Message{ID: id, Key: key, Body: body})
+		a := c.convert(broker.Message{ID: id, Key: key, Body: body})
 		for _, text := range []string{a.Source, a.ID, a.Event.Key, a.Event.Cause} {
 			require.True(t, utf8.ValidString(text) && !strings.Contains(text, "\x00"), "%q", text)
 		}
-		require.LessOrEqual(t, max(len(a.Source), len(a.ID), len(a.Event.Key)), maxText)
+		require.LessOrEqual(t, max(len(a.Source), len(a.ID), len(a.Event.Key)), maxTextBytes)
 		require.NotEmpty(t, a.Event.Key)
 		require.True(t, utf8.Valid(a.Event.Data) && len(a.Event.Data) <= events.MaxPayload)
 		require.Equal(t, a.Inlet == "in", json.Valid(a.Event.Data), "only what may have an effect has the message's receipt")

@@ -20,20 +20,20 @@ type State struct {
 
 // The states of an inlet.
 const (
-	connecting = "connecting"
-	receiving  = "receiving"
-	standby    = "standby"
-	paused     = "paused"
-	failing    = "failing"
+	stateConnecting = "connecting"
+	stateReceiving  = "receiving"
+	stateStandby    = "standby"
+	statePaused     = "paused"
+	stateFailing    = "failing"
 )
 
-const notRunning = "the module is not running"
+const reasonNotRunning = "the module is not running"
 
 const (
-	// blockedFor is how long a failure to store counts if nothing is tried after it. A hook tries only when a request comes.
-	blockedFor = time.Minute
-	// maxReason bounds the reason of a state, in bytes.
-	maxReason = 1024
+	// blockedStateTTL is how long a failure to store counts if nothing is tried after it. A hook tries only when a request comes.
+	blockedStateTTL = time.Minute
+	// maxReasonBytes bounds the reason of a state, in bytes.
+	maxReasonBytes = 1024
 )
 
 // inlet is a configured inlet with its state and its counts.
@@ -43,9 +43,9 @@ type inlet struct {
 	stored, repeated, parked, ignored, unverified atomic.Int64
 
 	mu sync.Mutex
-	// current is the state of the connection. blocked, which counts until blockedUntil, says that nothing can be stored.
-	current, blocked condition
-	blockedUntil     time.Time
+	// connection is the state of the connection. blocked, which counts until blockedUntil, says that nothing can be stored.
+	connection, blocked condition
+	blockedUntil        time.Time
 }
 
 type condition struct {
@@ -58,28 +58,28 @@ func (c *condition) set(state, reason string) {
 	if c.state != state {
 		c.since = time.Now()
 	}
-	reason = strings.ReplaceAll(reason[:min(len(reason), maxReason)], "\n", "; ")
+	reason = strings.ReplaceAll(reason[:min(len(reason), maxReasonBytes)], "\n", "; ")
 	c.state, c.reason = state, strings.ToValidUTF8(reason, "")
 }
 
-func (in *inlet) set(state, reason string) {
+func (in *inlet) setState(state, reason string) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	in.current.set(state, reason)
+	in.connection.set(state, reason)
 }
 
-// block notes that messages cannot be stored, and reports whether that is new.
-func (in *inlet) block(reason string) (began bool) {
+// markBlocked notes that messages cannot be stored, and reports whether that is new.
+func (in *inlet) markBlocked(reason string) (isNew bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	began = in.blocked.state == ""
-	in.blocked.set(failing, reason)
-	in.blockedUntil = time.Now().Add(blockedFor)
-	return began
+	isNew = in.blocked.state == ""
+	in.blocked.set(stateFailing, reason)
+	in.blockedUntil = time.Now().Add(blockedStateTTL)
+	return isNew
 }
 
-// unblock notes that messages were stored, and returns since when that had failed; zero if it had not.
-func (in *inlet) unblock() (since time.Time) {
+// clearBlocked notes that messages were stored, and returns since when that had failed; zero if it had not.
+func (in *inlet) clearBlocked() (since time.Time) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	since, in.blocked, in.blockedUntil = in.blocked.since, condition{}, time.Time{}
@@ -88,20 +88,20 @@ func (in *inlet) unblock() (since time.Time) {
 
 func (in *inlet) state() State {
 	s := State{
-		Name: in.Name, Module: in.Module, Kind: in.Kind, From: in.from(),
+		Name: in.Name, Module: in.Module, Kind: in.Kind, From: in.describeSource(),
 		Stored: in.stored.Load(), Repeated: in.repeated.Load(), Parked: in.parked.Load(), Ignored: in.ignored.Load(),
 	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	c := in.current
-	if (c.state == receiving || c.state == connecting) && time.Now().Before(in.blockedUntil) {
+	c := in.connection
+	if (c.state == stateReceiving || c.state == stateConnecting) && time.Now().Before(in.blockedUntil) {
 		c = in.blocked
 	}
 	s.State, s.Since, s.Reason = c.state, c.since, c.reason
 	return s
 }
 
-func (in *inlet) from() string {
+func (in *inlet) describeSource() string {
 	if in.Hook != nil {
 		return "POST " + hookPath(in.Name) + " (" + in.Hook.String() + ")"
 	}
