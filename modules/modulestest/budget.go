@@ -38,13 +38,13 @@ func (n *Node) DoWithin(t *testing.T, b Budget, r Request) Reply {
 // exceededLimits names each limit that the tree exceeds.
 func (b Budget) exceededLimits(tree contract.Tree) (limits []string) {
 	if calls := tree.Count(); calls > b.Calls {
-		limits = append(limits, fmt.Sprintf("Calls is %d, and it made %d", b.Calls, calls))
+		limits = append(limits, fmt.Sprintf("Calls is %d, but the request made %d", b.Calls, calls))
 	}
 	if depth := tree.Depth(); b.InARow != 0 && depth > b.InARow {
-		limits = append(limits, fmt.Sprintf("InARow is %d, and it made %d in a row", b.InARow, depth))
+		limits = append(limits, fmt.Sprintf("InARow is %d, but the request made %d in a row", b.InARow, depth))
 	}
 	if others := b.forbiddenModules(tree); b.Modules != nil && len(others) > 0 {
-		limits = append(limits, fmt.Sprintf("Modules is %v, and it called %s", b.Modules, strings.Join(others, ", ")))
+		limits = append(limits, fmt.Sprintf("Modules is %v, but the request called %s", b.Modules, strings.Join(others, ", ")))
 	}
 	return limits
 }

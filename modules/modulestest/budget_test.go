@@ -117,15 +117,15 @@ func TestBudgetExceeded(t *testing.T) {
 	require.Error(t, err, "%s", out)
 
 	const want = `
-        HERE: GET /total?items=-1 exceeds its budget: Calls is 0, and it made 1
+        HERE: GET /total?items=-1 exceeds its budget: Calls is 0, but the request made 1
             gateway calls cart.total at HERE, fails with too_few
-        HERE: GET /total?items=3 exceeds its budget: InARow is 3, and it made 4 in a row
+        HERE: GET /total?items=3 exceeds its budget: InARow is 3, but the request made 4 in a row
             gateway calls cart.total at HERE
               cart calls price.get at HERE, 3 times
-        HERE: GET /total?items=3&parallel=true exceeds its budget: Calls is 3, and it made 4; Modules is [cart], and it called price
+        HERE: GET /total?items=3&parallel=true exceeds its budget: Calls is 3, but the request made 4; Modules is [cart], but the request called price
             gateway calls cart.total at HERE
               cart calls price.get at HERE, from a goroutine, 3 times
-        HERE: GET /total?items=300 exceeds its budget: Calls is 300, and it made 301
+        HERE: GET /total?items=300 exceeds its budget: Calls is 300, but the request made 301
             gateway calls cart.total at HERE
               cart calls price.get at HERE, 300 times
 `

@@ -22,7 +22,7 @@ func Client[S any](n *Node, module string, caller contract.Caller) S {
 	m := n.placedModule(module)
 	link := n.units[len(n.units)-1].dispatcher.For(caller) // of several units, the last one runs no module
 	client := clients.Constructors{Client: m.Client, Base: m.BaseClient}.NewClient(reflect.TypeFor[S](), link)
-	require.True(n.t, client.IsValid(), "module %s has no client that is a %v", module, reflect.TypeFor[S]())
+	require.True(n.t, client.IsValid(), "module %s has no client of type %v: use an interface of its contract", module, reflect.TypeFor[S]())
 	return client.Interface().(S)
 }
 
@@ -36,13 +36,13 @@ func As(t *testing.T, subject string, roles ...string) context.Context {
 // caller saw it.
 func Refused(t *testing.T, err error, code status.Code, name string) *status.Error {
 	t.Helper()
-	require.Error(t, err)
+	require.Error(t, err, "the call succeeded, but should have failed with the code %s", code)
 	e := status.From(err)
-	require.Equal(t, code.String(), e.Code.String(), "%v", e)
+	require.Equal(t, code.String(), e.Code.String(), "wrong code in the error: %v", e)
 	if name != "" {
-		require.Equal(t, name, e.Name())
+		require.Equal(t, name, e.Name(), "wrong name in the error: %v", e)
 	}
-	require.NotEmpty(t, e.Message, "a failure says something to a person")
+	require.NotEmpty(t, e.Message, "the error has no message: give status.New a text that explains the failure")
 	return e
 }
 

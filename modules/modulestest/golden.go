@@ -30,7 +30,7 @@ func Generated(t *testing.T) {
 	}
 }
 
-var updateFlag = flag.Bool("update", false, "write golden files anew")
+var updateFlag = flag.Bool("update", false, "rewrite the golden files")
 
 // Updating reports whether the test was run with -update.
 func Updating() bool { return *updateFlag }
@@ -44,18 +44,19 @@ func Golden(t *testing.T, c contract.Contract) {
 	current := renderContract(c)
 	raw, err := os.ReadFile(path)
 	if !os.IsNotExist(err) || !*updateFlag {
-		require.NoError(t, err, "make the file with: go test -update")
+		require.NoError(t, err, "cannot read the golden file; to create it, run: go test -update")
 	}
 	before := strings.FieldsFunc(string(raw), func(r rune) bool { return r == '\n' })
-	require.Empty(t, removedLines(before, current), "the contract of %s lost this: keep it, or raise its Major. If it was never released, "+
-		"delete %s and run go generate ./...", c.Module, path)
+	require.Empty(t, removedLines(before, current), "the contract of %s no longer has these lines: restore them, or raise its Major. "+
+		"If the contract was never released, delete %s and run go generate ./...", c.Module, path)
 	text := strings.Join(current, "\n") + "\n"
 	if *updateFlag {
 		require.NoError(t, os.MkdirAll("testdata", 0o755))
 		require.NoError(t, os.WriteFile(path, []byte(text), 0o644))
 		return
 	}
-	require.Equal(t, string(raw), text, "the contract of %s has grown; look at it and write it down with go generate ./... or go test -update", c.Module)
+	require.Equal(t, string(raw), text,
+		"the contract of %s has changed: review the difference, then record it with go generate ./... or go test -update", c.Module)
 }
 
 // removedLines returns the lines that are no longer true, none where the major is another.

@@ -39,7 +39,7 @@ func (n *Node) Do(t *testing.T, r Request) Reply {
 
 func (n *Node) do(ctx context.Context, t *testing.T, r Request) Reply {
 	t.Helper()
-	require.NotNil(t, n.API, "the gateway is not among the modules")
+	require.NotNil(t, n.API, "the node has no HTTP API: add gatewayfx.Module() to the modules of Start or Each")
 	req := httptest.NewRequestWithContext(ctx, r.Method, r.Path, encodeBody(t, r.Body))
 	if r.Body != nil {
 		req.Header.Set("Content-Type", "application/json")
@@ -64,15 +64,15 @@ func encodeBody(t *testing.T, b any) io.Reader {
 		return strings.NewReader(b)
 	}
 	raw, err := json.Marshal(b)
-	require.NoError(t, err)
+	require.NoError(t, err, "cannot encode Request.Body as JSON")
 	return strings.NewReader(string(raw))
 }
 
 // OK fails the test unless the response has this status and is a JSON object with exactly these member names. It returns the object.
 func (r Reply) OK(t *testing.T, status int, names ...string) map[string]any {
 	t.Helper()
-	require.Equal(t, status, r.Status, "%s", r.Body)
-	require.Equal(t, "application/json", r.Header.Get("Content-Type"))
+	require.Equal(t, status, r.Status, "wrong status in the response with the body: %s", r.Body)
+	require.Equal(t, "application/json", r.Header.Get("Content-Type"), "wrong Content-Type in the response with the body: %s", r.Body)
 	object := decodeObject(t, r.Body)
 	HasNames(t, object, names...)
 	return object
@@ -82,21 +82,21 @@ func (r Reply) OK(t *testing.T, status int, names ...string) map[string]any {
 // In a program with its own error body, use [Reply.OK] with the error's status instead.
 func (r Reply) Problem(t *testing.T, status int, code string) map[string]any {
 	t.Helper()
-	require.Equal(t, status, r.Status, "%s", r.Body)
+	require.Equal(t, status, r.Status, "wrong status in the response with the body: %s", r.Body)
 	require.Equal(t, "application/problem+json", r.Header.Get("Content-Type"),
 		"not a problem document: %s\nIf the program has its own error body, check it with Reply.OK", r.Body)
 	object := decodeObject(t, r.Body)
-	require.Equal(t, code, object["code"], "%s", r.Body)
-	require.EqualValues(t, status, object["status"])
-	require.NotEmpty(t, object["detail"])
-	require.NotEmpty(t, object["trace_id"])
+	require.Equal(t, code, object["code"], "wrong code in the problem: %s", r.Body)
+	require.EqualValues(t, status, object["status"], "wrong status in the problem: %s", r.Body)
+	require.NotEmpty(t, object["detail"], "the problem has no detail: %s", r.Body)
+	require.NotEmpty(t, object["trace_id"], "the problem has no trace_id: %s", r.Body)
 	return object
 }
 
 func decodeObject(t *testing.T, raw []byte) map[string]any {
 	t.Helper()
 	var object map[string]any
-	require.NoError(t, json.Unmarshal(raw, &object), "%s", raw)
+	require.NoError(t, json.Unmarshal(raw, &object), "the body is not a JSON object: %s", raw)
 	return object
 }
 
@@ -104,8 +104,8 @@ func decodeObject(t *testing.T, raw []byte) map[string]any {
 func HasNames(t *testing.T, object any, names ...string) {
 	t.Helper()
 	fields, ok := object.(map[string]any)
-	require.True(t, ok, "%v is no JSON object", object)
-	require.Equal(t, slices.Sorted(slices.Values(names)), slices.Sorted(maps.Keys(fields)))
+	require.True(t, ok, "%v is not a JSON object", object)
+	require.Equal(t, slices.Sorted(slices.Values(names)), slices.Sorted(maps.Keys(fields)), "the JSON object has other members than expected")
 }
 
 // Password is the password of every account that SignUp makes.
@@ -134,6 +134,6 @@ func (n *Node) postToUserModule(t *testing.T, path string, body any, member stri
 	reply := n.Do(t, Request{Method: http.MethodPost, Path: path, Body: body})
 	require.Equal(t, http.StatusCreated, reply.Status, "POST %s: %s\n%s", path, reply.Body, userRoutesHint)
 	value, ok := decodeObject(t, reply.Body)[member].(string)
-	require.True(t, ok)
+	require.True(t, ok, "POST %s: the response has no string %q: %s", path, member, reply.Body)
 	return value
 }

@@ -67,7 +67,7 @@ func Start(t *testing.T, mode Mode, placed []modules.Module, options ...Option) 
 	}
 	for name := range c.settingsChanges {
 		require.True(t, slices.ContainsFunc(placed, func(m modules.Module) bool { return m.Name == name && m.Settings != nil }),
-			"settings of module %s, which is not placed or has none", name)
+			"modulestest.Settings names module %s, which the test does not run or which has no settings", name)
 	}
 	for _, u := range n.units {
 		n.API = cmp.Or(u.api, n.API)
@@ -151,7 +151,7 @@ func (n *Node) Serve(module string) {
 // Events lets a test inspect and control deliveries, in the modes that run all modules on one node.
 func (n *Node) Events() *events.Admin {
 	n.t.Helper()
-	require.Len(n.t, n.units, 1, "each part has its own")
+	require.Len(n.t, n.units, 1, "Node.Events needs a mode that runs all modules on one node: pass modulestest.Together() to Each")
 	return n.units[0].host.Events()
 }
 
@@ -172,7 +172,8 @@ func (n *Node) AwaitEvents(t *testing.T) {
 			enqueued += u.watchHub.EnqueuedCount()
 		}
 		return !hasBacklog && finished == enqueued
-	}, waitTimeout, pollInterval, "events wait for ever")
+	}, waitTimeout, pollInterval,
+		"events are still pending after %s: a handler may keep failing, or a module may be stopped. Pass modulestest.Log to see the node's log", waitTimeout)
 }
 
 // Feed sends a message to an Inbound topic through an inlet, and returns when it is stored. Call [Node.Settled] to wait for its effect.
@@ -186,7 +187,7 @@ func (n *Node) Feed(t *testing.T, topic contract.AnyTopic, id string, data any) 
 	if !isRaw {
 		var err error
 		body, err = json.Marshal(data)
-		require.NoError(t, err)
+		require.NoError(t, err, "cannot encode the message as JSON")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
@@ -198,7 +199,7 @@ func (n *Node) Feed(t *testing.T, topic contract.AnyTopic, id string, data any) 
 			}
 			<-time.After(pollInterval) // the module restarts
 		case <-ctx.Done():
-			require.FailNow(t, "the module has not stored the message: it is stopped, or its backlog is full", name)
+			require.FailNow(t, "the module has not stored the message in time: it is stopped, or its backlog is full", "topic %s", name)
 		}
 	}
 }
@@ -234,6 +235,6 @@ func (n *Node) dependencies(module string) []string {
 func (n *Node) placedModule(name string) modules.Module {
 	n.t.Helper()
 	i := slices.IndexFunc(n.placed, func(m modules.Module) bool { return m.Name == name })
-	require.NotEqual(n.t, -1, i, "module %s is not placed", name)
+	require.NotEqual(n.t, -1, i, "the test does not run module %s: add it to the modules of Start or Each", name)
 	return n.placed[i]
 }

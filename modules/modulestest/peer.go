@@ -122,7 +122,7 @@ func (p *peer) connect(t *testing.T, callees []string) {
 		require.Eventually(t, func() bool {
 			_ = p.unit.dispatcher.SendRaw(t.Context(), "", module+".", nil, nil) // it dials, and then finds that there is no such method
 			return slices.ContainsFunc(p.mesh.Remote().States(module), func(s rpc.State) bool { return s.Connected })
-		}, waitTimeout, time.Millisecond, "%s cannot connect to module %s", p.name, module)
+		}, waitTimeout, time.Millisecond, "test node %s cannot connect to module %s", p.name, module)
 	}
 }
 

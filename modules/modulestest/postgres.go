@@ -49,7 +49,7 @@ func databaseForDir(t *testing.T, dir string) string {
 		t.Cleanup(func() { dropDatabase(t, admin, name) })
 	}
 	_, err := postgres.Prepare(t.Context(), admin, parseAddress(t, address), nil)
-	require.NoError(t, err, "make a database on %s: %s must name a running server, and a role with CREATEDB", admin.Where(), serverVariable)
+	require.NoError(t, err, "cannot create a database on %s: %s must name a running server, and a role with CREATEDB", admin.Where(), serverVariable)
 	databaseByDir.Store(dir, address)
 	t.Cleanup(func() { databaseByDir.Delete(dir) })
 	return address
@@ -58,7 +58,7 @@ func databaseForDir(t *testing.T, dir string) string {
 func parseAddress(t *testing.T, address string) postgres.Config {
 	t.Helper()
 	c, err := postgres.Parse(address)
-	require.NoError(t, err, serverVariable)
+	require.NoError(t, err, "%s is not a valid PostgreSQL address", serverVariable)
 	return c
 }
 
@@ -81,7 +81,7 @@ func dropDatabase(t *testing.T, admin postgres.Config, name string) {
 		_, err = db.ExecContext(context.Background(), "DROP DATABASE IF EXISTS "+name+" WITH (FORCE)")
 	}
 	if err != nil && !t.Failed() {
-		t.Errorf("drop the database %s: %v", name, err)
+		t.Errorf("cannot drop the test database %s: %v", name, err)
 	}
 }
 

@@ -65,8 +65,8 @@ func (h *hook) handle(ctx context.Context, req hookRequest) (none struct{}, err 
 	}
 	m, err := h.verify(header, req.Body)
 	if status.CodeOf(err) == status.Unavailable {
-		if h.markBlocked("requests cannot be checked: " + err.Error()) {
-			h.log.WarnContext(ctx, "the inlet cannot check requests, and takes none", "err", err)
+		if h.markBlocked("requests cannot be verified: " + err.Error()) {
+			h.log.WarnContext(ctx, "the inlet cannot verify requests, so it rejects all of them", "err", err)
 		}
 		return none, errTryAgain(h.Name)
 	}

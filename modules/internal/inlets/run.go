@@ -121,7 +121,7 @@ func (r *Run) Stop() {
 	select {
 	case <-stopped:
 	case <-time.After(stopTimeout):
-		r.params.Env.Log.Warn("the module stops although an inlet has not closed its connection", "waited", stopTimeout)
+		r.params.Env.Log.Warn("an inlet has not closed its connection in time; the module stops anyway", "waited", stopTimeout)
 	}
 	for _, rec := range r.receivers {
 		rec.setState(statePaused, reasonNotRunning)

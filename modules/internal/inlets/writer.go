@@ -69,7 +69,7 @@ func (w *writer) write(ctx context.Context, arrivals []*events.Arrival) (remaini
 		}
 		if err != nil {
 			if ctx.Err() == nil && w.markBlocked("messages cannot be stored: "+err.Error()) {
-				w.log.Warn("the inlet cannot store messages, and acknowledges none", "err", err)
+				w.log.Warn("the inlet cannot store messages, so it does not acknowledge them", "err", err)
 			}
 			return arrivals, err
 		}
@@ -101,7 +101,7 @@ func (w *writer) writeTx(ctx context.Context, arrivals []*events.Arrival) error 
 	defer cancel()
 	err := w.outbox.Receive(ctx, w.store, arrivals)
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return fmt.Errorf("the database of module %s has taken no write for %s: %w", w.Module, writeTimeout, err)
+		return fmt.Errorf("the database of module %s has not accepted a write for %s: %w", w.Module, writeTimeout, err)
 	}
 	return err
 }

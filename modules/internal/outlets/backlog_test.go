@@ -35,7 +35,7 @@ func TestADeadOutletStopsNoWrite(t *testing.T) {
 	await(t, func() bool {
 		return strings.Contains(n.log.String(), "gone for good: holon events drop --subscriber outlet.far")
 	})
-	require.NoError(t, n.publish(audited.Fact(sale{"a", 10})), "nor does one that was removed")
+	require.NoError(t, n.publish(audited.Fact(sale{"a", 10})), "a removed outlet stops no write either")
 	n.stop()
 
 	n = s.start(t, small)
@@ -84,7 +84,7 @@ func TestTheOldestAreDroppedAndAReplayBringsThemBack(t *testing.T) {
 		require.Equal(t, map[events.State]int{events.Dropped: total + 1 - limit, events.Waiting: limit}, n.countByState())
 		require.Empty(t, n.entries(events.Delivered))
 		if s.database != "" {
-			require.Zero(t, n.queryInt(`SELECT n FROM desk_changes`), "no other line has read anew")
+			require.Zero(t, n.queryInt(`SELECT n FROM desk_changes`), "no other relay has read the log again")
 		}
 
 		s.broker.respondWith(nil)

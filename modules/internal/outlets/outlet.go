@@ -68,7 +68,7 @@ func (o *outlet) subscribe(ctx context.Context) (map[string]time.Time, error) {
 			return nil, err
 		}
 		if since[topic] = from; !missed.IsZero() {
-			o.env.Log.WarnContext(ctx, "an outlet is back after a long absence, and gets events from now on", "topic", topic, "hint",
+			o.env.Log.WarnContext(ctx, "an outlet was missing from the configuration for a long time, so it gets only new events", "topic", topic, "hint",
 				fmt.Sprintf("to send the missed events: holon events replay --subscriber %s --since %s", o.Subscriber(), missed.UTC().Format(time.RFC3339)))
 		}
 	}

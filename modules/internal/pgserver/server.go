@@ -203,7 +203,7 @@ func (s *Server) Run() error {
 			return nil
 		}
 		if wake.Sleep(ctx, 20*time.Millisecond) != nil {
-			return fmt.Errorf("the server does not come up: %w: %s", err, s.output.String())
+			return fmt.Errorf("the PostgreSQL server did not accept connections in time: %w: %s", err, s.output.String())
 		}
 	}
 }

@@ -80,7 +80,7 @@ func (l *link) deliver(ctx context.Context, list []*events.Event, missed bool) (
 		}
 		if !l.warned && reason != "no_such_node" && time.Since(l.failingSince) >= retryWindow {
 			l.warned = true
-			w.hub.Log.Warn("a watcher on another node misses events", "watcher", w.Name, "node", l.instance.Node(), "of", l.module, "err", err)
+			w.hub.Log.Warn("cannot send events to a watcher on another node, so they are dropped", "watcher", w.Name, "node", l.instance.Node(), "of", l.module, "err", err)
 		}
 		l.queue.drop(len(list), dropUnreachable)
 		return false

@@ -80,7 +80,7 @@ func (r *Receiver) receive(_ context.Context, req *wire.Request, _ *bytes.Buffer
 		return status.New(status.PermissionDenied, "caller_unproved",
 			"a node may send watcher %s only the events of a module that its certificate names", r.watcher.Name)
 	case queue == nil:
-		return wire.NotBegun(status.New(status.Unavailable, "module_unavailable", "watcher %s does not run", r.watcher.Name))
+		return wire.NotBegun(status.New(status.Unavailable, "module_unavailable", "watcher %s is not running", r.watcher.Name))
 	case missed && slices.ContainsFunc(r.watcher.hub.routes[req.Caller], func(module *route) bool { return module.watcher == r.watcher }):
 		queue.drop(0, dropUnreachable)
 	}

@@ -142,7 +142,7 @@ func (n *node) requireReceived(t *testing.T, want ...int) {
 		case got := <-n.received:
 			require.Equal(t, i, got)
 		case <-time.After(time.Minute):
-			require.FailNow(t, "not heard", "%d", i)
+			require.FailNow(t, "event not received", "%d", i)
 		}
 	}
 }

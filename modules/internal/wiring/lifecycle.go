@@ -63,7 +63,7 @@ func RunHook(ctx context.Context, hook func(context.Context) error) error {
 	}
 	done := make(chan error, 1)
 	go func() {
-		err := errors.New("the hook ended its goroutine")
+		err := errors.New("the hook called runtime.Goexit instead of returning")
 		defer func() {
 			if p := recover(); p != nil {
 				err = fmt.Errorf("panic: %v, at %s", p, panicSite())
