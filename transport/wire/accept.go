@@ -13,10 +13,10 @@ import (
 	"holon/transport/trust"
 )
 
-// acceptRetryDelay is how long to wait when the system has no room for a connection.
+// acceptRetryDelay is the pause after a temporary error of Accept, such as too many open files.
 const acceptRetryDelay = 50 * time.Millisecond
 
-// acceptLoop takes connections until the listener is closed.
+// acceptLoop accepts connections until the listener is closed, and serves each on its own goroutine.
 func (s *Server) acceptLoop(ln net.Listener, onFailure func(error)) {
 	for {
 		nc, err := ln.Accept()
@@ -38,14 +38,15 @@ func (s *Server) acceptLoop(ln net.Listener, onFailure func(error)) {
 	}
 }
 
-// isTemporary tells a system short of files from a listener that is broken.
+// isTemporary reports whether an error of Accept may pass, such as a shortage of file descriptors.
 func isTemporary(err error) bool {
 	var t interface{ Temporary() bool }
 	return errors.As(err, &t) && t.Temporary() && !errors.Is(err, net.ErrClosed)
 }
 
-// admitConn notes a connection if there is room for it. Where there is none, the oldest has to go of those that have not said who they are:
-// a node does so at once, and nobody shall keep nodes out by saying nothing.
+// admitConn adds a new connection to conns, and reports whether to serve it. At Limits.Connections it evicts the oldest connection
+// that has not finished its handshake, or refuses the new one if there is none. Real nodes finish the handshake at once, so silent
+// clients cannot lock them out.
 func (s *Server) admitConn(nc net.Conn) bool {
 	s.mu.Lock()
 	open, closed := len(s.conns), s.closed
@@ -63,14 +64,14 @@ func (s *Server) admitConn(nc net.Conn) bool {
 	if evicted == nil {
 		return true
 	}
-	evicted.Close() //nolint:errcheck // it is refused
+	evicted.Close() //nolint:errcheck // the connection is being refused
 	if !closed {
 		s.params.Metrics.reportRefusal(s.params.Log, remoteHost(evicted), refusalf(reasonConnections, "%d connections are open", open))
 	}
 	return evicted != nc
 }
 
-// oldestUnidentified returns the oldest connection whose other end has not said who it is, the latest where all have. It is called with mu held.
+// oldestUnidentified returns the oldest connection that has not finished its handshake, or latest if all have. The caller holds mu.
 func (s *Server) oldestUnidentified(latest net.Conn) net.Conn {
 	oldest, since := latest, time.Now()
 	for nc, acceptedAt := range s.conns {
@@ -81,7 +82,7 @@ func (s *Server) oldestUnidentified(latest net.Conn) net.Conn {
 	return oldest
 }
 
-// markIdentified keeps the place of a connection whose other end has said who it is.
+// markIdentified records that a connection has finished its handshake, which protects it from eviction.
 func (s *Server) markIdentified(nc net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -96,7 +97,7 @@ func (s *Server) forgetConn(nc net.Conn) {
 	delete(s.conns, nc)
 }
 
-// serveConn is the life of a connection.
+// serveConn authenticates an accepted connection, performs the handshake, and then serves calls until the connection ends.
 func (s *Server) serveConn(nc net.Conn) {
 	accepted := nc
 	defer s.forgetConn(accepted)
@@ -109,7 +110,7 @@ func (s *Server) serveConn(nc net.Conn) {
 	if err == nil && string(prefix) != magic {
 		err = s.serveOtherProtocol(nc, prefix, func() { s.forgetConn(accepted) })
 		if err == nil {
-			return // somebody else's now
+			return // ServerParams.Other owns the connection now
 		}
 	}
 	s.mu.Lock()
@@ -131,7 +132,8 @@ func (s *Server) serveConn(nc net.Conn) {
 	s.serveCalls(l, hello, renewals)
 }
 
-// authenticate finds out who is there, within the time for a handshake. The connection is returned with an error too.
+// authenticate sets the deadline for the whole handshake and runs ServerParams.Secure. It also returns a connection together with an
+// error, so that the caller can close it.
 func (s *Server) authenticate(nc net.Conn) (net.Conn, error) {
 	if err := nc.SetDeadline(time.Now().Add(s.params.Limits.Handshake)); err != nil {
 		return nc, err
@@ -142,14 +144,15 @@ func (s *Server) authenticate(nc net.Conn) (net.Conn, error) {
 	secured, err := s.params.Secure(nc)
 	if err != nil {
 		if errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) {
-			return nc, errClosedLocally // who comes and goes without a word looks whether the port is open
+			return nc, errClosedLocally // probably a port check, which is not worth a log line
 		}
 		return nc, refusalf(reasonUnproved, "%w", err)
 	}
 	return secured, nil
 }
 
-// readMagic reads until the magic word is complete or it is clear that it does not come, and never beyond it.
+// readMagic reads until it has all bytes of magic, or until they differ from magic. It returns the bytes read, and never reads more
+// than len(magic).
 func readMagic(nc net.Conn) ([]byte, error) {
 	var prefix [len(magic)]byte
 	got := 0
@@ -166,6 +169,7 @@ func readMagic(nc net.Conn) ([]byte, error) {
 	return prefix[:], nil
 }
 
+// magicReadError classifies a read error that occurred after got bytes of magic.
 func magicReadError(err error, got int) error {
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
@@ -173,20 +177,22 @@ func magicReadError(err error, got int) error {
 	case got > 0:
 		return unexpectedEOF(err, got)
 	default:
-		return errClosedLocally // who comes and goes without a word looks whether the port is open
+		return errClosedLocally // probably a port check, which is not worth a log line
 	}
 }
 
-// notHTTPResponse is what an HTTP client gets on a node's port.
+// notHTTPResponse is sent to an HTTP client if the server has no ServerParams.Other.
 const notHTTPResponse = "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n" +
 	"Content-Length: 63\r\n\r\nThis port is for the nodes of a holon cluster, it is not HTTP.\r\n"
 
-// forbiddenResponseFormat is what a process gets that may not speak to this node, whatever it wanted to say.
+// forbiddenResponseFormat is the response to an untrusted client that uses another protocol. Its arguments are the body's length and
+// the reason.
 const forbiddenResponseFormat = "HTTP/1.1 403 Forbidden\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n" +
 	"Content-Length: %d\r\n\r\n%s\n"
 
-// serveOtherProtocol deals with a connection that opens otherwise. With an error it is refused, without it is not ours any more: it is
-// forgotten first, or closing the server would still close it.
+// serveOtherProtocol handles a connection whose first bytes, prefix, are not magic. It either returns an error that refuses the
+// connection, or passes the connection to ServerParams.Other. In that case it first calls forget, so that Server.Close does not close
+// the connection.
 func (s *Server) serveOtherProtocol(nc net.Conn, prefix []byte, forget func()) error {
 	opening := string(prefix)
 	switch {
@@ -211,7 +217,8 @@ func (s *Server) serveOtherProtocol(nc net.Conn, prefix []byte, forget func()) e
 	}
 }
 
-// handshake opens a connection from the acceptor's side, after its magic word. Why it does not is told to the peer.
+// handshake reads and checks the dialer's hello, and responds with this node's. The caller has already read magic. If the dialer is
+// refused, it receives the reason in an error frame.
 func (s *Server) handshake(l *link) (Hello, error) {
 	h, err := l.in.readHello(s.params.Hello().Release)
 	if err == nil {
@@ -234,7 +241,7 @@ func (s *Server) handshake(l *link) (Hello, error) {
 	return h, err
 }
 
-// checkPeer decides whether a peer may stay, by what is proved of it first.
+// checkPeer returns an error if a dialer must be refused. It checks the dialer's certificate first, and then runs ServerParams.Check.
 func (s *Server) checkPeer(nc net.Conn, h Hello) error {
 	identity := trust.PeerOf(nc)
 	if err := identity.Rejection(); err != nil {
@@ -252,7 +259,8 @@ func (s *Server) checkPeer(nc net.Conn, h Hello) error {
 	return nil
 }
 
-// serveCalls reads a peer's calls until the connection ends. renewals is the server's count before the handshake.
+// serveCalls serves the calls of a peer until the connection ends and all handlers have returned. renewals is the value that
+// Server.renewals had before the handshake.
 func (s *Server) serveCalls(l *link, hello Hello, renewals int) {
 	p := &serverConn{link: l, exec: s.exec, hello: hello, connectedAt: time.Now(), names: newInterner(), identity: trust.PeerOf(l.nc), calls: make(map[uint64]*task)}
 	p.start()
@@ -267,7 +275,7 @@ func (s *Server) serveCalls(l *link, hello Hello, renewals int) {
 	s.params.Metrics.reportRefusal(s.params.Log, hello.String(), p.cause)
 }
 
-// rejectHandshake tells a peer why it is not welcome, in the form that never changes. It returns why.
+// rejectHandshake sends the reason for a refusal to the dialer, in the format that every version can read. It returns why unchanged.
 func rejectHandshake(nc net.Conn, why error) error {
 	e := &status.Error{Code: status.Malformed, Message: why.Error()}
 	if r, ok := errors.AsType[*refusalError](why); ok {
@@ -283,11 +291,11 @@ func rejectHandshake(nc net.Conn, why error) error {
 	return why
 }
 
-// maxLingerBytes bounds what is read of a request after it was refused.
+// maxLingerBytes limits how much input writeFinalResponse discards.
 const maxLingerBytes = 64 << 10
 
-// writeFinalResponse writes an answer after which the connection ends. It reads on for a moment, for closing with something
-// unread destroys the answer on its way.
+// writeFinalResponse writes the last response on a connection, and then discards input for a moment. Closing a TCP connection with
+// unread input resets it, which could destroy the response before the client has read it.
 func writeFinalResponse(nc net.Conn, response []byte) {
 	if _, err := nc.Write(response); err != nil {
 		return
@@ -296,10 +304,10 @@ func writeFinalResponse(nc net.Conn, response []byte) {
 	if !ok || half.CloseWrite() != nil || nc.SetReadDeadline(time.Now().Add(lingerTimeout)) != nil {
 		return
 	}
-	io.CopyN(io.Discard, nc, maxLingerBytes) //nolint:errcheck // it is over either way
+	io.CopyN(io.Discard, nc, maxLingerBytes) //nolint:errcheck // the connection ends in any case
 }
 
-// remoteHost is a peer that has not said its name.
+// remoteHost returns the host of the remote address. It identifies a peer in the log until the peer has sent its name.
 func remoteHost(nc net.Conn) string {
 	addr := nc.RemoteAddr().String()
 	if h, _, err := net.SplitHostPort(addr); err == nil {

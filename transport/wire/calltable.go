@@ -6,22 +6,23 @@ import (
 	"sync/atomic"
 )
 
-// pendingCall is a call that waits for its answer. Whoever takes it out of the table, reader or caller, has it alone.
+// pendingCall is an outgoing call that waits for its response. It is reused through Conn.callPool.
 type pendingCall struct {
 	done chan struct{}
 	body []byte
 	err  error
-	// report is what the receiver has said of a measured call.
+	// report is the report that the server has sent for a measured call.
 	report []byte
-	// header is the call's header as it is sent.
+	// header is the buffer in which the call's header is encoded.
 	header []byte
-	// streamOffset is where in the stream the frame lies that makes the call run; the writer's lock guards it.
+	// streamOffset is the position of the call's last frame in the outgoing byte stream. The server cannot have run the call unless
+	// the writer has reached that position. The writer's lock guards the field.
 	streamOffset uint64
-	// repeatable is that of the request.
+	// repeatable is a copy of Request.Repeatable.
 	repeatable bool
 }
 
-// complete wakes the caller. The waiter is out of the table.
+// complete sets the call's result and wakes the goroutine in Conn.Call. The call must have been taken out of the table.
 func (c *pendingCall) complete(err error) {
 	c.err = err
 	c.done <- struct{}{}

@@ -15,15 +15,15 @@ import (
 	"holon/transport/trust"
 )
 
-// DialParams are what a connection needs. Expect names the process that should answer; empty fields take any.
+// DialParams are the parameters of Dial. Hello, Dial, Log and Metrics are required.
 type DialParams struct {
 	Addr   string
 	Expect Expect
-	// Hello is what this node tells of itself.
+	// Hello returns this node's description for the handshake.
 	Hello func() Hello
-	// Check decides whether the peer suits; nil takes any.
+	// Check returns an error to refuse the peer. A nil Check accepts every peer.
 	Check func(Hello) error
-	// Dial connects, by a trust.Door where the other side has to prove itself.
+	// Dial opens the network connection. It goes through a trust.PeerAuth if the peer must authenticate itself.
 	Dial    func(ctx context.Context, network, addr string) (net.Conn, error)
 	Limits  Limits
 	Log     *slog.Logger
@@ -37,14 +37,14 @@ func (p DialParams) validate() error {
 	return p.Limits.Validate()
 }
 
-// Expect is a process by its node and boot.
+// Expect names the process that Dial must find at the address. An empty field matches any value.
 type Expect struct{ Node, Boot string }
 
-// Conn is a connection on which this node makes calls. It is safe for use by many goroutines.
+// Conn is the dialer's end of a connection, on which this node makes calls. It is safe for concurrent use.
 type Conn struct {
 	*link
 	peer      Hello
-	name      string // of the peer, for errors
+	name      string // the peer's name and address, for errors and logs
 	log       *slog.Logger
 	goingAway atomic.Bool
 	calls     callTable
@@ -53,7 +53,7 @@ type Conn struct {
 	readLoopDone sync.WaitGroup
 }
 
-// Dial connects and shakes hands. Its errors are *NotSentError.
+// Dial connects to a node and performs the handshake. Every error that it returns is a *NotSentError.
 func Dial(ctx context.Context, p DialParams) (*Conn, error) {
 	if err := p.validate(); err != nil {
 		return nil, &NotSentError{Peer: p.Addr, Why: WhyDial, Err: err}
@@ -68,7 +68,7 @@ func Dial(ctx context.Context, p DialParams) (*Conn, error) {
 	c.callPool.New = func() any { return &pendingCall{done: make(chan struct{}, 1)} }
 	c.calls = callTable{byID: make(map[uint64]*pendingCall), nodeCount: &p.Metrics.outgoingCalls}
 	if why, err := c.handshake(ctx, p); err != nil {
-		nc.Close() //nolint:errcheck // the first error is the one to tell
+		nc.Close() //nolint:errcheck // the error of the handshake is the one to return
 		return nil, &NotSentError{Peer: p.Addr, Why: why, Err: err}
 	}
 	c.name = c.peer.String() + "@" + p.Addr
@@ -78,22 +78,22 @@ func Dial(ctx context.Context, p DialParams) (*Conn, error) {
 	return c, nil
 }
 
-// Peer returns what the other side told of itself.
+// Peer returns the hello that the peer has sent.
 func (c *Conn) Peer() Hello { return c.peer }
 
-// VerifiedPeer returns what is proved of the other side, nil where nobody asks for proof.
+// VerifiedPeer returns the peer's authenticated identity, or nil if the connection is not authenticated.
 func (c *Conn) VerifiedPeer() *trust.Peer { return trust.PeerOf(c.nc) }
 
-// InFlight returns how many calls wait for an answer.
+// InFlight returns the number of calls that wait for a response.
 func (c *Conn) InFlight() int { return int(c.calls.count.Load()) }
 
-// GoingAway reports whether the peer has said that it goes away: new calls fail at once.
+// GoingAway reports whether the peer has sent a go-away. New calls then fail at once.
 func (c *Conn) GoingAway() bool { return c.goingAway.Load() }
 
-// Done is closed when the connection has ended, for whatever reason.
+// Done returns a channel that is closed when the connection has ended, for any reason.
 func (c *Conn) Done() <-chan struct{} { return c.closed }
 
-// Err returns why the connection has ended, nil before.
+// Err returns why the connection has ended, or nil while it is open.
 func (c *Conn) Err() error {
 	select {
 	case <-c.closed:
@@ -103,15 +103,20 @@ func (c *Conn) Err() error {
 	}
 }
 
-// Close ends the connection; calls in flight are lost. It returns when nothing of the connection runs any more.
+// Close closes the connection, which fails the calls in flight. It waits until the connection's goroutines have ended.
 func (c *Conn) Close() error {
 	c.fail(errClosedLocally)
 	c.readLoopDone.Wait()
 	return nil
 }
 
-// Call asks and waits for the answer, which decode reads; body is valid only until decode returns. Its error is what
-// decode returns, a *status.Error (the owner's answer, or the end of ctx), *NotSentError or *LostError.
+// Call sends a request, waits for the reply and passes its body to decode. The body is valid only until decode returns.
+//
+// The error is one of these:
+//   - the error of decode
+//   - a *status.Error from the handler, for a request that is too large, or because ctx has ended
+//   - a *NotSentError, if the call has certainly not run
+//   - a *LostError, if the call may have run
 func (c *Conn) Call(ctx context.Context, r *Request, decode func(body []byte) error) error {
 	if err := ctx.Err(); err != nil {
 		return status.From(err)
@@ -131,7 +136,7 @@ func (c *Conn) Call(ctx context.Context, r *Request, decode func(body []byte) er
 			c.recycle(call)
 			return status.From(ctx.Err())
 		}
-		<-call.done // the answer has just come
+		<-call.done // another goroutine has just taken the call, and will complete it
 	}
 	if r.Measured {
 		r.Report = call.report
@@ -143,14 +148,15 @@ func (c *Conn) Call(ctx context.Context, r *Request, decode func(body []byte) er
 	return err
 }
 
-// send writes the call or queues it. After an error the waiter is the caller's; without one it is in the table, or
-// already answered.
+// send encodes a call and passes it to the writer. After an error the caller still owns call. Otherwise call is in the table, or has
+// already been completed.
 func (c *Conn) send(ctx context.Context, r *Request, call *pendingCall) (id uint64, err error) {
 	timeLeft := noDeadline
 	if deadline, ok := ctx.Deadline(); ok {
 		timeLeft = max(time.Until(deadline), 0)
 	}
-	// The header is written behind room for its own length, which then fits in front of it.
+	// The header follows its own length, which is not known yet. So reserve space for the longest varint, and fill in its end
+	// afterwards.
 	call.header = appendHeader(append(call.header[:0], make([]byte, binary.MaxVarintLen32)...), r, timeLeft)
 	header := len(call.header) - binary.MaxVarintLen32
 	from := binary.MaxVarintLen32 - varintLen(uint64(header))
@@ -177,7 +183,7 @@ func (c *Conn) send(ctx context.Context, r *Request, call *pendingCall) (id uint
 	return id, nil
 }
 
-// sendLargeReply writes a call in chunks and lets others in between.
+// sendLarge sends a call in chunks. It unlocks the writer after each chunk, so that frames of other calls can go in between.
 func (c *Conn) sendLarge(ctx context.Context, head, body []byte, call *pendingCall) (id uint64, err error) {
 	select {
 	case c.out.chunkedSlots <- struct{}{}:
@@ -198,10 +204,10 @@ func (c *Conn) sendLarge(ctx context.Context, head, body []byte, call *pendingCa
 				c.out.unlockAndFlush(false)
 				return 0, err
 			}
-			call.streamOffset = math.MaxUint64 // nothing runs before the last piece
+			call.streamOffset = math.MaxUint64 // the call cannot run before its last frame is written
 			p = newChunker(id, head, body)
 		case !c.calls.has(id):
-			// Answered before it was sent: refused. The cancel ends the message; the answer is there.
+			// The call was completed before it was fully sent, for example by a refusal. The cancel frame ends the partial message.
 			c.out.unlockAndFlush(false)
 			c.out.enqueue(kindCancel, id, nil)
 			return id, nil
@@ -216,7 +222,8 @@ func (c *Conn) sendLarge(ctx context.Context, head, body []byte, call *pendingCa
 	return id, nil
 }
 
-// abortLargeCall ends a message in the middle, unless its answer has come.
+// abortLargeCall cancels a partly sent call and returns err. If the call was completed meanwhile, it returns the call's id and no
+// error, so that Call picks up that result.
 func (c *Conn) abortLargeCall(id uint64, err error) (uint64, error) {
 	if id == 0 {
 		return 0, err
@@ -228,7 +235,7 @@ func (c *Conn) abortLargeCall(id uint64, err error) (uint64, error) {
 	return 0, err
 }
 
-// lockWriter locks the writer when it has room.
+// lockWriter locks the writer as soon as fewer than limit bytes are pending. After an error the writer is not locked.
 func (c *Conn) lockWriter(ctx context.Context, limit int) error {
 	ok, connErr := c.out.lockWithSpace(ctx.Done(), limit)
 	switch {
@@ -243,7 +250,8 @@ func (c *Conn) lockWriter(ctx context.Context, limit int) error {
 
 var errTooManyCalls = errors.New("too many calls are open on this connection")
 
-// register gives the call its id and a place in the table. The caller holds the writer's lock.
+// register adds a call to the table and returns its id. The caller holds the writer's lock, so that ids increase in the order of the
+// frames.
 func (c *Conn) register(call *pendingCall) (id uint64, err error) {
 	if c.goingAway.Load() {
 		return 0, c.notSentError(WhyGoing, errGoingAway)
@@ -259,20 +267,22 @@ func (c *Conn) notSentError(why string, err error) error {
 	return &NotSentError{Peer: c.name, Why: why, Err: err}
 }
 
-// recycle gives a waiter back that nobody else has.
+// recycle returns a call to the pool. No other goroutine may still use the call.
 func (c *Conn) recycle(call *pendingCall) {
 	call.body, call.header, call.err, call.report = reusableBuffer(call.body), reusableBuffer(call.header), nil, nil
 	c.callPool.Put(call)
 }
 
-// suspectPingTimeout is how long a suspected peer has to answer a ping.
+// suspectPingTimeout is how long Suspect waits for any data from the peer.
 const suspectPingTimeout = time.Second
 
 var errSuspected = errors.New("the node is reported as gone, and does not respond to a ping")
 
-// Suspect is for a peer that is said to be gone. It pings the peer and waits a second. If nothing comes, the Repeatable calls in flight end
-// with a *LostError. Other calls keep waiting: the peer may only be suspended, and nobody else can answer them. Suspect returns false
-// as soon as the connection ends or stop is closed.
+// Suspect checks a peer that service discovery reports as gone. It sends a ping and waits for a second. If no data arrives, the
+// Repeatable calls in flight fail with a *LostError, so that they can be retried elsewhere. Other calls keep waiting, because they
+// cannot be retried and the peer may only be suspended.
+//
+// Suspect returns false as soon as the connection ends or stop is closed, and true otherwise.
 func (c *Conn) Suspect(stop <-chan struct{}) bool {
 	lastReceived := c.lastReceived.Load()
 	c.out.enqueue(kindPing, 0, nil)

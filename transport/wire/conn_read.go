@@ -11,7 +11,7 @@ var (
 	errClosedWithoutGoAway = refusalf(reasonBroken, "the peer closed the connection without a go-away")
 )
 
-// readLoop takes answers until the connection ends, and then ends the calls that are left.
+// readLoop handles the server's frames until the connection ends, and then fails the calls that still wait.
 func (c *Conn) readLoop() {
 	arriving := make(partialMessages)
 	for {
@@ -33,7 +33,7 @@ func (c *Conn) readLoop() {
 	c.metrics.reportRefusal(c.log, c.name, c.cause)
 }
 
-// handleFrame takes one frame. An error ends the connection.
+// handleFrame handles one frame from the server. An error ends the connection.
 func (c *Conn) handleFrame(f frame, arriving partialMessages) error {
 	switch f.kind {
 	case kindReply:
@@ -55,7 +55,7 @@ func (c *Conn) handleFrame(f frame, arriving partialMessages) error {
 	return nil
 }
 
-// handleReply brings an answer to its caller; one who has left gets none.
+// handleReply completes a call with its reply. It drops the reply if the caller has already canceled.
 func (c *Conn) handleReply(f frame, arriving partialMessages) error {
 	m := arriving[f.id]
 	if m != nil {
@@ -80,6 +80,7 @@ func (c *Conn) handleReply(f frame, arriving partialMessages) error {
 	return nil
 }
 
+// handleChunk adds a chunk to a partial reply. The data is discarded if no call waits for it.
 func (c *Conn) handleChunk(f frame, arriving partialMessages) error {
 	total, piece, err := parseChunk(f.payload)
 	if err != nil {
@@ -94,7 +95,7 @@ func (c *Conn) handleChunk(f frame, arriving partialMessages) error {
 	return m.add(total, piece)
 }
 
-// handleError brings the owner's error to the caller, or the peer's reason to end the connection.
+// handleError completes a call with the server's error. An error frame with id 0 concerns the whole connection, and ends it.
 func (c *Conn) handleError(f frame, arriving partialMessages) error {
 	e, notBegun, err := parseError(f.payload)
 	switch {
@@ -115,7 +116,8 @@ func (c *Conn) handleError(f frame, arriving partialMessages) error {
 	return nil
 }
 
-// handleGoAway ends the calls that the peer will not run and begins no others.
+// handleGoAway stops new calls, fails the calls after last, which the server will not run, and acknowledges the go-away. It sets
+// goingAway under the writer's lock, so that no new call can follow the acknowledgement.
 func (c *Conn) handleGoAway(last uint64) {
 	c.out.mu.Lock()
 	c.goingAway.Store(true)
@@ -126,7 +128,8 @@ func (c *Conn) handleGoAway(last uint64) {
 	c.out.enqueue(kindGoAwayAck, last, nil)
 }
 
-// failPendingCalls ends all calls of a dead connection: those that were never written can be made elsewhere.
+// failPendingCalls fails all calls of a connection that has ended. A call whose last frame was never written gets a *NotSentError, so
+// that it can be retried elsewhere.
 func (c *Conn) failPendingCalls() {
 	for _, call := range c.calls.takeAll(func(uint64, *pendingCall) bool { return true }) {
 		if call.streamOffset >= c.out.startedBytes {

@@ -6,11 +6,12 @@ import (
 	"time"
 )
 
-// callContext is the context of a handler. It carries the caller's deadline and wish to stop and no values. Most
-// handlers of short calls never wait for its end, so the machinery for that, with its timer, is made when somebody
-// first asks for Done. From then on it is the standard library's, which derives contexts without goroutines.
+// callContext is the context of a handler. It has the caller's deadline and cancellation, and no values.
+//
+// Most handlers never call Done, so the channel and the timer are created only on the first call of Done. From then on callContext
+// delegates to a standard context, from which other contexts can be derived without a goroutine.
 type callContext struct {
-	deadline time.Time // zero for none
+	deadline time.Time // zero if the call has no deadline
 
 	mu     sync.Mutex
 	inner  context.Context
@@ -24,7 +25,7 @@ func (c *callContext) Done() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.inner == nil {
-		// The caller's own context is on another node: this is where the work begins here.
+		// The caller's context is on another node, so there is no parent to derive from.
 		if c.deadline.IsZero() {
 			c.inner, c.cancel = context.WithCancel(context.Background())
 		} else {
@@ -50,7 +51,7 @@ func (c *callContext) Err() error {
 	return c.err
 }
 
-// Value shows contexts that derive from this one where to hang on.
+// Value delegates to the standard context. Package context uses Value to find a parent at which it can register a derived context.
 func (c *callContext) Value(key any) any {
 	c.mu.Lock()
 	inner := c.inner
@@ -61,7 +62,7 @@ func (c *callContext) Value(key any) any {
 	return inner.Value(key)
 }
 
-// stop tells the handler, and what it has started, to stop.
+// stop cancels the context.
 func (c *callContext) stop() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

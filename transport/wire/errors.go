@@ -9,30 +9,30 @@ import (
 	"holon/transport/status"
 )
 
-// NotSentError says that nobody has begun the call, so that any method may be tried elsewhere.
+// NotSentError means that no handler has begun the call. It is safe to retry any method on another node.
 type NotSentError struct {
-	// Peer is the node as far as it is known, else the address.
+	// Peer is the node's name if that is known, and otherwise its address.
 	Peer string
 	// Why is one of the Why constants.
 	Why string
 	Err error
 }
 
-// Why a call was not sent, or not begun.
+// The values of NotSentError.Why.
 const (
-	// WhyDial means no connection could be made.
+	// WhyDial means that no connection could be made.
 	WhyDial = "dial"
-	// WhyHandshake means that the peer and this node do not go together; Err says why.
+	// WhyHandshake means that the handshake failed, for example because one node refused the other. Err has the reason.
 	WhyHandshake = "handshake"
-	// WhyIdentity means that another process answers at this address.
+	// WhyIdentity means that the process at this address is not the expected one.
 	WhyIdentity = "identity"
-	// WhyDown means the connection was down before the call was written.
+	// WhyDown means that the connection ended before the call was written.
 	WhyDown = "down"
-	// WhyGoing means the peer has said that it goes away.
+	// WhyGoing means that the peer has sent a go-away.
 	WhyGoing = "going"
-	// WhyFull means this side has too many calls open there.
+	// WhyFull means that this node already has Limits.Calls calls in flight on the connection.
 	WhyFull = "full"
-	// WhyRefused means the peer had no room for it.
+	// WhyRefused means that the peer refused the call: it had no capacity, or its handler returned NotBegun.
 	WhyRefused = "refused"
 )
 
@@ -42,13 +42,13 @@ func (e *NotSentError) Error() string {
 
 func (e *NotSentError) Unwrap() error { return e.Err }
 
-// As lets status.From see an Unavailable, which promises that trying again is safe.
+// As converts the error to a *status.Error with the code Unavailable, which guarantees that a retry is safe.
 func (e *NotSentError) As(target any) bool {
 	return asStatus(target, status.New(status.Unavailable, "peer_unavailable", "the node that should answer could not take the call").
 		With(status.DetailRetryAfter, "1").WithCause(e.Err))
 }
 
-// LostError says that the connection ended between a call and its answer: the call may have run.
+// LostError means that the connection ended after a call was sent and before its response arrived. The call may have run.
 type LostError struct {
 	Peer string
 	Err  error
@@ -60,7 +60,7 @@ func (e *LostError) Error() string {
 
 func (e *LostError) Unwrap() error { return e.Err }
 
-// As lets status.From see an Unavailable whose reason tells it from one that was never sent.
+// As converts the error to a *status.Error with the code Unavailable. Its reason, "reply_lost", distinguishes it from a NotSentError.
 func (e *LostError) As(target any) bool {
 	return asStatus(target, status.New(status.Unavailable, "reply_lost",
 		"the connection was lost before the answer; the work may or may not have been done").WithCause(e.Err))
@@ -74,10 +74,10 @@ func asStatus(target any, e *status.Error) bool {
 	return ok
 }
 
-// errClosedLocally is why a connection ended that this side closed.
+// errClosedLocally marks a normal end of a connection, which is neither counted nor logged.
 var errClosedLocally = errors.New("this node closed the connection")
 
-// refusalError is why a connection or a call is not borne any longer, by a reason that is counted.
+// refusalError is an error that ends or refuses a connection. Its reason is one of the constants below.
 type refusalError struct {
 	reason string
 	err    error
@@ -90,24 +90,24 @@ func refusalf(reason, format string, args ...any) error {
 	return &refusalError{reason: reason, err: fmt.Errorf(format, args...)}
 }
 
-// The reasons, which are the values of a metric's label.
+// The values of the label "reason" of holon_wire_refused_total.
 const (
 	reasonBroken        = "broken"         // the network failed, or the peer died
-	reasonCalls         = "calls"          // a call beyond Limits.Calls
-	reasonConnections   = "connections"    // a connection beyond Limits.Connections
-	reasonDraining      = "draining"       // a connection that came while draining
-	reasonFlood         = "flood"          // the peer asks without reading answers
-	reasonGarbage       = "garbage"        // neither this format nor HTTP
-	reasonHTTP          = "http"           // HTTP where nobody takes it
-	reasonMalformed     = "malformed"      // a frame that breaks the format
-	reasonMemory        = "memory"         // a call beyond Limits.Held
-	reasonOversized     = "oversized"      // a frame or message beyond the format's limits
-	reasonPeer          = "peer"           // the Check refused the peer's hello
-	reasonSilent        = "silent"         // no answer to a ping
-	reasonSlowHandshake = "slow_handshake" // no hello within Limits.Handshake
-	reasonStalled       = "stalled"        // a write that did not end
-	reasonUnproved      = "unproved"       // who dialled cannot prove to be one of the cluster
-	reasonVersion       = "version"        // another protocol version
+	reasonCalls         = "calls"          // a call exceeded Limits.Calls
+	reasonConnections   = "connections"    // a connection exceeded Limits.Connections
+	reasonDraining      = "draining"       // a connection arrived while the server was draining
+	reasonFlood         = "flood"          // the peer sends requests and does not read the responses
+	reasonGarbage       = "garbage"        // the peer uses neither this protocol nor HTTP
+	reasonHTTP          = "http"           // the peer uses HTTP, which is not served here
+	reasonMalformed     = "malformed"      // a frame violates the format
+	reasonMemory        = "memory"         // a call exceeded Limits.Held
+	reasonOversized     = "oversized"      // a frame or message exceeded a size limit of the format
+	reasonPeer          = "peer"           // ServerParams.Check refused the peer's hello
+	reasonSilent        = "silent"         // the peer did not respond to a ping
+	reasonSlowHandshake = "slow_handshake" // no hello arrived within Limits.Handshake
+	reasonStalled       = "stalled"        // a write blocked for too long
+	reasonUnproved      = "unproved"       // the dialer could not prove that it belongs to the cluster
+	reasonVersion       = "version"        // the nodes have no protocol version in common
 )
 
 var allReasons = []string{
@@ -118,14 +118,14 @@ var allReasons = []string{
 
 func malformedf(format string, args ...any) error { return refusalf(reasonMalformed, format, args...) }
 
-// notBegunError is a handler's word that nothing was done.
+// notBegunError marks a handler's error as a refusal before any work was done.
 type notBegunError struct{ error }
 
-// Unwrap returns why.
+// Unwrap returns the handler's error.
 func (e *notBegunError) Unwrap() error { return e.error }
 
-// NotBegun returns the error by which a handler says that it has not begun the call, for the reason given. Its caller gets
-// a *NotSentError, and may go elsewhere with any method.
+// NotBegun wraps the error of a Handler that has refused a call without doing any work. The caller receives a *NotSentError, so it may
+// retry any method on another node.
 func NotBegun(err error) error { return &notBegunError{err} }
 
 func isNotBegun(err error) bool {
@@ -133,12 +133,12 @@ func isNotBegun(err error) bool {
 	return ok
 }
 
-// refusalReason returns the reason that an end is counted under, "" for one that is nobody's fault.
+// refusalReason returns the metric's label for the error that ended a connection, or "" for a normal end.
 func refusalReason(err error) string {
 	if r, ok := errors.AsType[*refusalError](err); ok {
 		return r.reason
 	}
-	// A connection that is found closed was closed by this side's own Close.
+	// net.ErrClosed and io.ErrClosedPipe mean that this node has closed the connection itself.
 	for _, normalEnd := range []error{errClosedLocally, net.ErrClosed, io.ErrClosedPipe, io.EOF} {
 		if errors.Is(err, normalEnd) {
 			return ""

@@ -12,8 +12,8 @@ import (
 	"holon/transport/status"
 )
 
-// maxIdleWorkers is how many workers wait for work. A goroutine used again has its stack grown already, which for short calls
-// costs more than the call.
+// maxIdleWorkers limits the worker goroutines that wait for a task. Workers are reused because growing the stack of a new goroutine
+// costs more than a short call.
 const maxIdleWorkers = 256
 
 // executor runs the calls of all connections of a Server on worker goroutines, and accounts for their memory. A call never waits for
@@ -32,7 +32,7 @@ type executor struct {
 	stopOnce sync.Once
 }
 
-// submit lets a worker that waits, or a new one, run the task.
+// submit runs a task on an idle worker, or on a new one if none is idle.
 func (e *executor) submit(t *task) {
 	select {
 	case e.tasks <- t:
@@ -41,6 +41,7 @@ func (e *executor) submit(t *task) {
 	}
 }
 
+// runWorker runs t and then further tasks, until the executor stops or has too many idle workers.
 func (e *executor) runWorker(t *task) {
 	for ok := true; ok; {
 		t.run()
@@ -53,13 +54,13 @@ func (e *executor) runWorker(t *task) {
 	}
 }
 
-// stop ends the workers. No connection is left that could bring a task.
+// stop ends the workers and waits for them. All connections must have ended, so that no more tasks are submitted.
 func (e *executor) stop() {
 	e.stopOnce.Do(func() { close(e.tasks) })
 	e.workers.Wait()
 }
 
-// recycle forgets the call and keeps its memory, where that is not much.
+// recycle clears a task and returns it to the pool. The task keeps its buffers unless they are large.
 func (e *executor) recycle(t *task) {
 	t.conn, t.ctx, t.request = nil, nil, Request{}
 	t.body = reusableBuffer(t.body)
@@ -71,8 +72,8 @@ func (e *executor) recycle(t *task) {
 	e.taskPool.Put(t)
 }
 
-// task is a call being worked on. It is used again for later calls, with its memory; only the context is new, because
-// what a handler has started may look at it after the end.
+// task is an incoming call while it runs. Tasks and their buffers are reused. Only the context is new for each call, because
+// goroutines that the handler has started may use it after the call has ended.
 type task struct {
 	conn      *serverConn
 	id        uint64
@@ -81,20 +82,20 @@ type task struct {
 	reply     bytes.Buffer
 	ctx       *callContext
 	heldBytes int64
-	// canceled says that nobody waits for the answer.
+	// canceled is set when the caller no longer waits for the response.
 	canceled atomic.Bool
 }
 
-// cancel is called while the task is in its peer's table.
+// cancel cancels the handler's context and suppresses the response. The task must still be in serverConn.calls.
 func (t *task) cancel() {
 	t.canceled.Store(true)
 	t.ctx.stop()
 }
 
-// errHandlerExited answers a call whose handler ended its goroutine instead of returning.
+// errHandlerExited is the error of a call whose handler called runtime.Goexit.
 var errHandlerExited = errors.New("the handler did not return")
 
-// run does the work and answers, whatever the handler does.
+// run calls the handler and sends the response, even if the handler panics or exits its goroutine.
 func (t *task) run() {
 	err := errHandlerExited
 	defer func() {
@@ -105,7 +106,7 @@ func (t *task) run() {
 	err = t.callHandler()
 }
 
-// callHandler calls the handler. A panic is one caller's Internal error and nobody else's business.
+// callHandler calls the handler, and converts a panic to an Internal error of this one call.
 func (t *task) callHandler() (err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -117,7 +118,7 @@ func (t *task) callHandler() (err error) {
 	return t.conn.exec.handler(t.ctx, &t.request, &t.reply)
 }
 
-// respond sends the reply or the error, unless the caller has left.
+// respond sends the reply or the error, unless the call was canceled.
 func (t *task) respond(err error) {
 	if t.canceled.Load() {
 		return
@@ -138,7 +139,7 @@ func (t *task) respond(err error) {
 	}
 }
 
-// sendFrame writes a frame or queues it. When the connection is dead nobody waits for it.
+// sendFrame passes one frame to the writer, and waits for space if necessary. It drops the frame if the connection has ended.
 func (t *task) sendFrame(k frameKind, payload []byte) {
 	out := t.conn.out
 	if ok, _ := out.lockWithSpace(nil, out.maxPending); ok {
@@ -147,7 +148,8 @@ func (t *task) sendFrame(k frameKind, payload []byte) {
 	}
 }
 
-// appendReport appends the handler's report before the first frame of the answer, so that both leave in one write.
+// appendReport appends the handler's report, if there is one that was not sent yet. The report precedes the first frame of the
+// response, so that both are sent in one write.
 func (t *task) appendReport(b []byte) []byte {
 	report := t.request.Report
 	if len(report) == 0 || len(report) > maxFramePayload {
@@ -157,8 +159,8 @@ func (t *task) appendReport(b []byte) []byte {
 	return appendFrame(b, kindReport, t.id, report)
 }
 
-// sendLargeReply writes the reply in chunks and lets others in between. When the caller leaves meanwhile, an error ends
-// what was begun, so that the other side can forget it.
+// sendLargeReply sends the reply in chunks, between which frames of other calls can go. If the call is canceled meanwhile, an error
+// frame ends the partial message, so that the dialer can free it.
 func (t *task) sendLargeReply() {
 	out := t.conn.out
 	select {
@@ -181,7 +183,7 @@ func (t *task) sendLargeReply() {
 	}
 }
 
-// finish takes the task out of the books.
+// finish removes the task from its connection and from all counters, and recycles it.
 func (t *task) finish() {
 	p := t.conn
 	p.inFlight.Add(-1)
@@ -195,10 +197,10 @@ func (t *task) finish() {
 	p.tasks.Done()
 }
 
-// maxPooledBuffer is the largest body whose memory is used again.
+// maxPooledBuffer is the capacity of the largest buffer that is reused for another call.
 const maxPooledBuffer = 64 << 10
 
-// reusableBuffer returns the memory of b, empty, if it is worth keeping.
+// reusableBuffer returns b with length zero, or nil if b is too large to keep in a pool.
 func reusableBuffer(b []byte) []byte {
 	if cap(b) > maxPooledBuffer {
 		return nil

@@ -9,20 +9,20 @@ import (
 	"holon/transport/status"
 )
 
-// appendField appends one field of text.
+// appendField appends a field whose value is a string. The package comment describes the format.
 func appendField(b []byte, tag byte, value string) []byte {
 	b = append(b, tag)
 	b = binary.AppendUvarint(b, uint64(len(value)))
 	return append(b, value...)
 }
 
-// appendNumber appends one field that is a varint.
+// appendNumber appends a field whose value is a varint.
 func appendNumber(b []byte, tag byte, value uint64) []byte {
 	b = append(b, tag, byte(varintLen(value)))
 	return binary.AppendUvarint(b, value)
 }
 
-// appendText appends a text after its length, as values have them inside.
+// appendText appends a length and a string, without a tag. Lists and error details use this form inside a field's value.
 func appendText(b []byte, text string) []byte {
 	b = binary.AppendUvarint(b, uint64(len(text)))
 	return append(b, text...)
@@ -36,13 +36,13 @@ func varintLen(v uint64) int {
 	return n
 }
 
-// cutField takes the first field off b.
+// cutField splits the first field from b, which must not be empty.
 func cutField(b []byte) (tag byte, value, remaining []byte, err error) {
 	value, remaining, err = cutText(b[1:])
 	return b[0], value, remaining, err
 }
 
-// cutText takes a length and as many bytes off b.
+// cutText splits a length-prefixed byte string from the start of b.
 func cutText(b []byte) (text, remaining []byte, err error) {
 	size, n := binary.Uvarint(b)
 	if n <= 0 || size > uint64(len(b)-n) {
@@ -51,7 +51,7 @@ func cutText(b []byte) (text, remaining []byte, err error) {
 	return b[n : n+int(size)], b[n+int(size):], nil
 }
 
-// parseNumber reads a value that is a varint and nothing else.
+// parseNumber decodes a field's value, which must be exactly one varint.
 func parseNumber(value []byte) (uint64, error) {
 	v, n := binary.Uvarint(value)
 	if n <= 0 || n != len(value) {
@@ -60,7 +60,7 @@ func parseNumber(value []byte) (uint64, error) {
 	return v, nil
 }
 
-// The tags of an error.
+// The tags of the fields in an error frame.
 const (
 	errorCode     = 1
 	errorReason   = 2
@@ -69,11 +69,11 @@ const (
 	errorNotBegun = 5
 )
 
-// maxErrorText is the most bytes of a failure's texts. A longer one loses its details and the end of its message: it is
-// for people, and one that nobody can send would leave the caller without an answer.
+// maxErrorText limits the total bytes of an error's reason, message and details. A larger error loses its details and is truncated.
+// Otherwise it might not fit in a frame, and the caller would get no response at all.
 const maxErrorText = 32 << 10
 
-// appendError appends an error's fields.
+// appendError appends the payload of an error frame.
 func appendError(b []byte, e *status.Error, notBegun bool) []byte {
 	if errorTextSize(e) > maxErrorText {
 		e = &status.Error{Code: e.Code, Reason: truncateText(e.Reason, 1<<10), Message: truncateText(e.Message, 8<<10)}
@@ -100,7 +100,7 @@ func errorTextSize(e *status.Error) int {
 	return size
 }
 
-// truncateText shortens a text without leaving half a character.
+// truncateText shortens s to at most limit bytes, without leaving a partial UTF-8 character.
 func truncateText(s string, limit int) string {
 	if len(s) <= limit {
 		return s
@@ -108,7 +108,7 @@ func truncateText(s string, limit int) string {
 	return strings.ToValidUTF8(s[:limit], "")
 }
 
-// parseError reads an error. A code outside the set becomes Internal.
+// parseError decodes the payload of an error frame. An unknown status code becomes Internal.
 func parseError(b []byte) (e *status.Error, notBegun bool, err error) {
 	e = new(status.Error)
 	for len(b) > 0 {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// frameKind says what a frame is.
+// frameKind is the type of a frame. The package comment describes each kind.
 type frameKind byte
 
 const (
@@ -23,15 +23,15 @@ const (
 	kindPing      frameKind = 9
 	kindPong      frameKind = 10
 
-	// firstSkippableKind and above may be missed by who does not know them.
+	// A receiver skips unknown frames of firstSkippableKind and above. Any other unknown kind ends the connection.
 	firstSkippableKind frameKind = 128
 	kindReport         frameKind = 129
 )
 
-// frameHeadSize is the size of what every frame begins with.
+// frameHeadSize is the size of the length, kind and id with which every frame begins.
 const frameHeadSize = 4 + 1 + 8
 
-// frame is one frame as it was read. The payload is the reader's and valid until the next one is read.
+// frame is a received frame. Its payload points into the frameReader's buffer, and is valid only until the next frame is read.
 type frame struct {
 	kind    frameKind
 	id      uint64
@@ -45,20 +45,19 @@ func appendHead(b []byte, k frameKind, id uint64, size int) []byte {
 	return binary.BigEndian.AppendUint64(b, id)
 }
 
-// appendFrame appends a whole frame.
 func appendFrame(b []byte, k frameKind, id uint64, payload []byte) []byte {
 	return append(appendHead(b, k, id, len(payload)), payload...)
 }
 
-// parseHead reads the frameHeadSize bytes of b.
+// parseHead decodes the first frameHeadSize bytes of b.
 func parseHead(b []byte) (k frameKind, id uint64, size int) {
 	return frameKind(b[4]), binary.BigEndian.Uint64(b[5:]), int(binary.BigEndian.Uint32(b))
 }
 
-// frameReader takes frames off a stream. One read of the network may carry many of them.
+// frameReader splits a byte stream into frames. It is buffered, so one read from the network can yield many frames.
 type frameReader struct {
 	in *bufio.Reader
-	// consumed is what of the frame returned last is still in the buffer.
+	// consumed is the size of the frame that next returned last. That frame stays in the buffer until the following call.
 	consumed int
 }
 
@@ -66,7 +65,8 @@ func newFrameReader(in io.Reader) *frameReader {
 	return &frameReader{in: bufio.NewReaderSize(in, frameHeadSize+maxFramePayload)}
 }
 
-// next returns the next frame of a known kind. It returns io.EOF only between frames.
+// next returns the next frame, and skips unknown kinds that are skippable. It returns io.EOF only if the stream ends between two
+// frames.
 func (r *frameReader) next() (frame, error) {
 	for {
 		if _, err := r.in.Discard(r.consumed); err != nil {
@@ -92,7 +92,7 @@ func (r *frameReader) next() (frame, error) {
 	}
 }
 
-// readOpeningFrame reads the frame that answers a greeting: a hello or an error. Its payload is the caller's.
+// readOpeningFrame reads the frame that follows magic, which must be a hello or an error. Unlike next, it allocates the payload.
 func (r *frameReader) readOpeningFrame() (frame, error) {
 	var head [frameHeadSize]byte
 	if n, err := io.ReadFull(r.in, head[:]); err != nil {
@@ -112,7 +112,7 @@ func (r *frameReader) readOpeningFrame() (frame, error) {
 	return frame{kind: k, id: id, payload: payload}, nil
 }
 
-// unexpectedEOF tells an end between two frames from one inside a frame.
+// unexpectedEOF converts io.EOF to io.ErrUnexpectedEOF if got bytes of a frame had already been read.
 func unexpectedEOF(err error, got int) error {
 	if got > 0 && errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF
@@ -120,7 +120,8 @@ func unexpectedEOF(err error, got int) error {
 	return err
 }
 
-// readHello reads the frame that opens a direction and checks that both sides have a version of the protocol in common.
+// readHello reads the peer's hello, and checks that both nodes have a protocol version in common. If the peer has sent an error frame
+// instead, readHello returns that error.
 func (r *frameReader) readHello(ownRelease string) (Hello, error) {
 	f, err := r.readOpeningFrame()
 	if err != nil {
@@ -143,10 +144,10 @@ func (r *frameReader) readHello(ownRelease string) (Hello, error) {
 	return h, nil
 }
 
-// chunkPrefixSize is what precedes the piece in a chunk frame.
+// chunkPrefixSize is the size of the message's total length, with which the payload of a chunk frame begins.
 const chunkPrefixSize = 4
 
-// chunker is a message that is sent in chunks: a head and a body, of which what was sent is cut off.
+// chunker splits a large message into frames. head and body hold the part of the message that has not been sent yet.
 type chunker struct {
 	id         uint64
 	total      uint32
@@ -157,7 +158,8 @@ func newChunker(id uint64, head, body []byte) chunker {
 	return chunker{id: id, total: uint32(len(head) + len(body)), head: head, body: body}
 }
 
-// appendNextFrame appends the next frame, which is of the kind last when nothing is left after it.
+// appendNextFrame appends a chunk frame. If the remainder fits in one frame, it appends a frame of the kind last instead, and reports
+// that the message has ended.
 func (c *chunker) appendNextFrame(b []byte, last frameKind) (out []byte, ended bool) {
 	if len(c.head)+len(c.body) <= maxFramePayload {
 		b = appendHead(b, last, c.id, len(c.head)+len(c.body))
@@ -173,20 +175,20 @@ func (c *chunker) appendNextFrame(b []byte, last frameKind) (out []byte, ended b
 	return b, false
 }
 
-// partialMessage is a message of which chunks have come. One that is not wanted keeps nothing.
+// partialMessage is a chunked message that is still arriving. If keep is false, its data is only counted and not stored.
 type partialMessage struct {
 	total    int
 	received int
 	keep     bool
 	body     []byte
-	// firstChunkAt is when the first chunk came: the time left of a call counts from there.
+	// firstChunkAt is when the first chunk arrived. A call's deadline is computed from this time.
 	firstChunkAt time.Time
 }
 
-// partialMessages are the messages that are arriving on one connection, by id. They belong to the goroutine that reads.
+// partialMessages holds the partial messages of one connection, by call id. Only the connection's read loop uses it.
 type partialMessages map[uint64]*partialMessage
 
-// parseChunk reads a chunk's payload.
+// parseChunk splits a chunk frame's payload into the message's total size and the chunk's data.
 func parseChunk(payload []byte) (total int, piece []byte, err error) {
 	if len(payload) <= chunkPrefixSize {
 		return 0, nil, malformedf("an empty chunk")
@@ -198,7 +200,7 @@ func parseChunk(payload []byte) (total int, piece []byte, err error) {
 	return int(size), payload[chunkPrefixSize:], nil
 }
 
-// begin notes the first chunk of a message. Memory for all of it is taken at once: its size has been weighed.
+// begin starts a partial message. It allocates the whole message at once, so the caller must have checked total against its limits.
 func (p partialMessages) begin(id uint64, total int, keep bool, now time.Time) (*partialMessage, error) {
 	if len(p) >= maxChunkedMessages {
 		return nil, malformedf("more than %d messages in chunks at once", maxChunkedMessages)
@@ -211,7 +213,7 @@ func (p partialMessages) begin(id uint64, total int, keep bool, now time.Time) (
 	return m, nil
 }
 
-// add takes a chunk of a message that has begun; something must be left for the last frame.
+// add appends the data of a frame. It fails if total differs from that of the first chunk, or if the data exceeds it.
 func (m *partialMessage) add(total int, piece []byte) error {
 	m.received += len(piece)
 	if total != m.total || m.received > m.total {
@@ -223,7 +225,7 @@ func (m *partialMessage) add(total int, piece []byte) error {
 	return nil
 }
 
-// end takes the last piece and forgets the message.
+// end adds the data of the last frame, removes the message from p, and checks that the message is complete.
 func (p partialMessages) end(id uint64, m *partialMessage, piece []byte) error {
 	delete(p, id)
 	if err := m.add(m.total, piece); err != nil {

@@ -11,30 +11,30 @@ import (
 	"holon/transport/trust"
 )
 
-// Request is one call. The receiver's is valid until the handler returns, with its Body; its strings and roles may be
-// kept and not changed.
+// Request is the header and body of one call. In a Handler, the Request and its Body are valid only until the handler returns. The
+// handler may keep the strings, roles and scopes, but must not modify them.
 type Request struct {
 	Method    string
 	Caller    string
 	Principal contract.Principal
-	// Word is what shows the receiver that a gateway has said so.
+	// Word is the gateway's signature of Principal, with which the receiver verifies that a gateway has authenticated the user.
 	Word       contract.Signature
 	Trace      trace.SpanContext
 	Idempotent bool
 	Body       []byte
-	// Peer is who calls, as far as it was proved; nil where nobody asks for proof.
+	// Peer is the authenticated identity of the calling node. The server sets it. It is nil if the connection is not authenticated.
 	Peer *trust.Peer
-	// Repeatable says that the caller will ask another node if this call is lost. It is not sent.
+	// Repeatable means that the caller will retry on another node if the response is lost; see Conn.Suspect. It is not sent.
 	Repeatable bool
-	// Measured asks the receiver for a Report. Its handler sets one of at most 65536 bytes, and Conn.Call sets the one that came with the
-	// reply or the error. A node of an older release sends none.
+	// Measured requests a Report of the calls that the handler makes. The Handler sets Report to at most 65536 bytes, and Conn.Call
+	// sets it to the report that arrived with the reply or error. Nodes of older releases send no report.
 	Measured bool
 	Report   []byte
-	// Brief says that the report can do without the site and the goroutine of each handler's first call.
+	// Brief means that the report may omit the call site and the goroutine of each handler's first call.
 	Brief bool
 }
 
-// The tags of a call's header.
+// The tags of the fields in a call's header.
 const (
 	headerMethod     = 1
 	headerCaller     = 2
@@ -52,16 +52,16 @@ const (
 	headerBrief      = 14
 )
 
-// traceSize is that of a trace id, a span id and flags.
+// traceSize is the size of a trace id, a span id and the trace flags.
 const traceSize = 16 + 8 + 1
 
-// noDeadline is the time left of a call without a deadline; longest is what more counts as.
+// noDeadline stands for the time left of a call without a deadline. A received time above maxTimeLeft is reduced to it.
 const (
 	noDeadline  time.Duration = -1
 	maxTimeLeft               = 365 * 24 * time.Hour
 )
 
-// appendHeader appends all of a call but its body.
+// appendHeader encodes the header of a call.
 func appendHeader(b []byte, r *Request, timeLeft time.Duration) []byte {
 	b = appendField(b, headerMethod, r.Method)
 	if r.Caller != "" {
@@ -110,6 +110,7 @@ func appendHeader(b []byte, r *Request, timeLeft time.Duration) []byte {
 	return b
 }
 
+// appendList appends a field whose value is a sequence of length-prefixed strings.
 func appendList(b []byte, tag byte, list []string) []byte {
 	size := 0
 	for _, text := range list {
@@ -123,7 +124,7 @@ func appendList(b []byte, tag byte, list []string) []byte {
 	return b
 }
 
-// parseHeader fills r, but its body, and returns the time left. Names come out of n.
+// parseHeader resets r, fills it from a call's header, and returns the time left until the deadline. It interns names in n.
 func parseHeader(b []byte, r *Request, n *interner) (timeLeft time.Duration, err error) {
 	*r, timeLeft = Request{}, noDeadline
 	var state []byte
@@ -171,7 +172,7 @@ func parseHeader(b []byte, r *Request, n *interner) (timeLeft time.Duration, err
 		return 0, malformedf("a call without a method")
 	}
 	if len(state) > 0 && r.Trace.IsValid() {
-		// A tracestate that cannot be read is dropped, as W3C has it; the trace goes on.
+		// As the W3C specification allows, an invalid tracestate is dropped and the trace continues.
 		if parsed, err := trace.ParseTraceState(string(state)); err == nil {
 			r.Trace = r.Trace.WithTraceState(parsed)
 		}
@@ -201,7 +202,7 @@ func parseTrace(value []byte) (trace.SpanContext, error) {
 	return sc, nil
 }
 
-// cutHeader takes the header off a call's message.
+// cutHeader splits a call's message into its header and its body.
 func cutHeader(message []byte) (header, body []byte, err error) {
 	header, body, err = cutText(message)
 	if err == nil && len(header) > maxHeaderSize {
@@ -210,18 +211,18 @@ func cutHeader(message []byte) (header, body []byte, err error) {
 	return header, body, err
 }
 
-// A connection remembers so many names, as a peer has methods and modules, and none that is longer.
+// These limits bound the memory of an interner. They are large enough for the method and module names of a real peer.
 const (
 	maxInternedNames  = 1024
 	maxInternedLength = 128
 )
 
-// interner gives out the same string for the same bytes, so that the names in a call's header cost no memory. It belongs
-// to the goroutine that reads.
+// interner returns the same string for the same bytes, so that the names in a call's header need no allocation. Each connection has
+// one, which only its read loop uses.
 type interner struct {
 	texts map[string]string
 	lists map[string][]string
-	// lastLongText is the text that last has given out.
+	// lastLongText is the most recent result of longText.
 	lastLongText string
 }
 
@@ -240,7 +241,7 @@ func (n *interner) text(b []byte) string {
 	return s
 }
 
-// longText is for long texts that mostly are the same in all calls.
+// longText caches only the most recent value. It is for certificate chains, which are long and rarely differ between calls.
 func (n *interner) longText(b []byte) string {
 	if string(b) != n.lastLongText {
 		n.lastLongText = string(b)
@@ -248,7 +249,7 @@ func (n *interner) longText(b []byte) string {
 	return n.lastLongText
 }
 
-// list reads a list of names, such as roles. Callers share it, so it has no room to append to.
+// list decodes and interns a list of names, such as roles. Calls share the slice, so it is clipped to make append copy it.
 func (n *interner) list(b []byte) ([]string, error) {
 	if list, ok := n.lists[string(b)]; ok {
 		return list, nil

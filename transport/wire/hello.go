@@ -10,14 +10,13 @@ import (
 	"holon/transport/trust"
 )
 
-// versionRange are those of the protocol that a node speaks, from the oldest to the newest. Additions that the other side may miss
-// make no new one.
+// versionRange is the range of protocol versions that a node supports. An addition that older peers can skip needs no new version.
 type versionRange struct{ oldest, newest uint64 }
 
-// supportedVersions are those of this release.
+// supportedVersions are the protocol versions of this release.
 var supportedVersions = versionRange{oldest: 1, newest: 1}
 
-// overlaps reports whether both sides know a version.
+// overlaps reports whether the two ranges have a version in common.
 func (v versionRange) overlaps(o versionRange) bool {
 	return v.oldest <= o.newest && o.oldest <= v.newest
 }
@@ -29,31 +28,31 @@ func (v versionRange) String() string {
 	return fmt.Sprintf("versions %d to %d", v.oldest, v.newest)
 }
 
-// magic opens a connection in both directions.
+// magic is the first bytes that each side sends on a connection.
 const magic = "HOLON/1\n"
 
-// magicPrefix is what every major of the format begins with.
+// magicPrefix is the part of magic that is the same in every major version of the format.
 const magicPrefix = "HOLON/"
 
-// Hello is what a node tells of itself when a connection opens.
+// Hello is the description of a node that it sends in the handshake. Boot identifies one start of the node's process.
 type Hello struct {
 	Cluster, Node, Boot string
 	Modules             []Module
-	// Release is the version of the node's program, "" when it does not say.
+	// Release is the version of the node's program. It is empty if the node does not send one.
 	Release string
 }
 
-// Module is what a node offers of a module: its contract's major version and its methods, sorted.
+// Module lists the methods, in sorted order, that a node offers for one major version of a module's contract.
 type Module struct {
 	Name    string
 	Major   int
 	Methods []string
 }
 
-// String names the node and its process.
+// String returns "<node>~<boot>", which identifies the process.
 func (h Hello) String() string { return h.Node + "~" + h.Boot }
 
-// The tags of a hello and of a module in it.
+// The tags of the fields in a hello, and in each of its modules.
 const (
 	helloOldest  = 1
 	helloCluster = 2
@@ -68,7 +67,7 @@ const (
 	moduleMethod = 3
 )
 
-// appendOpening appends the magic word and the hello.
+// appendOpening appends magic and a hello frame.
 func appendOpening(b []byte, h Hello) ([]byte, error) {
 	payload := appendHello(nil, h, supportedVersions)
 	if len(payload) > maxHelloSize {
@@ -128,7 +127,7 @@ func parseHello(b []byte) (h Hello, v versionRange, err error) {
 			return Hello{}, versionRange{}, err
 		}
 	}
-	v.newest = max(v.newest, v.oldest) // one that names no newest speaks a single one
+	v.newest = max(v.newest, v.oldest) // a hello without a newest version supports only its oldest
 	return h, v, nil
 }
 
@@ -155,7 +154,7 @@ func parseModule(b []byte) (m Module, err error) {
 	return m, nil
 }
 
-// versionMismatchError names both releases, so that an operator knows which node to upgrade.
+// versionMismatchError names the releases of both nodes, so that an operator knows which one to upgrade.
 func versionMismatchError(peer Hello, theirs versionRange, ownRelease string) error {
 	return refusalf(reasonVersion, "node %s%s speaks protocol %v, this node%s protocol %v: upgrade the older one",
 		peer.Node, releaseSuffix(peer.Release), theirs, releaseSuffix(ownRelease), supportedVersions)
@@ -168,13 +167,13 @@ func releaseSuffix(release string) string {
 	return fmt.Sprintf(" (release %.64s)", release)
 }
 
-// handshake opens a connection from the dialer's side. It returns one of the Why constants with an error.
+// handshake sends this node's hello, and reads and checks the server's. With an error it also returns one of the Why constants.
 func (c *Conn) handshake(ctx context.Context, p DialParams) (why string, err error) {
 	deadline, _ := ctx.Deadline()
 	if err := c.nc.SetDeadline(deadline); err != nil {
 		return WhyHandshake, err
 	}
-	stop := context.AfterFunc(ctx, func() { c.nc.SetDeadline(time.Unix(1, 0)) }) //nolint:errcheck // it is being given up
+	stop := context.AfterFunc(ctx, func() { c.nc.SetDeadline(time.Unix(1, 0)) }) //nolint:errcheck // the handshake is being aborted
 	defer stop()
 	own := p.Hello()
 	opening, err := appendOpening(nil, own)
@@ -207,7 +206,7 @@ func (c *Conn) handshake(ctx context.Context, p DialParams) (why string, err err
 	return "", c.nc.SetDeadline(time.Time{})
 }
 
-// readOpening reads the acceptor's side of the opening. own is this node's release.
+// readOpening reads the server's magic and hello. ownRelease is used only in error messages.
 func (c *Conn) readOpening(ownRelease string) (Hello, error) {
 	var prefix [len(magic)]byte
 	if n, err := io.ReadFull(c.in.in, prefix[:]); err != nil {

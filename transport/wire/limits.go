@@ -6,46 +6,46 @@ import (
 	"time"
 )
 
-// The limits that are part of the format: both sides must agree on them.
+// These limits are part of the format, so both sides must agree on them.
 const (
-	// MaxMessage is the most bytes of a call with its header, or of a reply.
+	// MaxMessage is the maximum size in bytes of a reply, or of a call including its header.
 	MaxMessage = 4 << 20
-	// maxFramePayload is the most bytes of a frame after its head.
+	// maxFramePayload is the maximum size in bytes of a frame without its head.
 	maxFramePayload = 64 << 10
-	// maxHelloSize is the most bytes of a hello.
+	// maxHelloSize is the maximum size in bytes of a hello.
 	maxHelloSize = 256 << 10
-	// maxHeaderSize is the most bytes of a call's header.
+	// maxHeaderSize is the maximum size in bytes of a call's header.
 	maxHeaderSize = 16 << 10
-	// maxChunkedMessages is how many messages a sender may have under way in chunks. With MaxMessage it bounds what a receiver
-	// keeps of a connection's unfinished messages: 16 MiB.
+	// maxChunkedMessages is how many chunked messages a sender may have in progress at once. Together with MaxMessage, it limits a
+	// receiver's memory for partial messages to 16 MiB per connection.
 	maxChunkedMessages = 4
 )
 
-// Limits are what one side bears. Both sides of a connection have their own.
+// Limits are the capacities and timeouts of one side of a connection. The two sides need not agree on them.
 type Limits struct {
-	Calls       int           // calls in flight on a connection; further ones are refused unsent or unbegun
-	Pending     int           // bytes that wait to be written on a connection; who adds to them waits
-	Handshake   time.Duration // from connecting or accepting until both hellos are there
-	Quiet       time.Duration // nothing heard for so long: a ping
-	Answer      time.Duration // nothing heard for so long after it: the peer is dead
-	Connections int           // connections a server keeps, those that shake hands too
-	Held        int64         // bytes of calls a server keeps, arriving or being worked on; further calls are refused
+	Calls       int           // calls in flight per connection; further calls fail with a *NotSentError
+	Pending     int           // bytes queued for writing per connection; further senders wait
+	Handshake   time.Duration // timeout from connecting or accepting until both hellos are exchanged
+	Quiet       time.Duration // time without received data after which a ping is sent
+	Answer      time.Duration // time without received data after a ping, after which the connection is closed
+	Connections int           // connections per server, including those in their handshake
+	Held        int64         // total bytes of a server's arriving and running calls; further calls are refused
 }
 
-// DefaultLimits suit nodes of one data centre.
+// DefaultLimits returns limits that suit nodes in one data centre.
 func DefaultLimits() Limits {
 	return Limits{
-		Calls:       4096,            // a peer that has more open is not helped by waiting longer
-		Pending:     1 << 20,         // a few milliseconds of a slow network
-		Handshake:   5 * time.Second, // a lost packet is sent again after one and three seconds
-		Quiet:       5 * time.Second, // shorter costs wake-ups, longer keeps callers of a dead node waiting
-		Answer:      5 * time.Second, // a stop-the-world of a loaded machine is shorter
-		Connections: 1024,            // far more than nodes
-		Held:        256 << 20,       // 64 of the largest messages
+		Calls:       4096,            // a peer with more calls in flight is overloaded, and queueing would not help
+		Pending:     1 << 20,         // a few milliseconds of traffic on a slow network
+		Handshake:   5 * time.Second, // TCP resends a lost packet after one and after three seconds
+		Quiet:       5 * time.Second, // less causes more wake-ups, and more keeps the callers of a dead node waiting
+		Answer:      5 * time.Second, // longer than a stop-the-world pause on a loaded machine
+		Connections: 1024,            // far more than a cluster has nodes
+		Held:        256 << 20,       // 64 messages of the maximum size
 	}
 }
 
-// Validate names every limit that makes no sense.
+// Validate returns an error that lists every invalid limit.
 func (l Limits) Validate() error {
 	var errs []error
 	for _, row := range []struct {

@@ -7,24 +7,25 @@ import (
 	"time"
 )
 
-// lingerTimeout is how long a peer has to close after we said that nothing follows.
+// lingerTimeout is how long a peer has to close the connection after this node has closed it for writing.
 const lingerTimeout = time.Second
 
-// link is a connection as both sides see it: frames in, frames out, a watch, and one end for all.
+// link is the part of a connection that Conn and serverConn have in common: the frame reader, the frame writer, the keep-alive and the
+// closed state.
 type link struct {
 	nc      net.Conn
 	in      *frameReader
 	out     *frameWriter
 	limits  Limits
 	metrics *Metrics
-	// epoch is what heard counts from, in nanoseconds.
+	// lastReceived is when data last arrived, in nanoseconds since epoch.
 	epoch        time.Time
 	lastReceived atomic.Int64
 
 	closed   chan struct{}
 	failOnce sync.Once
 	cause    error
-	// goroutines are the goroutines of the writer and the watch.
+	// goroutines waits for the writer's loop and for keepAlive.
 	goroutines sync.WaitGroup
 }
 
@@ -38,29 +39,29 @@ func newLink(nc net.Conn, limits Limits, m *Metrics) *link {
 	return l
 }
 
-// start lets the link write and watch; reading is its owner's.
+// start starts the writer's loop and the keep-alive. The owner of the link runs the read loop.
 func (l *link) start() {
 	l.lastReceived.Store(int64(time.Since(l.epoch)))
 	l.goroutines.Go(l.out.writeLoop)
 	l.goroutines.Go(l.keepAlive)
 }
 
-// fail ends the link, for the first reason given.
+// fail closes the link. The error of the first call becomes cause, which may be read once closed is closed.
 func (l *link) fail(err error) {
 	l.failOnce.Do(func() {
 		l.cause = err
 		l.out.fail(err)
-		l.nc.Close() //nolint:errcheck // nobody is left to tell
+		l.nc.Close() //nolint:errcheck // the link already has a cause
 		close(l.closed)
 	})
 }
 
-// keepAlive ends a link whose peer is silent or takes nothing. A peer that dies says nothing, and a network that drops
-// everything looks the same as one where nobody speaks.
+// keepAlive pings a peer that has been silent for Limits.Quiet. It closes the link if nothing arrives within Limits.Answer after that,
+// or if a write blocks for the sum of both. Without pings, a dead peer or a broken network would look like an idle connection.
 func (l *link) keepAlive() {
 	timer := time.NewTimer(l.limits.Quiet)
 	defer timer.Stop()
-	var pingedAt time.Duration // when, 0 for not since the peer was heard
+	var pingedAt time.Duration // time of the last ping, or 0 if data has arrived since
 	var pingID uint64
 	nextCheck := time.Since(l.epoch) + l.limits.Quiet
 	for {
@@ -81,7 +82,7 @@ func (l *link) keepAlive() {
 		case pingedAt > lastReceived && now-pingedAt >= l.limits.Answer && !wasSuspended:
 			l.fail(refusalf(reasonSilent, "nothing received for %s", (now - lastReceived).Round(time.Millisecond)))
 			return
-		default: // also when this process itself was stopped for a while: the answer may lie unread
+		default: // Also ping again if this process was suspended: the response to the last ping may still be unread.
 			pingID++
 			l.out.enqueue(kindPing, pingID, nil)
 			pingedAt, nextCheck = now, now+l.limits.Answer
@@ -90,7 +91,7 @@ func (l *link) keepAlive() {
 	}
 }
 
-// activityReader is the network as it is read: it keeps when the peer was heard last.
+// activityReader reads from the link's connection, and records when data last arrived.
 type activityReader struct{ l *link }
 
 func (r activityReader) Read(p []byte) (int, error) {

@@ -11,19 +11,19 @@ import (
 	"holon/transport/wake"
 )
 
-// Metrics are those of all connections of a node, in both directions.
+// Metrics holds the metrics and the log throttle that all connections of a node share, both dialed and accepted.
 type Metrics struct {
 	bytesIn, bytesOut prometheus.Counter
-	// outgoingCalls and serving are calls in flight; dialed and accepted are connections.
+	// These gauges count the calls in flight and the open connections.
 	outgoingCalls, incomingCalls, dialedConns, acceptedConns atomic.Int64
 	panics                                                   prometheus.Counter
 	refused                                                  *prometheus.CounterVec
 	logThrottle                                              wake.LogThrottle[logKey]
-	// server is the node's, nil before there is one.
+	// server is the node's Server, or nil until NewServer is called.
 	server atomic.Pointer[Server]
 }
 
-// NewMetrics registers the families.
+// NewMetrics creates the metrics and registers them with r.
 func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
 	m := &Metrics{
 		panics: prometheus.NewCounter(prometheus.CounterOpts{
@@ -36,7 +36,7 @@ func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
 	bytes := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "holon_wire_bytes_total", Help: "Bytes on connections between nodes, by direction (in, out).",
 	}, []string{"direction"})
-	for _, reason := range allReasons { // each is there from the beginning: who watches sees the first
+	for _, reason := range allReasons { // export each series as 0, so that monitoring notices the first increase
 		m.refused.WithLabelValues(reason)
 	}
 	m.bytesIn, m.bytesOut = bytes.WithLabelValues("in"), bytes.WithLabelValues("out")
@@ -63,7 +63,7 @@ func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
 
 func (m *Metrics) countRefusal(reason string) { m.refused.WithLabelValues(reason).Inc() }
 
-// capacityUses are the limits of the server. That of calls holds for each connection, so the busiest one counts.
+// capacityUses reports how much of each limit the server uses. Limits.Calls applies per connection, so the busiest connection counts.
 func (m *Metrics) capacityUses() []capacity.Use {
 	s := m.server.Load()
 	if s == nil {
@@ -84,16 +84,17 @@ func (m *Metrics) capacityUses() []capacity.Use {
 }
 
 const (
-	// logInterval is how often the same trouble with the same peer is worth a line.
+	// logInterval is the minimum time between two log lines for the same peer and reason.
 	logInterval = time.Minute
-	// maxLogKeys bounds what is remembered of them; more peers than that in a minute are an attack, and the counter
-	// tells of it.
+	// maxLogKeys bounds the memory of the log throttle. Further peers share one log line per interval, but are all counted in the
+	// metric.
 	maxLogKeys = 1024
 )
 
+// logKey is the key of the log throttle. For a reply that is too large, peer holds the method.
 type logKey struct{ peer, reason string }
 
-// reportRefusal counts why a peer or its connection was refused, and logs it now and then.
+// reportRefusal counts the error that has ended or refused a connection, and logs it subject to the throttle. It ignores a normal end.
 func (m *Metrics) reportRefusal(log *slog.Logger, peer string, err error) {
 	reason := refusalReason(err)
 	if reason == "" {

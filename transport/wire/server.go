@@ -14,48 +14,50 @@ import (
 	"time"
 )
 
-// Handler does the work of a call and writes the reply. r, its Body and reply are valid until it returns. ctx carries
-// the caller's deadline and ends when the caller leaves, its connection dies, or the handler has returned.
+// Handler serves one call and writes the body of the reply. r, r.Body and reply are valid only until it returns. ctx has the caller's
+// deadline, and is canceled when the caller cancels, the connection ends, or the handler returns.
 type Handler func(ctx context.Context, r *Request, reply *bytes.Buffer) error
 
-// ServerParams are what a server needs.
+// ServerParams are the parameters of NewServer. Handler, Hello, Log and Metrics are required.
 type ServerParams struct {
 	Handler Handler
-	// Hello is what this node tells of itself.
+	// Hello returns this node's description for the handshake.
 	Hello func() Hello
-	// Secure finds out who has dialled, with which the connection is as a trust.Door has it; nil asks nobody for proof.
+	// Secure authenticates an accepted connection, and returns a connection whose identity trust.PeerOf can read. If Secure is nil,
+	// dialers are not authenticated.
 	Secure func(net.Conn) (net.Conn, error)
-	// Check decides whether a peer may stay; nil takes any. The peer is told why not.
+	// Check returns an error to refuse a peer, which then receives the error's text. A nil Check accepts every peer.
 	Check func(Hello) error
-	// Other takes over connections that do not open as this package's do, with nothing read of them; it returns soon.
-	// Without it they are refused.
+	// Other takes over connections that use another protocol, such as HTTP. It can read them from their first byte, and must return
+	// quickly. If Other is nil, such connections are refused.
 	Other   func(net.Conn)
 	Limits  Limits
 	Log     *slog.Logger
 	Metrics *Metrics
 }
 
-// Server serves the calls of other nodes.
+// Server accepts connections from other nodes and serves their calls. This file has its life cycle, and accept.go the steps from
+// Accept to the end of the handshake.
 type Server struct {
 	params ServerParams
 	exec   *executor
 
-	// mu guards what follows; no other lock is taken under it.
+	// mu guards the fields from here to drained. No other lock is taken while it is held.
 	mu       sync.Mutex
 	ln       net.Listener
-	conns    map[net.Conn]time.Time // accepted and not ended, and when; zero for peers
+	conns    map[net.Conn]time.Time // when each open connection was accepted; zero after its handshake
 	peers    map[*serverConn]struct{}
 	draining bool
 	closed   bool
-	// renewals counts the calls of Renew.
+	// renewals counts how often Renew was called.
 	renewals int
-	// drained is closed when draining has ended the last peer.
+	// drained is closed when the server is draining and the last peer has disconnected.
 	drained chan struct{}
 
 	goroutines sync.WaitGroup
 }
 
-// Peer is a node that calls this one.
+// Peer describes a node that is connected to a Server.
 type Peer struct {
 	Hello    Hello
 	Addr     string
@@ -63,7 +65,7 @@ type Peer struct {
 	InFlight int
 }
 
-// NewServer returns a server that Start starts.
+// NewServer returns a server. Call Start to make it accept connections.
 func NewServer(p ServerParams) (*Server, error) {
 	if p.Handler == nil || p.Hello == nil || p.Log == nil || p.Metrics == nil {
 		return nil, errors.New("a wire server needs Handler, Hello, Log and Metrics")
@@ -80,8 +82,8 @@ func NewServer(p ServerParams) (*Server, error) {
 	return s, nil
 }
 
-// Start accepts connections of ln, which it closes in the end. died is called once when accepting fails for good; it
-// must not wait for the server.
+// Start accepts connections from ln in the background. Drain and Close close ln. If accepting fails permanently, onFailure is called
+// once; it must not wait for the server to stop.
 func (s *Server) Start(ln net.Listener, onFailure func(error)) {
 	s.mu.Lock()
 	s.ln = ln
@@ -92,10 +94,10 @@ func (s *Server) Start(ln net.Listener, onFailure func(error)) {
 	s.goroutines.Go(func() { s.acceptLoop(ln, onFailure) })
 }
 
-// InFlight returns how many calls are being worked on.
+// InFlight returns the number of running calls.
 func (s *Server) InFlight() int { return int(s.exec.inFlight.Load()) }
 
-// Connections returns the peers that are connected, in no order.
+// Connections returns the connected peers, in no particular order.
 func (s *Server) Connections() []Peer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -106,9 +108,10 @@ func (s *Server) Connections() []Peer {
 	return out
 }
 
-// Drain ends all connections without losing a call: it takes no new ones, tells every peer to go elsewhere, answers
-// what was accepted and closes each connection when its peer knows. It returns when the last is closed, or with an
-// error when ctx ends first. Close comes after it in any case.
+// Drain ends all connections without losing a call. It stops accepting connections, sends a go-away to every peer, and lets the
+// accepted calls finish. Each connection is closed once its peer has acknowledged the go-away and all responses are written.
+//
+// Drain returns when the last connection is closed, or with an error if ctx ends first. Call Close afterwards in either case.
 func (s *Server) Drain(ctx context.Context) error {
 	s.mu.Lock()
 	s.draining = true
@@ -127,8 +130,8 @@ func (s *Server) Drain(ctx context.Context) error {
 	}
 }
 
-// Review sends peers elsewhere that fine does not take any more, as Drain does with all, and ends the connections of those that are still
-// there at the next review.
+// Review sends a go-away to each peer for which isTrusted returns false. If such a peer has already received a go-away, for example in
+// the previous Review, its connection is closed.
 func (s *Server) Review(isTrusted func(net.Conn) bool) {
 	s.mu.Lock()
 	peers := slices.Collect(maps.Keys(s.peers))
@@ -141,14 +144,14 @@ func (s *Server) Review(isTrusted func(net.Conn) bool) {
 		sentGoAway := p.goAwaySent
 		p.mu.Unlock()
 		if sentGoAway {
-			p.nc.Close() //nolint:errcheck // its reader sees to the rest
+			p.nc.Close() //nolint:errcheck // the read loop cleans up
 		}
 		p.goAway()
 	}
 }
 
-// Renew asks the peers to connect anew, so that they read this node's Hello again. All calls that they have sent on the old connections
-// are answered there.
+// Renew makes all peers reconnect, so that they receive this node's current Hello. The calls that they have sent on the old
+// connections still complete there.
 func (s *Server) Renew() {
 	s.mu.Lock()
 	s.renewals++
@@ -159,14 +162,14 @@ func (s *Server) Renew() {
 	}
 }
 
-// Close ends all connections, and the contexts of the handlers with them. It returns when nothing of the server runs
-// any more, a handler neither.
+// Close closes all connections, which cancels the contexts of the handlers. It waits until all goroutines of the server have ended,
+// including the handlers.
 func (s *Server) Close() error {
 	s.mu.Lock()
 	s.closed = true
 	s.closeListener()
 	for nc := range s.conns {
-		nc.Close() //nolint:errcheck // its reader sees to the rest
+		nc.Close() //nolint:errcheck // the read loop cleans up
 	}
 	s.mu.Unlock()
 	s.goroutines.Wait()
@@ -174,7 +177,8 @@ func (s *Server) Close() error {
 	return nil
 }
 
-// addPeer notes a peer. One that shook hands while Drain or Renew began is sent away like the others.
+// addPeer registers a connection after its handshake. If Drain or Renew was called during the handshake, the peer gets the go-away
+// that it has missed.
 func (s *Server) addPeer(p *serverConn, renewals int) {
 	s.mu.Lock()
 	s.peers[p] = struct{}{}
@@ -194,7 +198,7 @@ func (s *Server) removePeer(p *serverConn) {
 	s.notifyIfDrained()
 }
 
-// notifyIfDrained wakes Drain when nobody is left. The caller holds mu.
+// notifyIfDrained wakes Drain if no peer is left. The caller holds mu.
 func (s *Server) notifyIfDrained() {
 	if !s.draining || len(s.peers) > 0 {
 		return
@@ -206,16 +210,16 @@ func (s *Server) notifyIfDrained() {
 	}
 }
 
-// isDraining reports whether the server takes no more connections.
+// isDraining reports whether Drain or Close was called.
 func (s *Server) isDraining() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.draining || s.closed
 }
 
-// closeListener is called with mu held.
+// closeListener closes the listener if there is one. The caller holds mu.
 func (s *Server) closeListener() {
 	if s.ln != nil {
-		s.ln.Close() //nolint:errcheck // no more connections is what is wanted
+		s.ln.Close() //nolint:errcheck // an error means that it is closed already
 	}
 }

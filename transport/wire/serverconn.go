@@ -9,32 +9,33 @@ import (
 	"holon/transport/trust"
 )
 
-// serverConn is a node that calls, as the server sees it.
+// serverConn is the server's end of a connection, after the handshake. It reads calls, checks them against the limits, and submits
+// them to the executor.
 type serverConn struct {
 	*link
 	exec        *executor
 	hello       Hello
 	connectedAt time.Time
 	names       *interner
-	// identity is what is proved of it.
+	// identity is the authenticated identity of the dialer, or nil if the connection is not authenticated.
 	identity *trust.Peer
 	inFlight atomic.Int64
-	// closing is set when all is answered and the peer should close.
+	// closing is set when the connection is drained. The read error that follows is then a normal end.
 	closing atomic.Bool
-	// tasks are the calls being worked on.
+	// tasks waits for the running calls.
 	tasks sync.WaitGroup
 
-	// mu guards what follows. The writer's lock is never taken under it.
+	// mu guards the fields below. The writer's lock is never taken while it is held.
 	mu    sync.Mutex
 	calls map[uint64]*task
-	// highestID is the last call of which a frame was read; last is that of the go-away.
+	// highestID is the highest call id received so far. goAwayID is the id in the go-away: later calls are dropped.
 	highestID, goAwayID     uint64
 	goAwaySent, goAwayAcked bool
-	// incompleteCalls counts the calls of which not all has come.
+	// incompleteCalls counts the chunked calls that are still arriving.
 	incompleteCalls int
 }
 
-// readLoop takes frames until one breaks the rules or the connection ends.
+// readLoop handles the dialer's frames until the connection ends or a frame violates the protocol.
 func (c *serverConn) readLoop() {
 	arriving := make(partialMessages)
 	var err error
@@ -53,7 +54,7 @@ func (c *serverConn) readLoop() {
 	}
 }
 
-// handleFrame takes one frame. An error ends the connection.
+// handleFrame handles one frame from the dialer. An error ends the connection.
 func (c *serverConn) handleFrame(f frame, arriving partialMessages) error {
 	switch f.kind {
 	case kindCall:
@@ -73,7 +74,7 @@ func (c *serverConn) handleFrame(f frame, arriving partialMessages) error {
 	return nil
 }
 
-// handleCall takes the last frame of a call, which is mostly the only one, and lets it run.
+// handleCall handles the last frame of a call, which is usually its only one, and starts the call.
 func (c *serverConn) handleCall(f frame, arriving partialMessages) error {
 	m := arriving[f.id]
 	if m != nil {
@@ -81,7 +82,7 @@ func (c *serverConn) handleCall(f frame, arriving partialMessages) error {
 			c.releaseCapacity(m)
 			return err
 		}
-		defer c.endIncompleteCall() // after the call is in the table: in between the connection would look idle
+		defer c.endIncompleteCall() // only after the call is in c.calls, or the connection would appear drained in between
 		if !m.keep {
 			return nil
 		}
@@ -94,7 +95,7 @@ func (c *serverConn) handleCall(f frame, arriving partialMessages) error {
 	return c.startCall(f.id, f.payload, false, time.Now())
 }
 
-// handleChunk takes a piece of a call.
+// handleChunk adds a chunk to a partial call. The first chunk reserves the memory for the whole call.
 func (c *serverConn) handleChunk(f frame, arriving partialMessages) error {
 	total, piece, err := parseChunk(f.payload)
 	if err != nil {
@@ -117,8 +118,8 @@ func (c *serverConn) handleChunk(f frame, arriving partialMessages) error {
 	return m.add(total, piece)
 }
 
-// acceptCallID weighs the first frame of a call: its id must be new, and a call after the go-away is dropped, as the dialer
-// knows.
+// acceptCallID checks the id in the first frame of a call, which must be higher than all before. It reports drop for a call after the
+// go-away. Such a call needs no response, because the dialer fails it when it receives the go-away.
 func (c *serverConn) acceptCallID(id uint64, chunked bool) (drop bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -135,7 +136,7 @@ func (c *serverConn) acceptCallID(id uint64, chunked bool) (drop bool, err error
 	return false, nil
 }
 
-// reserveCapacity takes the memory a call needs, or refuses the call.
+// reserveCapacity reserves size bytes for a call. If a limit is reached, it sends a refusal and returns false.
 func (c *serverConn) reserveCapacity(id uint64, size int) bool {
 	if int(c.inFlight.Load()) >= c.limits.Calls {
 		c.refuseCall(id, reasonCalls, "too many calls are open on this connection")
@@ -149,17 +150,18 @@ func (c *serverConn) reserveCapacity(id uint64, size int) bool {
 	return true
 }
 
-// refuseCall answers a call that was not begun.
+// refuseCall sends an error frame that marks the call as not begun, so that the dialer can retry it elsewhere.
 func (c *serverConn) refuseCall(id uint64, reason, message string) {
 	c.metrics.countRefusal(reason)
 	e := status.New(status.Unavailable, "peer_busy", "%s", message).With(status.DetailRetryAfter, "1")
 	c.out.enqueue(kindError, id, appendError(nil, e, true))
 }
 
-// errDeadlinePassed answers a call whose time was over when it came: it is not run, since nobody waits for it.
+// errDeadlinePassed is the response to a call that arrives with no time left. Such a call is not run.
 var errDeadlinePassed = status.New(status.DeadlineExceeded, "", "the deadline passed before the call arrived")
 
-// startCall hands a complete call to a worker. The message is the task's own if own says so, else the reader's.
+// startCall parses a complete call and submits it to the executor. Unless ownsMessage is true, message points into the reader's
+// buffer, and the body is copied.
 func (c *serverConn) startCall(id uint64, message []byte, ownsMessage bool, arrived time.Time) error {
 	size := int64(len(message))
 	t := c.exec.taskPool.Get().(*task)
@@ -198,7 +200,7 @@ func (c *serverConn) startCall(id uint64, message []byte, ownsMessage bool, arri
 	return nil
 }
 
-// releaseCapacity gives back what an unfinished call has taken.
+// releaseCapacity releases the memory that was reserved for a partial call.
 func (c *serverConn) releaseCapacity(m *partialMessage) {
 	if m.keep {
 		m.keep = false
@@ -206,14 +208,14 @@ func (c *serverConn) releaseCapacity(m *partialMessage) {
 	}
 }
 
-// endIncompleteCall notes that nothing more of a call in chunks comes.
+// endIncompleteCall records that a chunked call has arrived completely or was canceled.
 func (c *serverConn) endIncompleteCall() {
 	c.mu.Lock()
 	c.incompleteCalls--
 	c.unlockAndCloseIfDrained()
 }
 
-// handleCancel ends a call whose caller has left.
+// handleCancel discards a call that is still arriving, or cancels one that is running.
 func (c *serverConn) handleCancel(id uint64, arriving partialMessages) {
 	if m := arriving[id]; m != nil {
 		delete(arriving, id)
@@ -228,7 +230,7 @@ func (c *serverConn) handleCancel(id uint64, arriving partialMessages) {
 	c.mu.Unlock()
 }
 
-// cancelAllCalls ends the contexts of all calls: nobody waits for the answers.
+// cancelAllCalls cancels all running calls, after the connection has ended.
 func (c *serverConn) cancelAllCalls() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -237,10 +239,11 @@ func (c *serverConn) cancelAllCalls() {
 	}
 }
 
-// handleGoAway asks the peer to send no more calls and names the last that is taken.
+// goAway sends a go-away. Only the calls that have already begun to arrive are still served.
 func (c *serverConn) goAway() { c.goAwayAfter(0) }
 
-// goAwayAfter is handleGoAway that takes the calls up to an id too, as far as they come before the acknowledgement.
+// goAwayAfter sends a go-away, unless one was sent before. Calls with ids up to id are still served, and so are all calls that have
+// already begun to arrive.
 func (c *serverConn) goAwayAfter(id uint64) {
 	c.mu.Lock()
 	if c.goAwaySent {
@@ -253,7 +256,7 @@ func (c *serverConn) goAwayAfter(id uint64) {
 	c.out.enqueue(kindGoAway, last, nil)
 }
 
-// handleGoAwayAck notes that the peer begins no more calls.
+// handleGoAwayAck records that the dialer will send no new calls.
 func (c *serverConn) handleGoAwayAck(id uint64) error {
 	c.mu.Lock()
 	if !c.goAwaySent || id != c.goAwayID {

@@ -9,37 +9,38 @@ import (
 )
 
 const (
-	// maxPendingBeforeChunk is how few bytes must wait before another chunk is added, so that a chunk holds up small frames by
-	// little more than its own size.
+	// maxPendingBeforeChunk makes a large message wait with its next chunk until the queue is short. A small frame is thus delayed by
+	// little more than one chunk.
 	maxPendingBeforeChunk = maxFramePayload
-	// maxDirectWriteBytes is how many bytes a caller writes itself since the peer was last heard. The network takes as many
-	// without the peer reading; beyond, a write may block, and a caller must be able to leave.
+	// maxDirectWriteBytes limits the bytes that senders write on their own goroutines after data was last received from the peer. The
+	// socket accepts this much even if the peer does not read. A further write might block, and a caller must remain able to cancel.
 	maxDirectWriteBytes = 64 << 10
-	// maxDirectWrites is how often a caller writes what others have queued before the connection's own goroutine goes on.
+	// maxDirectWrites limits how many writes a sender makes for other senders, before writeLoop takes over.
 	maxDirectWrites = 4
-	// maxIdleBuffer is the largest buffer that a connection at rest keeps for the next write.
+	// maxIdleBuffer is the capacity of the largest buffer that shrinkBuffers keeps.
 	maxIdleBuffer = 64 << 10
 )
 
-// frameWriter gathers frames and writes them. Whoever adds a frame while nobody writes, writes all that has gathered by
-// then; the others only add. At rest it costs one goroutine that sleeps.
+// frameWriter batches the frames of many goroutines into few writes. A sender calls lockWithSpace, appends frames to pending, and
+// calls unlockAndFlush. If no write is in progress, that sender writes everything that is pending. Otherwise the goroutine that is
+// writing picks up the new frames. writeLoop does the writes that senders must not do themselves.
 type frameWriter struct {
 	nc         net.Conn
 	maxPending int
 	metrics    *Metrics
 	onError    func(error)
-	// closed is closed when the connection is dead; free wakes who waits for room.
+	// closed is closed when the connection has ended. wake passes the job of writing to writeLoop.
 	closed <-chan struct{}
 	wake   chan struct{}
-	// chunkedSlots has a place for each message that may be under way in chunks.
+	// chunkedSlots is a semaphore that enforces maxChunkedMessages.
 	chunkedSlots chan struct{}
-	// bytesSinceReceive counts the bytes written since the peer was last heard.
+	// bytesSinceReceive counts the bytes written since data was last received from the peer.
 	bytesSinceReceive atomic.Int64
-	// writeStartedAt is when the write under way began, 0 for none, in nanoseconds of epoch.
+	// writeStartedAt is when the current write began, in nanoseconds since epoch. It is 0 between writes.
 	writeStartedAt atomic.Int64
 	epoch          time.Time
 
-	// mu is held for moments and never while writing. The connection's table of calls may be locked under it.
+	// mu guards the fields below, and is never held during a write. The lock of a callTable may be taken while it is held.
 	mu         sync.Mutex
 	pending    []byte
 	spare      []byte
@@ -47,12 +48,12 @@ type frameWriter struct {
 	writing    bool
 	ending     bool
 	err        error
-	// startedBytes counts the bytes whose writing has begun: what lies beyond was never sent.
+	// startedBytes counts the bytes that were passed to Write. Bytes after that position have certainly not been sent.
 	startedBytes uint64
 }
 
-// lockWithSpace locks mu as soon as fewer than most bytes wait. It returns why it did not: the connection's end, or nil with
-// ok false when leave was closed first.
+// lockWithSpace locks mu as soon as fewer than limit bytes are pending. If ok is false, mu is not locked: either the connection has
+// ended with connErr, or cancel was closed and connErr is nil.
 func (w *frameWriter) lockWithSpace(cancel <-chan struct{}, limit int) (ok bool, connErr error) {
 	for {
 		w.mu.Lock()
@@ -77,10 +78,11 @@ func (w *frameWriter) lockWithSpace(cancel <-chan struct{}, limit int) (ok bool,
 	}
 }
 
-// position is where in the stream the next frame begins. The caller holds mu.
+// position returns the offset in the outgoing stream at which the next frame begins. The caller holds mu.
 func (w *frameWriter) position() uint64 { return w.startedBytes + uint64(len(w.pending)) }
 
-// unlockAndFlush unlocks mu and sees to it that what waits is written: by the caller, when it may and nobody else does.
+// unlockAndFlush unlocks mu and makes sure that the pending frames get written. If no write is in progress, the calling goroutine
+// writes them itself, provided that writeDirectly is true and maxDirectWriteBytes allows it. Otherwise writeLoop does.
 func (w *frameWriter) unlockAndFlush(writeDirectly bool) {
 	if w.writing || (len(w.pending) == 0 && !w.ending) {
 		w.mu.Unlock()
@@ -90,16 +92,16 @@ func (w *frameWriter) unlockAndFlush(writeDirectly bool) {
 	writeDirectly = writeDirectly && w.bytesSinceReceive.Load()+int64(len(w.pending)) <= maxDirectWriteBytes
 	w.mu.Unlock()
 	if writeDirectly {
-		runtime.Gosched() // others that are about to add do so first: one write for all is what makes this fast
+		runtime.Gosched() // let other senders append first: sharing one write among them is the main gain in speed
 		if w.flush(maxDirectWrites) {
 			return
 		}
 	}
-	w.wake <- struct{}{} // has room: only who set writing comes here
+	w.wake <- struct{}{} // never blocks, because only the goroutine that has set writing gets here
 }
 
-// enqueue adds a frame without waiting, for goroutines that read. A peer that makes us answer without reading the answers
-// ends here.
+// enqueue queues a frame and never blocks, so read loops can call it. It closes the connection if more than twice maxPending bytes are
+// queued, which happens when a peer provokes responses and does not read them.
 func (w *frameWriter) enqueue(k frameKind, id uint64, payload []byte) {
 	w.mu.Lock()
 	if w.err != nil || w.ending {
@@ -115,7 +117,7 @@ func (w *frameWriter) enqueue(k frameKind, id uint64, payload []byte) {
 	w.unlockAndFlush(false)
 }
 
-// writeLoop writes what nobody else does, until the connection is dead.
+// writeLoop writes the frames that their senders did not write, until the connection ends.
 func (w *frameWriter) writeLoop() {
 	for {
 		select {
@@ -128,13 +130,14 @@ func (w *frameWriter) writeLoop() {
 	}
 }
 
-// flush writes what waits, at most times times, and reports whether nothing was left. Then somebody else may write.
+// flush writes the pending frames, in at most maxWrites writes, and reports whether none are left. The caller must have set writing.
+// flush clears that flag only if it returns true.
 func (w *frameWriter) flush(maxWrites int) (done bool) {
 	var written []byte
 	for ; ; maxWrites-- {
 		w.mu.Lock()
 		if written != nil {
-			w.spare = written[:0] // large as it may be: a busy connection that makes a new one each time does little else
+			w.spare = written[:0] // keep even a large buffer, or a busy connection would spend its time allocating
 		}
 		if len(w.pending) == 0 || w.err != nil {
 			w.writing = false
@@ -169,7 +172,7 @@ func (w *frameWriter) send(b []byte) error {
 	return err
 }
 
-// currentWriteDuration returns how long the write under way has taken.
+// currentWriteDuration returns how long the current write has taken, or 0 between writes.
 func (w *frameWriter) currentWriteDuration() time.Duration {
 	since := w.writeStartedAt.Load()
 	if since == 0 {
@@ -178,7 +181,7 @@ func (w *frameWriter) currentWriteDuration() time.Duration {
 	return time.Since(w.epoch) - time.Duration(since)
 }
 
-// notifySpaceFreed wakes who waits for room. The caller holds mu.
+// notifySpaceFreed wakes the senders that wait in lockWithSpace. The caller holds mu.
 func (w *frameWriter) notifySpaceFreed() {
 	if w.spaceFreed != nil {
 		close(w.spaceFreed)
@@ -186,7 +189,7 @@ func (w *frameWriter) notifySpaceFreed() {
 	}
 }
 
-// closeAfterFlush closes this direction once all is written.
+// closeAfterFlush closes the connection for writing as soon as all pending frames are written.
 func (w *frameWriter) closeAfterFlush() {
 	w.mu.Lock()
 	if w.err != nil || w.ending {
@@ -197,8 +200,8 @@ func (w *frameWriter) closeAfterFlush() {
 	w.unlockAndFlush(false)
 }
 
-// closeWrite says that nothing follows. What was written before still arrives; closing at once could destroy it, when
-// the peer has sent something that nobody reads any more.
+// closeWrite closes the connection for writing, and gives the peer lingerTimeout to close its side. A full close with unread input
+// would reset the connection, which could destroy data that the peer has not read yet.
 func (w *frameWriter) closeWrite() {
 	half, ok := w.nc.(interface{ CloseWrite() error })
 	if !ok || half.CloseWrite() != nil {
@@ -210,7 +213,7 @@ func (w *frameWriter) closeWrite() {
 	}
 }
 
-// fail ends all writing; begun does not change any more.
+// fail stops all writing and wakes the waiting senders. startedBytes does not change afterwards.
 func (w *frameWriter) fail(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -220,7 +223,7 @@ func (w *frameWriter) fail(err error) {
 	}
 }
 
-// shrinkBuffers lets go, now and then, of memory that a connection needs only while it is busy.
+// shrinkBuffers frees large buffers that are not in use. keepAlive calls it periodically.
 func (w *frameWriter) shrinkBuffers() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
