@@ -16,9 +16,11 @@ import (
 	"holon/transport/status"
 )
 
-// Bind returns the caller's side of a method. Every call passes the same guards wherever the owner runs: consent of
-// the owner, deadline, no open transaction, panic guard, metrics, a span where the caller has one, and the reduction
-// of errors to what may cross. A refusal by a guard has not begun the work.
+// Bind returns the function with which the link's caller calls a method.
+//
+// The function behaves the same wherever the module runs. It refuses the call if the caller is not allowed, if ctx has ended, or if a
+// transaction is open; the handler has then not run. Otherwise it records metrics, and a span if the caller's span is recorded. It
+// converts a panic to an Internal error, and reduces every error with status.Reduce.
 func Bind[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(context.Context, Req) (Resp, error) {
 	c, err := newBoundCall(l, m)
 	switch {
@@ -31,8 +33,8 @@ func Bind[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(context.Cont
 	}
 }
 
-// BindBackground is Bind for a method that the caller polls whether anybody uses the program or not. Its calls are in the metrics,
-// but not in Traffic, so an idle program looks idle in the console.
+// BindBackground is like Bind, for a method that the caller polls even while the program has no users. The calls appear in the metrics
+// but not in Traffic, so that an idle program looks idle in the console.
 func BindBackground[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(context.Context, Req) (Resp, error) {
 	for _, place := range []string{placeLocal, placeRemote} {
 		l.d.metrics.stats.bind(l.caller, m.Name, place).background.Store(true)
@@ -40,10 +42,11 @@ func BindBackground[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(co
 	return Bind(l, m)
 }
 
-// BindAt is Bind for calls to a node that is named: in this process when it is this one, else to the instance there, and to
-// no other. It fails with NotFound "no_such_node" when no node of that name is known, and with Unavailable
-// "node_unreachable" when it does not answer. Nobody waits for it: who names a node wants to know how it is now. A dispatcher
-// that knows no other nodes takes every name for its own.
+// BindAt is like Bind, but each call names the node that must serve it. A call that names this node runs in this process. If the
+// dispatcher has no Remote, every name counts as this node.
+//
+// The call never goes to another instance and does not wait for the node, because the caller wants that node's current state. It fails
+// with NotFound "no_such_node" if the node is unknown, and with Unavailable "node_unreachable" if the node cannot be reached.
 func BindAt[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(ctx context.Context, node string, req Req) (Resp, error) {
 	remote, err := newBoundCall(l, m)
 	remote.onceField = nil // the call is never repeated, so its idempotency key does not matter
@@ -67,7 +70,7 @@ func BindAt[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(ctx contex
 	}
 }
 
-// boundCall is one method as one caller makes it.
+// boundCall is a method bound to one caller. It holds everything that can be looked up before the first call.
 type boundCall[Req, Resp any] struct {
 	d            *Dispatcher
 	caller       contract.Caller
@@ -76,8 +79,8 @@ type boundCall[Req, Resp any] struct {
 	localMetrics callMetrics
 	permission   permission
 
-	// remoteModule is the module on other nodes, nil where this node knows none; far is what is counted of calls there, and
-	// once where a request says that it may be made again.
+	// remoteModule holds the module's instances on other nodes. It is nil if this node cannot call any, and then the other two fields
+	// are unset. onceField is the index of the request's contract.Once field, or nil if it has none.
 	remoteModule  *remoteModule
 	remoteMetrics callMetrics
 	onceField     []int
@@ -101,7 +104,8 @@ func newBoundCall[Req, Resp any](l Link, m contract.Method[Req, Resp]) (*boundCa
 	return c, nil
 }
 
-// invoke makes a call. A handler's panic is its caller's Internal error and nobody else's business.
+// invoke makes a call. It runs the handler on the caller's goroutine if the module serves on this node, and otherwise continues in
+// invokeRemote. This is the hot path: an ordinary local call must not allocate.
 func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, err error) {
 	inTx, caused, journal := contract.Standing(ctx)
 	if err := ctx.Err(); err != nil {
@@ -111,13 +115,13 @@ func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, 
 		return resp, c.refuse(ctx, inTransactionError(c.method))
 	}
 	if caused {
-		ctx = contract.WithCause(ctx, "") // it does not cross to another node either
+		ctx = contract.WithCause(ctx, "") // the cause is not sent to other nodes, so a local handler must not see it either
 	}
 	ctx = c.withPrincipal(ctx)
 	handler := c.slot.active.Load()
 	if handler != nil {
 		c.localMetrics.begun.Add(1)
-		if handler = c.slot.active.Load(); handler == nil { // withdrawn in between: see holder
+		if handler = c.slot.active.Load(); handler == nil { // withdrawn meanwhile; see handlerHolder
 			c.localMetrics.begun.Add(-1)
 			c.d.callReturned.Send()
 		}
@@ -134,8 +138,8 @@ func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, 
 	}
 	rec := newCallRecord(ctx, journal)
 	started := c.d.clock()
-	// All that follows the handler is in one deferred function of this very frame: another frame between caller and
-	// handler would copy request and reply once more.
+	// Everything after the handler happens in this one deferred function. A wrapper around the handler would copy the request and the
+	// reply once more.
 	defer func() {
 		if r := recover(); r != nil {
 			err = c.d.panicError(c.method, r)
@@ -163,8 +167,8 @@ func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, 
 	return (*handler)(c.slot.withCallInfo(inner, c.caller), req)
 }
 
-// withPrincipal gives a handler in this process the principal that it would get on another node. The rights of a grant hold for
-// one call: the calls that its handler makes are for nobody.
+// withPrincipal gives a local handler the principal that it would get on another node. A grant applies to one call only: the calls
+// that its handler makes are anonymous.
 func (c *boundCall[Req, Resp]) withPrincipal(ctx context.Context) context.Context {
 	switch {
 	case c.permission == allowedForModule:
@@ -176,9 +180,9 @@ func (c *boundCall[Req, Resp]) withPrincipal(ctx context.Context) context.Contex
 	}
 }
 
-// invokeWithCopies calls the handler as if it were on another node: it sees a copy of the request, and the caller sees a copy of the
-// reply. A strict dispatcher does so for every call, with a context from isolate. Any other does so for methods with
-// text marshalers, which may share memory, lose something or fail. Errors need no copy: finish makes one in every mode.
+// invokeWithCopies encodes and decodes the request and the reply, as if the handler were on another node. A strict dispatcher does
+// this for every call. Other dispatchers do it for types with text marshalers, because a marshaler may lose data or fail, and such a
+// value may share memory. Errors need no copy here, since finish always copies them.
 func (c *boundCall[Req, Resp]) invokeWithCopies(ctx context.Context, req Req, handler handlerFunc[Req, Resp]) (resp Resp, err error) {
 	body := bufferPool.Get().(*bytes.Buffer)
 	defer releaseBuffer(body)
@@ -203,12 +207,12 @@ func (c *boundCall[Req, Resp]) invokeWithCopies(ctx context.Context, req Req, ha
 	return resp, nil
 }
 
-// isolatedContext keeps the caller's deadline and cancellation and hides its values.
+// isolatedContext keeps the deadline and cancellation of its parent, and hides its values.
 type isolatedContext struct{ context.Context }
 
 func (isolatedContext) Value(any) any { return nil }
 
-// isolate returns a context with only what crosses: deadline, cancellation, principal, trace.
+// isolate returns a context that has only what a call takes to another node: the deadline, cancellation, principal and trace.
 func isolate(ctx context.Context) context.Context {
 	out := contract.WithPrincipal(isolatedContext{ctx}, contract.PrincipalOf(ctx))
 	if span := trace.SpanFromContext(ctx); span.SpanContext().IsValid() {
@@ -217,13 +221,13 @@ func isolate(ctx context.Context) context.Context {
 	return out
 }
 
-// finish ends the span and reduces an error to what crosses. A failed call has no reply, so that a handler cannot
-// hand out half of one where the wire would not carry it.
+// finish ends the span, and reduces and counts the error. It returns the zero reply with an error, because the wire would not carry a
+// partial reply either.
 func (c *boundCall[Req, Resp]) finish(ctx context.Context, m *callMetrics, span trace.Span, resp Resp, err error) (Resp, error) {
 	var failure *status.Error
 	if err != nil {
 		if m == &c.remoteMetrics && isRemoteError(err) {
-			failure = status.Reduce(err) // the node where it happened has logged it
+			failure = status.Reduce(err) // the other node has already logged it
 		} else {
 			failure = c.d.reduceError(ctx, c.caller, c.method, err)
 		}
@@ -239,7 +243,7 @@ func (c *boundCall[Req, Resp]) finish(ctx context.Context, m *callMetrics, span 
 	return none, failure
 }
 
-// refuse counts and notes a failure of which the handler learns nothing.
+// refuse counts a call that has failed before it reached a handler, and adds it to the journal. It returns e.
 func (c *boundCall[Req, Resp]) refuse(ctx context.Context, e *status.Error) error {
 	c.localMetrics.countFailure(e.Code)
 	rec := newCallRecord(ctx, contract.JournalOf(ctx))
@@ -247,23 +251,23 @@ func (c *boundCall[Req, Resp]) refuse(ctx context.Context, e *status.Error) erro
 	return e
 }
 
-// deny answers every call of a caller the owner has not named.
+// deny takes the place of invoke for a caller that may not call the method.
 func (c *boundCall[Req, Resp]) deny(ctx context.Context, _ Req) (resp Resp, err error) {
 	c.d.log.WarnContext(ctx, "call refused: the method's Callers do not name the caller", "method", c.method, "caller", string(c.caller))
 	return resp, c.refuse(ctx, callerNotAllowedError(c.caller, c.method))
 }
 
-// callRecord is a call on its way into the journal of its request. Without a journal it does nothing.
+// callRecord collects the data of one call for the journal of its request. journal is nil if the context has none.
 type callRecord struct {
 	journal  *contract.Journal
 	measured bool
-	// The other fields are set only if the call is measured. A local call has a handler, and a remote one may get a report.
+	// The other fields are set only for a measured call. A local call uses recorder, and a remote call may receive a report.
 	origin   calltree.Origin
 	recorder calltree.Recorder
 	report   []byte
 }
 
-// newCallRecord is called on the caller's goroutine, before the call begins.
+// newCallRecord must run on the caller's goroutine before the call begins, because it may walk the stack.
 func newCallRecord(ctx context.Context, journal *contract.Journal) callRecord {
 	r := callRecord{journal: journal, measured: journal.Measured()}
 	if r.measured {
@@ -272,7 +276,7 @@ func newCallRecord(ctx context.Context, journal *contract.Journal) callRecord {
 	return r
 }
 
-// addToJournal adds a call that has ended to its journal.
+// addToJournal adds a finished call to the journal of its request, if there is one.
 func (c *boundCall[Req, Resp]) addToJournal(r *callRecord, place string, started, took time.Duration, err error) {
 	if r.journal == nil {
 		return
@@ -295,7 +299,7 @@ func (c *boundCall[Req, Resp]) addToJournal(r *callRecord, place string, started
 
 const tracerName = "holon/transport/rpc"
 
-// startSpan opens a span below its parent with the parent's own provider: without a recording parent nobody pays.
+// startSpan starts a child of a recording span. It uses the parent's tracer provider, so calls that are not traced cost nothing.
 func startSpan(ctx context.Context, parent trace.Span, method, place string) (context.Context, trace.Span) {
 	kind := trace.SpanKindInternal
 	if place == placeRemote {

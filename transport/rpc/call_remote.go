@@ -14,7 +14,7 @@ import (
 	"holon/transport/wire"
 )
 
-// invokeAt makes a call on another node that is named, under the guards of do.
+// invokeAt calls the method on the named other node, after the same checks as in invoke.
 func (c *boundCall[Req, Resp]) invokeAt(ctx context.Context, node string, req Req) (resp Resp, err error) {
 	inTx, caused, journal := contract.Standing(ctx)
 	if err := ctx.Err(); err != nil {
@@ -29,7 +29,7 @@ func (c *boundCall[Req, Resp]) invokeAt(ctx context.Context, node string, req Re
 	return c.invokeRemote(c.withPrincipal(ctx), req, journal, node)
 }
 
-// bufferPool are for requests on their way out. A large one is not kept.
+// bufferPool holds buffers for encoding. A buffer larger than maxPooledBuffer is not returned to it.
 var bufferPool = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
 const maxPooledBuffer = 64 << 10
@@ -41,8 +41,9 @@ func releaseBuffer(b *bytes.Buffer) {
 	}
 }
 
-// invokeRemote makes the call on another node, the one that is named where one is. Metrics, span, journal and the reduction of
-// errors are the same as for one that stays here.
+// invokeRemote encodes the request and sends it to another node: to node, or to any instance if node is empty. It records metrics,
+// span and journal, and reduces errors, as invoke does. If the module starts on this node while the call waits for an instance, the
+// call begins again in invoke.
 func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journal *contract.Journal, node string) (resp Resp, err error) {
 	var span trace.Span
 	if parent := trace.SpanFromContext(ctx); parent.IsRecording() {
@@ -67,7 +68,7 @@ func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journa
 	}()
 	principal := contract.PrincipalOf(ctx)
 	if principal.Module() {
-		principal = contract.Principal{} // the owner knows by the caller
+		principal = contract.Principal{} // not sent: the other node derives it from the caller's name
 	}
 	body := bufferPool.Get().(*bytes.Buffer)
 	defer releaseBuffer(body)
@@ -79,7 +80,7 @@ func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journa
 		module: c.remoteModule, repeatable: c.caller == contract.Gateway && (c.slot.info.Idempotent || c.hasIdempotencyKey(&req)),
 		local: c, waiting: &c.remoteMetrics.waiting, background: c.remoteMetrics.background.Load(),
 		decodeReply: func(reply []byte) error {
-			var zero Resp // what an attempt before may have begun is nothing
+			var zero Resp // discard anything that an earlier attempt has decoded
 			resp = zero
 			return c.d.codec.decode(c.slot.respForm, reply, &resp)
 		},
@@ -98,17 +99,17 @@ func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journa
 	return resp, err
 }
 
-// isServing reports whether the method can be answered here, and turned is closed when that may have changed.
+// isServing and servingChanged implement localMethod.
 func (c *boundCall[Req, Resp]) isServing() bool { return c.slot.isServing() }
 
 func (c *boundCall[Req, Resp]) servingChanged() <-chan struct{} { return c.d.servingChanged.Next() }
 
-// hasIdempotencyKey reports whether the request asks for its work to be done at most once, under a key of its client's.
+// hasIdempotencyKey reports whether the request has a contract.Once with a key, which makes a retry safe.
 func (c *boundCall[Req, Resp]) hasIdempotencyKey(req *Req) bool {
 	return c.onceField != nil && reflect.ValueOf(req).Elem().FieldByIndex(c.onceField).FieldByName("Key").Len() > 0
 }
 
-// findOnceField finds the contract.Once in a request, nil where there is none.
+// findOnceField returns the index of the contract.Once field of a request type, or nil if there is none.
 func findOnceField(t reflect.Type) []int {
 	if t.Kind() != reflect.Struct {
 		return nil
@@ -121,7 +122,7 @@ func findOnceField(t reflect.Type) []int {
 	return nil
 }
 
-// isRemoteError reports whether an error came from the other node: what happens here has a cause.
+// isRemoteError reports whether err was received from another node. Such errors have no cause, unlike those that arise on this node.
 func isRemoteError(err error) bool {
 	e, ok := errors.AsType[*status.Error](err)
 	return ok && e.Unwrap() == nil

@@ -8,15 +8,15 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// Limits of what is decoded, far above what a contract carries and far below what hurts.
+// These limits of the decoder are far above the needs of a contract, and low enough to protect memory and stack.
 const (
 	maxNesting  = 16
 	maxElements = 131072
 )
 
-// codec is how requests and replies look between nodes: CBOR with the contract's json tags, times as RFC 3339 in UTC
-// with nanoseconds, unknown fields ignored so that the other side may be one release newer. Strings pass as they are:
-// what is text is for the owner to say, and it says it alike wherever it runs.
+// codec encodes requests and replies between nodes. It uses CBOR with the names of the json tags, and times in RFC 3339, in UTC with
+// nanoseconds. It ignores unknown fields, so that the other node may run a newer release. It accepts invalid UTF-8, so that the
+// handler validates text itself, in the same way for local and remote calls.
 type codec struct {
 	enc cbor.UserBufferEncMode
 	dec cbor.DecMode
@@ -40,7 +40,7 @@ func newCodec() (codec, error) {
 	return codec{enc: enc, dec: dec}, nil
 }
 
-// encode appends what a pointer points to. The form is that of its type, nil for most.
+// encode appends the value that from points to. form is the textForm of the value's type, which is nil for most types.
 func (c codec) encode(form *textForm, from any, to *bytes.Buffer) error {
 	if form != nil {
 		wireValue := reflect.New(form.wireType)
@@ -52,7 +52,7 @@ func (c codec) encode(form *textForm, from any, to *bytes.Buffer) error {
 	return c.enc.MarshalToBuffer(from, to)
 }
 
-// decode fills in the zero value that a pointer points to.
+// decode decodes from into the value that to points to, which must be zero.
 func (c codec) decode(form *textForm, from []byte, to any) error {
 	if form == nil {
 		return c.dec.Unmarshal(from, to)

@@ -22,24 +22,25 @@ import (
 	"holon/transport/wire"
 )
 
-// Params are what a dispatcher needs.
+// Params are the parameters of New.
 type Params struct {
-	// Strict makes calls inside this process pass through the wire's encoding and lose foreign context values.
+	// Strict makes local calls behave like remote ones: requests and replies are encoded, and the handler sees only the context values
+	// that would be sent to another node.
 	Strict bool
 	Log    *slog.Logger
-	// Remote reaches other nodes; nil for a node that knows none.
+	// Remote sends calls to other nodes. It is nil on a node that runs alone.
 	Remote *Remote
-	// Tracer records calls that come from other nodes; nil for nobody.
+	// Tracer creates the spans of calls from other nodes. It may be nil.
 	Tracer trace.TracerProvider
-	// Grants and Allows are callers by method that the program adds to those that the method's owner names. Those of Grants call as
-	// contract.ModuleItself; those of Allows keep the principal of their context.
+	// Grants and Allows list, by method name, the callers that the program permits in addition to the method's Callers. A caller in
+	// Grants calls as contract.ModuleItself. A caller in Allows keeps the principal of its context.
 	Grants, Allows map[string][]contract.Caller
-	// Metrics is where the call metrics are registered; one dispatcher per registerer.
+	// Metrics registers the metrics of calls. Two dispatchers cannot share a registerer.
 	Metrics prometheus.Registerer
 }
 
-// Dispatcher finds the handler of a method. One per node. It is safe for concurrent use: while calls flow, a
-// module may go through Register, Serve and Unregister any number of times, and callers may Bind.
+// Dispatcher connects the callers of a node to the handlers of its modules. Each node has one. It is safe for concurrent use: while
+// calls are running, a module may go through Register, Serve and Unregister any number of times, and callers may Bind.
 type Dispatcher struct {
 	strict  bool
 	log     *slog.Logger
@@ -49,22 +50,24 @@ type Dispatcher struct {
 	tracer  trace.Tracer
 	grants  map[string][]contract.Caller
 	allows  map[string][]contract.Caller
-	// epoch is when calls' clock began, see clock.
+	// epoch is the zero point of clock.
 	epoch time.Time
 
+	// mu guards slots, withdrawn and bindErrors. A local call does not take it.
 	mu    sync.RWMutex
 	slots map[string]anySlot
-	// servingChanged tells when modules begin or end to serve.
+	// servingChanged is sent when a module starts or stops serving.
 	servingChanged wake.Signal
-	// callReturned tells Unregister that a call of a withdrawn module has returned.
+	// callReturned wakes Hold and Unregister when a call of a withdrawn module has returned.
 	callReturned wake.Signal
-	// withdrawn has a channel for each module that serves, which is closed when that ends.
+	// withdrawn has a channel for each serving module, which is closed when the module is withdrawn.
 	withdrawn map[string]chan struct{}
-	// bindErrors are contradictions found while binding, by method. Binding has nobody to return them to; Register reports them.
+	// bindErrors holds, by method, the conflicting descriptions that Bind has found. Bind cannot return an error, so Register reports
+	// them.
 	bindErrors map[string]error
 }
 
-// New returns a dispatcher that serves nothing yet.
+// New returns a dispatcher without handlers.
 func New(p Params) (*Dispatcher, error) {
 	m, err := newMetrics(p.Metrics)
 	if err != nil {
@@ -84,19 +87,19 @@ func New(p Params) (*Dispatcher, error) {
 	return d, nil
 }
 
-// Link is a dispatcher as one caller sees it. Clients are made from it, so that who asks is settled at wiring and
-// cannot be claimed in a call.
+// Link is a dispatcher together with the name of one caller. Generated clients are built from a Link, so the caller is fixed when the
+// process is wired, and a call cannot claim to come from another module.
 type Link struct {
 	d      *Dispatcher
 	caller contract.Caller
 }
 
-// For returns the link of a caller.
+// For returns the Link with which caller makes its calls.
 func (d *Dispatcher) For(caller contract.Caller) Link { return Link{d: d, caller: caller} }
 
 // Withdrawn returns a channel that is closed when the link's own module stops taking calls on this node, because it restarts, moves or
-// stops. A handler that waits for news, such as a long poll, should answer then: the module cannot go before its calls have returned.
-// Get the channel anew in each call.
+// stops. A handler that waits for a long time, such as a long poll, should return then, because the module cannot stop until its calls
+// have returned. Call Withdrawn again in each call: every run of the module has a new channel.
 func (l Link) Withdrawn() <-chan struct{} {
 	l.d.mu.RLock()
 	defer l.d.mu.RUnlock()
@@ -108,7 +111,7 @@ func (l Link) Withdrawn() <-chan struct{} {
 	return withdrawn
 }
 
-// Register takes a module's handlers and checks that they are exactly the methods of its contract. They are called
+// Register installs a module's handlers, and checks that they match the methods of its contract exactly. The handlers receive calls
 // only between Serve and Withdraw.
 func (d *Dispatcher) Register(c contract.Contract, handlers ...Handler) error {
 	d.mu.Lock()
@@ -145,16 +148,17 @@ func (d *Dispatcher) Register(c contract.Contract, handlers ...Handler) error {
 	return errors.Join(errs...)
 }
 
-// validateMethodTypes refuses a method whose request or reply could not cross to another node unchanged.
+// validateMethodTypes returns an error if a method's request or reply cannot be sent to another node unchanged.
 func validateMethodTypes(info contract.Info) error {
 	return errors.Join(
 		contract.Plain(info.Name+" request", info.Req),
 		contract.Plain(info.Name+" reply", info.Resp))
 }
 
-// Offered returns what this node has handlers for, of each module in each major version of the contract, the oldest first: nodes of
-// the first release look at the first entry alone. It includes modules that were unregistered: a peer asks once, when it connects,
-// and must be able to call them when they are back.
+// Offered lists the methods that this node has handlers for, for the handshake. A module has one entry for each major version of its
+// contract. The oldest comes first, because nodes of the first release read only the first entry.
+//
+// Unregistered modules are included. A peer reads the list only when it connects, and must be able to call them after their restart.
 func (d *Dispatcher) Offered(contracts []contract.Contract) []wire.Module {
 	byModule := make(map[string][]string)
 	d.mu.RLock()
@@ -175,7 +179,7 @@ func (d *Dispatcher) Offered(contracts []contract.Contract) []wire.Module {
 		for _, version := range c.Majors() {
 			out = append(out, wire.Module{Name: c.Module, Major: version.Major, Methods: slices.DeleteFunc(slices.Clone(handled), func(name string) bool {
 				major, isMethod := majors[name]
-				return isMethod && major != version.Major // what is no method is of no major
+				return isMethod && major != version.Major // a raw handler is listed in every major version
 			})})
 		}
 	}
@@ -193,14 +197,15 @@ func methodMajors(c contract.Contract) map[string]int {
 	return majors
 }
 
-// Serve opens a module's registered handlers to calls.
+// Serve lets calls reach the registered handlers of a module.
 func (d *Dispatcher) Serve(module string) { d.setServing(module, true, anySlot.serve) }
 
-// Withdraw closes a module's handlers: later calls are answered as if the module ran nowhere. Calls inside go on.
+// Withdraw stops new calls from reaching a module's handlers. They are treated as if the module did not run on this node. Running
+// calls continue.
 func (d *Dispatcher) Withdraw(module string) { d.setServing(module, false, anySlot.withdraw) }
 
-// Hold withdraws a module and waits until its running calls have returned. When ctx ends first, the error names the methods that still
-// run. Either way Serve undoes it.
+// Hold withdraws a module and waits until its running calls have returned. If ctx ends first, the error names the methods that are
+// still running. In both cases, Serve undoes Hold.
 func (d *Dispatcher) Hold(ctx context.Context, module string) error {
 	d.Withdraw(module)
 	running := d.waitForCalls(ctx, module)
@@ -214,9 +219,10 @@ func (d *Dispatcher) Hold(ctx context.Context, module string) error {
 	return fmt.Errorf("calls that still run: %s", strings.Join(names, ", "))
 }
 
-// Unregister withdraws a module, forgets its handlers and raw handlers, and waits until its running calls have returned. When ctx
-// ends first, the error says how many still run; they go on, and the next Unregister waits for them too. Either way Register,
-// HandleRaw and Serve work again afterwards, and what callers have bound reaches the new handlers.
+// Unregister withdraws a module, removes its handlers and raw handlers, and waits until its running calls have returned. If ctx ends
+// first, the error says how many calls are still running. Those calls continue, and the next Unregister waits for them too.
+//
+// In both cases the module can be registered and served again, and functions that callers have already bound reach the new handlers.
 func (d *Dispatcher) Unregister(ctx context.Context, module string) error {
 	d.setServing(module, false, anySlot.unregister)
 	var n int64
@@ -229,7 +235,7 @@ func (d *Dispatcher) Unregister(ctx context.Context, module string) error {
 	return nil
 }
 
-// waitForCalls waits until a withdrawn module has no running calls or ctx ends, and returns those that are left.
+// waitForCalls waits until a withdrawn module has no running calls, or until ctx ends. It returns the remaining calls by method.
 func (d *Dispatcher) waitForCalls(ctx context.Context, module string) map[string]int64 {
 	for {
 		returned := d.callReturned.Next()
@@ -243,7 +249,7 @@ func (d *Dispatcher) waitForCalls(ctx context.Context, module string) map[string
 	}
 }
 
-// runningCalls counts the calls that a module's handlers work on, from this process and from other nodes, by method.
+// runningCalls counts the calls that are running in a module's handlers, by method. It includes calls from other nodes.
 func (d *Dispatcher) runningCalls(module string) map[string]int64 {
 	calls := make(map[string]int64)
 	for _, t := range d.metrics.stats.snapshot() {
@@ -262,7 +268,8 @@ func (d *Dispatcher) runningCalls(module string) map[string]int64 {
 	return calls
 }
 
-// setServing changes all slots of a module.
+// setServing applies change to all slots of a module, updates the module's Withdrawn channel, and wakes the calls that wait for an
+// instance.
 func (d *Dispatcher) setServing(module string, serving bool, change func(anySlot)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -280,18 +287,18 @@ func (d *Dispatcher) setServing(module string, serving bool, change func(anySlot
 	d.servingChanged.Send()
 }
 
-// permission says whether a caller may call a method, and for whom.
+// permission says whether a caller may call a method, and with which principal.
 type permission int
 
 const (
 	denied permission = iota
-	// allowedForUser calls keep the principal of their context. The method's Callers and Params.Allows give this consent.
+	// With allowedForUser, a call keeps the principal of its context. It comes from the method's Callers or from Params.Allows.
 	allowedForUser
-	// allowedForModule calls are made for contract.ModuleItself. Params.Grants gives this consent.
+	// With allowedForModule, a call's principal is contract.ModuleItself. It comes from Params.Grants.
 	allowedForModule
 )
 
-// permissionFor returns the consent that the method's owner or the program has given to a caller.
+// permissionFor returns the permission that the contract or the program gives to a caller.
 func (d *Dispatcher) permissionFor(caller contract.Caller, method contract.Info) permission {
 	switch {
 	case method.Allows(caller), slices.Contains(d.allows[method.Name], caller):
@@ -303,21 +310,23 @@ func (d *Dispatcher) permissionFor(caller contract.Caller, method contract.Info)
 	}
 }
 
-// Traffic is what one caller has asked of one module since the dispatcher was made.
+// Traffic sums up the calls from one caller to one module since the dispatcher was created.
 type Traffic struct {
 	Caller contract.Caller
 	Module string
-	// Remote calls went to other nodes.
+	// Remote is true for the calls that went to other nodes. Local calls have an entry of their own.
 	Remote bool
-	// Calls are those that were answered. Failed counts those that were not refused for a good reason, whoever could not answer them.
+	// Calls counts the finished calls. Failed counts the calls that ended with a server error (5xx), including those that reached no
+	// handler.
 	Calls, Failed uint64
-	// Took is the time of all calls together.
+	// Took is the total duration of the calls.
 	Took time.Duration
-	// Waiting are those that wait at this moment for an instance that can be reached.
+	// Waiting is the number of calls that are currently waiting for a reachable instance.
 	Waiting int
 }
 
-// Traffic returns what callers asked of modules, those without any calls left out. It is made to be asked every second.
+// Traffic returns the traffic of each caller and module that has any, without background calls. It is cheap enough to call every
+// second.
 func (d *Dispatcher) Traffic() []Traffic {
 	var out []Traffic
 	for _, t := range d.metrics.stats.snapshot() {
@@ -344,13 +353,13 @@ func (d *Dispatcher) Traffic() []Traffic {
 	return out
 }
 
-// Load is how many calls an instance on another node has had of this one.
+// Load counts the calls that this node has sent to one instance on another node.
 type Load struct {
 	Module, Node  string
 	Calls, Failed uint64
 }
 
-// Loads returns how many calls the instances on other nodes have had, those without any left out.
+// Loads returns the load of each instance on another node that this node has called.
 func (d *Dispatcher) Loads() []Load {
 	if d.remote == nil {
 		return nil
@@ -379,10 +388,11 @@ func moduleOf(method string) string {
 	return module
 }
 
-// clock counts from the dispatcher's birth. It reads the monotonic clock alone, which halves the price of time.Now.
+// clock returns the time since the dispatcher was created. It reads only the monotonic clock, which costs half as much as time.Now.
 func (d *Dispatcher) clock() time.Duration { return time.Since(d.epoch) }
 
-// reduceError returns what of an error crosses, and logs what will not: the cause of an internal one.
+// reduceError reduces a handler's error to the parts that its caller may see. It logs an Internal error, because the caller does not
+// get the cause.
 func (d *Dispatcher) reduceError(ctx context.Context, caller contract.Caller, method string, err error) *status.Error {
 	e := status.Reduce(err)
 	if e.Code == status.Internal {

@@ -9,21 +9,22 @@ import (
 	"holon/transport/status"
 )
 
-// ErrUnknownMethod is in the chain of the error of a call that every instance was spared, because none offers the method in
-// this major version: they may be of another release.
+// ErrUnknownMethod is wrapped by the error of a call that was not sent, because no instance offers the method in the major version
+// that this node uses. The instances probably run another release.
 var ErrUnknownMethod = errors.New("the instance does not have this method in this major version")
 
 var (
 	errInstanceGone = errors.New("the instance is gone")
-	// errServedLocally says that the module has come to serve on this node meanwhile.
+	// errServedLocally means that the module has started on this node while the call was waiting for an instance.
 	errServedLocally = errors.New("the module now runs on this node")
-	// errConnClosedEarly says that the connection that was just made is of no use any more: a node may take calls and be going.
+	// errConnClosedEarly means that a new connection was unusable at once, for example because the node is shutting down.
 	errConnClosedEarly = errors.New("the connection was closed as soon as it was made")
-	// errConnectTimeout says that the patience of a call ended while it waited for a connection, errCanceledWhileConnecting that its caller has left.
+	// errConnectTimeout means that the call's wait deadline passed during a dial.
 	errConnectTimeout          = errors.New("no connection could be made in time")
 	errCanceledWhileConnecting = errors.New("the call was canceled while connecting")
 )
 
+// errAllIncompatible ends the search for an instance when every instance has failed with ErrUnknownMethod.
 var errAllIncompatible = errors.New("every instance was tried")
 
 func callerNotAllowedError(caller contract.Caller, method string) *status.Error {
@@ -43,8 +44,8 @@ func noSuchNodeError(node string) error {
 	return status.New(status.NotFound, "no_such_node", "unknown node %q, or it does not accept calls yet", node)
 }
 
-// unreachableError is the error of a call that nobody has begun. last is why the instance that was tried last was not reached,
-// nil when none was known; why is why no more were tried.
+// unreachableError returns the error of a call that no instance has begun. lastErr is the error of the last attempt, or nil if there
+// was no instance to try. stopReason is why no further attempt was made.
 func unreachableError(module string, lastErr, stopReason error) error {
 	if errors.Is(stopReason, context.Canceled) || errors.Is(stopReason, context.DeadlineExceeded) {
 		return status.From(stopReason)
@@ -60,7 +61,8 @@ func unreachableError(module string, lastErr, stopReason error) error {
 	return e.WithCause(fmt.Errorf("%w: %w", stopReason, lastErr))
 }
 
-// outcomeUnknownError is the error of a call that may have run. It is not Unavailable, which promises that nothing was done.
+// outcomeUnknownError returns the error of a call that may have run. Its code is not Unavailable, because that code guarantees that
+// nothing was done.
 func outcomeUnknownError(module string, lost error) error {
 	return status.New(status.DeadlineExceeded, "outcome_unknown",
 		"the node of module %s was lost before it answered: the request may have taken effect", module).WithCause(lost)

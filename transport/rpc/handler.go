@@ -16,15 +16,15 @@ import (
 	"holon/transport/status"
 )
 
-// Handler is a method together with the function that answers it.
+// Handler pairs a method with the function that serves it. Dispatcher.Register installs it.
 type Handler struct {
 	info    contract.Info
 	install func(*Dispatcher) error
-	// wrap is nil for a handler that takes no middleware.
+	// wrap returns the handler with middleware around it. It is nil after WithoutMiddleware.
 	wrap func([]endpoint.Middleware) Handler
 }
 
-// Handle returns the handler that serves a method with fn.
+// Handle returns a Handler that serves the method m with fn.
 func Handle[Req, Resp any](m contract.Method[Req, Resp], fn func(context.Context, Req) (Resp, error)) Handler {
 	return newHandler(m, false, fn)
 }
@@ -47,16 +47,16 @@ func newHandler[Req, Resp any](m contract.Method[Req, Resp], needsCallInfo bool,
 	}}
 }
 
-// Info returns the description of the method handled.
+// Info returns the description of the handler's method.
 func (h Handler) Info() contract.Info { return h.info }
 
-// Call says which method is called, and by which module.
+// Call names the method and the calling module of a call.
 type Call struct {
 	Method string
 	Caller contract.Caller
 }
 
-// CallOf returns the call that a middleware or an endpoint is serving. Other handlers get no reliable result.
+// CallOf returns the call that a middleware or an endpoint is serving. In other handlers the result is not reliable.
 func CallOf(ctx context.Context) Call {
 	if s, ok := ctx.Value(callKey{}).(*callState); ok {
 		return s.Call
@@ -66,17 +66,17 @@ func CallOf(ctx context.Context) Call {
 
 type callKey struct{}
 
-// callState is one call on its way through middleware.
+// callState is the context value of a call that passes through middleware or an endpoint.
 type callState struct {
 	Call
 
-	// reachedHandler is set when the call reaches the handler.
+	// reachedHandler is set when the call has passed all middleware.
 	reachedHandler atomic.Bool
 }
 
-// HandleEndpoint ties a method to a go-kit endpoint. As in go-kit's own transports, decode makes the endpoint's request and encode makes
-// the reply from its response. A response that is an endpoint.Failer and has failed becomes the call's error. A response of another type
-// than Out is an Internal error.
+// HandleEndpoint returns a Handler that serves a method with a go-kit endpoint. As in go-kit's own transports, decode builds the
+// endpoint's request, and encode builds the reply from its response. If the response is an endpoint.Failer that has failed, the call
+// returns that error. A response whose type is not Out causes an Internal error.
 func HandleEndpoint[Req, Resp, In, Out any](m contract.Method[Req, Resp], e endpoint.Endpoint, decode func(Req) In, encode func(Out) Resp) Handler {
 	return newHandler(m, true, func(ctx context.Context, req Req) (resp Resp, _ error) {
 		response, err := e(ctx, decode(req))
@@ -94,7 +94,8 @@ func HandleEndpoint[Req, Resp, In, Out any](m contract.Method[Req, Resp], e endp
 	})
 }
 
-// Wrap returns the handler inside middleware, of which the first is the outermost. Modules do not call it: they use modules.CallMiddleware.
+// Wrap returns the handler with middleware around it. The first middleware is the outermost. Modules use modules.CallMiddleware
+// instead.
 func (h Handler) Wrap(middleware ...endpoint.Middleware) Handler {
 	if len(middleware) == 0 || h.wrap == nil {
 		return h
@@ -102,13 +103,14 @@ func (h Handler) Wrap(middleware ...endpoint.Middleware) Handler {
 	return h.wrap(middleware)
 }
 
-// WithoutMiddleware returns a handler that no middleware wraps, for a method that must answer even when a limiter refuses all others.
+// WithoutMiddleware returns a handler that Wrap leaves unchanged. It is for a method that must work even when a limiter refuses all
+// others.
 func (h Handler) WithoutMiddleware() Handler {
 	h.wrap = nil
 	return h
 }
 
-// chainMiddleware builds the chain of middleware around a method's function, once.
+// chainMiddleware wraps fn in middleware. The chain is built once, not for each call.
 func chainMiddleware[Req, Resp any](method string, fn handlerFunc[Req, Resp], middleware []endpoint.Middleware) handlerFunc[Req, Resp] {
 	next := endpoint.Endpoint(func(ctx context.Context, request any) (any, error) {
 		req, ok := request.(Req)
@@ -127,7 +129,7 @@ func chainMiddleware[Req, Resp any](method string, fn handlerFunc[Req, Resp], mi
 		response, err := next(ctx, req)
 		if err != nil {
 			if s, ok := ctx.Value(callKey{}).(*callState); ok && !s.reachedHandler.Load() {
-				err = withStatusCode(err) // not a handler's error: 429 and 503 promise that nothing was done
+				err = withStatusCode(err) // only before the handler has run, because 429 and 503 guarantee that nothing was done
 			}
 			return resp, err
 		}
@@ -161,8 +163,8 @@ func wrongTypeError[Want any](what string, got any) error {
 	return fmt.Errorf("%s a value of type %T, and not of type %s", what, got, reflect.TypeFor[Want]())
 }
 
-// Errors that are known by their text: x/time/rate has no value for its error, and holon does not import the three libraries of
-// go-kit's circuitbreaker package.
+// These errors can only be recognized by their text. x/time/rate exports no error value, and holon does not import the three libraries
+// behind go-kit's circuitbreaker package.
 var (
 	rateWaitErrorPrefix = "rate: Wait("
 	circuitOpenTexts    = []string{
@@ -172,13 +174,13 @@ var (
 	}
 )
 
-// statusCoder is how go-kit's errors name an HTTP status.
+// statusCoder is go-kit's convention for an error that has an HTTP status.
 type statusCoder interface {
 	error
 	StatusCode() int
 }
 
-// withStatusCode gives the errors of go-kit's stock middleware a code of the closed set. It returns other errors as they are.
+// withStatusCode converts the errors of go-kit's standard middleware to a *status.Error. It returns other errors unchanged.
 func withStatusCode(err error) error {
 	if _, has := errors.AsType[*status.Error](err); has {
 		return err

@@ -14,7 +14,8 @@ import (
 	"holon/transport/wire"
 )
 
-// HandleRequest is the wire.Handler of this node.
+// HandleRequest serves a call from another node. It is the wire.Handler of this node's server. If the module does not serve here, the
+// error tells the caller that the call has not begun, so that it tries another instance.
 func (d *Dispatcher) HandleRequest(ctx context.Context, r *wire.Request, reply *bytes.Buffer) error {
 	d.mu.RLock()
 	s := d.slots[r.Method]
@@ -41,8 +42,9 @@ func (d *Dispatcher) HandleRequest(ctx context.Context, r *wire.Request, reply *
 	return err
 }
 
-// handleRequest serves calls that come over the wire. The guards are the owner's: its consent, its panic guard, the reduction of
-// its errors.
+// handleRequest checks the caller and the principal of a call from another node, decodes the request, runs the handler and encodes the
+// reply. It repeats the permission check of the calling node, which it cannot trust. Like a local call, it converts a panic to an
+// error and reduces errors.
 func (s *slot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher, r *wire.Request, reply *bytes.Buffer) (err error) {
 	handler := s.active.Load()
 	if handler == nil {
@@ -106,7 +108,8 @@ func (s *slot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher, r *w
 	return d.codec.encode(s.respForm, &resp, reply)
 }
 
-// verifyPrincipal returns for whom a call from another node is made, or refuses one whose node cannot show that a gateway has said so.
+// verifyPrincipal returns the principal of a call from another node. It refuses the call if the node cannot prove that a gateway has
+// authenticated that user.
 func (s *slot[Req, Resp]) verifyPrincipal(ctx context.Context, d *Dispatcher, r *wire.Request) (contract.Principal, error) {
 	principal, proof, err := r.Peer.Admit(r.Principal, r.Word)
 	if err == nil {
@@ -124,7 +127,7 @@ func (s *slot[Req, Resp]) verifyPrincipal(ctx context.Context, d *Dispatcher, r 
 		r.Peer.Node, s.info.Name, principal.Subject, err)
 }
 
-// callerUnprovedError refuses who calls in another's name.
+// callerUnprovedError returns the error for a node whose certificate does not cover the caller that it names.
 func callerUnprovedError(r *wire.Request) error {
 	if r.Caller == string(contract.Node) {
 		return status.New(status.PermissionDenied, "no_operator", "the certificate of node %s does not allow it to control other nodes", r.Peer.Node).
@@ -136,8 +139,9 @@ func callerUnprovedError(r *wire.Request) error {
 
 type peerKey struct{}
 
-// PeerOf returns the node that calls a method with Looks as [contract.Node], for a handler that admits only some nodes. It returns nil for
-// other calls and for those within the process; a nil Peer is allowed everything. It is the kernel's.
+// PeerOf returns the node that is calling, in the handler of a method with Looks whose caller is [contract.Node]. Such a handler can
+// use it to admit only some nodes. PeerOf returns nil for all other calls, including local ones, and a nil Peer is allowed everything.
+// Module authors do not need it.
 func PeerOf(ctx context.Context) *trust.Peer {
 	peer, _ := ctx.Value(peerKey{}).(*trust.Peer)
 	return peer

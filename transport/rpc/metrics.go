@@ -14,19 +14,19 @@ import (
 	"holon/transport/trust"
 )
 
-// The place of a call: one that stayed in this process, and one that went to another node.
+// The values of the label "place": a call either stays in this process or goes to another node.
 const (
 	placeLocal  = "local"
 	placeRemote = "remote"
 )
 
-// metrics are the families; their children are bound once per caller and method because a look-up by label costs
-// more than the call itself.
+// metrics holds the metric families of a dispatcher. Each caller binds its series in advance, because a lookup by labels would cost
+// more than a local call.
 type metrics struct {
 	stats    *callStatsCollector
 	failures *prometheus.CounterVec
 	panics   *prometheus.CounterVec
-	// principals are by how they were proved; refused is for those that were not.
+	// principals counts calls from other nodes by how their principal was proved, or as proofRefused.
 	principals *prometheus.CounterVec
 }
 
@@ -48,7 +48,8 @@ func newMetrics(r prometheus.Registerer) (*metrics, error) {
 			Help: "Calls for a user from nodes without a gateway, by whether a gateway has signed for whom (signed, unsigned, refused).",
 		}, []string{"proof"}),
 	}
-	for _, proof := range []string{trust.Signed, trust.Unsigned, proofRefused} { // each is there from the beginning: who watches sees the first
+	// export each series as 0, so that monitoring notices the first increase
+	for _, proof := range []string{trust.Signed, trust.Unsigned, proofRefused} {
 		m.principals.WithLabelValues(proof)
 	}
 	for _, c := range []prometheus.Collector{m.stats, m.failures, m.panics, m.principals} {
@@ -59,8 +60,8 @@ func newMetrics(r prometheus.Registerer) (*metrics, error) {
 	return m, nil
 }
 
-// callMetrics are the children of one caller and method. Failures are looked up when they happen: they are rare and
-// their series should not exist before.
+// callMetrics holds the series of one caller, method and place. A failure's series is looked up only when it occurs, because failures
+// are rare and their series should not exist before.
 type callMetrics struct {
 	*callStats
 
@@ -81,28 +82,28 @@ func (m *callMetrics) countFailure(code status.Code) {
 	m.failures.WithLabelValues(code.String()).Inc()
 }
 
-// durationBuckets span a call inside the process to one at its deadline.
+// durationBuckets are the upper bounds of the histogram. They range from a local call to one that times out.
 var durationBuckets = [...]time.Duration{
 	5 * time.Microsecond, 25 * time.Microsecond, 100 * time.Microsecond, 500 * time.Microsecond, 2500 * time.Microsecond,
 	10 * time.Millisecond, 50 * time.Millisecond, 250 * time.Millisecond, time.Second, 5 * time.Second, 10 * time.Second,
 }
 
-// callStats is how long the calls of one caller to one method took, in one place. It is a histogram that costs a call two atomic
-// additions, half of what prometheus' own does, and can be read without an allocation.
+// callStats holds the counters and the duration histogram of one caller, method and place. An observation costs two atomic additions,
+// half as many as in a Prometheus histogram, and reading does not allocate.
 type callStats struct {
-	// begun counts the calls that have reached a handler of this process. It shares a cache line with sum and the first buckets,
-	// so that cores which call at the same time pass one line between them.
+	// begun counts the calls that have reached a local handler. It shares a cache line with sum and the first buckets, so that
+	// concurrent calls contend for one line only.
 	begun atomic.Int64
 	sum   atomic.Int64
-	// buckets count calls up to each bound, and those beyond the last one.
+	// buckets counts the calls for each of durationBuckets, not cumulatively. The last element counts longer calls.
 	buckets [len(durationBuckets) + 1]atomic.Uint64
-	// serverErrors counts calls that failed, but for those that were refused for a good reason. waiting are those that wait for an instance.
+	// serverErrors counts the calls that failed with a 5xx code. waiting counts the calls that are waiting for an instance.
 	serverErrors atomic.Uint64
 	waiting      atomic.Int64
 
 	caller        contract.Caller
 	method, place string
-	// background calls are nobody's traffic.
+	// background is set by BindBackground, and excludes the calls from Traffic.
 	background atomic.Bool
 	// The padding makes the size a multiple of 64 bytes, which the allocator aligns to a cache line.
 	_ [12]byte
@@ -117,7 +118,7 @@ func (t *callStats) observe(d time.Duration) {
 	t.sum.Add(int64(d))
 }
 
-// endedCalls is how many there were.
+// endedCalls returns the number of observed calls.
 func (t *callStats) endedCalls() (n uint64) {
 	for i := range t.buckets {
 		n += t.buckets[i].Load()
@@ -125,14 +126,14 @@ func (t *callStats) endedCalls() (n uint64) {
 	return n
 }
 
-// runningCalls is how many local calls have begun and not ended. The buckets count the ends, which saves each call an atomic addition.
-// They are read first, so that the result is never too low.
+// runningCalls returns the number of local calls that have begun and not ended. It derives the ends from the buckets, which saves each
+// call an atomic addition. It reads the buckets first, so that the result is never too low.
 func (t *callStats) runningCalls() int64 {
 	ended := t.endedCalls()
 	return t.begun.Load() - int64(ended)
 }
 
-// callStatsCollector are those of a dispatcher, as one family of metrics.
+// callStatsCollector holds all callStats of a dispatcher, and exports them as one Prometheus histogram.
 type callStatsCollector struct {
 	desc *prometheus.Desc
 
@@ -145,7 +146,7 @@ func newCallStatsCollector() *callStatsCollector {
 		"Time a call between modules took, by caller, method and place (local or remote).", []string{"caller", "method", "place"}, nil)}
 }
 
-// bind returns the timing of these three, which may be bound more than once.
+// bind returns the callStats of a caller, method and place, and creates them on first use.
 func (t *callStatsCollector) bind(caller contract.Caller, method, place string) *callStats {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -158,10 +159,11 @@ func (t *callStatsCollector) bind(caller contract.Caller, method, place string) 
 	return entry
 }
 
-// Describe is for the registry.
+// Describe implements prometheus.Collector.
 func (t *callStatsCollector) Describe(ch chan<- *prometheus.Desc) { ch <- t.desc }
 
-// Collect shows the timings that have seen a call. Every caller is bound to every method that it may call, and most pairs are never used.
+// Collect exports only the series that have had a call. Every caller is bound to every method that it may call, and most of these
+// pairs are never used.
 func (t *callStatsCollector) Collect(ch chan<- prometheus.Metric) {
 	for _, entry := range t.snapshot() {
 		if entry.endedCalls() == 0 {
@@ -179,6 +181,7 @@ func (t *callStatsCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
+// snapshot returns the callStats bound so far. The slice is only appended to, so it can be read without the lock.
 func (t *callStatsCollector) snapshot() []*callStats {
 	t.mu.Lock()
 	defer t.mu.Unlock()

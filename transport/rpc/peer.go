@@ -69,40 +69,44 @@ func (pp *peerPool) find(in balance.Instance) *peer {
 	return pp.byKey[peerPoolKey(in)]
 }
 
-// peer is another node, and the connection to it, which all its modules share.
+// peer manages the connection to one other node, which the calls to all of that node's modules share. It dials on demand, and backs
+// off after a failure.
 type peer struct {
 	pool     *peerPool
 	instance balance.Instance
-	// users counts the modules that have it as an instance, under the remote's lock.
+	// users counts the modules whose balance.Set contains the peer. The pool's lock guards it.
 	users int
 
+	// mu guards the fields below.
 	mu   sync.Mutex
 	conn *wire.Conn
-	// draining are connections that finish what is under way on them.
+	// draining holds the retired connections, on which calls may still be in flight.
 	draining map[*wire.Conn]bool
-	// dialing is closed when the dial that is under way is over; nil while there is none.
+	// dialing is closed when the current dial ends. It is nil while no dial is in progress.
 	dialing chan struct{}
-	// dialErr is how the last dial failed, and until when nobody tries again; since is when one succeeded.
+	// dialErr is the error of the last dial. Until nextDialAt, calls get this error and no new dial starts. connectedAt is when the
+	// last dial succeeded, and failedDials counts the failures since.
 	dialErr                 error
 	nextDialAt, connectedAt time.Time
 	failedDials             int
-	// shortLivedConns counts the connections in a row that ended as soon as they were made.
+	// shortLivedConns counts the consecutive connections that ended within minDialDelay.
 	shortLivedConns int
 	closed          bool
-	// goroutines are those under way, which Close waits for; stop ends them.
+	// goroutines waits for the goroutines that dial or close connections.
 	goroutines sync.WaitGroup
 	cancelDial context.CancelFunc
 }
 
 const (
-	// dialTimeout bounds one attempt to connect, minDialDelay is how long after a failed one nobody tries again, twice as long
-	// each time up to maxDialDelay: a node that is down is not to be knocked at by every call.
+	// dialTimeout limits one dial. After a failed dial, the next one waits for minDialDelay, which doubles up to maxDialDelay.
+	// Otherwise every call would dial a node that is down.
 	dialTimeout  = time.Second
 	minDialDelay = 50 * time.Millisecond
 	maxDialDelay = time.Second
 )
 
-// connection returns one that takes calls, dialing where there is none. One dial serves all who wait.
+// connection returns a connection that accepts calls, and dials if there is none. Concurrent callers share one dial, for which each
+// waits until its deadline. During the backoff after a failed dial, connection returns that dial's error at once.
 func (p *peer) connection(ctx context.Context, deadline time.Time) (*wire.Conn, error) {
 	for {
 		p.mu.Lock()
@@ -139,10 +143,12 @@ func (p *peer) connection(ctx context.Context, deadline time.Time) (*wire.Conn, 
 	}
 }
 
-// maxQuickRenewals is how many new connections in a row a node may ask to have renewed before the next one waits for minDialDelay.
+// maxQuickRenewals is how many new connections in a row a node may end with an immediate go-away, before the next dial waits for
+// minDialDelay.
 const maxQuickRenewals = 3
 
-// endedTooSoon reports whether the next connection must wait, because the last one has ended as soon as it was made. The caller holds mu.
+// endedTooSoon reports whether the next dial must wait, because the current connection became unusable right after it was made. The
+// caller holds mu.
 func (p *peer) endedTooSoon() bool {
 	if time.Since(p.connectedAt) >= minDialDelay {
 		p.shortLivedConns = 0
@@ -152,9 +158,9 @@ func (p *peer) endedTooSoon() bool {
 	return !p.conn.Going() || p.shortLivedConns > maxQuickRenewals
 }
 
-// awaitDial waits for a dial that is under way, no longer than the patience of a call.
+// awaitDial waits until a dial has ended, the deadline has passed, or ctx has ended.
 func awaitDial(ctx context.Context, dialing <-chan struct{}, deadline time.Time) error {
-	if deadline.IsZero() { // of a call that does not wait, for which a dial is no waiting
+	if deadline.IsZero() { // a call to a named node has no wait deadline, but still waits for a dial
 		deadline = time.Now().Add(dialTimeout)
 	}
 	select {
@@ -169,7 +175,7 @@ func awaitDial(ctx context.Context, dialing <-chan struct{}, deadline time.Time)
 
 func acceptsCalls(c *wire.Conn) bool { return c.Err() == nil && !c.Going() }
 
-// startDial connects in the background, for all who wait. The caller holds mu.
+// startDial retires the current connection and dials in the background. The caller holds mu.
 func (p *peer) startDial() {
 	done := make(chan struct{})
 	p.dialing = done
@@ -187,7 +193,7 @@ func (p *peer) startDial() {
 			p.nextDialAt = time.Now().Add(wake.Backoff{Min: minDialDelay, Max: maxDialDelay}.Delay(p.failedDials))
 			p.failedDials++
 		case p.closed:
-			p.goroutines.Go(func() { _ = conn.Close() }) // nobody has used it
+			p.goroutines.Go(func() { _ = conn.Close() }) // the peer was closed during the dial
 		default:
 			p.conn, p.failedDials, p.connectedAt = conn, 0, time.Now()
 		}
@@ -205,14 +211,14 @@ func (p *peer) retireConn() {
 	p.draining[c] = true
 	p.goroutines.Go(func() {
 		<-c.Done()
-		_ = c.Close() // it has ended already
+		_ = c.Close() // the connection has ended, so this only waits for its goroutines
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		delete(p.draining, c)
 	})
 }
 
-// Close closes the connection when no module uses it any more.
+// Close releases one module's use of the peer. After the last use, it closes the connections and waits for the peer's goroutines.
 func (p *peer) Close() error {
 	if !p.pool.release(p) {
 		return nil
@@ -240,7 +246,7 @@ func (p *peer) Close() error {
 	return errors.Join(errs...)
 }
 
-// fillState fills in what the connection to a node says of a module there.
+// fillState sets the fields of s that come from the peer's connection and its hello.
 func (p *peer) fillState(module *remoteModule, s *State) {
 	p.mu.Lock()
 	conn, dialErr := p.conn, p.dialErr
@@ -254,15 +260,15 @@ func (p *peer) fillState(module *remoteModule, s *State) {
 	}
 	s.Connected = true
 	for _, m := range conn.Peer().Modules {
-		if m.Name == module.name && (s.Methods == nil || s.Major != module.major) { // the major that is spoken here, else the newest
+		if m.Name == module.name && (s.Methods == nil || s.Major != module.major) { // prefer this node's major version, otherwise the newest
 			s.Major, s.Methods = m.Major, m.Methods
 		}
 	}
 }
 
-// send makes the call over the connection to the peer. It is a go-kit endpoint: the request is an *outgoing.
+// send is the peer's go-kit endpoint. Its request is an *outgoingCall, which it sends over the connection.
 //
-// A node that asks for a new connection has not begun the call, and may well stay. So the call is sent on the new connection.
+// A node that has sent a go-away has not begun the call, and may only want a new connection. So send tries once more on a new one.
 func (p *peer) send(ctx context.Context, request any) (any, error) {
 	out := request.(*outgoingCall)
 	conn, err := p.connection(ctx, out.waitDeadline)

@@ -15,18 +15,20 @@ import (
 	"holon/transport/wire"
 )
 
-// RemoteParams are what reaching other nodes takes.
+// RemoteParams are the parameters of NewRemote.
 type RemoteParams struct {
-	// Self is this process, "<node>~<boot>": it is not among the others.
+	// Self is the ID of this process, "<node>~<boot>". Its own instances are never called remotely.
 	Self string
-	// Instancer tells where a module runs.
+	// Instancer returns the service discovery for a module.
 	Instancer func(module string) sd.Instancer
-	// Modules are those that may be called elsewhere, each in the major version that this binary speaks.
+	// Modules are the contracts of the modules that may be called on other nodes, in the major versions that this binary uses.
 	Modules []contract.Contract
-	// Guards has the guards of modules; nil guards none. Version returns the version of a guarded module on an instance.
+	// Guards holds the guards that split calls between the versions of a module, and may be nil. Version returns the version of a
+	// guarded module on an instance.
 	Guards  *balance.Guards
 	Version func(module string, in balance.Instance) string
-	// Patience is how long a call waits for an instance at most, and never for more than half of its time; 0 means 4 s.
+	// Patience is the maximum time that a call waits for an instance; 0 means 4 s. A call never waits for more than half of the time
+	// until its deadline.
 	Patience time.Duration
 	// Dial opens the connection to an instance.
 	Dial    func(context.Context, balance.Instance) (*wire.Conn, error)
@@ -34,8 +36,8 @@ type RemoteParams struct {
 	Metrics prometheus.Registerer
 }
 
-// Remote reaches the instances of modules on other nodes: it follows where they are, keeps a connection to each, and
-// chooses one for every call.
+// Remote sends calls to modules on other nodes. It tracks their instances through service discovery, keeps one connection to each
+// node, and picks an instance for each call (route.go).
 type Remote struct {
 	params      RemoteParams
 	modules     map[string]*remoteModule
@@ -43,23 +45,23 @@ type Remote struct {
 	metrics     *remoteMetrics
 	peers       *peerPool
 
-	// mu guards stops, which end the following of each module's instances.
+	// mu guards stops, the functions that end the service discovery of each module.
 	mu    sync.Mutex
 	stops []func()
 }
 
-// remoteModule is one module on other nodes.
+// remoteModule holds the instances of one module on other nodes.
 type remoteModule struct {
 	name string
-	// major is that of the contract, majors those of its methods.
+	// major is the current major version of the contract. majors maps each method to its major version.
 	major  int
 	majors map[string]int
 	set    *balance.Set
-	// guard is nil for a module that has none.
+	// guard is nil if the module is not guarded.
 	guard *balance.Guard
 }
 
-// pick chooses the instance for a call. A guard steers the calls of methods. What is sent raw, such as events, passes it by.
+// pick chooses an instance that is not in tried. The guard applies only to methods, not to raw messages such as events.
 func (m *remoteModule) pick(out *outgoingCall, tried []*balance.Entry) balance.Attempt {
 	if m.guard == nil || out.local == nil {
 		return balance.Attempt{Entry: m.set.PickFor(out.affinityKey, out.repeatable, tried)}
@@ -67,7 +69,7 @@ func (m *remoteModule) pick(out *outgoingCall, tried []*balance.Entry) balance.A
 	return m.guard.Pick(m.set.Shares(), out.repeatable, tried)
 }
 
-// NewRemote returns one that reaches nobody until Start.
+// NewRemote returns a Remote, which has no instances until Start is called.
 func NewRemote(p RemoteParams) (*Remote, error) {
 	m, err := newRemoteMetrics(p.Metrics)
 	if err != nil {
@@ -96,7 +98,7 @@ func (r *Remote) newRemoteModule(c contract.Contract) *remoteModule {
 	return m
 }
 
-// Start begins to follow where modules run.
+// Start subscribes to the service discovery of every module.
 func (r *Remote) Start() {
 	for name, m := range r.modules {
 		r.stops = append(r.stops, m.set.Follow(r.params.Instancer(name), func(err error) {
@@ -105,7 +107,7 @@ func (r *Remote) Start() {
 	}
 }
 
-// Stop closes the connections. Calls that are under way on them fail.
+// Stop ends service discovery and closes the connections. Calls in flight fail.
 func (r *Remote) Stop() {
 	r.mu.Lock()
 	stops := r.stops
@@ -127,19 +129,19 @@ func (r *Remote) reportEjection(in balance.Instance, duration time.Duration) {
 	r.params.Log.Warn("instance ejected, because calls to it failed", "instance", in.ID, "addr", in.Addr, "for", duration)
 }
 
-// State is what is known of a module's instance on another node.
+// State describes a module's instance on another node, as this node sees it.
 type State struct {
 	balance.State
-	// Connected says that there is a connection. Only then is it known which Methods the node has of the module, sorted, and
-	// in which Major version: that of this node where it has several.
+	// Connected is true if there is a usable connection to the node. Only then are Major and Methods set, from the node's hello.
+	// Methods is sorted. If the node offers several major versions, Major is the one that this node uses, or else the newest.
 	Connected bool
 	Major     int
 	Methods   []string
-	// Failed is why no connection could be made last, nil where that went well or was not tried.
+	// Failed is the error of the last dial. It is nil if that dial succeeded, or if there was none.
 	Failed error
 }
 
-// States returns what is known of a module's instances on other nodes. It asks nobody.
+// States returns the state of a module's instances on other nodes. It sends nothing over the network.
 func (r *Remote) States(module string) []State {
 	m := r.modules[module]
 	if m == nil {
@@ -166,7 +168,7 @@ func (r *Remote) Instances(module string) (_ []balance.Instance, changed <-chan 
 	return m.set.Instances(), changed
 }
 
-// remoteMetrics count what happens to calls to other nodes beside how they end.
+// remoteMetrics counts ejections, retries, and waits for an instance.
 type remoteMetrics struct {
 	ejections, repeats, waits prometheus.Counter
 	waiting                   prometheus.Gauge

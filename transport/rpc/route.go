@@ -14,46 +14,47 @@ import (
 	"holon/transport/wire"
 )
 
-// outgoingCall is a call on its way to another node.
+// outgoingCall is an encoded call to another node, together with the options for routing it.
 type outgoingCall struct {
 	module  *remoteModule
 	request wire.Request
-	// decodeReply reads the reply, which is only valid until it returns.
+	// decodeReply decodes the reply, which is valid only until it returns.
 	decodeReply func(reply []byte) error
-	// repeatable says that the call may be made again when it is not known whether it ran.
+	// repeatable means that the call may be retried even if it may already have run.
 	repeatable bool
-	// local tells whether the module has come to serve on this node; nil for what is never done here.
+	// local reports whether the module has started on this node. It is nil for raw messages, which are never handled locally.
 	local localMethod
-	// waitDeadline is when the patience of the call ends.
+	// waitDeadline is when the call stops waiting for an instance or a connection.
 	waitDeadline time.Time
-	// waiting counts the calls that wait for an instance, nil where nobody asks.
+	// waiting is incremented while the call waits for an instance. It may be nil.
 	waiting *atomic.Int64
-	// background calls do not count as load of an instance.
+	// A background call is not counted in the instance's load.
 	background bool
-	// noWait calls do not wait for an instance.
+	// With noWait, the call fails at once if no instance can be reached.
 	noWait bool
-	// affinityKey sends calls that have the same one to the same instance, as long as that works; "" for any instance.
+	// Calls with the same affinityKey go to the same instance while that instance is healthy. An empty key allows any instance.
 	affinityKey string
-	// instance is where it was tried last, for whoever asks afterwards.
+	// instance is the instance of the latest attempt.
 	instance balance.Instance
 }
 
-// localMethod is the side of a method that this node may serve itself. An interface and no functions: a call of its own is one, and
-// has nothing to allocate for it.
+// localMethod reports whether this node serves a method itself. It is an interface, which boundCall implements, because a pair of
+// function values would be allocated for each call.
 type localMethod interface {
 	isServing() bool
-	// servingChanged is closed when serves may answer otherwise.
+	// servingChanged returns a channel that is closed when the result of isServing may have changed.
 	servingChanged() <-chan struct{}
 }
 
-// call makes the call on an instance that can be reached, and waits a while for one. Where nobody has begun the call it goes to
-// another; where somebody may have, it is made once more at the most, and only when that does no harm.
+// call sends a call to an instance of its module, and waits for a limited time if none can be reached. A call that an instance has not
+// begun goes to the next instance. A call whose response was lost is retried at most once, and only if it is repeatable and the retry
+// budget allows it.
 func (r *Remote) call(ctx context.Context, out *outgoingCall) error {
 	out.waitDeadline = r.waitDeadline(ctx)
 	var tried []*balance.Entry
-	incompatible := 0 // of those tried, how many speak another version and stay
+	incompatible := 0 // how many of the tried instances lack the method and are not draining
 	var lastErr error
-	var firstLost *wire.LostError // the answer of the first attempt, which may have run
+	var firstLost *wire.LostError // set after an attempt whose response was lost, so the call may have run
 	waited := false
 	giveUp := func(lastErr, stopReason error) error {
 		if firstLost != nil {
@@ -75,7 +76,7 @@ func (r *Remote) call(ctx context.Context, out *outgoingCall) error {
 				return wire.NotBegun(unreachableError(out.module.name, lastErr, balance.ErrWaitTimeout))
 			}
 			if incompatible > 0 && incompatible == len(tried) {
-				return giveUp(lastErr, errAllIncompatible) // that does not change within a call's patience
+				return giveUp(lastErr, errAllIncompatible) // waiting a few seconds would not change that
 			}
 			if !waited {
 				waited = true
@@ -92,7 +93,7 @@ func (r *Remote) call(ctx context.Context, out *outgoingCall) error {
 		_, err := e.Endpoint()(ctx, out)
 		if err == nil && out.background {
 			e.MarkHealthy()
-			e.Done(balance.Unknown) // which is not counted
+			e.Done(balance.Unknown) // Unknown keeps the call out of the instance's load
 			return nil
 		}
 		if err == nil {
@@ -107,12 +108,12 @@ func (r *Remote) call(ctx context.Context, out *outgoingCall) error {
 			if firstLost != nil || !out.repeatable || !r.retryBudget.Take() {
 				return outcomeUnknownError(out.module.name, lostErr)
 			}
-			firstLost, out.waitDeadline = lostErr, r.waitDeadline(ctx) // the first attempt may have used it up
+			firstLost, out.waitDeadline = lostErr, r.waitDeadline(ctx) // a new deadline, because the first attempt may have used up the old one
 			r.metrics.repeats.Inc()
 		case isUnsent && ctx.Err() == nil:
 			e.Done(notSentOutcome(unsent))
 		case errors.Is(err, ErrUnknownMethod):
-			if !out.instance.Draining { // else another may be about to take its place
+			if !out.instance.Draining { // a draining instance may soon be replaced by a compatible one
 				incompatible++
 			}
 			e.Done(balance.Unknown)
@@ -129,7 +130,7 @@ func (r *Remote) call(ctx context.Context, out *outgoingCall) error {
 	}
 }
 
-// notSentOutcome is what a call that nobody has begun tells of its instance. One that is going away has not failed.
+// notSentOutcome classifies an unsent call for the balancer. An instance that is shutting down or has no capacity has not failed.
 func notSentOutcome(e *wire.NotSentError) balance.Outcome {
 	switch e.Why {
 	case wire.WhyGoing, wire.WhyRefused, wire.WhyFull:
@@ -139,8 +140,8 @@ func notSentOutcome(e *wire.NotSentError) balance.Outcome {
 	}
 }
 
-// errorOutcome is what an answer tells of its instance after that time: one that never came tells of a node that hangs, unless
-// its caller had no time or went away.
+// errorOutcome classifies a call's error for the balancer. A timeout counts as a failure of the instance only if the instance had at
+// least balance.HangThreshold to respond. A cancellation says nothing about the instance.
 func errorOutcome(err error, took time.Duration) balance.Outcome {
 	switch code := status.CodeOf(err); {
 	case code == status.DeadlineExceeded && took >= balance.HangThreshold:
@@ -156,7 +157,7 @@ func errorOutcome(err error, took time.Duration) balance.Outcome {
 	}
 }
 
-// waitDeadline is until when a call waits for an instance.
+// waitDeadline returns the time until which a call may wait for an instance. It leaves half of the caller's time for the call itself.
 func (r *Remote) waitDeadline(ctx context.Context) time.Time {
 	now := time.Now()
 	deadline, ok := ctx.Deadline()
@@ -166,7 +167,8 @@ func (r *Remote) waitDeadline(ctx context.Context) time.Time {
 	return now.Add(min(r.params.Patience, deadline.Sub(now)/2))
 }
 
-// waitForInstance has a call wait, and has it counted meanwhile.
+// waitForInstance pauses a call until it should pick an instance again, and counts it as waiting meanwhile. If there are instances
+// that could not be reached, it also returns after balance.RetryInterval.
 func (r *Remote) waitForInstance(ctx context.Context, out *outgoingCall, changed, localChanged <-chan struct{}, hasInstances bool) error {
 	r.metrics.waiting.Inc()
 	defer r.metrics.waiting.Dec()
@@ -181,6 +183,8 @@ func (r *Remote) waitForInstance(ctx context.Context, out *outgoingCall, changed
 	return balance.Wait(ctx, out.waitDeadline, retryAfter, changed, localChanged)
 }
 
+// sendOn checks that the node at the other end of conn offers the method and may run the module. It then adds the signature of the
+// principal, and makes the call.
 func (out *outgoingCall) sendOn(ctx context.Context, conn *wire.Conn) error {
 	if err := checkMethodOffered(conn.Peer(), out); err != nil {
 		return err
@@ -196,7 +200,8 @@ func (out *outgoingCall) sendOn(ctx context.Context, conn *wire.Conn) error {
 	return conn.Call(ctx, &out.request, out.decodeReply)
 }
 
-// checkMethodOffered tells whether a node has the method in the major version that this one speaks. A node may have a module in several majors.
+// checkMethodOffered checks that a node's hello lists the method in the major version that this node uses. The hello may list a module
+// in several major versions. The error is errInstanceGone if it does not list the module at all.
 func checkMethodOffered(h wire.Hello, out *outgoingCall) error {
 	err := errInstanceGone
 	for _, m := range h.Modules {
@@ -212,7 +217,7 @@ func checkMethodOffered(h wire.Hello, out *outgoingCall) error {
 	return err
 }
 
-// callAt makes the call on the instance of one node, once. What comes of it says nothing about where other calls should go.
+// callAt makes one attempt on the instance of the named node. The result does not affect the balancing of other calls.
 func (r *Remote) callAt(ctx context.Context, out *outgoingCall, node string) error {
 	e := out.module.set.PickAt(node)
 	if e == nil {

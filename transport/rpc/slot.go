@@ -15,23 +15,24 @@ import (
 	"holon/transport/wire"
 )
 
-// handlerFunc is the owner's side of a method.
+// handlerFunc is the function that serves a method.
 type handlerFunc[Req, Resp any] func(context.Context, Req) (Resp, error)
 
-// slot is the meeting point of a method's callers and its handler. Both sides may come first.
+// slot connects the callers of one method to its handler. Bind or Register creates it, whichever comes first, and it outlives restarts
+// of the module.
 type slot[Req, Resp any] struct {
 	handlerHolder[handlerFunc[Req, Resp]]
 
 	info contract.Info
 	// reqForm and respForm are nil for types without text marshalers.
 	reqForm, respForm *textForm
-	// refusalLog has a node that asks for what it may not be logged now and then.
+	// refusalLog throttles the log of refused calls from other nodes.
 	refusalLog rate.Sometimes
-	// needsCallInfo says that the handler has middleware or is an endpoint, which may ask CallOf.
+	// needsCallInfo is set if the handler has middleware or is an endpoint, either of which may use CallOf.
 	needsCallInfo atomic.Bool
 }
 
-// anySlot is a slot of any method, or a raw one. Its handler is changed and looked at under the dispatcher's lock.
+// anySlot is a slot of any request and reply type, or a rawSlot. serve, withdraw, unregister and isOffered need the dispatcher's lock.
 type anySlot interface {
 	module() string
 	serve()
@@ -43,8 +44,8 @@ type anySlot interface {
 	handleRequest(ctx context.Context, d *Dispatcher, r *wire.Request, reply *bytes.Buffer) error
 }
 
-// findOrAddSlot returns the method's slot, making it at first sight. Two descriptors of one name that differ are a programming
-// error; one that differs in its callers would be a caller's own consent. The caller holds d.mu.
+// findOrAddSlot returns the slot of a method, and creates it on first use. It fails if m differs from an earlier description with the
+// same name. Otherwise a caller could give itself permission, by binding a description with other Callers. The caller holds d.mu.
 func findOrAddSlot[Req, Resp any](d *Dispatcher, m contract.Method[Req, Resp]) (*slot[Req, Resp], error) {
 	found, ok := d.slots[m.Name]
 	if !ok {
@@ -60,7 +61,7 @@ func findOrAddSlot[Req, Resp any](d *Dispatcher, m contract.Method[Req, Resp]) (
 	return s, checkSameMethod(s.info, m.Info())
 }
 
-// checkSameMethod refuses two descriptions of one name that are not the same.
+// checkSameMethod returns an error if two descriptions of a method differ in their types, idempotence or callers.
 func checkSameMethod(a, b contract.Info) error {
 	switch {
 	case a.Req != b.Req || a.Resp != b.Resp:
@@ -82,7 +83,7 @@ func (s *slot[Req, Resp]) decodeRequest(d *Dispatcher, body []byte) (req Req, er
 	return req, nil
 }
 
-// withCallInfo prepares the context for CallOf, if the method has middleware or an endpoint.
+// withCallInfo adds the value for CallOf to ctx, if the handler may need it. Other calls save that allocation.
 func (s *slot[Req, Resp]) withCallInfo(ctx context.Context, caller contract.Caller) context.Context {
 	if !s.needsCallInfo.Load() {
 		return ctx
@@ -90,17 +91,17 @@ func (s *slot[Req, Resp]) withCallInfo(ctx context.Context, caller contract.Call
 	return context.WithValue(ctx, callKey{}, &callState{Call: Call{Method: s.info.Name, Caller: caller}})
 }
 
-// handlerHolder keeps the handler of one name, which changes with each run of its module.
+// handlerHolder holds the handler of a slot, which is replaced with each run of its module.
 //
-// A call counts itself as running first and loads live afterwards; Unregister clears live first and reads the counts
-// afterwards. So either the call finds no handler, or Unregister waits for it.
+// A call first counts itself as running, and then loads active. Unregister first clears active, and then reads the counts. So either
+// the call finds no handler, or Unregister waits for the call.
 type handlerHolder[H any] struct {
 	// active is set only while the module serves.
 	active atomic.Pointer[H]
-	// remoteCalls counts the running calls from other nodes. Those from this process are counted in their timing.
+	// remoteCalls counts the running calls from other nodes. Local calls are counted in callStats.
 	remoteCalls atomic.Int64
 
-	// registered is set between Register and Unregister; known stays set afterwards. The dispatcher's lock guards both.
+	// registered is set between Register and Unregister, and everRegistered stays set afterwards. The dispatcher's lock guards both.
 	registered     *H
 	everRegistered bool
 }
@@ -118,7 +119,7 @@ func (h *handlerHolder[H]) unregister() {
 
 func (h *handlerHolder[H]) isServing() bool { return h.active.Load() != nil }
 
-// isOffered reports whether this node has a handler, or has had one.
+// isOffered reports whether a handler was ever registered.
 func (h *handlerHolder[H]) isOffered() bool { return h.everRegistered }
 
 func (h *handlerHolder[H]) remoteCallCount() *atomic.Int64 { return &h.remoteCalls }

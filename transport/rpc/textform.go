@@ -8,19 +8,21 @@ import (
 	"holon/transport/contract"
 )
 
-// textForm is how a type that holds text marshalers is encoded: as a twin type that has a *string in the place of each.
+// textForm converts a type that contains text marshalers to and from its wire type, which the codec encodes. The wire type has the
+// same structure, with a *string in place of each marshaler.
 //
-// The codec's own option for text marshalers would apply to all of them, also to an integer with names, which nodes of earlier
-// releases send and expect as a number.
+// The CBOR library has an option for text marshalers, but it would apply to all of them. That includes enums with an integer type,
+// which nodes of earlier releases send and expect as numbers.
 type textForm struct {
 	wireType reflect.Type
-	// encode fills a zero twin from a value, and decode a zero value from a twin.
+	// encode fills a zero value of the wire type from the original type, and decode does the reverse.
 	encode, decode conversion
 }
 
+// conversion fills the zero value to from the value from.
 type conversion func(to, from reflect.Value) error
 
-// newTextForm returns nil for a type that the codec takes as it is, and for one that Register refuses.
+// newTextForm returns the form of t. It returns nil if t needs no conversion, or if Register will refuse t.
 func newTextForm(t reflect.Type) *textForm {
 	if contract.Plain("", t) != nil {
 		return nil
@@ -31,11 +33,12 @@ func newTextForm(t reflect.Type) *textForm {
 	return nil
 }
 
+// typeForm returns the form of any type. For a type without text marshalers, the wire type is t itself.
 func typeForm(t reflect.Type) textForm {
 	if contract.CrossesAsText(t) {
 		return textForm{reflect.TypeFor[*string](), encodeText, decodeText}
 	}
-	if !reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.BinaryMarshaler]()) { // the codec calls that itself
+	if !reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.BinaryMarshaler]()) { // the codec calls MarshalBinary itself
 		if f, differs := compositeForm(t); differs {
 			return f
 		}
@@ -43,7 +46,8 @@ func typeForm(t reflect.Type) textForm {
 	return textForm{t, assign, assign}
 }
 
-// compositeForm makes the form of a type from those of its parts, and reports whether one of them has a twin.
+// compositeForm builds the form of a type from the forms of its elements or fields, and reports whether any of them needs a
+// conversion.
 func compositeForm(t reflect.Type) (_ textForm, differs bool) {
 	switch t.Kind() {
 	case reflect.Pointer:
@@ -66,6 +70,7 @@ func compositeForm(t reflect.Type) (_ textForm, differs bool) {
 	}
 }
 
+// keyForm returns the form of a map key. Strings and integers stay as they are, and other keys become their text.
 func keyForm(t reflect.Type) textForm {
 	if zero := reflect.Zero(t); t.Kind() == reflect.String || zero.CanInt() || zero.CanUint() {
 		return textForm{t, assign, assign}
@@ -78,7 +83,7 @@ func structForm(t reflect.Type) (_ textForm, differs bool) {
 	var forms []textForm
 	for i := range t.NumField() {
 		field := t.Field(i)
-		if !field.IsExported() { // of a contract.Principal
+		if !field.IsExported() { // only contract.Principal may have such fields
 			continue
 		}
 		f := typeForm(field.Type)
@@ -106,8 +111,9 @@ func structForm(t reflect.Type) (_ textForm, differs bool) {
 	}, differs
 }
 
-// embeddedForm returns the form of an embedded field, and whether its twin is embedded too. That is so only where the codec lifts
-// its fields into the outer struct. Such a twin is always a new type, because reflect.StructOf cannot embed one with methods.
+// embeddedForm returns the form of an embedded field, and whether the wire type embeds the field too. It does so only if the codec
+// promotes the field's own fields into the outer struct. The embedded type is then always a new one, because reflect.StructOf cannot
+// embed a type that has methods.
 func embeddedForm(field reflect.StructField, named textForm) (_ textForm, embedded bool) {
 	if tag := field.Tag.Get("json"); tag != "" && tag[0] != ',' {
 		return named, false
@@ -176,7 +182,7 @@ func encodeText(to, from reflect.Value) error {
 	return marshalText(to.Elem(), from)
 }
 
-// decodeText leaves a value zero that was not sent, such as by a node whose release does not have the field.
+// decodeText leaves the value zero if it was not sent, for example by a node whose release does not have the field.
 func decodeText(to, from reflect.Value) error {
 	if from.IsNil() {
 		return nil
@@ -201,8 +207,8 @@ func unmarshalText(to, from reflect.Value) error {
 	})
 }
 
-// callMarshaler calls a method of a program's type. It keeps only the text of an error or a panic, so that the call fails with the same
-// code on whichever node that happens.
+// callMarshaler runs a marshaling method of an application's type. It keeps only the text of an error or panic, so that the call fails
+// with the same status code on whichever node the method fails.
 func callMarshaler(method string, t reflect.Type, call func() error) (err error) {
 	defer func() {
 		if p := recover(); p != nil {

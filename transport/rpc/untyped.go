@@ -11,7 +11,8 @@ import (
 	"holon/transport/wire"
 )
 
-// rawSlot is what a module takes from other nodes beside the methods of its contract: bytes, whose meaning both ends agree on.
+// rawSlot holds a handler for raw messages from other nodes, such as batches of events. They are not part of the module's contract,
+// and this package does not interpret their bytes.
 type rawSlot struct {
 	handlerHolder[wire.Handler]
 
@@ -28,8 +29,8 @@ func (r *rawSlot) handleRequest(ctx context.Context, _ *Dispatcher, req *wire.Re
 	return (*handler)(ctx, req, reply)
 }
 
-// HandleRaw takes what other nodes send under a name, "<module>.<what>", between Serve and Withdraw of the module. The
-// handler guards itself.
+// HandleRaw registers a handler for the raw messages that other nodes send under name, which has the form "<module>.<suffix>". The
+// handler is called only between Serve and Withdraw of that module. It must check the caller's permission itself.
 func (d *Dispatcher) HandleRaw(name string, h wire.Handler) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -44,19 +45,19 @@ func (d *Dispatcher) HandleRaw(name string, h wire.Handler) error {
 	return nil
 }
 
-// errNoOtherNodes says that this node knows no others.
+// errNoOtherNodes means that the dispatcher has no Remote, or that its Remote does not track the module.
 var errNoOtherNodes = errors.New("this node is not connected to other nodes")
 
-// SendRaw sends a body to an instance of the module on another node and reads the answer. It is not made again by itself
-// when the answer is lost, and does not wait for an instance.
+// SendRaw sends a raw message to any instance of name's module on another node, and passes the reply to decodeReply. It does not wait
+// for an instance, and does not retry if the reply is lost.
 func (d *Dispatcher) SendRaw(
 	ctx context.Context, caller contract.Caller, name string, body []byte, decodeReply func(reply []byte) error,
 ) error {
 	return d.SendRawFor(ctx, "", caller, name, body, decodeReply)
 }
 
-// SendRawFor is SendRaw to the instance that all nodes choose for a key, or to the next one while that fails or drains. With an
-// empty key it is any instance, and an instance's ID chooses that one.
+// SendRawFor is like SendRaw, but prefers the instance that all nodes choose for key. It uses the next instance while that one fails
+// or drains. An empty key allows any instance, and a key that is an instance's ID selects that instance.
 func (d *Dispatcher) SendRawFor(
 	ctx context.Context, key string, caller contract.Caller, name string, body []byte, decodeReply func(reply []byte) error,
 ) error {
@@ -71,7 +72,7 @@ func (d *Dispatcher) SendRawFor(
 	return d.remote.call(ctx, &out)
 }
 
-// SendRawAt sends a body to the module's instance on the named node and to no other, once. It fails as a call of [BindAt] does.
+// SendRawAt makes one attempt to send a raw message to the module's instance on the named node. Its errors are those of [BindAt].
 func (d *Dispatcher) SendRawAt(ctx context.Context, node string, caller contract.Caller, name string, body []byte) error {
 	module := d.remoteModule(name)
 	if module == nil {
@@ -84,17 +85,17 @@ func (d *Dispatcher) SendRawAt(ctx context.Context, node string, caller contract
 	return d.remote.callAt(ctx, &out, node)
 }
 
-// sendFunc takes an encoded request to another process, and returns the encoded reply.
+// sendFunc sends an encoded request to another process, and returns the encoded reply.
 type sendFunc = func(ctx context.Context, method string, request []byte) (reply []byte, err error)
 
-// encodedSlot is the slot of a method, for those who do not know its types.
+// encodedSlot is a method's slot, for code that has encoded requests and does not have the method's types.
 type encodedSlot interface {
 	forward(c codec, send sendFunc)
 	callEncoded(ctx context.Context, l Link, request []byte) ([]byte, error)
 }
 
-// Forward makes send the handler of every method that has been bound. It is for a process without modules, such as a command, and
-// Link.CallEncoded is the other end.
+// Forward makes send the handler of every method that has been bound. It is for a process without modules, such as a command. The
+// process that receives the requests passes them to Link.CallEncoded.
 func (d *Dispatcher) Forward(send func(ctx context.Context, method string, request []byte) (reply []byte, err error)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -123,7 +124,7 @@ func (s *slot[Req, Resp]) forward(c codec, send sendFunc) {
 	s.serve()
 }
 
-// CallEncoded makes a call that another process has forwarded, with all the guards of Bind. The method must have been bound or
+// CallEncoded makes a call that another process has forwarded, with all the checks of Bind. The method must have been bound or
 // registered on this dispatcher.
 func (l Link) CallEncoded(ctx context.Context, method string, request []byte) (reply []byte, err error) {
 	l.d.mu.RLock()

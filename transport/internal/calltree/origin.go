@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 )
 
-// briefContext is the context of a handler that is expected to make one call at most.
+// briefContext is the context of a handler that is expected to make at most one call.
 type briefContext struct {
 	context.Context
 	called atomic.Bool
@@ -26,18 +26,19 @@ func (b *briefContext) Value(key any) any {
 	return b.Context.Value(key)
 }
 
-// Brief returns a context whose first call gets no [Origin]. Finding one is most of what a measured call costs, and a call without
-// siblings needs none. The handlers that are called with this context are to get a brief one too.
+// Brief returns a context whose first call gets no site and goroutine in its [Origin]. Finding them is the main cost of a measured
+// call, and they are needed only to order several calls. Package rpc passes the mark on to the handlers that it calls with this
+// context.
 func Brief(ctx context.Context) context.Context { return &briefContext{Context: ctx} }
 
 // IsBrief reports whether ctx comes from [Brief].
 func IsBrief(ctx context.Context) bool { return ctx.Value(briefKey{}) != nil }
 
-// Origin is where a call comes from: the Site and the Goroutine of a contract.Branch.
+// Origin is where a call was made. It supplies the Site and Goroutine of a contract.Branch.
 type Origin struct {
 	Site      string
 	Goroutine uint64
-	// Brief says that the caller's context is.
+	// Brief is true if the caller's context comes from the function Brief.
 	Brief bool
 }
 
@@ -51,10 +52,11 @@ func OriginOf(ctx context.Context) Origin {
 	return o
 }
 
-// findCallSite goes up the stack: through rpc and the generated client to the call's site, and on to the package of transport that runs the
-// handler. A stack without such a package belongs to a goroutine that the handler has started.
+// findCallSite walks up the stack, past package rpc and the generated client, to the line that made the call. It then looks for the
+// transport package that runs the handler, and returns goroutine 0 if it finds one. Otherwise the handler has started this goroutine,
+// and findCallSite returns its ID.
 func findCallSite() (site string, goroutine uint64) {
-	var pcs [8]uintptr // few at a time: each frame costs, and most walks end early
+	var pcs [8]uintptr // a small batch, because each frame costs time and most walks end early
 	for skip, n := 4, len(pcs); n == len(pcs); skip += n {
 		n = runtime.Callers(skip, pcs[:])
 		for _, pc := range pcs[:n] {
@@ -69,13 +71,13 @@ func findCallSite() (site string, goroutine uint64) {
 	return site, goroutineID()
 }
 
-// frame is what walk needs to know of a program counter.
+// frame is the information that findCallSite needs about a program counter.
 type frame struct {
 	site                   string
 	inTransport, generated bool
 }
 
-// frameCache caches a *frame for each program counter. The size of the program bounds it.
+// frameCache maps a program counter to its *frame. The size of the program bounds it.
 var frameCache sync.Map
 
 func frameAt(pc uintptr) *frame {
@@ -84,7 +86,7 @@ func frameAt(pc uintptr) *frame {
 	}
 	at, _ := runtime.CallersFrames([]uintptr{pc}).Next()
 	pkg, _, _ := strings.Cut(at.Function, ".")
-	parts := strings.Split(at.File, "/") // the last four are enough for order/internal/core/orders.go, and show little of the build's machine
+	parts := strings.Split(at.File, "/") // the last four identify order/internal/core/orders.go, and reveal little about the build machine
 	f := &frame{
 		site:        path.Join(parts[max(len(parts)-4, 0):]...) + ":" + strconv.Itoa(at.Line),
 		inTransport: pkg == "holon/transport/rpc" || pkg == "holon/transport/web" || pkg == "holon/transport/adapter",
@@ -99,6 +101,6 @@ func goroutineID() uint64 {
 	var head [32]byte
 	text := bytes.TrimPrefix(head[:runtime.Stack(head[:], false)], []byte("goroutine "))
 	text, _, _ = bytes.Cut(text, []byte(" "))
-	id, _ := strconv.ParseUint(string(text), 10, 64) // 0 counts the calls as one after another
+	id, _ := strconv.ParseUint(string(text), 10, 64) // 0 after an error, which makes the calls count as sequential
 	return id
 }

@@ -12,26 +12,27 @@ import (
 	"holon/transport/contract"
 )
 
-// The limits of a report. One that exceeds them counts as none.
+// A report that exceeds one of these limits is ignored.
 const (
-	// MaxReport is in bytes. It fits one frame of the wire, and as base64 the headers of a response.
+	// MaxReport is the maximum size in bytes. Such a report fits in one wire frame and, as base64, in the headers of an HTTP response.
 	MaxReport = 64 << 10
-	// maxTextBytes is for all texts of one call, in bytes. A route keeps thousands of calls, and each may come from a report of its own.
+	// maxTextBytes limits the total size of one call's strings. A route keeps thousands of calls, and each may come from another
+	// report.
 	maxTextBytes = 1 << 10
 	maxCount     = 1 << 30
 	maxDuration  = 365 * 24 * time.Hour
 )
 
-// decoder takes a tree whose 256 calls are all inside each other. The options are valid.
+// decoder allows enough nesting for a chain of 256 calls, the most that a tree holds. The constant options cannot cause an error.
 var decoder, _ = cbor.DecOptions{MaxNestedLevels: 3*256 + 1}.DecMode()
 
-// Recorder records the calls that the handler of a measured call makes. The zero Handler is that of a call that is not measured.
+// Recorder records the calls that the handler of a measured call makes. An unmeasured call has the zero Recorder.
 type Recorder struct {
 	began   time.Time
 	journal *contract.Journal
 }
 
-// Begin returns the context for the handler of a measured call.
+// Begin starts recording, and returns the context to pass to the handler.
 func Begin(ctx context.Context, now time.Time, brief bool) (context.Context, Recorder) {
 	if brief {
 		ctx = Brief(ctx)
@@ -44,8 +45,9 @@ func Begin(ctx context.Context, now time.Time, brief bool) (context.Context, Rec
 // End stops measuring, and returns the calls that the handler has made.
 func (r Recorder) End() contract.Tree { return r.journal.End() }
 
-// Report calls End, and encodes what the owner's node tells the caller: the handler's nanoseconds up to now as a varint, and then its tree as
-// CBOR with the names of the JSON tags, unless that is empty. It returns nil for the zero Handler, and if the report would exceed MaxReport.
+// Report calls End, and encodes the result for the caller's node. A report is the handler's duration so far, in nanoseconds as a
+// varint, followed by its tree unless that is empty. The tree is CBOR with the names of the JSON tags. Report returns nil for the zero
+// Recorder, and if the report would exceed MaxReport.
 func (r Recorder) Report() []byte {
 	if r.journal == nil {
 		return nil
@@ -62,7 +64,7 @@ func (r Recorder) Report() []byte {
 	return append(report, encoded...)
 }
 
-// ApplyReport fills in a call from the report of its owner's node. It marks the call as Unseen if there is no valid report.
+// ApplyReport fills in b from the report of the node that served the call. It marks b as Unseen if the report is missing or invalid.
 func ApplyReport(b *contract.Branch, report []byte) {
 	b.Served, b.Unseen = b.Took, true
 	served, n := binary.Uvarint(report)
@@ -79,7 +81,8 @@ func ApplyReport(b *contract.Branch, report []byte) {
 	b.Served, b.Unseen = time.Duration(min(served, uint64(b.Took))), false
 }
 
-// isValidTree reports whether sums of a tree's numbers cannot overflow, and its texts are short and printable.
+// isValidTree reports whether a received tree is safe to use: sums of its numbers cannot overflow, and its strings are short and
+// printable.
 func isValidTree(t contract.Tree) bool {
 	again := 0
 	for _, b := range t.Calls {

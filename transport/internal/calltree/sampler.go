@@ -1,5 +1,10 @@
-// Package calltree has what the packages of transport share to record a contract.Tree: which requests are measured, where a call comes
-// from, and how a tree crosses to another node.
+// Package calltree helps packages rpc, web and adapter to record the calls of a request as a contract.Tree, for the meter.
+//
+//   - A [Sampler] decides which requests of a route are measured.
+//   - [OriginOf] finds the source line and the goroutine of a measured call.
+//   - A [Recorder] collects the calls of a handler and encodes them as a report, which [ApplyReport] reads on the caller's node.
+//
+// The package is holon's machinery. docs/design/calls.md describes the design.
 package calltree
 
 import (
@@ -11,7 +16,8 @@ import (
 type Rate struct {
 	// A route measures Burst requests in a row, and then one in each Interval.
 	Burst, Interval time.Duration
-	// PerCall is how much of a route's time pays for one measured call. Such a call costs up to 15 µs, which is under 1 % of 2 ms.
+	// PerCall is the request time that a route must accumulate for each measured call. Measuring a call costs up to 15 µs, which is
+	// under 1 % of 2 ms.
 	PerCall time.Duration
 }
 
@@ -19,18 +25,19 @@ type Rate struct {
 // would then compile every package between this one and the gateway a second time for the tests.
 var Sampling = Rate{Burst: 64, Interval: 50 * time.Millisecond, PerCall: 2 * time.Millisecond}
 
-// maxSkipDuration limits the pause after a measured request, so that the meter sees each request that somebody sends by hand.
+// maxSkipDuration limits how long requests are skipped after a measured one, so that the meter shows every request that is sent by
+// hand.
 const maxSkipDuration = time.Second
 
 // epoch makes the sampler use the monotonic clock.
 var epoch = time.Now()
 
-// Sampler chooses the requests of one route that are measured. It is a token bucket that refuses with atomic operations, where a
-// rate.Limiter would make all requests of the route take a lock.
+// Sampler chooses which requests of one route are measured. It is a token bucket built on atomics, because a rate.Limiter would make
+// every request of the route take a lock.
 type Sampler struct {
-	// fullAt is when the bucket is full again, counted from epoch. It is 0 before the first request.
+	// fullAt is when the bucket will be full again, in nanoseconds since epoch. It is 0 before the first request.
 	fullAt atomic.Int64
-	// measured counts the measured requests. The next skip requests are not measured, unless they begin after resume.
+	// measured counts the measured requests. The next toSkip requests are not measured, unless they begin after resumeAt.
 	measured, toSkip, resumeAt atomic.Int64
 }
 
@@ -56,8 +63,8 @@ func (s *Sampler) ShouldMeasure(now time.Time) bool {
 	}
 }
 
-// Charge accounts for a measured request. Once the route has had its first burst, it skips as many requests as it takes to pay for the
-// calls. So a quick route measures few of its requests, and a slow one measures all.
+// Charge accounts for the cost of a measured request. After the route's first burst, it skips enough requests to add up to
+// Rate.PerCall for each call. So a fast route measures few of its requests, and a slow route measures all.
 func (s *Sampler) Charge(began time.Time, took time.Duration, calls int) {
 	if s.measured.Add(1) >= int64(Sampling.Burst) {
 		s.resumeAt.Store(int64(began.Sub(epoch) + maxSkipDuration))
