@@ -155,7 +155,7 @@ func (p *peer) endedTooSoon() bool {
 		return false
 	}
 	p.shortLivedConns++
-	return !p.conn.Going() || p.shortLivedConns > maxQuickRenewals
+	return !p.conn.GoingAway() || p.shortLivedConns > maxQuickRenewals
 }
 
 // awaitDial waits until a dial has ended, the deadline has passed, or ctx has ended.
@@ -173,7 +173,7 @@ func awaitDial(ctx context.Context, dialing <-chan struct{}, deadline time.Time)
 	}
 }
 
-func acceptsCalls(c *wire.Conn) bool { return c.Err() == nil && !c.Going() }
+func acceptsCalls(c *wire.Conn) bool { return c.Err() == nil && !c.GoingAway() }
 
 // startDial retires the current connection and dials in the background. The caller holds mu.
 func (p *peer) startDial() {

@@ -189,7 +189,7 @@ func (out *outgoingCall) sendOn(ctx context.Context, conn *wire.Conn) error {
 	if err := checkMethodOffered(conn.Peer(), out); err != nil {
 		return err
 	}
-	identity := conn.Proved()
+	identity := conn.VerifiedPeer()
 	if !identity.Runs(out.module.name) {
 		return &wire.NotSentError{Peer: conn.Peer().String(), Why: wire.WhyIdentity,
 			Err: fmt.Errorf("its certificate does not name the module %s", out.module.name)}
