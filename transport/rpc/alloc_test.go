@@ -10,7 +10,7 @@ import (
 	"holon/transport/contract"
 )
 
-// TestCallInThisProcessAllocatesNothing is the price of keeping modules apart: time, and no memory.
+// TestCallInThisProcessAllocatesNothing checks that a local call between modules costs no allocation.
 func TestCallInThisProcessAllocatesNothing(t *testing.T) {
 	call := newNode(t, false).serveGreet(t, func(_ context.Context, r greetRequest) (greetReply, error) {
 		return greetReply{Text: r.Name}, nil

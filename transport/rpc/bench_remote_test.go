@@ -13,8 +13,8 @@ import (
 	"holon/transport/rpc"
 )
 
-// BenchmarkRemote makes a call over a loopback connection, both sides in this process, so that what is allocated is that of
-// both. The folder peers has it beside gRPC, in two processes.
+// BenchmarkRemote makes calls over a loopback connection. Both sides run in this process, so the allocations of both are counted. The
+// folder peers compares it with gRPC, in two processes.
 func BenchmarkRemote(b *testing.B) {
 	method := contract.Method[benchGet, benchUser]{Name: "times.get", Idempotent: true, Callers: []contract.Caller{contract.Gateway}}
 	n := newPair(b)

@@ -21,7 +21,7 @@ type benchUser struct {
 
 type benchGet struct{ ID string }
 
-// benchService stands for the owner behind an interface, which is what a direct call would go through.
+// benchService is the interface through which a direct call would go.
 type benchService interface {
 	get(context.Context, benchGet) (benchUser, error)
 }
@@ -40,7 +40,7 @@ var (
 	benchTimed time.Duration
 )
 
-// benchContext is as deep as the edge makes it: a deadline and a principal.
+// benchContext has the layers that the gateway adds: a deadline and a principal.
 func benchContext(b *testing.B) context.Context {
 	ctx, cancel := context.WithTimeout(b.Context(), time.Hour)
 	b.Cleanup(cancel)
@@ -69,7 +69,7 @@ func BenchmarkCall(b *testing.B) {
 			benchSink, _ = core.get(ctx, benchGet{ID: "u1"})
 		}
 	})
-	// The cheapest two clock reads there are: of the monotonic clock alone, as the dispatcher reads it.
+	// Read only the monotonic clock, as the dispatcher does.
 	b.Run("direct+clock", func(b *testing.B) {
 		ctx, epoch := benchContext(b), time.Now()
 		b.ReportAllocs()

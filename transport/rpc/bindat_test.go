@@ -44,7 +44,7 @@ func TestCallsToANamedNode(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// TestNamedNodeHasTheSameGuards as any other.
+// TestNamedNodeHasTheSameGuards checks that BindAt applies the checks of Bind.
 func TestNamedNodeHasTheSameGuards(t *testing.T) {
 	t.Parallel()
 	o := newOwner(t, "owner~b")

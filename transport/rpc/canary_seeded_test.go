@@ -22,14 +22,14 @@ import (
 	"holon/transport/status"
 )
 
-// notServedLocally is the home of a method that this node does not serve.
+// notServedLocally is the localMethod of a method that this node does not serve.
 type notServedLocally struct{}
 
 func (notServedLocally) isServing() bool                 { return false }
 func (notServedLocally) servingChanged() <-chan struct{} { return nil }
 
-// newSimulated returns the guard of a module of whose instances percent have version 2.0.0, and a function that calls the module.
-// Fails stands in for the network.
+// newSimulated returns the guard of a module, and a function that calls the module. percent of the instances have version 2.0.0. The
+// function fails replaces the network, and decides whether a call fails.
 func newSimulated(t *testing.T, percent int, fails func(canary bool) bool) (_ *balance.Guard, send func()) {
 	t.Helper()
 	log := slog.New(slog.DiscardHandler)

@@ -66,7 +66,7 @@ func TestHandlerSeesThePrincipal(t *testing.T) {
 
 type foreignKey struct{}
 
-// TestForeignValuesDoNotCross is what --strict is for: in-process they are seen, between nodes they are gone.
+// TestForeignValuesDoNotCross checks that other context values reach a local handler, but not a strict or remote one.
 func TestForeignValuesDoNotCross(t *testing.T) {
 	t.Parallel()
 	for name, strict := range map[string]bool{"in-process": false, "strict": true} {

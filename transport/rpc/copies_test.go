@@ -11,8 +11,8 @@ import (
 	"holon/transport/rpc"
 )
 
-// TestStrictCopies: a slice kept from a request is somebody else's memory on one node and nobody's on two. Strict shows
-// which; in-process the memory is shared, because a copy would cost more than the call.
+// TestStrictCopies checks that a strict dispatcher copies the slices of a request, as the network does. An ordinary local call shares
+// them, because a copy would cost more than the call.
 func TestStrictCopies(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, true)
@@ -30,7 +30,7 @@ func TestStrictCopies(t *testing.T) {
 	require.Equal(t, []string{"reply"}, reply, "the reply is copied")
 }
 
-// TestValuesSurviveEncoding puts values through both ways; what comes back must mean what went in.
+// TestValuesSurviveEncoding sends values in a request and back in a reply, and compares them.
 func TestValuesSurviveEncoding(t *testing.T) {
 	t.Parallel()
 	eachMode(t, func(t *testing.T, n *node) {
@@ -81,7 +81,7 @@ func TestValuesSurviveEncoding(t *testing.T) {
 	})
 }
 
-// TestValueThatCannotBeEncoded: what cannot be encoded fails alone and says so in the log.
+// TestValueThatCannotBeEncoded checks that such a value fails only its own call, and is logged.
 func TestValueThatCannotBeEncoded(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, true)
@@ -100,11 +100,11 @@ func TestValueThatCannotBeEncoded(t *testing.T) {
 
 type envelope[T any] struct{ V T }
 
-// echoOf makes a module of one method that answers what it is asked, until the test gives it something else to do.
+// echoOf creates a module whose only method returns its request. The test can replace that behaviour through do.
 func echoOf[T any](t *testing.T, n *node, name string) (do *func(T) T, call func(T) T) {
 	t.Helper()
 	if n.owner != nil {
-		n = newPair(t) // a node says what it has when the connection opens
+		n = newPair(t) // a node lists its methods only when a connection opens
 	}
 	m := contract.Method[envelope[T], envelope[T]]{Name: name, Callers: []contract.Caller{contract.Gateway}}
 	fn := func(v T) T { return v }

@@ -13,7 +13,7 @@ import (
 	"holon/transport/status"
 )
 
-// failingHandler is a handler that hands out half a reply beside its error.
+// failingHandler returns a partial reply together with err.
 func failingHandler(err error) greetFunc {
 	return func(context.Context, greetRequest) (greetReply, error) { return greetReply{Text: "half"}, err }
 }
@@ -47,7 +47,7 @@ func TestInternalErrorStaysWhereItHappened(t *testing.T) {
 	})
 }
 
-// TestUnknownCodeBecomesInternal: what becomes internal on the way is logged like what was.
+// TestUnknownCodeBecomesInternal also checks that such an error is logged like any other internal error.
 func TestUnknownCodeBecomesInternal(t *testing.T) {
 	t.Parallel()
 	var typedNil *status.Error
@@ -94,7 +94,7 @@ func TestPanicIsOneFailedCall(t *testing.T) {
 	}
 }
 
-// TestCauseIsLoggedOnceOverTwoHops: the second hop has nothing left to tell of it.
+// TestCauseIsLoggedOnceOverTwoHops checks that only the first hop logs the cause, because the second does not receive it.
 func TestCauseIsLoggedOnceOverTwoHops(t *testing.T) {
 	t.Parallel()
 	eachLocal(t, func(t *testing.T, n *node) {

@@ -12,7 +12,7 @@ import (
 	"holon/transport/status"
 )
 
-// unreachableHandler is a handler that no guard may let anybody reach.
+// unreachableHandler fails the test if it is called.
 func unreachableHandler(t *testing.T) greetFunc {
 	return func(context.Context, greetRequest) (greetReply, error) {
 		t.Error("the handler ran")
@@ -32,7 +32,7 @@ func TestCallerWithoutPermissionIsRefused(t *testing.T) {
 	})
 }
 
-// TestAllKindsOfAbsenceFailAlike: who calls cannot tell, and must not care, why nobody answers.
+// TestAllKindsOfAbsenceFailAlike checks that the caller gets the same error, whatever the reason why no handler serves.
 func TestAllKindsOfAbsenceFailAlike(t *testing.T) {
 	t.Parallel()
 	eachLocal(t, func(t *testing.T, n *node) {

@@ -33,12 +33,12 @@ var (
 
 type greetFunc = func(context.Context, greetRequest) (greetReply, error)
 
-// node is a dispatcher with all that it logs and counts.
+// node is a dispatcher with its log and its metrics.
 type node struct {
 	*rpc.Dispatcher
 	metrics *prometheus.Registry
 	log     *callRecord
-	// owner is where the modules run, nil for this very node; place is how calls to them are counted.
+	// owner is the node that runs the modules, or nil for this node. place is the metrics' label for calls to them.
 	owner *owner
 	place string
 }
@@ -57,7 +57,7 @@ func (n *node) ownerDispatcher() *rpc.Dispatcher {
 	return n.Dispatcher
 }
 
-// callRecord keeps a log.
+// logBuffer collects a log.
 type callRecord struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
@@ -78,7 +78,7 @@ func newNode(t testing.TB, strict bool) *node {
 	return n
 }
 
-// eachMode runs a test on a fresh node in every way that a call can travel: what holds in one holds in the others.
+// eachMode runs a test three times on a new node: with local, strict and remote calls.
 func eachMode(t *testing.T, test func(*testing.T, *node)) {
 	t.Helper()
 	eachLocal(t, test)
@@ -88,7 +88,7 @@ func eachMode(t *testing.T, test func(*testing.T, *node)) {
 	})
 }
 
-// eachLocal is eachMode without a network, for what only one process can have.
+// eachLocal is like eachMode, without the remote mode.
 func eachLocal(t *testing.T, test func(*testing.T, *node)) {
 	t.Helper()
 	for name, strict := range map[string]bool{"in-process": false, "strict": true} {
@@ -99,7 +99,7 @@ func eachLocal(t *testing.T, test func(*testing.T, *node)) {
 	}
 }
 
-// serveGreet puts a handler behind greet and returns the gateway's side of it.
+// serveGreet registers fn as the handler of greet, and returns the function with which the gateway calls it.
 func (n *node) serveGreet(t testing.TB, fn greetFunc) greetFunc {
 	t.Helper()
 	require.NoError(t, n.Register(hello, rpc.Handle(greet, fn)))
@@ -147,7 +147,7 @@ func (n *node) metricValue(t testing.TB, name string, labels map[string]string) 
 	return here
 }
 
-// failures returns how often greet failed for the gateway with a code. A call that is refused at once has not left.
+// failures returns how often the gateway's calls of greet failed with a code. A call that is refused at once counts as local.
 func (n *node) failures(t testing.TB, code string) (count int) {
 	t.Helper()
 	for _, place := range []string{"local", "remote"} {

@@ -12,13 +12,13 @@ import (
 	"holon/transport/status"
 )
 
-// last is asked by hello on behalf of whoever asks hello.
+// last is the method that hello calls on behalf of its own caller.
 var (
 	last       = contract.Method[greetRequest, greetReply]{Name: "strings.last", Callers: []contract.Caller{"hello"}}
 	lastModule = contract.Contract{Module: "strings", Methods: []contract.Described{last}}
 )
 
-// twoHops are a caller, the node of hello, and the node that hello asks in turn; each knows only the next.
+// twoHops starts three nodes: a caller, the node of hello, and the node that hello calls. Each is connected only to the next.
 func twoHops(t *testing.T, handler greetFunc) greetFunc {
 	t.Helper()
 	end := newOwner(t, "end~b")
@@ -33,7 +33,7 @@ func twoHops(t *testing.T, handler greetFunc) greetFunc {
 	return rpc.Bind(newCaller(t, &discovery{instances: []string{middle.instance()}}).For(contract.Gateway), greet)
 }
 
-// TestTwoHops carries over both who it is for, by when, that nobody waits any more, and how it failed.
+// TestTwoHops checks that the principal, the deadline, a cancellation and an error pass through both hops.
 func TestTwoHops(t *testing.T) {
 	t.Parallel()
 	t.Run("principal and deadline", func(t *testing.T) {
@@ -77,7 +77,7 @@ func TestTwoHops(t *testing.T) {
 			close(seen)
 			return reply, got.Err()
 		})
-		_, err := call(t.Context(), greetRequest{Name: "connect"}) // or a busy machine takes the time for that
+		_, err := call(t.Context(), greetRequest{Name: "connect"}) // connect first, or a busy machine would spend the deadline on that
 		require.NoError(t, err)
 		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 		defer cancel()

@@ -13,7 +13,7 @@ import (
 	"holon/transport/status"
 )
 
-// TestCallsAreAddedToTheJournal with how they ended, also those that a guard refuses.
+// TestCallsAreAddedToTheJournal checks that the journal has each call with its result, including refused calls.
 func TestCallsAreAddedToTheJournal(t *testing.T) {
 	t.Parallel()
 	for _, strict := range []bool{false, true} {

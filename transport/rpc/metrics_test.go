@@ -65,7 +65,7 @@ func TestDurationIsInSeconds(t *testing.T) {
 	}
 }
 
-// TestNoSeriesBeforeTheFirstCall: a dashboard shows the calls and codes that happened, however many a program could have.
+// TestNoSeriesBeforeTheFirstCall checks that only the calls and codes that have occurred are exported.
 func TestNoSeriesBeforeTheFirstCall(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, false)

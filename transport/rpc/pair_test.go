@@ -25,22 +25,22 @@ var allContracts = []contract.Contract{
 	{Module: "texts"},
 }
 
-// owner is a process that answers calls over the network.
+// owner is a node that serves calls over the network.
 type owner struct {
 	*node
 	id      string
 	server  *wire.Server
 	ln      net.Listener
 	metrics *wire.Metrics
-	// major is that of hello as it says, 0 for the usual.
+	// major overrides the major version of the module hello in the handshake, unless it is 0.
 	major int
-	// newer is what it serves in the place of hello, where that is not the zero contract.
+	// newer is served in place of hello, unless it is the zero contract.
 	newer contract.Contract
-	// auth asks callers for proof; nil for a node that does not.
+	// auth authenticates callers. It may be nil.
 	auth *trust.PeerAuth
 }
 
-// instance is how others know it.
+// instance returns the owner's entry in service discovery.
 func (o *owner) instance() string {
 	return balance.Instance{ID: o.id, Addr: o.ln.Addr().String()}.String()
 }
@@ -50,10 +50,10 @@ func newOwner(t testing.TB, id string) *owner {
 	return serveNode(t, id, newNode(t, false))
 }
 
-// serveNode has a node answer calls.
+// serveNode makes a node serve calls over the network.
 func serveNode(t testing.TB, id string, n *node) *owner { return serveNodeWithAuth(t, nil, id, n) }
 
-// serveNodeWithAuth has it ask who calls.
+// serveNodeWithAuth is like serveNode, and authenticates callers.
 func serveNodeWithAuth(t testing.TB, auth *trust.PeerAuth, id string, n *node) *owner {
 	t.Helper()
 	o := &owner{node: n, id: id, auth: auth}
@@ -61,7 +61,7 @@ func serveNodeWithAuth(t testing.TB, auth *trust.PeerAuth, id string, n *node) *
 	return o
 }
 
-// listen has it answer at an address until it is closed.
+// listen starts the owner's server at addr.
 func (o *owner) listen(t testing.TB, addr string) {
 	t.Helper()
 	var err error
@@ -92,7 +92,7 @@ func (o *owner) listen(t testing.TB, addr string) {
 	t.Cleanup(func() { require.NoError(t, o.server.Close()) })
 }
 
-// discovery is service discovery by hand.
+// discovery is a service discovery whose instances the test sets.
 type discovery struct {
 	instances   []string
 	subscribers []chan<- sd.Event
@@ -111,27 +111,27 @@ func (d *discovery) set(instances ...string) {
 	}
 }
 
-// testWaitTimeout is that of the tests' calls.
+// testWaitTimeout is how long the tests' calls wait for an instance.
 const testWaitTimeout = 150 * time.Millisecond
 
-// newCaller returns a node that calls hello where the discovery says.
+// newCaller returns a node that calls hello on the instances of d.
 func newCaller(t testing.TB, d *discovery) *node {
 	return newCallerWithDialHook(t, d, func(*wire.Conn) {})
 }
 
-// newCallerWithDialHook has a look at each connection that the caller makes.
+// newCallerWithDialHook is like newCaller, and passes each new connection to onDial.
 func newCallerWithDialHook(t testing.TB, d *discovery, onDial func(*wire.Conn)) *node {
 	t.Helper()
 	return newCallerWithContracts(t, allContracts, d, onDial)
 }
 
-// newCallerWithContracts has it know other contracts.
+// newCallerWithContracts also sets the contracts that the caller uses.
 func newCallerWithContracts(t testing.TB, world []contract.Contract, d *discovery, onDial func(*wire.Conn)) *node {
 	t.Helper()
 	return newCallerWithDialer(t, new(net.Dialer).DialContext, "caller", world, d, onDial)
 }
 
-// newCallerWithDialer has it connect in another way, under a name.
+// newCallerWithDialer also sets the caller's dial function and name.
 func newCallerWithDialer(t testing.TB, dial trust.DialFunc, name string, world []contract.Contract, d *discovery, onDial func(*wire.Conn)) *node {
 	t.Helper()
 	n := &node{metrics: prometheus.NewRegistry(), log: &callRecord{}, place: "remote"}

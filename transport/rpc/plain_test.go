@@ -11,7 +11,7 @@ import (
 	"holon/transport/contract"
 )
 
-// A few shapes that a literal cannot have.
+// These types cannot be written as literals in a table.
 type (
 	chain   struct{ Next *chain }
 	ping    struct{ Pong []pong }
@@ -20,11 +20,11 @@ type (
 	tree    map[string]tree
 	pointer *pointer
 	Base    struct{ ID string }
-	hidden  struct{ secret string } //nolint:unused // what it is refused for
+	hidden  struct{ secret string } //nolint:unused // the unexported field is why the type is refused
 	name    string
 )
 
-// tryRegister tries a method whose request, and then one whose reply, is a T.
+// tryRegister registers one method whose request is a T and one whose reply is a T, and returns both errors.
 func tryRegister[T any](t *testing.T) (request, reply error) {
 	asks := contract.Method[T, greetReply]{Name: "m.asks"}
 	gives := contract.Method[greetRequest, T]{Name: "m.gives"}

@@ -18,7 +18,7 @@ import (
 	"holon/transport/wire"
 )
 
-// newPeerAuths returns the doors of nodes that each have a certificate for one module.
+// newPeerAuths returns a PeerAuth for each module, with a certificate for only that module.
 func newPeerAuths(t testing.TB, modules ...string) map[string]*trust.PeerAuth {
 	t.Helper()
 	a, err := trust.NewAuthority("test")
@@ -38,7 +38,7 @@ func newAuthenticatedCaller(t testing.TB, auths map[string]*trust.PeerAuth, modu
 	return newCallerWithDialer(t, dial, module, allContracts, &discovery{instances: []string{o.instance()}}, func(*wire.Conn) {})
 }
 
-// TestPrincipalsAreProved: the node in the middle asks for who has asked it, and for nobody else.
+// TestPrincipalsAreProved checks that the middle node may call for the user of the call that it serves, and for no other user.
 func TestPrincipalsAreProved(t *testing.T) {
 	t.Parallel()
 	auths := newPeerAuths(t, "gateway", "hello", "strings")
@@ -53,7 +53,7 @@ func TestPrincipalsAreProved(t *testing.T) {
 	require.NoError(t, middle.Register(hello, rpc.Handle(greet, func(ctx context.Context, req greetRequest) (greetReply, error) {
 		who := contract.PrincipalOf(ctx)
 		who.Roles = append(who.Roles, req.Tags...)
-		return ask(contract.WithPrincipal(context.Background(), who), req) // as work that goes on after its request
+		return ask(contract.WithPrincipal(context.Background(), who), req) // like work that continues after its request
 	})))
 	middle.Serve("hello")
 	call := rpc.Bind(newAuthenticatedCaller(t, auths, "gateway", middle).For(contract.Gateway), greet)
@@ -81,8 +81,8 @@ func TestPrincipalsAreProved(t *testing.T) {
 	require.Equal(t, [3]int{1, 0, 2}, proofs(), "nobody needs no proof")
 }
 
-// BenchmarkPrincipals makes calls for a user between nodes with certificates: as all nodes did before gateways gave their word, as a gateway
-// does, and as the node that it has asked goes on.
+// BenchmarkPrincipals makes calls for a user between nodes with certificates: without a signature, from a gateway that signs, and from
+// a node that passes the signature on.
 func BenchmarkPrincipals(b *testing.B) {
 	auths := newPeerAuths(b, "gateway", "hello", "strings")
 	method := contract.Method[benchGet, benchUser]{Name: "strings.get", Callers: []contract.Caller{"hello", contract.Gateway}}
@@ -123,7 +123,7 @@ func BenchmarkPrincipals(b *testing.B) {
 	}
 }
 
-// cpuTime is what this process has used: both sides of all calls.
+// cpuTime returns the CPU time of this process, which includes both sides of all calls.
 func cpuTime(b *testing.B) time.Duration {
 	var u syscall.Rusage
 	require.NoError(b, syscall.Getrusage(syscall.RUSAGE_SELF, &u))

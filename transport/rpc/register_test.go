@@ -11,7 +11,7 @@ import (
 	"holon/transport/status"
 )
 
-// stubHandler is a handler of any method.
+// stubHandler returns a handler for m that does nothing.
 func stubHandler[Req, Resp any](m contract.Method[Req, Resp]) rpc.Handler {
 	return rpc.Handle(m, func(context.Context, Req) (resp Resp, err error) { return resp, nil })
 }
@@ -75,8 +75,8 @@ func TestModuleWithoutMethods(t *testing.T) {
 	require.NoError(t, newNode(t, false).Register(contract.Contract{Module: "gateway"}))
 }
 
-// TestClientOfAnotherDescriptor: a client made from a description of its own, with itself among the callers or with
-// other types, reaches nobody, and registering says why.
+// TestClientOfAnotherDescriptor binds a description with other callers or other types. The client must reach no handler, and Register
+// must report the conflict.
 func TestClientOfAnotherDescriptor(t *testing.T) {
 	t.Parallel()
 	forged := greet

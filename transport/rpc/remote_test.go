@@ -17,7 +17,7 @@ import (
 	"holon/transport/wire"
 )
 
-// serveGreetWithID has an owner answer with its id.
+// serveGreetWithID makes the owner reply with its id.
 func (o *owner) serveGreetWithID(t testing.TB) {
 	t.Helper()
 	require.NoError(t, o.Register(hello, rpc.Handle(greet, func(context.Context, greetRequest) (greetReply, error) {
@@ -26,7 +26,7 @@ func (o *owner) serveGreetWithID(t testing.TB) {
 	o.Serve("hello")
 }
 
-// TestCallsFollowDiscovery follows instances that come, go away and are told to.
+// TestCallsFollowDiscovery adds, drains and removes instances, and checks where the calls go.
 func TestCallsFollowDiscovery(t *testing.T) {
 	t.Parallel()
 	one, two := newOwner(t, "one~b"), newOwner(t, "two~b")
@@ -42,7 +42,7 @@ func TestCallsFollowDiscovery(t *testing.T) {
 
 	came := make(chan greetReply, 1)
 	go func() {
-		reply, _ := call(t.Context(), greetRequest{}) // an empty reply tells of an error
+		reply, _ := call(t.Context(), greetRequest{}) // after an error the reply is empty
 		came <- reply
 	}()
 	d.set(one.instance())
@@ -64,7 +64,7 @@ func TestCallsFollowDiscovery(t *testing.T) {
 	}
 }
 
-// TestDrainLosesNoCall: an instance goes while it is called, and another takes over.
+// TestDrainLosesNoCall drains an instance under load, while another takes over.
 func TestDrainLosesNoCall(t *testing.T) {
 	t.Parallel()
 	one, two := newOwner(t, "one~b"), newOwner(t, "two~b")
@@ -103,8 +103,7 @@ func TestDrainLosesNoCall(t *testing.T) {
 	callers.Wait()
 }
 
-// TestRetryAfterLostReply are asked for once more where that does no harm: for the gateway, of methods that may run twice or requests
-// with a key.
+// TestRetryAfterLostReply checks that a call is retried once, only for the gateway, and only if it is idempotent or has a key.
 func TestRetryAfterLostReply(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -158,7 +157,7 @@ func TestRetryAfterLostReply(t *testing.T) {
 	}
 }
 
-// TestLostReplyWithoutOtherInstance is not told as if nothing had been done.
+// TestLostReplyWithoutOtherInstance checks that the error does not claim that nothing was done.
 func TestLostReplyWithoutOtherInstance(t *testing.T) {
 	t.Parallel()
 	o := newOwner(t, "dies~b")
@@ -181,7 +180,7 @@ func TestLostReplyWithoutOtherInstance(t *testing.T) {
 	require.ErrorIs(t, <-over, &status.Error{Code: status.DeadlineExceeded, Reason: "outcome_unknown"})
 }
 
-// TestCallsInFlightSurviveRemovalFromDiscovery: service discovery may be wrong.
+// TestCallsInFlightSurviveRemovalFromDiscovery covers a service discovery that wrongly reports a node as gone.
 func TestCallsInFlightSurviveRemovalFromDiscovery(t *testing.T) {
 	t.Parallel()
 	o := newOwner(t, "one~b")
@@ -205,7 +204,7 @@ func TestCallsInFlightSurviveRemovalFromDiscovery(t *testing.T) {
 	require.NoError(t, <-over)
 }
 
-// TestInstanceThatComesBack is called again as soon as it listens, by those who wait.
+// TestInstanceThatComesBack checks that waiting calls reach an instance as soon as it listens again.
 func TestInstanceThatComesBack(t *testing.T) {
 	t.Parallel()
 	o := newOwner(t, "one~b")
@@ -216,7 +215,7 @@ func TestInstanceThatComesBack(t *testing.T) {
 	_, err := call(t.Context(), greetRequest{})
 	require.NoError(t, err)
 	require.NoError(t, o.server.Close())
-	require.Eventually(t, func() bool { // first may come that it was lost
+	require.Eventually(t, func() bool { // the first call may still fail on the old connection
 		_, err = call(t.Context(), greetRequest{})
 		return errors.Is(err, &status.Error{Code: status.Unavailable, Reason: "module_unavailable"})
 	}, 10*time.Second, time.Millisecond)
@@ -227,7 +226,7 @@ func TestInstanceThatComesBack(t *testing.T) {
 	}, 10*time.Second, time.Millisecond)
 }
 
-// TestAnotherMajor is not called.
+// TestAnotherMajor checks that an instance with another major version is not called.
 func TestAnotherMajor(t *testing.T) {
 	t.Parallel()
 	o := newOwner(t, "one~b")
@@ -242,7 +241,7 @@ func TestAnotherMajor(t *testing.T) {
 	require.LessOrEqual(t, n.metricValue(t, "holon_call_waits_total", nil), 1, "until the instance was known; waiting brings no other version")
 }
 
-// TestConnectionsThatEndAtOnce are not made as fast as a processor can.
+// TestConnectionsThatEndAtOnce checks that the caller does not redial in a busy loop.
 func TestConnectionsThatEndAtOnce(t *testing.T) {
 	t.Parallel()
 	o := newOwner(t, "one~b")
@@ -257,7 +256,7 @@ func TestConnectionsThatEndAtOnce(t *testing.T) {
 	require.LessOrEqual(t, made.Load(), int32(5), "one each 50 ms of 150")
 }
 
-// TestWaitForInstanceIsBounded: half of the time that is left, and not a moment after the caller has gone.
+// TestWaitForInstanceIsBounded checks that a call waits for half of its remaining time, and stops when it is canceled.
 func TestWaitForInstanceIsBounded(t *testing.T) {
 	t.Parallel()
 	n := newCaller(t, &discovery{})
@@ -273,7 +272,6 @@ func TestWaitForInstanceIsBounded(t *testing.T) {
 	require.ErrorIs(t, err, &status.Error{Code: status.Canceled})
 }
 
-// TestWaitEndsWhenModuleStartsLocally ends the wait for it elsewhere.
 func TestWaitEndsWhenModuleStartsLocally(t *testing.T) {
 	t.Parallel()
 	n := newCaller(t, &discovery{})
@@ -295,7 +293,7 @@ var (
 	hello2           = contract.Contract{Module: "hello", Major: 1, Methods: []contract.Described{greet, idempotentMethod, unsafeMethod}}
 )
 
-// TestTwoMajorsSideBySide: a module that has changed its contract still answers nodes that are not upgraded, and those that are.
+// TestTwoMajorsSideBySide checks that a module with a changed contract serves both upgraded and older nodes.
 func TestTwoMajorsSideBySide(t *testing.T) {
 	t.Parallel()
 	greetTwice := contract.Method[greetRequest, greetReply]{Name: "hello.greet_twice", Callers: greet.Callers}

@@ -13,7 +13,7 @@ import (
 	"holon/transport/status"
 )
 
-// TestServeAndWithdrawUnderCalls: every call is answered or refused as a whole, whenever the module comes and goes.
+// TestServeAndWithdrawUnderCalls checks that every call is either served completely or refused, while the module starts and stops.
 func TestServeAndWithdrawUnderCalls(t *testing.T) {
 	t.Parallel()
 	eachMode(t, func(t *testing.T, n *node) {
@@ -78,7 +78,7 @@ func TestWithdrawLetsRunningCallsFinish(t *testing.T) {
 	})
 }
 
-// TestServeIsByModule: a name that begins alike is another module.
+// TestServeIsByModule checks that a module whose name has the same prefix is not affected.
 func TestServeIsByModule(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, false)

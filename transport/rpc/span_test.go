@@ -97,7 +97,7 @@ func TestSpanOfAPanicEnds(t *testing.T) {
 	})
 }
 
-// TestNoSpanWithoutARecordingParent: a trace that nobody records still passes through to the handler's log lines.
+// TestNoSpanWithoutARecordingParent also checks that an unrecorded trace still reaches the handler, for its log lines.
 func TestNoSpanWithoutARecordingParent(t *testing.T) {
 	t.Parallel()
 	eachLocal(t, func(t *testing.T, n *node) {

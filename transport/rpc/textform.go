@@ -38,7 +38,7 @@ func typeForm(t reflect.Type) textForm {
 	if contract.CrossesAsText(t) {
 		return textForm{reflect.TypeFor[*string](), encodeText, decodeText}
 	}
-	if !reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.BinaryMarshaler]()) { // the codec calls MarshalBinary itself
+	if !reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.BinaryMarshaler]()) { // the codec handles binary marshalers itself
 		if f, differs := compositeForm(t); differs {
 			return f
 		}

@@ -19,7 +19,7 @@ import (
 	"holon/transport/wire"
 )
 
-// faultyText is a text marshaler that fails where its text says so.
+// faultyText is a text marshaler whose text selects the step that fails.
 type faultyText struct{ text string }
 
 func (w faultyText) MarshalText() ([]byte, error) { return []byte(w.text), w.fault("marshal") }

@@ -26,7 +26,7 @@ func TestTraffic(t *testing.T) {
 		})
 		require.Empty(t, n.Traffic(), "who was never asked is left out")
 		for _, name := range []string{"ada", "", "eve", "ada"} {
-			_, _ = call(t.Context(), greetRequest{Name: name}) // how they end is what is counted
+			_, _ = call(t.Context(), greetRequest{Name: name}) // only the counters matter
 		}
 		_, err := rpc.Bind(n.For("order"), greet)(t.Context(), greetRequest{Name: "ada"})
 		require.NoError(t, err)
@@ -57,7 +57,7 @@ func TestWaitingCallsAreCounted(t *testing.T) {
 	ended := make(chan error)
 	go func() {
 		var err error
-		for ctx.Err() == nil { // one waits for a moment only
+		for ctx.Err() == nil { // each call waits only briefly
 			_, err = call(t.Context(), greetRequest{})
 		}
 		ended <- err

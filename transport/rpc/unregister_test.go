@@ -18,7 +18,7 @@ import (
 	"holon/transport/wire"
 )
 
-// replyingWith is a handler that answers with a text.
+// replyingWith returns a handler that replies with text.
 func replyingWith(text string) greetFunc {
 	return func(context.Context, greetRequest) (greetReply, error) { return greetReply{Text: text}, nil }
 }
@@ -134,7 +134,7 @@ func TestNoCallOutlivesUnregister(t *testing.T) {
 			for i := 0; run == 0 && i < 3; i++ {
 				callers.Go(func() {
 					for ctx.Err() == nil {
-						_, _ = rpc.Bind(n.For(contract.Gateway), greet)(ctx, greetRequest{}) // those in a gap are refused
+						_, _ = rpc.Bind(n.For(contract.Gateway), greet)(ctx, greetRequest{}) // calls between two runs are refused
 						runtime.Gosched()
 					}
 				})
@@ -149,7 +149,7 @@ func TestNoCallOutlivesUnregister(t *testing.T) {
 	})
 }
 
-// TestRefusalsEjectNoInstance has discovery say nothing of a module that stops on one of two nodes.
+// TestRefusalsEjectNoInstance stops a module on one of two nodes, without a change in service discovery.
 func TestRefusalsEjectNoInstance(t *testing.T) {
 	t.Parallel()
 	a, b := newOwner(t, "a~1"), newOwner(t, "b~1")
@@ -166,7 +166,7 @@ func TestRefusalsEjectNoInstance(t *testing.T) {
 	require.Empty(t, n.logLines(t), "an ejection is logged")
 }
 
-// TestCallsWaitForAModuleOfTheirOwnNode has the only instance restart beside its caller.
+// TestCallsWaitForAModuleOfTheirOwnNode restarts the only instance, which runs on the caller's node.
 func TestCallsWaitForAModuleOfTheirOwnNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

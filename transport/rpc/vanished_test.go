@@ -14,7 +14,7 @@ import (
 	"holon/transport/wire"
 )
 
-// severedConn is a connection that loses all that is written to it once cut is set, as one to a machine that is gone does.
+// severedConn drops all writes once cut is set, like a connection to a machine that has vanished.
 type severedConn struct {
 	net.Conn
 	cut *atomic.Bool
@@ -27,8 +27,8 @@ func (s severedConn) Write(b []byte) (int, error) {
 	return s.Conn.Write(b)
 }
 
-// TestCallToAVanishedNodeGoesElsewhere holds that a call does not wait out its time once discovery has dropped its instance and that is
-// silent. It goes on there if the instance still answers pings, or if the call must not run twice.
+// TestCallToAVanishedNodeGoesElsewhere checks that a call is retried before its deadline, if discovery has dropped its instance and
+// the instance is silent. The call keeps waiting if the instance responds to pings, or if the call must not run twice.
 func TestCallToAVanishedNodeGoesElsewhere(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -66,7 +66,7 @@ func TestCallToAVanishedNodeGoesElsewhere(t *testing.T) {
 			call := rpc.Bind(newCallerWithDialer(t, dial, "caller", allContracts, d, func(*wire.Conn) {}).For(contract.Gateway), c.method)
 			replies := make(chan greetReply, 1)
 			go func() {
-				reply, _ := call(t.Context(), onceRequest{}) // an empty reply tells of an error
+				reply, _ := call(t.Context(), onceRequest{}) // after an error the reply is empty
 				replies <- reply
 			}()
 			<-begun

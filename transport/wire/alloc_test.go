@@ -13,8 +13,8 @@ import (
 	"holon/transport/wire"
 )
 
-// TestACallAllocatesLittle on both sides together: the handler's context and the subject. The race detector empties
-// pools at random, so this is not for it.
+// TestACallAllocatesLittle checks that both sides together allocate only the handler's context and the subject. It does not run with
+// the race detector, which empties pools at random.
 func TestACallAllocatesLittle(t *testing.T) {
 	h := start(t, echo)
 	c, _ := dial(t, h.addr)

@@ -116,7 +116,7 @@ func TestTooLargeMessageFailsOnlyItsCall(t *testing.T) {
 	require.Zero(t, c.InFlight())
 }
 
-// TestErrorsOfTheConnectionAreUnavailable to whoever looks through status.
+// TestErrorsOfTheConnectionAreUnavailable checks the code that package status gives to these errors.
 func TestErrorsOfTheConnectionAreUnavailable(t *testing.T) {
 	t.Parallel()
 	cause := status.New(status.Exhausted, "", "not what the caller should see")

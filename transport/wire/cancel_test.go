@@ -14,7 +14,7 @@ import (
 	"holon/transport/wire"
 )
 
-// TestCancelReachesTheHandler and leaves the connection as it was.
+// TestCancelReachesTheHandler also checks that the connection stays usable.
 func TestCancelReachesTheHandler(t *testing.T) {
 	t.Parallel()
 	began, ended := make(chan struct{}), make(chan error, 1)
@@ -44,7 +44,7 @@ func TestCancelReachesTheHandler(t *testing.T) {
 	require.Equal(t, "still there", string(reply))
 }
 
-// TestDeadlineReachesTheHandler without a cancel: the dialer says nothing more after the call.
+// TestDeadlineReachesTheHandler checks that the handler's context expires without a cancel frame.
 func TestDeadlineReachesTheHandler(t *testing.T) {
 	t.Parallel()
 	ended := make(chan error, 1)
@@ -81,7 +81,7 @@ func TestACallThatComesTooLateIsNotRun(t *testing.T) {
 	require.Equal(t, status.DeadlineExceeded, status.CodeOf(err))
 }
 
-// TestHandlerContext as the handler sees it, before and after it looks.
+// TestHandlerContext checks the handler's context before and after the first call of Done.
 func TestHandlerContext(t *testing.T) {
 	t.Parallel()
 	var after context.Context
@@ -105,7 +105,7 @@ func TestHandlerContext(t *testing.T) {
 	<-after.Done()
 }
 
-// TestLazyDeadline: nobody waits for Done, and Err tells the truth all the same.
+// TestLazyDeadline checks that Err reports the deadline even if Done was never called.
 func TestLazyDeadline(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -132,7 +132,7 @@ type deadlineOnlyContext struct {
 
 func (p deadlineOnlyContext) Deadline() (time.Time, bool) { return p.deadline, true }
 
-// TestCancelInTheMiddleOfALargeMessage, in both directions, leaves nothing behind.
+// TestCancelInTheMiddleOfALargeMessage checks, for a call and for a reply, that the partial message is freed.
 func TestCancelInTheMiddleOfALargeMessage(t *testing.T) {
 	t.Parallel()
 	h := start(t, func(_ context.Context, r *wire.Request, reply *bytes.Buffer) error {

@@ -15,8 +15,7 @@ import (
 	"holon/transport/wire"
 )
 
-// TestDrainUnderLoad: of the calls of 16 callers each one that ran is answered, and each that was not answered was
-// never run.
+// TestDrainUnderLoad drains a server with 16 callers. Every call that ran must get its reply, and no other call may have run.
 func TestDrainUnderLoad(t *testing.T) {
 	t.Parallel()
 	for range 20 {
@@ -68,7 +67,7 @@ func TestDrainUnderLoad(t *testing.T) {
 	}
 }
 
-// TestDrainWaitsForWhatWasAccepted, and the client is told meanwhile.
+// TestDrainWaitsForWhatWasAccepted also checks that the client receives the go-away meanwhile.
 func TestDrainWaitsForWhatWasAccepted(t *testing.T) {
 	t.Parallel()
 	began, let := make(chan struct{}), make(chan struct{})
@@ -119,7 +118,7 @@ func TestDrainOfAnIdleServer(t *testing.T) {
 	require.NoError(t, start(t, echo).Drain(t.Context()), "without a peer")
 }
 
-// TestCallsAfterTheGoAway that were on their way are not run, in one piece or in chunks.
+// TestCallsAfterTheGoAway checks that calls which cross the go-away are not run, whether chunked or not.
 func TestCallsAfterTheGoAway(t *testing.T) {
 	t.Parallel()
 	var ran atomic.Int64
@@ -150,7 +149,7 @@ func TestCallsAfterTheGoAway(t *testing.T) {
 	require.Zero(t, h.Held())
 }
 
-// TestAPeerThatDoesNotCloseIsClosed when it has acknowledged and had its answers.
+// TestAPeerThatDoesNotCloseIsClosed covers a peer that has acknowledged the go-away and received all responses.
 func TestAPeerThatDoesNotCloseIsClosed(t *testing.T) {
 	t.Parallel()
 	h := start(t, echo)
@@ -163,7 +162,7 @@ func TestAPeerThatDoesNotCloseIsClosed(t *testing.T) {
 	require.Zero(t, h.sum(t, "holon_wire_refused_total"))
 }
 
-// TestTheDialerAcknowledges a go-away, gives up the calls beyond it, keeps the others and begins no more.
+// TestTheDialerAcknowledges checks that after a go-away the dialer fails later calls, keeps earlier ones, and begins no new ones.
 func TestTheDialerAcknowledges(t *testing.T) {
 	t.Parallel()
 	addr, accepted := rawListen(t)

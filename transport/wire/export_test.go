@@ -2,7 +2,7 @@ package wire
 
 import "time"
 
-// What tests need to speak the format by hand.
+// These names let tests read and write frames directly.
 const (
 	KindHello     = kindHello
 	KindCall      = kindCall
@@ -32,7 +32,7 @@ var (
 	NewReader   = newFrameReader
 )
 
-// AppendHello is the hello of a node that speaks protocol versions from oldest to newest.
+// AppendHello appends the hello of a node that supports the protocol versions from oldest to newest.
 func AppendHello(b []byte, h Hello, oldest, newest uint64) []byte {
 	return appendHello(b, h, versionRange{oldest, newest})
 }
@@ -45,18 +45,18 @@ func Opening(h Hello) []byte {
 	return b
 }
 
-// CallMessage is a call's message.
+// CallMessage encodes a call's message.
 func CallMessage(r *Request, timeLeft time.Duration) []byte {
 	return append(appendText(nil, string(appendHeader(nil, r, timeLeft))), r.Body...)
 }
 
-// Next returns the next frame in pieces.
+// Next returns the fields of the next frame.
 func (r *frameReader) Next() (k Kind, id uint64, payload []byte, err error) {
 	f, err := r.next()
 	return f.kind, f.id, f.payload, err
 }
 
-// ReadOpening reads the other side's opening after its magic word.
+// ReadOpening skips the other side's magic and reads its hello.
 func (r *frameReader) ReadOpening() (Hello, error) {
 	if _, err := r.in.Discard(len(magic)); err != nil {
 		return Hello{}, err
@@ -67,5 +67,5 @@ func (r *frameReader) ReadOpening() (Hello, error) {
 // ParseError reads the payload of an error frame.
 var ParseError = parseError
 
-// Held is what the server accounts for calls.
+// Held returns the bytes that the server has reserved for calls.
 func (s *Server) Held() int64 { return s.exec.heldBytes.Load() }

@@ -14,7 +14,8 @@ import (
 	"holon/transport/status"
 )
 
-// FuzzReader: whatever comes, the reader ends with the stream or a counted reason, and what it lets through is there.
+// FuzzReader checks that the reader stops only at the end of the stream or with a counted reason, and returns only data from the
+// input.
 func FuzzReader(f *testing.F) {
 	f.Add(appendFrame(nil, kindPing, 7, nil))
 	f.Add(appendFrame(appendFrame(nil, kindCall, 1, []byte("message")), 200, 2, []byte("from tomorrow")))
@@ -58,7 +59,7 @@ func fuzzChunk(fr frame, arriving partialMessages) {
 	}
 }
 
-// FuzzHeader: a header that was read says the same when it is written and read again.
+// FuzzHeader checks that a parsed header is unchanged after it is encoded and parsed again.
 func FuzzHeader(f *testing.F) {
 	f.Add(appendHeader(nil, fullRequest(), time.Second))
 	f.Add(appendHeader(nil, &Request{Method: "user.get"}, noDeadline))
@@ -78,7 +79,7 @@ func FuzzHeader(f *testing.F) {
 	})
 }
 
-// FuzzHello likewise.
+// FuzzHello does the same as FuzzHeader for a hello.
 func FuzzHello(f *testing.F) {
 	f.Add(appendHello(nil, Hello{}, supportedVersions))
 	f.Add(appendHello(nil, Hello{Cluster: "c", Node: "n", Boot: "b", Modules: []Module{{"user", 2, []string{"user.get"}}, {}}, Release: "0.3.0"}, versionRange{1, 7}))
@@ -95,7 +96,7 @@ func FuzzHello(f *testing.F) {
 	})
 }
 
-// FuzzFailure likewise, for the errors that owners answer with.
+// FuzzFailure does the same as FuzzHeader for an error frame.
 func FuzzFailure(f *testing.F) {
 	f.Add(appendError(nil, status.New(status.Conflict, "email_taken", "taken").With("hint", "log in"), false))
 	f.Add(appendError(nil, status.New(status.Unavailable, "", ""), true))

@@ -16,7 +16,7 @@ import (
 	"holon/transport/wire"
 )
 
-// testEndpoint is what both ends share of the things around them.
+// testEndpoint holds the metrics and the log of a client or a server.
 type testEndpoint struct {
 	registry *prometheus.Registry
 	metrics  *wire.Metrics
@@ -81,7 +81,7 @@ func serverHello() wire.Hello {
 
 func clientHello() wire.Hello { return wire.Hello{Cluster: "c1", Node: "orders", Boot: "b2"} }
 
-// echo answers with what it was asked.
+// echo replies with the request's body.
 func echo(_ context.Context, r *wire.Request, reply *bytes.Buffer) error {
 	reply.Write(r.Body)
 	return nil
@@ -142,7 +142,7 @@ func callMethod(ctx context.Context, c *wire.Conn, method string, body []byte) (
 	return reply, err
 }
 
-// eventually waits for a state.
+// eventually waits until state returns true.
 func eventually(tb testing.TB, state func() bool, what string) {
 	tb.Helper()
 	require.Eventually(tb, state, 10*time.Second, time.Millisecond, what)
@@ -153,7 +153,7 @@ func (s *testEndpoint) panics(tb testing.TB) float64 {
 	return s.sum(tb, "holon_wire_panics_total")
 }
 
-// sum adds up a family.
+// sum adds up all series of a metric.
 func (s *testEndpoint) sum(tb testing.TB, family string) (out float64) {
 	tb.Helper()
 	families, err := s.registry.Gather()

@@ -18,11 +18,11 @@ import (
 	"holon/transport/wire"
 )
 
-// TestEveryMessageArrivesAsItWasSent, of any size, among others.
+// TestEveryMessageArrivesAsItWasSent sends messages of many sizes concurrently.
 func TestEveryMessageArrivesAsItWasSent(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	// A reply has as many bytes as the request says in front; it begins with what the request hashes to.
+	// The request begins with the size of the reply. The reply begins with the request's hash.
 	h := start(t, func(_ context.Context, r *wire.Request, reply *bytes.Buffer) error {
 		sum := sha256.Sum256(r.Body)
 		reply.Write(pattern(sum[:], int(binary.BigEndian.Uint32(r.Body))))
@@ -72,7 +72,7 @@ func TestEveryMessageArrivesAsItWasSent(t *testing.T) {
 	require.Zero(t, s.sum(t, "holon_wire_refused_total")+h.sum(t, "holon_wire_refused_total"))
 }
 
-// pattern is size bytes that begin with seed, or part of it, and look like nothing else.
+// pattern returns size distinctive bytes that begin with seed, or with a part of it.
 func pattern(seed []byte, size int) []byte {
 	var key [32]byte
 	copy(key[:], seed)
@@ -82,8 +82,8 @@ func pattern(seed []byte, size int) []byte {
 	return out
 }
 
-// TestLargeMessageDoesNotBlockSmallOnes: while two are under way, few frames go before a small one that comes later. It is
-// seen in the order of frames, not in times.
+// TestLargeMessageDoesNotBlockSmallOnes sends a small message while two large ones are in progress. It counts the frames that precede
+// the small one, and measures no time.
 func TestLargeMessageDoesNotBlockSmallOnes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -118,7 +118,7 @@ func TestLargeMessageDoesNotBlockSmallOnes(t *testing.T) {
 	})
 }
 
-// TestFourLargeMessagesAtOnce, no more, however many there are.
+// TestFourLargeMessagesAtOnce checks that a sender never has more than four chunked messages in progress.
 func TestFourLargeMessagesAtOnce(t *testing.T) {
 	t.Parallel()
 	addr, accepted := rawListen(t)

@@ -13,7 +13,7 @@ import (
 	"holon/transport/wire"
 )
 
-// blockingHandler is a handler that waits to be let go.
+// blockingHandler returns a handler that waits for release.
 func blockingHandler(release <-chan struct{}) wire.Handler {
 	return func(ctx context.Context, r *wire.Request, reply *bytes.Buffer) error {
 		select {
@@ -24,7 +24,7 @@ func blockingHandler(release <-chan struct{}) wire.Handler {
 	}
 }
 
-// TestCallsBeyondTheCallersLimitAreNotSent, at once, so that they can go elsewhere.
+// TestCallsBeyondTheCallersLimitAreNotSent checks that such calls fail at once, so that they can be retried elsewhere.
 func TestCallsBeyondTheCallersLimitAreNotSent(t *testing.T) {
 	t.Parallel()
 	let := make(chan struct{})
@@ -46,7 +46,7 @@ func TestCallsBeyondTheCallersLimitAreNotSent(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// TestCallsBeyondTheOwnersLimitAreNotBegun, small ones and large ones, and those that were stay.
+// TestCallsBeyondTheOwnersLimitAreNotBegun covers small and large calls, and checks that accepted calls continue.
 func TestCallsBeyondTheOwnersLimitAreNotBegun(t *testing.T) {
 	t.Parallel()
 	let := make(chan struct{})
@@ -59,7 +59,7 @@ func TestCallsBeyondTheOwnersLimitAreNotBegun(t *testing.T) {
 	}()
 	eventually(t, func() bool { return h.InFlight() == 1 }, "one runs")
 	for _, size := range []int{0, 1 << 20, wire.MaxMessage - 1000} {
-		for range 20 { // more than large ones may be under way at once
+		for range 20 { // more than maxChunkedMessages
 			_, err := callMethod(t.Context(), c, "a.b", make([]byte, size))
 			var unsent *wire.NotSentError
 			require.ErrorAs(t, err, &unsent)
@@ -76,7 +76,7 @@ func TestCallsBeyondTheOwnersLimitAreNotBegun(t *testing.T) {
 	eventually(t, func() bool { return h.Held() == 0 }, "all given back")
 }
 
-// TestMemoryForCallsIsBounded over all connections.
+// TestMemoryForCallsIsBounded checks that the limit applies to all connections together.
 func TestMemoryForCallsIsBounded(t *testing.T) {
 	t.Parallel()
 	let := make(chan struct{})
@@ -128,7 +128,7 @@ func TestConnectionsAreBounded(t *testing.T) {
 	}, "there is room again")
 }
 
-// TestSilentConnectionsAreEvicted: who says nothing has to go before nodes are refused, the oldest first.
+// TestSilentConnectionsAreEvicted checks that the oldest connection without a handshake is closed before a node is refused.
 func TestSilentConnectionsAreEvicted(t *testing.T) {
 	t.Parallel()
 	h := start(t, echo, func(p *wire.ServerParams) { p.Limits.Connections = 3 })
@@ -149,7 +149,7 @@ func TestSilentConnectionsAreEvicted(t *testing.T) {
 	require.NoError(t, err, "the youngest is still there")
 }
 
-// TestPeerThatSendsWithoutReadingIsClosed is closed before its answers fill the memory.
+// TestPeerThatSendsWithoutReadingIsClosed checks that the responses to such a peer cannot fill the memory.
 func TestPeerThatSendsWithoutReadingIsClosed(t *testing.T) {
 	t.Parallel()
 	h := start(t, echo)
@@ -166,7 +166,7 @@ func TestPeerThatSendsWithoutReadingIsClosed(t *testing.T) {
 	eventually(t, func() bool { return h.refused(t, "flood") == 1 }, "closed")
 }
 
-// TestRepliesWaitForAPeerThatDoesNotRead, in the memory that is theirs anyway, and cost nothing more.
+// TestRepliesWaitForAPeerThatDoesNotRead checks that waiting replies stay in their own buffers, and need no further memory.
 func TestRepliesWaitForAPeerThatDoesNotRead(t *testing.T) {
 	t.Parallel()
 	h := start(t, func(_ context.Context, _ *wire.Request, reply *bytes.Buffer) error {
@@ -191,7 +191,7 @@ func TestRepliesWaitForAPeerThatDoesNotRead(t *testing.T) {
 	require.GreaterOrEqual(t, replies, 300)
 }
 
-// TestFinishedCallsHoldNoMemory checks that finished calls hold no memory. It measures the heap of the process, so it is not parallel.
+// TestFinishedCallsHoldNoMemory measures the heap of the process, so it is not parallel.
 func TestFinishedCallsHoldNoMemory(t *testing.T) {
 	h := start(t, echo)
 	c, s := dial(t, h.addr)

@@ -18,7 +18,7 @@ type link struct {
 	out     *frameWriter
 	limits  Limits
 	metrics *Metrics
-	// lastReceived is when data last arrived, in nanoseconds since epoch.
+	// epoch is when the link was created. lastReceived is when data last arrived, in nanoseconds since epoch.
 	epoch        time.Time
 	lastReceived atomic.Int64
 

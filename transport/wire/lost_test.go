@@ -15,7 +15,7 @@ import (
 	"holon/transport/wire"
 )
 
-// TestCallInFlightIsLostWithItsConnection; one that was never written is not sent.
+// TestCallInFlightIsLostWithItsConnection also checks that a call which was never written fails as not sent.
 func TestCallInFlightIsLostWithItsConnection(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -30,7 +30,7 @@ func TestCallInFlightIsLostWithItsConnection(t *testing.T) {
 			out <- err
 		}
 		go call(first, 1000)
-		synctest.Wait() // it is being written, and the peer does not read
+		synctest.Wait() // the call is being written, and the peer does not read
 		go call(second, 10)
 		synctest.Wait()
 		go call(large, 1<<20)
@@ -48,7 +48,7 @@ func TestCallInFlightIsLostWithItsConnection(t *testing.T) {
 	})
 }
 
-// TestALargeCallThatWasBegunIsUnsent until its last piece is written.
+// TestALargeCallThatWasBegunIsUnsent checks that a chunked call counts as not sent until its last frame is written.
 func TestALargeCallThatWasBegunIsUnsent(t *testing.T) {
 	t.Parallel()
 	addr, accepted := rawListen(t)
@@ -64,12 +64,12 @@ func TestALargeCallThatWasBegunIsUnsent(t *testing.T) {
 		require.NoError(t, err)
 	}
 	require.NoError(t, r.Close())
-	// The network may have taken the whole of it before it noticed.
+	// The socket may have accepted the whole call before the connection broke.
 	err := <-done
 	require.True(t, errors.As(err, new(*wire.NotSentError)) || errors.As(err, new(*wire.LostError)), "%v", err)
 }
 
-// TestThePeersReasonIsKept when it says why it closes.
+// TestThePeersReasonIsKept checks that the error frame with which a peer closes becomes the connection's error.
 func TestThePeersReasonIsKept(t *testing.T) {
 	t.Parallel()
 	addr, accepted := rawListen(t)
@@ -80,7 +80,7 @@ func TestThePeersReasonIsKept(t *testing.T) {
 	require.ErrorIs(t, c.Err(), &status.Error{Code: status.Exhausted})
 }
 
-// TestAnAcceptorThatBreaksTheRules is left, and counted.
+// TestAnAcceptorThatBreaksTheRules checks that the dialer closes the connection and counts the reason.
 func TestAnAcceptorThatBreaksTheRules(t *testing.T) {
 	t.Parallel()
 	for name, frame := range map[string][]byte{
@@ -101,7 +101,6 @@ func TestAnAcceptorThatBreaksTheRules(t *testing.T) {
 	}
 }
 
-// TestRepliesToCanceledCallsAreSkipped: their callers have left.
 func TestRepliesToCanceledCallsAreSkipped(t *testing.T) {
 	t.Parallel()
 	addr, accepted := rawListen(t)
@@ -109,7 +108,7 @@ func TestRepliesToCanceledCallsAreSkipped(t *testing.T) {
 	r := accepted()
 	r.frame(wire.KindReply, 900, []byte("x"))
 	r.frame(wire.KindError, 901, nil)
-	for range 10 { // more than may be under way at once, each ended
+	for range 10 { // more than maxChunkedMessages, one after another
 		r.frame(wire.KindChunk, 902, []byte{0, 0, 0, 9, 1})
 		r.frame(wire.KindError, 902, nil)
 	}
@@ -122,7 +121,7 @@ func TestRepliesToCanceledCallsAreSkipped(t *testing.T) {
 	require.Equal(t, "y", string(reply))
 }
 
-// TestCloseEndsEverything on either side, with calls in flight.
+// TestCloseEndsEverything closes each side while calls are in flight.
 func TestCloseEndsEverything(t *testing.T) {
 	t.Parallel()
 	for _, server := range []bool{true, false} {
@@ -162,7 +161,7 @@ func TestCloseEndsEverything(t *testing.T) {
 	}
 }
 
-// TestHandlerCanReturnNotBegun: its caller may go elsewhere.
+// TestHandlerCanReturnNotBegun checks that the caller then gets a NotSentError.
 func TestHandlerCanReturnNotBegun(t *testing.T) {
 	t.Parallel()
 	why := status.New(status.Unavailable, "module_unavailable", "not ready")

@@ -12,7 +12,7 @@ import (
 	"holon/transport/wire"
 )
 
-// pipeNetwork is a network of pipes, for tests in which the time is the test's own.
+// pipeNetwork is an in-memory network, for tests that use synctest's clock.
 type pipeNetwork struct {
 	t      *testing.T
 	server *testEndpoint
@@ -43,7 +43,7 @@ func (m *pipeNetwork) Close() error {
 
 func (m *pipeNetwork) Addr() net.Addr { return &net.TCPAddr{} }
 
-// connect is both ends of a connection.
+// connect creates a pipe, passes one end to Accept, and returns the other.
 func (m *pipeNetwork) connect(context.Context, string, string) (net.Conn, error) {
 	a, b := net.Pipe()
 	select {
@@ -79,7 +79,7 @@ func (m *pipeNetwork) dial() *wire.Conn {
 	return c
 }
 
-// acceptHandshake shakes hands as an acceptor and gives the connection.
+// acceptHandshake accepts a connection, performs the server's side of the handshake, and returns the connection.
 func (m *pipeNetwork) acceptHandshake() net.Conn {
 	nc, err := m.Accept()
 	require.NoError(m.t, err)
@@ -91,7 +91,7 @@ func (m *pipeNetwork) acceptHandshake() net.Conn {
 	return nc
 }
 
-// dialHandshake shakes hands as a dialer.
+// dialHandshake performs the dialer's side of the handshake.
 func dialHandshake(t *testing.T, nc net.Conn) {
 	t.Helper()
 	_, err := nc.Write(wire.Opening(clientHello()))

@@ -13,7 +13,7 @@ import (
 	"holon/transport/wire"
 )
 
-// TestAQuietConnectionStays for as long as both sides answer pings.
+// TestAQuietConnectionStays checks that an idle connection stays open while both sides respond to pings.
 func TestAQuietConnectionStays(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -29,7 +29,7 @@ func TestAQuietConnectionStays(t *testing.T) {
 	})
 }
 
-// TestSilentPeerIsClosed in both directions, after the time for a ping and its answer; calls are lost.
+// TestSilentPeerIsClosed checks on each side that the connection ends after Quiet plus Answer, and that its calls are lost.
 func TestSilentPeerIsClosed(t *testing.T) {
 	t.Parallel()
 	for name, reads := range map[string]bool{"takes all and says nothing": true, "takes nothing": false} {
@@ -86,7 +86,7 @@ func TestSilentPeerIsClosed(t *testing.T) {
 	}
 }
 
-// TestStalledWriteClosesTheConnection is given up too: it sends pings and reads no pongs.
+// TestStalledWriteClosesTheConnection uses a peer that sends pings and does not read the pongs.
 func TestStalledWriteClosesTheConnection(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -108,7 +108,7 @@ func TestStalledWriteClosesTheConnection(t *testing.T) {
 	})
 }
 
-// TestCallerCanCancelWhileWritesBlock: what it wanted to write waits without it.
+// TestCallerCanCancelWhileWritesBlock checks that a canceled call returns while its frame is still queued.
 func TestCallerCanCancelWhileWritesBlock(t *testing.T) {
 	t.Parallel()
 	addr, accepted := rawListen(t)

@@ -13,14 +13,14 @@ import (
 	"holon/transport/wire"
 )
 
-// rawPeer is a peer that says what a test wants it to say.
+// rawPeer is a connection on which a test reads and writes frames directly.
 type rawPeer struct {
 	net.Conn
 	tb testing.TB
 	in *wire.Reader
 }
 
-// rawDial opens a connection to a server by hand.
+// rawDial connects to a server, without a handshake.
 func rawDial(tb testing.TB, addr string) *rawPeer {
 	tb.Helper()
 	nc, err := net.Dial("tcp", addr)
@@ -29,7 +29,7 @@ func rawDial(tb testing.TB, addr string) *rawPeer {
 	return &rawPeer{Conn: nc, tb: tb, in: wire.NewReader(nc)}
 }
 
-// rawDialWithHandshake has both hellos behind it.
+// rawDialWithHandshake connects to a server and exchanges hellos.
 func rawDialWithHandshake(tb testing.TB, addr string) *rawPeer {
 	tb.Helper()
 	r := rawDial(tb, addr)
@@ -76,7 +76,7 @@ func (r *rawPeer) expectClosed() {
 	require.NotErrorIs(r.tb, err, os.ErrDeadlineExceeded)
 }
 
-// rawListen is an acceptor by hand: it shakes hands with one dialer and gives the connection.
+// rawListen starts a listener for one dialer. accepted returns the connection after the handshake.
 func rawListen(tb testing.TB) (addr string, accepted func() *rawPeer) {
 	tb.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")

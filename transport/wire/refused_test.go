@@ -19,7 +19,7 @@ import (
 	"holon/transport/wire"
 )
 
-// TestAPeerThatBreaksTheRules is closed, counted and logged, and the next one is served.
+// TestAPeerThatBreaksTheRules checks that such a peer is disconnected, counted and logged, and that the next peer is served.
 func TestAPeerThatBreaksTheRules(t *testing.T) {
 	t.Parallel()
 	chunk := func(total uint32, piece string) []byte {
@@ -123,7 +123,7 @@ func TestOtherProtocolsAreRejected(t *testing.T) {
 	}
 }
 
-// TestHTTPClientGetsAnHTTPError as a client reads it.
+// TestHTTPClientGetsAnHTTPError checks that an HTTP client can parse the refusal.
 func TestHTTPClientGetsAnHTTPError(t *testing.T) {
 	t.Parallel()
 	h := start(t, echo)
@@ -243,7 +243,7 @@ func TestAnotherProtocolVersionIsRefusedOnBothSides(t *testing.T) {
 	<-done
 }
 
-// TestNewerPeerThatSpeaksTheOldVersionToo is welcome.
+// TestNewerPeerThatSpeaksTheOldVersionToo checks that overlapping version ranges are accepted.
 func TestNewerPeerThatSpeaksTheOldVersionToo(t *testing.T) {
 	t.Parallel()
 	h := start(t, echo)
@@ -256,7 +256,7 @@ func TestNewerPeerThatSpeaksTheOldVersionToo(t *testing.T) {
 
 func TestDialEndsWithItsContext(t *testing.T) {
 	t.Parallel()
-	ln, err := net.Listen("tcp", "127.0.0.1:0") // accepts in the kernel and says nothing
+	ln, err := net.Listen("tcp", "127.0.0.1:0") // the kernel accepts the connection, and nothing is ever sent
 	require.NoError(t, err)
 	t.Cleanup(func() { ln.Close() })
 	ctx, cancel := context.WithCancel(t.Context())

@@ -14,7 +14,7 @@ import (
 	"holon/transport/wire"
 )
 
-// TestListenerFailureIsReported, once.
+// TestListenerFailureIsReported checks that onFailure is called once.
 func TestListenerFailureIsReported(t *testing.T) {
 	t.Parallel()
 	n := newPipeNetwork(t)
@@ -30,7 +30,7 @@ func TestListenerFailureIsReported(t *testing.T) {
 	require.Empty(t, died)
 }
 
-// flakyListener is a listener of a system that has no room twice.
+// flakyListener fails twice with a temporary error.
 type flakyListener struct {
 	net.Listener
 	left int
@@ -90,7 +90,7 @@ func TestNewServerNamesWhatIsMissing(t *testing.T) {
 	require.Error(t, err, "twice")
 }
 
-// TestAHandlerThatEndsItsGoroutine is answered for, like one that panics.
+// TestAHandlerThatEndsItsGoroutine checks that the caller gets an error, as after a panic.
 func TestAHandlerThatEndsItsGoroutine(t *testing.T) {
 	t.Parallel()
 	h := start(t, func(context.Context, *wire.Request, *bytes.Buffer) error {

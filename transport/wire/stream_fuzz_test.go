@@ -31,7 +31,7 @@ func addSeeds(f *testing.F) {
 	f.Add(wire.AppendFrame(wire.AppendFrame(nil, wire.KindPing, 1, nil), wire.KindGoAwayAck, 0, nil))
 }
 
-// FuzzServer: whatever a peer sends after its hello, the server ends it or serves it, and nothing of it is left.
+// FuzzServer sends arbitrary bytes after the hello. The server must serve or close the connection, and leak nothing.
 func FuzzServer(f *testing.F) {
 	addSeeds(f)
 	m, err := wire.NewMetrics(prometheus.NewRegistry())
@@ -61,7 +61,7 @@ func FuzzServer(f *testing.F) {
 	})
 }
 
-// FuzzConn: whatever the acceptor answers, each call ends, and so does the connection.
+// FuzzConn responds with arbitrary bytes. Every call must return, and the connection must end.
 func FuzzConn(f *testing.F) {
 	addSeeds(f)
 	m, err := wire.NewMetrics(prometheus.NewRegistry())
@@ -86,7 +86,7 @@ func FuzzConn(f *testing.F) {
 		require.NoError(t, nc.Close())
 		for range cap(calls) {
 			if err := <-calls; err != nil {
-				t.Log(err) // any end will do
+				t.Log(err) // any result is acceptable
 			}
 		}
 		<-c.Done()

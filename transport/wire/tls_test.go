@@ -15,10 +15,10 @@ import (
 	"holon/transport/wire"
 )
 
-// TestOverTLS all is the same: calls of any size, leaving, draining.
+// TestOverTLS checks calls of all sizes, cancellation and draining over TLS.
 func TestOverTLS(t *testing.T) {
 	t.Parallel()
-	lender := httptest.NewTLSServer(nil) // of its certificate
+	lender := httptest.NewTLSServer(nil) // only its certificate is used
 	t.Cleanup(lender.Close)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)

@@ -16,7 +16,7 @@ import (
 	"holon/transport/wire"
 )
 
-// breakingConn is a connection that breaks after so many bytes, in the middle of a write.
+// breakingConn breaks after a given number of bytes, in the middle of a write.
 type breakingConn struct {
 	net.Conn
 	left atomic.Int64
@@ -35,7 +35,7 @@ func (f *breakingConn) Write(b []byte) (int, error) {
 
 func (f *breakingConn) CloseWrite() error { return f.Conn.(*net.TCPConn).CloseWrite() }
 
-// TestNotSentCallHasNotRun, wherever the connection breaks: a call that says so may be made again elsewhere.
+// TestNotSentCallHasNotRun breaks the connection at many offsets. A call that fails as not sent must not have run.
 func TestNotSentCallHasNotRun(t *testing.T) {
 	t.Parallel()
 	var ran sync.Map
