@@ -37,7 +37,7 @@ type greetFunc = func(context.Context, greetRequest) (greetReply, error)
 type node struct {
 	*rpc.Dispatcher
 	metrics *prometheus.Registry
-	log     *callRecord
+	log     *logBuffer
 	// owner is the node that runs the modules, or nil for this node. place is the metrics' label for calls to them.
 	owner *owner
 	place string
@@ -58,12 +58,12 @@ func (n *node) ownerDispatcher() *rpc.Dispatcher {
 }
 
 // logBuffer collects a log.
-type callRecord struct {
+type logBuffer struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
 }
 
-func (r *callRecord) Write(p []byte) (int, error) {
+func (r *logBuffer) Write(p []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.buf.Write(p)
@@ -71,7 +71,7 @@ func (r *callRecord) Write(p []byte) (int, error) {
 
 func newNode(t testing.TB, strict bool) *node {
 	t.Helper()
-	n := &node{metrics: prometheus.NewRegistry(), log: &callRecord{}, place: "local"}
+	n := &node{metrics: prometheus.NewRegistry(), log: &logBuffer{}, place: "local"}
 	var err error
 	n.Dispatcher, err = rpc.New(rpc.Params{Strict: strict, Log: slog.New(slog.NewJSONHandler(n.log, nil)), Metrics: n.metrics})
 	require.NoError(t, err)

@@ -134,7 +134,7 @@ func newCallerWithContracts(t testing.TB, world []contract.Contract, d *discover
 // newCallerWithDialer also sets the caller's dial function and name.
 func newCallerWithDialer(t testing.TB, dial trust.DialFunc, name string, world []contract.Contract, d *discovery, onDial func(*wire.Conn)) *node {
 	t.Helper()
-	n := &node{metrics: prometheus.NewRegistry(), log: &callRecord{}, place: "remote"}
+	n := &node{metrics: prometheus.NewRegistry(), log: &logBuffer{}, place: "remote"}
 	log := slog.New(slog.NewJSONHandler(n.log, nil))
 	m, err := wire.NewMetrics(n.metrics)
 	require.NoError(t, err)

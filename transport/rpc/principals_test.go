@@ -49,11 +49,11 @@ func TestPrincipalsAreProved(t *testing.T) {
 	})))
 	end.Serve("strings")
 	middle := serveNodeWithAuth(t, auths["hello"], "hello~b", newAuthenticatedCaller(t, auths, "hello", end))
-	ask := rpc.Bind(middle.For("hello"), last)
+	callNext := rpc.Bind(middle.For("hello"), last)
 	require.NoError(t, middle.Register(hello, rpc.Handle(greet, func(ctx context.Context, req greetRequest) (greetReply, error) {
 		who := contract.PrincipalOf(ctx)
 		who.Roles = append(who.Roles, req.Tags...)
-		return ask(contract.WithPrincipal(context.Background(), who), req) // like work that continues after its request
+		return callNext(contract.WithPrincipal(context.Background(), who), req) // like work that continues after its request
 	})))
 	middle.Serve("hello")
 	call := rpc.Bind(newAuthenticatedCaller(t, auths, "gateway", middle).For(contract.Gateway), greet)
