@@ -26,7 +26,7 @@ func (s *Server) acceptLoop(ln net.Listener, onFailure func(error)) {
 			}
 			if isTemporary(err) {
 				s.params.Log.Warn("accept failed, trying again", "err", err)
-				time.Sleep(acceptRetryDelay)
+				<-time.After(acceptRetryDelay)
 				continue
 			}
 			onFailure(err)

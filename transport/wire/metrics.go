@@ -18,7 +18,7 @@ type Metrics struct {
 	outgoingCalls, incomingCalls, dialedConns, acceptedConns atomic.Int64
 	panics                                                   prometheus.Counter
 	refused                                                  *prometheus.CounterVec
-	logThrottle                                              wake.LogThrottle[logKey]
+	logThrottle                                              *wake.LogThrottle[logKey]
 	// server is the node's Server, or nil until NewServer is called.
 	server atomic.Pointer[Server]
 }
@@ -31,7 +31,7 @@ func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
 		refused: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "holon_wire_refused_total", Help: "Connections ended or not taken, and calls not taken, by reason.",
 		}, []string{"reason"}),
-		logThrottle: wake.LogThrottle[logKey]{Interval: wake.Backoff{Min: logInterval, Max: logInterval}, MaxKeys: maxLogKeys},
+		logThrottle: &wake.LogThrottle[logKey]{Interval: wake.Backoff{Min: logInterval, Max: logInterval}, MaxKeys: maxLogKeys},
 	}
 	bytes := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "holon_wire_bytes_total", Help: "Bytes on connections between nodes, by direction (in, out).",
