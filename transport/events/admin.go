@@ -15,27 +15,27 @@ import (
 	"holon/transport/wake"
 )
 
-// Admin is the desk of a whole node: every log that is on it.
+// Admin serves an operator's commands and queries for all outboxes of a node. It is holon's machinery.
 type Admin struct {
 	outboxes    []*Outbox
 	subscribers []contract.Subscriber
 }
 
-// NewAdmin returns the desk of these outboxes. They may be running, and belong to other offices too. Subscribers are those of every
-// module of the binary.
+// NewAdmin returns an Admin for these outboxes. They may be running, and may belong to other Admins too. subscribers are those of
+// every module of the program.
 func NewAdmin(outboxes []*Outbox, subscribers []contract.Subscriber) *Admin {
 	outboxes = slices.Clone(outboxes)
 	slices.SortFunc(outboxes, func(a, b *Outbox) int { return strings.Compare(a.module, b.module) })
 	return &Admin{outboxes: outboxes, subscribers: subscribers}
 }
 
-// ModuleBacklog is what one module's subscribers have yet to get.
+// ModuleBacklog is the backlog of one subscriber in one module's log.
 type ModuleBacklog struct {
 	Module string
 	Backlog
 }
 
-// Backlog counts what is not done, by module and subscriber.
+// Backlog counts the unfinished deliveries, by module and subscriber.
 func (a *Admin) Backlog(ctx context.Context) ([]ModuleBacklog, error) {
 	var out []ModuleBacklog
 	for _, o := range a.outboxes {
@@ -50,8 +50,8 @@ func (a *Admin) Backlog(ctx context.Context) ([]ModuleBacklog, error) {
 	return out, nil
 }
 
-// Counted returns the backlog as it was counted last, some seconds ago, without asking any disk. A module whose backlog
-// was not counted yet is left out.
+// Counted returns the result of the last periodic count of the backlog, which is some seconds old. It reads no log, and leaves out a
+// module that has not been counted yet.
 func (a *Admin) Counted() []ModuleBacklog {
 	var out []ModuleBacklog
 	for _, o := range a.outboxes {
@@ -62,7 +62,7 @@ func (a *Admin) Counted() []ModuleBacklog {
 	return out
 }
 
-// RelayStates tells of every subscriber of every module on this node.
+// RelayStates returns the state of the deliveries from each module of this node to each of its subscribers.
 func (a *Admin) RelayStates() []RelayState {
 	var out []RelayState
 	for _, o := range a.outboxes {
@@ -71,7 +71,7 @@ func (a *Admin) RelayStates() []RelayState {
 	return out
 }
 
-// Traffic tells of every subscriber of every module on this node. It is made to be asked every second.
+// Traffic returns the traffic from each module of this node to each of its subscribers. It is cheap enough to call every second.
 func (a *Admin) Traffic() []Traffic {
 	var out []Traffic
 	for _, o := range a.outboxes {
@@ -87,7 +87,7 @@ func (a *Admin) Traffic() []Traffic {
 	return out
 }
 
-// Disks tells of the disk below every store of this node.
+// Disks returns the state of each module's disk.
 func (a *Admin) Disks() []DiskState {
 	out := make([]DiskState, 0, len(a.outboxes))
 	for _, o := range a.outboxes {
@@ -96,7 +96,7 @@ func (a *Admin) Disks() []DiskState {
 	return out
 }
 
-// ClockJump returns the jump of this node's clock that nothing goes by yet, the zero value for none.
+// ClockJump returns a jump of this node's clock that is not trusted yet, or the zero value.
 func (a *Admin) ClockJump() ClockJump {
 	if len(a.outboxes) == 0 {
 		return ClockJump{}
@@ -104,15 +104,15 @@ func (a *Admin) ClockJump() ClockJump {
 	return a.outboxes[0].clock.Jump()
 }
 
-// Wake has events for a module's subscribers handed over at once where they wait because it could not be reached: somebody
-// has seen it come.
+// Wake ends the backoff of the deliveries to a module's subscribers. Call it when an instance of that module has become available.
 func (a *Admin) Wake(module string) {
 	for _, o := range a.outboxes {
 		o.relay.RetryNow(func(subscriber string) bool { return strings.HasPrefix(subscriber, module+".") })
 	}
 }
 
-// List returns entries that the filter takes, newest event first, at least one page of f.Limit where there is so much.
+// List returns the matching entries of all logs, newest event first. It returns more than f.Limit entries only to complete the last
+// event.
 func (a *Admin) List(ctx context.Context, f Filter) ([]Entry, error) {
 	if err := a.validateFilter(ctx, f); err != nil {
 		return nil, err
@@ -132,12 +132,12 @@ func (a *Admin) List(ctx context.Context, f Filter) ([]Entry, error) {
 	}
 	cut := f.Limit
 	for cut < len(all) && all[cut].Event.ID == all[cut-1].Event.ID {
-		cut++ // an event is listed whole, so that the next page begins with another
+		cut++ // keep an event's entries together, so that the next page begins with another event
 	}
 	return all[:cut], nil
 }
 
-// Event returns an event with its payload and its entries. NotFound when no log of this node has it.
+// Event returns an event with its payload and its entries. It fails with NotFound if no log of this node has the event.
 func (a *Admin) Event(ctx context.Context, id string) (*Event, []Entry, error) {
 	for _, o := range a.outboxes {
 		e, err := o.store.Event(ctx, id)
@@ -158,18 +158,18 @@ func (a *Admin) Event(ctx context.Context, id string) (*Event, []Entry, error) {
 		With(status.DetailHint, "holon events ls shows what there is; delivered events are kept for delivery.keep")
 }
 
-// Retry makes refused deliveries due at once and returns how many.
+// Retry makes the matching retrying and parked deliveries due at once, and returns their number.
 func (a *Admin) Retry(ctx context.Context, f Filter) (int, error) {
 	return a.changeEach(ctx, f, func(o *Outbox) (int, error) { return o.Retry(ctx, f) })
 }
 
-// Drop removes deliveries that are not done, for good, and returns how many.
+// Drop permanently removes the matching unfinished deliveries, and returns their number.
 func (a *Admin) Drop(ctx context.Context, f Filter) (int, error) {
 	return a.changeEach(ctx, f, func(o *Outbox) (int, error) { return o.Drop(ctx, f) })
 }
 
-// Replay makes new deliveries to the filter's subscriber out of the logs, under one replay id, and returns both how many
-// and the id. Invalid when no subscriber is named, Conflict "replay_forbidden" when its handlers forbid it.
+// Replay creates a new delivery to the filter's subscriber for each matching event, and returns their number and the replay's id. It
+// fails with Invalid if the filter names no subscriber, and with Conflict "replay_forbidden" if the subscriber is not Replayable.
 func (a *Admin) Replay(ctx context.Context, f Filter) (n int, replay string, err error) {
 	at := slices.IndexFunc(a.subscribers, func(s contract.Subscriber) bool { return s.Name == f.Subscriber })
 	switch {
@@ -189,6 +189,7 @@ func (a *Admin) Replay(ctx context.Context, f Filter) (n int, replay string, err
 	return n, replay, err
 }
 
+// changeEach validates a filter, runs a command on each outbox, and returns the total number of changed deliveries.
 func (a *Admin) changeEach(ctx context.Context, f Filter, do func(*Outbox) (int, error)) (int, error) {
 	if err := a.validateFilter(ctx, f); err != nil {
 		return 0, err
@@ -204,8 +205,8 @@ func (a *Admin) changeEach(ctx context.Context, f Filter, do func(*Outbox) (int,
 	return total, nil
 }
 
-// validateFilter refuses a filter that can match nothing because a name in it is misspelt. A subscriber that the binary does not
-// have any more is let through while deliveries wait for it.
+// validateFilter rejects a filter with an unknown state, subscriber or topic, which is probably misspelled. It accepts a subscriber
+// that the program no longer has, as long as deliveries wait for it.
 func (a *Admin) validateFilter(ctx context.Context, f Filter) error {
 	if f.State != "" && !slices.Contains(States(), f.State) {
 		return status.New(status.Invalid, "", "state must be waiting, retrying, parked or delivered, not %q", f.State)
@@ -247,17 +248,17 @@ func (a *Admin) unknownSubscriberError(name string) error {
 	return status.New(status.Invalid, "", "unknown subscriber %q; the subscribers are %s", name, strings.Join(names, ", "))
 }
 
-// MaxTimersCounted is where counting ends: a million that wait cost nothing.
+// MaxTimersCounted is the number at which TimerCounts stops counting, so that it stays cheap with a million timers.
 const MaxTimersCounted = 10_000
 
-// TimerCount is how many events a module is to announce later, MaxTimersCounted for that many or more, and when the next one is due.
+// TimerCount has the number of a module's timers, and the due time of the first. Waiting is at most MaxTimersCounted.
 type TimerCount struct {
 	Module  string
 	Waiting int
 	Next    time.Time
 }
 
-// Timers returns up to limit timers of this node's modules, the first due first, of all topics or keys where none is given.
+// Timers returns up to limit timers of this node's modules, earliest first. An empty topic or key matches all.
 func (a *Admin) Timers(ctx context.Context, topic, key string, limit int) (all []Timer, err error) {
 	if err := a.validateFilter(ctx, Filter{Topic: topic}); err != nil {
 		return nil, err
@@ -273,7 +274,7 @@ func (a *Admin) Timers(ctx context.Context, topic, key string, limit int) (all [
 	return all[:min(len(all), limit)], nil
 }
 
-// TimerCounts returns those of this node's modules that have any.
+// TimerCounts returns a count for each of this node's modules that has timers.
 func (a *Admin) TimerCounts(ctx context.Context) (all []TimerCount, err error) {
 	for _, o := range a.outboxes {
 		n, next, err := o.store.CountTimers(ctx, MaxTimersCounted)
@@ -287,7 +288,7 @@ func (a *Admin) TimerCounts(ctx context.Context) (all []TimerCount, err error) {
 	return all, nil
 }
 
-// MoveTimer has a timer go off at another time, or never where that is the zero time. NotFound where there is none.
+// MoveTimer changes a timer's due time, or removes the timer if due is zero. It fails with NotFound if there is no such timer.
 func (a *Admin) MoveTimer(ctx context.Context, topic, key string, due time.Time) error {
 	if err := a.validateFilter(ctx, Filter{Topic: topic}); err != nil {
 		return err
@@ -311,12 +312,11 @@ func (a *Admin) MoveTimer(ctx context.Context, topic, key string, due time.Time)
 		With(status.DetailHint, "holon events due lists them")
 }
 
-// Tail returns events that were committed after a cursor, oldest first, and the cursor for the next call. With an empty
-// cursor it returns the latest event of each log. When there are none it waits for one, for as long as wait and ctx
-// allow.
+// Tail returns the events that were committed after a cursor, oldest first, and the cursor for the next call. With an empty cursor it
+// returns the latest event of each log. If there are no events, it waits for one until wait has passed or ctx ends.
 //
-// The wait also ends when an outbox stops. The cursor keeps its place in a log that is closed or missing, so it can be given to
-// the office that has the module's next outbox.
+// The wait also ends when an outbox stops. The cursor keeps its position in a log that is closed or missing, so it remains valid for
+// the Admin that has the module's next outbox.
 func (a *Admin) Tail(ctx context.Context, cursor string, limit int, wait time.Duration) ([]Event, string, error) {
 	after, err := parseCursor(cursor)
 	if err != nil {
@@ -325,7 +325,7 @@ func (a *Admin) Tail(ctx context.Context, cursor string, limit int, wait time.Du
 	waiting, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	for stopped := a.countStopped(); ; {
-		// The signals are taken before looking, so that nothing is missed in between.
+		// Take the signals before reading, so that no commit in between is missed.
 		signals := []reflect.SelectCase{receiveCase(waiting.Done())}
 		for _, o := range a.outboxes {
 			signals = append(signals, receiveCase(o.logChanged.Next()))
@@ -354,13 +354,13 @@ func (a *Admin) countStopped() (n int) {
 	return n
 }
 
-// readAfter reads what each log has after its place, and moves the places on.
+// readAfter reads the events after the position in each log, and advances the positions.
 func (a *Admin) readAfter(ctx context.Context, after map[string]string, limit int) ([]Event, error) {
 	var out []Event
 	for _, o := range a.outboxes {
 		events, err := o.store.Tail(ctx, after[o.module], limit)
 		switch {
-		case err != nil && o.stopped.Load(): // its store is closed
+		case err != nil && o.stopped.Load(): // the outbox has stopped, so its store is closed
 		case err != nil:
 			return nil, fmt.Errorf("follow events of %s: %w", o.module, err)
 		case len(events) > 0:
@@ -374,10 +374,10 @@ func (a *Admin) readAfter(ctx context.Context, after map[string]string, limit in
 	return out, nil
 }
 
-// emptyLogCursor stands in a cursor for a log that was empty: below every id.
+// emptyLogCursor is the position in a log that was empty. It sorts below every id.
 const emptyLogCursor = "0"
 
-// parseCursor reads where each log was left: "order=<event id>,user=<event id>".
+// parseCursor returns the position in each log. A cursor has the form "order=<event id>,user=<event id>".
 func parseCursor(s string) (map[string]string, error) {
 	out := make(map[string]string)
 	if s == "" {

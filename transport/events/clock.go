@@ -6,51 +6,52 @@ import (
 	"time"
 )
 
-// minClockJump is what counts as a jump; less is how clocks are set right. jumpTrustDelay is how long the clock must have
-// stayed where it jumped to before anything is forgotten by it. minSleep is what counts as a sleep of the machine: its
-// uptime is known to the second.
+// A change of the wall clock counts as a jump from minClockJump on; smaller ones are ordinary corrections. After a jump, the clock
+// must stay put for jumpTrustDelay before anything expires by it. A difference to the uptime counts as a sleep of the machine from
+// minSleep on, because the uptime has a precision of one second.
 const (
 	minClockJump   = time.Minute
 	jumpTrustDelay = time.Hour
 	minSleep       = 5 * time.Second
 )
 
-// Clock tells by what time events and receipts are old. A wall clock that is set ahead by a week makes all of them old
-// at once, and a receipt that is forgotten too soon lets its event have its effect again. So the wall clock is held
-// against the monotonic one, and where it has jumped nothing goes by it for an hour: somebody may notice and set it
-// back. It protects against jumps while the process runs, not against those between two processes.
+// Clock provides the time by which events and receipts expire and timers are due, and protects it against jumps of the wall clock.
 //
-// The monotonic clock stands still while the machine sleeps, and its uptime does not: what it is ahead by was slept. A
-// virtual machine that its host had stopped knows nothing of that, and when its clock is set right, that is a jump.
+// A wall clock that is set ahead by a week would expire everything at once, and an event whose receipt is removed too early can have
+// its effect again. So Clock compares the wall clock with the monotonic clock, and ignores a forward jump for an hour, in which an
+// operator can set it back. It detects only jumps while the process runs, not those between two processes.
+//
+// The monotonic clock stops while the machine sleeps, but the uptime does not, so their difference counts as time that has passed. A
+// virtual machine that its host has paused cannot see that in its uptime, so the correction of its clock counts as a jump.
 type Clock struct {
 	log *slog.Logger
-	// wall is the clock that may jump, uptime how long the machine has been up; only tests have others than the real ones.
+	// wall reads the wall clock, and uptime the machine's uptime. Tests replace them.
 	wall   func() time.Time
 	uptime func() time.Duration
 
 	mu sync.Mutex
-	// trustedWall is what the wall clock said at a moment, or would have said had it not jumped; at and up are the same moment
-	// on the monotonic clock and by the uptime.
+	// trustedWall is the last trusted reading of the wall clock. trustedAt and trustedUptime are the monotonic clock and the uptime at
+	// the same moment.
 	trustedWall, trustedAt time.Time
 	trustedUptime          time.Duration
 	jump                   ClockJump
 }
 
-// ClockJump is a jump of the wall clock that nothing goes by yet.
+// ClockJump is a jump of the wall clock that is not trusted yet.
 type ClockJump struct {
-	// By is how far the clock is ahead of where it should be, negative when it is behind, zero when it has not jumped.
+	// By is how far the clock is ahead of the expected time. It is negative if the clock is behind, and zero if it has not jumped.
 	By time.Duration `json:"by"`
-	// Since is when it was noticed, by the clock as it was.
+	// Since is when the jump was noticed, in the time before the jump.
 	Since time.Time `json:"since,omitzero"`
 }
 
-// NewClock returns a clock that trusts the time it is made at. All outboxes and intakes of a node share one.
+// NewClock returns a clock that trusts the current time. All outboxes and consumers of a node share one.
 func NewClock(log *slog.Logger) *Clock {
 	now := time.Now()
 	return &Clock{log: log, wall: time.Now, uptime: uptime, trustedWall: now.Round(0), trustedAt: now, trustedUptime: uptime()}
 }
 
-// Jump returns the jump that nothing goes by yet, the zero value for none.
+// Jump returns a jump that is not trusted yet, or the zero value.
 func (c *Clock) Jump() ClockJump {
 	c.now()
 	c.mu.Lock()
@@ -58,12 +59,11 @@ func (c *Clock) Jump() ClockJump {
 	return c.jump
 }
 
-// now returns the time by which things are old: of the wall clock, and where that would be had it not jumped, the
-// earlier.
+// now returns the wall clock's time, or the time that it would show without an untrusted jump, whichever is earlier.
 func (c *Clock) now() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now, wall, up := time.Now(), c.wall().Round(0), c.uptime() // Round leaves the monotonic reading off
+	now, wall, up := time.Now(), c.wall().Round(0), c.uptime() // Round(0) strips the monotonic reading
 	passed := now.Sub(c.trustedAt)
 	if slept := up - c.trustedUptime - passed; slept >= minSleep {
 		passed += slept
@@ -91,7 +91,8 @@ func (c *Clock) now() time.Time {
 	return expected
 }
 
-// dueTime returns a time as things are due by it: what has passed by the wall clock has passed, also while that is not trusted.
+// dueTime returns the time to store for a timer. A time that has passed on the wall clock is due at once, even while that clock is not
+// trusted.
 func (c *Clock) dueTime(at time.Time) time.Time {
 	if now := c.now(); at.After(now) && !at.After(c.wall()) {
 		return now
@@ -99,7 +100,7 @@ func (c *Clock) dueTime(at time.Time) time.Time {
 	return at
 }
 
-// trust goes by the wall clock as it is. The caller holds mu.
+// trust accepts the wall clock's current reading. The caller holds mu.
 func (c *Clock) trust(wall, now time.Time, up time.Duration) {
 	c.trustedWall, c.trustedAt, c.trustedUptime, c.jump = wall, now, up, ClockJump{}
 }

@@ -13,13 +13,14 @@ import (
 	"holon/transport/events/internal/relay"
 )
 
-// lagBuckets span a hand-over in this process to one that waited for a retry, in seconds.
+// lagBuckets range from a delivery within the process to one that has waited for retries, in seconds.
 var lagBuckets = []float64{1e-3, 2.5e-3, 5e-3, 10e-3, 25e-3, 100e-3, 0.5, 1, 5, 30, 120, 600, 3600}
 
-// handleBuckets span the time of a handler, in seconds.
+// handleBuckets cover the duration of a handler, in seconds.
 var handleBuckets = []float64{100e-6, 500e-6, 2.5e-3, 10e-3, 50e-3, 250e-3, 1, 5, 30}
 
-// Metrics are those of all outboxes and intakes of a node. When a module restarts, its counters go on and its gauges show the new run.
+// Metrics are the metrics of all outboxes and consumers of a node. When a module restarts, its counters continue and its gauges show
+// the new run.
 type Metrics struct {
 	publishedTotal *prometheus.CounterVec
 	refusedTotal   *prometheus.CounterVec
@@ -32,14 +33,14 @@ type Metrics struct {
 	paused, diskLow, diskFree   *prometheus.Desc
 
 	mu sync.Mutex
-	// outboxes are the outboxes between Start and Stop, by module. places are those of each subscriber's jobs.
+	// outboxes has the running outbox of each module, and jobSlots the job slots of each subscriber that declares limits.
 	outboxes map[string]*Outbox
 	jobSlots map[string]chan struct{}
-	// delivered counts delivered events by module and subscriber, across the outboxes that a module has had.
+	// delivered counts the delivered events by module and subscriber, across restarts of the module.
 	delivered map[[2]string]*atomic.Uint64
 }
 
-// NewMetrics registers the families.
+// NewMetrics creates the metrics and registers them with r.
 func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
 	m := &Metrics{
 		outboxes: make(map[string]*Outbox), jobSlots: make(map[string]chan struct{}), delivered: make(map[[2]string]*atomic.Uint64),
@@ -98,12 +99,12 @@ func (m *Metrics) forRelay(module, subscriber string) relay.Metrics {
 	}
 }
 
-// lazyHistogram returns a subscriber's histogram, which has no series until it is asked for.
+// lazyHistogram returns a function that creates a subscriber's histogram on first use, so that an unused one has no series.
 func lazyHistogram(family *prometheus.HistogramVec, subscriber string) func() prometheus.Observer {
 	return sync.OnceValue(func() prometheus.Observer { return family.WithLabelValues(subscriber) })
 }
 
-// addOutbox has an outbox's backlog shown, in the place of an earlier outbox of its module.
+// addOutbox reports an outbox in the gauges. It replaces an earlier outbox of the same module.
 func (m *Metrics) addOutbox(o *Outbox) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -118,6 +119,7 @@ func (m *Metrics) removeOutbox(o *Outbox) {
 	}
 }
 
+// capacityUses reports how full each backlog and each subscriber's job slots are.
 func (m *Metrics) capacityUses() (all []capacity.Use) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -132,15 +134,15 @@ func (m *Metrics) capacityUses() (all []capacity.Use) {
 	return all
 }
 
-// Describe is for the registry.
+// Describe implements prometheus.Collector.
 func (m *Metrics) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{m.backlog, m.parked, m.backlogAge, m.paused, m.diskLow, m.diskFree} {
 		ch <- d
 	}
 }
 
-// Collect shows what is known of each outbox that runs. Every subscriber has its series, also with nothing to
-// show.
+// Collect implements prometheus.Collector. It reports the gauges of each running outbox. Every subscriber has its series, even with an
+// empty backlog.
 func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 	m.mu.Lock()
 	running := slices.Collect(maps.Values(m.outboxes))

@@ -12,7 +12,7 @@ import (
 	"holon/transport/events/internal/model"
 )
 
-// Handler is a subscriber's function for one topic. [On], [OnPrepared] and [Forget] make one.
+// Handler is a subscriber's function for one topic. [On], [OnPrepared] and [Forget] create one.
 type Handler struct{ handler consumer.Handler }
 
 // On calls handle for every event of a topic, so that its effect happens once. ctx belongs to the transaction that also records the event
@@ -32,7 +32,8 @@ func OnPrepared[E any](t contract.Topic[E], prepare, handle func(ctx context.Con
 	return Handler{consumer.Handler{Topic: t.Info(), Prepare: decoding(prepare), Handle: decoding(handle)}}
 }
 
-// decoding decodes an event's payload. Unknown fields are ignored: the other side may be a release newer.
+// decoding returns a function that decodes an event's payload and calls fn with it. Unknown fields are ignored, because the publisher
+// may run a newer release.
 func decoding[E any](fn func(context.Context, E) error) func(context.Context, *Event) error {
 	return func(ctx context.Context, event *Event) error {
 		if err := badMessageError(event.Data); err != nil {
@@ -52,7 +53,7 @@ type Subscription struct {
 	handlers []consumer.Handler
 }
 
-// Subscribe gives a subscriber the handlers of its topics.
+// Subscribe combines a subscriber with the handlers of its topics.
 func Subscribe(s contract.Subscriber, handlers ...Handler) Subscription {
 	sub := Subscription{Subscriber: s}
 	for _, h := range handlers {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// uptime returns how long the machine has been up, to the second, the time it slept included. Where nobody tells it is 0.
+// uptime returns the machine's uptime in whole seconds, including the time that it has slept. It returns 0 if that is unavailable.
 func uptime() time.Duration {
 	var info syscall.Sysinfo_t
 	if syscall.Sysinfo(&info) != nil {

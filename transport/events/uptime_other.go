@@ -4,5 +4,5 @@ package events
 
 import "time"
 
-// uptime is not known here: a sleep of the machine is taken for a jump of its clock, and some things stay for an hour longer.
+// uptime is unavailable on this system. So a sleep of the machine counts as a jump of its clock, and old data expires an hour later.
 func uptime() time.Duration { return 0 }

@@ -48,8 +48,8 @@ func Missed(fn func(ctx context.Context)) Watcher {
 // Topic describes the topic that is watched. Its name is empty for a watcher from [Missed].
 func (w Watcher) Topic() contract.TopicInfo { return w.topic }
 
-// Hear calls the watcher's function; modules do not need it. It fails for an event that it cannot read. A watcher from [Missed]
-// takes nil.
+// Hear calls the watcher's function. Modules do not need it. It fails for an event that it cannot decode. Pass nil to a watcher from
+// [Missed].
 func (w Watcher) Hear(ctx context.Context, e *Event) error {
 	if e == nil {
 		return w.call(ctx, nil)
@@ -60,12 +60,12 @@ func (w Watcher) Hear(ctx context.Context, e *Event) error {
 	return w.call(model.WithTrace(ctx, e.Trace), e)
 }
 
-// Feed passes events on to any number of clients of one instance, such as open streams. A slow client delays nobody: it is
-// disconnected when it is more than 1,024 events behind. All clients get the same value, so none may change it. The zero Feed
-// is ready for use.
+// Feed passes events on to any number of clients of one instance, such as open streams. A slow client delays no other: it is
+// disconnected when it is more than 1,024 events behind. All clients get the same value, so none may change it. The zero Feed is ready
+// for use.
 type Feed[E any] struct {
 	mu sync.Mutex
-	// recent has the event number n at n % maxFeedLag. sent is the number of the next one.
+	// recent is a ring buffer with event number n at n % maxFeedLag. sent is the number of the next event.
 	recent []E
 	sent   int
 	// generation grows with each Disconnect.
@@ -76,11 +76,11 @@ type Feed[E any] struct {
 const (
 	// maxFeedLag is how many events a client may be behind.
 	maxFeedLag = 1024
-	// keepAliveInterval is the longest silence of a stream. It is shorter than the time that proxies and web.Stream give a write.
+	// keepAliveInterval is the longest time without a write to a stream. It is shorter than the timeouts of proxies and of web.Stream.
 	keepAliveInterval = 5 * time.Second
 )
 
-// ErrMissed says that a client of a Feed was disconnected because it has missed events.
+// ErrMissed means that a client of a Feed was disconnected because it has missed events.
 var ErrMissed = errors.New("the client has missed events")
 
 // Watch returns the watchers that send the events of these topics to the feed, and disconnect its clients when events were missed.
@@ -92,7 +92,7 @@ func (f *Feed[E]) Watch(topics ...contract.Topic[E]) []Watcher {
 	return watchers
 }
 
-// Send gives an event to the clients that are connected. It never waits for them.
+// Send passes an event to the connected clients. It never waits for them.
 func (f *Feed[E]) Send(_ context.Context, e E) {
 	f.mu.Lock()
 	if len(f.recent) < maxFeedLag {
@@ -166,7 +166,7 @@ func (f *Feed[E]) Serve(s Stream, view func(E) (data any, ok bool)) error {
 			}
 		}
 		if out.Len() == 0 && time.Since(written) >= keepAliveInterval {
-			out.WriteString(":\n\n") // a comment; the first one tells the client that it is connected
+			out.WriteString(":\n\n") // an SSE comment; the first one shows the client that it is connected
 		}
 		if out.Len() > 0 {
 			if _, err := out.WriteTo(s); err != nil {
@@ -180,7 +180,7 @@ func (f *Feed[E]) Serve(s Stream, view func(E) (data any, ok bool)) error {
 	}
 }
 
-// feedPosition is how far a client has read.
+// feedPosition is the number of the next event that a client reads, and the feed's generation when the client connected.
 type feedPosition struct{ next, generation int }
 
 func (f *Feed[E]) currentPosition() feedPosition {
@@ -189,7 +189,7 @@ func (f *Feed[E]) currentPosition() feedPosition {
 	return feedPosition{f.sent, f.generation}
 }
 
-// readFrom returns the events from a position on, and moves the position past them.
+// readFrom returns the events from a position on, and advances the position. It returns ErrMissed if the client must be disconnected.
 func (f *Feed[E]) readFrom(pos *feedPosition) ([]E, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -11,24 +11,24 @@ import (
 	"holon/transport/status"
 )
 
-// Messages cross to other nodes in batches, and what became of them comes back in answers. Both are CBOR maps with numbers for
-// keys, so that a release may add fields that others do not know. Release 0.1 reads and writes arrays, to which
-// nothing can be added: its nodes are told of by their Carrier, and are spoken to in that form.
+// Messages travel to another node in a batchRequest, and their results return in a batchResponse. Both are CBOR maps with integer
+// keys, so that a release can add fields which others ignore. Release 0.1 uses the legacy format, arrays, to which nothing can be
+// added. The transport reports such a node with ErrFirstRelease, and the batch is then sent again in that format.
 
-// batchFormatVersion is the newest format of batches that is read, and the one written. Fields that may be missed make no new one.
+// batchFormatVersion is the version that this release writes, and the newest that it reads. An optional field needs no new version.
 const batchFormatVersion = 1
 
 type (
 	batchRequest struct {
 		batchHeader
 		Messages []wireMessage `cbor:"2,keyasint"`
-		// Reconcile is for the subscriber's side, in a batch without messages.
+		// Reconcile is set only in a batch without messages.
 		Reconcile *model.ReconcileRequest `cbor:"4,keyasint,omitempty"`
 	}
-	// batchHeader is the same in every format.
+	// batchHeader is the same in every version, so that a node can read it from a batch that it cannot decode otherwise.
 	batchHeader struct {
 		Format int `cbor:"1,keyasint"`
-		// Release is the sender's, "" where it is not known.
+		// Release is the sender's release, or empty if that is unknown.
 		Release string `cbor:"3,keyasint,omitempty"`
 	}
 	wireMessage struct {
@@ -38,23 +38,24 @@ type (
 	}
 	batchResponse struct {
 		Results []messageResult `cbor:"1,keyasint"`
-		// ListeningFor is for how long the subscriber has listened to each topic, in microseconds; told in answer to a batch without messages.
+		// ListeningFor says for how many microseconds the subscriber has listened to each topic. It answers an empty batch.
 		ListeningFor map[string]int64 `cbor:"2,keyasint,omitempty"`
-		// Reconcile is told in answer to a question.
+		// Reconcile answers batchRequest.Reconcile.
 		Reconcile *model.ReconcileResponse `cbor:"3,keyasint,omitempty"`
 	}
-	// messageResult is what became of a message; no verdict means that it was acknowledged.
+	// messageResult is the result of one message. An empty Verdict means that the message was acknowledged.
 	messageResult struct {
 		Verdict string `cbor:"1,keyasint,omitempty"`
 		Reason  string `cbor:"2,keyasint,omitempty"`
-		// JobRunning turns "not now" into the verdict working, which earlier releases would count as an attempt.
+		// JobRunning turns VerdictPostponed into VerdictJobRunning. It is a separate field, because earlier releases would count that
+		// verdict as an attempt.
 		JobRunning bool `cbor:"3,keyasint,omitempty"`
-		// JobQueued turns working into the verdict queued.
+		// JobQueued turns VerdictJobRunning into VerdictJobQueued.
 		JobQueued bool `cbor:"4,keyasint,omitempty"`
 	}
 )
 
-// The same messages in release 0.1.
+// A message and its result in the legacy format.
 type (
 	legacyMessage struct {
 		_        struct{} `cbor:",toarray"`
@@ -68,7 +69,7 @@ type (
 	}
 )
 
-// isLegacyFormat reports whether a batch or an answer is of the first form: an array, which is CBOR's major type 4.
+// isLegacyFormat reports whether a batch or a response is an array, which is CBOR's major type 4.
 func isLegacyFormat(raw []byte) bool { return len(raw) > 0 && raw[0]>>5 == 4 }
 
 func encodeBatch(messages []*message.Message) ([]byte, error) {
@@ -86,7 +87,7 @@ func encodeReconcileRequest(q model.ReconcileRequest) ([]byte, error) {
 	return cbor.Marshal(batchRequest{batchHeader: batchHeader{Format: batchFormatVersion}, Messages: []wireMessage{}, Reconcile: &q})
 }
 
-// decodeReconcileRequest returns the question in a batch that decodeBatch has read, nil for none.
+// decodeReconcileRequest returns the reconcile request in a batch that decodeBatch has accepted, or nil.
 func decodeReconcileRequest(raw []byte) *model.ReconcileRequest {
 	var b struct {
 		ReconcileRequest *model.ReconcileRequest `cbor:"4,keyasint"`
@@ -105,7 +106,8 @@ func encodeLegacyBatch(messages []*message.Message) ([]byte, error) {
 	return cbor.Marshal(encoded)
 }
 
-// decodeBatch reads either form. One of a later format is not now's business: it comes again when this node is upgraded.
+// decodeBatch decodes a batch in either format. A batch of a later version fails with Unavailable, so that the sender repeats it until
+// this node is upgraded.
 func decodeBatch(raw []byte) ([]*message.Message, error) {
 	var b batchRequest
 	var err error
@@ -116,7 +118,7 @@ func decodeBatch(raw []byte) ([]*message.Message, error) {
 			b.Messages = append(b.Messages, wireMessage{ID: p.ID, Metadata: p.Metadata, Payload: p.Payload})
 		}
 	} else if err = decodeCBOR(raw, &b); err != nil || b.Format > batchFormatVersion {
-		var header batchHeader // which can be read where the rest cannot
+		var header batchHeader // the header can be decoded even if the rest cannot
 		if decodeCBOR(raw, &header) == nil && header.Format > batchFormatVersion {
 			return nil, status.New(status.Unavailable, "later_release", "the batch%s has format %d, and the subscriber's node reads %d: it waits until that is upgraded",
 				model.ReleaseSuffix(header.Release), header.Format, batchFormatVersion)
@@ -135,7 +137,7 @@ func decodeBatch(raw []byte) ([]*message.Message, error) {
 	return messages, nil
 }
 
-// encodeResponse writes them in the form that the batch had.
+// encodeResponse encodes a response in the format that its batch had.
 func encodeResponse(resp batchResponse, legacy bool) ([]byte, error) {
 	if !legacy {
 		return cbor.Marshal(resp)
@@ -143,14 +145,14 @@ func encodeResponse(resp batchResponse, legacy bool) ([]byte, error) {
 	out := make([]legacyResult, len(resp.Results))
 	for i, result := range resp.Results {
 		if result.Verdict == string(model.VerdictNeedsUpgrade) {
-			result.Verdict = string(model.VerdictPostponed) // the only one that they know for it
+			result.Verdict = string(model.VerdictPostponed) // the closest verdict that release 0.1 knows
 		}
 		out[i] = legacyResult{Verdict: result.Verdict, Reason: result.Reason}
 	}
 	return cbor.Marshal(out)
 }
 
-// decodeResponse reads either form.
+// decodeResponse decodes a response in either format.
 func decodeResponse(raw []byte) (resp batchResponse, err error) {
 	if !isLegacyFormat(raw) {
 		return resp, decodeCBOR(raw, &resp)
@@ -166,14 +168,14 @@ func decodeResponse(raw []byte) (resp batchResponse, err error) {
 	return resp, err
 }
 
-// legacyUnknownTopic is in the words with which nodes of 0.1 refuse a topic for good that only later releases know.
+// legacyUnknownTopic is part of the permanent error with which release 0.1 rejects a topic that only later releases know.
 const legacyUnknownTopic = " does not know topic "
 
-// What is read of a batch: its events and their attributes are few.
+// decodeMode limits the size of what a peer can make this node decode. A valid batch has few messages and few attributes.
 var decodeMode = func() cbor.DecMode {
 	mode, err := cbor.DecOptions{MaxNestedLevels: 6, MaxArrayElements: 4096, MaxMapPairs: 64}.DecMode()
 	if err != nil {
-		panic(err) // impossible: the options are written here
+		panic(err) // cannot happen, because the options are constant
 	}
 	return mode
 }()

@@ -1,3 +1,8 @@
+// Package bus carries messages from a relay to a consumer. It is holon's machinery.
+//
+// [Direct] (direct.go) is the relay's publisher. It tries [Local] (local.go) first, which passes messages to a consumer in this process.
+// Otherwise it encodes them as a batch (batch.go), and sends that through a [Transport] (rpc.go). On the other node, [Local.ReceiveFrom]
+// decodes the batch and publishes it to the consumer there. The requests of package reconcile take the same path.
 package bus
 
 import (
@@ -15,17 +20,17 @@ import (
 	"holon/transport/status"
 )
 
-// Transport takes a batch to an instance of the subscriber's module on another node, and its answer back. An error says that
-// the answer is not known: nobody has handled the batch, or somebody has.
+// Transport sends a batch to an instance of the subscriber's module on another node, and passes the response to onResponse. After an
+// error it is unknown whether the batch was handled.
 type Transport interface {
 	Carry(ctx context.Context, subscriber string, batch []byte, onResponse func(answer []byte) error) error
 }
 
-// InstanceTransport is a Carrier that reaches each instance of a subscriber's module, so that jobs can be divided among them.
+// InstanceTransport is the part of a Transport that reaches a chosen instance, so that jobs can be divided among the instances.
 type InstanceTransport interface {
-	// Instances returns the ids of those on other nodes that should get new jobs.
+	// Instances returns the ids of the instances on other nodes that should get new jobs.
 	Instances(subscriber string) []string
-	// CarryTo is Carry to one of them, or to another if that one is gone.
+	// CarryTo is like Carry, but sends to the given instance, or to another if that one is gone.
 	CarryTo(ctx context.Context, instance, subscriber string, batch []byte, onResponse func(answer []byte) error) error
 }
 
@@ -36,21 +41,20 @@ type FullTransport interface {
 	FirstTransport
 }
 
-// Direct hands messages over to where their subscriber runs: in this process when it does, else on another node. It is the
-// Publisher that a node uses.
+// Direct is the Publisher of a node. It sends messages to this process if the subscriber runs here, and otherwise to another node.
 type Direct struct {
 	local *Local
-	// transport is nil where there are no other nodes.
+	// transport is nil if there are no other nodes.
 	transport FullTransport
 }
 
 // NewDirect returns a Direct that reaches other nodes through t, or only this process if t is nil.
 func NewDirect(local *Local, t FullTransport) *Direct { return &Direct{local: local, transport: t} }
 
-// maxBatchBytes bounds a batch on its way, in bytes of payloads: a quarter of what the wire takes in one message.
+// maxBatchBytes limits the payloads in one batch. It is a quarter of the largest message that package wire accepts.
 const maxBatchBytes = 1 << 20
 
-// Publish hands messages to the topic's subscriber and returns when each is settled.
+// Publish sends messages to the subscriber that the topic names, and waits for the result of each.
 func (d *Direct) Publish(topic string, messages ...*message.Message) error {
 	if len(messages) == 0 || model.InstanceOf(messages[0].Context()) == model.DefaultInstance {
 		err := d.local.Publish(topic, messages...)
@@ -58,7 +62,7 @@ func (d *Direct) Publish(topic string, messages ...*message.Message) error {
 			return err
 		}
 		if _, partial := errors.AsType[*model.PartialError](err); partial {
-			return err // it has just gone, and has answered for some
+			return err // the local subscriber has just stopped, after it answered some messages
 		}
 	}
 	var errs []error
@@ -67,7 +71,7 @@ func (d *Direct) Publish(topic string, messages ...*message.Message) error {
 		results, err := d.sendBatch(topic, messages[:n])
 		switch {
 		case err != nil && len(errs) == 0 && n == len(messages):
-			return err // nobody has any of them, as far as is known
+			return err // the only batch has failed, so no result is known
 		case err != nil:
 			results = slices.Repeat([]error{err}, n)
 		}
@@ -95,7 +99,7 @@ func (d *Direct) instances(subscriber string) (all []string) {
 	return all
 }
 
-// sendToInstance is the carrier's Carry to the instance that the context names.
+// sendToInstance sends a batch to the instance that the context names, or lets the transport choose.
 func (d *Direct) sendToInstance(ctx context.Context, subscriber string, batch []byte, onResponse func([]byte) error) error {
 	if model.InstanceOf(ctx) != model.DefaultInstance {
 		return d.transport.CarryTo(ctx, model.InstanceOf(ctx), subscriber, batch, onResponse)
@@ -103,10 +107,10 @@ func (d *Direct) sendToInstance(ctx context.Context, subscriber string, batch []
 	return d.transport.Carry(ctx, subscriber, batch, onResponse)
 }
 
-// Close does nothing: what it uses is not its own.
+// Close does nothing, because Direct owns neither the Local nor the transport.
 func (d *Direct) Close() error { return nil }
 
-// batchLength returns how many of the messages go in one batch.
+// batchLength returns how many of the messages fit into the next batch. That is at least one.
 func batchLength(messages []*message.Message) int {
 	size := 0
 	for i, m := range messages {
@@ -117,7 +121,7 @@ func batchLength(messages []*message.Message) int {
 	return len(messages)
 }
 
-// sendBatch takes a batch to another node and returns what became of each message.
+// sendBatch sends one batch to another node, and returns the result of each message.
 func (d *Direct) sendBatch(topic string, messages []*message.Message) ([]error, error) {
 	raw, err := encodeBatch(messages)
 	if err != nil {
@@ -133,7 +137,7 @@ func (d *Direct) sendBatch(topic string, messages []*message.Message) ([]error, 
 	return resultErrors(topic, resp, len(messages))
 }
 
-// roundTrip carries a batch and reads the answers.
+// roundTrip sends an encoded batch and decodes the response.
 func roundTrip(ctx context.Context, topic string, raw []byte,
 	send func(context.Context, string, []byte, func([]byte) error) error,
 ) (resp batchResponse, err error) {
@@ -147,7 +151,7 @@ func roundTrip(ctx context.Context, topic string, raw []byte,
 	return resp, nil
 }
 
-// resultErrors returns what became of each message, nil for an acknowledged one.
+// resultErrors converts a response into one error for each message, which is nil if the message was acknowledged.
 func resultErrors(topic string, resp batchResponse, messages int) ([]error, error) {
 	if len(resp.Results) != messages {
 		return nil, fmt.Errorf("publish to %s: %d answers to %d messages", topic, len(resp.Results), messages)
@@ -167,15 +171,15 @@ func resultErrors(topic string, resp batchResponse, messages int) ([]error, erro
 	return errs, nil
 }
 
-// responseMargin is what is left of the sender's patience for the answer to reach it.
+// responseMargin is the part of the sender's timeout that is reserved for the response to reach it.
 const responseMargin = 2 * time.Second
 
-// Receive hands over a batch that another node has carried here, and writes the answer.
+// Receive passes a batch from another node to the subscriber, and writes the response to reply.
 func (l *Local) Receive(ctx context.Context, subscriber string, batch []byte, reply *bytes.Buffer) error {
 	return l.ReceiveFrom(ctx, subscriber, func(string) bool { return true }, batch, reply)
 }
 
-// ReceiveFrom is Receive for a node that may tell only what some modules have announced.
+// ReceiveFrom is like Receive, but rejects the batch if it has an event of a module for which the sender may not publish.
 func (l *Local) ReceiveFrom(ctx context.Context, subscriber string, mayPublishFor func(module string) bool, batch []byte, reply *bytes.Buffer) error {
 	messages, err := decodeBatch(batch)
 	if err != nil {
@@ -187,7 +191,8 @@ func (l *Local) ReceiveFrom(ctx context.Context, subscriber string, mayPublishFo
 				"the sender's certificate does not name the module %s, whose event %s this is", module, m.Metadata[model.AttrType])
 		}
 	}
-	// Whoever sent the batch waits no longer than ctx lasts. What became of each message must be told before.
+	// The sender waits only until ctx ends. So stop waiting for the handlers a little earlier, and return the results that are known
+	// by then.
 	waitCtx, cancel := ctx, context.CancelFunc(func() {})
 	if deadline, ok := ctx.Deadline(); ok {
 		waitCtx, cancel = context.WithDeadline(ctx, deadline.Add(-min(responseMargin, time.Until(deadline)/4)))
@@ -233,7 +238,7 @@ func (l *Local) ReceiveFrom(ctx context.Context, subscriber string, mayPublishFo
 	return nil
 }
 
-// resultOf is how a failure crosses to the sender.
+// resultOf converts the error of a message into its wire format.
 func resultOf(failure error) messageResult {
 	result := messageResult{Verdict: string(model.VerdictOf(failure)), Reason: model.FirstLine(failure.Error(), model.MaxReasonLength)}
 	if v := model.Verdict(result.Verdict); v == model.VerdictJobRunning || v == model.VerdictJobQueued {
@@ -242,19 +247,19 @@ func resultOf(failure error) messageResult {
 	return result
 }
 
-// ErrFirstRelease is in the chain of a Carrier's error when the subscriber's node is of the first release, 0.1.
+// ErrFirstRelease is wrapped by a Transport's error if the subscriber's node runs the first release, 0.1.
 var ErrFirstRelease = errors.New("the subscriber's node is of the first release")
 
-// FirstTransport is a Carrier that reaches nodes of the first release too. They are upgraded one by one, beside others.
+// FirstTransport is the part of a Transport that reaches nodes of release 0.1, which run beside newer ones during a rolling upgrade.
 type FirstTransport interface {
 	CarryFirst(ctx context.Context, subscriber string, batch []byte, onResponse func(answer []byte) error) error
 }
 
-// legacySchema is the only schema whose events are given to nodes of the first release: of a higher one they would take what they
-// know and put zero values in the place of the rest.
+// legacySchema is the only schema whose events are sent to release 0.1. It would decode the known fields of a higher schema, and
+// silently use zero values for the others.
 const legacySchema = "1"
 
-// sendLegacyBatch hands messages over to a node of the first release, but for those that it would misread. They wait for its upgrade.
+// sendLegacyBatch sends messages to a node of release 0.1. Those that the node would misread are not sent, and wait for its upgrade.
 func sendLegacyBatch(topic string, messages []*message.Message, c FirstTransport) ([]error, error) {
 	errs := make([]error, len(messages))
 	sent, indexes := messages[:0:0], []int(nil)
@@ -283,7 +288,8 @@ func sendLegacyBatch(topic string, messages []*message.Message, c FirstTransport
 	return errs, err
 }
 
-// Since asks the subscriber's side, by a batch without messages. What crosses is for how long it has listened: clocks differ.
+// Since returns since when a subscriber has listened to each of its topics. For a subscriber on another node it sends an empty batch.
+// The response has durations rather than times, because the nodes' clocks differ.
 func (d *Direct) Since(ctx context.Context, subscriber string) (map[string]time.Time, error) {
 	since, err := d.local.Since(ctx, subscriber)
 	if d.transport == nil || !errors.Is(err, ErrNobody) {
@@ -295,7 +301,8 @@ func (d *Direct) Since(ctx context.Context, subscriber string) (map[string]time.
 	}
 	resp, err := roundTrip(ctx, subscriber, raw, d.transport.Carry)
 	if errors.Is(err, ErrFirstRelease) {
-		// It has the subscriber and cannot tell since when. As its release had it, no other has left it out.
+		// Release 0.1 cannot report the times. If the node has the subscriber, every node of that release knew it too, so no delivery
+		// is missing.
 		if raw, err = encodeLegacyBatch(nil); err == nil {
 			_, err = roundTrip(ctx, subscriber, raw, d.transport.CarryFirst)
 		}
@@ -307,7 +314,8 @@ func (d *Direct) Since(ctx context.Context, subscriber string) (map[string]time.
 	return since, err
 }
 
-// Ask brings the question to where the subscriber runs, in a batch without messages. Nodes of earlier releases answer nothing.
+// Ask sends a reconcile request to the subscriber, in a batch without messages. A node of an earlier release returns an empty
+// response.
 func (d *Direct) Ask(ctx context.Context, subscriber string, q model.ReconcileRequest) (model.ReconcileResponse, error) {
 	r, err := d.local.Ask(ctx, subscriber, q)
 	if d.transport == nil || !errors.Is(err, ErrNobody) {

@@ -13,44 +13,44 @@ import (
 	"holon/transport/events/internal/model"
 )
 
-// Local hands messages over inside this process: a watermill Publisher and Subscriber. Unlike watermill's own GoChannel it
-// never drops one: a Publish without a subscriber is an error, and one that returns nil was handled.
+// Local is a watermill Publisher and Subscriber within one process. Unlike watermill's GoChannel it never drops a message: Publish
+// fails if there is no subscriber, and returns nil only if all messages were handled.
 type Local struct {
 	mu            sync.RWMutex
 	subscriptions map[string]*subscription
-	// since is since when subscribers listen to their topics, as far as they have said.
+	// since has the time since which each subscriber has listened to each of its topics, if it has reported that.
 	since map[string]map[string]time.Time
-	// responders are those who answer questions for subscribers.
+	// responders execute the reconcile requests of each subscriber. They are pointers, so that a detach can recognize its own.
 	responders map[string]*model.RespondFunc
 	closed     bool
 }
 
-// subscription is a subscription to one topic.
+// subscription is the one subscription of a topic.
 type subscription struct {
 	messages chan *message.Message
-	// closed is closed when the subscription ends; sending guards messages against being closed under a sender.
+	// closed is closed when the subscription ends. Senders hold sending for reading, so that messages is not closed during a send.
 	closed    chan struct{}
 	closeOnce sync.Once
 	sending   sync.RWMutex
 }
 
-// ErrNobody is in the chain of the error of a Publish to a topic that nobody here subscribes to.
+// ErrNobody is wrapped by the error of a Publish to a subscriber that does not run in this process.
 var ErrNobody = errors.New("no subscriber in this process")
 
 var errClosed = errors.New("closed")
 
-// NewLocal returns a Pub/Sub without subscriptions.
+// NewLocal returns a Local without subscriptions.
 func NewLocal() *Local {
 	return &Local{subscriptions: make(map[string]*subscription), since: make(map[string]map[string]time.Time), responders: make(map[string]*model.RespondFunc)}
 }
 
-// Publish hands messages to the topic's subscriber and returns when each is settled, or its context has ended.
+// Publish passes messages to the subscriber that the topic names. It waits until each is acked or nacked, or its context has ended.
 func (l *Local) Publish(topic string, messages ...*message.Message) error {
 	sub := l.subscriptionOf(topic)
 	if sub == nil {
 		return fmt.Errorf("publish to %s: %w", topic, ErrNobody)
 	}
-	// Once a message is handed over, its context is the router's to change.
+	// Read the contexts first, because the router may replace a message's context as soon as it has the message.
 	deadlines := make([]<-chan struct{}, len(messages))
 	for i, m := range messages {
 		deadlines[i] = m.Context().Done()
@@ -78,7 +78,7 @@ func partialError(errs []error) error {
 	return &model.PartialError{Errs: errs}
 }
 
-// subscriptionOf returns the subscription to a topic, nil for none.
+// subscriptionOf returns the subscription of a topic, or nil.
 func (l *Local) subscriptionOf(topic string) *subscription {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -103,7 +103,7 @@ func awaitResult(topic string, m *message.Message, deadline <-chan struct{}) err
 	}
 }
 
-// send returns how many messages the subscriber took before it ended.
+// send passes messages to the subscriber until the subscription or a message's context ends. It returns how many it has passed.
 func (s *subscription) send(messages []*message.Message, deadlines []<-chan struct{}) int {
 	s.sending.RLock()
 	defer s.sending.RUnlock()
@@ -124,8 +124,8 @@ func (s *subscription) send(messages []*message.Message, deadlines []<-chan stru
 	return len(messages)
 }
 
-// Subscribe returns the topic's messages until ctx ends or Close. A topic has one subscription at a time: a subscriber
-// has one name, and a second one of that name would be somebody else's.
+// Subscribe returns the topic's messages until ctx ends or Close is called. A topic has only one subscription at a time, because it is
+// the name of exactly one subscriber.
 func (l *Local) Subscribe(ctx context.Context, topic string) (<-chan *message.Message, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -141,7 +141,7 @@ func (l *Local) Subscribe(ctx context.Context, topic string) (<-chan *message.Me
 	return sub.messages, nil
 }
 
-// unsubscribe closes a subscription.
+// unsubscribe removes a subscription and closes its channel.
 func (l *Local) unsubscribe(topic string, sub *subscription) {
 	l.mu.Lock()
 	if l.subscriptions[topic] == sub {
@@ -169,15 +169,15 @@ func (l *Local) Close() error {
 	return nil
 }
 
-// Listens notes since when a subscriber of this process listens to each of its topics.
+// Listens records since when a subscriber of this process has listened to each of its topics.
 func (l *Local) Listens(subscriber string, since map[string]time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.since[subscriber] = since
 }
 
-// Since returns since when a subscriber listens that has a subscription here, ErrNobody for others. One that has not said gets no
-// earlier events.
+// Since returns since when a subscriber of this process has listened to each of its topics, and ErrNobody for other subscribers. A
+// subscriber that has not reported the times gets no earlier events.
 func (l *Local) Since(_ context.Context, subscriber string) (map[string]time.Time, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -214,7 +214,7 @@ func (l *Local) attach(subscriber string, since map[string]time.Time, respond mo
 	}
 }
 
-// Ask answers for a subscriber that has a subscription here, ErrNobody for others.
+// Ask executes a reconcile request for a subscriber of this process, and returns ErrNobody for other subscribers.
 func (l *Local) Ask(ctx context.Context, subscriber string, req model.ReconcileRequest) (model.ReconcileResponse, error) {
 	l.mu.RLock()
 	respond, subscribed := l.responders[subscriber], l.subscriptions[subscriber] != nil

@@ -14,18 +14,19 @@ import (
 	"holon/transport/wire"
 )
 
-// What a subscriber's batches are called on their way between nodes; no method is named like that. Nodes of the first release
-// know the second name only, and read nothing but its form.
+// batchMethod and legacyBatchMethod return the rpc method that receives a subscriber's batches. No method of a contract can have such
+// a name. Release 0.1 knows only the legacy method and the legacy format.
 func batchMethod(subscriber string) string { return subscriber + "#batches" }
 
 func legacyBatchMethod(subscriber string) string { return subscriber + "#events" }
 
-// rpcTransport takes batches to other nodes on the same roads as calls.
+// rpcTransport sends batches to other nodes over the connections that calls use.
 type rpcTransport struct {
 	dispatcher *rpc.Dispatcher
-	// remote is nil on a node that knows no others.
+	// remote is nil on a node without a cluster.
 	remote *rpc.Remote
-	// affinity has the subscribers whose batches all go to one instance: two would roll back each other's transactions. The relay divides jobs.
+	// affinity has the routing key of each subscriber whose batches must all go to one instance, because two instances would roll back
+	// each other's transactions. Subscribers with jobs have none, because the relay divides their events.
 	affinity map[string]string
 }
 
@@ -33,7 +34,7 @@ func (t rpcTransport) Carry(ctx context.Context, subscriber string, batch []byte
 	return t.CarryTo(ctx, t.affinity[subscriber], subscriber, batch, onResponse)
 }
 
-// Instances leaves out those that drain or have failed.
+// Instances leaves out the instances that are draining or have recently failed.
 func (t rpcTransport) Instances(subscriber string) (ids []string) {
 	if t.remote == nil {
 		return nil
@@ -59,7 +60,8 @@ func (t rpcTransport) CarryFirst(ctx context.Context, subscriber string, batch [
 	return t.dispatcher.SendRaw(ctx, contract.Node, legacyBatchMethod(subscriber), batch, onResponse)
 }
 
-// NewTransport returns the Carrier of a node. remote is nil on a node that knows no others. Subscribers are those of every module of the binary.
+// NewTransport returns the transport of a node. remote is nil on a node without a cluster. subscribers are those of every module of
+// the program.
 func NewTransport(d *rpc.Dispatcher, remote *rpc.Remote, subscribers []contract.Subscriber) FullTransport {
 	c := rpcTransport{dispatcher: d, remote: remote, affinity: make(map[string]string)}
 	for _, s := range subscribers {
@@ -70,7 +72,8 @@ func NewTransport(d *rpc.Dispatcher, remote *rpc.Remote, subscribers []contract.
 	return c
 }
 
-// Register takes the batches that other nodes carry here for subscribers, while the dispatcher serves their module.
+// Register adds the rpc methods that receive batches for the subscribers. They work while the dispatcher serves the subscriber's
+// module.
 func (l *Local) Register(d *rpc.Dispatcher, subscribers []contract.Subscriber) error {
 	var errs []error
 	for _, s := range subscribers {

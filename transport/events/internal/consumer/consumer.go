@@ -1,3 +1,8 @@
+// Package consumer runs the handlers of a module's subscribers, so that each event has its effect once. It is holon's machinery.
+//
+// A [Consumer] runs a watermill router with one subscriberHandler (handler.go) for each subscriber. That decodes a message, finds the
+// topic's handler, and passes it to the effectWriter (writer.go), which commits the effects of concurrent events together with their
+// receipts. An event with a preparation or with middleware (middleware.go) first goes through the subscriber's jobRunner (job.go).
 package consumer
 
 import (
@@ -195,15 +200,16 @@ func (w *activeWork) wait(timeout time.Duration) bool {
 	return w.requests.Wait(ctx) == nil && w.jobs.Wait(ctx) == nil
 }
 
-// unclosedSource keeps the router from closing what it does not own when it closes.
+// unclosedSource keeps a closing router from closing the source, which other consumers share.
 type unclosedSource struct{ message.Subscriber }
 
 func (unclosedSource) Close() error { return nil }
 
-// routerLogger keeps little of watermill's log, at debug level: what matters of it, this package says itself and with more.
+// routerLogger logs watermill's errors and infos at debug level, and drops the rest. This package logs the important cases itself,
+// with more detail.
 type routerLogger struct{ log *slog.Logger }
 
-// Error is of handlers, whose refusals this package logs itself.
+// Error receives the errors of handlers, which subscriberHandler.handle has logged already.
 func (l routerLogger) Error(msg string, err error, f watermill.LogFields) {
 	l.Info(msg, f.Add(watermill.LogFields{"err": err}))
 }

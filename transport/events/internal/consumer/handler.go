@@ -135,8 +135,7 @@ func (h *subscriberHandler) consume(m *message.Message) error {
 	return err
 }
 
-// handle runs for every message. The error is for the router, which says no more than that there was one; why travels
-// on the message.
+// handle decodes a message and dispatches its event. It records the span, the duration and the log message.
 func (h *subscriberHandler) handle(m *message.Message) error {
 	started := time.Now()
 	ctx := m.Context()
@@ -159,10 +158,10 @@ func (h *subscriberHandler) handle(m *message.Message) error {
 	if err != nil {
 		level := slog.LevelWarn
 		if v := classify(err); v == model.VerdictPostponed || v == model.VerdictNeedsUpgrade {
-			level = slog.LevelDebug // it comes again and again, and the backlog's age tells
+			level = slog.LevelDebug // this repeats often, and the age of the backlog shows it
 		}
 		if _, later := errors.AsType[*needsUpgradeError](err); later && h.upgradeWarning.Failed(err) {
-			level = slog.LevelWarn // somebody has to upgrade this node
+			level = slog.LevelWarn // an operator has to upgrade this node
 		}
 		h.cfg.Log.Log(ctx, level, "subscriber returned an error", append(logAttrs(h.subscriber.Name, e), "took", duration, "err", err)...)
 		return err
@@ -173,7 +172,7 @@ func (h *subscriberHandler) handle(m *message.Message) error {
 	return nil
 }
 
-// logAttrs are what the log lines of a handler say of the event; the trace comes with the context.
+// logAttrs returns the log attributes that describe an event. The trace comes from the context.
 func logAttrs(subscriber string, e *model.Event) []any {
 	out := []any{"subscriber", subscriber, "topic", e.Topic, "event", e.ID, "key", e.Key, "version", e.Version}
 	if e.Cause != "" {
@@ -182,7 +181,8 @@ func logAttrs(subscriber string, e *model.Event) []any {
 	return out
 }
 
-// dispatch runs the handler in one transaction with the receipt. A handler's panic is its own refusal.
+// dispatch runs the handler of the event's topic, in one transaction with the receipt. A panic of the handler counts as a failed
+// attempt.
 func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay string, attrs message.Metadata) (ran bool, err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -196,7 +196,7 @@ func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay
 	r := model.Receipt{Subscriber: h.subscriber.Name, Event: e.ID, Replay: replay}
 	switch {
 	case h.forget == nil:
-		r.Timer = e.Timer // a subscriber that forgets loses the timer's first effect after a restore, and needs the second
+		r.Timer = e.Timer // not for a subscriber that forgets: a restore undoes the timer's first effect, so it needs the second
 	case !strings.HasPrefix(replay, reconcile.CurrentStatePrefix):
 		r.Key = e.Key
 	}
@@ -209,15 +209,15 @@ func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay
 		func(ctx context.Context) error { return handler.Handle(ctx, e) })
 }
 
-// needsUpgradeError says that an event is of a later release than its subscriber's node. It waits until that node is upgraded, as it
-// would for a module that is away: parked it would be forgotten, and handled it would be half understood.
+// needsUpgradeError means that an event is of a later release than the subscriber's node. The event waits until that node is upgraded.
+// If it were parked it might be forgotten, and if it were handled it would be only partly understood.
 //
-// So a subscriber keeps a handler for each topic of which events may still be open, or an operator drops those.
+// So a subscriber must keep the handler of each topic that may still have open deliveries, or an operator must drop them.
 type needsUpgradeError struct {
 	subscriber, topic string
-	// schema is the event's, knows the subscriber's, 0 where it does not know the topic.
+	// schema is the event's schema, and knownSchema the subscriber's. knownSchema is 0 if the subscriber does not know the topic.
 	schema, knownSchema int
-	// publisherRelease and ours are the releases, "" where one is not known.
+	// A release is empty if it is unknown.
 	publisherRelease, subscriberRelease string
 }
 
@@ -230,7 +230,7 @@ func (e *needsUpgradeError) Error() string {
 		e.topic, e.schema, model.ReleaseSuffix(e.publisherRelease), e.subscriber, model.ReleaseSuffix(e.subscriberRelease), knows)
 }
 
-// As lets status.From see what it means to the relay: not now.
+// As lets status.From convert the error to Unavailable.
 func (e *needsUpgradeError) As(target any) bool {
 	s, ok := target.(**status.Error)
 	if ok {
@@ -239,7 +239,7 @@ func (e *needsUpgradeError) As(target any) bool {
 	return ok
 }
 
-// handlerFor returns the handler of an event, or a *needsUpgradeError when this release cannot know what it means.
+// handlerFor returns the handler of an event, or a *needsUpgradeError if this release does not know its topic or schema.
 func (h *subscriberHandler) handlerFor(e *model.Event, release string) (Handler, error) {
 	handler, ok := h.byTopic[e.Topic]
 	if ok && e.Schema <= handler.Topic.Schema {
@@ -253,8 +253,8 @@ func (h *subscriberHandler) handlerFor(e *model.Event, release string) (Handler,
 
 const tracerName = "holon/transport/events"
 
-// startSpan opens the span of an event's handling, below the request that announced the event. Without a provider nobody
-// pays.
+// startSpan starts the span of an event's handling, as a child of the request that published the event. It costs nothing if tracing is
+// off.
 func (h *subscriberHandler) startSpan(ctx context.Context, e *model.Event) (context.Context, trace.Span) {
 	if h.tracer == nil {
 		return ctx, noop.Span{}
@@ -269,7 +269,7 @@ func (h *subscriberHandler) startSpan(ctx context.Context, e *model.Event) (cont
 			attribute.String("holon.key", e.Key)))
 }
 
-// endSpan says what came of it; ran is false when the event had been handled before.
+// endSpan records the result and ends the span. ran is false if the event had been handled before.
 func endSpan(span trace.Span, ran bool, err error) {
 	if span.IsRecording() {
 		if err != nil {
@@ -281,7 +281,7 @@ func endSpan(span trace.Span, ran bool, err error) {
 	span.End()
 }
 
-// classify finds what an error of a handler means.
+// classify returns the verdict for a handler's error.
 func classify(err error) model.Verdict {
 	if errors.Is(err, model.ErrPermanent) {
 		return model.VerdictPermanent
@@ -303,20 +303,20 @@ func classify(err error) model.Verdict {
 	}
 }
 
-// validateLimits refuses limits that a subscriber cannot have meant.
+// validateLimits rejects a Timeout or a Concurrency that is probably a mistake.
 func validateLimits(s contract.Subscriber) error {
 	switch {
 	case s.Timeout != 0 && s.Timeout < time.Millisecond:
 		return fmt.Errorf("subscriber %q has the Timeout %s: give it a unit, as in 5 * time.Minute, or leave it out", s.Name, s.Timeout)
 	case s.Concurrency < 0 || s.Concurrency > model.MaxConcurrency:
 		return fmt.Errorf("subscriber %q has the Concurrency %d: use 1 to %d, or leave it out", s.Name, s.Concurrency, model.MaxConcurrency)
-	case s.Forgets && model.ConcurrencyOf(s) > 0: // a correction after a restore would wait for its jobs, or be undone by them
+	case s.Forgets && model.ConcurrencyOf(s) > 0: // a correction after a restore would have to wait for the jobs, or they would undo it
 		return fmt.Errorf("subscriber %q declares Forgets and a Timeout or Concurrency: give the long work a subscriber of its own", s.Name)
 	}
 	return nil
 }
 
-// validateForget refuses a subscriber that is not as it declares, or could not tell whose keys it forgets.
+// validateForget checks that a subscriber has a Forget handler exactly if it declares one, and that it can be corrected.
 func validateForget(s contract.Subscriber, hasForget bool) error {
 	switch {
 	case s.Forgets && !hasForget:

@@ -18,29 +18,35 @@ import (
 )
 
 const (
-	// A job is claimed for claimDuration, again after each claimRenewInterval. So that of a node that has died begins elsewhere within claimDuration.
+	// A claim on a job lasts claimDuration, and is renewed every claimRenewInterval. So another node can take over the job of a dead
+	// node within claimDuration.
 	claimDuration      = 30 * time.Second
 	claimRenewInterval = 10 * time.Second
-	// maxJobWait is how long a hand-over waits for a job that is declared to take long. A node that stops waits for the hand-over, and
-	// so do other keys if it is a probe.
+	// maxJobWait is how long a delivery waits for the job of a subscriber that declares limits. It is short because a stopping node
+	// waits for the delivery, and so do other keys if the delivery is a probe.
 	maxJobWait = 3 * time.Second
-	// abandonCheckInterval is how often a job that waits for its turn checks that it is still asked for. If not, it has gone to another instance, or was
-	// dropped.
+	// abandonCheckInterval is how often a queued job checks that the relay still polls it. If not, the job has moved to another
+	// instance or was dropped.
 	abandonCheckInterval = 2 * model.JobPollInterval
-	// jobErrorRetention is how long the error of a job waits for a hand-over to take it to the relay.
+	// jobErrorRetention is how long the error of a job is kept for the relay's next poll.
 	jobErrorRetention = time.Minute
 )
 
-// errJobRunning says that the event's job is at work, here or on another node.
+// errJobRunning means that the event's job is still running, here or on another node.
 var errJobRunning = errors.New("the subscriber is still working on the event")
 
-// errJobQueued is errJobRunning for a job that waits for its turn.
+// errJobQueued is errJobRunning for a job that still waits for a slot.
 var errJobQueued = fmt.Errorf("%w: it waits for its turn", errJobRunning)
 
-// errStopping is what becomes of a job that its node's stop has ended. It does not count as an attempt.
+// errStopping is the error of work that the consumer's stop has refused or canceled. It does not count as an attempt.
 var errStopping = status.New(status.Unavailable, "", "the subscriber's node is stopping")
 
-// jobRunner are those of one subscriber in this process.
+// jobRunner runs the jobs of one subscriber in this process.
+//
+// An event with a preparation or with middleware is handled by a job, in a goroutine that does not depend on the delivery that started
+// it. A delivery waits for the job as long as it may, and then responds that the job is still running. The next delivery of the event
+// waits for the same job. So a job may take longer than a call between nodes, survives the publishing node, and never runs twice at
+// once.
 type jobRunner struct {
 	cfg        *Config
 	subscriber contract.Subscriber
@@ -52,7 +58,7 @@ type jobRunner struct {
 	claimHolder string
 	// prepareTimeout is how long a preparation may take.
 	prepareTimeout time.Duration
-	// slots has an element for each job at work. It is nil where the subscriber declares no limits.
+	// slots has an element for each running job. It is nil if the subscriber declares no limits.
 	slots chan struct{}
 
 	mu        sync.Mutex
@@ -61,13 +67,13 @@ type jobRunner struct {
 
 // job is the handling of one event.
 type job struct {
-	// prepareCtx is the context of the preparation while that runs.
+	// prepareCtx is the context of the preparation while that runs, and nil otherwise.
 	prepareCtx atomic.Pointer[context.Context]
-	// waiters counts the hand-overs that wait for it.
+	// waiters counts the deliveries that wait for the job.
 	waiters atomic.Int32
-	// polled is set when a hand-over stops waiting for it, begun when it has a place.
+	// polled is set whenever a delivery stops waiting for the job. started is set when the job has a slot.
 	polled, started atomic.Bool
-	// done is closed when ran and err are set.
+	// done is closed after ran and err are set.
 	done chan struct{}
 	ran  bool
 	err  error
@@ -84,7 +90,8 @@ func newJobRunner(cfg *Config, s contract.Subscriber, work *activeWork, writer *
 	return jr
 }
 
-// await waits for the event's job, and begins it unless it is there. ctx is the hand-over's.
+// await starts the event's job unless it exists, and waits for it. ctx is the context of the delivery. With noWait, await starts no
+// job that would have to wait for a slot.
 func (jr *jobRunner) await(ctx context.Context, r model.Receipt, e *model.Event, handler Handler, noWait bool) (ran bool, err error) {
 	jr.mu.Lock()
 	j := jr.byReceipt[r]
@@ -102,7 +109,7 @@ func (jr *jobRunner) await(ctx context.Context, r model.Receipt, e *model.Event,
 	jr.mu.Unlock()
 	defer j.waiters.Add(-1)
 	defer j.polled.Store(true)
-	if deadline, ok := ctx.Deadline(); ok { // the answer needs time to get there
+	if deadline, ok := ctx.Deadline(); ok { // leave time for the response to reach the relay
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-min(time.Second, time.Until(deadline)/4)))
 		defer cancel()
@@ -130,6 +137,7 @@ func (jr *jobRunner) await(ctx context.Context, r model.Receipt, e *model.Event,
 	return false, errJobRunning
 }
 
+// timeoutText describes the preparation's timeout for an error message.
 func (jr *jobRunner) timeoutText() string {
 	if jr.subscriber.Timeout > 0 {
 		return fmt.Sprintf("takes longer than the subscriber's Timeout of %s", jr.prepareTimeout)
@@ -145,7 +153,7 @@ func (jr *jobRunner) remove(r model.Receipt, j *job) {
 	}
 }
 
-// run is the job's goroutine.
+// run is the goroutine of a job. It acquires a slot and a claim if the subscriber declares limits, and then processes the event.
 func (jr *jobRunner) run(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler) {
 	defer jr.work.jobs.End()
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -179,25 +187,26 @@ func (jr *jobRunner) run(ctx context.Context, j *job, r model.Receipt, e *model.
 	j.ran, j.err = jr.process(ctx, j, r, e, handler, handled)
 }
 
-// slotsFull reports whether a new job would have to wait for its turn.
+// slotsFull reports whether a new job would have to wait for a slot.
 func (jr *jobRunner) slotsFull() bool { return jr.slots != nil && len(jr.slots) == cap(jr.slots) }
 
-// finishedMeanwhile looks for the receipt of a job that would have to wait. One that ended between two hand-overs must not queue again to say so.
+// finishedMeanwhile checks for the receipt of a job that would have to wait for a slot. A job that has finished between two polls must
+// not queue again only to report that.
 func (jr *jobRunner) finishedMeanwhile(ctx context.Context, r model.Receipt) bool {
 	if !jr.slotsFull() {
 		return false
 	}
 	has, err := jr.cfg.Inbox.Has(ctx, r)
-	return has && err == nil // work asks again, and reports the error
+	return has && err == nil // after an error, process checks again and returns it
 }
 
-// acquireSlot waits for the job's turn, as long as hand-overs ask for the job.
+// acquireSlot waits for a free slot, as long as the relay keeps polling the job.
 func (jr *jobRunner) acquireSlot(ctx context.Context, j *job) error {
 	waiting, abandon := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
 	defer abandon()
-	watcher.Go(func() { // beside the send, which would go to the end of the queue each time that it began again
+	watcher.Go(func() { // a separate goroutine, because a send that is restarted loses its place in the channel's queue
 		for tick := time.Tick(abandonCheckInterval); ; {
 			select {
 			case <-waiting.Done():
@@ -221,8 +230,8 @@ func (jr *jobRunner) acquireSlot(ctx context.Context, j *job) error {
 	}
 }
 
-// claim keeps other nodes from the job until release is called. If another node takes it all the same, because the server could not be
-// reached for too long, lost is called.
+// claim keeps other nodes from running the job until release is called. If the database is unreachable for too long, another node may
+// take the claim over, and onLost is called.
 func (jr *jobRunner) claim(ctx context.Context, j *job, r model.Receipt, onLost context.CancelCauseFunc) (release func(), err error) {
 	holder := jr.claimHolder
 	if claimed, err := jr.cfg.Inbox.Claim(ctx, r, holder, claimDuration); err != nil {
@@ -244,15 +253,15 @@ func (jr *jobRunner) claim(ctx context.Context, j *job, r model.Receipt, onLost 
 		stop()
 		renewer.Wait()
 		if j.err != nil && classify(j.err) == model.VerdictRejected && j.waiters.Load() == 0 {
-			return // the relay should hear of the failure before another node begins again
+			return // keep the claim, so that the relay gets the error before another node starts the job again
 		}
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		_, _ = jr.cfg.Inbox.Claim(ctx, r, holder, 0) // or it runs out
+		_, _ = jr.cfg.Inbox.Claim(ctx, r, holder, 0) // releases the claim; after an error it expires
 	}, nil
 }
 
-// process prepares the event, unless it has been handled, and writes its effect.
+// process prepares the event and writes its effect, unless the inbox has its receipt.
 func (jr *jobRunner) process(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler, handled bool) (ran bool, err error) {
 	if !handled {
 		if handled, err = jr.cfg.Inbox.Has(ctx, r); err != nil {
@@ -265,14 +274,15 @@ func (jr *jobRunner) process(ctx context.Context, j *job, r model.Receipt, e *mo
 	return jr.attempt(ctx, j, r, e, handler, handled)
 }
 
-// attempt is one try at preparation and effect. A middleware may ask for several.
+// attempt runs the preparation and the effect once. A middleware may call it several times.
 func (jr *jobRunner) attempt(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler, handled bool) (ran bool, err error) {
 	if !handled && handler.Prepare != nil {
 		if err := jr.prepare(ctx, j, e, handler); err != nil {
 			return false, err
 		}
 	}
-	// Work that has ended well counts, however late. Long work is not done again because the store is away for a moment.
+	// A successful preparation counts even if it was late. If the store is briefly unavailable, retry only the write, so that long
+	// work is not repeated.
 	for until := time.Now().Add(jr.prepareTimeout); ; {
 		var handlerErr error
 		ran, err = jr.writeEffect(ctx, r, func(ctx context.Context) error {
@@ -290,13 +300,14 @@ func (jr *jobRunner) attempt(ctx context.Context, j *job, r model.Receipt, e *mo
 	}
 }
 
+// writeEffect commits an effect with its receipt. It has its own timeout, and is not canceled with the job.
 func (jr *jobRunner) writeEffect(ctx context.Context, r model.Receipt, run func(context.Context) error) (bool, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), jr.cfg.Settings.Timeout)
 	defer cancel()
 	return jr.writer.runOnce(ctx, r, run)
 }
 
-// prepare runs the preparation within its limit.
+// prepare runs the preparation with its timeout.
 func (jr *jobRunner) prepare(ctx context.Context, j *job, e *model.Event, handler Handler) error {
 	limited, cancel := context.WithTimeout(ctx, jr.prepareTimeout)
 	defer cancel()
@@ -308,7 +319,7 @@ func (jr *jobRunner) prepare(ctx context.Context, j *job, e *model.Event, handle
 	case err != nil && ctx.Err() != nil:
 		return context.Cause(ctx)
 	case err != nil && limited.Err() != nil:
-		return fmt.Errorf("prepare: %s: %s", jr.timeoutText(), err.Error()) // not wrapped: it counts as an attempt, whatever its code
+		return fmt.Errorf("prepare: %s: %s", jr.timeoutText(), err.Error()) // not wrapped, so that it counts as an attempt whatever its code
 	case err != nil:
 		return fmt.Errorf("prepare: %w", err)
 	case errors.Is(limited.Err(), context.DeadlineExceeded):
@@ -318,5 +329,5 @@ func (jr *jobRunner) prepare(ctx context.Context, j *job, e *model.Event, handle
 	return nil
 }
 
-// errReceiptLost is the error of an event whose receipt was there a moment ago, as before a restore.
+// errReceiptLost is the error of an event whose receipt has disappeared since it was checked, as after a restore.
 var errReceiptLost = status.New(status.Unavailable, "", "the event was handled, and its receipt is gone")

@@ -17,11 +17,11 @@ import (
 	"holon/transport/status"
 )
 
-// Middleware runs outside the transaction. Each call of the innermost handler is a whole attempt, with its own transaction and receipt. So
-// a middleware may wait, repeat or skip, and the event still has at most one effect. Every event of a subscriber with middleware is a
-// job: a hand-over that times out while a middleware waits must not start the middleware again.
+// Middleware runs outside the transaction. Each call of the innermost handler is a whole attempt, with its own transaction and
+// receipt. So a middleware may wait, repeat or skip, and the event still has at most one effect. Every event of a subscriber with
+// middleware is a job, because a delivery that times out while a middleware waits must not start the middleware again.
 
-// buildChain builds a subscriber's middleware once. The first is the outermost. It returns nil for none.
+// buildChain wraps the innermost handler in the middleware, of which the first is the outermost. It returns nil if there is none.
 func buildChain(middleware []message.HandlerMiddleware) message.HandlerFunc {
 	if len(middleware) == 0 {
 		return nil
@@ -41,19 +41,20 @@ func buildChain(middleware []message.HandlerMiddleware) message.HandlerFunc {
 
 type middlewareCallKey struct{}
 
-// middlewareCall is one event on its way through middleware.
+// middlewareCall is the state of one event on its way through the middleware.
 type middlewareCall struct {
 	event   *model.Event
 	handler Handler
 	// runAttempt prepares the event and writes its effect.
 	runAttempt func(context.Context, *model.Event, Handler) (ran bool, err error)
-	// jobCtx is the context that the middleware was given.
+	// jobCtx is the context that the outermost middleware received.
 	jobCtx context.Context
 
-	// mu has attempts run one after the other.
+	// mu serializes the attempts, and guards the fields below except repeat.
 	mu             sync.Mutex
 	committed, ran bool
-	// returned is set when the middleware has returned. A later attempt could take effect after the next event of the key.
+	// returned is true once the middleware has returned. Later attempts are refused, because they could take effect after the key's
+	// next event.
 	returned bool
 	// lastErr is the error of the last attempt.
 	lastErr error
@@ -61,7 +62,7 @@ type middlewareCall struct {
 	repeat atomic.Bool
 }
 
-// runWithMiddleware handles an event that has no receipt yet.
+// runWithMiddleware passes an event without a receipt through the middleware, and decides what the result means.
 func (jr *jobRunner) runWithMiddleware(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler) (ran bool, err error) {
 	w := &middlewareCall{event: e, handler: handler, jobCtx: ctx}
 	w.runAttempt = func(ctx context.Context, e *model.Event, h Handler) (bool, error) {
@@ -72,7 +73,7 @@ func (jr *jobRunner) runWithMiddleware(ctx context.Context, j *job, r model.Rece
 		}
 		return jr.attempt(ctx, j, r, e, h, false)
 	}
-	m := model.ToMessage(e, r.Replay) // a copy: Ack must not reach the relay before the commit
+	m := model.ToMessage(e, r.Replay) // a new message, because a middleware's Ack must not reach the relay before the commit
 	m.Payload = bytes.Clone(m.Payload)
 	m.SetContext(context.WithValue(ctx, middlewareCallKey{}, w))
 	err = runChain(jr.middleware, m)
@@ -89,17 +90,17 @@ func (jr *jobRunner) runWithMiddleware(ctx context.Context, j *job, r model.Rece
 	case ctx.Err() != nil:
 		return false, context.Cause(ctx)
 	case w.lastErr != nil && classify(w.lastErr) == model.VerdictPostponed:
-		return false, w.lastErr // a full disk or a module that is away must not cost the event, whatever the middleware has made of it
+		return false, w.lastErr // a full disk or an unavailable module must not cost an attempt, whatever the middleware has returned
 	case err != nil && w.lastErr == nil && slices.Contains(breakerErrors, err.Error()):
 		return false, status.New(status.Unavailable, "circuit_open", "a circuit breaker holds the event back").WithCause(err)
 	case err != nil:
 		return false, err
 	}
-	// The middleware has dropped the event. Without a receipt it would come again after the next start.
+	// The middleware has skipped the event. Write a receipt, or the event would be handled again after the next start.
 	return jr.writeEffect(ctx, r, func(context.Context) error { return nil })
 }
 
-// runChain returns the error of the middleware. A panic is one too.
+// runChain runs the middleware and returns its error. It converts a panic into an error.
 func runChain(middleware message.HandlerFunc, m *message.Message) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -110,10 +111,12 @@ func runChain(middleware message.HandlerFunc, m *message.Message) (err error) {
 	return cmp.Or(err, unsupportedUseError(m, produced))
 }
 
-// breakerErrors are the errors of watermill's CircuitBreaker, by their text, so that programs without one do not link gobreaker.
+// breakerErrors are the error texts of watermill's CircuitBreaker. They are compared as text, so that programs without one do not link
+// gobreaker.
 var breakerErrors = []string{"circuit breaker is open", "too many requests"}
 
-// unsupportedUseError returns an error for what a middleware has asked of watermill's router by other means than an error.
+// unsupportedUseError returns an error if a middleware has produced messages or called Nack, which only watermill's own router
+// supports.
 func unsupportedUseError(m *message.Message, produced []*message.Message) error {
 	if len(produced) > 0 {
 		return fmt.Errorf("a middleware returned %d messages, which holon does not publish: publish them in the middleware, or announce events in the handler",
@@ -127,7 +130,7 @@ func unsupportedUseError(m *message.Message, produced []*message.Message) error 
 	}
 }
 
-// attempt is the innermost handler.
+// attempt is the innermost handler. It runs the preparation and the effect once, unless an earlier attempt has committed.
 func (w *middlewareCall) attempt(m *message.Message) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -143,8 +146,8 @@ func (w *middlewareCall) attempt(m *message.Message) error {
 	e := *w.event
 	e.Data = m.Payload
 	var handlerErr error
-	// slow says that a middleware ended the context while the event's own code ran, and that no more than half of the attempt's time
-	// went to waiting for the store.
+	// slow is true if the event is to blame for a middleware's timeout: the context ended while the event's own code ran, and at most
+	// half of the attempt's time went to waiting for the store.
 	var slow bool
 	began := time.Now()
 	queuedAt := began
@@ -183,11 +186,11 @@ func (w *middlewareCall) attempt(m *message.Message) error {
 	return w.lastErr
 }
 
-// errStoreWait does not count as an attempt: another event or write has used up the time.
+// errStoreWait does not count as an attempt, because another event or write has used up the time.
 var errStoreWait = status.New(status.Unavailable, "", "the store did not come to the event within the time limit of a middleware")
 
-// runWithCancel runs a handler in its transaction, and ends its context when a middleware ends the message's. A transaction's context does not
-// inherit that, because the events of a batch share the transaction.
+// runWithCancel runs a handler in its transaction, and cancels it when a middleware cancels the message's context. The transaction's
+// context does not inherit that cancellation, because the events of a batch share the transaction.
 func runWithCancel(msg, tx context.Context, canceled func() bool, handle func(context.Context) error) error {
 	tx, cancel := context.WithCancelCause(tx)
 	defer context.AfterFunc(msg, func() {
@@ -198,7 +201,7 @@ func runWithCancel(msg, tx context.Context, canceled func() bool, handle func(co
 	return handle(tx)
 }
 
-// middlewareCancelError counts as an attempt, which context.Canceled would not.
+// middlewareCancelError returns an error that counts as an attempt, which context.Canceled would not.
 func middlewareCancelError(ctx context.Context) error {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return fmt.Errorf("the time limit of a middleware has passed: %w", ctx.Err())
@@ -206,7 +209,8 @@ func middlewareCancelError(ctx context.Context) error {
 	return errors.New("a middleware has canceled the message's context")
 }
 
-// causedError leads errors.Cause of github.com/pkg/errors, which watermill's IgnoreErrors uses, to the handler's own error.
+// causedError makes errors.Cause of github.com/pkg/errors return the handler's own error. watermill's IgnoreErrors relies on that
+// function.
 type causedError struct {
 	error
 
@@ -217,8 +221,7 @@ func (e *causedError) Unwrap() error { return e.error }
 
 func (e *causedError) Cause() error { return e.cause }
 
-// Repeat is a middleware for tests. It runs an event's preparation and handler, rolls the transaction back, and runs both again, as after a
-// crash just before the commit. A correct subscriber has the same effect as without it. Other middleware sees one attempt.
+// Repeat is the middleware events.Repeat.
 func Repeat(next message.HandlerFunc) message.HandlerFunc {
 	return func(m *message.Message) ([]*message.Message, error) {
 		if w, ok := m.Context().Value(middlewareCallKey{}).(*middlewareCall); ok {
@@ -230,7 +233,8 @@ func Repeat(next message.HandlerFunc) message.HandlerFunc {
 
 var errRolledBack = errors.New("rolled back by events.Repeat")
 
-// attemptAndRollBack is an attempt whose commit is lost. It joins no batch, which would be rolled back with it.
+// attemptAndRollBack runs an attempt and rolls it back, as if its commit were lost. It runs outside any batch, whose other effects
+// would be rolled back too.
 func (jr *jobRunner) attemptAndRollBack(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler) error {
 	if handler.Prepare != nil {
 		if err := jr.prepare(ctx, j, e, handler); err != nil {

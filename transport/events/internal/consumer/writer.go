@@ -15,37 +15,39 @@ import (
 	"holon/transport/status"
 )
 
-// errRunAlone tells an effect that the batch it was in is undone, and that it is to be tried by itself.
+// errRunAlone means that an effect's batch was rolled back, and that the effect must run again alone.
 var errRunAlone = errors.New("undone with its neighbours")
 
-// errContended ends a batch that the server has rolled back again and again. A long transaction loses to short ones that change the
-// same rows, however often it is tried. So the effects of the batch wait again, for smaller batches.
+// errContended aborts a batch that PostgreSQL has rolled back repeatedly. A long transaction loses to short ones that change the same
+// rows, however often it is retried. So the batch's effects are queued again, for smaller batches.
 var errContended = errors.New("the batch conflicts with other transactions")
 
-// effectWriter has the effects of events that are handled at the same time written together. A turn with the store and a way
-// back from it for each would cost more than most effects do. Handlers may run again by nature, so a batch in which one
-// fails is undone and each is tried alone.
+// effectWriter commits the effects of concurrently handled events in shared transactions. A transaction and a savepoint for each would
+// cost more than most effects do. Handlers must tolerate running again anyway, so if one effect fails, its batch is rolled back and
+// each effect runs alone.
+//
+// The writer has no goroutine of its own. The goroutine of one waiting effect becomes the leader, and writes the batch.
 type effectWriter struct {
 	inbox    model.Inbox
 	watchdog watchdog
 
 	mu      sync.Mutex
 	waiting []*pendingEffect
-	// batchesInFlight is how many batches are under way.
+	// batchesInFlight counts the batches that have a leader. mu guards it, waiting and sizer.
 	batchesInFlight int
 	sizer           batchSizer
 }
 
-// pendingEffect is an effect that waits for its outcome, or for the word to write what waits.
+// pendingEffect is an effect that waits for its result, or to become the leader of a batch.
 type pendingEffect struct {
 	effect model.Effect
-	// handlerErr is what the handler itself returned, and overran says that it passed its time limit.
+	// handlerErr is the handler's own result, and timedOut is true if the handler exceeded its timeout.
 	handlerErr error
 	timedOut   bool
-	// runs is how often the handler has run in its batch, and took how long the last time.
+	// runs counts how often the handler has run in its batch, and lastDuration is how long the last run took.
 	runs         int
 	lastDuration time.Duration
-	// inDivisibleBatch is set while the turn is in a batch that could be smaller.
+	// inDivisibleBatch is true while the effect is in a batch that could be made smaller.
 	inDivisibleBatch bool
 	becomeLeader     chan struct{}
 	done             chan error
@@ -58,7 +60,7 @@ func newEffectWriter(cfg *Config) *effectWriter {
 	}
 }
 
-// runOnce runs an effect unless it has happened before, and reports whether it ran.
+// runOnce runs an effect unless its receipt exists, and reports whether it ran.
 func (w *effectWriter) runOnce(ctx context.Context, r model.Receipt, handle func(context.Context) error) (bool, error) {
 	p := &pendingEffect{becomeLeader: make(chan struct{}, 1), done: make(chan error, 1)}
 	p.effect = model.Effect{Receipt: r, Context: ctx, Run: func(ctx context.Context) error {
@@ -73,7 +75,7 @@ func (w *effectWriter) runOnce(ctx context.Context, r model.Receipt, handle func
 	err := errRunAlone
 	if _, stuck := w.watchdog.anyStuck(); !stuck {
 		err = w.runInBatch(ctx, p)
-	} else if err := w.watchdog.stuckError(r); err != nil { // others do not queue behind it: a server has further connections
+	} else if err := w.watchdog.stuckError(r); err != nil { // other effects bypass the queue of a stuck handler, because PostgreSQL has more connections
 		return false, err
 	}
 	if errors.Is(err, errRunAlone) && (!p.timedOut || p.handlerErr == nil) {
@@ -85,7 +87,7 @@ func (w *effectWriter) runOnce(ctx context.Context, r model.Receipt, handle func
 	return p.effect.Ran, err
 }
 
-// runInBatch runs an effect with those that wait at the same time.
+// runInBatch queues an effect for the next batch, and waits for its result. The caller may become that batch's leader.
 func (w *effectWriter) runInBatch(ctx context.Context, p *pendingEffect) error {
 	w.mu.Lock()
 	w.waiting = append(w.waiting, p)
@@ -105,7 +107,7 @@ func (w *effectWriter) runInBatch(ctx context.Context, p *pendingEffect) error {
 	}
 }
 
-// runAlone runs an effect by itself.
+// runAlone runs an effect in a transaction of its own.
 func (w *effectWriter) runAlone(ctx context.Context, p *pendingEffect) (err error) {
 	begun := false
 	p.effect.Ran, err = w.inbox.Once(ctx, p.effect.Receipt, func(ctx context.Context) error {
@@ -118,7 +120,7 @@ func (w *effectWriter) runAlone(ctx context.Context, p *pendingEffect) (err erro
 	return err
 }
 
-// waitTimeoutError is the error of an event that nobody has looked at in its time: it was not refused.
+// waitTimeoutError is the error of an event whose handler has not started in time. It does not count as an attempt.
 func (w *effectWriter) waitTimeoutError(ctx context.Context) error {
 	if r, stuck := w.watchdog.anyStuck(); stuck {
 		return status.New(status.Unavailable, "", "the store waits for the handler of %s on event %s", r.Subscriber, r.Event)
@@ -126,7 +128,7 @@ func (w *effectWriter) waitTimeoutError(ctx context.Context) error {
 	return status.New(status.Unavailable, "", "the store did not come to the event in time").WithCause(ctx.Err())
 }
 
-// writeBatch writes the leader's effect with those that wait, and hands the lead to the first that has come meanwhile.
+// writeBatch commits the leader's effect together with waiting ones, and then appoints the next leader.
 func (w *effectWriter) writeBatch(ctx context.Context, leader *pendingEffect) {
 	batch := w.collectBatch(leader)
 	n := len(batch)
@@ -136,14 +138,14 @@ func (w *effectWriter) writeBatch(ctx context.Context, leader *pendingEffect) {
 	}
 	err := errRunAlone
 	defer func() { w.finishBatch(batch, err) }()
-	// The others are not bound by the patience of the one that leads.
+	// The leader's timeout must not cancel the other effects.
 	err = w.inbox.OnceEach(context.WithoutCancel(ctx), effects)
 	if err != nil && n > 1 && !errors.Is(err, errContended) && !isStoreFailure(err, batch) {
 		err = errRunAlone
 	}
 }
 
-// finishBatch gives the turns of a batch their outcome, or puts a contended batch back at the head of the queue.
+// finishBatch passes the result to each effect of a batch, or puts a contended batch back at the head of the queue.
 func (w *effectWriter) finishBatch(batch []*pendingEffect, err error) {
 	w.mu.Lock()
 	w.batchesInFlight--
@@ -160,8 +162,8 @@ func (w *effectWriter) finishBatch(batch []*pendingEffect, err error) {
 	}
 }
 
-// collectBatch returns a batch. It lets those come that are on their way, as long as some do: events are handed over many at a time, and the first of
-// them would have a transaction to itself. It waits for none.
+// collectBatch returns the leader and as many waiting effects as fit. It yields the processor as long as more effects keep arriving,
+// but never sleeps. Events are delivered many at a time, and otherwise the first of them would get a transaction to itself.
 func (w *effectWriter) collectBatch(leader *pendingEffect) []*pendingEffect {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -177,20 +179,20 @@ func (w *effectWriter) collectBatch(leader *pendingEffect) []*pendingEffect {
 	return batch
 }
 
-// isStoreFailure reports whether a batch failed because its store takes nothing just now. Then each by itself would fail as
-// well, and on a full disk that is all that would ever be done. What a handler says of itself is another matter, unless it
-// only passes on what the store told it, which has a meaning outside of the store alone.
+// isStoreFailure reports whether a batch failed because its store is unavailable or full. Running each effect alone would then fail
+// too, and on a full disk the writer would do nothing else. If a handler has returned such an error itself, the cause may be
+// elsewhere, so the effects do run alone.
 func isStoreFailure(err error, batch []*pendingEffect) bool {
 	return isUnavailable(err) && !slices.ContainsFunc(batch, func(p *pendingEffect) bool { return isUnavailable(p.handlerErr) })
 }
 
-// isUnavailable reports whether an error says that nothing can be written now.
+// isUnavailable reports whether an error has the code Unavailable or StorageFull.
 func isUnavailable(err error) bool {
 	c := status.CodeOf(err)
 	return c == status.StorageFull || c == status.Unavailable
 }
 
-// withdraw takes a turn back that no batch has taken, and reports whether it did.
+// withdraw removes an effect from the queue. It returns false if a batch has taken the effect already.
 func (w *effectWriter) withdraw(p *pendingEffect) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -202,7 +204,7 @@ func (w *effectWriter) withdraw(p *pendingEffect) bool {
 	return true
 }
 
-// startBatches hands the lead on, as often as there is room for batches. The caller holds mu.
+// startBatches appoints leaders until the allowed number of batches is in flight. The caller holds mu.
 func (w *effectWriter) startBatches() {
 	for ; len(w.waiting) > 0 && w.batchesInFlight < w.sizer.concurrency; w.batchesInFlight++ {
 		w.waiting[0].becomeLeader <- struct{}{}
@@ -213,8 +215,8 @@ func (w *effectWriter) startBatches() {
 	}
 }
 
-// watchdog bounds the time that handlers take in their transaction, and knows those that have passed it and not returned. A handler
-// cannot be left behind: it has the module's connection, and would go on to write in somebody else's transaction.
+// watchdog limits the time that handlers spend in their transaction, and tracks those that exceed it and have not returned. Such a
+// handler cannot be abandoned: it has the module's connection, and would continue to write in another transaction.
 type watchdog struct {
 	timeout time.Duration
 	log     *slog.Logger
@@ -223,8 +225,8 @@ type watchdog struct {
 	stuck map[model.Receipt]bool
 }
 
-// run runs a handler with a context that ends at the limit, and reports whether it did. The context does not end when the handler
-// returns in time.
+// run runs a handler with a context that is canceled at the timeout, and reports whether that happened. The context stays valid if the
+// handler returns in time.
 func (w *watchdog) run(ctx context.Context, r model.Receipt, handle func(context.Context) error) (timedOut bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	timer := time.AfterFunc(w.timeout, func() {
@@ -253,7 +255,7 @@ func (w *watchdog) setStuck(r model.Receipt, stuck bool) {
 	}
 }
 
-// anyStuck returns the receipt of a handler that is stuck.
+// anyStuck returns the receipt of any handler that is stuck.
 func (w *watchdog) anyStuck() (r model.Receipt, found bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -263,7 +265,7 @@ func (w *watchdog) anyStuck() (r model.Receipt, found bool) {
 	return r, false
 }
 
-// stuckError returns the refusal of an event whose handler is stuck, nil for another event.
+// stuckError returns an error if the handler of this event is stuck, and otherwise nil.
 func (w *watchdog) stuckError(r model.Receipt) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -273,36 +275,39 @@ func (w *watchdog) stuckError(r model.Receipt) error {
 	return w.timeoutError(errors.New("it ignores its context, and has not returned"))
 }
 
-// timeoutError is the error of a handler that has passed the limit. It counts as an attempt, whatever the code of err.
+// timeoutError is the error of a handler that has exceeded the timeout. It counts as an attempt, whatever the code of err.
 func (w *watchdog) timeoutError(err error) error {
 	return fmt.Errorf("the handler takes longer than delivery.timeout (%s) in its transaction: %s", w.timeout, err.Error())
 }
 
-// batchSizer says how an applier divides effects into transactions. A file has one writer, so there it is one batch after the other. So it is on a
-// server as long as handlers only write: their statements travel together. But a handler that reads waits for a round trip each time, and then
-// several small batches run at once. The server keeps them in one order. If it has to undo many for that, it is one batch again for a while.
+// batchSizer decides how an effectWriter divides effects into transactions.
+//
+// SQLite has one writer, so batches run one at a time. They also do on PostgreSQL while handlers only write, because their statements
+// are pipelined. But a handler that reads waits for a round trip each time, so several small batches then run at once. PostgreSQL
+// serializes them. If it has to roll back many for that, batches run one at a time again for a while.
 type batchSizer struct {
-	// concurrency is how many batches are written at once, and size how many effects each has at most.
+	// concurrency is how many batches may be written at once, and size is the maximum number of effects in each.
 	concurrency, size int
 	shared            bool
 	// sizeLimit caps the size after conflicts. It drops to half of a contended batch, and rises by one with each batch after that.
 	sizeLimit int
-	// rollbackScore rises with each run of a batch that was undone, and falls with each batch that needed only one.
+	// rollbackScore rises with each rollback of a parallel batch, and falls with each batch that ran only once or ran alone.
 	rollbackScore int
-	// serialUntil is when several batches may be tried again.
+	// serialUntil is the time until which batches run one at a time.
 	serialUntil time.Time
 }
 
 const (
-	// The sizes of batches: in a file, on a server, and on a server when handlers wait, which keeps rows locked.
+	// The batch sizes on SQLite, on PostgreSQL, and on PostgreSQL while handlers read, which keeps rows locked for longer.
 	sqliteBatchSize, postgresBatchSize, readingBatchSize = 128, 512, 64
-	// parallelBatches of parallelBatchSize effects run at once. The more effects are under way, the likelier two change the same row.
+	// In parallel mode, parallelBatches batches of parallelBatchSize effects run at once. More effects in flight would make conflicts
+	// more likely.
 	parallelBatches, parallelBatchSize = 8, 2
-	// minRoundTrip is the least time that a handler takes which waits for a server.
+	// minRoundTrip is the duration from which a handler is assumed to have waited for PostgreSQL.
 	minRoundTrip = 150 * time.Microsecond
 	// maxBatchRuns is how often a batch may run before it is divided.
 	maxBatchRuns = 4
-	// Batches run one at a time for serialPeriod when undone has reached maxRollbackScore.
+	// Batches run one at a time for serialPeriod after rollbackScore has reached maxRollbackScore.
 	maxRollbackScore = 24
 	serialPeriod     = 30 * time.Second
 )
@@ -314,10 +319,10 @@ func newBatchSizer(shared bool) batchSizer {
 	return batchSizer{concurrency: 1, size: sqliteBatchSize, sizeLimit: postgresBatchSize}
 }
 
-// nextSize is how many effects the next batch may have.
+// nextSize returns the maximum number of effects in the next batch.
 func (s *batchSizer) nextSize() int { return min(s.size, s.sizeLimit) }
 
-// observe sets the pace by a batch that has ended.
+// observe adjusts the concurrency and the size after a batch has ended.
 func (s *batchSizer) observe(batch []*pendingEffect, now time.Time) {
 	s.sizeLimit = min(s.sizeLimit+1, postgresBatchSize)
 	ran, waited, runs := 0, 0, 0

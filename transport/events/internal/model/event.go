@@ -1,3 +1,10 @@
+// Package model has the data types, ports and small helpers that the parts of package events share. It is holon's machinery.
+//
+//   - event.go has [Event] and [Delivery], and converts an event to and from a watermill message.
+//   - store.go has [Store], the port to a module's database, with its arguments and results.
+//   - publisher.go has [Publisher], the port to subscribers, and [Verdict], which says what a failure means for a delivery.
+//   - settings.go has [Settings], and the limits on which the relay and the consumer must agree.
+//   - upkeep.go has [Outage], which logs repeated failures, and [CleanUp], which removes expired rows.
 package model
 
 import (
@@ -15,29 +22,29 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// Event is a fact in its envelope, as it is kept and sent.
+// Event is a fact in its envelope, as it is stored and sent.
 type Event struct {
-	// ID is a UUIDv7. Ids of one log ascend in the order of commits, also when the clock is set back.
+	// ID is a UUIDv7. The ids of one log ascend in the order of commits, even if the clock is set back.
 	ID    string `json:"id"`
 	Topic string `json:"topic"`
-	// Key is what the fact is about, Version the key's version that it made.
+	// Key identifies the thing that the event is about, and Version is that thing's version after the event.
 	Key     string `json:"key"`
 	Version int64  `json:"version"`
-	// Schema is the version of the payload's shape.
+	// Schema is the version of the payload's format.
 	Schema int       `json:"schema"`
 	Time   time.Time `json:"time"`
-	// Trace is the W3C traceparent of the request that led here, "" for none.
+	// Trace is the W3C traceparent of the request that caused the event, or empty.
 	Trace string `json:"trace,omitempty"`
-	// Cause is the id of the event whose handling announced this one, "" when a request did.
+	// Cause is the id of the event whose handler published this one. It is empty if a request did.
 	Cause string `json:"cause,omitempty"`
-	// Timer is the id of the timer that announced this event, "" for none. A timer that is restored from a backup announces another
+	// Timer is the id of the timer that published this event, or empty. A timer that is restored from a backup publishes a second
 	// event with the same Timer.
 	Timer string `json:"-"`
-	// Data is the payload, JSON.
+	// Data is the payload in JSON.
 	Data []byte `json:"-"`
 }
 
-// Module returns the module that announced the event.
+// Module returns the name of the module that published the event.
 func (e *Event) Module() string {
 	module, _, _ := strings.Cut(e.Topic, ".")
 	return module
@@ -50,29 +57,30 @@ type Delivery struct {
 	EventID    string
 	Key        string
 	Subscriber string
-	// Replay is the id of the replay that made the delivery, "" for the first one.
+	// Replay is the id of the replay that created the delivery. It is empty for an event's original delivery.
 	Replay string
-	// Attempts is how often the subscriber has refused it, Due when it may be tried next (zero: at once).
+	// Attempts counts the failed attempts. Due is the earliest time of the next one; zero means at once.
 	Attempts int
 	Due      time.Time
-	// Event is nil where only the delivery was read.
+	// Event is nil if the delivery was read without its event.
 	Event *Event
 }
 
-// State is where a delivery stands.
+// State is the state of a delivery.
 type State string
 
-// The states. A delivery that was never refused is Waiting, also while it is in flight.
+// The states of a delivery. A delivery without a failed attempt is Waiting, also while it is in flight.
 const (
 	Waiting   State = "waiting"
 	Retrying  State = "retrying"
 	Parked    State = "parked"
 	Delivered State = "delivered"
-	// Dropped is an outlet's delivery that was dropped, and not replayed since. It is listed, but a Filter cannot ask for it.
+	// Dropped is the state of an outlet's delivery that was dropped and has not been replayed since. It appears in lists, but a Filter
+	// cannot select it.
 	Dropped State = "dropped"
 )
 
-// The metadata of a message: attributes of CloudEvents 1.0, then extensions of ours.
+// The keys of a message's metadata: first the attributes of CloudEvents 1.0, then holon's extensions.
 const (
 	attrID          = "id"
 	attrSource      = "source"
@@ -89,21 +97,21 @@ const (
 	attrTimer      = "timerid"
 	attrReplay     = "replayid"
 	AttrRelease    = "release"
-	// AttrNoWait marks a job that waits at another instance, and must not wait at this one too.
+	// AttrNoWait marks a job that is queued at another instance, and must not be queued at this one too.
 	AttrNoWait = "atonce"
 )
 
 const (
-	// maxAttributes is how many there are at most.
+	// maxAttributes is the capacity of a new message's metadata.
 	maxAttributes = 14
 
 	specVersion = "1.0"
 	contentType = "application/json"
-	// sourcePrefix leads the module that announced an event.
+	// sourcePrefix precedes the name of the publishing module in the attribute source.
 	sourcePrefix = "holon/"
 )
 
-// ToMessage puts an event into the form in which it is handed over.
+// ToMessage converts an event into a watermill message. replay is empty for an original delivery.
 func ToMessage(e *Event, replay string) *message.Message {
 	m := message.NewMessage(e.ID, e.Data)
 	meta := make(message.Metadata, maxAttributes)
@@ -126,7 +134,7 @@ func ToMessage(e *Event, replay string) *message.Message {
 	return m
 }
 
-// FromMessage reads an event and its replay id. It refuses what no publisher of ours writes.
+// FromMessage returns the event and the replay id of a message. It rejects metadata that ToMessage would not have written.
 func FromMessage(m *message.Message) (e *Event, replay string, err error) {
 	meta := m.Metadata
 	version, badVersion := strconv.ParseInt(meta[attrKeyVersion], 10, 64)
@@ -135,7 +143,7 @@ func FromMessage(m *message.Message) (e *Event, replay string, err error) {
 	if err := errors.Join(badVersion, badSchema, badTime); err != nil {
 		return nil, "", fmt.Errorf("read envelope of %q: %w", m.UUID, err)
 	}
-	at = at.UTC() // what is read may have an offset that cannot be written
+	at = at.UTC() // the parser accepts offsets that cannot be formatted again
 	e = &Event{
 		ID: meta[attrID], Topic: meta[AttrType], Key: meta[attrSubject], Version: version, Schema: schema, Time: at,
 		Trace: meta[attrTrace], Cause: meta[attrCause], Timer: meta[attrTimer], Data: m.Payload,
@@ -151,7 +159,7 @@ func FromMessage(m *message.Message) (e *Event, replay string, err error) {
 	return e, meta[attrReplay], nil
 }
 
-// Traceparent writes a span as W3C says, "" for none.
+// Traceparent formats a span as a W3C traceparent. It returns "" for an invalid span.
 func Traceparent(s trace.SpanContext) string {
 	if !s.IsValid() {
 		return ""
@@ -169,7 +177,7 @@ func Traceparent(s trace.SpanContext) string {
 	return string(buf[:])
 }
 
-// WithTrace returns a context that goes on with the trace of an event. What cannot be read is no trace.
+// WithTrace returns a context that continues the trace of a traceparent. It ignores a traceparent that cannot be parsed.
 func WithTrace(ctx context.Context, parent string) context.Context {
 	if parent == "" {
 		return ctx

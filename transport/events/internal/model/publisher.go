@@ -14,11 +14,11 @@ import (
 
 // Publisher is what the relay needs to reach subscribers. The topic of each call is the subscriber's name.
 //
-// Publish must settle every message before it returns. Its error is nil when all were acknowledged, a *PartialError when it knows the
-// result of each, and any other error when they are to be sent again. Such an error counts as no attempt.
+// Publish must wait for the result of every message. It returns nil if all were acknowledged, and a *PartialError if it knows the
+// result of each. After any other error all messages are sent again, and no attempt is counted.
 //
-// NewOutbox also takes a plain message.Publisher, and logs what it then does without. A wrapper keeps everything if it embeds the
-// *Direct that it wraps.
+// NewOutbox also accepts a plain message.Publisher, and logs which features are then missing. A wrapper keeps all features if it
+// embeds the *Direct that it wraps.
 type Publisher interface {
 	message.Publisher
 	// Since returns since when a subscriber has listened to each of its topics. Without it, a new subscriber does not get the events that
@@ -28,35 +28,37 @@ type Publisher interface {
 	Ask(ctx context.Context, subscriber string, req ReconcileRequest) (ReconcileResponse, error)
 }
 
-// ReconcileRequest is what a log asks a subscriber's side. Its fields are answered one after the other; an empty one asks nothing.
+// ReconcileRequest is a request from a publishing node to a subscriber, during the reconciliation after a restore. Every field is
+// optional. An empty request returns only the state of the inbox.
 type ReconcileRequest struct {
-	// Compared is the run that the log was compared with last: all that the side has handled until now is known to both.
+	// Compared is the run with which the log was last compared. If that is still the current run, the log has every event that the
+	// subscriber has handled so far.
 	Compared string `cbor:"5,keyasint,omitempty"`
-	// Forget are keys to be forgotten, because of their receipts in the gaps.
+	// Forget lists keys that the subscriber must forget, because it has receipts for them in Gaps.
 	Forget []string `cbor:"1,keyasint,omitempty"`
-	// Unhear are keys whose receipts in the gaps are to be removed.
+	// Unhear lists keys whose receipts in Gaps the subscriber must remove.
 	Unhear []string `cbor:"2,keyasint,omitempty"`
-	// Gaps asks for keys that were heard of there.
+	// Gaps requests the keys of the events that the subscriber has handled in these ranges.
 	Gaps []Gap `cbor:"3,keyasint,omitempty"`
-	// Events asks which of them were not handled.
+	// Events requests which of these events the subscriber has not handled.
 	Events []string `cbor:"4,keyasint,omitempty"`
-	// HandledAfter asks for the events after this one that were handled.
+	// HandledAfter requests the ids of the handled events that follow this id.
 	HandledAfter *string `cbor:"6,keyasint,omitempty"`
 }
 
-// ReconcileResponse is what the side answers.
+// ReconcileResponse is a subscriber's response to a ReconcileRequest.
 type ReconcileResponse struct {
-	// Run is the side's present run, "" for a subscriber that cannot be compared.
+	// Run changes whenever the inbox may have been restored or was corrected. It is empty for a subscriber that cannot be reconciled.
 	Run string `cbor:"1,keyasint,omitempty"`
-	// Known is where a comparison begins: up to this id, the side has handled the events of the log that it was compared with last.
+	// Known is the id at which a comparison begins. Up to this id, the inbox agreed with the log that it was last compared with.
 	Known string `cbor:"2,keyasint,omitempty"`
-	// Keys were heard of in the gaps. There may be more.
+	// Keys are keys of handled events in the requested gaps. There may be more.
 	Keys []string `cbor:"4,keyasint,omitempty"`
-	// Missed are the events that were not handled.
+	// Missed are the requested events that the subscriber has not handled.
 	Missed []string `cbor:"5,keyasint,omitempty"`
-	// Shared says that several nodes may have the side's data at once.
+	// Shared is true if several nodes may use the inbox at once.
 	Shared bool `cbor:"6,keyasint,omitempty"`
-	// Lists says that the side answers HandledAfter, and Handled is that answer, oldest first. There may be more.
+	// Lists is true if the subscriber supports HandledAfter. Handled is then one page of the result, oldest first.
 	Lists   bool     `cbor:"7,keyasint,omitempty"`
 	Handled []string `cbor:"8,keyasint,omitempty"`
 }
@@ -70,13 +72,13 @@ type AttachFunc func(subscriber string, since map[string]time.Time, respond Resp
 // StateProvider returns the current state of the keys as events, and none for a key that the module does not have. See modules.Presents.
 type StateProvider func(ctx context.Context, keys []string) ([]contract.Fact, error)
 
-// PartialError says what became of the messages of one Publish.
+// PartialError has the result of each message of one Publish.
 type PartialError struct {
-	// Errs has an element for each message, nil for an acknowledged one.
+	// Errs has one element for each message, which is nil if the message was acknowledged.
 	Errs []error
 }
 
-// Error says the first failure and how many there are.
+// Error returns the number of failures and the first of them.
 func (e *PartialError) Error() string {
 	var first error
 	failed := 0
@@ -91,25 +93,26 @@ func (e *PartialError) Error() string {
 	return fmt.Sprintf("%d of %d messages were not acknowledged: %v", failed, len(e.Errs), first)
 }
 
-// Verdict is what a failed hand-over means for the delivery.
+// Verdict says what a failure means for a delivery. Its values are sent between nodes, so they must not change.
 type Verdict string
 
 const (
-	// VerdictRejected counts as an attempt.
+	// VerdictRejected counts as an attempt. The delivery is retried, and parked after the last attempt.
 	VerdictRejected Verdict = "refused"
-	// VerdictPostponed does not: who should have handled the event could not.
+	// VerdictPostponed means that the subscriber is unavailable for now. It does not count as an attempt.
 	VerdictPostponed Verdict = "later"
-	// VerdictNeedsUpgrade does not count either: the event is of a later release than the subscriber's node, and waits by itself for its upgrade.
+	// VerdictNeedsUpgrade means that the event is of a later release than the subscriber's node. It does not count as an attempt, and
+	// only this delivery waits for the upgrade.
 	VerdictNeedsUpgrade Verdict = "upgrade"
-	// VerdictJobRunning is no failure: the event's job is at work, and the relay asks again.
+	// VerdictJobRunning is not a failure. The event's job is still running, and the relay sends the event again to get its result.
 	VerdictJobRunning Verdict = "working"
-	// VerdictJobQueued is working for a job that waits for its turn, so that the relay may give it to another instance.
+	// VerdictJobQueued is like VerdictJobRunning, but the job still waits for a slot, so the relay may move it to another instance.
 	VerdictJobQueued Verdict = "queued"
-	// VerdictPermanent parks the event.
+	// VerdictPermanent parks the delivery at once.
 	VerdictPermanent Verdict = "hopeless"
 )
 
-// RefusedError is what a subscriber's side said of one message.
+// RefusedError is a subscriber's negative response to one message.
 type RefusedError struct {
 	verdict Verdict
 	reason  string
@@ -142,10 +145,11 @@ func RateLimitOf(err error) RateLimit {
 	return RateLimit{}
 }
 
-// Error is the reason.
+// Error returns the reason.
 func (e *RefusedError) Error() string { return e.reason }
 
-// VerdictOf finds what a failed hand-over means. An answer that was lost on its way is no refusal.
+// VerdictOf returns the verdict for the error of a message. An error of the transport, such as a lost response, only postpones the
+// delivery.
 func VerdictOf(failure error) Verdict {
 	if r, ok := errors.AsType[*RefusedError](failure); ok {
 		return r.verdict
@@ -156,7 +160,7 @@ func VerdictOf(failure error) Verdict {
 	return VerdictPostponed
 }
 
-// The answer of a subscriber's side travels in the message's metadata: watermill's Nack has no reason.
+// The consumer writes its verdict and the reason into the message's metadata, because watermill's Nack carries neither.
 const (
 	AttrVerdict = "holon-verdict"
 	AttrReason  = "holon-reason"
@@ -174,21 +178,24 @@ var (
 	ErrPublishOnly = errors.New("the publisher cannot ask a subscriber")
 )
 
-// FirstLine is the first line of a text, at most n bytes of it, without what PostgreSQL cannot store: NUL and invalid UTF-8.
+// FirstLine returns at most n bytes of a text's first line. It removes NUL bytes and invalid UTF-8, which PostgreSQL cannot store.
 func FirstLine(text string, n int) string {
 	first, _, _ := strings.Cut(strings.ReplaceAll(text, "\x00", ""), "\n")
 	return strings.ToValidUTF8(first[:min(len(first), n)], "")
 }
 
-// DefaultInstance stands for the instance that gets a subscriber's events when nobody chooses: this process if it runs the subscriber.
+// DefaultInstance means that the relay has chosen no instance. The messages then go to this process if it runs the subscriber, and
+// otherwise to an instance that the transport chooses.
 const DefaultInstance = ""
 
 type instanceKey struct{}
 
+// WithInstance returns a context for messages that must go to one instance of the subscriber's module.
 func WithInstance(ctx context.Context, instance string) context.Context {
 	return context.WithValue(ctx, instanceKey{}, instance)
 }
 
+// InstanceOf returns the instance that WithInstance has set, or DefaultInstance.
 func InstanceOf(ctx context.Context) string {
 	instance, _ := ctx.Value(instanceKey{}).(string)
 	return instance

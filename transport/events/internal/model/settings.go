@@ -6,20 +6,20 @@ import (
 	"holon/transport/contract"
 )
 
-// Settings are what an operator may change about deliveries.
+// Settings are the settings of deliveries that an operator may change.
 type Settings struct {
-	// Retry holds the pauses before a refused event is handed over again, each ±20 %. After the last it is parked.
+	// Retry has the delay after each failed attempt, with a jitter of 20 %. A delivery that fails after the last delay is parked.
 	Retry []time.Duration
-	// Timeout is how long each step of an event may take: its preparation, unless the subscriber declares a time of its own, the wait
-	// for the store, and the handler in its transaction.
+	// Timeout limits each step of an event: its preparation, unless the subscriber declares its own Timeout; the wait for the store;
+	// and the handler in its transaction.
 	Timeout time.Duration
-	// Keep is how long events stay in the log once they are delivered.
+	// Keep is how long delivered events stay in the log.
 	Keep time.Duration
-	// MaxBacklog is how many deliveries of a module may be open before it refuses to announce more.
+	// MaxBacklog is the number of open deliveries at which a module refuses to publish more events.
 	MaxBacklog int
-	// MinFree is how many bytes the disk must have free for a module to announce.
+	// MinFree is the free disk space, in bytes, below which a module refuses to publish events.
 	MinFree int64
-	// Park are the ids of events that are parked instead of handed over.
+	// Park lists the ids of events that the relay parks without sending them.
 	Park []string
 }
 
@@ -37,7 +37,8 @@ const (
 	StopTimeout = 10 * time.Second
 )
 
-// ConcurrencyOf returns how many jobs of a subscriber run at once, 0 for a subscriber that declares no limits.
+// ConcurrencyOf returns how many jobs of a subscriber run at once on one instance. It returns 0 for a subscriber that declares no
+// limits.
 func ConcurrencyOf(s contract.Subscriber) int {
 	if s.Concurrency == 0 && s.Timeout > 0 {
 		return defaultConcurrency

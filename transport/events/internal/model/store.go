@@ -121,89 +121,89 @@ type Store interface {
 	Mine(ctx context.Context, subscriber string, shards []int64, after int64, limit int) (Page, error)
 }
 
-// Log is the event log of one module: what it has announced and who has yet to get it.
+// Log is the event log of one module. It has the published events and their unfinished deliveries.
 type Log interface {
-	// Append adds an event and a delivery for each subscriber to the transaction that ctx belongs to. It gives the event
-	// its ID. committed is called with the deliveries once they are on disk, in the order of commits, and never when
-	// the transaction is undone; it must not wait for anything.
+	// Append adds an event, and a delivery for each subscriber, to the transaction that ctx belongs to. It sets the event's ID. It
+	// calls committed with the deliveries after the commit, in the order of commits, and never after a rollback. committed must not
+	// block.
 	Append(ctx context.Context, e *Event, subscribers []string, committed func([]Delivery)) error
 
-	// Open returns deliveries that are neither done nor parked, with ids above after, ascending, at most limit, without
-	// their events.
+	// Open returns up to limit waiting or retrying deliveries with ids above after, in ascending order and without their events.
 	Open(ctx context.Context, after int64, limit int) ([]Delivery, error)
 
-	// Load fills in the events of deliveries. One whose event is not there keeps a nil Event.
+	// Load sets the Event of each delivery. It stays nil if the log no longer has the event.
 	Load(ctx context.Context, deliveries []*Delivery) error
 
-	// Settle writes down, in one transaction, what became of deliveries. Those that are no longer there are passed over.
+	// Settle saves the outcomes of deliveries in one transaction. It skips deliveries that no longer exist.
 	Settle(ctx context.Context, outcomes []Outcome) error
 
-	// Backlog counts what is not done, by subscriber.
+	// Backlog counts the unfinished deliveries of each subscriber.
 	Backlog(ctx context.Context) ([]Backlog, error)
 
-	// Forget removes up to limit events that are older than before and have no delivery left; it returns how many.
+	// Forget removes up to limit events that are older than before and have no delivery left, and returns their number.
 	Forget(ctx context.Context, before time.Time, limit int) (int, error)
 
 	LogAdmin
 }
 
-// Outcome is what became of a delivery.
+// Outcome is the result of a delivery, as the log saves it.
 type Outcome struct {
 	ID    int64
 	State State // Delivered, Retrying or Parked
-	// For the latter two: how often it was refused by now, why the last time, and when it is due again.
+	// Attempts, Reason and Due are set for Retrying and Parked: the number of failed attempts, the last error, and the time of the
+	// next attempt.
 	Attempts int
 	Reason   string
 	Due      time.Time
-	// Epoch is the one in which the delivery was read from a Checkpointed log, "" for another log.
+	// Epoch is the epoch of a shared log at the time when the delivery was read. It is empty for other logs.
 	Epoch string
 }
 
-// Backlog is what a subscriber has yet to get from one log.
+// Backlog counts one subscriber's unfinished deliveries in one log.
 type Backlog struct {
 	Subscriber string
-	// Open are waiting or retrying. Of those, Replays are of events that had been delivered before, and Oldest is the time
-	// of the oldest event of the others, zero for none.
+	// Open counts the waiting and retrying deliveries, and Replays those among them that a replay has created. Oldest is the time of
+	// the oldest event of the others, or zero.
 	Open, Replays int
 	Oldest        time.Time
 	Parked        int
 }
 
-// LogAdmin is what an operator does with a log.
+// LogAdmin is the part of a Log that serves an operator's commands.
 type LogAdmin interface {
-	// List returns entries that the filter takes, newest event first.
+	// List returns the entries that match the filter, newest event first.
 	List(ctx context.Context, f Filter) ([]Entry, error)
-	// Tail returns events with ids above after, oldest first, at most limit. With after "" it returns none but the last.
+	// Tail returns up to limit events with ids above after, oldest first. If after is empty, it returns only the newest event.
 	Tail(ctx context.Context, after string, limit int) ([]Event, error)
-	// Event returns an event with its payload; nil when the log has none with this id.
+	// Event returns an event with its payload, or nil if the log has none with this id.
 	Event(ctx context.Context, id string) (*Event, error)
-	// Retry makes retrying and parked deliveries that the filter takes due at once, as if they had never been refused,
-	// and returns them without their events.
+	// Retry makes the matching retrying and parked deliveries due at once, resets their attempts, and returns them without their
+	// events.
 	Retry(ctx context.Context, f Filter) ([]Delivery, error)
-	// Drop removes waiting, retrying and parked deliveries that the filter takes, for good, and returns their ids.
+	// Drop permanently removes the matching waiting, retrying and parked deliveries, and returns their ids.
 	Drop(ctx context.Context, f Filter) ([]int64, error)
-	// Replay makes a new delivery to one subscriber out of every event of the topics that the filter takes, oldest
-	// first, under the given replay id, and returns how many. committed is called as by Append.
+	// Replay creates a new delivery to one subscriber for each matching event of the topics, oldest first and under the given replay
+	// id. It returns their number, and calls committed as Append does.
 	Replay(ctx context.Context, subscriber, replay string, topics []string, f Filter, committed func([]Delivery)) (int, error)
 }
 
-// Filter takes what agrees with all of its fields; a zero field agrees with everything.
+// Filter selects the events and deliveries that match all its fields. A zero field matches everything.
 type Filter struct {
 	ID         string
 	Topic      string
 	Key        string
 	Subscriber string
 	State      State
-	// Since and Until bound the event's time: Since is in, Until is out.
+	// Since and Until bound the event's time. Since is inclusive, and Until is exclusive.
 	Since, Until time.Time
-	// Before, an event's id, leaves only older ones: the next page of a list.
+	// Before selects only events older than the event with this id. Use it to get the next page of a list.
 	Before string
-	// Limit is how many entries List returns at most; the others ignore it.
+	// Limit is the maximum number of entries that List returns. The other methods ignore it.
 	Limit int
 }
 
-// Entry is an event and what became of it for one subscriber. An event of a topic without subscribers has an entry
-// without one, in state Delivered.
+// Entry is an event with the state of its delivery to one subscriber. An event of a topic without subscribers has one entry, with an
+// empty Subscriber and the state Delivered.
 type Entry struct {
 	Event      Event // without payload
 	Subscriber string
@@ -214,40 +214,40 @@ type Entry struct {
 	Reason     string
 }
 
-// Inbox is what one module remembers of the events it has handled.
+// Inbox has the receipts of the events that one module has handled.
 type Inbox interface {
-	// Once runs fn in one transaction with the receipt, unless the receipt is there already. It reports whether fn ran.
-	// What fn wrote stays when fn and Once return nil, and never otherwise.
+	// Once runs fn in one transaction with the receipt, unless the receipt exists already. It reports whether fn ran. The writes of fn
+	// are committed only if both fn and Once return nil.
 	Once(ctx context.Context, r Receipt, fn func(context.Context) error) (ran bool, err error)
-	// OnceEach is Once for several at once, in one transaction: it sets Ran of each, or undoes all and returns an error
-	// when one of them fails. Each runs with the values of its own context.
+	// OnceEach is like Once for several effects in one transaction, and sets Ran of each. If one effect fails, it rolls back all and
+	// returns an error. Each effect runs with the values of its own context.
 	OnceEach(ctx context.Context, effects []*Effect) error
-	// ForgetReceipts removes up to limit receipts that are older than before, and returns how many.
+	// ForgetReceipts removes up to limit receipts that are older than before, and returns their number.
 	ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error)
 }
 
-// Effect is what one event is to do, in a transaction with its receipt.
+// Effect is the handling of one event, which runs in one transaction with its receipt.
 type Effect struct {
 	Receipt
-	// Context is that of the event's handler; Run gets its values and the transaction's.
+	// Context is the context of the event's handler. Run gets a context with its values and with the transaction.
 	Context context.Context
 	Run     func(context.Context) error
-	// Ran is false when the receipt was there already.
+	// Ran is false if the receipt existed already.
 	Ran bool
 }
 
-// Receipt identifies a delivery on the side of its subscriber.
+// Receipt is the inbox's record that a subscriber has handled a delivery.
 type Receipt struct {
 	Subscriber, Event, Replay string
-	// Key is the event's, where the subscriber can forget it.
+	// Key is the event's key. It is set only for a subscriber that can forget keys.
 	Key string
-	// Timer is the event's, where another event of the same timer must have no effect.
+	// Timer is the id of the event's timer. It is set if a second event of the same timer must have no effect.
 	Timer string
 }
 
-// Timer is an event that is to be announced at a time.
+// Timer is an event that is to be published at a given time.
 type Timer struct {
-	// ID is given by the log when the timer is set. It stays when an operator moves the timer.
+	// ID is assigned by the log when the timer is set. It does not change when an operator moves the timer.
 	ID         string
 	Topic, Key string
 	Due        time.Time
@@ -256,29 +256,28 @@ type Timer struct {
 	Data       []byte
 }
 
-// Gap is a range of event ids, without its ends.
+// Gap is a range of event ids in which the log has no events. Both bounds are exclusive.
 type Gap struct {
 	After  string `cbor:"1,keyasint"`
 	Before string `cbor:"2,keyasint"`
 }
 
-// Page is what SharedLog.Mine has found: deliveries with ids above the one asked for, and of each of their keys all that are open and come
-// before, as far as they were committed.
+// Page is a result of Store.Mine or Store.Next. For each key in it, it also has all earlier open deliveries that were committed.
 type Page struct {
 	Open []Delivery
-	// Last is the highest id that was looked at, and More says that there are further ones.
+	// Last is the highest id that was scanned, and More is true if higher ones exist.
 	Last int64
 	More bool
-	// Deep are keys with more open deliveries than were returned.
+	// Deep lists the keys that have more open deliveries than were returned.
 	Deep []string
 }
 
-// Shards is how many parts a SharedLog divides the keys into. It is in the data: each delivery names its shard.
+// Shards is the number of parts into which a shared log divides the keys. It cannot change, because each delivery stores its shard.
 const Shards = 64
 
-// Revision changes whenever what a relay has read from a shared log may no longer be true.
+// Revision changes whenever a relay's earlier reads of a shared log may have become stale.
 type Revision struct {
-	// Epoch is that of Checkpointed, and Changes counts how often an operator has changed deliveries.
+	// Epoch is the result of Store.Epoch, and Changes counts how often an operator has changed deliveries.
 	Epoch   string
 	Changes int64
 }
@@ -286,11 +285,11 @@ type Revision struct {
 // Heartbeat is the state of a shared log.
 type Heartbeat struct {
 	Revision
-	// Nodes are those that deliver, sorted.
+	// Nodes are the names of the nodes that have a lease, sorted.
 	Nodes []string
-	// LastID is that of PolledLog. Every delivery with an id up to Horizon is committed, or never will be in this epoch.
+	// LastID is the result of Store.LastID. Every delivery with an id up to Horizon is committed, or never will be in this epoch.
 	LastID, Horizon int64
-	// NextTimer is when the first timer is due, zero for none.
+	// NextTimer is the due time of the first timer, or zero.
 	NextTimer time.Time
 }
 
@@ -298,11 +297,11 @@ type Heartbeat struct {
 type Poll struct {
 	Subscriber string
 	Shards     []int64
-	// After is the id above which it begins. Deliveries with SkipIDs or SkipKeys are left out.
+	// Only deliveries with ids above After are selected. SkipIDs and SkipKeys exclude further ones.
 	After    int64
 	SkipIDs  []int64
 	SkipKeys []string
 	Limit    int
-	// Events asks for the deliveries' events too. Large ones may still be left to Load.
+	// Events requests the deliveries' events too. The store may still leave large ones to Load.
 	Events bool
 }

@@ -8,48 +8,50 @@ import (
 	"holon/transport/events/internal/model"
 )
 
-// maxQueued is how many open deliveries of one subscriber are kept in memory; the rest waits on disk. A retrying
-// event holds back its key alone as long as no more than this wait behind retrying ones.
+// maxQueued limits one subscriber's deliveries in memory. Further ones wait in the log. So a retrying event blocks only its own key,
+// as long as no more than this many deliveries wait behind retrying ones.
 const maxQueued = 65536
 
-// maxLoadedEvents is how many of them keep their event at hand. Others are read again when their turn comes.
+// maxLoadedEvents limits the queued deliveries that keep their event in memory. The events of the others are read again when they are
+// sent.
 const maxLoadedEvents = 16384
 
-// queuedDelivery is a delivery in its lane.
+// queuedDelivery is a delivery in memory. queue.mu guards its mutable fields.
 type queuedDelivery struct {
 	model.Delivery
-	// postponedAt is when it was last put off: not refused, to come again. rests counts how often that was while others were taken.
+	// postponedAt is when the delivery was last requeued without a counted attempt. postponements counts how often that happened while
+	// the subscriber accepted others.
 	postponedAt   time.Time
 	postponements int
-	// savedReason is the reason for that, once it is written down, and reasonSavedAt when that was.
+	// savedReason is the reason for the postponement that the log has, and reasonSavedAt is when it was saved.
 	savedReason   string
 	reasonSavedAt time.Time
-	// isProbe says that it is under way, the first of its batch, to find out whether a rest is over.
+	// isProbe is true while the delivery is the first of a batch that tests whether the subscriber is available again.
 	isProbe bool
-	// loweredRate says that a refusal of it has lowered the rate of an outlet.
+	// loweredRate is true if a refusal of this delivery has lowered an outlet's rate.
 	loweredRate bool
-	// removed says that the delivery was dropped while it was in flight.
+	// removed is true if the delivery was dropped while it was in flight.
 	removed bool
-	// outdated says that a shared log was read anew while the delivery was in flight.
+	// outdated is true if the pollReader was reset while the delivery was in flight.
 	outdated bool
-	// epoch is that of a shared log when the delivery was read.
+	// epoch is the epoch of a shared log at the time when the delivery was read.
 	epoch string
-	// instance is where a job that was just taken is to go.
+	// instance is the instance that the jobSpreader has chosen for the next send.
 	instance string
 }
 
-// keyQueues keep one subscriber's open deliveries in order: those of a key one after the other, keys side by side. A lane's
-// head is in one of three places: ready, waiting for its time, or in flight. Not safe for concurrent use.
+// keyQueues has one FIFO queue for each key of a subscriber's open deliveries. Only the head of a queue can be sent. A head is in one
+// of three states: due, scheduled for a later time, or in flight. keyQueues is not safe for concurrent use.
 type keyQueues struct {
 	limit int
-	// byKey holds each key's deliveries, the head first.
+	// byKey has the deliveries of each key, head first.
 	byKey map[string][]*queuedDelivery
-	// Heads that are due: first-comers, and those that were refused before.
+	// firstAttempts and retries have the heads that are due, and scheduled has those that are due later.
 	firstAttempts, retries dueList
 	scheduled              dueHeap
 	size                   int
-	loadedEvents           int // items that hold their event
-	// hasOutdated says that an outdated item was put back.
+	loadedEvents           int // the number of deliveries that have their event
+	// hasOutdated is true if an outdated delivery has been requeued.
 	hasOutdated bool
 }
 
@@ -57,13 +59,13 @@ func newKeyQueues(limit int) *keyQueues {
 	return &keyQueues{limit: limit, byKey: make(map[string][]*queuedDelivery)}
 }
 
-// full reports whether add would go over the limit.
+// full reports whether add would exceed the limit.
 func (q *keyQueues) full() bool { return q.size >= q.limit }
 
 // wantsMore reports whether the queues are at most half full, so that a read of the log is worthwhile.
 func (q *keyQueues) wantsMore() bool { return q.size <= q.limit/2 }
 
-// add puts a delivery at the end of its lane.
+// add appends a delivery to the queue of its key.
 func (q *keyQueues) add(delivery model.Delivery) *queuedDelivery {
 	if delivery.Event != nil {
 		if q.loadedEvents >= maxLoadedEvents {
@@ -81,7 +83,7 @@ func (q *keyQueues) add(delivery model.Delivery) *queuedDelivery {
 	return d
 }
 
-// placeHead puts a lane's head where it belongs.
+// placeHead schedules a new head, or makes it due if it has no due time.
 func (q *keyQueues) placeHead(d *queuedDelivery) {
 	if !d.Due.IsZero() {
 		heap.Push(&q.scheduled, d)
@@ -90,7 +92,7 @@ func (q *keyQueues) placeHead(d *queuedDelivery) {
 	q.markDue(d)
 }
 
-// markDue puts a head that is due in the line of its kind.
+// markDue adds a head to firstAttempts or to retries.
 func (q *keyQueues) markDue(d *queuedDelivery) {
 	if d.Attempts == 0 {
 		q.firstAttempts.add(d)
@@ -99,7 +101,7 @@ func (q *keyQueues) markDue(d *queuedDelivery) {
 	q.retries.add(d)
 }
 
-// takeDue returns heads that are due and leaves them in flight: up to n that were never refused, and up to m that were.
+// takeDue returns heads that are due, which are then in flight. It returns at most maxNew first attempts and maxRetries retries.
 func (q *keyQueues) takeDue(now time.Time, maxNew, maxRetries int) (first, retries []*queuedDelivery) {
 	for len(q.scheduled) > 0 && !q.scheduled[0].Due.After(now) {
 		q.markDue(heap.Pop(&q.scheduled).(*queuedDelivery))
@@ -107,7 +109,7 @@ func (q *keyQueues) takeDue(now time.Time, maxNew, maxRetries int) (first, retri
 	return q.firstAttempts.take(maxNew), q.retries.take(maxRetries)
 }
 
-// nextDue returns when the first waiting head is due, false when none waits.
+// nextDue returns the due time of the first scheduled head, or false if there is none.
 func (q *keyQueues) nextDue() (time.Time, bool) {
 	if len(q.scheduled) == 0 {
 		return time.Time{}, false
@@ -115,7 +117,7 @@ func (q *keyQueues) nextDue() (time.Time, bool) {
 	return q.scheduled[0].Due, true
 }
 
-// done ends an item that was in flight, and lets its key go on.
+// done removes a head that was in flight, so that the next delivery of its key becomes the head.
 func (q *keyQueues) done(d *queuedDelivery) {
 	q.uncount(d)
 	queue := q.byKey[d.Key]
@@ -128,7 +130,7 @@ func (q *keyQueues) done(d *queuedDelivery) {
 	q.placeHead(queue[1])
 }
 
-// requeue puts an item that was in flight back to the head of its lane, to be taken at its time.
+// requeue schedules a head that was in flight, unless it has been removed meanwhile.
 func (q *keyQueues) requeue(d *queuedDelivery, due time.Time) {
 	if d.removed {
 		q.done(d)
@@ -138,9 +140,9 @@ func (q *keyQueues) requeue(d *queuedDelivery, due time.Time) {
 	q.placeHead(d)
 }
 
-// resetAttempts makes those of the deliveries due at once that wait here, with their past forgotten, and returns the ids of all
-// that are here. One that was put off stands with those that were not: it is asked for. One that is behind another,
-// ready or in flight stays where it is.
+// resetAttempts resets the attempts of the retried deliveries, and returns the ids of all queued deliveries. A scheduled one becomes
+// due at once, and joins the regular list even if it was postponed, because an operator has requested it. The others keep their
+// places.
 func (q *keyQueues) resetAttempts(retried map[int64]bool) (ids map[int64]bool) {
 	ids = make(map[int64]bool, q.size)
 	reset := make(map[*queuedDelivery]bool)
@@ -166,7 +168,7 @@ func (q *keyQueues) resetAttempts(retried map[int64]bool) (ids map[int64]bool) {
 	return ids
 }
 
-// retryPostponed makes those due that wait because they were put off, and not because they were refused.
+// retryPostponed makes the scheduled heads due that have no failed attempt.
 func (q *keyQueues) retryPostponed() {
 	q.scheduled = slices.DeleteFunc(q.scheduled, func(d *queuedDelivery) bool {
 		if d.Attempts == 0 {
@@ -177,7 +179,7 @@ func (q *keyQueues) retryPostponed() {
 	heap.Init(&q.scheduled)
 }
 
-// remove forgets deliveries by id. One that is in flight holds its key until it has landed.
+// remove removes deliveries by id. A delivery in flight is only marked, and blocks its key until its response arrives.
 func (q *keyQueues) remove(ids map[int64]bool) {
 	idle := q.idleHeads()
 	gone := func(d *queuedDelivery) bool { return ids[d.ID] && idle[d] }
@@ -211,7 +213,7 @@ func (q *keyQueues) remove(ids map[int64]bool) {
 	}
 }
 
-// clearIdle forgets all but what is in flight, and returns what it has forgotten.
+// clearIdle removes all deliveries that are not in flight, and returns them.
 func (q *keyQueues) clearIdle() (cleared []*queuedDelivery) {
 	idle := q.idleHeads()
 	q.firstAttempts, q.retries, q.scheduled, q.hasOutdated = dueList{}, dueList{}, nil, false
@@ -249,7 +251,7 @@ func (q *keyQueues) uncount(d *queuedDelivery) {
 	}
 }
 
-// dueHeap is a heap, the first due on top, and of those that are due together the one that was committed first.
+// dueHeap is a min-heap ordered by due time, and then by id.
 type dueHeap []*queuedDelivery
 
 func (h dueHeap) Len() int { return len(h) }
@@ -273,11 +275,11 @@ func (h *dueHeap) Pop() any {
 	return d
 }
 
-// postponedShare is how many are taken for each that was put off before, as long as there are both kinds.
+// postponedShare makes every fourth delivery that a dueList returns a postponed one, as long as it has both kinds.
 const postponedShare = 4
 
-// dueList are those of lanes that are due, in the order they became so. Those that were put off before stand apart: what has
-// kept them may keep them still, and must not keep those behind them. As it may also be over, every fourth is one of them.
+// dueList has heads that are due, in the order in which they became due. It keeps postponed ones apart, because they may fail again
+// and must not block the others. They still get a share, because their problem may be over.
 type dueList struct {
 	regular, postponed []*queuedDelivery
 	taken              int
@@ -291,7 +293,7 @@ func (l *dueList) add(d *queuedDelivery) {
 	l.postponed = append(l.postponed, d)
 }
 
-// take returns up to n of them.
+// take removes and returns up to n deliveries.
 func (l *dueList) take(n int) []*queuedDelivery {
 	out := make([]*queuedDelivery, 0, min(n, len(l.regular)+len(l.postponed)))
 	for len(out) < cap(out) {
@@ -305,18 +307,18 @@ func (l *dueList) take(n int) []*queuedDelivery {
 	return out
 }
 
-// remove takes out those that are gone.
+// remove removes the deliveries for which gone returns true.
 func (l *dueList) remove(gone func(*queuedDelivery) bool) {
 	l.regular = slices.DeleteFunc(l.regular, gone)
 	l.postponed = slices.DeleteFunc(l.postponed, gone)
 }
 
-// popFront takes the first of some items.
+// popFront removes and returns the first element of a slice.
 func popFront(items *[]*queuedDelivery) *queuedDelivery {
 	d := (*items)[0]
 	(*items)[0] = nil
 	if *items = (*items)[1:]; len(*items) == 0 {
-		*items = nil // lets go of the array that the slice has walked through
+		*items = nil // releases the underlying array
 	}
 	return d
 }

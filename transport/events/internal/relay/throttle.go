@@ -8,33 +8,34 @@ import (
 )
 
 const (
-	// From maxPacedRate requests a second on, an outlet is not paced. Below minPacedRate it would take too long to speed up again.
+	// At maxPacedRate requests a second or more, an outlet is not paced. Below minPacedRate it would take too long to speed up again.
 	minPacedRate, maxPacedRate = 1, 10_000
-	// A refusal sets the rate to between these parts of the refused rate. It then levels off at twice that, or at plateauRatio.
+	// A refusal cuts the rate to a fraction between minCutRatio and maxCutRatio of the refused rate. The rate then levels off at twice
+	// that fraction, but at most at plateauRatio.
 	minCutRatio, maxCutRatio, plateauRatio = 0.05, 0.92, 0.97
 	// Each refusal costs a request and a pause. To keep both costs small, the rate reaches its plateau only after rampRequests requests
 	// plus those that fit into rampPauses pauses, or into maxRampTime if that is shorter.
 	rampRequests, rampPauses, maxRampTime = 20, 12, time.Minute
-	// minTimerWait is about the shortest wait that a timer keeps. Requests that are closer than that go together.
+	// minTimerWait is about the shortest wait that a timer can keep. Requests that would be closer than that are sent together.
 	minTimerWait = 2 * time.Millisecond
 )
 
-// throttle spaces the requests of an outlet whose receiver limits their rate. The receiver does not tell its limit, so the rate follows
-// the curve of TCP's CUBIC: it drops at a refusal, levels off just below the refused rate, and then rises faster and faster until the
-// next refusal. Only accepted requests advance the curve. The zero value does not pace. Not safe for concurrent use.
+// throttle spaces the requests of an outlet whose receiver limits their rate. The limit is unknown, so the rate follows the curve of
+// TCP's CUBIC: it drops at a refusal, levels off just below the refused rate, and then rises faster and faster until the next refusal.
+// Only accepted requests advance the curve. The zero value does not pace. A throttle is not safe for concurrent use.
 type throttle struct {
 	// eventsPerRequest is 0 until the receiver has refused a request.
 	eventsPerRequest int
 	// The rate rises from base to plateau over ramp accepted requests.
 	base, plateau, ramp float64
-	// accepted counts the requests since cutAt, when the rate was last lowered.
+	// accepted counts the accepted requests since cutAt, when the rate was last lowered.
 	accepted float64
 	cutAt    time.Time
 	// nextAt is the earliest time of the next request.
 	nextAt time.Time
 }
 
-// rate returns the present number of requests a second.
+// rate returns the current number of requests a second.
 func (t *throttle) rate() float64 {
 	if t.ramp == 0 {
 		return maxPacedRate
@@ -56,17 +57,17 @@ func (t *throttle) allowance() int {
 	return t.eventsPerRequest * int(1+t.rate()*minTimerWait.Seconds())
 }
 
-// spend moves nextAt for events that are sent now.
+// spend advances nextAt for events that are sent now.
 func (t *throttle) spend(now time.Time, events int) {
 	if t.rate() < maxPacedRate {
 		t.nextAt = now.Add(time.Duration(t.requests(events) / t.rate() * float64(time.Second)))
 	}
 }
 
-// record takes the result of a Publish that began at a time, and reports whether its refusal has lowered the rate. The limit lies between
+// record updates the rate with the result of a Publish, and reports whether it has lowered the rate. The receiver's limit lies between
 // the refused rate and the throughput since the last cut, so the new rate is their geometric mean.
 func (t *throttle) record(began time.Time, acceptedEvents int, limit model.RateLimit) (lowered bool) {
-	if !began.After(t.cutAt) { // it was sent at a rate that has been cut since
+	if !began.After(t.cutAt) { // the batch was sent before the last cut, at the old rate
 		return false
 	}
 	if t.accepted += t.requests(acceptedEvents); limit.EventsPerRequest == 0 || t.accepted == 0 {
