@@ -11,7 +11,8 @@ import (
 	"holon/transport/events"
 )
 
-// TestPlainValues gives the constructors the least that they take. Events arrive, and the log says what is missing.
+// TestPlainValues passes the constructors values with only the required methods. Events still arrive, and a warning names the missing
+// features.
 func TestPlainValues(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -44,7 +45,7 @@ func TestPlainValues(t *testing.T) {
 				h := newHouse(t)
 				h.subscribers = []contract.Subscriber{mirror}
 				h.build(t)
-				h.sell(t, sale{Key: "before the subscriber was known", Version: 1}) // at the instant at which it begins to listen
+				h.sell(t, sale{Key: "before the subscriber was known", Version: 1}) // at the same instant at which the subscriber begins to listen
 				h.subscribers = []contract.Subscriber{ledger, mirror}
 				out, in := h.outboxParams(), h.intakeParams()
 				c.change(&out, &in)

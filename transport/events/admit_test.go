@@ -15,7 +15,7 @@ import (
 	"holon/transport/status"
 )
 
-// refused requires shop to refuse a sale, and returns how.
+// refused requires shop to refuse a sale, and returns the error.
 func (h *house) refused(t *testing.T) *status.Error {
 	t.Helper()
 	err := h.announce(t.Context(), sold, sale{Key: "z", Version: 1})
@@ -40,7 +40,7 @@ func TestBacklogIsFull(t *testing.T) {
 		require.Equal(t, "5", refusal.Details[status.DetailRetryAfter])
 		require.Contains(t, refusal.Details[status.DetailHint], "holon events ls")
 
-		// What a handler announces is how a backlog goes down.
+		// A handler may still publish, because that is how a backlog shrinks.
 		require.NoError(t, h.announce(contract.WithCause(t.Context(), "some-event"), sold, sale{Key: "d", Version: 1}))
 
 		h.subscribe(t)
@@ -50,7 +50,7 @@ func TestBacklogIsFull(t *testing.T) {
 	})
 }
 
-// TestBacklogOfBefore counts what an earlier process left.
+// The backlog includes the deliveries that an earlier process has left.
 func TestBacklogOfBefore(t *testing.T) {
 	t.Parallel()
 	h := newHouse(t)
@@ -70,7 +70,7 @@ func TestBacklogOfBefore(t *testing.T) {
 	_ = h.refused(t)
 }
 
-// TestAnnouncedBeforeStart is counted once.
+// An event that is published before Start is counted once.
 func TestAnnouncedBeforeStart(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -84,7 +84,7 @@ func TestAnnouncedBeforeStart(t *testing.T) {
 	})
 }
 
-// TestParkedIsNoBacklog: a dead letter waits for an operator, who must not keep the module from its work.
+// A parked delivery waits for an operator, and must not make the module refuse writes.
 func TestParkedIsNoBacklog(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -99,7 +99,7 @@ func TestParkedIsNoBacklog(t *testing.T) {
 	})
 }
 
-// freeSpace is a disk.
+// freeSpace is a fake disk.
 type freeSpace struct {
 	mu    sync.Mutex
 	bytes int64
@@ -134,7 +134,7 @@ func TestDiskIsFull(t *testing.T) {
 		}
 		sells()
 		disk.set(100<<20-1, nil)
-		sells() // it was looked at just now
+		sells() // the last check is still fresh
 		require.Equal(t, 1, disk.looks)
 
 		pass(time.Second)
@@ -149,7 +149,7 @@ func TestDiskIsFull(t *testing.T) {
 
 		disk.set(125<<20-1, nil)
 		pass(time.Second)
-		_ = h.refused(t) // a little more does not do
+		_ = h.refused(t) // a little more space is not enough
 		disk.set(1<<40, errors.New("cannot look"))
 		pass(time.Second)
 		_ = h.refused(t)
@@ -164,7 +164,7 @@ func TestDiskIsFull(t *testing.T) {
 	})
 }
 
-// TestRoomInTheStoresOwnFile counts like the disk's, as long as that has some for all the others.
+// Free space inside the store's file counts like free disk space, as long as the disk has some left for other files.
 func TestRoomInTheStoresOwnFile(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		disk := &freeSpace{bytes: 60 << 20}
@@ -173,7 +173,7 @@ func TestRoomInTheStoresOwnFile(t *testing.T) {
 		h.settings.MinFree, h.free, h.reusable = 100<<20, disk.free, reusable.Load
 		h.build(t)
 		require.Equal(t, status.StorageFull, h.refused(t).Code)
-		reusable.Store(65 << 20) // its own old events were forgotten
+		reusable.Store(65 << 20) // old events have been removed from the file
 		pass(time.Second)
 		h.sell(t, sale{Key: "a", Version: 1})
 		require.Equal(t, int64(60<<20), h.box.Disk().Free)
@@ -185,7 +185,7 @@ func TestRoomInTheStoresOwnFile(t *testing.T) {
 	})
 }
 
-// TestDiskOfAnIdleModule is looked at all the same: whoever asks how it stands is told what is so.
+// The disk of an idle module is checked too, so that its reported state is current.
 func TestDiskOfAnIdleModule(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		disk := &freeSpace{bytes: 1 << 30}

@@ -77,7 +77,7 @@ func TestLargestEvent(t *testing.T) {
 	require.Len(t, h.sales(t)[0].Data, 256<<10)
 }
 
-// TestUndone has the announcer's transaction fail after it announced, and nobody hears of it.
+// An event whose transaction is rolled back reaches no subscriber.
 func TestUndone(t *testing.T) {
 	t.Parallel()
 	h := newHouse(t)

@@ -14,8 +14,7 @@ import (
 	"holon/transport/status"
 )
 
-// counting counts how an inbox is asked; refuse is what it says of a batch, after its effects have run, nil to ask the
-// inbox.
+// counting counts the calls of an inbox. If refuse is set, a batch fails with its error after the effects have run.
 type counting struct {
 	events.Inbox
 	alone, batches *atomic.Int64
@@ -32,7 +31,7 @@ func (i counting) OnceEach(ctx context.Context, effects []*events.Effect) error 
 	return i.refuse(i.Inbox.OnceEach(ctx, effects))
 }
 
-// TestBatchThatFails is tried one by one when it may be for one of them, and not when the store takes nothing.
+// The effects of a failed batch run one by one if one of them may be the cause, but not if the store is unavailable.
 func TestBatchThatFails(t *testing.T) {
 	testenv.SkipIfShort(t)
 	raw := errors.New("database or disk is full")

@@ -18,7 +18,7 @@ import (
 	"holon/transport/events"
 )
 
-// bought is an event of the size of an order with one line.
+// bought is an event of the size of an order with one item.
 type bought struct {
 	ID      string    `json:"id"`
 	UserID  string    `json:"user_id"`
@@ -32,9 +32,9 @@ type bought struct {
 var boughtTopic = contract.Topic[bought]{Name: "shop.bought", Schema: 1,
 	Key: func(b bought) string { return b.ID }, Version: func(b bought) int64 { return b.Version }}
 
-// BenchmarkEvents has 64 callers write to one module's synced database: a transaction with nothing in it, one that
-// announces an event nobody listens to, and one whose event is delivered to another module's database. It reports the
-// CPU time of all of it for a write, and for delivered events the time from announcing to the committed effect.
+// BenchmarkEvents has 64 callers write to one module's synced database. It measures an empty transaction, one that publishes an event
+// without subscribers, and one whose event is delivered to another module's database. It reports the total CPU time per write, and for
+// delivered events the time from Publish to the committed effect.
 func BenchmarkEvents(b *testing.B) {
 	b.Run("write", func(b *testing.B) { benchEvents(b, false, nil) })
 	b.Run("announce", func(b *testing.B) { benchEvents(b, true, nil) })
@@ -136,7 +136,7 @@ func (i inboxThat) OnceEach(ctx context.Context, effects []*events.Effect) error
 	return err
 }
 
-// cpuTime is what this process has used.
+// cpuTime returns the CPU time that this process has used.
 func cpuTime(b *testing.B) time.Duration {
 	var u syscall.Rusage
 	require.NoError(b, syscall.Getrusage(syscall.RUSAGE_SELF, &u))

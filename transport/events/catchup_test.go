@@ -12,13 +12,13 @@ import (
 	"holon/transport/status"
 )
 
-// upgrade has the shop announce with a release that does not know the till yet, while the till listens already, and then with one
-// that does. It returns when the later release has begun to announce and is about to deliver.
+// upgrade has shop publish with a release that does not know till, while till already listens, and then with one that does. It returns
+// when the later release has begun to publish and is about to deliver.
 func (h *house) upgrade(t *testing.T) {
 	t.Helper()
 	h.subscribers = []contract.Subscriber{mirror}
 	h.build(t)
-	h.sell(t, sale{Key: "a", Version: 1}) // nobody listens yet
+	h.sell(t, sale{Key: "a", Version: 1}) // till does not listen yet
 	pass(time.Hour)
 	h.subscribe(t)
 	pass(time.Minute)
@@ -34,7 +34,7 @@ func (h *house) upgrade(t *testing.T) {
 	h.sell(t, sale{Key: "a", Version: 3})
 }
 
-// requireCaughtUp holds what the till has got of the sales of upgrade, in the order of each key.
+// requireCaughtUp requires till to have the sales of upgrade, in the order of each key.
 func (h *house) requireCaughtUp(t *testing.T) {
 	t.Helper()
 	got := map[string][]int64{}
@@ -61,11 +61,11 @@ func TestNewSubscriberHearsWhatAnOlderReleaseAnnounced(t *testing.T) {
 		require.NoError(t, err)
 		h.relay(t)
 		pass(time.Minute)
-		h.requireCaughtUp(t) // once
+		h.requireCaughtUp(t) // nothing is delivered twice
 	})
 }
 
-// TestNewSubscriberElsewhere is the same over a network that is down at first: nothing overtakes what is late.
+// The catch-up also works over a network that is down at first, and no new event overtakes a missed one.
 func TestNewSubscriberElsewhere(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -90,8 +90,8 @@ func TestNewSubscriberElsewhere(t *testing.T) {
 	})
 }
 
-// TestBackAndForth has the shop go back to the release that does not know the till, while the till is away, and forth again: what was
-// announced meanwhile takes its place between what waits already.
+// Shop is downgraded to a release that does not know till while till is stopped, and then upgraded again. The events from in between
+// are ordered correctly among the waiting ones.
 func TestBackAndForth(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)

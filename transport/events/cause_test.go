@@ -21,8 +21,8 @@ func spanned(ctx context.Context) (context.Context, trace.SpanContext) {
 	return trace.ContextWithSpanContext(ctx, s), s
 }
 
-// TestTraceAndCause follows a request to its event, the event to its effect, and the effect to the event it announces:
-// all are of one trace, and each event says which one caused it.
+// TestTraceAndCause follows a request to its event, the event to its effect, and the effect to the event that it publishes. All belong
+// to one trace, and each event names its cause.
 func TestTraceAndCause(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -50,7 +50,7 @@ func TestTraceAndCause(t *testing.T) {
 	})
 }
 
-// TestCauseOfARefusal has till refuse a sale that was itself caused by an event.
+// Till rejects a sale that was itself caused by an event.
 func TestCauseOfARefusal(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -75,7 +75,7 @@ func TestCauseOfARefusal(t *testing.T) {
 	})
 }
 
-// TestHandledAgain is what the log says of a delivery that comes a second time.
+// The log message shows that a delivery is a duplicate.
 func TestHandledAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)

@@ -13,7 +13,7 @@ import (
 	"holon/transport/events"
 )
 
-// wallClock is one that can be set, of a machine that can sleep.
+// wallClock is a fake wall clock and uptime.
 type wallClock struct {
 	ahead, slept atomic.Int64
 	began        time.Time
@@ -24,13 +24,13 @@ func (w *wallClock) now() time.Time {
 	return time.Now().Add(time.Duration(w.ahead.Load() + w.slept.Load()))
 }
 
-// sleep lets time go by that the process knows nothing of.
+// sleep advances the wall clock and the uptime, but not the monotonic clock.
 func (w *wallClock) sleep(d time.Duration) { w.slept.Add(int64(d)) }
 func (w *wallClock) uptime() time.Duration {
 	return (time.Since(w.began) + time.Duration(w.slept.Load())).Truncate(time.Second)
 }
 
-// newClock returns a clock and what sets it.
+// newClock returns a Clock and the fake that it reads.
 func newClock() (*events.Clock, *wallClock, *lines) {
 	wall, logs := &wallClock{began: time.Now()}, new(lines)
 	return events.NewClockOn(slog.New(logs), wall.now, wall.uptime), wall, logs
@@ -76,7 +76,7 @@ func TestClockThatJumpsAndReturns(t *testing.T) {
 	})
 }
 
-// TestClockThatIsSetBack makes nothing older than it is.
+// A clock that is set back expires nothing early.
 func TestClockThatIsSetBack(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c, wall, logs := newClock()
@@ -87,7 +87,7 @@ func TestClockThatIsSetBack(t *testing.T) {
 	})
 }
 
-// TestClockThatIsAdjusted bit by bit has not jumped, however far it comes.
+// Many small adjustments are not a jump, however far they move the clock.
 func TestClockThatIsAdjusted(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c, wall, logs := newClock()
@@ -101,7 +101,7 @@ func TestClockThatIsAdjusted(t *testing.T) {
 	})
 }
 
-// TestMachineThatSleeps has a clock that is ahead of the process when it wakes, and right.
+// After a sleep the wall clock is ahead of the monotonic clock, and is trusted.
 func TestMachineThatSleeps(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c, wall, logs := newClock()
@@ -113,14 +113,14 @@ func TestMachineThatSleeps(t *testing.T) {
 		}
 		require.Empty(t, logs.all)
 
-		wall.set(-2 * time.Hour) // while it slept, somebody set it back
+		wall.set(-2 * time.Hour) // the clock was set back during the sleep
 		wall.sleep(time.Hour)
 		require.InDelta(t, -2*time.Hour, c.Jump().By, float64(2*time.Second))
 		require.Len(t, logs.of(jumped), 1)
 	})
 }
 
-// TestUptime is known where the machines are that this is made for.
+// The uptime is available on Linux.
 func TestUptime(t *testing.T) {
 	t.Parallel()
 	if runtime.GOOS != "linux" {
@@ -131,7 +131,7 @@ func TestUptime(t *testing.T) {
 	require.GreaterOrEqual(t, events.Uptime(), before)
 }
 
-// TestNothingIsForgottenByAJump that ends within the hour: neither events nor receipts.
+// A jump that ends within an hour expires neither events nor receipts.
 func TestNothingIsForgottenByAJump(t *testing.T) {
 	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"holon/transport/status"
 )
 
-// doorman is a preparation that lets sales of the key "held" in one by one, and refuses those it is told to.
+// doorman is a preparation that blocks each sale of the key "held" until the test releases or rejects it.
 type doorman struct {
 	arrived chan struct{}
 	answer  chan error
@@ -40,7 +40,7 @@ func (d *doorman) ask(ctx context.Context, s sale) error {
 	}
 }
 
-// guarded is a running house with a doorman.
+// guarded returns a running fixture whose preparation is controlled by the test.
 func guarded(t *testing.T) (*house, *doorman) {
 	t.Helper()
 	h, d := newHouse(t), newDoorman()
@@ -48,7 +48,7 @@ func guarded(t *testing.T) (*house, *doorman) {
 	return h, d
 }
 
-// TestRefusedKeepNobodyWaiting has all slots of those that were refused before taken for long.
+// First attempts are still sent while slow retries occupy all retry slots.
 func TestRefusedKeepNobodyWaiting(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -83,7 +83,7 @@ func TestRefusedKeepNobodyWaiting(t *testing.T) {
 	})
 }
 
-// TestRetryOfOneInFlight has its past forgotten: the refusal that comes is its first.
+// An operator's retry resets the attempts of a delivery in flight, so its next failure counts as the first.
 func TestRetryOfOneInFlight(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h, d := guarded(t)
@@ -109,7 +109,7 @@ func TestRetryOfOneInFlight(t *testing.T) {
 	})
 }
 
-// TestRetryAfterAStart takes up at once what an earlier process parked.
+// An operator's retry sends a delivery at once that an earlier process has parked.
 func TestRetryAfterAStart(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -132,7 +132,7 @@ func TestRetryAfterAStart(t *testing.T) {
 	})
 }
 
-// TestRetryReadsNothingTwice has the line go back for a dead letter, past a delivery that it holds.
+// The cursor moves back for a parked delivery, past one that is already queued.
 func TestRetryReadsNothingTwice(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -161,13 +161,13 @@ func TestRetryReadsNothingTwice(t *testing.T) {
 		for _, told := range h.logs.of("event handled") {
 			require.Equal(t, false, told.attrs["again"], told.attrs["key"])
 		}
-		h.sell(t, sale{Key: "a", Version: 3}) // and goes on with what it is told of
+		h.sell(t, sale{Key: "a", Version: 3}) // new commits still reach the queue
 		pass(0)
 		h.requireOrder(t, 5)
 	})
 }
 
-// TestDropOfOneInFlight ends its key's wait once it has landed, however it does.
+// A delivery that is dropped in flight unblocks its key when its response arrives, whatever that is.
 func TestDropOfOneInFlight(t *testing.T) {
 	for name, answer := range map[string]error{"delivered": nil, "refused": errInk} {
 		t.Run(name, func(t *testing.T) {
@@ -196,7 +196,7 @@ func TestDropOfOneInFlight(t *testing.T) {
 	}
 }
 
-// TestDropOfOneThatWaits has its key go on at once.
+// A delivery that is dropped while it waits unblocks its key at once.
 func TestDropOfOneThatWaits(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h, d := guarded(t)
@@ -238,7 +238,7 @@ func TestDeskThatFails(t *testing.T) {
 	}
 }
 
-// TestOperatorAtWork has an operator retry and replay while everything is handed over and refused.
+// An operator retries and replays while deliveries are being sent and rejected.
 func TestOperatorAtWork(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -264,7 +264,7 @@ func TestOperatorAtWork(t *testing.T) {
 		}
 		operators.Wait()
 		calm.Store(true)
-		for range 3 { // a mark that was under way may park one that was just revived
+		for range 3 { // a result that was still unsaved may park a delivery that was just retried
 			pass(time.Second)
 			_, err := h.box.Retry(t.Context(), events.Filter{})
 			require.NoError(t, err)

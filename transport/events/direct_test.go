@@ -16,27 +16,27 @@ import (
 	"holon/transport/status"
 )
 
-// road carries batches to another process, which is this one.
+// road is a transport to a second node, which runs in this process.
 type road struct {
 	there *events.Local
 
 	mu sync.Mutex
-	// blocked is why nothing is carried; lost loses the answer.
+	// blocked is the error of every send. lost drops the response.
 	blocked error
 	lost    bool
 	sizes   []int
-	// patient has the answer lost as the wire does when the caller's time is over.
+	// patient drops the response once the caller's context has ended, as package wire does.
 	patient bool
 }
 
-// set changes the road.
+// set changes the transport under its lock.
 func (r *road) set(blocked error, lost bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.blocked, r.lost = blocked, lost
 }
 
-// carried is how large the batches were.
+// carried returns the sizes of the batches so far.
 func (r *road) carried() []int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -64,7 +64,7 @@ func (r *road) Carry(ctx context.Context, subscriber string, batch []byte, onRes
 	return onResponse(reply.Bytes())
 }
 
-// apart has the house's subscriber on another node than its publisher.
+// apart puts the subscriber on another node than the publisher.
 func (h *house) apart() *road {
 	r := &road{there: h.local}
 	h.publisher = events.NewDirect(events.NewLocal(), r)
@@ -83,7 +83,7 @@ func TestEventsOverTheRoad(t *testing.T) {
 	})
 }
 
-// TestRoadIsBlocked counts no attempt, and goes on when somebody sees that it is free.
+// A failing transport counts no attempt, and delivery resumes at once after Admin.Wake.
 func TestRoadIsBlocked(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -109,7 +109,7 @@ func TestRoadIsBlocked(t *testing.T) {
 	})
 }
 
-// TestAnswerIsLost on the way: the batch comes again, and has its effect once.
+// If a response is lost, the batch is sent again and has its effect once.
 func TestAnswerIsLost(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -124,7 +124,8 @@ func TestAnswerIsLost(t *testing.T) {
 	})
 }
 
-// TestHangingHandlerElsewhere counts as refused, and keeps no other key: the answers come before nobody waits for them.
+// A hanging handler on another node counts as an attempt and blocks no other key, because the response is sent before the sender's
+// timeout.
 func TestHangingHandlerElsewhere(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -146,7 +147,7 @@ func TestHangingHandlerElsewhere(t *testing.T) {
 	})
 }
 
-// TestVerdictsComeBack: each message has its own.
+// Each message of a batch gets its own verdict.
 func TestVerdictsComeBack(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -174,7 +175,7 @@ func TestVerdictsComeBack(t *testing.T) {
 	})
 }
 
-// TestLargeBatchesAreSplit, as the road takes only so much at a time.
+// A large batch is split, because a transport limits the size of a message.
 func TestLargeBatchesAreSplit(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		there := events.NewLocal()
@@ -208,7 +209,7 @@ func TestBatchesThatCannotBeRead(t *testing.T) {
 		require.Equal(t, status.Malformed, status.CodeOf(local.Receive(t.Context(), "till.ledger", batch, &reply)))
 	}
 	require.ErrorIs(t, local.Receive(t.Context(), "till.ledger", []byte{0x81, 0x83, 0x60, 0xa0, 0x40}, &reply), events.ErrNobody)
-	// Of a later format: {1: 2, 2: "something else", 3: "0.9.0"}.
+	// A batch of a later version: {1: 2, 2: "something else", 3: "0.9.0"}.
 	later := append([]byte{0xa3, 0x01, 0x02, 0x02, 0x6e}, append([]byte("something else"), append([]byte{0x03, 0x65}, "0.9.0"...)...)...)
 	err := local.Receive(t.Context(), "till.ledger", later, &reply)
 	require.Equal(t, status.Unavailable, status.CodeOf(err), "it comes again")

@@ -14,7 +14,7 @@ import (
 	"holon/transport/events/internal/model"
 )
 
-// TestEnvelope holds the form of a message, which other programs read, too.
+// TestEnvelope pins the format of a message, which other programs read too.
 func TestEnvelope(t *testing.T) {
 	t.Parallel()
 	e := &events.Event{
@@ -39,7 +39,7 @@ func TestEnvelope(t *testing.T) {
 	}
 }
 
-// TestEnvelopeRoundTrip draws events as a module's log holds them.
+// TestEnvelopeRoundTrip converts random events to messages and back.
 func TestEnvelopeRoundTrip(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -82,7 +82,7 @@ func TestEnvelopeThatIsNotOurs(t *testing.T) {
 	}
 }
 
-// FuzzEnvelope: what a foreign publisher sends never panics, and what is accepted survives being sent again.
+// FuzzEnvelope checks that no message causes a panic, and that an accepted one survives another round trip.
 func FuzzEnvelope(f *testing.F) {
 	f.Add("e-1", "shop.sold", "a", "2026-01-02T03:04:05.000006Z", "1.0", "7", "1", "", "", "", []byte("{}"))
 	f.Add("e-1", "shop.sold", "", "2026-01-02T03:04:05+24:60", "1.0", "-7", "+1", "00-1-2-3", "e-0", "r", []byte(nil))

@@ -19,12 +19,12 @@ func TestMain(m *testing.M) {
 		checks = "4"
 	}
 	_ = flag.Set("rapid.checks", checks) // unless the command line says otherwise
-	// A watermill router that could not subscribe leaves this behind, whatever is done with it.
+	// A watermill router that could not subscribe always leaks this goroutine.
 	goleak.VerifyTestMain(m,
 		goleak.IgnoreAnyFunction("github.com/ThreeDotsLabs/watermill/message.(*Router).watchAllHandlersStopped.func1"))
 }
 
-// setup is the backend inside a process over SQLite.
+// setup is the in-process backend on SQLite.
 func setup() eventstest.Setup {
 	return eventstest.Setup{
 		Features: eventstest.Features{Refuses: true, Judges: true, KeyOrder: true},

@@ -8,17 +8,17 @@ import (
 // SetQueueLimit sets how many deliveries of each subscriber o keeps in memory. Call it before Start.
 func SetQueueLimit(o *Outbox, n int) { o.relay.SetQueueLimit(n) }
 
-// NewClockOn returns a clock that reads its wall time and its uptime elsewhere.
+// NewClockOn returns a Clock that reads a fake wall clock and uptime.
 func NewClockOn(log *slog.Logger, wall func() time.Time, uptime func() time.Duration) *Clock {
 	c := NewClock(log)
 	c.wall, c.trustedWall, c.uptime, c.trustedUptime = wall, wall(), uptime, uptime()
 	return c
 }
 
-// Uptime is how long this machine has been up.
+// Uptime returns the machine's uptime.
 func Uptime() time.Duration { return uptime() }
 
-// OldBy returns the time by which things are old.
+// OldBy returns the time by which events and receipts expire.
 func OldBy(c *Clock) time.Time { return c.now() }
 
 // The limits of the disk monitor.

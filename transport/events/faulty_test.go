@@ -11,17 +11,17 @@ import (
 	"holon/transport/events"
 )
 
-// faulty is a log whose functions a test may have asked first: what they return other than nil is the outcome.
+// faulty is a log with a hook for each method. If the hook returns an error, the method fails with it.
 type faulty struct {
 	events.Log
 	mu                                sync.Mutex
 	open, load, settle, backlog, tail func() error
 	list, event, forget               func() error
-	// opened is called between a read of open deliveries and its use.
+	// opened is called after open deliveries were read, before the relay uses them.
 	opened func() error
 }
 
-// fail sets one of the functions.
+// fail sets one of the hooks.
 func (f *faulty) fail(which *func() error, fn func() error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -95,7 +95,7 @@ func (f *faulty) Forget(ctx context.Context, before time.Time, limit int) (int, 
 	return f.Log.Forget(ctx, before, limit)
 }
 
-// way is a Publisher that is one function.
+// way adapts a function to a Publisher.
 type way func(topic string, messages ...*message.Message) error
 
 func (w way) Publish(topic string, messages ...*message.Message) error { return w(topic, messages...) }

@@ -72,7 +72,7 @@ func TestFeedServesUntilEventsAreMissed(t *testing.T) {
 		synctest.Wait()
 		hear(`"two\nlines"`)
 		<-time.After(4 * time.Second)
-		hear(`"secret"`) // which does not put the comment off
+		hear(`"secret"`) // a hidden event does not delay the keep-alive comment
 		<-time.After(2 * time.Second)
 		require.NoError(t, watchers[0].Hear(t.Context(), nil))
 		require.ErrorIs(t, <-served, events.ErrMissed)

@@ -12,12 +12,12 @@ import (
 	"holon/transport/events"
 )
 
-// firstRoad leads to a node of release 0.1: it takes arrays only, applies a higher schema as if it knew it, and refuses an
-// unknown topic for good.
+// firstRoad is a transport to a node of release 0.1. That node accepts only arrays, handles a higher schema as if it knew it, and
+// permanently rejects an unknown topic.
 type firstRoad struct {
 	*road
 	t *testing.T
-	// unknown is the topic that it does not know.
+	// unknown is the topic that the node does not know.
 	unknown string
 }
 
@@ -57,7 +57,7 @@ func (r firstRoad) CarryFirst(ctx context.Context, subscriber string, batch []by
 	return onResponse(reply.Bytes())
 }
 
-// TestNodesOfTheFirstRelease get what they understand, in the form that they read. The rest waits for their upgrade.
+// A node of release 0.1 gets the events that it understands, in the legacy format. The others wait for its upgrade.
 func TestNodesOfTheFirstRelease(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)

@@ -12,7 +12,7 @@ import (
 	"holon/transport/events"
 )
 
-// TestHangingStore keeps events from being looked at: that refuses none of them.
+// Events that time out while the store hangs count no attempt.
 func TestHangingStore(t *testing.T) {
 	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
@@ -39,7 +39,7 @@ func TestHangingStore(t *testing.T) {
 	})
 }
 
-// hanging takes effects and does not come back before it is released.
+// hanging is an inbox that blocks until it is released.
 type hanging struct {
 	events.Inbox
 	release chan struct{}

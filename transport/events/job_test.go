@@ -35,7 +35,7 @@ func nearAndFar(t *testing.T, test func(*testing.T, *house)) {
 // worker is a preparation that takes long for the keys that begin with "key", and counts its runs.
 type worker struct {
 	takes time.Duration
-	// deaf has it ignore its context.
+	// deaf makes the preparation ignore its context.
 	deaf bool
 
 	mu              sync.Mutex
@@ -65,14 +65,14 @@ func (w *worker) prepare(ctx context.Context, s sale) error {
 	}
 }
 
-// counts returns how many runs have begun, and how many there were at once at most.
+// counts returns how many runs have begun, and the highest number of concurrent ones.
 func (w *worker) counts() [2]int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return [2]int{w.runs, w.most}
 }
 
-// employ builds and starts the house with a subscriber that declares limits.
+// employ builds and starts the fixture with a subscriber that declares limits.
 func (h *house) employ(t *testing.T, timeout time.Duration, concurrency int, w *worker) {
 	t.Helper()
 	s := contract.Subscriber{Name: ledger.Name, Topics: []contract.AnyTopic{sold}, Timeout: timeout, Concurrency: concurrency}
@@ -80,7 +80,8 @@ func (h *house) employ(t *testing.T, timeout time.Duration, concurrency int, w *
 	h.onlyAs(t, s, events.OnPrepared(sold, w.prepare, h.post))
 }
 
-// TestJobOfAnHour runs once and counts, also when its publisher restarts meanwhile. Events that were announced with it do not wait for it.
+// A job of an hour runs once and takes effect, even if its publisher restarts meanwhile. Events of the same transaction do not wait
+// for it.
 func TestJobOfAnHour(t *testing.T) {
 	testenv.SkipIfShort(t)
 	nearAndFar(t, func(t *testing.T, h *house) {
@@ -108,7 +109,7 @@ func TestJobOfAnHour(t *testing.T) {
 	})
 }
 
-// TestConcurrency has as many jobs at work as the subscriber declares. The time that a job waits for its turn is not part of its limit.
+// As many jobs run at once as the subscriber declares. The wait for a slot does not count towards a job's timeout.
 func TestConcurrency(t *testing.T) {
 	nearAndFar(t, func(t *testing.T, h *house) {
 		w := &worker{takes: 50 * time.Second}
@@ -120,7 +121,7 @@ func TestConcurrency(t *testing.T) {
 	})
 }
 
-// TestConcurrencyHoldsForLateJobs counts a job that has passed its limit and goes on, although the relay has given it up.
+// A job that runs past its timeout keeps its slot, although the relay has given it up.
 func TestConcurrencyHoldsForLateJobs(t *testing.T) {
 	nearAndFar(t, func(t *testing.T, h *house) {
 		h.settings.Retry = nil
@@ -133,7 +134,7 @@ func TestConcurrencyHoldsForLateJobs(t *testing.T) {
 	})
 }
 
-// TestJobPassesItsLimit has its context ended, which counts as an attempt and names the limit.
+// A job's context ends at its timeout. That counts as an attempt, and the error names the timeout.
 func TestJobPassesItsLimit(t *testing.T) {
 	nearAndFar(t, func(t *testing.T, h *house) {
 		h.settings.Retry = nil
@@ -146,7 +147,7 @@ func TestJobPassesItsLimit(t *testing.T) {
 	})
 }
 
-// TestJobFailsWhileNobodyWaits keeps the failure for the next hand-over, and does not begin again uncounted.
+// A job that fails between two polls keeps its error for the next poll, and does not start again uncounted.
 func TestJobFailsWhileNobodyWaits(t *testing.T) {
 	nearAndFar(t, func(t *testing.T, h *house) {
 		h.settings.Retry = nil
@@ -166,8 +167,8 @@ func TestJobFailsWhileNobodyWaits(t *testing.T) {
 	})
 }
 
-// TestLongWorkThatIgnoresItsContext belongs to a subscriber that declares nothing. It does not run beside itself, the operator is told,
-// and it counts when it has ended well.
+// A slow preparation of a subscriber without limits ignores its context. It never runs twice at once, a warning is logged, and it
+// takes effect when it succeeds.
 func TestLongWorkThatIgnoresItsContext(t *testing.T) {
 	nearAndFar(t, func(t *testing.T, h *house) {
 		h.settings.Retry = events.DefaultSettings().Retry
@@ -186,7 +187,7 @@ func TestLongWorkThatIgnoresItsContext(t *testing.T) {
 	})
 }
 
-// TestSlowEventsLeaveTheirSlots has more slow hand-overs of a subscriber that declares nothing than there are slots.
+// A subscriber without limits has more slow deliveries than the relay has slots.
 func TestSlowEventsLeaveTheirSlots(t *testing.T) {
 	nearAndFar(t, func(t *testing.T, h *house) {
 		w := &worker{takes: 20 * time.Second}
@@ -203,7 +204,7 @@ func TestSlowEventsLeaveTheirSlots(t *testing.T) {
 	})
 }
 
-// TestJobOutlastsItsStore does not do an hour's work again because the disk is full when it ends.
+// An hour's work is not repeated if the disk is full when it ends.
 func TestJobOutlastsItsStore(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -233,7 +234,7 @@ func (i fullInbox) OnceEach(ctx context.Context, effects []*events.Effect) error
 	return i.Inbox.OnceEach(ctx, effects)
 }
 
-// TestJobAsFirstAfterARest finds out whether a subscriber is back. The other keys do not wait for its end, nor for half a minute.
+// If the probe after a backoff is a long job, the other keys wait neither for its end nor for the delivery's timeout.
 func TestJobAsFirstAfterARest(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -252,7 +253,7 @@ func TestJobAsFirstAfterARest(t *testing.T) {
 	})
 }
 
-// TestSlowHandlerAsFirstAfterARest has as much time as any other event, although jobs are answered for within seconds.
+// A slow handler that is the probe after a backoff gets the full timeout, although polls of jobs return within seconds.
 func TestSlowHandlerAsFirstAfterARest(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -273,7 +274,7 @@ func TestSlowHandlerAsFirstAfterARest(t *testing.T) {
 	})
 }
 
-// TestJobHoldsNoCall has each hand-over of a job answered within seconds: a node that stops waits for the calls in flight.
+// Each poll of a job returns within seconds, because a stopping node waits for the calls in flight.
 func TestJobHoldsNoCall(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -291,7 +292,7 @@ func TestJobHoldsNoCall(t *testing.T) {
 	})
 }
 
-// TestStopEndsJobs ends their contexts, which is not counted as an attempt. A router that closes holds locks, so time is real here.
+// Stop cancels the jobs, which does not count as an attempt. The test uses real time, because a closing router holds locks.
 func TestStopEndsJobs(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

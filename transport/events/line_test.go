@@ -28,7 +28,7 @@ func (h *house) requireOrder(t *testing.T, n int) {
 	}
 }
 
-// sellEach sells every key in every version from first to last, a transaction a version.
+// sellEach publishes the versions from first to last of every key, with one transaction for each version.
 func (h *house) sellEach(t *testing.T, keys int, first, last int64) {
 	t.Helper()
 	for v := first; v <= last; v++ {
@@ -40,7 +40,7 @@ func (h *house) sellEach(t *testing.T, keys int, first, last int64) {
 	}
 }
 
-// TestMoreThanFitInMemory has the line read from the log what it has no room for.
+// The relay reads deliveries from the log that did not fit into its queue.
 func TestMoreThanFitInMemory(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -55,7 +55,7 @@ func TestMoreThanFitInMemory(t *testing.T) {
 	})
 }
 
-// TestMoreThanOneRead has more wait than the line reads at once, for others, too.
+// More deliveries wait than the relay reads at once, some of them for other subscribers.
 func TestMoreThanOneRead(t *testing.T) {
 	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
@@ -71,7 +71,7 @@ func TestMoreThanOneRead(t *testing.T) {
 	})
 }
 
-// TestCommitsRaceWithReads has many sell while the line reads all the time.
+// Many goroutines publish while the relay keeps reading the log.
 func TestCommitsRaceWithReads(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -95,7 +95,7 @@ func TestCommitsRaceWithReads(t *testing.T) {
 	})
 }
 
-// TestCommitBetweenReadAndUse is what that race comes down to.
+// A commit happens exactly between a read of the log and the use of its result.
 func TestCommitBetweenReadAndUse(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -118,7 +118,7 @@ func TestCommitBetweenReadAndUse(t *testing.T) {
 	})
 }
 
-// TestDropBetweenReadAndUse has an operator drop what the line has just read: it is not handed over.
+// A delivery that an operator drops just after the relay has read it is not sent.
 func TestDropBetweenReadAndUse(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -137,13 +137,13 @@ func TestDropBetweenReadAndUse(t *testing.T) {
 		h.relay(t)
 		pass(markTime)
 		h.requireOrder(t, 2)
-		for _, p := range h.postings(t) { // keys go side by side
+		for _, p := range h.postings(t) { // different keys have no order
 			require.Equal(t, map[string]int64{"a": 1, "b": 2}[p.Key], p.Version)
 		}
 	})
 }
 
-// TestDeliveriesNobodyToldOf are found when the line looks by itself.
+// The periodic recheck finds deliveries of which the relay was not notified.
 func TestDeliveriesNobodyToldOf(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -198,7 +198,7 @@ func TestLogThatCannotBeRead(t *testing.T) {
 	}
 }
 
-// TestEventThatIsGone has its deliveries parked, where an operator sees them, and the others handed over.
+// A delivery whose event is missing is parked, where an operator sees it. The others are sent.
 func TestEventThatIsGone(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -224,8 +224,8 @@ func TestEventThatIsGone(t *testing.T) {
 	})
 }
 
-// TestSubscriberOutOfReach rests the line longer and longer, up to ten seconds, and a word from the subscriber ends
-// that. Once it has delivered for a while, it begins anew.
+// The backoff for an unreachable subscriber grows up to ten seconds, and Admin.Wake ends it. After a period of successes it starts
+// short again.
 func TestSubscriberOutOfReach(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -266,7 +266,7 @@ func TestSubscriberOutOfReach(t *testing.T) {
 	})
 }
 
-// TestAnswerThatIsLost is no refusal: it comes again, and its key waits for it.
+// A lost response counts no attempt. The event is sent again, and its key waits for it.
 func TestAnswerThatIsLost(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)

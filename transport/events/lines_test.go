@@ -9,13 +9,13 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// lines is a log in memory.
+// lines is a slog.Handler that keeps the records in memory.
 type lines struct {
 	mu  sync.Mutex
 	all []line
 }
 
-// line is one of its lines, with the trace that the context brought.
+// line is one record, with the trace id from its context.
 type line struct {
 	level slog.Level
 	msg   string
@@ -44,7 +44,7 @@ func (l *lines) Handle(ctx context.Context, r slog.Record) error {
 func (l *lines) WithAttrs([]slog.Attr) slog.Handler { return l }
 func (l *lines) WithGroup(string) slog.Handler      { return l }
 
-// of returns the lines with a message.
+// of returns the records with a message.
 func (l *lines) of(msg string) []line {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -12,7 +12,7 @@ import (
 	"holon/transport/events"
 )
 
-// batchRequest makes messages of one context.
+// batchRequest returns messages that share one context.
 func batchRequest(ctx context.Context, n int) []*message.Message {
 	out := make([]*message.Message, n)
 	for i := range out {
@@ -22,7 +22,7 @@ func batchRequest(ctx context.Context, n int) []*message.Message {
 	return out
 }
 
-// TestLocalClose ends subscriptions; what was taken before may still be answered, and the rest has met nobody.
+// Close ends the subscriptions. A message that was received before can still be acknowledged, and the others fail with ErrNobody.
 func TestLocalClose(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := events.NewLocal()
@@ -47,7 +47,7 @@ func TestLocalClose(t *testing.T) {
 	})
 }
 
-// TestLocalSubscriberThatDoesNotCome for its messages is nobody, once their time is over.
+// A message that the subscriber does not receive before its deadline fails with ErrNobody.
 func TestLocalSubscriberThatDoesNotCome(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := events.NewLocal()
@@ -60,7 +60,7 @@ func TestLocalSubscriberThatDoesNotCome(t *testing.T) {
 	})
 }
 
-// TestLocalKeepsEachAnswer apart, also where one does not come.
+// Each message keeps its own result, even if another gets no response.
 func TestLocalKeepsEachAnswer(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := events.NewLocal()

@@ -11,7 +11,7 @@ import (
 	"holon/transport/status"
 )
 
-// TestDiskOfABusyModule is looked at once a second, and nobody who announces waits for that.
+// The disk of a busy module is checked once a second, and Publish does not wait for the check.
 func TestDiskOfABusyModule(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		disk := &freeSpace{bytes: 1 << 30}
@@ -28,13 +28,13 @@ func TestDiskOfABusyModule(t *testing.T) {
 		require.LessOrEqual(t, disk.looks, 4)
 		disk.set(90<<20, nil)
 		pass(time.Second)
-		h.sell(t, sale{Key: "a", Version: version + 1}) // by what was seen last
+		h.sell(t, sale{Key: "a", Version: version + 1}) // admitted on the previous check
 		pass(0)
 		require.Equal(t, status.StorageFull, h.refused(t).Code)
 	})
 }
 
-// TestDiskThatIsSilent keeps nobody waiting but the one who looks, and whoever asks how the disk is is told.
+// A hanging disk check blocks no write, and the disk's state reports it.
 func TestDiskThatIsSilent(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var hangs atomic.Bool

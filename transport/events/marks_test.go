@@ -13,7 +13,7 @@ import (
 	"holon/transport/events/internal/relay"
 )
 
-// open counts what shop's log has open.
+// open counts the open deliveries in shop's log.
 func (h *house) open(t *testing.T) (n int) {
 	t.Helper()
 	backlog, err := h.shop.Backlog(t.Context())
@@ -24,7 +24,7 @@ func (h *house) open(t *testing.T) (n int) {
 	return n
 }
 
-// TestMarksThatAreRefused are written later, and nothing is handed over again for that.
+// Results that cannot be saved are saved later, and no event is sent again for that.
 func TestMarksThatAreRefused(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -55,7 +55,7 @@ func TestMarksThatAreRefused(t *testing.T) {
 	})
 }
 
-// TestMarksThatAreLost have everything handed over again after a start, and done once.
+// If results are lost, the events are sent again after a start, and take effect once.
 func TestMarksThatAreLost(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -78,7 +78,7 @@ func TestMarksThatAreLost(t *testing.T) {
 	})
 }
 
-// TestTooManyMarks has the relay wait when it does not get what was delivered written down.
+// The relay stops sending while too many results are unsaved.
 func TestTooManyMarks(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

@@ -16,8 +16,8 @@ import (
 	"holon/transport/status"
 )
 
-// series gathers a family: by the values of the labels in the order of their names, the value, or how many were
-// observed.
+// series returns the series of a metric family, keyed by their label values in the order of the label names. The value of a histogram
+// is its number of observations.
 func series(t *testing.T, r prometheus.Gatherer, family string) map[string]float64 {
 	t.Helper()
 	families, err := r.Gather()
@@ -65,7 +65,7 @@ func TestMetricsOfAQuietModule(t *testing.T) {
 	})
 }
 
-// TestMetrics lets a sale meet every outcome there is.
+// TestMetrics takes a sale through every outcome.
 func TestMetrics(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -120,7 +120,7 @@ func TestMetrics(t *testing.T) {
 	})
 }
 
-// TestBacklogThatCannotBeCounted keeps the last count, and is told.
+// If the backlog cannot be counted, the metrics keep the last count, and the error is logged.
 func TestBacklogThatCannotBeCounted(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -137,7 +137,7 @@ func TestBacklogThatCannotBeCounted(t *testing.T) {
 	})
 }
 
-// TestSubscriberOfTwoModules has a series for each.
+// A subscriber of two modules has a series for each.
 func TestSubscriberOfTwoModules(t *testing.T) {
 	t.Parallel()
 	h := newHouse(t)

@@ -18,7 +18,7 @@ import (
 	"holon/transport/status"
 )
 
-// TestNoAttemptAfterTheMiddlewareReturned has a middleware give up on an event and still call its handler, after the next event of the key.
+// A middleware gives up on an event, and still calls its handler after the key's next event.
 func TestNoAttemptAfterTheMiddlewareReturned(t *testing.T) {
 	bothKinds(t, func(t *testing.T, h *house, on func(func(context.Context, sale) error) events.Handler) {
 		h.settings.Retry = nil
@@ -81,7 +81,7 @@ func TestPanicAfterTheCommitIsLogged(t *testing.T) {
 	})
 }
 
-// TestNotNowBehindAnotherError has Retry end with the breaker's error each time, while a module is away for longer than all retries.
+// Retry always ends with the breaker's error, while a module is unavailable for longer than all retries.
 func TestNotNowBehindAnotherError(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -102,7 +102,7 @@ func TestNotNowBehindAnotherError(t *testing.T) {
 	})
 }
 
-// TestTimeoutSparesTheNeighbours has events wait for the store while a slow one uses up their time.
+// Events wait for the store while a slow one uses up their timeout.
 func TestTimeoutSparesTheNeighbours(t *testing.T) {
 	bothKinds(t, func(t *testing.T, h *house, on func(func(context.Context, sale) error) events.Handler) {
 		h.settings.Retry = nil
@@ -124,7 +124,7 @@ func TestTimeoutSparesTheNeighbours(t *testing.T) {
 	})
 }
 
-// TestTimeoutSparesALateStart has an event begin its work when its neighbours have used up most of its time.
+// An event starts its work after others have used up most of its timeout.
 func TestTimeoutSparesALateStart(t *testing.T) {
 	bothKinds(t, func(t *testing.T, h *house, on func(func(context.Context, sale) error) events.Handler) {
 		h.settings.Retry = nil
@@ -143,7 +143,7 @@ func TestTimeoutSparesALateStart(t *testing.T) {
 	})
 }
 
-// TestEndedPreparationIsAnAttempt must not have the event come again for ever, whatever the preparation makes of its context.
+// A canceled preparation counts as an attempt whatever it returns, so that the event is not repeated forever.
 func TestEndedPreparationIsAnAttempt(t *testing.T) {
 	t.Parallel()
 	for name, result := range map[string]error{"fails": context.Canceled, "ends well": nil} {

@@ -27,7 +27,7 @@ var (
 	oneSale    = sale{Key: "a", Version: 1}
 )
 
-// wrap builds and starts the house with middleware around one handler.
+// wrap builds and starts the fixture with middleware around one handler.
 func (h *house) wrap(t *testing.T, handler events.Handler, around ...message.HandlerMiddleware) {
 	t.Helper()
 	s := contract.Subscriber{Name: ledger.Name, Topics: []contract.AnyTopic{sold}}
@@ -77,7 +77,7 @@ func (h *house) parkedWith(t *testing.T, reason string) {
 	require.Empty(t, h.postings(t))
 }
 
-// TestRetryRollsBackEachAttempt also has Duplicator ask for a second effect.
+// The test also has Duplicator request a second effect.
 func TestRetryRollsBackEachAttempt(t *testing.T) {
 	bothKinds(t, func(t *testing.T, h *house, on func(func(context.Context, sale) error) events.Handler) {
 		var runs atomic.Int32
@@ -121,7 +121,7 @@ func TestRetryAfterAnAbortedTransaction(t *testing.T) {
 	require.Len(t, h.postings(t), 1)
 }
 
-// TestTimeoutEndsTheHandler counts each timeout as an attempt, also inside a Retry that goes on with the context that has ended.
+// Each timeout counts as an attempt, also inside a Retry that continues with the expired context.
 func TestTimeoutEndsTheHandler(t *testing.T) {
 	bothKinds(t, func(t *testing.T, h *house, on func(func(context.Context, sale) error) events.Handler) {
 		h.wrap(t, on(func(ctx context.Context, s sale) error {
@@ -136,7 +136,7 @@ func TestTimeoutEndsTheHandler(t *testing.T) {
 	})
 }
 
-// TestThrottleOutlastsHandOvers has a backlog wait much longer than a delivery may take. No event takes two turns, and none fails.
+// A backlog waits much longer than a delivery may take. No event passes the throttle twice, and none fails.
 func TestThrottleOutlastsHandOvers(t *testing.T) {
 	nearAndFar(t, func(t *testing.T, h *house) {
 		var entered atomic.Int32

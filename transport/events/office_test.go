@@ -17,7 +17,7 @@ import (
 // clerk is a subscriber that forbids replays.
 var clerk = contract.Subscriber{Name: "till.clerk", Topics: []contract.AnyTopic{sold}}
 
-// newOffice is the desk of a house in which nothing is delivered.
+// newOffice returns the Admin of a fixture that delivers nothing.
 func newOffice(t *testing.T) (*house, *events.Admin) {
 	t.Helper()
 	h := newHouse(t)
@@ -26,8 +26,8 @@ func newOffice(t *testing.T) (*house, *events.Admin) {
 	return h, events.NewAdmin([]*events.Outbox{h.postbox, h.box}, h.subscribers)
 }
 
-// both announces a sale in shop's log and a posting in till's, n times in turn, each with a key of its own, and returns
-// the keys, newest first.
+// both alternately publishes a sale in shop's log and a posting in till's, n times and each with its own key. It returns the keys,
+// newest first.
 func (h *house) both(t *testing.T, n int) (keys []string) {
 	t.Helper()
 	for i := range n {
@@ -54,7 +54,7 @@ func requireInvalid(t *testing.T, message string, err error) {
 	require.Equal(t, message, refusal.Message)
 }
 
-// TestListOfTwoLogs pages through both, with pages that end within an event's entries and such that do not.
+// TestListOfTwoLogs pages through two logs, with limits that fall within an event's entries and limits that do not.
 func TestListOfTwoLogs(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h, office := newOffice(t)
@@ -130,7 +130,7 @@ func TestNamesThatAreMisspelt(t *testing.T) {
 	}
 }
 
-// TestSubscriberThatIsNoMore is known as long as something waits for it.
+// A filter may name a removed subscriber as long as deliveries wait for it.
 func TestSubscriberThatIsNoMore(t *testing.T) {
 	t.Parallel()
 	h, _ := newOffice(t)

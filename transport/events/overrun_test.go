@@ -14,8 +14,8 @@ import (
 
 const overrunLine = "an event handler holds its transaction for longer than delivery.timeout, and writes of the module wait for it"
 
-// TestHandlerThatWaits waits in its transaction for 15 minutes, or until its context ends. The module goes on after delivery.timeout, the
-// event is named, and an operator drops it.
+// A handler waits in its transaction for 15 minutes, or until its context ends. The module continues after delivery.timeout, the log
+// names the event, and an operator drops it.
 func TestHandlerThatWaits(t *testing.T) {
 	testenv.SkipIfShort(t)
 	nearAndFar(t, func(t *testing.T, h *house) {
@@ -51,8 +51,8 @@ func TestHandlerThatWaits(t *testing.T) {
 	})
 }
 
-// TestHandlerThatNeverReturns hangs on an event of its own module, so that nothing can be written about it. The operator sees which event
-// it is, is told that it cannot be dropped now, and parks it by a setting at the next start.
+// A handler hangs on an event of its own module, so that no result can be saved. The operator sees which event it is, cannot drop it,
+// and parks it with a setting at the next start.
 func TestHandlerThatNeverReturns(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -84,7 +84,7 @@ func TestHandlerThatNeverReturns(t *testing.T) {
 		require.ErrorContains(t, dropErr, "the module's database has taken no write for 45s")
 		require.Len(t, h.logs.of(overrunLine), 1)
 
-		_, err := h.shop.Retry(t.Context(), events.Filter{}) // a process that is killed writes no marks
+		_, err := h.shop.Retry(t.Context(), events.Filter{}) // a killed process saves no results
 		require.NoError(t, err)
 		h.settings.Park = []string{entries[0].Event.ID}
 		h.box, err = events.NewOutbox(h.outboxParams())

@@ -13,7 +13,7 @@ import (
 	"holon/transport/events"
 )
 
-// TestPrepare runs before the transaction, with the same event, and again whenever its handler does.
+// The preparation runs before the transaction, with the same event, and again whenever the handler does.
 func TestPrepare(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)

@@ -20,7 +20,7 @@ import (
 	"holon/transport/status"
 )
 
-// older has a till of an earlier release: it knows sales in another shape, and nothing of repayments.
+// older runs a till of an earlier release, which knows another schema of sales and does not know repayments.
 func (h *house) older(t *testing.T) {
 	t.Helper()
 	type sale struct {
@@ -39,7 +39,7 @@ func (h *house) older(t *testing.T) {
 	h.relay(t)
 }
 
-// TestHopeless has what no repetition will change parked at once.
+// An event with a permanent error is parked at once.
 func TestHopeless(t *testing.T) {
 	for name, row := range map[string]struct {
 		topic contract.Topic[sale]
@@ -76,7 +76,7 @@ func TestHopeless(t *testing.T) {
 	}
 }
 
-// TestEventsOfALaterRelease wait for the upgrade of the subscriber's node, and then have their effect.
+// Events of a later release wait for the upgrade of the subscriber's node, and then take effect.
 func TestEventsOfALaterRelease(t *testing.T) {
 	testenv.SkipIfShort(t)
 	for name, row := range map[string]struct {
@@ -123,7 +123,7 @@ func TestEventsOfALaterRelease(t *testing.T) {
 	}
 }
 
-// TestLaterEventsHoldUpNobody: a thousand that wait for an upgrade keep no other key waiting.
+// A thousand events that wait for an upgrade block no other key.
 func TestLaterEventsHoldUpNobody(t *testing.T) {
 	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
@@ -151,7 +151,7 @@ func TestLaterEventsHoldUpNobody(t *testing.T) {
 	})
 }
 
-// TestUnknownFieldsAreIgnored: whoever announces may be a release ahead.
+// Unknown fields are ignored, because the publisher may run a newer release.
 func TestUnknownFieldsAreIgnored(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -164,7 +164,7 @@ func TestUnknownFieldsAreIgnored(t *testing.T) {
 	})
 }
 
-// TestPanic counts as a refusal. The stack is in the log of the subscriber's node and goes no further.
+// A panic counts as an attempt. Its stack appears only in the log of the subscriber's node.
 func TestPanic(t *testing.T) {
 	for name, handler := range map[string]func(func(context.Context, sale) error) events.Handler{
 		"in the handler": func(fn func(context.Context, sale) error) events.Handler { return events.On(sold, fn) },
@@ -191,13 +191,13 @@ func TestPanic(t *testing.T) {
 	}
 }
 
-// only runs a till that has but one handler, of sales.
+// only runs a till with a single handler, for sales.
 func (h *house) only(t *testing.T, handler events.Handler) {
 	t.Helper()
 	h.onlyAs(t, contract.Subscriber{Name: ledger.Name, Topics: []contract.AnyTopic{sold}}, handler)
 }
 
-// onlyAs is only for a subscriber that declares more.
+// onlyAs is like only, with a given declaration of the subscriber.
 func (h *house) onlyAs(t *testing.T, s contract.Subscriber, handler events.Handler) {
 	t.Helper()
 	h.build(t)
@@ -213,7 +213,7 @@ func (h *house) onlyAs(t *testing.T, s contract.Subscriber, handler events.Handl
 	h.relay(t)
 }
 
-// TestHandlerTimeout has a preparation that takes for ever.
+// A preparation never ends by itself.
 func TestHandlerTimeout(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -232,8 +232,7 @@ func TestHandlerTimeout(t *testing.T) {
 	})
 }
 
-// TestNoAnswer has a handler that does not heed its time: the relay gives it up, which counts, and its effect happens
-// once all the same.
+// A handler ignores its timeout. The relay gives up, which counts as an attempt, and the effect still happens once.
 func TestNoAnswer(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -256,7 +255,7 @@ func TestNoAnswer(t *testing.T) {
 	})
 }
 
-// TestForeignHandler refuses as any watermill handler does, without a word.
+// A plain watermill handler nacks without a reason.
 func TestForeignHandler(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -279,7 +278,7 @@ func TestForeignHandler(t *testing.T) {
 	})
 }
 
-// TestReasonIsShort: a line of text, not a book, also where a letter has several bytes.
+// A reason is cut to one short line, and not within a multi-byte character.
 func TestReasonIsShort(t *testing.T) {
 	testenv.SkipIfShort(t)
 	for _, text := range []string{strings.Repeat("ü", 1000), "x" + strings.Repeat("ü", 1000), "\xff\xfe" + strings.Repeat("x", 2000)} {
@@ -299,7 +298,7 @@ func TestReasonIsShort(t *testing.T) {
 	}
 }
 
-// TestBusinessErrorIsARefusal like any other.
+// A business error counts as an attempt like any other.
 func TestBusinessErrorIsARefusal(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)

@@ -13,7 +13,7 @@ import (
 	"holon/transport/formats/formatstest"
 )
 
-// TestEarlierReleases takes batches and answers as nodes of earlier releases send them, and answers in their form.
+// TestEarlierReleases decodes the batches and responses of earlier releases, and responds in their format.
 func TestEarlierReleases(t *testing.T) {
 	t.Parallel()
 	for commit, accepted := range map[string][]byte{

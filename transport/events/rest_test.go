@@ -21,7 +21,7 @@ import (
 
 var errNoRoom = status.New(status.StorageFull, "", "no room")
 
-// widths notes how many messages each Publish has.
+// widths records how many messages each Publish has.
 func (h *house) widths() func() []int {
 	var mu sync.Mutex
 	var all []int
@@ -41,8 +41,8 @@ func (h *house) widths() func() []int {
 	}
 }
 
-// TestLineRests while its subscriber's disk is full: a batch asks from time to time, and when it is taken the others
-// follow at once.
+// The relay backs off while the subscriber's disk is full. It sends a probe from time to time, and all other events follow as soon as
+// one is accepted.
 func TestLineRests(t *testing.T) {
 	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
@@ -98,7 +98,7 @@ func TestLineRests(t *testing.T) {
 	})
 }
 
-// TestNotNowAmongOthers puts off its own event and nothing else.
+// An Unavailable error among successes postpones only its own event.
 func TestNotNowAmongOthers(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -118,7 +118,7 @@ func TestNotNowAmongOthers(t *testing.T) {
 	})
 }
 
-// TestEventThatOthersGoPast is put off by itself, however often it comes alone: what keeps it keeps no other.
+// An event that others have overtaken backs off alone, however often it is the only one sent.
 func TestEventThatOthersGoPast(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -146,7 +146,7 @@ func TestEventThatOthersGoPast(t *testing.T) {
 	})
 }
 
-// room has a disk with room for a few keys, those that ask first.
+// room is a fake disk with space for the first few keys that arrive.
 type room struct {
 	mu    sync.Mutex
 	has   map[string]bool
@@ -184,7 +184,7 @@ func (r *room) handle(next func(context.Context, sale) error) func(context.Conte
 	}
 }
 
-// TestRoomForAFew events is not enough to begin with short rests again.
+// Space for only a few events does not reset the backoff to short pauses.
 func TestRoomForAFew(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -205,7 +205,7 @@ func TestRoomForAFew(t *testing.T) {
 	})
 }
 
-// TestFaultyPublisher has reached nobody, as far as is known; and that is told.
+// The messages of a faulty publisher count as not delivered, and the fault is logged.
 func TestFaultyPublisher(t *testing.T) {
 	for name, row := range map[string]struct {
 		fault func(n int) error
@@ -243,7 +243,7 @@ func TestFaultyPublisher(t *testing.T) {
 	}
 }
 
-// TestReasonOfARest is one line, and short.
+// The reason of a backoff is one short line.
 func TestReasonOfARest(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)

@@ -17,7 +17,7 @@ import (
 	"holon/transport/events/internal/model"
 )
 
-// limitedIntake makes an intake of till whose subscriber has a limit of jobs.
+// limitedIntake returns a consumer for till whose subscriber limits its concurrent jobs.
 func (h *house) limitedIntake(t *testing.T, jobs int) *events.Consumer {
 	t.Helper()
 	p := h.intakeParams()
@@ -54,7 +54,7 @@ func TestMetricsShowTheCurrentRun(t *testing.T) {
 	})
 }
 
-// TestTrafficCountsAcrossRuns: rates are differences of this count, so it must not fall.
+// The count must not fall after a restart, because rates are computed from its differences.
 func TestTrafficCountsAcrossRuns(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -79,7 +79,7 @@ func TestTailOfAnOldOffice(t *testing.T) {
 		old := events.NewAdmin(boxes, nil)
 		_, cursor, err := old.Tail(t.Context(), "", 10, 0)
 		require.NoError(t, err)
-		// follow waits for events while something happens, which must end the wait.
+		// follow waits for events during an action, which must end the wait.
 		follow := func(happen func()) (found []events.Event) {
 			began, done := time.Now(), make(chan error)
 			go func() {
@@ -105,7 +105,7 @@ func TestTailOfAnOldOffice(t *testing.T) {
 	})
 }
 
-// forgetfulIntake makes an intake of till that answers the questions of a comparison.
+// forgetfulIntake returns a consumer for till that responds to reconcile requests.
 func (h *house) forgetfulIntake(t *testing.T, forget func(context.Context, []string) error) *events.Consumer {
 	t.Helper()
 	p, s := h.intakeParams(), ledger
@@ -152,7 +152,7 @@ func (s lateSource) Subscribe(ctx context.Context, _ string) (<-chan *message.Me
 	return messages, nil
 }
 
-// TestNoHandlerRunsAfterStop: watermill's Router does not wait for a message that arrives while it closes.
+// watermill's Router does not wait for a message that arrives while it closes, so the consumer must.
 func TestNoHandlerRunsAfterStop(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -183,7 +183,7 @@ func TestNodeKeepsNoOldRun(t *testing.T) {
 	for _, start := range []bool{true, false} {
 		o, err := events.NewOutbox(h.outboxParams())
 		require.NoError(t, err)
-		state := new([64]byte) // stands for all that the module's handlers refer to
+		state := new([64]byte) // stands for everything that the module's handlers refer to
 		in := h.forgetfulIntake(t, func(context.Context, []string) error { state[0]++; return nil })
 		if start {
 			require.NoError(t, in.Start(t.Context()))
@@ -199,7 +199,7 @@ func TestNodeKeepsNoOldRun(t *testing.T) {
 	runtime.KeepAlive(h)
 }
 
-// collected returns a function that reports whether nothing refers to a value any more.
+// collected returns a function that reports whether a value has been garbage collected.
 func collected[T any](value *T) func() bool {
 	p := weak.Make(value)
 	return func() bool {

@@ -19,13 +19,13 @@ var errInk = errors.New("out of ink")
 
 func refuseAll(context.Context, sale) error { return errInk }
 
-// handOvers notes when each event is handed over, by its id.
+// handOvers records the times at which each event is sent, by its id.
 type handOvers struct {
 	mu    sync.Mutex
 	times map[string][]time.Time
 }
 
-// watch has the way from shop to till noted.
+// watch records what shop sends to till.
 func (h *house) watch() *handOvers {
 	o := &handOvers{times: make(map[string][]time.Time)}
 	next := h.publisher
@@ -46,7 +46,7 @@ func (o *handOvers) of(id string) []time.Time {
 	return o.times[id]
 }
 
-// requireAbout requires d to be want, as much as what is spread by 20 % can be.
+// requireAbout requires d to equal want within the jitter of 20 %.
 func requireAbout(t *testing.T, want, d time.Duration) {
 	t.Helper()
 	require.GreaterOrEqual(t, d, want*8/10)
@@ -90,7 +90,7 @@ func TestRetrySchedule(t *testing.T) {
 	})
 }
 
-// TestRetriesAreSpread: what failed together does not come back together.
+// Events that failed together are not retried together.
 func TestRetriesAreSpread(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -113,7 +113,7 @@ func TestRetriesAreSpread(t *testing.T) {
 	})
 }
 
-// TestAttemptsGoOn has the relay start anew between two refusals.
+// The count of attempts survives a restart of the relay.
 func TestAttemptsGoOn(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -142,8 +142,7 @@ func TestNoSchedule(t *testing.T) {
 	})
 }
 
-// TestNotNow has a subscriber that cannot work for longer than the whole schedule. That is no attempt, and the rests
-// grow to ten seconds.
+// A subscriber is unavailable for longer than the whole retry schedule. No attempt is counted, and the backoff grows to ten seconds.
 func TestNotNow(t *testing.T) {
 	for name, answer := range map[string]error{
 		"unavailable":  status.New(status.Unavailable, "", "who I must ask is away"),

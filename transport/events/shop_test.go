@@ -16,8 +16,7 @@ import (
 	"holon/transport/events"
 )
 
-// sale is what the module shop announces, on two topics, and what the module till does about it: post it, which is an
-// event again.
+// sale is the payload of shop's two topics. Till handles a sale by publishing it again as a posting.
 type sale struct {
 	Key     string `json:"key"`
 	Version int64  `json:"version"`
@@ -38,7 +37,7 @@ func topicOf(name string) contract.Topic[sale] {
 		Key: func(s sale) string { return s.Key }, Version: func(s sale) int64 { return s.Version }}
 }
 
-// house is shop with its outbox and till with its intake. Tests change the parameters before they build.
+// house is the module shop with its outbox, and the module till with its consumer. Tests change the fields before they call build.
 type house struct {
 	shop, till *module
 	local      *events.Local
@@ -46,8 +45,8 @@ type house struct {
 	registry   *prometheus.Registry
 	metrics    *events.Metrics
 	settings   events.Settings
-	inbox      func(events.Inbox) events.Inbox // wraps till's; nil for none
-	// log is shop's, publisher the way to till; subscribers are those that shop knows.
+	inbox      func(events.Inbox) events.Inbox // wraps till's inbox; may be nil
+	// log, publisher and subscribers are the parameters of shop's outbox.
 	log         events.Log
 	publisher   message.Publisher
 	subscribers []contract.Subscriber
@@ -55,16 +54,16 @@ type house struct {
 	reusable    func() int64
 	clock       *events.Clock
 	tracer      trace.TracerProvider
-	// patience is how long till waits for handlers when it stops, zero for as long as ever.
+	// patience is how long till's consumer waits for handlers when it stops. Zero keeps the default.
 	patience time.Duration
-	// handle is what till does about a sale; post by itself.
+	// handle is till's handler. The default is post.
 	handle func(ctx context.Context, s sale) error
 
 	box, postbox *events.Outbox
 	in           *events.Consumer
 }
 
-// newHouse opens the stores; nothing is built.
+// newHouse opens the stores, and builds nothing yet.
 func newHouse(t *testing.T) *house {
 	t.Helper()
 	dir := t.TempDir()
@@ -82,7 +81,7 @@ func newHouse(t *testing.T) *house {
 	return h
 }
 
-// build makes the outboxes and the intake.
+// build creates the outboxes and the consumer.
 func (h *house) build(t *testing.T) {
 	t.Helper()
 	var err error
@@ -123,7 +122,7 @@ func (h *house) post(ctx context.Context, s sale) error {
 	return h.postbox.Publish(ctx, posted.Fact(s))
 }
 
-// subscribe starts the intake.
+// subscribe starts the consumer.
 func (h *house) subscribe(t *testing.T) {
 	t.Helper()
 	require.NoError(t, h.in.Start(t.Context()))
@@ -137,7 +136,7 @@ func (h *house) relay(t *testing.T) {
 	t.Cleanup(h.box.Stop)
 }
 
-// run builds and starts intake and relay.
+// run builds and starts the consumer and shop's outbox.
 func (h *house) run(t *testing.T) {
 	t.Helper()
 	h.build(t)
@@ -145,7 +144,7 @@ func (h *house) run(t *testing.T) {
 	h.relay(t)
 }
 
-// sell announces sales in one transaction.
+// sell publishes sales in one transaction.
 func (h *house) sell(t *testing.T, sales ...sale) {
 	t.Helper()
 	require.NoError(t, h.announce(t.Context(), sold, sales...))
@@ -186,18 +185,18 @@ func (h *house) entries(t *testing.T, state events.State) []events.Entry {
 	return entries
 }
 
-// bubble runs a test on a clock of its own, which moves when nobody has anything to do.
+// bubble runs a test on a fake clock, which advances whenever all goroutines are blocked.
 func bubble(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
 	t.Parallel()
 	synctest.Test(t, test)
 }
 
-// pass lets time go by, and waits until all that it brings is done.
+// pass advances the fake clock, and waits until all goroutines are blocked again.
 func pass(d time.Duration) {
 	<-time.After(d)
 	synctest.Wait()
 }
 
-// markTime is how long it takes at most until what was delivered is marked.
+// markTime is the longest time until the result of a delivery is saved.
 const markTime = 50 * time.Millisecond

@@ -15,7 +15,7 @@ import (
 	"holon/transport/status"
 )
 
-// traced runs a house whose intake records spans.
+// traced runs a fixture whose consumer records spans.
 func traced(t *testing.T, handle func(context.Context, sale) error) (*house, *sdk.TracerProvider, *tracetest.InMemoryExporter) {
 	t.Helper()
 	out := tracetest.NewInMemoryExporter()
@@ -29,7 +29,7 @@ func traced(t *testing.T, handle func(context.Context, sale) error) (*house, *sd
 	return h, provider, out
 }
 
-// maxAttributes are those of a span, by name.
+// maxAttributes returns the attributes of a span, by name.
 func maxAttributes(s tracetest.SpanStub) map[string]any {
 	out := make(map[string]any)
 	for _, a := range s.Attributes {
@@ -38,7 +38,7 @@ func maxAttributes(s tracetest.SpanStub) map[string]any {
 	return out
 }
 
-// TestSpan is a child of the request's, and what the handler announces goes on from it.
+// The handler's span is a child of the request's, and events that the handler publishes continue from it.
 func TestSpan(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h, provider, out := traced(t, nil)
@@ -62,7 +62,7 @@ func TestSpan(t *testing.T) {
 	})
 }
 
-// TestSpanOfARefusal says that it failed and not more than may cross to others.
+// The span of a failure has the error's name, but not its private details.
 func TestSpanOfARefusal(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h, _, out := traced(t, func(context.Context, sale) error { return status.New(status.Conflict, "closed", "ask Ada Lovelace") })
@@ -75,7 +75,7 @@ func TestSpanOfARefusal(t *testing.T) {
 	})
 }
 
-// TestSpanOfAnEventThatComesAgain says so.
+// The span of a duplicate delivery marks it as one.
 func TestSpanOfAnEventThatComesAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h, _, out := traced(t, nil)
@@ -88,7 +88,7 @@ func TestSpanOfAnEventThatComesAgain(t *testing.T) {
 	})
 }
 
-// TestNoSpan of a trace that is not recorded.
+// A trace that is not sampled gets no span.
 func TestNoSpan(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h, _, out := traced(t, nil)

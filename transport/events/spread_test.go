@@ -15,7 +15,7 @@ import (
 	"holon/transport/events"
 )
 
-// crew are instances of the subscriber's module on other nodes than the publisher's.
+// crew is a set of instances of the subscriber's module, on other nodes than the publisher's.
 type crew struct {
 	h          *house
 	subscriber contract.Subscriber
@@ -84,7 +84,7 @@ func (c *crew) runs() (n int) {
 	return n
 }
 
-// TestJobsOfOnePublisherFillAllInstances has three instances need a third of the time, and one more take its part at once.
+// Three instances need a third of the time, and a fourth gets its share at once.
 func TestJobsOfOnePublisherFillAllInstances(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newCrew(t, 2, time.Minute)
@@ -105,7 +105,7 @@ func TestJobsOfOnePublisherFillAllInstances(t *testing.T) {
 	})
 }
 
-// TestJobsAvoidAnInstanceThatTakesNone has the others work at their full pace, although that one always has room.
+// An instance that accepts nothing always has free capacity, but does not slow the others down.
 func TestJobsAvoidAnInstanceThatTakesNone(t *testing.T) {
 	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
@@ -119,7 +119,7 @@ func TestJobsAvoidAnInstanceThatTakesNone(t *testing.T) {
 	})
 }
 
-// TestWaitingJobMovesToAFreeInstance has the jobs of another publishing node fill all instances but one. The job runs there, and only there.
+// The jobs of another publishing node fill all instances but one. The job runs on that one, and only there.
 func TestWaitingJobMovesToAFreeInstance(t *testing.T) {
 	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
@@ -144,7 +144,7 @@ func TestWaitingJobMovesToAFreeInstance(t *testing.T) {
 	})
 }
 
-// publisher starts one more node that announces events for the crew.
+// publisher starts another node that publishes events for the instances.
 func (c *crew) publisher(t *testing.T) *house {
 	t.Helper()
 	h := newHouse(t)
@@ -154,8 +154,8 @@ func (c *crew) publisher(t *testing.T) *house {
 	return h
 }
 
-// TestWaitingJobKeepsItsTurn has the backlogs of two other publishing nodes fill all instances. The one job of a third does not wait for their end,
-// although those instances look free to its node, and so does one that takes nothing.
+// The backlogs of two other publishing nodes fill all instances. The single job of a third node does not wait for their end, although
+// those instances look free to it, as does one that accepts nothing.
 func TestWaitingJobKeepsItsTurn(t *testing.T) {
 	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
@@ -170,7 +170,7 @@ func TestWaitingJobKeepsItsTurn(t *testing.T) {
 		}
 		pass(time.Second)
 		c.h.sell(t, sale{Key: "key", Version: 1})
-		pass(3*c.takes + 5*time.Second) // it ends between two hand-overs
+		pass(3*c.takes + 5*time.Second) // the job ends between two polls
 		open := c.h.open(t)
 		pass(6 * c.takes)
 		require.Zero(t, open)

@@ -13,7 +13,7 @@ import (
 	"holon/transport/events/internal/relay"
 )
 
-// TestStop waits for the answers that are due, writes them down, and hands nothing more over.
+// Stop waits for the outstanding responses, saves their results, and sends nothing more.
 func TestStop(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h, d := guarded(t)
@@ -35,11 +35,11 @@ func TestStop(t *testing.T) {
 		pass(time.Minute)
 		require.Empty(t, d.arrived)
 		require.Equal(t, 2, h.open(t))
-		h.box.Stop() // twice does nothing
+		h.box.Stop() // a second Stop does nothing
 	})
 }
 
-// TestStopWithMoreToHandOver leaves it to the next process.
+// Stop leaves unsent deliveries to the next process.
 func TestStopWithMoreToHandOver(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -66,8 +66,8 @@ func TestStopWithMoreToHandOver(t *testing.T) {
 	})
 }
 
-// TestStopOfTheIntake waits for the handlers that are at work. A router that closes holds locks while it waits, which
-// no bubble can wait for.
+// The consumer's Stop waits for running handlers. The test uses real time, because a closing router holds locks, for which a bubble
+// cannot wait.
 func TestStopOfTheIntake(t *testing.T) {
 	t.Parallel()
 	h, d := guarded(t)
@@ -90,7 +90,7 @@ func TestStopOfTheIntake(t *testing.T) {
 	require.Equal(t, 1, h.open(t))
 }
 
-// TestHandlerThatDoesNotStop is told of, and left behind.
+// A handler that outlasts Stop is logged and abandoned.
 func TestHandlerThatDoesNotStop(t *testing.T) {
 	t.Parallel()
 	h, d := newHouse(t), newDoorman()

@@ -19,7 +19,7 @@ import (
 	"holon/transport/events/eventstest"
 )
 
-// module is a module's real database, with nothing in it but its events.
+// module is a real database that holds only a module's events.
 type module struct {
 	*eventlog.Log
 	db      *storage.DB
@@ -73,7 +73,7 @@ func (m *module) Close(t *testing.T) {
 	require.NoError(t, m.db.Close(t.Context()))
 }
 
-// Image copies database and journal, which is what a killed process leaves.
+// Image copies the database and its journal, which is what a killed process leaves.
 func (m *module) Image(t *testing.T, dir string) {
 	entries, err := os.ReadDir(m.dir)
 	require.NoError(t, err)

@@ -16,10 +16,10 @@ import (
 	"holon/transport/events/internal/relay"
 )
 
-// longest is how long a line rests at most, and the marks that follow.
+// longest is the longest backoff, plus the time to save the results after it.
 const longest = 12*time.Second + markTime
 
-// refuses has till refuse, as if there were no room, the keys that begin with "stuck".
+// refuses makes till fail with a full disk for the keys that begin with "stuck".
 func (h *house) refuses() {
 	h.handle = func(ctx context.Context, s sale) error {
 		if strings.HasPrefix(s.Key, "stuck") {
@@ -29,7 +29,7 @@ func (h *house) refuses() {
 	}
 }
 
-// sellStuck sells n of those keys.
+// sellStuck publishes sales for n of those keys.
 func (h *house) sellStuck(t *testing.T, n int) {
 	t.Helper()
 	var sales []sale
@@ -39,7 +39,7 @@ func (h *house) sellStuck(t *testing.T, n int) {
 	h.sell(t, sales...)
 }
 
-// TestManyStuckKeys cost the others a pause, and once more, until they are known; then nothing.
+// Many stuck keys cost the others two pauses, until the relay has identified them, and then nothing.
 func TestManyStuckKeys(t *testing.T) {
 	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
@@ -67,7 +67,7 @@ func TestManyStuckKeys(t *testing.T) {
 	})
 }
 
-// TestPutOffBehindStuckKeys: what was put off together with keys that stay stuck is asked about in turn.
+// An event that was postponed together with stuck keys still gets its turn in a probe.
 func TestPutOffBehindStuckKeys(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -91,7 +91,7 @@ func TestPutOffBehindStuckKeys(t *testing.T) {
 	})
 }
 
-// TestRefusedBeforeBehindStuckKey: an event whose time to be tried again has come is asked about, too.
+// A retry that has become due gets its turn in a probe too.
 func TestRefusedBeforeBehindStuckKey(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -115,8 +115,8 @@ func TestRefusedBeforeBehindStuckKey(t *testing.T) {
 	})
 }
 
-// TestDiskThatFlickers has room for one event now and then, so that all the others look as if they were stuck by
-// themselves. When it has none for good, they are not asked about one by one.
+// The disk has space for one event now and then, so all others seem to be stuck by themselves. When the disk is full for good, the
+// relay does not try them one by one.
 func TestDiskThatFlickers(t *testing.T) {
 	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
@@ -145,7 +145,7 @@ func TestDiskThatFlickers(t *testing.T) {
 	})
 }
 
-// TestRestThatEndsWithItsEvents is over when an operator has dropped them; the next begins anew.
+// A backoff ends when an operator has dropped its deliveries, and the next one starts short.
 func TestRestThatEndsWithItsEvents(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -170,7 +170,7 @@ func TestRestThatEndsWithItsEvents(t *testing.T) {
 	})
 }
 
-// TestRetryOfARestingLine asks at once, also about what was never refused and is none of the operator's list.
+// An operator's retry ends a backoff at once, also for deliveries without a failed attempt, which the command does not select.
 func TestRetryOfARestingLine(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -198,7 +198,7 @@ func TestRetryOfARestingLine(t *testing.T) {
 	})
 }
 
-// TestLogAndSubscriberFail at the same time: that the log is read again says nothing of the subscriber.
+// The log and the subscriber fail at the same time. The log's recovery does not end the subscriber's backoff.
 func TestLogAndSubscriberFail(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)

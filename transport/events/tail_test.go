@@ -11,7 +11,7 @@ import (
 	"holon/transport/events"
 )
 
-// keysOf names events by their keys.
+// keysOf returns the keys of events.
 func keysOf(list []events.Event) (keys []string) {
 	for _, e := range list {
 		keys = append(keys, e.Key)
@@ -45,7 +45,7 @@ func TestTail(t *testing.T) {
 	})
 }
 
-// TestTailWaits until something is committed, in any of the logs, or the time is over.
+// Tail waits until any of the logs has a new event, or the time is over.
 func TestTailWaits(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h, office := newOffice(t)
@@ -72,7 +72,7 @@ func TestTailWaits(t *testing.T) {
 	})
 }
 
-// TestTailOfATopicWithoutSubscribers: whoever follows the log sees it all the same.
+// Tail also returns events of a topic without subscribers.
 func TestTailOfATopicWithoutSubscribers(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)
@@ -86,7 +86,7 @@ func TestTailOfATopicWithoutSubscribers(t *testing.T) {
 	})
 }
 
-// TestTailDuringAReplay: nothing new is in the log, so who waits goes on waiting.
+// A replay adds no event to the log, so Tail keeps waiting.
 func TestTailDuringAReplay(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h, office := newOffice(t)
@@ -130,8 +130,7 @@ func TestCursorsThatAreNone(t *testing.T) {
 	}
 }
 
-// TestCursorOfAnotherPlacement names a module that is elsewhere now, and lacks one that is here. What was there stays
-// for the way back.
+// A cursor names a module that has moved away, and lacks one that runs here. The old position is kept, in case the module returns.
 func TestCursorOfAnotherPlacement(t *testing.T) {
 	t.Parallel()
 	h := newHouse(t)

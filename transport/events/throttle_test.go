@@ -45,8 +45,8 @@ func tokenBucket(perSecond rate.Limit, burst int) limit {
 
 func perRequest(l limit) limit { return func(int) bool { return l(1) } }
 
-// limitedReceiver acts like the senders of webhooks and EventBridge with their receivers: up to 8 requests run at once, and the batches
-// that are under way begin no request after a refusal.
+// limitedReceiver simulates the senders of webhooks and EventBridge with their receivers. Up to 8 requests run at once, and the
+// batches in flight begin no request after a refusal.
 type limitedReceiver struct {
 	eventsPerRequest int
 	refusal          error

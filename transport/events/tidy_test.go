@@ -13,7 +13,7 @@ import (
 	"holon/transport/events/internal/model"
 )
 
-// TestTidy forgets events and receipts that are older than what is kept, in batches, and says so when it cannot.
+// Events and receipts that are older than Settings.Keep are removed in batches, and a failure is logged.
 func TestTidy(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t) // a day passes, a second at a time
@@ -41,13 +41,13 @@ func TestTidy(t *testing.T) {
 		pass(model.CleanupInterval)
 		require.Empty(t, h.sales(t))
 		require.NotZero(t, h.receipts(t), "they outlive the events by a day")
-		h.box.Stop() // which would look into its log every few seconds
+		h.box.Stop() // the outbox would read its log every few seconds
 		pass(24 * time.Hour)
 		require.Zero(t, h.receipts(t))
 	})
 }
 
-// receipts counts till's.
+// receipts counts till's receipts.
 func (h *house) receipts(t *testing.T) (n int) {
 	t.Helper()
 	require.NoError(t, h.till.queries.Read(t.Context(), func(ctx context.Context, db storage.DBTX) error {

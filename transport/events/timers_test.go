@@ -11,7 +11,7 @@ import (
 	"holon/transport/events"
 )
 
-// later has a sale announced by what the wall clock says in a while.
+// later sets a timer for a sale, at the fake wall clock's time plus a delay.
 func (h *house) later(t *testing.T, wall *wallClock, in time.Duration, key string) {
 	t.Helper()
 	require.NoError(t, h.shop.Update(t.Context(), func(ctx context.Context) error {
@@ -19,7 +19,7 @@ func (h *house) later(t *testing.T, wall *wallClock, in time.Duration, key strin
 	}))
 }
 
-// gone are the keys of the timers that have gone off, in their order.
+// gone returns the keys of the timers that have fired, in order.
 func (h *house) gone(t *testing.T) (keys []string) {
 	t.Helper()
 	for _, e := range h.sales(t) {
@@ -40,7 +40,7 @@ func timed(t *testing.T, test func(t *testing.T, h *house, wall *wallClock)) {
 	})
 }
 
-// TestTimersOfClockThatJumpsAhead makes nothing due by a clock that somebody may set back, and all when nobody does.
+// A clock that jumps ahead makes no timer due at first. All become due once the clock has stayed there.
 func TestTimersOfClockThatJumpsAhead(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t) // two days pass, a second at a time
@@ -65,7 +65,7 @@ func TestTimersOfClockThatJumpsAhead(t *testing.T) {
 	})
 }
 
-// TestTimersOfClockThatJumpsAndReturns go off as if nothing had been.
+// If the clock jumps and returns, timers fire as if nothing had happened.
 func TestTimersOfClockThatJumpsAndReturns(t *testing.T) {
 	testenv.SkipIfShort(t)
 	timed(t, func(t *testing.T, h *house, wall *wallClock) {
@@ -80,7 +80,7 @@ func TestTimersOfClockThatJumpsAndReturns(t *testing.T) {
 	})
 }
 
-// TestTimersOfClockThatIsSetBack come when the clock says so for the first time after that, and what has gone off does not come again.
+// After the clock is set back, timers fire when it reaches their time, and those that have fired do not fire again.
 func TestTimersOfClockThatIsSetBack(t *testing.T) {
 	timed(t, func(t *testing.T, h *house, wall *wallClock) {
 		h.later(t, wall, 10*time.Minute, "first")
@@ -96,7 +96,7 @@ func TestTimersOfClockThatIsSetBack(t *testing.T) {
 	})
 }
 
-// TestTimerByHandWhileClockIsNotTrusted goes off at once.
+// A timer that is set to the current time fires at once, even while the clock is not trusted.
 func TestTimerByHandWhileClockIsNotTrusted(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newHouse(t)

@@ -15,7 +15,7 @@ import (
 
 func ignore(context.Context, sale) error { return nil }
 
-// hidden is an event that would lose something on its way.
+// hidden is an event with a field that its encoding would lose.
 type hidden struct{ secret string } //nolint:unused // what it is refused for
 
 func TestOutboxThatIsWiredWrong(t *testing.T) {
@@ -136,7 +136,7 @@ func TestNames(t *testing.T) {
 	require.Equal(t, "shop", h.box.Module())
 	require.Equal(t, "till", h.in.Module())
 	require.Equal(t, []events.State{events.Waiting, events.Retrying, events.Parked, events.Delivered}, events.States())
-	h.in.Stop() // what was never started may be stopped
+	h.in.Stop() // Stop is allowed without Start
 	h.box.Stop()
 }
 
@@ -173,7 +173,7 @@ func TestMetricsTwice(t *testing.T) {
 	require.Error(t, err)
 }
 
-// TestSubscriberOfAnotherRelease has deliveries wait for a subscriber that this binary does not have.
+// Deliveries wait for a subscriber that this program does not have.
 func TestSubscriberOfAnotherRelease(t *testing.T) {
 	t.Parallel()
 	h := newHouse(t)

@@ -1,4 +1,7 @@
-// Package eventstest is what every way to carry events must pass, and every database that keeps them: conformance tests of
-// a watermill Publisher and Subscriber, and of the whole path from a commit to its effect. What may differ between
-// backends is a declared feature, and is tested either way. It is for tests only.
+// Package eventstest has the conformance tests that every event backend must pass. It is for tests only, and for authors of a backend
+// rather than of modules.
+//
+// A [Setup] provides a watermill Publisher and Subscriber, and a store. [Pubsub] tests the first two alone. [Path] tests the whole
+// path from a commit to its effect, [Edges] crashes the process at each step of that path, and [Machine] runs random sequences of
+// operations and faults. The [Features] declare in what backends may differ, and the tests check both cases.
 package eventstest

@@ -12,8 +12,8 @@ import (
 	"holon/transport/events"
 )
 
-// Edges kills the process at every edge of an event's life. The files as they were at that moment are all that is left,
-// and a new process goes on with them: every committed sale has its effect, once, and in order.
+// Edges simulates a crash at each step of an event's life. A new process continues with the files as they were at that moment. Every
+// committed sale must still have its effect, once and in order.
 func Edges(t *testing.T, s Setup) {
 	t.Run("killed before the commit", s.beforeCommit)
 	t.Run("killed before the hand-over", s.beforeHandOver)
@@ -25,14 +25,14 @@ func Edges(t *testing.T, s Setup) {
 	t.Run("killed with events parked", s.whileParked)
 }
 
-// The sales of each test: each of some keys in some versions.
+// Each test publishes someVersions versions of each of someKeys keys.
 const (
 	someKeys     = 5
 	someVersions = 3
 	someSales    = someKeys * someVersions
 )
 
-// held is a world with one sale done and the others held up where put says, and h lets them go.
+// held returns a running system in which one sale is done, and the others are blocked at a barrier. put installs the barrier.
 func (s Setup) held(t *testing.T, put func(w *world, h *hold)) (w *world, h *hold) {
 	t.Helper()
 	w, h = newWorld(t, s), newHold()
@@ -49,7 +49,7 @@ func (s Setup) held(t *testing.T, put func(w *world, h *hold)) (w *world, h *hol
 	return w, h
 }
 
-// goesOn has a world after a crash do what is left.
+// goesOn runs the system after a crash, and requires every sale to have its effect.
 func (w *world) goesOn(t *testing.T) {
 	t.Helper()
 	w.run(t)
@@ -60,7 +60,7 @@ func (w *world) goesOn(t *testing.T) {
 	}
 }
 
-// waiting counts what shop has yet to deliver.
+// waiting counts shop's open deliveries.
 func (w *world) waiting(t *testing.T) (n int) {
 	t.Helper()
 	backlog, err := w.shop.Backlog(t.Context())
@@ -117,7 +117,7 @@ func (s Setup) amidEffect(t *testing.T) {
 			return nil
 		}
 	})
-	next := w.image(t) // the one that writes is held
+	next := w.image(t) // the only writer is blocked
 	h.letGo()
 	w.stop()
 	require.Len(t, next.postings(t), 1)
@@ -130,7 +130,7 @@ func (s Setup) beforeAck(t *testing.T) {
 	w, h := s.held(t, func(w *world, h *hold) {
 		w.publisher = func(p message.Publisher) message.Publisher { return deafens{p, h} }
 	})
-	w.posted(t, 1+someKeys) // the first version of each; the others come after it
+	w.posted(t, 1+someKeys) // the first version of each key; the later ones wait for its acknowledgement
 	next := w.crash(t)
 	h.letGo()
 	w.stop()
@@ -153,13 +153,13 @@ func (s Setup) beforeMark(t *testing.T) {
 	next.goesOn(t)
 }
 
-// posted waits until till has so many postings.
+// posted waits until till has n postings.
 func (w *world) posted(t *testing.T, n int) {
 	t.Helper()
 	require.Eventually(t, func() bool { return len(w.postings(t)) == n }, patience, time.Millisecond)
 }
 
-// refused is a world in which till has refused sales until there are n in the given state.
+// refused returns a system in which till has rejected sales until n deliveries are in the given state.
 func (s Setup) refused(t *testing.T, schedule []time.Duration, state events.State, n int) (w *world, entries []events.Entry) {
 	t.Helper()
 	w = newWorld(t, s)

@@ -12,10 +12,10 @@ import (
 	"holon/transport/status"
 )
 
-// fate is what happens to a hand-over.
+// fate is a fault that is injected into one delivery of a sale.
 type fate string
 
-// Those before the line happen on the way, the others in the handler.
+// The first three faults happen in the publisher, and the others in the handler.
 const (
 	unreached fate = "not reached"
 	ackLost   fate = "answer lost"
@@ -28,7 +28,7 @@ const (
 
 func anyFate() []fate { return []fate{unreached, ackLost, doubled, refused, panics, notNow} }
 
-// fates say what happens to the hand-overs of each sale, one after the other. When a sale has none left all goes well.
+// fates has the faults for the next deliveries of each sale, in order. A sale without any left is delivered normally.
 type fates struct {
 	mu   sync.Mutex
 	left map[sale][]fate
@@ -42,14 +42,14 @@ func (f *fates) set(s sale, list []fate) {
 	f.left[s] = list
 }
 
-// end has all go well from now on.
+// end removes all remaining faults.
 func (f *fates) end() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	clear(f.left)
 }
 
-// next takes a sale's next fate if it is among those that can happen here.
+// next removes and returns a sale's next fault if it is one of the given kinds. Otherwise it returns "".
 func (f *fates) next(s sale, here ...fate) fate {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -61,7 +61,7 @@ func (f *fates) next(s sale, here ...fate) fate {
 	return list[0]
 }
 
-// handle is a handler's part.
+// handle injects the faults that happen in the handler.
 func (f *fates) handle(s sale) error {
 	switch f.next(s, refused, panics, notNow) {
 	case refused:
@@ -75,7 +75,7 @@ func (f *fates) handle(s sale) error {
 	}
 }
 
-// fateful is the way on which fates happen.
+// fateful is a publisher that injects the faults that happen in transit.
 type fateful struct {
 	message.Publisher
 	*fates
@@ -102,7 +102,7 @@ func (p fateful) Publish(topic string, messages ...*message.Message) error {
 		case doubled:
 			again = append(again, m.Copy())
 			again[len(again)-1].SetContext(m.Context())
-		default: // the handler's fate, or none
+		default: // no fault, or one of the handler
 		}
 		handed, at = append(handed, m), append(at, i)
 	}

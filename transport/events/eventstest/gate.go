@@ -9,7 +9,8 @@ import (
 	"holon/transport/events"
 )
 
-// gated is a store whose every write holds the gate, so that whoever has it for himself knows that nothing is written.
+// gated is a store whose writes hold a lock for reading. A test that holds the lock exclusively can copy the files while nothing is
+// written.
 type gated struct {
 	Store
 	gate *sync.RWMutex
@@ -71,8 +72,8 @@ func (g gated) Replay(
 	return g.Store.Replay(ctx, subscriber, replay, topics, f, committed)
 }
 
-// crash returns the world that a process killed at this moment leaves, opened and at rest. The old one goes on by itself
-// and is not seen again. A backend that keeps messages keeps them across the crash.
+// crash returns the system as a process that is killed now would leave it, opened but not running. The old system keeps running, but
+// the test ignores it. A backend that stores messages keeps them across the crash.
 func (w *world) crash(t *testing.T) *world {
 	t.Helper()
 	w.gate.Lock()
@@ -80,7 +81,7 @@ func (w *world) crash(t *testing.T) *world {
 	return w.image(t)
 }
 
-// image is crash for a caller who knows that nothing is being written.
+// image is crash for a caller that has made sure that nothing is being written.
 func (w *world) image(t *testing.T) *world {
 	t.Helper()
 	next := &world{setup: w.setup, settings: w.settings, dir: t.TempDir(), gate: new(sync.RWMutex)}

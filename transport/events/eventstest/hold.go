@@ -11,7 +11,7 @@ import (
 	"holon/transport/events"
 )
 
-// hold stops whoever passes, once it is armed, until it lets go.
+// hold blocks its callers from the moment it is armed until it is released.
 type hold struct {
 	armed             atomic.Bool
 	reached, released chan struct{}
@@ -25,7 +25,7 @@ func newHold() *hold {
 	return h
 }
 
-// pass reports whether it has stopped the caller for a while.
+// pass blocks if the barrier is armed, and reports whether it was.
 func (h *hold) pass() bool {
 	if !h.armed.Load() {
 		return false
@@ -37,7 +37,7 @@ func (h *hold) pass() bool {
 
 var errKilled = errors.New("killed")
 
-// swallows takes messages and never gets to a handler.
+// swallows is a publisher that blocks before the messages reach a handler.
 type swallows struct {
 	message.Publisher
 	*hold
@@ -50,7 +50,7 @@ func (p swallows) Publish(topic string, messages ...*message.Message) error {
 	return p.Publisher.Publish(topic, messages...)
 }
 
-// deafens hands messages over and does not hear the answer.
+// deafens is a publisher that delivers the messages, and blocks before it returns their results.
 type deafens struct {
 	message.Publisher
 	*hold
@@ -64,7 +64,7 @@ func (p deafens) Publish(topic string, messages ...*message.Message) error {
 	return err
 }
 
-// forgets writes no marks down.
+// forgets is a log that blocks before it saves the results of deliveries.
 type forgets struct {
 	events.Log
 	*hold

@@ -17,9 +17,9 @@ import (
 	"holon/transport/events"
 )
 
-// Machine does what a shop, an operator and bad luck do, in any order, and then lets everything come to its end: every
-// committed sale must have had its effect once, and once more for every replay that took it, and each key's effects the
-// order of its versions. It can run in a bubble of testing/synctest when the backend can.
+// Machine runs random sequences of sales, operator commands, faults and crashes, and then lets all deliveries finish. Every committed
+// sale must have had its effect once, and once more for each replay that selected it. The effects of each key must be in the order of
+// its versions. Machine can run in a bubble of testing/synctest if the backend can.
 func Machine(t *testing.T, s Setup) {
 	rapid.Check(bubbled{t}, func(r *rapid.T) {
 		m := newMachine(t, s)
@@ -27,27 +27,27 @@ func Machine(t *testing.T, s Setup) {
 		r.Repeat(map[string]func(*rapid.T){
 			"sell": m.sell, "sell more": m.sell, "sell yet more": m.sell, "undo": m.undo,
 			"wait": m.wait, "wait more": m.wait, "close or open": m.closeOrOpen, "retry": m.retry, "replay": m.replay,
-			"restart": m.restart, "crash": m.crash, // which is what takes the time
+			"restart": m.restart, "crash": m.crash, // these two take most of the time
 		})
 		m.drain(r)
 		m.check(r)
 	})
 }
 
-// bubbled hides that it is a *testing.T, whose deadline must not be asked for in a bubble.
+// bubbled hides a *testing.T from rapid, which would call its Deadline method. That is forbidden in a bubble.
 type bubbled struct{ *testing.T }
 
-// machine is a world with what is known of it.
+// machine is the system under test, together with a model of its expected state.
 type machine struct {
 	t     *testing.T
 	w     *world
 	fates *fates
-	// versions are the keys' latest, committed the sales that must be in shop's log, in its order.
+	// versions has the latest version of each key, and committed the sales that shop's log must have, in order.
 	versions  map[string]int64
 	committed []sale
-	// poisoned are those that may have been parked.
+	// poisoned has the sales that may have been parked.
 	poisoned map[sale]bool
-	// replays count the replays of each event.
+	// replays counts the replays of each event.
 	replays  map[string]int
 	replayed int
 }
@@ -59,7 +59,7 @@ func newMachine(t *testing.T, s Setup) *machine {
 	return m
 }
 
-// enter has a world that was just opened run under the fates, without its intake.
+// enter starts the relay of a newly opened system, with faults injected. It does not start the consumer.
 func (m *machine) enter(w *world) {
 	m.w = w
 	w.refuse = m.fates.handle
@@ -69,7 +69,7 @@ func (m *machine) enter(w *world) {
 	w.relay(m.t)
 }
 
-// leave ends a world for good.
+// leave stops a system and removes its files.
 func (m *machine) leave(w *world) {
 	w.stop()
 	w.shop.Close(m.t)
@@ -77,7 +77,7 @@ func (m *machine) leave(w *world) {
 	require.NoError(m.t, os.RemoveAll(w.dir))
 }
 
-// draw returns a transaction's sales, and sets their fates.
+// draw returns random sales for one transaction, and plans their faults.
 func (m *machine) draw(r *rapid.T) (topics []contract.Topic[sale], sales []sale) {
 	versions := make(map[string]int64)
 	for range rapid.IntRange(1, 3).Draw(r, "sales") {
@@ -97,7 +97,7 @@ func (m *machine) draw(r *rapid.T) (topics []contract.Topic[sale], sales []sale)
 	return topics, sales
 }
 
-// announce announces sales in one transaction, which ends with the given error.
+// announce publishes sales in one transaction, which ends with the given error.
 func (m *machine) announce(topics []contract.Topic[sale], sales []sale, end error) error {
 	return m.w.shop.Update(m.t.Context(), func(ctx context.Context) error {
 		for i, s := range sales {
@@ -128,7 +128,7 @@ func (m *machine) wait(r *rapid.T) {
 	<-time.After(time.Duration(rapid.IntRange(0, 50).Draw(r, "ms")) * time.Millisecond)
 }
 
-// crash is in the midst of whatever goes on.
+// crash replaces the system by its crash image, in the middle of whatever it is doing.
 func (m *machine) crash(*rapid.T) {
 	old := m.w
 	open := old.intake != nil
@@ -139,7 +139,7 @@ func (m *machine) crash(*rapid.T) {
 	m.leave(old)
 }
 
-// restart ends the relay as a node does that stops, and starts another.
+// restart stops the outbox in an orderly way, and starts a new one.
 func (m *machine) restart(*rapid.T) {
 	m.w.boxes[0].Stop()
 	m.w.boxes = nil
@@ -180,7 +180,7 @@ func (m *machine) replay(r *rapid.T) {
 	require.Equal(r, took, n)
 }
 
-// drain lets everything end well.
+// drain ends the faults, and waits until every delivery has succeeded.
 func (m *machine) drain(r *rapid.T) {
 	m.fates.end()
 	if m.w.intake == nil {
@@ -206,7 +206,7 @@ func (m *machine) drain(r *rapid.T) {
 
 func (m *machine) check(r *rapid.T) {
 	var sales []sale
-	first := make(map[string]*events.Event) // posting by cause
+	first := make(map[string]*events.Event) // the first posting for each cause
 	times := make(map[string]int)
 	postings := m.w.postings(r)
 	for i, p := range postings {

@@ -14,8 +14,7 @@ import (
 	"holon/transport/events"
 )
 
-// Path holds the whole way from a commit to its effect against what is promised. Keys and versions say how much is sent
-// in the largest of the tests.
+// Path tests the guarantees of the whole path from a commit to its effect. keys and versions set the size of the largest test.
 func Path(t *testing.T, s Setup, keys, versions int) {
 	t.Run("an event has its effect once", s.simple)
 	t.Run("what is not committed is not delivered", s.undone)
@@ -55,7 +54,7 @@ func (s Setup) undone(t *testing.T) {
 	require.Len(t, w.postings(t), 1)
 }
 
-// thrice publishes everything three times, and has a second relay do the same beside the first.
+// thrice is a publisher that sends every message three times, concurrently.
 type thrice struct{ message.Publisher }
 
 func (p thrice) Publish(topic string, messages ...*message.Message) error {
@@ -69,7 +68,7 @@ func (p thrice) Publish(topic string, messages ...*message.Message) error {
 	}
 	var others sync.WaitGroup
 	for range 2 {
-		again := copies() // before the first is on its way: from then on it is the router's
+		again := copies() // copied before the originals are published, because the router changes those
 		others.Go(func() { _ = p.Publisher.Publish(topic, again...) })
 	}
 	err := p.Publisher.Publish(topic, messages...)
@@ -90,11 +89,11 @@ func (s Setup) thrice(t *testing.T) {
 	w.exact(t)
 }
 
-// order has one of three events refused, at random, and wants no key out of order.
+// order rejects a third of the attempts at random, and requires every key to stay in order.
 func (s Setup) order(t *testing.T, keys, versions int) {
 	t.Parallel()
 	w := newWorld(t, s)
-	for range 20 { // so many refusals in a row that none is parked, which would let its key go on
+	for range 20 { // so many retries that no event is parked, which would let its key continue
 		w.settings.Retry = append(w.settings.Retry, time.Millisecond)
 	}
 	w.boxes = nil
@@ -226,7 +225,7 @@ func (s Setup) drop(t *testing.T) {
 	require.Eventually(t, func() bool {
 		backlog, err := w.shop.Backlog(t.Context())
 		require.NoError(t, err)
-		return len(backlog) == 1 && backlog[0].Open == 1 // that it is done is written a little later
+		return len(backlog) == 1 && backlog[0].Open == 1 // the finished delivery is saved a little later
 	}, patience, time.Millisecond)
 	n, err = w.boxes[0].Drop(t.Context(), events.Filter{})
 	require.NoError(t, err)

@@ -14,10 +14,10 @@ import (
 	"holon/transport/events"
 )
 
-// topic is where the tests of a Pub/Sub publish.
+// topic is the topic of all tests in this file.
 const topic = "till.ledger"
 
-// Pubsub holds a backend against what the relay leans on.
+// Pubsub tests the behavior of a Publisher and a Subscriber that the relay relies on.
 func Pubsub(t *testing.T, s Setup) {
 	t.Run("acknowledged is nil", s.acknowledged)
 	t.Run("nobody subscribes", s.nobody)
@@ -38,7 +38,7 @@ func messages(ctx context.Context, n int) []*message.Message {
 	return out
 }
 
-// serve answers messages until the test ends, in its own goroutine each, as a router does.
+// serve handles each message in a goroutine of its own, as a router does, until the test ends.
 func serve(t *testing.T, sub message.Subscriber, answer func(*message.Message)) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -136,7 +136,7 @@ func (s Setup) ended(t *testing.T) {
 	go func() { published <- pub.Publish(topic, messages(patience, 3)...) }()
 	first := <-in
 	cancel()
-	for range in { // what comes after the end is not answered
+	for range in { // later messages get no response
 	}
 	first.Ack()
 	giveUp()
@@ -156,7 +156,7 @@ func (s Setup) silent(t *testing.T) {
 			m.Ack()
 			return
 		}
-		got.Done() // and never an answer
+		got.Done() // neither Ack nor Nack
 	})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

@@ -13,7 +13,7 @@ import (
 	"holon/transport/status"
 )
 
-// notNow has a subscriber that cannot work for longer than the whole schedule of retries.
+// notNow has a subscriber that is unavailable for more attempts than the retry schedule allows.
 func (s Setup) notNow(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, s)
@@ -36,7 +36,7 @@ func (s Setup) notNow(t *testing.T) {
 	require.Empty(t, entries)
 }
 
-// undo announces a sale in a transaction that then fails.
+// undo publishes a sale in a transaction that is rolled back.
 func (w *world) undo(t *testing.T, s sale) {
 	t.Helper()
 	undone := errors.New("undone")

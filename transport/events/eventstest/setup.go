@@ -9,35 +9,34 @@ import (
 	"holon/transport/events"
 )
 
-// Features are what a backend promises beyond the least.
+// Features are the optional guarantees of a backend.
 type Features struct {
-	// Refuses says that a Publish to a topic without a subscriber is an error. A backend that does not refuse keeps the
-	// messages until there is one.
+	// Refuses is true if a Publish to a topic without a subscriber fails. Otherwise the backend must keep the messages until a
+	// subscriber appears.
 	Refuses bool
-	// Judges says that Publish tells the outcome of each message by itself. A backend that does not is asked to hand
-	// over the whole batch again.
+	// Judges is true if Publish returns the result of each message separately. Otherwise the relay repeats the whole batch after a
+	// failure.
 	Judges bool
-	// KeyOrder says that a subscriber gets the events of a key in the order they were committed.
+	// KeyOrder is true if a subscriber gets the events of a key in the order of their commits.
 	KeyOrder bool
 }
 
-// Setup makes what the tests run on. Everything is gone after the test.
+// Setup creates the backend and the stores for the tests. Both must be cleaned up when the test ends.
 type Setup struct {
 	Features
 	// Pubsub returns a new backend.
 	Pubsub func(t *testing.T) (message.Publisher, message.Subscriber)
-	// Store opens the store of a module in a folder, or makes it. It is open until Close or the end of the test.
+	// Store opens or creates the store of a module in a directory. It stays open until Close or the end of the test.
 	Store func(t *testing.T, dir, module string) Store
 }
 
-// Store is a module's database, as far as events are concerned.
+// Store is the part of a module's database that events use, with some helpers for the tests.
 type Store interface {
 	events.Log
 	events.Inbox
 	// Update runs fn in a transaction.
 	Update(ctx context.Context, fn func(context.Context) error) error
-	// Image copies the files of the store, as a crash at this moment would leave them, into another folder. Nothing is
-	// written meanwhile.
+	// Image copies the store's files into another directory, as a crash at this moment would leave them. Nothing is written meanwhile.
 	Image(t *testing.T, dir string)
 	Close(t *testing.T)
 }

@@ -17,7 +17,7 @@ import (
 	"holon/transport/events"
 )
 
-// sale is what the module shop announces, on two topics, and posting what the module till writes for each.
+// sale is the payload of shop's two topics, and of till's postings.
 type sale struct {
 	Key     string `json:"key"`
 	Version int64  `json:"version"`
@@ -36,8 +36,8 @@ func topicOf(name string) contract.Topic[sale] {
 		Key: func(s sale) string { return s.Key }, Version: func(s sale) int64 { return s.Version }}
 }
 
-// world is two modules: shop announces sales, and till, which subscribes to them, posts each to its ledger. A posting is
-// an event of till's own, so it is written in the handler's transaction and says what caused it.
+// world is the system under test. The module shop publishes sales, and the module till subscribes to them and posts each to its
+// ledger. A posting is an event of till, so it is written in the handler's transaction and names its cause.
 type world struct {
 	setup      Setup
 	settings   events.Settings
@@ -45,11 +45,11 @@ type world struct {
 	sub        message.Subscriber
 	dir        string
 	shop, till Store
-	// gate is held by whoever writes to a store, and by a crash for itself.
+	// gate is held for reading by every write to a store, and exclusively by a crash.
 	gate *sync.RWMutex
-	// refuse decides whether till refuses a sale this time; it may be nil.
+	// refuse returns the error of till's handler for a sale. It may be nil.
 	refuse func(sale) error
-	// publishers wrap the way from shop to till, stores shop's own; they may be nil.
+	// These wrap shop's publisher and shop's log. They may be nil.
 	publisher func(message.Publisher) message.Publisher
 	log       func(events.Log) events.Log
 
@@ -58,7 +58,7 @@ type world struct {
 	intake  *events.Consumer
 }
 
-// newWorld opens both modules' stores. Nothing runs yet.
+// newWorld opens both modules' stores. It starts nothing.
 func newWorld(t *testing.T, s Setup) *world {
 	t.Helper()
 	w := &world{setup: s, settings: events.DefaultSettings(), dir: t.TempDir(), gate: new(sync.RWMutex)}
@@ -79,7 +79,7 @@ func (w *world) open(t *testing.T) {
 	w.box(t)
 }
 
-// box adds an outbox over shop's log, which only announces until it is started.
+// box adds an outbox on shop's log, without starting it.
 func (w *world) box(t *testing.T) *events.Outbox {
 	t.Helper()
 	var store events.Log = w.shop
@@ -113,7 +113,7 @@ func newMetrics(t *testing.T) *events.Metrics {
 	return m
 }
 
-// subscribe has till handle what comes, until stop or the end of the test.
+// subscribe starts till's consumer, which runs until stop or the end of the test.
 func (w *world) subscribe(t *testing.T) {
 	t.Helper()
 	in, err := events.NewConsumer(events.ConsumerParams{
@@ -127,7 +127,7 @@ func (w *world) subscribe(t *testing.T) {
 	t.Cleanup(in.Stop)
 }
 
-// post is till's handler: it posts, and then may refuse, so that what it did must be undone.
+// post is till's handler. It writes before it may fail, so that a failure needs a rollback.
 func (w *world) post(ctx context.Context, s sale) error {
 	if err := w.postbox.Publish(ctx, posted.Fact(s)); err != nil {
 		return err
@@ -138,7 +138,7 @@ func (w *world) post(ctx context.Context, s sale) error {
 	return nil
 }
 
-// run starts all of it.
+// run starts the consumer and the outboxes.
 func (w *world) run(t *testing.T) {
 	t.Helper()
 	w.subscribe(t)
@@ -154,7 +154,7 @@ func (w *world) relay(t *testing.T) {
 	}
 }
 
-// stop ends relays and handlers, in a node's order.
+// stop stops the outboxes and then the consumer, as a node does.
 func (w *world) stop() {
 	for _, o := range w.boxes {
 		o.Stop()
@@ -165,7 +165,7 @@ func (w *world) stop() {
 	}
 }
 
-// sell announces sales, each batch in one transaction.
+// sell publishes sales in one transaction.
 func (w *world) sell(t *testing.T, topic contract.Topic[sale], sales ...sale) {
 	t.Helper()
 	require.NoError(t, w.shop.Update(t.Context(), func(ctx context.Context) error {
@@ -178,7 +178,7 @@ func (w *world) sell(t *testing.T, topic contract.Topic[sale], sales ...sale) {
 	}))
 }
 
-// sellMany announces versions 1 to versions of each of keys, from several goroutines, alternating topics.
+// sellMany publishes the given number of versions of each key, from several goroutines and on alternating topics.
 func (w *world) sellMany(t *testing.T, keys, versions int) {
 	t.Helper()
 	const sellers = 16
@@ -207,7 +207,7 @@ func (w *world) sellMany(t *testing.T, keys, versions int) {
 
 func key(k int) string { return fmt.Sprintf("key-%04d", k) }
 
-// settled waits until nothing of shop is open.
+// settled waits until shop has no open delivery.
 func (w *world) settled(t *testing.T, within time.Duration) {
 	t.Helper()
 	require.Eventually(t, func() bool {
@@ -224,7 +224,7 @@ type tester interface {
 	Context() context.Context
 }
 
-// postings returns till's ledger in the order it was written: whose cause, key and version.
+// postings returns till's ledger in the order in which it was written.
 func (w *world) postings(t tester) []events.Event {
 	t.Helper()
 	var all []events.Event
@@ -246,7 +246,7 @@ func (w *world) sales(t tester) []events.Event {
 	return shop.postings(t)
 }
 
-// exact requires every sale in the log to be posted exactly once, and nothing else to be.
+// exact requires exactly one posting for each sale in the log, and no others.
 func (w *world) exact(t *testing.T) {
 	t.Helper()
 	times := make(map[string]int)
@@ -270,8 +270,7 @@ func (w *world) ordered(t *testing.T) {
 	}
 }
 
-// tellLag prints how long sales took to be posted. It is read by people: a test that watched the clock would fail on a
-// busy machine.
+// tellLag logs how long the sales took to be posted. It asserts nothing, because that would fail on a busy machine.
 func (w *world) tellLag(t *testing.T) {
 	t.Helper()
 	sold := make(map[string]time.Time)

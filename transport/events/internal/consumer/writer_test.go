@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestPace follows what the handlers do: wait for the server or not, and get in each other's way or not.
+// The batch sizer adapts to whether handlers wait for PostgreSQL, and to whether they conflict.
 func TestPace(t *testing.T) {
 	t.Parallel()
 	p, now := batchSizer{concurrency: 1, size: readingBatchSize, shared: true}, time.Now()

@@ -18,7 +18,7 @@ func takenIDs(items []*queuedDelivery) []int64 {
 	return ids
 }
 
-// TestHeads has those that were put off come after the others, and yet come.
+// Postponed deliveries come after the others, but are not starved.
 func TestHeads(t *testing.T) {
 	t.Parallel()
 	var h dueList

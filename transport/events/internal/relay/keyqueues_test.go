@@ -14,15 +14,14 @@ import (
 	"holon/transport/events/internal/model"
 )
 
-// lanesModel says in the plainest way what lanes promise: per key a list, of which the head alone may be taken, once it
-// is due.
+// lanesModel is a simple model of keyQueues: a list for each key, of which only the head may be taken, once it is due.
 type lanesModel struct {
 	lanes  *keyQueues
 	now    time.Time
 	nextID int64
 	open   map[string][]int64 // by key, the head first
 	due    map[int64]time.Time
-	tried  map[int64]bool // refused before
+	tried  map[int64]bool // has a failed attempt
 	flying map[int64]*queuedDelivery
 	gone   map[int64]bool // dropped in flight
 }
@@ -82,7 +81,7 @@ func (m *lanesModel) pick(t *rapid.T) *queuedDelivery {
 	return m.flying[rapid.SampledFrom(ids).Draw(t, "landed")]
 }
 
-// leave takes an id out of its lane.
+// leave removes an id from the list of its key.
 func (m *lanesModel) leave(key string, id int64) {
 	m.open[key] = slices.DeleteFunc(m.open[key], func(other int64) bool { return other == id })
 	if len(m.open[key]) == 0 {
@@ -135,8 +134,8 @@ func (m *lanesModel) remove(t *rapid.T) {
 	}
 }
 
-// revive is asked for what waits here or is in flight, and for one that is not here. Heads that are due are left out: which
-// line they stand in is the lanes' affair.
+// revive resets deliveries that are scheduled or in flight, and one that is not queued. It leaves out due heads, because the model
+// does not specify which list they are in.
 func (m *lanesModel) revive(t *rapid.T) {
 	var asked []model.Delivery
 	for key, ids := range m.open {
@@ -148,7 +147,7 @@ func (m *lanesModel) revive(t *rapid.T) {
 	}
 	slices.SortFunc(asked, func(a, b model.Delivery) int { return cmp.Compare(a.ID, b.ID) })
 	asked = slices.DeleteFunc(asked, func(model.Delivery) bool { return rapid.Bool().Draw(t, "not this") })
-	ids := map[int64]bool{m.nextID + 1: true} // one that is not here
+	ids := map[int64]bool{m.nextID + 1: true} // an id that is not queued
 	for _, d := range asked {
 		ids[d.ID] = true
 		m.due[d.ID], m.tried[d.ID] = time.Time{}, false
@@ -162,7 +161,7 @@ func (m *lanesModel) revive(t *rapid.T) {
 	require.Equal(t, here, m.lanes.resetAttempts(ids))
 }
 
-// hurry makes those due that were put off and not refused.
+// hurry makes the deliveries due that were postponed without a failed attempt.
 func (m *lanesModel) hurry(*rapid.T) {
 	m.lanes.retryPostponed()
 	for _, ids := range m.open {
