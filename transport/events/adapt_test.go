@@ -42,22 +42,22 @@ func TestPlainValues(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				h := newHouse(t)
+				h := newFixture(t)
 				h.subscribers = []contract.Subscriber{mirror}
 				h.build(t)
 				h.sell(t, sale{Key: "before the subscriber was known", Version: 1}) // at the same instant at which the subscriber begins to listen
 				h.subscribers = []contract.Subscriber{ledger, mirror}
-				out, in := h.outboxParams(), h.intakeParams()
+				out, in := h.outboxParams(), h.consumerParams()
 				c.change(&out, &in)
 				var err error
-				h.box, err = events.NewOutbox(out)
+				h.outbox, err = events.NewOutbox(out)
 				require.NoError(t, err)
-				h.in, err = events.NewConsumer(in)
+				h.consumer, err = events.NewConsumer(in)
 				require.NoError(t, err)
-				h.subscribe(t)
-				h.relay(t)
+				h.startConsumer(t)
+				h.startOutbox(t)
 				h.sell(t, sale{Key: "a", Version: 1})
-				pass(markTime)
+				advance(saveTime)
 
 				warnings := h.logs.of("events are delivered without some features")
 				if c.without == "" {

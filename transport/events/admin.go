@@ -50,9 +50,9 @@ func (a *Admin) Backlog(ctx context.Context) ([]ModuleBacklog, error) {
 	return out, nil
 }
 
-// Counted returns the result of the last periodic count of the backlog, which is some seconds old. It reads no log, and leaves out a
+// LastBacklog returns the result of the last periodic count of the backlog, which is some seconds old. It reads no log, and leaves out a
 // module that has not been counted yet.
-func (a *Admin) Counted() []ModuleBacklog {
+func (a *Admin) LastBacklog() []ModuleBacklog {
 	var out []ModuleBacklog
 	for _, o := range a.outboxes {
 		for _, b := range o.backlog.last() {

@@ -59,7 +59,7 @@ func benchEvents(b *testing.B, announce bool, subscribers []contract.Subscriber)
 	var handled atomic.Int64
 	all := make(chan struct{})
 	if len(subscribers) > 0 {
-		in, err := events.NewConsumer(events.ConsumerParams{Module: "till", Declared: subscribers, Inbox: inboxThat{till, func() {
+		in, err := events.NewConsumer(events.ConsumerParams{Module: "till", Declared: subscribers, Inbox: commitCounter{till, func() {
 			if handled.Add(1) == int64(b.N) {
 				close(all)
 			}
@@ -112,13 +112,13 @@ func benchEvents(b *testing.B, announce bool, subscribers []contract.Subscriber)
 	}
 }
 
-// inboxThat counts committed effects.
-type inboxThat struct {
+// commitCounter counts committed effects.
+type commitCounter struct {
 	events.Inbox
 	committed func()
 }
 
-func (i inboxThat) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (bool, error) {
+func (i commitCounter) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (bool, error) {
 	ran, err := i.Inbox.Once(ctx, r, fn)
 	if err == nil {
 		i.committed()
@@ -126,7 +126,7 @@ func (i inboxThat) Once(ctx context.Context, r events.Receipt, fn func(context.C
 	return ran, err
 }
 
-func (i inboxThat) OnceEach(ctx context.Context, effects []*events.Effect) error {
+func (i commitCounter) OnceEach(ctx context.Context, effects []*events.Effect) error {
 	err := i.Inbox.OnceEach(ctx, effects)
 	if err == nil {
 		for range effects {

@@ -14,28 +14,28 @@ import (
 
 // upgrade has shop publish with a release that does not know till, while till already listens, and then with one that does. It returns
 // when the later release has begun to publish and is about to deliver.
-func (h *house) upgrade(t *testing.T) {
+func (h *fixture) upgrade(t *testing.T) {
 	t.Helper()
 	h.subscribers = []contract.Subscriber{mirror}
 	h.build(t)
 	h.sell(t, sale{Key: "a", Version: 1}) // till does not listen yet
-	pass(time.Hour)
-	h.subscribe(t)
-	pass(time.Minute)
-	require.NoError(t, h.box.Start(t.Context()))
+	advance(time.Hour)
+	h.startConsumer(t)
+	advance(time.Minute)
+	require.NoError(t, h.outbox.Start(t.Context()))
 	h.sell(t, sale{Key: "a", Version: 2}, sale{Key: "b", Version: 1})
-	pass(time.Minute)
-	h.box.Stop()
+	advance(time.Minute)
+	h.outbox.Stop()
 
 	h.subscribers = append(h.subscribers, ledger)
 	var err error
-	h.box, err = events.NewOutbox(h.outboxParams())
+	h.outbox, err = events.NewOutbox(h.outboxParams())
 	require.NoError(t, err)
 	h.sell(t, sale{Key: "a", Version: 3})
 }
 
 // requireCaughtUp requires till to have the sales of upgrade, in the order of each key.
-func (h *house) requireCaughtUp(t *testing.T) {
+func (h *fixture) requireCaughtUp(t *testing.T) {
 	t.Helper()
 	got := map[string][]int64{}
 	for _, e := range h.postings(t) {
@@ -46,45 +46,45 @@ func (h *house) requireCaughtUp(t *testing.T) {
 	require.Empty(t, h.entries(t, events.Waiting))
 }
 
-func TestNewSubscriberHearsWhatAnOlderReleaseAnnounced(t *testing.T) {
+func TestNewSubscriberCatchesUp(t *testing.T) {
 	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		h.upgrade(t)
-		h.relay(t)
-		pass(time.Minute)
+		h.startOutbox(t)
+		advance(time.Minute)
 		h.requireCaughtUp(t)
 
-		h.box.Stop()
+		h.outbox.Stop()
 		var err error
-		h.box, err = events.NewOutbox(h.outboxParams())
+		h.outbox, err = events.NewOutbox(h.outboxParams())
 		require.NoError(t, err)
-		h.relay(t)
-		pass(time.Minute)
+		h.startOutbox(t)
+		advance(time.Minute)
 		h.requireCaughtUp(t) // nothing is delivered twice
 	})
 }
 
 // The catch-up also works over a network that is down at first, and no new event overtakes a missed one.
-func TestNewSubscriberElsewhere(t *testing.T) {
+func TestNewSubscriberOnAnotherNodeCatchesUp(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
-		r := h.apart()
+		h := newFixture(t)
+		r := h.onTwoNodes()
 		h.upgrade(t)
 		r.set(status.New(status.Unavailable, "", "no node"), false)
-		h.relay(t)
-		pass(time.Minute)
+		h.startOutbox(t)
+		advance(time.Minute)
 		require.Empty(t, h.postings(t))
-		asked := len(r.carried())
+		asked := len(r.batchSizes())
 		require.Less(t, asked, 20)
 		for range 30 {
 			h.sell(t, sale{Key: "c", Version: 1})
-			pass(time.Millisecond)
+			advance(time.Millisecond)
 		}
-		require.Less(t, len(r.carried()), asked+3, "what is announced has nobody asked again and again")
-		require.Contains(t, h.box.RelayStates()[0].Reason, "not known since when till.ledger listens")
+		require.Less(t, len(r.batchSizes()), asked+3, "what is announced has nobody asked again and again")
+		require.Contains(t, h.outbox.RelayStates()[0].Reason, "not known since when till.ledger listens")
 		r.set(nil, false)
-		pass(time.Minute)
+		advance(time.Minute)
 		h.requireCaughtUp(t)
 		require.Len(t, h.postings(t), 33)
 	})
@@ -92,32 +92,32 @@ func TestNewSubscriberElsewhere(t *testing.T) {
 
 // Shop is downgraded to a release that does not know till while till is stopped, and then upgraded again. The events from in between
 // are ordered correctly among the waiting ones.
-func TestBackAndForth(t *testing.T) {
+func TestCatchUpAfterDowngradeAndUpgrade(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		h.build(t)
-		require.NoError(t, h.in.Start(t.Context()))
-		h.in.Stop()
+		require.NoError(t, h.consumer.Start(t.Context()))
+		h.consumer.Stop()
 		with := func(version int64, subscribers ...contract.Subscriber) {
 			h.subscribers = subscribers
 			var err error
-			h.box, err = events.NewOutbox(h.outboxParams())
+			h.outbox, err = events.NewOutbox(h.outboxParams())
 			require.NoError(t, err)
-			require.NoError(t, h.box.Start(t.Context()))
+			require.NoError(t, h.outbox.Start(t.Context()))
 			h.sell(t, sale{Key: "a", Version: version})
-			pass(time.Minute)
+			advance(time.Minute)
 		}
 		with(1, mirror, ledger)
-		h.box.Stop()
+		h.outbox.Stop()
 		with(2, mirror)
-		h.box.Stop()
+		h.outbox.Stop()
 		with(3, mirror, ledger)
-		defer h.box.Stop()
+		defer h.outbox.Stop()
 		var err error
-		h.in, err = events.NewConsumer(h.intakeParams())
+		h.consumer, err = events.NewConsumer(h.consumerParams())
 		require.NoError(t, err)
-		h.subscribe(t)
-		pass(time.Minute)
+		h.startConsumer(t)
+		advance(time.Minute)
 		var got []int64
 		for _, e := range h.postings(t) {
 			got = append(got, e.Version)

@@ -13,8 +13,8 @@ import (
 	"holon/transport/events/internal/model"
 )
 
-// spanned returns the context of a request with a trace.
-func spanned(ctx context.Context) (context.Context, trace.SpanContext) {
+// tracedContext returns the context of a request with a trace.
+func tracedContext(ctx context.Context) (context.Context, trace.SpanContext) {
 	s := trace.NewSpanContext(trace.SpanContextConfig{
 		TraceID: trace.TraceID{0x0a, 0xf7, 15: 0x9c}, SpanID: trace.SpanID{0xb7, 7: 0x31}, TraceFlags: trace.FlagsSampled,
 	})
@@ -25,11 +25,11 @@ func spanned(ctx context.Context) (context.Context, trace.SpanContext) {
 // to one trace, and each event names its cause.
 func TestTraceAndCause(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		h.run(t)
-		ctx, span := spanned(t.Context())
-		require.NoError(t, h.announce(ctx, sold, sale{Key: "a", Version: 5}))
-		pass(markTime)
+		ctx, span := tracedContext(t.Context())
+		require.NoError(t, h.publish(ctx, sold, sale{Key: "a", Version: 5}))
+		advance(saveTime)
 
 		first := h.sales(t)[0]
 		require.Equal(t, model.Traceparent(span), first.Trace)
@@ -53,13 +53,13 @@ func TestTraceAndCause(t *testing.T) {
 // Till rejects a sale that was itself caused by an event.
 func TestCauseOfARefusal(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		out := errors.New("out of ink")
 		h.handle = func(context.Context, sale) error { return out }
 		h.run(t)
-		ctx, span := spanned(contract.WithCause(t.Context(), "an-event"))
-		require.NoError(t, h.announce(ctx, repaid, sale{Key: "a", Version: 5}))
-		pass(markTime)
+		ctx, span := tracedContext(contract.WithCause(t.Context(), "an-event"))
+		require.NoError(t, h.publish(ctx, repaid, sale{Key: "a", Version: 5}))
+		advance(saveTime)
 
 		told := h.logs.of("subscriber returned an error")
 		require.Len(t, told, 1)
@@ -76,12 +76,12 @@ func TestCauseOfARefusal(t *testing.T) {
 }
 
 // The log message shows that a delivery is a duplicate.
-func TestHandledAgain(t *testing.T) {
+func TestDuplicateIsLogged(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		h.run(t)
 		h.sell(t, sale{Key: "a", Version: 1})
-		pass(markTime)
+		advance(saveTime)
 		e := h.sales(t)[0]
 		m := model.ToMessage(&e, "")
 		m.SetContext(t.Context())

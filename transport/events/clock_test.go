@@ -31,8 +31,8 @@ func (w *wallClock) uptime() time.Duration {
 }
 
 // newClock returns a Clock and the fake that it reads.
-func newClock() (*events.Clock, *wallClock, *lines) {
-	wall, logs := &wallClock{began: time.Now()}, new(lines)
+func newClock() (*events.Clock, *wallClock, *logRecorder) {
+	wall, logs := &wallClock{began: time.Now()}, new(logRecorder)
 	return events.NewClockOn(slog.New(logs), wall.now, wall.uptime), wall, logs
 }
 
@@ -41,18 +41,18 @@ const jumped = "the clock jumped: nothing expires until it has stayed there for 
 func TestClockThatJumpsAhead(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c, wall, logs := newClock()
-		pass(time.Hour)
-		require.True(t, time.Now().Equal(events.OldBy(c)))
+		advance(time.Hour)
+		require.True(t, time.Now().Equal(events.ExpiryTime(c)))
 		wall.set(8 * 24 * time.Hour)
 		for range 59 {
-			require.True(t, time.Now().Equal(events.OldBy(c)), "as if it had not jumped")
-			pass(time.Minute)
+			require.True(t, time.Now().Equal(events.ExpiryTime(c)), "as if it had not jumped")
+			advance(time.Minute)
 		}
 		require.Equal(t, 8*24*time.Hour, c.Jump().By)
 		require.WithinDuration(t, time.Now(), c.Jump().Since, time.Hour)
 		require.Len(t, logs.of(jumped), 1)
-		pass(2 * time.Minute)
-		require.True(t, wall.now().Equal(events.OldBy(c)), "it seems to be meant")
+		advance(2 * time.Minute)
+		require.True(t, wall.now().Equal(events.ExpiryTime(c)), "it seems to be meant")
 		require.Zero(t, c.Jump())
 		require.Len(t, logs.of("the clock has stayed there since its jump, and is trusted again"), 1)
 	})
@@ -63,16 +63,16 @@ func TestClockThatJumpsAndReturns(t *testing.T) {
 		c, wall, logs := newClock()
 		wall.set(time.Hour)
 		_ = c.Jump()
-		pass(50 * time.Minute)
+		advance(50 * time.Minute)
 		wall.set(2 * time.Hour)
 		_ = c.Jump()
-		pass(50 * time.Minute)
+		advance(50 * time.Minute)
 		require.Equal(t, 2*time.Hour, c.Jump().By, "each jump waits its hour")
 		wall.set(time.Second)
 		require.Zero(t, c.Jump())
 		require.Len(t, logs.of(jumped), 2)
 		require.Len(t, logs.of("the clock is back at the right time"), 1)
-		require.True(t, wall.now().Equal(events.OldBy(c)), "a second is no jump")
+		require.True(t, wall.now().Equal(events.ExpiryTime(c)), "a second is no jump")
 	})
 }
 
@@ -81,7 +81,7 @@ func TestClockThatIsSetBack(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c, wall, logs := newClock()
 		wall.set(-time.Hour)
-		require.True(t, wall.now().Equal(events.OldBy(c)))
+		require.True(t, wall.now().Equal(events.ExpiryTime(c)))
 		require.Equal(t, -time.Hour, c.Jump().By)
 		require.Len(t, logs.of(jumped), 1)
 	})
@@ -93,10 +93,10 @@ func TestClockThatIsAdjusted(t *testing.T) {
 		c, wall, logs := newClock()
 		for i := range 100 {
 			wall.set(time.Duration(i) * 50 * time.Second)
-			pass(events.IdleDiskCheckInterval)
+			advance(events.IdleDiskCheckInterval)
 			_ = c.Jump()
 		}
-		require.True(t, wall.now().Equal(events.OldBy(c)))
+		require.True(t, wall.now().Equal(events.ExpiryTime(c)))
 		require.Empty(t, logs.all)
 	})
 }
@@ -106,10 +106,10 @@ func TestMachineThatSleeps(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c, wall, logs := newClock()
 		for range 10 {
-			pass(90*time.Second + 300*time.Millisecond)
+			advance(90*time.Second + 300*time.Millisecond)
 			wall.sleep(8*time.Hour + 700*time.Millisecond)
 			require.Zero(t, c.Jump())
-			require.WithinDuration(t, wall.now(), events.OldBy(c), time.Second)
+			require.WithinDuration(t, wall.now(), events.ExpiryTime(c), time.Second)
 		}
 		require.Empty(t, logs.all)
 
@@ -132,22 +132,22 @@ func TestUptime(t *testing.T) {
 }
 
 // A jump that ends within an hour expires neither events nor receipts.
-func TestNothingIsForgottenByAJump(t *testing.T) {
+func TestClockJumpExpiresNothing(t *testing.T) {
 	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		c, wall, _ := newClock()
 		h.clock = c
 		h.run(t)
-		office := events.NewAdmin([]*events.Outbox{h.box}, h.subscribers)
+		office := events.NewAdmin([]*events.Outbox{h.outbox}, h.subscribers)
 		h.sell(t, sale{Key: "a", Version: 1})
-		pass(time.Minute)
+		advance(time.Minute)
 		wall.set(30 * 24 * time.Hour)
-		pass(50 * time.Minute)
+		advance(50 * time.Minute)
 		require.Equal(t, 30*24*time.Hour, office.ClockJump().By)
 		require.Len(t, h.sales(t), 1)
 		require.Equal(t, 1, h.receipts(t))
-		pass(30 * time.Minute)
+		advance(30 * time.Minute)
 		require.Empty(t, h.sales(t))
 		require.Zero(t, h.receipts(t))
 		require.Zero(t, office.ClockJump())

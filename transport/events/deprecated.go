@@ -125,6 +125,31 @@ type Question = ReconcileRequest
 //go:fix inline
 type Reply = ReconcileResponse
 
+// Deprecated: Use [Outbox.ReadsInlet].
+//
+//go:fix inline
+func (o *Outbox) Reads(inlet string) bool { return o.ReadsInlet(inlet) }
+
+// Deprecated: Use [Outbox.CleanUpArrivals].
+//
+//go:fix inline
+func (o *Outbox) TidyArrivals(ctx context.Context, log ArrivalLog) { o.CleanUpArrivals(ctx, log) }
+
+// Deprecated: Use [Outbox.IsLeader].
+//
+//go:fix inline
+func (o *Outbox) Leads() bool { return o.IsLeader() }
+
+// Deprecated: Use [Watcher.Call].
+//
+//go:fix inline
+func (w Watcher) Hear(ctx context.Context, e *Event) error { return w.Call(ctx, e) }
+
+// Deprecated: Use [Admin.LastBacklog].
+//
+//go:fix inline
+func (a *Admin) Counted() []ModuleBacklog { return a.LastBacklog() }
+
 // The rest of this file supports programs whose store, publisher, source or transport implements only some of the methods that holon's own
 // do. The constructors pass their arguments through the adapt functions, which fill in the missing methods. No other code checks for them.
 

@@ -16,8 +16,8 @@ import (
 	"holon/transport/status"
 )
 
-// road is a transport to a second node, which runs in this process.
-type road struct {
+// fakeTransport is a transport to a second node, which runs in this process.
+type fakeTransport struct {
 	there *events.Local
 
 	mu sync.Mutex
@@ -25,25 +25,25 @@ type road struct {
 	blocked error
 	lost    bool
 	sizes   []int
-	// patient drops the response once the caller's context has ended, as package wire does.
-	patient bool
+	// honorsDeadline drops the response once the caller's context has ended, as package wire does.
+	honorsDeadline bool
 }
 
 // set changes the transport under its lock.
-func (r *road) set(blocked error, lost bool) {
+func (r *fakeTransport) set(blocked error, lost bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.blocked, r.lost = blocked, lost
 }
 
-// carried returns the sizes of the batches so far.
-func (r *road) carried() []int {
+// batchSizes returns the sizes of the batches so far.
+func (r *fakeTransport) batchSizes() []int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Clone(r.sizes)
 }
 
-func (r *road) Carry(ctx context.Context, subscriber string, batch []byte, onResponse func([]byte) error) error {
+func (r *fakeTransport) Carry(ctx context.Context, subscriber string, batch []byte, onResponse func([]byte) error) error {
 	r.mu.Lock()
 	r.sizes = append(r.sizes, len(batch))
 	blocked, lost := r.blocked, r.lost
@@ -55,7 +55,7 @@ func (r *road) Carry(ctx context.Context, subscriber string, batch []byte, onRes
 	if err := r.there.Receive(ctx, subscriber, batch, &reply); err != nil {
 		return err
 	}
-	if r.patient && ctx.Err() != nil {
+	if r.honorsDeadline && ctx.Err() != nil {
 		return ctx.Err()
 	}
 	if lost {
@@ -64,72 +64,72 @@ func (r *road) Carry(ctx context.Context, subscriber string, batch []byte, onRes
 	return onResponse(reply.Bytes())
 }
 
-// apart puts the subscriber on another node than the publisher.
-func (h *house) apart() *road {
-	r := &road{there: h.local}
+// onTwoNodes puts the subscriber on another node than the publisher.
+func (h *fixture) onTwoNodes() *fakeTransport {
+	r := &fakeTransport{there: h.local}
 	h.publisher = events.NewDirect(events.NewLocal(), r)
 	return r
 }
 
-func TestEventsOverTheRoad(t *testing.T) {
+func TestDeliveryToAnotherNode(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
-		r := h.apart()
+		h := newFixture(t)
+		r := h.onTwoNodes()
 		h.run(t)
 		h.sellEach(t, 20, 1, 3)
-		pass(time.Second)
+		advance(time.Second)
 		h.requireOrder(t, 60)
-		require.NotEmpty(t, r.carried())
+		require.NotEmpty(t, r.batchSizes())
 	})
 }
 
 // A failing transport counts no attempt, and delivery resumes at once after Admin.Wake.
-func TestRoadIsBlocked(t *testing.T) {
+func TestTransportFailureCountsNoAttempt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
-		r := h.apart()
+		h := newFixture(t)
+		r := h.onTwoNodes()
 		r.set(status.New(status.Unavailable, "", "no node"), false)
 		h.build(t)
-		office := events.NewAdmin([]*events.Outbox{h.box}, h.subscribers)
-		h.subscribe(t)
-		h.relay(t)
+		office := events.NewAdmin([]*events.Outbox{h.outbox}, h.subscribers)
+		h.startConsumer(t)
+		h.startOutbox(t)
 		h.sell(t, sale{Key: "a", Version: 1})
-		pass(5 * time.Minute)
+		advance(5 * time.Minute)
 		for _, e := range h.entries(t, events.Waiting) {
 			require.Zero(t, e.Attempts)
 		}
-		require.Less(t, len(r.carried()), 60)
+		require.Less(t, len(r.batchSizes()), 60)
 		r.set(nil, false)
 		office.Wake("other")
-		pass(time.Millisecond)
+		advance(time.Millisecond)
 		require.Empty(t, h.postings(t))
 		office.Wake("till")
-		pass(markTime)
+		advance(saveTime)
 		h.requireOrder(t, 1)
 	})
 }
 
 // If a response is lost, the batch is sent again and has its effect once.
-func TestAnswerIsLost(t *testing.T) {
+func TestResponseOfAnotherNodeIsLost(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
-		r := h.apart()
+		h := newFixture(t)
+		r := h.onTwoNodes()
 		r.set(nil, true)
 		h.run(t)
 		h.sell(t, sale{Key: "a", Version: 1})
-		pass(time.Second)
+		advance(time.Second)
 		r.set(nil, false)
-		pass(time.Minute)
+		advance(time.Minute)
 		h.requireOrder(t, 1)
 	})
 }
 
 // A hanging handler on another node counts as an attempt and blocks no other key, because the response is sent before the sender's
 // timeout.
-func TestHangingHandlerElsewhere(t *testing.T) {
+func TestHangingHandlerOnAnotherNode(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
-		h.apart().patient = true
+		h := newFixture(t)
+		h.onTwoNodes().honorsDeadline = true
 		h.settings.Retry = nil
 		over := make(chan struct{})
 		defer close(over)
@@ -139,9 +139,9 @@ func TestHangingHandlerElsewhere(t *testing.T) {
 			}
 			return nil
 		}
-		h.only(t, events.OnPrepared(sold, prepare, h.post))
+		h.runWithHandler(t, events.OnPrepared(sold, prepare, h.post))
 		h.sellEach(t, 5, 1, 1)
-		pass(10 * time.Minute)
+		advance(10 * time.Minute)
 		h.requireOrder(t, 4)
 		require.Len(t, h.entries(t, events.Parked), 1)
 	})
@@ -150,22 +150,22 @@ func TestHangingHandlerElsewhere(t *testing.T) {
 // Each message of a batch gets its own verdict.
 func TestVerdictsComeBack(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
-		h.apart()
+		h := newFixture(t)
+		h.onTwoNodes()
 		h.handle = func(ctx context.Context, s sale) error {
 			switch s.Key {
 			case "key-1":
 				return status.New(status.Invalid, "", "never")
 			case "key-2":
-				return errNoRoom
+				return errDiskFull
 			}
 			return h.post(ctx, s)
 		}
 		h.build(t)
 		h.sellEach(t, 5, 1, 1)
-		h.subscribe(t)
-		h.relay(t)
-		pass(500 * time.Millisecond)
+		h.startConsumer(t)
+		h.startOutbox(t)
+		advance(500 * time.Millisecond)
 		h.requireOrder(t, 3)
 		retrying := h.entries(t, events.Retrying)
 		require.Len(t, retrying, 1)
@@ -179,7 +179,7 @@ func TestVerdictsComeBack(t *testing.T) {
 func TestLargeBatchesAreSplit(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		there := events.NewLocal()
-		r := &road{there: there}
+		r := &fakeTransport{there: there}
 		d := events.NewDirect(events.NewLocal(), r)
 		in, err := there.Subscribe(t.Context(), "till.ledger")
 		require.NoError(t, err)
@@ -193,8 +193,8 @@ func TestLargeBatchesAreSplit(t *testing.T) {
 			messages = append(messages, message.NewMessage("id", make([]byte, 256<<10)))
 		}
 		require.NoError(t, d.Publish("till.ledger", messages...))
-		require.Len(t, r.carried(), 5)
-		for _, n := range r.carried() {
+		require.Len(t, r.batchSizes(), 5)
+		for _, n := range r.batchSizes() {
 			require.Less(t, n, 3<<20)
 		}
 		require.NoError(t, there.Close())

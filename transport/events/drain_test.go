@@ -12,19 +12,19 @@ import (
 // TestDrainingOutbox drains from before its start, as the outbox of a module that restarts on a draining node does.
 func TestDrainingOutbox(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		h.build(t)
-		h.box.SetDraining(true)
-		h.subscribe(t)
-		h.relay(t)
+		h.outbox.SetDraining(true)
+		h.startConsumer(t)
+		h.startOutbox(t)
 		h.sell(t, sale{Key: "a", Version: 1}, sale{Key: "a", Version: 2})
-		pass(time.Minute)
+		advance(time.Minute)
 		require.Empty(t, h.postings(t))
 		require.Len(t, h.entries(t, events.Waiting), 2, "no attempt is counted")
-		require.Contains(t, h.box.RelayStates()[0].Reason, "draining and delivers no events")
+		require.Contains(t, h.outbox.RelayStates()[0].Reason, "draining and delivers no events")
 
-		h.box.SetDraining(false)
-		pass(0)
+		h.outbox.SetDraining(false)
+		advance(0)
 		require.Len(t, h.postings(t), 2)
 	})
 }

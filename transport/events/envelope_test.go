@@ -59,7 +59,7 @@ func TestEnvelopeRoundTrip(t *testing.T) {
 	})
 }
 
-func TestEnvelopeThatIsNotOurs(t *testing.T) {
+func TestInvalidEnvelope(t *testing.T) {
 	t.Parallel()
 	for name, row := range map[string]struct{ attr, value, want string }{
 		"no id":           {"id", "", `read envelope of "e-1": it names no event or no topic`},

@@ -18,8 +18,8 @@ func NewClockOn(log *slog.Logger, wall func() time.Time, uptime func() time.Dura
 // Uptime returns the machine's uptime.
 func Uptime() time.Duration { return uptime() }
 
-// OldBy returns the time by which events and receipts expire.
-func OldBy(c *Clock) time.Time { return c.now() }
+// ExpiryTime returns the time by which events and receipts expire.
+func ExpiryTime(c *Clock) time.Time { return c.now() }
 
 // The limits of the disk monitor.
 const (

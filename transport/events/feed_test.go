@@ -61,7 +61,7 @@ func TestFeedServesUntilEventsAreMissed(t *testing.T) {
 		var feed events.Feed[string]
 		watchers := feed.Watch(contract.Topic[string]{Name: "a.said", Schema: 1})
 		hear := func(data string) {
-			require.NoError(t, watchers[1].Hear(t.Context(), &events.Event{Topic: "a.said", Schema: 1, Data: []byte(data)}))
+			require.NoError(t, watchers[1].Call(t.Context(), &events.Event{Topic: "a.said", Schema: 1, Data: []byte(data)}))
 			synctest.Wait()
 		}
 		var out bytes.Buffer
@@ -74,7 +74,7 @@ func TestFeedServesUntilEventsAreMissed(t *testing.T) {
 		<-time.After(4 * time.Second)
 		hear(`"secret"`) // a hidden event does not delay the keep-alive comment
 		<-time.After(2 * time.Second)
-		require.NoError(t, watchers[0].Hear(t.Context(), nil))
+		require.NoError(t, watchers[0].Call(t.Context(), nil))
 		require.ErrorIs(t, <-served, events.ErrMissed)
 		require.Equal(t, ":\n\ndata: \"two\\nlines\"\n\n:\n\n", out.String())
 	})

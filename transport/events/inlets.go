@@ -75,12 +75,12 @@ func (o *Outbox) InletCapacity(ctx context.Context, share float64) (int, error) 
 	return 0, backlogFullError("the inlets of module %s wait: %d or more of its deliveries are waiting (%.0f %% of delivery.max_backlog)", o.module, limit, 100*share)
 }
 
-// Reads reports whether this node reads an inlet on behalf of all nodes that have it. For some seconds after one of them has started, died
+// ReadsInlet reports whether this node reads an inlet on behalf of all nodes that have it. For some seconds after one of them has started, died
 // or was frozen, there may be no such node, or two.
-func (o *Outbox) Reads(inlet string) bool { return o.relay.ReadsInlet(inlet) }
+func (o *Outbox) ReadsInlet(inlet string) bool { return o.relay.ReadsInlet(inlet) }
 
-// TidyArrivals removes old receipts of arrivals until ctx ends. They are kept as long as those of the inbox, and only the leader removes them.
-func (o *Outbox) TidyArrivals(ctx context.Context, log ArrivalLog) {
+// CleanUpArrivals removes old receipts of arrivals until ctx ends. They are kept as long as those of the inbox, and only the leader removes them.
+func (o *Outbox) CleanUpArrivals(ctx context.Context, log ArrivalLog) {
 	o.cleanUpAsLeader(ctx, "receipts of inlets", o.settings.Keep+model.ReceiptGrace, log.ForgetReceipts)
 }
 

@@ -18,15 +18,15 @@ import (
 	"holon/transport/events/internal/relay"
 )
 
-// nearAndFar runs a test with the subscriber in the publisher's process, and on another node.
-func nearAndFar(t *testing.T, test func(*testing.T, *house)) {
+// localAndRemote runs a test with the subscriber in the publisher's process, and on another node.
+func localAndRemote(t *testing.T, test func(*testing.T, *fixture)) {
 	t.Helper()
 	t.Parallel()
-	t.Run("near", func(t *testing.T) { bubble(t, func(t *testing.T) { test(t, newHouse(t)) }) })
+	t.Run("near", func(t *testing.T) { bubble(t, func(t *testing.T) { test(t, newFixture(t)) }) })
 	t.Run("far", func(t *testing.T) {
 		bubble(t, func(t *testing.T) {
-			h := newHouse(t)
-			h.apart().patient = true
+			h := newFixture(t)
+			h.onTwoNodes().honorsDeadline = true
 			test(t, h)
 		})
 	})
@@ -35,8 +35,8 @@ func nearAndFar(t *testing.T, test func(*testing.T, *house)) {
 // worker is a preparation that takes long for the keys that begin with "key", and counts its runs.
 type worker struct {
 	takes time.Duration
-	// deaf makes the preparation ignore its context.
-	deaf bool
+	// ignoresContext makes the preparation ignore its context.
+	ignoresContext bool
 
 	mu              sync.Mutex
 	runs, now, most int
@@ -54,7 +54,7 @@ func (w *worker) prepare(ctx context.Context, s sale) error {
 		defer w.mu.Unlock()
 		w.now--
 	}()
-	if w.deaf {
+	if w.ignoresContext {
 		ctx = context.WithoutCancel(ctx)
 	}
 	select {
@@ -72,50 +72,50 @@ func (w *worker) counts() [2]int {
 	return [2]int{w.runs, w.most}
 }
 
-// employ builds and starts the fixture with a subscriber that declares limits.
-func (h *house) employ(t *testing.T, timeout time.Duration, concurrency int, w *worker) {
+// runWithLimits builds and starts the fixture with a subscriber that declares limits.
+func (h *fixture) runWithLimits(t *testing.T, timeout time.Duration, concurrency int, w *worker) {
 	t.Helper()
 	s := contract.Subscriber{Name: ledger.Name, Topics: []contract.AnyTopic{sold}, Timeout: timeout, Concurrency: concurrency}
 	h.subscribers = []contract.Subscriber{s, mirror}
-	h.onlyAs(t, s, events.OnPrepared(sold, w.prepare, h.post))
+	h.runSubscriber(t, s, events.OnPrepared(sold, w.prepare, h.post))
 }
 
 // A job of an hour runs once and takes effect, even if its publisher restarts meanwhile. Events of the same transaction do not wait
 // for it.
 func TestJobOfAnHour(t *testing.T) {
 	testenv.SkipIfShort(t)
-	nearAndFar(t, func(t *testing.T, h *house) {
+	localAndRemote(t, func(t *testing.T, h *fixture) {
 		w := &worker{takes: time.Hour}
-		h.employ(t, 2*time.Hour, 0, w)
+		h.runWithLimits(t, 2*time.Hour, 0, w)
 		h.sell(t, sale{Key: "key", Version: 1}, sale{Key: "quick", Version: 1}, sale{Key: "quick", Version: 2})
-		pass(markTime)
+		advance(saveTime)
 		require.Len(t, h.postings(t), 2)
 
-		pass(20 * time.Minute)
+		advance(20 * time.Minute)
 		began := time.Now()
-		h.box.Stop()
+		h.outbox.Stop()
 		require.Zero(t, time.Since(began), "the publisher does not wait for the job")
 		var err error
-		h.box, err = events.NewOutbox(h.outboxParams())
+		h.outbox, err = events.NewOutbox(h.outboxParams())
 		require.NoError(t, err)
-		h.relay(t)
+		h.startOutbox(t)
 
-		pass(39 * time.Minute)
+		advance(39 * time.Minute)
 		require.Zero(t, h.entries(t, events.Waiting)[0].Attempts)
-		pass(time.Minute + 2*time.Second)
+		advance(time.Minute + 2*time.Second)
 		h.requireOrder(t, 3)
-		require.Zero(t, h.open(t))
+		require.Zero(t, h.countOpen(t))
 		require.Equal(t, [2]int{1, 1}, w.counts())
 	})
 }
 
 // As many jobs run at once as the subscriber declares. The wait for a slot does not count towards a job's timeout.
 func TestConcurrency(t *testing.T) {
-	nearAndFar(t, func(t *testing.T, h *house) {
+	localAndRemote(t, func(t *testing.T, h *fixture) {
 		w := &worker{takes: 50 * time.Second}
-		h.employ(t, time.Minute, 3, w)
+		h.runWithLimits(t, time.Minute, 3, w)
 		h.sellEach(t, 12, 1, 1)
-		pass(4*w.takes + 5*time.Second)
+		advance(4*w.takes + 5*time.Second)
 		h.requireOrder(t, 12)
 		require.Equal(t, [2]int{12, 3}, w.counts())
 	})
@@ -123,25 +123,25 @@ func TestConcurrency(t *testing.T) {
 
 // A job that runs past its timeout keeps its slot, although the relay has given it up.
 func TestConcurrencyHoldsForLateJobs(t *testing.T) {
-	nearAndFar(t, func(t *testing.T, h *house) {
+	localAndRemote(t, func(t *testing.T, h *fixture) {
 		h.settings.Retry = nil
-		w := &worker{takes: 2 * time.Minute, deaf: true}
-		h.employ(t, time.Second, 1, w)
+		w := &worker{takes: 2 * time.Minute, ignoresContext: true}
+		h.runWithLimits(t, time.Second, 1, w)
 		h.sellEach(t, 2, 1, 1)
-		pass(5 * time.Minute)
+		advance(5 * time.Minute)
 		h.requireOrder(t, 2)
 		require.Equal(t, [2]int{2, 1}, w.counts())
 	})
 }
 
 // A job's context ends at its timeout. That counts as an attempt, and the error names the timeout.
-func TestJobPassesItsLimit(t *testing.T) {
-	nearAndFar(t, func(t *testing.T, h *house) {
+func TestJobTimeout(t *testing.T) {
+	localAndRemote(t, func(t *testing.T, h *fixture) {
 		h.settings.Retry = nil
 		w := &worker{takes: time.Hour}
-		h.employ(t, 2*time.Minute, 0, w)
+		h.runWithLimits(t, 2*time.Minute, 0, w)
 		h.sell(t, sale{Key: "key", Version: 1})
-		pass(2*time.Minute + 2*time.Second)
+		advance(2*time.Minute + 2*time.Second)
 		require.Equal(t, "prepare: takes longer than the subscriber's Timeout of 2m0s: context deadline exceeded", h.entries(t, events.Parked)[0].Reason)
 		require.Equal(t, [2]int{1, 1}, w.counts())
 	})
@@ -149,19 +149,19 @@ func TestJobPassesItsLimit(t *testing.T) {
 
 // A job that fails between two polls keeps its error for the next poll, and does not start again uncounted.
 func TestJobFailsWhileNobodyWaits(t *testing.T) {
-	nearAndFar(t, func(t *testing.T, h *house) {
+	localAndRemote(t, func(t *testing.T, h *fixture) {
 		h.settings.Retry = nil
 		w := &worker{takes: time.Hour}
-		h.employ(t, time.Minute, 0, w)
+		h.runWithLimits(t, time.Minute, 0, w)
 		h.sell(t, sale{Key: "key", Version: 1})
-		pass(time.Second)
-		h.box.Stop()
-		pass(80 * time.Second)
+		advance(time.Second)
+		h.outbox.Stop()
+		advance(80 * time.Second)
 		var err error
-		h.box, err = events.NewOutbox(h.outboxParams())
+		h.outbox, err = events.NewOutbox(h.outboxParams())
 		require.NoError(t, err)
-		h.relay(t)
-		pass(markTime)
+		h.startOutbox(t)
+		advance(saveTime)
 		require.Len(t, h.entries(t, events.Parked), 1)
 		require.Equal(t, [2]int{1, 1}, w.counts())
 	})
@@ -170,17 +170,17 @@ func TestJobFailsWhileNobodyWaits(t *testing.T) {
 // A slow preparation of a subscriber without limits ignores its context. It never runs twice at once, a warning is logged, and it
 // takes effect when it succeeds.
 func TestLongWorkThatIgnoresItsContext(t *testing.T) {
-	nearAndFar(t, func(t *testing.T, h *house) {
+	localAndRemote(t, func(t *testing.T, h *fixture) {
 		h.settings.Retry = events.DefaultSettings().Retry
-		w := &worker{takes: 5 * time.Minute, deaf: true}
-		h.only(t, events.OnPrepared(sold, w.prepare, h.post))
+		w := &worker{takes: 5 * time.Minute, ignoresContext: true}
+		h.runWithHandler(t, events.OnPrepared(sold, w.prepare, h.post))
 		h.sell(t, sale{Key: "key", Version: 1})
-		pass(40 * time.Second)
+		advance(40 * time.Second)
 		reason := h.entries(t, events.Retrying)[0].Reason
-		pass(20 * time.Minute)
+		advance(20 * time.Minute)
 		require.Equal(t, [2]int{1, 1}, w.counts())
 		h.requireOrder(t, 1)
-		require.Zero(t, h.open(t))
+		require.Zero(t, h.countOpen(t))
 		require.Empty(t, h.entries(t, events.Parked))
 		require.Equal(t, "prepare: ignores its context, and takes longer than delivery.timeout (30s): declare a Timeout for the subscriber", reason)
 		require.Len(t, h.logs.of("the preparation of an event has ended well after its time limit"), 1)
@@ -188,18 +188,18 @@ func TestLongWorkThatIgnoresItsContext(t *testing.T) {
 }
 
 // A subscriber without limits has more slow deliveries than the relay has slots.
-func TestSlowEventsLeaveTheirSlots(t *testing.T) {
-	nearAndFar(t, func(t *testing.T, h *house) {
+func TestSlowEventsFreeTheirSlots(t *testing.T) {
+	localAndRemote(t, func(t *testing.T, h *fixture) {
 		w := &worker{takes: 20 * time.Second}
-		h.only(t, events.OnPrepared(sold, w.prepare, h.post))
+		h.runWithHandler(t, events.OnPrepared(sold, w.prepare, h.post))
 		for i := range 2 * relay.MaxSends {
 			h.sell(t, sale{Key: fmt.Sprint("key-", i), Version: 1})
-			pass(200 * time.Millisecond)
+			advance(200 * time.Millisecond)
 		}
 		h.sell(t, sale{Key: "quick", Version: 1})
-		pass(markTime)
+		advance(saveTime)
 		posted := len(h.postings(t))
-		pass(time.Minute)
+		advance(time.Minute)
 		require.Equal(t, 1, posted)
 	})
 }
@@ -207,16 +207,16 @@ func TestSlowEventsLeaveTheirSlots(t *testing.T) {
 // An hour's work is not repeated if the disk is full when it ends.
 func TestJobOutlastsItsStore(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		var full atomic.Bool
 		full.Store(true)
 		h.inbox = func(i events.Inbox) events.Inbox { return fullInbox{i, &full} }
 		w := &worker{takes: time.Hour}
-		h.employ(t, 2*time.Hour, 0, w)
+		h.runWithLimits(t, 2*time.Hour, 0, w)
 		h.sell(t, sale{Key: "key", Version: 1})
-		pass(time.Hour + time.Minute)
+		advance(time.Hour + time.Minute)
 		full.Store(false)
-		pass(3 * time.Second)
+		advance(3 * time.Second)
 		h.requireOrder(t, 1)
 		require.Equal(t, [2]int{1, 1}, w.counts())
 	})
@@ -229,46 +229,46 @@ type fullInbox struct {
 
 func (i fullInbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
 	if i.full.Load() {
-		return errNoRoom
+		return errDiskFull
 	}
 	return i.Inbox.OnceEach(ctx, effects)
 }
 
 // If the probe after a backoff is a long job, the other keys wait neither for its end nor for the delivery's timeout.
-func TestJobAsFirstAfterARest(t *testing.T) {
+func TestJobAsProbe(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
-		r := h.apart()
-		r.set(errNoRoom, false)
-		h.employ(t, time.Hour, 0, &worker{takes: time.Minute})
+		h := newFixture(t)
+		r := h.onTwoNodes()
+		r.set(errDiskFull, false)
+		h.runWithLimits(t, time.Hour, 0, &worker{takes: time.Minute})
 		h.sell(t, sale{Key: "key", Version: 1})
-		pass(100 * time.Millisecond)
+		advance(100 * time.Millisecond)
 		r.set(nil, false)
-		pass(time.Second)
+		advance(time.Second)
 		h.sell(t, sale{Key: "quick", Version: 1})
-		pass(3 * time.Second)
+		advance(3 * time.Second)
 		require.Len(t, h.postings(t), 1)
-		pass(time.Minute)
+		advance(time.Minute)
 		h.requireOrder(t, 2)
 	})
 }
 
 // A slow handler that is the probe after a backoff gets the full timeout, although polls of jobs return within seconds.
-func TestSlowHandlerAsFirstAfterARest(t *testing.T) {
+func TestSlowHandlerAsProbe(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
-		r := h.apart()
-		r.set(errNoRoom, false)
+		h := newFixture(t)
+		r := h.onTwoNodes()
+		r.set(errDiskFull, false)
 		s := contract.Subscriber{Name: ledger.Name, Topics: []contract.AnyTopic{sold}, Timeout: time.Hour}
 		h.subscribers, h.settings.Retry = []contract.Subscriber{s, mirror}, nil
-		h.onlyAs(t, s, events.On(sold, func(ctx context.Context, s sale) error {
+		h.runSubscriber(t, s, events.On(sold, func(ctx context.Context, s sale) error {
 			<-time.After(10 * time.Second)
 			return h.post(ctx, s)
 		}))
 		h.sell(t, sale{Key: "a", Version: 1})
-		pass(100 * time.Millisecond)
+		advance(100 * time.Millisecond)
 		r.set(nil, false)
-		pass(time.Minute)
+		advance(time.Minute)
 		h.requireOrder(t, 1)
 		require.Empty(t, h.entries(t, events.Parked))
 	})
@@ -277,16 +277,16 @@ func TestSlowHandlerAsFirstAfterARest(t *testing.T) {
 // Each poll of a job returns within seconds, because a stopping node waits for the calls in flight.
 func TestJobHoldsNoCall(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		var longest atomic.Int64
-		h.publisher = way(func(topic string, messages ...*message.Message) error {
+		h.publisher = publisherFunc(func(topic string, messages ...*message.Message) error {
 			began := time.Now()
 			defer func() { longest.Store(max(longest.Load(), int64(time.Since(began)))) }()
 			return h.local.Publish(topic, messages...)
 		})
-		h.employ(t, time.Hour, 0, &worker{takes: time.Minute})
+		h.runWithLimits(t, time.Hour, 0, &worker{takes: time.Minute})
 		h.sell(t, sale{Key: "key", Version: 1})
-		pass(2 * time.Minute)
+		advance(2 * time.Minute)
 		h.requireOrder(t, 1)
 		require.LessOrEqual(t, time.Duration(longest.Load()), 3*time.Second)
 	})
@@ -296,27 +296,27 @@ func TestJobHoldsNoCall(t *testing.T) {
 func TestStopEndsJobs(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	h, w := newHouse(t), &worker{takes: time.Hour}
-	h.patience = time.Second
-	h.employ(t, 2*time.Hour, 0, w)
+	h, w := newFixture(t), &worker{takes: time.Hour}
+	h.stopTimeout = time.Second
+	h.runWithLimits(t, 2*time.Hour, 0, w)
 	h.sell(t, sale{Key: "key", Version: 1})
 	require.Eventually(t, func() bool { return w.counts()[0] == 1 }, 10*time.Second, time.Millisecond)
-	h.in.Stop()
-	require.Eventually(t, func() bool { return h.box.RelayStates()[0].Resting }, 10*time.Second, time.Millisecond)
-	h.box.Stop()
+	h.consumer.Stop()
+	require.Eventually(t, func() bool { return h.outbox.RelayStates()[0].Resting }, 10*time.Second, time.Millisecond)
+	h.outbox.Stop()
 	require.Zero(t, h.entries(t, events.Waiting)[0].Attempts)
 }
 
-func TestLimitsThatAreNotMeant(t *testing.T) {
+func TestInvalidJobLimits(t *testing.T) {
 	t.Parallel()
-	h := newHouse(t)
+	h := newFixture(t)
 	for want, s := range map[string]contract.Subscriber{
 		"has the Timeout 30ns: give it a unit":       {Timeout: 30},
 		"has the Concurrency 5000: use 1 to 1024":    {Concurrency: 5000},
 		"has the Concurrency -1":                     {Concurrency: -1},
 		"give the long work a subscriber of its own": {Timeout: time.Hour, Forgets: true},
 	} {
-		p := h.intakeParams()
+		p := h.consumerParams()
 		s.Name, s.Topics = ledger.Name, ledger.Topics
 		p.Declared = []contract.Subscriber{s}
 		_, err := events.NewConsumer(p)

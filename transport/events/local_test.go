@@ -12,8 +12,8 @@ import (
 	"holon/transport/events"
 )
 
-// batchRequest returns messages that share one context.
-func batchRequest(ctx context.Context, n int) []*message.Message {
+// newMessages returns messages that share one context.
+func newMessages(ctx context.Context, n int) []*message.Message {
 	out := make([]*message.Message, n)
 	for i := range out {
 		out[i] = message.NewMessage("m", nil)
@@ -29,7 +29,7 @@ func TestLocalClose(t *testing.T) {
 		in, err := l.Subscribe(t.Context(), "till.ledger")
 		require.NoError(t, err)
 		published := make(chan error, 1)
-		go func() { published <- l.Publish("till.ledger", batchRequest(t.Context(), 3)...) }()
+		go func() { published <- l.Publish("till.ledger", newMessages(t.Context(), 3)...) }()
 		first := <-in
 		require.NoError(t, l.Close())
 		_, more := <-in
@@ -40,7 +40,7 @@ func TestLocalClose(t *testing.T) {
 		require.NoError(t, partial.Errs[0])
 		require.ErrorIs(t, partial.Errs[1], events.ErrNobody)
 		require.ErrorIs(t, partial.Errs[2], events.ErrNobody)
-		require.ErrorIs(t, l.Publish("till.ledger", batchRequest(t.Context(), 1)...), events.ErrNobody)
+		require.ErrorIs(t, l.Publish("till.ledger", newMessages(t.Context(), 1)...), events.ErrNobody)
 		_, err = l.Subscribe(t.Context(), "till.ledger")
 		require.ErrorContains(t, err, "closed")
 		require.NoError(t, l.Close())
@@ -48,7 +48,7 @@ func TestLocalClose(t *testing.T) {
 }
 
 // A message that the subscriber does not receive before its deadline fails with ErrNobody.
-func TestLocalSubscriberThatDoesNotCome(t *testing.T) {
+func TestLocalSubscriberThatDoesNotReceive(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := events.NewLocal()
 		defer l.Close()
@@ -56,12 +56,12 @@ func TestLocalSubscriberThatDoesNotCome(t *testing.T) {
 		require.NoError(t, err)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		require.ErrorIs(t, l.Publish("till.ledger", batchRequest(ctx, 2)...), events.ErrNobody)
+		require.ErrorIs(t, l.Publish("till.ledger", newMessages(ctx, 2)...), events.ErrNobody)
 	})
 }
 
 // Each message keeps its own result, even if another gets no response.
-func TestLocalKeepsEachAnswer(t *testing.T) {
+func TestLocalKeepsEachResult(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := events.NewLocal()
 		defer l.Close()
@@ -74,7 +74,7 @@ func TestLocalKeepsEachAnswer(t *testing.T) {
 		}()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		err = l.Publish("till.ledger", batchRequest(ctx, 3)...)
+		err = l.Publish("till.ledger", newMessages(ctx, 3)...)
 		partial, ok := errors.AsType[*events.PartialError](err)
 		require.True(t, ok)
 		require.NoError(t, partial.Errs[0])

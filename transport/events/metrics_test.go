@@ -48,11 +48,11 @@ func series(t *testing.T, r prometheus.Gatherer, family string) map[string]float
 
 func TestMetricsOfAQuietModule(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		h.build(t)
 		require.Empty(t, series(t, h.registry, "holon_event_backlog"), "nothing is known before the start")
-		h.relay(t)
-		pass(time.Second) // the first count
+		h.startOutbox(t)
+		advance(time.Second) // the first count
 		require.Equal(t, map[string]float64{"shop.sold": 0, "shop.repaid": 0, "till.posted": 0},
 			series(t, h.registry, "holon_events_announced_total"))
 		for _, family := range []string{"holon_event_backlog", "holon_event_parked", "holon_event_backlog_age_seconds"} {
@@ -68,7 +68,7 @@ func TestMetricsOfAQuietModule(t *testing.T) {
 // TestMetrics takes a sale through every outcome.
 func TestMetrics(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		h.settings.Retry = []time.Duration{time.Minute}
 		answers := map[string][]error{"b": {errInk, errInk}, "c": {status.New(status.Unavailable, "", "away")}}
 		h.handle = func(ctx context.Context, s sale) error {
@@ -79,7 +79,7 @@ func TestMetrics(t *testing.T) {
 			return h.post(ctx, s)
 		}
 		h.build(t)
-		h.relay(t)
+		h.startOutbox(t)
 		outcomes := func() map[string]float64 { return series(t, h.registry, "holon_event_deliveries_total") }
 		gauge := func(family string) float64 {
 			all := series(t, h.registry, family)
@@ -87,17 +87,17 @@ func TestMetrics(t *testing.T) {
 			return all["shop till.ledger"]
 		}
 		h.sell(t, sale{Key: "a", Version: 1})
-		require.ErrorContains(t, h.announce(t.Context(), sold, sale{Key: "a", Version: 2}, sale{}), "no key")
-		pass(10 * time.Second)
+		require.ErrorContains(t, h.publish(t.Context(), sold, sale{Key: "a", Version: 2}, sale{}), "no key")
+		advance(10 * time.Second)
 		require.InDelta(t, 1, series(t, h.registry, "holon_events_announced_total")["shop.sold"], 0, "what is undone does not count")
 		require.Positive(t, outcomes()["unreachable till.ledger"])
 		require.InDelta(t, 1, gauge("holon_event_backlog"), 0)
 		require.InDelta(t, 10, gauge("holon_event_backlog_age_seconds"), 0.001)
 
-		h.subscribe(t)
-		pass(15 * time.Second)
+		h.startConsumer(t)
+		advance(15 * time.Second)
 		h.sell(t, sale{Key: "b", Version: 1})
-		pass(10 * time.Second)
+		advance(10 * time.Second)
 		require.Equal(t, map[string]float64{
 			"delivered till.ledger": 1, "delivered archive.mirror": 0, "retried till.ledger": 1,
 			"unreachable till.ledger": outcomes()["unreachable till.ledger"],
@@ -106,7 +106,7 @@ func TestMetrics(t *testing.T) {
 		require.Zero(t, gauge("holon_event_parked"))
 
 		h.sell(t, sale{Key: "c", Version: 1})
-		pass(2 * time.Minute)
+		advance(2 * time.Minute)
 		require.Equal(t, map[string]float64{
 			"delivered till.ledger": 2, "delivered archive.mirror": 0, "retried till.ledger": 1, "parked till.ledger": 1,
 			"postponed till.ledger": 1, "unreachable till.ledger": outcomes()["unreachable till.ledger"],
@@ -123,15 +123,15 @@ func TestMetrics(t *testing.T) {
 // If the backlog cannot be counted, the metrics keep the last count, and the error is logged.
 func TestBacklogThatCannotBeCounted(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
-		log := &faulty{Log: h.shop}
+		h := newFixture(t)
+		log := &faultyLog{Log: h.shop}
 		h.log = log
 		h.build(t)
 		h.sell(t, sale{Key: "a", Version: 1})
-		h.relay(t)
-		pass(time.Second) // the first count
+		h.startOutbox(t)
+		advance(time.Second) // the first count
 		log.fail(&log.backlog, func() error { return errInk })
-		pass(5 * time.Second)
+		advance(5 * time.Second)
 		require.Len(t, h.logs.of("could not count the backlog"), 1)
 		require.InDelta(t, 1, series(t, h.registry, "holon_event_backlog")["shop till.ledger"], 0)
 	})
@@ -140,18 +140,18 @@ func TestBacklogThatCannotBeCounted(t *testing.T) {
 // A subscriber of two modules has a series for each.
 func TestSubscriberOfTwoModules(t *testing.T) {
 	t.Parallel()
-	h := newHouse(t)
+	h := newFixture(t)
 	h.subscribers = []contract.Subscriber{{Name: "audit.all", Topics: []contract.AnyTopic{sold, repaid, posted}}}
 	h.build(t)
-	require.NoError(t, h.box.Start(t.Context()))
-	defer h.box.Stop()
-	require.NoError(t, h.postbox.Start(t.Context()))
-	defer h.postbox.Stop()
+	require.NoError(t, h.outbox.Start(t.Context()))
+	defer h.outbox.Stop()
+	require.NoError(t, h.tillOutbox.Start(t.Context()))
+	defer h.tillOutbox.Stop()
 	require.Eventually(t, func() bool {
 		return maps.Equal(map[string]float64{"shop audit.all": 0, "till audit.all": 0}, series(t, h.registry, "holon_event_backlog"))
 	}, 10*time.Second, time.Millisecond)
 	h.sell(t, sale{Key: "a", Version: 1})
-	backlog, err := events.NewAdmin([]*events.Outbox{h.postbox, h.box}, h.subscribers).Backlog(t.Context())
+	backlog, err := events.NewAdmin([]*events.Outbox{h.tillOutbox, h.outbox}, h.subscribers).Backlog(t.Context())
 	require.NoError(t, err)
 	require.Len(t, backlog, 2)
 	require.Equal(t, "shop", backlog[0].Module)

@@ -20,11 +20,11 @@ import (
 
 // A middleware gives up on an event, and still calls its handler after the key's next event.
 func TestNoAttemptAfterTheMiddlewareReturned(t *testing.T) {
-	bothKinds(t, func(t *testing.T, h *house, on func(func(context.Context, sale) error) events.Handler) {
+	bothKinds(t, func(t *testing.T, h *fixture, on func(func(context.Context, sale) error) events.Handler) {
 		h.settings.Retry = nil
 		var gaveUp atomic.Bool
 		late := make(chan error, 1)
-		h.wrap(t, on(h.post), func(next message.HandlerFunc) message.HandlerFunc {
+		h.runWithMiddleware(t, on(h.post), func(next message.HandlerFunc) message.HandlerFunc {
 			return func(m *message.Message) ([]*message.Message, error) {
 				if gaveUp.Swap(true) {
 					return next(m)
@@ -38,7 +38,7 @@ func TestNoAttemptAfterTheMiddlewareReturned(t *testing.T) {
 			}
 		})
 		h.sell(t, oneSale, sale{Key: oneSale.Key, Version: 2})
-		pass(time.Minute)
+		advance(time.Minute)
 		require.Len(t, h.entries(t, events.Parked), 1)
 		require.Len(t, h.postings(t), 1, "the parked event had its effect after the next one")
 		require.ErrorContains(t, <-late, "after it had returned")
@@ -46,8 +46,8 @@ func TestNoAttemptAfterTheMiddlewareReturned(t *testing.T) {
 }
 
 func TestConcurrentAttemptsHaveOneEffect(t *testing.T) {
-	bothKinds(t, func(t *testing.T, h *house, on func(func(context.Context, sale) error) events.Handler) {
-		h.wrap(t, on(h.post), func(next message.HandlerFunc) message.HandlerFunc {
+	bothKinds(t, func(t *testing.T, h *fixture, on func(func(context.Context, sale) error) events.Handler) {
+		h.runWithMiddleware(t, on(h.post), func(next message.HandlerFunc) message.HandlerFunc {
 			return func(m *message.Message) ([]*message.Message, error) {
 				var all sync.WaitGroup
 				for range 4 {
@@ -58,23 +58,23 @@ func TestConcurrentAttemptsHaveOneEffect(t *testing.T) {
 			}
 		})
 		h.sell(t, oneSale)
-		pass(time.Minute)
+		advance(time.Minute)
 		require.Len(t, h.postings(t), 1)
 	})
 }
 
 func TestPanicAfterTheCommitIsLogged(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		h.settings.Retry = nil
-		h.wrap(t, events.On(sold, h.post), func(next message.HandlerFunc) message.HandlerFunc {
+		h.runWithMiddleware(t, events.On(sold, h.post), func(next message.HandlerFunc) message.HandlerFunc {
 			return func(m *message.Message) ([]*message.Message, error) {
 				_, _ = next(m)
 				panic("oops")
 			}
 		})
 		h.sell(t, oneSale)
-		pass(time.Minute)
+		advance(time.Minute)
 		require.Len(t, h.postings(t), 1)
 		require.Empty(t, h.entries(t, events.Parked))
 		require.Len(t, h.logs.of("a middleware failed after the event's effect was committed"), 1)
@@ -82,21 +82,21 @@ func TestPanicAfterTheCommitIsLogged(t *testing.T) {
 }
 
 // Retry always ends with the breaker's error, while a module is unavailable for longer than all retries.
-func TestNotNowBehindAnotherError(t *testing.T) {
+func TestUnavailableBehindAnotherError(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		breaker := middleware.NewCircuitBreaker(gobreaker.Settings{Timeout: time.Second, ReadyToTrip: func(gobreaker.Counts) bool { return true }})
 		var back atomic.Bool
-		h.wrap(t, events.On(sold, func(ctx context.Context, s sale) error {
+		h.runWithMiddleware(t, events.On(sold, func(ctx context.Context, s sale) error {
 			if !back.Load() {
 				return status.New(status.Unavailable, "", "a module is away")
 			}
 			return h.post(ctx, s)
 		}), middleware.Retry{MaxRetries: 1, InitialInterval: time.Millisecond}.Middleware, breaker.Middleware)
 		h.sell(t, oneSale)
-		pass(2 * time.Minute)
+		advance(2 * time.Minute)
 		back.Store(true)
-		pass(time.Minute)
+		advance(time.Minute)
 		require.Empty(t, h.entries(t, events.Parked))
 		require.Len(t, h.postings(t), 1)
 	})
@@ -104,9 +104,9 @@ func TestNotNowBehindAnotherError(t *testing.T) {
 
 // Events wait for the store while a slow one uses up their timeout.
 func TestTimeoutSparesTheNeighbours(t *testing.T) {
-	bothKinds(t, func(t *testing.T, h *house, on func(func(context.Context, sale) error) events.Handler) {
+	bothKinds(t, func(t *testing.T, h *fixture, on func(func(context.Context, sale) error) events.Handler) {
 		h.settings.Retry = nil
-		h.wrap(t, on(func(ctx context.Context, s sale) error {
+		h.runWithMiddleware(t, on(func(ctx context.Context, s sale) error {
 			if s.Key == oneSale.Key {
 				<-ctx.Done()
 				return ctx.Err()
@@ -118,7 +118,7 @@ func TestTimeoutSparesTheNeighbours(t *testing.T) {
 			sales = append(sales, sale{Key: strconv.Itoa(i), Version: 1})
 		}
 		h.sell(t, append(sales, oneSale)...)
-		pass(time.Minute)
+		advance(time.Minute)
 		require.Len(t, h.postings(t), 10)
 		require.Len(t, h.entries(t, events.Parked), 1)
 	})
@@ -126,9 +126,9 @@ func TestTimeoutSparesTheNeighbours(t *testing.T) {
 
 // An event starts its work after others have used up most of its timeout.
 func TestTimeoutSparesALateStart(t *testing.T) {
-	bothKinds(t, func(t *testing.T, h *house, on func(func(context.Context, sale) error) events.Handler) {
+	bothKinds(t, func(t *testing.T, h *fixture, on func(func(context.Context, sale) error) events.Handler) {
 		h.settings.Retry = nil
-		h.wrap(t, on(func(ctx context.Context, s sale) error {
+		h.runWithMiddleware(t, on(func(ctx context.Context, s sale) error {
 			select {
 			case <-ctx.Done():
 				return ctx.Err()
@@ -137,7 +137,7 @@ func TestTimeoutSparesALateStart(t *testing.T) {
 			}
 		}), middleware.Timeout(time.Second))
 		h.sell(t, sale{Key: "a", Version: 1}, sale{Key: "b", Version: 1}, sale{Key: "c", Version: 1})
-		pass(time.Minute)
+		advance(time.Minute)
 		require.Empty(t, h.entries(t, events.Parked))
 		require.Len(t, h.postings(t), 3)
 	})
@@ -149,8 +149,8 @@ func TestEndedPreparationIsAnAttempt(t *testing.T) {
 	for name, result := range map[string]error{"fails": context.Canceled, "ends well": nil} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				h := newHouse(t)
-				h.wrap(t, events.OnPrepared(sold, func(ctx context.Context, _ sale) error { <-ctx.Done(); return result }, h.post),
+				h := newFixture(t)
+				h.runWithMiddleware(t, events.OnPrepared(sold, func(ctx context.Context, _ sale) error { <-ctx.Done(); return result }, h.post),
 					before(func(m *message.Message) {
 						ctx, cancel := context.WithCancel(m.Context())
 						time.AfterFunc(time.Second, cancel)

@@ -27,33 +27,33 @@ var (
 	oneSale    = sale{Key: "a", Version: 1}
 )
 
-// wrap builds and starts the fixture with middleware around one handler.
-func (h *house) wrap(t *testing.T, handler events.Handler, around ...message.HandlerMiddleware) {
+// runWithMiddleware builds and starts the fixture with middleware around one handler.
+func (h *fixture) runWithMiddleware(t *testing.T, handler events.Handler, around ...message.HandlerMiddleware) {
 	t.Helper()
 	s := contract.Subscriber{Name: ledger.Name, Topics: []contract.AnyTopic{sold}}
 	h.subscribers = []contract.Subscriber{s, mirror}
 	h.build(t)
-	p := h.intakeParams()
+	p := h.consumerParams()
 	p.Declared, p.Subscriptions, p.Middleware = []contract.Subscriber{s}, []events.Subscription{events.Subscribe(s, handler)}, around
 	var err error
-	h.in, err = events.NewConsumer(p)
+	h.consumer, err = events.NewConsumer(p)
 	require.NoError(t, err)
-	h.subscribe(t)
-	h.relay(t)
+	h.startConsumer(t)
+	h.startOutbox(t)
 }
 
 // bothKinds runs a test with a transactional handler and with a prepared one.
-func bothKinds(t *testing.T, test func(t *testing.T, h *house, on func(func(context.Context, sale) error) events.Handler)) {
+func bothKinds(t *testing.T, test func(t *testing.T, h *fixture, on func(func(context.Context, sale) error) events.Handler)) {
 	t.Helper()
 	t.Parallel()
 	t.Run("On", func(t *testing.T) {
 		bubble(t, func(t *testing.T) {
-			test(t, newHouse(t), func(handle func(context.Context, sale) error) events.Handler { return events.On(sold, handle) })
+			test(t, newFixture(t), func(handle func(context.Context, sale) error) events.Handler { return events.On(sold, handle) })
 		})
 	})
 	t.Run("OnPrepared", func(t *testing.T) {
 		bubble(t, func(t *testing.T) {
-			test(t, newHouse(t), func(handle func(context.Context, sale) error) events.Handler {
+			test(t, newFixture(t), func(handle func(context.Context, sale) error) events.Handler {
 				return events.OnPrepared(sold, func(context.Context, sale) error { return nil }, handle)
 			})
 		})
@@ -61,16 +61,16 @@ func bothKinds(t *testing.T, test func(t *testing.T, h *house, on func(func(cont
 }
 
 // postAndFail writes, and then fails.
-func (h *house) postAndFail(ctx context.Context, s sale) error {
+func (h *fixture) postAndFail(ctx context.Context, s sale) error {
 	if err := h.post(ctx, s); err != nil {
 		return err
 	}
 	return errBadSale
 }
 
-func (h *house) parkedWith(t *testing.T, reason string) {
+func (h *fixture) parkedWith(t *testing.T, reason string) {
 	t.Helper()
-	pass(time.Minute)
+	advance(time.Minute)
 	parked := h.entries(t, events.Parked)
 	require.Len(t, parked, 1)
 	require.Contains(t, parked[0].Reason, reason)
@@ -79,16 +79,16 @@ func (h *house) parkedWith(t *testing.T, reason string) {
 
 // The test also has Duplicator request a second effect.
 func TestRetryRollsBackEachAttempt(t *testing.T) {
-	bothKinds(t, func(t *testing.T, h *house, on func(func(context.Context, sale) error) events.Handler) {
+	bothKinds(t, func(t *testing.T, h *fixture, on func(func(context.Context, sale) error) events.Handler) {
 		var runs atomic.Int32
-		h.wrap(t, on(func(ctx context.Context, s sale) error {
+		h.runWithMiddleware(t, on(func(ctx context.Context, s sale) error {
 			if runs.Add(1) < 3 {
 				return h.postAndFail(ctx, s)
 			}
 			return h.post(ctx, s)
 		}), middleware.Duplicator, middleware.Retry{MaxRetries: 2, InitialInterval: time.Millisecond}.Middleware)
 		h.sell(t, oneSale)
-		pass(500 * time.Millisecond) // the relay's own retry comes after a second
+		advance(500 * time.Millisecond) // the relay's own retry comes after a second
 		require.Len(t, h.postings(t), 1)
 		require.EqualValues(t, 3, runs.Load())
 		require.Empty(t, h.logs.of("subscriber returned an error"))
@@ -99,13 +99,13 @@ func TestRetryRollsBackEachAttempt(t *testing.T) {
 func TestRetryAfterAnAbortedTransaction(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	h := newHouse(t)
+	h := newFixture(t)
 	h.till = openOnServer(t, "till")
 	h.settings.Retry = []time.Duration{time.Hour}
 
 	var mended atomic.Bool
 	retry := middleware.Retry{MaxRetries: 1, ShouldRetry: func(middleware.RetryParams) bool { return !mended.Swap(true) }}
-	h.wrap(t, events.On(sold, func(ctx context.Context, s sale) error {
+	h.runWithMiddleware(t, events.On(sold, func(ctx context.Context, s sale) error {
 		if err := h.post(ctx, s); err != nil || mended.Load() {
 			return err
 		}
@@ -123,8 +123,8 @@ func TestRetryAfterAnAbortedTransaction(t *testing.T) {
 
 // Each timeout counts as an attempt, also inside a Retry that continues with the expired context.
 func TestTimeoutEndsTheHandler(t *testing.T) {
-	bothKinds(t, func(t *testing.T, h *house, on func(func(context.Context, sale) error) events.Handler) {
-		h.wrap(t, on(func(ctx context.Context, s sale) error {
+	bothKinds(t, func(t *testing.T, h *fixture, on func(func(context.Context, sale) error) events.Handler) {
+		h.runWithMiddleware(t, on(func(ctx context.Context, s sale) error {
 			if err := h.post(ctx, s); err != nil {
 				return err
 			}
@@ -137,18 +137,18 @@ func TestTimeoutEndsTheHandler(t *testing.T) {
 }
 
 // A backlog waits much longer than a delivery may take. No event passes the throttle twice, and none fails.
-func TestThrottleOutlastsHandOvers(t *testing.T) {
-	nearAndFar(t, func(t *testing.T, h *house) {
+func TestThrottleOutlastsDeliveries(t *testing.T) {
+	localAndRemote(t, func(t *testing.T, h *fixture) {
 		var entered atomic.Int32
-		h.wrap(t, events.On(sold, h.post), before(func(*message.Message) { entered.Add(1) }), middleware.NewThrottle(1, 5*time.Second).Middleware)
+		h.runWithMiddleware(t, events.On(sold, h.post), before(func(*message.Message) { entered.Add(1) }), middleware.NewThrottle(1, 5*time.Second).Middleware)
 		var sales []sale
 		for i := range 20 {
 			sales = append(sales, sale{Key: strconv.Itoa(i), Version: 1})
 		}
 		h.sell(t, sales...)
-		pass(52 * time.Second)
+		advance(52 * time.Second)
 		require.Len(t, h.postings(t), 10)
-		pass(time.Minute)
+		advance(time.Minute)
 		require.Len(t, h.entries(t, events.Delivered), 20)
 		require.EqualValues(t, 20, entered.Load())
 		require.Empty(t, h.logs.of("subscriber returned an error"))
@@ -166,10 +166,10 @@ func before(do func(*message.Message)) message.HandlerMiddleware {
 
 // TestDroppedEventHasAReceipt checks that an event whose error is swallowed has no effect, now or when it is delivered again.
 func TestDroppedEventHasAReceipt(t *testing.T) {
-	dropped := func(t *testing.T, h *house) {
+	dropped := func(t *testing.T, h *fixture) {
 		t.Helper()
 		h.sell(t, oneSale)
-		pass(500 * time.Millisecond)
+		advance(500 * time.Millisecond)
 		require.Len(t, h.entries(t, events.Delivered), 1)
 		require.Empty(t, h.postings(t))
 		has, err := h.till.Has(t.Context(), events.Receipt{Subscriber: ledger.Name, Event: h.sales(t)[0].ID})
@@ -179,21 +179,21 @@ func TestDroppedEventHasAReceipt(t *testing.T) {
 	t.Parallel()
 	t.Run("IgnoreErrors", func(t *testing.T) {
 		bubble(t, func(t *testing.T) {
-			h := newHouse(t)
+			h := newFixture(t)
 			refuse := func(context.Context, sale) error { return errBadSale }
-			h.wrap(t, events.OnPrepared(sold, refuse, h.post), middleware.NewIgnoreErrors([]error{errBadSale}).Middleware)
+			h.runWithMiddleware(t, events.OnPrepared(sold, refuse, h.post), middleware.NewIgnoreErrors([]error{errBadSale}).Middleware)
 			dropped(t, h)
 		})
 	})
 	t.Run("PoisonQueue", func(t *testing.T) {
-		bothKinds(t, func(t *testing.T, h *house, on func(func(context.Context, sale) error) events.Handler) {
+		bothKinds(t, func(t *testing.T, h *fixture, on func(func(context.Context, sale) error) events.Handler) {
 			queue := gochannel.NewGoChannel(gochannel.Config{}, watermill.NopLogger{})
 			defer queue.Close()
 			poisoned, err := queue.Subscribe(t.Context(), "poison")
 			require.NoError(t, err)
 			poison, err := middleware.PoisonQueue(queue, "poison")
 			require.NoError(t, err)
-			h.wrap(t, on(h.postAndFail), poison)
+			h.runWithMiddleware(t, on(h.postAndFail), poison)
 			dropped(t, h)
 			m := <-poisoned
 			m.Ack()
@@ -204,21 +204,21 @@ func TestDroppedEventHasAReceipt(t *testing.T) {
 	})
 }
 
-func TestMiddlewareCannotSwallowNotNow(t *testing.T) {
+func TestMiddlewareCannotSwallowUnavailable(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		away := status.New(status.Unavailable, "", "a module is away")
 		var back atomic.Bool
-		h.wrap(t, events.On(sold, func(ctx context.Context, s sale) error {
+		h.runWithMiddleware(t, events.On(sold, func(ctx context.Context, s sale) error {
 			if !back.Load() {
 				return away
 			}
 			return h.post(ctx, s)
 		}), middleware.NewIgnoreErrors([]error{away}).Middleware)
 		h.sell(t, oneSale)
-		pass(time.Minute)
+		advance(time.Minute)
 		back.Store(true)
-		pass(time.Minute)
+		advance(time.Minute)
 		require.Len(t, h.postings(t), 1)
 	})
 }
@@ -226,17 +226,17 @@ func TestMiddlewareCannotSwallowNotNow(t *testing.T) {
 // TestOpenBreakerCostsNoAttempt keeps the breaker open for longer than all of the relay's retries.
 func TestOpenBreakerCostsNoAttempt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		breaker := middleware.NewCircuitBreaker(gobreaker.Settings{Timeout: time.Minute, ReadyToTrip: func(gobreaker.Counts) bool { return true }})
 		var failed atomic.Bool
-		h.wrap(t, events.On(sold, func(ctx context.Context, s sale) error {
+		h.runWithMiddleware(t, events.On(sold, func(ctx context.Context, s sale) error {
 			if !failed.Swap(true) {
 				return errBadSale
 			}
 			return h.post(ctx, s)
 		}), breaker.Middleware)
 		h.sell(t, oneSale)
-		pass(3 * time.Minute)
+		advance(3 * time.Minute)
 		require.Empty(t, h.entries(t, events.Parked))
 		require.Len(t, h.postings(t), 1)
 	})
@@ -259,8 +259,8 @@ func TestFailuresThroughMiddleware(t *testing.T) {
 	} {
 		t.Run(reason, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				h := newHouse(t)
-				h.wrap(t, events.On(sold, h.postAndFail), around)
+				h := newFixture(t)
+				h.runWithMiddleware(t, events.On(sold, h.postAndFail), around)
 				h.sell(t, oneSale)
 				h.parkedWith(t, reason)
 			})
@@ -273,19 +273,19 @@ func TestRetryAfterAPanic(t *testing.T) {
 	for _, where := range []string{"prepare", "handle"} {
 		t.Run(where, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				h := newHouse(t)
+				h := newFixture(t)
 				var panicked atomic.Bool
 				once := func(here string) {
 					if here == where && !panicked.Swap(true) {
 						panic("oops")
 					}
 				}
-				h.wrap(t, events.OnPrepared(sold,
+				h.runWithMiddleware(t, events.OnPrepared(sold,
 					func(context.Context, sale) error { once("prepare"); return nil },
 					func(ctx context.Context, s sale) error { defer once("handle"); return h.post(ctx, s) },
 				), middleware.Retry{MaxRetries: 1}.Middleware, middleware.Recoverer)
 				h.sell(t, oneSale)
-				pass(500 * time.Millisecond)
+				advance(500 * time.Millisecond)
 				require.Len(t, h.postings(t), 1)
 			})
 		})
@@ -294,15 +294,15 @@ func TestRetryAfterAPanic(t *testing.T) {
 
 func TestMessagesReturnedAfterTheCommitAreLogged(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
-		h.wrap(t, events.On(sold, h.post), middleware.CorrelationID, func(next message.HandlerFunc) message.HandlerFunc {
+		h := newFixture(t)
+		h.runWithMiddleware(t, events.On(sold, h.post), middleware.CorrelationID, func(next message.HandlerFunc) message.HandlerFunc {
 			return func(m *message.Message) ([]*message.Message, error) {
 				_, err := next(m)
 				return []*message.Message{m.Copy()}, err
 			}
 		})
 		h.sell(t, oneSale)
-		pass(time.Minute)
+		advance(time.Minute)
 		require.Len(t, h.postings(t), 1)
 		require.Len(t, h.entries(t, events.Delivered), 1)
 		logged := h.logs.of("a middleware failed after the event's effect was committed")

@@ -119,7 +119,7 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 		o.appendEvent = store.AppendLast
 	}
 	o.disk = newDiskMonitor(p, o.clock)
-	o.timers = &timerRunner{store: store, clock: o.clock, log: p.Log, changed: make(chan struct{}, 1), isLeader: o.Leads, admit: o.checkCapacity, fire: o.publishTimer}
+	o.timers = &timerRunner{store: store, clock: o.clock, log: p.Log, changed: make(chan struct{}, 1), isLeader: o.IsLeader, admit: o.checkCapacity, fire: o.publishTimer}
 	cfg := relay.Config{
 		Module: p.Module, Release: p.Release, Boot: p.Boot, Outlets: p.Outlets, Inlets: p.Inlets, Topics: make(map[string][]string),
 		Store: store, Publisher: publisher, Instances: bus.InstanceLister(p.Publisher), Settings: p.Settings, Log: p.Log,
@@ -340,7 +340,7 @@ func (o *Outbox) cleanUpEvents(ctx context.Context) {
 // cleanUpAsLeader runs model.CleanUp until ctx ends, but removes rows only while this node is the leader.
 func (o *Outbox) cleanUpAsLeader(ctx context.Context, what string, keep time.Duration, remove model.RemoveFunc) {
 	model.CleanUp(ctx, o.clock.now, o.log, what, keep, func(ctx context.Context, before time.Time, limit int) (int, error) {
-		if !o.Leads() {
+		if !o.IsLeader() {
 			return 0, nil
 		}
 		return remove(ctx, before, limit)
@@ -362,9 +362,9 @@ func (o *Outbox) SetDraining(on bool) { o.relay.SetDraining(on) }
 // Module returns the name of the module.
 func (o *Outbox) Module() string { return o.module }
 
-// Leads reports whether this node does the work that only one of the module's nodes should do. For some seconds after a node has died or was
+// IsLeader reports whether this node does the work that only one of the module's nodes should do. For some seconds after a node has died or was
 // frozen, there may be no leader, or two.
-func (o *Outbox) Leads() bool { return o.relay.IsLeader() }
+func (o *Outbox) IsLeader() bool { return o.relay.IsLeader() }
 
 // Backlog counts the unfinished deliveries of each subscriber, and includes the subscribers without any. It reads every open delivery, so it
 // is slow if there are many.

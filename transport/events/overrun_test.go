@@ -12,13 +12,13 @@ import (
 	"holon/transport/events"
 )
 
-const overrunLine = "an event handler holds its transaction for longer than delivery.timeout, and writes of the module wait for it"
+const overrunMessage = "an event handler holds its transaction for longer than delivery.timeout, and writes of the module wait for it"
 
 // A handler waits in its transaction for 15 minutes, or until its context ends. The module continues after delivery.timeout, the log
 // names the event, and an operator drops it.
 func TestHandlerThatWaits(t *testing.T) {
 	testenv.SkipIfShort(t)
-	nearAndFar(t, func(t *testing.T, h *house) {
+	localAndRemote(t, func(t *testing.T, h *fixture) {
 		h.settings.Retry = []time.Duration{time.Hour}
 		var waits atomic.Int64
 		h.handle = func(ctx context.Context, s sale) error {
@@ -33,19 +33,19 @@ func TestHandlerThatWaits(t *testing.T) {
 			return ctx.Err()
 		}
 		h.run(t)
-		defer pass(20 * time.Minute)
+		defer advance(20 * time.Minute)
 		h.sellEach(t, 3, 1, 1)
-		pass(45 * time.Second)
+		advance(45 * time.Second)
 		h.requireOrder(t, 2)
 		require.EqualValues(t, 1, waits.Load(), "it is not tried again alone, as the others of its transaction are")
 		retrying := h.entries(t, events.Retrying)
 		require.Len(t, retrying, 1)
 		require.Equal(t, "the handler takes longer than delivery.timeout (30s) in its transaction: context canceled", retrying[0].Reason)
-		told := h.logs.of(overrunLine)
+		told := h.logs.of(overrunMessage)
 		require.Len(t, told, 1)
 		require.Equal(t, []any{ledger.Name, retrying[0].Event.ID}, []any{told[0].attrs["subscriber"], told[0].attrs["event"]})
 
-		n, err := h.box.Drop(t.Context(), events.Filter{ID: retrying[0].Event.ID})
+		n, err := h.outbox.Drop(t.Context(), events.Filter{ID: retrying[0].Event.ID})
 		require.NoError(t, err)
 		require.Equal(t, 1, n)
 	})
@@ -55,7 +55,7 @@ func TestHandlerThatWaits(t *testing.T) {
 // and parks it with a setting at the next start.
 func TestHandlerThatNeverReturns(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		h.till = h.shop
 		var hangs atomic.Int64
 		killed := make(chan struct{})
@@ -65,35 +65,35 @@ func TestHandlerThatNeverReturns(t *testing.T) {
 			}
 			hangs.Add(1)
 			<-killed
-			return errNoRoom
+			return errDiskFull
 		}
 		h.build(t)
-		office := events.NewAdmin([]*events.Outbox{h.box}, h.subscribers)
-		h.subscribe(t)
-		h.relay(t)
+		office := events.NewAdmin([]*events.Outbox{h.outbox}, h.subscribers)
+		h.startConsumer(t)
+		h.startOutbox(t)
 		h.sell(t, sale{Key: "bad", Version: 1})
-		pass(40 * time.Second)
+		advance(40 * time.Second)
 		entries, listErr := office.List(t.Context(), events.Filter{})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		_, dropErr := office.Drop(ctx, events.Filter{Key: "bad"})
 		close(killed)
-		h.box.Stop()
+		h.outbox.Stop()
 		require.NoError(t, listErr)
 		require.Equal(t, "the handler takes longer than delivery.timeout (30s) in its transaction: it ignores its context, and has not returned", entries[0].Reason)
 		require.ErrorContains(t, dropErr, "the module's database has taken no write for 45s")
-		require.Len(t, h.logs.of(overrunLine), 1)
+		require.Len(t, h.logs.of(overrunMessage), 1)
 
 		_, err := h.shop.Retry(t.Context(), events.Filter{}) // a killed process saves no results
 		require.NoError(t, err)
 		h.settings.Park = []string{entries[0].Event.ID}
-		h.box, err = events.NewOutbox(h.outboxParams())
+		h.outbox, err = events.NewOutbox(h.outboxParams())
 		require.NoError(t, err)
-		h.relay(t)
+		h.startOutbox(t)
 		h.sell(t, sale{Key: "good", Version: 1})
-		pass(markTime)
+		advance(saveTime)
 		require.Equal(t, "the setting delivery.park names the event", h.entries(t, events.Parked)[0].Reason)
-		require.Zero(t, h.open(t))
+		require.Zero(t, h.countOpen(t))
 		require.EqualValues(t, 1, hangs.Load())
 	})
 }

@@ -16,7 +16,7 @@ import (
 // The preparation runs before the transaction, with the same event, and again whenever the handler does.
 func TestPrepare(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		var prepared, handled atomic.Int64
 		prepare := func(ctx context.Context, s sale) error {
 			prepared.Add(1)
@@ -36,9 +36,9 @@ func TestPrepare(t *testing.T) {
 			}
 			return nil
 		}
-		h.only(t, events.OnPrepared(sold, prepare, handle))
+		h.runWithHandler(t, events.OnPrepared(sold, prepare, handle))
 		h.sell(t, sale{Key: "a", Version: 1})
-		pass(time.Minute)
+		advance(time.Minute)
 		require.EqualValues(t, 3, handled.Load())
 		require.EqualValues(t, 3, prepared.Load())
 		require.Len(t, h.postings(t), 1)
@@ -47,7 +47,7 @@ func TestPrepare(t *testing.T) {
 
 func TestPrepareRefuses(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		var tries atomic.Int64
 		prepare := func(context.Context, sale) error {
 			if tries.Add(1) == 1 {
@@ -56,17 +56,17 @@ func TestPrepareRefuses(t *testing.T) {
 			return nil
 		}
 		var handled atomic.Int64
-		h.only(t, events.OnPrepared(sold, prepare, func(ctx context.Context, s sale) error {
+		h.runWithHandler(t, events.OnPrepared(sold, prepare, func(ctx context.Context, s sale) error {
 			handled.Add(1)
 			return h.post(ctx, s)
 		}))
 		h.sell(t, sale{Key: "a", Version: 1})
-		pass(markTime)
+		advance(saveTime)
 		entry := h.entries(t, events.Retrying)[0]
 		require.Equal(t, 1, entry.Attempts)
 		require.Equal(t, "prepare: do not know the till", entry.Reason)
 		require.Zero(t, handled.Load())
-		pass(time.Minute)
+		advance(time.Minute)
 		require.EqualValues(t, 1, handled.Load())
 		require.Len(t, h.postings(t), 1)
 	})

@@ -20,8 +20,8 @@ import (
 	"holon/transport/status"
 )
 
-// older runs a till of an earlier release, which knows another schema of sales and does not know repayments.
-func (h *house) older(t *testing.T) {
+// runOlderTill runs a till of an earlier release, which knows another schema of sales and does not know repayments.
+func (h *fixture) runOlderTill(t *testing.T) {
 	t.Helper()
 	type sale struct {
 		Version string `json:"version"`
@@ -29,18 +29,18 @@ func (h *house) older(t *testing.T) {
 	topic := contract.Topic[sale]{Name: "shop.sold", Schema: 3}
 	s := contract.Subscriber{Name: ledger.Name, Topics: []contract.AnyTopic{topic}}
 	h.build(t)
-	p := h.intakeParams()
+	p := h.consumerParams()
 	p.Declared = []contract.Subscriber{s}
 	p.Subscriptions = []events.Subscription{events.Subscribe(s, events.On(topic, func(context.Context, sale) error { return nil }))}
 	var err error
-	h.in, err = events.NewConsumer(p)
+	h.consumer, err = events.NewConsumer(p)
 	require.NoError(t, err)
-	h.subscribe(t)
-	h.relay(t)
+	h.startConsumer(t)
+	h.startOutbox(t)
 }
 
 // An event with a permanent error is parked at once.
-func TestHopeless(t *testing.T) {
+func TestPermanentErrorParksAtOnce(t *testing.T) {
 	for name, row := range map[string]struct {
 		topic contract.Topic[sale]
 		spoil func(*message.Message)
@@ -54,8 +54,8 @@ func TestHopeless(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				h := newHouse(t)
-				h.publisher = way(func(topic string, messages ...*message.Message) error {
+				h := newFixture(t)
+				h.publisher = publisherFunc(func(topic string, messages ...*message.Message) error {
 					for _, m := range messages {
 						if row.spoil != nil {
 							row.spoil(m)
@@ -63,9 +63,9 @@ func TestHopeless(t *testing.T) {
 					}
 					return h.local.Publish(topic, messages...)
 				})
-				h.older(t)
-				require.NoError(t, h.announce(t.Context(), row.topic, sale{Key: "a", Version: 1}))
-				pass(markTime)
+				h.runOlderTill(t)
+				require.NoError(t, h.publish(t.Context(), row.topic, sale{Key: "a", Version: 1}))
+				advance(saveTime)
 				parked := h.entries(t, events.Parked)
 				require.Len(t, parked, 1)
 				require.Equal(t, 1, parked[0].Attempts)
@@ -90,32 +90,32 @@ func TestEventsOfALaterRelease(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				h := newHouse(t)
+				h := newFixture(t)
 				h.build(t)
-				now := h.in
-				p := h.intakeParams()
+				now := h.consumer
+				p := h.consumerParams()
 				known := sold
 				known.Schema = row.knows
 				s := contract.Subscriber{Name: ledger.Name, Topics: []contract.AnyTopic{known}}
 				p.Declared, p.Release = []contract.Subscriber{s}, "0.2.0"
 				p.Subscriptions = []events.Subscription{events.Subscribe(s, events.On(known, h.post))}
 				var err error
-				h.in, err = events.NewConsumer(p)
+				h.consumer, err = events.NewConsumer(p)
 				require.NoError(t, err)
-				h.subscribe(t)
-				h.relay(t)
-				require.NoError(t, h.announce(t.Context(), row.topic, sale{Key: "a", Version: 1}))
-				pass(2 * time.Hour)
+				h.startConsumer(t)
+				h.startOutbox(t)
+				require.NoError(t, h.publish(t.Context(), row.topic, sale{Key: "a", Version: 1}))
+				advance(2 * time.Hour)
 				require.Empty(t, h.postings(t))
 				waiting := h.entries(t, events.Waiting)
 				require.Len(t, waiting, 1, "neither parked nor handled")
 				require.Zero(t, waiting[0].Attempts)
 				require.ErrorContains(t, h.logs.of("subscriber returned an error")[0].attrs["err"].(error), row.want)
 
-				h.in.Stop()
-				h.in = now
-				h.subscribe(t)
-				pass(2 * time.Minute)
+				h.consumer.Stop()
+				h.consumer = now
+				h.startConsumer(t)
+				advance(2 * time.Minute)
 				require.Empty(t, h.entries(t, events.Waiting))
 				require.Len(t, h.postings(t), 1)
 			})
@@ -124,27 +124,27 @@ func TestEventsOfALaterRelease(t *testing.T) {
 }
 
 // A thousand events that wait for an upgrade block no other key.
-func TestLaterEventsHoldUpNobody(t *testing.T) {
+func TestEventsOfALaterReleaseBlockNoOtherKey(t *testing.T) {
 	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		h.build(t)
-		p := h.intakeParams()
+		p := h.consumerParams()
 		s := contract.Subscriber{Name: ledger.Name, Topics: []contract.AnyTopic{sold}}
 		p.Declared = []contract.Subscriber{s}
 		p.Subscriptions = []events.Subscription{events.Subscribe(s, events.On(sold, h.post))}
 		var err error
-		h.in, err = events.NewConsumer(p)
+		h.consumer, err = events.NewConsumer(p)
 		require.NoError(t, err)
-		h.subscribe(t)
-		h.relay(t)
+		h.startConsumer(t)
+		h.startOutbox(t)
 		for i := range 1000 {
-			require.NoError(t, h.announce(t.Context(), repaid, sale{Key: fmt.Sprint("later-", i), Version: 1}))
+			require.NoError(t, h.publish(t.Context(), repaid, sale{Key: fmt.Sprint("later-", i), Version: 1}))
 		}
-		pass(10 * time.Minute)
+		advance(10 * time.Minute)
 		for i := range 10 {
 			h.sell(t, sale{Key: fmt.Sprint("now-", i), Version: 1})
-			pass(time.Second)
+			advance(time.Second)
 			require.Len(t, h.postings(t), i+1)
 		}
 		require.Len(t, h.entries(t, events.Waiting), 1000)
@@ -154,12 +154,12 @@ func TestLaterEventsHoldUpNobody(t *testing.T) {
 // Unknown fields are ignored, because the publisher may run a newer release.
 func TestUnknownFieldsAreIgnored(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		h.run(t)
 		fact := sold.Fact(sale{Key: "a", Version: 1})
 		fact.Event = map[string]any{"key": "a", "version": 1, "colour": "red"}
-		require.NoError(t, h.shop.Update(t.Context(), func(ctx context.Context) error { return h.box.Publish(ctx, fact) }))
-		pass(markTime)
+		require.NoError(t, h.shop.Update(t.Context(), func(ctx context.Context) error { return h.outbox.Publish(ctx, fact) }))
+		advance(saveTime)
 		require.Len(t, h.postings(t), 1)
 	})
 }
@@ -174,10 +174,10 @@ func TestPanic(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				h := newHouse(t)
-				h.only(t, handler(func(context.Context, sale) error { panic("no paper") }))
+				h := newFixture(t)
+				h.runWithHandler(t, handler(func(context.Context, sale) error { panic("no paper") }))
 				h.sell(t, sale{Key: "a", Version: 1})
-				pass(markTime)
+				advance(saveTime)
 				entry := h.entries(t, events.Retrying)[0]
 				require.Equal(t, 1, entry.Attempts)
 				require.Contains(t, entry.Reason, "no paper")
@@ -191,41 +191,41 @@ func TestPanic(t *testing.T) {
 	}
 }
 
-// only runs a till with a single handler, for sales.
-func (h *house) only(t *testing.T, handler events.Handler) {
+// runWithHandler runs a till with a single handler, for sales.
+func (h *fixture) runWithHandler(t *testing.T, handler events.Handler) {
 	t.Helper()
-	h.onlyAs(t, contract.Subscriber{Name: ledger.Name, Topics: []contract.AnyTopic{sold}}, handler)
+	h.runSubscriber(t, contract.Subscriber{Name: ledger.Name, Topics: []contract.AnyTopic{sold}}, handler)
 }
 
-// onlyAs is like only, with a given declaration of the subscriber.
-func (h *house) onlyAs(t *testing.T, s contract.Subscriber, handler events.Handler) {
+// runSubscriber is like only, with a given declaration of the subscriber.
+func (h *fixture) runSubscriber(t *testing.T, s contract.Subscriber, handler events.Handler) {
 	t.Helper()
 	h.build(t)
-	p := h.intakeParams()
+	p := h.consumerParams()
 	p.Declared, p.Subscriptions = []contract.Subscriber{s}, []events.Subscription{events.Subscribe(s, handler)}
 	var err error
-	h.in, err = events.NewConsumer(p)
+	h.consumer, err = events.NewConsumer(p)
 	require.NoError(t, err)
-	if h.patience > 0 {
-		consumer.SetStopTimeout(h.in, h.patience)
+	if h.stopTimeout > 0 {
+		consumer.SetStopTimeout(h.consumer, h.stopTimeout)
 	}
-	h.subscribe(t)
-	h.relay(t)
+	h.startConsumer(t)
+	h.startOutbox(t)
 }
 
 // A preparation never ends by itself.
 func TestHandlerTimeout(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		h.settings.Timeout = 3 * time.Second
-		h.only(t, events.OnPrepared(sold, func(ctx context.Context, _ sale) error {
+		h.runWithHandler(t, events.OnPrepared(sold, func(ctx context.Context, _ sale) error {
 			<-ctx.Done()
 			return ctx.Err()
 		}, ignore))
 		h.sell(t, sale{Key: "a", Version: 1})
-		pass(3*time.Second - time.Millisecond)
+		advance(3*time.Second - time.Millisecond)
 		require.Empty(t, h.entries(t, events.Retrying))
-		pass(markTime)
+		advance(saveTime)
 		entry := h.entries(t, events.Retrying)[0]
 		require.Equal(t, 1, entry.Attempts)
 		require.Equal(t, "prepare: takes longer than delivery.timeout (3s): declare a Timeout for the subscriber: context deadline exceeded", entry.Reason)
@@ -233,9 +233,9 @@ func TestHandlerTimeout(t *testing.T) {
 }
 
 // A handler ignores its timeout. The relay gives up, which counts as an attempt, and the effect still happens once.
-func TestNoAnswer(t *testing.T) {
+func TestHandlerThatDoesNotRespond(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		h.settings.Timeout = 3 * time.Second
 		let := make(chan struct{})
 		h.handle = func(ctx context.Context, s sale) error {
@@ -244,12 +244,12 @@ func TestNoAnswer(t *testing.T) {
 		}
 		h.run(t)
 		h.sell(t, sale{Key: "a", Version: 1})
-		pass(8*time.Second + markTime) // five seconds of grace
+		advance(8*time.Second + saveTime) // five seconds of grace
 		entry := h.entries(t, events.Retrying)[0]
 		require.Equal(t, 1, entry.Attempts)
 		require.Contains(t, entry.Reason, "the subscriber gave no answer in time")
 		close(let)
-		pass(time.Minute)
+		advance(time.Minute)
 		require.Len(t, h.postings(t), 1)
 		require.Empty(t, h.entries(t, events.Retrying))
 	})
@@ -258,7 +258,7 @@ func TestNoAnswer(t *testing.T) {
 // A plain watermill handler nacks without a reason.
 func TestForeignHandler(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		h.build(t)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -269,9 +269,9 @@ func TestForeignHandler(t *testing.T) {
 				m.Nack()
 			}
 		}()
-		h.relay(t)
+		h.startOutbox(t)
 		h.sell(t, sale{Key: "a", Version: 1})
-		pass(markTime)
+		advance(saveTime)
 		entry := h.entries(t, events.Retrying)[0]
 		require.Equal(t, 1, entry.Attempts)
 		require.Empty(t, entry.Reason)
@@ -284,11 +284,11 @@ func TestReasonIsShort(t *testing.T) {
 	for _, text := range []string{strings.Repeat("ü", 1000), "x" + strings.Repeat("ü", 1000), "\xff\xfe" + strings.Repeat("x", 2000)} {
 		t.Run(fmt.Sprintf("%.2q", text), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				h := newHouse(t)
+				h := newFixture(t)
 				h.handle = func(context.Context, sale) error { return errors.New(text) }
 				h.run(t)
 				h.sell(t, sale{Key: "a", Version: 1})
-				pass(markTime)
+				advance(saveTime)
 				reason := h.entries(t, events.Retrying)[0].Reason
 				require.LessOrEqual(t, len(reason), model.MaxReasonLength)
 				require.GreaterOrEqual(t, len(reason), model.MaxReasonLength-2)
@@ -301,13 +301,13 @@ func TestReasonIsShort(t *testing.T) {
 // A business error counts as an attempt like any other.
 func TestBusinessErrorIsARefusal(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		h.handle = func(context.Context, sale) error {
 			return status.New(status.Conflict, "closed", "the books are closed")
 		}
 		h.run(t)
 		h.sell(t, sale{Key: "a", Version: 1})
-		pass(markTime)
+		advance(saveTime)
 		require.Equal(t, "closed: the books are closed", h.entries(t, events.Retrying)[0].Reason)
 	})
 }

@@ -13,14 +13,14 @@ import (
 
 func TestRepeatRunsTwiceAndCommitsOnce(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h, steps := newHouse(t), make(chan string, 10)
+		h, steps := newFixture(t), make(chan string, 10)
 		inner := func(next message.HandlerFunc) message.HandlerFunc {
 			return func(m *message.Message) ([]*message.Message, error) {
 				steps <- "middleware"
 				return next(m)
 			}
 		}
-		h.wrap(t, events.OnPrepared(sold, func(context.Context, sale) error {
+		h.runWithMiddleware(t, events.OnPrepared(sold, func(context.Context, sale) error {
 			steps <- "prepare"
 			return nil
 		}, func(ctx context.Context, s sale) error {
@@ -28,7 +28,7 @@ func TestRepeatRunsTwiceAndCommitsOnce(t *testing.T) {
 			return h.post(ctx, s)
 		}), events.Repeat, inner)
 		h.sell(t, oneSale)
-		pass(500 * time.Millisecond) // before a retry of the relay
+		advance(500 * time.Millisecond) // before a retry of the relay
 		require.Len(t, steps, 5)
 		for _, want := range []string{"middleware", "prepare", "handle", "prepare", "handle"} {
 			require.Equal(t, want, <-steps)
@@ -39,8 +39,8 @@ func TestRepeatRunsTwiceAndCommitsOnce(t *testing.T) {
 }
 
 func TestRepeatKeepsTheHandlersError(t *testing.T) {
-	bothKinds(t, func(t *testing.T, h *house, on func(func(context.Context, sale) error) events.Handler) {
-		h.wrap(t, on(h.postAndFail), events.Repeat)
+	bothKinds(t, func(t *testing.T, h *fixture, on func(func(context.Context, sale) error) events.Handler) {
+		h.runWithMiddleware(t, on(h.postAndFail), events.Repeat)
 		h.sell(t, oneSale)
 		h.parkedWith(t, errBadSale.Error())
 	})

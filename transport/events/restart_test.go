@@ -17,10 +17,10 @@ import (
 	"holon/transport/events/internal/model"
 )
 
-// limitedIntake returns a consumer for till whose subscriber limits its concurrent jobs.
-func (h *house) limitedIntake(t *testing.T, jobs int) *events.Consumer {
+// limitedConsumer returns a consumer for till whose subscriber limits its concurrent jobs.
+func (h *fixture) limitedConsumer(t *testing.T, jobs int) *events.Consumer {
 	t.Helper()
-	p := h.intakeParams()
+	p := h.consumerParams()
 	p.Declared[0].Concurrency = jobs
 	in, err := events.NewConsumer(p)
 	require.NoError(t, err)
@@ -29,13 +29,13 @@ func (h *house) limitedIntake(t *testing.T, jobs int) *events.Consumer {
 
 func TestMetricsShowTheCurrentRun(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		limits := func() map[string]float64 { return series(t, h.registry, "holon_capacity_limit") }
-		first := h.limitedIntake(t, 1)
+		first := h.limitedConsumer(t, 1)
 		require.Equal(t, map[string]float64{"till.ledger jobs": 1}, limits(), "a starting node shows its limits")
-		second := h.limitedIntake(t, 2) // the first never starts
+		second := h.limitedConsumer(t, 2) // the first never starts
 		require.NoError(t, second.Start(t.Context()))
-		h.limitedIntake(t, 3)
+		h.limitedConsumer(t, 3)
 		first.Stop()
 		require.Equal(t, map[string]float64{"till.ledger jobs": 2}, limits())
 		second.Stop()
@@ -43,11 +43,11 @@ func TestMetricsShowTheCurrentRun(t *testing.T) {
 
 		for range 2 {
 			h.build(t)
-			h.relay(t)
-			h.box.SetDraining(true)
-			pass(time.Second)
+			h.startOutbox(t)
+			h.outbox.SetDraining(true)
+			advance(time.Second)
 			require.Equal(t, map[string]float64{"shop till.ledger": 0}, series(t, h.registry, "holon_event_backlog"))
-			h.box.Stop()
+			h.outbox.Stop()
 			require.Empty(t, series(t, h.registry, "holon_event_backlog"))
 			require.Empty(t, limits())
 		}
@@ -57,25 +57,25 @@ func TestMetricsShowTheCurrentRun(t *testing.T) {
 // The count must not fall after a restart, because rates are computed from its differences.
 func TestTrafficCountsAcrossRuns(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		for run := range uint64(2) {
 			h.run(t)
 			h.sell(t, sale{Key: "a", Version: 1})
-			pass(markTime)
-			require.Equal(t, run+1, events.NewAdmin([]*events.Outbox{h.box}, nil).Traffic()[0].Delivered)
-			h.box.Stop()
-			h.in.Stop()
+			advance(saveTime)
+			require.Equal(t, run+1, events.NewAdmin([]*events.Outbox{h.outbox}, nil).Traffic()[0].Delivered)
+			h.outbox.Stop()
+			h.consumer.Stop()
 		}
 	})
 }
 
-func TestTailOfAnOldOffice(t *testing.T) {
+func TestTailOfAnOldAdmin(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		h.build(t)
-		h.relay(t)
-		require.NoError(t, h.postbox.Start(t.Context()))
-		boxes := []*events.Outbox{h.box, h.postbox}
+		h.startOutbox(t)
+		require.NoError(t, h.tillOutbox.Start(t.Context()))
+		boxes := []*events.Outbox{h.outbox, h.tillOutbox}
 		old := events.NewAdmin(boxes, nil)
 		_, cursor, err := old.Tail(t.Context(), "", 10, 0)
 		require.NoError(t, err)
@@ -97,7 +97,7 @@ func TestTailOfAnOldOffice(t *testing.T) {
 		events.NewAdmin(boxes, nil)
 		require.Len(t, follow(func() { h.sell(t, sale{Key: "a", Version: 1}) }), 1, "a newer office takes nothing away")
 		before := cursor
-		require.Empty(t, follow(h.postbox.Stop))
+		require.Empty(t, follow(h.tillOutbox.Stop))
 		require.Equal(t, before, cursor)
 		h.till.Close(t)
 		require.Len(t, follow(func() { h.sell(t, sale{Key: "a", Version: 2}) }), 1, "the other module is still followed")
@@ -105,10 +105,10 @@ func TestTailOfAnOldOffice(t *testing.T) {
 	})
 }
 
-// forgetfulIntake returns a consumer for till that responds to reconcile requests.
-func (h *house) forgetfulIntake(t *testing.T, forget func(context.Context, []string) error) *events.Consumer {
+// forgetfulConsumer returns a consumer for till that responds to reconcile requests.
+func (h *fixture) forgetfulConsumer(t *testing.T, forget func(context.Context, []string) error) *events.Consumer {
 	t.Helper()
-	p, s := h.intakeParams(), ledger
+	p, s := h.consumerParams(), ledger
 	s.Forgets = true
 	p.Declared = []contract.Subscriber{s}
 	p.Subscriptions = []events.Subscription{events.Subscribe(s, events.On(sold, h.post), events.On(repaid, h.post), events.Forget(forget))}
@@ -117,11 +117,11 @@ func (h *house) forgetfulIntake(t *testing.T, forget func(context.Context, []str
 	return in
 }
 
-func TestIntakeWaitsForAComparison(t *testing.T) {
+func TestConsumerWaitsForAReconcileRequest(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		var forgetting atomic.Bool
-		in := h.forgetfulIntake(t, func(ctx context.Context, _ []string) error {
+		in := h.forgetfulConsumer(t, func(ctx context.Context, _ []string) error {
 			forgetting.Store(true)
 			defer forgetting.Store(false)
 			<-ctx.Done()
@@ -155,14 +155,14 @@ func (s lateSource) Subscribe(ctx context.Context, _ string) (<-chan *message.Me
 // watermill's Router does not wait for a message that arrives while it closes, so the consumer must.
 func TestNoHandlerRunsAfterStop(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		var stopped, late atomic.Bool
 		h.handle = func(context.Context, sale) error {
 			<-time.After(time.Second)
 			late.Store(stopped.Load())
 			return nil
 		}
-		p := h.intakeParams()
+		p := h.consumerParams()
 		p.Source = lateSource{last: model.ToMessage(&events.Event{
 			ID: "00dc6acf-ac00-7209-8a2f-6c2ac77bb7d5", Topic: sold.Name, Key: "a", Version: 1, Schema: 1, Time: time.Now(), Data: []byte("{}"),
 		}, "")}
@@ -171,20 +171,20 @@ func TestNoHandlerRunsAfterStop(t *testing.T) {
 		require.NoError(t, in.Start(t.Context()))
 		in.Stop()
 		stopped.Store(true)
-		pass(time.Minute)
+		advance(time.Minute)
 		require.False(t, late.Load())
 	})
 }
 
 func TestNodeKeepsNoOldRun(t *testing.T) {
 	t.Parallel()
-	h := newHouse(t)
+	h := newFixture(t)
 	var gone []func() bool
 	for _, start := range []bool{true, false} {
 		o, err := events.NewOutbox(h.outboxParams())
 		require.NoError(t, err)
 		state := new([64]byte) // stands for everything that the module's handlers refer to
-		in := h.forgetfulIntake(t, func(context.Context, []string) error { state[0]++; return nil })
+		in := h.forgetfulConsumer(t, func(context.Context, []string) error { state[0]++; return nil })
 		if start {
 			require.NoError(t, in.Start(t.Context()))
 			require.NoError(t, o.Start(t.Context()))

@@ -16,11 +16,11 @@ import (
 )
 
 // traced runs a fixture whose consumer records spans.
-func traced(t *testing.T, handle func(context.Context, sale) error) (*house, *sdk.TracerProvider, *tracetest.InMemoryExporter) {
+func traced(t *testing.T, handle func(context.Context, sale) error) (*fixture, *sdk.TracerProvider, *tracetest.InMemoryExporter) {
 	t.Helper()
 	out := tracetest.NewInMemoryExporter()
 	provider := sdk.NewTracerProvider(sdk.WithSyncer(out))
-	h := newHouse(t)
+	h := newFixture(t)
 	h.tracer = provider
 	if handle != nil {
 		h.handle = handle
@@ -29,8 +29,8 @@ func traced(t *testing.T, handle func(context.Context, sale) error) (*house, *sd
 	return h, provider, out
 }
 
-// maxAttributes returns the attributes of a span, by name.
-func maxAttributes(s tracetest.SpanStub) map[string]any {
+// spanAttributes returns the attributes of a span, by name.
+func spanAttributes(s tracetest.SpanStub) map[string]any {
 	out := make(map[string]any)
 	for _, a := range s.Attributes {
 		out[string(a.Key)] = a.Value.AsInterface()
@@ -43,9 +43,9 @@ func TestSpan(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h, provider, out := traced(t, nil)
 		ctx, request := provider.Tracer("test").Start(t.Context(), "POST /orders")
-		require.NoError(t, h.announce(ctx, sold, sale{Key: "a", Version: 1}))
+		require.NoError(t, h.publish(ctx, sold, sale{Key: "a", Version: 1}))
 		request.End()
-		pass(markTime)
+		advance(saveTime)
 		spans := out.GetSpans()
 		require.Len(t, spans, 2)
 		span := spans[1]
@@ -57,7 +57,7 @@ func TestSpan(t *testing.T) {
 		require.Equal(t, map[string]any{
 			"messaging.system": "holon", "messaging.destination.name": "shop.sold", "messaging.message.id": h.sales(t)[0].ID,
 			"holon.subscriber": "till.ledger", "holon.key": "a", "holon.again": false,
-		}, maxAttributes(span))
+		}, spanAttributes(span))
 		require.Contains(t, h.postings(t)[0].Trace, span.SpanContext.SpanID().String())
 	})
 }
@@ -67,7 +67,7 @@ func TestSpanOfARefusal(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h, _, out := traced(t, func(context.Context, sale) error { return status.New(status.Conflict, "closed", "ask Ada Lovelace") })
 		h.sell(t, sale{Key: "a", Version: 1})
-		pass(markTime)
+		advance(saveTime)
 		span := out.GetSpans()[0]
 		require.False(t, span.Parent.IsValid(), "no request has announced it")
 		require.Equal(t, sdk.Status{Code: codes.Error, Description: "closed"}, span.Status)
@@ -76,15 +76,15 @@ func TestSpanOfARefusal(t *testing.T) {
 }
 
 // The span of a duplicate delivery marks it as one.
-func TestSpanOfAnEventThatComesAgain(t *testing.T) {
+func TestSpanOfADuplicate(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h, _, out := traced(t, nil)
 		h.sell(t, sale{Key: "a", Version: 1})
-		pass(markTime)
+		advance(saveTime)
 		m := model.ToMessage(&h.sales(t)[0], "")
 		m.SetContext(t.Context())
 		require.NoError(t, h.local.Publish(ledger.Name, m))
-		require.Equal(t, true, maxAttributes(out.GetSpans()[1])["holon.again"])
+		require.Equal(t, true, spanAttributes(out.GetSpans()[1])["holon.again"])
 	})
 }
 
@@ -93,8 +93,8 @@ func TestNoSpan(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h, _, out := traced(t, nil)
 		unsampled := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{2}})
-		require.NoError(t, h.announce(trace.ContextWithSpanContext(t.Context(), unsampled), sold, sale{Key: "a", Version: 1}))
-		pass(markTime)
+		require.NoError(t, h.publish(trace.ContextWithSpanContext(t.Context(), unsampled), sold, sale{Key: "a", Version: 1}))
+		advance(saveTime)
 		h.requireOrder(t, 1)
 		require.Empty(t, out.GetSpans())
 	})

@@ -15,58 +15,58 @@ import (
 	"holon/transport/events"
 )
 
-// crew is a set of instances of the subscriber's module, on other nodes than the publisher's.
-type crew struct {
-	h          *house
+// instancePool is a set of instances of the subscriber's module, on other nodes than the publisher's.
+type instancePool struct {
+	h          *fixture
 	subscriber contract.Subscriber
 	takes      time.Duration
 
 	mu      sync.Mutex
 	names   []string
-	roads   map[string]*road
+	roads   map[string]*fakeTransport
 	workers map[string]*worker
 }
 
-// newCrew starts the publisher, with no instance of the subscriber yet.
-func newCrew(t *testing.T, concurrency int, takes time.Duration) *crew {
+// newInstancePool starts the publisher, with no instance of the subscriber yet.
+func newInstancePool(t *testing.T, concurrency int, takes time.Duration) *instancePool {
 	t.Helper()
-	c := &crew{h: newHouse(t), takes: takes, roads: make(map[string]*road), workers: make(map[string]*worker)}
+	c := &instancePool{h: newFixture(t), takes: takes, roads: make(map[string]*fakeTransport), workers: make(map[string]*worker)}
 	c.subscriber = contract.Subscriber{Name: ledger.Name, Topics: []contract.AnyTopic{sold}, Timeout: 2 * takes, Concurrency: concurrency}
 	c.h.subscribers, c.h.publisher = []contract.Subscriber{c.subscriber, mirror}, events.NewDirect(events.NewLocal(), c)
 	c.h.build(t)
-	c.h.relay(t)
+	c.h.startOutbox(t)
 	return c
 }
 
-// hire starts more instances.
-func (c *crew) hire(t *testing.T, n int) {
+// addInstances starts more instances.
+func (c *instancePool) addInstances(t *testing.T, n int) {
 	t.Helper()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for range n {
 		name, w, local := fmt.Sprint("n", len(c.names)+1), &worker{takes: c.takes}, events.NewLocal()
-		p := c.h.intakeParams()
+		p := c.h.consumerParams()
 		p.Source, p.Declared = local, []contract.Subscriber{c.subscriber}
 		p.Subscriptions = []events.Subscription{events.Subscribe(c.subscriber, events.OnPrepared(sold, w.prepare, c.h.post))}
 		in, err := events.NewConsumer(p)
 		require.NoError(t, err)
 		require.NoError(t, in.Start(t.Context()))
 		t.Cleanup(in.Stop)
-		c.names, c.roads[name], c.workers[name] = append(c.names, name), &road{there: local}, w
+		c.names, c.roads[name], c.workers[name] = append(c.names, name), &fakeTransport{there: local}, w
 	}
 }
 
-func (c *crew) Instances(string) []string {
+func (c *instancePool) Instances(string) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.names
 }
 
-func (c *crew) Carry(ctx context.Context, subscriber string, batch []byte, onResponse func([]byte) error) error {
+func (c *instancePool) Carry(ctx context.Context, subscriber string, batch []byte, onResponse func([]byte) error) error {
 	return c.CarryTo(ctx, "n1", subscriber, batch, onResponse)
 }
 
-func (c *crew) CarryTo(ctx context.Context, instance, subscriber string, batch []byte, onResponse func([]byte) error) error {
+func (c *instancePool) CarryTo(ctx context.Context, instance, subscriber string, batch []byte, onResponse func([]byte) error) error {
 	c.mu.Lock()
 	r := c.roads[instance]
 	c.mu.Unlock()
@@ -77,7 +77,7 @@ func (c *crew) CarryTo(ctx context.Context, instance, subscriber string, batch [
 }
 
 // runs counts the jobs that all instances have begun.
-func (c *crew) runs() (n int) {
+func (c *instancePool) runs() (n int) {
 	for _, w := range c.workers {
 		n += w.counts()[0]
 	}
@@ -87,19 +87,19 @@ func (c *crew) runs() (n int) {
 // Three instances need a third of the time, and a fourth gets its share at once.
 func TestJobsOfOnePublisherFillAllInstances(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c := newCrew(t, 2, time.Minute)
-		c.hire(t, 3)
+		c := newInstancePool(t, 2, time.Minute)
+		c.addInstances(t, 3)
 		c.h.sellEach(t, 24, 1, 1)
-		pass(4*c.takes + 5*time.Second)
+		advance(4*c.takes + 5*time.Second)
 		c.h.requireOrder(t, 24)
 		for name, w := range c.workers {
 			require.Equal(t, [2]int{8, 2}, w.counts(), name)
 		}
 
 		c.h.sellEach(t, 8, 2, 2)
-		pass(time.Second)
-		c.hire(t, 1)
-		pass(c.takes + 10*time.Second)
+		advance(time.Second)
+		c.addInstances(t, 1)
+		advance(c.takes + 10*time.Second)
 		c.h.requireOrder(t, 32)
 		require.Equal(t, 32, c.runs())
 	})
@@ -109,13 +109,13 @@ func TestJobsOfOnePublisherFillAllInstances(t *testing.T) {
 func TestJobsAvoidAnInstanceThatTakesNone(t *testing.T) {
 	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
-		c := newCrew(t, 2, time.Second)
-		c.hire(t, 3)
+		c := newInstancePool(t, 2, time.Second)
+		c.addInstances(t, 3)
 		c.roads["n2"].set(errors.New("no route"), false)
 		c.h.sellEach(t, 240, 1, 1)
-		pass(63 * c.takes)
+		advance(63 * c.takes)
 		c.h.requireOrder(t, 240)
-		require.Less(t, len(c.roads["n2"].carried()), 40)
+		require.Less(t, len(c.roads["n2"].batchSizes()), 40)
 	})
 }
 
@@ -123,34 +123,34 @@ func TestJobsAvoidAnInstanceThatTakesNone(t *testing.T) {
 func TestWaitingJobMovesToAFreeInstance(t *testing.T) {
 	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
-		c := newCrew(t, 1, time.Hour)
-		c.hire(t, 1)
-		other := newHouse(t)
+		c := newInstancePool(t, 1, time.Hour)
+		c.addInstances(t, 1)
+		other := newFixture(t)
 		other.subscribers, other.publisher = c.h.subscribers, events.NewDirect(events.NewLocal(), c.roads["n1"])
 		other.build(t)
-		other.relay(t)
+		other.startOutbox(t)
 		other.sell(t, sale{Key: "key of the other", Version: 1})
-		pass(time.Minute)
+		advance(time.Minute)
 		c.h.sell(t, sale{Key: "key", Version: 1})
-		pass(time.Minute)
+		advance(time.Minute)
 		require.Equal(t, 1, c.runs())
 
-		c.hire(t, 1)
-		pass(10 * time.Second)
+		c.addInstances(t, 1)
+		advance(10 * time.Second)
 		require.Equal(t, [2]int{1, 1}, c.workers["n2"].counts())
-		pass(2 * c.takes)
+		advance(2 * c.takes)
 		require.Len(t, c.h.postings(t), 2)
 		require.Equal(t, 2, c.runs())
 	})
 }
 
 // publisher starts another node that publishes events for the instances.
-func (c *crew) publisher(t *testing.T) *house {
+func (c *instancePool) publisher(t *testing.T) *fixture {
 	t.Helper()
-	h := newHouse(t)
+	h := newFixture(t)
 	h.subscribers, h.publisher = c.h.subscribers, events.NewDirect(events.NewLocal(), c)
 	h.build(t)
-	h.relay(t)
+	h.startOutbox(t)
 	return h
 }
 
@@ -159,8 +159,8 @@ func (c *crew) publisher(t *testing.T) *house {
 func TestWaitingJobKeepsItsTurn(t *testing.T) {
 	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
-		c := newCrew(t, 1, 20*time.Second)
-		c.hire(t, 3)
+		c := newInstancePool(t, 1, 20*time.Second)
+		c.addInstances(t, 3)
 		c.roads["n3"].set(errors.New("no route"), false)
 		for i := range 2 {
 			other := c.publisher(t)
@@ -168,11 +168,11 @@ func TestWaitingJobKeepsItsTurn(t *testing.T) {
 				other.sell(t, sale{Key: fmt.Sprint("key ", k, " of ", i), Version: 1})
 			}
 		}
-		pass(time.Second)
+		advance(time.Second)
 		c.h.sell(t, sale{Key: "key", Version: 1})
-		pass(3*c.takes + 5*time.Second) // the job ends between two polls
-		open := c.h.open(t)
-		pass(6 * c.takes)
+		advance(3*c.takes + 5*time.Second) // the job ends between two polls
+		open := c.h.countOpen(t)
+		advance(6 * c.takes)
 		require.Zero(t, open)
 		require.Equal(t, 13, c.runs())
 	})

@@ -16,66 +16,66 @@ import (
 // Stop waits for the outstanding responses, saves their results, and sends nothing more.
 func TestStop(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h, d := guarded(t)
+		h, d := runWithManualPreparation(t)
 		h.sell(t, sale{Key: "held", Version: 1}, sale{Key: "free", Version: 1})
 		<-d.arrived
 		h.sell(t, sale{Key: "held", Version: 2})
 		stopped := make(chan struct{})
 		go func() {
-			h.box.Stop()
+			h.outbox.Stop()
 			close(stopped)
 		}()
-		pass(time.Second)
+		advance(time.Second)
 		requireOpen(t, stopped)
 		d.answer <- nil
 		<-stopped
-		require.Equal(t, 1, h.open(t), "the marks are written")
+		require.Equal(t, 1, h.countOpen(t), "the marks are written")
 		h.requireOrder(t, 2)
 		h.sell(t, sale{Key: "late", Version: 1})
-		pass(time.Minute)
+		advance(time.Minute)
 		require.Empty(t, d.arrived)
-		require.Equal(t, 2, h.open(t))
-		h.box.Stop() // a second Stop does nothing
+		require.Equal(t, 2, h.countOpen(t))
+		h.outbox.Stop() // a second Stop does nothing
 	})
 }
 
 // Stop leaves unsent deliveries to the next process.
-func TestStopWithMoreToHandOver(t *testing.T) {
+func TestStopWithUnsentDeliveries(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		release := make(chan struct{})
-		h.publisher = way(func(topic string, messages ...*message.Message) error {
+		h.publisher = publisherFunc(func(topic string, messages ...*message.Message) error {
 			<-release
 			return h.local.Publish(topic, messages...)
 		})
 		h.run(t)
 		const keys = (relay.MaxSends + 2) * relay.BatchSize
 		h.sellEach(t, keys, 1, 1)
-		pass(time.Second)
+		advance(time.Second)
 		time.AfterFunc(time.Second, func() { close(release) })
-		h.box.Stop()
+		h.outbox.Stop()
 		posted := len(h.postings(t))
 		require.Positive(t, posted, "what was handed over is waited for")
 		require.LessOrEqual(t, posted, relay.MaxSends*relay.BatchSize, "and no more is handed over")
-		h.in.Stop()
+		h.consumer.Stop()
 		h.publisher = h.local
 		h.run(t)
-		pass(time.Second)
+		advance(time.Second)
 		h.requireOrder(t, keys)
-		require.Zero(t, h.open(t))
+		require.Zero(t, h.countOpen(t))
 	})
 }
 
 // The consumer's Stop waits for running handlers. The test uses real time, because a closing router holds locks, for which a bubble
 // cannot wait.
-func TestStopOfTheIntake(t *testing.T) {
+func TestConsumerStop(t *testing.T) {
 	t.Parallel()
-	h, d := guarded(t)
+	h, d := runWithManualPreparation(t)
 	h.sell(t, sale{Key: "held", Version: 1})
 	<-d.arrived
 	stopped := make(chan struct{})
 	go func() {
-		h.in.Stop()
+		h.consumer.Stop()
 		close(stopped)
 	}()
 	require.Eventually(t, func() bool { return errors.Is(h.local.Publish(ledger.Name), events.ErrNobody) },
@@ -85,23 +85,23 @@ func TestStopOfTheIntake(t *testing.T) {
 	<-stopped
 	h.requireOrder(t, 1)
 	h.sell(t, sale{Key: "late", Version: 1})
-	h.box.Stop()
+	h.outbox.Stop()
 	h.requireOrder(t, 1)
-	require.Equal(t, 1, h.open(t))
+	require.Equal(t, 1, h.countOpen(t))
 }
 
 // A handler that outlasts Stop is logged and abandoned.
 func TestHandlerThatDoesNotStop(t *testing.T) {
 	t.Parallel()
-	h, d := newHouse(t), newDoorman()
-	h.patience = 100 * time.Millisecond
-	h.only(t, events.OnPrepared(sold, func(ctx context.Context, s sale) error { return d.ask(context.WithoutCancel(ctx), s) }, h.post))
+	h, d := newFixture(t), newManualPreparation()
+	h.stopTimeout = 100 * time.Millisecond
+	h.runWithHandler(t, events.OnPrepared(sold, func(ctx context.Context, s sale) error { return d.prepare(context.WithoutCancel(ctx), s) }, h.post))
 	h.sell(t, sale{Key: "held", Version: 1})
 	<-d.arrived
-	h.in.Stop()
+	h.consumer.Stop()
 	require.Len(t, h.logs.of("handlers still at work when the intake closed"), 1)
 	d.answer <- nil
-	h.box.Stop()
+	h.outbox.Stop()
 	h.requireOrder(t, 1)
 }
 

@@ -16,21 +16,21 @@ import (
 	"holon/transport/events/internal/relay"
 )
 
-// longest is the longest backoff, plus the time to save the results after it.
-const longest = 12*time.Second + markTime
+// maxBackoffTime is the longest backoff, plus the time to save the results after it.
+const maxBackoffTime = 12*time.Second + saveTime
 
-// refuses makes till fail with a full disk for the keys that begin with "stuck".
-func (h *house) refuses() {
+// failStuckKeys makes till fail with a full disk for the keys that begin with "stuck".
+func (h *fixture) failStuckKeys() {
 	h.handle = func(ctx context.Context, s sale) error {
 		if strings.HasPrefix(s.Key, "stuck") {
-			return errNoRoom
+			return errDiskFull
 		}
 		return h.post(ctx, s)
 	}
 }
 
 // sellStuck publishes sales for n of those keys.
-func (h *house) sellStuck(t *testing.T, n int) {
+func (h *fixture) sellStuck(t *testing.T, n int) {
 	t.Helper()
 	var sales []sale
 	for i := range n {
@@ -43,63 +43,63 @@ func (h *house) sellStuck(t *testing.T, n int) {
 func TestManyStuckKeys(t *testing.T) {
 	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
-		h.refuses()
+		h := newFixture(t)
+		h.failStuckKeys()
 		h.run(t)
 		h.sellStuck(t, 5*relay.BatchSize)
-		pass(time.Minute)
-		require.True(t, h.box.RelayStates()[0].Resting)
+		advance(time.Minute)
+		require.True(t, h.outbox.RelayStates()[0].Resting)
 		const keys = 2 * relay.BatchSize
 		h.sellEach(t, keys, 1, 1)
-		pass(longest)
+		advance(maxBackoffTime)
 		h.requireOrder(t, keys)
 		h.sellEach(t, keys, 2, 4)
-		pass(longest)
+		advance(maxBackoffTime)
 		h.requireOrder(t, 4*keys)
 		for v := int64(5); v < 15; v++ {
-			pass(10 * time.Second)
+			advance(10 * time.Second)
 			h.sellEach(t, keys, v, v)
-			pass(markTime)
+			advance(saveTime)
 			h.requireOrder(t, int(v)*keys)
-			require.False(t, h.box.RelayStates()[0].Resting)
+			require.False(t, h.outbox.RelayStates()[0].Resting)
 		}
 		require.Len(t, h.entries(t, events.Waiting), 5*relay.BatchSize)
 	})
 }
 
 // An event that was postponed together with stuck keys still gets its turn in a probe.
-func TestPutOffBehindStuckKeys(t *testing.T) {
+func TestPostponedBehindStuckKeys(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		var full atomic.Bool
 		full.Store(true)
 		h.handle = func(ctx context.Context, s sale) error {
 			if full.Load() || strings.HasPrefix(s.Key, "stuck") {
-				return errNoRoom
+				return errDiskFull
 			}
 			return h.post(ctx, s)
 		}
 		h.build(t)
 		h.sellStuck(t, relay.BatchSize+10)
 		h.sellEach(t, 10, 1, 1)
-		h.subscribe(t)
-		h.relay(t)
-		pass(time.Minute)
+		h.startConsumer(t)
+		h.startOutbox(t)
+		advance(time.Minute)
 		full.Store(false)
-		pass(2 * longest)
+		advance(2 * maxBackoffTime)
 		h.requireOrder(t, 10)
 	})
 }
 
 // A retry that has become due gets its turn in a probe too.
-func TestRefusedBeforeBehindStuckKey(t *testing.T) {
+func TestRetryBehindStuckKey(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		var refused atomic.Bool
 		h.handle = func(ctx context.Context, s sale) error {
 			switch {
 			case s.Key == "stuck":
-				return errNoRoom
+				return errDiskFull
 			case refused.CompareAndSwap(false, true):
 				return errInk
 			}
@@ -107,10 +107,10 @@ func TestRefusedBeforeBehindStuckKey(t *testing.T) {
 		}
 		h.run(t)
 		h.sell(t, sale{Key: "a", Version: 1})
-		pass(markTime)
+		advance(saveTime)
 		require.Len(t, h.entries(t, events.Retrying), 1)
 		h.sell(t, sale{Key: "stuck", Version: 1})
-		pass(6 * time.Second)
+		advance(6 * time.Second)
 		h.requireOrder(t, 1)
 	})
 }
@@ -120,80 +120,80 @@ func TestRefusedBeforeBehindStuckKey(t *testing.T) {
 func TestDiskThatFlickers(t *testing.T) {
 	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
-		var r room
+		h := newFixture(t)
+		var r smallDisk
 		h.handle = r.handle(h.post)
-		widths := h.widths()
+		widths := h.recordBatchSizes()
 		h.run(t)
 		const keys = 3 * relay.BatchSize
 		h.sellEach(t, keys, 1, 1)
-		pass(time.Minute)
+		advance(time.Minute)
 		for range 10 {
 			r.more(1)
-			pass(13 * time.Second)
+			advance(13 * time.Second)
 		}
-		pass(2 * time.Minute)
+		advance(2 * time.Minute)
 		_ = widths()
 		tries := r.tried()
-		pass(5 * time.Minute)
+		advance(5 * time.Minute)
 		require.Less(t, len(widths()), 45)
 		require.Less(t, r.tried()-tries, 45*2*relay.BatchSize, "each once in its batch and once alone")
-		require.True(t, h.box.RelayStates()[0].Resting)
+		require.True(t, h.outbox.RelayStates()[0].Resting)
 		r.more(keys)
-		pass(longest)
+		advance(maxBackoffTime)
 		h.requireOrder(t, keys)
 	})
 }
 
 // A backoff ends when an operator has dropped its deliveries, and the next one starts short.
-func TestRestThatEndsWithItsEvents(t *testing.T) {
+func TestBackoffEndsWhenItsEventsAreDropped(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
-		h.refuses()
+		h := newFixture(t)
+		h.failStuckKeys()
 		h.run(t)
 		h.sellStuck(t, 3)
-		pass(time.Minute)
-		require.True(t, h.box.RelayStates()[0].Resting)
-		_, err := h.box.Drop(t.Context(), events.Filter{})
+		advance(time.Minute)
+		require.True(t, h.outbox.RelayStates()[0].Resting)
+		_, err := h.outbox.Drop(t.Context(), events.Filter{})
 		require.NoError(t, err)
-		pass(time.Second)
-		require.Equal(t, events.RelayState{Module: "shop", Subscriber: "till.ledger"}, h.box.RelayStates()[0])
-		pass(time.Hour)
+		advance(time.Second)
+		require.Equal(t, events.RelayState{Module: "shop", Subscriber: "till.ledger"}, h.outbox.RelayStates()[0])
+		advance(time.Hour)
 		h.sell(t, sale{Key: "a", Version: 1})
-		pass(markTime)
+		advance(saveTime)
 		require.Empty(t, h.logs.of("a subscriber accepts events again"), "that rest was over before")
-		pass(time.Minute)
+		advance(time.Minute)
 		began := time.Now()
 		h.sellStuck(t, 1)
-		pass(time.Second)
-		require.WithinDuration(t, began, h.box.RelayStates()[0].Since, time.Second)
+		advance(time.Second)
+		require.WithinDuration(t, began, h.outbox.RelayStates()[0].Since, time.Second)
 	})
 }
 
 // An operator's retry ends a backoff at once, also for deliveries without a failed attempt, which the command does not select.
-func TestRetryOfARestingLine(t *testing.T) {
+func TestRetryEndsABackoff(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		var full atomic.Bool
 		full.Store(true)
 		h.handle = func(ctx context.Context, s sale) error {
 			if full.Load() {
-				return errNoRoom
+				return errDiskFull
 			}
 			return h.post(ctx, s)
 		}
 		h.run(t)
 		h.sellEach(t, 10, 1, 2)
-		pass(5 * time.Minute)
-		pass(time.Until(h.box.RelayStates()[0].Until) + time.Second) // a pause has begun
+		advance(5 * time.Minute)
+		advance(time.Until(h.outbox.RelayStates()[0].Until) + time.Second) // a pause has begun
 		full.Store(false)
-		_, err := h.box.Retry(t.Context(), events.Filter{Subscriber: mirror.Name})
+		_, err := h.outbox.Retry(t.Context(), events.Filter{Subscriber: mirror.Name})
 		require.NoError(t, err)
-		pass(markTime)
+		advance(saveTime)
 		require.Empty(t, h.postings(t), "another's")
-		_, err = h.box.Retry(t.Context(), events.Filter{Subscriber: ledger.Name})
+		_, err = h.outbox.Retry(t.Context(), events.Filter{Subscriber: ledger.Name})
 		require.NoError(t, err)
-		pass(markTime)
+		advance(saveTime)
 		h.requireOrder(t, 20)
 	})
 }
@@ -201,23 +201,23 @@ func TestRetryOfARestingLine(t *testing.T) {
 // The log and the subscriber fail at the same time. The log's recovery does not end the subscriber's backoff.
 func TestLogAndSubscriberFail(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
-		log := &faulty{Log: h.shop}
+		h := newFixture(t)
+		log := &faultyLog{Log: h.shop}
 		h.log = log
-		h.refuses()
-		widths := h.widths()
+		h.failStuckKeys()
+		widths := h.recordBatchSizes()
 		h.run(t)
 		h.sellStuck(t, 1)
-		pass(time.Minute)
-		before := h.box.RelayStates()[0]
+		advance(time.Minute)
+		before := h.outbox.RelayStates()[0]
 		log.fail(&log.open, func() error { return errors.New("a bad sector") })
-		pass(time.Minute)
+		advance(time.Minute)
 		require.Len(t, h.logs.of("could not read deliveries"), 1)
 		_ = widths()
 		log.fail(&log.open, nil)
-		pass(time.Minute)
+		advance(time.Minute)
 		require.Len(t, h.logs.of("deliveries can be read again"), 1)
-		after := h.box.RelayStates()[0]
+		after := h.outbox.RelayStates()[0]
 		require.Equal(t, before.Since, after.Since)
 		require.Equal(t, "storage_full: no room", after.Reason)
 		require.LessOrEqual(t, len(widths()), 8, "it rests as before")

@@ -22,7 +22,7 @@ func keysOf(list []events.Event) (keys []string) {
 // TestTail follows two logs, of which one is empty at first.
 func TestTail(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h, office := newOffice(t)
+		h, office := newAdmin(t)
 		h.sell(t, sale{Key: "a", Version: 1}, sale{Key: "b", Version: 1})
 		list, cursor, err := office.Tail(t.Context(), "", 10, time.Minute)
 		require.NoError(t, err)
@@ -30,7 +30,7 @@ func TestTail(t *testing.T) {
 		require.JSONEq(t, `{"key": "b", "version": 1}`, string(list[0].Data))
 		require.Equal(t, "shop="+list[0].ID+",till=0", cursor)
 
-		h.both(t, 5)
+		h.publishInBothLogs(t, 5)
 		var keys []string
 		for range 3 {
 			list, cursor, err = office.Tail(t.Context(), cursor, 1, time.Minute)
@@ -48,7 +48,7 @@ func TestTail(t *testing.T) {
 // Tail waits until any of the logs has a new event, or the time is over.
 func TestTailWaits(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h, office := newOffice(t)
+		h, office := newAdmin(t)
 		began := time.Now()
 		list, cursor, err := office.Tail(t.Context(), "", 10, time.Minute)
 		require.NoError(t, err)
@@ -75,10 +75,10 @@ func TestTailWaits(t *testing.T) {
 // Tail also returns events of a topic without subscribers.
 func TestTailOfATopicWithoutSubscribers(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		h.subscribers = nil
 		h.build(t)
-		office := events.NewAdmin([]*events.Outbox{h.box}, nil)
+		office := events.NewAdmin([]*events.Outbox{h.outbox}, nil)
 		time.AfterFunc(time.Second, func() { h.sell(t, sale{Key: "a", Version: 1}) })
 		list, _, err := office.Tail(t.Context(), "shop=0", 10, time.Minute)
 		require.NoError(t, err)
@@ -89,7 +89,7 @@ func TestTailOfATopicWithoutSubscribers(t *testing.T) {
 // A replay adds no event to the log, so Tail keeps waiting.
 func TestTailDuringAReplay(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h, office := newOffice(t)
+		h, office := newAdmin(t)
 		h.sell(t, sale{Key: "a", Version: 1})
 		_, cursor, err := office.Tail(t.Context(), "", 10, 0)
 		require.NoError(t, err)
@@ -105,9 +105,9 @@ func TestTailDuringAReplay(t *testing.T) {
 	})
 }
 
-func TestTailThatIsLeft(t *testing.T) {
+func TestTailThatIsCanceled(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		_, office := newOffice(t)
+		_, office := newAdmin(t)
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, cancel)
 		began := time.Now()
@@ -121,9 +121,9 @@ func TestTailThatIsLeft(t *testing.T) {
 	})
 }
 
-func TestCursorsThatAreNone(t *testing.T) {
+func TestInvalidCursors(t *testing.T) {
 	t.Parallel()
-	_, office := newOffice(t)
+	_, office := newAdmin(t)
 	for _, cursor := range []string{"shop", "shop=", "=0", "shop=0,", ",", "shop=0,till"} {
 		_, _, err := office.Tail(t.Context(), cursor, 10, 0)
 		requireInvalid(t, `not a cursor of this list: "`+cursor+`"`, err)
@@ -133,10 +133,10 @@ func TestCursorsThatAreNone(t *testing.T) {
 // A cursor names a module that has moved away, and lacks one that runs here. The old position is kept, in case the module returns.
 func TestCursorOfAnotherPlacement(t *testing.T) {
 	t.Parallel()
-	h := newHouse(t)
+	h := newFixture(t)
 	h.build(t)
 	h.sell(t, sale{Key: "a", Version: 1})
-	office := events.NewAdmin([]*events.Outbox{h.box}, []contract.Subscriber{ledger})
+	office := events.NewAdmin([]*events.Outbox{h.outbox}, []contract.Subscriber{ledger})
 	list, cursor, err := office.Tail(t.Context(), "elsewhere=7", 10, 0)
 	require.NoError(t, err)
 	require.Equal(t, []string{"a"}, keysOf(list))

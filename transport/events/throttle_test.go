@@ -118,27 +118,27 @@ func (r *limitedReceiver) last() (at time.Time) {
 // during lets time pass, and returns the events delivered each second and the share of requests that were refused.
 func (r *limitedReceiver) during(d time.Duration) (perSecond, refused float64) {
 	r.with(func() { r.delivered, r.requests, r.refused = 0, 0, 0 })
-	pass(d)
+	advance(d)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return float64(r.delivered) / d.Seconds(), float64(r.refused) / float64(r.requests)
 }
 
 // limitedOutlet starts an outlet with a backlog of events, each with a key of its own.
-func limitedOutlet(t *testing.T, backlog, eventsPerRequest int, refusal error, l limit) (*house, *limitedReceiver) {
+func limitedOutlet(t *testing.T, backlog, eventsPerRequest int, refusal error, l limit) (*fixture, *limitedReceiver) {
 	t.Helper()
 	r := &limitedReceiver{eventsPerRequest: eventsPerRequest, refusal: refusal, limit: l, slots: make(chan struct{}, 8)}
-	h := &house{shop: openModule(t, t.TempDir(), "shop"), logs: &lines{}}
+	h := &fixture{shop: openModule(t, t.TempDir(), "shop"), logs: &logRecorder{}}
 	metrics, err := events.NewMetrics(prometheus.NewRegistry())
 	require.NoError(t, err)
-	h.box, err = events.NewOutbox(events.OutboxParams{
+	h.outbox, err = events.NewOutbox(events.OutboxParams{
 		Module: "shop", Topics: []contract.AnyTopic{sold}, Store: h.shop, Publisher: r, Settings: events.DefaultSettings(),
 		Subscribers: []contract.Subscriber{{Name: "outlet.far", Topics: []contract.AnyTopic{sold}}}, Outlets: map[string]int{"outlet.far": 1 << 20},
 		Free: func() (int64, error) { return 1 << 40, nil }, Log: slog.New(h.logs), Metrics: metrics,
 	})
 	require.NoError(t, err)
 	h.sellEach(t, backlog, 1, 1)
-	h.relay(t)
+	h.startOutbox(t)
 	return h, r
 }
 
@@ -187,12 +187,12 @@ func TestAnOutletSpeedsUpWhenTheLimitGoes(t *testing.T) {
 	testenv.SkipIfRace(t)
 	bubble(t, func(t *testing.T) {
 		h, r := limitedOutlet(t, 3000, 1, withoutHeader, tokenBucket(10, 10))
-		pass(30 * time.Second)
+		advance(30 * time.Second)
 		// A limit that concerns one event does not keep the others slow.
 		waiting := h.entries(t, events.Waiting)
 		r.with(func() { r.limit, r.stuck = tokenBucket(rate.Inf, 0), waiting[len(waiting)-1].Event.ID })
-		pass(45 * time.Second)
-		require.Equal(t, 1, h.open(t))
+		advance(45 * time.Second)
+		require.Equal(t, 1, h.countOpen(t))
 	})
 }
 
@@ -200,19 +200,19 @@ func TestAnOutletBacksOffFromAReceiverThatTakesNothing(t *testing.T) {
 	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
 		h, r := limitedOutlet(t, 300, 1, withRetryAfter, tokenBucket(20, 20))
-		pass(5 * time.Second)
+		advance(5 * time.Second)
 		r.with(func() { r.limit = tokenBucket(0, 0) })
-		pass(time.Minute)
+		advance(time.Minute)
 		for range 3 {
-			next, before := h.box.RelayStates()[0].Until, r.last()
-			pass(time.Until(next) - time.Millisecond)
+			next, before := h.outbox.RelayStates()[0].Until, r.last()
+			advance(time.Until(next) - time.Millisecond)
 			require.Equal(t, before, r.last())
-			pass(time.Second)
+			advance(time.Second)
 			require.Equal(t, next, r.last(), "the state tells the time of the next attempt")
 			require.GreaterOrEqual(t, next.Sub(before), 8*time.Second)
 		}
 		r.with(func() { r.limit = tokenBucket(20, 20) })
-		pass(time.Minute)
-		require.Zero(t, h.open(t), "the outage has not lowered the rate")
+		advance(time.Minute)
+		require.Zero(t, h.countOpen(t), "the outage has not lowered the rate")
 	})
 }

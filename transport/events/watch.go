@@ -48,9 +48,9 @@ func Missed(fn func(ctx context.Context)) Watcher {
 // Topic describes the topic that is watched. Its name is empty for a watcher from [Missed].
 func (w Watcher) Topic() contract.TopicInfo { return w.topic }
 
-// Hear calls the watcher's function. Modules do not need it. It fails for an event that it cannot decode. Pass nil to a watcher from
+// Call calls the watcher's function. Modules do not need it. It fails for an event that it cannot decode. Pass nil to a watcher from
 // [Missed].
-func (w Watcher) Hear(ctx context.Context, e *Event) error {
+func (w Watcher) Call(ctx context.Context, e *Event) error {
 	if e == nil {
 		return w.call(ctx, nil)
 	}

@@ -20,7 +20,7 @@ type hidden struct{ secret string } //nolint:unused // what it is refused for
 
 func TestOutboxThatIsWiredWrong(t *testing.T) {
 	t.Parallel()
-	h := newHouse(t)
+	h := newFixture(t)
 	for name, row := range map[string]struct {
 		topics      []contract.AnyTopic
 		subscribers []contract.Subscriber
@@ -65,9 +65,9 @@ func TestOutboxThatIsWiredWrong(t *testing.T) {
 	}
 }
 
-func TestIntakeThatIsWiredWrong(t *testing.T) {
+func TestConsumerThatIsWiredWrong(t *testing.T) {
 	t.Parallel()
-	h := newHouse(t)
+	h := newFixture(t)
 	onSold, onRepaid := events.On(sold, ignore), events.On(repaid, ignore)
 	good := events.Subscribe(ledger, onSold, onRepaid)
 	declared := []contract.Subscriber{ledger}
@@ -121,7 +121,7 @@ func TestIntakeThatIsWiredWrong(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := h.intakeParams()
+			p := h.consumerParams()
 			p.Declared, p.Subscriptions = row.declared, row.subscriptions
 			_, err := events.NewConsumer(p)
 			require.EqualError(t, err, row.want)
@@ -131,36 +131,36 @@ func TestIntakeThatIsWiredWrong(t *testing.T) {
 
 func TestNames(t *testing.T) {
 	t.Parallel()
-	h := newHouse(t)
+	h := newFixture(t)
 	h.build(t)
-	require.Equal(t, "shop", h.box.Module())
-	require.Equal(t, "till", h.in.Module())
+	require.Equal(t, "shop", h.outbox.Module())
+	require.Equal(t, "till", h.consumer.Module())
 	require.Equal(t, []events.State{events.Waiting, events.Retrying, events.Parked, events.Delivered}, events.States())
-	h.in.Stop() // Stop is allowed without Start
-	h.box.Stop()
+	h.consumer.Stop() // Stop is allowed without Start
+	h.outbox.Stop()
 }
 
-func TestIntakeThatCannotSubscribe(t *testing.T) {
+func TestConsumerThatCannotSubscribe(t *testing.T) {
 	t.Parallel()
-	h := newHouse(t)
+	h := newFixture(t)
 	h.build(t)
-	h.subscribe(t)
-	second, err := events.NewConsumer(h.intakeParams())
+	h.startConsumer(t)
+	second, err := events.NewConsumer(h.consumerParams())
 	require.NoError(t, err)
 	require.ErrorContains(t, second.Start(t.Context()), "run the router of till: ")
-	h.in.Stop()
+	h.consumer.Stop()
 	require.NoError(t, h.local.Close())
-	third, err := events.NewConsumer(h.intakeParams())
+	third, err := events.NewConsumer(h.consumerParams())
 	require.NoError(t, err)
 	require.ErrorContains(t, third.Start(t.Context()), "subscribe to till.ledger: closed")
 }
 
 func TestBacklogOfAGoneDisk(t *testing.T) {
 	t.Parallel()
-	h := newHouse(t)
-	h.log = &faulty{Log: h.shop, backlog: func() error { return errors.New("the disk is gone") }}
+	h := newFixture(t)
+	h.log = &faultyLog{Log: h.shop, backlog: func() error { return errors.New("the disk is gone") }}
 	h.build(t)
-	_, err := h.box.Backlog(t.Context())
+	_, err := h.outbox.Backlog(t.Context())
 	require.EqualError(t, err, "count the backlog of shop: the disk is gone")
 }
 
@@ -176,19 +176,19 @@ func TestMetricsTwice(t *testing.T) {
 // Deliveries wait for a subscriber that this program does not have.
 func TestSubscriberOfAnotherRelease(t *testing.T) {
 	t.Parallel()
-	h := newHouse(t)
+	h := newFixture(t)
 	h.subscribers = append(h.subscribers, contract.Subscriber{Name: "gone.away", Topics: []contract.AnyTopic{sold}})
 	h.build(t)
 	h.sell(t, sale{Key: "a", Version: 1})
 	h.subscribers = h.subscribers[:2]
 	h.build(t)
-	h.relay(t)
+	h.startOutbox(t)
 	gone := "deliveries wait for a subscriber that this binary does not have"
 	require.Eventually(t, func() bool { return len(h.logs.of(gone)) == 1 }, 10*time.Second, time.Millisecond)
 	told := h.logs.of(gone)
 	require.Equal(t, "gone.away", told[0].attrs["subscriber"])
 	require.EqualValues(t, 1, told[0].attrs["deliveries"])
-	n, err := h.box.Drop(t.Context(), events.Filter{Subscriber: "gone.away"})
+	n, err := h.outbox.Drop(t.Context(), events.Filter{Subscriber: "gone.away"})
 	require.NoError(t, err)
 	require.Equal(t, 1, n)
 }

@@ -16,54 +16,54 @@ import (
 // committed sale must still have its effect, once and in order.
 func Edges(t *testing.T, s Setup) {
 	t.Run("killed before the commit", s.beforeCommit)
-	t.Run("killed before the hand-over", s.beforeHandOver)
+	t.Run("killed before the hand-over", s.beforeSend)
 	t.Run("killed after the hand-over", s.beforeEffect)
 	t.Run("killed in the middle of the effect", s.amidEffect)
 	t.Run("killed before the acknowledgement", s.beforeAck)
-	t.Run("killed before the mark", s.beforeMark)
+	t.Run("killed before the mark", s.beforeSave)
 	t.Run("killed while a retry waits", s.amidRetry)
 	t.Run("killed with events parked", s.whileParked)
 }
 
-// Each test publishes someVersions versions of each of someKeys keys.
+// Each test publishes edgeVersions versions of each of edgeKeys keys.
 const (
-	someKeys     = 5
-	someVersions = 3
-	someSales    = someKeys * someVersions
+	edgeKeys     = 5
+	edgeVersions = 3
+	edgeSales    = edgeKeys * edgeVersions
 )
 
-// held returns a running system in which one sale is done, and the others are blocked at a barrier. put installs the barrier.
-func (s Setup) held(t *testing.T, put func(w *world, h *hold)) (w *world, h *hold) {
+// blockedSystem returns a running system in which one sale is done, and the others are blocked at a barrier. put installs the barrier.
+func (s Setup) blockedSystem(t *testing.T, install func(sys *system, h *barrier)) (sys *system, h *barrier) {
 	t.Helper()
-	w, h = newWorld(t, s), newHold()
-	put(w, h)
-	w.boxes = nil
-	w.box(t)
-	w.run(t)
-	t.Cleanup(h.letGo)
-	w.sell(t, sold, sale{"first", 1})
-	w.settled(t, patience)
+	sys, h = newSystem(t, s), newBarrier()
+	install(sys, h)
+	sys.outboxes = nil
+	sys.addOutbox(t)
+	sys.run(t)
+	t.Cleanup(h.release)
+	sys.sell(t, sold, sale{"first", 1})
+	sys.awaitDelivered(t, waitTimeout)
 	h.armed.Store(true)
-	w.sellMany(t, someKeys, someVersions)
+	sys.sellMany(t, edgeKeys, edgeVersions)
 	<-h.reached
-	return w, h
+	return sys, h
 }
 
-// goesOn runs the system after a crash, and requires every sale to have its effect.
-func (w *world) goesOn(t *testing.T) {
+// runToCompletion runs the system after a crash, and requires every sale to have its effect.
+func (sys *system) runToCompletion(t *testing.T) {
 	t.Helper()
-	w.run(t)
-	w.settled(t, patience)
-	w.exact(t)
-	if w.setup.KeyOrder {
-		w.ordered(t)
+	sys.run(t)
+	sys.awaitDelivered(t, waitTimeout)
+	sys.requireExactlyOnce(t)
+	if sys.setup.KeyOrder {
+		sys.requireKeyOrder(t)
 	}
 }
 
-// waiting counts shop's open deliveries.
-func (w *world) waiting(t *testing.T) (n int) {
+// countOpen counts shop's open deliveries.
+func (sys *system) countOpen(t *testing.T) (n int) {
 	t.Helper()
-	backlog, err := w.shop.Backlog(t.Context())
+	backlog, err := sys.shop.Backlog(t.Context())
 	require.NoError(t, err)
 	for _, b := range backlog {
 		n += b.Open
@@ -73,116 +73,116 @@ func (w *world) waiting(t *testing.T) (n int) {
 
 func (s Setup) beforeCommit(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, s)
-	w.sellMany(t, someKeys, someVersions)
-	var next *world
-	require.NoError(t, w.shop.Update(t.Context(), func(ctx context.Context) error {
-		if err := w.boxes[0].Publish(ctx, sold.Fact(sale{"late", 1})); err != nil {
+	sys := newSystem(t, s)
+	sys.sellMany(t, edgeKeys, edgeVersions)
+	var next *system
+	require.NoError(t, sys.shop.Update(t.Context(), func(ctx context.Context) error {
+		if err := sys.outboxes[0].Publish(ctx, sold.Fact(sale{"late", 1})); err != nil {
 			return err
 		}
-		next = w.image(t)
+		next = sys.copyFiles(t)
 		return nil
 	}))
-	require.Len(t, next.sales(t), someSales)
-	next.goesOn(t)
+	require.Len(t, next.sales(t), edgeSales)
+	next.runToCompletion(t)
 }
 
-func (s Setup) beforeHandOver(t *testing.T) {
+func (s Setup) beforeSend(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, s)
-	w.sellMany(t, someKeys, someVersions)
-	next := w.crash(t)
-	require.Equal(t, someSales, next.waiting(t))
-	next.goesOn(t)
+	sys := newSystem(t, s)
+	sys.sellMany(t, edgeKeys, edgeVersions)
+	next := sys.crash(t)
+	require.Equal(t, edgeSales, next.countOpen(t))
+	next.runToCompletion(t)
 }
 
 func (s Setup) beforeEffect(t *testing.T) {
 	t.Parallel()
-	w, h := s.held(t, func(w *world, h *hold) {
-		w.publisher = func(p message.Publisher) message.Publisher { return swallows{p, h} }
+	sys, h := s.blockedSystem(t, func(sys *system, h *barrier) {
+		sys.wrapPublisher = func(p message.Publisher) message.Publisher { return blockBeforePublish{p, h} }
 	})
-	next := w.crash(t)
-	h.letGo()
-	w.stop()
+	next := sys.crash(t)
+	h.release()
+	sys.stop()
 	require.Len(t, next.postings(t), 1)
-	require.Equal(t, someSales, next.waiting(t))
-	next.goesOn(t)
+	require.Equal(t, edgeSales, next.countOpen(t))
+	next.runToCompletion(t)
 }
 
 func (s Setup) amidEffect(t *testing.T) {
 	t.Parallel()
-	w, h := s.held(t, func(w *world, h *hold) {
-		w.refuse = func(sale) error {
-			h.pass()
+	sys, h := s.blockedSystem(t, func(sys *system, h *barrier) {
+		sys.handlerErr = func(sale) error {
+			h.block()
 			return nil
 		}
 	})
-	next := w.image(t) // the only writer is blocked
-	h.letGo()
-	w.stop()
+	next := sys.copyFiles(t) // the only writer is blocked
+	h.release()
+	sys.stop()
 	require.Len(t, next.postings(t), 1)
-	require.Equal(t, someSales, next.waiting(t))
-	next.goesOn(t)
+	require.Equal(t, edgeSales, next.countOpen(t))
+	next.runToCompletion(t)
 }
 
 func (s Setup) beforeAck(t *testing.T) {
 	t.Parallel()
-	w, h := s.held(t, func(w *world, h *hold) {
-		w.publisher = func(p message.Publisher) message.Publisher { return deafens{p, h} }
+	sys, h := s.blockedSystem(t, func(sys *system, h *barrier) {
+		sys.wrapPublisher = func(p message.Publisher) message.Publisher { return blockAfterPublish{p, h} }
 	})
-	w.posted(t, 1+someKeys) // the first version of each key; the later ones wait for its acknowledgement
-	next := w.crash(t)
-	h.letGo()
-	w.stop()
-	require.Len(t, next.postings(t), 1+someKeys)
-	require.Equal(t, someSales, next.waiting(t))
-	next.goesOn(t)
+	sys.awaitPostings(t, 1+edgeKeys) // the first version of each key; the later ones wait for its acknowledgement
+	next := sys.crash(t)
+	h.release()
+	sys.stop()
+	require.Len(t, next.postings(t), 1+edgeKeys)
+	require.Equal(t, edgeSales, next.countOpen(t))
+	next.runToCompletion(t)
 }
 
-func (s Setup) beforeMark(t *testing.T) {
+func (s Setup) beforeSave(t *testing.T) {
 	t.Parallel()
-	w, h := s.held(t, func(w *world, h *hold) {
-		w.log = func(l events.Log) events.Log { return forgets{l, h} }
+	sys, h := s.blockedSystem(t, func(sys *system, h *barrier) {
+		sys.wrapLog = func(l events.Log) events.Log { return blockBeforeSave{l, h} }
 	})
-	w.posted(t, 1+someSales)
-	next := w.crash(t)
-	h.letGo()
-	w.stop()
-	require.Len(t, next.postings(t), 1+someSales)
-	require.Equal(t, someSales, next.waiting(t))
-	next.goesOn(t)
+	sys.awaitPostings(t, 1+edgeSales)
+	next := sys.crash(t)
+	h.release()
+	sys.stop()
+	require.Len(t, next.postings(t), 1+edgeSales)
+	require.Equal(t, edgeSales, next.countOpen(t))
+	next.runToCompletion(t)
 }
 
-// posted waits until till has n postings.
-func (w *world) posted(t *testing.T, n int) {
+// awaitPostings waits until till has n postings.
+func (sys *system) awaitPostings(t *testing.T, n int) {
 	t.Helper()
-	require.Eventually(t, func() bool { return len(w.postings(t)) == n }, patience, time.Millisecond)
+	require.Eventually(t, func() bool { return len(sys.postings(t)) == n }, waitTimeout, time.Millisecond)
 }
 
-// refused returns a system in which till has rejected sales until n deliveries are in the given state.
-func (s Setup) refused(t *testing.T, schedule []time.Duration, state events.State, n int) (w *world, entries []events.Entry) {
+// rejectingSystem returns a system in which till has rejected sales until n deliveries are in the given state.
+func (s Setup) rejectingSystem(t *testing.T, schedule []time.Duration, state events.State, n int) (sys *system, entries []events.Entry) {
 	t.Helper()
-	w = newWorld(t, s)
-	w.settings.Retry = schedule
-	w.boxes = nil
-	w.box(t)
-	w.refuse = func(sale) error { return errors.New("out of ink") }
-	w.run(t)
-	w.sellMany(t, someKeys, someVersions)
+	sys = newSystem(t, s)
+	sys.settings.Retry = schedule
+	sys.outboxes = nil
+	sys.addOutbox(t)
+	sys.handlerErr = func(sale) error { return errors.New("out of ink") }
+	sys.run(t)
+	sys.sellMany(t, edgeKeys, edgeVersions)
 	require.Eventually(t, func() bool {
 		var err error
-		entries, err = w.shop.List(t.Context(), events.Filter{State: state})
+		entries, err = sys.shop.List(t.Context(), events.Filter{State: state})
 		require.NoError(t, err)
 		return len(entries) == n
-	}, patience, time.Millisecond)
-	return w, entries
+	}, waitTimeout, time.Millisecond)
+	return sys, entries
 }
 
 func (s Setup) amidRetry(t *testing.T) {
 	t.Parallel()
-	w, entries := s.refused(t, []time.Duration{time.Second, time.Hour}, events.Retrying, someKeys)
-	next := w.crash(t)
-	w.stop()
+	sys, entries := s.rejectingSystem(t, []time.Duration{time.Second, time.Hour}, events.Retrying, edgeKeys)
+	next := sys.crash(t)
+	sys.stop()
 	survived, err := next.shop.List(t.Context(), events.Filter{State: events.Retrying})
 	require.NoError(t, err)
 	require.Equal(t, entries, survived)
@@ -193,7 +193,7 @@ func (s Setup) amidRetry(t *testing.T) {
 		require.True(t, e.Due.After(e.Event.Time))
 		due[e.Event.ID] = e.Due
 	}
-	next.goesOn(t)
+	next.runToCompletion(t)
 	for _, p := range next.postings(t) {
 		require.False(t, p.Time.Before(due[p.Cause]), "a crash is no reason to be early")
 	}
@@ -201,22 +201,22 @@ func (s Setup) amidRetry(t *testing.T) {
 
 func (s Setup) whileParked(t *testing.T) {
 	t.Parallel()
-	w, entries := s.refused(t, nil, events.Parked, someSales)
-	next := w.crash(t)
-	w.stop()
+	sys, entries := s.rejectingSystem(t, nil, events.Parked, edgeSales)
+	next := sys.crash(t)
+	sys.stop()
 	survived, err := next.shop.List(t.Context(), events.Filter{State: events.Parked})
 	require.NoError(t, err)
 	require.Equal(t, entries, survived)
 	next.run(t)
 	next.sell(t, sold, sale{"late", 1})
-	next.settled(t, patience)
+	next.awaitDelivered(t, waitTimeout)
 	require.Len(t, next.postings(t), 1, "what is parked stays so")
-	n, err := next.boxes[0].Retry(t.Context(), events.Filter{State: events.Parked})
+	n, err := next.outboxes[0].Retry(t.Context(), events.Filter{State: events.Parked})
 	require.NoError(t, err)
-	require.Equal(t, someSales, n)
-	next.settled(t, patience)
-	next.exact(t)
+	require.Equal(t, edgeSales, n)
+	next.awaitDelivered(t, waitTimeout)
+	next.requireExactlyOnce(t)
 	if s.KeyOrder {
-		next.ordered(t)
+		next.requireKeyOrder(t)
 	}
 }

@@ -21,12 +21,12 @@ import (
 // sale must have had its effect once, and once more for each replay that selected it. The effects of each key must be in the order of
 // its versions. Machine can run in a bubble of testing/synctest if the backend can.
 func Machine(t *testing.T, s Setup) {
-	rapid.Check(bubbled{t}, func(r *rapid.T) {
+	rapid.Check(noDeadlineT{t}, func(r *rapid.T) {
 		m := newMachine(t, s)
-		r.Cleanup(func() { m.leave(m.w) })
+		r.Cleanup(func() { m.discard(m.sys) })
 		r.Repeat(map[string]func(*rapid.T){
-			"sell": m.sell, "sell more": m.sell, "sell yet more": m.sell, "undo": m.undo,
-			"wait": m.wait, "wait more": m.wait, "close or open": m.closeOrOpen, "retry": m.retry, "replay": m.replay,
+			"sell": m.sell, "sell more": m.sell, "sell yet more": m.sell, "undo": m.sellAndRollBack,
+			"wait": m.wait, "wait more": m.wait, "close or open": m.toggleConsumer, "retry": m.retry, "replay": m.replay,
 			"restart": m.restart, "crash": m.crash, // these two take most of the time
 		})
 		m.drain(r)
@@ -34,14 +34,14 @@ func Machine(t *testing.T, s Setup) {
 	})
 }
 
-// bubbled hides a *testing.T from rapid, which would call its Deadline method. That is forbidden in a bubble.
-type bubbled struct{ *testing.T }
+// noDeadlineT hides a *testing.T from rapid, which would call its Deadline method. That is forbidden in a bubble.
+type noDeadlineT struct{ *testing.T }
 
 // machine is the system under test, together with a model of its expected state.
 type machine struct {
-	t     *testing.T
-	w     *world
-	fates *fates
+	t      *testing.T
+	sys    *system
+	faults *faultPlan
 	// versions has the latest version of each key, and committed the sales that shop's log must have, in order.
 	versions  map[string]int64
 	committed []sale
@@ -53,28 +53,28 @@ type machine struct {
 }
 
 func newMachine(t *testing.T, s Setup) *machine {
-	m := &machine{t: t, fates: newFates(), versions: make(map[string]int64), poisoned: make(map[sale]bool), replays: make(map[string]int)}
-	m.enter(newWorld(t, s))
-	m.w.subscribe(t)
+	m := &machine{t: t, faults: newFaultPlan(), versions: make(map[string]int64), poisoned: make(map[sale]bool), replays: make(map[string]int)}
+	m.start(newSystem(t, s))
+	m.sys.startConsumer(t)
 	return m
 }
 
-// enter starts the relay of a newly opened system, with faults injected. It does not start the consumer.
-func (m *machine) enter(w *world) {
-	m.w = w
-	w.refuse = m.fates.handle
-	w.publisher = func(p message.Publisher) message.Publisher { return fateful{p, m.fates, w.setup.Judges} }
-	w.boxes = nil
-	w.box(m.t)
-	w.relay(m.t)
+// start starts the relay of a newly opened system, with faults injected. It does not start the consumer.
+func (m *machine) start(sys *system) {
+	m.sys = sys
+	sys.handlerErr = m.faults.handle
+	sys.wrapPublisher = func(p message.Publisher) message.Publisher { return faultyPublisher{p, m.faults, sys.setup.Judges} }
+	sys.outboxes = nil
+	sys.addOutbox(m.t)
+	sys.startOutboxes(m.t)
 }
 
-// leave stops a system and removes its files.
-func (m *machine) leave(w *world) {
-	w.stop()
-	w.shop.Close(m.t)
-	w.till.Close(m.t)
-	require.NoError(m.t, os.RemoveAll(w.dir))
+// discard stops a system and removes its files.
+func (m *machine) discard(sys *system) {
+	sys.stop()
+	sys.shop.Close(m.t)
+	sys.till.Close(m.t)
+	require.NoError(m.t, os.RemoveAll(sys.dir))
 }
 
 // draw returns random sales for one transaction, and plans their faults.
@@ -89,19 +89,19 @@ func (m *machine) draw(r *rapid.T) (topics []contract.Topic[sale], sales []sale)
 		switch rapid.IntRange(0, 5).Draw(r, "luck") {
 		case 0:
 			m.poisoned[s] = true
-			m.fates.set(s, slices.Repeat([]fate{refused}, len(m.w.settings.Retry)+1))
+			m.faults.set(s, slices.Repeat([]fault{faultRejected}, len(m.sys.settings.Retry)+1))
 		case 1, 2:
-			m.fates.set(s, rapid.SliceOfN(rapid.SampledFrom(anyFate()), 1, 3).Draw(r, "fates"))
+			m.faults.set(s, rapid.SliceOfN(rapid.SampledFrom(allFaults()), 1, 3).Draw(r, "fates"))
 		}
 	}
 	return topics, sales
 }
 
-// announce publishes sales in one transaction, which ends with the given error.
-func (m *machine) announce(topics []contract.Topic[sale], sales []sale, end error) error {
-	return m.w.shop.Update(m.t.Context(), func(ctx context.Context) error {
+// publish publishes sales in one transaction, which ends with the given error.
+func (m *machine) publish(topics []contract.Topic[sale], sales []sale, end error) error {
+	return m.sys.shop.Update(m.t.Context(), func(ctx context.Context) error {
 		for i, s := range sales {
-			if err := m.w.boxes[0].Publish(ctx, topics[i].Fact(s)); err != nil {
+			if err := m.sys.outboxes[0].Publish(ctx, topics[i].Fact(s)); err != nil {
 				return err
 			}
 		}
@@ -111,17 +111,17 @@ func (m *machine) announce(topics []contract.Topic[sale], sales []sale, end erro
 
 func (m *machine) sell(r *rapid.T) {
 	topics, sales := m.draw(r)
-	require.NoError(r, m.announce(topics, sales, nil))
+	require.NoError(r, m.publish(topics, sales, nil))
 	for _, s := range sales {
 		m.versions[s.Key] = s.Version
 	}
 	m.committed = append(m.committed, sales...)
 }
 
-func (m *machine) undo(r *rapid.T) {
+func (m *machine) sellAndRollBack(r *rapid.T) {
 	undone := errors.New("undone")
 	topics, sales := m.draw(r)
-	require.ErrorIs(r, m.announce(topics, sales, undone), undone)
+	require.ErrorIs(r, m.publish(topics, sales, undone), undone)
 }
 
 func (m *machine) wait(r *rapid.T) {
@@ -130,35 +130,35 @@ func (m *machine) wait(r *rapid.T) {
 
 // crash replaces the system by its crash image, in the middle of whatever it is doing.
 func (m *machine) crash(*rapid.T) {
-	old := m.w
-	open := old.intake != nil
-	m.enter(old.crash(m.t))
+	old := m.sys
+	open := old.consumer != nil
+	m.start(old.crash(m.t))
 	if open {
-		m.w.subscribe(m.t)
+		m.sys.startConsumer(m.t)
 	}
-	m.leave(old)
+	m.discard(old)
 }
 
 // restart stops the outbox in an orderly way, and starts a new one.
 func (m *machine) restart(*rapid.T) {
-	m.w.boxes[0].Stop()
-	m.w.boxes = nil
-	m.w.box(m.t)
-	m.w.relay(m.t)
+	m.sys.outboxes[0].Stop()
+	m.sys.outboxes = nil
+	m.sys.addOutbox(m.t)
+	m.sys.startOutboxes(m.t)
 }
 
-func (m *machine) closeOrOpen(*rapid.T) {
-	if m.w.intake == nil {
-		m.w.subscribe(m.t)
+func (m *machine) toggleConsumer(*rapid.T) {
+	if m.sys.consumer == nil {
+		m.sys.startConsumer(m.t)
 		return
 	}
-	m.w.intake.Stop()
-	m.w.intake = nil
+	m.sys.consumer.Stop()
+	m.sys.consumer = nil
 }
 
 func (m *machine) retry(r *rapid.T) {
 	state := rapid.SampledFrom([]events.State{events.Parked, events.Retrying, ""}).Draw(r, "state")
-	_, err := m.w.boxes[0].Retry(m.t.Context(), events.Filter{State: state})
+	_, err := m.sys.outboxes[0].Retry(m.t.Context(), events.Filter{State: state})
 	require.NoError(r, err)
 }
 
@@ -167,27 +167,27 @@ func (m *machine) replay(r *rapid.T) {
 		Key:   rapid.SampledFrom([]string{"", "a", "b"}).Draw(r, "key"),
 		Topic: rapid.SampledFrom([]string{"", sold.Name}).Draw(r, "topic"),
 	}
-	took := 0
-	for _, e := range m.w.sales(r) {
+	selected := 0
+	for _, e := range m.sys.sales(r) {
 		if (f.Key == "" || f.Key == e.Key) && (f.Topic == "" || f.Topic == e.Topic) {
 			m.replays[e.ID]++
-			took++
+			selected++
 		}
 	}
 	m.replayed++
-	n, err := m.w.boxes[0].Replay(m.t.Context(), ledger.Name, fmt.Sprint("replay-", m.replayed), f)
+	n, err := m.sys.outboxes[0].Replay(m.t.Context(), ledger.Name, fmt.Sprint("replay-", m.replayed), f)
 	require.NoError(r, err)
-	require.Equal(r, took, n)
+	require.Equal(r, selected, n)
 }
 
 // drain ends the faults, and waits until every delivery has succeeded.
 func (m *machine) drain(r *rapid.T) {
-	m.fates.end()
-	if m.w.intake == nil {
-		m.w.subscribe(m.t)
+	m.faults.removeAll()
+	if m.sys.consumer == nil {
+		m.sys.startConsumer(m.t)
 	}
 	for pause := time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
-		backlog, err := m.w.shop.Backlog(m.t.Context())
+		backlog, err := m.sys.shop.Backlog(m.t.Context())
 		require.NoError(r, err)
 		open, parked := 0, 0
 		for _, b := range backlog {
@@ -195,7 +195,7 @@ func (m *machine) drain(r *rapid.T) {
 		}
 		switch {
 		case parked > 0:
-			_, err := m.w.boxes[0].Retry(m.t.Context(), events.Filter{State: events.Parked})
+			_, err := m.sys.outboxes[0].Retry(m.t.Context(), events.Filter{State: events.Parked})
 			require.NoError(r, err)
 		case open == 0:
 			return
@@ -208,7 +208,7 @@ func (m *machine) check(r *rapid.T) {
 	var sales []sale
 	first := make(map[string]*events.Event) // the first posting for each cause
 	times := make(map[string]int)
-	postings := m.w.postings(r)
+	postings := m.sys.postings(r)
 	for i, p := range postings {
 		times[p.Cause]++
 		if first[p.Cause] == nil {
@@ -216,12 +216,12 @@ func (m *machine) check(r *rapid.T) {
 		}
 	}
 	last := make(map[string]string)
-	for _, e := range m.w.sales(r) {
+	for _, e := range m.sys.sales(r) {
 		s := sale{e.Key, e.Version}
 		sales = append(sales, s)
 		require.Equal(r, 1+m.replays[e.ID], times[e.ID], "effects of %v", s)
 		delete(times, e.ID)
-		if m.w.setup.KeyOrder && !m.poisoned[s] {
+		if m.sys.setup.KeyOrder && !m.poisoned[s] {
 			require.Greater(r, first[e.ID].ID, last[e.Key], "%v is out of order", s)
 			last[e.Key] = first[e.ID].ID
 		}

@@ -16,48 +16,48 @@ import (
 
 // Path tests the guarantees of the whole path from a commit to its effect. keys and versions set the size of the largest test.
 func Path(t *testing.T, s Setup, keys, versions int) {
-	t.Run("an event has its effect once", s.simple)
-	t.Run("what is not committed is not delivered", s.undone)
-	t.Run("handed over three times by two relays", s.thrice)
-	t.Run("order of a key", func(t *testing.T) { s.order(t, keys, versions) })
+	t.Run("an event has its effect once", s.singleEffect)
+	t.Run("what is not committed is not delivered", s.rolledBack)
+	t.Run("handed over three times by two relays", s.duplicates)
+	t.Run("order of a key", func(t *testing.T) { s.keyOrder(t, keys, versions) })
 	t.Run("a poison event is parked and can be retried", func(t *testing.T) { s.poison(t, keys*versions/10) })
-	t.Run("nobody subscribes yet", s.absent)
-	t.Run("not now is no attempt", s.notNow)
+	t.Run("nobody subscribes yet", s.lateSubscriber)
+	t.Run("not now is no attempt", s.unavailableSubscriber)
 	t.Run("replay", s.replay)
 	t.Run("drop", s.drop)
 }
 
-const patience = 60 * time.Second
+const waitTimeout = 60 * time.Second
 
-func (s Setup) simple(t *testing.T) {
+func (s Setup) singleEffect(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, s)
-	w.run(t)
-	w.sell(t, sold, sale{"a", 1}, sale{"b", 1})
-	w.sell(t, repaid, sale{"a", 2})
-	w.settled(t, patience)
-	w.exact(t)
-	w.ordered(t)
-	for _, p := range w.postings(t) {
+	sys := newSystem(t, s)
+	sys.run(t)
+	sys.sell(t, sold, sale{"a", 1}, sale{"b", 1})
+	sys.sell(t, repaid, sale{"a", 2})
+	sys.awaitDelivered(t, waitTimeout)
+	sys.requireExactlyOnce(t)
+	sys.requireKeyOrder(t)
+	for _, p := range sys.postings(t) {
 		require.NotEmpty(t, p.Cause)
 	}
 }
 
-func (s Setup) undone(t *testing.T) {
+func (s Setup) rolledBack(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, s)
-	w.run(t)
-	w.undo(t, sale{"a", 1})
-	w.sell(t, sold, sale{"b", 1})
-	w.settled(t, patience)
-	w.exact(t)
-	require.Len(t, w.postings(t), 1)
+	sys := newSystem(t, s)
+	sys.run(t)
+	sys.sellAndRollBack(t, sale{"a", 1})
+	sys.sell(t, sold, sale{"b", 1})
+	sys.awaitDelivered(t, waitTimeout)
+	sys.requireExactlyOnce(t)
+	require.Len(t, sys.postings(t), 1)
 }
 
-// thrice is a publisher that sends every message three times, concurrently.
-type thrice struct{ message.Publisher }
+// triplePublisher is a publisher that sends every message three times, concurrently.
+type triplePublisher struct{ message.Publisher }
 
-func (p thrice) Publish(topic string, messages ...*message.Message) error {
+func (p triplePublisher) Publish(topic string, messages ...*message.Message) error {
 	copies := func() []*message.Message {
 		out := make([]*message.Message, len(messages))
 		for i, m := range messages {
@@ -76,49 +76,49 @@ func (p thrice) Publish(topic string, messages ...*message.Message) error {
 	return err
 }
 
-func (s Setup) thrice(t *testing.T) {
+func (s Setup) duplicates(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, s)
-	w.publisher = func(p message.Publisher) message.Publisher { return thrice{p} }
-	w.boxes = nil
-	w.box(t)
-	w.box(t)
-	w.run(t)
-	w.sellMany(t, 50, 4)
-	w.settled(t, patience)
-	w.exact(t)
+	sys := newSystem(t, s)
+	sys.wrapPublisher = func(p message.Publisher) message.Publisher { return triplePublisher{p} }
+	sys.outboxes = nil
+	sys.addOutbox(t)
+	sys.addOutbox(t)
+	sys.run(t)
+	sys.sellMany(t, 50, 4)
+	sys.awaitDelivered(t, waitTimeout)
+	sys.requireExactlyOnce(t)
 }
 
-// order rejects a third of the attempts at random, and requires every key to stay in order.
-func (s Setup) order(t *testing.T, keys, versions int) {
+// keyOrder rejects a third of the attempts at random, and requires every key to stay in order.
+func (s Setup) keyOrder(t *testing.T, keys, versions int) {
 	t.Parallel()
-	w := newWorld(t, s)
+	sys := newSystem(t, s)
 	for range 20 { // so many retries that no event is parked, which would let its key continue
-		w.settings.Retry = append(w.settings.Retry, time.Millisecond)
+		sys.settings.Retry = append(sys.settings.Retry, time.Millisecond)
 	}
-	w.boxes = nil
-	w.box(t)
-	w.refuse = func(sale) error {
+	sys.outboxes = nil
+	sys.addOutbox(t)
+	sys.handlerErr = func(sale) error {
 		if rand.IntN(3) == 0 {
 			return errors.New("not this time")
 		}
 		return nil
 	}
-	w.run(t)
-	w.sellMany(t, keys, versions)
-	w.settled(t, 5*patience)
-	w.exact(t)
+	sys.run(t)
+	sys.sellMany(t, keys, versions)
+	sys.awaitDelivered(t, 5*waitTimeout)
+	sys.requireExactlyOnce(t)
 	if s.KeyOrder {
-		w.ordered(t)
+		sys.requireKeyOrder(t)
 	}
 }
 
 func (s Setup) poison(t *testing.T, others int) {
 	t.Parallel()
-	w := newWorld(t, s)
+	sys := newSystem(t, s)
 	var mu sync.Mutex
 	fixed, tries := false, 0
-	w.refuse = func(p sale) error {
+	sys.handlerErr = func(p sale) error {
 		mu.Lock()
 		defer mu.Unlock()
 		if p.Key != "poison" || fixed {
@@ -127,108 +127,108 @@ func (s Setup) poison(t *testing.T, others int) {
 		tries++
 		return errors.New("this one cannot be handled")
 	}
-	w.run(t)
-	w.sell(t, sold, sale{"poison", 1})
-	w.sellMany(t, max(others/10, 1), 10)
-	w.sell(t, sold, sale{"poison", 2})
-	w.settled(t, patience)
-	w.tellLag(t)
+	sys.run(t)
+	sys.sell(t, sold, sale{"poison", 1})
+	sys.sellMany(t, max(others/10, 1), 10)
+	sys.sell(t, sold, sale{"poison", 2})
+	sys.awaitDelivered(t, waitTimeout)
+	sys.logLag(t)
 
-	entries, err := w.shop.List(t.Context(), events.Filter{State: events.Parked})
+	entries, err := sys.shop.List(t.Context(), events.Filter{State: events.Parked})
 	require.NoError(t, err)
 	require.Len(t, entries, 2, "the second comes after the first was parked, and fails by itself")
 	for _, e := range entries {
 		require.Equal(t, "poison", e.Event.Key)
 		require.Contains(t, e.Reason, "this one cannot be handled")
-		require.Equal(t, len(w.settings.Retry)+1, e.Attempts)
+		require.Equal(t, len(sys.settings.Retry)+1, e.Attempts)
 	}
-	require.GreaterOrEqual(t, tries, 2*(len(w.settings.Retry)+1), "and once more whenever it spoilt a batch")
+	require.GreaterOrEqual(t, tries, 2*(len(sys.settings.Retry)+1), "and once more whenever it spoilt a batch")
 
 	mu.Lock()
 	fixed = true
 	mu.Unlock()
-	n, err := w.boxes[0].Retry(t.Context(), events.Filter{State: events.Parked})
+	n, err := sys.outboxes[0].Retry(t.Context(), events.Filter{State: events.Parked})
 	require.NoError(t, err)
 	require.Equal(t, 2, n)
-	w.settled(t, patience)
-	w.exact(t)
-	n, err = w.boxes[0].Retry(t.Context(), events.Filter{State: events.Parked})
+	sys.awaitDelivered(t, waitTimeout)
+	sys.requireExactlyOnce(t)
+	n, err = sys.outboxes[0].Retry(t.Context(), events.Filter{State: events.Parked})
 	require.NoError(t, err)
 	require.Zero(t, n)
 }
 
-func (s Setup) absent(t *testing.T) {
+func (s Setup) lateSubscriber(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, s)
-	w.relay(t)
-	w.sellMany(t, 20, 3)
-	w.subscribe(t)
-	w.settled(t, patience)
-	w.exact(t)
-	w.ordered(t)
-	entries, err := w.shop.List(t.Context(), events.Filter{State: events.Parked})
+	sys := newSystem(t, s)
+	sys.startOutboxes(t)
+	sys.sellMany(t, 20, 3)
+	sys.startConsumer(t)
+	sys.awaitDelivered(t, waitTimeout)
+	sys.requireExactlyOnce(t)
+	sys.requireKeyOrder(t)
+	entries, err := sys.shop.List(t.Context(), events.Filter{State: events.Parked})
 	require.NoError(t, err)
 	require.Empty(t, entries, "who is away has refused nothing")
 }
 
 func (s Setup) replay(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, s)
-	w.run(t)
-	w.sell(t, sold, sale{"a", 1}, sale{"b", 1})
-	w.sell(t, repaid, sale{"a", 2})
-	w.settled(t, patience)
+	sys := newSystem(t, s)
+	sys.run(t)
+	sys.sell(t, sold, sale{"a", 1}, sale{"b", 1})
+	sys.sell(t, repaid, sale{"a", 2})
+	sys.awaitDelivered(t, waitTimeout)
 	for round := 1; round <= 2; round++ {
-		n, err := w.boxes[0].Replay(t.Context(), ledger.Name, fmt.Sprint("replay-", round), events.Filter{Key: "a"})
+		n, err := sys.outboxes[0].Replay(t.Context(), ledger.Name, fmt.Sprint("replay-", round), events.Filter{Key: "a"})
 		require.NoError(t, err)
 		require.Equal(t, 2, n)
-		w.settled(t, patience)
+		sys.awaitDelivered(t, waitTimeout)
 		times := make(map[string]int)
-		for _, p := range w.postings(t) {
+		for _, p := range sys.postings(t) {
 			times[fmt.Sprint(p.Key, p.Version)]++
 		}
 		require.Equal(t, map[string]int{"a1": 1 + round, "a2": 1 + round, "b1": 1}, times, "once more for every replay")
 	}
-	n, err := w.boxes[0].Replay(t.Context(), ledger.Name, "replay-topic", events.Filter{Topic: repaid.Name})
+	n, err := sys.outboxes[0].Replay(t.Context(), ledger.Name, "replay-topic", events.Filter{Topic: repaid.Name})
 	require.NoError(t, err)
 	require.Equal(t, 1, n)
-	n, err = w.boxes[0].Replay(t.Context(), "till.nobody", "replay-nobody", events.Filter{})
+	n, err = sys.outboxes[0].Replay(t.Context(), "till.nobody", "replay-nobody", events.Filter{})
 	require.NoError(t, err)
 	require.Zero(t, n)
 }
 
 func (s Setup) drop(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, s)
-	w.settings.Retry = []time.Duration{time.Hour}
-	w.boxes = nil
-	w.box(t)
-	w.refuse = func(p sale) error {
+	sys := newSystem(t, s)
+	sys.settings.Retry = []time.Duration{time.Hour}
+	sys.outboxes = nil
+	sys.addOutbox(t)
+	sys.handlerErr = func(p sale) error {
 		if p.Version == 1 {
 			return errors.New("never")
 		}
 		return nil
 	}
-	w.run(t)
-	w.sell(t, sold, sale{"a", 1}, sale{"b", 1})
-	w.sell(t, repaid, sale{"a", 2})
+	sys.run(t)
+	sys.sell(t, sold, sale{"a", 1}, sale{"b", 1})
+	sys.sell(t, repaid, sale{"a", 2})
 	require.Eventually(t, func() bool {
-		entries, err := w.shop.List(t.Context(), events.Filter{State: events.Retrying})
+		entries, err := sys.shop.List(t.Context(), events.Filter{State: events.Retrying})
 		require.NoError(t, err)
 		return len(entries) == 2
-	}, patience, time.Millisecond)
-	n, err := w.boxes[0].Drop(t.Context(), events.Filter{Key: "a", State: events.Retrying})
+	}, waitTimeout, time.Millisecond)
+	n, err := sys.outboxes[0].Drop(t.Context(), events.Filter{Key: "a", State: events.Retrying})
 	require.NoError(t, err)
 	require.Equal(t, 1, n)
-	require.Eventually(t, func() bool { return len(w.postings(t)) == 1 }, patience, time.Millisecond, "its key goes on")
-	require.EqualValues(t, 2, w.postings(t)[0].Version)
+	require.Eventually(t, func() bool { return len(sys.postings(t)) == 1 }, waitTimeout, time.Millisecond, "its key goes on")
+	require.EqualValues(t, 2, sys.postings(t)[0].Version)
 	require.Eventually(t, func() bool {
-		backlog, err := w.shop.Backlog(t.Context())
+		backlog, err := sys.shop.Backlog(t.Context())
 		require.NoError(t, err)
 		return len(backlog) == 1 && backlog[0].Open == 1 // the finished delivery is saved a little later
-	}, patience, time.Millisecond)
-	n, err = w.boxes[0].Drop(t.Context(), events.Filter{})
+	}, waitTimeout, time.Millisecond)
+	n, err = sys.outboxes[0].Drop(t.Context(), events.Filter{})
 	require.NoError(t, err)
 	require.Equal(t, 1, n)
-	w.settled(t, patience)
+	sys.awaitDelivered(t, waitTimeout)
 }

@@ -20,12 +20,12 @@ const topic = "till.ledger"
 // Pubsub tests the behavior of a Publisher and a Subscriber that the relay relies on.
 func Pubsub(t *testing.T, s Setup) {
 	t.Run("acknowledged is nil", s.acknowledged)
-	t.Run("nobody subscribes", s.nobody)
+	t.Run("nobody subscribes", s.noSubscriber)
 	t.Run("each message has its outcome", s.outcomes)
-	t.Run("the end of a subscription is no acknowledgement", s.ended)
-	t.Run("an answer that does not come ends with the context", s.silent)
-	t.Run("many publishers", s.many)
-	t.Run("subscribing again", s.again)
+	t.Run("the end of a subscription is no acknowledgement", s.endedSubscription)
+	t.Run("an answer that does not come ends with the context", s.missingResponse)
+	t.Run("many publishers", s.manyPublishers)
+	t.Run("subscribing again", s.resubscribe)
 }
 
 func messages(ctx context.Context, n int) []*message.Message {
@@ -39,7 +39,7 @@ func messages(ctx context.Context, n int) []*message.Message {
 }
 
 // serve handles each message in a goroutine of its own, as a router does, until the test ends.
-func serve(t *testing.T, sub message.Subscriber, answer func(*message.Message)) (stop func()) {
+func serve(t *testing.T, sub message.Subscriber, handle func(*message.Message)) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	in, err := sub.Subscribe(ctx, topic)
@@ -47,7 +47,7 @@ func serve(t *testing.T, sub message.Subscriber, answer func(*message.Message)) 
 	var running sync.WaitGroup
 	running.Go(func() {
 		for m := range in {
-			running.Go(func() { answer(m) })
+			running.Go(func() { handle(m) })
 		}
 	})
 	stop = func() {
@@ -77,7 +77,7 @@ func (s Setup) acknowledged(t *testing.T) {
 	require.NoError(t, pub.Publish(topic), "nothing is nothing")
 }
 
-func (s Setup) nobody(t *testing.T) {
+func (s Setup) noSubscriber(t *testing.T) {
 	t.Parallel()
 	pub, sub := s.Pubsub(t)
 	err := pub.Publish(topic, messages(t.Context(), 2)...)
@@ -121,7 +121,7 @@ func (s Setup) outcomes(t *testing.T) {
 	require.ErrorContains(t, err, "2 of 5")
 }
 
-func (s Setup) ended(t *testing.T) {
+func (s Setup) endedSubscription(t *testing.T) {
 	t.Parallel()
 	if !s.Refuses {
 		return
@@ -131,9 +131,9 @@ func (s Setup) ended(t *testing.T) {
 	in, err := sub.Subscribe(ctx, topic)
 	require.NoError(t, err)
 	published := make(chan error, 1)
-	patience, giveUp := context.WithCancel(t.Context())
+	publishCtx, giveUp := context.WithCancel(t.Context())
 	defer giveUp()
-	go func() { published <- pub.Publish(topic, messages(patience, 3)...) }()
+	go func() { published <- pub.Publish(topic, messages(publishCtx, 3)...) }()
 	first := <-in
 	cancel()
 	for range in { // later messages get no response
@@ -143,7 +143,7 @@ func (s Setup) ended(t *testing.T) {
 	require.Error(t, <-published)
 }
 
-func (s Setup) silent(t *testing.T) {
+func (s Setup) missingResponse(t *testing.T) {
 	t.Parallel()
 	if !s.Judges {
 		return
@@ -167,7 +167,7 @@ func (s Setup) silent(t *testing.T) {
 	require.Error(t, pub.Publish(topic, messages(ctx, 2)...))
 }
 
-func (s Setup) many(t *testing.T) {
+func (s Setup) manyPublishers(t *testing.T) {
 	t.Parallel()
 	pub, sub := s.Pubsub(t)
 	var mu sync.Mutex
@@ -197,7 +197,7 @@ func (s Setup) many(t *testing.T) {
 	require.Len(t, seen, 16)
 }
 
-func (s Setup) again(t *testing.T) {
+func (s Setup) resubscribe(t *testing.T) {
 	t.Parallel()
 	pub, sub := s.Pubsub(t)
 	stop := serve(t, sub, func(m *message.Message) { m.Ack() })

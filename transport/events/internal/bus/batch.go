@@ -83,8 +83,8 @@ func encodeBatch(messages []*message.Message) ([]byte, error) {
 	return cbor.Marshal(b)
 }
 
-func encodeReconcileRequest(q model.ReconcileRequest) ([]byte, error) {
-	return cbor.Marshal(batchRequest{batchHeader: batchHeader{Format: batchFormatVersion}, Messages: []wireMessage{}, Reconcile: &q})
+func encodeReconcileRequest(req model.ReconcileRequest) ([]byte, error) {
+	return cbor.Marshal(batchRequest{batchHeader: batchHeader{Format: batchFormatVersion}, Messages: []wireMessage{}, Reconcile: &req})
 }
 
 // decodeReconcileRequest returns the reconcile request in a batch that decodeBatch has accepted, or nil.

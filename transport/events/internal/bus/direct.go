@@ -23,7 +23,7 @@ import (
 // Transport sends a batch to an instance of the subscriber's module on another node, and passes the response to onResponse. After an
 // error it is unknown whether the batch was handled.
 type Transport interface {
-	Carry(ctx context.Context, subscriber string, batch []byte, onResponse func(answer []byte) error) error
+	Carry(ctx context.Context, subscriber string, batch []byte, onResponse func(response []byte) error) error
 }
 
 // InstanceTransport is the part of a Transport that reaches a chosen instance, so that jobs can be divided among the instances.
@@ -31,7 +31,7 @@ type InstanceTransport interface {
 	// Instances returns the ids of the instances on other nodes that should get new jobs.
 	Instances(subscriber string) []string
 	// CarryTo is like Carry, but sends to the given instance, or to another if that one is gone.
-	CarryTo(ctx context.Context, instance, subscriber string, batch []byte, onResponse func(answer []byte) error) error
+	CarryTo(ctx context.Context, instance, subscriber string, batch []byte, onResponse func(response []byte) error) error
 }
 
 // FullTransport is a Transport with both optional parts. NewTransport returns one, and package events adapts other transports.
@@ -252,7 +252,7 @@ var ErrFirstRelease = errors.New("the subscriber's node is of the first release"
 
 // FirstTransport is the part of a Transport that reaches nodes of release 0.1, which run beside newer ones during a rolling upgrade.
 type FirstTransport interface {
-	CarryFirst(ctx context.Context, subscriber string, batch []byte, onResponse func(answer []byte) error) error
+	CarryFirst(ctx context.Context, subscriber string, batch []byte, onResponse func(response []byte) error) error
 }
 
 // legacySchema is the only schema whose events are sent to release 0.1. It would decode the known fields of a higher schema, and
@@ -260,7 +260,7 @@ type FirstTransport interface {
 const legacySchema = "1"
 
 // sendLegacyBatch sends messages to a node of release 0.1. Those that the node would misread are not sent, and wait for its upgrade.
-func sendLegacyBatch(topic string, messages []*message.Message, c FirstTransport) ([]error, error) {
+func sendLegacyBatch(topic string, messages []*message.Message, transport FirstTransport) ([]error, error) {
 	errs := make([]error, len(messages))
 	sent, indexes := messages[:0:0], []int(nil)
 	for i, m := range messages {
@@ -277,7 +277,7 @@ func sendLegacyBatch(topic string, messages []*message.Message, c FirstTransport
 	if err != nil {
 		return nil, fmt.Errorf("encode a batch for %s: %w", topic, err)
 	}
-	resp, err := roundTrip(sent[0].Context(), topic, raw, c.CarryFirst)
+	resp, err := roundTrip(sent[0].Context(), topic, raw, transport.CarryFirst)
 	if err != nil {
 		return nil, err
 	}
@@ -316,12 +316,12 @@ func (d *Direct) Since(ctx context.Context, subscriber string) (map[string]time.
 
 // Ask sends a reconcile request to the subscriber, in a batch without messages. A node of an earlier release returns an empty
 // response.
-func (d *Direct) Ask(ctx context.Context, subscriber string, q model.ReconcileRequest) (model.ReconcileResponse, error) {
-	r, err := d.local.Ask(ctx, subscriber, q)
+func (d *Direct) Ask(ctx context.Context, subscriber string, req model.ReconcileRequest) (model.ReconcileResponse, error) {
+	r, err := d.local.Ask(ctx, subscriber, req)
 	if d.transport == nil || !errors.Is(err, ErrNobody) {
 		return r, err
 	}
-	raw, err := encodeReconcileRequest(q)
+	raw, err := encodeReconcileRequest(req)
 	if err != nil {
 		return model.ReconcileResponse{}, err
 	}

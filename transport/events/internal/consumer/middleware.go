@@ -64,9 +64,9 @@ type middlewareCall struct {
 
 // runWithMiddleware passes an event without a receipt through the middleware, and decides what the result means.
 func (jr *jobRunner) runWithMiddleware(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler) (ran bool, err error) {
-	w := &middlewareCall{event: e, handler: handler, jobCtx: ctx}
-	w.runAttempt = func(ctx context.Context, e *model.Event, h Handler) (bool, error) {
-		if w.repeat.Swap(false) {
+	call := &middlewareCall{event: e, handler: handler, jobCtx: ctx}
+	call.runAttempt = func(ctx context.Context, e *model.Event, h Handler) (bool, error) {
+		if call.repeat.Swap(false) {
 			if err := jr.attemptAndRollBack(ctx, j, r, e, h); err != nil {
 				return false, err
 			}
@@ -75,23 +75,23 @@ func (jr *jobRunner) runWithMiddleware(ctx context.Context, j *job, r model.Rece
 	}
 	m := model.ToMessage(e, r.Replay) // a new message, because a middleware's Ack must not reach the relay before the commit
 	m.Payload = bytes.Clone(m.Payload)
-	m.SetContext(context.WithValue(ctx, middlewareCallKey{}, w))
+	m.SetContext(context.WithValue(ctx, middlewareCallKey{}, call))
 	err = runChain(jr.middleware, m)
 
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.returned = true
+	call.mu.Lock()
+	defer call.mu.Unlock()
+	call.returned = true
 	switch {
-	case w.committed:
+	case call.committed:
 		if err != nil {
 			jr.cfg.Log.ErrorContext(ctx, "a middleware failed after the event's effect was committed", append(logAttrs(jr.subscriber.Name, e), "err", err)...)
 		}
-		return w.ran, nil
+		return call.ran, nil
 	case ctx.Err() != nil:
 		return false, context.Cause(ctx)
-	case w.lastErr != nil && classify(w.lastErr) == model.VerdictPostponed:
-		return false, w.lastErr // a full disk or an unavailable module must not cost an attempt, whatever the middleware has returned
-	case err != nil && w.lastErr == nil && slices.Contains(breakerErrors, err.Error()):
+	case call.lastErr != nil && classify(call.lastErr) == model.VerdictPostponed:
+		return false, call.lastErr // a full disk or an unavailable module must not cost an attempt, whatever the middleware has returned
+	case err != nil && call.lastErr == nil && slices.Contains(breakerErrors, err.Error()):
 		return false, status.New(status.Unavailable, "circuit_open", "a circuit breaker holds the event back").WithCause(err)
 	case err != nil:
 		return false, err
@@ -131,19 +131,19 @@ func unsupportedUseError(m *message.Message, produced []*message.Message) error 
 }
 
 // attempt is the innermost handler. It runs the preparation and the effect once, unless an earlier attempt has committed.
-func (w *middlewareCall) attempt(m *message.Message) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (c *middlewareCall) attempt(m *message.Message) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	ctx := m.Context()
 	switch {
-	case w.committed:
+	case c.committed:
 		return nil
-	case w.returned:
+	case c.returned:
 		return errors.New("a middleware called the next handler after it had returned")
 	case ctx.Err() != nil:
-		return cmp.Or(w.lastErr, middlewareCancelError(ctx))
+		return cmp.Or(c.lastErr, middlewareCancelError(ctx))
 	}
-	e := *w.event
+	e := *c.event
 	e.Data = m.Payload
 	var handlerErr error
 	// slow is true if the event is to blame for a middleware's timeout: the context ended while the event's own code ran, and at most
@@ -151,8 +151,8 @@ func (w *middlewareCall) attempt(m *message.Message) error {
 	var slow bool
 	began := time.Now()
 	queuedAt := began
-	canceled := func() bool { return ctx.Err() != nil && w.jobCtx.Err() == nil }
-	h := w.handler
+	canceled := func() bool { return ctx.Err() != nil && c.jobCtx.Err() == nil }
+	h := c.handler
 	h.Handle = func(tx context.Context, e *model.Event) error {
 		if canceled() {
 			return errStoreWait
@@ -160,7 +160,7 @@ func (w *middlewareCall) attempt(m *message.Message) error {
 		waited := time.Since(queuedAt)
 		tooSlow := func() bool { return canceled() && 2*waited <= time.Since(began) }
 		defer func() { slow = tooSlow() }()
-		handlerErr = runWithCancel(ctx, tx, canceled, func(tx context.Context) error { return w.handler.Handle(tx, e) })
+		handlerErr = runWithCancel(ctx, tx, canceled, func(tx context.Context) error { return c.handler.Handle(tx, e) })
 		if handlerErr != nil && canceled() && !tooSlow() {
 			handlerErr = errStoreWait
 		}
@@ -168,22 +168,22 @@ func (w *middlewareCall) attempt(m *message.Message) error {
 	}
 	if h.Prepare != nil {
 		h.Prepare = func(ctx context.Context, e *model.Event) error {
-			handlerErr = w.handler.Prepare(ctx, e)
+			handlerErr = c.handler.Prepare(ctx, e)
 			slow, queuedAt = canceled(), time.Now()
 			return handlerErr
 		}
 	}
-	w.ran, w.lastErr = w.runAttempt(ctx, &e, h)
-	w.committed = w.lastErr == nil
+	c.ran, c.lastErr = c.runAttempt(ctx, &e, h)
+	c.committed = c.lastErr == nil
 	switch {
-	case !w.committed && slow && handlerErr != nil:
-		w.lastErr = fmt.Errorf("%w: %s", middlewareCancelError(ctx), handlerErr.Error())
-	case !w.committed && slow:
-		w.lastErr = middlewareCancelError(ctx)
-	case handlerErr != nil && errors.Is(w.lastErr, handlerErr):
-		w.lastErr = &causedError{error: w.lastErr, cause: handlerErr}
+	case !c.committed && slow && handlerErr != nil:
+		c.lastErr = fmt.Errorf("%w: %s", middlewareCancelError(ctx), handlerErr.Error())
+	case !c.committed && slow:
+		c.lastErr = middlewareCancelError(ctx)
+	case handlerErr != nil && errors.Is(c.lastErr, handlerErr):
+		c.lastErr = &causedError{error: c.lastErr, cause: handlerErr}
 	}
-	return w.lastErr
+	return c.lastErr
 }
 
 // errStoreWait does not count as an attempt, because another event or write has used up the time.

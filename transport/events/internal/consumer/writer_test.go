@@ -8,7 +8,7 @@ import (
 )
 
 // The batch sizer adapts to whether handlers wait for PostgreSQL, and to whether they conflict.
-func TestPace(t *testing.T) {
+func TestBatchSizer(t *testing.T) {
 	t.Parallel()
 	p, now := batchSizer{concurrency: 1, size: readingBatchSize, shared: true}, time.Now()
 	learn := func(times, runs int, took time.Duration) [2]int {

@@ -178,11 +178,11 @@ func Traceparent(s trace.SpanContext) string {
 }
 
 // WithTrace returns a context that continues the trace of a traceparent. It ignores a traceparent that cannot be parsed.
-func WithTrace(ctx context.Context, parent string) context.Context {
-	if parent == "" {
+func WithTrace(ctx context.Context, traceparent string) context.Context {
+	if traceparent == "" {
 		return ctx
 	}
-	return propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{"traceparent": parent})
+	return propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{"traceparent": traceparent})
 }
 
 // NewID returns a UUIDv7, for a run or a replay. NewV7 fails only if crypto/rand does, and that never returns an error.

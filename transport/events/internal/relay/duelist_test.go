@@ -19,7 +19,7 @@ func takenIDs(items []*queuedDelivery) []int64 {
 }
 
 // Postponed deliveries come after the others, but are not starved.
-func TestHeads(t *testing.T) {
+func TestDueList(t *testing.T) {
 	t.Parallel()
 	var h dueList
 	for id := range int64(4) {

@@ -314,11 +314,11 @@ func (l *dueList) remove(gone func(*queuedDelivery) bool) {
 }
 
 // popFront removes and returns the first element of a slice.
-func popFront(items *[]*queuedDelivery) *queuedDelivery {
-	d := (*items)[0]
-	(*items)[0] = nil
-	if *items = (*items)[1:]; len(*items) == 0 {
-		*items = nil // releases the underlying array
+func popFront(list *[]*queuedDelivery) *queuedDelivery {
+	d := (*list)[0]
+	(*list)[0] = nil
+	if *list = (*list)[1:]; len(*list) == 0 {
+		*list = nil // releases the underlying array
 	}
 	return d
 }

@@ -14,9 +14,9 @@ import (
 	"holon/transport/events/internal/model"
 )
 
-// lanesModel is a simple model of keyQueues: a list for each key, of which only the head may be taken, once it is due.
-type lanesModel struct {
-	lanes  *keyQueues
+// queuesModel is a simple model of keyQueues: a list for each key, of which only the head may be taken, once it is due.
+type queuesModel struct {
+	queues *keyQueues
 	now    time.Time
 	nextID int64
 	open   map[string][]int64 // by key, the head first
@@ -26,7 +26,7 @@ type lanesModel struct {
 	gone   map[int64]bool // dropped in flight
 }
 
-func (m *lanesModel) add(t *rapid.T) {
+func (m *queuesModel) add(t *rapid.T) {
 	key := fmt.Sprintf("k%d", rapid.IntRange(0, 4).Draw(t, "key"))
 	m.nextID++
 	d := model.Delivery{ID: m.nextID, Key: key}
@@ -38,12 +38,12 @@ func (m *lanesModel) add(t *rapid.T) {
 		d.Attempts = rapid.IntRange(0, 2).Draw(t, "attempts")
 		m.tried[d.ID] = d.Attempts > 0
 	}
-	m.lanes.add(d)
+	m.queues.add(d)
 	m.open[key] = append(m.open[key], d.ID)
 	m.due[d.ID] = d.Due
 }
 
-func (m *lanesModel) take(t *rapid.T) {
+func (m *queuesModel) take(t *rapid.T) {
 	var fresh, tried []int64
 	for _, ids := range m.open {
 		switch head := ids[0]; {
@@ -55,12 +55,12 @@ func (m *lanesModel) take(t *rapid.T) {
 		}
 	}
 	n, k := rapid.IntRange(0, 6).Draw(t, "first-comers"), rapid.IntRange(0, 3).Draw(t, "tried")
-	gotFresh, gotTried := m.lanes.takeDue(m.now, n, k)
+	gotFresh, gotTried := m.queues.takeDue(m.now, n, k)
 	m.took(t, gotFresh, n, fresh)
 	m.took(t, gotTried, k, tried)
 }
 
-func (m *lanesModel) took(t *rapid.T, got []*queuedDelivery, n int, want []int64) {
+func (m *queuesModel) took(t *rapid.T, got []*queuedDelivery, n int, want []int64) {
 	require.Len(t, got, min(n, len(want)))
 	for _, d := range got {
 		require.Contains(t, want, d.ID, "only heads that are due, each among its kind")
@@ -69,7 +69,7 @@ func (m *lanesModel) took(t *rapid.T, got []*queuedDelivery, n int, want []int64
 	}
 }
 
-func (m *lanesModel) pick(t *rapid.T) *queuedDelivery {
+func (m *queuesModel) pick(t *rapid.T) *queuedDelivery {
 	ids := make([]int64, 0, len(m.flying))
 	for id := range m.flying {
 		ids = append(ids, id)
@@ -82,7 +82,7 @@ func (m *lanesModel) pick(t *rapid.T) *queuedDelivery {
 }
 
 // leave removes an id from the list of its key.
-func (m *lanesModel) leave(key string, id int64) {
+func (m *queuesModel) leave(key string, id int64) {
 	m.open[key] = slices.DeleteFunc(m.open[key], func(other int64) bool { return other == id })
 	if len(m.open[key]) == 0 {
 		delete(m.open, key)
@@ -91,13 +91,13 @@ func (m *lanesModel) leave(key string, id int64) {
 	delete(m.due, id)
 }
 
-func (m *lanesModel) done(t *rapid.T) {
+func (m *queuesModel) done(t *rapid.T) {
 	d := m.pick(t)
-	m.lanes.done(d)
+	m.queues.done(d)
 	m.leave(d.Key, d.ID)
 }
 
-func (m *lanesModel) later(t *rapid.T) {
+func (m *queuesModel) requeue(t *rapid.T) {
 	d := m.pick(t)
 	due := m.now.Add(time.Duration(rapid.IntRange(1, 20).Draw(t, "in")) * time.Second)
 	if rapid.Bool().Draw(t, "refused") {
@@ -106,7 +106,7 @@ func (m *lanesModel) later(t *rapid.T) {
 	} else {
 		d.postponedAt = m.now
 	}
-	m.lanes.requeue(d, due)
+	m.queues.requeue(d, due)
 	if m.gone[d.ID] {
 		m.leave(d.Key, d.ID)
 		return
@@ -115,12 +115,12 @@ func (m *lanesModel) later(t *rapid.T) {
 	m.due[d.ID] = due
 }
 
-func (m *lanesModel) remove(t *rapid.T) {
+func (m *queuesModel) remove(t *rapid.T) {
 	ids := make(map[int64]bool)
 	for _, id := range rapid.SliceOfN(rapid.Int64Range(1, max(m.nextID, 1)), 0, 5).Draw(t, "ids") {
 		ids[id] = true
 	}
-	m.lanes.remove(ids)
+	m.queues.remove(ids)
 	for key, lane := range m.open {
 		for _, id := range slices.Clone(lane) {
 			switch {
@@ -134,9 +134,9 @@ func (m *lanesModel) remove(t *rapid.T) {
 	}
 }
 
-// revive resets deliveries that are scheduled or in flight, and one that is not queued. It leaves out due heads, because the model
+// resetAttempts resets deliveries that are scheduled or in flight, and one that is not queued. It leaves out due heads, because the model
 // does not specify which list they are in.
-func (m *lanesModel) revive(t *rapid.T) {
+func (m *queuesModel) resetAttempts(t *rapid.T) {
 	var asked []model.Delivery
 	for key, ids := range m.open {
 		for i, id := range ids {
@@ -158,12 +158,12 @@ func (m *lanesModel) revive(t *rapid.T) {
 			here[id] = true
 		}
 	}
-	require.Equal(t, here, m.lanes.resetAttempts(ids))
+	require.Equal(t, here, m.queues.resetAttempts(ids))
 }
 
-// hurry makes the deliveries due that were postponed without a failed attempt.
-func (m *lanesModel) hurry(*rapid.T) {
-	m.lanes.retryPostponed()
+// retryPostponed makes the deliveries due that were postponed without a failed attempt.
+func (m *queuesModel) retryPostponed(*rapid.T) {
+	m.queues.retryPostponed()
 	for _, ids := range m.open {
 		if head := ids[0]; m.flying[head] == nil && !m.tried[head] {
 			m.due[head] = time.Time{}
@@ -171,7 +171,7 @@ func (m *lanesModel) hurry(*rapid.T) {
 	}
 }
 
-func (m *lanesModel) check(t *rapid.T) {
+func (m *queuesModel) check(t *rapid.T) {
 	size := 0
 	var first time.Time
 	for _, ids := range m.open {
@@ -180,31 +180,31 @@ func (m *lanesModel) check(t *rapid.T) {
 			first = due
 		}
 	}
-	require.Equal(t, size, m.lanes.size)
+	require.Equal(t, size, m.queues.size)
 	loaded := 0
-	for _, lane := range m.lanes.byKey {
+	for _, lane := range m.queues.byKey {
 		for _, d := range lane {
 			if d.Event != nil {
 				loaded++
 			}
 		}
 	}
-	require.Equal(t, loaded, m.lanes.loadedEvents)
-	if next, ok := m.lanes.nextDue(); ok && next.After(m.now) {
+	require.Equal(t, loaded, m.queues.loadedEvents)
+	if next, ok := m.queues.nextDue(); ok && next.After(m.now) {
 		require.Equal(t, first, next)
 	}
-	require.Equal(t, size >= 50, m.lanes.full())
+	require.Equal(t, size >= 50, m.queues.full())
 }
 
-func TestLanesKeepTheirOrder(t *testing.T) {
+func TestKeyQueuesKeepTheirOrder(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		m := &lanesModel{lanes: newKeyQueues(50), now: time.Unix(1e9, 0), open: make(map[string][]int64),
+		m := &queuesModel{queues: newKeyQueues(50), now: time.Unix(1e9, 0), open: make(map[string][]int64),
 			due: make(map[int64]time.Time), tried: make(map[int64]bool), flying: make(map[int64]*queuedDelivery), gone: make(map[int64]bool)}
 		t.Repeat(map[string]func(*rapid.T){
-			"add": m.add, "take": m.take, "done": m.done, "later": m.later, "remove": m.remove, "revive": m.revive,
-			"hurry": m.hurry,
+			"add": m.add, "take": m.take, "done": m.done, "later": m.requeue, "remove": m.remove, "revive": m.resetAttempts,
+			"hurry": m.retryPostponed,
 			"wait": func(t *rapid.T) {
 				m.now = m.now.Add(time.Duration(rapid.IntRange(1, 10).Draw(t, "seconds")) * time.Second)
 			},
@@ -213,7 +213,7 @@ func TestLanesKeepTheirOrder(t *testing.T) {
 	})
 }
 
-func TestLanesKeepFewPayloads(t *testing.T) {
+func TestKeyQueuesKeepFewPayloads(t *testing.T) {
 	t.Parallel()
 	l := newKeyQueues(2 * maxLoadedEvents)
 	for i := range maxLoadedEvents + 10 {

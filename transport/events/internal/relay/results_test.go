@@ -10,7 +10,7 @@ import (
 	"holon/transport/events/internal/model"
 )
 
-func TestAReasonThatChangesIsSeldomWritten(t *testing.T) {
+func TestAChangingReasonIsRarelySaved(t *testing.T) {
 	t.Parallel()
 	m := &resultWriter{}
 	r, d := &recorder{queue: newQueue(), results: m}, &queuedDelivery{postponedAt: time.Now()}

@@ -13,9 +13,9 @@ import (
 	"holon/transport/status"
 )
 
-func TestAnnounce(t *testing.T) {
+func TestPublish(t *testing.T) {
 	t.Parallel()
-	h := newHouse(t)
+	h := newFixture(t)
 	h.build(t)
 	h.sell(t, sale{Key: "a", Version: 7, Note: "first"})
 	e := h.sales(t)[0]
@@ -23,27 +23,27 @@ func TestAnnounce(t *testing.T) {
 		ID: e.ID, Topic: "shop.sold", Key: "a", Version: 7, Schema: 3, Time: e.Time, Data: []byte(`{"key":"a","version":7,"note":"first"}`),
 	}, e, "without a trace and a cause when there are none")
 	require.Equal(t, "shop", e.Module())
-	backlog, err := h.box.Backlog(t.Context())
+	backlog, err := h.outbox.Backlog(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, []events.Backlog{{Subscriber: "till.ledger", Open: 1, Oldest: e.Time}}, backlog)
 }
 
-func TestAnnounceOutsideATransaction(t *testing.T) {
+func TestPublishOutsideATransaction(t *testing.T) {
 	t.Parallel()
-	h := newHouse(t)
+	h := newFixture(t)
 	h.build(t)
 	fact := sold.Fact(sale{Key: "a", Version: 1})
-	require.ErrorContains(t, h.box.Publish(t.Context(), fact), "use the context that the write function was given")
+	require.ErrorContains(t, h.outbox.Publish(t.Context(), fact), "use the context that the write function was given")
 	require.NoError(t, h.till.Update(t.Context(), func(ctx context.Context) error {
-		require.ErrorContains(t, h.box.Publish(ctx, fact), "not inside a transaction of this database")
+		require.ErrorContains(t, h.outbox.Publish(ctx, fact), "not inside a transaction of this database")
 		return nil
 	}))
 	require.Empty(t, h.sales(t))
 }
 
-func TestAnnounceRefuses(t *testing.T) {
+func TestPublishRejectsInvalidFacts(t *testing.T) {
 	t.Parallel()
-	h := newHouse(t)
+	h := newFixture(t)
 	h.build(t)
 	for name, row := range map[string]struct {
 		fact contract.Fact
@@ -61,7 +61,7 @@ func TestAnnounceRefuses(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			err := h.shop.Update(t.Context(), func(ctx context.Context) error { return h.box.Publish(ctx, row.fact) })
+			err := h.shop.Update(t.Context(), func(ctx context.Context) error { return h.outbox.Publish(ctx, row.fact) })
 			require.EqualError(t, err, row.want)
 			require.Equal(t, status.Internal, status.CodeOf(err), "a fault of ours")
 		})
@@ -70,7 +70,7 @@ func TestAnnounceRefuses(t *testing.T) {
 
 func TestLargestEvent(t *testing.T) {
 	t.Parallel()
-	h := newHouse(t)
+	h := newFixture(t)
 	h.build(t)
 	const around = len(`{"key":"a","version":1,"note":""}`)
 	h.sell(t, sale{Key: "a", Version: 1, Note: strings.Repeat("x", 256<<10-around)})
@@ -78,11 +78,11 @@ func TestLargestEvent(t *testing.T) {
 }
 
 // An event whose transaction is rolled back reaches no subscriber.
-func TestUndone(t *testing.T) {
+func TestRolledBackEventIsNotDelivered(t *testing.T) {
 	t.Parallel()
-	h := newHouse(t)
+	h := newFixture(t)
 	h.run(t)
-	require.ErrorContains(t, h.announce(t.Context(), sold, sale{Key: "a", Version: 1}, sale{}), "has no key")
+	require.ErrorContains(t, h.publish(t.Context(), sold, sale{Key: "a", Version: 1}, sale{}), "has no key")
 	require.Empty(t, h.sales(t))
 	backlog, err := h.shop.Backlog(t.Context())
 	require.NoError(t, err)

@@ -14,19 +14,19 @@ import (
 	"holon/transport/status"
 )
 
-// counting counts the calls of an inbox. If refuse is set, a batch fails with its error after the effects have run.
-type counting struct {
+// countingInbox counts the calls of an inbox. If refuse is set, a batch fails with its error after the effects have run.
+type countingInbox struct {
 	events.Inbox
 	alone, batches *atomic.Int64
 	refuse         func(error) error
 }
 
-func (i counting) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (bool, error) {
+func (i countingInbox) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (bool, error) {
 	i.alone.Add(1)
 	return i.Inbox.Once(ctx, r, fn)
 }
 
-func (i counting) OnceEach(ctx context.Context, effects []*events.Effect) error {
+func (i countingInbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
 	i.batches.Add(1)
 	return i.refuse(i.Inbox.OnceEach(ctx, effects))
 }
@@ -40,26 +40,26 @@ func TestBatchThatFails(t *testing.T) {
 		store   func(error) error
 		alone   bool
 	}{
-		"the disk was full at the commit": {nil, func(error) error { return errNoRoom }, false},
+		"the disk was full at the commit": {nil, func(error) error { return errDiskFull }, false},
 		"the store is closed":             {nil, func(error) error { return status.New(status.Unavailable, "storage_closed", "closed") }, false},
 		"the disk was full under a statement": {
 			raw, func(err error) error { return status.New(status.StorageFull, "", "no room").WithCause(err) }, false,
 		},
-		"a handler has no room": {errNoRoom, func(err error) error { return err }, true},
+		"a handler has no room": {errDiskFull, func(err error) error { return err }, true},
 		"a handler fails":       {raw, func(err error) error { return err }, true},
 		"the store fails":       {nil, func(error) error { return raw }, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				h := newHouse(t)
+				h := newFixture(t)
 				var alone, batches atomic.Int64
-				h.inbox = func(i events.Inbox) events.Inbox { return counting{i, &alone, &batches, row.store} }
+				h.inbox = func(i events.Inbox) events.Inbox { return countingInbox{i, &alone, &batches, row.store} }
 				h.handle = func(context.Context, sale) error { return row.handler }
 				h.build(t)
 				h.sellEach(t, 50, 1, 1)
-				h.subscribe(t)
-				h.relay(t)
-				pass(100 * time.Millisecond)
+				h.startConsumer(t)
+				h.startOutbox(t)
+				advance(100 * time.Millisecond)
 				require.Positive(t, batches.Load())
 				if row.alone {
 					require.Greater(t, alone.Load(), int64(40))
@@ -76,7 +76,7 @@ func TestBatchThatFails(t *testing.T) {
 func TestContendedBatchesShrink(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	h := newHouse(t)
+	h := newFixture(t)
 	h.till = openOnServer(t, "till")
 	var runs atomic.Int64
 	h.handle = func(ctx context.Context, s sale) error {

@@ -37,11 +37,11 @@ func topicOf(name string) contract.Topic[sale] {
 		Key: func(s sale) string { return s.Key }, Version: func(s sale) int64 { return s.Version }}
 }
 
-// house is the module shop with its outbox, and the module till with its consumer. Tests change the fields before they call build.
-type house struct {
+// fixture is the module shop with its outbox, and the module till with its consumer. Tests change the fields before they call build.
+type fixture struct {
 	shop, till *module
 	local      *events.Local
-	logs       *lines
+	logs       *logRecorder
 	registry   *prometheus.Registry
 	metrics    *events.Metrics
 	settings   events.Settings
@@ -54,21 +54,21 @@ type house struct {
 	reusable    func() int64
 	clock       *events.Clock
 	tracer      trace.TracerProvider
-	// patience is how long till's consumer waits for handlers when it stops. Zero keeps the default.
-	patience time.Duration
+	// stopTimeout is how long till's consumer waits for handlers when it stops. Zero keeps the default.
+	stopTimeout time.Duration
 	// handle is till's handler. The default is post.
 	handle func(ctx context.Context, s sale) error
 
-	box, postbox *events.Outbox
-	in           *events.Consumer
+	outbox, tillOutbox *events.Outbox
+	consumer           *events.Consumer
 }
 
-// newHouse opens the stores, and builds nothing yet.
-func newHouse(t *testing.T) *house {
+// newFixture opens the stores, and builds nothing yet.
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	dir := t.TempDir()
-	h := &house{
-		shop: openModule(t, dir, "shop"), till: openModule(t, dir, "till"), local: events.NewLocal(), logs: &lines{},
+	h := &fixture{
+		shop: openModule(t, dir, "shop"), till: openModule(t, dir, "till"), local: events.NewLocal(), logs: &logRecorder{},
 		registry: prometheus.NewPedanticRegistry(), settings: events.DefaultSettings(),
 		subscribers: []contract.Subscriber{ledger, mirror}, free: func() (int64, error) { return 1 << 40, nil },
 	}
@@ -82,20 +82,20 @@ func newHouse(t *testing.T) *house {
 }
 
 // build creates the outboxes and the consumer.
-func (h *house) build(t *testing.T) {
+func (h *fixture) build(t *testing.T) {
 	t.Helper()
 	var err error
-	h.box, err = events.NewOutbox(h.outboxParams())
+	h.outbox, err = events.NewOutbox(h.outboxParams())
 	require.NoError(t, err)
 	p := h.outboxParams()
 	p.Module, p.Topics, p.Store = "till", []contract.AnyTopic{posted}, h.till
-	h.postbox, err = events.NewOutbox(p)
+	h.tillOutbox, err = events.NewOutbox(p)
 	require.NoError(t, err)
-	h.in, err = events.NewConsumer(h.intakeParams())
+	h.consumer, err = events.NewConsumer(h.consumerParams())
 	require.NoError(t, err)
 }
 
-func (h *house) outboxParams() events.OutboxParams {
+func (h *fixture) outboxParams() events.OutboxParams {
 	return events.OutboxParams{
 		Module: "shop", Topics: []contract.AnyTopic{sold, repaid}, Subscribers: h.subscribers, Store: h.log,
 		Publisher: h.publisher, Settings: h.settings, Free: h.free, Reusable: h.reusable, Log: slog.New(h.logs), Metrics: h.metrics,
@@ -103,7 +103,7 @@ func (h *house) outboxParams() events.OutboxParams {
 	}
 }
 
-func (h *house) intakeParams() events.ConsumerParams {
+func (h *fixture) consumerParams() events.ConsumerParams {
 	handle := func(ctx context.Context, s sale) error { return h.handle(ctx, s) }
 	var inbox events.Inbox = h.till
 	if h.inbox != nil {
@@ -118,42 +118,42 @@ func (h *house) intakeParams() events.ConsumerParams {
 }
 
 // post is till's handler.
-func (h *house) post(ctx context.Context, s sale) error {
-	return h.postbox.Publish(ctx, posted.Fact(s))
+func (h *fixture) post(ctx context.Context, s sale) error {
+	return h.tillOutbox.Publish(ctx, posted.Fact(s))
 }
 
-// subscribe starts the consumer.
-func (h *house) subscribe(t *testing.T) {
+// startConsumer starts the consumer.
+func (h *fixture) startConsumer(t *testing.T) {
 	t.Helper()
-	require.NoError(t, h.in.Start(t.Context()))
-	t.Cleanup(h.in.Stop)
+	require.NoError(t, h.consumer.Start(t.Context()))
+	t.Cleanup(h.consumer.Stop)
 }
 
-// relay starts shop's outbox.
-func (h *house) relay(t *testing.T) {
+// startOutbox starts shop's outbox.
+func (h *fixture) startOutbox(t *testing.T) {
 	t.Helper()
-	require.NoError(t, h.box.Start(t.Context()))
-	t.Cleanup(h.box.Stop)
+	require.NoError(t, h.outbox.Start(t.Context()))
+	t.Cleanup(h.outbox.Stop)
 }
 
 // run builds and starts the consumer and shop's outbox.
-func (h *house) run(t *testing.T) {
+func (h *fixture) run(t *testing.T) {
 	t.Helper()
 	h.build(t)
-	h.subscribe(t)
-	h.relay(t)
+	h.startConsumer(t)
+	h.startOutbox(t)
 }
 
 // sell publishes sales in one transaction.
-func (h *house) sell(t *testing.T, sales ...sale) {
+func (h *fixture) sell(t *testing.T, sales ...sale) {
 	t.Helper()
-	require.NoError(t, h.announce(t.Context(), sold, sales...))
+	require.NoError(t, h.publish(t.Context(), sold, sales...))
 }
 
-func (h *house) announce(ctx context.Context, topic contract.Topic[sale], sales ...sale) error {
+func (h *fixture) publish(ctx context.Context, topic contract.Topic[sale], sales ...sale) error {
 	return h.shop.Update(ctx, func(ctx context.Context) error {
 		for _, s := range sales {
-			if err := h.box.Publish(ctx, topic.Fact(s)); err != nil {
+			if err := h.outbox.Publish(ctx, topic.Fact(s)); err != nil {
 				return err
 			}
 		}
@@ -162,7 +162,7 @@ func (h *house) announce(ctx context.Context, topic contract.Topic[sale], sales 
 }
 
 // postings returns till's ledger in the order it was written.
-func (h *house) postings(t *testing.T) []events.Event {
+func (h *fixture) postings(t *testing.T) []events.Event {
 	t.Helper()
 	all, err := h.till.Tail(t.Context(), "0", 1<<20)
 	require.NoError(t, err)
@@ -170,7 +170,7 @@ func (h *house) postings(t *testing.T) []events.Event {
 }
 
 // sales returns shop's log.
-func (h *house) sales(t *testing.T) []events.Event {
+func (h *fixture) sales(t *testing.T) []events.Event {
 	t.Helper()
 	all, err := h.shop.Tail(t.Context(), "0", 1<<20)
 	require.NoError(t, err)
@@ -178,7 +178,7 @@ func (h *house) sales(t *testing.T) []events.Event {
 }
 
 // entries lists shop's deliveries in a state.
-func (h *house) entries(t *testing.T, state events.State) []events.Entry {
+func (h *fixture) entries(t *testing.T, state events.State) []events.Entry {
 	t.Helper()
 	entries, err := h.shop.List(t.Context(), events.Filter{State: state})
 	require.NoError(t, err)
@@ -192,11 +192,11 @@ func bubble(t *testing.T, test func(t *testing.T)) {
 	synctest.Test(t, test)
 }
 
-// pass advances the fake clock, and waits until all goroutines are blocked again.
-func pass(d time.Duration) {
+// advance advances the fake clock, and waits until all goroutines are blocked again.
+func advance(d time.Duration) {
 	<-time.After(d)
 	synctest.Wait()
 }
 
-// markTime is the longest time until the result of a delivery is saved.
-const markTime = 50 * time.Millisecond
+// saveTime is the longest time until the result of a delivery is saved.
+const saveTime = 50 * time.Millisecond

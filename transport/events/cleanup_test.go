@@ -14,13 +14,13 @@ import (
 )
 
 // Events and receipts that are older than Settings.Keep are removed in batches, and a failure is logged.
-func TestTidy(t *testing.T) {
+func TestCleanup(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t) // a day passes, a second at a time
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		h.settings.Keep = time.Hour
-		log := &faulty{Log: h.shop}
+		log := &faultyLog{Log: h.shop}
 		h.log = log
 		h.run(t)
 		for range 3 {
@@ -28,27 +28,27 @@ func TestTidy(t *testing.T) {
 			h.shop.exec(t, `DELETE FROM deliveries`)
 		}
 		h.sell(t, sale{Key: "a", Version: 1})
-		pass(markTime)
+		advance(saveTime)
 		all := len(h.sales(t))
 		require.Equal(t, 3*(model.CleanupBatchSize/2)+1, all)
-		pass(time.Hour - model.CleanupInterval)
+		advance(time.Hour - model.CleanupInterval)
 		require.Len(t, h.sales(t), all)
 		log.fail(&log.forget, func() error { return errors.New("a bad sector") })
-		pass(2 * model.CleanupInterval)
+		advance(2 * model.CleanupInterval)
 		require.Len(t, h.sales(t), all)
 		require.Equal(t, "events", h.logs.of("not forgotten")[0].attrs["what"])
 		log.fail(&log.forget, nil)
-		pass(model.CleanupInterval)
+		advance(model.CleanupInterval)
 		require.Empty(t, h.sales(t))
 		require.NotZero(t, h.receipts(t), "they outlive the events by a day")
-		h.box.Stop() // the outbox would read its log every few seconds
-		pass(24 * time.Hour)
+		h.outbox.Stop() // the outbox would read its log every few seconds
+		advance(24 * time.Hour)
 		require.Zero(t, h.receipts(t))
 	})
 }
 
 // receipts counts till's receipts.
-func (h *house) receipts(t *testing.T) (n int) {
+func (h *fixture) receipts(t *testing.T) (n int) {
 	t.Helper()
 	require.NoError(t, h.till.queries.Read(t.Context(), func(ctx context.Context, db storage.DBTX) error {
 		return db.QueryRowContext(ctx, `SELECT count(*) FROM inbox`).Scan(&n)

@@ -19,17 +19,17 @@ var errInk = errors.New("out of ink")
 
 func refuseAll(context.Context, sale) error { return errInk }
 
-// handOvers records the times at which each event is sent, by its id.
-type handOvers struct {
+// sendTimes records the times at which each event is sent, by its id.
+type sendTimes struct {
 	mu    sync.Mutex
 	times map[string][]time.Time
 }
 
-// watch records what shop sends to till.
-func (h *house) watch() *handOvers {
-	o := &handOvers{times: make(map[string][]time.Time)}
+// recordSends records what shop sends to till.
+func (h *fixture) recordSends() *sendTimes {
+	o := &sendTimes{times: make(map[string][]time.Time)}
 	next := h.publisher
-	h.publisher = way(func(topic string, messages ...*message.Message) error {
+	h.publisher = publisherFunc(func(topic string, messages ...*message.Message) error {
 		o.mu.Lock()
 		for _, m := range messages {
 			o.times[m.UUID] = append(o.times[m.UUID], time.Now())
@@ -40,7 +40,7 @@ func (h *house) watch() *handOvers {
 	return o
 }
 
-func (o *handOvers) of(id string) []time.Time {
+func (o *sendTimes) of(id string) []time.Time {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.times[id]
@@ -55,16 +55,16 @@ func requireAbout(t *testing.T, want, d time.Duration) {
 
 func TestRetrySchedule(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		h.settings.Retry = []time.Duration{10 * time.Second, 100 * time.Second}
 		h.handle = refuseAll
-		handed := h.watch()
+		handed := h.recordSends()
 		h.run(t)
 		h.sell(t, sale{Key: "a", Version: 1})
 		id := h.sales(t)[0].ID
 
 		for attempt := 1; attempt <= 2; attempt++ {
-			pass(markTime)
+			advance(saveTime)
 			times := handed.of(id)
 			require.Len(t, times, attempt)
 			entry := h.entries(t, events.Retrying)[0]
@@ -72,19 +72,19 @@ func TestRetrySchedule(t *testing.T) {
 			require.Equal(t, "out of ink", entry.Reason)
 			pause := h.settings.Retry[attempt-1]
 			requireAbout(t, pause, entry.Due.Sub(times[attempt-1]))
-			pass(time.Until(entry.Due) - time.Millisecond)
+			advance(time.Until(entry.Due) - time.Millisecond)
 			require.Len(t, handed.of(id), attempt, "not before its time")
-			pass(2 * time.Millisecond)
+			advance(2 * time.Millisecond)
 			require.Len(t, handed.of(id), attempt+1)
 		}
-		pass(markTime)
+		advance(saveTime)
 		entry := h.entries(t, events.Parked)[0]
 		require.Equal(t, 3, entry.Attempts)
 		require.Zero(t, entry.Due)
 		told := h.logs.of("event parked")
 		require.Len(t, told, 1)
 		require.Equal(t, "holon events retry --id "+id, told[0].attrs["hint"])
-		pass(time.Hour)
+		advance(time.Hour)
 		require.Len(t, handed.of(id), 3)
 		require.Empty(t, h.postings(t), "a refusal undoes what the handler wrote")
 	})
@@ -93,7 +93,7 @@ func TestRetrySchedule(t *testing.T) {
 // Events that failed together are not retried together.
 func TestRetriesAreSpread(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		h.settings.Retry = []time.Duration{100 * time.Second}
 		h.handle = refuseAll
 		h.run(t)
@@ -102,7 +102,7 @@ func TestRetriesAreSpread(t *testing.T) {
 			sales = append(sales, sale{Key: fmt.Sprint("key-", i), Version: 1})
 		}
 		h.sell(t, sales...)
-		pass(markTime)
+		advance(saveTime)
 		quarters := make(map[time.Duration]int)
 		for _, e := range h.entries(t, events.Retrying) {
 			pause := e.Due.Sub(e.Event.Time)
@@ -114,49 +114,49 @@ func TestRetriesAreSpread(t *testing.T) {
 }
 
 // The count of attempts survives a restart of the relay.
-func TestAttemptsGoOn(t *testing.T) {
+func TestAttemptsSurviveARestart(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		h.handle = refuseAll
 		h.run(t)
 		h.sell(t, sale{Key: "a", Version: 1})
-		pass(2 * time.Second)
+		advance(2 * time.Second)
 		require.Equal(t, 2, h.entries(t, events.Retrying)[0].Attempts)
-		h.box.Stop()
-		h.in.Stop()
+		h.outbox.Stop()
+		h.consumer.Stop()
 		h.run(t)
-		pass(13 * time.Second)
+		advance(13 * time.Second)
 		require.Equal(t, 3, h.entries(t, events.Parked)[0].Attempts)
 	})
 }
 
 func TestNoSchedule(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		h.settings.Retry = nil
 		h.handle = refuseAll
 		h.run(t)
 		h.sell(t, sale{Key: "a", Version: 1})
-		pass(markTime)
+		advance(saveTime)
 		require.Equal(t, 1, h.entries(t, events.Parked)[0].Attempts)
 	})
 }
 
 // A subscriber is unavailable for longer than the whole retry schedule. No attempt is counted, and the backoff grows to ten seconds.
-func TestNotNow(t *testing.T) {
-	for name, answer := range map[string]error{
+func TestUnavailableCountsNoAttempt(t *testing.T) {
+	for name, respond := range map[string]error{
 		"unavailable":  status.New(status.Unavailable, "", "who I must ask is away"),
 		"storage full": fmt.Errorf("post: %w", status.New(status.StorageFull, "", "no room")),
 		"canceled":     context.Canceled,
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				h := newHouse(t)
-				h.handle = func(context.Context, sale) error { return answer }
-				handed := h.watch()
+				h := newFixture(t)
+				h.handle = func(context.Context, sale) error { return respond }
+				handed := h.recordSends()
 				h.run(t)
 				h.sell(t, sale{Key: "a", Version: 1})
-				pass(10 * time.Minute)
+				advance(10 * time.Minute)
 				entry := h.entries(t, events.Waiting)[0]
 				require.Zero(t, entry.Attempts)
 				times := handed.of(entry.Event.ID)

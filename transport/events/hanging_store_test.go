@@ -16,37 +16,37 @@ import (
 func TestHangingStore(t *testing.T) {
 	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		h.settings.Timeout = time.Second
 		release := make(chan struct{})
 		var hangs atomic.Bool
 		hangs.Store(true)
-		h.inbox = func(i events.Inbox) events.Inbox { return hanging{i, release, &hangs} }
+		h.inbox = func(i events.Inbox) events.Inbox { return hangingInbox{i, release, &hangs} }
 		h.build(t)
-		h.subscribe(t)
-		h.relay(t)
+		h.startConsumer(t)
+		h.startOutbox(t)
 		h.sellEach(t, 300, 1, 1)
-		pass(10 * time.Minute)
+		advance(10 * time.Minute)
 		entries, err := h.shop.List(t.Context(), events.Filter{State: events.Parked})
 		require.NoError(t, err)
 		require.LessOrEqual(t, len(entries), 128, "those that the store had taken alone may be given up")
 		hangs.Store(false)
 		close(release)
-		_, err = h.box.Retry(t.Context(), events.Filter{State: events.Parked})
+		_, err = h.outbox.Retry(t.Context(), events.Filter{State: events.Parked})
 		require.NoError(t, err)
-		pass(5 * time.Minute)
+		advance(5 * time.Minute)
 		h.requireOrder(t, 300)
 	})
 }
 
-// hanging is an inbox that blocks until it is released.
-type hanging struct {
+// hangingInbox is an inbox that blocks until it is released.
+type hangingInbox struct {
 	events.Inbox
 	release chan struct{}
 	hangs   *atomic.Bool
 }
 
-func (i hanging) OnceEach(ctx context.Context, effects []*events.Effect) error {
+func (i hangingInbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
 	if i.hangs.Load() {
 		<-i.release
 	}

@@ -12,20 +12,20 @@ import (
 	"holon/transport/events"
 )
 
-// firstRoad is a transport to a node of release 0.1. That node accepts only arrays, handles a higher schema as if it knew it, and
+// legacyTransport is a transport to a node of release 0.1. That node accepts only arrays, handles a higher schema as if it knew it, and
 // permanently rejects an unknown topic.
-type firstRoad struct {
-	*road
+type legacyTransport struct {
+	*fakeTransport
 	t *testing.T
 	// unknown is the topic that the node does not know.
 	unknown string
 }
 
-func (r firstRoad) Carry(context.Context, string, []byte, func([]byte) error) error {
+func (r legacyTransport) Carry(context.Context, string, []byte, func([]byte) error) error {
 	return events.ErrFirstRelease
 }
 
-func (r firstRoad) CarryFirst(ctx context.Context, subscriber string, batch []byte, onResponse func([]byte) error) error {
+func (r legacyTransport) CarryFirst(ctx context.Context, subscriber string, batch []byte, onResponse func([]byte) error) error {
 	var parcels []struct {
 		_        struct{} `cbor:",toarray"`
 		ID       string
@@ -33,7 +33,7 @@ func (r firstRoad) CarryFirst(ctx context.Context, subscriber string, batch []by
 		Payload  []byte
 	}
 	require.NoError(r.t, cbor.Unmarshal(batch, &parcels))
-	type answer struct {
+	type respond struct {
 		_               struct{} `cbor:",toarray"`
 		Verdict, Reason string
 	}
@@ -41,7 +41,7 @@ func (r firstRoad) CarryFirst(ctx context.Context, subscriber string, batch []by
 		require.Equal(r.t, "1", p.Metadata["schemaversion"])
 		if p.Metadata["type"] == r.unknown {
 			require.Len(r.t, parcels, 1)
-			raw, err := cbor.Marshal([]answer{{Verdict: "hopeless", Reason: "trying again is of no use: subscriber " + subscriber +
+			raw, err := cbor.Marshal([]respond{{Verdict: "hopeless", Reason: "trying again is of no use: subscriber " + subscriber +
 				" does not know topic " + r.unknown}})
 			require.NoError(r.t, err)
 			return onResponse(raw)
@@ -51,7 +51,7 @@ func (r firstRoad) CarryFirst(ctx context.Context, subscriber string, batch []by
 	if err := r.there.Receive(ctx, subscriber, batch, &reply); err != nil {
 		return err
 	}
-	var answers []answer
+	var answers []respond
 	require.NoError(r.t, cbor.Unmarshal(reply.Bytes(), &answers))
 	require.Len(r.t, answers, len(parcels))
 	return onResponse(reply.Bytes())
@@ -60,15 +60,15 @@ func (r firstRoad) CarryFirst(ctx context.Context, subscriber string, batch []by
 // A node of release 0.1 gets the events that it understands, in the legacy format. The others wait for its upgrade.
 func TestNodesOfTheFirstRelease(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		first := sold
 		first.Schema = 1
 		fact := first.Fact(sale{Key: "a", Version: 1})
-		h.publisher = events.NewDirect(events.NewLocal(), firstRoad{&road{there: h.local}, t, ""})
+		h.publisher = events.NewDirect(events.NewLocal(), legacyTransport{&fakeTransport{there: h.local}, t, ""})
 		h.run(t)
-		require.NoError(t, h.shop.Update(t.Context(), func(ctx context.Context) error { return h.box.Publish(ctx, fact) }))
+		require.NoError(t, h.shop.Update(t.Context(), func(ctx context.Context) error { return h.outbox.Publish(ctx, fact) }))
 		h.sell(t, sale{Key: "b", Version: 1}) // in a later schema
-		pass(time.Hour)
+		advance(time.Hour)
 		got := h.postings(t)
 		require.Len(t, got, 1)
 		require.Equal(t, "a", got[0].Key)
@@ -80,14 +80,14 @@ func TestNodesOfTheFirstRelease(t *testing.T) {
 
 func TestTopicThatTheFirstReleaseDoesNotKnow(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		first := repaid
 		first.Schema = 1
 		fact := first.Fact(sale{Key: "a", Version: 1})
-		h.publisher = events.NewDirect(events.NewLocal(), firstRoad{&road{there: h.local}, t, "shop.repaid"})
+		h.publisher = events.NewDirect(events.NewLocal(), legacyTransport{&fakeTransport{there: h.local}, t, "shop.repaid"})
 		h.run(t)
-		require.NoError(t, h.shop.Update(t.Context(), func(ctx context.Context) error { return h.box.Publish(ctx, fact) }))
-		pass(time.Hour)
+		require.NoError(t, h.shop.Update(t.Context(), func(ctx context.Context) error { return h.outbox.Publish(ctx, fact) }))
+		advance(time.Hour)
 		require.Empty(t, h.entries(t, events.Parked))
 		require.Len(t, h.entries(t, events.Waiting), 1)
 	})

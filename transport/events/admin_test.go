@@ -17,18 +17,18 @@ import (
 // clerk is a subscriber that forbids replays.
 var clerk = contract.Subscriber{Name: "till.clerk", Topics: []contract.AnyTopic{sold}}
 
-// newOffice returns the Admin of a fixture that delivers nothing.
-func newOffice(t *testing.T) (*house, *events.Admin) {
+// newAdmin returns the Admin of a fixture that delivers nothing.
+func newAdmin(t *testing.T) (*fixture, *events.Admin) {
 	t.Helper()
-	h := newHouse(t)
+	h := newFixture(t)
 	h.subscribers = []contract.Subscriber{ledger, clerk, mirror}
 	h.build(t)
-	return h, events.NewAdmin([]*events.Outbox{h.postbox, h.box}, h.subscribers)
+	return h, events.NewAdmin([]*events.Outbox{h.tillOutbox, h.outbox}, h.subscribers)
 }
 
-// both alternately publishes a sale in shop's log and a posting in till's, n times and each with its own key. It returns the keys,
+// publishInBothLogs alternately publishes a sale in shop's log and a posting in till's, n times and each with its own key. It returns the keys,
 // newest first.
-func (h *house) both(t *testing.T, n int) (keys []string) {
+func (h *fixture) publishInBothLogs(t *testing.T, n int) (keys []string) {
 	t.Helper()
 	for i := range n {
 		key := fmt.Sprintf("key-%02d", i)
@@ -57,8 +57,8 @@ func requireInvalid(t *testing.T, message string, err error) {
 // TestListOfTwoLogs pages through two logs, with limits that fall within an event's entries and limits that do not.
 func TestListOfTwoLogs(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h, office := newOffice(t)
-		keys := h.both(t, 21) // sales have two entries each, postings one
+		h, office := newAdmin(t)
+		keys := h.publishInBothLogs(t, 21) // sales have two entries each, postings one
 		all, err := office.List(t.Context(), events.Filter{})
 		require.NoError(t, err)
 		require.Len(t, all, 2*11+10)
@@ -89,8 +89,8 @@ func TestListOfTwoLogs(t *testing.T) {
 
 func TestListFilters(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h, office := newOffice(t)
-		h.both(t, 4)
+		h, office := newAdmin(t)
+		h.publishInBothLogs(t, 4)
 		for name, row := range map[string]struct {
 			filter events.Filter
 			want   int
@@ -115,7 +115,7 @@ func TestListFilters(t *testing.T) {
 
 func TestNamesThatAreMisspelt(t *testing.T) {
 	t.Parallel()
-	_, office := newOffice(t)
+	_, office := newAdmin(t)
 	for want, filter := range map[string]events.Filter{
 		`no module of this node announces topic "shop.lost"; the topics are shop.repaid, shop.sold, till.posted`: {Topic: "shop.lost"},
 		`state must be waiting, retrying, parked or delivered, not "dead"`:                                       {State: "dead"},
@@ -131,13 +131,13 @@ func TestNamesThatAreMisspelt(t *testing.T) {
 }
 
 // A filter may name a removed subscriber as long as deliveries wait for it.
-func TestSubscriberThatIsNoMore(t *testing.T) {
+func TestFilterWithRemovedSubscriber(t *testing.T) {
 	t.Parallel()
-	h, _ := newOffice(t)
+	h, _ := newAdmin(t)
 	h.sell(t, sale{Key: "a", Version: 1})
 	h.subscribers = h.subscribers[:1]
 	h.build(t)
-	office := events.NewAdmin([]*events.Outbox{h.box}, h.subscribers)
+	office := events.NewAdmin([]*events.Outbox{h.outbox}, h.subscribers)
 	f := events.Filter{Subscriber: "till.clerk"}
 	entries, err := office.List(t.Context(), f)
 	require.NoError(t, err)
@@ -149,10 +149,10 @@ func TestSubscriberThatIsNoMore(t *testing.T) {
 	requireInvalid(t, `unknown subscriber "till.clerk"; the subscribers are till.ledger`, err)
 }
 
-func TestEventOfTheOffice(t *testing.T) {
+func TestAdminEvent(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h, office := newOffice(t)
-		h.both(t, 2)
+		h, office := newAdmin(t)
+		h.publishInBothLogs(t, 2)
 		for _, want := range append(h.sales(t), h.postings(t)...) {
 			e, entries, err := office.Event(t.Context(), want.ID)
 			require.NoError(t, err)
@@ -171,10 +171,10 @@ func TestEventOfTheOffice(t *testing.T) {
 	})
 }
 
-func TestRetryAndDropOfTheOffice(t *testing.T) {
+func TestAdminRetryAndDrop(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h, office := newOffice(t)
-		h.both(t, 4)
+		h, office := newAdmin(t)
+		h.publishInBothLogs(t, 4)
 		h.shop.exec(t, `UPDATE deliveries SET parked = 1, attempts = 3`)
 		h.till.exec(t, `UPDATE deliveries SET due = 4102444800000000, attempts = 1`)
 		n, err := office.Retry(t.Context(), events.Filter{State: events.Parked, Subscriber: "till.ledger"})
@@ -192,11 +192,11 @@ func TestRetryAndDropOfTheOffice(t *testing.T) {
 	})
 }
 
-func TestReplayOfTheOffice(t *testing.T) {
+func TestAdminReplay(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h, office := newOffice(t)
-		h.both(t, 4)
-		require.NoError(t, h.announce(t.Context(), repaid, sale{Key: "key-00", Version: 2}))
+		h, office := newAdmin(t)
+		h.publishInBothLogs(t, 4)
+		require.NoError(t, h.publish(t.Context(), repaid, sale{Key: "key-00", Version: 2}))
 		_, err := office.Drop(t.Context(), events.Filter{})
 		require.NoError(t, err)
 		n, replay, err := office.Replay(t.Context(), events.Filter{Subscriber: "till.ledger"})
@@ -220,7 +220,7 @@ func TestReplayOfTheOffice(t *testing.T) {
 
 func TestReplayThatIsRefused(t *testing.T) {
 	t.Parallel()
-	_, office := newOffice(t)
+	_, office := newAdmin(t)
 	_, _, err := office.Replay(t.Context(), events.Filter{})
 	requireInvalid(t, "a replay is for one subscriber, and none is named", err)
 	_, _, err = office.Replay(t.Context(), events.Filter{Subscriber: "till.leger"})
@@ -234,15 +234,15 @@ func TestReplayThatIsRefused(t *testing.T) {
 	require.Equal(t, "replay_forbidden", refusal.Reason)
 }
 
-func TestOfficeWithoutItsLogs(t *testing.T) {
+func TestAdminWithClosedLogs(t *testing.T) {
 	t.Parallel()
-	h := newHouse(t)
-	log := &faulty{Log: h.shop}
+	h := newFixture(t)
+	log := &faultyLog{Log: h.shop}
 	h.log = log
 	h.build(t)
 	h.sell(t, sale{Key: "a", Version: 1})
 	id := h.sales(t)[0].ID
-	office := events.NewAdmin([]*events.Outbox{h.box}, h.subscribers)
+	office := events.NewAdmin([]*events.Outbox{h.outbox}, h.subscribers)
 	broken := errors.New("a bad sector")
 	fail := func() error { return broken }
 	log.fail(&log.list, fail)

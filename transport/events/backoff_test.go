@@ -19,14 +19,14 @@ import (
 	"holon/transport/status"
 )
 
-var errNoRoom = status.New(status.StorageFull, "", "no room")
+var errDiskFull = status.New(status.StorageFull, "", "no room")
 
-// widths records how many messages each Publish has.
-func (h *house) widths() func() []int {
+// recordBatchSizes records how many messages each Publish has.
+func (h *fixture) recordBatchSizes() func() []int {
 	var mu sync.Mutex
 	var all []int
 	next := h.publisher
-	h.publisher = way(func(topic string, messages ...*message.Message) error {
+	h.publisher = publisherFunc(func(topic string, messages ...*message.Message) error {
 		mu.Lock()
 		all = append(all, len(messages))
 		mu.Unlock()
@@ -43,32 +43,32 @@ func (h *house) widths() func() []int {
 
 // The relay backs off while the subscriber's disk is full. It sends a probe from time to time, and all other events follow as soon as
 // one is accepted.
-func TestLineRests(t *testing.T) {
+func TestRelayBacksOff(t *testing.T) {
 	testenv.SkipIfShort(t)
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		var full atomic.Bool
 		full.Store(true)
 		h.handle = func(ctx context.Context, s sale) error {
 			if full.Load() {
-				return errNoRoom
+				return errDiskFull
 			}
 			return h.post(ctx, s)
 		}
-		widths := h.widths()
+		widths := h.recordBatchSizes()
 		h.build(t)
-		office := events.NewAdmin([]*events.Outbox{h.box}, h.subscribers)
+		office := events.NewAdmin([]*events.Outbox{h.outbox}, h.subscribers)
 		keys := (relay.MaxSends + 1) * relay.BatchSize
 		if testenv.Race {
 			keys = 2 * relay.BatchSize
 		}
 		h.sellEach(t, keys, 1, 1)
 		began := time.Now()
-		h.subscribe(t)
-		h.relay(t)
-		pass(100 * time.Millisecond)
+		h.startConsumer(t)
+		h.startOutbox(t)
+		advance(100 * time.Millisecond)
 		require.LessOrEqual(t, len(widths()), relay.MaxSends)
-		pass(10 * time.Minute)
+		advance(10 * time.Minute)
 		asked := widths()
 		require.Greater(t, len(asked), 50)
 		require.Less(t, len(asked), 90, "ten seconds apart, in the end")
@@ -89,7 +89,7 @@ func TestLineRests(t *testing.T) {
 		}
 
 		full.Store(false)
-		pass(12*time.Second + markTime)
+		advance(12*time.Second + saveTime)
 		h.requireOrder(t, keys)
 		require.Equal(t, relay.BatchSize, widths()[0])
 		require.Equal(t, events.RelayState{Module: "shop", Subscriber: "till.ledger"}, office.RelayStates()[0])
@@ -99,74 +99,74 @@ func TestLineRests(t *testing.T) {
 }
 
 // An Unavailable error among successes postpones only its own event.
-func TestNotNowAmongOthers(t *testing.T) {
+func TestUnavailablePostponesOnlyItsEvent(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		h.handle = func(ctx context.Context, s sale) error {
 			if s.Key == "key-7" {
-				return errNoRoom
+				return errDiskFull
 			}
 			return h.post(ctx, s)
 		}
 		h.build(t)
 		h.sellEach(t, 20, 1, 3)
-		h.subscribe(t)
-		h.relay(t)
-		pass(markTime)
+		h.startConsumer(t)
+		h.startOutbox(t)
+		advance(saveTime)
 		h.requireOrder(t, 3*19)
-		require.False(t, h.box.RelayStates()[0].Resting)
+		require.False(t, h.outbox.RelayStates()[0].Resting)
 	})
 }
 
 // An event that others have overtaken backs off alone, however often it is the only one sent.
-func TestEventThatOthersGoPast(t *testing.T) {
+func TestOvertakenEventBacksOffAlone(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
+		h := newFixture(t)
 		h.handle = func(ctx context.Context, s sale) error {
 			if s.Key == "stuck" {
-				return errNoRoom
+				return errDiskFull
 			}
 			return h.post(ctx, s)
 		}
 		h.run(t)
 		h.sell(t, sale{Key: "stuck", Version: 1})
-		pass(time.Minute)
-		require.True(t, h.box.RelayStates()[0].Resting)
+		advance(time.Minute)
+		require.True(t, h.outbox.RelayStates()[0].Resting)
 		h.sell(t, sale{Key: "a", Version: 1})
-		pass(12*time.Second + markTime)
+		advance(12*time.Second + saveTime)
 		h.requireOrder(t, 1)
 		for v := int64(2); v < 20; v++ {
-			pass(10 * time.Second)
+			advance(10 * time.Second)
 			h.sell(t, sale{Key: "a", Version: v})
-			pass(markTime)
+			advance(saveTime)
 			h.requireOrder(t, int(v))
-			require.False(t, h.box.RelayStates()[0].Resting)
+			require.False(t, h.outbox.RelayStates()[0].Resting)
 		}
 		require.Len(t, h.entries(t, events.Waiting), 1)
 	})
 }
 
-// room is a fake disk with space for the first few keys that arrive.
-type room struct {
+// smallDisk is a fake disk with space for the first few keys that arrive.
+type smallDisk struct {
 	mu    sync.Mutex
 	has   map[string]bool
 	free  int
 	tries int
 }
 
-func (r *room) more(n int) {
+func (r *smallDisk) more(n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.free = n
 }
 
-func (r *room) tried() int {
+func (r *smallDisk) tried() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.tries
 }
 
-func (r *room) handle(next func(context.Context, sale) error) func(context.Context, sale) error {
+func (r *smallDisk) handle(next func(context.Context, sale) error) func(context.Context, sale) error {
 	r.has = make(map[string]bool)
 	return func(ctx context.Context, s sale) error {
 		r.mu.Lock()
@@ -178,30 +178,30 @@ func (r *room) handle(next func(context.Context, sale) error) func(context.Conte
 		has := r.has[s.Key]
 		r.mu.Unlock()
 		if !has {
-			return errNoRoom
+			return errDiskFull
 		}
 		return next(ctx, s)
 	}
 }
 
 // Space for only a few events does not reset the backoff to short pauses.
-func TestRoomForAFew(t *testing.T) {
+func TestFewSuccessesKeepTheBackoff(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
-		var r room
+		h := newFixture(t)
+		var r smallDisk
 		h.handle = r.handle(h.post)
-		widths := h.widths()
+		widths := h.recordBatchSizes()
 		h.build(t)
 		h.sellEach(t, 4*relay.BatchSize, 1, 1)
-		h.subscribe(t)
-		h.relay(t)
-		pass(time.Minute)
+		h.startConsumer(t)
+		h.startOutbox(t)
+		advance(time.Minute)
 		_ = widths()
 		r.more(1)
-		pass(12 * time.Second)
+		advance(12 * time.Second)
 		h.requireOrder(t, 1)
 		require.LessOrEqual(t, len(widths()), 1+relay.MaxSends+1, "one was taken, the others were not, and the line rests as long as before")
-		require.True(t, h.box.RelayStates()[0].Resting)
+		require.True(t, h.outbox.RelayStates()[0].Resting)
 	})
 }
 
@@ -218,9 +218,9 @@ func TestFaultyPublisher(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				h := newHouse(t)
+				h := newFixture(t)
 				var sane atomic.Bool
-				h.publisher = way(func(topic string, messages ...*message.Message) error {
+				h.publisher = publisherFunc(func(topic string, messages ...*message.Message) error {
 					if !sane.Load() {
 						return row.fault(len(messages))
 					}
@@ -228,14 +228,14 @@ func TestFaultyPublisher(t *testing.T) {
 				})
 				h.build(t)
 				h.sellEach(t, 2, 1, 1)
-				h.subscribe(t)
-				h.relay(t)
-				pass(30 * time.Second)
-				require.Equal(t, row.want, h.box.RelayStates()[0].Reason)
+				h.startConsumer(t)
+				h.startOutbox(t)
+				advance(30 * time.Second)
+				require.Equal(t, row.want, h.outbox.RelayStates()[0].Reason)
 				require.Len(t, h.logs.of("publisher broke its promise"), 1)
 				require.Len(t, h.entries(t, events.Waiting), 2)
 				sane.Store(true)
-				pass(13 * time.Second)
+				advance(13 * time.Second)
 				h.requireOrder(t, 2)
 				require.Len(t, h.logs.of("publisher keeps its promise again"), 1)
 			})
@@ -244,19 +244,19 @@ func TestFaultyPublisher(t *testing.T) {
 }
 
 // The reason of a backoff is one short line.
-func TestReasonOfARest(t *testing.T) {
+func TestReasonOfABackoff(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newHouse(t)
-		h.publisher = way(func(string, ...*message.Message) error {
+		h := newFixture(t)
+		h.publisher = publisherFunc(func(string, ...*message.Message) error {
 			return errors.New(strings.Repeat("x", 300) + "\nand more")
 		})
 		h.run(t)
 		h.sell(t, sale{Key: "a", Version: 1})
-		pass(time.Second)
-		require.Equal(t, strings.Repeat("x", relay.MaxPauseReasonLength), h.box.RelayStates()[0].Reason)
-		_, err := h.box.Drop(t.Context(), events.Filter{})
+		advance(time.Second)
+		require.Equal(t, strings.Repeat("x", relay.MaxPauseReasonLength), h.outbox.RelayStates()[0].Reason)
+		_, err := h.outbox.Drop(t.Context(), events.Filter{})
 		require.NoError(t, err)
-		pass(15 * time.Second)
-		require.False(t, h.box.RelayStates()[0].Resting, "nothing waits")
+		advance(15 * time.Second)
+		require.False(t, h.outbox.RelayStates()[0].Resting, "nothing waits")
 	})
 }

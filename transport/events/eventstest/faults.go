@@ -1,0 +1,138 @@
+package eventstest
+
+import (
+	"encoding/json"
+	"errors"
+	"slices"
+	"sync"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"holon/transport/events"
+	"holon/transport/status"
+)
+
+// fault is a fault that is injected into one delivery of a sale.
+type fault string
+
+// The first three faults happen in the publisher, and the others in the handler.
+const (
+	faultUnreachable fault = "not reached"
+	faultAckLost     fault = "answer lost"
+	faultDuplicate   fault = "handed over twice"
+
+	faultRejected    fault = "refused"
+	faultPanic       fault = "panic"
+	faultUnavailable fault = "not now"
+)
+
+func allFaults() []fault {
+	return []fault{faultUnreachable, faultAckLost, faultDuplicate, faultRejected, faultPanic, faultUnavailable}
+}
+
+// faultPlan has the faults for the next deliveries of each sale, in order. A sale without any left is delivered normally.
+type faultPlan struct {
+	mu        sync.Mutex
+	remaining map[sale][]fault
+}
+
+func newFaultPlan() *faultPlan { return &faultPlan{remaining: make(map[sale][]fault)} }
+
+func (f *faultPlan) set(s sale, list []fault) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.remaining[s] = list
+}
+
+// removeAll removes all remaining faults.
+func (f *faultPlan) removeAll() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	clear(f.remaining)
+}
+
+// next removes and returns a sale's next fault if it is one of the given kinds. Otherwise it returns "".
+func (f *faultPlan) next(s sale, here ...fault) fault {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	list := f.remaining[s]
+	if len(list) == 0 || !slices.Contains(here, list[0]) {
+		return ""
+	}
+	f.remaining[s] = list[1:]
+	return list[0]
+}
+
+// handle injects the faults that happen in the handler.
+func (f *faultPlan) handle(s sale) error {
+	switch f.next(s, faultRejected, faultPanic, faultUnavailable) {
+	case faultRejected:
+		return errors.New("refused by fate")
+	case faultPanic:
+		panic("fate")
+	case faultUnavailable:
+		return status.New(status.Unavailable, "", "fate has it otherwise")
+	default:
+		return nil
+	}
+}
+
+// faultyPublisher is a publisher that injects the faults that happen in transit.
+type faultyPublisher struct {
+	message.Publisher
+	*faultPlan
+	perMessageResults bool
+}
+
+var errInjected = errors.New("not by fate")
+
+func (p faultyPublisher) Publish(topic string, messages ...*message.Message) error {
+	errs := make([]error, len(messages))
+	var sent, duplicates []*message.Message
+	var indexes, lost []int
+	for i, m := range messages {
+		var s sale
+		if err := json.Unmarshal(m.Payload, &s); err != nil {
+			return err
+		}
+		switch p.next(s, faultUnreachable, faultAckLost, faultDuplicate) {
+		case faultUnreachable:
+			errs[i] = errInjected
+			continue
+		case faultAckLost:
+			lost = append(lost, i)
+		case faultDuplicate:
+			duplicates = append(duplicates, m.Copy())
+			duplicates[len(duplicates)-1].SetContext(m.Context())
+		default: // no fault, or one of the handler
+		}
+		sent, indexes = append(sent, m), append(indexes, i)
+	}
+	if len(sent) == 0 {
+		return errInjected
+	}
+	var other sync.WaitGroup
+	other.Go(func() { _ = p.Publisher.Publish(topic, duplicates...) })
+	err := p.Publisher.Publish(topic, sent...)
+	other.Wait()
+	partial, known := errors.AsType[*events.PartialError](err)
+	if err != nil && !known {
+		return err
+	}
+	for n, i := range indexes {
+		if known {
+			errs[i] = partial.Errs[n]
+		}
+	}
+	for _, i := range lost {
+		errs[i] = errInjected
+	}
+	switch failed := slices.ContainsFunc(errs, func(err error) bool { return err != nil }); {
+	case !failed:
+		return nil
+	case !p.perMessageResults:
+		return errInjected
+	default:
+		return &events.PartialError{Errs: errs}
+	}
+}

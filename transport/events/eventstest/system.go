@@ -1,0 +1,288 @@
+package eventstest
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+
+	"holon/transport/contract"
+	"holon/transport/events"
+)
+
+// sale is the payload of shop's two topics, and of till's postings.
+type sale struct {
+	Key     string `json:"key"`
+	Version int64  `json:"version"`
+}
+
+var (
+	sold   = topicOf("shop.sold")
+	repaid = topicOf("shop.repaid")
+	posted = topicOf("till.posted")
+
+	ledger = contract.Subscriber{Name: "till.ledger", Topics: []contract.AnyTopic{sold, repaid}, Replayable: true}
+)
+
+func topicOf(name string) contract.Topic[sale] {
+	return contract.Topic[sale]{Name: name, Schema: 1,
+		Key: func(s sale) string { return s.Key }, Version: func(s sale) int64 { return s.Version }}
+}
+
+// system is the system under test. The module shop publishes sales, and the module till subscribes to them and posts each to its
+// ledger. A posting is an event of till, so it is written in the handler's transaction and names its cause.
+type system struct {
+	setup      Setup
+	settings   events.Settings
+	pub        message.Publisher
+	sub        message.Subscriber
+	dir        string
+	shop, till Store
+	// writeLock is held for reading by every write to a store, and exclusively by a crash.
+	writeLock *sync.RWMutex
+	// handlerErr returns the error of till's handler for a sale. It may be nil.
+	handlerErr func(sale) error
+	// These wrap shop's publisher and shop's log. They may be nil.
+	wrapPublisher func(message.Publisher) message.Publisher
+	wrapLog       func(events.Log) events.Log
+
+	outboxes   []*events.Outbox
+	tillOutbox *events.Outbox
+	consumer   *events.Consumer
+}
+
+// newSystem opens both modules' stores. It starts nothing.
+func newSystem(t *testing.T, s Setup) *system {
+	t.Helper()
+	sys := &system{setup: s, settings: events.DefaultSettings(), dir: t.TempDir(), writeLock: new(sync.RWMutex)}
+	sys.settings.MinFree = 0
+	sys.settings.Retry = []time.Duration{time.Millisecond, time.Millisecond, time.Millisecond, time.Millisecond, time.Millisecond}
+	sys.open(t)
+	return sys
+}
+
+func (sys *system) open(t *testing.T) {
+	t.Helper()
+	if sys.pub == nil {
+		sys.pub, sys.sub = sys.setup.Pubsub(t)
+	}
+	sys.shop, sys.till = lockedStore{sys.setup.Store(t, sys.dir, "shop"), sys.writeLock}, lockedStore{sys.setup.Store(t, sys.dir, "till"), sys.writeLock}
+	sys.outboxes = nil
+	sys.tillOutbox = sys.newOutbox(t, sys.till, "till", posted)
+	sys.addOutbox(t)
+}
+
+// addOutbox adds an outbox on shop's log, without starting it.
+func (sys *system) addOutbox(t *testing.T) *events.Outbox {
+	t.Helper()
+	var store events.Log = sys.shop
+	if sys.wrapLog != nil {
+		store = sys.wrapLog(store)
+	}
+	o := sys.newOutbox(t, store, "shop", sold, repaid)
+	sys.outboxes = append(sys.outboxes, o)
+	return o
+}
+
+func (sys *system) newOutbox(t *testing.T, store events.Log, module string, topics ...contract.AnyTopic) *events.Outbox {
+	t.Helper()
+	pub := sys.pub
+	if sys.wrapPublisher != nil {
+		pub = sys.wrapPublisher(pub)
+	}
+	o, err := events.NewOutbox(events.OutboxParams{
+		Module: module, Topics: topics, Subscribers: []contract.Subscriber{ledger}, Store: store, Publisher: pub,
+		Settings: sys.settings, Free: func() (int64, error) { return 1 << 40, nil }, Log: slog.New(slog.DiscardHandler),
+		Metrics: newMetrics(t),
+	})
+	require.NoError(t, err)
+	return o
+}
+
+func newMetrics(t *testing.T) *events.Metrics {
+	t.Helper()
+	m, err := events.NewMetrics(prometheus.NewRegistry())
+	require.NoError(t, err)
+	return m
+}
+
+// startConsumer starts till's consumer, which runs until stop or the end of the test.
+func (sys *system) startConsumer(t *testing.T) {
+	t.Helper()
+	in, err := events.NewConsumer(events.ConsumerParams{
+		Module: "till", Declared: []contract.Subscriber{ledger},
+		Subscriptions: []events.Subscription{events.Subscribe(ledger, events.On(sold, sys.post), events.On(repaid, sys.post))},
+		Inbox:         sys.till, Source: sys.sub, Settings: sys.settings, Log: slog.New(slog.DiscardHandler), Metrics: newMetrics(t),
+	})
+	require.NoError(t, err)
+	require.NoError(t, in.Start(t.Context()))
+	sys.consumer = in
+	t.Cleanup(in.Stop)
+}
+
+// post is till's handler. It writes before it may fail, so that a failure needs a rollback.
+func (sys *system) post(ctx context.Context, s sale) error {
+	if err := sys.tillOutbox.Publish(ctx, posted.Fact(s)); err != nil {
+		return err
+	}
+	if sys.handlerErr != nil {
+		return sys.handlerErr(s)
+	}
+	return nil
+}
+
+// run starts the consumer and the outboxes.
+func (sys *system) run(t *testing.T) {
+	t.Helper()
+	sys.startConsumer(t)
+	sys.startOutboxes(t)
+}
+
+// startOutboxes starts the outboxes of shop.
+func (sys *system) startOutboxes(t *testing.T) {
+	t.Helper()
+	for _, o := range sys.outboxes {
+		require.NoError(t, o.Start(t.Context()))
+		t.Cleanup(o.Stop)
+	}
+}
+
+// stop stops the outboxes and then the consumer, as a node does.
+func (sys *system) stop() {
+	for _, o := range sys.outboxes {
+		o.Stop()
+	}
+	if sys.consumer != nil {
+		sys.consumer.Stop()
+		sys.consumer = nil
+	}
+}
+
+// sell publishes sales in one transaction.
+func (sys *system) sell(t *testing.T, topic contract.Topic[sale], sales ...sale) {
+	t.Helper()
+	require.NoError(t, sys.shop.Update(t.Context(), func(ctx context.Context) error {
+		for _, s := range sales {
+			if err := sys.outboxes[0].Publish(ctx, topic.Fact(s)); err != nil {
+				return err
+			}
+		}
+		return nil
+	}))
+}
+
+// sellMany publishes the given number of versions of each key, from several goroutines and on alternating topics.
+func (sys *system) sellMany(t *testing.T, keys, versions int) {
+	t.Helper()
+	const sellers = 16
+	var wg sync.WaitGroup
+	for seller := range sellers {
+		wg.Go(func() {
+			for v := int64(1); v <= int64(versions); v++ {
+				for k := seller; k < keys; k += sellers {
+					topic := sold
+					if v%2 == 0 {
+						topic = repaid
+					}
+					err := sys.shop.Update(t.Context(), func(ctx context.Context) error {
+						return sys.outboxes[0].Publish(ctx, topic.Fact(sale{Key: key(k), Version: v}))
+					})
+					if err != nil {
+						t.Error(err)
+						return
+					}
+				}
+			}
+		})
+	}
+	wg.Wait()
+}
+
+func key(k int) string { return fmt.Sprintf("key-%04d", k) }
+
+// awaitDelivered waits until shop has no open delivery.
+func (sys *system) awaitDelivered(t *testing.T, within time.Duration) {
+	t.Helper()
+	require.Eventually(t, func() bool {
+		open, err := sys.shop.Open(t.Context(), 0, 1)
+		require.NoError(t, err)
+		return len(open) == 0
+	}, within, 5*time.Millisecond, "events wait for ever")
+}
+
+// tester is a *testing.T or a *rapid.T.
+type tester interface {
+	require.TestingT
+	Helper()
+	Context() context.Context
+}
+
+// postings returns till's ledger in the order in which it was written.
+func (sys *system) postings(t tester) []events.Event {
+	t.Helper()
+	var all []events.Event
+	for after := "0"; ; {
+		page, err := sys.till.Tail(t.Context(), after, 1000)
+		require.NoError(t, err)
+		if len(page) == 0 {
+			return all
+		}
+		all = append(all, page...)
+		after = page[len(page)-1].ID
+	}
+}
+
+// sales returns shop's log.
+func (sys *system) sales(t tester) []events.Event {
+	t.Helper()
+	shop := system{till: sys.shop}
+	return shop.postings(t)
+}
+
+// requireExactlyOnce requires exactly one posting for each sale in the log, and no others.
+func (sys *system) requireExactlyOnce(t *testing.T) {
+	t.Helper()
+	times := make(map[string]int)
+	for _, p := range sys.postings(t) {
+		times[p.Cause]++
+	}
+	for _, s := range sys.sales(t) {
+		require.Equal(t, 1, times[s.ID], "postings of %s version %d", s.Key, s.Version)
+		delete(times, s.ID)
+	}
+	require.Empty(t, times, "postings of sales that were never committed")
+}
+
+// requireKeyOrder requires each key's postings to be in the order of its versions.
+func (sys *system) requireKeyOrder(t *testing.T) {
+	t.Helper()
+	last := make(map[string]int64)
+	for _, p := range sys.postings(t) {
+		require.Greater(t, p.Version, last[p.Key], "%s is out of order", p.Key)
+		last[p.Key] = p.Version
+	}
+}
+
+// logLag logs how long the sales took to be posted. It asserts nothing, because that would fail on a busy machine.
+func (sys *system) logLag(t *testing.T) {
+	t.Helper()
+	sold := make(map[string]time.Time)
+	for _, s := range sys.sales(t) {
+		sold[s.ID] = s.Time
+	}
+	var lags []time.Duration
+	for _, p := range sys.postings(t) {
+		lags = append(lags, p.Time.Sub(sold[p.Cause]))
+	}
+	slices.Sort(lags)
+	if n := len(lags); n > 0 {
+		t.Logf("lag of %d events: p50 %s, p99 %s, longest %s", n, lags[n/2], lags[n*99/100], lags[n-1])
+	}
+}
