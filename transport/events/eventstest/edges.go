@@ -37,8 +37,7 @@ func (s Setup) blockedSystem(t *testing.T, install func(sys *system, h *barrier)
 	t.Helper()
 	sys, h = newSystem(t, s), newBarrier()
 	install(sys, h)
-	sys.outboxes = nil
-	sys.addOutbox(t)
+	sys.resetOutbox(t)
 	sys.run(t)
 	t.Cleanup(h.release)
 	sys.sell(t, sold, sale{"first", 1})
@@ -47,28 +46,6 @@ func (s Setup) blockedSystem(t *testing.T, install func(sys *system, h *barrier)
 	sys.sellMany(t, edgeKeys, edgeVersions)
 	<-h.reached
 	return sys, h
-}
-
-// runToCompletion runs the system after a crash, and requires every sale to have its effect.
-func (sys *system) runToCompletion(t *testing.T) {
-	t.Helper()
-	sys.run(t)
-	sys.awaitDelivered(t, waitTimeout)
-	sys.requireExactlyOnce(t)
-	if sys.setup.KeyOrder {
-		sys.requireKeyOrder(t)
-	}
-}
-
-// countOpen counts shop's open deliveries.
-func (sys *system) countOpen(t *testing.T) (n int) {
-	t.Helper()
-	backlog, err := sys.shop.Backlog(t.Context())
-	require.NoError(t, err)
-	for _, b := range backlog {
-		n += b.Open
-	}
-	return n
 }
 
 func (s Setup) beforeCommit(t *testing.T) {
@@ -153,26 +130,17 @@ func (s Setup) beforeSave(t *testing.T) {
 	next.runToCompletion(t)
 }
 
-// awaitPostings waits until till has n postings.
-func (sys *system) awaitPostings(t *testing.T, n int) {
-	t.Helper()
-	require.Eventually(t, func() bool { return len(sys.postings(t)) == n }, waitTimeout, time.Millisecond)
-}
-
 // rejectingSystem returns a system in which till has rejected sales until n deliveries are in the given state.
 func (s Setup) rejectingSystem(t *testing.T, schedule []time.Duration, state events.State, n int) (sys *system, entries []events.Entry) {
 	t.Helper()
 	sys = newSystem(t, s)
 	sys.settings.Retry = schedule
-	sys.outboxes = nil
-	sys.addOutbox(t)
+	sys.resetOutbox(t)
 	sys.handlerErr = func(sale) error { return errors.New("out of ink") }
 	sys.run(t)
 	sys.sellMany(t, edgeKeys, edgeVersions)
 	require.Eventually(t, func() bool {
-		var err error
-		entries, err = sys.shop.List(t.Context(), events.Filter{State: state})
-		require.NoError(t, err)
+		entries = sys.entries(t, state)
 		return len(entries) == n
 	}, waitTimeout, time.Millisecond)
 	return sys, entries
@@ -183,8 +151,7 @@ func (s Setup) amidRetry(t *testing.T) {
 	sys, entries := s.rejectingSystem(t, []time.Duration{time.Second, time.Hour}, events.Retrying, edgeKeys)
 	next := sys.crash(t)
 	sys.stop()
-	survived, err := next.shop.List(t.Context(), events.Filter{State: events.Retrying})
-	require.NoError(t, err)
+	survived := next.entries(t, events.Retrying)
 	require.Equal(t, entries, survived)
 	due := make(map[string]time.Time)
 	for _, e := range survived {
@@ -204,8 +171,7 @@ func (s Setup) whileParked(t *testing.T) {
 	sys, entries := s.rejectingSystem(t, nil, events.Parked, edgeSales)
 	next := sys.crash(t)
 	sys.stop()
-	survived, err := next.shop.List(t.Context(), events.Filter{State: events.Parked})
-	require.NoError(t, err)
+	survived := next.entries(t, events.Parked)
 	require.Equal(t, entries, survived)
 	next.run(t)
 	next.sell(t, sold, sale{"late", 1})

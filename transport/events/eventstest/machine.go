@@ -64,8 +64,7 @@ func (m *machine) start(sys *system) {
 	m.sys = sys
 	sys.handlerErr = m.faults.handle
 	sys.wrapPublisher = func(p message.Publisher) message.Publisher { return faultyPublisher{p, m.faults, sys.setup.Judges} }
-	sys.outboxes = nil
-	sys.addOutbox(m.t)
+	sys.resetOutbox(m.t)
 	sys.startOutboxes(m.t)
 }
 
@@ -142,8 +141,7 @@ func (m *machine) crash(*rapid.T) {
 // restart stops the outbox in an orderly way, and starts a new one.
 func (m *machine) restart(*rapid.T) {
 	m.sys.outboxes[0].Stop()
-	m.sys.outboxes = nil
-	m.sys.addOutbox(m.t)
+	m.sys.resetOutbox(m.t)
 	m.sys.startOutboxes(m.t)
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/transport/events"
+	"holon/transport/status"
 )
 
 // Path tests the guarantees of the whole path from a commit to its effect. keys and versions set the size of the largest test.
@@ -80,8 +82,7 @@ func (s Setup) duplicates(t *testing.T) {
 	t.Parallel()
 	sys := newSystem(t, s)
 	sys.wrapPublisher = func(p message.Publisher) message.Publisher { return triplePublisher{p} }
-	sys.outboxes = nil
-	sys.addOutbox(t)
+	sys.resetOutbox(t)
 	sys.addOutbox(t)
 	sys.run(t)
 	sys.sellMany(t, 50, 4)
@@ -96,8 +97,7 @@ func (s Setup) keyOrder(t *testing.T, keys, versions int) {
 	for range 20 { // so many retries that no event is parked, which would let its key continue
 		sys.settings.Retry = append(sys.settings.Retry, time.Millisecond)
 	}
-	sys.outboxes = nil
-	sys.addOutbox(t)
+	sys.resetOutbox(t)
 	sys.handlerErr = func(sale) error {
 		if rand.IntN(3) == 0 {
 			return errors.New("not this time")
@@ -134,8 +134,7 @@ func (s Setup) poison(t *testing.T, others int) {
 	sys.awaitDelivered(t, waitTimeout)
 	sys.logLag(t)
 
-	entries, err := sys.shop.List(t.Context(), events.Filter{State: events.Parked})
-	require.NoError(t, err)
+	entries := sys.entries(t, events.Parked)
 	require.Len(t, entries, 2, "the second comes after the first was parked, and fails by itself")
 	for _, e := range entries {
 		require.Equal(t, "poison", e.Event.Key)
@@ -166,9 +165,7 @@ func (s Setup) lateSubscriber(t *testing.T) {
 	sys.awaitDelivered(t, waitTimeout)
 	sys.requireExactlyOnce(t)
 	sys.requireKeyOrder(t)
-	entries, err := sys.shop.List(t.Context(), events.Filter{State: events.Parked})
-	require.NoError(t, err)
-	require.Empty(t, entries, "who is away has refused nothing")
+	require.Empty(t, sys.entries(t, events.Parked), "who is away has refused nothing")
 }
 
 func (s Setup) replay(t *testing.T) {
@@ -201,8 +198,7 @@ func (s Setup) drop(t *testing.T) {
 	t.Parallel()
 	sys := newSystem(t, s)
 	sys.settings.Retry = []time.Duration{time.Hour}
-	sys.outboxes = nil
-	sys.addOutbox(t)
+	sys.resetOutbox(t)
 	sys.handlerErr = func(p sale) error {
 		if p.Version == 1 {
 			return errors.New("never")
@@ -212,11 +208,7 @@ func (s Setup) drop(t *testing.T) {
 	sys.run(t)
 	sys.sell(t, sold, sale{"a", 1}, sale{"b", 1})
 	sys.sell(t, repaid, sale{"a", 2})
-	require.Eventually(t, func() bool {
-		entries, err := sys.shop.List(t.Context(), events.Filter{State: events.Retrying})
-		require.NoError(t, err)
-		return len(entries) == 2
-	}, waitTimeout, time.Millisecond)
+	require.Eventually(t, func() bool { return len(sys.entries(t, events.Retrying)) == 2 }, waitTimeout, time.Millisecond)
 	n, err := sys.outboxes[0].Drop(t.Context(), events.Filter{Key: "a", State: events.Retrying})
 	require.NoError(t, err)
 	require.Equal(t, 1, n)
@@ -231,4 +223,24 @@ func (s Setup) drop(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 1, n)
 	sys.awaitDelivered(t, waitTimeout)
+}
+
+// unavailableSubscriber has a subscriber that is unavailable for more attempts than the retry schedule allows.
+func (s Setup) unavailableSubscriber(t *testing.T) {
+	t.Parallel()
+	sys := newSystem(t, s)
+	sys.settings.Retry = []time.Duration{time.Millisecond}
+	sys.resetOutbox(t)
+	var tries atomic.Int64
+	sys.handlerErr = func(sale) error {
+		if tries.Add(1) <= 3 {
+			return status.New(status.Unavailable, "", "the one I must ask is away")
+		}
+		return nil
+	}
+	sys.run(t)
+	sys.sell(t, sold, sale{"a", 1})
+	sys.awaitDelivered(t, waitTimeout)
+	sys.requireExactlyOnce(t)
+	require.Empty(t, sys.entries(t, events.Parked))
 }

@@ -2,6 +2,7 @@ package eventstest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -74,21 +75,25 @@ func (sys *system) open(t *testing.T) {
 		sys.pub, sys.sub = sys.setup.Pubsub(t)
 	}
 	sys.shop, sys.till = lockedStore{sys.setup.Store(t, sys.dir, "shop"), sys.writeLock}, lockedStore{sys.setup.Store(t, sys.dir, "till"), sys.writeLock}
-	sys.outboxes = nil
 	sys.tillOutbox = sys.newOutbox(t, sys.till, "till", posted)
+	sys.resetOutbox(t)
+}
+
+// resetOutbox replaces shop's outboxes by a new one, which has the current settings and wrappers.
+func (sys *system) resetOutbox(t *testing.T) {
+	t.Helper()
+	sys.outboxes = nil
 	sys.addOutbox(t)
 }
 
 // addOutbox adds an outbox on shop's log, without starting it.
-func (sys *system) addOutbox(t *testing.T) *events.Outbox {
+func (sys *system) addOutbox(t *testing.T) {
 	t.Helper()
 	var store events.Log = sys.shop
 	if sys.wrapLog != nil {
 		store = sys.wrapLog(store)
 	}
-	o := sys.newOutbox(t, store, "shop", sold, repaid)
-	sys.outboxes = append(sys.outboxes, o)
-	return o
+	sys.outboxes = append(sys.outboxes, sys.newOutbox(t, store, "shop", sold, repaid))
 }
 
 func (sys *system) newOutbox(t *testing.T, store events.Log, module string, topics ...contract.AnyTopic) *events.Outbox {
@@ -239,6 +244,14 @@ func (sys *system) postings(t tester) []events.Event {
 	}
 }
 
+// entries returns shop's deliveries in a state.
+func (sys *system) entries(t *testing.T, state events.State) []events.Entry {
+	t.Helper()
+	entries, err := sys.shop.List(t.Context(), events.Filter{State: state})
+	require.NoError(t, err)
+	return entries
+}
+
 // sales returns shop's log.
 func (sys *system) sales(t tester) []events.Event {
 	t.Helper()
@@ -285,4 +298,127 @@ func (sys *system) logLag(t *testing.T) {
 	if n := len(lags); n > 0 {
 		t.Logf("lag of %d events: p50 %s, p99 %s, longest %s", n, lags[n/2], lags[n*99/100], lags[n-1])
 	}
+}
+
+// sellAndRollBack publishes a sale in a transaction that is rolled back.
+func (sys *system) sellAndRollBack(t *testing.T, s sale) {
+	t.Helper()
+	undone := errors.New("undone")
+	require.ErrorIs(t, sys.shop.Update(t.Context(), func(ctx context.Context) error {
+		require.NoError(t, sys.outboxes[0].Publish(ctx, sold.Fact(s)))
+		return undone
+	}), undone)
+}
+
+// runToCompletion runs the system after a crash, and requires every sale to have its effect.
+func (sys *system) runToCompletion(t *testing.T) {
+	t.Helper()
+	sys.run(t)
+	sys.awaitDelivered(t, waitTimeout)
+	sys.requireExactlyOnce(t)
+	if sys.setup.KeyOrder {
+		sys.requireKeyOrder(t)
+	}
+}
+
+// countOpen counts shop's open deliveries.
+func (sys *system) countOpen(t *testing.T) (n int) {
+	t.Helper()
+	backlog, err := sys.shop.Backlog(t.Context())
+	require.NoError(t, err)
+	for _, b := range backlog {
+		n += b.Open
+	}
+	return n
+}
+
+// awaitPostings waits until till has n postings.
+func (sys *system) awaitPostings(t *testing.T, n int) {
+	t.Helper()
+	require.Eventually(t, func() bool { return len(sys.postings(t)) == n }, waitTimeout, time.Millisecond)
+}
+
+// lockedStore is a store whose writes hold a lock for reading. A test that holds the lock exclusively can copy the files while nothing is
+// written.
+type lockedStore struct {
+	Store
+	writeLock *sync.RWMutex
+}
+
+func (s lockedStore) Update(ctx context.Context, fn func(context.Context) error) error {
+	s.writeLock.RLock()
+	defer s.writeLock.RUnlock()
+	return s.Store.Update(ctx, fn)
+}
+
+func (s lockedStore) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (bool, error) {
+	s.writeLock.RLock()
+	defer s.writeLock.RUnlock()
+	return s.Store.Once(ctx, r, fn)
+}
+
+func (s lockedStore) OnceEach(ctx context.Context, effects []*events.Effect) error {
+	s.writeLock.RLock()
+	defer s.writeLock.RUnlock()
+	return s.Store.OnceEach(ctx, effects)
+}
+
+func (s lockedStore) Settle(ctx context.Context, outcomes []events.Outcome) error {
+	s.writeLock.RLock()
+	defer s.writeLock.RUnlock()
+	return s.Store.Settle(ctx, outcomes)
+}
+
+func (s lockedStore) Forget(ctx context.Context, before time.Time, limit int) (int, error) {
+	s.writeLock.RLock()
+	defer s.writeLock.RUnlock()
+	return s.Store.Forget(ctx, before, limit)
+}
+
+func (s lockedStore) ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error) {
+	s.writeLock.RLock()
+	defer s.writeLock.RUnlock()
+	return s.Store.ForgetReceipts(ctx, before, limit)
+}
+
+func (s lockedStore) Retry(ctx context.Context, f events.Filter) ([]events.Delivery, error) {
+	s.writeLock.RLock()
+	defer s.writeLock.RUnlock()
+	return s.Store.Retry(ctx, f)
+}
+
+func (s lockedStore) Drop(ctx context.Context, f events.Filter) ([]int64, error) {
+	s.writeLock.RLock()
+	defer s.writeLock.RUnlock()
+	return s.Store.Drop(ctx, f)
+}
+
+func (s lockedStore) Replay(
+	ctx context.Context, subscriber, replay string, topics []string, f events.Filter, committed func([]events.Delivery),
+) (int, error) {
+	s.writeLock.RLock()
+	defer s.writeLock.RUnlock()
+	return s.Store.Replay(ctx, subscriber, replay, topics, f, committed)
+}
+
+// crash returns the system as a process that is killed now would leave it, opened but not running. The old system keeps running, but
+// the test ignores it. A backend that stores messages keeps them across the crash.
+func (sys *system) crash(t *testing.T) *system {
+	t.Helper()
+	sys.writeLock.Lock()
+	defer sys.writeLock.Unlock()
+	return sys.copyFiles(t)
+}
+
+// copyFiles is crash for a caller that has made sure that nothing is being written.
+func (sys *system) copyFiles(t *testing.T) *system {
+	t.Helper()
+	next := &system{setup: sys.setup, settings: sys.settings, dir: t.TempDir(), writeLock: new(sync.RWMutex)}
+	sys.shop.Image(t, next.dir)
+	sys.till.Image(t, next.dir)
+	if !sys.setup.Refuses {
+		next.pub, next.sub = sys.pub, sys.sub
+	}
+	next.open(t)
+	return next
 }
