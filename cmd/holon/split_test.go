@@ -97,7 +97,7 @@ func TestVerbsSpeakForTheCluster(t *testing.T) {
 	require.Contains(t, verbIn(t, s.dir, 0, "events", "ls", "--before", next[1]), "user.created", "on the next page")
 	require.Contains(t, verbIn(t, s.dir, 0, "events", "show", next[1]), "order.created", "from the node that has it")
 	require.NotContains(t, verbIn(t, s.dir, 0, "events", "ls", "--node", "user"), "order.created")
-	require.Contains(t, verbIn(t, s.dir, 1, "events", "ls", "--topic", "order.made"), `announces topic "order.made"`)
+	require.Contains(t, verbIn(t, s.dir, 1, "events", "ls", "--topic", "order.made"), `publishes topic "order.made"`)
 
 	s.order.Stop()
 	list = verbIn(t, s.dir, 0, "events", "ls", "--topic", "order.created")

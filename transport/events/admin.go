@@ -229,7 +229,7 @@ func (a *Admin) validateFilter(ctx context.Context, f Filter) error {
 	}
 	slices.Sort(topics)
 	if !slices.Contains(topics, f.Topic) {
-		return status.New(status.Invalid, "", "no module of this node announces topic %q; the topics are %s", f.Topic,
+		return status.New(status.Invalid, "", "no module of this node publishes topic %q; the topics are %s", f.Topic,
 			strings.Join(topics, ", "))
 	}
 	return nil

@@ -117,7 +117,7 @@ func TestNamesThatAreMisspelt(t *testing.T) {
 	t.Parallel()
 	_, office := newAdmin(t)
 	for want, filter := range map[string]events.Filter{
-		`no module of this node announces topic "shop.lost"; the topics are shop.repaid, shop.sold, till.posted`: {Topic: "shop.lost"},
+		`no module of this node publishes topic "shop.lost"; the topics are shop.repaid, shop.sold, till.posted`: {Topic: "shop.lost"},
 		`state must be waiting, retrying, parked or delivered, not "dead"`:                                       {State: "dead"},
 		`unknown subscriber "till.leger"; the subscribers are archive.mirror, till.clerk, till.ledger`:           {Subscriber: "till.leger"},
 	} {

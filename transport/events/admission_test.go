@@ -140,7 +140,7 @@ func TestDiskIsFull(t *testing.T) {
 		advance(time.Second)
 		refusal := h.requireRefusal(t)
 		require.Equal(t, status.StorageFull, refusal.Code)
-		require.Equal(t, "the disk below module shop has less than 100 MiB free (data.min_free)", refusal.Message)
+		require.Equal(t, "the disk of module shop has less than 100 MiB free (data.min_free)", refusal.Message)
 		require.Equal(t, "30", refusal.Details[status.DetailRetryAfter])
 		require.Contains(t, refusal.Details[status.DetailHint], "or set data.min_free lower")
 		_ = h.requireRefusal(t)

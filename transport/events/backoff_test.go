@@ -212,8 +212,8 @@ func TestFaultyPublisher(t *testing.T) {
 		want  string
 	}{
 		"panics": {func(int) error { panic("no route") }, "the publisher is faulty: panic: no route"},
-		"answers for too few": {
-			func(n int) error { return &events.PartialError{Errs: make([]error, n-1)} }, "the publisher is faulty: 1 answers to 2 messages",
+		"too few results": {
+			func(n int) error { return &events.PartialError{Errs: make([]error, n-1)} }, "the publisher is faulty: 1 results for 2 messages",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -232,12 +232,12 @@ func TestFaultyPublisher(t *testing.T) {
 				h.startOutbox(t)
 				advance(30 * time.Second)
 				require.Equal(t, row.want, h.outbox.RelayStates()[0].Reason)
-				require.Len(t, h.logs.of("publisher broke its promise"), 1)
+				require.Len(t, h.logs.of("the publisher panicked or returned the wrong number of results"), 1)
 				require.Len(t, h.entries(t, events.Waiting), 2)
 				sane.Store(true)
 				advance(13 * time.Second)
 				h.requireOrder(t, 2)
-				require.Len(t, h.logs.of("publisher keeps its promise again"), 1)
+				require.Len(t, h.logs.of("the publisher works again"), 1)
 			})
 		})
 	}

@@ -82,7 +82,7 @@ func TestNewSubscriberOnAnotherNodeCatchesUp(t *testing.T) {
 			advance(time.Millisecond)
 		}
 		require.Less(t, len(r.batchSizes()), asked+3, "what is announced has nobody asked again and again")
-		require.Contains(t, h.outbox.RelayStates()[0].Reason, "not known since when till.ledger listens")
+		require.Contains(t, h.outbox.RelayStates()[0].Reason, "could not find out since when till.ledger listens")
 		r.set(nil, false)
 		advance(time.Minute)
 		h.requireCaughtUp(t)

@@ -36,7 +36,7 @@ func TestCleanup(t *testing.T) {
 		log.fail(&log.forget, func() error { return errors.New("a bad sector") })
 		advance(2 * model.CleanupInterval)
 		require.Len(t, h.sales(t), all)
-		require.Equal(t, "events", h.logs.of("not forgotten")[0].attrs["what"])
+		require.Equal(t, "events", h.logs.of("could not remove expired rows")[0].attrs["what"])
 		log.fail(&log.forget, nil)
 		advance(model.CleanupInterval)
 		require.Empty(t, h.sales(t))

@@ -82,7 +82,7 @@ func (m *diskMonitor) checkSpace() error {
 		wake.Notify(m.checkWanted)
 	}
 	if s := m.last.Load(); s.Low {
-		return status.New(status.StorageFull, "", "the disk below module %s has less than %d MiB free (data.min_free)", s.Module, s.MinFree>>20).
+		return status.New(status.StorageFull, "", "the disk of module %s has less than %d MiB free (data.min_free)", s.Module, s.MinFree>>20).
 			With(status.DetailRetryAfter, "30").
 			With(status.DetailHint, "free space on the disk that holds the data dir, or set data.min_free lower; all confirmed data is safe")
 	}

@@ -44,7 +44,7 @@ func (o *Outbox) Receive(ctx context.Context, log ArrivalLog, batch []*Arrival) 
 	for _, a := range batch {
 		e, t := &a.Event, o.topics[a.Event.Topic]
 		if t == nil {
-			return fmt.Errorf("announce %q: module %s has no such topic", e.Topic, o.module)
+			return fmt.Errorf("publish %q: module %s has no such topic", e.Topic, o.module)
 		}
 		e.Schema, e.Time, a.Subscribers, a.Reason = t.info.Schema, now, t.subscribers, model.FirstLine(a.Reason, model.MaxReasonLength)
 		e.Trace = model.Traceparent(trace.SpanContextFromContext(model.WithTrace(context.Background(), e.Trace)))

@@ -80,7 +80,7 @@ func TestLocalKeepsEachResult(t *testing.T) {
 		require.NoError(t, partial.Errs[0])
 		_, refused := errors.AsType[*events.RefusedError](partial.Errs[1])
 		require.True(t, refused)
-		require.EqualError(t, partial.Errs[2], "publish to till.ledger: the subscriber gave no answer in time")
+		require.EqualError(t, partial.Errs[2], "publish to till.ledger: the subscriber did not respond in time")
 		require.EqualError(t, err, "2 of 3 messages were not acknowledged: ")
 	})
 }

@@ -158,7 +158,7 @@ func validateTopic(module string, info contract.TopicInfo) error {
 	case info.Module() != module:
 		return fmt.Errorf("module %q declares topic %q of %q", module, info.Name, info.Module())
 	case info.Schema < 1:
-		return fmt.Errorf("topic %q has schema %d; the first is 1", info.Name, info.Schema)
+		return fmt.Errorf("topic %q has schema %d, but schemas start at 1", info.Name, info.Schema)
 	}
 	return contract.Plain(info.Name+" event", info.Event)
 }
@@ -174,7 +174,7 @@ func (o *Outbox) addSubscribers(subscribers []contract.Subscriber, cfg *relay.Co
 			}
 			t := o.topics[info.Name]
 			if t == nil || t.info != info {
-				errs = append(errs, fmt.Errorf("subscriber %q listens to %q, which module %q does not announce so", s.Name, info.Name, o.module))
+				errs = append(errs, fmt.Errorf("subscriber %q listens to %q, which module %q does not publish with this schema and type", s.Name, info.Name, o.module))
 				continue
 			}
 			if cfg.Topics[s.Name] == nil {
@@ -233,7 +233,7 @@ func (o *Outbox) Cancel(ctx context.Context, topic contract.AnyTopic, key string
 func (o *Outbox) publishTimer(ctx context.Context, timer Timer) error {
 	t := o.topics[timer.Topic]
 	if t == nil {
-		o.log.WarnContext(ctx, "an event that is due has a topic that this release does not know: it waits for an hour", "topic", timer.Topic, "key", timer.Key)
+		o.log.WarnContext(ctx, "a due timer has a topic that this release does not know, and is postponed by an hour", "topic", timer.Topic, "key", timer.Key)
 		timer.Due = timer.Due.Add(max(time.Since(timer.Due), 0) + time.Hour)
 		return o.store.SetTimer(ctx, timer, func() {})
 	}
@@ -251,11 +251,11 @@ const MaxPayload = 256 << 10
 func (o *Outbox) encode(ctx context.Context, f contract.Fact) ([]byte, error) {
 	switch {
 	case !contract.InTransaction(ctx):
-		return nil, fmt.Errorf("announce %s: not inside a transaction: use the context that the write function was given", f.Topic)
+		return nil, fmt.Errorf("publish %s: not inside a transaction: use the context that the write function was given", f.Topic)
 	case o.topics[f.Topic] == nil:
-		return nil, fmt.Errorf("announce %q: module %s has no such topic", f.Topic, o.module)
+		return nil, fmt.Errorf("publish %q: module %s has no such topic", f.Topic, o.module)
 	case f.Key == "":
-		return nil, fmt.Errorf("announce %s: the event has no key", f.Topic)
+		return nil, fmt.Errorf("publish %s: the event has no key", f.Topic)
 	}
 	if contract.CauseOf(ctx) == "" { // otherwise the caller is an event handler
 		if err := o.admit(); err != nil {
@@ -267,7 +267,7 @@ func (o *Outbox) encode(ctx context.Context, f contract.Fact) ([]byte, error) {
 		return nil, fmt.Errorf("encode %s: %w", f.Topic, err)
 	}
 	if len(data) > MaxPayload {
-		return nil, fmt.Errorf("announce %s: the event is larger than 256 KiB: %d bytes", f.Topic, len(data))
+		return nil, fmt.Errorf("publish %s: the event is larger than 256 KiB: %d bytes", f.Topic, len(data))
 	}
 	return data, nil
 }
@@ -314,7 +314,7 @@ func (o *Outbox) Start(ctx context.Context) error {
 		select {
 		case <-running.Idle():
 		case <-time.After(model.StopTimeout):
-			o.log.Warn("handlers still at work; what they do is handed over again, and found done")
+			o.log.Warn("deliveries were still in flight when the outbox stopped; they are sent again, and have no second effect")
 		}
 		o.relay.Flush(flushCtx)
 	}

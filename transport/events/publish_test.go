@@ -49,11 +49,11 @@ func TestPublishRejectsInvalidFacts(t *testing.T) {
 		fact contract.Fact
 		want string
 	}{
-		"another module's topic": {posted.Fact(sale{Key: "a"}), `announce "till.posted": module shop has no such topic`},
-		"no key":                 {sold.Fact(sale{}), "announce shop.sold: the event has no key"},
+		"another module's topic": {posted.Fact(sale{Key: "a"}), `publish "till.posted": module shop has no such topic`},
+		"no key":                 {sold.Fact(sale{}), "publish shop.sold: the event has no key"},
 		"too large": {
 			sold.Fact(sale{Key: "a", Note: strings.Repeat("x", 256<<10)}),
-			"announce shop.sold: the event is larger than 256 KiB: 262177 bytes",
+			"publish shop.sold: the event is larger than 256 KiB: 262177 bytes",
 		},
 		"what JSON has no words for": {
 			contract.Fact{Topic: "shop.sold", Schema: 3, Key: "a", Event: math.Inf(1)}, "encode shop.sold: json: unsupported value: +Inf",

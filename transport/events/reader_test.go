@@ -186,7 +186,7 @@ func TestLogThatCannotBeRead(t *testing.T) {
 				advance(saveTime)
 				state := h.outbox.RelayStates()[0]
 				require.True(t, state.Resting)
-				require.Equal(t, name+" not read: a bad sector", state.Reason)
+				require.Equal(t, "could not read "+name+": a bad sector", state.Reason)
 				advance(3 * time.Second)
 				h.requireOrder(t, 1)
 				require.False(t, h.outbox.RelayStates()[0].Resting)

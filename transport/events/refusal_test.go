@@ -247,7 +247,7 @@ func TestHandlerThatDoesNotRespond(t *testing.T) {
 		advance(8*time.Second + saveTime) // five seconds of grace
 		entry := h.entries(t, events.Retrying)[0]
 		require.Equal(t, 1, entry.Attempts)
-		require.Contains(t, entry.Reason, "the subscriber gave no answer in time")
+		require.Contains(t, entry.Reason, "the subscriber did not respond in time")
 		close(let)
 		advance(time.Minute)
 		require.Len(t, h.postings(t), 1)

@@ -99,7 +99,7 @@ func TestHandlerThatDoesNotStop(t *testing.T) {
 	h.sell(t, sale{Key: "held", Version: 1})
 	<-d.arrived
 	h.consumer.Stop()
-	require.Len(t, h.logs.of("handlers still at work when the intake closed"), 1)
+	require.Len(t, h.logs.of("handlers were still running when the consumer stopped"), 1)
 	d.answer <- nil
 	h.outbox.Stop()
 	h.requireOrder(t, 1)

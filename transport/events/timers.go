@@ -39,11 +39,11 @@ type timerRunner struct {
 
 // run fires timers until ctx ends.
 func (r *timerRunner) run(ctx context.Context) {
-	outage := model.NewOutage(r.log, "events that are due are sent again")
+	outage := model.NewOutage(r.log, "timers fire again")
 	for {
 		r.nextCheck.Store(math.MaxInt64) // the check may miss a timer that is set meanwhile, so every new timer must wake the loop
 		wait, err := r.fireDue(ctx)
-		outage.Report(ctx, "could not send events that are due, trying again", err)
+		outage.Report(ctx, "could not fire due timers, trying again", err)
 		r.nextCheck.Store(time.Now().Add(wait).UnixMicro())
 		select {
 		case <-ctx.Done():

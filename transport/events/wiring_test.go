@@ -30,7 +30,7 @@ func TestOutboxThatIsWiredWrong(t *testing.T) {
 			topics: []contract.AnyTopic{posted}, want: `module "shop" declares topic "till.posted" of "till"`,
 		},
 		"no schema": {
-			topics: []contract.AnyTopic{contract.Topic[sale]{Name: "shop.sold"}}, want: `topic "shop.sold" has schema 0; the first is 1`,
+			topics: []contract.AnyTopic{contract.Topic[sale]{Name: "shop.sold"}}, want: `topic "shop.sold" has schema 0, but schemas start at 1`,
 		},
 		"an event that is not plain": {
 			topics: []contract.AnyTopic{contract.Topic[hidden]{Name: "shop.sold", Schema: 1}},
@@ -42,17 +42,17 @@ func TestOutboxThatIsWiredWrong(t *testing.T) {
 		"a subscriber to a topic that is not there": {
 			topics:      []contract.AnyTopic{sold},
 			subscribers: []contract.Subscriber{ledger},
-			want:        `subscriber "till.ledger" listens to "shop.repaid", which module "shop" does not announce so`,
+			want:        `subscriber "till.ledger" listens to "shop.repaid", which module "shop" does not publish with this schema and type`,
 		},
 		"a subscriber to another schema": {
 			topics:      []contract.AnyTopic{sold},
 			subscribers: []contract.Subscriber{{Name: "till.ledger", Topics: []contract.AnyTopic{contract.Topic[sale]{Name: "shop.sold", Schema: 2}}}},
-			want:        `subscriber "till.ledger" listens to "shop.sold", which module "shop" does not announce so`,
+			want:        `subscriber "till.ledger" listens to "shop.sold", which module "shop" does not publish with this schema and type`,
 		},
 		"a subscriber to another type": {
 			topics:      []contract.AnyTopic{sold},
 			subscribers: []contract.Subscriber{{Name: "till.ledger", Topics: []contract.AnyTopic{contract.Topic[int]{Name: "shop.sold", Schema: 3}}}},
-			want:        `subscriber "till.ledger" listens to "shop.sold", which module "shop" does not announce so`,
+			want:        `subscriber "till.ledger" listens to "shop.sold", which module "shop" does not publish with this schema and type`,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -84,14 +84,14 @@ func TestConsumerThatIsWiredWrong(t *testing.T) {
 			want: `module "till" handles subscriber "archive.mirror", which is not its own`,
 		},
 		"not declared": {
-			subscriptions: []events.Subscription{good}, want: `module "till" handles subscriber "till.ledger" and declares it nowhere`,
+			subscriptions: []events.Subscription{good}, want: `module "till" handles subscriber "till.ledger" but does not declare it`,
 		},
 		"handled twice": {
 			declared: declared, subscriptions: []events.Subscription{good, good},
 			want: `module "till" handles subscriber "till.ledger" twice`,
 		},
 		"not handled": {
-			declared: declared, want: `module "till" declares subscriber "till.ledger" and handles it nowhere`,
+			declared: declared, want: `module "till" declares subscriber "till.ledger" but has no subscription for it`,
 		},
 		"a topic twice": {
 			declared: declared, subscriptions: []events.Subscription{events.Subscribe(ledger, onSold, onRepaid, onSold)},
@@ -103,7 +103,7 @@ func TestConsumerThatIsWiredWrong(t *testing.T) {
 		},
 		"a topic in another schema": {
 			declared: declared, subscriptions: []events.Subscription{events.Subscribe(ledger, onSold, events.On(older, ignore))},
-			want: `subscriber "till.ledger" listens to "shop.repaid" and handles another shape of it`,
+			want: `subscriber "till.ledger" listens to "shop.repaid" but its handler has another schema or type`,
 		},
 		"forgets and does not say so": {
 			declared:      declared,

@@ -200,7 +200,7 @@ func TestAStopEndsASendThatHangs(t *testing.T) {
 	n.sell("a", 1, 1)
 	await(t, func() bool { return s.broker.sends.Load() > 0 })
 	n.stop()
-	require.NotContains(t, n.log.String(), "still at work")
+	require.NotContains(t, n.log.String(), "still in flight")
 
 	s.broker.respondWith(nil)
 	s.start(t).awaitDelivered(farOutlet)

@@ -154,7 +154,7 @@ func roundTrip(ctx context.Context, topic string, raw []byte,
 // resultErrors converts a response into one error for each message, which is nil if the message was acknowledged.
 func resultErrors(topic string, resp batchResponse, messages int) ([]error, error) {
 	if len(resp.Results) != messages {
-		return nil, fmt.Errorf("publish to %s: %d answers to %d messages", topic, len(resp.Results), messages)
+		return nil, fmt.Errorf("publish to %s: %d results for %d messages", topic, len(resp.Results), messages)
 	}
 	errs := make([]error, messages)
 	for i, result := range resp.Results {
@@ -232,7 +232,7 @@ func (l *Local) ReceiveFrom(ctx context.Context, subscriber string, mayPublishFo
 	}
 	raw, err := encodeResponse(out, isLegacyFormat(batch))
 	if err != nil {
-		return fmt.Errorf("encode the answer to a batch: %w", err)
+		return fmt.Errorf("encode the response to a batch: %w", err)
 	}
 	reply.Write(raw)
 	return nil

@@ -182,7 +182,7 @@ func (l *Local) Since(_ context.Context, subscriber string) (map[string]time.Tim
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	if l.subscriptions[subscriber] == nil {
-		return nil, fmt.Errorf("ask %s: %w", subscriber, ErrNobody)
+		return nil, fmt.Errorf("request to %s: %w", subscriber, ErrNobody)
 	}
 	return l.since[subscriber], nil
 }
@@ -220,7 +220,7 @@ func (l *Local) Ask(ctx context.Context, subscriber string, req model.ReconcileR
 	respond, subscribed := l.responders[subscriber], l.subscriptions[subscriber] != nil
 	l.mu.RUnlock()
 	if respond == nil || !subscribed {
-		return model.ReconcileResponse{}, fmt.Errorf("ask %s: %w", subscriber, ErrNobody)
+		return model.ReconcileResponse{}, fmt.Errorf("request to %s: %w", subscriber, ErrNobody)
 	}
 	return (*respond)(ctx, req)
 }

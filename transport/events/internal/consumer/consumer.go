@@ -100,7 +100,7 @@ func New(cfg Config, declared []contract.Subscriber, subscriptions []Subscriptio
 		case s.Module() != cfg.Module:
 			errs = append(errs, fmt.Errorf("module %q handles subscriber %q, which is not its own", cfg.Module, s.Name))
 		case i < 0:
-			errs = append(errs, fmt.Errorf("module %q handles subscriber %q and declares it nowhere", cfg.Module, s.Name))
+			errs = append(errs, fmt.Errorf("module %q handles subscriber %q but does not declare it", cfg.Module, s.Name))
 		case handled[s.Name]:
 			errs = append(errs, fmt.Errorf("module %q handles subscriber %q twice", cfg.Module, s.Name))
 		default:
@@ -113,7 +113,7 @@ func New(cfg Config, declared []contract.Subscriber, subscriptions []Subscriptio
 	}
 	for _, d := range declared {
 		if !handled[d.Name] {
-			errs = append(errs, fmt.Errorf("module %q declares subscriber %q and handles it nowhere", cfg.Module, d.Name))
+			errs = append(errs, fmt.Errorf("module %q declares subscriber %q but has no subscription for it", cfg.Module, d.Name))
 		}
 	}
 	return c, errors.Join(errs...)
@@ -130,7 +130,7 @@ func (c *Consumer) Module() string { return c.cfg.Module }
 func (c *Consumer) Start(ctx context.Context) error {
 	router, err := message.NewRouter(message.RouterConfig{CloseTimeout: c.stopTimeout}, routerLogger{c.cfg.Log})
 	if err != nil {
-		return fmt.Errorf("make the router of %s: %w", c.cfg.Module, err)
+		return fmt.Errorf("create the router of %s: %w", c.cfg.Module, err)
 	}
 	runCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stopping, stopJobs := context.WithCancel(runCtx)
@@ -168,7 +168,7 @@ func (c *Consumer) Start(ctx context.Context) error {
 		defer time.AfterFunc(c.stopTimeout/2, stopJobs).Stop()
 		c.work.requests.Close()
 		if router.Close() != nil || !c.work.wait(c.stopTimeout) {
-			c.cfg.Log.Error("handlers still at work when the intake closed")
+			c.cfg.Log.Error("handlers were still running when the consumer stopped")
 		}
 		shutDown()
 	}

@@ -75,7 +75,7 @@ func newSubscriberHandler(jobs *jobRunner, handlers []Handler) (*subscriberHandl
 		case !ok:
 			errs = append(errs, fmt.Errorf("subscriber %q listens to %q and has no handler for it (events.On)", s.Name, info.Name))
 		case handler.Topic != info:
-			errs = append(errs, fmt.Errorf("subscriber %q listens to %q and handles another shape of it", s.Name, info.Name))
+			errs = append(errs, fmt.Errorf("subscriber %q listens to %q but its handler has another schema or type", s.Name, info.Name))
 		}
 	}
 	return h, errors.Join(errs...)
@@ -110,7 +110,7 @@ func (h *subscriberHandler) respond(ctx context.Context, responder *reconcile.Re
 		return model.ReconcileResponse{}, nil
 	}
 	if !h.work.requests.Begin() {
-		return model.ReconcileResponse{}, fmt.Errorf("ask %s: %w", h.subscriber.Name, bus.ErrNobody)
+		return model.ReconcileResponse{}, fmt.Errorf("request to %s: %w", h.subscriber.Name, bus.ErrNobody)
 	}
 	defer h.work.requests.End()
 	ctx, cancel := context.WithCancel(ctx)
@@ -324,13 +324,13 @@ func validateForget(s contract.Subscriber, hasForget bool) error {
 	case hasForget && !s.Forgets:
 		return fmt.Errorf("subscriber %q has events.Forget and does not declare it (Forgets)", s.Name)
 	case hasForget && !s.Replayable:
-		return fmt.Errorf("subscriber %q has events.Forget and is not Replayable: it would hear of things again", s.Name)
+		return fmt.Errorf("subscriber %q has events.Forget and is not Replayable: a correction sends it events again", s.Name)
 	case !hasForget:
 		return nil
 	}
 	for _, t := range s.Topics {
 		if t.Info().Module() != s.Topics[0].Info().Module() {
-			return fmt.Errorf("subscriber %q has events.Forget and listens to several modules: a key could be any of theirs", s.Name)
+			return fmt.Errorf("subscriber %q has events.Forget and listens to several modules: a key would not identify its module", s.Name)
 		}
 	}
 	return nil

@@ -36,7 +36,7 @@ const (
 var errJobRunning = errors.New("the subscriber is still working on the event")
 
 // errJobQueued is errJobRunning for a job that still waits for a slot.
-var errJobQueued = fmt.Errorf("%w: it waits for its turn", errJobRunning)
+var errJobQueued = fmt.Errorf("%w: the job waits for a free slot", errJobRunning)
 
 // errStopping is the error of work that the consumer's stop has refused or canceled. It does not count as an attempt.
 var errStopping = status.New(status.Unavailable, "", "the subscriber's node is stopping")

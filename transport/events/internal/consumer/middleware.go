@@ -119,7 +119,7 @@ var breakerErrors = []string{"circuit breaker is open", "too many requests"}
 // supports.
 func unsupportedUseError(m *message.Message, produced []*message.Message) error {
 	if len(produced) > 0 {
-		return fmt.Errorf("a middleware returned %d messages, which holon does not publish: publish them in the middleware, or announce events in the handler",
+		return fmt.Errorf("a middleware returned %d messages, which holon does not publish: publish them in the middleware, or call Outbox.Publish in the handler",
 			len(produced))
 	}
 	select {
@@ -187,7 +187,7 @@ func (c *middlewareCall) attempt(m *message.Message) error {
 }
 
 // errStoreWait does not count as an attempt, because another event or write has used up the time.
-var errStoreWait = status.New(status.Unavailable, "", "the store did not come to the event within the time limit of a middleware")
+var errStoreWait = status.New(status.Unavailable, "", "a middleware's timeout passed while the event waited for the store")
 
 // runWithCancel runs a handler in its transaction, and cancels it when a middleware cancels the message's context. The transaction's
 // context does not inherit that cancellation, because the events of a batch share the transaction.

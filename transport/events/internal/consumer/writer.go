@@ -16,7 +16,7 @@ import (
 )
 
 // errRunAlone means that an effect's batch was rolled back, and that the effect must run again alone.
-var errRunAlone = errors.New("undone with its neighbours")
+var errRunAlone = errors.New("the batch was rolled back")
 
 // errContended aborts a batch that PostgreSQL has rolled back repeatedly. A long transaction loses to short ones that change the same
 // rows, however often it is retried. So the batch's effects are queued again, for smaller batches.
@@ -125,7 +125,7 @@ func (w *effectWriter) waitTimeoutError(ctx context.Context) error {
 	if r, stuck := w.watchdog.anyStuck(); stuck {
 		return status.New(status.Unavailable, "", "the store waits for the handler of %s on event %s", r.Subscriber, r.Event)
 	}
-	return status.New(status.Unavailable, "", "the store did not come to the event in time").WithCause(ctx.Err())
+	return status.New(status.Unavailable, "", "timed out waiting for the store").WithCause(ctx.Err())
 }
 
 // writeBatch commits the leader's effect together with waiting ones, and then appoints the next leader.

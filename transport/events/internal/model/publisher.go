@@ -173,9 +173,9 @@ var (
 	// ErrPermanent is wrapped by a handler's error that no retry can change. The event is parked at once.
 	ErrPermanent = errors.New("trying again is of no use")
 	// ErrNoResponse is wrapped by the error of a message whose handler has not returned in time. It counts as an attempt.
-	ErrNoResponse = errors.New("the subscriber gave no answer in time")
+	ErrNoResponse = errors.New("the subscriber did not respond in time")
 	// ErrPublishOnly is the error of Since if the publisher can only publish.
-	ErrPublishOnly = errors.New("the publisher cannot ask a subscriber")
+	ErrPublishOnly = errors.New("the publisher cannot send requests to a subscriber")
 )
 
 // FirstLine returns at most n bytes of a text's first line. It removes NUL bytes and invalid UTF-8, which PostgreSQL cannot store.

@@ -96,7 +96,7 @@ func CleanUp(ctx context.Context, now func() time.Time, log *slog.Logger, what s
 		for n := CleanupBatchSize; n == CleanupBatchSize; {
 			var err error
 			if n, err = remove(ctx, now().Add(-keep), CleanupBatchSize); err != nil && ctx.Err() == nil {
-				log.Error("not forgotten", "what", what, "err", err)
+				log.Error("could not remove expired rows", "what", what, "err", err)
 			}
 		}
 	})

@@ -54,7 +54,7 @@ func (c *CatchUp) Run(ctx context.Context) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("not known since when %s listens: %w", c.Subscriber, err)
+		return fmt.Errorf("could not find out since when %s listens: %w", c.Subscriber, err)
 	}
 	from := make(map[string]time.Time, len(c.Topics))
 	for _, topic := range c.Topics {

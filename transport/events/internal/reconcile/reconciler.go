@@ -141,7 +141,7 @@ func (r *Reconciler) correct(ctx context.Context, inbox model.ReconcileResponse)
 		from = inbox.Known // a correction has moved the checkpoint back
 	}
 	if keys > 0 {
-		r.Log.WarnContext(ctx, "corrected a subscriber that had handled events which this data does not have: one of them was restored from a backup",
+		r.Log.WarnContext(ctx, "corrected a subscriber that had handled events which the log has lost: one of the two modules was restored from a backup",
 			"subscriber", r.Subscriber, "keys", keys)
 	}
 	return r.redeliver(ctx, from)
@@ -197,7 +197,7 @@ func (r *Reconciler) undoGaps(ctx context.Context, gaps []model.Gap) (keys int, 
 			return keys, err
 		}
 		if r.State == nil {
-			return keys, fmt.Errorf("%s has heard of what the data of %s does not have, and that module cannot tell how things are: e.g. key %s",
+			return keys, fmt.Errorf("%s has handled events that the log of %s has lost, and that module has no state provider (modules.Presents) to correct it; the first key is %s",
 				r.Subscriber, r.Module, found.Keys[0])
 		}
 		r.WaitForSends()
@@ -220,7 +220,7 @@ func (r *Reconciler) undoGaps(ctx context.Context, gaps []model.Gap) (keys int, 
 func (r *Reconciler) sendCurrentState(ctx context.Context, eventID string, keys []string) error {
 	facts, err := r.State(ctx, keys)
 	if err != nil {
-		return fmt.Errorf("find how things are: %w", err)
+		return fmt.Errorf("read the current state: %w", err)
 	}
 	var errs []error // a batch that fails does not stop the others
 	for batch := range slices.Chunk(facts, sendSize) {
@@ -237,7 +237,7 @@ func (r *Reconciler) sendCurrentState(ctx context.Context, eventID string, keys 
 		errs = append(errs, r.Send(ctx, deliveries))
 	}
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("tell %s how things are: %w", r.Subscriber, err)
+		return fmt.Errorf("send the current state to %s: %w", r.Subscriber, err)
 	}
 	return nil
 }

@@ -36,7 +36,7 @@ func (r *Responder) Respond(ctx context.Context, req model.ReconcileRequest) (mo
 	}
 	if len(req.Forget) > 0 {
 		if err := r.forgetKeys(ctx, req, epoch); err != nil {
-			return resp, fmt.Errorf("have %s forget: %w", r.subscriber, err)
+			return resp, fmt.Errorf("call the Forget handler of %s: %w", r.subscriber, err)
 		}
 	}
 	if len(req.Unhear) > 0 {

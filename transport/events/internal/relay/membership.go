@@ -95,7 +95,7 @@ func (m *membership) run(ctx context.Context) {
 	}()
 	tick := time.NewTicker(HeartbeatInterval)
 	defer tick.Stop()
-	outage := model.NewOutage(m.cfg.Log, "the event log is reached again")
+	outage := model.NewOutage(m.cfg.Log, "the event log is reachable again")
 	for joining := true; ; {
 		lease := leaseDuration
 		if m.draining.Load() {

@@ -52,7 +52,7 @@ func newReaderBase(cfg *Config, subscriber string, q *queue) readerBase {
 func (r *readerBase) recordRead(ctx context.Context, err error) {
 	r.queue.mu.Lock()
 	if err != nil {
-		r.queue.readBackoff.record(time.Now(), fmt.Errorf("deliveries not read: %w", err))
+		r.queue.readBackoff.record(time.Now(), fmt.Errorf("could not read deliveries: %w", err))
 	} else {
 		r.queue.readBackoff.end(time.Now())
 	}

@@ -159,7 +159,7 @@ type resultWriter struct {
 func newResultWriter(cfg *Config, lim limits) *resultWriter {
 	return &resultWriter{
 		store: cfg.Store, interval: lim.flushInterval, batchSize: lim.flushSize, added: make(chan struct{}, 1),
-		outage: model.NewOutage(cfg.Log, "deliveries can be marked again"),
+		outage: model.NewOutage(cfg.Log, "the results of deliveries can be saved again"),
 	}
 }
 
@@ -209,7 +209,7 @@ func (w *resultWriter) flush(ctx context.Context) time.Duration {
 		outcomes[i] = r.Outcome
 	}
 	err := w.store.Settle(ctx, outcomes)
-	w.outage.Report(ctx, "could not mark deliveries as done; they are repeated unless a later attempt succeeds", err)
+	w.outage.Report(ctx, "could not save the results of deliveries; the events are sent again unless a later try succeeds", err)
 	if err != nil {
 		return FlushRetryDelay
 	}

@@ -165,7 +165,7 @@ func (s *sender) buildMessages(ctx context.Context, batch []*queuedDelivery, a *
 	events, err := s.loadEvents(ctx, batch)
 	s.loadOutage.Report(context.Background(), "could not read events", err) //nolint:contextcheck // the end of ctx is a failure too
 	if err != nil {
-		s.backOff(ctx, batch, "unreachable", fmt.Errorf("events not read: %w", err))
+		s.backOff(ctx, batch, "unreachable", fmt.Errorf("could not read events: %w", err))
 		return nil
 	}
 	messages := make([]*message.Message, 0, len(batch))
@@ -227,7 +227,7 @@ func (s *sender) honorRequestedPause(ctx context.Context, a attempt) {
 	}
 	s.queue.pauseFor(pause, reason)
 	if pause > maxPause && s.subscriberDown.Failed(reason) {
-		s.cfg.Log.WarnContext(ctx, "a subscriber has asked for a pause, so its events wait", "subscriber", s.subscriber, "pause", pause, "err", reason,
+		s.cfg.Log.WarnContext(ctx, "a subscriber has requested a pause, so its events wait", "subscriber", s.subscriber, "pause", pause, "err", reason,
 			"hint", "to end the pause: holon events retry --subscriber "+s.subscriber)
 	}
 }
@@ -253,7 +253,7 @@ type guardedPublisher struct {
 }
 
 func newGuardedPublisher(cfg *Config, subscriber string, sends *wake.InFlight, draining *atomic.Bool) *guardedPublisher {
-	outage := model.NewOutage(cfg.Log, "publisher keeps its promise again", "subscriber", subscriber)
+	outage := model.NewOutage(cfg.Log, "the publisher works again", "subscriber", subscriber)
 	return &guardedPublisher{cfg: cfg, subscriber: subscriber, sends: sends, draining: draining, outage: outage}
 }
 
@@ -280,7 +280,7 @@ func (p *guardedPublisher) publish(ctx context.Context, messages []*message.Mess
 			failures, err = nil, fmt.Errorf("%w: panic: %v\n%s", errFaultyPublisher, r, debug.Stack())
 		}
 		if errors.Is(err, errFaultyPublisher) {
-			p.outage.Report(context.WithoutCancel(ctx), "publisher broke its promise", err)
+			p.outage.Report(context.WithoutCancel(ctx), "the publisher panicked or returned the wrong number of results", err)
 		} else {
 			p.outage.Recovered(ctx)
 		}
@@ -291,7 +291,7 @@ func (p *guardedPublisher) publish(ctx context.Context, messages []*message.Mess
 	case !ok:
 		return nil, err
 	case len(partial.Errs) != len(messages):
-		return nil, fmt.Errorf("%w: %d answers to %d messages", errFaultyPublisher, len(partial.Errs), len(messages))
+		return nil, fmt.Errorf("%w: %d results for %d messages", errFaultyPublisher, len(partial.Errs), len(messages))
 	default:
 		return partial.Errs, nil
 	}

@@ -221,7 +221,7 @@ func (r *subscriberRelay) stayCaughtUp(ctx context.Context) {
 		err = r.catchUp.Run(ctx)
 	}
 	if err != nil && ctx.Err() == nil {
-		r.cfg.Log.DebugContext(ctx, "not noted up to where a subscriber has everything", "subscriber", r.name, "err", err)
+		r.cfg.Log.DebugContext(ctx, "could not check a subscriber for missing deliveries", "subscriber", r.name, "err", err)
 	}
 }
 
@@ -251,7 +251,7 @@ type RelayState struct {
 func (r *subscriberRelay) state() RelayState {
 	s := RelayState{Module: r.cfg.Module, Subscriber: r.name}
 	if since, err := r.recorder.results.outage.LastError(); err != nil && r.recorder.results.backpressure() > 0 {
-		s.Resting, s.Since, s.Reason = true, since, model.FirstLine("deliveries not marked: "+err.Error(), MaxPauseReasonLength)
+		s.Resting, s.Since, s.Reason = true, since, model.FirstLine("could not save the results of deliveries: "+err.Error(), MaxPauseReasonLength)
 	}
 	r.queue.mu.Lock()
 	defer r.queue.mu.Unlock()
