@@ -48,6 +48,17 @@ func (s Setup) blockedSystem(t *testing.T, install func(sys *system, h *barrier)
 	return sys, h
 }
 
+// takeOver stops the crashed system. It requires its image to have the given number of postings and all deliveries still open, and then
+// runs the image to completion.
+func (sys *system) takeOver(t *testing.T, crashed *system, b *barrier, postings int) {
+	t.Helper()
+	b.release()
+	crashed.stop()
+	require.Len(t, sys.postings(t), postings)
+	require.Equal(t, edgeSales, sys.countOpen(t))
+	sys.runToCompletion(t)
+}
+
 func (s Setup) beforeCommit(t *testing.T) {
 	t.Parallel()
 	sys := newSystem(t, s)
@@ -79,11 +90,7 @@ func (s Setup) beforeEffect(t *testing.T) {
 		sys.wrapPublisher = func(p message.Publisher) message.Publisher { return blockBeforePublish{p, h} }
 	})
 	next := sys.crash(t)
-	h.release()
-	sys.stop()
-	require.Len(t, next.postings(t), 1)
-	require.Equal(t, edgeSales, next.countOpen(t))
-	next.runToCompletion(t)
+	next.takeOver(t, sys, h, 1)
 }
 
 func (s Setup) amidEffect(t *testing.T) {
@@ -95,11 +102,7 @@ func (s Setup) amidEffect(t *testing.T) {
 		}
 	})
 	next := sys.copyFiles(t) // the only writer is blocked
-	h.release()
-	sys.stop()
-	require.Len(t, next.postings(t), 1)
-	require.Equal(t, edgeSales, next.countOpen(t))
-	next.runToCompletion(t)
+	next.takeOver(t, sys, h, 1)
 }
 
 func (s Setup) beforeAck(t *testing.T) {
@@ -109,11 +112,7 @@ func (s Setup) beforeAck(t *testing.T) {
 	})
 	sys.awaitPostings(t, 1+edgeKeys) // the first version of each key; the later ones wait for its acknowledgement
 	next := sys.crash(t)
-	h.release()
-	sys.stop()
-	require.Len(t, next.postings(t), 1+edgeKeys)
-	require.Equal(t, edgeSales, next.countOpen(t))
-	next.runToCompletion(t)
+	next.takeOver(t, sys, h, 1+edgeKeys)
 }
 
 func (s Setup) beforeSave(t *testing.T) {
@@ -123,11 +122,7 @@ func (s Setup) beforeSave(t *testing.T) {
 	})
 	sys.awaitPostings(t, 1+edgeSales)
 	next := sys.crash(t)
-	h.release()
-	sys.stop()
-	require.Len(t, next.postings(t), 1+edgeSales)
-	require.Equal(t, edgeSales, next.countOpen(t))
-	next.runToCompletion(t)
+	next.takeOver(t, sys, h, 1+edgeSales)
 }
 
 // rejectingSystem returns a system in which till has rejected sales until n deliveries are in the given state.

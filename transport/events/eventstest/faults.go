@@ -1,6 +1,7 @@
 package eventstest
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -129,8 +130,8 @@ func (p faultyPublisher) Publish(topic string, messages ...*message.Message) err
 	for _, i := range lost {
 		errs[i] = errInjected
 	}
-	switch failed := slices.ContainsFunc(errs, func(err error) bool { return err != nil }); {
-	case !failed:
+	switch {
+	case cmp.Or(errs...) == nil:
 		return nil
 	case !p.perMessageResults:
 		return errInjected

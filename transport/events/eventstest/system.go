@@ -345,59 +345,55 @@ type lockedStore struct {
 	writeLock *sync.RWMutex
 }
 
-func (s lockedStore) Update(ctx context.Context, fn func(context.Context) error) error {
+func (s lockedStore) lock() (unlock func()) {
 	s.writeLock.RLock()
-	defer s.writeLock.RUnlock()
+	return s.writeLock.RUnlock
+}
+
+func (s lockedStore) Update(ctx context.Context, fn func(context.Context) error) error {
+	defer s.lock()()
 	return s.Store.Update(ctx, fn)
 }
 
 func (s lockedStore) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (bool, error) {
-	s.writeLock.RLock()
-	defer s.writeLock.RUnlock()
+	defer s.lock()()
 	return s.Store.Once(ctx, r, fn)
 }
 
 func (s lockedStore) OnceEach(ctx context.Context, effects []*events.Effect) error {
-	s.writeLock.RLock()
-	defer s.writeLock.RUnlock()
+	defer s.lock()()
 	return s.Store.OnceEach(ctx, effects)
 }
 
 func (s lockedStore) Settle(ctx context.Context, outcomes []events.Outcome) error {
-	s.writeLock.RLock()
-	defer s.writeLock.RUnlock()
+	defer s.lock()()
 	return s.Store.Settle(ctx, outcomes)
 }
 
 func (s lockedStore) Forget(ctx context.Context, before time.Time, limit int) (int, error) {
-	s.writeLock.RLock()
-	defer s.writeLock.RUnlock()
+	defer s.lock()()
 	return s.Store.Forget(ctx, before, limit)
 }
 
 func (s lockedStore) ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error) {
-	s.writeLock.RLock()
-	defer s.writeLock.RUnlock()
+	defer s.lock()()
 	return s.Store.ForgetReceipts(ctx, before, limit)
 }
 
 func (s lockedStore) Retry(ctx context.Context, f events.Filter) ([]events.Delivery, error) {
-	s.writeLock.RLock()
-	defer s.writeLock.RUnlock()
+	defer s.lock()()
 	return s.Store.Retry(ctx, f)
 }
 
 func (s lockedStore) Drop(ctx context.Context, f events.Filter) ([]int64, error) {
-	s.writeLock.RLock()
-	defer s.writeLock.RUnlock()
+	defer s.lock()()
 	return s.Store.Drop(ctx, f)
 }
 
 func (s lockedStore) Replay(
 	ctx context.Context, subscriber, replay string, topics []string, f events.Filter, committed func([]events.Delivery),
 ) (int, error) {
-	s.writeLock.RLock()
-	defer s.writeLock.RUnlock()
+	defer s.lock()()
 	return s.Store.Replay(ctx, subscriber, replay, topics, f, committed)
 }
 

@@ -87,17 +87,6 @@ func encodeReconcileRequest(req model.ReconcileRequest) ([]byte, error) {
 	return cbor.Marshal(batchRequest{batchHeader: batchHeader{Format: batchFormatVersion}, Messages: []wireMessage{}, Reconcile: &req})
 }
 
-// decodeReconcileRequest returns the reconcile request in a batch that decodeBatch has accepted, or nil.
-func decodeReconcileRequest(raw []byte) *model.ReconcileRequest {
-	var b struct {
-		ReconcileRequest *model.ReconcileRequest `cbor:"4,keyasint"`
-	}
-	if isLegacyFormat(raw) || decodeCBOR(raw, &b) != nil {
-		return nil
-	}
-	return b.ReconcileRequest
-}
-
 func encodeLegacyBatch(messages []*message.Message) ([]byte, error) {
 	encoded := make([]legacyMessage, len(messages))
 	for i, m := range messages {
@@ -106,11 +95,11 @@ func encodeLegacyBatch(messages []*message.Message) ([]byte, error) {
 	return cbor.Marshal(encoded)
 }
 
-// decodeBatch decodes a batch in either format. A batch of a later version fails with Unavailable, so that the sender repeats it until
+// decodeBatch decodes the messages and the reconcile request of a batch in either format.
+// A batch of a later version fails with Unavailable, so that the sender repeats it until
 // this node is upgraded.
-func decodeBatch(raw []byte) ([]*message.Message, error) {
+func decodeBatch(raw []byte) (_ []*message.Message, _ *model.ReconcileRequest, err error) {
 	var b batchRequest
-	var err error
 	if isLegacyFormat(raw) {
 		var encoded []legacyMessage
 		err = decodeCBOR(raw, &encoded)
@@ -120,12 +109,12 @@ func decodeBatch(raw []byte) ([]*message.Message, error) {
 	} else if err = decodeCBOR(raw, &b); err != nil || b.Format > batchFormatVersion {
 		var header batchHeader // the header can be decoded even if the rest cannot
 		if decodeCBOR(raw, &header) == nil && header.Format > batchFormatVersion {
-			return nil, status.New(status.Unavailable, "later_release", "the batch%s has format %d, and the subscriber's node reads %d: it waits until that is upgraded",
+			return nil, nil, status.New(status.Unavailable, "later_release", "the batch%s has format %d, and the subscriber's node reads %d: it waits until that is upgraded",
 				model.ReleaseSuffix(header.Release), header.Format, batchFormatVersion)
 		}
 	}
 	if err != nil {
-		return nil, status.New(status.Malformed, "", "the batch cannot be read").WithCause(err)
+		return nil, nil, status.New(status.Malformed, "", "the batch cannot be read").WithCause(err)
 	}
 	messages := make([]*message.Message, len(b.Messages))
 	for i, p := range b.Messages {
@@ -134,7 +123,7 @@ func decodeBatch(raw []byte) ([]*message.Message, error) {
 			messages[i].Metadata = p.Metadata
 		}
 	}
-	return messages, nil
+	return messages, b.Reconcile, nil
 }
 
 // encodeResponse encodes a response in the format that its batch had.

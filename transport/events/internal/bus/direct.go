@@ -181,7 +181,7 @@ func (l *Local) Receive(ctx context.Context, subscriber string, batch []byte, re
 
 // ReceiveFrom is like Receive, but rejects the batch if it has an event of a module for which the sender may not publish.
 func (l *Local) ReceiveFrom(ctx context.Context, subscriber string, mayPublishFor func(module string) bool, batch []byte, reply *bytes.Buffer) error {
-	messages, err := decodeBatch(batch)
+	messages, req, err := decodeBatch(batch)
 	if err != nil {
 		return fmt.Errorf("batch for %s: %w", subscriber, err)
 	}
@@ -202,8 +202,8 @@ func (l *Local) ReceiveFrom(ctx context.Context, subscriber string, mayPublishFo
 		m.SetContext(waitCtx)
 	}
 	out := batchResponse{Results: make([]messageResult, len(messages))}
-	if sub := decodeReconcileRequest(batch); sub != nil && len(messages) == 0 {
-		r, err := l.Ask(waitCtx, subscriber, *sub)
+	if req != nil && len(messages) == 0 {
+		r, err := l.Ask(waitCtx, subscriber, *req)
 		if err != nil {
 			return err
 		}
@@ -219,15 +219,13 @@ func (l *Local) ReceiveFrom(ctx context.Context, subscriber string, mayPublishFo
 		}
 	}
 	err = l.Publish(subscriber, messages...)
-	partial, known := errors.AsType[*model.PartialError](err)
-	switch {
-	case known:
+	if partial, ok := errors.AsType[*model.PartialError](err); ok {
 		for i, e := range partial.Errs {
 			if e != nil {
 				out.Results[i] = resultOf(e)
 			}
 		}
-	case err != nil:
+	} else if err != nil {
 		return err
 	}
 	raw, err := encodeResponse(out, isLegacyFormat(batch))

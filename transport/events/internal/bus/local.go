@@ -169,13 +169,6 @@ func (l *Local) Close() error {
 	return nil
 }
 
-// Listens records since when a subscriber of this process has listened to each of its topics.
-func (l *Local) Listens(subscriber string, since map[string]time.Time) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.since[subscriber] = since
-}
-
 // Since returns since when a subscriber of this process has listened to each of its topics, and ErrNobody for other subscribers. A
 // subscriber that has not reported the times gets no earlier events.
 func (l *Local) Since(_ context.Context, subscriber string) (map[string]time.Time, error) {

@@ -78,7 +78,7 @@ func (l *Local) Register(d *rpc.Dispatcher, subscribers []contract.Subscriber) e
 	var errs []error
 	for _, s := range subscribers {
 		handle := func(ctx context.Context, r *wire.Request, reply *bytes.Buffer) error {
-			err := l.ReceiveFrom(ctx, s.Name, r.Peer.Speaks, r.Body, reply)
+			err := l.ReceiveFrom(ctx, s.Name, r.Peer.MayCallAs, r.Body, reply)
 			if errors.Is(err, ErrNobody) {
 				return wire.NotBegun(err)
 			}

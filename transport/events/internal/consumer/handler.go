@@ -283,20 +283,17 @@ func endSpan(span trace.Span, ran bool, err error) {
 
 // classify returns the verdict for a handler's error.
 func classify(err error) model.Verdict {
-	if errors.Is(err, model.ErrPermanent) {
+	_, needsUpgrade := errors.AsType[*needsUpgradeError](err)
+	switch {
+	case errors.Is(err, model.ErrPermanent):
 		return model.VerdictPermanent
-	}
-	if errors.Is(err, errJobQueued) {
+	case errors.Is(err, errJobQueued):
 		return model.VerdictJobQueued
-	}
-	if errors.Is(err, errJobRunning) {
+	case errors.Is(err, errJobRunning):
 		return model.VerdictJobRunning
-	}
-	if _, later := errors.AsType[*needsUpgradeError](err); later {
+	case needsUpgrade:
 		return model.VerdictNeedsUpgrade
-	}
-	switch status.From(err).Code {
-	case status.Unavailable, status.StorageFull, status.Canceled:
+	case slices.Contains([]status.Code{status.Unavailable, status.StorageFull, status.Canceled}, status.From(err).Code):
 		return model.VerdictPostponed
 	default:
 		return model.VerdictRejected

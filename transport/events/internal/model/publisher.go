@@ -1,9 +1,11 @@
 package model
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -80,17 +82,8 @@ type PartialError struct {
 
 // Error returns the number of failures and the first of them.
 func (e *PartialError) Error() string {
-	var first error
-	failed := 0
-	for _, err := range e.Errs {
-		if err != nil {
-			failed++
-			if first == nil {
-				first = err
-			}
-		}
-	}
-	return fmt.Sprintf("%d of %d messages were not acknowledged: %v", failed, len(e.Errs), first)
+	failures := slices.DeleteFunc(slices.Clone(e.Errs), func(err error) bool { return err == nil })
+	return fmt.Sprintf("%d of %d messages were not acknowledged: %v", len(failures), len(e.Errs), cmp.Or(failures...))
 }
 
 // Verdict says what a failure means for a delivery. Its values are sent between nodes, so they must not change.
