@@ -20,8 +20,8 @@
 //
 //  1. A module calls [Outbox.Publish] inside its transaction. The store adds the event, and one delivery for each subscriber of its topic,
 //     to that transaction.
-//  2. After the commit, the store calls Relay.Committed, which passes each delivery to the reader of its subscriber. On SQLite,
-//     cursorReader.committed puts it into a queue in memory. On PostgreSQL, pollReader.poll reads it from the table, on the one node that
+//  2. After the commit, the store calls Relay.OnCommit, which passes each delivery to the reader of its subscriber. On SQLite,
+//     cursorReader.onCommit puts it into a queue in memory. On PostgreSQL, pollReader.poll reads it from the table, on the one node that
 //     delivers to this subscriber.
 //  3. subscriberRelay.run takes a batch from the queue, with at most one delivery of each key. sender.send turns it into watermill messages
 //     and calls Direct.Publish.

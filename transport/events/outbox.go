@@ -147,7 +147,7 @@ func (o *Outbox) addTopics(p OutboxParams) error {
 		published := o.metrics.publishedTotal.WithLabelValues(info.Name)
 		o.topics[info.Name] = &topic{info: info, notifyWatchers: p.Watched[info.Name], committed: func(deliveries []Delivery) {
 			published.Inc()
-			o.relay.Committed(deliveries)
+			o.relay.OnCommit(deliveries)
 		}}
 	}
 	return errors.Join(errs...)
@@ -389,14 +389,14 @@ func (o *Outbox) RelayStates() []RelayState {
 // Retry makes the matching retrying and parked deliveries due at once, resets their attempts, and returns their number.
 func (o *Outbox) Retry(ctx context.Context, f Filter) (int, error) {
 	deliveries, err := o.store.Retry(ctx, f)
-	o.relay.Retried(f.Subscriber, deliveries)
+	o.relay.OnRetry(f.Subscriber, deliveries)
 	return len(deliveries), o.recountAfter(ctx, "retry", err)
 }
 
 // Drop permanently removes the matching unfinished deliveries, and returns their number.
 func (o *Outbox) Drop(ctx context.Context, f Filter) (int, error) {
 	ids, err := o.store.Drop(ctx, f)
-	o.relay.Dropped(ids)
+	o.relay.OnDrop(ids)
 	return len(ids), o.recountAfter(ctx, "drop", err)
 }
 

@@ -152,7 +152,7 @@ func (s lateSource) Subscribe(ctx context.Context, _ string) (<-chan *message.Me
 	return messages, nil
 }
 
-// watermill's Router does not wait for a message that arrives while it closes, so the consumer must.
+// A watermill Router does not wait for a message that arrives while it closes, so the consumer must.
 func TestNoHandlerRunsAfterStop(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newFixture(t)

@@ -29,9 +29,9 @@ type destination interface {
 	observe(relayCtx context.Context, a attempt) nextAction
 	// resetsBackoff reports whether each accepted delivery resets the backoff to its shortest pause.
 	resetsBackoff() bool
-	// postponed reports an attempt that makes the queue back off, and delivered reports a success.
-	postponed(a attempt)
-	delivered(d *queuedDelivery)
+	// onPostponed reports an attempt that makes the queue back off, and onDelivered reports a success.
+	onPostponed(a attempt)
+	onDelivered(d *queuedDelivery)
 	// setReplicas reports how many of the module's replicas have this subscriber. It returns true if sending waits for the others.
 	setReplicas(having, all int) (waits bool)
 	// needsCatchUp reports whether the loop must create missing deliveries before it sends again.
@@ -72,8 +72,8 @@ func (plainDestination) reserveOther(string) (string, bool)          { return ""
 func (plainDestination) release(string)                              {}
 func (plainDestination) observe(context.Context, attempt) nextAction { return recordResults }
 func (plainDestination) resetsBackoff() bool                         { return false }
-func (plainDestination) postponed(attempt)                           {}
-func (plainDestination) delivered(*queuedDelivery)                   {}
+func (plainDestination) onPostponed(attempt)                         {}
+func (plainDestination) onDelivered(*queuedDelivery)                 {}
 func (plainDestination) setReplicas(_, _ int) bool                   { return false }
 func (plainDestination) needsCatchUp() bool                          { return false }
 func (plainDestination) catchesUpOnEveryNode() bool                  { return false }

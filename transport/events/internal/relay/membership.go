@@ -130,7 +130,7 @@ func (m *membership) applyHeartbeat(h model.Heartbeat) (hasShards bool) {
 	for subscriber, reader := range m.readers {
 		shards := shardsOf(m.node, subscriber, h.Nodes, owners)
 		having := nodesListing(h.Nodes, subscriber)
-		if nameLists(m.node, subscriber) && m.destinations[subscriber].setReplicas(len(having), len(h.Nodes)) {
+		if nameHasEntry(m.node, subscriber) && m.destinations[subscriber].setReplicas(len(having), len(h.Nodes)) {
 			shards = shardsOf(m.node, subscriber, having, shardOwners(having)) // one of these nodes must still catch up and trim
 		}
 		reader.applyHeartbeat(h, shards, revised)
@@ -160,7 +160,7 @@ func (m *membership) checkLastID(ctx context.Context) {
 func (m *membership) isLeader() bool { return m.leader.Load() }
 
 func (m *membership) readsInlet(inlet string) bool {
-	if !nameLists(m.node, inletPrefix+inlet) {
+	if !nameHasEntry(m.node, inletPrefix+inlet) {
 		return m.isLeader()
 	}
 	nodes := m.nodes.Load()
@@ -195,12 +195,14 @@ func nodeName(cfg *Config) string {
 	return name
 }
 
-// nameLists reports whether a node's name lists a subscriber or an inlet.
-func nameLists(node, entry string) bool { return slices.Contains(strings.Split(node, ",")[1:], entry) }
+// nameHasEntry reports whether a node's name lists a subscriber or an inlet.
+func nameHasEntry(node, entry string) bool {
+	return slices.Contains(strings.Split(node, ",")[1:], entry)
+}
 
 // nodesListing returns the nodes whose names list a subscriber or an inlet.
 func nodesListing(nodes []string, entry string) []string {
-	return slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return !nameLists(node, entry) })
+	return slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return !nameHasEntry(node, entry) })
 }
 
 // shardOwners returns the node that the hash assigns to each shard.

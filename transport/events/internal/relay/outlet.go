@@ -33,7 +33,7 @@ type outlet struct {
 	// These limit the log messages about replicas without the outlet, dropped deliveries, failed drops and a lowered rate.
 	replicasLog, overflowLog, trimLog, rateLog *model.Outage
 
-	// queue.mu guards the fields below.
+	// The lock queue.mu guards the fields below.
 	throttle throttle
 	dropped  droppedRange
 	// replicaPause is active while some replicas of the module lack the outlet.
@@ -104,16 +104,16 @@ func (o *outlet) observe(ctx context.Context, a attempt) nextAction {
 // resetsBackoff is true, because a receiver that accepts events between its refusals is up, and a growing backoff would starve it.
 func (*outlet) resetsBackoff() bool { return true }
 
-// postponed saves the reason of a single delivery, because it may be the only one, and be refused for a reason of its own.
-func (o *outlet) postponed(a attempt) {
+// onPostponed saves the reason of a single delivery, because it may be the only one, and be refused for a reason of its own.
+func (o *outlet) onPostponed(a attempt) {
 	if len(a.sent) == 1 {
 		o.recorder.savePostponeReason(a.sent[0], a.failures[0])
 	}
 }
 
-// delivered clears the dropped range when its first event is delivered by a replay that was started after its last event. Event ids and
+// onDelivered clears the dropped range when its first event is delivered by a replay that was started after its last event. Event ids and
 // replay ids are both UUIDv7s, so they can be compared. If the first event has expired, any event of the range will do.
-func (o *outlet) delivered(d *queuedDelivery) {
+func (o *outlet) onDelivered(d *queuedDelivery) {
 	if d.Replay == "" {
 		return
 	}
@@ -185,7 +185,7 @@ func (o *outlet) dropOldest(ctx context.Context, n int) error {
 	before, ids := o.droppedSoFar(), make(map[int64]bool)
 	defer func() {
 		if len(ids) > 0 {
-			o.reader.dropped(ids)
+			o.reader.onDrop(ids)
 			o.logDropped(ctx, before)
 		}
 	}()

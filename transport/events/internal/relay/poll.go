@@ -251,8 +251,8 @@ func (r *pollReader) setLastID(id int64) {
 	r.queue.notify()
 }
 
-// committed only makes the reader poll soon, because the delivery may belong to another node's shards.
-func (r *pollReader) committed(model.Delivery) {
+// onCommit only makes the reader poll soon, because the delivery may belong to another node's shards.
+func (r *pollReader) onCommit(model.Delivery) {
 	r.queue.mu.Lock()
 	hadNews := r.hasNews
 	r.hasNews = true
@@ -262,7 +262,7 @@ func (r *pollReader) committed(model.Delivery) {
 	}
 }
 
-func (r *pollReader) saved(key deliveryKey) {
+func (r *pollReader) onResultSaved(key deliveryKey) {
 	r.queue.mu.Lock()
 	r.savedSinceRead = append(r.savedSinceRead, key)
 	awaited := r.inMemory[key] || len(r.separateKeys) > 0
@@ -279,7 +279,7 @@ func (r *pollReader) reread() {
 	r.queue.notify()
 }
 
-func (r *pollReader) retried(map[int64]bool) {
+func (r *pollReader) onRetry(map[int64]bool) {
 	r.reread()
 	r.queue.retryNow()
 }
@@ -291,6 +291,6 @@ func (r *pollReader) isLeader() bool {
 	return slices.Contains(r.shards, 0)
 }
 
-func (r *pollReader) dropped(map[int64]bool) { r.reread() }
-func (r *pollReader) hasShards() bool        { return len(r.shards) > 0 }
-func (*pollReader) recheck()                 {}
+func (r *pollReader) onDrop(map[int64]bool) { r.reread() }
+func (r *pollReader) hasShards() bool       { return len(r.shards) > 0 }
+func (*pollReader) recheck()                {}

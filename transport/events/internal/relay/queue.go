@@ -23,7 +23,7 @@ const (
 	suspectSubscriberAfter = time.Minute
 )
 
-var pauses = wake.Backoff{Min: minPause, Max: maxPause}
+var pauseBackoff = wake.Backoff{Min: minPause, Max: maxPause}
 
 // queue holds one subscriber's open deliveries in memory, and decides when they may be sent.
 //
@@ -256,7 +256,7 @@ func (b *backoff) extend(now time.Time, reason string) {
 			b.count = 0
 		}
 	}
-	b.lastPause = wake.Jitter(pauses.Delay(b.count))
+	b.lastPause = wake.Jitter(pauseBackoff.Delay(b.count))
 	b.until = now.Add(b.lastPause)
 	b.count++
 }

@@ -14,8 +14,8 @@ const ReadBatchSize = 1024
 
 // reader keeps a subscriber's queue filled with the open deliveries of the log. It is a cursorReader or a pollReader.
 type reader interface {
-	// committed reports a delivery that this node has just committed. It never blocks.
-	committed(d model.Delivery)
+	// onCommit reports a delivery that this node has just committed. It never blocks.
+	onCommit(d model.Delivery)
 	// read reads from the log, if there is anything to read and the queue has space. It returns when to call it again; zero means only
 	// after the loop was woken.
 	read(ctx context.Context) (next time.Time)
@@ -23,11 +23,11 @@ type reader interface {
 	recheck()
 	// reread reports that a catch-up may have changed the ids of queued deliveries.
 	reread()
-	// retried and dropped report that an operator has reset or removed deliveries in the log.
-	retried(ids map[int64]bool)
-	dropped(ids map[int64]bool)
-	// saved reports that the log has the final result of a delivery.
-	saved(key deliveryKey)
+	// onRetry and onDrop report that an operator has reset or removed deliveries in the log.
+	onRetry(ids map[int64]bool)
+	onDrop(ids map[int64]bool)
+	// onResultSaved reports that the log has the final result of a delivery.
+	onResultSaved(key deliveryKey)
 	// isLeader reports whether this node does the work for the subscriber that only one node should do.
 	isLeader() bool
 	// hasShards reports whether this node delivers any keys to the subscriber. The caller holds queue.mu.
@@ -80,14 +80,14 @@ func (r *readerBase) enqueue(d model.Delivery) *queuedDelivery {
 // queue.mu guards its fields.
 type cursorReader struct {
 	readerBase
-	// cursor is the highest id that has been queued or skipped, and latest the highest id that committed has reported.
+	// cursor is the highest id that has been queued or skipped, and latest the highest id that onCommit has reported.
 	cursor, latest int64
 	// alreadyQueued has the ids that were in the queue when the cursor was moved back, so that they are not added twice.
 	alreadyQueued map[int64]bool
 }
 
-// committed is called in the order of ids.
-func (r *cursorReader) committed(d model.Delivery) {
+// onCommit is called in the order of ids.
+func (r *cursorReader) onCommit(d model.Delivery) {
 	q := r.queue
 	q.mu.Lock()
 	r.latest = max(r.latest, d.ID)
@@ -167,9 +167,9 @@ func (r *cursorReader) recheck() {
 	}
 }
 
-// retried makes the deliveries due, and moves the cursor back to those that are not queued, such as parked ones. It also ends all pauses,
+// onRetry makes the deliveries due, and moves the cursor back to those that are not queued, such as parked ones. It also ends all pauses,
 // because the operator expects the deliveries to succeed now.
-func (r *cursorReader) retried(ids map[int64]bool) {
+func (r *cursorReader) onRetry(ids map[int64]bool) {
 	q := r.queue
 	q.mu.Lock()
 	r.generation++
@@ -188,7 +188,7 @@ func (r *cursorReader) retried(ids map[int64]bool) {
 	q.notify()
 }
 
-func (r *cursorReader) dropped(ids map[int64]bool) {
+func (r *cursorReader) onDrop(ids map[int64]bool) {
 	r.queue.mu.Lock()
 	r.generation++
 	r.queue.keys.remove(ids)
@@ -197,7 +197,7 @@ func (r *cursorReader) dropped(ids map[int64]bool) {
 }
 
 // reread has nothing to do, because on SQLite a catch-up ends before the first read.
-func (*cursorReader) reread()           {}
-func (*cursorReader) saved(deliveryKey) {}
-func (*cursorReader) isLeader() bool    { return true }
-func (*cursorReader) hasShards() bool   { return true }
+func (*cursorReader) reread()                   {}
+func (*cursorReader) onResultSaved(deliveryKey) {}
+func (*cursorReader) isLeader() bool            { return true }
+func (*cursorReader) hasShards() bool           { return true }

@@ -147,19 +147,19 @@ func (r *Relay) Run(ctx context.Context) {
 // Flush saves the results that Run has left unsaved.
 func (r *Relay) Flush(ctx context.Context) { r.results.flushAll(ctx) }
 
-// Committed receives the deliveries of a new event after its commit. The store's writer calls it, so it never blocks.
-func (r *Relay) Committed(deliveries []model.Delivery) {
+// OnCommit receives the deliveries of a new event after its commit. The store's writer calls it, so it never blocks.
+func (r *Relay) OnCommit(deliveries []model.Delivery) {
 	for _, d := range deliveries {
 		r.subscribers[d.Subscriber].recorder.addOpen(1)
 	}
 	r.Enqueue(deliveries)
 }
 
-// Enqueue is like Committed, but for replays, which do not count towards the backlog.
+// Enqueue is like OnCommit, but for replays, which do not count towards the backlog.
 func (r *Relay) Enqueue(deliveries []model.Delivery) {
 	for _, d := range deliveries {
 		if s := r.subscribers[d.Subscriber]; s != nil {
-			s.reader.committed(d)
+			s.reader.onCommit(d)
 		}
 	}
 	r.cfg.LogChanged.Send()
@@ -194,8 +194,8 @@ func (r *Relay) RetryNow(matches func(subscriber string) bool) {
 	}
 }
 
-// Retried updates the queues after an operator's retry has reset these deliveries in the log. subscriber is empty if the command named none.
-func (r *Relay) Retried(subscriber string, deliveries []model.Delivery) {
+// OnRetry updates the queues after an operator's retry has reset these deliveries in the log. subscriber is empty if the command named none.
+func (r *Relay) OnRetry(subscriber string, deliveries []model.Delivery) {
 	for name, s := range r.subscribers {
 		if subscriber != "" && subscriber != name {
 			continue
@@ -206,18 +206,18 @@ func (r *Relay) Retried(subscriber string, deliveries []model.Delivery) {
 				ids[d.ID] = true
 			}
 		}
-		s.reader.retried(ids)
+		s.reader.onRetry(ids)
 	}
 }
 
-// Dropped updates the queues after an operator has removed these deliveries from the log.
-func (r *Relay) Dropped(ids []int64) {
+// OnDrop updates the queues after an operator has removed these deliveries from the log.
+func (r *Relay) OnDrop(ids []int64) {
 	set := make(map[int64]bool, len(ids))
 	for _, id := range ids {
 		set[id] = true
 	}
 	for _, s := range r.subscribers {
-		s.reader.dropped(set)
+		s.reader.onDrop(set)
 	}
 }
 

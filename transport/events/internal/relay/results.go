@@ -23,8 +23,8 @@ const (
 	MaxUnsavedResults = 8192
 )
 
-// upgradePauses are the pauses of a delivery that waits for the upgrade of its subscriber's node. The node's start ends them early.
-var upgradePauses = wake.Backoff{Min: minPause, Max: time.Minute}
+// upgradeBackoff delays a delivery that waits for the upgrade of its subscriber's node. The node's start ends the delay early.
+var upgradeBackoff = wake.Backoff{Min: minPause, Max: time.Minute}
 
 // Metrics are the metrics of the deliveries from one module to one subscriber.
 type Metrics struct {
@@ -77,13 +77,13 @@ func (r *recorder) recordFailure(d *queuedDelivery, failure error) {
 		r.queue.requeue(d, func() time.Time {
 			d.postponements++
 			d.postponedAt = now
-			return now.Add(wake.Jitter(pauses.Delay(d.postponements)))
+			return now.Add(wake.Jitter(pauseBackoff.Delay(d.postponements)))
 		})
 	case v == model.VerdictNeedsUpgrade:
 		r.metrics.count("postponed", 1)
 		r.queue.requeue(d, func() time.Time {
 			d.postponements++
-			return now.Add(wake.Jitter(upgradePauses.Delay(d.postponements)))
+			return now.Add(wake.Jitter(upgradeBackoff.Delay(d.postponements)))
 		})
 	case v == model.VerdictPermanent || attempts > len(retryDelays):
 		r.metrics.count("parked", 1)
@@ -123,10 +123,10 @@ func (r *recorder) save(d *queuedDelivery, outcome model.Outcome) {
 	r.results.add(result{Outcome: outcome, event: d.EventID, recorder: r})
 }
 
-// finished is called when the log has the result of a delivery that is done or parked.
-func (r *recorder) finished(key deliveryKey) {
+// onFinalResultSaved is called when the log has the result of a delivery that is done or parked.
+func (r *recorder) onFinalResultSaved(key deliveryKey) {
 	r.addOpen(-1)
-	r.reader.saved(key)
+	r.reader.onResultSaved(key)
 }
 
 // addOpen adjusts the estimate of the module's backlog.
@@ -215,7 +215,7 @@ func (w *resultWriter) flush(ctx context.Context) time.Duration {
 	}
 	for _, r := range batch {
 		if r.State != model.Retrying {
-			r.recorder.finished(deliveryKey{r.ID, r.event})
+			r.recorder.onFinalResultSaved(deliveryKey{r.ID, r.event})
 		}
 	}
 	w.mu.Lock()

@@ -142,13 +142,13 @@ func (s *sender) send(relayCtx context.Context, batch []*queuedDelivery, a attem
 			s.subscriberDown.Recovered(ctx)
 		}
 	case s.queue.blamesSubscriber(a.sent):
-		s.dest.postponed(a)
+		s.dest.onPostponed(a)
 		s.backOff(ctx, a.sent, "postponed", a.failures[0])
 		return nil, false
 	}
 	for i, d := range a.sent {
 		if a.failures == nil || a.failures[i] == nil {
-			s.dest.delivered(d)
+			s.dest.onDelivered(d)
 			s.recorder.recordSuccess(d, a.events[i])
 		} else if v := model.VerdictOf(a.failures[i]); v == model.VerdictJobRunning || v == model.VerdictJobQueued {
 			running, queued = append(running, d), v == model.VerdictJobQueued
