@@ -46,7 +46,7 @@ func (o *Outage) Report(ctx context.Context, failedMessage string, err error) {
 	if err == nil {
 		o.Recovered(ctx)
 	} else if ctx.Err() == nil && o.Failed(err) {
-		o.log.ErrorContext(ctx, failedMessage, append(o.attrs, "err", err)...)
+		o.log.ErrorContext(ctx, failedMessage, append(o.attrs, "err", err)...) //nolint:sloglint // each caller passes a literal
 	}
 }
 
@@ -66,7 +66,7 @@ func (o *Outage) Failed(err error) (shouldLog bool) {
 // Recovered ends the outage, and logs that if one of its failures was logged.
 func (o *Outage) Recovered(ctx context.Context) {
 	if since, logged := o.Reset(); logged {
-		o.log.InfoContext(ctx, o.recoveredMessage, append(o.attrs, "after", time.Since(since).Round(time.Millisecond))...)
+		o.log.InfoContext(ctx, o.recoveredMessage, append(o.attrs, "after", time.Since(since).Round(time.Millisecond))...) //nolint:sloglint // likewise
 	}
 }
 
