@@ -53,7 +53,7 @@ type NoSpaceError struct {
 func (e *NoSpaceError) Error() string {
 	text := fmt.Sprintf("not enough space in %s: %d bytes are needed and %d are free", e.Dir, e.Need, e.Free)
 	if e.Journals {
-		text += ", as its journals grow as long as the backup is copied"
+		text += ", because its journals grow while the backup is copied"
 	}
 	return text
 }

@@ -166,7 +166,7 @@ func isInside(path, folder string) (bool, error) {
 		path = filepath.Dir(path)
 	}
 	if err != nil {
-		return false, fmt.Errorf("look where %s is: %w", path, err)
+		return false, fmt.Errorf("resolve the path %s: %w", path, err)
 	}
 	return false, nil
 }
@@ -179,7 +179,7 @@ func inodeNumber(path string) (uint64, error) {
 	}
 	s, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
-		return 0, fmt.Errorf("%s has no number on its disk", path)
+		return 0, fmt.Errorf("%s has no inode number", path)
 	}
 	return s.Ino, nil
 }

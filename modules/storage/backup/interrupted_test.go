@@ -76,7 +76,7 @@ func TestRestoreWithFailingCleanup(t *testing.T) {
 	request.Log = slog.New(slog.NewTextHandler(&text, nil))
 	_, err := backup.Restore(t.Context(), request)
 	require.NoError(t, err, "it is done")
-	require.Contains(t, text.String(), "not tidied up")
+	require.Contains(t, text.String(), "the cleanup or the final sync failed")
 	require.FileExists(t, letter)
 	openStore(t, "alpha", a.Dir()).close(t)
 	_, err = backup.Restore(t.Context(), request)

@@ -105,7 +105,7 @@ func Parse(text []byte) (m Manifest, err error) {
 	}
 	switch {
 	case head.Format < 1:
-		return Manifest{}, errors.New("it names no format")
+		return Manifest{}, errors.New("it has no format number")
 	case head.Format > Format:
 		return Manifest{}, &formats.NewerError{What: "it", Format: head.Format, Known: Format, Release: head.Holon}
 	}
@@ -121,7 +121,7 @@ func Parse(text []byte) (m Manifest, err error) {
 			return Manifest{}, err
 		}
 		if seen[s.Module] {
-			return Manifest{}, fmt.Errorf("module %s is in it twice", s.Module)
+			return Manifest{}, fmt.Errorf("module %s is listed twice", s.Module)
 		}
 		seen[s.Module] = true
 	}
@@ -132,11 +132,11 @@ func (s Store) validate() error {
 	digest, err := hex.DecodeString(s.SHA256)
 	switch {
 	case !storage.IsModule(s.Module):
-		return fmt.Errorf("%q is no module's name", s.Module)
+		return fmt.Errorf("%q is not a module name", s.Module)
 	case s.File != storage.FileOf(s.Module):
 		return fmt.Errorf("the file of module %s is called %q and not %s", s.Module, s.File, storage.FileOf(s.Module))
 	case err != nil || len(digest) != sha256.Size || s.SHA256 != strings.ToLower(s.SHA256):
-		return fmt.Errorf("module %s has no SHA-256", s.Module)
+		return fmt.Errorf("module %s has no valid SHA-256", s.Module)
 	case s.Bytes <= 0:
 		return fmt.Errorf("module %s has a file of %d bytes", s.Module, s.Bytes)
 	}

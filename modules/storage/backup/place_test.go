@@ -81,7 +81,7 @@ func TestRestoreFromTheStagingDir(t *testing.T) {
 			require.NoError(t, os.MkdirAll(filepath.Dir(test.place), 0o700))
 			require.NoError(t, os.CopyFS(test.place, os.DirFS(p.To)))
 			_, err := backup.Restore(t.Context(), backup.RestoreParams{From: test.from, DataDir: dir})
-			require.ErrorContains(t, err, "where a restore keeps its work")
+			require.ErrorContains(t, err, "the staging folder of a restore")
 			_, err = backup.Verify(t.Context(), test.place)
 			require.NoError(t, err)
 		})
@@ -98,7 +98,7 @@ func TestRestoreOfALinkedFile(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.Symlink(filepath.Join(t.TempDir(), "alpha.db"), filepath.Join(dir, "alpha.db")))
 	_, err := backup.Restore(t.Context(), backup.RestoreParams{From: p.To, DataDir: dir, Replace: true})
-	require.ErrorContains(t, err, "is no regular file")
+	require.ErrorContains(t, err, "is not a regular file")
 	require.ErrorContains(t, err, "move it away yourself")
 	require.NoDirExists(t, storage.RestoreDir(dir))
 }

@@ -140,7 +140,7 @@ type restorer struct {
 func (r *restorer) checkBackupLocation() error {
 	inside, err := isInside(r.From, storage.RestoreDir(r.DataDir))
 	if inside {
-		err = fmt.Errorf("the backup is in %s, where a restore keeps its work: move it", storage.RestoreDir(r.DataDir))
+		err = fmt.Errorf("the backup is in %s, the staging folder of a restore: move it elsewhere", storage.RestoreDir(r.DataDir))
 	}
 	return err
 }
@@ -157,7 +157,7 @@ func (r *restorer) finishInterrupted() (_ RestoreResult, same bool, err error) {
 		err = formats.Decode(storage.SwapFile(r.DataDir), text, storage.SwapFormat, &interrupted)
 	}
 	if err != nil {
-		return RestoreResult{}, false, fmt.Errorf("read what an interrupted restore has left to do: %w", err)
+		return RestoreResult{}, false, fmt.Errorf("read the plan of an interrupted restore: %w", err)
 	}
 	locks, err := r.lockModules(interrupted.Modules)
 	if err != nil {
@@ -238,10 +238,10 @@ func (r *restorer) existingFiles() (files []string, err error) {
 				continue
 			}
 			if err != nil {
-				return nil, fmt.Errorf("look for data of module %s: %w", m, err)
+				return nil, fmt.Errorf("check for existing data of module %s: %w", m, err)
 			}
 			if !info.Mode().IsRegular() {
-				return nil, fmt.Errorf("%s is no regular file, and what belongs to it may be elsewhere: move it away yourself",
+				return nil, fmt.Errorf("%s is not a regular file, so its journals may be elsewhere: move it away yourself",
 					filepath.Join(r.DataDir, name))
 			}
 			files = append(files, fmt.Sprintf("%s (%d bytes)", name, info.Size()))
@@ -254,7 +254,7 @@ func (r *restorer) existingFiles() (files []string, err error) {
 func (r *restorer) stage(ctx context.Context) (*swapPlan, error) {
 	dir := storage.RestoreDir(r.DataDir)
 	if err := os.Mkdir(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make a folder for the copies: %w", err)
+		return nil, fmt.Errorf("create the staging folder: %w", err)
 	}
 	if err := r.owner.GiveDir(dir); err != nil {
 		return nil, err
@@ -311,7 +311,7 @@ func (r *restorer) removeStagingDir() error {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err == nil && !info.IsDir():
-		return fmt.Errorf("%s is in the way of a restore, and is no folder: move it", dir)
+		return fmt.Errorf("%s is not a folder, and a restore needs this name: move it", dir)
 	}
 	var unknownFile string
 	if err == nil {
@@ -324,7 +324,7 @@ func (r *restorer) removeStagingDir() error {
 		err = os.Remove(dir)
 	}
 	if err != nil {
-		return fmt.Errorf("remove what is left of an earlier restore: %w", err)
+		return fmt.Errorf("remove the staging folder: %w", err)
 	}
 	return nil
 }

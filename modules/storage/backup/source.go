@@ -16,7 +16,7 @@ func (r *restorer) selectModules() (err error) {
 	r.modules = slices.Compact(slices.Sorted(slices.Values(r.Only)))
 	if r.Fetch != nil {
 		if len(r.Only) == 0 {
-			return errors.New("a restore with Fetch needs Only, to know the modules")
+			return errors.New("a restore with Fetch must list its modules in Only")
 		}
 		return nil
 	}

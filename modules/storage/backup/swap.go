@@ -40,13 +40,13 @@ func (p *swapPlan) save(r *restorer, replaces bool) (err error) {
 	}
 	file := storage.SwapFile(r.DataDir)
 	if err := writeJSON(file+unsavedSuffix, p, r.owner); err != nil {
-		return fmt.Errorf("write down what is to be exchanged: %w", err)
+		return fmt.Errorf("write the plan of the restore: %w", err)
 	}
 	if err := r.beforeStep("begin"); err != nil {
 		return err
 	}
 	if err := os.Rename(file+unsavedSuffix, file); err != nil {
-		return fmt.Errorf("write down what is to be exchanged: %w", err)
+		return fmt.Errorf("write the plan of the restore: %w", err)
 	}
 	return nil
 }
@@ -78,7 +78,7 @@ func (p *swapPlan) execute(r *restorer) (RestoreResult, error) {
 	}
 	err = errors.Join(storage.SyncDir(storage.RestoreDir(r.DataDir)), r.removeStagingDir(), storage.SyncDir(r.DataDir))
 	if err != nil {
-		r.Log.Warn("the restore is done, and was not tidied up or synced", "data_dir", r.DataDir, "err", err)
+		r.Log.Warn("the restore is complete, but the cleanup or the final sync failed", "data_dir", r.DataDir, "err", err)
 	}
 	return result, nil
 }
@@ -125,7 +125,7 @@ func (p *swapPlan) swapFiles(r *restorer, module string) error {
 		return err
 	}
 	if err := os.Rename(staged, livePath); err != nil {
-		return fmt.Errorf("put the copy of module %s in its place: %w", module, err)
+		return fmt.Errorf("move the copy of module %s into the data dir: %w", module, err)
 	}
 	return storage.SyncDir(r.DataDir)
 }
@@ -134,7 +134,7 @@ func (p *swapPlan) swapFiles(r *restorer, module string) error {
 func (p *swapPlan) checkAlreadySwapped(module, livePath string) error {
 	inode, err := inodeNumber(livePath)
 	if err != nil {
-		return fmt.Errorf("neither the copy of module %s nor its file is there: %w", module, err)
+		return fmt.Errorf("neither the copy of module %s nor its file exists: %w", module, err)
 	}
 	if staged, recorded := p.Staged[module]; recorded && staged != inode {
 		return fmt.Errorf("the copy of module %s is gone, and %s is another file: put the copy back, or move %s away and "+
@@ -150,17 +150,17 @@ func (p *swapPlan) moveToReplaced(r *restorer, name string) error {
 		return nil
 	}
 	if p.Replaced == "" {
-		return fmt.Errorf("%s is there now and was not before", from)
+		return fmt.Errorf("%s has appeared since the restore began", from)
 	}
 	to := filepath.Join(r.DataDir, p.Replaced, name)
 	if _, err := os.Lstat(to); !errors.Is(err, fs.ErrNotExist) {
-		return errors.Join(fmt.Errorf("%s is in the way", to), err)
+		return errors.Join(fmt.Errorf("%s already exists", to), err)
 	}
 	if err := r.beforeStep("move " + name); err != nil {
 		return err
 	}
 	if err := os.Rename(from, to); err != nil {
-		return fmt.Errorf("move away what is replaced: %w", err)
+		return fmt.Errorf("move a replaced file aside: %w", err)
 	}
 	return storage.SyncDir(filepath.Dir(to))
 }

@@ -244,8 +244,8 @@ func TestTakeWithFailingCleanup(t *testing.T) {
 		}
 	})
 	_, err := backup.Take(t.Context(), p)
-	require.NoError(t, err, "the backup is there")
-	require.Contains(t, text.String(), "not tidied up")
+	require.NoError(t, err, "the backup is complete")
+	require.Contains(t, text.String(), "the cleanup or the final sync failed")
 }
 
 func TestTakeThatIsCancelledLeavesNothing(t *testing.T) {

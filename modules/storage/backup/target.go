@@ -73,7 +73,7 @@ func (t *targetDir) createAndLock(node string) (err error) {
 		t.lock, err = &storage.Lock{}, nil
 	}
 	if err != nil {
-		return fmt.Errorf("make the folder for the backup: %w", err)
+		return fmt.Errorf("create the folder for the backup: %w", err)
 	}
 	return nil
 }
@@ -88,7 +88,7 @@ func (t *targetDir) publish(p Params) error {
 		p.onPublish(false)
 	}
 	if err := os.Remove(t.dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("take the place of the empty folder: %w", err)
+		return fmt.Errorf("replace the empty folder: %w", err)
 	}
 	if err := os.Rename(t.partialDir, t.dir); err != nil {
 		return fmt.Errorf("finish the backup: %w", err)
@@ -99,7 +99,7 @@ func (t *targetDir) publish(p Params) error {
 	err := errors.Join(storage.SyncDir(filepath.Dir(t.dir)),
 		os.Remove(filepath.Join(t.dir, lockFileName)), storage.SyncDir(t.dir), t.lock.Release())
 	if err != nil {
-		p.Log.Warn("the backup is there, and was not tidied up or synced", "dir", t.dir, "err", err)
+		p.Log.Warn("the backup is complete, but the cleanup or the final sync failed", "dir", t.dir, "err", err)
 	}
 	return nil
 }
@@ -136,9 +136,9 @@ func (t *targetDir) removeContents() error {
 	unknownFile, err := removeKnownFiles(t.partialDir, func(name string) bool { return isStoreFile(name) || name == manifestFile }, lockFileName)
 	switch {
 	case err != nil:
-		return fmt.Errorf("remove what is left of an earlier backup: %w", err)
+		return fmt.Errorf("remove the files of an unfinished backup: %w", err)
 	case unknownFile != "":
-		return &TargetError{Dir: t.dir, Reason: fmt.Sprintf("%s holds %s, which is no part of a backup", t.partialDir, unknownFile)}
+		return &TargetError{Dir: t.dir, Reason: fmt.Sprintf("%s holds %s, which is not part of a backup", t.partialDir, unknownFile)}
 	}
 	return nil
 }
@@ -160,10 +160,10 @@ func (t *targetDir) checkPartial() error {
 	case err != nil:
 		return err
 	case !info.IsDir():
-		return &TargetError{Dir: t.dir, Reason: t.partialDir + " is there, and is no folder"}
+		return &TargetError{Dir: t.dir, Reason: t.partialDir + " exists and is not a folder"}
 	}
 	if s, ok := info.Sys().(*syscall.Stat_t); !ok || int(s.Uid) != os.Geteuid() {
-		return &TargetError{Dir: t.dir, Reason: t.partialDir + " is there, and belongs to another user"}
+		return &TargetError{Dir: t.dir, Reason: t.partialDir + " exists and belongs to another user"}
 	}
 	return nil
 }
@@ -182,9 +182,9 @@ func checkTarget(dir string, stores []*storage.DB) error {
 	case err != nil && !isDenied(err):
 		return &TargetError{Dir: dir, Reason: fmt.Sprintf("its parent folder cannot be used: %v", err), Err: err}
 	case err != nil:
-		return fmt.Errorf("look at the folder it is to be made in: %w", err)
+		return fmt.Errorf("check the parent folder: %w", err)
 	case strings.HasSuffix(dir, partialSuffix):
-		return &TargetError{Dir: dir, Reason: "names that end in " + partialSuffix + " are those of backups that are not done"}
+		return &TargetError{Dir: dir, Reason: "names that end in " + partialSuffix + " are reserved for unfinished backups"}
 	}
 	for _, s := range stores {
 		inside, err := isInside(filepath.Dir(dir), storage.RestoreDir(s.Dir()))
@@ -192,7 +192,7 @@ func checkTarget(dir string, stores []*storage.DB) error {
 			return err
 		}
 		if inside {
-			return &TargetError{Dir: dir, Reason: "it is where a restore keeps its work, and removes it"}
+			return &TargetError{Dir: dir, Reason: "it is in the staging folder of a restore, which a restore removes"}
 		}
 		if data, err := os.Stat(s.Dir()); err == nil && os.SameFile(parent, data) && isReservedName(filepath.Base(dir)) {
 			return &TargetError{Dir: dir, Reason: "the data dir uses this name for something else"}
@@ -204,7 +204,7 @@ func checkTarget(dir string, stores []*storage.DB) error {
 	case errors.Is(err, syscall.ENOTDIR):
 		return &TargetError{Dir: dir, Reason: "it is not a folder"}
 	case err != nil:
-		return fmt.Errorf("look at the folder for the backup: %w", err)
+		return fmt.Errorf("check the folder for the backup: %w", err)
 	case len(entries) > 0:
 		return &TargetError{Dir: dir, Reason: "it is not empty; a backup needs a folder of its own"}
 	}
@@ -230,7 +230,7 @@ func isReservedName(name string) bool {
 func isMountPoint(dir string) (bool, error) {
 	var own, parent syscall.Stat_t
 	if err := errors.Join(syscall.Stat(dir, &own), syscall.Stat(filepath.Dir(dir), &parent)); err != nil {
-		return false, fmt.Errorf("look at the folder for the backup: %w", err)
+		return false, fmt.Errorf("check the folder for the backup: %w", err)
 	}
 	return own.Dev != parent.Dev, nil
 }

@@ -156,7 +156,7 @@ func (c *Copier) replacedDir() (_ string, err error) {
 
 func removeStagingDir(dataDir string) error {
 	if err := os.RemoveAll(filepath.Join(dataDir, stagingDirName)); err != nil {
-		return fmt.Errorf("remove what a copy has left: %w", err)
+		return fmt.Errorf("remove the staging folder of the copy: %w", err)
 	}
 	return nil
 }
@@ -225,7 +225,7 @@ func (c *moduleCopy) hasFile() (bool, error) {
 	}
 	for _, suffix := range storage.Suffixes {
 		if _, err := os.Lstat(path + suffix); err == nil {
-			return false, fmt.Errorf("%s is there without its file: put that back, or move it away", path+suffix)
+			return false, fmt.Errorf("%s exists without its database file: put the database file back, or move the journal away", path+suffix)
 		}
 	}
 	return false, nil

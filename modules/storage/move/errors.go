@@ -61,4 +61,4 @@ func (e *IncompatibleError) Error() string {
 }
 
 // ErrPendingMigrations is in the error of a check when the data has not had all migrations. A copy runs them first, and a check must not.
-var ErrPendingMigrations = errors.New("this release has migrations that the data has not had")
+var ErrPendingMigrations = errors.New("this release has migrations that have not been applied to the data")

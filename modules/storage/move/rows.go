@@ -288,7 +288,7 @@ func verifyTables(ctx context.Context, db storage.DBTX, selectExpr func(column) 
 			return nil, err
 		}
 		if !sourceSums[i].equals(targetSum) {
-			return nil, fmt.Errorf("the copy of table %s is not like it, as when a trigger changes rows: %d rows with checksum %s became %d with %s",
+			return nil, fmt.Errorf("the copy of table %s differs from the original, perhaps because a trigger changes rows: %d rows with checksum %s became %d with %s",
 				t.name, sourceSums[i].rows, sourceSums[i], targetSum.rows, targetSum)
 		}
 		copied = append(copied, Table{t.name, targetSum.rows, targetSum.String()})

@@ -29,7 +29,7 @@ func postgresSequences(ctx context.Context, server storage.DBTX) (found []sequen
 		UNION ALL SELECT relname::text, 'deliveries', 'id' FROM pg_class WHERE oid = to_regclass(format('%I.delivery_ids', current_schema()))`
 	var s sequence
 	if err := forEachRow(ctx, server, query, []any{&s.name, &s.table, &s.column}, func() { found = append(found, s) }); err != nil {
-		return nil, fmt.Errorf("look for sequences: %w", err)
+		return nil, fmt.Errorf("list the sequences: %w", err)
 	}
 	return found, nil
 }
@@ -84,7 +84,7 @@ func copyCounters(ctx context.Context, file, server storage.DBTX, tables []*tabl
 			continue
 		}
 		if err := copyCounter(s, ctx, file, server); err != nil {
-			return fmt.Errorf("carry over the counter of column %s of table %s: %w", s.column, s.table, err)
+			return fmt.Errorf("copy the counter of column %s of table %s: %w", s.column, s.table, err)
 		}
 	}
 	return nil

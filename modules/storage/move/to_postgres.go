@@ -35,7 +35,7 @@ func (c *moduleCopy) copyToPostgres(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, lock.Release()) }()
 	switch c.schemaState.StoreID {
 	case c.result.StoreID:
-		c.Tell("comparing " + c.module + " with what an earlier copy has left on the server")
+		c.Tell("comparing " + c.module + " with an earlier copy on the server")
 		c.result.Already = true
 		err = inTransaction(ctx, c.conn, func(tx *sql.Tx) (err error) {
 			c.result.Tables, err = c.compareTables(ctx, tx)
@@ -107,7 +107,7 @@ func (c *moduleCopy) createSchema(ctx context.Context, db storage.DBTX) error {
 		return &storage.NoSchemaError{Module: c.module, Where: c.Server.Where()}
 	}
 	if err != nil {
-		return fmt.Errorf("make schema %s: %w", c.schemaName(), err)
+		return fmt.Errorf("create schema %s: %w", c.schemaName(), err)
 	}
 	return nil
 }
@@ -122,7 +122,7 @@ func (c *moduleCopy) fillTables(ctx context.Context, file, tx storage.DBTX, tabl
 		return nil, fmt.Errorf("read foreign keys: %w", err)
 	}
 	if _, err := tx.ExecContext(ctx, dropKeys); err != nil {
-		return nil, fmt.Errorf("put foreign keys aside: %w", err)
+		return nil, fmt.Errorf("drop the foreign keys for the copy: %w", err)
 	}
 	for _, t := range tables {
 		if _, err := tx.ExecContext(ctx, "TRUNCATE "+quoteName(t.name)); err != nil { // of what migrations have put there
@@ -159,7 +159,7 @@ func (c *moduleCopy) moveFileToReplaced() (to string, err error) {
 	for _, suffix := range append(storage.Suffixes[:], "") {
 		name := storage.FileOf(c.module) + suffix
 		if err := os.Rename(filepath.Join(c.DataDir, name), filepath.Join(to, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return "", fmt.Errorf("move away what was copied: %w", err)
+			return "", fmt.Errorf("move the copied file aside: %w", err)
 		}
 	}
 	return to, errors.Join(storage.SyncDir(to), storage.SyncDir(c.DataDir))

@@ -66,7 +66,7 @@ func (c *moduleCopy) copyToSQLite(ctx context.Context) (err error) {
 			return err
 		}
 		if fileExists {
-			c.Tell("comparing " + c.module + " with what an earlier copy has left in " + c.DataDir)
+			c.Tell("comparing " + c.module + " with an earlier copy in " + c.DataDir)
 			c.result.Already = true
 			c.result.Tables, err = c.compareTables(ctx, tx)
 		} else {
@@ -139,7 +139,7 @@ func (c *moduleCopy) runningError(nodes []presence.Node) error {
 // blockNewLeases keeps nodes from taking a lease until the transaction ends, and refuses if one has come since waitForNodesToStop.
 func (c *moduleCopy) blockNewLeases(ctx context.Context, tx storage.DBTX) error {
 	if _, err := tx.ExecContext(ctx, "LOCK TABLE "+presence.Table+" IN EXCLUSIVE MODE"); err != nil {
-		return fmt.Errorf("keep nodes from starting: %w", err)
+		return fmt.Errorf("lock the table of leases: %w", err)
 	}
 	nodes, err := presence.Nodes(ctx, tx, c.schemaName())
 	if nodes = slices.DeleteFunc(nodes, func(n presence.Node) bool { return n.Until.IsZero() }); err == nil && len(nodes) > 0 {
@@ -172,7 +172,7 @@ func lockTables(ctx context.Context, tx storage.DBTX, module string) ([]*table, 
 		names = append(names, quoteName(t.name))
 	}
 	if _, err := tx.ExecContext(ctx, "LOCK TABLE "+strings.Join(names, ", ")+" IN SHARE MODE"); err != nil {
-		return nil, fmt.Errorf("keep others from writing: %w", err)
+		return nil, fmt.Errorf("lock the tables against writes: %w", err)
 	}
 	return tables, nil
 }
@@ -232,7 +232,7 @@ func (c *moduleCopy) installFile(path string) error {
 		return err
 	}
 	if err := os.Rename(path, filepath.Join(c.DataDir, storage.FileOf(c.module))); err != nil {
-		return fmt.Errorf("put the copy in its place: %w", err)
+		return fmt.Errorf("move the copy into the data dir: %w", err)
 	}
 	if err := storage.SyncDir(c.DataDir); err != nil {
 		return err

@@ -134,7 +134,7 @@ func (s settings) validate() error {
 		why     string
 	}{
 		{"target_session_attrs", hasValue("target_session_attrs", "read-only", "standby", "prefer-standby"),
-			"it asks for a standby or a read-only server, and holon writes: use read-write, or leave it out"},
+			"it selects a standby or a read-only server, but holon needs to write: use read-write, or leave it out"},
 		{"gssencmode", hasValue("gssencmode", "require"), "holon cannot encrypt with GSSAPI: use gssencmode=disable and sslmode=verify-full"},
 		{"sslnegotiation", hasValue("sslnegotiation", "direct") && hasValue("sslmode", "disable", "allow"), "direct needs TLS: use sslmode=verify-full"},
 		{"sslcrl", s["sslcrl"] != "" && !hasValue("sslmode", "disable"), noRevocationLists},

@@ -113,7 +113,7 @@ func (s *Scheduler) runWhileClaimed(ctx context.Context, e *entry, sentAt time.T
 	})
 	s.runLoop(runCtx, e)
 	if ctx.Err() == nil {
-		s.log.Warn("schedule left to other nodes", "schedule", e.Name, "err", context.Cause(runCtx))
+		s.log.Warn("this node has lost its claim to a schedule", "schedule", e.Name, "err", context.Cause(runCtx))
 	}
 }
 

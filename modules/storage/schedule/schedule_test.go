@@ -234,7 +234,7 @@ func TestInvalidSchedules(t *testing.T) {
 	run := func(context.Context) error { return nil }
 	for want, list := range map[string][]Schedule{
 		"begins with shop.":        {{Name: "nightly", Cron: "@daily", Run: run}},
-		"a name of its own":        {{Name: "shop.a", Cron: "@daily", Run: run}, {Name: "shop.a", Cron: "@daily", Run: run}},
+		"a unique name":            {{Name: "shop.a", Cron: "@daily", Run: run}, {Name: "shop.a", Cron: "@daily", Run: run}},
 		"is not a cron expression": {{Name: "shop.a", Cron: "at night", Run: run}},
 		"and a Run":                {{Name: "shop.a", Cron: "@daily"}},
 	} {

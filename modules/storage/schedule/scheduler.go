@@ -84,7 +84,7 @@ func New(db *storage.DB, list []Schedule, log *slog.Logger, now func() time.Time
 	seen := make(map[string]bool)
 	for _, schedule := range list {
 		if !strings.HasPrefix(schedule.Name, db.Module()+".") || seen[schedule.Name] || schedule.Run == nil {
-			return nil, fmt.Errorf("schedule %q of module %s: it needs a name of its own that begins with %s., and a Run", schedule.Name, db.Module(), db.Module())
+			return nil, fmt.Errorf("schedule %q of module %s: it needs a unique name that begins with %s., and a Run function", schedule.Name, db.Module(), db.Module())
 		}
 		seen[schedule.Name] = true
 		next, warning, err := parseSchedule(schedule.Cron, schedule.Zone)
@@ -155,7 +155,7 @@ func (s *Scheduler) runLoop(ctx context.Context, e *entry) {
 	for ctx.Err() == nil {
 		wait, err := s.runIfDue(ctx, e)
 		if err != nil && ctx.Err() == nil {
-			s.log.Error("schedule not kept, trying again", "schedule", e.Name, "err", err)
+			s.log.Error("cannot read or write the state of a schedule, retrying", "schedule", e.Name, "err", err)
 			wait = storeRetryDelay
 		}
 		select {
@@ -163,7 +163,7 @@ func (s *Scheduler) runLoop(ctx context.Context, e *entry) {
 		case <-time.After(wait):
 		case <-e.runRequests:
 			if err := s.runOnce(ctx, e); err != nil && ctx.Err() == nil {
-				s.log.Error("run not noted", "schedule", e.Name, "err", err)
+				s.log.Error("cannot record a requested run", "schedule", e.Name, "err", err)
 			}
 		}
 	}

@@ -19,7 +19,7 @@ func parseSchedule(spec, zone string) (next func(after time.Time) time.Time, war
 		return nil, "", fmt.Errorf("zone %q: use a name such as Europe/Berlin, or none for UTC", zone)
 	}
 	if strings.Contains(spec, "TZ=") {
-		return nil, "", fmt.Errorf("%q: the zone has a field of its own", spec)
+		return nil, "", fmt.Errorf("%q: set the time zone in the field Zone", spec)
 	}
 	if fields := strings.Fields(spec); len(fields) > 0 && strings.EqualFold(fields[0], "@every") {
 		return parseInterval(strings.Join(fields[1:], ""), location)

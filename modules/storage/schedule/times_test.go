@@ -84,7 +84,7 @@ func TestScheduleWarningsAndErrors(t *testing.T) {
 	}
 	for spec, want := range map[string]string{
 		"30 2 * *": "has 4 fields", "* * * * * *": "has 6 fields", "": "has 0 fields", "@reboot": "hourly, daily", "@every week": "such as 90s",
-		"CRON_TZ=UTC 0 0 * * *": "field of its own", "60 * * * *": "0 to 59", "0 0 15W * *": "L for the last day", "0 0 * * 1#6": "MON#1",
+		"CRON_TZ=UTC 0 0 * * *": "in the field Zone", "60 * * * *": "0 to 59", "0 0 15W * *": "L for the last day", "0 0 * * 1#6": "MON#1",
 		"0 0 * * L": "FRIL", "*/0 * * * *": "the minute", "0 0 * ma *": "JAN to DEC",
 	} {
 		_, _, err := parseSchedule(spec, "")

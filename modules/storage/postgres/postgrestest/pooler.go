@@ -91,7 +91,7 @@ func runPooler(t testing.TB, cmd *exec.Cmd) error {
 		}
 		output += "\n" + scanner.Text()
 	}
-	return errors.New("PgBouncer does not come up:" + output)
+	return errors.New("PgBouncer did not start:" + output)
 }
 
 // parseAddress reads a URL with one host and its port.
