@@ -12,8 +12,8 @@ import (
 	"holon/modules/storage/backup"
 )
 
-// BenchmarkBackup takes backups of a store of about 64 MiB, a part of it an index. hold-µs is how long the writers of
-// two stores stood still at most, while 16 callers write to each.
+// BenchmarkBackup takes backups of a store of about 64 MiB, including an index. hold-µs is the longest pause of the writers of two
+// stores, while 16 callers write to each.
 func BenchmarkBackup(b *testing.B) {
 	for _, loaded := range []bool{false, true} {
 		name := map[bool]string{false: "idle", true: "loaded"}[loaded]

@@ -14,21 +14,21 @@ import (
 	"holon/modules/storage/backup"
 )
 
-// unwritableFolder returns a folder that this process may not write to, whoever it is.
+// unwritableFolder returns a folder that this process may not write to, even as root.
 func unwritableFolder(t *testing.T) string {
 	t.Helper()
 	if os.Geteuid() == 0 {
 		if runtime.GOOS != "linux" {
 			t.Skip("root may write everywhere")
 		}
-		return "/sys" // where the kernel lets nobody make folders
+		return "/sys" // not even root can create folders there
 	}
 	dir := t.TempDir()
 	require.NoError(t, os.Chmod(dir, 0o500))
 	return dir
 }
 
-// Whoever asks for a backup may write where the node may not.
+// The operator who requests a backup may have write access where the node has none.
 func TestTakeWhereTheNodeMayNotWrite(t *testing.T) {
 	t.Parallel()
 	p := params(t, openStore(t, "alpha", t.TempDir()))

@@ -1,34 +1,41 @@
-// Package backup copies the databases of a node into a folder, as they all were at one instant, and puts such a
-// copy in the place of a stopped node's databases. It knows no module and does not decide when a backup is due.
+// Package backup copies the SQLite databases of a node into a folder, all as of one instant, and restores such a backup into the data
+// dir of a stopped node. It is holon's machinery: the commands decide when a backup is due, and module authors do not need it.
+//
+// [Take] (take.go) and [TakeStopped] (stopped.go) write a backup into a targetDir (target.go). [Verify] checks a backup. [Restore]
+// runs a restorer (restore.go, source.go), which stages the copies, and then a swapPlan (swap.go), which moves them into place.
 //
 // # A backup
 //
-// It is a folder with one file for each module, <module>.db, and manifest.json. Each file is a whole database by itself,
-// without a journal. The manifest, a JSON object of format 1, says of the backup: format, holon (the version that took
-// it), node, taken_at, held_us (how long writers stood still, in microseconds), stopped (true, and node empty, when no
-// node ran the modules) and topology (see cmd/internal/topology); and in stores of each file: module,
-// file, store_id, bytes, sha256, schema (versions by module and part), rows (by table) and summary (what the module's
-// parts count of themselves: of the event log events, open, parked, receipts, and, where a delivery is open or parked,
-// oldest_open_us, the time of the oldest such event in microseconds since 1970; it is missing in a file without an event
-// log). Fields may be added within a format; a reader refuses a higher one.
+// A backup is a folder with manifest.json and one file for each module, <module>.db. Each file is a complete database without a
+// journal. The manifest is a JSON object of format 1. Fields may be added within a format, and a reader rejects a higher format. The
+// fields are:
+//   - format, node and taken_at;
+//   - holon: the version that took the backup;
+//   - held_us: how long writers were paused, in microseconds;
+//   - stopped: true if no node ran the modules, in which case node is empty;
+//   - topology: see cmd/internal/topology;
+//   - stores: for each file its module, file, store_id, bytes, sha256, schema (the versions of the module and its parts), rows (by
+//     table) and summary.
 //
-// The folder has its name only when all of that was written, synced, read again and found right. Before, it is called
-// <name>.partial; what a crash leaves of one is replaced by the next backup of that name. A file named lock is no part of
-// a backup: readers pass it over.
+// The summary holds the counts of the event log: events, open, parked and receipts. If a delivery is open or parked, oldest_open_us is
+// the time of the oldest such event, in microseconds since 1970. A file without an event log has no summary.
 //
-// Stores are copied one after the other. Those that come later keep their snapshots, and their journals grow, until their
-// turn; a backup gives up before the disk of the data dir gets low.
+// The folder is called <name>.partial until all files have been written, synced, read again and verified. The next backup of the same
+// name replaces a partial folder that a crash has left. A file named lock is not part of a backup, and readers ignore it.
 //
-// A backup for a move then puts the modules' files into <data dir>/replaced-<time>, with a copy of its manifest.
+// The stores are copied one after the other. Each store keeps its snapshot open until it has been copied, so its journal grows
+// meanwhile. The backup fails before the disk of the data dir runs low on space.
+//
+// A backup for a move finally puts the modules' files into <data dir>/replaced-<time>, with a copy of the manifest.
 //
 // # A restore
 //
-// Copies are staged in <data dir>/restoring. Up to here nothing has changed, and a restore that ends can be forgotten.
-// Then restoring/swap.json is written, and from now on the modules do not open: what is there moves to
-// <data dir>/replaced-<time>, the copies move to its place, and the data dir remembers them as its stores. At last
-// swap.json is removed. A restore that finds one first finishes what it says. A continuous backup goes the same way:
-// RestoreParams.Fetch writes its files into restoring.
+// A restore first stages the copies in <data dir>/restoring. If it stops during that phase, the data is unchanged. It then writes
+// restoring/swap.json, and no module opens while that file exists. The existing files move to <data dir>/replaced-<time>, the copies
+// take their place, and the data dir records the new store IDs. Finally swap.json is removed. A restore that finds a swap.json
+// finishes that plan first. A continuous backup is restored in the same way: RestoreParams.Fetch writes its files into restoring.
 //
-// What a data dir remembers of a store is no data of a module: alone it is replaced without a question, and with the
-// store's files it moves away, so that they fit when somebody moves them back.
+// The data dir's record of a store ID does not count as data of the module. If only the record exists, a restore replaces it even
+// without RestoreParams.Replace. Otherwise the record moves away with the store's files, so that they still match if an operator moves
+// them back.
 package backup

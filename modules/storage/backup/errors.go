@@ -8,19 +8,19 @@ import (
 	"time"
 )
 
-// DamagedError says that a folder is no whole backup, or no longer.
+// DamagedError reports that a folder does not hold a complete and intact backup.
 type DamagedError struct {
 	Dir string
 	Err error
 }
 
-// Error names the folder and what is wrong with it.
+// Error names the folder and the damage.
 func (e *DamagedError) Error() string { return fmt.Sprintf("backup %s is damaged: %v", e.Dir, e.Err) }
 
-// Unwrap returns what is wrong.
+// Unwrap returns the cause.
 func (e *DamagedError) Unwrap() error { return e.Err }
 
-// newDamagedError says what is wrong with the backup in dir. That nobody waits any more is nothing wrong with it.
+// newDamagedError wraps err in a *DamagedError, unless err comes from a context that has ended, which is no sign of damage.
 func newDamagedError(dir string, err error) error {
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("verify backup %s: %w", dir, err)
@@ -28,28 +28,28 @@ func newDamagedError(dir string, err error) error {
 	return &DamagedError{Dir: dir, Err: err}
 }
 
-// TargetError says that a folder cannot become a backup.
+// TargetError reports that a backup cannot be written to a folder.
 type TargetError struct {
 	Dir, Reason string
-	// Err is what the system said, fs.ErrPermission when the node may not write there; nil when nobody asked it.
+	// Err is the operating system's error, if there is one. It matches fs.ErrPermission if the node may not write to the folder.
 	Err error
 }
 
 // Error names the folder and the reason.
 func (e *TargetError) Error() string { return fmt.Sprintf("no backup to %s: %s", e.Dir, e.Reason) }
 
-// Unwrap returns what the system said.
+// Unwrap returns the operating system's error.
 func (e *TargetError) Unwrap() error { return e.Err }
 
-// NoSpaceError says that a disk has no room.
+// NoSpaceError reports that the disk of Dir has too little free space. Need and Free are in bytes.
 type NoSpaceError struct {
 	Dir        string
 	Need, Free int64
-	// Journals says that Dir is a data dir, whose journals grow as long as copies are made of its databases.
+	// Journals is true if Dir is a data dir, whose journals grow while its databases are copied.
 	Journals bool
 }
 
-// Error names both numbers.
+// Error states the needed and the free space.
 func (e *NoSpaceError) Error() string {
 	text := fmt.Sprintf("not enough space in %s: %d bytes are needed and %d are free", e.Dir, e.Need, e.Free)
 	if e.Journals {
@@ -58,29 +58,29 @@ func (e *NoSpaceError) Error() string {
 	return text
 }
 
-// PriorRestoreFinishedError says that a restore was refused after it had finished another, interrupted one: the data dir is not as
-// it was before.
+// PriorRestoreFinishedError reports that a restore failed after it had finished an earlier, interrupted restore. The data dir has
+// therefore changed in spite of the error.
 type PriorRestoreFinishedError struct {
-	// Dir is the data dir, and From the backup that it is as of.
+	// Dir is the data dir, and From is the backup whose data it now holds.
 	Dir, From string
 	TakenAt   time.Time
-	// Err is why nothing more was done.
+	// Err is the reason why the requested restore failed.
 	Err error
 }
 
-// Error says first what was done.
+// Error describes the finished restore, and then the failure.
 func (e *PriorRestoreFinishedError) Error() string {
 	return fmt.Sprintf("an interrupted restore was finished first, and %s is now as of the backup %s, taken at %s: %v",
 		e.Dir, e.From, e.TakenAt.Format(time.RFC3339), e.Err)
 }
 
-// Unwrap returns why nothing more was done.
+// Unwrap returns the reason why the requested restore failed.
 func (e *PriorRestoreFinishedError) Unwrap() error { return e.Err }
 
-// ExistsError says that a data dir holds what a restore was not told to replace.
+// ExistsError reports that the data dir already holds data of the modules, and RestoreParams.Replace is not set.
 type ExistsError struct {
 	Dir string
-	// Files are the names of those that are there, with their sizes.
+	// Files holds the name and the size of each existing file.
 	Files []string
 }
 

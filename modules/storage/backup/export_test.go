@@ -1,10 +1,10 @@
 package backup
 
-// BeforeStep has fn called before each step of the exchange of files; an error ends the restore as a crash would.
+// BeforeStep sets a hook that runs before each step of the swap. An error ends the restore as a crash would.
 func (p *RestoreParams) BeforeStep(fn func(step string) error) { p.beforeStep = fn }
 
-// OnPublish has fn called just before and after a backup gets its name.
+// OnPublish sets a hook that runs just before and just after a backup gets its final name.
 func (p *Params) OnPublish(fn func(after bool)) { p.onPublish = fn }
 
-// ExplainDenied says of an error of the system who was not allowed to write.
+// ExplainDenied exports explainDenied for tests.
 var ExplainDenied = explainDenied

@@ -42,13 +42,13 @@ func writeJSON(path string, v any, owner storage.FileOwner) error {
 	})
 }
 
-// hashFile reads a file and writes it to w, and returns its SHA-256 and size.
+// hashFile copies a file to w, and returns the file's SHA-256 and size.
 func hashFile(ctx context.Context, path string, w io.Writer) (sum string, bytes int64, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return "", 0, err
 	}
-	defer func() { _ = f.Close() }() // it only read
+	defer func() { _ = f.Close() }() // the file was only read
 	h := sha256.New()
 	bytes, err = io.CopyBuffer(io.MultiWriter(h, w), struct{ io.Reader }{contextReader{ctx, f}}, make([]byte, 1<<20))
 	if err != nil {
@@ -57,7 +57,7 @@ func hashFile(ctx context.Context, path string, w io.Writer) (sum string, bytes 
 	return hex.EncodeToString(h.Sum(nil)), bytes, nil
 }
 
-// contextReader reads until its context ends.
+// contextReader is a reader that fails once its context has ended.
 type contextReader struct {
 	ctx context.Context
 	r   io.Reader
@@ -70,8 +70,8 @@ func (c contextReader) Read(b []byte) (int, error) {
 	return c.r.Read(b)
 }
 
-// copyFile copies a store's file to a new one, on disk when it returns, and fails when what it read is not what the
-// manifest says: whatever was verified before, this is what will be used.
+// copyFile copies a store's file to a new file, and syncs the copy. It compares the copied bytes with the manifest, because the source
+// may have changed since it was verified.
 func copyFile(ctx context.Context, from, to string, s Store, owner storage.FileOwner) error {
 	return createFile(to, owner, func(w io.Writer) error {
 		sum, bytes, err := hashFile(ctx, from, w)
@@ -82,8 +82,8 @@ func copyFile(ctx context.Context, from, to string, s Store, owner storage.FileO
 	})
 }
 
-// checkFreeSpace fails when the disk that holds dir has no room for so many bytes and a little more: journals, manifests,
-// and what the file system keeps for itself.
+// checkFreeSpace returns a *NoSpaceError unless the disk of dir has space for bytes, reserve and a margin. The margin is for journals,
+// manifests and the file system's own overhead.
 func checkFreeSpace(dir string, bytes, reserve int64) error {
 	free, err := storage.Free(dir)
 	if err != nil {
@@ -95,7 +95,7 @@ func checkFreeSpace(dir string, bytes, reserve int64) error {
 	return nil
 }
 
-// explainFullDisk says so when what failed below dir has met a full disk: few of the errors that come of it do.
+// explainFullDisk adds a *NoSpaceError to err if the disk of dir is full. Most errors that a full disk causes do not mention it.
 func explainFullDisk(dir string, err error) error {
 	if _, isNoSpace := errors.AsType[*NoSpaceError](err); isNoSpace || err == nil {
 		return err
@@ -115,7 +115,7 @@ func moduleFileNames(module string) []string {
 	return names
 }
 
-// isStoreFile reports whether a name is that of a module's database or of a file that belongs to one.
+// isStoreFile reports whether name belongs to a module's database or to one of its journal files.
 func isStoreFile(name string) bool {
 	for _, suffix := range append(storage.Suffixes[:], "") {
 		if module, ok := strings.CutSuffix(name, storage.FileOf("")+suffix); ok && storage.IsModule(module) {
@@ -125,8 +125,8 @@ func isStoreFile(name string) bool {
 	return false
 }
 
-// removeKnownFiles removes the entries of a folder that are ours and leaves those that are kept. When there is another it removes
-// nothing and returns its name.
+// removeKnownFiles removes all entries of a folder except those in keep. If isKnown rejects one of them, removeKnownFiles removes
+// nothing and returns that entry's name.
 func removeKnownFiles(dir string, isKnown func(name string) bool, keep ...string) (unknownFile string, err error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -146,7 +146,7 @@ func removeKnownFiles(dir string, isKnown func(name string) bool, keep ...string
 	return "", nil
 }
 
-// isInside reports whether path is the folder or lies below it, by whatever name. What is not there is not within.
+// isInside reports whether path is folder or lies below it, following symbolic links. It returns false if either does not exist.
 func isInside(path, folder string) (bool, error) {
 	folderInfo, err := os.Stat(folder)
 	if err == nil {
@@ -171,7 +171,7 @@ func isInside(path, folder string) (bool, error) {
 	return false, nil
 }
 
-// inodeNumber returns the number that a file keeps under whatever name on its disk.
+// inodeNumber returns a file's inode number, which a rename does not change.
 func inodeNumber(path string) (uint64, error) {
 	info, err := os.Lstat(path)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"holon/modules/storage/backup"
 )
 
-// crashAt returns a request to restore both stores, closed, that ends at a step as in a crash.
+// crashAt closes two stores, and returns a request to restore them that fails at the given step, as in a crash.
 func crashAt(t *testing.T, step string) (a store, request backup.RestoreParams) {
 	t.Helper()
 	a, b, p := storesWithBackup(t)
@@ -33,7 +33,7 @@ func crashAt(t *testing.T, step string) (a store, request backup.RestoreParams) 
 	return a, request
 }
 
-// The old file in its place is no proof that the copy had come there.
+// A file at the module's path does not prove that the copy was swapped in: it may be the old file.
 func TestRestoreWithMissingStagedCopy(t *testing.T) {
 	t.Parallel()
 	a, request := crashAt(t, "move alpha.db")

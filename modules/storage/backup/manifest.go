@@ -17,32 +17,32 @@ import (
 	"holon/transport/formats"
 )
 
-// Format is the newest format that this binary reads, and the one it writes.
+// Format is the manifest format that this binary writes, and the newest that it reads.
 const Format = 1
 
 const (
 	manifestFile = "manifest.json"
-	// maxManifestBytes bounds what is read of a manifest, in bytes: a hundred times what fifty modules come to.
+	// maxManifestBytes limits the size of a manifest that is read. It is about a hundred times the size for fifty modules.
 	maxManifestBytes = 4 << 20
 )
 
-// Manifest is what a backup says of itself.
+// Manifest describes a backup. It is stored in the backup's folder as manifest.json.
 type Manifest struct {
 	Format int `json:"format"`
-	// Holon is the version of the binary that took the backup, and Node the node whose data it is.
+	// Holon is the version of the binary that took the backup. Node is the node that the data comes from.
 	Holon   string    `json:"holon"`
 	Node    string    `json:"node"`
 	TakenAt time.Time `json:"taken_at"`
-	// HeldMicros is how long writers stood still for it, in microseconds.
+	// HeldMicros is how long writers were paused for the backup, in microseconds.
 	HeldMicros int64 `json:"held_us"`
-	// Stopped says that no node ran the modules when the backup was taken. Node is empty then.
+	// Stopped is true if no node ran the modules when the backup was taken. Node is empty in that case.
 	Stopped bool    `json:"stopped,omitempty"`
 	Stores  []Store `json:"stores"`
 	// Topology is Params.Topology. Backups of release 0.3 and earlier have none.
 	Topology json.RawMessage `json:"topology,omitempty"`
 }
 
-// Store is one module's file in a backup.
+// Store describes one module's file in a backup.
 type Store struct {
 	Module  string `json:"module"`
 	File    string `json:"file"`
@@ -52,11 +52,11 @@ type Store struct {
 	// Schema holds the schema versions of the module and its parts, and Rows counts the rows of every table.
 	Schema map[string]int64 `json:"schema"`
 	Rows   map[string]int64 `json:"rows"`
-	// Summary is what the module's parts count of themselves, and times in microseconds, whose names end in _us.
+	// Summary holds the counts that Params.Summary returned. An entry whose name ends in _us is a time in microseconds.
 	Summary map[string]int64 `json:"summary,omitempty"`
 }
 
-// Bytes returns the size of all files.
+// Bytes returns the total size of the database files.
 func (m Manifest) Bytes() (n int64) {
 	for _, s := range m.Stores {
 		n += s.Bytes
@@ -64,7 +64,7 @@ func (m Manifest) Bytes() (n int64) {
 	return n
 }
 
-// Modules returns the names of the modules, in order.
+// Modules returns the sorted names of the modules.
 func (m Manifest) Modules() []string {
 	names := make([]string, len(m.Stores))
 	for i, s := range m.Stores {
@@ -74,7 +74,7 @@ func (m Manifest) Modules() []string {
 	return names
 }
 
-// Read returns the manifest of the backup in dir without looking at its files.
+// Read returns the manifest of the backup in dir. It does not check the database files.
 func Read(dir string) (m Manifest, err error) {
 	f, err := os.Open(filepath.Join(dir, manifestFile))
 	if err != nil {
@@ -90,12 +90,12 @@ func Read(dir string) (m Manifest, err error) {
 	return m, nil
 }
 
-// Parse reads a manifest. It trusts nothing of it: names of files are those that this package gives.
+// Parse decodes and validates an untrusted manifest. It accepts only the file names that this package would choose itself.
 func Parse(text []byte) (m Manifest, err error) {
 	if len(text) > maxManifestBytes {
 		return Manifest{}, errors.New("it is too large")
 	}
-	// The format first: another one may have other types in the same places.
+	// Check the format first, because another format may use other types for the same fields.
 	var head struct {
 		Format int    `json:"format"`
 		Holon  string `json:"holon"`

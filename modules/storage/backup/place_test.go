@@ -15,7 +15,7 @@ import (
 	"holon/modules/storage/backup"
 )
 
-// nobody owns the data dir of a node that root restores for.
+// nobody is the user who owns the data dir when root runs the restore.
 const nobody = 65534
 
 func requireOwnedByNobody(t *testing.T, dir string) {
@@ -65,7 +65,7 @@ func TestRestoreByRoot(t *testing.T) {
 	requireOwnedByNobody(t, dir)
 }
 
-// A restore removes what it finds in its own place, and a backup there would be gone before it is used.
+// A restore clears its staging folder, so it would delete a backup in that folder before using it.
 func TestRestoreFromTheStagingDir(t *testing.T) {
 	t.Parallel()
 	_, _, p := storesWithBackup(t)
@@ -103,7 +103,7 @@ func TestRestoreOfALinkedFile(t *testing.T) {
 	require.NoDirExists(t, storage.RestoreDir(dir))
 }
 
-// What Prepare changes is kept twice until it is done.
+// The pages that Prepare changes need space twice until the commit.
 func TestRestoreNeedsSpaceForPrepare(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

@@ -14,7 +14,7 @@ import (
 	"holon/modules/storage/backup"
 )
 
-// recordedStoreID returns the id of the store that the data dir remembers of a module.
+// recordedStoreID returns the store ID that the data dir has recorded for a module.
 func recordedStoreID(t *testing.T, dir, module string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(dir, module+".store"))
@@ -28,7 +28,7 @@ func recordedStoreID(t *testing.T, dir, module string) string {
 	return n.StoreID
 }
 
-// requireNewStoreIDs requires that a restore in the place of stores has made others of them, and that the data dir knows these.
+// requireNewStoreIDs checks that the restored stores have new IDs, and that the data dir has recorded them.
 func requireNewStoreIDs(t *testing.T, r backup.RestoreResult, was ...store) {
 	t.Helper()
 	for at, s := range was {
@@ -37,7 +37,7 @@ func requireNewStoreIDs(t *testing.T, r backup.RestoreResult, was ...store) {
 	}
 }
 
-// A lost store is no data that a restore could replace, whether it is told to or not.
+// The record of a lost store does not count as existing data, with or without Replace.
 func TestRestoreOfALostStore(t *testing.T) {
 	t.Parallel()
 	for name, replace := range map[string]bool{"as it is": false, "told to replace": true} {
@@ -52,7 +52,7 @@ func TestRestoreOfALostStore(t *testing.T) {
 				var lost *storage.LostStoreError
 				require.ErrorAs(t, newStore(t, module, a.Dir()).DB.Open(t.Context()), &lost)
 			}
-			// The store that is remembered need not be the one of the backup.
+			// The recorded store need not be the one in the backup.
 			require.NoError(t, storage.RecordStore(a.Dir(), "beta", "01900000-0000-7000-8000-000000000000"))
 			r, err := backup.Restore(t.Context(), backup.RestoreParams{From: p.To, DataDir: a.Dir(), Replace: replace})
 			require.NoError(t, err)
@@ -64,7 +64,7 @@ func TestRestoreOfALostStore(t *testing.T) {
 	}
 }
 
-// An empty file is a file, so it takes the word to replace it.
+// An empty file counts as existing data, so the restore needs Replace.
 func TestRestoreOfAnEmptiedStore(t *testing.T) {
 	t.Parallel()
 	a, b, p := storesWithBackup(t)
@@ -83,7 +83,7 @@ func TestRestoreOfAnEmptiedStore(t *testing.T) {
 	openStore(t, "alpha", a.Dir())
 }
 
-// The store of a backup is taken where another one was, and what was there fits together when it is moved back.
+// A restore can replace a different store, whose files and record still match when they are moved back.
 func TestRestoreOverAnotherStore(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -108,7 +108,7 @@ func TestRestoreOverAnotherStore(t *testing.T) {
 	require.Equal(t, map[int]string{1: "other"}, openStore(t, "alpha", dir).bodies(t))
 }
 
-// A restore into a lost store's place is finished from wherever it was left, with the old note still there.
+// An interrupted restore of a lost store can be finished from any step, although the old record still exists.
 func TestRestoreOfALostStoreIsFinished(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

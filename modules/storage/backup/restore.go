@@ -16,70 +16,75 @@ import (
 	"holon/transport/formats"
 )
 
-// RestoreParams are what Restore needs.
+// RestoreParams are the arguments of Restore.
 type RestoreParams struct {
-	// From is the folder of the backup, DataDir that of the node, which is stopped.
+	// From is the folder of the backup. DataDir is the data dir of the node, which must be stopped.
 	From, DataDir string
-	// Only are the modules to restore, all of the backup's when there are none. Modules hold what they have heard of each
-	// other: one that is restored alone may be behind what others know of it.
+	// Only lists the modules to restore. If it is empty, all modules of the backup are restored. Modules keep data that they received
+	// from each other, so a module that is restored alone may be older than the others expect.
 	Only []string
-	// Replace allows data of these modules to be there already. It is moved away and never removed.
+	// Replace allows the data dir to hold data of these modules already. The restore moves that data aside, and never deletes it.
 	Replace bool
-	// Node is told to those who find the data locked; it may be empty.
+	// Node is the name that other processes report when they find the data locked. It may be empty.
 	Node string
-	// Release is the program's version; it may be empty.
+	// Release is the program's version. It may be empty.
 	Release string
-	// Prepare makes a module's copy fit to be used; it may be nil. What it counts is returned.
+	// Prepare adjusts a module's copy before the copy is swapped in. Its counts are returned in RestoredStore.Prepared. It may be nil.
 	Prepare func(ctx context.Context, module string, tx storage.DBTX) (map[string]int64, error)
-	// Fetch provides a backup that is not in a folder; it may be nil. From then only names the backup, and Only must list its
-	// modules. Fetch is called while they are locked. It writes their files into dir, checks them and returns their manifest.
-	// Restore uses these files themselves, so the data dir needs room for them only once. An unfinished one may end in .db.tmp.
+	// Fetch, if not nil, provides a backup that is not in a folder. From is then only the backup's name, and Only must list the
+	// modules. Restore calls Fetch while the modules are locked. Fetch must write their files into dir, verify them and return their
+	// manifest. The name of an unfinished file may end in .db.tmp. Restore does not copy the files again, so the data dir needs space
+	// for them only once.
 	Fetch func(ctx context.Context, dir string) (Manifest, error)
-	// Placed is called when all files are in place, before a node can open them; it may be nil. After an error or a crash the
-	// next restore calls its own Placed again, with the Memo of the interrupted one.
+	// Placed, if not nil, is called when all files are in place and before a node can open them. After an error or a crash, the next
+	// restore calls its own Placed with the Memo of the interrupted restore.
 	Placed func(r RestoreResult, memo json.RawMessage) error
 	Memo   json.RawMessage
 	// Log may be nil.
 	Log *slog.Logger
 
-	// beforeStep is called by tests before each step of the exchange; an error ends the restore as a crash would.
+	// beforeStep is a test hook that runs before each step of the swap. An error ends the restore as a crash would.
 	beforeStep func(step string) error
 }
 
-// RestoreResult is what a restore has done.
+// RestoreResult describes a completed restore.
 type RestoreResult struct {
 	Manifest Manifest        `json:"manifest"`
 	Stores   []RestoredStore `json:"stores"`
-	// Replaced is the folder with the files that were there before, "" when there were none.
+	// Replaced is the folder that now holds the previous files. It is empty if there were none.
 	Replaced string `json:"replaced,omitempty"`
-	// Finished says that an earlier restore had been interrupted, and that this one did only what was left of it.
+	// Finished is true if this call only finished an earlier, interrupted restore.
 	Finished bool `json:"finished,omitempty"`
 
-	// backupDir is the backup.
+	// backupDir is the backup of the interrupted restore. It is set only with Finished.
 	backupDir string
 }
 
-// RestoredStore is one module's.
+// RestoredStore describes the restored store of one module.
 type RestoredStore struct {
 	Module string `json:"module"`
-	// StoreID is the new id that its copy was given.
+	// StoreID is the new ID that the copy was given.
 	StoreID string `json:"store_id"`
-	// Prepared is what Prepare has counted.
+	// Prepared holds the counts that RestoreParams.Prepare returned.
 	Prepared map[string]int64 `json:"prepared,omitempty"`
 }
 
-// restoreLockFile lets one restore at a time work in a data dir. No module has this name.
+// restoreLockFile allows only one restore at a time in a data dir. Its name cannot clash with a module's lock file.
 const restoreLockFile = ".restore.lock"
 
-// Restore puts the databases of a backup into a data dir. The backup is verified before, and all copies are ready before
-// the first file is exchanged; an error up to then leaves everything as it was. A restore that was interrupted while it
-// exchanged files is finished first, and when it was this same one that is all. What root makes in a data dir belongs to
-// the dir's owner.
+// Restore puts the databases of a backup into a data dir. It verifies the backup and stages all copies before it swaps the first file,
+// so an error up to that point leaves the data unchanged. If an earlier restore was interrupted during its swap, Restore finishes that
+// restore first, and does nothing more if it was the same request. When root runs Restore, the new files belong to the owner of the
+// data dir.
 //
-// Errors: *DamagedError for a backup that is not good, *storage.LockedError when a module is in use, *ExistsError when there
-// is data and Replace is not set, *NoSpaceError, *storage.UnfinishedRestoreError when it failed amid the exchange and has
-// to be run again, ctx's, Prepare's, and those of the file system. *PriorRestoreFinishedError is around them when another restore
-// was finished first.
+// Besides errors of ctx, Prepare and the file system, Restore returns:
+//   - *DamagedError if the backup fails verification;
+//   - *storage.LockedError if a module is in use;
+//   - *ExistsError if data exists and Replace is not set;
+//   - *NoSpaceError if the disk is too full;
+//   - *storage.UnfinishedRestoreError if the swap failed, in which case the restore must be run again.
+//
+// If another restore was finished first, a *PriorRestoreFinishedError wraps the error.
 func Restore(ctx context.Context, params RestoreParams) (result RestoreResult, err error) {
 	r := &restorer{RestoreParams: params}
 	if r.Log == nil {
@@ -113,7 +118,7 @@ func Restore(ctx context.Context, params RestoreParams) (result RestoreResult, e
 		result, err = r.restore(ctx)
 	}
 	if ctxErr := ctx.Err(); err != nil && ctxErr != nil && !errors.Is(err, ctxErr) {
-		err = fmt.Errorf("%w: %w", ctxErr, err) // the database says only that it was interrupted
+		err = fmt.Errorf("%w: %w", ctxErr, err) // SQLite reports only that it was interrupted
 	}
 	if err != nil && earlier.Finished {
 		err = &PriorRestoreFinishedError{Dir: r.DataDir, From: earlier.backupDir, TakenAt: earlier.Manifest.TakenAt, Err: err}
@@ -128,7 +133,7 @@ func Restore(ctx context.Context, params RestoreParams) (result RestoreResult, e
 // restorer is one call of Restore. It verifies the backup, stages the copies, and then runs a plan that swaps them in.
 type restorer struct {
 	RestoreParams
-	// owner owns all files that the restore creates in the data dir.
+	// owner is the owner of all files that the restore creates in the data dir.
 	owner storage.FileOwner
 	// modules are the modules to restore, sorted by name.
 	modules []string
@@ -136,7 +141,7 @@ type restorer struct {
 	manifest Manifest
 }
 
-// checkBackupLocation refuses a backup in the place where a restore keeps its work: it would be removed.
+// checkBackupLocation rejects a backup inside the staging folder, because the restore would delete it.
 func (r *restorer) checkBackupLocation() error {
 	inside, err := isInside(r.From, storage.RestoreDir(r.DataDir))
 	if inside {
@@ -145,8 +150,8 @@ func (r *restorer) checkBackupLocation() error {
 	return err
 }
 
-// finishInterrupted does what an interrupted restore has left to do, nothing when there is none, and reports whether it was what p
-// asks for.
+// finishInterrupted executes the plan of an interrupted restore, if there is one. same reports whether that restore was the same
+// request as this one.
 func (r *restorer) finishInterrupted() (_ RestoreResult, same bool, err error) {
 	text, err := os.ReadFile(storage.SwapFile(r.DataDir))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -178,8 +183,8 @@ func (r *restorer) finishInterrupted() (_ RestoreResult, same bool, err error) {
 	return result, same, nil
 }
 
-// isSameRequest reports whether p is the request that l came from. A backup that is not there any more, or not at the moment,
-// is not another one.
+// isSameRequest reports whether plan came from the same request as this restore. If the backup cannot be read now, it is assumed to be
+// the same backup.
 func (r *restorer) isSameRequest(plan *swapPlan) bool {
 	wanted := slices.Sorted(slices.Values(r.Only))
 	if len(wanted) == 0 {
@@ -195,6 +200,7 @@ func (r *restorer) isSameRequest(plan *swapPlan) bool {
 	return err != nil || m.TakenAt.Equal(plan.Manifest.TakenAt)
 }
 
+// restore locks the modules, verifies the backup, stages the copies and swaps them in.
 func (r *restorer) restore(ctx context.Context) (_ RestoreResult, err error) {
 	if err := r.selectModules(); err != nil {
 		return RestoreResult{}, err
@@ -211,10 +217,10 @@ func (r *restorer) restore(ctx context.Context) (_ RestoreResult, err error) {
 	if len(existing) > 0 && !r.Replace {
 		return RestoreResult{}, &ExistsError{Dir: r.DataDir, Files: existing}
 	}
-	if err := verifyStores(ctx, r.From, r.selectedStores()); err != nil { // there are none yet with Fetch, which verifies its own files
+	if err := verifyStores(ctx, r.From, r.selectedStores()); err != nil { // with Fetch the list is empty: Fetch verifies the files
 		return RestoreResult{}, err
 	}
-	// What an earlier restore left there had not been used for anything.
+	// Without a saved plan, the files that an earlier restore has staged were never used and can be deleted.
 	if err := r.removeStagingDir(); err != nil {
 		return RestoreResult{}, err
 	}
@@ -228,8 +234,8 @@ func (r *restorer) restore(ctx context.Context) (_ RestoreResult, err error) {
 	return plan.execute(r)
 }
 
-// existingFiles lists the files of the modules in the data dir. A journal alone counts: beside another file than its own it
-// would be taken for that one's.
+// existingFiles lists the modules' files in the data dir. A journal without its database counts too, because SQLite would apply it to
+// the restored file.
 func (r *restorer) existingFiles() (files []string, err error) {
 	for _, m := range r.modules {
 		for _, name := range moduleFileNames(m) {
@@ -250,7 +256,7 @@ func (r *restorer) existingFiles() (files []string, err error) {
 	return files, nil
 }
 
-// stage copies the stores into the data dir, to where no module looks, and prepares them there.
+// stage copies the stores into the staging folder, where no module opens them, and prepares them. It returns the plan for the swap.
 func (r *restorer) stage(ctx context.Context) (*swapPlan, error) {
 	dir := storage.RestoreDir(r.DataDir)
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -286,11 +292,12 @@ func (r *restorer) stage(ctx context.Context) (*swapPlan, error) {
 	return plan, errors.Join(storage.SyncDir(dir), storage.SyncDir(r.DataDir))
 }
 
+// prepareCopy gives a staged copy a new store ID, and calls Prepare in the same transaction.
 func (r *restorer) prepareCopy(ctx context.Context, s Store) (RestoredStore, error) {
 	path := filepath.Join(storage.RestoreDir(r.DataDir), s.File)
 	restored := RestoredStore{Module: s.Module}
 	err := storage.Edit(ctx, path, s.Module, func(ctx context.Context, tx storage.DBTX) (err error) {
-		// The store that the backup was taken of may still be somewhere, with more in it. They must not pass for each other.
+		// The original store may still exist somewhere, with newer data. A new ID keeps the two from being confused.
 		if restored.StoreID, err = storage.AssignNewID(ctx, path, s.Module, tx); err == nil && r.Prepare != nil {
 			restored.Prepared, err = r.Prepare(ctx, s.Module, tx)
 		}
@@ -302,8 +309,8 @@ func (r *restorer) prepareCopy(ctx context.Context, s Store) (RestoredStore, err
 	return restored, nil
 }
 
-// removeStagingDir removes the folder of a restore with what one keeps in it. A folder with anything else stays: it may be all
-// that somebody has of it.
+// removeStagingDir removes the staging folder with the files that a restore creates there. If the folder holds any other file, it
+// fails and removes nothing, because that file may be a user's only copy.
 func (r *restorer) removeStagingDir() error {
 	dir := storage.RestoreDir(r.DataDir)
 	info, err := os.Lstat(dir)
@@ -329,13 +336,13 @@ func (r *restorer) removeStagingDir() error {
 	return nil
 }
 
-// isStagingFile reports whether a restore makes a file of this name. Fetch may write MODULE.db.tmp first.
+// isStagingFile reports whether a restore may create a file with this name. Fetch may write MODULE.db.tmp first.
 func (r *restorer) isStagingFile(name string) bool {
 	swap := filepath.Base(storage.SwapFile(r.DataDir))
 	return isStoreFile(strings.TrimSuffix(name, ".tmp")) || storage.IsSpill(name) || name == swap || name == swap+unsavedSuffix
 }
 
-// lockModules keeps every node from the modules.
+// lockModules takes the lock of each module, so that no node can open it.
 func (r *restorer) lockModules(modules []string) (locks []*storage.Lock, err error) {
 	for _, m := range modules {
 		l, err := storage.Acquire(storage.LockFile(r.DataDir, m), storage.ThisProcess(r.Node))

@@ -101,7 +101,7 @@ func TestRestoreReplaces(t *testing.T) {
 	b.close(t)
 	before, err := os.ReadFile(filepath.Join(a.Dir(), "alpha.db"))
 	require.NoError(t, err)
-	// As a crash leaves it; the journal must not be played into another file.
+	// A crash leaves such a journal, which must not be applied to the restored file.
 	require.NoError(t, os.WriteFile(filepath.Join(a.Dir(), "alpha.db-wal"), []byte("journal"), 0o600))
 
 	_, err = backup.Restore(t.Context(), request)
@@ -155,7 +155,7 @@ func TestRestoreThatEndsWhileStaging(t *testing.T) {
 	require.ErrorIs(t, err, context.Canceled)
 	require.NoDirExists(t, storage.RestoreDir(a.Dir()))
 
-	// One that was killed there leaves this; nobody minds.
+	// A restore that is killed while staging leaves this behind, which does no harm.
 	require.NoError(t, os.Mkdir(storage.RestoreDir(a.Dir()), 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(storage.RestoreDir(a.Dir()), "alpha.db"), []byte("torn"), 0o600))
 	openStore(t, "alpha", a.Dir()).close(t)
@@ -164,7 +164,7 @@ func TestRestoreThatEndsWhileStaging(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// Wherever a restore is interrupted amid the exchange, no module opens, and running it again finishes it.
+// At whichever step the swap is interrupted, no module opens, and a second restore finishes the swap.
 func TestInterruptedRestoreIsFinished(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

@@ -44,7 +44,7 @@ func (r *restorer) selectedStores() []Store {
 func (r *restorer) copyFromFolder(ctx context.Context, dir string) error {
 	need := Manifest{Stores: r.selectedStores()}.Bytes()
 	if r.Prepare != nil {
-		need *= 2 // it may change every page, and keeps what was there until it is done
+		need *= 2 // Prepare may change every page, and the journal keeps the old pages until the commit
 	}
 	if err := checkFreeSpace(r.DataDir, need, 0); err != nil {
 		return err

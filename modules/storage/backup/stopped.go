@@ -13,18 +13,19 @@ import (
 	"holon/modules/storage"
 )
 
-// StoppedModules names modules of a data dir that no node runs.
+// StoppedModules names modules in a data dir that no node is running.
 type StoppedModules struct {
 	DataDir string
 	Modules []string
-	// Move has their files set aside once the backup is there, so that no node goes on with them in this data dir.
+	// Move moves the modules' files aside once the backup is complete, so that no node continues to use them in this data dir.
 	Move bool
 }
 
-// TakeStopped is Take for a node that was stopped or killed; p.Stores is not used. No node can start with the modules meanwhile. What
-// root writes belongs to the owner of the data dir, as if the node had written it. aside is the folder that has the files after a Move.
+// TakeStopped is like Take, but for a node that was stopped or killed. It ignores p.Stores. No node can start with the modules while
+// it runs. When root runs it, the backup belongs to the owner of the data dir, as if the node had written it. With s.Move, replacedDir
+// is the folder that now holds the modules' files.
 //
-// Errors: those of Take and of storage.CutStopped. After an error in setting the files aside, the backup is there.
+// It returns the errors of Take and storage.CutStopped. If only moving the files aside fails, the backup is complete.
 func TakeStopped(ctx context.Context, p Params, s StoppedModules) (m Manifest, replacedDir string, err error) {
 	if p.owner, err = storage.FileOwnerOf(s.DataDir); err != nil {
 		return Manifest{}, "", fmt.Errorf("take a backup: %w", err)
@@ -42,8 +43,9 @@ func TakeStopped(ctx context.Context, p Params, s StoppedModules) (m Manifest, r
 	return m, replacedDir, err
 }
 
-// moveToReplacedDir moves the files of a backup's modules to a new folder in the data dir, with a copy of the manifest that tells why. The
-// data dir goes on remembering the stores, so that a node of any release finds them missing and does not make empty ones.
+// moveToReplacedDir moves the files of a backup's modules to a new folder in the data dir, and adds a copy of the manifest to show
+// why. The data dir keeps its records of the stores, so that a node of any release reports them as missing and does not create empty
+// ones.
 func moveToReplacedDir(dataDir string, m Manifest, owner storage.FileOwner) (string, error) {
 	name, err := storage.MakeReplacedDir(dataDir)
 	if err != nil {
@@ -55,7 +57,7 @@ func moveToReplacedDir(dataDir string, m Manifest, owner storage.FileOwner) (str
 	}
 	for _, s := range m.Stores {
 		recordedID, err := storage.RecordedStoreID(dataDir, s.Module)
-		if err == nil && recordedID == "" { // a full disk has kept the node from noting it
+		if err == nil && recordedID == "" { // a full disk kept the node from recording the ID
 			err = storage.RecordServerStore(dataDir, s.Module, s.StoreID, "")
 		}
 		if err != nil {
@@ -70,10 +72,10 @@ func moveToReplacedDir(dataDir string, m Manifest, owner storage.FileOwner) (str
 	return replacedDir, errors.Join(storage.SyncDir(replacedDir), storage.SyncDir(dataDir))
 }
 
-// FindMovedStore finds the backup with which a store has left a data dir. It returns its manifest and the folder that has the store's
-// files, "" when the store was not moved or the files have left that folder.
+// FindMovedStore finds the backup with which a store was moved out of a data dir. It returns the backup's manifest and the folder that
+// holds the store's files. The folder is "" if the store was not moved, or if the files are no longer there.
 func FindMovedStore(dataDir, storeID string) (m Manifest, replacedDir string) {
-	entries, _ := os.ReadDir(dataDir) // where none can be read, none is known
+	entries, _ := os.ReadDir(dataDir) // an unreadable data dir gives no result
 	for _, e := range slices.Backward(entries) {
 		if !strings.HasPrefix(e.Name(), storage.ReplacedPrefix) {
 			continue

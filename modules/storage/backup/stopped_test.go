@@ -63,7 +63,7 @@ func TestTakeStoppedToMove(t *testing.T) {
 	require.Empty(t, differences, "the move was undone: if the file is missing later, it is lost")
 }
 
-// TestTakeStoppedRefuses leaves no backup and moves nothing.
+// A rejected TakeStopped leaves no backup and moves no file.
 func TestTakeStoppedRefuses(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

@@ -65,7 +65,7 @@ func (s store) insert(ctx context.Context, n int, body string) error {
 	return s.exec(ctx, `INSERT INTO rows (n, body) VALUES (?, ?)`, n, body)
 }
 
-// queryInt returns what a query of a single number gives.
+// queryInt runs a query that returns a single number.
 func (s store) queryInt(t testing.TB, text string) (n int) {
 	t.Helper()
 	require.NoError(t, s.sql.Read(t.Context(), func(ctx context.Context, db storage.DBTX) error {
@@ -115,7 +115,7 @@ func (s store) publish(t testing.TB, n int) (all []events.Delivery) {
 	return all
 }
 
-// fill gives the store so many rows of a kilobyte.
+// fill inserts n rows of a kilobyte each.
 func (s store) fill(t testing.TB, n int) {
 	t.Helper()
 	require.NoError(t, s.sql.Write(t.Context(), func(ctx context.Context, db storage.DBTX) error {
@@ -172,8 +172,8 @@ func dirEntries(t *testing.T, dir string) (names []string) {
 	return names
 }
 
-// smallDisk mounts a file system of so many bytes and returns its root. It takes the right to mount; where everything
-// must be tried a machine without it fails.
+// smallDisk mounts a file system of the given size, and returns its root. Mounting needs privileges. Without them the test is skipped,
+// or fails in CI.
 func smallDisk(t *testing.T, bytes int) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -183,7 +183,7 @@ func smallDisk(t *testing.T, bytes int) string {
 		}
 		t.Skipf("a small disk cannot be mounted: %v", err)
 	}
-	t.Cleanup(func() { // a program that another test starts has our files too, until it is that program
+	t.Cleanup(func() { // a process that another test forks holds our files open until its exec
 		require.Eventually(t, func() bool { return unmount(dir) == nil }, 10*time.Second, time.Millisecond)
 	})
 	return dir

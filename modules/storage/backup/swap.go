@@ -12,21 +12,23 @@ import (
 	"holon/modules/storage"
 )
 
-// swapPlan is what is left to do when all copies are ready. It is all that a later process needs to finish.
+// swapPlan describes how the staged copies replace the existing files. It is saved as swap.json, and holds everything that a later
+// process needs to finish an interrupted restore.
 type swapPlan struct {
 	storage.Swap
 	Manifest Manifest        `json:"manifest"`
 	Stores   []RestoredStore `json:"stores"`
-	// Staged holds the inode number of each module's copy, which it keeps when it moves to its place.
+	// Staged holds the inode number of each module's copy, which identifies the copy after it has been moved into place.
 	Staged map[string]uint64 `json:"staged,omitempty"`
-	// Memo is for RestoreParams.Placed.
+	// Memo is passed to RestoreParams.Placed.
 	Memo json.RawMessage `json:"memo,omitempty"`
 }
 
-// unsavedSuffix is what the plan's name ends in until all of it is on disk.
+// unsavedSuffix ends the name of the plan's file until the file is completely on disk.
 const unsavedSuffix = ".new"
 
-// save writes the plan down. From the rename on the modules do not open before it is done.
+// save writes the plan to disk. After the final rename, no module opens until the plan has been executed. If replaces is true, save
+// first creates the folder for the replaced files.
 func (p *swapPlan) save(r *restorer, replaces bool) (err error) {
 	if replaces {
 		if p.Replaced, err = storage.MakeReplacedDir(r.DataDir); err != nil {
@@ -34,7 +36,7 @@ func (p *swapPlan) save(r *restorer, replaces bool) (err error) {
 		}
 		defer func() {
 			if err != nil {
-				_ = os.Remove(filepath.Join(r.DataDir, p.Replaced)) // it is empty, and in nobody's way
+				_ = os.Remove(filepath.Join(r.DataDir, p.Replaced)) // the folder is empty, so it does no harm if it stays
 			}
 		}()
 	}
@@ -51,8 +53,8 @@ func (p *swapPlan) save(r *restorer, replaces bool) (err error) {
 	return nil
 }
 
-// execute exchanges the files. It may be run again from whatever point it was left at. It does not look at a context:
-// being half done is the worst that can happen to it.
+// execute swaps the files of all modules. It can be run again after an interruption at any point. It takes no context, because
+// stopping halfway is the worst outcome.
 func (p *swapPlan) execute(r *restorer) (RestoreResult, error) {
 	err := storage.SyncDir(storage.RestoreDir(r.DataDir))
 	for _, module := range p.Modules {
@@ -83,8 +85,8 @@ func (p *swapPlan) execute(r *restorer) (RestoreResult, error) {
 	return result, nil
 }
 
-// swapModule puts a module's copy in the place of what was there, and has the data dir remember the store that came.
-// Until the plan is done no module opens, so nobody meets the one without the other.
+// swapModule replaces a module's files with the staged copy, and records the new store ID in the data dir. No module opens until the
+// whole plan is done, so no node sees the new file with the old record.
 func (p *swapPlan) swapModule(r *restorer, module string) error {
 	if err := p.swapFiles(r, module); err != nil {
 		return err
@@ -99,8 +101,8 @@ func (p *swapPlan) swapModule(r *restorer, module string) error {
 	return storage.RecordStore(r.DataDir, module, p.Stores[i].StoreID)
 }
 
-// swapFiles moves a module's files away and its copy to their place. The copy comes last and when everything else is known
-// to be gone: a journal of the old file beside the new one would be played into it.
+// swapFiles moves a module's files aside, and then moves the staged copy into place. The copy moves only after the other moves have
+// been synced, because SQLite would apply a leftover journal of the old file to the new one.
 func (p *swapPlan) swapFiles(r *restorer, module string) error {
 	staged := filepath.Join(storage.RestoreDir(r.DataDir), storage.FileOf(module))
 	livePath := filepath.Join(r.DataDir, storage.FileOf(module))
@@ -110,7 +112,7 @@ func (p *swapPlan) swapFiles(r *restorer, module string) error {
 		return err
 	}
 	names := moduleFileNames(module)
-	if p.Replaced != "" { // else there is nothing that the note could go with
+	if p.Replaced != "" { // without old files, the record is simply overwritten
 		names = append(names, storage.RecordFileOf(module))
 	}
 	for _, name := range names {
@@ -130,7 +132,8 @@ func (p *swapPlan) swapFiles(r *restorer, module string) error {
 	return storage.SyncDir(r.DataDir)
 }
 
-// checkAlreadySwapped tells a copy that is in its place already from one that somebody took away while the old file was there.
+// checkAlreadySwapped is called when a module's staged copy is missing. It returns nil if the copy is already in place, and an error
+// if the copy was removed before it was swapped in.
 func (p *swapPlan) checkAlreadySwapped(module, livePath string) error {
 	inode, err := inodeNumber(livePath)
 	if err != nil {
@@ -143,7 +146,7 @@ func (p *swapPlan) checkAlreadySwapped(module, livePath string) error {
 	return nil
 }
 
-// moveToReplaced moves a file to those that are replaced. It never takes the place of another there.
+// moveToReplaced moves a file, if it exists, to the folder for replaced files. It never overwrites a file there.
 func (p *swapPlan) moveToReplaced(r *restorer, name string) error {
 	from := filepath.Join(r.DataDir, name)
 	if _, err := os.Lstat(from); errors.Is(err, fs.ErrNotExist) {

@@ -13,38 +13,41 @@ import (
 	"holon/modules/storage"
 )
 
-// Params are what Take needs.
+// Params are the arguments of Take.
 type Params struct {
-	// Stores are open. What they hold is copied as of one instant.
+	// Stores are the open databases to copy, all as of one instant.
 	Stores []*storage.DB
-	// To is a folder that is not there yet, in one that is, or an empty one.
+	// To is the folder for the backup. It must be empty or not exist yet, and its parent must exist.
 	To string
 	// Node and Version are written into the manifest.
 	Node, Version string
-	// Topology goes into the manifest too. It says where the modules are that the backup does not have; this package does not read it.
+	// Topology is written into the manifest without being read. It records where the modules are that the backup does not contain.
 	Topology json.RawMessage
-	// Reserve is how many bytes must stay free on the disk that holds To, and on those of the stores.
+	// Reserve is how many bytes must stay free on the disk of To, and on the disks of the stores.
 	Reserve int64
-	// Summary returns what is counted of a store beside its rows, from its copy; it may be nil.
+	// Summary computes Store.Summary from the copy of a store. It may be nil.
 	Summary func(context.Context, storage.DBTX) (map[string]int64, error)
-	// Progress is told how much of a module's file is copied, in bytes; it may be nil.
+	// Progress is called with the number of bytes of a module's file that have been copied so far. It may be nil.
 	Progress func(module string, done, total int64)
 	// Log may be nil.
 	Log *slog.Logger
 
-	// onPublish is called by tests just before and after the folder gets its name.
+	// onPublish is a test hook that runs just before and just after the folder gets its final name.
 	onPublish func(after bool)
-	// stoppedCut is the cut of stores that no node runs, and heir who gets their backup.
+	// stoppedCut holds the snapshots of stores that no node runs, and owner is the owner of their backup. Only TakeStopped sets them.
 	stoppedCut *storage.Cut
 	owner      storage.FileOwner
 }
 
-// Take makes a backup of running stores in the folder p.To. Writers stand still for a moment at its beginning and reads
-// never. The folder is there when Take returns nil, verified, and not at all when it returns an error.
+// Take writes a backup of running stores to the folder p.To. It pauses writers briefly at the start, and never blocks reads. If Take
+// returns nil, the folder holds a verified backup. If it returns an error, it leaves no backup behind.
 //
-// Errors: *TargetError before anything is written, *NoSpaceError then and when a disk gets low meanwhile,
-// *storage.LockedError when another process makes the same backup, *storage.CorruptError when a store is damaged,
-// Unavailable when one is closed or its writer does not stand still, ctx's, and those of the file system.
+// Besides errors of ctx and the file system, Take returns:
+//   - *TargetError if the folder cannot be used, before anything is written;
+//   - *NoSpaceError if a disk is low on space, before or during the copy;
+//   - *storage.LockedError if another process is writing the same backup;
+//   - *storage.CorruptError if a store is damaged;
+//   - the status Unavailable if a store is closed, or its writer cannot be paused.
 func Take(ctx context.Context, p Params) (m Manifest, err error) {
 	began := time.Now()
 	if len(p.Stores) == 0 {
@@ -71,12 +74,13 @@ func Take(ctx context.Context, p Params) (m Manifest, err error) {
 	return m, nil
 }
 
+// writeBackup fills the partial folder with the copies and the manifest.
 func writeBackup(ctx context.Context, p Params, t *targetDir) (Manifest, error) {
 	m, err := copyStores(ctx, p, t)
 	if err != nil {
 		return Manifest{}, err
 	}
-	// No snapshot is open any more: nobody's journal grows while the copies are read.
+	// All snapshots are closed now, so the journals do not grow while the copies are checked.
 	for i := range m.Stores {
 		if err := m.Stores[i].readContents(ctx, p, t); err != nil {
 			return Manifest{}, fmt.Errorf("copy of module %s: %w", m.Stores[i].Module, p.attributeCorruption(m.Stores[i].Module, err))
@@ -124,7 +128,7 @@ func copyStores(ctx context.Context, p Params, t *targetDir) (_ Manifest, err er
 	return m, nil
 }
 
-// readContents reads all of a copy and notes what it holds.
+// readContents checks the copy of a store, and fills in the store's entry of the manifest.
 func (s *Store) readContents(ctx context.Context, p Params, t *targetDir) error {
 	path := filepath.Join(t.partialDir, s.File)
 	contents, err := storage.Examine(ctx, path, s.Module)
@@ -146,18 +150,18 @@ func (s *Store) readContents(ctx context.Context, p Params, t *targetDir) error 
 }
 
 const (
-	// journalReserveBytes is how many bytes stay free, beside what the node reserves, while copies are made: what writers add to
-	// the journals until the next look, many times over.
+	// journalReserveBytes is the space that must stay free on a store's disk during a backup, in addition to Params.Reserve. It is
+	// many times what writers add to the journals between two checks.
 	journalReserveBytes = 16 << 20
-	// spaceCheckBytes is how much is copied between two looks, in bytes.
+	// spaceCheckBytes is how many bytes are copied between two checks of the free space.
 	spaceCheckBytes = 8 << 20
 )
 
-// checkJournalSpace fails when a disk that holds one of the stores is about to get low. As long as a store is copied its
-// journal only grows, and a node without a backup is better than one that takes no writes.
+// checkJournalSpace fails if the disk of a store is about to run low on space. A store's journal keeps growing until the store has
+// been copied, and a failed backup is better than a node that cannot write.
 func (p *Params) checkJournalSpace() error {
 	if p.stoppedCut != nil {
-		return nil // nobody writes, and a low disk is a good reason to move
+		return nil // stopped stores have no writers, and a low disk may be the reason for the move
 	}
 	for _, d := range p.Stores {
 		free, err := d.Free()
@@ -171,7 +175,7 @@ func (p *Params) checkJournalSpace() error {
 	return nil
 }
 
-// progressFunc returns what is told of the progress of a module's copy.
+// progressFunc returns the callback for the copy of a module. The callback reports progress, and checks the free space at intervals.
 func (p *Params) progressFunc(module string) func(done, total int64) error {
 	var checkedAt int64
 	return func(done, total int64) error {
@@ -186,8 +190,8 @@ func (p *Params) progressFunc(module string) func(done, total int64) error {
 	}
 }
 
-// attributeCorruption says of damage in a module's copy that the store has it: a copy is made of the store's own pages, and it is
-// the store that somebody has to look after, not a folder that will be gone.
+// attributeCorruption rewrites a *storage.CorruptError about a module's copy so that it names the original store. The copy consists of
+// the store's own pages and will be deleted, so the operator has to repair the store.
 func (p *Params) attributeCorruption(module string, err error) error {
 	corrupt, ok := errors.AsType[*storage.CorruptError](err)
 	if !ok {

@@ -66,8 +66,8 @@ func TestTake(t *testing.T) {
 	require.Equal(t, m, verified)
 }
 
-// What the last store holds refers to what the first had committed before, so at no instant does it hold what the first
-// does not. The others between them give the writers time to show it when the stores are not held together.
+// Each row of the last store refers to a row that the first store has committed earlier, so a consistent backup never has the one
+// without the other. The stores in between give the writers time to expose a backup that is not of one instant.
 func TestTakeIsOneInstant(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -105,7 +105,7 @@ func TestTakeIsOneInstant(t *testing.T) {
 	writers.Wait()
 }
 
-// rowsMissingInFirstStore returns the rows of the last store in a backup that the first has none for.
+// rowsMissingInFirstStore returns the rows of a backup's last store that have no counterpart in its first store.
 func rowsMissingInFirstStore(t *testing.T, dir string) (differences []int) {
 	t.Helper()
 	db, err := sql.Open("sqlite", filepath.Join(dir, "alpha.db"))
@@ -208,7 +208,7 @@ func TestTakeTwiceAtOnce(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// A second backup that comes while the first gets its name must not take the folder for what a crash has left.
+// A second backup that starts while the first is being renamed must not treat the folder as left by a crash.
 func TestTakeTwiceAtTheEnd(t *testing.T) {
 	t.Parallel()
 	a := openStore(t, "alpha", t.TempDir())
@@ -297,7 +297,7 @@ func TestTakeOfADamagedStore(t *testing.T) {
 	require.NoError(t, err)
 	a.fill(t, 300)
 	a.close(t)
-	// A row goes from the index alone, which only the full check finds.
+	// Remove a row from the index only. Only the full integrity check detects that.
 	db, err := sql.Open("sqlite", filepath.Join(dir, "alpha.db"))
 	require.NoError(t, err)
 	db.SetMaxOpenConns(1)
@@ -359,7 +359,7 @@ func TestTakeOntoAFullDisk(t *testing.T) {
 	require.Equal(t, []string{"filler"}, dirEntries(t, root))
 }
 
-// As long as a copy is made the journal only grows, and the node needs the room more than the backup does.
+// The journal keeps growing during a copy, and the node needs the free space more than the backup does.
 func TestTakeLeavesSpaceForJournals(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

@@ -15,7 +15,8 @@ import (
 	"holon/modules/storage"
 )
 
-// targetDir is the folder that becomes the backup. Until it is whole it has another name beside its own.
+// targetDir is the folder that a backup is written to. The files go into partialDir, which is renamed to dir when the backup is
+// complete.
 type targetDir struct {
 	dir, partialDir string
 	lock            *storage.Lock
@@ -23,11 +24,11 @@ type targetDir struct {
 
 const (
 	partialSuffix = ".partial"
-	// lockFileName may be in a backup too, for a moment or after a crash. It is no part of it.
+	// lockFileName is the lock in the partial folder. A finished backup may still contain it, briefly or after a crash.
 	lockFileName = "lock"
 )
 
-// createTarget makes the folder under its other name, for this process alone, and takes away what a crash left in it.
+// createTarget creates and locks the partial folder, and removes the files that a crashed backup has left in it.
 func createTarget(to string, p Params) (_ *targetDir, err error) {
 	dir, err := filepath.Abs(to)
 	if err != nil {
@@ -41,7 +42,7 @@ func createTarget(to string, p Params) (_ *targetDir, err error) {
 	if err := t.createAndLock(p.Node); err != nil {
 		return nil, err
 	}
-	// Another that had it until now may have made its backup meanwhile.
+	// Check again: the previous holder of the lock may have finished a backup of this name.
 	if err := checkTarget(dir, p.Stores); err != nil {
 		return nil, errors.Join(err, t.discard())
 	}
@@ -54,8 +55,8 @@ func createTarget(to string, p Params) (_ *targetDir, err error) {
 	return t, nil
 }
 
-// createAndLock makes the folder, or takes that of a crash, and locks it. Between the two another that is done may take its own
-// away, name and all.
+// createAndLock creates the partial folder, or reuses one that a crash has left, and locks it. It retries, because a concurrent backup
+// may rename or remove the folder between the two steps.
 func (t *targetDir) createAndLock(node string) (err error) {
 	for range 3 {
 		if err = os.Mkdir(t.partialDir, 0o700); errors.Is(err, fs.ErrExist) {
@@ -69,7 +70,7 @@ func (t *targetDir) createAndLock(node string) (err error) {
 		}
 	}
 	if isLockUnsupported(err) {
-		// Two backups of one name at the same time are then for whoever asks for them to avoid.
+		// Without locks, the operator must avoid two simultaneous backups of the same name.
 		t.lock, err = &storage.Lock{}, nil
 	}
 	if err != nil {
@@ -78,8 +79,9 @@ func (t *targetDir) createAndLock(node string) (err error) {
 	return nil
 }
 
-// publish gives the folder its name, for good. The lock keeps its name in the folder until then: another backup of this
-// name would take one without for what a crash has left. From the rename on the backup is there, whatever else fails.
+// publish renames the partial folder to its final name. The lock file stays in the folder until after the rename, because another
+// backup of this name would treat a folder without it as left by a crash. After the rename the backup is complete, so later errors are
+// only logged.
 func (t *targetDir) publish(p Params) error {
 	if err := storage.SyncDir(t.partialDir); err != nil {
 		return err
@@ -104,7 +106,7 @@ func (t *targetDir) publish(p Params) error {
 	return nil
 }
 
-// setOwner hands the copies and their folder over to the heir.
+// setOwner changes the owner of the copies and of their folder.
 func (t *targetDir) setOwner(m Manifest, owner storage.FileOwner) error {
 	for _, s := range m.Stores {
 		f, err := os.OpenFile(filepath.Join(t.partialDir, s.File), os.O_RDONLY|syscall.O_NOFOLLOW, 0)
@@ -118,20 +120,21 @@ func (t *targetDir) setOwner(m Manifest, owner storage.FileOwner) error {
 	return owner.GiveDir(t.partialDir)
 }
 
-// discard removes what there is.
+// discard removes the partial folder and its files after a failure.
 func (t *targetDir) discard() error {
 	err := t.removeContents()
 	if err := errors.Join(err, t.unlock()); err != nil {
 		return err
 	}
-	// Between the two another may have come, and the folder is his.
+	// Another backup may have started to use the folder since the unlock. The folder then stays.
 	if err := os.Remove(t.partialDir); err != nil && !errors.Is(err, syscall.ENOTEMPTY) && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
 }
 
-// removeContents removes what a backup consists of, and nothing else: the name may be that of somebody's folder.
+// removeContents removes the files of a backup from the partial folder. If the folder holds any other file, it fails and removes
+// nothing, because the folder may be a user's own.
 func (t *targetDir) removeContents() error {
 	unknownFile, err := removeKnownFiles(t.partialDir, func(name string) bool { return isStoreFile(name) || name == manifestFile }, lockFileName)
 	switch {
@@ -143,8 +146,8 @@ func (t *targetDir) removeContents() error {
 	return nil
 }
 
-// unlock takes the lock out of the folder and gives it back. Whoever waits for it by then finds that it has no name any
-// more, and makes his own.
+// unlock removes the lock file and releases the lock. A process that is waiting for the lock then finds the file deleted, and creates
+// a new one.
 func (t *targetDir) unlock() error {
 	err := os.Remove(filepath.Join(t.partialDir, lockFileName))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -153,7 +156,8 @@ func (t *targetDir) unlock() error {
 	return errors.Join(err, t.lock.Release())
 }
 
-// checkPartial refuses a folder that cannot be what a crash of ours left: its content is going to be removed.
+// checkPartial rejects an existing partial folder that a crashed backup of this user cannot have left. This matters because the
+// folder's contents will be removed.
 func (t *targetDir) checkPartial() error {
 	info, err := os.Lstat(t.partialDir)
 	switch {
@@ -168,12 +172,12 @@ func (t *targetDir) checkPartial() error {
 	return nil
 }
 
-// isLockUnsupported reports whether a folder is on a share that has no locks.
+// isLockUnsupported reports whether err means that the file system has no locks, as on some network shares.
 func isLockUnsupported(err error) bool {
 	return errors.Is(err, syscall.ENOLCK) || errors.Is(err, syscall.ENOSYS) || errors.Is(err, syscall.EOPNOTSUPP)
 }
 
-// checkTarget refuses a folder with something in it, and names that mean something else.
+// checkTarget returns a *TargetError if dir cannot become a backup, for example because it is not empty or its name is reserved.
 func checkTarget(dir string, stores []*storage.DB) error {
 	parent, err := os.Stat(filepath.Dir(dir))
 	switch {
@@ -208,17 +212,17 @@ func checkTarget(dir string, stores []*storage.DB) error {
 	case len(entries) > 0:
 		return &TargetError{Dir: dir, Reason: "it is not empty; a backup needs a folder of its own"}
 	}
-	// The folder is going to be replaced, which cannot be done with the root of a disk.
+	// publish replaces the folder, which is impossible for a mount point.
 	if mounted, err := isMountPoint(dir); err != nil || mounted {
 		return errors.Join(err, &TargetError{Dir: dir, Reason: "a disk is mounted there; name a folder in it"})
 	}
 	return nil
 }
 
-// isReservedName reports whether a name in a data dir is, or may become, that of something else than a backup.
+// isReservedName reports whether a data dir uses this name, or may use it later, for something other than a backup.
 func isReservedName(name string) bool {
 	module, _, dotted := strings.Cut(name, ".")
-	if strings.Contains(module, "-") { // only a module's own files have such names, and a backup may be called before-v1.2
+	if strings.Contains(module, "-") { // with a dash, reserve only the names of a module's files, so that before-v1.2 is allowed
 		dotted = slices.ContainsFunc([]string{storage.FileOf(module), storage.RecordFileOf(module), storage.LockFile("", module)},
 			func(file string) bool { return strings.HasPrefix(name, file) })
 	}
@@ -226,7 +230,7 @@ func isReservedName(name string) bool {
 		dotted && storage.IsModule(module) || slices.Contains([]string{"nodes", "acme", filepath.Base(storage.RestoreDir(""))}, name)
 }
 
-// isMountPoint reports whether dir is on another disk than the folder it is in.
+// isMountPoint reports whether dir is on another device than its parent.
 func isMountPoint(dir string) (bool, error) {
 	var own, parent syscall.Stat_t
 	if err := errors.Join(syscall.Stat(dir, &own), syscall.Stat(filepath.Dir(dir), &parent)); err != nil {
@@ -235,12 +239,13 @@ func isMountPoint(dir string) (bool, error) {
 	return own.Dev != parent.Dev, nil
 }
 
-// isDenied reports whether the system does not let this process write, or look, where it should.
+// isDenied reports whether err is a permission error, or comes from a read-only file system.
 func isDenied(err error) bool {
 	return errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)
 }
 
-// explainDenied says of such an error who was not allowed: whoever asks for a backup is somebody else, who may well write there.
+// explainDenied turns a permission error into a *TargetError that names the node's user. The operator who requests a backup is often
+// another user, who may be allowed to write to the folder.
 func explainDenied(dir string, err error) error {
 	if _, isTargetError := errors.AsType[*TargetError](err); isTargetError || !isDenied(err) {
 		return err
@@ -248,12 +253,12 @@ func explainDenied(dir string, err error) error {
 	return &TargetError{Dir: dir, Reason: fmt.Sprintf("%v; the node writes it itself, as %s", err, currentUserName()), Err: err}
 }
 
-// currentUserName names the user that this process runs as.
+// currentUserName describes the user that this process runs as, for error messages.
 func currentUserName() string {
 	uid := strconv.Itoa(os.Geteuid())
 	u, err := user.LookupId(uid)
 	if err != nil {
-		return "uid " + uid // an image need not know the names of its users
+		return "uid " + uid // a container image may have no names for its users
 	}
 	return fmt.Sprintf("user %s (uid %s)", u.Username, uid)
 }

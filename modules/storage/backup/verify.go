@@ -13,11 +13,10 @@ import (
 	"holon/modules/storage"
 )
 
-// Verify reads all of the backup in dir and finds out whether a node could live on it: that every file is there, byte
-// for byte what was written, whole to the database's full check, and holds what the manifest says. It writes nothing,
-// so the backup may be on a disk that cannot be written to.
+// Verify checks that a node could run on the backup in dir. Each file must match its checksum, pass SQLite's full integrity check, and
+// have the contents that the manifest lists. Verify writes nothing, so the backup may be on a read-only disk.
 //
-// Errors: *DamagedError, with storage.ErrCorrupt in its chain when a file is damaged as a database, and ctx's.
+// It returns a *DamagedError or the error of ctx. The *DamagedError wraps storage.ErrCorrupt if a file fails the integrity check.
 func Verify(ctx context.Context, dir string) (Manifest, error) {
 	m, err := Read(dir)
 	if err != nil {
@@ -26,7 +25,7 @@ func Verify(ctx context.Context, dir string) (Manifest, error) {
 	return m, verifyStores(ctx, dir, m.Stores)
 }
 
-// verifyStores looks at the given files of a backup only.
+// verifyStores verifies only the given files of the backup in dir.
 func verifyStores(ctx context.Context, dir string, stores []Store) error {
 	for _, s := range stores {
 		if err := verifyFile(ctx, filepath.Join(dir, s.File), s); err != nil {
@@ -36,7 +35,7 @@ func verifyStores(ctx context.Context, dir string, stores []Store) error {
 	return nil
 }
 
-// verifyFile has the database look at a file and compares what it holds with what it should.
+// verifyFile checks the size, checksum, integrity and contents of one file against its entry in the manifest.
 func verifyFile(ctx context.Context, path string, s Store) error {
 	switch sum, bytes, err := hashFile(ctx, path, io.Discard); {
 	case err != nil:
@@ -56,10 +55,10 @@ func verifyFile(ctx context.Context, path string, s Store) error {
 	return compareContents(contents, s)
 }
 
-// maxDifferences is how many of a file's differences are told: those that follow are of the same cause.
+// maxDifferences limits how many differences of a file an error lists. Further ones usually have the same cause.
 const maxDifferences = 5
 
-// compareContents compares what a file holds with what the manifest says of it.
+// compareContents compares a file's schema versions and row counts with its entry in the manifest.
 func compareContents(contents storage.Contents, s Store) error {
 	differences := diffCounts(contents.Schema, s.Schema, "the schema of %s has version %d", "the schema of %s is missing")
 	differences = append(differences, diffCounts(contents.Rows, s.Rows, "%s has %d rows", "%s is missing")...)
@@ -72,7 +71,8 @@ func compareContents(contents storage.Contents, s Store) error {
 	return errors.New(s.Module + ": " + strings.Join(differences, "; "))
 }
 
-// diffCounts lists where two counts differ, by name. number says what the file has of a name, missing that it has nothing.
+// diffCounts describes each name whose count differs between the file and the manifest. countFormat formats a name and its count in
+// the file, and missingFormat formats a name that the file lacks.
 func diffCounts(inFile, inManifest map[string]int64, countFormat, missingFormat string) (differences []string) {
 	all := map[string]int64{}
 	maps.Copy(all, inFile)

@@ -11,7 +11,7 @@ import (
 	"holon/modules/storage"
 )
 
-// BenchmarkCopy takes orders to a server and back, each with a line and an event. One event in ten is still to be delivered.
+// BenchmarkCopy copies orders to PostgreSQL and back, each with a line and an event. One event in ten is still undelivered.
 func BenchmarkCopy(b *testing.B) {
 	orders := 100_000
 	if testenv.Proving() {

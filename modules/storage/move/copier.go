@@ -14,39 +14,40 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-// Params are what To and From need.
+// Params are the arguments of NewCopier.
 type Params struct {
-	// DataDir is where the files are, or go. Its nodes are stopped.
+	// DataDir is the data dir that holds or receives the SQLite files. For a copy, its nodes must be stopped.
 	DataDir string
-	// Server is the database on a server.
+	// Server is the PostgreSQL database.
 	Server postgres.Config
-	// Prefix is storage.Server.Prefix.
+	// Prefix begins the name of each module's schema, as in storage.Server.
 	Prefix string
-	// Store returns a module's database that is not open yet, with the module's parts: in a data dir, or on a server.
+	// Store returns a module's database with all its parts attached, without opening it. The database is on PostgreSQL if server is
+	// not nil, and otherwise an SQLite file in dataDir.
 	Store func(module, dataDir string, server *storage.Server) (*storage.DB, error)
-	// Node is told to those who find the data locked; it may be empty.
+	// Node is the name that other processes report when they find the data locked. It may be empty.
 	Node string
-	// Tell is told what is done now; it may be nil.
+	// Tell receives progress messages for the operator. It may be nil.
 	Tell func(what string)
 
-	// beforeStep is called by tests before steps; an error ends the copy as a crash would.
+	// beforeStep is a test hook that runs before each step. An error ends the copy as a crash would.
 	beforeStep func(step string) error
 }
 
-// Result is what became of a module's data.
+// Result describes the copy, or the check, of one module's data.
 type Result struct {
 	Module string `json:"module"`
-	// StoreID is "" when there was nothing to copy.
+	// StoreID identifies the copied store. It is empty if there was nothing to copy.
 	StoreID string `json:"store_id,omitempty"`
-	// Already says that an earlier copy had done it.
+	// Already is true if an earlier run had copied the data.
 	Already bool `json:"already,omitempty"`
-	// Tables were found equal on both sides.
+	// Tables lists the tables that were verified to be equal on both engines. After a check, it lists the tables that were read.
 	Tables []Table `json:"tables,omitempty"`
-	// Replaced is where the data is now that was copied: a folder, or a schema of the server.
+	// Replaced is where the original data was moved: a folder, or a PostgreSQL schema.
 	Replaced string `json:"replaced,omitempty"`
 }
 
-// Table is what both sides have of a table.
+// Table holds the row count and the checksum of one table.
 type Table struct {
 	Name     string `json:"name"`
 	Rows     int64  `json:"rows"`
@@ -54,21 +55,22 @@ type Table struct {
 }
 
 const (
-	// copyLockFile lets one copy at a time work in a data dir. No module has this name.
+	// copyLockFile allows only one copy at a time in a data dir. Its name cannot clash with a module's lock file.
 	copyLockFile = ".copy.lock"
-	// stagingDirName is the folder in a data dir where a copy keeps its work. It is removed with all that it has.
+	// stagingDirName is the folder in a data dir for the temporary files of a copy. It is removed with all its contents.
 	stagingDirName = ".holon-copy"
 )
 
-// Copier copies the data of modules, one after the other.
+// Copier copies the data of modules between SQLite and PostgreSQL, one module at a time.
 type Copier struct {
 	Params
 	lock *storage.Lock
-	// replacedName is the folder for files that were copied, "" before the first.
+	// replacedName is the name of the folder for SQLite files that have been copied. It is empty until the folder is needed.
 	replacedName string
 }
 
-// NewCopier takes the data dir for copies; Close must be called. Errors: *storage.LockedError when another copy is at work there.
+// NewCopier locks the data dir against other copies. The caller must call Close. NewCopier returns a *storage.LockedError if another
+// copy is running there.
 func NewCopier(p Params) (*Copier, error) {
 	if p.Tell == nil {
 		p.Tell = func(string) {}
@@ -87,44 +89,50 @@ func NewCopier(p Params) (*Copier, error) {
 	if _, err := os.Lstat(storage.SwapFile(p.DataDir)); !errors.Is(err, fs.ErrNotExist) {
 		return nil, errors.Join(fmt.Errorf("a restore in %s was interrupted: run it again first", p.DataDir), c.lock.Release())
 	}
-	if err := removeStagingDir(p.DataDir); err != nil { // of what a crash has left
+	if err := removeStagingDir(p.DataDir); err != nil { // a crashed copy may have left it
 		return nil, errors.Join(err, c.lock.Release())
 	}
 	return c, nil
 }
 
-// CopyToPostgres copies a module's data from its file to the server, and moves the file out of the way. A module without data has no effect.
+// CopyToPostgres copies a module's data from its SQLite file to PostgreSQL, and moves the file aside. It does nothing for a module
+// without data.
 //
-// Errors: *storage.LockedError when a node has the file, *storage.NoSchemaError when this account may make none, *ExistsError and
-// *storage.ForeignError when the server has something else there, *MismatchError, *IncompatibleError, *storage.LaterSchemaError, those of
-// storage.DB.Open, and the server's.
+// Besides errors of storage.DB.Open and PostgreSQL, it returns:
+//   - *storage.LockedError if a node has the file open;
+//   - *storage.NoSchemaError if the schema is missing and the database user may not create it;
+//   - *ExistsError or *storage.ForeignError if the schema holds other data;
+//   - *MismatchError, *IncompatibleError or *storage.LaterSchemaError.
 func (c *Copier) CopyToPostgres(ctx context.Context, module string) (Result, error) {
 	return c.run(ctx, module, (*moduleCopy).copyToPostgres)
 }
 
-// CopyToSQLite copies a module's data from the server to a file in the data dir, and gives the schema a name that no node looks for. A module
-// without data has no effect.
+// CopyToSQLite copies a module's data from PostgreSQL to a file in the data dir, and renames the schema so that no node finds it. It
+// does nothing for a module without data.
 //
-// Errors: *RunningError when nodes use the data, *ExistsError when the data dir has, or had, other data of the module, *MismatchError,
-// *IncompatibleError, *storage.LaterSchemaError, those of storage.DB.Open, and the server's.
+// Besides errors of storage.DB.Open and PostgreSQL, it returns:
+//   - *RunningError if nodes are using the data;
+//   - *ExistsError if the data dir holds, or has a record of, another store of the module;
+//   - *MismatchError, *IncompatibleError or *storage.LaterSchemaError.
 func (c *Copier) CopyToSQLite(ctx context.Context, module string) (Result, error) {
 	return c.run(ctx, module, (*moduleCopy).copyToSQLite)
 }
 
-// CheckCopyToPostgres reads what CopyToPostgres would copy, and changes nothing. Nodes may be running. The result has the tables as they are now.
+// CheckCopyToPostgres reads all data that CopyToPostgres would copy, and changes nothing. Nodes may be running. The result describes
+// the tables as they are now.
 //
-// Errors: an *IncompatibleError for each column that the copy would refuse, joined; ErrPendingMigrations, *ExistsError, *storage.LaterSchemaError,
-// *storage.NoSchemaError, and the server's.
+// The error joins one *IncompatibleError for each column that the copy would reject. Other errors are ErrPendingMigrations,
+// *ExistsError, *storage.LaterSchemaError, *storage.NoSchemaError and those of PostgreSQL.
 func (c *Copier) CheckCopyToPostgres(ctx context.Context, module string) (Result, error) {
 	return c.run(ctx, module, (*moduleCopy).checkCopyToPostgres)
 }
 
-// CheckCopyToSQLite is CheckCopyToPostgres for CopyToSQLite.
+// CheckCopyToSQLite is like CheckCopyToPostgres, but checks the data that CopyToSQLite would copy.
 func (c *Copier) CheckCopyToSQLite(ctx context.Context, module string) (Result, error) {
 	return c.run(ctx, module, (*moduleCopy).checkCopyToSQLite)
 }
 
-// Close gives the data dir back.
+// Close removes the staging folder and unlocks the data dir.
 func (c *Copier) Close() error { return errors.Join(removeStagingDir(c.DataDir), c.lock.Release()) }
 
 // run connects to the schema of a module, reads the schema's state, and calls work.
@@ -183,7 +191,8 @@ func (c *moduleCopy) server() storage.Server {
 	return storage.Server{Database: c.Server, Prefix: c.Prefix, Writers: 1}
 }
 
-// migrate opens a store and closes it again: it is checked and migrated then, and has no journal.
+// migrate opens the module's store and closes it again. Afterwards the store is checked and migrated, and an SQLite file has no
+// journal.
 func (c *moduleCopy) migrate(ctx context.Context, dataDir string, server *storage.Server) (storeID string, err error) {
 	db, err := c.Store(c.module, dataDir, server)
 	if err != nil {
@@ -196,7 +205,9 @@ func (c *moduleCopy) migrate(ctx context.Context, dataDir string, server *storag
 	return db.StoreID(), errors.Join(err, db.Close(context.WithoutCancel(ctx)))
 }
 
-// migrateInStagingDir empties the staging folder, and migrates the store with that folder as its data dir.
+// migrateInStagingDir empties the staging folder, and migrates the module's store with that folder as its data dir. With a nil server,
+// this creates a new SQLite file there. Otherwise it migrates the PostgreSQL schema, and the real data dir gets no record of the
+// store.
 func (c *moduleCopy) migrateInStagingDir(ctx context.Context, server *storage.Server) error {
 	if err := removeStagingDir(c.DataDir); err != nil {
 		return err
@@ -214,7 +225,7 @@ func (c *moduleCopy) migrateInStagingDir(ctx context.Context, server *storage.Se
 	return err
 }
 
-// hasFile reports whether the data dir has a file of the module. A journal without its file is in the way of everything.
+// hasFile reports whether the data dir holds the module's SQLite file. A journal without its database file is an error.
 func (c *moduleCopy) hasFile() (bool, error) {
 	path := filepath.Join(c.DataDir, storage.FileOf(c.module))
 	switch _, err := os.Stat(path); {
@@ -231,14 +242,14 @@ func (c *moduleCopy) hasFile() (bool, error) {
 	return false, nil
 }
 
-// inTransaction runs work in a transaction of the server.
+// inTransaction runs work in a PostgreSQL transaction, and commits if work succeeds.
 func inTransaction(ctx context.Context, conn *sql.Conn, work func(*sql.Tx) error) error {
 	tx, err := conn.BeginTx(ctx, nil)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = tx.Rollback() }() // after a commit there is nothing to roll back
-	// With this, a policy that would hide rows from the copy is an error.
+	// With row_security off, a policy that would hide rows from the copy causes an error instead.
 	if _, err := tx.ExecContext(ctx, "SET LOCAL row_security = off"); err != nil {
 		return err
 	}
@@ -248,7 +259,7 @@ func inTransaction(ctx context.Context, conn *sql.Conn, work func(*sql.Tx) error
 	return tx.Commit()
 }
 
-// compareTables reads all tables on both sides, and returns a *MismatchError when they are not equal.
+// compareTables reads all tables from both engines, and returns a *MismatchError if any of them differ.
 func (c *moduleCopy) compareTables(ctx context.Context, server storage.DBTX) (equal []Table, err error) {
 	tables, err := postgresTables(ctx, server, c.module)
 	if err != nil {
@@ -282,6 +293,7 @@ func (c *moduleCopy) compareTables(ctx context.Context, server storage.DBTX) (eq
 	return equal, err
 }
 
+// checkMigrated returns ErrPendingMigrations if db has migrations that have not been applied to data.
 func checkMigrated(ctx context.Context, db *storage.DB, data storage.DBTX) error {
 	behind, err := db.NeedsMigration(ctx, data)
 	if behind {
@@ -290,7 +302,8 @@ func checkMigrated(ctx context.Context, db *storage.DB, data storage.DBTX) error
 	return err
 }
 
-// checkTables reads all tables, also after one with values that are refused.
+// checkTables reads and converts all tables, and adds them to the result. It continues after a table with invalid values, so that the
+// error names every such column.
 func (r *Result) checkTables(ctx context.Context, db storage.DBTX, tables []*table, selectExpr func(column) string, convert converter) (refused error) {
 	for _, t := range tables {
 		s, err := checksumTable(ctx, db, t, selectExpr, convert)

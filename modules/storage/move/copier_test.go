@@ -25,7 +25,7 @@ import (
 	"holon/transport/events"
 )
 
-// schema has a table that refers to a later one, and what a migration puts there.
+// schema has a table that refers to a later table, and rows that a migration inserts.
 var schema = fstest.MapFS{"00001_orders.sql": {Data: []byte(`-- +goose Up
 CREATE TABLE orders (id text PRIMARY KEY, paid boolean NOT NULL, picture bytea, weight double precision, total bigint NOT NULL);
 CREATE TABLE lines (order_id text NOT NULL REFERENCES orders (id), n bigint NOT NULL, sku text, PRIMARY KEY (order_id, n));
@@ -57,7 +57,7 @@ func open(t testing.TB, dir string, server *storage.Server) module {
 	return openWith(t, schema, dir, server)
 }
 
-// openWith is open for a module with other migrations.
+// openWith is like open, for a module with other migrations.
 func openWith(t testing.TB, migrations fs.FS, dir string, server *storage.Server) module {
 	t.Helper()
 	m, err := newModule("order", dir, server, migrations)
@@ -77,7 +77,7 @@ func (m module) write(t testing.TB, fn func(context.Context, storage.DBTX) error
 	require.NoError(t, m.sql.Write(t.Context(), fn))
 }
 
-// fill makes orders, and events in every state: done, open, to be tried again, parked; with receipts, timers and a schedule.
+// fill creates orders, receipts, timers, a schedule, and events in every state: delivered, open, waiting for a retry, and parked.
 func (m module) fill(t *testing.T) {
 	t.Helper()
 	var told []events.Delivery
@@ -127,7 +127,7 @@ func (m module) fill(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// rows returns all that a file has of the module and its parts, by table.
+// rows returns all rows of the module and its parts in an SQLite file, by table.
 func rows(t *testing.T, path string) map[string][]string {
 	t.Helper()
 	found := make(map[string][]string)
@@ -157,7 +157,7 @@ func rows(t *testing.T, path string) map[string][]string {
 	return found
 }
 
-// database is a new one on a server, without schemas.
+// database returns a new PostgreSQL database without schemas.
 func database(t testing.TB) *storage.Server {
 	t.Helper()
 	config, err := postgres.Parse(postgrestest.Database(t))
@@ -165,7 +165,7 @@ func database(t testing.TB) *storage.Server {
 	return &storage.Server{Database: config, Writers: 2}
 }
 
-// copyFunc moves a module's data in one direction or the other.
+// copyFunc copies a module's data in one of the two directions.
 type copyFunc func(*move.Copier, context.Context, string) (move.Result, error)
 
 var (
@@ -173,13 +173,13 @@ var (
 	toFiles             copyFunc = (*move.Copier).CopyToSQLite
 )
 
-// run does it once. before may be nil.
+// run runs the copy once. before may be nil.
 func (c copyFunc) run(t testing.TB, dir string, server *storage.Server, before func(string) error) (r move.Result, err error) {
 	t.Helper()
 	return c.runWith(t, schema, dir, server, before)
 }
 
-// runWith is run for a module with other migrations.
+// runWith is like run, for a module with other migrations.
 func (c copyFunc) runWith(t testing.TB, migrations fs.FS, dir string, server *storage.Server, before func(string) error) (r move.Result, err error) {
 	t.Helper()
 	p := move.Params{DataDir: dir, Server: server.Database, Store: func(name, dir string, server *storage.Server) (*storage.DB, error) {
@@ -217,7 +217,7 @@ func TestCopyToPostgresAndBack(t *testing.T) {
 	require.Equal(t, map[string]int64{"orders": 100, "lines": 200, "currencies": 1, "events": 100, "deliveries": 160, "inbox": 200, "timers": 100,
 		"schedules": 1, "listening": 1, "caught_up": 0, "resumed": 0, "dropped": 0, "forgotten": 0}, hasCounter)
 
-	// A start without the server does not begin with nothing.
+	// A node that starts on SQLite must not create an empty store.
 	alone, err := newModule("order", dir, nil, schema)
 	require.NoError(t, err)
 	var lost *storage.LostStoreError
@@ -244,7 +244,7 @@ func TestCopyToPostgresAndBack(t *testing.T) {
 	require.Equal(t, before, rows(t, filepath.Join(dir, "order.db")))
 	require.NoDirExists(t, filepath.Join(dir, ".holon-copy"))
 
-	// A start with the server finds nothing there.
+	// A node that starts on PostgreSQL finds no data there.
 	shared, err := newModule("order", dir, server, schema)
 	require.NoError(t, err)
 	var none *storage.NoSchemaError
@@ -257,7 +257,7 @@ func TestCopyToPostgresAndBack(t *testing.T) {
 	require.Equal(t, r.StoreID, open(t, dir, nil).db.StoreID())
 }
 
-// TestNewDeliveries come after those that were copied.
+// New deliveries are ordered after the copied ones.
 func TestNewDeliveries(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -287,7 +287,7 @@ func TestNewDeliveries(t *testing.T) {
 	}
 }
 
-// TestInterruptedCopy ends copies at every step. The next one always comes to the same.
+// TestInterruptedCopy interrupts a copy at every step. The next copy always reaches the same result.
 func TestInterruptedCopy(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -312,7 +312,7 @@ func TestInterruptedCopy(t *testing.T) {
 				return nil
 			})
 			require.ErrorIs(t, err, crash, at)
-			if at == "fill orders" { // nobody takes half of it for the data
+			if at == "fill orders" { // a node must not use the half-filled copy
 				shared, err := newModule("order", t.TempDir(), server, schema)
 				require.NoError(t, err)
 				if _, there := os.Stat(filepath.Join(dir, "order.db")); there == nil {
@@ -329,7 +329,7 @@ func TestInterruptedCopy(t *testing.T) {
 	require.Equal(t, want, rows(t, filepath.Join(dir, "order.db")))
 }
 
-// TestServerDies in the middle of a copy, in both directions. When it is back the same copy comes to its end.
+// PostgreSQL crashes in the middle of a copy, in both directions. When it is back, the same copy succeeds.
 func TestServerDies(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -394,7 +394,8 @@ func TestRefusals(t *testing.T) {
 	require.ErrorAs(t, err, &exists)
 }
 
-// TestRunningNode is known by its lease or, if it is of a release without leases, by its sessions. A lease that nobody renews is waited for.
+// A copy detects a running node by its lease, or by its sessions if the node's release has no leases. It waits for a lease that is not
+// renewed.
 func TestRunningNode(t *testing.T) {
 	testenv.SkipIfShort(t)
 	if os.Getenv("HOLON_TEST_POOLER") != "" {
@@ -426,7 +427,7 @@ func TestRunningNode(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// TestOneSideChangesAfterACrash has both sides with the same store, and one of them goes on.
+// After a crash both engines hold the same store, and then one of them is written to.
 func TestOneSideChangesAfterACrash(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -456,7 +457,7 @@ func TestOneSideChangesAfterACrash(t *testing.T) {
 	}
 }
 
-// TestLaterRelease leaves data alone that a later release has changed.
+// A copy does not touch data that a later release has migrated.
 func TestLaterRelease(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

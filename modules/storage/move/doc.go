@@ -1,21 +1,27 @@
-// Package move brings the data of modules from files to a database server, or back. The store stays the same one: it keeps its id, its
-// events, what is still to be delivered and what was handled.
+// Package move implements `holon db copy`: it copies the data of modules from SQLite to PostgreSQL, or back. Despite its name, it has
+// nothing to do with moving a module between nodes. It is holon's machinery, and module authors do not need it.
 //
-// # To a server
+// The copy is the same store as the original. It keeps the store ID, the events, the pending deliveries and the inbox.
 //
-//  1. The module's lock keeps nodes from the file, which is opened once to check and migrate it.
-//  2. The server gets a schema that no node opens yet. One transaction fills its tables, sets its sequences, reads the tables
-//     again and compares counts and checksums, and then makes the schema the module's.
-//  3. The file moves to a folder replaced-<time> in the data dir, which remembers where the data is now.
+// A [Copier] locks the data dir, and runs one moduleCopy for each module (copier.go, to_postgres.go, to_sqlite.go). tables.go matches
+// the tables of the two engines, rows.go copies rows and computes their checksums, values.go converts and validates single values, and
+// sequences.go copies the ID counters.
 //
-// # To files
+// # Copying to PostgreSQL
 //
-//  1. Locks on its tables keep nodes from changing the schema.
-//  2. A new file is filled in the folder .holon-copy of the data dir, read again and compared, and then moved to its place.
-//  3. The schema gets a name that no node looks for.
+//   - Step 1: The SQLite file is opened once to check and migrate it. The module's lock then keeps nodes from opening it.
+//   - Step 2: PostgreSQL gets a schema that no node opens yet. One transaction fills the tables, sets the sequences, reads the tables
+//     again to compare row counts and checksums, and marks the schema as the module's store.
+//   - Step 3: The file moves to the folder replaced-<time> in the data dir, and the data dir records where the data is now.
 //
-// CheckCopyToPostgres and CheckCopyToSQLite name every column that a copy would refuse, and change nothing.
+// # Copying to SQLite
 //
-// A crash before the second step has ended leaves what has no effect, and the next copy starts over. After it both sides have the store. The
-// next copy then compares them, and does what is left when they are equal.
+//   - Step 1: Table locks keep nodes from changing the data on PostgreSQL.
+//   - Step 2: A new file is filled in the folder .holon-copy of the data dir. It is read again, compared, and moved into place.
+//   - Step 3: The schema is renamed, so that no node finds it.
+//
+// A crash before the end of step 2 leaves nothing that a node would use, and the next copy starts over. After step 2, both engines
+// hold the store. The next copy then compares them, and completes step 3 if they are equal.
+//
+// [Copier.CheckCopyToPostgres] and [Copier.CheckCopyToSQLite] report every column that a copy would reject, and change no data.
 package move

@@ -6,13 +6,13 @@ import (
 	"strings"
 )
 
-// RunningError says that nodes have a module's data on the server open.
+// RunningError reports that running nodes are using a module's data on PostgreSQL.
 type RunningError struct {
 	Module, Where string
 	Nodes         int
 }
 
-// Error says how many there are.
+// Error states the number of nodes.
 func (e *RunningError) Error() string {
 	nodes := "a running node uses"
 	if e.Nodes > 1 {
@@ -21,12 +21,12 @@ func (e *RunningError) Error() string {
 	return fmt.Sprintf("%s the data of module %s on %s", nodes, e.Module, e.Where)
 }
 
-// ExistsError says that there is other data of the module where the copy is to go.
+// ExistsError reports that the destination of a copy holds another store of the module.
 type ExistsError struct {
 	Module, Where string
-	// StoreID is that of the store there, "" where it is not known.
+	// StoreID identifies the other store. It is empty if the ID is unknown.
 	StoreID string
-	// Server says that a server has it.
+	// Server is true if the destination is PostgreSQL.
 	Server bool
 }
 
@@ -39,7 +39,7 @@ func (e *ExistsError) Error() string {
 	return text
 }
 
-// MismatchError says that both sides have the same store, with different rows in some tables.
+// MismatchError reports that both engines hold the same store, but the rows of some tables differ.
 type MismatchError struct {
 	Module, File, Where string
 	Tables              []string
@@ -50,7 +50,8 @@ func (e *MismatchError) Error() string {
 	return fmt.Sprintf("%s and %s both have the data of module %s, and differ in %s", e.File, e.Where, e.Module, strings.Join(e.Tables, ", "))
 }
 
-// IncompatibleError says that rows cannot be copied as they are: the table has another form on the other side, or that would change a value.
+// IncompatibleError reports that a table cannot be copied unchanged. Either its definition differs between the engines, or the
+// destination would reject or alter a value.
 type IncompatibleError struct {
 	Module, Table, Reason string
 }
@@ -60,5 +61,6 @@ func (e *IncompatibleError) Error() string {
 	return fmt.Sprintf("table %s of module %s cannot be copied: %s", e.Table, e.Module, e.Reason)
 }
 
-// ErrPendingMigrations is in the error of a check when the data has not had all migrations. A copy runs them first, and a check must not.
+// ErrPendingMigrations is wrapped in the error of a check if some migrations have not been applied to the data. A copy applies them
+// first, but a check must not change the data.
 var ErrPendingMigrations = errors.New("this release has migrations that have not been applied to the data")

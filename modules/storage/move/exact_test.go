@@ -18,7 +18,7 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// customModule is a module's data with migrations of the test's own.
+// customModule is a module whose migrations the test provides.
 type customModule struct {
 	t          *testing.T
 	migrations fstest.MapFS
@@ -26,7 +26,7 @@ type customModule struct {
 	server     *storage.Server
 }
 
-// newCustomModule takes the SQL for a file and that for a server.
+// newCustomModule takes one migration for SQLite and one for PostgreSQL.
 func newCustomModule(t *testing.T, file, server string) customModule {
 	t.Helper()
 	testenv.SkipIfShort(t)
@@ -37,7 +37,7 @@ func newCustomModule(t *testing.T, file, server string) customModule {
 	return customModule{t, fstest.MapFS{"00001_own.sql": up(file), "postgres/00001_own.sql": up(server)}, t.TempDir(), database(t)}
 }
 
-// exec runs statements on the server, or with nil in the file, and returns the value that the last one gives.
+// exec runs statements on PostgreSQL, or on SQLite if where is nil, and returns the value of the last statement.
 func (o customModule) exec(where *storage.Server, statements ...string) (value string) {
 	o.t.Helper()
 	m := openWith(o.t, o.migrations, o.dir, where)
@@ -59,7 +59,7 @@ func (o customModule) copy(c copyFunc) error {
 	return err
 }
 
-// TestIDsAreNotUsedAgain after the rows that had them were deleted, in both directions.
+// The IDs of deleted rows are not reused after a copy in either direction.
 func TestIDsAreNotUsedAgain(t *testing.T) {
 	testenv.SkipIfRace(t)
 	const hasCounter = " (id integer PRIMARY KEY AUTOINCREMENT, n bigint)"
@@ -68,7 +68,7 @@ func TestIDsAreNotUsedAgain(t *testing.T) {
 		CREATE TABLE emptied (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, n bigint);
 		CREATE SEQUENCE numbers; CREATE TABLE unowned (id bigint PRIMARY KEY DEFAULT nextval('numbers'), n bigint);
 		CREATE TABLE unused (id bigserial PRIMARY KEY, n bigint)`)
-	// use gives out three ids of each table, of which the last two are deleted, and requires the last.
+	// use generates three IDs in each table, deletes the last two rows, and checks the last ID.
 	use := func(where *storage.Server, last string) {
 		t.Helper()
 		for table, gone := range map[string]string{"serials": "n > 1", "emptied": "true", "unowned": "n > 1"} {
@@ -85,7 +85,7 @@ func TestIDsAreNotUsedAgain(t *testing.T) {
 	require.Equal(t, "1", o.exec(nil, "INSERT INTO unused (n) VALUES (1) RETURNING id"))
 }
 
-// TestValuesThatWouldChange are refused by their table, column and row, and the copy succeeds once they are mended.
+// A copy rejects a value that would change, and names its table, column and row. The copy succeeds once the value is corrected.
 func TestValuesThatWouldChange(t *testing.T) {
 	testenv.SkipIfRace(t)
 	const columns = `(id text PRIMARY KEY, price real, weight double precision, paid boolean, small smallint, medium integer,
@@ -110,11 +110,11 @@ func TestValuesThatWouldChange(t *testing.T) {
 	}
 	require.NoError(t, o.copy(copyTableToPostgres))
 	refused(toFiles, o.server, "weight", "'NaN'")
-	refused(toFiles, o.server, "extra", "'1.50'") // which SQLite takes for a number in a column of that type
+	refused(toFiles, o.server, "extra", "'1.50'") // SQLite would store this as a number in a column of that type
 	require.NoError(t, o.copy(toFiles))
 }
 
-// TestTriggerThatAddsRows to a table that was copied before does not go unnoticed.
+// The copy detects a trigger that adds rows to a table that was copied earlier.
 func TestTriggerThatAddsRows(t *testing.T) {
 	const tables = "CREATE TABLE audit (what text); CREATE TABLE things (id text)"
 	o := newCustomModule(t, tables, tables+`;
@@ -137,7 +137,7 @@ func TestTablesThatReferToEachOther(t *testing.T) {
 	require.Equal(t, "ada", o.exec(nil, "SELECT owner FROM teams"))
 }
 
-// TestErrorTextsThatAreNotText were stored by earlier releases, and no command changes them.
+// Earlier releases stored error texts that are not valid text, and no command can correct them.
 func TestErrorTextsThatAreNotText(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -151,7 +151,7 @@ func TestErrorTextsThatAreNotText(t *testing.T) {
 	require.Equal(t, "a\uFFFDb\uFFFD", o.exec(o.server, "SELECT DISTINCT reason FROM deliveries JOIN schedules ON reason = outcome"))
 }
 
-// TestNodeThatWritesDuringACopy has no lease, and had no connection when the copy looked for nodes. Its write waits, and then fails.
+// The node has no lease, and had no connection when the copy checked for nodes. Its write waits, and then fails.
 func TestNodeThatWritesDuringACopy(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -182,7 +182,7 @@ func TestNodeThatWritesDuringACopy(t *testing.T) {
 	require.Error(t, refusal, "it was written to the schema that was replaced")
 }
 
-// TestCopyThatTheStandbyLacks leaves the file where it is.
+// If the standby has not confirmed the copy, the SQLite file stays in place.
 func TestCopyThatTheStandbyLacks(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

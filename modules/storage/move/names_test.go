@@ -13,7 +13,7 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-// TestNamesThatDifferInADash are two modules at each step.
+// Two modules whose names differ only in a dash stay separate at each step.
 func TestNamesThatDifferInADash(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -45,7 +45,7 @@ func TestNamesThatDifferInADash(t *testing.T) {
 	require.NotEmpty(t, r.Tables)
 }
 
-// TestLongNamesWithACommonPrefix differ after the part of a name that fits before _replaced_.
+// The two names differ only after the part that fits before _replaced_ in a schema's name.
 func TestLongNamesWithACommonPrefix(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

@@ -19,34 +19,36 @@ import (
 	"holon/transport/events"
 )
 
-// tableReader reads a table of either side from its start, and sums up what it has read.
+// tableReader reads all rows of a table from either engine, converts them, and computes their checksum. It implements
+// pgx.CopyFromSource.
 type tableReader struct {
 	table *table
 	rows  *sql.Rows
-	// row is the present one, and into are pointers to its values.
+	// row holds the normalized values of the current row, and scanTargets points to its elements.
 	row         []any
 	scanTargets []any
 	keyIndex    int
-	// convert is convertForPostgres or convertForSQLite, or nil when the rows are only summed up.
+	// convert is convertForPostgres or convertForSQLite. It is nil if only the checksum is needed.
 	convert converter
-	// converted are those of the present row for the other side.
+	// converted holds the values of the current row, converted for the destination.
 	converted []any
-	// rowCount counts the rows, also those that were refused.
+	// rowCount counts all rows that have been read, including the invalid ones.
 	rowCount int64
 	invalid  []invalidValues
 	sum      checksum
 	err      error
 }
 
+// converter converts a normalized value for the destination, or returns why the destination cannot store it.
 type converter func(column, any) (any, error)
 
-// invalidValues is the first value of a column that cannot be copied, and how many there are.
+// invalidValues counts the values of a column that cannot be copied. reason describes the first of them.
 type invalidValues struct {
 	reason string
 	rows   int64
 }
 
-// newTableReader begins to read a table. as is how a statement asks for a column.
+// newTableReader starts to read a table. selectExpr is selectFromSQLite or selectFromPostgres, whichever matches db.
 func newTableReader(ctx context.Context, db storage.DBTX, t *table, selectExpr func(column) string, convert converter) (*tableReader, error) {
 	columns := make([]string, len(t.columns))
 	n := len(t.columns)
@@ -72,7 +74,8 @@ func selectFromPostgres(c column) string { return quoteName(c.name) + postgresCa
 // postgresCasts holds the cast with which a kind of column is selected from PostgreSQL. The other kinds need none.
 var postgresCasts = map[columnKind]string{kindText: "::text", kindDecimal: "::text", kindJSONB: "::text", kindInteger: "::int8", kindFloat: "::float8"}
 
-// Next goes to the next row that can be copied. It reads on after one that cannot, so that Err names every column.
+// Next advances to the next row that can be copied. It skips invalid rows instead of stopping, so that Err can name every column with
+// invalid values.
 func (r *tableReader) Next() bool {
 	for r.err == nil && r.rows.Next() {
 		r.rowCount++
@@ -84,7 +87,7 @@ func (r *tableReader) Next() bool {
 	return false
 }
 
-// convertRow converts the present row, and reports whether it can be copied.
+// convertRow normalizes and converts the current row, and reports whether all its values can be copied.
 func (r *tableReader) convertRow() (ok bool) {
 	ok = true
 	for i, c := range r.table.columns {
@@ -109,7 +112,7 @@ func (r *tableReader) convertRow() (ok bool) {
 	return ok
 }
 
-// describeRow names the present row by its primary key, or by its place.
+// describeRow identifies the current row for an error message, by its primary key or else by its position.
 func (r *tableReader) describeRow() string {
 	var keys []string
 	for i, c := range r.table.columns {
@@ -128,7 +131,7 @@ func (r *tableReader) describeRow() string {
 	return "the row with " + strings.Join(keys, " and ")
 }
 
-// Values returns the present row.
+// Values returns the converted values of the current row, followed by the shard if the table has that column.
 func (r *tableReader) Values() ([]any, error) {
 	if !r.table.hasShardColumn {
 		return r.converted, nil
@@ -137,7 +140,7 @@ func (r *tableReader) Values() ([]any, error) {
 	return append(slices.Clip(r.converted), events.ShardOf(key)), nil
 }
 
-// Err returns why there are no more rows, or an *IncompatibleError for each column with a value that was refused.
+// Err returns the error that stopped the reader, or else an *IncompatibleError for each column with invalid values.
 func (r *tableReader) Err() error {
 	if err := cmp.Or(r.err, r.rows.Err()); err != nil {
 		return fmt.Errorf("read table %s: %w", r.table.name, err)
@@ -154,10 +157,9 @@ func (r *tableReader) Err() error {
 	return errors.Join(errs...)
 }
 
-// close ends the reading.
 func (r *tableReader) close() error { return errors.Join(r.Err(), r.rows.Close()) }
 
-// checksumTable reads all of a table. convert may be nil.
+// checksumTable reads a whole table and returns its checksum. If convert is not nil, it also checks that each value can be converted.
 func checksumTable(ctx context.Context, db storage.DBTX, t *table, selectExpr func(column) string, convert converter) (*checksum, error) {
 	r, err := newTableReader(ctx, db, t, selectExpr, convert)
 	if err != nil {
@@ -168,7 +170,7 @@ func checksumTable(ctx context.Context, db storage.DBTX, t *table, selectExpr fu
 	return &r.sum, r.close()
 }
 
-// copyTableToPostgres copies a table of a file to the server.
+// copyTableToPostgres copies the rows of a table from SQLite to PostgreSQL, and returns their checksum.
 func copyTableToPostgres(ctx context.Context, file storage.DBTX, server *sql.Conn, t *table) (*checksum, error) {
 	r, err := newTableReader(ctx, file, t, selectFromSQLite, convertForPostgres)
 	if err != nil {
@@ -182,18 +184,18 @@ func copyTableToPostgres(ctx context.Context, file storage.DBTX, server *sql.Con
 		columns = append(columns, shardColumn)
 		r.keyIndex = slices.Index(columns, "key")
 	}
-	if err := postgres.CopyInto(ctx, server, t.name, columns, r); err != nil && r.Err() == nil { // else the server only repeats that
+	if err := postgres.CopyInto(ctx, server, t.name, columns, r); err != nil && r.Err() == nil { // the reader's own error is returned below
 		return nil, errors.Join(fmt.Errorf("fill table %s: %w", t.name, err), r.rows.Close())
 	}
 	return &r.sum, r.close()
 }
 
-// rowsPerInsert is how many rows a file gets with one statement.
+// rowsPerInsert is how many rows one statement inserts into SQLite.
 const rowsPerInsert = 32
 
-// copyTableToSQLite copies a table of the server to a file.
+// copyTableToSQLite copies the rows of a table from PostgreSQL to SQLite, and returns their checksum.
 func copyTableToSQLite(ctx context.Context, server, file storage.DBTX, t *table) (_ *checksum, err error) {
-	if _, err := file.ExecContext(ctx, "DELETE FROM "+quoteName(t.name)); err != nil { // of what migrations have put there
+	if _, err := file.ExecContext(ctx, "DELETE FROM "+quoteName(t.name)); err != nil { // migrations may have inserted rows
 		return nil, fmt.Errorf("empty table %s: %w", t.name, err)
 	}
 	row := "(" + strings.TrimSuffix(strings.Repeat("?, ", len(t.columns)), ", ") + ")"
@@ -227,14 +229,14 @@ func copyTableToSQLite(ctx context.Context, server, file storage.DBTX, t *table)
 	return &r.sum, nil
 }
 
-// checksum tells the rows of a table from others, in whatever order they are read: it adds up what SHA-256 makes of each.
+// checksum is a fingerprint of a table's rows. It adds up the SHA-256 hashes of the rows, so their order does not matter.
 type checksum struct {
 	rows   int64
 	parts  [4]uint64
 	buffer []byte
 }
 
-// add takes a row of values as column.value returns them.
+// add adds a row to the checksum. The values must come from column.normalize.
 func (s *checksum) add(row []any) {
 	b := s.buffer[:0]
 	for _, v := range row {
@@ -274,13 +276,14 @@ func appendSized[T string | []byte](b []byte, tag byte, v T) []byte {
 	return append(binary.BigEndian.AppendUint64(append(b, tag), uint64(len(v))), v...)
 }
 
-// equals reports whether both have seen the same rows.
+// equals reports whether both checksums cover the same rows.
 func (s *checksum) equals(o *checksum) bool { return s.rows == o.rows && s.parts == o.parts }
 
-// String is the sum for people.
+// String returns a short form of the checksum for display.
 func (s *checksum) String() string { return fmt.Sprintf("%016x", s.parts[0]) }
 
-// verifyTables compares what was read of each table with what has arrived in db. All have been filled: a trigger of one may change another.
+// verifyTables reads the copied tables from db, and compares them with the checksums of the source. Call it after all tables have been
+// filled, because a trigger on one table may change another.
 func verifyTables(ctx context.Context, db storage.DBTX, selectExpr func(column) string, tables []*table, sourceSums []*checksum) (copied []Table, err error) {
 	for i, t := range tables {
 		targetSum, err := checksumTable(ctx, db, t, selectExpr, nil)

@@ -8,16 +8,17 @@ import (
 	"holon/modules/storage"
 )
 
-// An id must not be given out twice, also when its row was deleted: links and other modules may still have it. So a copy carries the
-// counters along: the server's sequences, and what a file keeps in sqlite_sequence for tables with AUTOINCREMENT.
+// An ID must never be reused, even after its row was deleted, because links and other modules may still refer to it. A copy therefore
+// includes the ID counters: PostgreSQL's sequences, and SQLite's entries in sqlite_sequence for tables with AUTOINCREMENT.
 
-// sequence is one of the server's, with a column that gets its numbers.
+// sequence is a PostgreSQL sequence, together with a column that takes its values from it.
 type sequence struct {
-	// name is as SQL takes it.
+	// name is already quoted for SQL where necessary, but table and column are not.
 	name, table, column string
 }
 
-// postgresSequences returns those of serial and identity columns, those in defaults, and that of deliveries.
+// postgresSequences returns the sequences of serial and identity columns, those that column defaults use, and the sequence of delivery
+// IDs.
 func postgresSequences(ctx context.Context, server storage.DBTX) (found []sequence, err error) {
 	const query = `SELECT s.seqrelid::regclass::text, c.relname::text, a.attname::text
 		FROM (SELECT objid, refobjid, refobjsubid FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype IN ('a', 'i')
@@ -34,7 +35,8 @@ func postgresSequences(ctx context.Context, server storage.DBTX) (found []sequen
 	return found, nil
 }
 
-// sqliteCounter reports whether the file can have a counter for the column, and where that is. A table without AUTOINCREMENT ignores it.
+// sqliteCounter reports whether SQLite can keep a counter for the column, and returns the counter's last value. A table without
+// AUTOINCREMENT ignores its counter.
 func (s sequence) sqliteCounter(ctx context.Context, file storage.DBTX) (hasCounter bool, last int64, err error) {
 	err = file.QueryRowContext(ctx, `SELECT count(*) FROM pragma_table_info($1)
 		WHERE name = $2 AND pk = 1 AND EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_sequence')`, s.table, s.column).Scan(&hasCounter)
@@ -44,7 +46,7 @@ func (s sequence) sqliteCounter(ctx context.Context, file storage.DBTX) (hasCoun
 	return hasCounter, last, err
 }
 
-// copyToPostgres has the sequence go on above the rows that were copied and above the file's counter. It never goes back.
+// copyToPostgres advances the sequence past the copied rows and past SQLite's counter. It never moves the sequence back.
 func (s sequence) copyToPostgres(ctx context.Context, file, server storage.DBTX) error {
 	_, last, err := s.sqliteCounter(ctx, file)
 	if err != nil {
@@ -55,7 +57,7 @@ func (s sequence) copyToPostgres(ctx context.Context, file, server storage.DBTX)
 	return err
 }
 
-// copyToSQLite has the file's counter go on where the sequence is. It never goes back.
+// copyToSQLite advances SQLite's counter to the last value of the sequence. It never moves the counter back.
 func (s sequence) copyToSQLite(ctx context.Context, file, server storage.DBTX) error {
 	hasCounter, last, err := s.sqliteCounter(ctx, file)
 	if err != nil || !hasCounter {
@@ -72,7 +74,8 @@ func (s sequence) copyToSQLite(ctx context.Context, file, server storage.DBTX) e
 	return err
 }
 
-// copyCounters calls carry, which is copyToPostgres or copyTableToSQLite, for the sequences of some tables. Their rows have been copied.
+// copyCounters calls copyCounter for each sequence of the given tables, whose rows must already be copied. copyCounter is
+// sequence.copyToPostgres or sequence.copyToSQLite.
 func copyCounters(ctx context.Context, file, server storage.DBTX, tables []*table,
 	copyCounter func(sequence, context.Context, storage.DBTX, storage.DBTX) error) error {
 	sequences, err := postgresSequences(ctx, server)

@@ -12,40 +12,43 @@ import (
 	"holon/modules/storage/internal/portable"
 )
 
-// table is one that both sides have.
+// table describes a table of a module. Its columns are sorted by name.
 type table struct {
 	module, name string
 	columns      []column
-	// hasShardColumn says that the server's table has the column of that name, which follows from the key.
+	// hasShardColumn is true if the PostgreSQL table has the column shard. That column is computed from the key, and is not in
+	// columns.
 	hasShardColumn bool
 }
 
+// column describes a column of a table. Except for sqliteType, the fields come from PostgreSQL's catalogue.
 type column struct {
 	name string
 	kind columnKind
-	// typeName is the server's name for its type, and declared the name that a migration has.
+	// typeName is PostgreSQL's internal name of the type, such as int8. sqlType is the name that a migration uses, such as bigint.
 	typeName, sqlType string
-	// length is how many characters or digits the type allows, or how many digits a time has after the second; -1 for any number.
-	// scale is how many digits of a decimal follow the point.
+	// length is the number of characters or digits that the type allows, or the fractional digits of a time. It is -1 if there is no
+	// limit. scale is the number of digits after a decimal's point.
 	length, scale int
-	// isKey says that it is part of the primary key, and required that the server refuses NULL.
+	// isKey is true for a column of the primary key, and notNull if PostgreSQL rejects NULL in it.
 	isKey, notNull bool
-	// sqliteType is its type in the file; matchTables sets it.
+	// sqliteType is the column's declared type in SQLite. matchTables sets it.
 	sqliteType portable.Type
 }
 
-// What a server has besides: the nodes that deliver now, how often they were told to read anew, who keeps the schedules, and who migrates.
+// postgresOnlyTables coordinate the nodes that share a schema, and are not copied. They hold the running relays, the counter that
+// makes relays reload, the claims to schedules, and the migration lock.
 var postgresOnlyTables = []string{"relays", "desk_changes", "schedule_keepers", "goose_lock"}
 
 const (
-	// deliveriesTable have a column on a server that names the part of the keys which a node takes.
+	// On PostgreSQL, the table of deliveries has a shard column, by which the keys are divided among the nodes.
 	deliveriesTable = "deliveries"
 	shardColumn     = "shard"
-	// inletReceiptsTable is the only table with holon's prefix that has data to copy.
+	// inletReceiptsTable is the only table with the prefix holon_ whose rows are copied.
 	inletReceiptsTable = "holon_inlet_receipts"
 )
 
-// postgresTables returns the tables in a module's schema.
+// postgresTables returns the tables to copy from a module's schema, sorted by name.
 func postgresTables(ctx context.Context, db storage.DBTX, module string) ([]*table, error) {
 	const query = `SELECT c.relname::text, a.attname::text, t.typname::text, format_type(t.oid, NULL),
 			CASE WHEN a.atttypmod < 0 THEN -1 WHEN t.typname = 'varchar' THEN a.atttypmod - 4
@@ -78,7 +81,7 @@ func (t *table) incompatibleError(reason string) error {
 	return &IncompatibleError{Module: t.module, Table: t.name, Reason: reason}
 }
 
-// isMetadata reports whether the table is not the module's nor a part's, but says what the store is and how far it is migrated.
+// isMetadata reports whether the table only records the store's identity or its applied migrations. Such tables are not copied.
 func (t *table) isMetadata() bool {
 	return strings.HasPrefix(t.name, "holon_") && t.name != inletReceiptsTable ||
 		strings.HasSuffix(t.name, "_version") && t.hasColumn("version_id") && t.hasColumn("is_applied")
@@ -115,9 +118,11 @@ func forEachRow(ctx context.Context, db storage.DBTX, query string, dest []any, 
 
 func quoteName(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
 
-// matchTables notes the file's types in the server's tables. Its error has an *IncompatibleError for each table or column that the two sides do
-// not keep alike, and the tables that it returns have all other columns. copyTableToSQLite says that the file gets the rows.
-// Receipts of inlets that only one side has are left out: the module has no Inbound topics any more.
+// matchTables compares PostgreSQL's tables with those in the SQLite file, and sets sqliteType in their columns. The error holds an
+// *IncompatibleError for each table or column that cannot be copied, and the returned tables have all other columns. toSQLite is the
+// direction of the copy.
+//
+// If only one engine has the table of inlet receipts, it is skipped: the module no longer has Inbound topics.
 func matchTables(ctx context.Context, file storage.DBTX, module string, tables []*table, toSQLite bool) (compatible []*table, err error) {
 	unmatched, err := sqliteTables(ctx, file, module)
 	if err != nil {
@@ -159,7 +164,7 @@ func matchTables(ctx context.Context, file storage.DBTX, module string, tables [
 	return compatible, errors.Join(errs...)
 }
 
-// typeProblem returns why the column's types do not allow a copy, or "".
+// typeProblem returns why the column's types prevent a copy, or "" if they allow it.
 func (c column) typeProblem(toSQLite bool) string {
 	switch {
 	case c.kind == kindUnsupported:
@@ -173,7 +178,7 @@ func (c column) typeProblem(toSQLite bool) string {
 	return ""
 }
 
-// sqliteTables returns the tables of a file by their names.
+// sqliteTables returns the tables of an SQLite file by name.
 func sqliteTables(ctx context.Context, file storage.DBTX, module string) (map[string]*table, error) {
 	const query = `SELECT t.name, c.name, c.type FROM sqlite_schema t, pragma_table_info(t.name) c
 		WHERE t.type = 'table' AND t.name NOT LIKE 'sqlite\_%' ESCAPE '\' ORDER BY t.name, c.name`

@@ -13,6 +13,7 @@ import (
 	"holon/modules/storage/postgres"
 )
 
+// copyToPostgres implements Copier.CopyToPostgres.
 func (c *moduleCopy) copyToPostgres(ctx context.Context) (err error) {
 	fileExists, err := c.hasFile()
 	if err != nil {
@@ -23,7 +24,7 @@ func (c *moduleCopy) copyToPostgres(ctx context.Context) (err error) {
 		if err != nil || recordedID == "" || recordedID == c.schemaState.StoreID {
 			c.result.StoreID, c.result.Already = recordedID, recordedID != ""
 			return err
-		} // else opening it says what is missing
+		} // otherwise the file is lost, and migrate reports that
 	}
 	if c.result.StoreID, err = c.migrate(ctx, c.DataDir, nil); err != nil {
 		return err
@@ -47,7 +48,7 @@ func (c *moduleCopy) copyToPostgres(ctx context.Context) (err error) {
 	default:
 		err = &ExistsError{Module: c.module, Where: c.Server.Where(), StoreID: c.schemaState.StoreID, Server: true}
 	}
-	if err == nil { // the commit of this copy or of an earlier one may have stopped waiting for the standby
+	if err == nil { // the commit of this or an earlier copy may not have reached the standby
 		err = postgres.Session{Conn: c.conn}.Confirm(ctx)
 	}
 	if err != nil {
@@ -60,7 +61,8 @@ func (c *moduleCopy) copyToPostgres(ctx context.Context) (err error) {
 	return err
 }
 
-// fillSchema makes the module's schema and fills it. Nothing of it counts before the last statement is committed.
+// fillSchema creates and migrates the module's schema, and copies the data into it. Nodes do not use the schema until the transaction
+// that fills it has committed.
 func (c *moduleCopy) fillSchema(ctx context.Context) (copied []Table, err error) {
 	if !c.schemaState.Schema {
 		if err := c.createSchema(ctx, c.conn); err != nil {
@@ -85,7 +87,7 @@ func (c *moduleCopy) fillSchema(ctx context.Context) (copied []Table, err error)
 			copied, err = c.fillTables(ctx, file, tx, tables)
 			return err
 		})
-		for _, t := range tables { // by name: the database may have other applications' tables
+		for _, t := range tables { // name each table, because the database may hold tables of other applications
 			if err == nil {
 				_, err = tx.ExecContext(ctx, "ANALYZE "+quoteName(t.name))
 			}
@@ -112,7 +114,8 @@ func (c *moduleCopy) createSchema(ctx context.Context, db storage.DBTX) error {
 	return nil
 }
 
-// fillTables copies all tables in a transaction of the connection. Foreign keys are checked at the end, as tables may refer to each other.
+// fillTables copies all tables within tx, which must be a transaction on c.conn. It drops the foreign keys and adds them again at the
+// end, because tables may refer to each other.
 func (c *moduleCopy) fillTables(ctx context.Context, file, tx storage.DBTX, tables []*table) (copied []Table, err error) {
 	var dropKeys, addKeys string
 	err = tx.QueryRowContext(ctx, `SELECT coalesce(string_agg(format('ALTER TABLE %s DROP CONSTRAINT %I;', conrelid::regclass, conname), ''), ''),
@@ -125,7 +128,7 @@ func (c *moduleCopy) fillTables(ctx context.Context, file, tx storage.DBTX, tabl
 		return nil, fmt.Errorf("drop the foreign keys for the copy: %w", err)
 	}
 	for _, t := range tables {
-		if _, err := tx.ExecContext(ctx, "TRUNCATE "+quoteName(t.name)); err != nil { // of what migrations have put there
+		if _, err := tx.ExecContext(ctx, "TRUNCATE "+quoteName(t.name)); err != nil { // migrations may have inserted rows
 			return nil, fmt.Errorf("empty table %s: %w", t.name, err)
 		}
 	}
@@ -147,8 +150,8 @@ func (c *moduleCopy) fillTables(ctx context.Context, file, tx storage.DBTX, tabl
 	return verifyTables(ctx, tx, selectFromPostgres, tables, sourceSums)
 }
 
-// moveFileToReplaced has the data dir remember that the server has the module's store now, and moves its file to where no node looks. The caller
-// holds the module's lock.
+// moveFileToReplaced records in the data dir that the store is now on PostgreSQL, and moves the SQLite file to a folder where no node
+// opens it. The caller holds the module's lock.
 func (c *moduleCopy) moveFileToReplaced() (to string, err error) {
 	if to, err = c.replacedDir(); err != nil {
 		return "", err
@@ -165,6 +168,7 @@ func (c *moduleCopy) moveFileToReplaced() (to string, err error) {
 	return to, errors.Join(storage.SyncDir(to), storage.SyncDir(c.DataDir))
 }
 
+// checkCopyToPostgres implements Copier.CheckCopyToPostgres.
 func (c *moduleCopy) checkCopyToPostgres(ctx context.Context) (err error) {
 	if fileExists, err := c.hasFile(); err != nil || !fileExists {
 		return err
@@ -192,7 +196,8 @@ func (c *moduleCopy) checkCopyToPostgres(ctx context.Context) (err error) {
 	})
 }
 
-// tablesAfterMigration returns the tables that the server will have when the copy has migrated it.
+// tablesAfterMigration returns the tables that PostgreSQL will have after a copy has migrated the schema. It runs the migrations in a
+// transaction, and rolls it back.
 func (c *moduleCopy) tablesAfterMigration(ctx context.Context, db *storage.DB) (tables []*table, err error) {
 	tx, err := c.conn.BeginTx(ctx, nil)
 	if err != nil {
@@ -210,7 +215,7 @@ func (c *moduleCopy) tablesAfterMigration(ctx context.Context, db *storage.DB) (
 		return tables, nil
 	case !c.schemaState.Schema:
 		err = c.createSchema(ctx, tx)
-	case len(tables) > 0: // of a copy that did not finish, perhaps with fewer migrations
+	case len(tables) > 0: // left by an unfinished copy, perhaps with fewer migrations
 		_, err = tx.ExecContext(ctx, "ALTER SCHEMA "+quoteName(c.schemaName())+" RENAME TO holon_rehearsal; CREATE SCHEMA "+quoteName(c.schemaName()))
 	}
 	if err != nil {

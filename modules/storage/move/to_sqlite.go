@@ -16,6 +16,7 @@ import (
 	"holon/transport/wake"
 )
 
+// copyToSQLite implements Copier.CopyToSQLite.
 func (c *moduleCopy) copyToSQLite(ctx context.Context) (err error) {
 	fileExists, err := c.hasFile()
 	if err != nil {
@@ -87,7 +88,8 @@ func (c *moduleCopy) copyToSQLite(ctx context.Context) (err error) {
 	})
 }
 
-// replacedSchemaName returns the name for a schema that is moved out of the way now. If a copy in the same second has taken it, it has a later second.
+// replacedSchemaName returns an unused name for a schema that is being replaced. The name contains the current time, or a later second
+// if that name is taken.
 func replacedSchemaName(ctx context.Context, db storage.DBTX, schema string) (string, error) {
 	for at := time.Now().UTC(); ; at = at.Add(time.Second) {
 		name, taken := storage.ReplacedSchema(schema, storage.ReplacedPrefix+at.Format("20060102T150405Z")), false
@@ -98,14 +100,16 @@ func replacedSchemaName(ctx context.Context, db storage.DBTX, schema string) (st
 	}
 }
 
-// deadSessionGrace is how long the sessions of a node that was killed may still be there, and nodePollInterval the pause between two looks.
+// deadSessionGrace is how long PostgreSQL may still list the sessions of a killed node. nodePollInterval is the pause between two
+// checks for running nodes.
 const (
 	deadSessionGrace = 4 * time.Second
 	nodePollInterval = 100 * time.Millisecond
 )
 
-// waitForNodesToStop refuses a module that nodes have open. It waits for leases that nobody renews: those of nodes that were killed, and those
-// that came with a dump.
+// waitForNodesToStop returns a *RunningError if nodes are using the module. A node counts as running if it takes or renews a lease, or
+// if it has no lease and its sessions outlast deadSessionGrace. The method waits for all other leases to expire: they belong to killed
+// nodes, or were restored from a dump.
 func (c *moduleCopy) waitForNodesToStop(ctx context.Context) error {
 	var first []presence.Node
 	for start, reported := time.Now(), false; ; {
@@ -136,7 +140,8 @@ func (c *moduleCopy) runningError(nodes []presence.Node) error {
 	return &RunningError{Module: c.module, Where: c.Server.Where(), Nodes: len(presence.Names(nodes))}
 }
 
-// blockNewLeases keeps nodes from taking a lease until the transaction ends, and refuses if one has come since waitForNodesToStop.
+// blockNewLeases keeps nodes from taking a lease until the transaction ends. It fails if a node has taken one since
+// waitForNodesToStop.
 func (c *moduleCopy) blockNewLeases(ctx context.Context, tx storage.DBTX) error {
 	if _, err := tx.ExecContext(ctx, "LOCK TABLE "+presence.Table+" IN EXCLUSIVE MODE"); err != nil {
 		return fmt.Errorf("lock the table of leases: %w", err)
@@ -148,7 +153,7 @@ func (c *moduleCopy) blockNewLeases(ctx context.Context, tx storage.DBTX) error 
 	return err
 }
 
-// checkRenamePrivilege finds out before the copy whether its last step is allowed.
+// checkRenamePrivilege checks in advance that the database user may rename the schema, which is the last step of the copy.
 func (c *moduleCopy) checkRenamePrivilege(ctx context.Context) error {
 	var allowed bool
 	var user, database string
@@ -161,13 +166,13 @@ func (c *moduleCopy) checkRenamePrivilege(ctx context.Context) error {
 	return err
 }
 
-// lockTables keeps everybody from writing to the schema until the transaction ends, and returns the tables to copy.
+// lockTables blocks all writes to the schema until the transaction ends, and returns the tables to copy.
 func lockTables(ctx context.Context, tx storage.DBTX, module string) ([]*table, error) {
 	tables, err := postgresTables(ctx, tx, module)
 	if err != nil {
 		return nil, err
 	}
-	names := []string{"holon_store"} // which a node of a release without leases writes to when it starts
+	names := []string{"holon_store"} // a node of a release without leases writes to this table when it starts
 	for _, t := range tables {
 		names = append(names, quoteName(t.name))
 	}
@@ -177,7 +182,8 @@ func lockTables(ctx context.Context, tx storage.DBTX, module string) ([]*table, 
 	return tables, nil
 }
 
-// fillFile makes a file of the module, fills it, and puts it in its place when it is whole. The caller holds the module's lock.
+// fillFile creates an SQLite file in the staging folder, fills and verifies it, and moves it into the data dir. The caller holds the
+// module's lock.
 func (c *moduleCopy) fillFile(ctx context.Context, server storage.DBTX, tables []*table) (copied []Table, err error) {
 	if err := c.migrateInStagingDir(ctx, nil); err != nil {
 		return nil, err
@@ -215,7 +221,7 @@ func (c *moduleCopy) fillFile(ctx context.Context, server storage.DBTX, tables [
 	return copied, err
 }
 
-// installFile puts a file where nodes find it.
+// installFile moves the finished file into the data dir, and records the store ID there.
 func (c *moduleCopy) installFile(path string) error {
 	if err := c.beforeStep("place " + c.module); err != nil {
 		return err
@@ -240,6 +246,7 @@ func (c *moduleCopy) installFile(path string) error {
 	return storage.RecordStore(c.DataDir, c.module, c.result.StoreID)
 }
 
+// checkCopyToSQLite implements Copier.CheckCopyToSQLite.
 func (c *moduleCopy) checkCopyToSQLite(ctx context.Context) error {
 	if c.result.StoreID = c.schemaState.StoreID; c.result.StoreID == "" {
 		return nil

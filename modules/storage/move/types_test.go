@@ -34,7 +34,7 @@ func newPortableModule(t *testing.T, sql string) customModule {
 	return o
 }
 
-// sale has a value of each type that the engines keep differently.
+// sale has a value of each type that the engines store differently.
 type sale struct {
 	At, Day      time.Time
 	Price, Exact string
@@ -43,7 +43,7 @@ type sale struct {
 	Paid         bool
 }
 
-// randomSale returns the arguments of an INSERT, and what must come back.
+// randomSale returns the arguments of an INSERT, and the values that a query must then return.
 func randomSale(r *rand.Rand) (args []any, want sale) {
 	digits := func(most int) (text string) {
 		for range 1 + r.IntN(most) {
@@ -56,7 +56,7 @@ func randomSale(r *rand.Rand) (args []any, want sale) {
 	}
 	rounded := func(text string, scale int) string {
 		exact, _ := new(big.Rat).SetString(text)
-		exact.SetString(exact.FloatString(scale)) // which has no negative zero
+		exact.SetString(exact.FloatString(scale)) // this turns a negative zero into zero
 		return exact.FloatString(scale)
 	}
 	var document func(depth int) any
@@ -139,7 +139,7 @@ func TestValuesSurviveCopies(t *testing.T) {
 	use(nil)
 }
 
-// TestColumnsThatWereNotAdapted are copied as far as SQLite keeps their values.
+// Columns whose types were not adapted are copied if SQLite can store their values unchanged.
 func TestColumnsThatWereNotAdapted(t *testing.T) {
 	testenv.SkipIfRace(t)
 	o := newPortableModule(t, "CREATE TABLE sales (id text PRIMARY KEY, at timestamptz, day date, price numeric(20,2), extra jsonb)")
@@ -159,7 +159,7 @@ func TestColumnsThatWereNotAdapted(t *testing.T) {
 	require.Equal(t, `2026-01-31 12:00:00.123456 +0000 UTC 19.9 😀`, o.exec(nil, "SELECT concat_ws(' ', at, price, extra ->> 'a') FROM sales"))
 }
 
-// TestCheckNamesAllColumns and leaves the file as it was.
+// A check names all incompatible columns, and leaves the file unchanged.
 func TestCheckNamesAllColumns(t *testing.T) {
 	o := newPortableModule(t, `CREATE TABLE a (id bigserial PRIMARY KEY, took interval, price numeric(4,2), tags text[]);
 		CREATE TABLE b (id text PRIMARY KEY, day date, extra jsonb, at timestamptz(3), fine text)`)
@@ -188,7 +188,7 @@ func TestCheckNamesAllColumns(t *testing.T) {
 	require.ErrorContains(t, o.copy(checkToServer), "column took is of type interval", "beside what that copy has left")
 }
 
-// TestCheckLeavesNoSchema even when a migration commits, and refuses a file that would leave ids NULL.
+// A check leaves no schema behind, even if a migration commits. It rejects a file that would leave IDs NULL.
 func TestCheckLeavesNoSchema(t *testing.T) {
 	const table = "CREATE TABLE a (id bigserial PRIMARY KEY)"
 	o := newCustomModule(t, table, table+"; CREATE INDEX CONCURRENTLY b ON a (id)")

@@ -16,11 +16,12 @@ import (
 	"holon/modules/storage/internal/portable"
 )
 
-// columnKind is what a column holds. The database server names the type of each column and keeps to it; a file takes any value.
+// columnKind is the kind of value that a column holds. It is derived from the PostgreSQL type, because SQLite accepts any value in any
+// column.
 type columnKind int
 
 const (
-	// kindUnsupported is a type that a file cannot keep.
+	// kindUnsupported stands for every type that SQLite cannot store faithfully.
 	kindUnsupported columnKind = iota
 	kindText
 	kindInteger
@@ -33,7 +34,7 @@ const (
 	kindJSONB
 )
 
-// kindByType are the server's types that both sides keep alike.
+// kindByType lists the PostgreSQL types that can be copied.
 var kindByType = map[string]columnKind{
 	"text": kindText, "varchar": kindText, "json": kindText, "uuid": kindText,
 	"int2": kindInteger, "int4": kindInteger, "int8": kindInteger,
@@ -41,7 +42,8 @@ var kindByType = map[string]columnKind{
 	"timestamptz": kindTime, "timestamp": kindTime, "date": kindDate, "numeric": kindDecimal, "jsonb": kindJSONB,
 }
 
-// normalize returns what a column holds in one form for both sides. It refuses what has no equal in that form.
+// normalize converts a value from either engine to a common form, so that equal values have equal checksums. It fails if the value
+// does not fit the column's kind.
 func (c column) normalize(v any) (any, error) {
 	if v == nil {
 		return nil, nil
@@ -61,7 +63,7 @@ func (c column) normalize(v any) (any, error) {
 	}
 }
 
-// valueText returns a value as it was written. SQLite may have made a number of it.
+// valueText returns a value as text. SQLite may have stored that text as a number.
 func valueText(v any) string {
 	switch v := v.(type) {
 	case []byte:
@@ -72,7 +74,8 @@ func valueText(v any) string {
 	return fmt.Sprint(v)
 }
 
-// normalizeTime returns the microsecond, or the day, in UTC. The server's driver drops nanoseconds too.
+// normalizeTime returns a time in UTC, or a date as midnight in UTC. It truncates a time to microseconds, as the PostgreSQL driver
+// does.
 func (k columnKind) normalizeTime(v any) (any, error) {
 	t, ok := v.(time.Time)
 	if !ok {
@@ -90,7 +93,7 @@ func (k columnKind) normalizeTime(v any) (any, error) {
 	return time.Date(year, month, day, 0, 0, 0, 0, time.UTC), nil
 }
 
-// normalizeBasic is value for the types that both drivers have.
+// normalizeBasic normalizes text, bytes, integers, floats and booleans.
 func (k columnKind) normalizeBasic(v any) (any, error) {
 	switch v := v.(type) {
 	case string:
@@ -104,7 +107,7 @@ func (k columnKind) normalizeBasic(v any) (any, error) {
 		if k == kindText {
 			return string(v), nil
 		}
-		if k == kindBytes && v == nil { // a file's driver reads no bytes as a nil slice, and another would write NULL for that
+		if k == kindBytes && v == nil { // the SQLite driver returns an empty blob as nil, which would be written as NULL
 			return []byte{}, nil
 		}
 		if k == kindBytes {
@@ -133,11 +136,11 @@ func (k columnKind) normalizeBasic(v any) (any, error) {
 		"correct the row, or change the column to text in a migration", v)
 }
 
-// maxExactFloatInt is up to where a float64 has every integer.
+// maxExactFloatInt is the limit up to which a float64 represents every integer exactly.
 const maxExactFloatInt = 1 << 53
 
-// convertForPostgres returns a value as the server takes it, or why the server would refuse or change it, and what to do.
-// v is as column.value returns it.
+// convertForPostgres converts a normalized value for PostgreSQL. If PostgreSQL would reject or alter the value, the error explains why
+// and what to do.
 func convertForPostgres(c column, v any) (any, error) {
 	switch v := v.(type) {
 	case nil:
@@ -186,7 +189,7 @@ func validatePostgresText(c column, v string) error {
 	return nil
 }
 
-// convertForSQLite is convertForPostgres for a file.
+// convertForSQLite converts a normalized value for SQLite. If SQLite would alter the value, the error explains why and what to do.
 func convertForSQLite(c column, v any) (any, error) {
 	const adaptHint = `; declare the column anew in a migration with the line "` + portable.Directive + `"`
 	switch v := v.(type) {
@@ -205,7 +208,7 @@ func convertForSQLite(c column, v any) (any, error) {
 		if err != nil {
 			return nil, fmt.Errorf("holds a time out of range: %w; correct the row", err)
 		}
-		if c.sqliteType.Adapted() { // in other columns the module writes times as the driver does
+		if c.sqliteType.Adapted() { // in other columns, the module's times are in the driver's own format
 			return text, nil
 		}
 	case portable.Decimal:
@@ -214,7 +217,7 @@ func convertForSQLite(c column, v any) (any, error) {
 		}
 		return v.String(), nil
 	case jsonDocument:
-		if !c.sqliteType.KeepsText() { // bytes stay as they are, and scan into a json.RawMessage as the server's did
+		if !c.sqliteType.KeepsText() { // SQLite leaves bytes unchanged, and they still scan into a json.RawMessage
 			return []byte(v.text), nil
 		}
 		return v.text, nil
@@ -222,7 +225,7 @@ func convertForSQLite(c column, v any) (any, error) {
 	return v, nil
 }
 
-// fitsSQLiteNumber reports whether SQLite keeps a decimal as an integer or a floating-point number without a loss.
+// fitsSQLiteNumber reports whether SQLite can store a decimal as an integer or a float without loss.
 func fitsSQLiteNumber(d portable.Decimal) bool {
 	const maxDigits, maxFractionDigits = 15, 300
 	_, err := strconv.ParseInt(d.String(), 10, 64)
@@ -230,18 +233,19 @@ func fitsSQLiteNumber(d portable.Decimal) bool {
 	return err == nil || max(whole, significant) <= maxDigits && fraction <= maxFractionDigits
 }
 
-// isErrorColumn reports whether a column is one where holon keeps the last error of a delivery or a schedule. Earlier releases stored any
-// bytes there. They are for people to read, so the copy replaces what a server refuses.
+// isErrorColumn reports whether a column holds the last error of a delivery or a schedule. Earlier releases stored arbitrary bytes
+// there. Only people read these texts, so the copy replaces the bytes that PostgreSQL rejects.
 func isErrorColumn(table, column string) bool {
 	return table == deliveriesTable && column == "reason" || table == "schedules" && column == "outcome"
 }
 
+// sanitizeText replaces NUL bytes and invalid UTF-8 with the Unicode replacement character.
 func sanitizeText(s string) string {
 	return strings.ReplaceAll(strings.ToValidUTF8(s, "\uFFFD"), "\x00", "\uFFFD")
 }
 
-// jsonDocument is the value of a jsonb column. The server rewrites its text: it sorts keys, keeps the last of equal keys, and writes blanks and
-// numbers its own way. So the two sides are compared by key, which is the same for equal documents.
+// jsonDocument is the value of a jsonb column. PostgreSQL rewrites the text of such a value: it sorts the keys, keeps the last of
+// duplicate keys, and reformats spaces and numbers. Checksums therefore use canonical, which is the same for equal documents.
 type jsonDocument struct{ text, canonical string }
 
 func parseJSONDocument(text string) (any, error) {
@@ -258,7 +262,8 @@ func parseJSONDocument(text string) (any, error) {
 	return jsonDocument{text, string(canonical)}, nil
 }
 
-// canonicalizeNumbers writes equal numbers alike. One that is out of the server's range becomes what json.Marshal refuses.
+// canonicalizeNumbers rewrites the numbers in a decoded document, so that equal numbers have the same text. A number outside
+// PostgreSQL's range is replaced by a value that makes json.Marshal fail.
 func canonicalizeNumbers(v any) any {
 	switch v := v.(type) {
 	case json.Number:
@@ -278,7 +283,7 @@ func canonicalizeNumbers(v any) any {
 	return v
 }
 
-// jsonEscapes matches those of JSON. Its group matches a NUL, and half of a surrogate pair.
+// jsonEscapes matches the escape sequences of JSON. Its group captures a NUL or an unpaired surrogate, which jsonb rejects.
 var jsonEscapes = regexp.MustCompile(`(?i)\\(?:ud[89ab]..\\ud[c-f]..|(u0000|ud[89a-f]..)|.)`)
 
 func (d jsonDocument) validateForPostgres() error {

@@ -9,41 +9,46 @@ import (
 	"strings"
 )
 
-// address is a connection string in one of libpq's two forms. The driver reads them too, but tells neither which parameters were stated
-// nor where the passwords are. No error of this file quotes the string.
+// address is a parsed connection string in one of libpq's two forms: a URL, or key=value pairs. The driver's own parser is not enough,
+// because it reveals neither which parameters were given nor where the passwords are. To protect passwords, no error in this file
+// quotes the string.
 type address struct {
-	// scheme is "" for the form key=value.
+	// scheme is the URL's scheme. It is empty for the key=value form.
 	scheme string
-	// urlPrefix is a URL up to its query, without the password.
+	// urlPrefix is the part of a URL between the scheme and the query, without the password.
 	urlPrefix  string
 	parameters []parameter
 }
 
-// parameter has its text as it was written, or none if it is part of a URL's head.
+// parameter is one parameter of an address. text is the key=value form for printing. It is empty if the parameter comes from the part
+// of a URL before the query.
 type parameter struct{ key, value, text string }
 
 var (
 	schemePattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]*://`)
-	// hostPortPattern is a host, or an IPv6 address in brackets, with or without a port.
+	// hostPortPattern matches a host or an IPv6 address in brackets, with an optional port.
 	hostPortPattern = regexp.MustCompile(`^(?:\[([^\]]+)\]|([^:\[\]]*))(?::(\d*))?$`)
-	// atBeforeHostPattern is an @ that ends a password rather than being part of a name: a host with a port or a database follows.
+	// atBeforeHostPattern matches an @ that is followed by a host with a port or a database. Such an @ ends a password, and is not
+	// part of a name.
 	atBeforeHostPattern = regexp.MustCompile(`@[^&]*[:/]`)
-	// lastKeyPattern is the key of the parameter in which a text ends.
+	// lastKeyPattern captures the key of the last query parameter in a text.
 	lastKeyPattern = regexp.MustCompile(`[?&](\w+)=[^&]*$`)
-	// keyValuePattern begins a string of the form key=value. A value is in quotes or ends at a blank, and a backslash escapes.
+	// keyValuePattern matches the first key=value pair of a string. A value is in quotes or ends at white space, and a backslash
+	// escapes the next character.
 	keyValuePattern = regexp.MustCompile(`(?s)^([^=\s]+)\s*=\s*(?:'((?:[^'\\]|\\.)*)'|((?:[^'\s\\]|\\.)(?:[^\s\\]|\\.)*)?\\?(?:\s|$))`)
 	escapePattern   = regexp.MustCompile(`(?s)\\(.)`)
-	// strayPasswordPattern is in the value of another parameter, as in "host= password=x" or "dbname=postgres://ada:x@db".
+	// strayPasswordPattern matches a password inside the value of another parameter, as in "host= password=x" or
+	// "dbname=postgres://ada:x@db".
 	strayPasswordPattern = regexp.MustCompile(`(?i)(?:^|[^\w.])(?:ssl)?password\s*=|://[^/]*:.*@`)
 
 	errNoAddress    = errors.New(`use postgres://user@host:5432/name or "host=HOST user=USER dbname=NAME"`)
 	errAmbiguousURL = errors.New("in a URL, write the characters / % & and @ of a password or a name as %2F %25 %26 and %40")
 )
 
-// parseAddress parses a connection string if it is clear which parts of it are passwords. A password with a character that should be
-// escaped can pass for a port, a database or a parameter, and errors print those.
+// parseAddress parses a connection string, and rejects it if it is unclear which parts are passwords. A password with an unescaped
+// character could otherwise be mistaken for a port, a database or a parameter, and appear in error messages.
 func parseAddress(text string) (a address, err error) {
-	trimmed := strings.TrimSpace(text) // a file often has blanks around it, and a URL writes its own as %20
+	trimmed := strings.TrimSpace(text) // text from a file often has white space around it; a URL encodes its own spaces
 	if scheme := schemePattern.FindString(trimmed); scheme != "" {
 		a, err = parseURL(strings.ToLower(strings.TrimSuffix(scheme, "://")), trimmed[len(scheme):])
 	} else {
@@ -60,7 +65,7 @@ func parseAddress(text string) (a address, err error) {
 	return a, err
 }
 
-// parseKeyValues reads "host=db dbname='my shop'".
+// parseKeyValues parses a connection string such as "host=db dbname='my shop'".
 func parseKeyValues(text string) (a address, err error) {
 	const blanks = " \t\n\v\f\r"
 	for text = strings.TrimLeft(text, blanks); text != ""; text = strings.TrimLeft(text, blanks) {
@@ -82,7 +87,7 @@ func parseKeyValues(text string) (a address, err error) {
 	return a, nil
 }
 
-// quoteValue writes a value for the form key=value.
+// quoteValue quotes a value for the key=value form, if necessary.
 func quoteValue(value string) string {
 	if value != "" && !strings.ContainsAny(value, " \t\n\v\f\r'\\") {
 		return value
@@ -90,7 +95,7 @@ func quoteValue(value string) string {
 	return "'" + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(value) + "'"
 }
 
-// parseURL reads what follows the scheme: user:password@host:port,host:port/database?key=value&key=value.
+// parseURL parses the part of a URL after the scheme: user:password@host:port,host:port/database?key=value&key=value.
 func parseURL(scheme, remainder string) (address, error) {
 	credentials, remainder, hasUser := cutCredentials(remainder)
 	user, password, _ := strings.Cut(credentials, ":")
@@ -108,7 +113,7 @@ func parseURL(scheme, remainder string) (address, error) {
 		}
 		hosts, ports = append(hosts, m[1]+m[2]), append(ports, m[3])
 	}
-	// With each @ of a name encoded, libpq reads the printed address in the same way.
+	// Encode each @ in a name, so that libpq parses the printed address in the same way.
 	encode := strings.NewReplacer("@", "%40").Replace
 	a := address{scheme: scheme, urlPrefix: encode(remainder)}
 	if user != "" {
@@ -136,8 +141,9 @@ func parseURL(scheme, remainder string) (address, error) {
 	return a, nil
 }
 
-// cutCredentials finds the @ after the user and the password. libpq takes the first one before any slash. Where that leaves it with no
-// host to connect to, this takes the last one, or none if it is in a parameter, as in postgres://db?user=ada@example.
+// cutCredentials splits a URL at the @ that follows the user and the password. libpq splits at the first @ before any slash, which can
+// leave it with an invalid host. In that case cutCredentials splits at the last @, or not at all if the @ is in a parameter, as in
+// postgres://db?user=ada@example.
 func cutCredentials(text string) (credentials, remainder string, found bool) {
 	beforePath, _, _ := strings.Cut(text, "/")
 	first := strings.IndexByte(beforePath, '@')
@@ -154,7 +160,7 @@ func cutCredentials(text string) (credentials, remainder string, found bool) {
 	return text[:last], text[last+1:], true
 }
 
-// isSecret reports whether a parameter is password, sslpassword or the like.
+// isSecret reports whether the parameter holds a secret, as password and sslpassword do.
 func (p parameter) isSecret() bool {
 	key := strings.ToLower(p.key)
 	return strings.Contains(key, "password") || strings.Contains(key, "secret") || strings.HasPrefix(key, "scram_")
@@ -177,8 +183,8 @@ func (a address) redacted() string {
 	return a.scheme + "://" + a.urlPrefix + "?" + strings.Join(texts, "&")
 }
 
-// Redact returns an address without its passwords, fit for a command that finds them in PGPASSWORD or ~/.pgpass. It returns "(unreadable)"
-// for other text, which may have a password anywhere.
+// Redact returns an address without its passwords. A command can still use the result if it finds them in PGPASSWORD or ~/.pgpass. For
+// text that cannot be parsed, and so may have a password anywhere, Redact returns "(unreadable)".
 func Redact(text string) string {
 	a, err := parseAddress(text)
 	if err != nil {
@@ -187,7 +193,7 @@ func Redact(text string) string {
 	return a.redacted()
 }
 
-// HasPassword reports whether an address has a password in it.
+// HasPassword reports whether an address contains a password.
 func HasPassword(text string) bool {
 	a, err := parseAddress(text)
 	return err == nil && slices.ContainsFunc(a.parameters, parameter.isSecret)

@@ -13,7 +13,7 @@ import (
 	"holon/configs"
 )
 
-// TestPasswordsAreRedacted of everything that is printed of an address. Each has "hunter" in its password.
+// No printed form of an address contains its password. Each password here contains "hunter".
 func TestPasswordsAreRedacted(t *testing.T) {
 	t.Parallel()
 	for address, want := range map[string]struct{ redacted, password string }{
@@ -73,7 +73,7 @@ func TestPasswordsAreRedacted(t *testing.T) {
 	}
 }
 
-// TestAddressesWithAnAt in a name are read as earlier releases did, also after Redact.
+// An address with an @ in a name is parsed as in earlier releases, also after Redact.
 func TestAddressesWithAnAt(t *testing.T) {
 	t.Parallel()
 	for address, want := range map[string]string{
@@ -141,7 +141,7 @@ func FuzzAddress(f *testing.F) {
 	})
 }
 
-// TestBlanksAroundAnAddress are common in a file that an editor has saved.
+// White space around an address is common in a file that an editor has saved.
 func TestBlanksAroundAnAddress(t *testing.T) {
 	t.Parallel()
 	for _, address := range []string{"postgres://ada@db/shop ", "postgres://ada@db/shop\n \t", "\n postgres://ada@db/shop", " host=db dbname=shop\n "} {

@@ -21,26 +21,27 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// Config says how to reach a database.
+// Config describes how to connect to a database. Use Parse to create one.
 type Config struct {
 	pgx    *pgx.ConnConfig
 	origin *configOrigin
-	// statementTimeout is how long a statement may run, and silence how long the server may take to say anything.
+	// statementTimeout is how long a statement may run. responseTimeout is how long the client waits for any data from the server.
 	statementTimeout, responseTimeout time.Duration
-	// sharedPool is what the shared roles of this Config and its copies have in common.
+	// sharedPool serves the shared sessions of this Config and of its copies.
 	sharedPool *sharedPool
 }
 
-// configOrigin is what a Config was made from.
+// configOrigin holds the parsed address that a Config was made from, and the settings and hosts that were derived from it.
 type configOrigin struct {
 	address  address
 	settings settings
 	hosts    []host
 }
 
-// Parse reads a connection string as libpq does: postgres://user@host:5432/name, or "host=db user=ada dbname=shop". What it leaves out
-// comes from its service, PGHOST, PGPASSWORD, ~/.pgpass and so on. Unless one of them has an sslmode, the certificate of each server on
-// another machine is verified. A parameter that asks for what holon cannot do, such as gssencmode=require, is an error. No error has a password.
+// Parse parses a connection string as libpq does: postgres://user@host:5432/name, or "host=db user=ada dbname=shop". Missing
+// parameters come from the service file, from variables such as PGHOST and PGPASSWORD, and from ~/.pgpass. Unless sslmode is set, the
+// certificate of each remote server is verified. Parse rejects a parameter that holon cannot honour, such as gssencmode=require. Its
+// errors never contain a password.
 func Parse(text string) (Config, error) {
 	a, err := parseAddress(text)
 	if err != nil {
@@ -56,7 +57,7 @@ func Parse(text string) (Config, error) {
 	return c, nil
 }
 
-// resolve completes the address, and returns the driver's configuration.
+// resolve fills in the settings and the hosts, and returns the driver's configuration.
 func (o *configOrigin) resolve() (*pgx.ConnConfig, error) {
 	s, err := o.address.resolveSettings()
 	if err != nil {
@@ -78,10 +79,10 @@ func (o *configOrigin) resolve() (*pgx.ConnConfig, error) {
 	return c, s.configureTLS(&c.Config, o.hosts)
 }
 
-// parameterNamePattern is a key that the form key=value can hold.
+// parameterNamePattern matches the keys that can be written in the key=value form.
 var parameterNamePattern = regexp.MustCompile(`^[\w.$-]+$`)
 
-// driverConfig has the driver read the parameters that it knows.
+// driverConfig passes the settings to the driver's parser, and returns the resulting configuration.
 func (s settings) driverConfig(hosts []host) (*pgx.ConnConfig, error) {
 	s, hosts = maps.Clone(s), slices.Clone(hosts)
 	if s["load_balance_hosts"] == "random" {
@@ -94,7 +95,7 @@ func (s settings) driverConfig(hosts []host) (*pgx.ConnConfig, error) {
 	s["host"], s["port"], s["connect_timeout"] = strings.Join(dialHosts, ","), strings.Join(ports, ","), "0"
 	s["target_session_attrs"] = cmp.Or(s["target_session_attrs"], "any")
 	if s["sslmode"] == "disable" && s["sslrootcert"] != "system" {
-		s["sslrootcert"] = "" // the file need not exist
+		s["sslrootcert"] = "" // without TLS, a missing file must not be an error
 	}
 	if s["service"] == "" {
 		delete(s, "service")
@@ -108,7 +109,7 @@ func (s settings) driverConfig(hosts []host) (*pgx.ConnConfig, error) {
 	}
 	c, err := pgx.ParseConfig(text.String())
 	if e, ok := errors.AsType[*pgconn.ParseConfigError](err); ok {
-		e.ConnString = "" // it has the passwords
+		e.ConnString = "" // the string contains the passwords
 		return nil, errors.New(strings.TrimPrefix(e.Error(), "cannot parse ``: "))
 	}
 	if err != nil {
@@ -118,9 +119,10 @@ func (s settings) driverConfig(hosts []host) (*pgx.ConnConfig, error) {
 	return c, nil
 }
 
-// passwordInFile returns what the password file has for the host of a connection, or else for another host of the address.
+// passwordInFile returns the password file's entry for the host of c, or else for another host of the address. It returns "" if there
+// is none.
 func (o *configOrigin) passwordInFile(c *pgx.ConnConfig) string {
-	home, _ := os.UserHomeDir() // without one there is no such file
+	home, _ := os.UserHomeDir() // without a home folder, the file is simply not found
 	file, err := pgpassfile.ReadPassfile(cmp.Or(o.settings["passfile"], filepath.Join(cmp.Or(home, "/"), ".pgpass")))
 	if err != nil {
 		return ""
@@ -138,36 +140,38 @@ func (o *configOrigin) passwordInFile(c *pgx.ConnConfig) string {
 	return ""
 }
 
-// reloadPassword gives a new connection the password that the service file or the password file has now.
+// reloadPassword sets the password of a new connection from the current service file or password file, so that a changed password
+// needs no restart.
 func (c Config) reloadPassword(_ context.Context, config *pgx.ConnConfig) error {
-	if current, err := c.origin.address.resolveSettings(); err == nil { // else a file is just being replaced
+	// on an error keep the old password: a file may be in the middle of being replaced
+	if current, err := c.origin.address.resolveSettings(); err == nil {
 		config.Password = cmp.Or(current["password"], c.origin.passwordInFile(config), config.Password)
 	}
 	return nil
 }
 
-// Where is the first server's address and the database's name, for people.
+// Where returns "host:port/database" for the first server, for use in messages.
 func (c Config) Where() string {
 	first := c.origin.hosts[0]
 	return net.JoinHostPort(first.name, strconv.Itoa(int(first.port))) + "/" + c.pgx.Database
 }
 
-// HasUnverifiedHost reports whether the certificate of a server on another machine is not verified.
+// HasUnverifiedHost reports whether a connection to a remote server may be made without verifying its certificate.
 func (c Config) HasUnverifiedHost() bool {
 	return slices.ContainsFunc(connectAttempts(&c.pgx.Config), func(a *pgconn.FallbackConfig) bool {
 		return !isLocalHost(a.Host) && (a.TLSConfig == nil || a.TLSConfig.InsecureSkipVerify && a.TLSConfig.VerifyPeerCertificate == nil)
 	})
 }
 
-// withDatabase is the same server with another database.
+// withDatabase returns a Config for another database on the same server.
 func (c Config) withDatabase(database string) Config {
 	c.pgx = c.pgx.Copy()
 	c.pgx.Database = database
 	return c
 }
 
-// ownPassword returns the password of c's user, "" for none. PGPASSWORD, or a line of the password file for all users, gives the admin and
-// c the same one. That is the admin's, unless c's address has it.
+// ownPassword returns the password of c's user, or "" if that user has none. PGPASSWORD, or a wildcard line in the password file,
+// gives admin and c the same password. Such a password counts as the admin's, unless c's address contains it.
 func (c Config) ownPassword(admin Config) string {
 	written := slices.ContainsFunc(c.origin.address.parameters, func(p parameter) bool { return p.key == "password" && p.value != "" })
 	if written || c.pgx.Password != admin.pgx.Password {

@@ -1,6 +1,10 @@
-// Package postgres is what package storage knows of a PostgreSQL server: how to connect to it, what its errors mean for a
-// caller, and how a database is made ready for the modules of a program.
+// Package postgres connects package storage to a PostgreSQL server. It is holon's machinery, and module authors do not need it.
 //
-// Each module has a schema of its own, which comes first in its search path. So SQL names tables as it does in a file of the
-// module's own.
+//   - [Parse] turns a connection string into a [Config] as libpq does (address.go, parameters.go, hosts.go, tls.go).
+//   - [Config.Open] opens a pool of sessions on the driver in internal/pgdriver (open.go, session.go).
+//   - [KindOf] and its relatives classify the server's errors (errors.go).
+//   - [Prepare] creates the role, the database and the schemas of a program (prepare.go).
+//
+// Each module has its own schema, which comes first in the search path of the module's sessions. A module's SQL therefore names its
+// tables in the same way as on SQLite.
 package postgres

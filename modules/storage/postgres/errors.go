@@ -15,24 +15,25 @@ import (
 	"holon/modules/storage/internal/pgdriver"
 )
 
-// Kind is what an error of the server means for who asked.
+// Kind classifies an error by what it means for the caller.
 type Kind int
 
-// The kinds. Unless it says otherwise, nothing of a transaction that met with one of them was kept.
+// The kinds of errors. A transaction that fails with one of them has changed nothing. The exception is a commit that fails as
+// Unavailable, which may have taken effect.
 const (
-	// Other is an error of the statement itself, or none of the server's.
+	// Other is an error in the statement itself, or an error that does not come from the server.
 	Other Kind = iota
-	// Conflict means that another transaction came first: the same work may succeed when it is run again.
+	// Conflict means that the transaction conflicted with another. The same work may succeed when it is retried.
 	Conflict
-	// Busy means that something took too long: a lock, a statement.
+	// Busy means that a statement, or a wait for a lock or a connection, has timed out.
 	Busy
-	// Unavailable means that the server cannot be reached, is starting or stopping, takes no writes, or lacks its synchronous standby.
+	// Unavailable means that the server is unreachable, is starting or stopping, accepts no writes, or lacks its synchronous standby.
 	Unavailable
-	// DiskFull means that its disk is.
+	// DiskFull means that the server's disk is full.
 	DiskFull
 	// Damaged means that the server has found damage in its data.
 	Damaged
-	// Refused means that the server lets this user or database not in: somebody has to change a setting.
+	// Refused means that the server denies access to this user or database. An operator has to change a setting.
 	Refused
 )
 
@@ -45,7 +46,7 @@ var kindByCode = map[string]Kind{
 	"28P01": Refused, "28000": Refused, "3D000": Refused, "42501": Refused,
 }
 
-// KindOf finds what an error means.
+// KindOf classifies err. It returns Other for nil.
 func KindOf(err error) Kind {
 	e, isServerError := errors.AsType[*pgconn.PgError](err)
 	switch {
@@ -69,10 +70,10 @@ func KindOf(err error) Kind {
 	return Other
 }
 
-// IsConnectionLost reports whether the connection is gone, or never was.
+// IsConnectionLost reports whether err means that the connection broke or could not be established.
 func IsConnectionLost(err error) bool {
 	if _, ok := errors.AsType[*pgdriver.ConnectError](err); ok {
-		return true // also where a host's time was over
+		return true // including a connect timeout, which the next check would exclude
 	}
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return false
@@ -87,13 +88,14 @@ func IsConnectionLost(err error) bool {
 		errors.Is(err, net.ErrClosed) || err != nil && err.Error() == "conn closed"
 }
 
-// WasConnected reports whether a connection that is lost had been there.
+// WasConnected returns false if err means that a connection could not be established, and true otherwise.
 func WasConnected(err error) bool {
 	_, isConnectError := errors.AsType[*pgconn.ConnectError](err)
 	return !isConnectError
 }
 
-// RefusalReason returns why the server does not let a user or a database in, "" for other errors.
+// RefusalReason returns the server's message if the server denied access or rejected a connection setting. It returns "" for other
+// errors.
 func RefusalReason(err error) string {
 	e, ok := errors.AsType[*pgconn.PgError](err)
 	if ok && (kindByCode[e.Code] == Refused || !WasConnected(err) && badSettingCodes[e.Code] || e.Code == "08P01" && poolerRefusalPattern.MatchString(e.Message)) {
@@ -102,39 +104,40 @@ func RefusalReason(err error) string {
 	return ""
 }
 
-// badSettingCodes has the codes for a setting in the address that is unknown, has a wrong value, cannot be read, or is not a session's.
+// badSettingCodes are the codes with which the server rejects a setting in the address. The setting is unknown, has an invalid value
+// or syntax, or cannot be set for a session.
 var badSettingCodes = map[string]bool{"42704": true, "22023": true, "42601": true, "55P02": true}
 
-// poolerRefusalPattern finds PgBouncer's refusals among its errors, which all have one code.
+// poolerRefusalPattern recognises PgBouncer's refusals by their message, because all its errors have the same code.
 var poolerRefusalPattern = regexp.MustCompile(`authentication failed|^no such (user|database)|" does not exist$|^unsupported startup parameter|^SSL required`)
 
-// IsUniqueViolation reports whether a unique index had the value already.
+// IsUniqueViolation reports whether err is the violation of a unique index.
 func IsUniqueViolation(err error) bool { return sqlState(err) == "23505" }
 
-// IsInvalidText reports whether the server has refused a string with a NUL or with invalid UTF-8. SQLite keeps such strings.
+// IsInvalidText reports whether the server rejected a string with a NUL or with invalid UTF-8. SQLite accepts such strings.
 func IsInvalidText(err error) bool { return sqlState(err) == "22021" || sqlState(err) == "22P05" }
 
-// IsAlreadyExists reports whether somebody has made the same row, table or type at the same moment. IF NOT EXISTS does not keep a statement from that:
-// it depends on the moment which of the server's indexes, or which check, finds it.
+// IsAlreadyExists reports whether another session has concurrently created the same row, table or type. IF NOT EXISTS does not prevent
+// this error. Its code depends on which of the server's indexes or checks detects the duplicate.
 func IsAlreadyExists(err error) bool {
 	return IsUniqueViolation(err) || sqlState(err) == "42710" || sqlState(err) == "42P07"
 }
 
-// ErrorRecorder is the first error that the server gave to the statements of a context. A module may have put an error of its own in the
-// place of that one, or nothing.
+// ErrorRecorder records the first error of the statements that run with a context. The original error is then available even if a
+// module replaces or ignores it.
 type ErrorRecorder struct {
 	first atomic.Pointer[error]
 }
 
 type recorderKey struct{}
 
-// RecordErrors has the errors of a context's statements noted.
+// RecordErrors returns a context, and a recorder for the errors of the statements that run with that context.
 func RecordErrors(ctx context.Context) (context.Context, *ErrorRecorder) {
 	r := &ErrorRecorder{}
 	return context.WithValue(ctx, recorderKey{}, r), r
 }
 
-// Err returns what was seen, nil for nothing.
+// Err returns the first recorded error, or nil if there is none.
 func (r *ErrorRecorder) Err() error {
 	if err := r.first.Load(); err != nil {
 		return *err
@@ -142,14 +145,14 @@ func (r *ErrorRecorder) Err() error {
 	return nil
 }
 
-// recordError notes the error of a statement for whoever watches its context.
+// recordError passes the error of a statement to the recorder of ctx, if there is one.
 func recordError(ctx context.Context, err error) {
 	if r, ok := ctx.Value(recorderKey{}).(*ErrorRecorder); ok {
 		r.first.CompareAndSwap(nil, &err)
 	}
 }
 
-// sqlState returns the SQLSTATE of an error, "" if it is not the server's.
+// sqlState returns the SQLSTATE code of an error, or "" if the error does not come from the server.
 func sqlState(err error) string {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
 		return e.Code

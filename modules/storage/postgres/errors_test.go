@@ -12,7 +12,7 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// TestTablesMadeAtOnce meets with nothing but what IsAlreadyExists knows.
+// Creating the same table concurrently gives only errors that IsAlreadyExists recognises.
 func TestTablesMadeAtOnce(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

@@ -19,12 +19,14 @@ import (
 
 // host is one of the servers of an address.
 type host struct {
-	// name is what the certificate and the password file call it, and at what the driver dials. They differ with hostaddr.
+	// name is the host's name in certificates and in the password file. dialHost is where the driver connects. The two differ if
+	// hostaddr is set.
 	name, dialHost string
 	port           uint16
 }
 
-// abstractSocketPrefix begins the path that the driver gets for a socket in Linux's abstract namespace, which libpq writes as @name.
+// abstractSocketPrefix marks a socket in Linux's abstract namespace, which libpq writes as @name. The driver treats only a host that
+// starts with a slash as a socket.
 const abstractSocketPrefix = "/@"
 
 // hosts returns the servers in the order of the address.
@@ -65,7 +67,7 @@ func (s settings) hosts() ([]host, error) {
 	return hosts, nil
 }
 
-// defaultSocketDir returns the folder in which the system's packages of PostgreSQL have their socket.
+// defaultSocketDir returns the folder in which the system's PostgreSQL packages put their socket.
 func defaultSocketDir() string {
 	const linuxDir = "/var/run/postgresql"
 	if _, err := os.Stat(linuxDir); err == nil {
@@ -76,13 +78,13 @@ func defaultSocketDir() string {
 
 func isSocket(dialHost string) bool { return strings.HasPrefix(dialHost, "/") }
 
-// isLocalHost reports whether a host is this machine: a socket, or a loopback address.
+// isLocalHost reports whether a host is on this machine, as a socket or a loopback address is.
 func isLocalHost(dialHost string) bool {
 	ip, err := netip.ParseAddr(dialHost)
 	return isSocket(dialHost) || dialHost == "localhost" || err == nil && ip.IsLoopback()
 }
 
-// dialer returns what connects as the parameters for TCP say, and how long a connection to one host may take.
+// dialer returns a dial function that applies the TCP parameters, and the timeout for connecting to one host.
 func (s settings) dialer() (pgconn.DialFunc, time.Duration, error) {
 	var errs []error
 	number := func(key string) int {
@@ -92,9 +94,9 @@ func (s settings) dialer() (pgconn.DialFunc, time.Duration, error) {
 	}
 	seconds := func(key string) time.Duration { return time.Duration(number(key)) * time.Second }
 	d := &net.Dialer{
-		// 0 means no limit to libpq, but a node that waited for ever would never try the next host.
+		// libpq treats 0 as no limit, but a node that waited for ever would never try the next host.
 		Timeout:   cmp.Or(seconds("connect_timeout"), defaultConnectTimeout),
-		KeepAlive: -1, // only KeepAliveConfig turns them on
+		KeepAlive: -1, // only KeepAliveConfig enables keepalives
 		KeepAliveConfig: net.KeepAliveConfig{
 			Enable: s["keepalives"] == "" || number("keepalives") != 0,
 			Idle:   seconds("keepalives_idle"), Interval: seconds("keepalives_interval"), Count: number("keepalives_count"),
@@ -116,7 +118,7 @@ func (s settings) dialer() (pgconn.DialFunc, time.Duration, error) {
 	}, d.Timeout, errors.Join(errs...)
 }
 
-// findHost returns the host that the driver dials so, or else the first.
+// findHost returns the host with this dial address and port, or else the first host.
 func findHost(hosts []host, dialHost string, port uint16) host {
 	return hosts[max(slices.IndexFunc(hosts, func(h host) bool { return h.dialHost == dialHost && h.port == port }), 0)]
 }

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// setUserTimeout has the kernel end a connection whose data has not been acknowledged for so many milliseconds.
+// setUserTimeout makes the kernel close a connection when sent data stays unacknowledged for ms milliseconds.
 func setUserTimeout(c syscall.RawConn, ms int) error {
 	var setErr error
 	err := c.Control(func(fd uintptr) { setErr = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, ms) })

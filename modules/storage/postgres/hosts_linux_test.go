@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestSocketOptions asks the kernel what a connection has got.
+// TestSocketOptions reads the options of a connection back from the kernel.
 func TestSocketOptions(t *testing.T) {
 	t.Parallel()
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")

@@ -72,7 +72,7 @@ func startTLSServer(t *testing.T) tlsServer {
 	return s
 }
 
-// session describes the session that runs it.
+// session is a query that describes the session in which it runs.
 const session = `SELECT concat_ws(' ', current_user, nullif(current_database(), 'postgres'),
 	CASE WHEN inet_client_addr() IS NULL THEN 'socket' ELSE coalesce(version, 'plain') END, nullif(current_setting('work_mem'), '4MB'), client_dn)
 	FROM pg_stat_ssl WHERE pid = pg_backend_pid()`
@@ -210,7 +210,7 @@ func TestAddressesAsInPsql(t *testing.T) {
 	})
 }
 
-// TestUnsupportedParameters are refused by their names, wherever they are stated.
+// The error for an unsupported parameter names it, wherever the parameter was set.
 func TestUnsupportedParameters(t *testing.T) {
 	withoutSettings(t)
 	for _, parameter := range []string{
@@ -229,7 +229,7 @@ func TestUnsupportedParameters(t *testing.T) {
 	}
 }
 
-// TestStartUpParameters are only those that libpq sends too, and the server's settings in a URL.
+// The start-up message has only the parameters that libpq sends too, and the server settings from the URL.
 func TestStartUpParameters(t *testing.T) {
 	withoutSettings(t)
 	t.Setenv("PGCLIENTENCODING", "LATIN1")

@@ -10,64 +10,64 @@ import (
 	"holon/modules/storage/internal/pgdriver"
 )
 
-// Limits of a session, which the server keeps: a statement that hangs, or a lock that is not given back, ends as an error.
+// The timeouts of a session. They turn a hanging statement, a lock that is never released or an unreachable server into an error.
 const (
 	defaultStatementTimeout  = 15 * time.Second
 	defaultLockTimeout       = 5 * time.Second
 	idleInTransactionTimeout = 30 * time.Second
 	defaultConnectTimeout    = 5 * time.Second
-	// responseGrace is how long after the end of a statement the server may still be silent.
+	// responseGrace is how much longer than the statement timeout the client waits for the server's response.
 	responseGrace = 5 * time.Second
 )
 
-// sharedPool is the pool of a node, which is made when it is first used.
+// sharedPool is the connection pool that the modules of a node share. It is created on first use.
 type sharedPool struct {
 	limit int
 	once  sync.Once
 	pool  *pgdriver.Pool
 }
 
-// WithConnections returns the same database with a pool of its own, of at most n connections; 0 for the default.
+// WithConnections returns a copy of c with a new shared pool of at most n connections. 0 selects the default.
 func (c Config) WithConnections(n int) Config {
 	c.sharedPool = &sharedPool{limit: n}
 	return c
 }
 
-// WithStatementTimeout returns the same database with a pool of its own, in which a statement may run for d; 0 for the default of 15 s.
-// A write waits 5 s longer than that for a synchronous standby, and at least 20 s.
+// WithStatementTimeout returns a copy of c with a new shared pool, in which a statement may run for d. 0 selects the default of 15 s.
+// A write waits for a synchronous standby 5 s longer than that, and at least 20 s.
 func (c Config) WithStatementTimeout(d time.Duration) Config {
 	c.statementTimeout, c.responseTimeout = cmp.Or(d, defaultStatementTimeout), max(d, defaultStatementTimeout)+responseGrace
 	return c.WithConnections(c.sharedPool.limit)
 }
 
-// Connections returns how many connections of the shared pool are in use or waited for, and how many it may open.
+// Connections returns how many connections of the shared pool are in use or being waited for, and the pool's limit.
 func (c Config) Connections() (used, limit int) {
 	return c.poolFor(SessionOptions{Shared: true}, 0).Use()
 }
 
-// SessionOptions is what a session is for. It decides how its statements stand to those of others.
+// SessionOptions configures the sessions of a pool: their schema, isolation level and timeouts.
 type SessionOptions struct {
-	// Schema is where tables without a schema are looked for first; empty for only the server's default.
+	// Schema comes first in the search path. If it is empty, the server's default search path applies.
 	Schema string
 	// Name is shown in pg_stat_activity.
 	Name string
-	// Reads refuses writes. Loose statements see what was committed when they began, and have no place in the one order that
-	// all other statements are in.
+	// Reads makes the sessions read-only. Loose selects READ COMMITTED: each statement sees the data that was committed when it began,
+	// and is not serialized with other transactions.
 	Reads, Loose bool
-	// Patient sessions have no time limits, as migrations need it.
+	// Patient turns off the time limits, which migrations require.
 	Patient bool
-	// LockTimeout is how long a statement waits for a lock, also in a patient session; 0 for the default.
+	// LockTimeout is how long a statement waits for a lock, even with Patient. 0 selects the default, which is no limit with Patient.
 	LockTimeout time.Duration
-	// Shared sessions borrow a connection for each transaction, from the pool that a Config and its copies have in common.
+	// Shared makes the sessions borrow a connection for each transaction, from the pool that a Config and its copies share.
 	Shared bool
-	// OnlySchema has names looked for in Schema alone, which also hides extensions.
+	// OnlySchema limits the search path to Schema, which also hides extensions.
 	OnlySchema bool
-	// UTC has times returned in UTC, and not in the local time zone.
+	// UTC makes queries return times in UTC instead of the local time zone.
 	UTC bool
 }
 
-// Open returns a pool of sessions, which connects when it is used. Unless the role is shared, each of the size sessions has a connection
-// of its own. Behind a pooler, what is set on a session lasts no longer than its transaction.
+// Open returns a pool of at most size sessions, which connects on first use. Unless options.Shared is set, each session has its own
+// connection. Behind a pooler such as PgBouncer, a setting made on a session lasts only for its transaction.
 func (c Config) Open(options SessionOptions, size int) *sql.DB {
 	settings := pgdriver.Settings{Schema: options.Schema, OnlySchema: options.OnlySchema, Name: options.Name, Lock: options.LockTimeout, Scans: options.Patient}
 	if !options.Patient {
@@ -82,6 +82,7 @@ func (c Config) Open(options SessionOptions, size int) *sql.DB {
 	return db
 }
 
+// poolFor returns the shared connection pool, or else a new private pool of the given size.
 func (c Config) poolFor(options SessionOptions, size int) *pgdriver.Pool {
 	config := pgdriver.Config{Server: c.pgx, BeforeConnect: c.reloadPassword, Failed: recordError, Silence: c.responseTimeout}
 	if options.Shared {
@@ -91,7 +92,7 @@ func (c Config) poolFor(options SessionOptions, size int) *pgdriver.Pool {
 		})
 		return c.sharedPool.pool
 	}
-	if config.Limit, config.Private = size, true; size < 1 { // which is no limit to database/sql
+	if config.Limit, config.Private = size, true; size < 1 { // as in database/sql, such a size means no limit
 		config.Limit = math.MaxInt
 	}
 	if options.Patient {

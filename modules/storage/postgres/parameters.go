@@ -15,25 +15,25 @@ import (
 	"github.com/jackc/pgservicefile"
 )
 
-// libpqParameters has the parameters of libpq 15 to 18, each with its environment variable.
+// libpqParameters maps each parameter of libpq 15 to 18 to its environment variable, or to "" if none is read.
 var libpqParameters = map[string]string{
-	// The driver follows these.
+	// The driver implements these parameters.
 	"host": "PGHOST", "port": "PGPORT", "dbname": "PGDATABASE", "user": "PGUSER", "password": "PGPASSWORD", "passfile": "PGPASSFILE",
 	"service": "PGSERVICE", "options": "PGOPTIONS", "application_name": "PGAPPNAME", "target_session_attrs": "PGTARGETSESSIONATTRS",
 	"sslmode": "PGSSLMODE", "sslrootcert": "PGSSLROOTCERT", "sslcert": "PGSSLCERT", "sslkey": "PGSSLKEY", "sslpassword": "",
 	"sslcertmode": "PGSSLCERTMODE", "sslsni": "PGSSLSNI", "sslnegotiation": "PGSSLNEGOTIATION", "channel_binding": "PGCHANNELBINDING",
 	"require_auth": "PGREQUIREAUTH", "min_protocol_version": "PGMINPROTOCOLVERSION", "max_protocol_version": "PGMAXPROTOCOLVERSION",
 
-	// This package follows these.
+	// This package implements these parameters.
 	"hostaddr": "PGHOSTADDR", "load_balance_hosts": "PGLOADBALANCEHOSTS", "connect_timeout": "PGCONNECT_TIMEOUT", "requiressl": "",
 	"keepalives": "", "keepalives_idle": "", "keepalives_interval": "", "keepalives_count": "", "tcp_user_timeout": "",
 	"ssl_min_protocol_version": "PGSSLMINPROTOCOLVERSION", "ssl_max_protocol_version": "PGSSLMAXPROTOCOLVERSION",
 
-	// These are refused where they ask for something.
+	// These parameters are rejected if they require a feature that holon lacks.
 	"gssencmode": "PGGSSENCMODE", "sslcrl": "PGSSLCRL", "sslcrldir": "PGSSLCRLDIR", "requirepeer": "PGREQUIREPEER", "replication": "",
 	"scram_client_key": "", "scram_server_key": "",
 
-	// These are ignored, but for client_encoding=UTF8. A server that asks for Kerberos or OAuth does not let holon in.
+	// These parameters are ignored, except for client_encoding=UTF8. holon cannot connect to a server that requires Kerberos or OAuth.
 	"fallback_application_name": "", "sslcompression": "", "sslkeylogfile": "", "krbsrvname": "", "gsslib": "", "gssdelegation": "",
 	"oauth_issuer": "", "oauth_client_id": "", "oauth_client_secret": "", "oauth_scope": "", "client_encoding": "",
 }
@@ -43,7 +43,7 @@ func isLibpqParameter(key string) bool {
 	return ok
 }
 
-// allowedValues are the values of the parameters that have few, where the driver does not name them.
+// allowedValues lists the values of enumerated parameters for which the driver gives no helpful error.
 var allowedValues = map[string][]string{
 	"sslmode":                  {"disable", "allow", "prefer", "require", "verify-ca", "verify-full"},
 	"sslnegotiation":           {"postgres", "direct"},
@@ -54,10 +54,10 @@ var allowedValues = map[string][]string{
 	"ssl_max_protocol_version": tlsVersions,
 }
 
-// settings are parameters by their keys. An empty value stands for the default.
+// settings maps the keys of connection parameters to their values. An empty value stands for the default.
 type settings map[string]string
 
-// set takes a parameter under the key that libpq has for it today.
+// set stores a parameter. It translates aliases and obsolete keys to libpq's current ones.
 func (s settings) set(key, value string) {
 	switch {
 	case key == "database":
@@ -68,7 +68,7 @@ func (s settings) set(key, value string) {
 	s[key] = value
 }
 
-// resolveSettings returns what the address says, or else its service, or else the environment.
+// resolveSettings merges and validates the parameters. The address overrides its service's entry, which overrides the environment.
 func (a address) resolveSettings() (settings, error) {
 	s, inAddress := settings{}, settings{}
 	s.set("requiressl", os.Getenv("PGREQUIRESSL"))
@@ -88,15 +88,15 @@ func (a address) resolveSettings() (settings, error) {
 		for _, key := range slices.Sorted(maps.Keys(service)) {
 			s.set(key, service[key])
 		}
-		inAddress["service"], inAddress["servicefile"] = name, file // the driver looks it up too
+		inAddress["service"], inAddress["servicefile"] = name, file // the driver reads the service too, and must use the same file
 	}
 	maps.Copy(s, inAddress)
 	return s, s.validate()
 }
 
-// findService looks for a service in the user's file, and then in that of the system.
+// findService searches for a service in the user's service file, and then in the system's.
 func findService(name, userFile string) (file string, _ map[string]string, err error) {
-	home, _ := os.UserHomeDir() // without one there is no such file
+	home, _ := os.UserHomeDir() // without a home folder, the file is simply not found
 	files := []string{
 		cmp.Or(userFile, os.Getenv("PGSERVICEFILE"), filepath.Join(cmp.Or(home, "/"), ".pg_service.conf")),
 		filepath.Join(cmp.Or(os.Getenv("PGSYSCONFDIR"), "/etc/postgresql-common"), "pg_service.conf"),
@@ -116,7 +116,7 @@ func findService(name, userFile string) (file string, _ map[string]string, err e
 	return "", nil, fmt.Errorf("service %q is neither in %s nor in %s", name, files[0], files[1])
 }
 
-// validate refuses wrong values, and what holon cannot do and must not ignore.
+// validate rejects invalid values, and requirements that holon cannot meet and must not ignore.
 func (s settings) validate() error {
 	for _, key := range slices.Sorted(maps.Keys(allowedValues)) {
 		if s[key] != "" && !slices.ContainsFunc(allowedValues[key], func(choice string) bool {
@@ -150,7 +150,7 @@ func (s settings) validate() error {
 	return nil
 }
 
-// describeKey returns a key for an error, with its variable if that is set.
+// describeKey names a parameter for an error message, together with its environment variable if that is set.
 func describeKey(key string) string {
 	if os.Getenv(libpqParameters[key]) != "" {
 		return key + " (or " + libpqParameters[key] + ")"
@@ -158,7 +158,7 @@ func describeKey(key string) string {
 	return key
 }
 
-// intValue returns the value of a parameter, 0 for none or a negative one.
+// intValue returns a parameter's value as an integer. It returns 0 if the value is missing or negative.
 func (s settings) intValue(key string) (int, error) {
 	n, err := strconv.ParseInt(cmp.Or(strings.TrimSpace(s[key]), "0"), 10, 32)
 	if err != nil {
@@ -167,10 +167,10 @@ func (s settings) intValue(key string) (int, error) {
 	return max(int(n), 0), nil
 }
 
-// isServerParameter reports whether a parameter that the driver has no use for is sent to the server. Keys that libpq does not know are settings
-// of the server, such as timezone.
+// isServerParameter reports whether to send the server a parameter that the driver does not use itself. A key that is not one of
+// libpq's is a server setting, such as timezone.
 func isServerParameter(key, value string) bool {
-	if key == "client_encoding" { // Go's text is UTF-8, which any other value would have the server garble
+	if key == "client_encoding" { // Go strings are UTF-8, and with any other encoding the server would garble them
 		return strings.EqualFold(strings.ReplaceAll(value, "-", ""), "UTF8")
 	}
 	return !isLibpqParameter(key) || value != "" && (key == "options" || key == "application_name")

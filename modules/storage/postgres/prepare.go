@@ -11,9 +11,12 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// Prepare makes the role and the database that c names, and in it the schemas, as far as they are missing. The role owns them, and never
-// gets the admin's password. Prepare connects as admin, who needs CREATEROLE and CREATEDB only for what is missing, and becomes a member of
-// the role where that takes it. It returns what it has made, and an error if the role cannot use what was there.
+// Prepare creates the role and the database that c names, and the schemas in that database, if they are missing. The role owns them,
+// and never gets the admin's password. Prepare connects as admin, who needs CREATEROLE and CREATEDB only to create a missing role or
+// database. If necessary, the admin becomes a member of the role.
+//
+// Prepare returns descriptions of the objects that it has created. It fails if the role lacks privileges on objects that already
+// existed.
 func Prepare(ctx context.Context, admin, c Config, schemas []string) (made []string, err error) {
 	p := &provisioner{admin: admin, role: c.pgx.User, database: c.pgx.Database}
 	defer func() {
@@ -41,7 +44,7 @@ func Prepare(ctx context.Context, admin, c Config, schemas []string) (made []str
 	return nil, checkPrivileges(ctx, p.db, p.role, p.database, schemas)
 }
 
-// provisioner is one run of Prepare.
+// provisioner holds the state of one call of Prepare.
 type provisioner struct {
 	admin          Config
 	role, database string
@@ -50,7 +53,7 @@ type provisioner struct {
 	created []string
 }
 
-// connect moves the admin's connection to a database.
+// connect replaces the admin's connection with a connection to the given database.
 func (p *provisioner) connect(ctx context.Context, database string) error {
 	if p.db != nil {
 		_ = p.db.Close() // its statements have been committed
@@ -59,10 +62,11 @@ func (p *provisioner) connect(ctx context.Context, database string) error {
 	return p.db.PingContext(ctx)
 }
 
-// connectAnywhere connects to the database that is to be prepared, and says so, or else to one that lets the admin in.
+// connectAnywhere connects to the database that is to be prepared. If the server rejects that, it tries other databases that the admin
+// may have access to.
 func (p *provisioner) connectAnywhere(ctx context.Context) (inTargetDatabase bool, _ error) {
 	refusal := p.connect(ctx, p.database)
-	if code := sqlState(refusal); code == "" || code == "28P01" { // another database changes nothing about a wrong password
+	if code := sqlState(refusal); code == "" || code == "28P01" { // another database would not help with a network error or a wrong password
 		return refusal == nil, refusal
 	}
 	for _, other := range []string{cmp.Or(p.admin.origin.settings["dbname"], p.database), "postgres", "template1"} {
@@ -74,7 +78,7 @@ func (p *provisioner) connectAnywhere(ctx context.Context) (inTargetDatabase boo
 		p.admin.pgx.User, refusal)
 }
 
-// createIfMissing runs create if a query about a name returns false, and notes what it has made.
+// createIfMissing calls create if query returns false for name, and adds the description to p.created.
 func (p *provisioner) createIfMissing(ctx context.Context, query, name string, create func() (description string, _ error)) error {
 	var exists bool
 	if err := p.db.QueryRowContext(ctx, query, name).Scan(&exists); err != nil || exists {
@@ -102,8 +106,8 @@ func (p *provisioner) createRole(ctx context.Context, password string) error {
 	})
 }
 
-// joinRole lets the admin act as the role, which PostgreSQL demands of whoever gives it a database or a schema. Since version 16, the
-// maker of a role is its member at once, but without that right.
+// joinRole lets the admin act as the role, which PostgreSQL requires before the admin can give the role a database or a schema. Since
+// version 16, the creator of a role is automatically its member, but does not have this right.
 func (p *provisioner) joinRole(ctx context.Context) error {
 	const canActAsRole = `SELECT pg_has_role($1::name, CASE WHEN current_setting('server_version_num')::int < 160000 THEN 'MEMBER' ELSE 'SET' END)`
 	return p.createIfMissing(ctx, canActAsRole, p.role, func() (string, error) {
@@ -112,7 +116,7 @@ func (p *provisioner) joinRole(ctx context.Context) error {
 	})
 }
 
-// createAndEnterDatabase makes the database if it is missing, and connects to it.
+// createAndEnterDatabase creates the database if it is missing, and connects to it.
 func (p *provisioner) createAndEnterDatabase(ctx context.Context) error {
 	if err := p.joinRole(ctx); err != nil {
 		return err
@@ -124,7 +128,8 @@ func (p *provisioner) createAndEnterDatabase(ctx context.Context) error {
 	return p.connect(ctx, p.database)
 }
 
-// createDatabase makes one that sorts by bytes, as files do and earlier releases demand, and knows the upper and lower case of all letters.
+// createDatabase creates a database that sorts text by bytes, as SQLite does and earlier releases require. If the server has a UTF-8
+// locale, the database also supports case conversion for all letters.
 func (p *provisioner) createDatabase(ctx context.Context) (description string, err error) {
 	description = "database " + p.database
 	var provider string // the server's default may be ICU, which ignores LC_COLLATE
@@ -155,7 +160,7 @@ func (p *provisioner) createSchema(ctx context.Context, schema string) error {
 			return description, err
 		}
 		defer func() { _ = tx.Rollback() }() // after a commit there is nothing to roll back
-		// An admin who does not inherit the role's rights has them only as the role.
+		// An admin who does not inherit the role's privileges must switch to the role to use them.
 		_, err = tx.ExecContext(ctx, `SELECT set_config('role', $1, true) WHERE NOT has_database_privilege(current_database(), 'CREATE')`, p.role)
 		if err == nil {
 			_, err = tx.ExecContext(ctx, "CREATE SCHEMA "+quoteName(schema)+" AUTHORIZATION "+quoteName(p.role))
@@ -169,7 +174,8 @@ func (p *provisioner) createSchema(ctx context.Context, schema string) error {
 
 func quoteName(name string) string { return pgx.Identifier{name}.Sanitize() }
 
-// schemaPrivilegesSQL says whether role $1 may use schema $2, all rows of its tables, and its sequences. CREATE is needed only as long as it has no tables.
+// schemaPrivilegesSQL checks whether role $1 may use schema $2, its tables and its sequences. The role needs CREATE only while the
+// schema is empty.
 const schemaPrivilegesSQL = `SELECT
 	has_schema_privilege($1::name, n.oid, 'USAGE')
 		AND (has_schema_privilege($1::name, n.oid, 'CREATE') OR EXISTS (SELECT FROM pg_class WHERE relnamespace = n.oid)),
@@ -179,7 +185,8 @@ const schemaPrivilegesSQL = `SELECT
 		AND CASE WHEN relkind = 'S' THEN NOT has_sequence_privilege($1::name, c.oid, 'USAGE, UPDATE') END)
 	FROM pg_namespace n WHERE nspname = $2`
 
-// checkPrivileges returns an error with the statements that a role lacks to run a node. It grants nothing itself: the schemas may be another program's.
+// checkPrivileges checks that a role has the privileges that a node needs. If not, the error lists the statements that would grant
+// them. The function grants nothing itself, because the schemas may belong to another program.
 func checkPrivileges(ctx context.Context, db *sql.DB, role, database string, schemas []string) error {
 	var missing []string
 	need := func(has bool, grant string) {
@@ -212,11 +219,11 @@ func checkPrivileges(ctx context.Context, db *sql.DB, role, database string, sch
 	return nil
 }
 
-// ErrCollation says that a database sorts text by the rules of a language.
+// ErrCollation reports that a database sorts text by the rules of a language.
 var ErrCollation = errors.New("the database sorts text by the rules of a language, and not by its bytes")
 
-// CheckCollation returns ErrCollation if a column without a collation of its own does not sort by bytes. It tries some text, since a name does
-// not tell: with musl, en_US sorts by bytes.
+// CheckCollation returns ErrCollation if the database's default collation does not sort by bytes. It compares sample strings, because
+// the collation's name is not reliable: with musl, en_US sorts by bytes.
 func CheckCollation(ctx context.Context, db interface {
 	QueryRowContext(context.Context, string, ...any) *sql.Row
 }) error {

@@ -11,8 +11,8 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// hostedServer is a server as a provider hands it over: only the superuser may connect to the databases postgres and template1, and new databases
-// get an ICU locale.
+// hostedServer is set up as a hosting provider would do it: only the superuser may connect to the databases postgres and template1,
+// and new databases get an ICU locale.
 type hostedServer struct {
 	t    *testing.T
 	host string

@@ -9,8 +9,8 @@ import (
 	"holon/modules/storage/internal/pgdriver"
 )
 
-// Session is one connection that transactions are made on. A transaction costs no message of its own: it begins with its first
-// statement, and ends with its last ones.
+// Session runs transactions on one connection. A transaction needs no round trips of its own: BEGIN is sent with its first statement,
+// and COMMIT with its last statements.
 type Session struct {
 	*sql.Conn
 }
@@ -19,18 +19,19 @@ type Session struct {
 type CommitStatement struct {
 	SQL  string
 	Args []any
-	// Row takes a row of the result; nil for a statement without rows.
+	// Row is called for a row of the result. It is nil for a statement that returns no rows.
 	Row func(scan func(into ...any) error) error
-	// Proof is a statement that meets a unique index when this one was committed, and else goes well; its arguments are Proven. It tells
-	// what became of a commit whose answer was lost. It may be empty.
+	// Proof is an optional statement, with the arguments Proven, that shows whether a commit happened if the response was lost. It
+	// must violate a unique index if this statement was committed, and succeed otherwise.
 	Proof  string
 	Proven []any
 }
 
-// ErrRolledBack is the error of a commit that the server turned into a rollback: a statement had failed before.
+// ErrRolledBack reports that the server turned a commit into a rollback, because an earlier statement had failed.
 var ErrRolledBack = pgdriver.ErrUndone
 
-// Begin begins a transaction with its first statement. A loose one has no place in the one order that the others are in.
+// Begin starts a transaction, but sends nothing before its first statement. With loose, the transaction is READ COMMITTED, and is not
+// serialized with others.
 func (s Session) Begin(loose bool) error {
 	return pgdriver.SessionOf(s.Conn, func(s *pgdriver.Session) error {
 		s.Begin(loose, false)
@@ -38,8 +39,9 @@ func (s Session) Begin(loose bool) error {
 	})
 }
 
-// Commit runs the last statements and commits, in one message. A commit that the server turns into a rollback is an error, though it
-// reports success for it. So is one whose wait for the standby was cancelled: its Kind is Away, and a failover may lose it or not.
+// Commit sends the last statements and the commit in one message. It returns an error if the server turns the commit into a rollback,
+// although the server reports that as a success. It also returns an error, of kind Unavailable, if the wait for the standby was
+// cancelled. A failover may or may not lose such a commit.
 func (s Session) Commit(ctx context.Context, last []CommitStatement) error {
 	all := make([]pgdriver.Last, len(last))
 	for i, l := range last {
@@ -54,7 +56,7 @@ func (s Session) Commit(ctx context.Context, last []CommitStatement) error {
 	})
 }
 
-// Rollback undoes the transaction.
+// Rollback rolls the transaction back.
 func (s Session) Rollback(ctx context.Context) error {
 	return pgdriver.SessionOf(s.Conn, func(s *pgdriver.Session) error {
 		defer s.End()
@@ -62,9 +64,9 @@ func (s Session) Rollback(ctx context.Context) error {
 	})
 }
 
-// Confirm rolls back a transaction that is still open, and returns when the synchronous standby, if there is one, has all that the session
-// has seen. It costs nothing after a Commit of changes, or when the transaction had no statement. The session's schema must be a module's.
-// After an error the connection must be closed.
+// Confirm rolls back any open transaction, and waits until the synchronous standby, if there is one, has all data that the session has
+// read. It costs nothing after a Commit with changes, or if the transaction had no statement. The session's schema must be a module's.
+// After an error, the caller must close the connection.
 func (s Session) Confirm(ctx context.Context) error {
 	return pgdriver.SessionOf(s.Conn, func(s *pgdriver.Session) error {
 		defer s.End()
@@ -72,7 +74,7 @@ func (s Session) Confirm(ctx context.Context) error {
 	})
 }
 
-// CopyInto adds rows to a table, much faster than statements do, in the transaction that the connection is in.
+// CopyInto adds rows to a table with COPY, which is much faster than INSERT. It runs in the connection's current transaction.
 func CopyInto(ctx context.Context, conn *sql.Conn, table string, columns []string, rows pgx.CopyFromSource) error {
 	return pgdriver.SessionOf(conn, func(s *pgdriver.Session) error {
 		return s.Native(ctx, func(conn *pgx.Conn) error {

@@ -11,7 +11,7 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// TestServerThatHangs is given up, and the next statement has another connection.
+// The client gives up on a server that hangs, and the next statement uses another connection.
 func TestServerThatHangs(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -28,12 +28,12 @@ func TestServerThatHangs(t *testing.T) {
 	defer func() { require.NoError(t, syscall.Kill(pid, syscall.SIGCONT)) }()
 	_, err = conn.ExecContext(t.Context(), "SELECT 1")
 	require.Equal(t, Unavailable, KindOf(err), "%v", err)
-	_ = conn.Close() // it is lost
+	_ = conn.Close() // the connection is broken
 	_, err = db.ExecContext(t.Context(), "SELECT 1")
 	require.NoError(t, err)
 }
 
-// TestReadWriteAddressAllowsReadOnlySessions is also that of sessions that only read.
+// An address that requires a writable server also works for read-only sessions.
 func TestReadWriteAddressAllowsReadOnlySessions(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

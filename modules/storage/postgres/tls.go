@@ -13,10 +13,10 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// tlsVersions are in the order of their numbers, from tls.VersionTLS10 on.
+// tlsVersions holds libpq's names of the TLS versions in ascending order, starting at tls.VersionTLS10.
 var tlsVersions = []string{"TLSv1", "TLSv1.1", "TLSv1.2", "TLSv1.3"}
 
-// tlsVersion returns the number of a version, 0 for none.
+// tlsVersion returns the crypto/tls constant for a version's name, or 0 if the name is empty or unknown.
 func tlsVersion(name string) uint16 {
 	i := slices.IndexFunc(tlsVersions, func(version string) bool { return strings.EqualFold(version, name) })
 	if i < 0 {
@@ -25,13 +25,13 @@ func tlsVersion(name string) uint16 {
 	return tls.VersionTLS10 + uint16(i)
 }
 
-// connectAttempts returns the ways in which the driver tries to connect, in their order: to each host with TLS, without it, or both.
+// connectAttempts returns the driver's connection attempts in order. Each host has an attempt with TLS, one without it, or both.
 func connectAttempts(c *pgconn.Config) []*pgconn.FallbackConfig {
 	return append([]*pgconn.FallbackConfig{{Host: c.Host, Port: c.Port, TLSConfig: c.TLSConfig}}, c.Fallbacks...)
 }
 
-// configureTLS completes the driver's TLS settings. Unless sslmode is stated, a host on another machine gets verify-full. It changes them in
-// place, since the driver finds the client's certificate by their pointers.
+// configureTLS completes the driver's TLS settings. Unless sslmode is set, a remote host gets verify-full. It changes each tls.Config
+// in place, because the driver finds the client certificate by that pointer.
 func (s settings) configureTLS(c *pgconn.Config, hosts []host) error {
 	minVersion, maxVersion := tlsVersion(s["ssl_min_protocol_version"]), tlsVersion(s["ssl_max_protocol_version"])
 	if maxVersion != 0 && minVersion > maxVersion {
@@ -56,7 +56,7 @@ func (s settings) configureTLS(c *pgconn.Config, hosts []host) error {
 				return fmt.Errorf("read the certificate authorities: %w", err)
 			}
 		}
-		if !t.InsecureSkipVerify || s["sslsni"] != "0" { // Go verifies the name that it sends
+		if !t.InsecureSkipVerify || s["sslsni"] != "0" { // crypto/tls verifies the certificate against ServerName, so verification needs SNI
 			t.ServerName = findHost(hosts, a.Host, a.Port).name
 		}
 	}
@@ -64,7 +64,7 @@ func (s settings) configureTLS(c *pgconn.Config, hosts []host) error {
 	return nil
 }
 
-// defaultRoots returns the certificate authorities of the system, and those in the file that libpq reads.
+// defaultRoots returns the system's certificate authorities, together with those in libpq's ~/.postgresql/root.crt.
 func defaultRoots() (*x509.CertPool, error) {
 	roots, err := x509.SystemCertPool()
 	if err != nil {

@@ -10,22 +10,22 @@ import (
 	"holon/transport/wake"
 )
 
-// Where a server has the module's data, several nodes have the same book. The one that holds a schedule's claim keeps it, as the only node
-// does where the data is in a file. The server's clock says when a claim is over, and its holder counts from before it asked, so no clocks of
-// two machines are compared.
+// On PostgreSQL, several nodes have a Scheduler for the same module. Only the node that holds a schedule's claim runs that schedule.
+// The database's clock decides when a claim expires. The holder measures the remaining time on its own clock, from the moment before
+// it sent the request, so the clocks of two machines are never compared.
 
 const (
-	// claimInterval is how often a node renews its claim, or asks for one, and kept for how long a claim holds.
+	// claimInterval is how often a node renews its claim or tries to get one. claimDuration is how long a claim lasts without renewal.
 	claimInterval = time.Second
 	claimDuration = 10 * time.Second
-	// returnGrace is how long before the end of a claim that was not renewed a run's context ends: the time that the run has to return.
+	// returnGrace is the time that a run has to return. The run's context ends this long before an unrenewed claim expires.
 	returnGrace = 3 * time.Second
 
 	acquireClaimSQL = `INSERT INTO schedule_keepers (name, node, until, asked) VALUES ($1, $2, now() + $3 * interval '1 microsecond', 0)
 		ON CONFLICT (name) DO UPDATE SET node = excluded.node, until = excluded.until
 		WHERE schedule_keepers.node = excluded.node OR schedule_keepers.until < now()`
 	isClaimedSQL = `SELECT EXISTS (SELECT FROM schedule_keepers WHERE name = $1 AND node <> $2 AND until >= now())`
-	// renewClaimSQL takes no claim back that another node has had meanwhile.
+	// renewClaimSQL changes no row if another node has taken the claim meanwhile, even if that node's claim has expired.
 	renewClaimSQL     = `UPDATE schedule_keepers SET until = now() + $3 * interval '1 microsecond' WHERE name = $1 AND node = $2`
 	releaseClaimSQL   = `UPDATE schedule_keepers SET until = now() WHERE name = $1 AND node = $2`
 	requestRunSQL     = `UPDATE schedule_keepers SET asked = 1 WHERE name = $1`
@@ -37,7 +37,7 @@ var (
 	errClaimNotRenewed = errors.New("the database has not renewed this node's claim to the schedule in time")
 )
 
-// claimLoop keeps a schedule whenever no other node does, until ctx ends.
+// claimLoop tries to claim a schedule, and runs the schedule while it holds the claim. It returns when ctx ends.
 func (s *Scheduler) claimLoop(ctx context.Context, e *entry) {
 	tick := time.NewTicker(claimInterval)
 	defer tick.Stop()
@@ -49,8 +49,8 @@ func (s *Scheduler) claimLoop(ctx context.Context, e *entry) {
 			}
 			runRequested = false
 			s.runWhileClaimed(ctx, e, sentAt)
-		} else if runRequested { // who is asked for a run may not be the one who keeps the schedule
-			stored, _ := s.execInTransaction(ctx, requestRunSQL, e.Name) // or it is told the next time
+		} else if runRequested { // pass the request on to the node that holds the claim
+			stored, _ := s.execInTransaction(ctx, requestRunSQL, e.Name) // after a failure, the next round tries again
 			runRequested = !stored
 		}
 		select {
@@ -63,7 +63,8 @@ func (s *Scheduler) claimLoop(ctx context.Context, e *entry) {
 	}
 }
 
-// tryClaim asks for a schedule's claim, and reports whether this node has got it. It reads first, as mostly another node has the claim.
+// tryClaim tries to take a schedule's claim, and reports whether it succeeded. It reads before it writes, because usually another node
+// holds the claim.
 func (s *Scheduler) tryClaim(ctx context.Context, e *entry) bool {
 	var taken bool
 	err := s.claimReads.Read(ctx, func(ctx context.Context, q storage.DBTX) error {
@@ -72,17 +73,18 @@ func (s *Scheduler) tryClaim(ctx context.Context, e *entry) bool {
 	if err != nil || taken {
 		return false
 	}
-	claimed, _ := s.execInTransaction(ctx, acquireClaimSQL, e.Name, s.claimantID, claimDuration.Microseconds()) // or it asks again
+	// after a failure, claimLoop tries again
+	claimed, _ := s.execInTransaction(ctx, acquireClaimSQL, e.Name, s.claimantID, claimDuration.Microseconds())
 	return claimed
 }
 
-// safeRunTime returns how much longer a run may go on under a claim that was asked for, or renewed, at a time.
+// safeRunTime returns how much longer a run may continue under a claim whose request or renewal was sent at sentAt.
 func safeRunTime(sentAt time.Time) time.Duration {
 	return claimDuration - returnGrace - time.Since(sentAt)
 }
 
-// runWhileClaimed keeps a schedule until ctx or the claim ends, and returns when no run is at work. A timer ends the run's context, as a statement
-// may hang for longer than a claim lasts. The claim is renewed for as long as the run has not returned.
+// runWhileClaimed runs a schedule until ctx ends or the claim is lost, and returns when no run is in progress. A timer cancels the
+// run's context, because a renewal may hang for longer than the claim lasts. Renewals continue until the run has returned.
 func (s *Scheduler) runWhileClaimed(ctx context.Context, e *entry, sentAt time.Time) {
 	runCtx, cancelRun := context.WithCancelCause(ctx)
 	expiry := time.AfterFunc(safeRunTime(sentAt), func() { cancelRun(errClaimNotRenewed) })
@@ -95,7 +97,7 @@ func (s *Scheduler) runWhileClaimed(ctx context.Context, e *entry, sentAt time.T
 		expiry.Stop()
 		releaseCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), claimInterval)
 		defer cancel()
-		_, _ = s.execInTransaction(releaseCtx, releaseClaimSQL, e.Name, s.claimantID) // or another node takes over a little later
+		_, _ = s.execInTransaction(releaseCtx, releaseClaimSQL, e.Name, s.claimantID) // if this fails, the claim expires by itself
 	}()
 	background.Go(func() { s.warnIfRunLingers(holdCtx, runCtx, e) })
 	background.Go(func() {
@@ -117,7 +119,7 @@ func (s *Scheduler) runWhileClaimed(ctx context.Context, e *entry, sentAt time.T
 	}
 }
 
-// renewClaim also takes a run that was asked for on another node, if this one still begins runs.
+// renewClaim renews the claim. If acceptsRuns is true, it also picks up a run that was requested on another node.
 func (s *Scheduler) renewClaim(ctx context.Context, e *entry, acceptsRuns bool) error {
 	runRequested := false
 	err := s.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q storage.DBTX) (err error) {
@@ -132,7 +134,7 @@ func (s *Scheduler) renewClaim(ctx context.Context, e *entry, acceptsRuns bool) 
 	return err
 }
 
-// warnIfRunLingers warns of a run that is still working when its time to return is over.
+// warnIfRunLingers logs a warning if a run has not returned within returnGrace after its context ended.
 func (s *Scheduler) warnIfRunLingers(holdCtx, runCtx context.Context, e *entry) {
 	<-runCtx.Done()
 	if wake.Sleep(holdCtx, returnGrace) == nil {
@@ -141,7 +143,8 @@ func (s *Scheduler) warnIfRunLingers(holdCtx, runCtx context.Context, e *entry) 
 	}
 }
 
-// fence renews this node's claim in a transaction, and returns errClaimLost if another node has it. Nobody takes it before the commit.
+// fence renews this node's claim within the transaction q, and returns errClaimLost if another node has taken it. The row stays
+// locked, so no other node can take the claim before the commit. On SQLite, fence does nothing.
 func (s *Scheduler) fence(ctx context.Context, q storage.DBTX, e *entry) error {
 	if s.claimantID == "" {
 		return nil
@@ -153,7 +156,7 @@ func (s *Scheduler) fence(ctx context.Context, q storage.DBTX, e *entry) error {
 	return err
 }
 
-// execInTransaction runs a statement that changes one row or none in a transaction of its own, and reports whether it did.
+// execInTransaction runs a statement in its own transaction, and reports whether it changed a row.
 func (s *Scheduler) execInTransaction(ctx context.Context, statement string, args ...any) (changed bool, err error) {
 	err = s.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q storage.DBTX) (err error) {
 		changed, err = execChangesRow(ctx, q, statement, args...)
@@ -162,6 +165,7 @@ func (s *Scheduler) execInTransaction(ctx context.Context, statement string, arg
 	return changed && err == nil, err
 }
 
+// execChangesRow runs a statement, and reports whether it changed a row.
 func execChangesRow(ctx context.Context, q storage.DBTX, statement string, args ...any) (bool, error) {
 	r, err := q.ExecContext(ctx, statement, args...)
 	if err != nil {

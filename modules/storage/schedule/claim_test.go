@@ -40,7 +40,7 @@ func sharedDatabase(t *testing.T) (string, *sql.DB) {
 	return address, direct
 }
 
-// startNode keeps one schedule, with a clock that is ahead by so much.
+// startNode starts a scheduler with one schedule, whose clock is ahead by the given duration.
 func startNode(t *testing.T, address string, ahead time.Duration, run func(context.Context) error) *Scheduler {
 	t.Helper()
 	database, err := postgres.Parse(address)
@@ -58,7 +58,7 @@ func startNode(t *testing.T, address string, ahead time.Duration, run func(conte
 	return b
 }
 
-// startGatedProxy passes connections on to a database. While silent is locked it passes no byte on, and closes nothing.
+// startGatedProxy forwards connections to a database. While silent is locked, it forwards no data and closes no connection.
 func startGatedProxy(t *testing.T, address string, silent *sync.RWMutex) string {
 	t.Helper()
 	u, err := url.Parse(address)
@@ -67,7 +67,7 @@ func startGatedProxy(t *testing.T, address string, silent *sync.RWMutex) string 
 	require.NoError(t, err)
 	var all sync.WaitGroup
 	pass := func(to, from net.Conn) {
-		_, _ = io.Copy(gatedWriter{to, silent}, from) // either side may go
+		_, _ = io.Copy(gatedWriter{to, silent}, from) // either side may close
 		_ = to.Close()
 	}
 	server := u.Host
@@ -162,7 +162,7 @@ func TestSilentDatabase(t *testing.T) {
 	require.Equal(t, "of the second node", fault())
 }
 
-// TestResultAfterTheClaimIsLost is what a node finds that was frozen: another has the claim, and has begun the run again.
+// A node was frozen. When it resumes, another node holds the claim and has restarted the run.
 func TestResultAfterTheClaimIsLost(t *testing.T) {
 	address, direct := sharedDatabase(t)
 	b, run, finish := startBlockedRun(t, address)
@@ -176,7 +176,7 @@ func TestResultAfterTheClaimIsLost(t *testing.T) {
 	require.Zero(t, states[0].Ended, "the run of the other node has not ended")
 }
 
-// TestClaimLastsUntilTheRunReturns, also on a node that stops.
+// A node renews its claim until the run returns, even while the node stops.
 func TestClaimLastsUntilTheRunReturns(t *testing.T) {
 	address, direct := sharedDatabase(t)
 	b, run, finish := startBlockedRun(t, address)
@@ -191,7 +191,7 @@ func TestClaimLastsUntilTheRunReturns(t *testing.T) {
 	require.False(t, claimEnd(t, direct).After(time.Now()), "the claim is given up")
 }
 
-// TestErrorThatIsNotText must be stored all the same, or the run would pass for interrupted and be begun again for ever.
+// An error that is not valid text must still be stored. Otherwise the run would count as interrupted, and restart for ever.
 func TestErrorThatIsNotText(t *testing.T) {
 	address, _ := sharedDatabase(t)
 	b := startNode(t, address, 0, func(context.Context) error { return errors.New("read a\x00b\xffc") })
@@ -202,8 +202,8 @@ func TestErrorThatIsNotText(t *testing.T) {
 	}, claimDuration, 20*time.Millisecond)
 }
 
-// TestNodesShareASchedule has three nodes with one database keep a schedule. A run is begun on one of them, whichever is asked for it; when that
-// node stops in the middle, another begins it again.
+// Three nodes with one database share a schedule. A run starts on one of them, whichever node got the request. If that node stops
+// during the run, another node restarts the run.
 func TestNodesShareASchedule(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -265,7 +265,7 @@ func TestNodesShareASchedule(t *testing.T) {
 	ended((keeper + 1) % len(books))
 }
 
-// TestWaitingNodeOnlyReads has another node keep the schedule. A request for its claim would lock the row, which shows in xmax.
+// While another node holds the claim, a node only reads. An attempt to take the claim would lock the row, which would show in xmax.
 func TestWaitingNodeOnlyReads(t *testing.T) {
 	address, direct := sharedDatabase(t)
 	nothing := func(context.Context) error { return nil }

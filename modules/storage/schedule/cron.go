@@ -9,32 +9,33 @@ import (
 	"time"
 )
 
-// calendar is a cron expression. It knows no zone: its times are readings of a clock, written as UTC.
+// calendar is a parsed cron expression. It has no time zone: it works on wall-clock times, which are represented as times in UTC.
 type calendar struct {
 	minutes, hours, days, months, weekdays valueSet
-	// warning says why the expression is unlikely to be what its author meant.
+	// warning explains why the expression is unlikely to be what its author meant. It is usually empty.
 	warning string
 }
 
-// valueSet is what one field takes.
+// valueSet is the set of values that one field of a cron expression matches.
 type valueSet struct {
-	// values has a bit for each value.
+	// values has one bit for each matching value.
 	values uint64
-	// isWildcard says that the field has a *.
+	// isWildcard is true if the field has a * or ? without a step above 1.
 	isWildcard bool
-	// last has a bit for each weekday that is taken in the last week of a month. For days, bit 0 is the last one.
+	// last has one bit for each weekday that matches in the last week of a month. In the field of days, bit 0 means the month's last
+	// day.
 	last uint64
-	// nth has a bit for each weekday that is taken in the first to fifth week of a month.
+	// nth holds, for each of the five weeks of a month, one bit for each weekday that matches in that week.
 	nth [5]uint64
 }
 
-// cronField describes one of the five fields.
+// cronField describes one of the five fields of a cron expression.
 type cronField struct {
 	name     string
 	min, max int
-	// valueNames are the names of the values from min on.
+	// valueNames are the names of the values, starting at min.
 	valueNames []string
-	// usage lists for errors what the field may have.
+	// usage lists the allowed values, for error messages.
 	usage string
 }
 
@@ -53,6 +54,7 @@ var shorthands = map[string]string{
 	"@yearly": "0 0 1 1 *", "@annually": "0 0 1 1 *",
 }
 
+// parseCron parses a cron expression with five fields, or a shorthand such as @daily.
 func parseCron(spec string) (*calendar, error) {
 	spec = strings.ToLower(strings.TrimSpace(spec))
 	texts := strings.Fields(cmp.Or(shorthands[spec], spec))
@@ -80,7 +82,7 @@ func parseCron(spec string) (*calendar, error) {
 
 func (f *cronField) size() int { return f.max - f.min + 1 }
 
-// longStepWarning explains a step that is longer than the field.
+// longStepWarning returns the warning for a step that is larger than the field's range.
 func (f *cronField) longStepWarning(step int) string {
 	why := fmt.Sprintf("a step of %d is longer than the field of the %s, so only its first value counts", step, f.name)
 	if f == &minuteField || f == &hourField || f == &dayField {
@@ -89,7 +91,7 @@ func (f *cronField) longStepWarning(step int) string {
 	return why
 }
 
-// addItem puts one item of a field's list into the set, and returns its step.
+// addItem adds one item of a field's comma-separated list to s, and returns the item's step. ok is false if the item is invalid.
 func (f *cronField) addItem(s *valueSet, item string) (step int, ok bool) {
 	if f == &dayField && item == "l" {
 		s.last = 1
@@ -112,7 +114,7 @@ func (f *cronField) addItem(s *valueSet, item string) (step int, ok bool) {
 	return f.addRange(s, item)
 }
 
-// addRange is add for *, a value or a range, with or without a step. A range may go round, as 22-2 and FRI-MON do.
+// addRange adds a *, a value or a range to s, each with an optional step. A range may wrap around, as 22-2 and FRI-MON do.
 func (f *cronField) addRange(s *valueSet, item string) (step int, ok bool) {
 	span, stepText, stepped := strings.Cut(item, "/")
 	step = 1
@@ -144,7 +146,7 @@ func (f *cronField) addRange(s *valueSet, item string) (step int, ok bool) {
 	return step, true
 }
 
-// parseValue reads a number, a name, or a name's first three letters or more. Sunday may be 7.
+// parseValue parses a number, or a name that may be shortened to three letters or more. Sunday may also be 7.
 func (f *cronField) parseValue(text string) (int, bool) {
 	for i, name := range f.valueNames {
 		if len(text) >= 3 && strings.HasPrefix(name, text) {
@@ -162,10 +164,10 @@ func hasBit(bits uint64, value int) bool { return bits>>value&1 == 1 }
 
 func (c *calendar) matchesEveryHour() bool { return c.hours.values == 1<<24-1 }
 
-// maxSearchYears is how many years are searched for a date. A fifth Monday in February can be 40 years away.
+// maxSearchYears limits the search for the next matching date. A fifth Monday in February can be 40 years away.
 const maxSearchYears = 41
 
-// nextMatch returns the first reading of the clock after another that the calendar takes, zero for none.
+// nextMatch returns the first wall-clock time after wall that matches the calendar, or the zero time if there is none.
 func (c *calendar) nextMatch(wall time.Time) time.Time {
 	if c.minutes.values == 0 || c.hours.values == 0 {
 		return time.Time{}
@@ -188,7 +190,7 @@ func (c *calendar) nextMatch(wall time.Time) time.Time {
 	return time.Time{}
 }
 
-// matchesDay follows cron: where both the day and the weekday are given, either is enough.
+// matchesDay reports whether the date of t matches. As in cron, if both the day and the weekday are restricted, one match is enough.
 func (c *calendar) matchesDay(t time.Time) bool {
 	weekday := int(t.Weekday())
 	byDay := hasBit(c.days.values, t.Day()) || c.days.last != 0 && t.Add(day).Day() == 1

@@ -1,8 +1,11 @@
-// Package schedule runs a module's work at calendar times, and records the runs in the module's database. An author needs only [Schedule],
-// for modules.Schedules. The other names are the kernel's.
+// Package schedule runs a module's work at calendar times, and records the runs in the module's database. Module authors need only
+// [Schedule], for modules.Schedules. The other names are holon's machinery.
 //
-// Each run happens on one node: the one that has the module's data, or one of those that share it. Runs of one schedule do not overlap if
-// they return when their context ends. The exception is a short overlap after a node was frozen and the others took it for dead. One run
-// makes up for all times that passed while the module did not run, or while the previous run was still working. An interrupted run starts
-// again, so it must recognise the work that it has already done.
+// Each run happens on one node: the node that has the module's SQLite file, or one of the nodes that share its PostgreSQL schema. Runs
+// of one schedule do not overlap, provided that they return when their context ends. The exception is a short overlap after a node was
+// frozen and the others considered it dead. One run makes up for all times that passed while the module was stopped, or while the
+// previous run was still working. An interrupted run starts again, so it must recognise the work that it has already done.
+//
+// A [Scheduler] runs the schedules of one module (scheduler.go). On PostgreSQL, it first needs a claim to each schedule (claim.go).
+// cron.go parses cron expressions, and times.go applies them to a time zone.
 package schedule

@@ -20,7 +20,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// testNode is a module's database, which is opened and closed as its node starts and stops, and the clock on its wall.
+// testNode holds a module's database and an adjustable clock. The database opens and closes as the node starts and stops.
 type testNode struct {
 	t     *testing.T
 	dir   string
@@ -30,7 +30,7 @@ type testNode struct {
 
 func (h *testNode) now() time.Time { return time.Now().Add(time.Duration(h.ahead.Load())) }
 
-// setClock has the clock show a time.
+// setClock sets the node's clock.
 func (h *testNode) setClock(stamp string) {
 	h.t.Helper()
 	at, err := time.Parse(time.RFC3339, stamp)
@@ -38,7 +38,7 @@ func (h *testNode) setClock(stamp string) {
 	h.ahead.Store(int64(time.Until(at)))
 }
 
-// advanceTime lets time go by, and waits until all that it brings is done.
+// advanceTime sleeps for d, and waits until all work that became due has finished.
 func advanceTime(d time.Duration) {
 	<-time.After(d)
 	synctest.Wait()
@@ -61,7 +61,7 @@ func (h *testNode) open(cron string) (b *Scheduler, stop func()) {
 	}
 }
 
-// runLog is when the work ran, in Berlin.
+// runLog records the times of the runs, in Berlin's time zone.
 type runLog struct {
 	h    *testNode
 	mu   sync.Mutex
@@ -76,8 +76,8 @@ func (d *runLog) record(context.Context) error {
 	return err
 }
 
-// TestRestartsAcrossClockChanges starts a node anew every hour in the nights in which the clocks change. The work runs once in each, also when the
-// node is away at its time.
+// TestRestartsAcrossClockChanges restarts a node every hour in the nights when the clocks change. The work runs once in each night,
+// even if the node is down at the scheduled time.
 func TestRestartsAcrossClockChanges(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -110,8 +110,8 @@ func TestRestartsAcrossClockChanges(t *testing.T) {
 	}
 }
 
-// TestClockAdjustments holds that no run comes twice by a clock that is set back, that runs which the clock jumps over are made up for by one,
-// and that a clock which was far ahead keeps none away when it is right again.
+// Setting the clock back repeats no run, and one run makes up for all times that the clock jumps over. A clock that was far ahead
+// delays no run once it is corrected.
 func TestClockAdjustments(t *testing.T) {
 	testenv.SkipIfShort(t)
 	dir := t.TempDir()
@@ -150,7 +150,7 @@ func TestClockAdjustments(t *testing.T) {
 
 		h.setClock("2027-01-10T12:00:00+01:00")
 		advanceTime(2 * time.Minute)
-		came("2027-01-10T12:01:00+01:00") // it looks at the clock once a minute
+		came("2027-01-10T12:01:00+01:00") // the scheduler reads the clock once a minute
 		h.setClock("2026-06-04T02:20:00+02:00")
 		advanceTime(12 * time.Minute)
 		came("2026-06-04T02:30:00+02:00")
@@ -158,7 +158,7 @@ func TestClockAdjustments(t *testing.T) {
 	})
 }
 
-// TestTimesDuringRun are made up for by one run.
+// One run makes up for all times that pass during a run.
 func TestTimesDuringRun(t *testing.T) {
 	testenv.SkipIfShort(t)
 	dir := t.TempDir()
@@ -184,7 +184,7 @@ func TestTimesDuringRun(t *testing.T) {
 	})
 }
 
-// TestRuns holds what is known of a run that fails, of one that is interrupted, and of one that somebody asked for.
+// TestRuns checks the recorded state of a failed run, an interrupted run and a requested run.
 func TestRuns(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {

@@ -26,19 +26,20 @@ type Schedule struct {
 	// Cron has five fields: minute, hour, day of the month, month, day of the week. It can also be @daily, or @every 10m or 1d. Zone is its
 	// time zone, such as Europe/Berlin; empty means UTC.
 	Cron, Zone string
-	// Run does the work. Its context ends when the node stops, or has not reached its database server for 7 s. The run then starts again,
-	// at the next start or on another node. Run has 3 s to return, or it may overlap with the new run.
+	// Run does the work. Its context ends when the node stops, or when the node has not reached PostgreSQL for 7 s. The run then
+	// starts again, at the next start or on another node. Run has 3 s to return, or it may overlap with the new run.
 	Run func(ctx context.Context) error
 }
 
-// State is what is known of a schedule.
+// State describes a schedule, its next run and its last run.
 type State struct {
 	Name string `json:"name"`
 	Cron string `json:"cron"`
 	Zone string `json:"zone,omitempty"`
-	// Next is when it runs next, zero for never.
+	// Next is the time of the next run. It is zero if the schedule never runs again.
 	Next time.Time `json:"next,omitzero"`
-	// Began and Ended are those of the last run; one that is at work has not ended. Fault is why it failed, empty where it did not.
+	// Began and Ended are the times of the last run. Ended is zero while that run is in progress, or if it was interrupted. Fault is
+	// the run's error message, or empty if it did not fail.
 	Began time.Time `json:"began,omitzero"`
 	Ended time.Time `json:"ended,omitzero"`
 	Fault string    `json:"fault,omitempty"`
@@ -47,35 +48,37 @@ type State struct {
 //go:embed migrations/*.sql migrations/postgres/*.sql
 var migrationFiles embed.FS
 
-// clockCheckInterval is how often the time is looked at: a clock that is set wakes nobody. unwritten is the pause when the store cannot be asked.
+// clockCheckInterval is the longest sleep between two readings of the clock, because adjusting the clock does not wake a timer.
+// storeRetryDelay is the pause after a database error.
 const (
 	clockCheckInterval = time.Minute
 	storeRetryDelay    = 5 * time.Second
 )
 
-// Scheduler has the schedules of one module.
+// Scheduler runs the schedules of one module, each in its own goroutine.
 type Scheduler struct {
 	entries []*entry
 	queries *storage.Queries[storage.DBTX]
-	// claimReads are for reads of who keeps a schedule, which need no transaction.
+	// claimReads reads which node holds a claim. These reads need no transaction.
 	claimReads *storage.Queries[storage.DBTX]
 	log        *slog.Logger
 	now        func() time.Time
-	// claimantID names this book where several nodes have the schedules, and is empty elsewhere.
+	// claimantID identifies this scheduler in the claims on PostgreSQL. It is empty on SQLite, where no claims are needed.
 	claimantID string
 	cancel     context.CancelFunc
 	running    sync.WaitGroup
 }
 
-// entry is a schedule in the book.
+// entry is a parsed schedule.
 type entry struct {
 	Schedule
 	nextTime func(time.Time) time.Time
-	// runRequests is told when somebody wants a run now.
+	// runRequests receives a notification when an immediate run is requested.
 	runRequests chan struct{}
 }
 
-// New returns the book of a module whose database is not open yet. now is the clock.
+// New validates the schedules of a module, and returns their scheduler. db must not be open yet, because New attaches migrations to
+// it. now returns the current time.
 func New(db *storage.DB, list []Schedule, log *slog.Logger, now func() time.Time) (*Scheduler, error) {
 	s := &Scheduler{log: log, now: now}
 	if db.Shared() {
@@ -106,7 +109,7 @@ func New(db *storage.DB, list []Schedule, log *slog.Logger, now func() time.Time
 	return s, nil
 }
 
-// Start begins to keep the times.
+// Start starts the schedules in the background. They run until Stop is called, even if ctx ends.
 func (s *Scheduler) Start(ctx context.Context) error {
 	ctx, s.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	for _, e := range s.entries {
@@ -119,7 +122,7 @@ func (s *Scheduler) Start(ctx context.Context) error {
 	return nil
 }
 
-// Stop ends runs that are at work, and returns when they have.
+// Stop cancels the runs in progress, and waits until they have returned.
 func (s *Scheduler) Stop() {
 	if s.cancel != nil {
 		s.cancel()
@@ -127,7 +130,7 @@ func (s *Scheduler) Stop() {
 	}
 }
 
-// States tells of all schedules, as they were declared.
+// States returns the state of each schedule, in the order of declaration.
 func (s *Scheduler) States(ctx context.Context) ([]State, error) {
 	out := make([]State, len(s.entries))
 	for i, e := range s.entries {
@@ -139,7 +142,8 @@ func (s *Scheduler) States(ctx context.Context) ([]State, error) {
 	return out, nil
 }
 
-// Run has a schedule run now, or as soon as the run that is at work has ended. It reports whether the book has one of that name.
+// Run requests an immediate run of the named schedule, and reports whether that schedule exists. If a run is in progress, the new run
+// follows it.
 func (s *Scheduler) Run(name string) bool {
 	for _, e := range s.entries {
 		if e.Name == name {
@@ -150,7 +154,7 @@ func (s *Scheduler) Run(name string) bool {
 	return false
 }
 
-// runLoop runs a schedule at its times until ctx ends.
+// runLoop runs a schedule when it is due or requested, until ctx ends.
 func (s *Scheduler) runLoop(ctx context.Context, e *entry) {
 	for ctx.Err() == nil {
 		wait, err := s.runIfDue(ctx, e)
@@ -169,7 +173,7 @@ func (s *Scheduler) runLoop(ctx context.Context, e *entry) {
 	}
 }
 
-// runIfDue runs what is due, and returns how long there is nothing to do.
+// runIfDue runs the schedule if it is due or its last run was interrupted. It returns how long to wait before the next check.
 func (s *Scheduler) runIfDue(ctx context.Context, e *entry) (time.Duration, error) {
 	state, spec, err := s.readState(ctx, e)
 	if err != nil {
@@ -192,8 +196,9 @@ func (s *Scheduler) runIfDue(ctx context.Context, e *entry) (time.Duration, erro
 	return min(max(state.Next.Sub(now), 0), clockCheckInterval), nil
 }
 
-// isTooFarAhead reports whether the next run comes after two others would: it was set by a clock that was ahead and has been set back by more
-// than the time between two runs. After less than that the run has been, and does not come twice.
+// isTooFarAhead reports whether the stored time next lies beyond the next two scheduled times. That happens when the clock has been
+// set back by more than the time between two runs. After a smaller correction the stored time stays, so that a run does not happen
+// twice.
 func (e *entry) isTooFarAhead(next, now time.Time) bool {
 	first := e.nextTime(now)
 	if first.IsZero() || !next.After(first) {
@@ -203,8 +208,8 @@ func (e *entry) isTooFarAhead(next, now time.Time) bool {
 	return !second.IsZero() && next.After(second)
 }
 
-// runOnce does the work and notes what came of it. A run by hand leaves the next one where it is. Times that pass during a run are made up for
-// by the next one.
+// runOnce records the start of a run, does the work and records the result. A requested run does not change the time of the next
+// scheduled run. If scheduled times pass during the run, one further run makes up for them.
 func (s *Scheduler) runOnce(ctx context.Context, e *entry) error {
 	state, _, err := s.readState(ctx, e)
 	if err != nil {
@@ -219,33 +224,35 @@ func (s *Scheduler) runOnce(ctx context.Context, e *entry) error {
 	}
 	err = callRun(ctx, e)
 	if err != nil && ctx.Err() != nil {
-		return ctx.Err() // the next start finds that it has not ended
+		return ctx.Err() // the run stays recorded as unfinished, so it starts again
 	}
 	if err != nil {
-		state.Fault = strings.ToValidUTF8(strings.ReplaceAll(err.Error(), "\x00", "\uFFFD"), "\uFFFD") // PostgreSQL stores no other text
+		state.Fault = strings.ToValidUTF8(strings.ReplaceAll(err.Error(), "\x00", "\uFFFD"), "\uFFFD") // PostgreSQL rejects NUL and invalid UTF-8
 		s.log.Error("scheduled run failed", "schedule", e.Name, "err", err)
 	}
 	if state.Ended = s.now(); state.Ended.Before(state.Began) { // the clock was set back
 		state.Ended = state.Began
 	}
-	return s.writeState(context.WithoutCancel(ctx), e, state) // what is done is done, also when the node stops
+	return s.writeState(context.WithoutCancel(ctx), e, state) // record a finished run even while the node stops
 }
 
-// callRun calls the module's code, whose panic is a failure of this run alone.
+// callRun calls the schedule's Run function, and turns a panic into an error.
 func callRun(ctx context.Context, e *entry) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("panic: %v\n%s", r, debug.Stack())
 		}
 	}()
-	if err := ctx.Err(); err != nil { // the write before it may have outlasted the claim
+	if err := ctx.Err(); err != nil { // recording the start may have taken longer than the claim lasts
 		return err
 	}
 	return e.Run(ctx)
 }
 
+// spec is stored with the state, to detect that the schedule's definition has changed.
 func (e *entry) spec() string { return e.Zone + " " + e.Cron }
 
+// readState returns a schedule's stored state and spec. The times are zero and spec is empty if nothing is stored yet.
 func (s *Scheduler) readState(ctx context.Context, e *entry) (state State, spec string, err error) {
 	var next, began, ended int64
 	err = s.queries.Read(ctx, func(ctx context.Context, q storage.DBTX) error {
@@ -261,6 +268,7 @@ func (s *Scheduler) readState(ctx context.Context, e *entry) (state State, spec 
 	return state, spec, err
 }
 
+// writeState stores a schedule's state. It returns errClaimLost if another node has taken the schedule over.
 func (s *Scheduler) writeState(ctx context.Context, e *entry, state State) error {
 	return s.queries.Write(upkeep.Mark(ctx), func(ctx context.Context, q storage.DBTX) error {
 		if err := s.fence(ctx, q, e); err != nil {
@@ -273,7 +281,7 @@ func (s *Scheduler) writeState(ctx context.Context, e *entry, state State) error
 	})
 }
 
-// Times are kept as microseconds since 1970, and 0 is none.
+// toMicros converts a time to its stored form: microseconds since 1970, or 0 for the zero time.
 func toMicros(t time.Time) int64 {
 	if t.IsZero() {
 		return 0

@@ -11,8 +11,9 @@ import (
 
 const day = 24 * time.Hour
 
-// parseSchedule returns a function that says when a schedule comes next, zero for never. doubt says why the schedule is unlikely to be what its
-// author meant. That is no error, because programs with such schedules must keep starting.
+// parseSchedule returns a function that computes the next time of a schedule, or the zero time if there is none. warning explains why
+// the schedule is unlikely to be what its author meant. It is not an error, because existing programs with such schedules must keep
+// starting.
 func parseSchedule(spec, zone string) (next func(after time.Time) time.Time, warning string, err error) {
 	location, err := time.LoadLocation(zone)
 	if err != nil {
@@ -34,7 +35,7 @@ func parseSchedule(spec, zone string) (next func(after time.Time) time.Time, war
 	return func(after time.Time) time.Time { return nextTimeInZone(c, location, after) }, c.warning, nil
 }
 
-// parseInterval is times for what follows @every.
+// parseInterval is like parseSchedule, for the text after @every.
 func parseInterval(text string, location *time.Location) (next func(after time.Time) time.Time, warning string, err error) {
 	given, err := configs.ParseDuration(text)
 	if err != nil {
@@ -47,8 +48,8 @@ func parseInterval(text string, location *time.Location) (next func(after time.T
 	return func(after time.Time) time.Time { return after.Truncate(time.Second).Add(every).In(location) }, warning, nil
 }
 
-// nextTimeInZone returns the first moment after a time at which the clocks of a zone show a time of the calendar. Near a change of the clocks,
-// later readings can stand for earlier moments, so it looks at all readings that could come first.
+// nextTimeInZone returns the first instant later than after at which the wall clock in location matches the calendar. Around a clock
+// change, a later wall-clock time can be an earlier instant, so the function examines every match that could come first.
 func nextTimeInZone(c *calendar, location *time.Location, after time.Time) (first time.Time) {
 	before, later := offsetsAround(after, location)
 	for wall := c.nextMatch(after.Add(min(before, later)).UTC()); !wall.IsZero(); wall = c.nextMatch(wall) {
@@ -65,8 +66,9 @@ func nextTimeInZone(c *calendar, location *time.Location, after time.Time) (firs
 	return first
 }
 
-// dueInstants returns when work for a reading of the clock is due. Work for every hour is due whenever the clock shows it: twice or never
-// where the clocks change. Other work is due once: the first time, or when the clock would have shown it had it not jumped.
+// dueInstants returns the instants at which work for a wall-clock time is due. Work for every hour is due whenever the clock shows
+// that time, which can be twice or never around a clock change. Other work is due exactly once: at the first occurrence, or when the
+// clock would have shown that time without the change.
 func dueInstants(wall time.Time, location *time.Location, everyHour bool) (due []time.Time) {
 	before, later := offsetsAround(wall, location)
 	for _, zoneOffset := range []time.Duration{before, later} {
@@ -80,7 +82,7 @@ func dueInstants(wall time.Time, location *time.Location, everyHour bool) (due [
 	return append(due, wall.Add(-before))[:1]
 }
 
-// offsetsAround returns how far a zone is ahead of UTC on the day before a time, and on the day after.
+// offsetsAround returns the UTC offsets of a location one day before t and one day after t.
 func offsetsAround(t time.Time, location *time.Location) (before, later time.Duration) {
 	return utcOffset(t.Add(-day), location), utcOffset(t.Add(day), location)
 }

@@ -13,7 +13,7 @@ import (
 func TestTimes(t *testing.T) {
 	t.Parallel()
 	const berlin, newYork, form = "Europe/Berlin", "America/New_York", "2006-01-02T15:04Z07:00"
-	// The first time of each row is where it begins.
+	// The first time in each row is the starting point.
 	for _, row := range []struct{ spec, zone, times string }{
 		{"30 2 * * *", berlin, "2026-06-01T12:00+02:00 2026-06-02T02:30+02:00 2026-06-03T02:30+02:00"},
 		{"30 2 * * *", berlin, "2026-03-28T12:00+01:00 2026-03-29T03:30+02:00 2026-03-30T02:30+02:00"},
@@ -94,7 +94,8 @@ func TestScheduleWarningsAndErrors(t *testing.T) {
 	require.ErrorContains(t, err, "Europe/Berlin")
 }
 
-// FuzzCron holds that whatever robfig/cron takes is taken, and means the same: programs were written against it.
+// FuzzCron checks that every expression that robfig/cron accepts is accepted here with the same meaning, because programs were written
+// for that library.
 func FuzzCron(f *testing.F) {
 	for _, spec := range []string{"*/7 1-20/3 ? jan-JUN mon,5", "0 0 */2 * 3", "5/20 +4 13 * 1/2", "0 0 1,,15 * *-2", "0 0 L * 5L,1#2", "@weekly", "@every 1h1500ms"} {
 		f.Add(spec, uint32(1_800_000_000))

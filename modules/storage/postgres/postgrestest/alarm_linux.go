@@ -7,7 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// alarm sleeps on a timer of the kernel. On Linux, Go's own timers wake an idle process up to a millisecond late.
+// alarm sleeps on a kernel timer. On Linux, Go's own timers wake an idle process up to a millisecond late, which would distort a
+// Link's delay.
 type alarm struct {
 	fd   int
 	file *os.File
@@ -21,7 +22,7 @@ func newAlarm() (alarm, error) {
 	return alarm{fd, os.NewFile(uintptr(fd), "timer")}, nil
 }
 
-// sleep needs a positive duration.
+// sleep waits for d, which must be positive.
 func (a alarm) sleep(d time.Duration) error {
 	if err := unix.TimerfdSettime(a.fd, 0, &unix.ItimerSpec{Value: unix.NsecToTimespec(d.Nanoseconds())}, nil); err != nil {
 		return os.NewSyscallError("timerfd_settime", err)

@@ -12,26 +12,28 @@ import (
 	"holon/modules/internal/pgserver"
 )
 
-// Link is the network between clients and a server: a TCP proxy on loopback that can be slow, go silent and lose connections.
+// Link simulates the network between clients and a server. It is a TCP proxy on loopback that can add delay, stop forwarding and drop
+// connections.
 type Link struct {
-	// Address leads to the database through the link.
+	// Address is the URL that reaches the database through the link.
 	Address string
 
 	serverAddr string
 	delay      time.Duration
 
 	roundTrips, openConns atomic.Int64
-	// silenceEnd is closed when the link passes bytes on again. It is nil while it does.
+	// silenceEnd is closed when the current silence ends. It is nil while the link forwards data.
 	silenceEnd atomic.Pointer[chan struct{}]
 	cutIf      atomic.Pointer[func([]byte) bool]
 
 	mu sync.Mutex
-	// connCtx ends with the next Cut, and with it the connections that were opened since the last.
+	// connCtx is the context of all connections that were opened since the last Cut. The next Cut cancels it.
 	connCtx     context.Context
 	cancelConns context.CancelFunc
 }
 
-// StartLink starts a link to the one server that the URL address names. It adds delay to each round trip, and lasts until the test ends.
+// StartLink starts a link to the server at the URL address, which must name a single host. The link adds delay to each round trip, and
+// runs until the test ends.
 func StartLink(t testing.TB, address string, delay time.Duration) *Link {
 	t.Helper()
 	u := parseAddress(t, address)
@@ -62,7 +64,7 @@ func StartLink(t testing.TB, address string, delay time.Duration) *Link {
 		}
 	})
 	t.Cleanup(func() {
-		_ = listener.Close() // nothing is lost
+		_ = listener.Close() // the error is of no use here
 		accepting.Wait()
 		l.Cut()
 		serving.Wait()
@@ -77,8 +79,9 @@ func (l *Link) RoundTrips() int { return int(l.roundTrips.Load()) }
 // Connections counts the connections that neither side has closed.
 func (l *Link) Connections() int { return int(l.openConns.Load()) }
 
-// Silence has the link take connections and bytes but pass nothing on, not even that one side has closed. The other side seems to have
-// vanished, except that the kernel still acknowledges packets and TCP keepalives. After end is called, all that was held back arrives.
+// Silence makes the link accept connections and data but forward nothing, not even a close. Each side sees a peer that has vanished,
+// except that the kernel still acknowledges packets and TCP keepalives. After end is called, the link forwards everything that it has
+// held back.
 func (l *Link) Silence() (end func()) {
 	silenceEnd := make(chan struct{})
 	l.silenceEnd.Store(&silenceEnd)
@@ -88,7 +91,7 @@ func (l *Link) Silence() (end func()) {
 	})
 }
 
-// Cut closes all connections on both sides. What is on its way is lost. New connections work.
+// Cut closes all connections on both sides, and drops the data in transit. New connections work.
 func (l *Link) Cut() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -96,17 +99,18 @@ func (l *Link) Cut() {
 	l.connCtx, l.cancelConns = context.WithCancel(context.Background())
 }
 
-// CutIf shows lose each piece that the server sends, from many goroutines. When it returns true, that piece is lost and its connection is
-// closed: a response that contains "COMMIT", for example, leaves the client in doubt about a commit that was made. Nil ends this.
+// CutIf passes each chunk of data from the server to shouldCut, from several goroutines. If shouldCut returns true, the link drops the
+// chunk and closes its connection. For example, dropping a response that contains "COMMIT" leaves the client unsure whether the commit
+// happened. A nil function turns this off.
 func (l *Link) CutIf(shouldCut func(response []byte) bool) { l.cutIf.Store(&shouldCut) }
 
-// chunk is what one read has returned.
+// chunk is the data of one read from a connection.
 type chunk struct {
 	bytes  []byte
 	readAt time.Time
 }
 
-// serve joins a client to the server until one of them closes or ctx ends.
+// serve forwards data between a client and the server until one of them closes or ctx ends.
 func (l *Link) serve(ctx context.Context, client net.Conn) error {
 	l.openConns.Add(1)
 	closed := sync.OnceFunc(func() { l.openConns.Add(-1) })
@@ -115,12 +119,12 @@ func (l *Link) serve(ctx context.Context, client net.Conn) error {
 	defer running.Wait()
 	defer end()
 
-	// receive reads ahead, so that the delay of one piece does not add to that of the next.
+	// receive reads ahead, so that the delay of one chunk does not add to the delay of the next.
 	receive := func(from net.Conn) <-chan chunk {
 		chunks := make(chan chunk, 1024)
 		running.Go(func() {
 			<-ctx.Done()
-			_ = from.Close() // that is the purpose
+			_ = from.Close() // this interrupts the read below
 		})
 		running.Go(func() {
 			defer close(chunks)
@@ -139,14 +143,14 @@ func (l *Link) serve(ctx context.Context, client net.Conn) error {
 		})
 		return chunks
 	}
-	// send ends the connection after the last piece, or at one that may not pass.
+	// send forwards chunks. It ends the connection after the last chunk, or at a chunk that mayPass rejects.
 	send := func(to net.Conn, chunks <-chan chunk, mayPass func(chunk) bool) {
 		defer end()
 		for p := range chunks {
 			if !l.waitWhileSilent(ctx) || !mayPass(p) {
 				return
 			}
-			_, _ = to.Write(p.bytes) // a side that has closed ends the connection when its last bytes are passed on
+			_, _ = to.Write(p.bytes) // if this side has closed, the other direction ends the connection
 		}
 		l.waitWhileSilent(ctx)
 	}
@@ -183,7 +187,7 @@ func (l *Link) serve(ctx context.Context, client net.Conn) error {
 	return err
 }
 
-// waitWhileSilent waits while the link is silent, and reports whether the connection is still there.
+// waitWhileSilent waits until the link forwards data again, and reports whether the connection is still open.
 func (l *Link) waitWhileSilent(ctx context.Context) bool {
 	if silenceEnd := l.silenceEnd.Load(); silenceEnd != nil {
 		select {

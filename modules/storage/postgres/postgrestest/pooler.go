@@ -16,9 +16,9 @@ import (
 	"holon/modules/internal/pgserver"
 )
 
-// Pooler starts PgBouncer in front of the one server that the URL address names, and returns the address that leads through it until
-// the test ends. Mode is "session" or "transaction". Settings are as in pgbouncer.ini, such as "default_pool_size=2"; all others have
-// PgBouncer's defaults. Clients need no password. The test is skipped where PgBouncer is not installed; in CI it fails.
+// Pooler starts PgBouncer in front of the server at the URL address, which must name a single host. It returns the URL that reaches
+// the database through PgBouncer until the test ends. mode is "session" or "transaction". settings are lines of pgbouncer.ini, such as
+// "default_pool_size=2". Clients need no password. If PgBouncer is not installed, the test is skipped, or fails in CI.
 func Pooler(t testing.TB, address, mode string, settings ...string) string {
 	t.Helper()
 	bin, err := exec.LookPath("pgbouncer")
@@ -41,7 +41,7 @@ func Pooler(t testing.TB, address, mode string, settings ...string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The user of the address is in the file. As that user, PgBouncer asks the server about any other.
+	// The file lists only the user of the address. PgBouncer connects as that user to look up all other users on the server.
 	password, _ := u.User.Password()
 	users := fmt.Sprintf("\"%s\" \"%s\"\n", u.User.Username(), strings.ReplaceAll(password, `"`, `""`))
 	ini := fmt.Sprintf(`[databases]
@@ -68,7 +68,7 @@ pool_mode = %s
 	return u.String()
 }
 
-// runPooler returns when PgBouncer takes connections, and kills it when the test ends.
+// runPooler starts PgBouncer, waits until it accepts connections, and kills it when the test ends.
 func runPooler(t testing.TB, cmd *exec.Cmd) error {
 	log, err := cmd.StderrPipe()
 	if err != nil {
@@ -79,14 +79,14 @@ func runPooler(t testing.TB, cmd *exec.Cmd) error {
 	}
 	var reading sync.WaitGroup
 	t.Cleanup(func() {
-		_ = cmd.Process.Kill() // it may have ended by itself
+		_ = cmd.Process.Kill() // the process may have exited already
 		reading.Wait()
-		_ = cmd.Wait() // it did not end well
+		_ = cmd.Wait() // a killed process always gives an error
 	})
 	output := ""
 	for scanner := bufio.NewScanner(log); scanner.Scan(); {
 		if strings.Contains(scanner.Text(), "process up") {
-			reading.Go(func() { _, _ = io.Copy(io.Discard, log) }) // until it ends
+			reading.Go(func() { _, _ = io.Copy(io.Discard, log) }) // drain the log until the process exits
 			return nil
 		}
 		output += "\n" + scanner.Text()
@@ -94,7 +94,7 @@ func runPooler(t testing.TB, cmd *exec.Cmd) error {
 	return errors.New("PgBouncer did not start:" + output)
 }
 
-// parseAddress reads a URL with one host and its port.
+// parseAddress parses a URL, and fails the test unless the URL has exactly one host and a port.
 func parseAddress(t testing.TB, address string) *url.URL {
 	t.Helper()
 	u, err := url.Parse(address)

@@ -1,5 +1,8 @@
-// Package postgrestest starts a PostgreSQL server for tests: the one that Debian's package or conda-forge's installs. It can put
-// PgBouncer or a slow and faulty network in front of it.
+// Package postgrestest starts PostgreSQL servers for tests, from the binaries that Debian's or conda-forge's package installs. It is for
+// holon's own tests. Module authors use package modulestest.
+//
+// [Database] creates a database on a shared server, and [Start] starts a private [Server]. [StartPair] starts a primary with a
+// standby. [Pooler] puts PgBouncer in front of a server, and [StartLink] a slow or faulty network.
 package postgrestest
 
 import (
@@ -11,11 +14,11 @@ import (
 	"holon/modules/internal/pgserver"
 )
 
-// Server is a running server on a port of its own, with a temporary folder.
+// Server is a running PostgreSQL server with its own port and temporary folder.
 type Server struct{ process *pgserver.Server }
 
-// Database returns the address of a new, empty database, which is there until the test ends. The test is skipped where no server
-// is installed; in CI it fails. With HOLON_TEST_POOLER set to "transaction" or "session", the address leads through a [Pooler] in that mode.
+// Database returns the address of a new, empty database, which exists until the test ends. If PostgreSQL is not installed, the test is
+// skipped, or fails in CI. If HOLON_TEST_POOLER is "transaction" or "session", the address leads through a [Pooler] in that mode.
 func Database(t testing.TB) string {
 	t.Helper()
 	if mode := os.Getenv("HOLON_TEST_POOLER"); mode != "" {
@@ -24,14 +27,14 @@ func Database(t testing.TB) string {
 	return directDatabase(t)
 }
 
-// directDatabase makes a database on the shared server.
+// directDatabase creates a database on the shared server, and returns its address without a pooler.
 func directDatabase(t testing.TB) string {
 	t.Helper()
 	return pgserver.Shared(t, findBinaries(t)).Database(t)
 }
 
-// Start returns a server that is the test's alone, so that it can be stopped and started again. Settings are as in postgresql.conf, such
-// as "fsync=on": without it commits do not wait for the disk.
+// Start starts a server for this test alone, so that the test can stop and restart it. settings are lines of postgresql.conf. Unless
+// they include "fsync=on", commits do not wait for the disk.
 func Start(t testing.TB, settings ...string) *Server {
 	t.Helper()
 	return &Server{pgserver.Start(t, findBinaries(t), nil, settings...)}
@@ -48,7 +51,7 @@ func (s *Server) Database(t testing.TB) string {
 	return s.process.Database(t)
 }
 
-// Run starts the server, after Kill once more, and returns when it takes connections.
+// Run starts the server again after Kill, and returns when the server accepts connections.
 func (s *Server) Run() error { return s.process.Run() }
 
 // Kill ends the server at once, as a crash would.

@@ -12,14 +12,14 @@ import (
 	"holon/transport/wake"
 )
 
-// Pair is a primary whose commits wait for a synchronous standby.
+// Pair is a primary server and a synchronous standby, for which the primary's commits wait.
 type Pair struct {
 	Primary, Standby *Server
 	// Database is the address of a new, empty database, with both servers as its hosts.
 	Database string
 }
 
-// StartPair returns two servers that are the test's alone. Settings are the primary's, as in Start.
+// StartPair starts a primary and a standby for this test alone. settings apply to the primary, as in Start.
 func StartPair(t testing.TB, settings ...string) *Pair {
 	t.Helper()
 	primary := Start(t, append(settings, "synchronous_standby_names=*")...)
@@ -31,13 +31,14 @@ func StartPair(t testing.TB, settings ...string) *Pair {
 	return p
 }
 
-// CancelWaits cancels every wait of a commit for the standby, as a client does that times out, until stop is called or the test ends.
+// CancelWaits keeps cancelling all commits that wait for the standby, as a client does when it times out. It runs until stop is called
+// or the test ends.
 func (p *Pair) CancelWaits(t testing.TB) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() {
 		for ctx.Err() == nil {
-			// It fails while the primary is down, and then nothing waits.
+			// The statement fails while the primary is down, but then no commit is waiting.
 			_ = p.Primary.process.Exec(`SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'`)
 			_ = wake.Sleep(ctx, 50*time.Millisecond) // the loop checks ctx
 		}
@@ -47,7 +48,7 @@ func (p *Pair) CancelWaits(t testing.TB) (stop func()) {
 	return stop
 }
 
-// FailOver crashes the primary and promotes the standby. A standby that was killed is started for that, after the crash.
+// FailOver crashes the primary and promotes the standby. If the standby was killed, FailOver restarts it after the crash.
 func (p *Pair) FailOver(t testing.TB) {
 	t.Helper()
 	err := p.Primary.Kill()
