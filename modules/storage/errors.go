@@ -68,7 +68,7 @@ func (e *ForeignError) Error() string {
 
 // IsUnique reports whether err is a violation of a primary key or a unique index.
 func IsUnique(err error) bool {
-	if postgres.IsUnique(err) {
+	if postgres.IsUniqueViolation(err) {
 		return true
 	}
 	switch sqlitefile.Code(err) {

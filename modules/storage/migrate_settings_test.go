@@ -84,7 +84,7 @@ func TestRehearsalGivesEachMigrationItsSchema(t *testing.T) {
 	db, err := storage.New(p)
 	require.NoError(t, err)
 	defer db.Close(t.Context())
-	pool := p.Server.Database.Open(postgres.Role{Schema: "order"}, 1)
+	pool := p.Server.Database.Open(postgres.SessionOptions{Schema: "order"}, 1)
 	defer pool.Close()
 	tx, err := pool.BeginTx(t.Context(), nil)
 	require.NoError(t, err)

@@ -18,7 +18,7 @@ import (
 // holdTransaction runs a statement in a transaction that stays open until end is called, or the test ends.
 func holdTransaction(t *testing.T, address, statement string) (end func()) {
 	t.Helper()
-	db := serverAt(t, address).Database.Open(postgres.Role{Schema: "order", Name: "report", Loose: true, Patient: true}, 1)
+	db := serverAt(t, address).Database.Open(postgres.SessionOptions{Schema: "order", Name: "report", Loose: true, Patient: true}, 1)
 	var tx *sql.Tx
 	end = func() {
 		_ = tx.Rollback() // it may have ended

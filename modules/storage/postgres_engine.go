@@ -168,12 +168,12 @@ func (e *postgresEngine) retryUntilReachable(ctx context.Context, work func() er
 		err := work()
 		kind := postgres.KindOf(err)
 		busy := kind == postgres.Busy && sqlState(err) != "57014" // 57014 is query_canceled: a cancelled migration must not run again
-		if ctx.Err() != nil || kind != postgres.Away && kind != postgres.Again && !busy && !errors.Is(err, errLockLost) {
+		if ctx.Err() != nil || kind != postgres.Unavailable && kind != postgres.Conflict && !busy && !errors.Is(err, errLockLost) {
 			return e.explainStartError(e.schema.explainPermissionError(ctx, e.pools.internal, err))
 		}
 		_ = e.release() // the connections are broken, or other nodes need them more
 		switch {
-		case kind != postgres.Away:
+		case kind != postgres.Unavailable:
 			e.log.Info("another session blocked the start, trying again", "err", err)
 		case !logged && sqlState(err) == "53300":
 			e.log.Warn("the database server has no free connection, waiting for it", "at", e.schema.database.Where(), "err", err,
@@ -197,7 +197,7 @@ func (e *postgresEngine) submit(ctx context.Context, r *writeRequest) (reusable 
 // read runs work. It runs work again after a conflict, and once more after a lost connection.
 func (e *postgresEngine) read(ctx context.Context, work func(context.Context) error) error {
 	read := func() error {
-		watched, seen := postgres.Watch(ctx)
+		watched, seen := postgres.RecordErrors(ctx)
 		err := work(watched)
 		// work may have replaced the driver's error with its own
 		if driverErr := seen.Err(); err != nil && postgres.KindOf(driverErr) != postgres.Other && !errors.Is(err, driverErr) {
@@ -206,7 +206,7 @@ func (e *postgresEngine) read(ctx context.Context, work func(context.Context) er
 		return err
 	}
 	err := e.retrier.run(ctx, read)
-	if postgres.KindOf(err) == postgres.Away && postgres.WasConnected(err) {
+	if postgres.KindOf(err) == postgres.Unavailable && postgres.WasConnected(err) {
 		err = e.retrier.run(ctx, read)
 	}
 	return err
@@ -244,13 +244,13 @@ func (e *postgresEngine) translateError(err error) error {
 			"the database server of module %s did not confirm the commit: the change was made, or it was not", module).WithCause(err)
 	}
 	switch postgres.KindOf(err) {
-	case postgres.Again, postgres.Busy:
+	case postgres.Conflict, postgres.Busy:
 		return unavailableError("storage_busy", 1, err, "the storage of module %s is busy with other changes to the same data", module)
-	case postgres.Away:
+	case postgres.Unavailable:
 		e.lease.serverFailed.Store(true)
 		return unavailableError("storage_away", postgresRetryAfter, err,
 			"the storage of module %s cannot reach its database server or that server's synchronous standby", module)
-	case postgres.Full:
+	case postgres.DiskFull:
 		return e.diskFull.fullError(err)
 	default:
 	}
@@ -260,7 +260,7 @@ func (e *postgresEngine) translateError(err error) error {
 		return unavailableError("storage_newer", postgresRetryAfter, err, "the storage of module %s was changed by a later release than this node's", module)
 	case postgres.KindOf(err) == postgres.Refused && !postgres.WasConnected(err):
 		return unavailableError("storage_away", postgresRetryAfter, err, "the storage of module %s is refused by its database server", module)
-	case postgres.IsNotText(err):
+	case postgres.IsInvalidText(err):
 		return status.New(status.Invalid, "", "text must be valid UTF-8 without NUL characters").WithCause(err)
 	}
 	return err

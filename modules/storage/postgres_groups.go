@@ -142,16 +142,16 @@ func (g *groupCommitter) commitGroup(ctx context.Context, session *pgdriver.Sess
 			err = g.commitSession(ctx, session, commitStatements, len(group))
 		}
 		kind := postgres.KindOf(err)
-		g.adjustGroupSize(kind == postgres.Again || kind == postgres.Busy)
+		g.adjustGroupSize(kind == postgres.Conflict || kind == postgres.Busy)
 		if _, unknown := errors.AsType[*unconfirmedCommitError](err); err == nil || unknown {
 			return group, err
 		}
-		if rollbackErr := session.Rollback(ctx); kind == postgres.Away {
+		if rollbackErr := session.Rollback(ctx); kind == postgres.Unavailable {
 			return group, err
 		} else if rollbackErr != nil || flushed { // commit statements must not be sent twice
 			break
 		}
-		if kind != postgres.Again {
+		if kind != postgres.Conflict {
 			group = slices.DeleteFunc(group, func(w *pendingWrite) bool {
 				wrong := session.Wrong(w.statements)
 				if wrong {

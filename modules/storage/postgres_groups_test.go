@@ -204,7 +204,7 @@ func TestWriteThatWaitsForALock(t *testing.T) {
 	t.Parallel()
 	address := postgrestest.Database(t)
 	s := openRepeatingStore(t, address)
-	other := postgresParams(t, address).Server.Database.Open(postgres.Role{Schema: "order", Loose: true}, 1)
+	other := postgresParams(t, address).Server.Database.Open(postgres.SessionOptions{Schema: "order", Loose: true}, 1)
 	defer func() { require.NoError(t, other.Close()) }()
 	tx, err := other.BeginTx(t.Context(), nil)
 	require.NoError(t, err)
@@ -258,7 +258,7 @@ func TestCommitStatements(t *testing.T) {
 		all.Go(func() {
 			err := s.Write(t.Context(), func(ctx context.Context, q *notes) error {
 				_, err := q.changed(ctx, "UPDATE notes SET body = $1 WHERE id = 'last'", id)
-				return errors.Join(err, storage.WithCommit(ctx, postgres.Last{
+				return errors.Join(err, storage.WithCommit(ctx, postgres.CommitStatement{
 					SQL: "INSERT INTO notes SELECT $1, body FROM notes WHERE id = 'last' RETURNING id", Args: []any{id},
 					Row: func(func(...any) error) error {
 						if i == 0 {

@@ -121,7 +121,7 @@ func (l *schemaLease) renew(ctx context.Context) error {
 			err = l.schema.migrations.checkRequirements(requirements)
 		case errors.Is(ctx.Err(), context.DeadlineExceeded):
 			err = fmt.Errorf("renew the node's lease: %w", os.ErrDeadlineExceeded)
-		case !retried && postgres.Lost(err) && postgres.WasConnected(err): // the connection was idle while the server restarted
+		case !retried && postgres.IsConnectionLost(err) && postgres.WasConnected(err): // the connection was idle while the server restarted
 			retried = true
 			continue
 		case sqlState(err) == "42P01": // undefined_table

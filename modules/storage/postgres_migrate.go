@@ -231,7 +231,7 @@ func (m *postgresMigrator) retryWhileBlocked(ctx context.Context, file string, r
 // runWithoutTransaction runs a migration that has no transaction, and so cannot be rolled back and retried. It sets no lock timeout,
 // which would also leave the index of a CREATE INDEX CONCURRENTLY invalid. Instead it first waits until the transactions that
 // currently use the schema have ended.
-func (m *postgresMigrator) runWithoutTransaction(ctx context.Context, h migrationHistory, source *goose.Source, text string, role postgres.Role) error {
+func (m *postgresMigrator) runWithoutTransaction(ctx context.Context, h migrationHistory, source *goose.Source, text string, role postgres.SessionOptions) error {
 	holders, err := m.schema.lockHolders(ctx, m.pool, nil)
 	for lastLogged, attempt := "", 0; err == nil && len(holders) > 0; attempt++ {
 		pause := holderBackoff.Delay(attempt)
@@ -253,7 +253,7 @@ func (m *postgresMigrator) runWithoutTransaction(ctx context.Context, h migratio
 }
 
 // runInOwnSession runs a migration on a new connection with the settings of role.
-func (m *postgresMigrator) runInOwnSession(ctx context.Context, h migrationHistory, source *goose.Source, role postgres.Role) error {
+func (m *postgresMigrator) runInOwnSession(ctx context.Context, h migrationHistory, source *goose.Source, role postgres.SessionOptions) error {
 	m.pool.SetMaxIdleConns(0) // close the idle connection, so that only one is open at a time
 	defer m.pool.SetMaxIdleConns(1)
 	pool := m.schema.database.Open(role, 1)
@@ -275,5 +275,5 @@ func (m *postgresMigrator) reportBlocked(file string, holders map[string]string,
 
 // isBlocked reports whether err is a lock timeout (55P03), or a deadlock or conflict that the server has resolved.
 func isBlocked(err error) bool {
-	return sqlState(err) == "55P03" || postgres.KindOf(err) == postgres.Again
+	return sqlState(err) == "55P03" || postgres.KindOf(err) == postgres.Conflict
 }

@@ -112,7 +112,7 @@ func (m *postgresMigrator) applyBytewiseCollation(ctx context.Context, p part) e
 	if err != nil {
 		return err
 	}
-	if err := postgres.CheckOrder(ctx, m.pool); !errors.Is(err, postgres.ErrCollation) {
+	if err := postgres.CheckCollation(ctx, m.pool); !errors.Is(err, postgres.ErrCollation) {
 		return err
 	}
 	var names []string

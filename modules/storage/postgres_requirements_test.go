@@ -33,7 +33,7 @@ func serverRelease(t *testing.T, p storage.Params, version string, more ...strin
 // queryValue runs a statement with one value as its result in the module's schema.
 func queryValue(t *testing.T, p storage.Params, statement string) (value string) {
 	t.Helper()
-	db := p.Server.Database.Open(postgres.Role{Schema: p.Module, Name: "test", Loose: true}, 1)
+	db := p.Server.Database.Open(postgres.SessionOptions{Schema: p.Module, Name: "test", Loose: true}, 1)
 	defer func() { require.NoError(t, db.Close()) }()
 	require.NoError(t, db.QueryRowContext(t.Context(), statement).Scan(&value))
 	return value

@@ -26,9 +26,9 @@ func (s *postgresSchema) table(name string) string { return quoteName(s.name) + 
 
 // migrationRole returns the session settings for changing the schema. Such a session has no time limit, except when it waits for a
 // lock.
-func (s *postgresSchema) migrationRole() postgres.Role {
+func (s *postgresSchema) migrationRole() postgres.SessionOptions {
 	name := presence.SessionName(s.name, "schema")
-	return postgres.Role{Schema: s.name, Name: name, Loose: true, Patient: true, LockTimeout: migrationLockTimeout}
+	return postgres.SessionOptions{Schema: s.name, Name: name, Loose: true, Patient: true, LockTimeout: migrationLockTimeout}
 }
 
 // An SQLite file has only one process, so an older release has stopped before a breaking migration runs. On PostgreSQL the migrating

@@ -39,15 +39,15 @@ type postgresPools struct {
 
 // open creates the pools, which connect when they are first used.
 func (p *postgresPools) open(schema *postgresSchema, node string, writers int) {
-	open := func(r postgres.Role, size int) *sql.DB {
+	open := func(r postgres.SessionOptions, size int) *sql.DB {
 		r.Schema, r.Name, r.Shared, r.UTC = schema.name, presence.SessionName(schema.name, presence.Leased+node), true, schema.migrations.isPortable()
 		return schema.database.Open(r, size)
 	}
-	p.writing = open(postgres.Role{}, 2*writers) // half of the sessions are for resolveCommit
-	p.reading = open(postgres.Role{Reads: true}, maxPostgresReaders)
-	p.readCommitted = open(postgres.Role{Reads: true, Loose: true}, maxPostgresReaders)
-	p.internal = open(postgres.Role{Loose: true}, writers)
-	p.grouping = open(postgres.Role{LockTimeout: groupLockTimeout}, maxConcurrentGroups)
+	p.writing = open(postgres.SessionOptions{}, 2*writers) // half of the sessions are for resolveCommit
+	p.reading = open(postgres.SessionOptions{Reads: true}, maxPostgresReaders)
+	p.readCommitted = open(postgres.SessionOptions{Reads: true, Loose: true}, maxPostgresReaders)
+	p.internal = open(postgres.SessionOptions{Loose: true}, writers)
+	p.grouping = open(postgres.SessionOptions{LockTimeout: groupLockTimeout}, maxConcurrentGroups)
 }
 
 // close closes all pools, if they are open. No session may be in use.
@@ -96,7 +96,7 @@ func (r *conflictRetrier) run(ctx context.Context, work func() error) error {
 		}
 		pause := conflictBackoff.Delay(attempt)
 		wait := pause/2 + rand.N(pause)
-		if _, unknown := errors.AsType[*unconfirmedCommitError](err); unknown || postgres.KindOf(err) != postgres.Again ||
+		if _, unknown := errors.AsType[*unconfirmedCommitError](err); unknown || postgres.KindOf(err) != postgres.Conflict ||
 			time.Now().Add(wait).After(deadline) || ctx.Err() != nil {
 			return err
 		}

@@ -75,7 +75,7 @@ func (s *postgresSetup) loadIdentity(ctx context.Context, db *sql.DB, record *st
 func retryOnCreateRace(ctx context.Context, do func() error) error {
 	for tries := 0; ; tries++ {
 		err := do()
-		again := postgres.KindOf(err) == postgres.Again || postgres.IsThere(err) || sqlState(err) == "42P06" // duplicate_schema
+		again := postgres.KindOf(err) == postgres.Conflict || postgres.IsAlreadyExists(err) || sqlState(err) == "42P06" // duplicate_schema
 		if tries == 20 || !again || wake.Sleep(ctx, 10*time.Millisecond) != nil {
 			return err
 		}

@@ -37,7 +37,7 @@ func nodeAt(t *testing.T, address string) storage.Params {
 // asAdmin runs statements, of which the last one has a value as its result.
 func asAdmin(t *testing.T, address string, statements ...string) (value string) {
 	t.Helper()
-	db := serverAt(t, address).Database.Open(postgres.Role{Name: "test", Loose: true, Patient: true}, 1)
+	db := serverAt(t, address).Database.Open(postgres.SessionOptions{Name: "test", Loose: true, Patient: true}, 1)
 	defer func() { require.NoError(t, db.Close()) }()
 	for _, statement := range statements[:len(statements)-1] {
 		_, err := db.ExecContext(t.Context(), statement)

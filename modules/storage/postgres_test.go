@@ -111,7 +111,7 @@ func TestAnErrorThatIsSwallowed(t *testing.T) {
 		require.True(t, storage.IsUnique(q.Insert(ctx, "a", "2")))
 		return nil
 	})
-	require.ErrorIs(t, err, postgres.ErrUndone)
+	require.ErrorIs(t, err, postgres.ErrRolledBack)
 	require.Equal(t, map[string]string{"a": "1"}, s.all(t, t.Context()))
 }
 

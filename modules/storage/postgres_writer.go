@@ -133,7 +133,7 @@ func (w *postgresWriter) attempt(ctx context.Context, r *writeRequest) error {
 		case kind == postgres.Other && speculated && errors.Is(err, pgdriver.ErrGuess):
 			r.speculative = false
 			w.retrier.countRetry()
-		case kind == postgres.Away && postgres.WasConnected(err) && !reconnected && !r.runOnce:
+		case kind == postgres.Unavailable && postgres.WasConnected(err) && !reconnected && !r.runOnce:
 			reconnected, r.speculative = true, false // the combined statements may have taken too long for one response
 		default:
 			return err
@@ -289,7 +289,7 @@ func (w *postgresWriter) resolveCommit(ctx context.Context, lockKey int64, commi
 			case err == nil:
 				outcome = outcomeRolledBack
 				_ = session.Rollback(ctx) // if this fails, the connection is lost, and the transaction with it
-			case !postgres.IsUnique(err):
+			case !postgres.IsUniqueViolation(err):
 				return err
 			case session.Confirm(ctx) == nil:
 				outcome = outcomeCommitted

@@ -189,7 +189,7 @@ func AfterCommit(ctx context.Context, fn func()) error {
 
 // WithCommit sends a statement together with the commit of the transaction that ctx belongs to, which saves a round trip. It works
 // only on PostgreSQL.
-func WithCommit(ctx context.Context, last postgres.Last) error {
+func WithCommit(ctx context.Context, last postgres.CommitStatement) error {
 	r := currentRequest(ctx)
 	if r == nil || r.session == nil {
 		return fmt.Errorf("write with a commit: %w", errNoTransaction)

@@ -86,7 +86,7 @@ func TestStandbyThatIsAway(t *testing.T) {
 	require.NoError(t, pair.Standby.Kill())
 	pair.CancelWaits(t)
 	requireUnknown(first.Write(t.Context(), func(ctx context.Context, _ *notes) error {
-		return storage.WithCommit(ctx, postgres.Last{SQL: insert, Args: []any{"lost"}, Proof: insert, Proven: []any{"lost"}})
+		return storage.WithCommit(ctx, postgres.CommitStatement{SQL: insert, Args: []any{"lost"}, Proof: insert, Proven: []any{"lost"}})
 	}))
 	require.NoError(t, pair.Primary.Kill())
 	require.NoError(t, pair.Primary.Run())
@@ -110,7 +110,7 @@ func TestCommitsAreSynchronous(t *testing.T) {
 	t.Parallel()
 	url := postgrestest.Database(t)
 	p := postgresParams(t, url)
-	admin := p.Server.Database.Open(postgres.Role{Name: "test", Loose: true}, 1)
+	admin := p.Server.Database.Open(postgres.SessionOptions{Name: "test", Loose: true}, 1)
 	defer func() { require.NoError(t, admin.Close()) }()
 	var name string
 	require.NoError(t, admin.QueryRowContext(t.Context(), "SELECT current_database()").Scan(&name))
