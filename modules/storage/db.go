@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/sync/semaphore"
 
 	"holon/modules/storage/internal/portable"
 	"holon/modules/storage/internal/sqldriver"
@@ -63,9 +64,9 @@ type DB struct {
 	// inFlight counts the running reads, writes and snapshots. It accepts new ones only between Open and Close.
 	inFlight wake.InFlight
 
-	// lifecycleLock is a mutex whose wait can be cancelled: a send locks it. Claim, Validate, Open and Close hold it. It guards phase,
+	// lifecycleLock is a mutex whose wait can be cancelled. Claim, Validate, Open and Close hold it. It guards phase,
 	// and the engine's connections and file lock.
-	lifecycleLock chan struct{}
+	lifecycleLock *semaphore.Weighted
 	phase         phase
 }
 
@@ -98,7 +99,7 @@ func New(p Params) (*DB, error) {
 		}
 	}
 	d := newDB(p)
-	if err := d.metrics.register(p.Metrics); err != nil {
+	if err := d.metrics.register(p.Metrics, d); err != nil {
 		return nil, fmt.Errorf("storage of %s: register metrics: %w", p.Module, err)
 	}
 	return d, nil
@@ -107,7 +108,7 @@ func New(p Params) (*DB, error) {
 // newDB connects the parts of a DB. It does not validate p, and registers no metrics.
 func newDB(p Params) *DB {
 	d := &DB{
-		module: p.Module, log: p.Log, lifecycleLock: make(chan struct{}, 1),
+		module: p.Module, log: p.Log, metrics: newMetrics(), lifecycleLock: semaphore.NewWeighted(1),
 		migrations: migrationSet{module: p.Module, release: p.Release, log: p.Log, moduleFiles: portable.InUTF8(p.Migrations), onPostgres: p.Server != nil},
 		store:      storeTracker{module: p.Module, release: p.Release, log: p.Log, dir: p.Dir, newStore: p.NewStore, server: p.Server},
 		diskFull:   diskFullState{module: p.Module, log: p.Log},
@@ -116,7 +117,6 @@ func newDB(p Params) *DB {
 	d.inFlight.Close()
 	d.migrations.location = d.store.location
 	d.migrations.isPortable = sync.OnceValue(func() bool { return portable.Asked(d.migrations.moduleFiles) })
-	d.metrics = newMetrics(d)
 	if p.Server != nil {
 		d.engine = newPostgresEngine(d, p)
 	} else {
@@ -248,7 +248,7 @@ func (d *DB) Close(ctx context.Context) error {
 	if err := d.lockLifecycle(ctx); err != nil {
 		return err
 	}
-	defer func() { <-d.lifecycleLock }()
+	defer d.lifecycleLock.Release(1)
 	if d.phase != phaseOpen {
 		d.sql.stop((*sqldriver.Handle).Shutdown)
 		d.markClosed()
@@ -274,7 +274,7 @@ func (d *DB) whileNew(ctx context.Context, verb string, step func() error) error
 	if err := d.lockLifecycle(ctx); err != nil {
 		return err
 	}
-	defer func() { <-d.lifecycleLock }()
+	defer d.lifecycleLock.Release(1)
 	if d.phase != phaseNew {
 		return fmt.Errorf("%s storage of %s: it was opened before", verb, d.module)
 	}
@@ -297,17 +297,13 @@ func (d *DB) whileOpen(work func() error) error {
 // lockLifecycle locks lifecycleLock. If the lock is free, it succeeds even when ctx has ended, because a late Close must still stop
 // new work.
 func (d *DB) lockLifecycle(ctx context.Context) error {
-	select {
-	case d.lifecycleLock <- struct{}{}:
+	if d.lifecycleLock.TryAcquire(1) {
 		return nil
-	default:
 	}
-	select {
-	case d.lifecycleLock <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("storage of %s is being opened or closed: %w", d.module, ctx.Err())
+	if err := d.lifecycleLock.Acquire(ctx, 1); err != nil {
+		return fmt.Errorf("storage of %s is being opened or closed: %w", d.module, err)
 	}
+	return nil
 }
 
 // notOpenError returns the error for any use of the database before Open or after Close.

@@ -28,13 +28,7 @@ func (d *DB) Attach(name string, migrations fs.FS) {
 }
 
 // Versions returns the number of this binary's last migration for the module and for each part, by name. It may be called before Open.
-func (d *DB) Versions() (map[string]int64, error) {
-	versions := make(map[string]int64)
-	for _, p := range d.migrations.partsAndModule() {
-		versions[p.name] = d.migrations.latestVersion(p.name)
-	}
-	return versions, nil
-}
+func (d *DB) Versions() (map[string]int64, error) { return d.migrations.latestVersions(), nil }
 
 // LaterSchemaError reports that a later release has run migrations that this release does not have.
 type LaterSchemaError struct {

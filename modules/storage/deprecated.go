@@ -67,11 +67,9 @@ func NewKnown[V any](db *DB, size int) *Cache[V] { return NewCache[V](db, size) 
 //go:fix inline
 type Standing = SchemaState
 
-// Deprecated: Use [SchemaStateOf].
-//
-//go:fix inline
+// Deprecated: Use [Server.SchemaStateOf].
 func StandingOf(ctx context.Context, db DBTX, where, module string) (SchemaState, error) {
-	return SchemaStateOf(ctx, db, where, module)
+	return readSchemaState(ctx, db, where, module, module)
 }
 
 // Deprecated: Use [Server.SchemaStateOf].

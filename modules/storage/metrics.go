@@ -16,6 +16,8 @@ type metrics struct {
 	commits prometheus.Counter
 	// Each submitted write increments exactly one of these counters.
 	committed, failed, lost, abandoned prometheus.Counter
+	// writes is the family of these four counters.
+	writes *prometheus.CounterVec
 	// retries counts the retries on PostgreSQL.
 	retries prometheus.Counter
 
@@ -23,27 +25,9 @@ type metrics struct {
 	batchSize, commitDuration, queueWait prometheus.Histogram
 	used                                 atomic.Bool
 
-	all collectors
 	// unregister removes the metrics from the registry. Only its first call has an effect, because later the same series may belong to
 	// the module's next DB.
 	unregister func()
-}
-
-// collectors combines several collectors into one, so that a registry has either all of them or none.
-type collectors []prometheus.Collector
-
-// Describe implements prometheus.Collector.
-func (all collectors) Describe(to chan<- *prometheus.Desc) {
-	for _, c := range all {
-		c.Describe(to)
-	}
-}
-
-// Collect implements prometheus.Collector.
-func (all collectors) Collect(to chan<- prometheus.Metric) {
-	for _, c := range all {
-		c.Collect(to)
-	}
 }
 
 // lazyCollector exports no series until the module is used.
@@ -67,7 +51,7 @@ func (m *metrics) markUsed(ctx context.Context) {
 	}
 }
 
-func newMetrics(d *DB) *metrics {
+func newMetrics() *metrics {
 	writes := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "holon_storage_writes_total",
 		Help: "Writes by result: committed, failed (its own function), lost (with its transaction), abandoned (its caller left the queue).",
@@ -78,7 +62,8 @@ func newMetrics(d *DB) *metrics {
 	histogram := func(name, help string, buckets []float64) prometheus.Histogram {
 		return prometheus.NewHistogram(prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets})
 	}
-	m := &metrics{
+	return &metrics{
+		writes:     writes,
 		unregister: func() {},
 		commits:    counter("holon_storage_commits_total", "Transactions committed; each makes one or more writes durable."),
 		committed:  writes.WithLabelValues("committed"),
@@ -93,11 +78,20 @@ func newMetrics(d *DB) *metrics {
 		queueWait: histogram("holon_storage_queue_wait_seconds", "Time from the queueing of a write to the begin of its transaction.",
 			prometheus.ExponentialBuckets(0.000_01, 4, 11)),
 	}
+}
+
+// register adds the metrics and the gauges of d to a registry, which may be nil.
+func (m *metrics) register(to prometheus.Registerer, d *DB) error {
+	if to == nil {
+		return nil
+	}
 	gauge := func(name, help string, value func() int64) prometheus.Collector {
 		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) })
 	}
-	own := collectors{
-		writes, m.commits, m.retries, lazyCollector{m.batchSize, &m.used}, lazyCollector{m.commitDuration, &m.used}, lazyCollector{m.queueWait, &m.used},
+	// A registry is also a collector. Registering it as a whole adds either all metrics or none.
+	all := prometheus.NewRegistry()
+	prometheus.WrapRegistererWith(prometheus.Labels{"module": d.module}, all).MustRegister(
+		m.writes, m.commits, m.retries, lazyCollector{m.batchSize, &m.used}, lazyCollector{m.commitDuration, &m.used}, lazyCollector{m.queueWait, &m.used},
 		gauge("holon_storage_server_busy", "Connections to the database server that a transaction has now.", func() int64 {
 			if s := d.Stats().Server; s != nil {
 				return int64(s.Busy)
@@ -109,19 +103,8 @@ func newMetrics(d *DB) *metrics {
 		gauge("holon_storage_reusable_bytes", "Free space in the database file, which the module can use again.", d.Reusable),
 		gauge("holon_storage_journal_bytes", "Size of the journal. It grows while a backup or a long read uses it.",
 			func() int64 { return d.Stats().Journal }),
-	}
-	m.all = collectors{
-		prometheus.WrapCollectorWith(prometheus.Labels{"module": d.module}, own),
-		// no module label: other packages share these metric families
-		capacity.Of("writes", d.module, func() (used, limit int) { return d.engine.writeLoad() }),
-	}
-	return m
-}
-
-func (m *metrics) register(to prometheus.Registerer) error {
-	if to == nil {
-		return nil
-	}
-	m.unregister = sync.OnceFunc(func() { to.Unregister(&m.all) })
-	return to.Register(&m.all)
+	)
+	all.MustRegister(capacity.Of("writes", d.module, d.engine.writeLoad)) // no module label: other packages share these metric families
+	m.unregister = sync.OnceFunc(func() { to.Unregister(all) })
+	return to.Register(all)
 }

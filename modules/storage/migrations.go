@@ -55,30 +55,28 @@ func (s *migrationSet) partsAndModule() []part {
 	return append(slices.Clone(s.parts), part{s.module, goose.DefaultTablename, s.moduleFiles})
 }
 
-// forEngine selects, from all migrations of a part, those that the store's engine runs.
-func (s *migrationSet) forEngine(all fs.FS) fs.FS {
-	if s.onPostgres {
-		return postgresMigrations(all)
-	}
-	return all
-}
-
-// latestVersion returns the number of this binary's last migration for a part or for the module. It returns 0 for an unknown part.
-func (s *migrationSet) latestVersion(part string) (last int64) {
+// latestVersions returns the number of this binary's last migration for the module and for each part, by name. The number is 0 if
+// there is no migration.
+func (s *migrationSet) latestVersions() map[string]int64 {
+	versions := make(map[string]int64)
 	for _, p := range s.partsAndModule() {
-		if p.name == part {
-			for _, name := range sortedMigrations(s.forEngine(p.migrations)) {
-				last = migrationVersion(name)
-			}
+		files := p.migrations
+		if s.onPostgres {
+			files = postgresMigrations(files)
+		}
+		versions[p.name] = 0
+		for _, name := range sortedMigrations(files) {
+			versions[p.name] = migrationVersion(name)
 		}
 	}
-	return last
+	return versions
 }
 
 // needsMigration implements DB.NeedsMigration.
 func (s *migrationSet) needsMigration(ctx context.Context, db querier) (pending bool, err error) {
+	latest := s.latestVersions()
 	for _, p := range s.partsAndModule() {
-		binaryVersion := s.latestVersion(p.name)
+		binaryVersion := latest[p.name]
 		if binaryVersion == 0 {
 			continue // a module that only subscribes to events has no tables of its own
 		}

@@ -65,8 +65,9 @@ func (e *NewerStoreError) Error() string {
 
 // checkRequirements returns a *NewerStoreError if this binary lacks a migration that the store requires.
 func (s *migrationSet) checkRequirements(requirements []requirement) error {
+	latest := s.latestVersions()
 	for _, r := range requirements {
-		if binaryVersion := s.latestVersion(r.part); r.part != formatPart && r.version > binaryVersion { // scanRequirements has checked the format
+		if binaryVersion := latest[r.part]; r.part != formatPart && r.version > binaryVersion { // scanRequirements has checked the format
 			return &NewerStoreError{
 				Module: s.module, Path: s.location(), Part: r.part, Needs: r.version, Knows: binaryVersion, Release: r.release, This: s.release,
 			}

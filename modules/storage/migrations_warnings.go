@@ -13,8 +13,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pressly/goose/v3"
-
 	"holon/modules/storage/internal/portable"
 )
 
@@ -167,12 +165,12 @@ const migrationsColumns = `part TEXT NOT NULL, version BIGINT NOT NULL, digest T
 // warnAboutEdits logs the migrations that were edited after they had run, and records the digests of new ones. An edit has no effect
 // on this database, so code that relies on it will fail. The store still opens, because an earlier release may have left it in this
 // state.
-func (s *migrationSet) warnAboutEdits(ctx context.Context, db *sql.DB, part string, migrations fs.FS, p *goose.Provider) error {
-	dbVersion, _, err := p.GetVersions(ctx)
+func (s *migrationSet) warnAboutEdits(ctx context.Context, db *sql.DB, h migrationHistory) error {
+	dbVersion, _, err := h.provider.GetVersions(ctx)
 	if err != nil {
 		return fmt.Errorf("read schema version: %w", err)
 	}
-	key := s.digestKey(part)
+	key := s.digestKey(h.name)
 	digests := make(map[int64]string)
 	var version int64
 	var stored string
@@ -181,11 +179,11 @@ func (s *migrationSet) warnAboutEdits(ctx context.Context, db *sql.DB, part stri
 	if err != nil {
 		return fmt.Errorf("read the digests of migrations: %w", err)
 	}
-	for _, source := range p.ListSources() {
+	for _, source := range h.provider.ListSources() {
 		if source.Version > dbVersion {
 			continue
 		}
-		text, err := fs.ReadFile(migrations, source.Path)
+		text, err := fs.ReadFile(h.migrations, source.Path)
 		if err != nil {
 			return err
 		}
@@ -197,7 +195,7 @@ func (s *migrationSet) warnAboutEdits(ctx context.Context, db *sql.DB, part stri
 				return fmt.Errorf("record the digest of migration %s: %w", source.Path, err)
 			}
 		case recorded != current:
-			s.log.Warn("a migration was changed after it had run here, so the change has no effect", "file", source.Path, "of", part,
+			s.log.Warn("a migration was changed after it had run here, so the change has no effect", "file", source.Path, "of", h.name,
 				"hint", "undo the change, and put it into a new file with the next number")
 		}
 	}

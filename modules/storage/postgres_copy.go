@@ -29,17 +29,13 @@ type SchemaState struct {
 	StoreID string
 }
 
-// SchemaStateOf inspects the schema that has the module's name. It returns a *ForeignError if the schema holds other data. where is
-// the database's address, for that error.
-func SchemaStateOf(ctx context.Context, db DBTX, where, module string) (SchemaState, error) {
-	return readSchemaState(ctx, db, where, module, module)
-}
-
-// SchemaStateOf is like the function [SchemaStateOf], but applies the server's Prefix. db must be connected to the server's database.
+// SchemaStateOf inspects the schema of a module. It returns a *ForeignError if the schema holds other data. db must be connected to
+// the server's database.
 func (p Server) SchemaStateOf(ctx context.Context, db DBTX, module string) (SchemaState, error) {
 	return readSchemaState(ctx, db, p.Database.Where(), module, p.Prefix+module)
 }
 
+// readSchemaState implements Server.SchemaStateOf. where is the address of the database, for the error.
 func readSchemaState(ctx context.Context, db DBTX, where, module, schema string) (SchemaState, error) {
 	info, err := inspectSchema(ctx, db, schema)
 	s := SchemaState{Schema: info.exists}

@@ -93,7 +93,7 @@ func (m *postgresMigrator) apply(ctx context.Context, p part) error {
 			return err
 		}
 	}
-	return m.schema.migrations.warnAboutEdits(ctx, m.pool, h.name, files, h.provider)
+	return m.schema.migrations.warnAboutEdits(ctx, m.pool, h)
 }
 
 // needsUpgrade reports whether upgrade has work to do. It writes nothing.
@@ -105,22 +105,13 @@ func (m *postgresMigrator) needsUpgrade(ctx context.Context, h migrationHistory)
 	if pending, _, err := h.pending(ctx, m.pool); err != nil || len(pending) > 0 {
 		return true, err
 	}
-	required, err := m.newRequirement(ctx, h)
-	return required > 0, err
-}
-
-// newRequirement returns the number of the last breaking migration of h. It returns 0 if there is none, or if the schema already
-// requires it.
-func (m *postgresMigrator) newRequirement(ctx context.Context, h migrationHistory) (int64, error) {
-	version, err := h.lastBreakingVersion(math.MaxInt64)
-	if err != nil || version == 0 {
-		return 0, err
+	// All migrations have run, but the requirement of a breaking one may not be recorded yet.
+	breaking, err := h.lastBreakingVersion(math.MaxInt64)
+	if err != nil || breaking == 0 {
+		return false, err
 	}
 	requirements, err := m.schema.requirements(ctx, m.pool)
-	if slices.ContainsFunc(requirements, func(r requirement) bool { return r.part == h.name && r.version >= version }) {
-		return 0, err
-	}
-	return version, err
+	return !slices.ContainsFunc(requirements, func(r requirement) bool { return r.part == h.name && r.version >= breaking }), err
 }
 
 // retryWhileOlderNodesRun repeats work as long as it returns an *olderNodesError.

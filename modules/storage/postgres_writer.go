@@ -120,14 +120,13 @@ func (w *postgresWriter) attempt(ctx context.Context, r *writeRequest) error {
 		speculated := r.speculative
 		err := w.transact(ctx, r)
 		if unconfirmed, unknown := errors.AsType[*unconfirmedCommitError](err); unknown {
-			switch w.resolveCommit(ctx, unconfirmed.lockKey, r.commitStatements) {
-			case outcomeCommitted:
-				return nil
-			case outcomeRolledBack:
-				err = unconfirmed.cause
-			case outcomeUnknown:
+			switch committed, known := w.resolveCommit(ctx, unconfirmed.lockKey, r.commitStatements); {
+			case !known:
 				return err
+			case committed:
+				return nil
 			}
+			err = unconfirmed.cause
 		}
 		switch kind := postgres.KindOf(err); {
 		case kind == postgres.Other && speculated && errors.Is(err, pgdriver.ErrGuess):
@@ -259,27 +258,17 @@ func (e *unconfirmedCommitError) Error() string {
 
 func (e *unconfirmedCommitError) Unwrap() error { return e.cause }
 
-// commitOutcome is the result of resolveCommit.
-type commitOutcome int
-
-const (
-	outcomeUnknown commitOutcome = iota
-	outcomeCommitted
-	outcomeRolledBack
-)
-
 // resolveCommit finds out whether an unconfirmed commit took effect, once the server is reachable again. It waits for the transaction
 // to end, and then runs the proof of one of its commit statements: a unique violation means that the transaction was committed. The
 // outcome stays unknown if the write has no proof, or if the synchronous standby does not confirm what the primary has.
-func (w *postgresWriter) resolveCommit(ctx context.Context, lockKey int64, commitStatements []pgdriver.Last) commitOutcome {
+func (w *postgresWriter) resolveCommit(ctx context.Context, lockKey int64, commitStatements []pgdriver.Last) (committed, known bool) {
 	proof := slices.IndexFunc(commitStatements, func(l pgdriver.Last) bool { return l.Proof != "" })
 	if proof < 0 {
-		return outcomeUnknown
+		return false, false
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Until(retryDeadline(ctx))*9/10) // leave time to tell the caller that the outcome is unknown
 	defer cancel()
 	for {
-		outcome := outcomeUnknown
 		err := withSession(ctx, w.pools.writing, func(session *pgdriver.Session) error {
 			session.Begin(true, false)
 			if err := session.Await(ctx, lockKey); err != nil {
@@ -287,17 +276,17 @@ func (w *postgresWriter) resolveCommit(ctx context.Context, lockKey int64, commi
 			}
 			switch _, err := session.Exec(ctx, commitStatements[proof].Proof, commitStatements[proof].Proven); {
 			case err == nil:
-				outcome = outcomeRolledBack
+				known = true
 				_ = session.Rollback(ctx) // if this fails, the connection is lost, and the transaction with it
 			case !postgres.IsUniqueViolation(err):
 				return err
 			case session.Confirm(ctx) == nil:
-				outcome = outcomeCommitted
+				committed, known = true, true
 			}
 			return nil
 		})
 		if err == nil || wake.Sleep(ctx, connectRetryDelay/10) != nil {
-			return outcome
+			return committed, known
 		}
 	}
 }

@@ -9,11 +9,6 @@ import (
 	"holon/transport/contract"
 )
 
-var (
-	_ DBTX = (*pinnedConn)(nil)
-	_ DBTX = (*sql.DB)(nil)
-)
-
 // DBTX is the interface on which generated code, such as sqlc's, prepares and runs its statements.
 type DBTX interface {
 	ExecContext(context.Context, string, ...any) (sql.Result, error)

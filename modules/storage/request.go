@@ -90,11 +90,6 @@ func (r *writeRequest) call() (err error) {
 	if err := r.run(r.ctx); err != nil {
 		return err
 	}
-	return r.writeTallies()
-}
-
-// writeTallies writes the tallies of a write function that has succeeded.
-func (r *writeRequest) writeTallies() error {
 	for i := 0; i < len(r.tallies); i++ { // writing a tally may append another
 		if err := r.tallies[i].write(r.ctx); err != nil {
 			return err

@@ -54,7 +54,7 @@ func (m *sqliteMigrator) migrate(ctx context.Context) error {
 		if _, err := m.pool.ExecContext(ctx, `CREATE TABLE IF NOT EXISTS holon_migrations (`+migrationsColumns+`)`); err != nil {
 			return fmt.Errorf("make the table of migrations: %w", err)
 		}
-		if err := m.migrations.warnAboutEdits(ctx, m.pool, h.name, h.migrations, h.provider); err != nil {
+		if err := m.migrations.warnAboutEdits(ctx, m.pool, h); err != nil {
 			return err
 		}
 	}

@@ -222,14 +222,7 @@ func (s *Snapshot) Copy(ctx context.Context, path string, progress func(done, to
 	}
 	var total int64
 	if total, err = s.Size(ctx); err == nil {
-		err = s.conn.Raw(func(driver any) error {
-			return s.copyTo(ctx, driver, f, func(done, totalPages int) error {
-				if progress == nil || totalPages == 0 {
-					return nil
-				}
-				return progress(total/int64(totalPages)*int64(done), total)
-			})
-		})
+		err = s.conn.Raw(func(driver any) error { return s.copyTo(ctx, driver, f, total, progress) })
 	}
 	if err == nil {
 		_, err = f.WriteAt(rollbackJournalVersions, formatVersionsOffset)
@@ -244,7 +237,8 @@ func (s *Snapshot) Copy(ctx context.Context, path string, progress func(done, to
 	return nil
 }
 
-func (s *Snapshot) copyTo(ctx context.Context, driver any, f *os.File, progress func(pages, totalPages int) error) (err error) {
+// copyTo copies the pages to f with SQLite's backup API. total is the size of the snapshot in bytes.
+func (s *Snapshot) copyTo(ctx context.Context, driver any, f *os.File, total int64, progress func(done, total int64) error) (err error) {
 	source, ok := driver.(interface {
 		NewBackup(uri string) (*sqlite.Backup, error)
 	})
@@ -264,10 +258,11 @@ func (s *Snapshot) copyTo(ctx context.Context, driver any, f *os.File, progress 
 			return s.cut.dbs[i].notOpenError()
 		}
 		more, err := b.Step(pagesPerCopyStep)
-		if err != nil {
-			return err
+		if err == nil && progress != nil && b.PageCount() > 0 {
+			pageSize := total / int64(b.PageCount())
+			err = progress(pageSize*int64(b.PageCount()-b.Remaining()), total)
 		}
-		if err := progress(b.PageCount()-b.Remaining(), b.PageCount()); err != nil || !more {
+		if err != nil || !more {
 			return err
 		}
 		if step%stepsPerCopySync == 0 {
