@@ -136,7 +136,7 @@ func (e *postgresEngine) start(ctx context.Context, bindings []binding) error {
 
 // prepareSchema creates and migrates the schema, on a connection of its own.
 func (e *postgresEngine) prepareSchema(ctx context.Context, record *storeRecord) error {
-	pool := e.schema.database.Open(e.schema.migrationRole(), 1)
+	pool := e.schema.database.Open(e.schema.migrationOptions(), 1)
 	defer func() { _ = pool.Close() }() // a failure to close loses nothing
 	if err := e.setup.loadIdentity(ctx, pool, record); err != nil {
 		return err
@@ -197,10 +197,10 @@ func (e *postgresEngine) submit(ctx context.Context, r *writeRequest) (reusable 
 // read runs work. It runs work again after a conflict, and once more after a lost connection.
 func (e *postgresEngine) read(ctx context.Context, work func(context.Context) error) error {
 	read := func() error {
-		watched, seen := postgres.RecordErrors(ctx)
-		err := work(watched)
+		recordingCtx, recorder := postgres.RecordErrors(ctx)
+		err := work(recordingCtx)
 		// work may have replaced the driver's error with its own
-		if driverErr := seen.Err(); err != nil && postgres.KindOf(driverErr) != postgres.Other && !errors.Is(err, driverErr) {
+		if driverErr := recorder.Err(); err != nil && postgres.KindOf(driverErr) != postgres.Other && !errors.Is(err, driverErr) {
 			return driverErr
 		}
 		return err

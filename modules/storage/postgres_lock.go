@@ -59,11 +59,11 @@ func (l *migrationLock) runLocked(ctx context.Context, pool *sql.DB, work func(c
 // acquire takes the lock. It waits for as long as another node keeps renewing the lock.
 func (l *migrationLock) acquire(ctx context.Context, pool *sql.DB) error {
 	for pause := lockRetryStep; ; pause = min(pause+lockRetryStep, connectRetryDelay) {
-		got, err := execAffectsRows(ctx, pool, `INSERT INTO `+l.table+` AS l (lock_id, locked, locked_by, lease_expires_at)
+		acquired, err := execAffectsRows(ctx, pool, `INSERT INTO `+l.table+` AS l (lock_id, locked, locked_by, lease_expires_at)
 			VALUES ($1, true, $2, clock_timestamp() + make_interval(secs => $3))
 			ON CONFLICT (lock_id) DO UPDATE SET locked = true, locked_by = $2, lease_expires_at = excluded.lease_expires_at
 			WHERE NOT l.locked OR l.lease_expires_at < clock_timestamp() OR l.locked_by = $2`, lock.DefaultLockID, l.id, lockDuration.Seconds())
-		if err != nil || got {
+		if err != nil || acquired {
 			return err
 		}
 		l.progress.setStep("waiting for another node that migrates", 0)

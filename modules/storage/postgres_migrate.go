@@ -118,15 +118,15 @@ func (m *postgresMigrator) needsUpgrade(ctx context.Context, h migrationHistory)
 func (m *postgresMigrator) retryWhileOlderNodesRun(ctx context.Context, work func() error) error {
 	for lastLogged := ""; ; {
 		err := work()
-		older, waits := errors.AsType[*olderNodesError](err)
-		if !waits {
+		olderNodes, mustWait := errors.AsType[*olderNodesError](err)
+		if !mustWait {
 			return err
 		}
-		if older.nodes != lastLogged {
-			m.log.Warn("a migration breaks older releases, waiting for their nodes to stop", "nodes", older.nodes, "hint", "stop or upgrade these nodes")
-			lastLogged = older.nodes
+		if olderNodes.nodes != lastLogged {
+			m.log.Warn("a migration breaks older releases, waiting for their nodes to stop", "nodes", olderNodes.nodes, "hint", "stop or upgrade these nodes")
+			lastLogged = olderNodes.nodes
 		}
-		m.progress.setStep("waiting for nodes of an older release to stop: "+older.nodes, 0)
+		m.progress.setStep("waiting for nodes of an older release to stop: "+olderNodes.nodes, 0)
 		if ctxErr := wake.Sleep(ctx, connectRetryDelay/4); ctxErr != nil {
 			return errors.Join(ctxErr, err)
 		}
@@ -180,16 +180,16 @@ func (m *postgresMigrator) upgrade(ctx context.Context, h migrationHistory) erro
 func (m *postgresMigrator) runPending(ctx context.Context, h migrationHistory) error {
 	return h.runPending(ctx, m.pool, m.log, func(source *goose.Source, text string) (err error) {
 		m.progress.setStep("migrating "+h.name, 0)
-		role := m.schema.migrationRole()
-		if role.OnlySchema, err = m.namesForeignObjects(ctx, source.Path, text); err != nil {
+		options := m.schema.migrationOptions()
+		if options.OnlySchema, err = m.namesForeignObjects(ctx, source.Path, text); err != nil {
 			return err
 		}
 		if portable.NoTransaction.MatchString(text) {
-			return m.runWithoutTransaction(ctx, h, source, text, role)
+			return m.runWithoutTransaction(ctx, h, source, text, options)
 		}
 		return m.retryWhileBlocked(ctx, source.Path, func() error {
-			if role.OnlySchema {
-				return m.runInOwnSession(ctx, h, source, role)
+			if options.OnlySchema {
+				return m.runInOwnSession(ctx, h, source, options)
 			}
 			return h.runAndReset(ctx, m.pool, source)
 		})
@@ -222,7 +222,7 @@ func (m *postgresMigrator) retryWhileBlocked(ctx context.Context, file string, r
 // runWithoutTransaction runs a migration that has no transaction, and so cannot be rolled back and retried. It sets no lock timeout,
 // which would also leave the index of a CREATE INDEX CONCURRENTLY invalid. Instead it first waits until the transactions that
 // currently use the schema have ended.
-func (m *postgresMigrator) runWithoutTransaction(ctx context.Context, h migrationHistory, source *goose.Source, text string, role postgres.SessionOptions) error {
+func (m *postgresMigrator) runWithoutTransaction(ctx context.Context, h migrationHistory, source *goose.Source, text string, options postgres.SessionOptions) error {
 	holders, err := m.schema.lockHolders(ctx, m.pool, nil)
 	for lastLogged, attempt := "", 0; err == nil && len(holders) > 0; attempt++ {
 		pause := holderBackoff.Delay(attempt)
@@ -239,15 +239,15 @@ func (m *postgresMigrator) runWithoutTransaction(ctx context.Context, h migratio
 	if err := m.retryWhileBlocked(ctx, source.Path, func() error { return m.schema.dropInvalidIndexes(ctx, m.pool, text) }); err != nil {
 		return err
 	}
-	role.LockTimeout = 0
-	return m.runInOwnSession(ctx, h, source, role)
+	options.LockTimeout = 0
+	return m.runInOwnSession(ctx, h, source, options)
 }
 
 // runInOwnSession runs a migration on a new connection with the settings of role.
-func (m *postgresMigrator) runInOwnSession(ctx context.Context, h migrationHistory, source *goose.Source, role postgres.SessionOptions) error {
+func (m *postgresMigrator) runInOwnSession(ctx context.Context, h migrationHistory, source *goose.Source, options postgres.SessionOptions) error {
 	m.pool.SetMaxIdleConns(0) // close the idle connection, so that only one is open at a time
 	defer m.pool.SetMaxIdleConns(1)
-	pool := m.schema.database.Open(role, 1)
+	pool := m.schema.database.Open(options, 1)
 	defer func() { _ = pool.Close() }() // a failure to close loses nothing
 	return h.runAndReset(ctx, pool, source)
 }

@@ -24,9 +24,9 @@ type postgresSchema struct {
 // table returns the quoted, schema-qualified name of a table.
 func (s *postgresSchema) table(name string) string { return quoteName(s.name) + "." + quoteName(name) }
 
-// migrationRole returns the session settings for changing the schema. Such a session has no time limit, except when it waits for a
+// migrationOptions returns the session settings for changing the schema. Such a session has no time limit, except when it waits for a
 // lock.
-func (s *postgresSchema) migrationRole() postgres.SessionOptions {
+func (s *postgresSchema) migrationOptions() postgres.SessionOptions {
 	name := presence.SessionName(s.name, "schema")
 	return postgres.SessionOptions{Schema: s.name, Name: name, Loose: true, Patient: true, LockTimeout: migrationLockTimeout}
 }

@@ -39,9 +39,9 @@ type postgresPools struct {
 
 // open creates the pools, which connect when they are first used.
 func (p *postgresPools) open(schema *postgresSchema, node string, writers int) {
-	open := func(r postgres.SessionOptions, size int) *sql.DB {
-		r.Schema, r.Name, r.Shared, r.UTC = schema.name, presence.SessionName(schema.name, presence.Leased+node), true, schema.migrations.isPortable()
-		return schema.database.Open(r, size)
+	open := func(options postgres.SessionOptions, size int) *sql.DB {
+		options.Schema, options.Name, options.Shared, options.UTC = schema.name, presence.SessionName(schema.name, presence.Leased+node), true, schema.migrations.isPortable()
+		return schema.database.Open(options, size)
 	}
 	p.writing = open(postgres.SessionOptions{}, 2*writers) // half of the sessions are for resolveCommit
 	p.reading = open(postgres.SessionOptions{Reads: true}, maxPostgresReaders)

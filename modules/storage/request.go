@@ -114,10 +114,10 @@ func (r *writeRequest) endRun() error {
 // savepoint is called when the write function sets a savepoint. The returned function, called at a rollback to that savepoint, drops
 // the tallies, commit statements and AfterCommit functions that were added since.
 func (r *writeRequest) savepoint() (undo func()) {
-	after, last, tallies := len(r.afterCommit), len(r.commitStatements), len(r.tallies)
+	callbacks, statements, tallies := len(r.afterCommit), len(r.commitStatements), len(r.tallies)
 	r.sealedTallies = tallies
 	return func() {
-		r.afterCommit, r.commitStatements = slices.Delete(r.afterCommit, after, len(r.afterCommit)), slices.Delete(r.commitStatements, last, len(r.commitStatements))
+		r.afterCommit, r.commitStatements = slices.Delete(r.afterCommit, callbacks, len(r.afterCommit)), slices.Delete(r.commitStatements, statements, len(r.commitStatements))
 		r.tallies, r.sealedTallies = slices.Delete(r.tallies, tallies, len(r.tallies)), tallies
 	}
 }

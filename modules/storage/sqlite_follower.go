@@ -65,16 +65,16 @@ type Follower struct {
 func (f *Follower) Continue(ctx context.Context, d *DB) error {
 	f.storeWaiting.Store(true)
 	f.readMu.Lock()
-	closed, followerClosed := f.closedStamp, errors.Is(f.err, errFollowerClosed)
+	closedStamp, followerClosed := f.closedStamp, errors.Is(f.err, errFollowerClosed)
 	f.readMu.Unlock()
-	if closed == "" || followerClosed || d.module != f.module {
+	if closedStamp == "" || followerClosed || d.module != f.module {
 		return fmt.Errorf("follow the storage of %s: the follower does not belong to the module's previous run", d.module)
 	}
-	return f.attach(ctx, d, closed)
+	return f.attach(ctx, d, closedStamp)
 }
 
 // attach connects the follower to the open store d. closed is the fileStamp with which the file's pages count as already read.
-func (f *Follower) attach(ctx context.Context, d *DB, closed string) error {
+func (f *Follower) attach(ctx context.Context, d *DB, closedStamp string) error {
 	e, ok := d.engine.(*sqliteEngine)
 	if !ok {
 		return fmt.Errorf("module %s has no file to follow: a database server keeps its data", d.module)
@@ -88,13 +88,13 @@ func (f *Follower) attach(ctx context.Context, d *DB, closed string) error {
 	f.db, f.file, f.set, f.internalQueries = d, e.file, &e.followers, e.internalQueries
 	f.closedStamp, f.lastPages, f.err = "", nil, nil
 	f.storeWaiting.Store(false)
-	if err := f.start(ctx, closed); err != nil {
+	if err := f.start(ctx, closedStamp); err != nil {
 		f.err = fmt.Errorf("follow the storage of %s: %w", d.module, errors.Join(e.translateError(err), f.disconnect()))
 	}
 	return f.err
 }
 
-func (f *Follower) start(ctx context.Context, closed string) (err error) {
+func (f *Follower) start(ctx context.Context, closedStamp string) (err error) {
 	if f.pool, err = sqlitefile.OpenPool(sqlitefile.ReaderDSN(f.file.path, followerCacheSize), 1); err != nil {
 		return err
 	}
@@ -119,7 +119,7 @@ func (f *Follower) start(ctx context.Context, closed string) (err error) {
 	if err := f.set.add(f); err != nil {
 		return err
 	}
-	if closed != fileStamp(f.file.path) || closed == unknownStamp {
+	if closedStamp != fileStamp(f.file.path) || closedStamp == unknownStamp {
 		f.changed.AddAll()
 	}
 	return nil

@@ -230,8 +230,8 @@ func (v guardedVersions) Insert(ctx context.Context, db database.DBTxConn, r dat
 // runUntilRepaired is called when migration after has violated a foreign key. It runs the following migrations in the same transaction
 // until one repairs the violation, and reports whether one did. Release 0.3 checked only after the last migration, so existing modules
 // may rely on this.
-func (v guardedVersions) runUntilRepaired(ctx context.Context, db database.DBTxConn, after int64) bool {
-	for _, m := range v.pending[slices.IndexFunc(v.pending, func(m *goose.Source) bool { return m.Version == after })+1:] {
+func (v guardedVersions) runUntilRepaired(ctx context.Context, db database.DBTxConn, violatingVersion int64) bool {
+	for _, m := range v.pending[slices.IndexFunc(v.pending, func(m *goose.Source) bool { return m.Version == violatingVersion })+1:] {
 		text, err := fs.ReadFile(v.files, m.Path)
 		if err != nil || portable.NoTransaction.Match(text) || strings.Contains(strings.ToUpper(string(text)), "ENVSUB") { // only goose can run these
 			return false
