@@ -210,8 +210,8 @@ func (d *DB) Admit(ctx context.Context, shared bool) error {
 	return d.whileOpen(func() error { return e.setup.admitProgram(ctx) })
 }
 
-// submit passes r to the engine and waits for the result. It reports whether r can be reused. That is not so if the caller gave up
-// while r was queued, because the queue still refers to r.
+// submit passes r to the engine and waits for the result. It reports whether r can be reused. If the caller gave up while r was
+// queued, r cannot be reused, because the queue still refers to it.
 func (d *DB) submit(ctx context.Context, r *writeRequest) (reusable bool, err error) {
 	if contract.InTransaction(ctx) {
 		return true, fmt.Errorf("write to the storage of %s: %w", d.module, ErrInTransaction)
@@ -228,9 +228,9 @@ func (d *DB) submit(ctx context.Context, r *writeRequest) (reusable bool, err er
 	return d.engine.submit(ctx, r)
 }
 
-// Follow returns a [Follower] of an open SQLite store. At first all pages count as changed. To resume instead, pass the Changes.Closed
-// of the store's previous run as closed. That works only while the database file is unchanged, which it is from Open until some
-// megabytes have been written.
+// Follow returns a [Follower] of an open SQLite store. If closed is empty, all pages count as changed at first. To resume instead,
+// pass the Changes.Closed of the store's previous run. That works only while the database file is unchanged, which is from Open until
+// the first checkpoint, after some megabytes of writes. Otherwise all pages count as changed.
 func (d *DB) Follow(ctx context.Context, closed string) (*Follower, error) {
 	f := &Follower{module: d.module}
 	if err := f.attach(ctx, d, closed); err != nil {
@@ -269,7 +269,8 @@ func (d *DB) markClosed() {
 	d.metrics.unregister()
 }
 
-// whileNew runs a step of opening the database, such as Claim. It excludes all other steps and Close, and fails after a successful Open.
+// whileNew runs a step of opening the database, such as Claim. It excludes all other steps and Close. It fails after a successful
+// Open, and after Close.
 func (d *DB) whileNew(ctx context.Context, verb string, step func() error) error {
 	if err := d.lockLifecycle(ctx); err != nil {
 		return err

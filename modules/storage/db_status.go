@@ -17,8 +17,8 @@ func (d *DB) Shared() bool { return d.store.server != nil }
 // StoreID returns the UUIDv7 that the store got when it was created. It returns "" before Open.
 func (d *DB) StoreID() string { return d.store.current().storeID }
 
-// Progress describes the step that Open is running, and how far it has come. It returns "" while Open is not running, and may be
-// called at any time.
+// Progress describes the step that Open or Validate is running, and how far it has come. It returns "" while neither is running, and
+// may be called at any time.
 func (d *DB) Progress() string { return d.progress.String() }
 
 // Check returns an error if the storage is not writable.
@@ -77,8 +77,9 @@ type Tenure struct {
 // Tenure returns what RecordHome has recorded so far, also in earlier runs. Before Open it returns the zero Tenure.
 func (d *DB) Tenure() Tenure { return d.store.current().tenure }
 
-// RecordHome records that this store is its module's home, and adds mark to Tenure.Marks. Only the since of the first call is kept, to
-// the microsecond, because it gives the home's age. On PostgreSQL, where a module has no home, RecordHome does nothing.
+// RecordHome records that this store is its module's home, and adds mark to Tenure.Marks. The first call also sets Tenure.Since, to
+// the microsecond. Later calls ignore since, so that Tenure.Since gives the home's age. On PostgreSQL, where a module has no home,
+// RecordHome does nothing.
 func (d *DB) RecordHome(ctx context.Context, since time.Time, mark string) error {
 	return d.engine.recordHome(ctx, since, mark)
 }

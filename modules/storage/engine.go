@@ -36,7 +36,8 @@ type engine interface {
 	sqlReaders() (sqldriver.Conn, *sql.DB)
 	// recordHome implements DB.RecordHome.
 	recordHome(ctx context.Context, since time.Time, mark string) error
-	// transactionCounter returns the counter of ended transactions. It returns nil on PostgreSQL, where other nodes write too.
+	// transactionCounter returns the counter of ended transactions, with which a [Cache] invalidates its keys. It returns nil on
+	// PostgreSQL, where other nodes write too.
 	transactionCounter() *atomic.Uint64
 
 	limitCache(bytes int64)

@@ -19,8 +19,9 @@ import (
 	"holon/transport/status"
 )
 
-// ErrCorrupt matches every error that reports a damaged, missing or replaced database file: *CorruptError, *LostStoreError and
-// *OtherStoreError. After the first such error all writes fail with it, so that the file stays unchanged for a repair or a restore.
+// ErrCorrupt matches every error that reports a damaged, missing or replaced store: *CorruptError, *LostStoreError and
+// *OtherStoreError. On SQLite all writes fail with the first such error from then on, so that the file stays unchanged for a repair or
+// a restore.
 var ErrCorrupt = errors.New("database file is corrupt")
 
 // CorruptError reports that a module's SQLite file is damaged. It matches ErrCorrupt.

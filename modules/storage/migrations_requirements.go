@@ -18,7 +18,7 @@ const Format = 1
 // formatPart is the key of the row in holon_needs that holds the store's Format. No part or module has this name.
 const formatPart = ""
 
-// createRequirementsTable creates holon_needs in an SQLite file. Early files lack the table, which means format 1 and no other
+// createRequirementsTable creates holon_needs in an SQLite file. The files of early releases lack it, which means format 1 and no other
 // requirement.
 const createRequirementsTable = `CREATE TABLE holon_needs (
 	part    TEXT PRIMARY KEY,
@@ -77,7 +77,7 @@ func (s *migrationSet) checkRequirements(requirements []requirement) error {
 }
 
 // updateRequirement records the last breaking migration of h that has run. With includePending it also counts the migrations that are
-// about to run.
+// about to run. owner is passed to setRequirement.
 func (s *migrationSet) updateRequirement(ctx context.Context, db *sql.DB, owner string, h migrationHistory, includePending bool) error {
 	dbVersion, binaryVersion, err := h.provider.GetVersions(ctx)
 	if err != nil {

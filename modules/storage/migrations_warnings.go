@@ -158,8 +158,8 @@ func warnAboutIgnoredFiles(log *slog.Logger, p part) {
 
 const directivesHint = `use "` + portable.Breaks + `" or "` + portable.Directive + `"`
 
-// migrationsColumns defines the table holon_migrations, which holds a digest of each migration that has run. Early stores lack the
-// table. The start that creates it records the digests of the files as they are at that time.
+// migrationsColumns defines the table holon_migrations, which holds a digest of each migration that has run. The stores of early
+// releases lack the table. The start that creates it records the digests of the files as they are at that time.
 const migrationsColumns = `part TEXT NOT NULL, version BIGINT NOT NULL, digest TEXT NOT NULL, PRIMARY KEY (part, version)`
 
 // warnAboutEdits logs the migrations that were edited after they had run, and records the digests of new ones. An edit has no effect

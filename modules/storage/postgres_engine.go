@@ -87,8 +87,8 @@ func newPostgresEngine(d *DB, p Params) *postgresEngine {
 	return e
 }
 
-// connectRetryDelay is the pause between two attempts to reach the server when a node starts. Other waits for the server derive from
-// it.
+// connectRetryDelay is the pause between two attempts to reach the server when a node starts. Several other pauses and timeouts of the
+// engine are this value or a fraction of it.
 const connectRetryDelay = time.Second
 
 // claim takes no lock, because several nodes may have the module open, even with the same data dir.
@@ -279,8 +279,8 @@ var errNoLocalDisk = errors.New("the data is on a database server, whose free di
 
 func (e *postgresEngine) internalQuerier() querier { return e.pools.internal }
 
-// The next five methods concern only SQLite. The PostgreSQL server manages its own disk and cache, and takes writes from all nodes, so
-// no node is the module's home.
+// The methods from here to recordHome matter only on SQLite. The PostgreSQL server manages its own disk and cache, and takes writes
+// from all nodes, so no node is the module's home.
 
 func (*postgresEngine) diskFree() (int64, error) { return 0, errNoLocalDisk }
 

@@ -34,7 +34,8 @@ type groupCommitter struct {
 	waiting []*pendingWrite
 	// senders is the number of goroutines that are committing groups. Like waiting and maxGroupSize, it is guarded by mu.
 	senders int
-	// maxGroupSize is the current limit of writes in a group. A conflict halves it, and any other outcome raises it by one.
+	// maxGroupSize is the current limit of writes in a group. A conflict or a lock timeout halves it. Any other outcome raises it by
+	// one, up to maxBatchSize.
 	maxGroupSize int
 }
 

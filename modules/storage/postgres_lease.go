@@ -36,8 +36,8 @@ type schemaLease struct {
 	pools    *postgresPools
 	id, node string
 
-	// renewedAt is when the last successful renewal began. writableAt is the same for the last renewal that also found this binary
-	// allowed to write. It is nil after a renewal has found the opposite.
+	// renewedAt is when the last successful renewal began. writableAt is when the last renewal began that found all requirements met.
+	// writableAt is nil after a renewal has found an unmet requirement, or has found the schema gone.
 	renewedAt, writableAt atomic.Pointer[time.Time]
 	// serverFailed is set if a statement or renewal has failed to reach the server since the last successful renewal.
 	serverFailed atomic.Bool
@@ -157,8 +157,8 @@ func (l *schemaLease) deleteOwnAndExpired(ctx context.Context) error {
 	return err
 }
 
-// checkWritable returns an error if this node must not commit. It contacts the server only if the commit window has passed, or if the
-// last renewal found the node not allowed to write.
+// checkWritable returns an error if this node must not commit. It contacts the server only if leaseCommitWindow has passed since
+// writableAt, or if writableAt is nil.
 func (l *schemaLease) checkWritable(ctx context.Context) error {
 	if isRecent(l.writableAt.Load(), leaseCommitWindow) {
 		return nil

@@ -151,8 +151,8 @@ func (m *postgresMigrator) upgrade(ctx context.Context, h migrationHistory) erro
 		return m.runPending(ctx, h)
 	}
 	owner, noOlderNodes := m.schema.owner, func() error { return m.schema.checkUnused(ctx, m.pool) }
-	// if no requirement records it yet, a release that ignores requirements has run it, and a changed owner would lock that release
-	// out
+	// The breaking migration has already run. If its requirement is missing, it was run by a release that ignores requirements. Leave
+	// the owner's name unchanged, because a new name would lock out the nodes of that release.
 	if breaking <= dbVersion {
 		owner, noOlderNodes = "", func() error { return nil }
 	}
@@ -243,7 +243,7 @@ func (m *postgresMigrator) runWithoutTransaction(ctx context.Context, h migratio
 	return m.runInOwnSession(ctx, h, source, options)
 }
 
-// runInOwnSession runs a migration on a new connection with the settings of role.
+// runInOwnSession runs a migration on a new connection with the given options.
 func (m *postgresMigrator) runInOwnSession(ctx context.Context, h migrationHistory, source *goose.Source, options postgres.SessionOptions) error {
 	m.pool.SetMaxIdleConns(0) // close the idle connection, so that only one is open at a time
 	defer m.pool.SetMaxIdleConns(1)

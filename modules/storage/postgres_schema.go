@@ -152,6 +152,7 @@ type grantStatements struct {
 	forRows, forMigrations string
 }
 
+// missingGrants queries the catalog for the privileges that the node's role lacks in the schema.
 func (s *postgresSchema) missingGrants(ctx context.Context, db querier) (g grantStatements, err error) {
 	err = db.QueryRowContext(ctx, `SELECT concat_ws('; ',
 			CASE WHEN NOT has_schema_privilege(n.oid, 'USAGE') THEN format('GRANT USAGE ON SCHEMA %I TO %I', nspname, current_user) END,

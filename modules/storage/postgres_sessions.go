@@ -112,7 +112,7 @@ func (r *conflictRetrier) countRetry() {
 	r.retries.Add(1)
 }
 
-// retryDeadline returns the time after retryTimeout, or the deadline of ctx if that is earlier.
+// retryDeadline returns the current time plus retryTimeout, or the deadline of ctx if that is earlier.
 func retryDeadline(ctx context.Context) time.Time {
 	deadline := time.Now().Add(retryTimeout)
 	if end, ok := ctx.Deadline(); ok && end.Before(deadline) {

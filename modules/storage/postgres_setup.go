@@ -48,7 +48,8 @@ type postgresSetup struct {
 	pendingAdmission *OtherProgramError
 }
 
-// loadIdentity creates the schema and this package's tables if they are missing, and reads the store's identity.
+// loadIdentity creates the schema and this package's tables if they are missing, and reads the store's identity. It then records this
+// program in the schema, or sets pendingAdmission if DB.Admit must decide on that.
 func (s *postgresSetup) loadIdentity(ctx context.Context, db *sql.DB, record *storeRecord) error {
 	var info schemaInfo
 	err := retryOnCreateRace(ctx, func() (err error) { // nodes that start at once try to create the same tables
@@ -71,7 +72,7 @@ func (s *postgresSetup) loadIdentity(ctx context.Context, db *sql.DB, record *st
 	return s.recordAdditionalProgram(ctx, db, info.programs)
 }
 
-// retryOnCreateRace repeats do, up to 20 times, while it fails because another node is creating the same objects.
+// retryOnCreateRace calls do, and repeats it up to 20 times while it fails because another node is creating the same objects.
 func retryOnCreateRace(ctx context.Context, do func() error) error {
 	for tries := 0; ; tries++ {
 		err := do()
@@ -97,8 +98,8 @@ func (s *postgresSetup) validate(ctx context.Context, db querier, record *storeR
 	return info, err
 }
 
-// checkSchemaUsable returns an error if the schema holds the wrong data or is out of the role's reach. record is the store that the
-// data dir expects, or nil.
+// checkSchemaUsable returns an error if the schema holds the wrong data, or if the role lacks the privilege to create or use it.
+// record is the store that the data dir expects, or nil.
 func (s *postgresSetup) checkSchemaUsable(ctx context.Context, db querier, info schemaInfo, record *storeRecord) error {
 	module, where, path := s.schema.module, s.schema.database.Where(), databasePath(s.store.dir, s.schema.module)
 	isOtherStore := record != nil && record.StoreID != info.storeID

@@ -113,8 +113,8 @@ func (w *postgresWriter) write(ctx context.Context, r *writeRequest) error {
 	return err
 }
 
-// attempt runs a request. It runs the request again without speculation if the speculation was wrong. It also runs it once more if the
-// connection was lost and nothing was committed.
+// attempt runs a request. It runs the request again without speculation if the speculation was wrong. Unless runOnce is set, it also
+// runs the request once more if the connection was lost and nothing was committed.
 func (w *postgresWriter) attempt(ctx context.Context, r *writeRequest) error {
 	for reconnected := false; ; {
 		speculated := r.speculative

@@ -53,11 +53,12 @@ type Follower struct {
 	pool *sql.DB
 	conn *sql.Conn
 	// These fields are set when the store closes. closedStamp is the fileStamp of the closed file, lastPages holds its unread pages,
-	// and lastSize is its size in pages. err is set if the follower can no longer be read.
+	// and lastSize is its size in pages.
 	closedStamp string
 	lastPages   map[uint32][]byte
 	lastSize    uint32
-	err         error
+	// err is set if the follower can no longer be read: it is closed, has lost changes, or has failed to attach.
+	err error
 }
 
 // Continue attaches the follower to d, the module's next run, after the previous store has closed. Unread pages stay unread. If the
@@ -73,7 +74,7 @@ func (f *Follower) Continue(ctx context.Context, d *DB) error {
 	return f.attach(ctx, d, closedStamp)
 }
 
-// attach connects the follower to the open store d. closed is the fileStamp with which the file's pages count as already read.
+// attach connects the follower to the open store d. If the file's fileStamp differs from closedStamp, all pages count as changed.
 func (f *Follower) attach(ctx context.Context, d *DB, closedStamp string) error {
 	e, ok := d.engine.(*sqliteEngine)
 	if !ok {
@@ -94,6 +95,8 @@ func (f *Follower) attach(ctx context.Context, d *DB, closedStamp string) error 
 	return f.err
 }
 
+// start opens the follower's connection, and registers the follower with the tail. The caller holds readMu, and must call disconnect
+// after an error.
 func (f *Follower) start(ctx context.Context, closedStamp string) (err error) {
 	if f.pool, err = sqlitefile.OpenPool(sqlitefile.ReaderDSN(f.file.path, followerCacheSize), 1); err != nil {
 		return err
@@ -159,6 +162,7 @@ func (f *Follower) Close() error {
 	return f.disconnect()
 }
 
+// disconnect stops the recording of changed pages, and closes the follower's connection. The caller holds readMu.
 func (f *Follower) disconnect() (err error) {
 	f.set.remove(f)
 	if f.conn != nil {
@@ -432,6 +436,7 @@ func (r *changesRead) takePages(ctx context.Context) (stale *Follower, err error
 	return nil, nil
 }
 
+// takeChanges takes the changed pages of f, up to the limit. pages is the size of the file in pages at the instant at.
 func (r *changesRead) takeChanges(ctx context.Context, f *Follower, at time.Time, pages uint32) Changes {
 	limit := 0
 	if r.limit > 0 {

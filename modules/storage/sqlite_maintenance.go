@@ -160,7 +160,7 @@ func (s *freeSpaceWatcher) admit(ctx context.Context) error {
 }
 
 // checkIfDue is called by the writer after each transaction. It checks the disk once per sizeCheckInterval, or every time if the disk
-// is nearly full.
+// is nearly full. nearFull is valid only if checked is true.
 func (s *freeSpaceWatcher) checkIfDue(ctx context.Context, now time.Time) (nearFull, checked bool) {
 	if now.Before(s.nextCheck) {
 		return false, false

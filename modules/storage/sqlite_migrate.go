@@ -227,9 +227,9 @@ func (v guardedVersions) Insert(ctx context.Context, db database.DBTxConn, r dat
 	return nil
 }
 
-// runUntilRepaired is called when migration after has violated a foreign key. It runs the following migrations in the same transaction
-// until one repairs the violation, and reports whether one did. Release 0.3 checked only after the last migration, so existing modules
-// may rely on this.
+// runUntilRepaired is called when the migration with the number violatingVersion has violated a foreign key. It runs the following
+// migrations in the same transaction until one repairs the violation, and reports whether one did. Release 0.3 checked only after the
+// last migration, so existing modules may rely on this.
 func (v guardedVersions) runUntilRepaired(ctx context.Context, db database.DBTxConn, violatingVersion int64) bool {
 	for _, m := range v.pending[slices.IndexFunc(v.pending, func(m *goose.Source) bool { return m.Version == violatingVersion })+1:] {
 		text, err := fs.ReadFile(v.files, m.Path)

@@ -126,8 +126,8 @@ func AssignNewID(ctx context.Context, path, module string, tx DBTX) (storeID str
 	return id.String(), err
 }
 
-// Compacted is the result of [Compact]. Before is the size in bytes of the file and its journal before, and After is the file's new
-// size.
+// Compacted is the result of [Compact]. Before is the former size in bytes of the file and its journal together, and After is the
+// file's new size.
 type Compacted struct {
 	Module string `json:"module"`
 	Before int64  `json:"before_bytes"`
@@ -214,7 +214,8 @@ func CutStopped(ctx context.Context, dataDir string, modules []string, use func(
 	return use(c.dbs, c)
 }
 
-// moduleVersionPrefix begins the name of the module's version table, where a part's table has the part's name.
+// moduleVersionPrefix is followed by versionSuffix in the name of the module's version table. The version table of a part begins with
+// the part's name instead.
 const moduleVersionPrefix = "goose_db"
 
 // Contents summarizes an SQLite file, in enough detail to compare a copy with its original.

@@ -79,6 +79,7 @@ func (q *writeQueue) requestPause(p *pauseRequest) bool {
 	return true
 }
 
+// endPause withdraws a successful requestPause, and lets the writer continue if it has paused.
 func (q *writeQueue) endPause(p *pauseRequest) {
 	q.pause.Store(nil) // clear it first, so that the writer cannot see the same request again
 	close(p.resume)

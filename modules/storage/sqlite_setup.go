@@ -29,7 +29,7 @@ const createIdentityTable = `CREATE TABLE holon_store (
 	probed_at  INTEGER
 ) STRICT`
 
-// createMarksTable creates holon_marks, which holds Tenure.Marks. Early files lack it.
+// createMarksTable creates holon_marks, which holds Tenure.Marks. The files of early releases lack it.
 const createMarksTable = `CREATE TABLE holon_marks (
 	id   INTEGER PRIMARY KEY,
 	mark TEXT NOT NULL UNIQUE
@@ -101,7 +101,7 @@ func (s *sqliteSetup) validate(id *identity) error {
 	return errors.Join(err, s.migrations.checkRequirements(id.requirements))
 }
 
-// loadIdentity reads and validates the file's identity. It gives a new file an identity, and adds the tables that an early file lacks.
+// loadIdentity reads and validates the file's identity. It gives a new file an identity, and adds the tables that older files lack.
 func (s *sqliteSetup) loadIdentity(ctx context.Context, pool *sql.DB) error {
 	tx, err := pool.BeginTx(ctx, nil)
 	if err != nil {
@@ -135,6 +135,8 @@ func (s *sqliteSetup) loadIdentity(ctx context.Context, pool *sql.DB) error {
 	return nil
 }
 
+// writeIdentity creates holon_store in a new file, with a new store id. The caller must still create the tables that the returned
+// identity lacks.
 func (s *sqliteSetup) writeIdentity(ctx context.Context, tx *sql.Tx) (*identity, error) {
 	id, err := uuid.NewV7()
 	if err != nil {

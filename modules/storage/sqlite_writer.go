@@ -30,7 +30,7 @@ type sqliteWriter struct {
 	// savepointsLeft is how many more transactions must use savepoints, because one without them had to be run again.
 	savepointsLeft int
 	beganAt        time.Time
-	drained        bool
+	drained        bool          // set when loop ends normally, and not by runtime.Goexit
 	stopped        chan struct{} // closed when the queue is closed and all its writes have their results
 }
 

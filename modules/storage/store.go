@@ -16,7 +16,7 @@ type identity struct {
 	tenure  Tenure
 	// requirements are the conditions that a binary must meet to write to the store.
 	requirements []requirement
-	// lacksMarks and lacksRequirements are set for an early SQLite file without the table holon_marks or holon_needs.
+	// lacksMarks and lacksRequirements are set if an SQLite file does not yet have the table holon_marks or holon_needs.
 	lacksMarks, lacksRequirements bool
 }
 
@@ -41,9 +41,9 @@ func (t *storeTracker) expectedStore() (*storeRecord, error) {
 	return readRecord(t.dir, t.module)
 }
 
-// updateRecord records the open store in the data dir, unless the record is already correct. A failed write, as on a full disk, is
-// only logged, so that the node can start. But if the existing record names another store or is unreadable, updateRecord fails,
-// because the next Open would reject this store.
+// updateRecord records the open store in the data dir, unless the record is already correct. It also sets placed. A failed write, as
+// on a full disk, is only logged, so that the node can start. But if the write fails and the existing record names another store or is
+// unreadable, updateRecord returns the error, because the next Open would reject this store.
 func (t *storeTracker) updateRecord() error {
 	record, readErr := readRecord(t.dir, t.module)
 	same := record != nil && record.StoreID == t.current().storeID
@@ -91,7 +91,7 @@ func (t *storeTracker) writeRecord(placed bool) error {
 // because users would find all their data gone. Params.NewStore overrides that. The error matches ErrCorrupt.
 type LostStoreError struct {
 	Module, Path string
-	// StoreID is the id of the missing store, and Since is when the data dir first recorded it.
+	// StoreID is the id of the missing store, and Since is when the data dir's record of it was written.
 	StoreID string
 	Since   time.Time
 	// What describes the state of the file, such as "is missing" or "is empty".
@@ -127,7 +127,7 @@ func (e *LostStoreError) Is(target error) bool { return target == ErrCorrupt }
 type OtherStoreError struct {
 	Module, Path string
 	// StoreID is the id of the store that was found, or "" if the PostgreSQL database has none. Known is the id of the recorded store,
-	// and Since is when the data dir first recorded it.
+	// and Since is when that record was written.
 	StoreID, Known string
 	Since          time.Time
 }

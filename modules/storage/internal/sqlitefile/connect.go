@@ -123,5 +123,5 @@ const ScanCacheSize CacheSize = 4 << 20
 func (c CacheSize) Pragma() string { return fmt.Sprintf("cache_size(-%d)", c/2/1024) }
 
 // MaxJournalSize is the size in bytes above which the writer restarts the journal. SQLite checkpoints the journal after every 12 MiB,
-// but restarts it only if no read uses it at that moment. Under constant reads the journal would grow without limit.
+// but restarts it only if no read uses it at that moment. Under constant reads the journal would otherwise grow without limit.
 const MaxJournalSize = 16 << 20

@@ -21,6 +21,7 @@ type Tail struct {
 	lock chan struct{}
 	// writing is set while the writer has a transaction open. No other program can commit during that time.
 	writing bool
+	// ended is set by End.
 	ended   bool
 	sets    []*PageSet
 	journal *os.File
