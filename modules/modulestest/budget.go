@@ -10,19 +10,25 @@ import (
 	"holon/transport/contract"
 )
 
-// Budget limits the calls between modules that one request makes. The gateway's call of the route's own module counts, as do the calls of
-// an authenticator and a request to a module that is an http.Handler. Events do not count. The zero Budget allows no call.
+// Budget limits the calls between modules that one HTTP request may cause. Use it with [Node.DoWithin], for example to catch a call in
+// a loop.
+//
+// The gateway's call to the route's own module counts. So do an authenticator's calls, and a request to a module that is an
+// http.Handler. Events do not count. The zero Budget allows no calls.
 type Budget struct {
-	// Calls is the most calls at all levels.
+	// Calls is the maximum number of calls, including the calls that the called handlers make.
 	Calls int
-	// InARow is the most calls that wait for each other. Calls from different goroutines of a handler count as parallel. 0 sets no limit.
+	// InARow is the maximum length of a chain of calls that wait for each other. Calls from different goroutines of a handler count as
+	// parallel. 0 means no limit.
 	InARow int
-	// Modules are the only modules that may be called. nil allows all.
+	// Modules lists the modules that may be called. nil allows all modules.
 	Modules []string
 }
 
-// DoWithin is [Node.Do] with a budget. If the request exceeds it, the test fails with the tree of calls, and continues.
-// Check the response too: a refused request may make no call at all.
+// DoWithin is like [Node.Do], but also checks the request against a budget. If the request exceeds the budget, DoWithin marks the test
+// as failed and prints the tree of calls, and the test continues.
+//
+// Check the response too, because a rejected request may make no calls and so fits any budget.
 func (n *Node) DoWithin(t *testing.T, b Budget, r Request) Reply {
 	t.Helper()
 	ctx, journal := contract.WithJournal(t.Context(), time.Now())
@@ -35,7 +41,7 @@ func (n *Node) DoWithin(t *testing.T, b Budget, r Request) Reply {
 	return reply
 }
 
-// exceededLimits names each limit that the tree exceeds.
+// exceededLimits returns a description of each limit that the calls in tree exceed.
 func (b Budget) exceededLimits(tree contract.Tree) (limits []string) {
 	if calls := tree.Count(); calls > b.Calls {
 		limits = append(limits, fmt.Sprintf("Calls is %d, but the request made %d", b.Calls, calls))
@@ -49,7 +55,7 @@ func (b Budget) exceededLimits(tree contract.Tree) (limits []string) {
 	return limits
 }
 
-// forbiddenModules returns the modules that were called at any level and are not in Modules, sorted by name.
+// forbiddenModules returns the sorted names of the modules that were called anywhere in tree and are not in b.Modules.
 func (b Budget) forbiddenModules(tree contract.Tree) (others []string) {
 	for _, c := range tree.Calls {
 		if !slices.Contains(b.Modules, c.Module()) {
@@ -61,7 +67,8 @@ func (b Budget) forbiddenModules(tree contract.Tree) (others []string) {
 	return slices.Compact(others)
 }
 
-// formatCallTree has a line for each call, with the calls inside it indented below. Equal calls share a line, so that a loop takes one.
+// formatCallTree prints one line per call, with the nested calls indented below it. Equal calls share a line with a count, so that a
+// loop takes only one line.
 func formatCallTree(tree contract.Tree, indent string) string {
 	type entry struct{ call, inside string }
 	var entries []entry

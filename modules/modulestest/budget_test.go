@@ -22,7 +22,7 @@ import (
 	"holon/transport/web"
 )
 
-// basket asks for the prices of some items.
+// basket is the request of cart.total.
 type basket struct {
 	Items    int  `query:"items"`
 	Parallel bool `query:"parallel"`
@@ -33,7 +33,7 @@ type (
 	priceClient func(context.Context, struct{}) (struct{}, error)
 )
 
-// shopModules is a program in which GET /total calls cart, and cart calls price once for each item.
+// shopModules returns a program in which GET /total calls cart, and cart calls price once for each item.
 func shopModules() []modules.Module {
 	total := contract.Method[basket, struct{}]{Name: "cart.total", Callers: []contract.Caller{contract.Gateway}}
 	get := contract.Method[struct{}, struct{}]{Name: "price.get", Callers: []contract.Caller{"cart"}}
@@ -101,7 +101,7 @@ func TestBudgetExceeded(t *testing.T) {
 	const inChild = "EXCEED_BUDGETS"
 	if os.Getenv(inChild) != "" {
 		modulestest.Each(t, shopModules(), func(t *testing.T, n *modulestest.Node) {
-			for range 100 { // more than a route measures by itself
+			for range 100 { // exceed the number of requests that a route measures on its own
 				n.Do(t, get("/total"))
 			}
 			n.DoWithin(t, modulestest.Budget{}, get("/total?items=-1"))

@@ -16,24 +16,26 @@ import (
 	"holon/transport/status"
 )
 
-// Client returns a module's client, whose calls come from the given caller. S is any interface of the contract.
+// Client returns a client of a module that the node runs. The type S can be any interface of the module's contract. The module sees
+// the calls as coming from caller, such as contract.Gateway. Use [As] to make a call on behalf of a user.
 func Client[S any](n *Node, module string, caller contract.Caller) S {
 	n.t.Helper()
 	m := n.placedModule(module)
-	link := n.units[len(n.units)-1].dispatcher.For(caller) // of several units, the last one runs no module
+	link := n.units[len(n.units)-1].dispatcher.For(caller) // if there are several units, the last is the test's own
 	client := clients.Constructors{Client: m.Client, Base: m.BaseClient}.NewClient(reflect.TypeFor[S](), link)
 	require.True(n.t, client.IsValid(), "module %s has no client of type %v: use an interface of its contract", module, reflect.TypeFor[S]())
 	return client.Interface().(S)
 }
 
-// As returns the test's context with a principal, as the gateway would make it from a token.
+// As returns the test's context with a principal that has the given subject and roles. A call with this context is made on behalf of
+// that user, as if the gateway had verified the user's token.
 func As(t *testing.T, subject string, roles ...string) context.Context {
 	t.Helper()
 	return contract.WithPrincipal(t.Context(), contract.Principal{Subject: subject, Roles: roles})
 }
 
-// Refused fails the test unless err has this code and, if name is not empty, this name (see status.Error.Name). It returns the error as the
-// caller saw it.
+// Refused fails the test unless err has the given code and a message. If name is not empty, it must also equal [status.Error.Name].
+// Refused returns err as a *status.Error, for further checks.
 func Refused(t *testing.T, err error, code status.Code, name string) *status.Error {
 	t.Helper()
 	require.Error(t, err, "the call succeeded, but should have failed with the code %s", code)
@@ -46,13 +48,14 @@ func Refused(t *testing.T, err error, code status.Code, name string) *status.Err
 	return e
 }
 
-// Fake returns a module with its real client, contract and routes, and with the test's handlers behind them. A method without a handler
-// fails as if no node served it.
+// Fake returns a stand-in for a module, for testing the modules that call it. The stand-in has the real module's client and routes,
+// but the given handlers serve its methods. A call of a method without a handler fails as if no node ran the module. The stand-in has
+// no storage, no topics and no subscribers.
 func Fake(real modules.Module, handlers ...rpc.Handler) modules.Module {
 	fake := real
 	fake.Needs, fake.Subscribers, fake.Watches = nil, nil, nil
 	fake.Public, fake.Inbound = nil, nil
-	fake.Uses = slices.Concat(real.Uses, real.Needs) // its routes may call them
+	fake.Uses = slices.Concat(real.Uses, real.Needs) // its routes may still call these modules
 	fake.Contract.Topics = nil
 	fake.Contract.Methods = slices.DeleteFunc(slices.Clone(real.Contract.Methods), func(m contract.Described) bool {
 		return !slices.ContainsFunc(handlers, func(h rpc.Handler) bool { return h.Info().Name == m.Info().Name })

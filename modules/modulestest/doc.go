@@ -1,5 +1,14 @@
-// Package modulestest runs modules in a test, on the real kernel and real storage, and in every way that a call can travel. Begin with
-// [Start] or [Each]; then send requests with [Node.Do], or call methods with [Client]. docs/recipes.md has an example.
+// Package modulestest helps module authors to test a module's contract and routes. It runs the modules in the test's process, with the
+// real kernel and real storage. Test the rules inside a module with ordinary unit tests instead.
 //
-// It is for tests of a module's contract and routes. Test the rules inside a module with ordinary unit tests.
+// [Start] runs modules in one [Mode], and [Each] repeats a test in every mode: with direct calls, with encoded calls, and with calls
+// between nodes. Both give the test a [Node], with which it can:
+//
+//   - send HTTP requests with [Node.Do], and check the responses with [Reply.OK] and [Reply.Problem];
+//   - call methods through [Client], and check their errors with [Refused];
+//   - send inbound messages with [Node.Feed], and wait for events with [Node.AwaitEvents];
+//   - simulate outages with [Node.Withdraw] and [Node.Restart].
+//
+// [Fake] replaces a module that the tested module calls. [Golden], [Generated] and [Portable] check a contract and a database schema
+// without starting a node. docs/recipes.md has an example.
 package modulestest

@@ -7,10 +7,11 @@ import (
 	"holon/modules/broker"
 )
 
-// feedSource is a broker.Source that hands its sink to whoever has a message.
+// feedSource is the broker.Source and broker.Receiver behind Node.Feed. While its inlet is running, it offers the inlet's sink on the
+// channel, and Feed stores a message through that sink.
 type feedSource chan broker.Sink
 
-// addFeeds gives each Inbound topic an inlet of its name.
+// addFeeds adds an inlet for each Inbound topic of the modules, named after the topic. It returns the inlets' sources by topic name.
 func (c *config) addFeeds(placed []modules.Module) map[string]feedSource {
 	feeds := make(map[string]feedSource)
 	for _, m := range placed {
@@ -23,16 +24,16 @@ func (c *config) addFeeds(placed []modules.Module) map[string]feedSource {
 	return feeds
 }
 
-// String is that of broker.Source.
+// String implements broker.Source.
 func (feedSource) String() string { return "the test" }
 
-// Open is that of broker.Source.
+// Open implements broker.Source.
 func (f feedSource) Open(broker.Env) (broker.Receiver, error) { return f, nil }
 
-// Shared is that of broker.Receiver.
+// Shared implements broker.Receiver.
 func (feedSource) Shared() bool { return true }
 
-// Receive is that of broker.Receiver.
+// Receive implements broker.Receiver.
 func (f feedSource) Receive(ctx context.Context, sink broker.Sink) error {
 	for sink.Connected(); ; {
 		select {

@@ -19,11 +19,11 @@ import (
 	"holon/transport/contract"
 )
 
-// Generated fails the test if the contract in the test's folder has changed since the last go generate. The compiler notices a changed
-// method, but not a changed //holon: option. Generated runs the go command.
+// Generated fails the test if the contract in the test's folder has changed since the last go generate. The compiler catches a changed
+// method, but not a changed //holon: option. Generated needs the go command.
 func Generated(t *testing.T) {
 	t.Helper()
-	_, err := os.ReadDir(".") // go test then drops its cached result when a file here changes, even if only in a comment
+	_, err := os.ReadDir(".") // makes go test discard its cached result when any file in this folder changes
 	require.NoError(t, err)
 	if out, err := exec.CommandContext(t.Context(), "go", "run", "holon/cmd/generate", "-check").CombinedOutput(); err != nil {
 		t.Fatalf("holon/cmd/generate -check: %v\n%s", err, out)
@@ -32,12 +32,16 @@ func Generated(t *testing.T) {
 
 var updateFlag = flag.Bool("update", false, "rewrite the golden files")
 
-// Updating reports whether the test was run with -update.
+// Updating reports whether the test was run with the flag -update. This package defines that flag, so use Updating for your own golden
+// files.
 func Updating() bool { return *updateFlag }
 
-// Golden compares a contract with testdata/contract.golden. Nodes of two releases run side by side, so within a major a contract may only
-// grow. If a line of the file is no longer true, the test fails until the major is raised, even with -update. The schema of a topic may be
-// raised.
+// Golden compares a contract with the file testdata/contract.golden, which lists its methods, topics and fields. Run the test with
+// -update to create the file or to record additions.
+//
+// Nodes of two releases run side by side during an upgrade, so a contract may only grow within one major version. If a line of the
+// file no longer applies, the test fails until the contract's Major is raised, even with -update. The one exception is a topic's
+// schema number, which may be raised.
 func Golden(t *testing.T, c contract.Contract) {
 	t.Helper()
 	path := filepath.Join("testdata", "contract.golden")
@@ -59,7 +63,8 @@ func Golden(t *testing.T, c contract.Contract) {
 		"the contract of %s has changed: review the difference, then record it with go generate ./... or go test -update", c.Module)
 }
 
-// removedLines returns the lines that are no longer true, none where the major is another.
+// removedLines returns the lines of before that current lacks, except for the line of a schema that was raised. It returns nil if the
+// first lines differ, which hold the module's name and major version.
 func removedLines(before, current []string) (removed []string) {
 	if len(before) == 0 || before[0] != current[0] {
 		return nil
@@ -77,14 +82,15 @@ func removedLines(before, current []string) (removed []string) {
 	return removed
 }
 
-// parseSchemaLine reads the line that names a topic's schema; ok is false for every other line.
+// parseSchemaLine parses a line of the form "TOPIC schema N". For any other line, ok is false.
 func parseSchemaLine(line string) (topic string, schema int, ok bool) {
 	topic, number, ok := strings.Cut(line, " schema ")
 	schema, err := strconv.Atoi(number)
 	return topic, schema, ok && err == nil
 }
 
-// renderContract says a contract line by line, each line true or false by itself.
+// renderContract returns the lines of a contract's golden file. Each line states one fact, so an addition to the contract changes no
+// existing line.
 func renderContract(c contract.Contract) []string {
 	lines := []string{fmt.Sprintf("%s v%d", c.Module, c.Major)}
 	for _, m := range c.Infos() {
@@ -107,6 +113,7 @@ func renderContract(c contract.Contract) []string {
 	return lines
 }
 
+// renderFields returns one line for each leaf field of type t, with the field's path and its encoding.
 func renderFields(path string, t reflect.Type) []string {
 	switch {
 	case t == reflect.TypeFor[time.Time]():
@@ -138,7 +145,7 @@ func renderFields(path string, t reflect.Type) []string {
 	}
 }
 
-// mapKeyKind names how the keys of a map are encoded, and is empty for strings.
+// mapKeyKind returns how map keys of type t are encoded. For string keys it returns "".
 func mapKeyKind(t reflect.Type) string {
 	switch zero := reflect.Zero(t); {
 	case t.Kind() == reflect.String:

@@ -13,7 +13,7 @@ import (
 	"holon/transport/contract"
 )
 
-// thingEvent happened.
+// thingEvent is the request and the event of the test contract.
 type thingEvent struct {
 	ID    string   `json:"id"`
 	Parts []string `json:"parts,omitempty"`

@@ -15,7 +15,8 @@ import (
 	"holon/transport/contract"
 )
 
-// marketModules is a plain module that says who asks. A request waits for it half of its Timeout.
+// marketModules returns a program with a plain module that responds with the user's ID. If the module is unavailable, a request waits
+// for half of its Timeout.
 func marketModules() []modules.Module {
 	return []modules.Module{gatewayfx.Module(), userfx.Module(), modules.FromHTTP(modules.HTTP{
 		Name: "market", About: "Sells things.", Version: "1.0.0", Prefix: "/market/", Timeout: 2 * time.Second,

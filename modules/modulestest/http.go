@@ -14,24 +14,25 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Request is a request to a node's public API.
+// Request is an HTTP request to a node's public API. Send it with [Node.Do].
 type Request struct {
 	Method, Path string
-	// Token is sent in the Authorization header, with the gateway's scheme. Header has further headers.
+	// Token, if not empty, is sent in the Authorization header with the gateway's scheme. Header sets further headers.
 	Token  string
 	Header map[string]string
-	// Body is sent as JSON. A string is sent unchanged, and nil sends no body.
+	// Body is encoded as JSON, except that a string is sent unchanged. If Body is nil, the request has no body.
 	Body any
 }
 
-// Reply is a response of the public API.
+// Reply is an HTTP response of a node's public API.
 type Reply struct {
 	Status int
 	Header http.Header
 	Body   []byte
 }
 
-// Do sends a request to the node's public API.
+// Do sends a request to the node's public API, and returns the response. The node must run the gateway. Do does not check the status:
+// use [Reply.OK] or [Reply.Problem] for that.
 func (n *Node) Do(t *testing.T, r Request) Reply {
 	t.Helper()
 	return n.do(t.Context(), t, r)
@@ -68,7 +69,8 @@ func encodeBody(t *testing.T, b any) io.Reader {
 	return strings.NewReader(string(raw))
 }
 
-// OK fails the test unless the response has this status and is a JSON object with exactly these member names. It returns the object.
+// OK fails the test unless the response has the given status, and its body is a JSON object with exactly the given member names. It
+// returns the decoded object.
 func (r Reply) OK(t *testing.T, status int, names ...string) map[string]any {
 	t.Helper()
 	require.Equal(t, status, r.Status, "wrong status in the response with the body: %s", r.Body)
@@ -78,8 +80,8 @@ func (r Reply) OK(t *testing.T, status int, names ...string) map[string]any {
 	return object
 }
 
-// Problem fails the test unless the response is a problem with this status and code. It returns the problem's members.
-// In a program with its own error body, use [Reply.OK] with the error's status instead.
+// Problem fails the test unless the response is a problem document (RFC 9457) with the given status and code. It returns the decoded
+// document. If the program has its own error body, use [Reply.OK] with the error's status instead.
 func (r Reply) Problem(t *testing.T, status int, code string) map[string]any {
 	t.Helper()
 	require.Equal(t, status, r.Status, "wrong status in the response with the body: %s", r.Body)
@@ -100,7 +102,8 @@ func decodeObject(t *testing.T, raw []byte) map[string]any {
 	return object
 }
 
-// HasNames requires a JSON object to have exactly these names.
+// HasNames fails the test unless object is a decoded JSON object with exactly the given member names, in any order. Use it for the
+// nested objects in the result of [Reply.OK].
 func HasNames(t *testing.T, object any, names ...string) {
 	t.Helper()
 	fields, ok := object.(map[string]any)
@@ -108,21 +111,24 @@ func HasNames(t *testing.T, object any, names ...string) {
 	require.Equal(t, slices.Sorted(slices.Values(names)), slices.Sorted(maps.Keys(fields)), "the JSON object has other members than expected")
 }
 
-// Password is the password of every account that SignUp makes.
+// Password is the password of every account that [Node.SignUp] creates.
 const Password = "correct horse battery"
 
 const userRoutesHint = `SignUp and SignIn need the routes of the user module. With NoRoutes, call Register and Login of ` +
 	`modulestest.Client[user.Service](n, "user", contract.Gateway)`
 
-// SignUp makes an account through the API and signs it in. It needs the user module with its routes, and takes the time of two password
-// hashes. In a program without those routes, call Register and Login of the user module's [Client] instead.
+// SignUp creates an account through the public API and signs in. It returns the user's ID and an access token. It computes two
+// password hashes, which is slow, so reuse the token where you can.
+//
+// The node must run the user module with its routes. In a program without those routes, call Register and Login on the user module's
+// [Client] instead.
 func (n *Node) SignUp(t *testing.T, email string) (id, token string) {
 	t.Helper()
 	id = n.postToUserModule(t, "/users", map[string]string{"name": "Ada", "email": email, "password": Password}, "id")
 	return id, n.SignIn(t, email)
 }
 
-// SignIn returns a new access token for an account that SignUp made.
+// SignIn returns a new access token for an account that [Node.SignUp] has created.
 func (n *Node) SignIn(t *testing.T, email string) (token string) {
 	t.Helper()
 	return n.postToUserModule(t, "/sessions", map[string]string{"email": email, "password": Password}, "access_token")

@@ -21,33 +21,38 @@ import (
 	"holon/transport/web"
 )
 
-// How long Settled waits, and how often it looks.
+// waitTimeout limits each wait for events, messages and connections. pollInterval is the pause between two checks in AwaitEvents and
+// Feed.
 const (
 	waitTimeout  = 30 * time.Second
 	pollInterval = 10 * time.Millisecond
 )
 
-// Node is a node in the test's own process. Its data dir is deleted after the test.
+// Node runs modules in the test's own process. Create it with [Start] or [Each]. In the mode "wire", one Node stands for several
+// connected nodes, one per module.
 type Node struct {
-	// API is the public HTTP handler, or nil if the gateway is not among the modules.
+	// API is the handler of the public HTTP API. It is nil if the node does not run the gateway.
 	API *web.API
-	// Metrics has the node's metrics, in the modes that run all modules on one node.
+	// Metrics is the node's metrics registry. It is nil in the mode "wire", in which each module has a node of its own.
 	Metrics *prometheus.Registry
-	Dir     string
-	// Database is the address of the node's PostgreSQL database, "" in a mode with files.
+	// Dir is the node's data dir. Unless the option [Dir] has set it, it is a temporary folder that is deleted after the test.
+	Dir string
+	// Database is the address of the node's PostgreSQL database. It is empty if the modules use SQLite.
 	Database string
 
 	t      *testing.T
 	placed []modules.Module
-	// units are its parts: one, or one for each module and one without any.
+	// units holds a single unit that runs all modules. In the mode "wire" it holds one unit per module instead, and a last one from
+	// which the test calls.
 	units []*unit
-	// peers connect the units. There are none if one unit runs all modules.
+	// peers connect the units in the mode "wire". Other modes have no peers.
 	peers []*peer
-	// feeds are the sources of Feed, by topic.
+	// feeds holds the sources that Feed uses, keyed by topic name.
 	feeds map[string]feedSource
 }
 
-// Start runs the modules until the test ends or Stop is called. Depending on the mode, they share one node or each has its own.
+// Start starts the given modules, and returns when they are ready. They run until the test ends or [Node.Stop] is called. The mode
+// determines whether they share one node or each gets its own.
 func Start(t *testing.T, mode Mode, placed []modules.Module, options ...Option) *Node {
 	t.Helper()
 	c := newConfig(t.TempDir(), options...)
@@ -76,8 +81,9 @@ func Start(t *testing.T, mode Mode, placed []modules.Module, options ...Option) 
 	return n
 }
 
-// Each runs a test once in every mode, as parallel subtests, each on a fresh node that runs the given modules. With -short it uses only the
-// last mode, since calls that work between nodes nearly always work in one process.
+// Each runs test once in each of the [Modes], as parallel subtests. Each subtest gets a new node that runs the given modules.
+//
+// With -short, Each uses only the last mode, because calls that work between nodes nearly always work within one process too.
 func Each(t *testing.T, placed []modules.Module, test func(*testing.T, *Node), options ...Option) {
 	t.Helper()
 	c := newConfig("", options...)
@@ -100,7 +106,7 @@ func Each(t *testing.T, placed []modules.Module, test func(*testing.T, *Node), o
 	}
 }
 
-// start has all parts listen, starts each after those that it needs, and connects them.
+// start starts the units in the order of their dependencies, and then connects them to each other.
 func (n *Node) start() {
 	for _, p := range n.peers {
 		p.listen()
@@ -109,7 +115,7 @@ func (n *Node) start() {
 		require.NoError(n.t, u.start(n.t.Context()))
 	}
 	for _, p := range n.peers {
-		callees := modules.Names(n.placed) // of the gateway and of the test
+		callees := modules.Names(n.placed) // the gateway and the test may call any module
 		if p.unit.api == nil && len(p.unit.placed) == 1 {
 			callees = n.dependencies(p.name)
 		}
@@ -117,7 +123,8 @@ func (n *Node) start() {
 	}
 }
 
-// Stop stops the node. A test may call it early, and more than once.
+// Stop stops all modules, and fails the test if one of them does not stop cleanly. It is called automatically when the test ends. A
+// test may also call it earlier, and more than once.
 func (n *Node) Stop() {
 	var errs []error
 	for _, u := range slices.Backward(n.unitsInStartOrder()) {
@@ -129,7 +136,7 @@ func (n *Node) Stop() {
 	require.NoError(n.t, errors.Join(errs...))
 }
 
-// Restart stops a module and starts a new run of it on the same data, as holon restart does.
+// Restart stops a module and starts it again on the same data, as the command holon restart does. The module's constructors run again.
 func (n *Node) Restart(t *testing.T, module string) {
 	t.Helper()
 	host := n.unitFor(module).host
@@ -138,24 +145,27 @@ func (n *Node) Restart(t *testing.T, module string) {
 	require.NoError(t, host.StartModules(t.Context(), module))
 }
 
-// Withdraw makes a module unavailable, as if no node ran it; Serve brings it back.
+// Withdraw makes a module unavailable to calls and requests, as if no node ran it. The module itself keeps running. [Node.Serve] makes
+// it available again.
 func (n *Node) Withdraw(module string) { n.unitFor(module).host.Withdraw(module) }
 
-// Serve undoes Withdraw.
+// Serve makes a module available again after [Node.Withdraw].
 func (n *Node) Serve(module string) {
 	u := n.unitFor(module)
 	u.dispatcher.Serve(module)
 	u.adapter.Serve(module)
 }
 
-// Events lets a test inspect and control deliveries, in the modes that run all modules on one node.
+// Events returns the administration of the node's events, with which a test can list, retry and replay deliveries. It fails the test
+// in the mode "wire", so pass [Together] to [Each].
 func (n *Node) Events() *events.Admin {
 	n.t.Helper()
 	require.Len(n.t, n.units, 1, "Node.Events needs a mode that runs all modules on one node: pass modulestest.Together() to Each")
 	return n.units[0].host.Events()
 }
 
-// AwaitEvents waits until every announced event has had its effect and has reached its watchers. It does not wait for parked events.
+// AwaitEvents waits until the subscribers and watchers have handled every published event. It does not wait for parked events. It
+// fails the test after 30 seconds.
 func (n *Node) AwaitEvents(t *testing.T) {
 	t.Helper()
 	require.Eventually(t, func() bool {
@@ -176,8 +186,11 @@ func (n *Node) AwaitEvents(t *testing.T) {
 		"events are still pending after %s: a handler may keep failing, or a module may be stopped. Pass modulestest.Log to see the node's log", waitTimeout)
 }
 
-// Feed sends a message to an Inbound topic through an inlet, and returns when it is stored. Call [Node.Settled] to wait for its effect.
-// A []byte is sent as it is, and any other data as JSON. A message with an id that the topic has had is a repeat, and a bad one is parked.
+// Feed sends a message to one of a module's Inbound topics, as an inlet would, and returns when the message is stored. Call
+// [Node.AwaitEvents] to wait until it is handled.
+//
+// Data of type []byte is sent unchanged, and any other data is encoded as JSON. A message with an id that the topic has already
+// received has no effect. An invalid message is parked.
 func (n *Node) Feed(t *testing.T, topic contract.AnyTopic, id string, data any) {
 	t.Helper()
 	name := topic.Info().Name
@@ -197,14 +210,14 @@ func (n *Node) Feed(t *testing.T, topic contract.AnyTopic, id string, data any) 
 			if sink.Store(ctx, []broker.Message{{ID: id, Body: body}}) == nil {
 				return
 			}
-			<-time.After(pollInterval) // the module restarts
+			<-time.After(pollInterval) // the module is stopping or restarting
 		case <-ctx.Done():
 			require.FailNow(t, "the module has not stored the message in time: it is stopped, or its backlog is full", "topic %s", name)
 		}
 	}
 }
 
-// unitFor returns the part that runs a module; any, when none does.
+// unitFor returns the unit that runs a module, or the first unit if none does.
 func (n *Node) unitFor(module string) *unit {
 	for _, u := range n.units {
 		if slices.Contains(u.placed, module) {
@@ -214,7 +227,7 @@ func (n *Node) unitFor(module string) *unit {
 	return n.units[0]
 }
 
-// unitsInStartOrder returns the parts that run modules, in the order of a start.
+// unitsInStartOrder returns the units that run modules, each after the units that it depends on.
 func (n *Node) unitsInStartOrder() (units []*unit) {
 	if len(n.units) <= 1 {
 		return n.units
@@ -225,7 +238,7 @@ func (n *Node) unitsInStartOrder() (units []*unit) {
 	return units
 }
 
-// dependencies returns the modules that a module may call.
+// dependencies returns the names of the modules that a module may call.
 func (n *Node) dependencies(module string) []string {
 	m := n.placedModule(module)
 	return slices.Concat(m.Needs, m.Uses)

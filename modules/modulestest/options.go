@@ -8,25 +8,33 @@ import (
 	"holon/transport/events"
 )
 
-// Mode is a way for calls to travel.
+// Mode determines how modules call each other in a test, and where they store their data. Take a mode from [Modes].
 type Mode struct {
+	// Name identifies the mode. [Each] uses it as the name of the subtest.
 	Name string
-	// strict encodes calls inside the process; apart gives each module a node of its own, with sockets between.
+	// strict makes calls within the process behave as if they crossed the network. separateNodes gives each module its own node,
+	// connected by sockets.
 	strict, separateNodes bool
-	// postgres keeps the data on a server.
+	// postgres stores the modules' data in PostgreSQL instead of SQLite.
 	postgres bool
 }
 
-// Modes returns every way for calls to travel: in one process, in one process but encoded, and between nodes. They keep data in files.
+// Modes returns the three modes, in this order. All of them store data in SQLite; see [Mode.OnPostgres] for PostgreSQL.
+//
+//   - "in-process": all modules run on one node, and call each other directly.
+//   - "strict": all modules run on one node in strict mode, so calls are encoded as if they crossed the network.
+//   - "wire": each module runs on its own node, and calls travel over local sockets.
 func Modes() []Mode {
 	return []Mode{{Name: "in-process"}, {Name: "strict", strict: true}, {Name: "wire", separateNodes: true}}
 }
 
-// OnPostgres returns the same mode with the modules' data in a new PostgreSQL database, which is dropped when the test ends.
+// OnPostgres returns the same mode, but with the modules' data in a new PostgreSQL database that is dropped when the test ends.
 //
-// The server is the one that the variable HOLON_TEST_DATABASE names, whose role needs CREATEDB. Without the variable, the tests of a
-// package start a server from the installed programs, and share it while they overlap. If there is none, the test is skipped; with the
-// variable CI set, it fails. HOLON_TEST_ENGINE=postgres puts every mode on PostgreSQL.
+// The environment variable HOLON_TEST_DATABASE names the server, and a role with the CREATEDB privilege. If the variable is not set, a
+// server is started from the installed PostgreSQL programs, and the tests of a package share it while they overlap. If PostgreSQL is
+// not installed, the test is skipped, or fails if the variable CI is set.
+//
+// Set HOLON_TEST_ENGINE=postgres to run every mode on PostgreSQL.
 func (m Mode) OnPostgres() Mode {
 	if !m.postgres {
 		m.Name, m.postgres = m.Name+"-postgres", true
@@ -34,9 +42,10 @@ func (m Mode) OnPostgres() Mode {
 	return m
 }
 
-// Option changes a node before it starts.
+// Option configures the node that [Start] or [Each] creates.
 type Option func(*config)
 
+// config is the result of applying the options.
 type config struct {
 	dir             string
 	log             *slog.Logger
@@ -46,7 +55,7 @@ type config struct {
 	inlets          []broker.Inlet
 	together        bool
 	alsoOnPostgres  bool
-	// database is Node.Database.
+	// database is the address of the PostgreSQL database, or "" for SQLite. Start sets it.
 	database string
 }
 
@@ -59,35 +68,39 @@ func newConfig(dir string, options ...Option) *config {
 	return c
 }
 
-// Dir keeps the node's data in the given folder, so that the test can start another node on it. On PostgreSQL, nodes with the same folder
-// get the same database, until the test that started the first one ends.
+// Dir sets the node's data dir, so that a test can stop a node and start another one on the same data. On PostgreSQL, nodes with the
+// same data dir use the same database, until the test that started the first of them ends.
 func Dir(dir string) Option { return func(c *config) { c.dir = dir } }
 
-// Log sends the node's log to l. By default it is discarded.
+// Log sends the node's log to l. By default the log is discarded.
 func Log(l *slog.Logger) Option { return func(c *config) { c.log = l } }
 
-// Settings changes the settings of a module; S is the type its Settings function returns.
+// Settings calls change on a module's default settings before the module starts. S must be the type that the module's Settings
+// function returns. If a module is given Settings twice, only the last change applies.
 func Settings[S any](module string, change func(S)) Option {
 	return func(c *config) { c.settingsChanges[module] = func(s any) { change(s.(S)) } }
 }
 
-// Delivery changes how events are delivered.
+// Delivery changes the settings for the delivery of events, such as the delays between retries.
 func Delivery(change func(*events.Settings)) Option {
 	return func(c *config) { c.deliveryChanges = append(c.deliveryChanges, change) }
 }
 
-// Together leaves out the modes that give each module a node of its own. Use it for tests of what one node reports, such as its metrics.
+// Together makes [Each] skip the mode "wire", so that all modules always share one node. Use it for tests that need [Node.Metrics] or
+// [Node.Events].
 func Together() Option { return func(c *config) { c.together = true } }
 
-// AlsoOnPostgres has Each run the test once more, on PostgreSQL: see [Mode.OnPostgres]. -short leaves that run out.
+// AlsoOnPostgres makes [Each] run the test once more, in the last mode and on PostgreSQL. With -short, that run is skipped. See
+// [Mode.OnPostgres] for how the server is found.
 func AlsoOnPostgres() Option { return func(c *config) { c.alsoOnPostgres = true } }
 
-// Elsewhere adds modules that the program has but no node runs. Their clients and routes exist, and calls of them fail as unavailable.
+// Elsewhere adds modules that belong to the program but run on no node. Their clients and routes exist, and calls to them fail with
+// status.Unavailable.
 func Elsewhere(m ...modules.Module) Option {
 	return func(c *config) { c.elsewhere = append(c.elsewhere, m...) }
 }
 
-// Inlets gives the node inlets, as the setting inlets does. [Node.Feed] needs none.
+// Inlets adds inlets to the node, as the setting "inlets" does. [Node.Feed] works without this option.
 func Inlets(inlets ...broker.Inlet) Option {
 	return func(c *config) { c.inlets = append(c.inlets, inlets...) }
 }

@@ -19,29 +19,29 @@ import (
 	"holon/transport/trust"
 )
 
-// peer connects one unit to the others: real sockets, and addresses that are known beforehand instead of gossip.
+// peer connects one unit to the other units in the mode "wire". Peers use real sockets and TLS, but fixed addresses instead of gossip.
 type peer struct {
 	name     string
 	listener net.Listener
-	// instances has the instance of each module, for all parts.
+	// instances maps each module to its only instance. All peers share this map.
 	instances map[string][]string
-	// auth has each part prove that it is its module.
+	// auth holds the certificate that names the peer's module, and verifies the certificates of other peers.
 	auth *trust.PeerAuth
 	mesh *mesh.Node
 	unit *unit
 }
 
-// instanceWaitTimeout is how long a call waits for a module. It is short, because tests ask for some that nobody serves.
+// instanceWaitTimeout is how long a call waits for an unavailable module. It is short, because tests call such modules on purpose.
 const instanceWaitTimeout = 500 * time.Millisecond
 
 const (
-	// bootID is that of every part.
+	// bootID is the boot ID of every peer.
 	bootID = "boot"
-	// maxGatewayConns is how many connections of the gateway a part takes.
+	// maxGatewayConns limits the connections from the gateway that a peer accepts.
 	maxGatewayConns = 4096
 )
 
-// newPeers makes a peer for each module, and a last one without any, from which tests call.
+// newPeers wires a peer and its unit for each module. It adds a last peer that runs no module, from which the test makes its calls.
 func newPeers(t *testing.T, c *config, placed []modules.Module) (peers []*peer) {
 	t.Helper()
 	instances := make(map[string][]string)
@@ -73,7 +73,7 @@ func newPeers(t *testing.T, c *config, placed []modules.Module) (peers []*peer) 
 	return peers
 }
 
-// callerNames are all in whose name a test may call.
+// callerNames returns every caller that a test may pass to Client: the gateway, the modules, and the callers that they permit.
 func callerNames(placed []modules.Module) []string {
 	names := []string{string(contract.Gateway)}
 	for _, m := range placed {
@@ -90,7 +90,8 @@ func callerNames(placed []modules.Module) []string {
 	return names
 }
 
-// meshOption gives the graph its way to other parts. A part by itself has none.
+// meshOption returns the fx option that gives the peer's unit its connections to the other peers. It sets p.mesh when the unit is
+// wired.
 func (p *peer) meshOption(c *config, all []modules.Module) fx.Option {
 	params := mesh.Params{
 		Name: p.name, Boot: bootID, Contracts: modules.Contracts(all), Trust: p.auth, Wait: instanceWaitTimeout, Log: c.log,
@@ -112,7 +113,8 @@ func (p *peer) listen() {
 	p.mesh.Remote().Start()
 }
 
-// connect opens the connections to these modules in advance. On a busy machine a TLS handshake can outlast the patience of a call.
+// connect opens the connections to the given modules before the test starts, because on a busy machine a TLS handshake can take longer
+// than instanceWaitTimeout.
 func (p *peer) connect(t *testing.T, callees []string) {
 	t.Helper()
 	for _, module := range callees {
@@ -120,7 +122,7 @@ func (p *peer) connect(t *testing.T, callees []string) {
 			continue
 		}
 		require.Eventually(t, func() bool {
-			_ = p.unit.dispatcher.SendRaw(t.Context(), "", module+".", nil, nil) // it dials, and then finds that there is no such method
+			_ = p.unit.dispatcher.SendRaw(t.Context(), "", module+".", nil, nil) // the method does not exist; the call only triggers a dial
 			return slices.ContainsFunc(p.mesh.Remote().States(module), func(s rpc.State) bool { return s.Connected })
 		}, waitTimeout, time.Millisecond, "test node %s cannot connect to module %s", p.name, module)
 	}

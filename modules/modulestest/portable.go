@@ -8,10 +8,11 @@ import (
 	"holon/modules"
 )
 
-// Portable fails the test if a column of the module goes wrong in a file, on PostgreSQL or in db copy. It names each such column, and
-// what to write instead. A node logs the same when it starts. Portable migrates an empty file, and needs no server.
+// Portable fails the test if a column of the module's tables would not work correctly on SQLite, on PostgreSQL or with holon db copy.
+// It reports each such column, and how to declare it instead. A node logs the same problems when it starts. Portable runs the
+// migrations on an empty SQLite file, and needs no PostgreSQL server.
 //
-// The module is wired but not started. List the modules that it needs after it.
+// The module's constructors run, but the module is not started. Pass the modules in its Needs as further arguments.
 func Portable(t *testing.T, module modules.Module, needs ...modules.Module) {
 	t.Helper()
 	for _, problem := range portabilityProblems(t, module, needs) {

@@ -14,12 +14,13 @@ import (
 	"holon/modules/storage/postgres"
 )
 
+// These environment variables select the database engine and the PostgreSQL server. See Mode.OnPostgres.
 const (
 	engineVariable = "HOLON_TEST_ENGINE"
 	serverVariable = "HOLON_TEST_DATABASE"
 )
 
-// allOnPostgres reports whether the environment puts every mode on PostgreSQL.
+// allOnPostgres reports whether HOLON_TEST_ENGINE requests PostgreSQL for every mode.
 func allOnPostgres(t *testing.T) bool {
 	t.Helper()
 	engine := os.Getenv(engineVariable)
@@ -29,10 +30,11 @@ func allOnPostgres(t *testing.T) bool {
 	return engine == "postgres"
 }
 
-// databaseByDir has the address of the database that belongs to a data dir.
+// databaseByDir maps a data dir to the address of its PostgreSQL database.
 var databaseByDir sync.Map
 
-// databaseForDir returns the address of a data dir's database. It makes a new one as holon db init does.
+// databaseForDir returns the address of the database that belongs to a data dir. The first call for a dir creates the database, as
+// holon db init does.
 func databaseForDir(t *testing.T, dir string) string {
 	t.Helper()
 	if address, ok := databaseByDir.Load(dir); ok {
@@ -45,7 +47,7 @@ func databaseForDir(t *testing.T, dir string) string {
 		server = pgserver.Shared(t, bin).URL("postgres")
 	}
 	admin, address := parseAddress(t, server), withDatabase(server, name)
-	if isExternal { // an own server goes with all that it has
+	if isExternal { // a server that the tests have started is removed with all its databases
 		t.Cleanup(func() { dropDatabase(t, admin, name) })
 	}
 	_, err := postgres.Prepare(t.Context(), admin, parseAddress(t, address), nil)
@@ -62,7 +64,8 @@ func parseAddress(t *testing.T, address string) postgres.Config {
 	return c
 }
 
-// withDatabase returns an address of either form with another database. The last mention of a parameter counts.
+// withDatabase changes the database in an address, which is a URL or a list of keywords and values. It appends a dbname parameter,
+// because the last occurrence of a parameter takes precedence.
 func withDatabase(address, name string) string {
 	switch {
 	case !strings.HasPrefix(address, "postgres://") && !strings.HasPrefix(address, "postgresql://"):
@@ -75,9 +78,9 @@ func withDatabase(address, name string) string {
 
 func dropDatabase(t *testing.T, admin postgres.Config, name string) {
 	db := admin.Open(postgres.Role{Name: "holon test", Loose: true, Patient: true}, 1)
-	defer func() { _ = db.Close() }() // the statement has told
+	defer func() { _ = db.Close() }() // only the statement's result matters
 	_, err := db.ExecContext(context.Background(), "DROP DATABASE IF EXISTS "+name)
-	if err != nil { // the test has left a connection open. FORCE comes second, as it is refused while autovacuum is at work
+	if err != nil { // a connection may still be open. FORCE is not tried first, because it can be refused while autovacuum runs
 		_, err = db.ExecContext(context.Background(), "DROP DATABASE IF EXISTS "+name+" WITH (FORCE)")
 	}
 	if err != nil && !t.Failed() {
@@ -85,7 +88,8 @@ func dropDatabase(t *testing.T, admin postgres.Config, name string) {
 	}
 }
 
-// storageServer returns modules.Node.Server for the address of a database, with a pool of its own. It returns nil for "".
+// storageServer returns the value of modules.Node.Server for a database address. Each call of the returned function gives a
+// storage.Server with its own connection pool. For an empty address, storageServer returns nil.
 func storageServer(t *testing.T, address string) func(module string) *storage.Server {
 	t.Helper()
 	if address == "" {

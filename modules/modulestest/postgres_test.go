@@ -31,7 +31,8 @@ var (
 	echoSubscriber = contract.Subscriber{Name: "echo.hears", Topics: []contract.AnyTopic{wasSaid}}
 )
 
-// echo is a module that stores the words that it has announced. It has the handle and the outbox of the module's last run.
+// echo is a module that publishes words, and stores them in a subscriber. It keeps the database and the outbox of the module's latest
+// run.
 type echo struct {
 	db     atomic.Pointer[sql.DB]
 	outbox atomic.Pointer[events.Outbox]
@@ -95,7 +96,7 @@ func TestOnPostgres(t *testing.T) {
 	}
 }
 
-// TestChild is what TestServerFromTheEnvironment runs.
+// TestChild runs only as a child process of TestServerFromTheEnvironment.
 func TestChild(t *testing.T) {
 	if os.Getenv("HOLON_TEST_CHILD") == "" {
 		t.Skip("another test runs it")
@@ -112,7 +113,7 @@ func TestServerFromTheEnvironment(t *testing.T) {
 	child := func(only string, env ...string) string {
 		run := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run", "^TestChild$/^"+only+"$")
 		run.Env = slices.Concat([]string{"HOLON_TEST_CHILD=1"}, env)
-		out, _ := run.CombinedOutput() // it tells
+		out, _ := run.CombinedOutput() // the callers check the output
 		return string(out)
 	}
 	address := postgrestest.Database(t)

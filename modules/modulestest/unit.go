@@ -18,7 +18,7 @@ import (
 	"holon/transport/web"
 )
 
-// unit is a part of a node under test that runs some of its modules.
+// unit is one wired holon node that runs some or all of the modules of a test's Node.
 type unit struct {
 	placed     []string
 	api        *web.API
@@ -27,18 +27,19 @@ type unit struct {
 	host       *modules.Host
 	watchHub   *watching.Hub
 	metrics    *prometheus.Registry
-	// stop ends its modules, unless one of them has asked for that before.
+	// stop stops the unit's modules and returns the result. If a module has already requested a shutdown, stop only waits for it.
 	stop func() error
 }
 
-// newUnit wires a part. It has the settings of all modules, as the gateway serves the routes of all.
+// newUnit wires a unit that will run the modules named in placed. The unit gets the settings of all modules, because the gateway
+// serves the routes of all of them.
 func newUnit(t *testing.T, c *config, all []modules.Module, placed []string, strict bool, extra ...fx.Option) *unit {
 	t.Helper()
 	p := modules.Placement{
 		All: slices.Concat(all, c.elsewhere), Placed: placed, Settings: make(map[string]any), Strict: strict, Delivery: events.DefaultSettings(),
 		Inlets: c.inlets,
 	}
-	p.Delivery.MinFree = 0 // the disk of a test's machine is its own business
+	p.Delivery.MinFree = 0 // tests must not depend on the free disk space
 	for _, change := range c.deliveryChanges {
 		change(&p.Delivery)
 	}
@@ -68,7 +69,7 @@ func newUnit(t *testing.T, c *config, all []modules.Module, placed []string, str
 	return u
 }
 
-// start starts the modules, and stops them when one calls fx.Shutdowner.
+// start starts the unit's modules. They run until u.stop is called, or until a module calls fx.Shutdowner.
 func (u *unit) start(ctx context.Context) error {
 	if err := u.host.StartModules(ctx, u.placed...); err != nil {
 		return err

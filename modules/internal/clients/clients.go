@@ -1,4 +1,5 @@
-// Package clients gives a module's client to those who ask for any interface of its contract, and finds methods that it does not bind.
+// Package clients creates a module's client as any interface of the module's contract, and finds the methods that a hand-written
+// client forgot to bind. It is part of holon's machinery.
 package clients
 
 import (
@@ -16,12 +17,12 @@ import (
 	"holon/transport/rpc"
 )
 
-// Constructors are a module's Client and BaseClient. Both may be nil.
+// Constructors holds the fields Client and BaseClient of a modules.Module. Either may be nil.
 type Constructors struct{ Client, Base any }
 
 var linkType = reflect.TypeFor[rpc.Link]()
 
-// ClientType returns what Client provides, or nil.
+// ClientType returns the type that the Client constructor provides, or nil if it provides none.
 func (c Constructors) ClientType() reflect.Type {
 	if provides := wiring.Inspect(fx.Provide(c.Client)).Provides; len(provides) > 0 {
 		return provides[0].Type
@@ -29,7 +30,7 @@ func (c Constructors) ClientType() reflect.Type {
 	return nil
 }
 
-// IsContractInterface reports whether t is an interface from the package of the client's type.
+// IsContractInterface reports whether t is an interface that is declared in the same package as ClientType.
 func (c Constructors) IsContractInterface(t reflect.Type) bool {
 	if t == nil || t.Kind() != reflect.Interface || t.PkgPath() == "" {
 		return false
@@ -38,7 +39,7 @@ func (c Constructors) IsContractInterface(t reflect.Type) bool {
 	return clientType != nil && clientType.PkgPath() == t.PkgPath()
 }
 
-// CanProvide reports whether t is the client's type, or an interface of the contract that one of the clients implements.
+// CanProvide reports whether t is ClientType, or an interface of the contract that the client or the base client implements.
 func (c Constructors) CanProvide(t reflect.Type) bool {
 	if clientType := c.ClientType(); clientType == nil || clientType == t {
 		return clientType != nil
@@ -46,7 +47,8 @@ func (c Constructors) CanProvide(t reflect.Type) bool {
 	return c.IsContractInterface(t) && (c.ClientType().Implements(t) || c.NewClient(t, disconnectedLink()).IsValid())
 }
 
-// NewClient returns the first of the two clients that is a t, bound to a link. The result is invalid if neither is.
+// NewClient returns a client of type t that calls over l. It tries the Client constructor first, then Base. If neither result is
+// assignable to t, it returns the zero reflect.Value.
 func (c Constructors) NewClient(t reflect.Type, l rpc.Link) reflect.Value {
 	for _, constructor := range []any{c.Client, c.Base} {
 		if client := construct(constructor, l); isAssignable(client, t) {
@@ -56,7 +58,8 @@ func (c Constructors) NewClient(t reflect.Type, l rpc.Link) reflect.Value {
 	return reflect.Value{}
 }
 
-// Provide gives a scope that has the client another interface, for which Has is true.
+// Provide returns an option that privately provides the interface t to an fx scope which already has the module's client.
+// CanProvide(t) must be true.
 func (c Constructors) Provide(t reflect.Type) fx.Option {
 	signature := reflect.FuncOf([]reflect.Type{c.ClientType(), linkType}, []reflect.Type{t}, false)
 	return fx.Provide(fx.Private, reflect.MakeFunc(signature, func(in []reflect.Value) []reflect.Value {
@@ -71,7 +74,8 @@ func isAssignable(v reflect.Value, t reflect.Type) bool {
 	return v.IsValid() && v.Type().AssignableTo(t)
 }
 
-// construct runs a constructor that takes only a link. The result is invalid for any other, and for one that fails.
+// construct calls a constructor whose only parameter is an rpc.Link. It returns the zero reflect.Value if the constructor has another
+// signature or returns an error.
 func construct(constructor any, l rpc.Link) reflect.Value {
 	f := reflect.ValueOf(constructor)
 	if f.Kind() != reflect.Func || f.Type().NumIn() != 1 || f.Type().In(0) != linkType || f.Type().NumOut() == 0 {
@@ -84,19 +88,22 @@ func construct(constructor any, l rpc.Link) reflect.Value {
 	return reflect.ValueOf(out[0].Interface())
 }
 
-// disconnectedLink leads to no handler and to no node's metrics. A client on it is only for looking at.
+// disconnectedLink returns a link that reaches no handler and records no metrics on the node. A client made with it is only for
+// inspection.
 func disconnectedLink() rpc.Link {
 	d, err := rpc.New(rpc.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
 	if err != nil {
-		panic(err) // the registry is empty, and all else is constant
+		panic(err) // cannot happen: the registry is empty, and the other parameters are constant
 	}
 	return d.For("")
 }
 
-// UnboundMethods returns the methods of a hand-written client that would call a nil function, because an rpc.Bind was forgotten.
+// UnboundMethods returns the names of the methods of a hand-written client that would call a nil function, because the constructor
+// lacks an rpc.Bind.
 //
-// A nil field alone proves nothing: a client may bind late, or have an optional hook. So a method that has the type of a nil field is
-// called once, with a cancelled context and on a link that leads nowhere. The methods of other clients are never called.
+// A nil field alone does not prove a mistake: a client may bind later, or have an optional hook. So each method with the same type as
+// a nil field is called once, with a cancelled context and a disconnected link. No method is called on a client that has no nil
+// function.
 func (c Constructors) UnboundMethods() (methods []string) {
 	client := construct(c.Client, disconnectedLink())
 	nilTypes := nilFunctionTypes(client, maxSearchDepth)
@@ -111,10 +118,10 @@ func (c Constructors) UnboundMethods() (methods []string) {
 	return methods
 }
 
-// maxSearchDepth is how many pointers and structs deep a client's functions are looked for. It also ends cycles.
+// maxSearchDepth is how many levels of pointers and structs nilFunctionTypes follows. The limit also ends cycles.
 const maxSearchDepth = 6
 
-// nilFunctionTypes returns the types of the nil functions in a value.
+// nilFunctionTypes returns the types of the nil functions that v contains, down to the given depth.
 func nilFunctionTypes(v reflect.Value, depth int) (types []reflect.Type) {
 	switch {
 	case depth < 0:
@@ -130,6 +137,8 @@ func nilFunctionTypes(v reflect.Value, depth int) (types []reflect.Type) {
 	return types
 }
 
+// dereferencesNil calls a method with a cancelled context and zero arguments, and reports whether it panics with a nil dereference. It
+// does not call a method that is variadic or whose first parameter is not a context.
 func dereferencesNil(method reflect.Value) (panicked bool) {
 	t := method.Type()
 	if t.NumIn() == 0 || t.In(0) != reflect.TypeFor[context.Context]() || t.IsVariadic() {

@@ -1,4 +1,5 @@
-// Package defaultmetrics lets constructors use promauto and prometheus.MustRegister, although they run more than once in a process.
+// Package defaultmetrics lets a module's constructors use promauto and prometheus.MustRegister. These panic on a second registration,
+// but a constructor runs again at each restart of its module. The package is part of holon's machinery.
 package defaultmetrics
 
 import (
@@ -11,14 +12,16 @@ import (
 
 var (
 	originalRegisterer = prometheus.DefaultRegisterer
-	// registererMu keeps constructors from reading prometheus.DefaultRegisterer while it is replaced.
+	// registererMu is read-locked while constructors run, and write-locked while prometheus.DefaultRegisterer is replaced.
 	registererMu sync.RWMutex
 )
 
-// Construct calls wire, which runs constructors. If one of them panics because a collector is registered already, Construct wraps
-// prometheus.DefaultRegisterer and calls wire once more. From then on MustRegister replaces an equal collector.
+// Construct calls wire, a function that runs constructors. If a constructor panics because its collector is already registered,
+// Construct wraps prometheus.DefaultRegisterer and calls wire again. From then on, MustRegister replaces an equal collector instead of
+// panicking.
 //
-// The wrapper comes no sooner because programs may assert that the default is a *prometheus.Registry. Calls must not be nested.
+// The wrapper is installed only when it is needed, because a program may type-assert the default registerer to *prometheus.Registry.
+// Calls of Construct must not be nested.
 func Construct(wire func() error) error {
 	retry, err := tryWire(wire)
 	if !retry {
@@ -34,11 +37,12 @@ func Construct(wire func() error) error {
 	return wire()
 }
 
-// tryWire reports whether wire has failed in a way that the wrapper may prevent. fx returns a panic as an error if it is told to.
+// tryWire calls wire, and reports whether it failed with a duplicate registration that the wrapper may prevent. That failure is a
+// panic, or an error if the app uses fx.RecoverFromPanics.
 func tryWire(wire func() error) (retry bool, err error) {
 	registererMu.RLock()
 	defer registererMu.RUnlock()
-	if prometheus.DefaultRegisterer != originalRegisterer { // it is wrapped, or the program has set its own
+	if prometheus.DefaultRegisterer != originalRegisterer { // already wrapped, or the program has set its own registerer
 		return false, wire()
 	}
 	defer func() {
@@ -58,7 +62,8 @@ func isAlreadyRegistered(panicValue any) bool {
 	return ok
 }
 
-// replacingRegistry leaves Register as it is: its callers may go on with the existing collector, and then all of them share that one.
+// replacingRegistry is a registry whose MustRegister replaces an equal collector. Register is unchanged, because its callers can
+// handle the error by sharing the existing collector.
 type replacingRegistry struct {
 	*prometheus.Registry
 

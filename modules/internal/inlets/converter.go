@@ -18,16 +18,17 @@ import (
 	"holon/transport/events"
 )
 
-// decoder is a contract.Topic of any type.
+// decoder is the part of contract.Topic[T] that does not depend on T.
 type decoder interface {
 	Decode(data []byte) (contract.Fact, error)
 }
 
-// converter turns the messages of one inlet into arrivals.
+// converter turns the messages of one inlet into events.Arrival values: it finds each message's topic, key and version, or the reason
+// to park it.
 type converter struct {
 	inlet  broker.Inlet
 	topics map[string]decoder
-	// fallbackTopic is the topic under which messages are parked that have none.
+	// fallbackTopic is the topic under which a message is parked if the inlet's settings map it to no topic.
 	fallbackTopic string
 }
 
@@ -42,7 +43,7 @@ func newConverter(in broker.Inlet, inbound []contract.AnyTopic, subscribers []co
 		}
 		c.topics[name], candidates = d, append(candidates, name)
 	}
-	// Only a delivery can be parked, so a topic with a subscriber comes first.
+	// Only a delivery to a subscriber can be parked, so prefer a topic that has a subscriber.
 	c.fallbackTopic = candidates[max(0, slices.IndexFunc(candidates, func(name string) bool {
 		return slices.ContainsFunc(subscribers, func(s contract.Subscriber) bool {
 			return slices.ContainsFunc(s.Topics, func(t contract.AnyTopic) bool { return t.Info().Name == name })
@@ -51,7 +52,9 @@ func newConverter(in broker.Inlet, inbound []contract.AnyTopic, subscribers []co
 	return c, nil
 }
 
-// convert returns nil for a message that the inlet ignores. All texts of the arrival can be stored, whatever the message has.
+// convert returns the arrival for a message, or nil if the inlet's settings ignore the message's type. A bad message gets an arrival
+// with a Reason, and is parked. Whatever the message contains, the database accepts every text in the arrival, so no message can block
+// the inlet.
 func (c *converter) convert(m broker.Message) *events.Arrival {
 	e, parseErr := m.Event()
 	topic, isMapped := c.inlet.Types[e.Type()]
@@ -67,17 +70,18 @@ func (c *converter) convert(m broker.Message) *events.Arrival {
 		Trace: e.Attributes["traceparent"], Cause: describeOrigin(a),
 	}
 	var missingIDErr error
-	if e.ID() == "" { // if that is its only fault, an operator may want to retry it
+	if e.ID() == "" { // parse again with a stand-in ID: if nothing else is wrong, an operator can retry the event
 		m.ID = "none"
 		missingIDErr = parseErr
 		_, parseErr = m.Event()
 	}
 	if err := cmp.Or(parseErr, c.validate(e, topic)); err != nil {
-		// It can never have an effect, so its receipt must not stop the message when it is sent again after a correction.
+		// No handler can ever process this message. Its receipt is stored under a different inlet name, so that a corrected message
+		// with the same ID does not count as a repeat.
 		a.Inlet, a.Reason, a.Event.Data = a.Inlet+"#bad", err.Error(), badMessageText(err.Error(), e.Data)
 		return a
 	}
-	a.Event.Data = bytes.Clone(e.Data) // watchers get it after the receiver has its buffer back
+	a.Event.Data = bytes.Clone(e.Data) // watchers read the data after the broker's client has reused its buffer
 	switch fact, err := c.topics[topic].Decode(e.Data); {
 	case err != nil:
 		a.Reason = fmt.Sprintf("the data does not fit topic %s: %v", topic, err)
@@ -90,7 +94,7 @@ func (c *converter) convert(m broker.Message) *events.Arrival {
 	return a
 }
 
-// validate returns why no handler may ever get an event that could be read, or nil.
+// validate returns an error if no handler may ever receive the event, although its message could be parsed.
 func (c *converter) validate(e broker.Event, topic string) error {
 	switch {
 	case topic == "" && e.Type() == "":
@@ -99,13 +103,13 @@ func (c *converter) validate(e broker.Event, topic string) error {
 		return fmt.Errorf("unknown type %.200q: add it to inlets.%s.types and send the message again", e.Type(), c.inlet.Name)
 	case len(e.Data) > events.MaxPayload:
 		return fmt.Errorf("the data has %d bytes, and an event may have %d KiB: only its beginning is kept", len(e.Data), events.MaxPayload>>10)
-	case string(bytes.TrimSpace(e.Data)) == "null": // it decodes into any type
+	case string(bytes.TrimSpace(e.Data)) == "null": // JSON null would decode into any type
 		return errors.New("the message has no data")
 	}
 	return nil
 }
 
-// describeOrigin tells operators where an event has come from.
+// describeOrigin returns the text for Event.Cause, which shows operators which inlet and message an event came from.
 func describeOrigin(a *events.Arrival) string {
 	switch prefix := "inlet " + a.Inlet; {
 	case a.ID == "":
@@ -117,8 +121,8 @@ func describeOrigin(a *events.Arrival) string {
 	}
 }
 
-// badMessageText returns data as text that operators can read and that is not JSON, so that no handler can decode it. The first line has the reason,
-// which package events finds there after a retry.
+// badMessageText returns the payload that is stored for a bad message. The payload is readable text but not JSON, so that no handler
+// can decode it. Its first line holds the reason, which package events reads from there if an operator retries the event.
 func badMessageText(reason string, data []byte) []byte {
 	text := string(data[:min(len(data), events.MaxPayload)])
 	if !utf8.Valid(data) || strings.ContainsFunc(text, func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) }) {
@@ -129,14 +133,15 @@ func badMessageText(reason string, data []byte) []byte {
 }
 
 const (
-	// maxTextBytes bounds ids, sources and keys, in bytes: an entry of an index on PostgreSQL has 2,704 at most.
+	// maxTextBytes limits the length of IDs, sources and keys, because an index entry in PostgreSQL holds at most 2,704 bytes.
 	maxTextBytes = 512
-	// digestSeparator stands before the digest of a text that cannot be stored as it is, and digestPrefixBytes is how many of its bytes stay.
+	// A text that cannot be stored unchanged is replaced by its first digestPrefixBytes bytes, digestSeparator and its SHA-256 digest.
 	digestSeparator   = "~sha256:"
 	digestPrefixBytes = 64
 )
 
-// storableText returns a text that both engines take and that is safe to print. Different texts stay different.
+// storableText returns a form of text that SQLite and PostgreSQL accept and that is safe to print. Different inputs give different
+// results.
 func storableText(text string) string {
 	if len(text) <= maxTextBytes && utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl) && !strings.Contains(text, digestSeparator) {
 		return text

@@ -18,46 +18,50 @@ import (
 	"holon/transport/web"
 )
 
-// hookRequest is what a gateway passes on of an HTTP request. It travels between releases: only add to it.
+// hookRequest is the part of a webhook's HTTP request that a gateway forwards to the module. Nodes of different releases exchange it,
+// so fields may be added but not changed or removed.
 type hookRequest struct {
 	Header []headerField
 	Body   []byte
 }
 
-// headerField has bytes, because a value need not be UTF-8.
+// headerField is one HTTP header. Its value is a byte slice, because a header value need not be valid UTF-8.
 type headerField struct {
 	Name  string
 	Value []byte
 }
 
-// hookMethod has the inlet in its name, so that a gateway chooses only among the nodes that have the inlet. No method of a contract has a
-// name like it. The receipt makes it idempotent.
+// hookMethod returns the RPC method by which a gateway forwards an inlet's requests. The method's name includes the inlet's name, so
+// that a gateway chooses only among the nodes that have the inlet. The "#" keeps it apart from the methods of contracts. The method is
+// idempotent, because a message's receipt makes a repeat harmless.
 func hookMethod(in broker.Inlet) contract.Method[hookRequest, struct{}] {
 	return contract.Method[hookRequest, struct{}]{Name: in.Module + "." + in.Name + "#hook", Idempotent: true, Callers: []contract.Caller{contract.Gateway}}
 }
 
-// hook verifies and stores the requests of one inlet, on a node of its module.
+// hook verifies and stores the webhook requests of one inlet. It runs on the nodes of the inlet's module, not on the gateway.
 type hook struct {
 	*writer
 
 	verify broker.Verifier
-	// unverifiedLog limits the log to one line a minute.
+	// unverifiedLog limits the warnings about unverified requests to one per minute.
 	unverifiedLog rate.Sometimes
 
-	// writeLock is full while a group is written. Requests that come meanwhile join the group next.
+	// writeLock holds a value while a group is being written. Requests that arrive meanwhile join nextGroup, which mu guards.
 	writeLock chan struct{}
 	mu        sync.Mutex
 	nextGroup *writeGroup
 }
 
-// writeGroup is the requests that share a transaction. The first of them writes it.
+// writeGroup collects the arrivals of concurrent requests, so that they share a transaction. The request that created the group writes
+// it.
 type writeGroup struct {
 	arrivals []*events.Arrival
-	// done is closed when err is set.
+	// done is closed when the write has ended. After that, err holds the result.
 	done chan struct{}
 	err  error
 }
 
+// handle is the handler of hookMethod. It verifies a request, and returns when the message is stored or ignored.
 func (h *hook) handle(ctx context.Context, req hookRequest) (none struct{}, err error) {
 	header := make(http.Header, len(req.Header))
 	for _, field := range req.Header {
@@ -83,18 +87,18 @@ func (h *hook) handle(ctx context.Context, req hookRequest) (none struct{}, err 
 	}
 	err = h.writeInGroup(ctx, arrivals)
 	if err != nil && status.CodeOf(err) != status.StorageFull && status.CodeOf(err) != status.Unavailable {
-		return none, errTryAgain(h.Name) // the inlet's state and the log have the reason
+		return none, errTryAgain(h.Name) // the cause is in the log and in the inlet's state
 	}
 	return none, err
 }
 
-// errTryAgain is the error that makes a sender try again.
+// errTryAgain returns the error that makes the sender of a webhook retry: status 503 with a Retry-After header.
 func errTryAgain(inlet string) error {
 	return status.New(status.Unavailable, "inlet_unavailable", "inlet %s cannot store the message now: send it again", inlet).
 		With(status.DetailRetryAfter, "5")
 }
 
-// writeInGroup writes arrivals together with those of concurrent requests.
+// writeInGroup writes arrivals together with the arrivals of concurrent requests, and returns the result of the whole group.
 func (h *hook) writeInGroup(ctx context.Context, arrivals []*events.Arrival) error {
 	h.mu.Lock()
 	isLeader := h.nextGroup == nil
@@ -118,23 +122,23 @@ func (h *hook) writeInGroup(ctx context.Context, arrivals []*events.Arrival) err
 	h.mu.Lock()
 	h.nextGroup = nil
 	h.mu.Unlock()
-	g.err = errTryAgain(h.Name) // for the others, if the write panics
+	g.err = errTryAgain(h.Name) // the group's other requests get this error if the write panics
 	_, g.err = h.write(context.WithoutCancel(ctx), g.arrivals)
 	return g.err
 }
 
-// maxHookBodyBytes has room for the largest payload in base64, with its attributes.
+// maxHookBodyBytes limits the body of a webhook request. It is large enough for the largest payload in base64 plus its attributes.
 const maxHookBodyBytes = 512 << 10
 
 func hookPath(inlet string) string { return "/hooks/" + inlet }
 
-// hookInput is the request as it was sent, because the signature is over those bytes.
+// hookInput is the input of a webhook's route. It keeps the body unparsed, because the signature covers the exact bytes.
 type hookInput struct {
 	RawBody []byte `contentType:"*/*"`
 	header  []headerField
 }
 
-// Resolve takes the headers, except for the cookies: a browser's session is not the module's business.
+// Resolve implements huma.Resolver. It copies all headers except Cookie, because a browser's session must not reach the module.
 func (in *hookInput) Resolve(ctx huma.Context) []error {
 	ctx.EachHeader(func(name, value string) {
 		if !strings.EqualFold(name, "Cookie") {
@@ -144,7 +148,8 @@ func (in *hookInput) Resolve(ctx huma.Context) []error {
 	return nil
 }
 
-// HookSurface returns the route of an inlet with a Hook. The link is the gateway's.
+// HookSurface returns the route POST /hooks/NAME of an inlet that has a Hook. The route forwards each request to the inlet's module
+// over link, which must be the gateway's.
 func HookSurface(link rpc.Link, in broker.Inlet) web.Surface {
 	call := rpc.Bind(link, hookMethod(in))
 	route := web.Route{
@@ -165,7 +170,8 @@ func HookSurface(link rpc.Link, in broker.Inlet) web.Surface {
 	}}
 }
 
-// senderError makes 503 of every failure that a retry may mend: senders give up on other statuses, and a retry is always safe.
+// senderError returns the error that the sender of a webhook sees. Unexpected failures become status 503, because senders give up on
+// other statuses and a retry is always safe.
 func senderError(in broker.Inlet, err error) error {
 	switch e := status.From(err); {
 	case e.Name() == "module_incompatible":

@@ -1,8 +1,13 @@
-// Package inlets announces messages from brokers and webhooks as events of a module.
+// Package inlets publishes messages from brokers and webhooks as events of a module. It is part of holon's machinery.
 //
-// A node has one [Hub], which keeps the state and the counts of its inlets. Each run of a module has a [Run]. It reads messages from a
-// broker (receiver) or gets them from a gateway (hook), turns each into an arrival (reader), and stores them with their receipts (feed).
-// docs/design/events.md has the reasons.
+// A node has one [Hub], which keeps the state and the counters of each inlet across restarts of modules. Each run of a module has a
+// [Run], which starts and stops that module's inlets. A message passes through three steps:
+//
+//   - A receiver (receiver.go) reads it from a broker, or a hook (hook.go) receives it from a gateway.
+//   - The converter (converter.go) turns it into an events.Arrival.
+//   - The writer (writer.go) stores the event together with a receipt, by which a repeated message is recognised.
+//
+// docs/design/events.md explains the design.
 package inlets
 
 import (
@@ -17,18 +22,18 @@ import (
 	"holon/transport/wake"
 )
 
-// Hub is the part of a node's inlets that outlives the runs of its modules.
+// Hub holds the state and the counters of all inlets of a node. It outlives the runs of the modules.
 type Hub struct {
 	// inlets are sorted by name.
 	inlets   []*inlet
 	draining atomic.Bool
-	// placedModules are the modules whose inlets are reported; nil for all.
+	// placedModules lists the modules whose inlets appear in States and in the metrics. If it is nil, all inlets appear.
 	placedModules atomic.Pointer[[]string]
 	// drainingChanged wakes the receivers when draining changes.
 	drainingChanged wake.Signal
 }
 
-// NewHub takes the inlets of all modules.
+// NewHub returns a hub for the configured inlets of all modules, and registers its metrics.
 func NewHub(configured []broker.Inlet, metrics prometheus.Registerer) (*Hub, error) {
 	h := new(Hub)
 	for _, c := range configured {
@@ -43,7 +48,7 @@ func NewHub(configured []broker.Inlet, metrics prometheus.Registerer) (*Hub, err
 	return h, nil
 }
 
-// SetPlacedModules reports the inlets of these modules from now on.
+// SetPlacedModules limits States and the metrics to the inlets of these modules.
 func (h *Hub) SetPlacedModules(placed []string) { h.placedModules.Store(&placed) }
 
 func (h *Hub) placedInlets() []*inlet {
@@ -51,13 +56,13 @@ func (h *Hub) placedInlets() []*inlet {
 	return slices.DeleteFunc(slices.Clone(h.inlets), func(in *inlet) bool { return placed != nil && !slices.Contains(*placed, in.Module) })
 }
 
-// SetDraining pauses the receivers, or resumes them. Hooks go on, like all requests to a draining node.
+// SetDraining pauses or resumes the inlets that read from a broker. Webhooks are still accepted, like all requests to a draining node.
 func (h *Hub) SetDraining(on bool) {
 	h.draining.Store(on)
 	h.drainingChanged.Send()
 }
 
-// States describes the inlets, sorted by name.
+// States returns the state of each inlet of the placed modules, sorted by name.
 func (h *Hub) States() (states []State) {
 	for _, in := range h.placedInlets() {
 		states = append(states, in.state())
@@ -72,16 +77,16 @@ var (
 		"1 while an inlet on this node cannot read from its broker or cannot store messages, else 0.", []string{"inlet"}, nil)
 )
 
-// collector reads the metrics from the states.
+// collector exports the states and counters of a hub's inlets as Prometheus metrics.
 type collector struct{ hub *Hub }
 
-// Describe is that of prometheus.Collector.
+// Describe implements prometheus.Collector.
 func (collector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- messagesDesc
 	ch <- failingDesc
 }
 
-// Collect is that of prometheus.Collector.
+// Collect implements prometheus.Collector.
 func (c collector) Collect(ch chan<- prometheus.Metric) {
 	for _, in := range c.hub.placedInlets() {
 		s := in.state()

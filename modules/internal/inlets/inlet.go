@@ -9,7 +9,8 @@ import (
 	"holon/modules/broker"
 )
 
-// State is modules.InletState.
+// State describes an inlet on this node. It is converted to modules.InletState, which documents the fields, so both must have the same
+// fields.
 type State struct {
 	Name, Module, Kind, From          string
 	State                             string
@@ -18,7 +19,7 @@ type State struct {
 	Stored, Repeated, Parked, Ignored int64
 }
 
-// The states of an inlet.
+// These are the values of State.State.
 const (
 	stateConnecting = "connecting"
 	stateReceiving  = "receiving"
@@ -30,30 +31,33 @@ const (
 const reasonNotRunning = "the module is not running"
 
 const (
-	// blockedStateTTL is how long a failure to store counts if nothing is tried after it. A hook tries only when a request comes.
+	// blockedStateTTL is how long an inlet is reported as failing after its last failed attempt to store. The state has to expire,
+	// because a hook makes a new attempt only when a request arrives.
 	blockedStateTTL = time.Minute
-	// maxReasonBytes bounds the reason of a state, in bytes.
+	// maxReasonBytes limits the length of the reason in an inlet's state, and in the payload of a bad message.
 	maxReasonBytes = 1024
 )
 
-// inlet is a configured inlet with its state and its counts.
+// inlet is a configured inlet together with its state and its message counters. The mutex guards the fields below it.
 type inlet struct {
 	broker.Inlet
 
 	stored, repeated, parked, ignored, unverified atomic.Int64
 
 	mu sync.Mutex
-	// connection is the state of the connection. blocked, which counts until blockedUntil, says that nothing can be stored.
+	// connection is the state of the connection to the broker. blocked is set when messages cannot be stored. Until blockedUntil, it
+	// is reported in place of the states connecting and receiving.
 	connection, blocked condition
 	blockedUntil        time.Time
 }
 
+// condition is a state, its reason, and the time at which the state began.
 type condition struct {
 	state, reason string
 	since         time.Time
 }
 
-// set keeps the time if only the reason changes.
+// set changes the state and the reason, which it shortens to one line of valid UTF-8. If only the reason changes, since stays.
 func (c *condition) set(state, reason string) {
 	if c.state != state {
 		c.since = time.Now()
@@ -68,7 +72,8 @@ func (in *inlet) setState(state, reason string) {
 	in.connection.set(state, reason)
 }
 
-// markBlocked notes that messages cannot be stored, and reports whether that is new.
+// markBlocked records that messages cannot be stored. It returns true for the first failure in a row, so that the caller logs only
+// once.
 func (in *inlet) markBlocked(reason string) (isNew bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -78,7 +83,7 @@ func (in *inlet) markBlocked(reason string) (isNew bool) {
 	return isNew
 }
 
-// clearBlocked notes that messages were stored, and returns since when that had failed; zero if it had not.
+// clearBlocked records that messages were stored. It returns when the preceding failures began, or the zero time if there were none.
 func (in *inlet) clearBlocked() (since time.Time) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -101,6 +106,7 @@ func (in *inlet) state() State {
 	return s
 }
 
+// describeSource returns a text for operators that says where the inlet's messages come from.
 func (in *inlet) describeSource() string {
 	if in.Hook != nil {
 		return "POST " + hookPath(in.Name) + " (" + in.Hook.String() + ")"

@@ -33,7 +33,7 @@ import (
 // Tests that need a running node are in modules/inlets_*_test.go. Here they would make Go compile the kernel and the gateway again.
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// scriptedBroker is a broker whose Receive is a function of the number of the call.
+// scriptedBroker is a broker whose Receive calls a function of the test with the number of the call.
 type scriptedBroker struct {
 	calls   []time.Time
 	receive func(ctx context.Context, call int, sink broker.Sink) error
@@ -96,11 +96,11 @@ type namedEvent struct{ Name string }
 
 var topic = contract.Topic[namedEvent]{Name: "pay.named", Schema: 1, Key: func(n namedEvent) string { return n.Name }}
 
-// recordingLog notes what an inlet asks of its store. Each write waits for release.
+// recordingLog is an events.ArrivalLog that records its calls. Each write waits for its result on release.
 type recordingLog struct {
 	release chan error
 	writes  [][]*events.Arrival
-	// retention is the age of the receipts that were last to be forgotten.
+	// retention is the age limit of the last call of ForgetReceipts.
 	retention atomic.Int64
 }
 
@@ -121,7 +121,7 @@ func (r *recordingLog) sizes() (sizes []int) {
 	return sizes
 }
 
-// openHook is a hook that takes every request.
+// openHook is a broker.Hook that accepts every request.
 type openHook struct{}
 
 func (openHook) String() string { return "no signature" }

@@ -13,37 +13,38 @@ import (
 )
 
 const (
-	// stableConnectionAge is how long a connection must last to reset the backoff.
+	// stableConnectionAge is how long a connection must last before reconnectBackoff starts again from its minimum.
 	stableConnectionAge = 5 * time.Second
-	// leaderPollInterval is how often a receiver looks whether it is its node's turn.
+	// leaderPollInterval is how often a receiver checks whether this replica should receive, if only one replica may.
 	leaderPollInterval = 100 * time.Millisecond
 )
 
 var (
-	// reconnectBackoff spaces the calls of Receive.
+	// reconnectBackoff is the delay after a call of broker.Receiver.Receive has ended.
 	reconnectBackoff = wake.Backoff{Min: 250 * time.Millisecond, Max: 10 * time.Second}
-	// writeBackoff spaces the attempts to store a batch.
+	// writeBackoff is the delay after a failed attempt to store a batch.
 	writeBackoff = wake.Backoff{Min: 50 * time.Millisecond, Max: time.Second}
 )
 
-// receiver keeps a broker.Receiver running while it is this node's turn.
+// receiver keeps the client of a broker connected for as long as this node should read the inlet.
 type receiver struct {
 	*writer
 
 	hub    *Hub
 	client broker.Receiver
 
-	// pause is the last one, and failingSince when the fault began. Both are zero without a fault.
+	// failures counts the failed connections since the last stable one. If it is not zero, failingSince is the time of the first.
 	failures     int
 	failingSince time.Time
 }
 
+// run starts and stops receiving as the node drains or as another replica takes over the inlet. It returns when ctx ends.
 func (r *receiver) run(ctx context.Context) {
 	var leaderPoll <-chan time.Time
 	if !r.client.Shared() {
 		leaderPoll = time.Tick(leaderPollInterval)
 	}
-	// stopReceiving is nil while nothing is received.
+	// stopReceiving is nil while the receive loop is not running.
 	var stopReceiving context.CancelFunc
 	var receiveLoop sync.WaitGroup
 	defer receiveLoop.Wait()
@@ -59,7 +60,7 @@ func (r *receiver) run(ctx context.Context) {
 				receiveLoop.Wait()
 				stopReceiving = nil
 			}
-			if ctx.Err() == nil { // else the state may be that of the next run
+			if ctx.Err() == nil { // after ctx has ended, the module's next run may own the state
 				r.setState(state, reason)
 			}
 		}
@@ -72,7 +73,7 @@ func (r *receiver) run(ctx context.Context) {
 	}
 }
 
-// idleState returns the state and the reason if this node must not receive now, and empty texts if it may.
+// idleState returns the state and the reason to report if this node must not receive now. If it may receive, both are empty.
 func (r *receiver) idleState() (state, reason string) {
 	switch {
 	case r.hub.draining.Load():
@@ -83,7 +84,8 @@ func (r *receiver) idleState() (state, reason string) {
 	return "", ""
 }
 
-// startReceiving calls Receive again and again, until ctx ends or the function that it returns is called.
+// startReceiving starts a goroutine that connects to the broker, and reconnects with backoff. The goroutine stops when ctx ends or the
+// returned function is called.
 func (r *receiver) startReceiving(ctx context.Context, receiveLoop *sync.WaitGroup) context.CancelFunc {
 	ctx, cancel := context.WithCancel(ctx)
 	receiveLoop.Go(func() {
@@ -98,13 +100,14 @@ func (r *receiver) startReceiving(ctx context.Context, receiveLoop *sync.WaitGro
 				r.log.Warn("the inlet cannot receive, and keeps trying", "from", r.describeSource(), "err", err)
 			}
 			r.failures++
-			_ = wake.Sleep(ctx, reconnectBackoff.Delay(r.failures-1)) // the loop checks ctx
+			_ = wake.Sleep(ctx, reconnectBackoff.Delay(r.failures-1)) // the loop's condition checks ctx
 		}
 	})
 	return cancel
 }
 
-// runConnection calls Receive once, and returns why it has ended.
+// runConnection calls the client's Receive once and returns its error. Meanwhile it updates the inlet's state, and resets the backoff
+// when the connection has become stable.
 func (r *receiver) runConnection(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -132,7 +135,7 @@ func (r *receiver) runConnection(ctx context.Context) error {
 	}
 }
 
-// callReceive never returns nil.
+// callReceive calls the client's Receive. It always returns an error: a panic and a nil result both become one.
 func (r *receiver) callReceive(ctx context.Context, s *sink) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -147,18 +150,19 @@ func (r *receiver) callReceive(ctx context.Context, s *sink) (err error) {
 	return errors.New("the connection to the broker has ended")
 }
 
-// sink is the broker.Sink of one call of Receive.
+// sink is the broker.Sink that one call of the client's Receive passes its messages to.
 type sink struct {
 	writer *writer
-	// receiveCtx is the context of that call.
+	// receiveCtx is the context that was passed to Receive.
 	receiveCtx context.Context
 	connected  chan struct{}
 }
 
-// Connected is that of broker.Sink.
+// Connected implements broker.Sink.
 func (s *sink) Connected() { wake.Notify(s.connected) }
 
-// Store is that of broker.Sink. It also gives up when Receive has to return, whatever context the client passes.
+// Store implements broker.Sink. It retries until the batch is stored. It gives up when ctx ends, and also when the context of Receive
+// ends, because the client may pass an unrelated ctx.
 func (s *sink) Store(ctx context.Context, batch []broker.Message) error {
 	if err := s.receiveCtx.Err(); err != nil {
 		return err

@@ -14,33 +14,33 @@ import (
 	"holon/transport/rpc"
 )
 
-// stopTimeout is how long a module that stops waits for its receivers.
+// stopTimeout is how long Run.Stop waits for the receivers to close their connections.
 const stopTimeout = 5 * time.Second
 
-// RunParams are what a Run needs.
+// RunParams holds the dependencies of a Run.
 type RunParams struct {
-	// Topics are the module's Inbound ones, and Subscribers those of the whole program.
+	// Topics are the module's Inbound topics. Subscribers are the subscribers of all modules of the program.
 	Topics      []contract.AnyTopic
 	Subscribers []contract.Subscriber
 	Outbox      *events.Outbox
-	// Store is nil for a module without Topics.
+	// Store is nil if Topics is empty.
 	Store events.ArrivalLog
-	// Env has no Name.
+	// Env is passed to the brokers' clients. NewRun sets the Name for each inlet.
 	Env broker.Env
 }
 
-// Run is a module's inlets during one run of the module. Call Open, Start and Stop in this order.
+// Run operates a module's inlets during one run of the module. Call Open, Start and Stop in this order.
 type Run struct {
 	params    RunParams
 	receivers []*receiver
 	hooks     []*hook
 
-	// stop is nil while no goroutine runs.
+	// stop cancels the goroutines that running counts. It is nil before Start and after Stop.
 	stop    context.CancelFunc
 	running sync.WaitGroup
 }
 
-// NewRun returns the inlets of the outbox's module. It reads no file and uses no network.
+// NewRun prepares the inlets of the module that owns p.Outbox. It reads no files and does not use the network.
 func (h *Hub) NewRun(p RunParams) (*Run, error) {
 	r := &Run{params: p}
 	for _, in := range h.inlets {
@@ -63,10 +63,11 @@ func (h *Hub) NewRun(p RunParams) (*Run, error) {
 	return r, nil
 }
 
-// Module returns the name of the module.
+// Module returns the name of the module that the inlets belong to.
 func (r *Run) Module() string { return r.params.Outbox.Module() }
 
-// HookMethods returns the methods by which gateways pass on requests, and their handlers. These may be called after Open.
+// HookMethods returns the RPC methods by which gateways forward webhook requests, and their handlers. The handlers must not be called
+// before Open.
 func (r *Run) HookMethods() (methods []contract.Described, handlers []rpc.Handler) {
 	for _, h := range r.hooks {
 		m := hookMethod(h.Inlet)
@@ -90,12 +91,12 @@ func (r *Run) Open() (err error) {
 	return nil
 }
 
-// Start begins to receive. The outbox must have been started.
+// Start starts the receivers and the cleanup of old receipts. The outbox must have been started.
 func (r *Run) Start() {
 	if r.params.Store == nil {
 		return
 	}
-	ctx, stop := context.WithCancel(context.Background()) // not that of the start, which may have an operator's principal
+	ctx, stop := context.WithCancel(context.Background()) // the context of the module's start may carry an operator's principal
 	r.stop = stop
 	r.running.Go(func() { r.params.Outbox.TidyArrivals(ctx, r.params.Store) })
 	for _, rec := range r.receivers {
@@ -106,7 +107,8 @@ func (r *Run) Start() {
 	}
 }
 
-// Stop ends the receivers, and leaves behind one that takes longer than stopTimeout. Hooks end with the module's other methods.
+// Stop stops the receivers. It waits at most stopTimeout, and then leaves a slow receiver running. Hooks stop receiving requests when
+// the module's methods are unregistered.
 func (r *Run) Stop() {
 	if r.stop == nil {
 		return

@@ -14,8 +14,8 @@ import (
 	"holon/transport/wake"
 )
 
-// A transaction has at most maxTxMessages messages, and ends with the one that reaches maxTxBytes, because the module's other writes may
-// wait for it. It may wait for the database for writeTimeout.
+// These constants limit one transaction, because the module's other writes may have to wait for it. A transaction holds at most
+// maxTxMessages messages, and ends with the message that reaches maxTxBytes. It fails after writeTimeout.
 const (
 	maxTxMessages = 512
 	maxTxBytes    = 4 << 20
@@ -23,10 +23,12 @@ const (
 )
 
 const (
-	// Inlets leave the rest of delivery.max_backlog to the module's own writes. A broker keeps its messages, so its inlet stops first. The
-	// sender of a webhook may give up, so a hook goes on for longer.
+	// An inlet stops storing when the backlog reaches its share of delivery.max_backlog, which leaves the remainder to the module's
+	// own writes. A receiver stops first, because a broker keeps its messages. A hook continues longer, because the sender of a
+	// webhook may give up.
 	receiverBacklogShare, hookBacklogShare = 0.5, 0.75
-	// capacityTimeout is how long a receiver waits for the subscribers before it counts as failing. Short waits are normal while it catches up.
+	// capacityTimeout is how long a receiver waits for the backlog to shrink before the inlet is reported as failing. Short waits are
+	// normal while an inlet catches up.
 	capacityTimeout = 30 * time.Second
 )
 
@@ -37,14 +39,14 @@ type writer struct {
 	converter *converter
 	outbox    *events.Outbox
 	store     events.ArrivalLog
-	// env is passed to the broker.
+	// env is passed to the Open method of the inlet's Source or Hook.
 	env broker.Env
 	log *slog.Logger
-	// parkedLog limits the log to one line a minute.
+	// parkedLog limits the warnings about parked messages to one per minute.
 	parkedLog rate.Sometimes
 }
 
-// convertBatch returns the arrivals of the messages that are not ignored.
+// convertBatch converts messages to arrivals. It counts and omits the messages that the inlet ignores.
 func (w *writer) convertBatch(batch []broker.Message) []*events.Arrival {
 	arrivals := make([]*events.Arrival, 0, len(batch))
 	for _, m := range batch {
@@ -56,7 +58,8 @@ func (w *writer) convertBatch(batch []broker.Message) []*events.Arrival {
 	return arrivals
 }
 
-// write stores arrivals in their order. With an error it returns those that are left.
+// write stores arrivals in order, in as many transactions as the limits require. On an error it returns the arrivals that it has not
+// stored.
 func (w *writer) write(ctx context.Context, arrivals []*events.Arrival) (remaining []*events.Arrival, err error) {
 	for len(arrivals) > 0 {
 		capacity, err := w.awaitCapacity(ctx)
@@ -82,7 +85,8 @@ func (w *writer) write(ctx context.Context, arrivals []*events.Arrival) (remaini
 	return nil, nil
 }
 
-// awaitCapacity returns how many messages the module's backlog can take. A hook does not wait: its sender has to try again.
+// awaitCapacity returns how many more messages the module's backlog can hold. If the backlog is full, a receiver waits for up to
+// capacityTimeout. A hook fails at once, and the sender has to retry.
 func (w *writer) awaitCapacity(ctx context.Context) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, capacityTimeout)
 	defer cancel()
@@ -96,6 +100,7 @@ func (w *writer) awaitCapacity(ctx context.Context) (int, error) {
 	}
 }
 
+// writeTx stores arrivals in one transaction.
 func (w *writer) writeTx(ctx context.Context, arrivals []*events.Arrival) error {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
@@ -106,6 +111,7 @@ func (w *writer) writeTx(ctx context.Context, arrivals []*events.Arrival) error 
 	return err
 }
 
+// countResults adds stored arrivals to the inlet's counters, and warns about the parked ones.
 func (w *writer) countResults(arrivals []*events.Arrival) {
 	for _, a := range arrivals {
 		switch {

@@ -41,7 +41,7 @@ func TestADeadOutletStopsNoWrite(t *testing.T) {
 	n = s.start(t, small)
 	n.PauseRelays()
 	n.sell("b", 1, 3)
-	_, err := n.Events().Retry(t.Context(), events.Filter{}) // which counts
+	_, err := n.Events().Retry(t.Context(), events.Filter{}) // makes the outbox count its backlog
 	require.NoError(t, err)
 	require.ErrorContains(t, n.publish(sold.Fact(sale{"b", 4})), "3 of its deliveries are waiting", "the limit holds for other subscribers")
 	replayed, _, err := n.Events().Replay(t.Context(), events.Filter{Subscriber: farOutlet})
@@ -62,7 +62,7 @@ func (n *node) replayHint() events.Filter {
 func TestTheOldestAreDroppedAndAReplayBringsThemBack(t *testing.T) {
 	testenv.SkipIfShort(t)
 	onBothEngines(t, func(t *testing.T, s *shopFixture) {
-		const total, limit = 700, 100 // more than one piece is dropped
+		const total, limit = 700, 100 // dropping takes more than one transaction
 		s.broker.failKeys(map[string]error{"parked": events.Permanent(errors.New("no"))})
 		n := s.start(t)
 		n.sell("parked", 1, 1)
@@ -88,7 +88,7 @@ func TestTheOldestAreDroppedAndAReplayBringsThemBack(t *testing.T) {
 		}
 
 		s.broker.respondWith(nil)
-		n.ResumeRelays() // which ends the rest
+		n.ResumeRelays() // ends the relay's backoff
 		n.awaitDelivered(farOutlet)
 		require.Equal(t, numbersBetween(total-limit+1, total), slices.Sorted(slices.Values(s.broker.versions(""))), "the newest were kept")
 

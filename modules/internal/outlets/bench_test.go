@@ -34,9 +34,9 @@ func BenchmarkBesideADeadOutlet(b *testing.B) {
 	}
 }
 
-// measure starts a node, and announces one event after the other for a while.
+// measure starts a node, and publishes events one at a time for eight seconds.
 func (s *shopFixture) measure(b *testing.B, changes ...func(*modules.Placement)) {
-	const during = 8 * time.Second // two counts of the backlog
+	const during = 8 * time.Second // long enough for the backlog to be counted twice
 	booked := s.booked.Load()
 	n := s.start(b, changes...)
 	defer n.stop()

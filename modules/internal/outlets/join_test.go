@@ -15,7 +15,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// nextMillisecond waits until no event so far has an id of the present.
+// nextMillisecond waits until the timestamps in the IDs of all earlier events are in the past.
 func nextMillisecond(t *testing.T) {
 	now := time.Now()
 	await(t, func() bool { return time.Since(now) > 2*time.Millisecond })
@@ -48,7 +48,7 @@ func TestReplicasGetTheOutletOneAfterTheOther(t *testing.T) {
 	first := s.start(t)
 	await(t, func() bool { return strings.Contains(first.log.String(), "a replica lacks an outlet") })
 	require.Contains(t, first.relayState().Reason, "only 1 of the 2 replicas of module shop have this outlet")
-	second := s.start(t) // before the old one leaves, so no start catches up with what that announces
+	second := s.start(t) // starts before the old replica stops, so no start catches up with its last events
 
 	const keys = 20
 	number := int64(0)
@@ -91,7 +91,7 @@ func TestReplicasGetTheOutletOneAfterTheOther(t *testing.T) {
 	require.False(t, first.relayState().Resting)
 }
 
-// A replica that drains is not among those that deliver, so nobody sees that it lacks the outlet.
+// A draining replica is not listed among the delivering replicas, so the others cannot detect that it lacks the outlet.
 func TestEventsOfAnUnseenReplicaAreCaughtUp(t *testing.T) {
 	testenv.LongProof(t) // it may wait for a minute
 	t.Parallel()
@@ -116,7 +116,7 @@ func TestEventsOfAReplicaThatLacksATopicAreCaughtUp(t *testing.T) {
 	old := s.start(t)
 	n, err := s.wire(t, func(p *modules.Placement) { p.Outlets[0].Topics = []string{returned.Name, sold.Name} })
 	require.NoError(t, err)
-	n.PauseRelays() // so the old one delivers
+	n.PauseRelays() // makes the old replica deliver
 	require.NoError(t, n.StartModules(t.Context(), "shop"))
 	defer func() { require.NoError(t, n.StopModules(t.Context(), "shop")) }()
 	old.sell("a", 1, 1)

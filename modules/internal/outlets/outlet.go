@@ -17,23 +17,23 @@ import (
 	"holon/transport/events"
 )
 
-// outlet is one module's part of an outlet. Its Topics are those of that module.
+// outlet sends one module's events to one configured outlet. Its Topics are limited to the topics of that module.
 type outlet struct {
 	broker.Outlet
 
 	env   broker.Env
 	store *eventlog.Log
-	// publicTopics are the module's topics that may leave, and source is the attribute of that name.
+	// publicTopics are the names in the module's Public list. source is the value of the CloudEvents attribute "source".
 	publicTopics []string
 	source       string
 	// session is nil while the outlet is not open.
 	session atomic.Pointer[session]
 }
 
-// session is an open outlet.
+// session is the state of an outlet between open and close.
 type session struct {
 	sender broker.Sender
-	// since says, by topic, from when on the outlet gets events.
+	// since maps each topic to the time from which the outlet receives its events.
 	since map[string]time.Time
 }
 
@@ -43,6 +43,7 @@ func newOutlet(o broker.Outlet, public []string, p Params) *outlet {
 	return &outlet{Outlet: o, env: env, store: p.Store, publicTopics: public, source: cmp.Or(o.Source, "holon") + "/" + p.Module}
 }
 
+// open opens the sender, and subscribes the outlet to its topics.
 func (o *outlet) open(ctx context.Context) error {
 	sender, err := o.Target.Open(o.env)
 	if err != nil {
@@ -56,10 +57,12 @@ func (o *outlet) open(ctx context.Context) error {
 	return nil
 }
 
-// maxAbsence is how long an outlet may have been missing from the configuration, and still get the events of that time by itself.
+// maxAbsence is how long an outlet may be missing from the configuration and still receive the events of that period automatically.
+// After a longer absence, an operator has to replay them.
 const maxAbsence = 15 * time.Minute
 
-// subscribe notes in the module's log that the outlet gets its topics from now on, unless an earlier start or another replica has done so.
+// subscribe records in the module's event log that the outlet receives its topics from now on, unless an earlier start or another
+// replica has recorded that already. It returns the start time of each topic.
 func (o *outlet) subscribe(ctx context.Context) (map[string]time.Time, error) {
 	since := make(map[string]time.Time, len(o.Topics))
 	for _, topic := range o.Topics {
@@ -90,7 +93,8 @@ func (o *outlet) currentSession() (*session, error) {
 	return nil, fmt.Errorf("outlet %s is not open", o.Name)
 }
 
-// publish sends the messages of public topics. A delivery of another topic was made by a release in which it is public, and waits.
+// publish sends messages to the broker. It fails each message whose topic is not public in this program, so that the delivery keeps
+// waiting. Such a delivery was created by another release, in which the topic is public.
 func (o *outlet) publish(messages []*message.Message) error {
 	batch := make([]broker.Event, 0, len(messages))
 	var errs []error
@@ -124,7 +128,8 @@ func (o *outlet) publish(messages []*message.Message) error {
 	return broker.Results(errs)
 }
 
-// send returns the result of each event, nil if all were confirmed, or an error that blames the broker.
+// send passes a batch to the sender. It returns one result per event, or nil if the broker confirmed all of them. If the broker failed
+// as a whole, send returns only an error.
 func (o *outlet) send(ctx context.Context, batch []broker.Event) ([]error, error) {
 	s, err := o.currentSession()
 	if err != nil {
@@ -133,12 +138,13 @@ func (o *outlet) send(ctx context.Context, batch []broker.Event) ([]error, error
 	return splitResults(ctx, s.sender.Send(ctx, batch), len(batch))
 }
 
-// exportedAttributes are the attributes that leave as they are. The relay's others, such as release, stay inside.
+// exportedAttributes lists the metadata that is copied from a relay's message to the CloudEvent. Other metadata, such as the release,
+// does not leave the program.
 var exportedAttributes = [...]string{
 	"id", "type", "subject", "time", "specversion", "datacontenttype", "traceparent", "keyversion", "schemaversion", "cause", "timerid", "replayid",
 }
 
-// toCloudEvent returns a message of the relay as a CloudEvent.
+// toCloudEvent converts a message of the relay to a CloudEvent.
 func toCloudEvent(m *message.Message, source string) broker.Event {
 	attributes := make(map[string]string, len(exportedAttributes)+2)
 	for _, name := range exportedAttributes {
@@ -150,7 +156,8 @@ func toCloudEvent(m *message.Message, source string) broker.Event {
 	return broker.Event{Attributes: attributes, Data: m.Payload}
 }
 
-// splitResults turns the error of a Send of n events into the result of each, or into an error that blames the broker.
+// splitResults converts the error of a Send of n events to one result per event. If the error concerns the broker and not the events,
+// it is returned as the second result instead.
 func splitResults(ctx context.Context, err error, n int) ([]error, error) {
 	if err == nil {
 		return nil, nil
@@ -173,7 +180,8 @@ func splitResults(ctx context.Context, err error, n int) ([]error, error) {
 	}
 }
 
-// sanitizeSendError is a sender's error as the relay may store and log it. After ctx has ended, no error blames an event.
+// sanitizeSendError removes secrets from a sender's error, so that the relay may store and log it. If ctx has ended, it also drops the
+// error's type, so that a timeout or a shutdown never counts against an event.
 func sanitizeSendError(ctx context.Context, err error) error {
 	if err == nil || ctx.Err() == nil {
 		return redact(err)
@@ -181,13 +189,14 @@ func sanitizeSendError(ctx context.Context, err error) error {
 	return errors.New("the broker has not confirmed in time: " + configs.HideSecrets(err.Error()))
 }
 
-// redactedError is an error whose text has no secrets.
+// redactedError wraps an error and hides the secrets in its text, such as a password in a URL.
 type redactedError struct{ error }
 
 func (e redactedError) Error() string { return configs.HideSecrets(e.error.Error()) }
 
 func (e redactedError) Unwrap() error { return e.error }
 
+// redact wraps err in a redactedError. It returns nil for nil.
 func redact(err error) error {
 	if err == nil {
 		return nil

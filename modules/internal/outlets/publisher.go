@@ -1,5 +1,8 @@
-// Package outlets hands a module's events to the brokers that the configuration names. Each outlet is a subscriber of the module's relay,
-// which keeps the order, retries, parks and bounds the backlog.
+// Package outlets sends a module's events to the brokers that the configuration names. It is part of holon's machinery.
+//
+// Each outlet is a subscriber of the module's outbox, so the relay keeps the order of events, retries and parks them, and limits the
+// backlog. The relay calls [Publisher], which selects the outlet. The outlet (outlet.go) converts the messages to CloudEvents and
+// passes them to a broker.Sender.
 package outlets
 
 import (
@@ -18,28 +21,29 @@ import (
 	"holon/transport/events"
 )
 
-// Params are what a Publisher needs.
+// Params holds the dependencies of a Publisher.
 type Params struct {
-	// Module announces the events, and Public are its topics that may leave.
+	// Module is the name of the module that publishes the events. Public lists its topics that outlets may send.
 	Module string
 	Public []contract.AnyTopic
-	// Outlets are all of the node. Those without a topic of the module are left out.
+	// Outlets are all outlets of the node. New ignores an outlet that has no topic of the module.
 	Outlets []broker.Outlet
-	// Env lacks the outlet's name.
+	// Env is passed to the brokers' clients. New sets the Name for each outlet.
 	Env    broker.Env
 	Store  *eventlog.Log
 	Direct *events.Direct
 }
 
-// Publisher is the events.Publisher of one run of a module. It sends to outlets, and leaves all other subscribers to Direct.
+// Publisher is the events.Publisher of one run of a module. It sends the messages for an outlet to that outlet's broker, and passes
+// the messages for any other subscriber to Direct.
 type Publisher struct {
 	*events.Direct
 
-	// outlets are by subscriber.
+	// outlets is keyed by the outlet's subscriber name.
 	outlets map[string]*outlet
 }
 
-// New returns nil if no outlet has a topic of the module. It opens nothing.
+// New returns a publisher whose senders are not open yet. It returns nil if no outlet has a topic of the module.
 func New(p Params) *Publisher {
 	var public []string
 	for _, t := range p.Public {
@@ -58,7 +62,7 @@ func New(p Params) *Publisher {
 	return &Publisher{Direct: p.Direct, outlets: outlets}
 }
 
-// Start opens the senders. It is called while the module's store is open, before the relay starts.
+// Start opens the senders. Call it after the module's store is open and before the relay starts.
 func (p *Publisher) Start(ctx context.Context) error {
 	for _, name := range slices.Sorted(maps.Keys(p.outlets)) {
 		o := p.outlets[name]
@@ -70,7 +74,8 @@ func (p *Publisher) Start(ctx context.Context) error {
 	return nil
 }
 
-// CheckSenders opens and closes the senders, which reads their secrets and certificates. It needs no store.
+// CheckSenders opens and closes each sender, to check that its secrets and certificates can be read. It does not need the module's
+// store.
 func (p *Publisher) CheckSenders() error {
 	for _, name := range slices.Sorted(maps.Keys(p.outlets)) {
 		o := p.outlets[name]
@@ -85,16 +90,16 @@ func (p *Publisher) CheckSenders() error {
 	return nil
 }
 
-// Stop closes the senders. It is called after the relay has stopped.
+// Stop closes the senders. Call it after the relay has stopped.
 func (p *Publisher) Stop() {
-	var closing sync.WaitGroup // at once: each may wait for a broker
+	var closing sync.WaitGroup // close concurrently, because each sender may wait for its broker
 	for _, o := range p.outlets {
 		closing.Go(o.close)
 	}
 	closing.Wait()
 }
 
-// Publish returns when each message has its result.
+// Publish delivers messages to a subscriber, and returns when the result of each message is known.
 func (p *Publisher) Publish(subscriber string, messages ...*message.Message) error {
 	if o := p.outlets[subscriber]; o != nil {
 		return o.publish(messages)
@@ -102,7 +107,7 @@ func (p *Publisher) Publish(subscriber string, messages ...*message.Message) err
 	return p.Direct.Publish(subscriber, messages...)
 }
 
-// Since returns since when a subscriber listens to each of its topics.
+// Since returns, for each topic of a subscriber, the time from which the subscriber receives its events.
 func (p *Publisher) Since(ctx context.Context, subscriber string) (map[string]time.Time, error) {
 	if o := p.outlets[subscriber]; o != nil {
 		s, err := o.currentSession()
@@ -114,7 +119,8 @@ func (p *Publisher) Since(ctx context.Context, subscriber string) (map[string]ti
 	return p.Direct.Since(ctx, subscriber)
 }
 
-// Ask answers for an outlet that it cannot be compared with the log: a broker does not tell what it has got.
+// Ask sends a reconciliation request to a subscriber. For an outlet it returns the empty response, which means that no comparison with
+// the event log is possible: a broker does not report which events it has received.
 func (p *Publisher) Ask(ctx context.Context, subscriber string, q events.ReconcileRequest) (events.ReconcileResponse, error) {
 	if p.outlets[subscriber] != nil {
 		return events.ReconcileResponse{}, nil

@@ -31,7 +31,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// The tests run the module shop, which hears its own sales, with the outlet far.
+// sale is the event of the test module shop. The module subscribes to its own sales, and also sends them to the outlet far.
 type sale struct {
 	Key string `json:"key"`
 	N   int64  `json:"n"`
@@ -48,11 +48,11 @@ var (
 
 const farOutlet = "outlet.far"
 
-// shopFixture is where a shop's data is. Each start of it is a node.
+// shopFixture holds the data and the broker of the module shop. Each call of start runs a new node on them.
 type shopFixture struct {
 	dir, database string
 	broker        fakeBroker
-	// booked counts the events that books has handled.
+	// booked counts the events that the subscriber books has handled.
 	booked atomic.Int64
 }
 
@@ -137,7 +137,7 @@ func (n *node) publish(facts ...contract.Fact) error {
 	})
 }
 
-// sell announces the sales of a key with the numbers from first to last.
+// sell publishes sales of one key, numbered from first to last.
 func (n *node) sell(key string, first, last int64) {
 	n.t.Helper()
 	var facts []contract.Fact
@@ -147,7 +147,7 @@ func (n *node) sell(key string, first, last int64) {
 	require.NoError(n.t, n.publish(facts...))
 }
 
-// sales returns sales with the numbers from first to last, of 200 keys.
+// sales returns sales numbered from first to last, spread over 200 keys.
 func sales(first, last int64) (facts []contract.Fact) {
 	for _, i := range numbersBetween(first, last) {
 		facts = append(facts, sold.Fact(sale{fmt.Sprint(i % 200), i}))
@@ -223,13 +223,13 @@ func (b *logBuffer) String() string {
 	return b.text.String()
 }
 
-// fakeBroker is a Target and its Senders.
+// fakeBroker implements both broker.Target and broker.Sender.
 type fakeBroker struct {
 	opened, closed, sends atomic.Int64
 	openErr               error
 
 	mu sync.Mutex
-	// respond is the result of a Send. Without one, all events are confirmed.
+	// respond computes the result of Send. If it is nil, Send confirms all events.
 	respond  func(context.Context, []broker.Event) error
 	received []broker.Event
 }
@@ -293,7 +293,7 @@ func (b *fakeBroker) events() []broker.Event {
 	return slices.Clone(b.received)
 }
 
-// versions returns the numbers of a key's events as they have arrived, or of all events for "".
+// versions returns the numbers of a key's events in the order of arrival. The empty key selects all events.
 func (b *fakeBroker) versions(key string) (all []int64) {
 	for _, e := range b.events() {
 		if key == "" || e.Key() == key {

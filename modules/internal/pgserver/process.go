@@ -9,10 +9,11 @@ import (
 	"syscall"
 )
 
-// nobodyID is whom the programs run as when the test is root: they refuse to run as root.
+// nobodyID is the user and group ID under which PostgreSQL's programs run if the test runs as root, because they refuse to run as
+// root.
 const nobodyID = 65534
 
-// TempDir makes a folder that the programs may write to.
+// TempDir creates a temporary folder to which a program started by Command can write.
 func TempDir() (string, error) {
 	dir, err := os.MkdirTemp("", "holon-postgres-")
 	if err != nil || os.Geteuid() != 0 {
@@ -24,7 +25,7 @@ func TempDir() (string, error) {
 	return dir, nil
 }
 
-// Command returns a command that runs in dir, and not as root.
+// Command returns a command that runs in dir. If the test runs as root, the command runs as the user nobody.
 func Command(dir, path string, args ...string) *exec.Cmd {
 	c := exec.CommandContext(context.Background(), path, args...)
 	c.Dir, c.Env = dir, append(os.Environ(), "LC_ALL=C", "HOME="+dir)
@@ -39,8 +40,8 @@ func Listen() (net.Listener, error) {
 	return new(net.ListenConfig).Listen(context.Background(), "tcp", "127.0.0.1:0")
 }
 
-// FreePort returns a port for a server that is about to start. It leaves a connection to that port in TIME_WAIT. For a minute, the
-// system then gives the port to no other test, while a server that asks for it by number gets it.
+// FreePort returns a free port for a server that is about to start. It reserves the port by leaving a connection to it in TIME_WAIT.
+// For about a minute, the system does not assign the port to another test, but a server can still bind it by number.
 func FreePort() (int, error) {
 	listener, err := Listen()
 	if err != nil {

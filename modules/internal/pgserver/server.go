@@ -1,5 +1,7 @@
-// Package pgserver runs PostgreSQL servers for tests, from the programs that are installed. It serves postgrestest and modulestest. It must
-// not import pgx's stdlib, which needs a module that the go.sum of existing programs lacks.
+// Package pgserver runs PostgreSQL servers for tests, using the programs installed on the machine. It is part of holon's machinery,
+// shared by postgrestest and modulestest.
+//
+// It must not import pgx's stdlib package, which needs a Go module that is missing from the go.sum of existing programs.
 package pgserver
 
 import (
@@ -24,28 +26,28 @@ import (
 	"holon/transport/wake"
 )
 
-// Server is a running server on a port of its own, with a temporary folder.
+// Server is a PostgreSQL server process with its own port and its own temporary folder.
 type Server struct {
 	Port   int
 	dir    string
 	BinDir string
-	// settings are beside those that all have.
+	// settings are passed to the server after the defaults in Run.
 	settings []string
 	process  *exec.Cmd
 	output   bytes.Buffer
 }
 
-// shared is the server of this process's tests, running as long as one of them uses it.
+// shared is the server that the tests of this process share. It runs while at least one test uses it.
 var shared struct {
 	mu    sync.Mutex
 	users int
 	*Server
-	// emptyData is a tar archive of what initdb wrote. The server starts anew for every test that is not parallel, and unpacking takes
-	// a tenth of the time of initdb.
+	// emptyData is a tar archive of a fresh data folder. The shared server is started again for every test that is not parallel, and
+	// unpacking the archive is ten times faster than initdb.
 	emptyData []byte
 }
 
-// initSharedData makes the data folder of the shared server. The caller holds shared.mu.
+// initSharedData creates the data folder of the shared server. The caller holds shared.mu.
 func initSharedData(s *Server) error {
 	if shared.emptyData != nil {
 		unpack := Command(s.dir, "tar", "-x", "-f", "-")
@@ -62,11 +64,12 @@ func initSharedData(s *Server) error {
 	return err
 }
 
-// initData makes the server's data folder with a program of PostgreSQL.
+// initData creates the server's data folder by running a PostgreSQL program. args holds the program's name and its arguments.
 func (s *Server) initData(args []string) error {
 	return runCommand(s.command(args[0], slices.Concat(args[1:], []string{"-D", filepath.Join(s.dir, "data"), "--no-sync"})...))
 }
 
+// runCommand runs c, and includes its output in the error.
 func runCommand(c *exec.Cmd) error {
 	if out, err := c.CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w: %s", filepath.Base(c.Path), err, out)
@@ -100,7 +103,8 @@ func Shared(t testing.TB, binDir string) *Server {
 	return s
 }
 
-// Start returns a server that is the test's alone. The command fill makes its data folder; nil is for initdb.
+// Start starts a server for this test alone, and closes it when the test ends. initCommand is the PostgreSQL program, with its
+// arguments, that creates the data folder. If it is nil, initdb is used.
 func Start(t testing.TB, binDir string, initCommand []string, settings ...string) *Server {
 	t.Helper()
 	if initCommand == nil {
@@ -118,7 +122,7 @@ func Start(t testing.TB, binDir string, initCommand []string, settings ...string
 	return s
 }
 
-// Database returns the address of a new, empty database on the server.
+// Database creates an empty database on the server, and returns its URL.
 func (s *Server) Database(t testing.TB) string {
 	t.Helper()
 	name := NewDatabaseName()
@@ -128,11 +132,12 @@ func (s *Server) Database(t testing.TB) string {
 	return s.URL(name)
 }
 
-// FindBinDir returns the folder of the server's programs. If none is installed, it calls SkipMissingProgram with the advice.
+// FindBinDir returns the folder that holds PostgreSQL's server programs. If they are not installed, it calls SkipMissingProgram with
+// the advice.
 func FindBinDir(t testing.TB, advice string) string {
 	t.Helper()
 	if path, err := exec.LookPath("initdb"); err == nil {
-		if target, err := filepath.EvalSymlinks(path); err == nil { // the other programs may have no link
+		if target, err := filepath.EvalSymlinks(path); err == nil { // initdb may be the only program with a link in PATH
 			path = target
 		}
 		return filepath.Dir(path)
@@ -146,7 +151,8 @@ func FindBinDir(t testing.TB, advice string) string {
 	return ""
 }
 
-// SkipMissingProgram skips a test that needs a program, and fails it in CI.
+// SkipMissingProgram skips the test because a program is not installed. If the environment variable CI is set, it fails the test
+// instead.
 func SkipMissingProgram(t testing.TB, program, advice string) {
 	t.Helper()
 	if os.Getenv("CI") != "" {
@@ -155,10 +161,10 @@ func SkipMissingProgram(t testing.TB, program, advice string) {
 	t.Skipf("skipped: no %s is installed: %s", program, advice)
 }
 
-// initdbCommand is the command that makes the data folder of a new server.
+// initdbCommand creates the data folder of a new server.
 var initdbCommand = []string{"initdb", "-U", "holon", "-A", "trust", "-E", "UTF8", "--locale=C"}
 
-// start runs a server on the data folder that fill makes.
+// start creates a temporary folder, calls initData to create the data in it, and starts a server on a free port.
 func start(binDir string, initData func(*Server) error, settings ...string) (_ *Server, err error) {
 	s := &Server{BinDir: binDir, settings: settings}
 	if s.dir, err = TempDir(); err != nil {
@@ -182,7 +188,7 @@ func (s *Server) command(name string, args ...string) *exec.Cmd {
 	return Command(s.dir, filepath.Join(s.BinDir, name), args...)
 }
 
-// Run starts the server, after Kill once more, and returns when it takes connections.
+// Run starts the server process, and returns when it accepts connections. It may be called again after Kill.
 func (s *Server) Run() error {
 	args := []string{"-D", filepath.Join(s.dir, "data"), "-p", strconv.Itoa(s.Port)}
 	for _, setting := range append([]string{"listen_addresses=127.0.0.1", "unix_socket_directories=", "max_connections=300", "fsync=off",
@@ -208,17 +214,17 @@ func (s *Server) Run() error {
 	}
 }
 
-// Kill ends the server at once, as a crash would.
+// Kill stops the server immediately, as a crash would.
 func (s *Server) Kill() error {
-	// Its children notice within moments that it is gone; SIGQUIT has it end them, and leaves recovery to the next start all the same.
+	// Unlike SIGKILL, SIGQUIT makes the server end its child processes too. The next start still needs crash recovery.
 	if err := s.process.Process.Signal(syscall.SIGQUIT); err != nil {
 		return err
 	}
-	_ = s.process.Wait() // it did not end well
+	_ = s.process.Wait() // an error is expected after the signal
 	return nil
 }
 
-// Close ends the server and removes its folder.
+// Close stops the server and removes its folder.
 func (s *Server) Close() error {
 	if s.Running() {
 		if err := s.Kill(); err != nil {
@@ -231,12 +237,12 @@ func (s *Server) Close() error {
 // Running reports whether the server has not been killed since its last start.
 func (s *Server) Running() bool { return s.process.ProcessState == nil }
 
-// URL returns the address of a database, for the superuser holon.
+// URL returns the URL of a database on the server, with the superuser holon as its user.
 func (s *Server) URL(database string) string {
 	return fmt.Sprintf("postgres://holon@127.0.0.1:%d/%s", s.Port, database)
 }
 
-// Exec runs one statement on a connection of its own.
+// Exec runs one statement on a new connection to the database postgres.
 func (s *Server) Exec(statement string) error { return s.exec(context.Background(), statement) }
 
 func (s *Server) exec(ctx context.Context, statement string) error {
@@ -244,9 +250,9 @@ func (s *Server) exec(ctx context.Context, statement string) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = conn.Close(ctx) }() // the statement has told
+	defer func() { _ = conn.Close(ctx) }() // only the statement's result matters
 	return conn.Exec(ctx, statement).Close()
 }
 
-// NewDatabaseName returns a name that no database has.
+// NewDatabaseName returns a random, unique name for a database.
 func NewDatabaseName() string { return "test_" + strings.ToLower(rand.Text()) }

@@ -1,5 +1,7 @@
-// Package runmetrics removes the metrics of a module's run from the node's registry when the run ends, so that the next run can register
-// them again.
+// Package runmetrics removes a module's metrics from the node's registry when the module's run ends, so that the next run can register
+// them again. It is part of holon's machinery.
+//
+// A node has one [Node], and each run of a module registers its collectors through a [Run].
 package runmetrics
 
 import (
@@ -13,27 +15,29 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// Node has the collectors of all runs of a node.
+// Node tracks the collectors that the runs of all modules have registered in one registry.
 type Node struct {
 	registry prometheus.Registerer
 
 	mu sync.Mutex
-	// refCounts counts the runs that have a collector, by its id. Runs share one through prometheus.AlreadyRegisteredError.
+	// refCounts counts the runs that use a collector, keyed by collectorID. Several runs can share a collector by handling
+	// prometheus.AlreadyRegisteredError.
 	refCounts map[string]int
-	// unchecked has the collectors that describe nothing.
+	// unchecked holds each run's unchecked collectors, which is Prometheus's term for collectors whose Describe sends nothing. A
+	// registry cannot unregister these, so the Node collects them itself.
 	unchecked map[*Run][]prometheus.Collector
 }
 
-// New registers one collector, for those that a registry cannot unregister: the ones that describe nothing.
+// New returns a Node for the registry. The Node registers itself there, as a stand-in for the unchecked collectors of all runs.
 func New(registry prometheus.Registerer) (*Node, error) {
 	n := &Node{registry: registry, refCounts: make(map[string]int), unchecked: make(map[*Run][]prometheus.Collector)}
 	return n, registry.Register(n)
 }
 
-// Describe sends nothing, like the collectors that n stands for.
+// Describe implements prometheus.Collector. It sends nothing, which makes the Node an unchecked collector.
 func (*Node) Describe(chan<- *prometheus.Desc) {}
 
-// Collect asks the collectors that describe nothing.
+// Collect implements prometheus.Collector. It collects the metrics of the runs' unchecked collectors.
 func (n *Node) Collect(ch chan<- prometheus.Metric) {
 	n.mu.Lock()
 	collectors := slices.Concat(slices.Collect(maps.Values(n.unchecked))...)
@@ -43,7 +47,7 @@ func (n *Node) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// Run is the prometheus.Registerer of one run. Node.mu guards its fields.
+// Run is the prometheus.Registerer of one run of a module. Node.mu guards its fields.
 type Run struct {
 	node    *Node
 	checked map[string]prometheus.Collector
@@ -53,7 +57,7 @@ type Run struct {
 // NewRun returns the registerer of a new run.
 func (n *Node) NewRun() *Run { return &Run{node: n, checked: make(map[string]prometheus.Collector)} }
 
-// Register adds a collector until the run ends. What a run registers after its end is not exported.
+// Register registers a collector until the run ends. After End it ignores the collector and returns nil.
 func (r *Run) Register(c prometheus.Collector) error {
 	id, n := collectorID(c), r.node
 	n.mu.Lock()
@@ -74,7 +78,7 @@ func (r *Run) Register(c prometheus.Collector) error {
 	return err
 }
 
-// MustRegister panics where Register fails.
+// MustRegister is like Register, but panics on an error.
 func (r *Run) MustRegister(collectors ...prometheus.Collector) {
 	for _, c := range collectors {
 		if err := r.Register(c); err != nil {
@@ -83,7 +87,7 @@ func (r *Run) MustRegister(collectors ...prometheus.Collector) {
 	}
 }
 
-// Unregister removes a collector of this run, and reports whether it was one.
+// Unregister removes a collector, and reports whether this run had registered it. It cannot remove an unchecked collector.
 func (r *Run) Unregister(c prometheus.Collector) bool {
 	id := collectorID(c)
 	r.node.mu.Lock()
@@ -91,7 +95,7 @@ func (r *Run) Unregister(c prometheus.Collector) bool {
 	return r.release(id)
 }
 
-// Gather is that of the node's registry, for modules that assert prometheus.Gatherer on their Registerer.
+// Gather gathers the node's whole registry. It exists for modules that type-assert their Registerer to prometheus.Gatherer.
 func (r *Run) Gather() ([]*dto.MetricFamily, error) {
 	if g, ok := r.node.registry.(prometheus.Gatherer); ok {
 		return g.Gather()
@@ -111,6 +115,8 @@ func (r *Run) End() {
 	delete(n.unchecked, r)
 }
 
+// release drops the run's reference to a collector, and unregisters the collector if no other run uses it. It returns false if the run
+// has no such collector. The caller holds Node.mu.
 func (r *Run) release(id string) bool {
 	c, n := r.checked[id], r.node
 	if c == nil {
@@ -124,7 +130,7 @@ func (r *Run) release(id string) bool {
 	return true
 }
 
-// collectorID identifies a collector as a registry does, by what it describes.
+// collectorID identifies a collector by its descriptors, as a registry does. The ID of an unchecked collector is empty.
 func collectorID(c prometheus.Collector) string {
 	descs := make(chan *prometheus.Desc, 16)
 	go func() {

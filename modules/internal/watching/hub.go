@@ -1,8 +1,12 @@
-// Package watching brings committed events to every running instance of the modules that watch them. It stores nothing.
+// Package watching delivers committed events to every running instance of the modules that watch them. It stores nothing. It is part
+// of holon's machinery; module authors use events.Watch.
 //
-// The node that commits an event puts it into one queue for each instance: that of a [Receiver] in this process, or that of a link
-// to another node. A link sends batches to the Receiver there. A queue that is full drops its oldest events, and the watcher is told
-// that it has missed some. docs/design/events.md has the reasons.
+// A node has one [Hub], with a route (route.go) for each pair of a publishing module and a watcher. After a commit, the route puts the
+// event into one queue (queue.go) for each instance of the watcher. A [Receiver] reads the queue of the instance in this process, and
+// calls the module's watchers. A link (link.go) reads the queue of an instance on another node, and sends batches to the Receiver
+// there.
+//
+// A full queue drops its oldest events, and the instance is notified through events.Missed. docs/design/events.md explains the design.
 package watching
 
 import (
@@ -21,54 +25,55 @@ import (
 	"holon/transport/rpc"
 )
 
-// Declaration is what the Offer or the Surface of a module watches.
+// Declaration lists the topics that the Offer or the Surface of a module watches.
 type Declaration struct {
-	// Name is the module's, with ".surface" for its Surface. Host is the module on whose nodes it runs.
+	// Name is the module's name, followed by ".surface" for a Surface. Host is the module on whose nodes the watchers run: the module
+	// itself, or the gateway for a Surface.
 	Name, Host string
 	Topics     []contract.AnyTopic
 }
 
-// methodName is the name under which batches travel. No method of a contract has a name like it.
+// methodName returns the name of the RPC method that receives the batches. The "#" keeps it apart from the methods of contracts.
 func (d Declaration) methodName() string { return d.Host + "." + d.Name + "#watch" }
 
 func (d Declaration) hasTopic(topic contract.TopicInfo) bool {
 	return slices.ContainsFunc(d.Topics, func(t contract.AnyTopic) bool { return t.Info() == topic })
 }
 
-// Params are what a Hub needs.
+// Params holds the dependencies of a Hub.
 type Params struct {
-	// Declarations are those of all modules of the program, placed or not.
+	// Declarations covers all modules of the program, including the modules that run on other nodes.
 	Declarations []Declaration
 	Dispatcher   *rpc.Dispatcher
-	// Remote is nil on a node that knows no others.
+	// Remote is nil if the node is not part of a cluster.
 	Remote  *rpc.Remote
 	Log     *slog.Logger
 	Metrics prometheus.Registerer
 }
 
-// Hub is the part of a node that outlives the runs of its modules.
+// Hub connects the outboxes of a node to the watchers on all nodes. It outlives the runs of the modules.
 type Hub struct {
 	Params
 
-	// watchers are by name, and routes by the module that announces. Neither map changes.
+	// watchers is keyed by Declaration.Name, and routes by the name of the publishing module. Neither map changes after NewHub.
 	watchers map[string]*watcher
 	routes   map[string][]*route
 
 	handledEvents, droppedEvents *prometheus.CounterVec
-	// enqueued and left count the events of all queues. One has left when it is handled, sent or dropped.
+	// enqueued and finished count the events of all queues. An event is finished when it has been handled, sent or dropped.
 	enqueued, finished atomic.Uint64
 }
 
-// watcher is a declaration on this node.
+// watcher is this node's state for one Declaration.
 type watcher struct {
 	Declaration
 
 	hub *Hub
-	// localQueue is the queue of its Receiver, nil while none runs.
+	// localQueue is the queue of the Receiver on this node. It is nil while no Receiver is running.
 	localQueue atomic.Pointer[queue]
 }
 
-// NewHub returns a hub that sends nothing to other nodes before Open.
+// NewHub returns a hub and registers its metrics. The hub sends a module's events to other nodes only after Open.
 func NewHub(p Params) (*Hub, error) {
 	h := &Hub{
 		Params: p, watchers: make(map[string]*watcher), routes: make(map[string][]*route),
@@ -97,7 +102,8 @@ func NewHub(p Params) (*Hub, error) {
 	return h, nil
 }
 
-// CommitHooks returns what an outbox calls after a commit, for those of its topics that somebody watches.
+// CommitHooks returns the functions that an outbox calls after it has committed an event, keyed by topic name. A topic without
+// watchers has no entry.
 func (h *Hub) CommitHooks(topics []contract.AnyTopic) map[string]func(*events.Event) {
 	hooks := make(map[string]func(*events.Event))
 	for _, t := range topics {
@@ -114,14 +120,14 @@ func (h *Hub) CommitHooks(topics []contract.AnyTopic) map[string]func(*events.Ev
 	return hooks
 }
 
-// Open lets a module's events go to other nodes, until Close.
+// Open starts sending a module's events to the watchers on other nodes.
 func (h *Hub) Open(module string) {
 	for _, r := range h.routes[module] {
 		r.open()
 	}
 }
 
-// Close sends the module's events that still wait, for CloseTimeout at most.
+// Close stops sending a module's events to other nodes. It first sends the queued events, for at most CloseTimeout.
 func (h *Hub) Close(ctx context.Context, module string) {
 	ctx, cancel := context.WithTimeout(ctx, h.CloseTimeout(module))
 	defer cancel()
@@ -132,7 +138,7 @@ func (h *Hub) Close(ctx context.Context, module string) {
 	wg.Wait()
 }
 
-// CloseTimeout is the longest that Close takes.
+// CloseTimeout returns how long Close may take for a module.
 func (h *Hub) CloseTimeout(module string) time.Duration {
 	if len(h.routes[module]) == 0 {
 		return 0
@@ -140,9 +146,9 @@ func (h *Hub) CloseTimeout(module string) time.Duration {
 	return time.Second
 }
 
-// EnqueuedCount counts the events that were put into a queue of this node.
+// EnqueuedCount returns how many events have been put into the queues of this node.
 func (h *Hub) EnqueuedCount() uint64 { return h.enqueued.Load() }
 
-// FinishedCount counts those that are handled, sent or dropped. If the sum of Left over all nodes equals a later sum of Entered, no event
-// was on its way in between.
+// FinishedCount returns how many queued events have been handled, sent or dropped. If its sum over all nodes equals a later sum of
+// EnqueuedCount, no event was in flight between the two readings.
 func (h *Hub) FinishedCount() uint64 { return h.finished.Load() }

@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	// sendTimeout is how long a node has to accept a batch.
+	// sendTimeout is how long a link waits for the other node to accept a batch.
 	sendTimeout = 5 * time.Second
-	// retryWindow is how long events wait for an instance that cannot be reached, and retryInterval how often it is tried meanwhile.
-	// After that it is tried every probeInterval, to tell it that it has missed events.
+	// If a node is unreachable, a link retries every retryInterval, and starts dropping events after retryWindow. From then on it
+	// tries every probeInterval, so that the instance learns of the missed events when it is back.
 	retryWindow   = 3 * time.Second
 	retryInterval = 100 * time.Millisecond
 	probeInterval = time.Second
@@ -26,15 +26,17 @@ type link struct {
 	module   string
 	instance balance.Instance
 	queue    *queue
-	// closing is closed when the link is to end as soon as its queue is empty or a batch fails. cancel ends it at once.
+	// Closing the closing channel stops the link as soon as its queue is empty or a batch fails. cancel stops the link immediately.
 	closing chan struct{}
 	cancel  context.CancelFunc
 
-	// failingSince is when batches began to fail, zero while they arrive. warned says that the log has it.
+	// failingSince is when the current series of failures began, or zero if the last batch arrived. warned is true once that series
+	// has been logged.
 	failingSince time.Time
 	warned       bool
 }
 
+// run sends the queued events until the link is stopped, and then drops the events that remain.
 func (l *link) run(ctx context.Context) {
 	defer l.cancel()
 	for closing := false; ; {
@@ -61,12 +63,13 @@ func (l *link) run(ctx context.Context) {
 	}
 }
 
-// deliver sends a batch or drops it. It retries only a batch that has certainly not arrived, so that no event comes twice.
+// deliver sends a batch, and drops it if that fails. It retries only if the batch has certainly not arrived, so that no watcher
+// receives an event twice.
 func (l *link) deliver(ctx context.Context, list []*events.Event, missed bool) (arrived bool) {
 	w := l.queue.watcher
 	for {
 		err := l.send(ctx, list, missed)
-		if err == nil || status.CodeOf(err) == status.Unimplemented { // the node's release does not have this watcher
+		if err == nil || status.CodeOf(err) == status.Unimplemented { // Unimplemented: the node runs a release without this watcher
 			l.failingSince, l.warned = time.Time{}, false
 			l.queue.markFinished(len(list))
 			return true
@@ -97,7 +100,7 @@ func (l *link) send(ctx context.Context, list []*events.Event, missed bool) erro
 	return l.queue.watcher.hub.Dispatcher.SendRawAt(ctx, l.instance.Node(), contract.Caller(l.module), l.queue.watcher.methodName(), body)
 }
 
-// sleep waits before the next attempt, and reports false if the link is to end instead.
+// sleep waits for d. It returns false if the link is stopped first.
 func (l *link) sleep(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d):
@@ -109,13 +112,14 @@ func (l *link) sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// batch is the JSON that a link sends. Readers ignore unknown fields, so a later release can add some.
+// batch is the JSON body that a link sends. Receivers ignore unknown fields, so a later release can add fields.
 type batch struct {
-	// Missed says that events before these were dropped.
+	// Missed is true if the sender has dropped events before this batch.
 	Missed bool         `json:"missed,omitempty"`
 	Events []batchEvent `json:"events,omitempty"`
 }
 
+// batchEvent holds the fields of an events.Event that a watcher needs.
 type batchEvent struct {
 	Topic  string          `json:"topic"`
 	Schema int             `json:"schema"`

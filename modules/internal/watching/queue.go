@@ -7,30 +7,31 @@ import (
 	"holon/transport/wake"
 )
 
-// The limits of a queue, and of the payloads in a batch.
+// These constants limit the events in a queue, the sum of their payloads, and the payloads in one batch. A batch ends with the event
+// that reaches maxBatchBytes.
 const (
 	maxQueueEvents = 4096
 	maxQueueBytes  = 16 << 20
 	maxBatchBytes  = 1 << 20
 )
 
-// The reasons for which events are dropped.
+// These are the values of the label "reason" of holon_watch_dropped_total.
 const (
 	dropFull        = "full"
 	dropUnreachable = "unreachable"
 	dropFailed      = "failed"
 )
 
-// queue holds the events for one instance of a watcher. Writers never wait; one goroutine reads.
+// queue holds the events for one instance of a watcher. Adding an event never blocks. Only one goroutine takes events.
 type queue struct {
 	watcher *watcher
-	// ready has a value when there may be something to take.
+	// ready wakes the reading goroutine when take may have something to return.
 	ready chan struct{}
 
 	mu     sync.Mutex
 	events []*events.Event
 	bytes  int
-	// missed says that the instance has to be told of dropped events.
+	// missed is true if events were dropped, and the instance has not been notified yet.
 	missed, closed bool
 }
 
@@ -52,7 +53,8 @@ func (q *queue) push(e *events.Event) {
 	wake.Notify(q.ready)
 }
 
-// take removes up to n events, and the notice of missed ones. The caller passes the events to done or to drop.
+// take removes and returns up to n events. It also reports whether events were dropped since the last call. The caller must account
+// for the returned events with markFinished or drop.
 func (q *queue) take(n int) (batch []*events.Event, missed bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -63,10 +65,10 @@ func (q *queue) take(n int) (batch []*events.Event, missed bool) {
 	return batch, missed
 }
 
-// markFinished records that n taken events need nothing more.
+// markFinished adds n events that have left the queue to the hub's FinishedCount.
 func (q *queue) markFinished(n int) { q.watcher.hub.finished.Add(uint64(n)) }
 
-// drop records that the instance has missed n taken events. With 0 it has missed events that were counted elsewhere.
+// drop counts n taken events as dropped, and makes the next take report missed events. Pass 0 for events that were counted elsewhere.
 func (q *queue) drop(n int, reason string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -74,7 +76,8 @@ func (q *queue) drop(n int, reason string) {
 	wake.Notify(q.ready)
 }
 
-// close empties the queue for good. It returns how many events it had, and whether a notice of missed ones was waiting.
+// close discards the queued events, and makes the queue ignore new ones. It returns the number of discarded events, and whether the
+// instance had yet to be notified of missed events.
 func (q *queue) close() (n int, missed bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -82,8 +85,7 @@ func (q *queue) close() (n int, missed bool) {
 	return n, q.missed
 }
 
-// The caller of the following methods holds mu.
-
+// popLocked removes and returns the oldest event. The caller holds mu.
 func (q *queue) popLocked() *events.Event {
 	e := q.events[0]
 	q.events[0] = nil
@@ -91,6 +93,7 @@ func (q *queue) popLocked() *events.Event {
 	return e
 }
 
+// dropLocked is like drop, but does not wake the reader. The caller holds mu.
 func (q *queue) dropLocked(n int, reason string) {
 	q.missed = true
 	if n > 0 {

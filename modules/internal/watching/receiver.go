@@ -16,22 +16,23 @@ import (
 	"holon/transport/wire"
 )
 
-// Receiver calls the watchers of one run of a module, in one goroutine.
+// Receiver calls the watchers of one run of a module. It uses a single goroutine, so the watchers never run concurrently.
 type Receiver struct {
 	watcher *watcher
-	// watchersByTopic has the watchers of events.Missed under the empty name.
+	// watchersByTopic is keyed by topic name. The watchers made by events.Missed are under the empty name.
 	watchersByTopic map[string][]events.Watcher
 	queue           *queue
-	// failureLog limits the log to one line a minute.
+	// failureLog limits the errors about failed watchers to one log line per minute.
 	failureLog rate.Sometimes
 
-	// stop is nil while the goroutine does not run. stopped is closed when it has ended.
+	// stop cancels the goroutine, and is nil before Start and after Stop. stopped is closed when the goroutine has returned.
 	stop    context.CancelFunc
 	stopped chan struct{}
 }
 
-// NewReceiver checks the watchers against the declaration of that name. For errors, title names the part of the module that has
-// them, and field is where a module declares their topics.
+// NewReceiver returns a receiver for the Declaration with the given name. It fails unless the watchers cover exactly the declared
+// topics. title and field appear only in errors: title names the module or its Surface, and field is the field of modules.Module that
+// declares the topics.
 func (h *Hub) NewReceiver(name, title, field string, watchers []events.Watcher) (*Receiver, error) {
 	r := &Receiver{watcher: h.watchers[name], watchersByTopic: make(map[string][]events.Watcher), failureLog: rate.Sometimes{Interval: time.Minute}}
 	if r.watcher == nil {
@@ -53,18 +54,20 @@ func (h *Hub) NewReceiver(name, title, field string, watchers []events.Watcher) 
 	return r, errors.Join(errs...)
 }
 
-// Name returns that of its declaration.
+// Name returns the name of the receiver's Declaration.
 func (r *Receiver) Name() string { return r.watcher.Name }
 
-// Host returns the module with which the receiver starts and stops.
+// Host returns the name of the module with which the receiver starts and stops.
 func (r *Receiver) Host() string { return r.watcher.Host }
 
-// Register takes batches from other nodes while the dispatcher serves the host.
+// Register adds the RPC method that receives batches from other nodes. The method is available while the dispatcher serves the Host
+// module.
 func (r *Receiver) Register() error {
 	return r.watcher.hub.Dispatcher.HandleRaw(r.watcher.methodName(), r.receive)
 }
 
-// receive queues a batch of a node whose certificate names the module that has announced it.
+// receive queues the events of a batch from another node. It rejects the batch unless the sender's certificate names the module that
+// published the events.
 func (r *Receiver) receive(_ context.Context, req *wire.Request, _ *bytes.Buffer) error {
 	list, missed, err := decodeBatch(req.Body)
 	if err != nil {
@@ -92,10 +95,10 @@ func (r *Receiver) receive(_ context.Context, req *wire.Request, _ *bytes.Buffer
 	return nil
 }
 
-// Start begins to call the watchers, with the events from now on.
+// Start starts the goroutine that calls the watchers. They receive only events that arrive from now on.
 func (r *Receiver) Start() {
 	queue, stopped := newQueue(r.watcher), make(chan struct{})
-	ctx, stop := context.WithCancel(context.Background()) // not that of the start, which may have an operator's principal
+	ctx, stop := context.WithCancel(context.Background()) // the context of the module's start may carry an operator's principal
 	r.queue, r.stop, r.stopped = queue, stop, stopped
 	r.watcher.localQueue.Store(queue)
 	go func() {
@@ -104,7 +107,7 @@ func (r *Receiver) Start() {
 	}()
 }
 
-// Stop discards the events that wait, ends the context of a watcher that is running, and waits for it until ctx ends.
+// Stop discards the queued events and cancels the context of a running watcher. It waits until that watcher returns or ctx ends.
 func (r *Receiver) Stop(ctx context.Context) error {
 	if r.stop == nil {
 		return nil
@@ -122,6 +125,7 @@ func (r *Receiver) Stop(ctx context.Context) error {
 	}
 }
 
+// run calls the watchers for each queued event until ctx ends. An event for which a watcher fails counts as missed.
 func (r *Receiver) run(ctx context.Context, q *queue) {
 	handled := r.watcher.hub.handledEvents.WithLabelValues(r.watcher.Name)
 	for ctx.Err() == nil {
@@ -146,7 +150,7 @@ func (r *Receiver) run(ctx context.Context, q *queue) {
 	}
 }
 
-// callWatchers runs all watchers of a topic, and reports whether each could read the event and returned.
+// callWatchers calls all watchers of a topic. It returns false if a watcher could not decode the event or panicked.
 func (r *Receiver) callWatchers(ctx context.Context, topic string, e *events.Event) (ok bool) {
 	ok = true
 	for _, w := range r.watchersByTopic[topic] {
@@ -160,6 +164,7 @@ func (r *Receiver) callWatchers(ctx context.Context, topic string, e *events.Eve
 	return ok
 }
 
+// callWatcher calls one watcher, and converts a panic to an error.
 func callWatcher(ctx context.Context, w events.Watcher, e *events.Event) (err error) {
 	defer func() {
 		if p := recover(); p != nil {

@@ -10,24 +10,26 @@ import (
 	"holon/transport/events"
 )
 
-// missedRetention is how long a route remembers that an instance which it cannot see has missed events.
+// missedRetention is how long a route keeps the record that an instance has missed events, after the instance has disappeared.
 const missedRetention = time.Hour
 
-// route brings the events that one module commits on this node to all instances of one watcher.
+// route distributes the events that one module commits on this node to all instances of one watcher.
 type route struct {
 	module  string
 	watcher *watcher
 
 	mu sync.Mutex
-	// links are by the name of their node. The map is nil while the route is closed.
+	// links is keyed by node name. It is nil while the route is closed.
 	links map[string]*link
-	// instancesChanged is closed when the links may no longer match the instances.
+	// instancesChanged is closed when the watcher's instances may have changed, so that the links need an update.
 	instancesChanged <-chan struct{}
-	// missedSince has the ids of instances without a link that have missed events, such as those beyond a partition.
+	// missedSince is keyed by the IDs of instances that have lost their link and may have missed events, for example in a network
+	// partition. An instance is notified when it gets a link again.
 	missedSince map[string]time.Time
 	running     sync.WaitGroup
 }
 
+// open creates the links to the instances on other nodes. It does nothing if the route is open, or if the node has no cluster.
 func (r *route) open() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -37,7 +39,8 @@ func (r *route) open() {
 	}
 }
 
-// publish runs after a commit, in the database's writer. It never waits for a watcher or for the network.
+// publish queues an event for every instance. It runs in the database's writer after a commit, so it never waits for a watcher or for
+// the network.
 func (r *route) publish(e *events.Event) {
 	if q := r.watcher.localQueue.Load(); q != nil {
 		q.push(e)
@@ -54,7 +57,8 @@ func (r *route) publish(e *events.Event) {
 	}
 }
 
-// updateLinks makes one link for each instance on another node. The caller holds mu.
+// updateLinks starts a link for each new instance on another node, and stops the links of instances that are gone. The caller holds
+// mu.
 func (r *route) updateLinks() {
 	var instances []balance.Instance
 	instances, r.instancesChanged = r.watcher.hub.Remote.Instances(r.watcher.Host)
@@ -62,7 +66,7 @@ func (r *route) updateLinks() {
 	r.links = make(map[string]*link, len(instances))
 	for _, instance := range instances {
 		switch node := instance.Node(); {
-		case r.links[node] != nil: // two starts of one node: batches are addressed by its name
+		case r.links[node] != nil: // a restarted node can be listed twice; one link is enough, as batches go to the node's name
 		case old[node] != nil && old[node].instance.ID == instance.ID:
 			r.links[node] = old[node]
 			delete(old, node)
@@ -77,7 +81,7 @@ func (r *route) updateLinks() {
 	}
 }
 
-// startLink starts a link. The caller holds mu.
+// startLink starts a link to an instance. If the instance has missed events, the first batch reports that. The caller holds mu.
 func (r *route) startLink(instance balance.Instance) *link {
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &link{module: r.module, instance: instance, queue: newQueue(r.watcher), cancel: cancel, closing: make(chan struct{})}
@@ -89,7 +93,7 @@ func (r *route) startLink(instance balance.Instance) *link {
 	return l
 }
 
-// close lets the links send what they have until ctx ends, and waits for them.
+// close stops the links and waits for them. They may send their queued events until ctx ends.
 func (r *route) close(ctx context.Context) {
 	r.mu.Lock()
 	links := r.links
@@ -104,7 +108,7 @@ func (r *route) close(ctx context.Context) {
 	defer r.mu.Unlock()
 	for _, l := range links {
 		if _, missed := l.queue.close(); missed {
-			r.missedSince[l.instance.ID] = time.Now() // the module's next run tells it
+			r.missedSince[l.instance.ID] = time.Now() // the module's next run notifies the instance
 		}
 	}
 }

@@ -34,10 +34,10 @@ var (
 	topics  = []contract.AnyTopic{counted}
 )
 
-// missedMarker stands among the numbers that a node has heard for a call of its events.Missed.
+// missedMarker represents a call of events.Missed among the numbers that a node has received.
 const missedMarker = -1
 
-// cluster is nodes with sockets and certificates. It is also the instancer of the module eye, which watches.
+// cluster creates nodes with real sockets and certificates. It is also the sd.Instancer of the watching module, eye.
 type cluster struct {
 	t         *testing.T
 	authority *trust.Authority
@@ -60,7 +60,7 @@ func (c *cluster) Register(ch chan<- sd.Event) {
 func (c *cluster) Deregister(chan<- sd.Event) {}
 func (c *cluster) Stop()                      {}
 
-// setInstances makes these the instances of eye, and waits until a node knows.
+// setInstances makes the given nodes the instances of eye, and waits until the node "to" has seen the change.
 func (c *cluster) setInstances(w *node, eyes ...*node) {
 	var instances []string
 	for _, n := range eyes {
@@ -80,7 +80,7 @@ type node struct {
 	received chan int
 }
 
-// startNode starts one whose certificate names a module.
+// startNode starts a node whose certificate names the given module.
 func (c *cluster) startNode(name, module string) *node {
 	t, log := c.t, slog.New(slog.DiscardHandler)
 	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -153,7 +153,7 @@ func (n *node) awaitIdle(t *testing.T) {
 	require.Eventually(t, func() bool { return n.hub.FinishedCount() == n.hub.EnqueuedCount() }, time.Minute, time.Millisecond)
 }
 
-// droppedByReason returns the counts by reason.
+// droppedByReason returns the number of dropped events for each reason.
 func (n *node) droppedByReason(t *testing.T) map[string]int {
 	families, err := n.metrics.Gather()
 	require.NoError(t, err)
@@ -168,8 +168,8 @@ func (n *node) droppedByReason(t *testing.T) map[string]int {
 	return counts
 }
 
-// TestEveryInstanceReceivesEvents has two nodes announce. One instance is of a release without the watcher, and one has a certificate for
-// another module.
+// TestEveryInstanceReceivesEvents publishes on two nodes. One instance runs a release without the watcher, and another has a
+// certificate for a different module.
 func TestEveryInstanceReceivesEvents(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
@@ -202,7 +202,8 @@ func TestOnlyThePublisherMaySend(t *testing.T) {
 	require.Zero(t, eye.hub.EnqueuedCount())
 }
 
-// TestBatchOfOtherReleasesIsRead reads a batch as the first release with watchers sends it, with a field, a topic and a schema of a later one.
+// TestBatchOfOtherReleasesIsRead reads a batch in the format of the first release with watchers, extended by a field, a topic and a
+// schema of a later release.
 func TestBatchOfOtherReleasesIsRead(t *testing.T) {
 	t.Parallel()
 	eye := newCluster(t).startNode("eye", "eye").watch(t)
@@ -264,14 +265,14 @@ func TestUnreachableInstanceIsNotifiedOfMissedEvents(t *testing.T) {
 	eye.requireReceived(t, 1)
 	sky.awaitIdle(t)
 
-	// The cluster loses sight of it.
+	// The instance disappears from the cluster's view.
 	c.setInstances(sky)
 	sky.commit(2)
 	c.setInstances(sky, eye)
 	sky.commit(3)
 	eye.requireReceived(t, missedMarker, 3)
 
-	// It refuses events while the announcing module restarts.
+	// The instance rejects events while the publishing module restarts.
 	eye.hub.Dispatcher.Withdraw("eye")
 	sky.commit(4)
 	sky.hub.Close(t.Context(), "sky")
@@ -279,7 +280,7 @@ func TestUnreachableInstanceIsNotifiedOfMissedEvents(t *testing.T) {
 	sky.hub.Open("sky")
 	eye.requireReceived(t, missedMarker)
 
-	// It refuses events for a moment.
+	// The instance rejects events for a moment.
 	eye.hub.Dispatcher.Withdraw("eye")
 	sky.commit(5)
 	require.Never(t, func() bool { return sky.hub.FinishedCount() == sky.hub.EnqueuedCount() }, 50*time.Millisecond, 10*time.Millisecond)

@@ -1,3 +1,9 @@
-// Package wiring has what the kernel needs of fx beyond its API: it reads what options take and provide without running a constructor,
-// hands values from one fx.App to another, and runs the hooks of a module. It knows no module.
+// Package wiring adds to fx the features that the kernel needs and that fx's API lacks. It is part of holon's machinery, and does not
+// depend on package modules.
+//
+//   - [Inspect] finds out which values fx options take and provide, without running a constructor. The resulting [Usage] also helps to
+//     explain fx's errors.
+//   - [Values] passes values from one fx.App to another.
+//   - [Lifecycle] and [Shutdowner] replace fx's own, so that one module can start and stop without the others.
+//   - [SortByDependencies] computes the order in which modules start.
 package wiring

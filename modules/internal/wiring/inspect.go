@@ -11,18 +11,19 @@ import (
 	"go.uber.org/fx"
 )
 
-// Key is what fx finds a value by: a type with an optional name, or a value group.
+// Key identifies a value in an fx graph: either a type with an optional name, or a value group.
 type Key struct {
 	Type        reflect.Type
 	Name, Group string
-	// MemberType is the type of a group's values, and Type is nil then: groups of one name and different types have nothing in common.
+	// MemberType is the type of a value group's members; Type is nil for a group. In fx, groups with the same name and different
+	// member types are unrelated.
 	MemberType reflect.Type
 }
 
-// KeyOf is the key of a type without a name.
+// KeyOf returns the key of the unnamed value of type T.
 func KeyOf[T any]() Key { return Key{Type: reflect.TypeFor[T]()} }
 
-// String writes a type as fx does in its errors.
+// String formats the key. For a type it uses the same format as fx's errors, which MissingKeys and InCycle rely on.
 func (k Key) String() string {
 	switch {
 	case k.Group != "":
@@ -34,19 +35,22 @@ func (k Key) String() string {
 	}
 }
 
-// Usage is what the constructors, decorators and invoked functions of some options take and provide, in the order of the options.
+// Usage lists the values that the constructors, decorators and invoked functions in some fx options take and provide. The lists are in
+// the order of the options.
 type Usage struct {
 	Takes, Provides []Key
 	// Public is the part of Provides that is not marked fx.Private.
 	Public []Key
-	// nonConstructors are the types of what is given as a constructor and provides nothing.
+	// nonConstructors holds the type of each argument that was passed as a constructor but provides nothing.
 	nonConstructors []reflect.Type
 
-	// unmetTakes is Takes without what a nested fx.Module provides to itself, and visible is Provides without what such a module keeps private.
+	// unmetTakes is Takes without the keys that a nested fx.Module provides to itself. visibleProvides is Provides without the keys
+	// that such a module keeps private.
 	unmetTakes, visibleProvides []Key
 }
 
-// ExternalKeys returns what the options take and do not provide. A value group is always open, because others may add to it.
+// ExternalKeys returns the keys that the options take but do not provide. A value group that they take is always included, because
+// other options may add members to it.
 func (u Usage) ExternalKeys() (external []Key) {
 	for _, k := range u.unmetTakes {
 		if (k.Group != "" || !slices.Contains(u.visibleProvides, k)) && !slices.Contains(external, k) {
@@ -56,14 +60,18 @@ func (u Usage) ExternalKeys() (external []Key) {
 	return external
 }
 
-// Inspect looks into options. Fx reports what a function takes only by running it, and an optional value or a group that another app has
-// would go missing without an error. So Read uses the names of fx's private types; TestInspect has every form of option.
+// Inspect returns the keys that the options take and provide.
+//
+// Fx reveals a function's parameters only by running the function, and it reports no error if an optional value or a group exists only
+// in another app. Inspect therefore reads fx's unexported option types by reflection. TestInspect covers every form of option, so that
+// it fails if fx changes them.
 func Inspect(options ...fx.Option) Usage {
 	var u Usage
 	u.addOptions(reflect.ValueOf(options))
 	return u
 }
 
+// addOptions adds the keys of a slice of fx.Option.
 func (u *Usage) addOptions(list reflect.Value) {
 	for _, o := range nonNilElements(list) {
 		switch o.Type().Name() {
@@ -86,6 +94,7 @@ func (u *Usage) addOptions(list reflect.Value) {
 	}
 }
 
+// addModule adds the keys of a nested fx.Module, given its options.
 func (u *Usage) addModule(options reflect.Value) {
 	var inner Usage
 	inner.addOptions(options)
@@ -93,13 +102,14 @@ func (u *Usage) addModule(options reflect.Value) {
 	u.unmetTakes, u.visibleProvides, u.nonConstructors = append(u.unmetTakes, inner.ExternalKeys()...), append(u.visibleProvides, inner.Public...), append(u.nonConstructors, inner.nonConstructors...)
 }
 
-// addFunction notes what a function takes, and returns its results.
+// addFunction adds the keys that a function takes, and returns the keys of its results.
 func (u *Usage) addFunction(target reflect.Value) []Key {
 	takes, results := signatureKeys(target)
 	u.Takes, u.unmetTakes = append(u.Takes, takes...), append(u.unmetTakes, takes...)
 	return results
 }
 
+// addConstructors adds the keys of the arguments of one fx.Provide or fx.Supply.
 func (u *Usage) addConstructors(targets []reflect.Value, private bool) {
 	for _, target := range targets {
 		results := u.addFunction(target)
@@ -113,7 +123,7 @@ func (u *Usage) addConstructors(targets []reflect.Value, private bool) {
 	}
 }
 
-// nonNilElements returns what a slice of interfaces holds, without the nils.
+// nonNilElements returns the concrete values in a slice of interfaces, and skips nil elements.
 func nonNilElements(list reflect.Value) (elements []reflect.Value) {
 	for i := range list.Len() {
 		if e := list.Index(i); !e.IsNil() {
@@ -123,7 +133,8 @@ func nonNilElements(list reflect.Value) (elements []reflect.Value) {
 	return elements
 }
 
-// signatureKeys reads a function, an fx.Annotated or the result of fx.Annotate. Anything else has no keys, and fx refuses it.
+// signatureKeys returns the keys of the parameters and the results of a function, an fx.Annotated or a result of fx.Annotate. Any
+// other target has no keys, and fx rejects it.
 func signatureKeys(target reflect.Value) (takes, results []Key) {
 	if !target.IsValid() {
 		return nil, nil
@@ -144,16 +155,17 @@ func signatureKeys(target reflect.Value) (takes, results []Key) {
 	}
 }
 
-// annotations are what fx.Annotate changes of a function's signature.
+// annotations holds the changes that fx.Annotate makes to a function's signature.
 type annotations struct {
 	paramTags, resultTags reflect.Value
 	fromTypes             []reflect.Type
-	// asTypes has the types of each fx.As, with nil for fx.Self.
+	// asTypes holds the types of each fx.As annotation. A nil type stands for fx.Self.
 	asTypes [][]reflect.Type
-	// hookTakes are what the functions of fx.OnStart and fx.OnStop take.
+	// hookTakes holds the keys that the functions passed to fx.OnStart and fx.OnStop take.
 	hookTakes []Key
 }
 
+// readAnnotations extracts the annotations from a result of fx.Annotate.
 func readAnnotations(annotated reflect.Value) annotations {
 	a := annotations{paramTags: annotated.FieldByName("ParamTags"), resultTags: annotated.FieldByName("ResultTags")}
 	for _, annotation := range nonNilElements(annotated.FieldByName("Annotations")) {
@@ -170,7 +182,7 @@ func readAnnotations(annotated reflect.Value) annotations {
 	return a
 }
 
-// pointeeTypes returns T for each new(T) of a list, and nil for fx.Self.
+// pointeeTypes returns the type T for each new(T) in a list, and nil for each fx.Self().
 func pointeeTypes(list reflect.Value) (types []reflect.Type) {
 	for _, p := range nonNilElements(list) {
 		if p.Type() == reflect.TypeOf(fx.Self()) {
@@ -182,6 +194,7 @@ func pointeeTypes(list reflect.Value) (types []reflect.Type) {
 	return types
 }
 
+// signatureKeys returns the keys of a function's parameters and results, with the annotations applied.
 func (a annotations) signatureKeys(fn reflect.Type) (takes, results []Key) {
 	for i := range fn.NumIn() {
 		t, tag := fn.In(i), tagAt(a.paramTags, i)
@@ -202,7 +215,7 @@ func (a annotations) signatureKeys(fn reflect.Type) (takes, results []Key) {
 	return append(takes, a.hookTakes...), results
 }
 
-// resultTypes are the types that result i is provided as.
+// resultTypes returns the types under which the function's result i is provided.
 func (a annotations) resultTypes(i int, declared reflect.Type) (types []reflect.Type) {
 	for _, as := range a.asTypes {
 		if i < len(as) && as[i] != nil {
@@ -217,6 +230,7 @@ func (a annotations) resultTypes(i int, declared reflect.Type) (types []reflect.
 	return types
 }
 
+// tagAt returns element i of the list of fx.ParamTags or fx.ResultTags, or "" if there is no such element.
 func tagAt(tags reflect.Value, i int) reflect.StructTag {
 	if !tags.IsValid() || i >= tags.Len() {
 		return ""
@@ -224,7 +238,8 @@ func tagAt(tags reflect.Value, i int) reflect.StructTag {
 	return reflect.StructTag(tags.Index(i).String())
 }
 
-// typeKeys returns the key of a type, or those of its fields if it is a parameter that embeds fx.In or a result that embeds fx.Out.
+// typeKeys returns the key of a parameter or result of type t. For a parameter that embeds fx.In, or a result that embeds fx.Out, it
+// returns the keys of the fields instead.
 func typeKeys(t reflect.Type, tag reflect.StructTag, isParam bool) (found []Key) {
 	if hasFields := isParam && dig.IsIn(t) || !isParam && dig.IsOut(t); !hasFields {
 		return []Key{newKey(t, tag.Get("name"), tag.Get("group"), isParam)}
@@ -237,7 +252,8 @@ func typeKeys(t reflect.Type, tag reflect.StructTag, isParam bool) (found []Key)
 	return found
 }
 
-// newKey is the same on both sides of a group, which is taken as a slice and provided as one value or a flattened slice.
+// newKey returns the key of a parameter or result with the given name and group tags. A group is taken as a slice, but provided as a
+// single value or as a flattened slice. All three forms get the same key.
 func newKey(t reflect.Type, name, group string, isParam bool) Key {
 	group, flags, _ := strings.Cut(group, ",")
 	if group == "" {
@@ -249,16 +265,16 @@ func newKey(t reflect.Type, name, group string, isParam bool) Key {
 	return Key{Group: group, MemberType: t}
 }
 
-// RootCause returns what is wrong, without the chain of constructors that led there.
+// RootCause returns the underlying cause of an error from fx, without the chain of constructors that led to it.
 func RootCause(err error) error {
 	cause := dig.RootCause(err)
 	if _, isDigError := errors.AsType[dig.Error](cause); isDigError {
-		return errors.New(cause.Error()) // or the graph around this one would cut off what the caller adds
+		return errors.New(cause.Error()) // as a dig.Error, it would lose the caller's added text in an outer app's RootCause
 	}
 	return cause
 }
 
-// MissingKeys returns those of the open keys that a cause names as missing.
+// MissingKeys returns the ExternalKeys that cause reports as missing. The cause must come from RootCause.
 func (u Usage) MissingKeys(cause error) []Key {
 	text, ok := strings.CutPrefix(cause.Error(), "missing type")
 	if !ok {
@@ -273,7 +289,7 @@ func (u Usage) MissingKeys(cause error) []Key {
 	return slices.DeleteFunc(u.ExternalKeys(), func(k Key) bool { return !slices.Contains(names, k.String()) })
 }
 
-// DuplicateKeys returns the keys that the options provide more than once, if that is the cause.
+// DuplicateKeys returns the keys that the options provide more than once. It returns nil if cause is another kind of error.
 func (u Usage) DuplicateKeys(cause error) (duplicates []Key) {
 	if !strings.HasPrefix(cause.Error(), "already provided") {
 		return nil
@@ -286,7 +302,8 @@ func (u Usage) DuplicateKeys(cause error) (duplicates []Key) {
 	return duplicates
 }
 
-// NonConstructorType returns the type of what the options give in place of a constructor, if that is the cause. Otherwise it returns nil.
+// NonConstructorType returns the type of the value that the options pass in place of a constructor. It returns nil if cause is another
+// kind of error.
 func (u Usage) NonConstructorType(cause error) reflect.Type {
 	for _, t := range u.nonConstructors {
 		if text := cause.Error(); strings.HasSuffix(text, "(type "+t.String()+")") || text == t.String()+" must provide at least one non-error type" {
@@ -296,7 +313,7 @@ func (u Usage) NonConstructorType(cause error) reflect.Type {
 	return nil
 }
 
-// InCycle reports whether the cause is a cycle through a constructor of the options.
+// InCycle reports whether cause is a dependency cycle that includes one of the options' constructors.
 func (u Usage) InCycle(cause error) bool {
 	return strings.Contains(cause.Error(), "\n\tdepends on ") &&
 		slices.ContainsFunc(u.Provides, func(k Key) bool { return strings.Contains(cause.Error(), " "+k.String()+" provided by ") })

@@ -13,12 +13,12 @@ import (
 	"go.uber.org/fx"
 )
 
-// Lifecycle is the fx.Lifecycle of one module. That of fx belongs to a whole app, drops the OnStop hooks when a start is cancelled, and lets
-// a hook's panic end the process.
+// Lifecycle is the fx.Lifecycle of one module. Fx's own lifecycle is not suitable: it belongs to a whole app, it skips the OnStop
+// hooks if a start is cancelled, and it lets a panic in a hook end the process.
 type Lifecycle struct {
 	mu    sync.Mutex
 	hooks []fx.Hook
-	// started are the hooks that Stop undoes. Start and Stop are called one at a time.
+	// started holds the hooks whose OnStart has succeeded. It needs no lock, because Start and Stop are never called concurrently.
 	started []fx.Hook
 }
 
@@ -29,7 +29,7 @@ func (l *Lifecycle) Append(h fx.Hook) {
 	l.hooks = append(l.hooks, h)
 }
 
-// Start runs the OnStart hooks in order, until one fails or ctx ends. Call Stop also after a failure.
+// Start runs the OnStart hooks in order, until one fails or ctx ends. The caller must call Stop even if Start fails.
 func (l *Lifecycle) Start(ctx context.Context) error {
 	l.mu.Lock()
 	hooks := l.hooks
@@ -43,7 +43,7 @@ func (l *Lifecycle) Start(ctx context.Context) error {
 	return nil
 }
 
-// Stop runs the OnStop hooks of those that have started, in reverse order. When ctx ends, it skips the rest.
+// Stop runs the OnStop functions of the started hooks in reverse order. When ctx ends, it skips the remaining hooks.
 func (l *Lifecycle) Stop(ctx context.Context) error {
 	var errs []error
 	for _, h := range slices.Backward(l.started) {
@@ -53,7 +53,8 @@ func (l *Lifecycle) Stop(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// RunHook turns a panic into an error, and leaves behind a hook that outlasts ctx.
+// RunHook calls a hook, which may be nil, and converts a panic to an error. If ctx ends first, RunHook returns ctx.Err() and leaves
+// the hook running.
 func RunHook(ctx context.Context, hook func(context.Context) error) error {
 	if hook == nil {
 		return nil
@@ -80,7 +81,8 @@ func RunHook(ctx context.Context, hook func(context.Context) error) error {
 	}
 }
 
-// panicSite is where the panic began that the caller recovers. The error is shown by probes, so it has no whole stack.
+// panicSite returns the file and line of the panic that the calling deferred function has recovered. It omits the stack, because
+// health probes show the error.
 func panicSite() string {
 	calls := make([]uintptr, 16)
 	frames := runtime.CallersFrames(calls[:runtime.Callers(3, calls)])
@@ -91,10 +93,11 @@ func panicSite() string {
 	}
 }
 
-// Shutdowner is an fx.Shutdowner that calls a function. The one of fx can only be watched by taking over the signals of the process.
+// Shutdowner adapts a function to fx.Shutdowner. Fx's own Shutdowner is not suitable, because waiting for it also takes over the
+// signals of the process.
 type Shutdowner func(exitCode int)
 
-// Shutdown passes on the code of fx.ExitCode, or 0.
+// Shutdown calls s with the code of the fx.ExitCode option, or with 0 if there is no such option.
 func (s Shutdowner) Shutdown(options ...fx.ShutdownOption) error {
 	code := 0
 	for _, o := range options {

@@ -8,9 +8,9 @@ import (
 	"go.uber.org/fx/fxevent"
 )
 
-// DebugLogger has an app log at debug level.
+// DebugLogger returns an option that sends an fx app's own events to log, at debug level.
 func DebugLogger(log *slog.Logger) fx.Option {
-	// A graph with a cycle cannot make its logger. Fx then prints all its events, by default to stderr.
+	// If the graph has a cycle, fx cannot construct its logger and prints all events to a fallback, which is stderr by default.
 	fallback := fx.Logger(slog.NewLogLogger(log.Handler(), slog.LevelDebug))
 	if !log.Enabled(context.Background(), slog.LevelDebug) {
 		return fx.Options(fallback, fx.NopLogger)
@@ -22,7 +22,8 @@ func DebugLogger(log *slog.Logger) fx.Option {
 	return fx.Options(fallback, fx.WithLogger(func() fxevent.Logger { return l }))
 }
 
-// stacklessHandler leaves out the stack that fx adds to every line: what is wired where is in the code.
+// stacklessHandler removes the stack traces that fx adds to every log record, and prefixes the message with "fx". The source code
+// already shows where each option comes from.
 type stacklessHandler struct{ slog.Handler }
 
 func (h stacklessHandler) Handle(ctx context.Context, r slog.Record) error {

@@ -2,8 +2,9 @@ package wiring
 
 import "slices"
 
-// SortByDependencies sorts names so that each comes after those that it depends on, and alphabetically otherwise. Of a cycle, the first name comes last.
-// Each further function names dependencies that win over the earlier ones where they form a cycle together.
+// SortByDependencies returns the names ordered so that each comes after its dependencies, and otherwise alphabetically. In a cycle,
+// the name that is visited first comes last. If the dependencies of several functions form a cycle together, the later function takes
+// precedence.
 func SortByDependencies(names []string, dependencies ...func(name string) []string) []string {
 	sorted := slices.Sorted(slices.Values(names))
 	for _, dependenciesOf := range dependencies {
@@ -12,7 +13,7 @@ func SortByDependencies(names []string, dependencies ...func(name string) []stri
 	return sorted
 }
 
-// moveDependenciesFirst moves the dependencies of each name before it.
+// moveDependenciesFirst returns the names in their order, except that each name's dependencies are moved before it.
 func moveDependenciesFirst(names []string, dependencies func(name string) []string) (sorted []string) {
 	seen := make(map[string]bool)
 	var visit func([]string)

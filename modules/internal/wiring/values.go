@@ -9,13 +9,14 @@ import (
 	"go.uber.org/fx"
 )
 
-// Values are objects of one app that are handed to others.
+// Values holds values that were constructed in one fx app, so that other apps can use them.
 type Values map[Key]reflect.Value
 
-// builtInKeys are the values that each app has of its own.
+// builtInKeys are the values that fx provides to every app. They must not be passed from one app to another.
 var builtInKeys = []Key{KeyOf[fx.Lifecycle](), KeyOf[fx.Shutdowner](), KeyOf[fx.DotGraph]()}
 
-// Collect provides Values with those of the keys that the app has. It leaves out names, groups and zero values.
+// Collect returns an option that provides a Values with those of the wanted values that the app has. It skips named values, value
+// groups and zero values.
 func Collect(wanted []Key) fx.Option {
 	params, read := optionalParams(wanted)
 	return fx.Provide(reflect.MakeFunc(reflect.FuncOf(params, []reflect.Type{reflect.TypeFor[Values]()}, false), func(in []reflect.Value) []reflect.Value {
@@ -23,7 +24,7 @@ func Collect(wanted []Key) fx.Option {
 	}).Interface())
 }
 
-// CollectInto is Collect for values that nothing in the app needs: an invoked function adds them to into.
+// CollectInto is like Collect, but adds the values to into. It uses fx.Invoke, so it works even if nothing in the app takes a Values.
 func CollectInto(wanted []Key, into Values) fx.Option {
 	params, read := optionalParams(wanted)
 	return fx.Invoke(reflect.MakeFunc(reflect.FuncOf(params, nil, false), func(in []reflect.Value) []reflect.Value {
@@ -32,7 +33,8 @@ func CollectInto(wanted []Key, into Values) fx.Option {
 	}).Interface())
 }
 
-// optionalParams returns the parameters of a function that takes the keys as optional, and what reads its argument.
+// optionalParams returns the parameter list of a function that takes each wanted key as an optional field of an fx.In struct. read
+// converts that struct to Values.
 func optionalParams(wanted []Key) (params []reflect.Type, read func(reflect.Value) Values) {
 	var requested []Key
 	fields := []reflect.StructField{{Name: "In", Type: reflect.TypeFor[fx.In](), Anonymous: true}}
@@ -53,10 +55,10 @@ func optionalParams(wanted []Key) (params []reflect.Type, read func(reflect.Valu
 	}
 }
 
-// Set adds a value under the type T, or replaces it.
+// Set stores value under the key of type T, replacing any earlier value.
 func Set[T any](values Values, value T) { values[KeyOf[T]()] = reflect.ValueOf(&value).Elem() }
 
-// Get returns the value of the type T, and whether there is one.
+// Get returns the value of type T, and reports whether it exists.
 func Get[T any](values Values) (value T, ok bool) {
 	if v, has := values[KeyOf[T]()]; has {
 		return reflect.TypeAssert[T](v)
@@ -64,7 +66,7 @@ func Get[T any](values Values) (value T, ok bool) {
 	return value, false
 }
 
-// Provide gives another app the values of these keys, as far as there are any.
+// Provide returns an option that provides the wanted values to another app. It skips the keys that v lacks.
 func (v Values) Provide(wanted []Key) fx.Option {
 	var types []reflect.Type
 	var results []reflect.Value

@@ -2,5 +2,5 @@
 
 package testenv
 
-// Race says that the tests run with the race detector.
+// Race is true if the tests were built with the race detector.
 const Race = false

@@ -1,8 +1,10 @@
-// Package testenv tells tests which run they are in. There are three:
+// Package testenv assigns tests to the three test runs of holon's Makefile:
 //
 //   - make test (go test -short) runs the quick tests of every package;
 //   - make check adds the tests that call SkipIfShort, with the race detector unless they also call SkipIfRace;
-//   - make prove runs the tests that call LongProof, and the longer form of those that call Proof.
+//   - make prove runs the tests that call LongProof, and the longer form of the tests that call Proof.
+//
+// A proof is a slow test that runs before a release. The package serves holon's own tests; module authors do not need it.
 package testenv
 
 import (
@@ -12,8 +14,8 @@ import (
 	"testing"
 )
 
-// SkipIfShort leaves a test out of make test: one that needs a server or many processes, or takes more than half a second of CPU time.
-// make check finds such tests by the words "left out by" in their output.
+// SkipIfShort skips the test under -short. Use it for a test that needs a server or many processes, or that takes more than half a
+// second of CPU time. make check finds such tests by the words "left out by" in the skip message.
 func SkipIfShort(t testing.TB) {
 	t.Helper()
 	if _, proof := proofTests.Load(topLevelName(t)); testing.Short() && !proof {
@@ -21,7 +23,8 @@ func SkipIfShort(t testing.TB) {
 	}
 }
 
-// SkipIfRace leaves a test out of make race, where it would be too slow. Other tests must run its goroutines there.
+// SkipIfRace skips the test under the race detector, where it would be too slow. Other tests must cover the same concurrent code with
+// the race detector.
 func SkipIfRace(t testing.TB) {
 	t.Helper()
 	if Race {
@@ -29,7 +32,8 @@ func SkipIfRace(t testing.TB) {
 	}
 }
 
-// Proof is SkipIfShort for a test that has a longer form. The test calls Proving to choose its form.
+// Proof is like SkipIfShort, but make prove also runs the test. Use it for a test that has a longer form, and call Proving to choose
+// the form.
 func Proof(t testing.TB) {
 	t.Helper()
 	if Proving() {
@@ -38,7 +42,7 @@ func Proof(t testing.TB) {
 	SkipIfShort(t)
 }
 
-// LongProof leaves a test to make prove: one that takes long, and whose code other tests run too.
+// LongProof skips the test except under make prove. Use it for a very slow test whose code other tests also cover.
 func LongProof(t testing.TB) {
 	t.Helper()
 	if !Proving() {
@@ -47,14 +51,14 @@ func LongProof(t testing.TB) {
 	Proof(t)
 }
 
-// Proving reports whether this is make prove.
+// Proving reports whether the tests run under make prove, which sets HOLON_TEST_LONG.
 func Proving() bool { return os.Getenv("HOLON_TEST_LONG") != "" }
 
-// proofTests has the names of the tests that have called Proof under make prove. That run uses -short to leave out the other slow tests,
-// and a helper that calls SkipIfShort must not skip a proof.
+// proofTests holds the names of the tests that have called Proof under make prove. That run uses -short to skip the other slow tests,
+// but a helper that calls SkipIfShort must not skip a proof.
 var proofTests sync.Map
 
-// topLevelName returns the name of the test that t is, or is a subtest of.
+// topLevelName returns the name of the top-level test that t belongs to.
 func topLevelName(t testing.TB) string {
 	name, _, _ := strings.Cut(t.Name(), "/")
 	return name
