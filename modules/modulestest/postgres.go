@@ -77,7 +77,7 @@ func withDatabase(address, name string) string {
 }
 
 func dropDatabase(t *testing.T, admin postgres.Config, name string) {
-	db := admin.Open(postgres.Role{Name: "holon test", Loose: true, Patient: true}, 1)
+	db := admin.Open(postgres.SessionOptions{Name: "holon test", Loose: true, Patient: true}, 1)
 	defer func() { _ = db.Close() }() // only the statement's result matters
 	_, err := db.ExecContext(context.Background(), "DROP DATABASE IF EXISTS "+name)
 	if err != nil { // a connection may still be open. FORCE is not tried first, because it can be refused while autovacuum runs

@@ -78,7 +78,7 @@ func (r *receiver) idleState() (state, reason string) {
 	switch {
 	case r.hub.draining.Load():
 		return statePaused, "this node is draining (holon undrain)"
-	case !r.client.Shared() && !r.outbox.Reads(r.Name):
+	case !r.client.Shared() && !r.outbox.ReadsInlet(r.Name):
 		return stateStandby, "only one replica of the module receives, and it is not this one"
 	}
 	return "", ""

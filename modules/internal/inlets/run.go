@@ -98,7 +98,7 @@ func (r *Run) Start() {
 	}
 	ctx, stop := context.WithCancel(context.Background()) // the context of the module's start may carry an operator's principal
 	r.stop = stop
-	r.running.Go(func() { r.params.Outbox.TidyArrivals(ctx, r.params.Store) })
+	r.running.Go(func() { r.params.Outbox.CleanUpArrivals(ctx, r.params.Store) })
 	for _, rec := range r.receivers {
 		r.running.Go(func() { rec.run(ctx) })
 	}

@@ -73,7 +73,7 @@ func (r *Receiver) receive(_ context.Context, req *wire.Request, _ *bytes.Buffer
 	if err != nil {
 		return status.New(status.Malformed, "", "the events for watcher %s cannot be read", r.watcher.Name).WithCause(err)
 	}
-	allowed := req.Peer.Speaks(req.Caller)
+	allowed := req.Peer.MayCallAs(req.Caller)
 	for _, e := range list {
 		allowed = allowed && e.Module() == req.Caller
 	}
@@ -171,5 +171,5 @@ func callWatcher(ctx context.Context, w events.Watcher, e *events.Event) (err er
 			err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
 		}
 	}()
-	return w.Hear(ctx, e)
+	return w.Call(ctx, e)
 }

@@ -208,7 +208,7 @@ func TestBatchOfOtherReleasesIsRead(t *testing.T) {
 	t.Parallel()
 	eye := newCluster(t).startNode("eye", "eye").watch(t)
 	receive := func(body string) error {
-		return eye.hub.Dispatcher.Answer(t.Context(), &wire.Request{Method: "eye.eye#watch", Caller: "sky", Body: []byte(body)}, new(bytes.Buffer))
+		return eye.hub.Dispatcher.HandleRequest(t.Context(), &wire.Request{Method: "eye.eye#watch", Caller: "sky", Body: []byte(body)}, new(bytes.Buffer))
 	}
 	require.NoError(t, receive(`{"missed":true,"later":1,"events":[{"topic":"sky.other","schema":1,"data":6},
 		{"topic":"sky.counted","schema":1,"trace":"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01","data":7},
