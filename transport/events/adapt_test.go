@@ -1,6 +1,7 @@
 package events_test
 
 import (
+	"context"
 	"testing"
 
 	"github.com/ThreeDotsLabs/watermill/message"
@@ -9,6 +10,7 @@ import (
 	"holon/modules/modulestest/testenv"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/events/internal/relay"
 )
 
 // TestPlainValues passes the constructors values with only the required methods. Events still arrive, and a warning names the missing
@@ -68,6 +70,50 @@ func TestPlainValues(t *testing.T) {
 				require.Len(t, h.postings(t), 1)
 				require.Len(t, warnings, 1)
 				require.Equal(t, c.without, warnings[0].attrs["without"])
+			})
+		})
+	}
+}
+
+// An inbox without checkpoints is still reconciled, from a checkpoint in memory. An inbox that cannot be compared says so.
+func TestPartialInboxResponds(t *testing.T) {
+	type listening struct {
+		events.Inbox
+		events.Listener
+	}
+	for name, canCompare := range map[string]bool{"without checkpoints": true, "without comparison": false} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				h := newFixture(t)
+				h.build(t)
+				s, p := ledger, h.consumerParams()
+				s.Forgets = true
+				forget := events.Forget(func(context.Context, []string) error { return nil })
+				p.Declared = []contract.Subscriber{s}
+				p.Subscriptions = []events.Subscription{events.Subscribe(s, events.On(sold, h.post), events.On(repaid, h.post), forget)}
+				if p.Inbox = (listening{h.till, h.till}); canCompare {
+					p.Inbox = struct {
+						listening
+						events.ComparedInbox
+					}{listening{h.till, h.till}, h.till}
+				}
+				var err error
+				h.consumer, err = events.NewConsumer(p)
+				require.NoError(t, err)
+				h.startConsumer(t)
+				h.startOutbox(t)
+				h.sell(t, sale{Key: "a", Version: 1})
+				advance(2 * relay.RecheckInterval)
+
+				resp, err := h.local.Ask(t.Context(), s.Name, events.ReconcileRequest{HandledAfter: new("")})
+				require.NoError(t, err)
+				require.Len(t, h.postings(t), 1)
+				if !canCompare {
+					require.Zero(t, resp)
+					return
+				}
+				require.NotEmpty(t, resp.Run)
+				require.Equal(t, events.ReconcileResponse{Run: resp.Run, Known: h.sales(t)[0].ID}, resp)
 			})
 		})
 	}
