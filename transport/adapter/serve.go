@@ -15,6 +15,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
+	"holon/transport/internal/httpchain"
 	"holon/transport/status"
 	"holon/transport/trust"
 	"holon/transport/web"
@@ -127,4 +128,29 @@ func endSpan(span trace.Span, code int, broke bool) {
 		span.SetAttributes(attribute.Int("http.response.status_code", code))
 	}
 	span.End()
+}
+
+// Wrap returns a module's handler inside middleware, of which the first is the outermost. Health checks go straight to the handler: a
+// limiter or a check of credentials must not make the module look unwell.
+func Wrap(h http.Handler, middleware ...func(http.Handler) http.Handler) http.Handler {
+	if len(middleware) == 0 || h == nil {
+		return h
+	}
+	wrapped := httpchain.Wrap(h, middleware)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if isHealthCheck(w) {
+			h.ServeHTTP(w, r)
+			return
+		}
+		wrapped.ServeHTTP(w, r)
+	})
+}
+
+// isHealthCheck looks at the writer, which a client cannot imitate as it could a header or a path.
+func isHealthCheck(w http.ResponseWriter) bool {
+	a, ok := w.(*answer)
+	if ok {
+		_, ok = a.to.(*nowhere)
+	}
+	return ok
 }

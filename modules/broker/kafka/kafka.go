@@ -2,10 +2,20 @@
 package kafka
 
 import (
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"regexp"
+	"slices"
+	"strings"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"holon/configs"
 	"holon/modules/broker"
+	"holon/modules/broker/internal/pattern"
 )
 
 // Kind returns the broker named kafka, for outlets and inlets.
@@ -19,4 +29,123 @@ func Kind() broker.Kind {
 			return &source{Start: earliest, SessionTimeout: 10 * time.Second}
 		},
 	}
+}
+
+// The values of an inlet's setting start.
+const (
+	earliest = "earliest"
+	latest   = "latest"
+)
+
+var codecs = map[string]kgo.CompressionCodec{
+	"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(),
+	"lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
+}
+
+// target is the settings of an outlet.
+type target struct {
+	Brokers     []string      `yaml:"brokers" help:"host:port of one or more brokers of the cluster"`
+	Topic       string        `yaml:"topic" help:"Kafka topic to write to; {topic} in it stands for the event's topic, as in shop.{topic}"`
+	Mode        broker.Mode   `yaml:"mode" help:"binary puts the CloudEvents attributes into headers, and structured puts them into the body"`
+	Compression string        `yaml:"compression" help:"none, gzip, snappy, lz4 or zstd"`
+	MaxBytes    configs.Bytes `yaml:"max_bytes" help:"largest batch of records before compression; an event that is larger is parked"`
+	UseTLS      bool          `yaml:"use_tls" help:"connect with TLS; a setting under tls implies it, and so do credentials for a host that is not loopback"`
+	TLS         broker.TLS    `yaml:"tls"`
+	SASL        login         `yaml:"sasl"`
+	Insecure    bool          `yaml:"insecure" help:"allow credentials to go without TLS to a host that is not loopback"`
+	Create      bool          `yaml:"create" help:"create the topic if it does not exist"`
+	Partitions  int           `yaml:"partitions" help:"partitions of a topic that is created; 0 means the broker's default"`
+	Replicas    int           `yaml:"replication_factor" like:"replicas" help:"copies of each partition of a topic that is created; 0 means the broker's default"`
+}
+
+func (t *target) cluster() cluster {
+	return cluster{
+		brokers: t.Brokers, useTLS: t.UseTLS, tls: t.TLS, login: t.SASL, insecure: t.Insecure,
+		create: t.Create, partitions: t.Partitions, replicas: t.Replicas,
+	}
+}
+
+func (t *target) String() string { return fmt.Sprintf("topic %s at %s", t.Topic, t.cluster()) }
+
+func (t *target) Validate() error {
+	return errors.Join(
+		t.cluster().validate(),
+		validateTopic(t.Topic, pattern.Topic),
+		configs.OneOf("mode", string(t.Mode), string(broker.Binary), string(broker.Structured)),
+		configs.OneOf("compression", t.Compression, slices.Sorted(maps.Keys(codecs))...),
+		configs.Between("max_bytes", t.MaxBytes, configs.KiB, 64*configs.MiB),
+	)
+}
+
+// source is the settings of an inlet.
+type source struct {
+	Brokers        []string      `yaml:"brokers" help:"host:port of one or more brokers of the cluster"`
+	Topic          string        `yaml:"topic" help:"Kafka topic to read"`
+	Group          string        `yaml:"group" help:"consumer group; give each inlet and each installation its own"`
+	Start          string        `yaml:"start" help:"where the inlet begins in a partition that is new to it and to its group: earliest or latest"`
+	SessionTimeout time.Duration `yaml:"session_timeout" help:"how long the broker waits for a node that has died before it moves the node's partitions"`
+	UseTLS         bool          `yaml:"use_tls" help:"connect with TLS; a setting under tls implies it, and so do credentials for a host that is not loopback"`
+	TLS            broker.TLS    `yaml:"tls"`
+	SASL           login         `yaml:"sasl"`
+	Insecure       bool          `yaml:"insecure" help:"allow credentials to go without TLS to a host that is not loopback"`
+	Create         bool          `yaml:"create" help:"create the topic if it does not exist"`
+	Partitions     int           `yaml:"partitions" help:"partitions of a topic that is created; 0 means the broker's default"`
+	Replicas       int           `yaml:"replication_factor" like:"replicas" help:"copies of each partition of a topic that is created; 0 means the broker's default"`
+}
+
+func (s *source) cluster() cluster {
+	return cluster{
+		brokers: s.Brokers, useTLS: s.UseTLS, tls: s.TLS, login: s.SASL, insecure: s.Insecure,
+		create: s.Create, partitions: s.Partitions, replicas: s.Replicas,
+	}
+}
+
+func (s *source) String() string {
+	return fmt.Sprintf("topic %s, group %s, at %s", s.Topic, s.Group, s.cluster())
+}
+
+func (s *source) Validate() error {
+	var group error
+	if s.Group == "" {
+		group = configs.Invalid("group", "must be set: name a consumer group that only this inlet uses")
+	}
+	return errors.Join(
+		s.cluster().validate(),
+		validateTopic(s.Topic),
+		group,
+		configs.OneOf("start", s.Start, earliest, latest),
+		configs.Between("session_timeout", s.SessionTimeout, 500*time.Millisecond, 30*time.Minute),
+	)
+}
+
+func (c cluster) validate() error {
+	errs := []error{
+		c.login.validate(),
+		configs.Between("partitions", c.partitions, 0, math.MaxInt32),
+		configs.Between("replication_factor", c.replicas, 0, math.MaxInt16),
+	}
+	if len(c.brokers) == 0 {
+		errs = append(errs, configs.Invalid("brokers", "must name at least one broker, such as [kafka-1:9092]"))
+	}
+	for _, addr := range c.brokers {
+		if configs.Address("brokers", addr) != nil || strings.HasPrefix(addr, ":") {
+			errs = append(errs, configs.Invalid("brokers", "must have only host:port, such as kafka-1:9092, not %q", configs.HideSecrets(addr)))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+var topicName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,249}$`)
+
+func validateTopic(value string, placeholders ...string) error {
+	if err := pattern.Check("topic", value, placeholders...); err != nil {
+		return err
+	}
+	switch name := pattern.Fill(value, "x", ""); {
+	case name == "":
+		return configs.Invalid("topic", "must be set: name a Kafka topic")
+	case !topicName.MatchString(name) || name == "." || name == "..":
+		return configs.Invalid("topic", "must be at most 249 letters, digits, dots, dashes and underscores, not %q", value)
+	}
+	return nil
 }

@@ -3,6 +3,12 @@
 package rabbitmq
 
 import (
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+
+	"holon/configs"
 	"holon/modules/broker"
 	"holon/modules/broker/internal/pattern"
 )
@@ -16,4 +22,96 @@ func Kind() broker.Kind {
 		},
 		Source: func() broker.Source { return &source{Prefetch: 512} },
 	}
+}
+
+// maxName is AMQP's limit for a routing key and for the name of an exchange or a queue, in bytes.
+const maxName = 255
+
+// target is the settings of an outlet.
+type target struct {
+	URL          string      `yaml:"url" help:"amqps://HOST[:PORT][/VHOST], or amqp:// for a connection without TLS"`
+	User         string      `yaml:"user" like:"username" help:"user to log in as; empty means that the client certificate names the user"`
+	Password     string      `yaml:"password" secret:"optional" help:"password of the user"`
+	PasswordFile string      `yaml:"password_file" help:"file that has the password; it is read for each connection"`
+	TLS          broker.TLS  `yaml:"tls"`
+	Insecure     bool        `yaml:"insecure" help:"allow credentials to go without TLS to a host that is not loopback"`
+	Exchange     string      `yaml:"exchange" help:"exchange to publish to; empty means the default exchange, which sends to the queue that routing_key names"`
+	RoutingKey   string      `yaml:"routing_key" help:"routing key of the messages, in which {topic} and {key} stand for those of the event"`
+	Mode         broker.Mode `yaml:"mode" help:"binary puts the CloudEvents attributes into headers, and structured puts them into the body"`
+	Create       bool        `yaml:"create" help:"create the exchange if it is missing; for the default exchange, create the queue"`
+	ExchangeType string      `yaml:"exchange_type" help:"type of the exchange that create makes, such as topic, fanout or x-consistent-hash"`
+}
+
+func (t *target) server() server {
+	return server{t.URL, t.User, t.Password, t.PasswordFile, t.TLS, t.Insecure}
+}
+
+func (t *target) Validate() error {
+	errs := []error{
+		t.server().validate(), checkName("exchange", t.Exchange), pattern.Check("routing_key", t.RoutingKey, pattern.Topic, pattern.Key),
+		configs.OneOf("mode", string(t.Mode), string(broker.Binary), string(broker.Structured)),
+	}
+	fixed := pattern.Fill(t.RoutingKey, "", "")
+	if t.Exchange == "" && (fixed != t.RoutingKey || fixed == "") {
+		errs = append(errs, configs.Invalid("exchange", "is missing: name an exchange, or set routing_key to the name of a queue"))
+	}
+	if t.ExchangeType == "" {
+		errs = append(errs, configs.Invalid("exchange_type", "is empty: name a type, such as topic"))
+	}
+	return errors.Join(append(errs, checkName("routing_key", fixed), checkName("exchange_type", t.ExchangeType))...)
+}
+
+func (t *target) String() string { return t.place() + " at " + t.server().String() }
+
+// place names what the outlet publishes to.
+func (t *target) place() string {
+	if t.Exchange == "" {
+		return "queue " + t.RoutingKey
+	}
+	return "exchange " + t.Exchange
+}
+
+// source is the settings of an inlet.
+type source struct {
+	URL          string     `yaml:"url" help:"amqps://HOST[:PORT][/VHOST], or amqp:// for a connection without TLS"`
+	User         string     `yaml:"user" like:"username" help:"user to log in as; empty means that the client certificate names the user"`
+	Password     string     `yaml:"password" secret:"optional" help:"password of the user"`
+	PasswordFile string     `yaml:"password_file" help:"file that has the password; it is read for each connection"`
+	TLS          broker.TLS `yaml:"tls"`
+	Insecure     bool       `yaml:"insecure" help:"allow credentials to go without TLS to a host that is not loopback"`
+	Queue        string     `yaml:"queue" help:"queue to read; it must have no other consumer"`
+	Prefetch     int        `yaml:"prefetch" help:"how many messages RabbitMQ sends before it waits for an acknowledgement"`
+	Create       bool       `yaml:"create" help:"create the queue if it is missing, as a quorum queue with a single active consumer, and add the bindings"`
+	Bindings     []string   `yaml:"bindings" help:"bindings that create adds to the queue, each as EXCHANGE=ROUTING_KEY"`
+}
+
+func (s *source) server() server {
+	return server{s.URL, s.User, s.Password, s.PasswordFile, s.TLS, s.Insecure}
+}
+
+func (s *source) Validate() error {
+	errs := []error{s.server().validate(), checkName("queue", s.Queue), configs.Between("prefetch", s.Prefetch, 1, math.MaxUint16)}
+	if s.Queue == "" {
+		errs = append(errs, configs.Invalid("queue", "is missing: name the queue to read"))
+	}
+	if len(s.Bindings) > 0 && !s.Create {
+		errs = append(errs, configs.Invalid("bindings", "are added only with create: set create to true, or remove them"))
+	}
+	for _, binding := range s.Bindings {
+		exchange, key, found := strings.Cut(binding, "=")
+		if !found || exchange == "" {
+			errs = append(errs, configs.Invalid("bindings", "has %q: write EXCHANGE=ROUTING_KEY, such as payments=payment.#", binding))
+		}
+		errs = append(errs, checkName("bindings", exchange), checkName("bindings", key))
+	}
+	return errors.Join(errs...)
+}
+
+func (s *source) String() string { return fmt.Sprintf("queue %s at %s", s.Queue, s.server()) }
+
+func checkName(key, name string) error {
+	if len(name) > maxName {
+		return configs.Invalid(key, "has %d bytes, and AMQP allows %d: shorten it", len(name), maxName)
+	}
+	return nil
 }

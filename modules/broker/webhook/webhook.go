@@ -3,9 +3,17 @@
 package webhook
 
 import (
+	"errors"
+	"net/url"
+	"strings"
 	"time"
 
+	"golang.org/x/net/http/httpguts"
+
+	"holon/configs"
 	"holon/modules/broker"
+	"holon/modules/broker/internal/endpoint"
+	"holon/modules/broker/internal/fanout"
 )
 
 // Kind returns the broker named webhook, for outlets and inlets.
@@ -17,4 +25,96 @@ func Kind() broker.Kind {
 		},
 		Hook: func() broker.Hook { return &hook{} },
 	}
+}
+
+// target is the settings of an outlet.
+type target struct {
+	URL               string        `yaml:"url" secret:"optional" help:"where each event is posted; it is masked, as its path or query may be a secret"`
+	URLFile           string        `yaml:"url_file" help:"file with the URL"`
+	Secret            string        `yaml:"secret" secret:"optional" help:"whsec_ and base64, which signs the requests; several, separated by commas, all sign"`
+	SecretFile        string        `yaml:"secret_file" help:"file with the secret, or with one secret on each line"`
+	Authorization     string        `yaml:"authorization" secret:"optional" help:"value of an Authorization header, such as Bearer and a token"`
+	AuthorizationFile string        `yaml:"authorization_file" help:"file with the value of the Authorization header"`
+	Mode              broker.Mode   `yaml:"mode" help:"binary puts the CloudEvents attributes into headers, and structured puts them into the body"`
+	Concurrency       int           `yaml:"concurrency" help:"most requests at once from each module of a node"`
+	Timeout           time.Duration `yaml:"timeout" help:"how long a request may take"`
+	Proxy             bool          `yaml:"proxy" help:"use the proxy that HTTPS_PROXY, HTTP_PROXY and NO_PROXY name"`
+	Insecure          bool          `yaml:"insecure" help:"allow credentials to go without TLS to a host that is not loopback"`
+	TLS               broker.TLS    `yaml:"tls" help:"certificates for https"`
+}
+
+// Validate does not demand the URL: it is a secret, which only the sending nodes need.
+func (t *target) Validate() error {
+	var badURL error
+	if t.URL != "" {
+		_, badURL = endpoint.Parse("url", t.URL, t.TLS, t.Insecure)
+	}
+	return errors.Join(badURL, validateSecret(t.Secret),
+		configs.OneOf("mode", string(t.Mode), string(broker.Structured), string(broker.Binary)),
+		configs.Between("concurrency", t.Concurrency, 1, 512),
+		configs.Between("timeout", t.Timeout, 10*time.Millisecond, 10*time.Minute))
+}
+
+// String leaves out the path and the query, and reads no file.
+func (t *target) String() string {
+	u, err := url.Parse(t.URL)
+	switch {
+	case t.URLFile != "":
+		return "the URL in url_file" // not the path: the URL may stand there by mistake
+	case err != nil || u.Host == "":
+		return "a webhook"
+	}
+	return u.Scheme + "://" + u.Host
+}
+
+func (t *target) Open(env broker.Env) (broker.Sender, error) {
+	if _, err := t.credentials(); err != nil {
+		return nil, err
+	}
+	config, err := t.TLS.Config(env)
+	if err != nil {
+		return nil, err
+	}
+	return &sender{
+		target: t, agent: env.Program,
+		transport: endpoint.Transport(config, t.Concurrency, t.Proxy),
+		limiter:   fanout.New(t.Concurrency, t.Timeout),
+	}, nil
+}
+
+// credentials are the secrets of a request.
+type credentials struct {
+	url           *url.URL
+	keys          keys
+	authorization string
+}
+
+func (t *target) credentials() (c credentials, err error) {
+	if c.url, err = t.readURL(); err != nil {
+		return c, err
+	}
+	if c.keys, err = readKeys(t.Secret, t.SecretFile); err != nil {
+		return c, err
+	}
+	if c.authorization, err = broker.Secret("authorization", t.Authorization, t.AuthorizationFile); err != nil {
+		return c, err
+	}
+	if c.authorization = strings.TrimSpace(c.authorization); !httpguts.ValidHeaderFieldValue(c.authorization) {
+		return c, errors.New("authorization cannot be sent as a header: it must be one line, such as Bearer and a token")
+	}
+	return c, nil
+}
+
+// readURL reads the settings url and url_file.
+func (t *target) readURL() (*url.URL, error) {
+	text, err := broker.Secret("url", t.URL, t.URLFile)
+	switch {
+	case err != nil:
+		return nil, err
+	case text == "":
+		return nil, errors.New("neither url nor url_file is set: give the receiver's address, such as https://partner.example.com/hooks")
+	case t.URLFile != "":
+		return endpoint.Parse("url_file: the content", strings.TrimSpace(text), t.TLS, t.Insecure)
+	}
+	return endpoint.Parse("url", text, t.TLS, t.Insecure)
 }
