@@ -1,13 +1,13 @@
 package broker
 
 import (
-	"encoding/json"
-	"maps"
-	"slices"
+	"cmp"
+
+	"holon/modules/broker/internal/binding"
 )
 
 // StructuredType is the media type of a CloudEvent whose attributes and data are in one JSON object.
-const StructuredType = "application/cloudevents+json"
+const StructuredType = binding.StructuredType
 
 // Event is a CloudEvent 1.0 whose data is JSON.
 type Event struct {
@@ -23,31 +23,10 @@ func (e Event) ID() string { return e.Attributes["id"] }
 func (e Event) Type() string { return e.Attributes["type"] }
 
 // Key returns what the event is about: its partitionkey, or else its subject.
-func (e Event) Key() string {
-	if key := e.Attributes["partitionkey"]; key != "" {
-		return key
-	}
-	return e.Attributes["subject"]
-}
+func (e Event) Key() string { return cmp.Or(e.Attributes["partitionkey"], e.Attributes["subject"]) }
 
 // Structured returns the event as one JSON object, of the media type [StructuredType].
-func (e Event) Structured() []byte {
-	out := append(make([]byte, 0, 512+len(e.Data)), '{')
-	for _, name := range slices.Sorted(maps.Keys(e.Attributes)) {
-		out = append(appendString(append(appendString(out, name), ':'), e.Attributes[name]), ',')
-	}
-	return append(append(append(out, `"data":`...), e.Data...), '}')
-}
-
-func appendString(out []byte, s string) []byte {
-	for i := range len(s) {
-		if c := s[i]; c < ' ' || c > '~' || c == '"' || c == '\\' {
-			quoted, _ := json.Marshal(s) // a string always encodes
-			return append(out, quoted...)
-		}
-	}
-	return append(append(append(out, '"'), s...), '"')
-}
+func (e Event) Structured() []byte { return binding.Structured(e.Attributes, e.Data) }
 
 // Mode is how a CloudEvent is put into a broker's message. It is a setting with the values binary and structured.
 type Mode string

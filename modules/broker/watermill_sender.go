@@ -192,15 +192,11 @@ func recovered(f func() error) (err error) {
 
 // toWatermill has partitionkey in the metadata in both modes, for marshalers that choose a partition.
 func toWatermill(e Event, mode Mode) *message.Message {
-	m := message.NewMessage(e.ID(), e.Data)
+	m := message.NewMessage(e.ID(), nil)
 	m.Metadata["partitionkey"] = e.Key()
 	for name, value := range binding.Headers(e.Attributes, binding.HTTP, mode == Structured) {
 		m.Metadata[name] = value
 	}
-	if mode == Structured {
-		m.Metadata["content-type"], m.Payload = StructuredType, e.Structured()
-	} else {
-		m.Metadata["content-type"] = binding.ContentType(e.Attributes)
-	}
+	m.Metadata["content-type"], m.Payload = binding.Content(e.Attributes, e.Data, mode == Structured)
 	return m
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	api "github.com/aws/aws-sdk-go-v2/service/eventbridge"
+	"golang.org/x/sync/semaphore"
 
 	"holon/modules/broker"
 )
@@ -17,13 +18,13 @@ type busCheck struct {
 	env   broker.Env
 
 	// turn is a lock for seen that a context can interrupt.
-	turn chan struct{}
+	turn *semaphore.Weighted
 	// seen is when the bus last existed. It is zero before the first check, and while the bus is missing.
 	seen time.Time
 }
 
 func newBusCheck(bus string, every time.Duration, env broker.Env) *busCheck {
-	return &busCheck{bus: bus, every: every, env: env, turn: make(chan struct{}, 1)}
+	return &busCheck{bus: bus, every: every, env: env, turn: semaphore.NewWeighted(1)}
 }
 
 // ensure returns nil if the bus has been seen recently enough.
@@ -31,12 +32,10 @@ func (b *busCheck) ensure(ctx context.Context, client *api.Client) error {
 	if b.every == 0 {
 		return nil
 	}
-	select {
-	case b.turn <- struct{}{}:
-		defer func() { <-b.turn }()
-	case <-ctx.Done():
-		return callError(ctx.Err())
+	if err := b.turn.Acquire(ctx, 1); err != nil {
+		return callError(err)
 	}
+	defer b.turn.Release(1)
 	now := time.Now()
 	if now.Sub(b.seen) < b.every {
 		return nil

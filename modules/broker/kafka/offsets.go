@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"holon/transport/wake"
 )
 
 // commitPause is the least time between two commits, which keeps a busy inlet from flooding the group's coordinator.
@@ -43,14 +45,7 @@ func (o *offsets) track(records []*kgo.Record) (stored func()) {
 		for p, r := range last {
 			p.Store(r)
 		}
-		o.signal()
-	}
-}
-
-func (o *offsets) signal() {
-	select {
-	case o.wake <- struct{}{}:
-	default:
+		wake.Notify(o.wake)
 	}
 }
 
@@ -63,14 +58,11 @@ func (o *offsets) keepCommitting(ctx context.Context, c *kgo.Client) error {
 		case <-o.wake:
 		}
 		if err := o.commit(ctx, c); rebalancing(err) {
-			o.signal()
+			wake.Notify(o.wake)
 		} else if err != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(commitPause):
-		}
+		_ = wake.Sleep(ctx, commitPause) // the next round returns if ctx has ended
 	}
 }
 

@@ -18,7 +18,7 @@ const contentType = "content-type"
 
 // record leaves the timestamp to the client. With the event's own time, the topic's retention could delete a replayed event at once.
 func record(e broker.Event, topic string, mode broker.Mode) *kgo.Record {
-	r := &kgo.Record{Topic: topic, Value: e.Data, Headers: make([]kgo.RecordHeader, 0, len(e.Attributes)+1)}
+	r := &kgo.Record{Topic: topic, Headers: make([]kgo.RecordHeader, 0, len(e.Attributes)+1)}
 	header := func(name, value string) {
 		r.Headers = append(r.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
 	}
@@ -28,12 +28,9 @@ func record(e broker.Event, topic string, mode broker.Mode) *kgo.Record {
 	for name, value := range binding.Headers(e.Attributes, binding.Kafka, mode == broker.Structured) {
 		header(name, value)
 	}
-	if mode == broker.Structured {
-		header(contentType, broker.StructuredType)
-		r.Value = e.Structured()
-	} else {
-		header(contentType, binding.ContentType(e.Attributes))
-	}
+	mediaType, body := binding.Content(e.Attributes, e.Data, mode == broker.Structured)
+	header(contentType, mediaType)
+	r.Value = body
 	return r
 }
 

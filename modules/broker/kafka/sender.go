@@ -18,6 +18,7 @@ import (
 	"holon/modules/broker"
 	"holon/modules/broker/internal/pattern"
 	"holon/transport/events"
+	"holon/transport/wake"
 )
 
 // slowSend is how long records may stay unconfirmed before the sender looks for the cause.
@@ -197,16 +198,12 @@ func produce(ctx context.Context, c *client, records []*kgo.Record, errs []error
 
 // watch returns when ctx ends, or when it finds why the topics cannot be written.
 func watch(ctx context.Context, c *client, topics []string) error {
-	for {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(slowSend):
-		}
+	for wake.Sleep(ctx, slowSend) == nil {
 		for _, topic := range topics {
 			if err := c.diagnose(ctx, topic); err != nil {
 				return err
 			}
 		}
 	}
+	return ctx.Err()
 }

@@ -15,11 +15,7 @@ func encode(e broker.Event, mode broker.Mode) amqp.Publishing {
 	for name, value := range binding.Headers(e.Attributes, binding.AMQP, mode == broker.Structured) {
 		p.Headers[name] = value
 	}
-	if mode == broker.Structured {
-		p.ContentType, p.Body = broker.StructuredType, e.Structured()
-	} else {
-		p.ContentType, p.Body = binding.ContentType(e.Attributes), e.Data
-	}
+	p.ContentType, p.Body = binding.Content(e.Attributes, e.Data, mode == broker.Structured)
 	return p
 }
 

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 
+	"golang.org/x/sync/semaphore"
+
 	"holon/modules/broker"
 )
 
@@ -23,7 +25,7 @@ type sender struct {
 	batches sync.WaitGroup
 
 	// turn is a lock that a context can stop waiting for. It guards conn and idle.
-	turn chan struct{}
+	turn *semaphore.Weighted
 	conn *connection
 	idle chan *publisher
 }
@@ -33,7 +35,7 @@ func (t *target) Open(env broker.Env) (broker.Sender, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &sender{target: t, dialer: d, turn: make(chan struct{}, 1)}
+	s := &sender{target: t, dialer: d, turn: semaphore.NewWeighted(1)}
 	s.life, s.end = context.WithCancel(context.Background())
 	return s, nil
 }
@@ -63,12 +65,10 @@ func (s *sender) Send(ctx context.Context, batch []broker.Event) error {
 
 // connect returns a connection that takes messages, with its idle channels, and counts a batch for Close to wait for.
 func (s *sender) connect(ctx context.Context) (*connection, chan *publisher, error) {
-	select {
-	case s.turn <- struct{}{}:
-		defer func() { <-s.turn }()
-	case <-ctx.Done():
-		return nil, nil, fmt.Errorf("connect to %s: %w", s.dialer.server, ctx.Err())
+	if err := s.turn.Acquire(ctx, 1); err != nil {
+		return nil, nil, fmt.Errorf("connect to %s: %w", s.dialer.server, err)
 	}
+	defer s.turn.Release(1)
 	if err := errors.Join(ctx.Err(), s.life.Err()); err != nil {
 		return nil, nil, err
 	}
@@ -121,8 +121,8 @@ func (s *sender) publish(conn *connection, idle chan *publisher, batch []broker.
 
 func (s *sender) Close() error {
 	s.end()
-	s.turn <- struct{}{}
-	defer func() { <-s.turn }()
+	_ = s.turn.Acquire(context.Background(), 1) // fails only if its context ends
+	defer s.turn.Release(1)
 	if s.conn != nil {
 		s.conn.close()
 		s.conn = nil

@@ -16,12 +16,9 @@ func encode(e broker.Event, mode broker.Mode) (http.Header, []byte) {
 	for name, value := range binding.Headers(e.Attributes, binding.HTTP, mode == broker.Structured) {
 		header.Set(name, escape(value))
 	}
-	if mode == broker.Structured {
-		header.Set("Content-Type", broker.StructuredType)
-		return header, e.Structured()
-	}
-	header.Set("Content-Type", binding.ContentType(e.Attributes))
-	return header, e.Data
+	contentType, body := binding.Content(e.Attributes, e.Data, mode == broker.Structured)
+	header.Set("Content-Type", contentType)
+	return header, body
 }
 
 // attributes returns the attributes in the headers of a request.

@@ -3,7 +3,10 @@ package binding
 
 import (
 	"cmp"
+	"encoding/json"
 	"iter"
+	"maps"
+	"slices"
 	"strings"
 )
 
@@ -22,9 +25,34 @@ const (
 	dataType = "datacontenttype"
 )
 
-// ContentType returns the content type of a message in binary mode.
-func ContentType(attributes map[string]string) string {
-	return cmp.Or(attributes[dataType], "application/json")
+// StructuredType is the content type of a message in structured mode.
+const StructuredType = "application/cloudevents+json"
+
+// Content returns the content type and the body of a message.
+func Content(attributes map[string]string, data []byte, structured bool) (contentType string, body []byte) {
+	if structured {
+		return StructuredType, Structured(attributes, data)
+	}
+	return cmp.Or(attributes[dataType], "application/json"), data
+}
+
+// Structured returns the body of a message in structured mode.
+func Structured(attributes map[string]string, data []byte) []byte {
+	out := append(make([]byte, 0, 512+len(data)), '{')
+	for _, name := range slices.Sorted(maps.Keys(attributes)) {
+		out = append(appendString(append(appendString(out, name), ':'), attributes[name]), ',')
+	}
+	return append(append(append(out, `"data":`...), data...), '}')
+}
+
+func appendString(out []byte, s string) []byte {
+	for i := range len(s) {
+		if c := s[i]; c < ' ' || c > '~' || c == '"' || c == '\\' {
+			quoted, _ := json.Marshal(s) // a string always encodes
+			return append(out, quoted...)
+		}
+	}
+	return append(append(append(out, '"'), s...), '"')
 }
 
 // Headers returns the headers of a message, without its content type. In structured mode the attributes are in the body.
