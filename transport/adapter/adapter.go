@@ -139,10 +139,7 @@ func (a *Adapter) Withdraw(module string) { a.turn(module, false) }
 // Hold withdraws a module's handler and waits for its requests, except for streams and upgraded connections, which go on until Unregister.
 // When ctx ends first, the error says how many still run. Either way Serve undoes it.
 func (a *Adapter) Hold(ctx context.Context, module string) error {
-	a.Withdraw(module)
-	a.mu.Lock()
-	h := a.handlers[module]
-	a.mu.Unlock()
+	h := a.turn(module, false)
 	if h == nil {
 		return nil
 	}
@@ -152,12 +149,14 @@ func (a *Adapter) Hold(ctx context.Context, module string) error {
 	return nil
 }
 
-func (a *Adapter) turn(module string, live bool) {
+func (a *Adapter) turn(module string, live bool) *handler {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if h := a.handlers[module]; h != nil {
+	h := a.handlers[module]
+	if h != nil {
 		h.live = live
 	}
+	return h
 }
 
 // Serves reports whether a module's handler takes requests here, and whether it is well.

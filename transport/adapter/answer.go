@@ -124,12 +124,10 @@ func (a *answer) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 func (a *answer) EnableFullDuplex() error { return nil }
 
 // SetWriteDeadline takes a deadline off that nobody has set, as handlers do that stream; others are the gateway's.
-func (a *answer) SetWriteDeadline(t time.Time) error { return deadline(t) }
+func (a *answer) SetWriteDeadline(t time.Time) error { return a.SetReadDeadline(t) }
 
 // SetReadDeadline is like SetWriteDeadline.
-func (a *answer) SetReadDeadline(t time.Time) error { return deadline(t) }
-
-func deadline(t time.Time) error {
+func (a *answer) SetReadDeadline(t time.Time) error {
 	if t.IsZero() {
 		return nil
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"time"
@@ -86,15 +85,13 @@ type checks struct {
 // once asks, and notes the answer. While an earlier question is not answered there is no other.
 func (c *checks) once(ctx context.Context) {
 	err := errHangs
+	select {
+	case <-c.late:
+		c.late = nil
+	default:
+	}
 	if c.late == nil {
 		err = c.ask(ctx)
-	} else {
-		select {
-		case <-c.late:
-			c.late = nil
-			err = c.ask(ctx)
-		default:
-		}
 	}
 	switch {
 	case ctx.Err() != nil:
@@ -185,13 +182,9 @@ func (n *nowhere) WriteHeader(code int) {
 }
 
 func (n *nowhere) Write(p []byte) (int, error) {
-	if n.status < http.StatusOK {
-		n.status = http.StatusOK
-	}
+	n.WriteHeader(http.StatusOK)
 	return len(p), nil
 }
 
 // FlushError is for handlers that flush.
 func (n *nowhere) FlushError() error { return nil }
-
-var _ io.Writer = (*nowhere)(nil)

@@ -46,11 +46,8 @@ type Port struct {
 	conns   *handed
 	done    chan struct{}
 
-	mu     sync.Mutex
-	going  bool
-	waited int
-	// idle tells when nobody waits for an answer any more.
-	idle wake.Signal
+	// requests counts those that a gateway waits for.
+	requests wake.InFlight
 }
 
 // NewPort returns a port that serves; self is this process, "<node>~<boot>", conns how many connections it takes.
@@ -96,21 +93,17 @@ func (p *Port) Review(fine func(net.Conn) bool) {
 }
 
 // InFlight returns how many requests of other nodes are under way.
-func (p *Port) InFlight() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.waited
-}
+func (p *Port) InFlight() int { return p.requests.Count() }
 
 // ServeHTTP has the handler answer that a gateway means.
 func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	module := r.Header.Get(headModule)
 	instance, from := r.Header.Get(headInstance), r.Header.Get(headRemote)
-	going := !p.enter()
+	going := !p.requests.Begin()
 	if going {
 		w.Header().Set("Connection", "close")
 	} else {
-		leave := sync.OnceFunc(p.leave)
+		leave := sync.OnceFunc(p.requests.End)
 		defer leave()
 		defer context.AfterFunc(r.Context(), leave)() // nobody waits for the answer to one whose client has gone
 	}
@@ -188,25 +181,6 @@ func keep(w http.ResponseWriter, r *http.Request) (io.ReadCloser, error) {
 	}{io.MultiReader(&kept, r.Body), r.Body}, nil
 }
 
-// enter counts a request in, unless the node is going.
-func (p *Port) enter() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !p.going {
-		p.waited++
-	}
-	return !p.going
-}
-
-// leave counts it out: it is answered, or nobody waits for the answer any more.
-func (p *Port) leave() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.waited--; p.waited == 0 {
-		p.idle.Send()
-	}
-}
-
 // refuse says that the handler was not asked, so that another instance may be.
 func refuse(w http.ResponseWriter, why string) {
 	w.Header().Set(headRefused, why)
@@ -216,29 +190,15 @@ func refuse(w http.ResponseWriter, why string) {
 // Drain refuses requests from now on, ends those that stream, and waits for the others until ctx ends. Connections stay, so that
 // whoever sends yet another request is told.
 func (p *Port) Drain(ctx context.Context) error {
-	p.mu.Lock()
-	p.going = true
-	p.mu.Unlock()
+	p.requests.Close()
 	if len(p.conns.room) > 0 {
-		select {
-		case <-time.After(lastGrace):
-		case <-ctx.Done():
-		}
+		_ = wake.Sleep(ctx, lastGrace) // Wait reports the end of ctx
 	}
 	p.adapter.EndStreams()
-	for {
-		p.mu.Lock()
-		n, idle := p.waited, p.idle.Next()
-		p.mu.Unlock()
-		if n == 0 {
-			return nil
-		}
-		select {
-		case <-idle:
-		case <-ctx.Done():
-			return fmt.Errorf("%d requests of gateways on other nodes are left: %w", n, ctx.Err())
-		}
+	if err := p.requests.Wait(ctx); err != nil {
+		return fmt.Errorf("%d requests of gateways on other nodes are left: %w", p.requests.Count(), err)
 	}
+	return nil
 }
 
 // closeWithin is how long Close lets requests end that have just come.
