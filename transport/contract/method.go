@@ -49,10 +49,7 @@ type Info struct {
 }
 
 // Module returns the part of the name before the dot.
-func (i Info) Module() string {
-	module, _, _ := strings.Cut(i.Name, ".")
-	return module
-}
+func (i Info) Module() string { return modulePrefix(i.Name) }
 
 // Allows reports whether the method's owner consented to this caller.
 func (i Info) Allows(c Caller) bool { return slices.Contains(i.Callers, c) }

@@ -1,6 +1,7 @@
 package contract
 
 import (
+	"cmp"
 	"encoding"
 	"errors"
 	"fmt"
@@ -89,8 +90,7 @@ func checkText(at string, t reflect.Type, behindPointer bool) error {
 	if t.Kind() != reflect.Struct {
 		return nil
 	}
-	for i := range t.NumField() {
-		f := t.Field(i)
+	for f := range t.Fields() {
 		marshals := f.Type.Implements(textMarshaler) || reflect.PointerTo(f.Type).Implements(textMarshaler)
 		if f.Anonymous && marshals && (t.NumField() > 1 || f.Type.Kind() == reflect.Pointer) {
 			return embedded(at+"."+f.Name, f.Type)
@@ -106,13 +106,10 @@ func embedded(at string, t reflect.Type) error {
 func (w walk) checkFields(at string, t reflect.Type) error {
 	var errs []error
 	names := make(map[string]bool, t.NumField())
-	for i := range t.NumField() {
-		f := t.Field(i)
+	for f := range t.Fields() {
 		where := at + "." + f.Name
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		if name == "" {
-			name = f.Name
-		}
+		name = cmp.Or(name, f.Name)
 		_, cborTag := f.Tag.Lookup("cbor")
 		switch {
 		case !f.IsExported():

@@ -82,10 +82,7 @@ func (p Principal) Covers(kind, name string) bool {
 	}
 	return slices.ContainsFunc(p.Scopes, func(scope string) bool {
 		of, pattern, _ := strings.Cut(scope, ":")
-		if scope == ScopeAll || of != kind {
-			return scope == ScopeAll
-		}
 		prefix, open := strings.CutSuffix(pattern, "*")
-		return pattern == name || open && strings.HasPrefix(name, prefix)
+		return scope == ScopeAll || of == kind && (pattern == name || open && strings.HasPrefix(name, prefix))
 	})
 }

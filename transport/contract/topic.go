@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"strings"
 	"time"
 )
 
@@ -67,10 +66,7 @@ type TopicInfo struct {
 }
 
 // Module returns the part of the name before the dot.
-func (i TopicInfo) Module() string {
-	module, _, _ := strings.Cut(i.Name, ".")
-	return module
-}
+func (i TopicInfo) Module() string { return modulePrefix(i.Name) }
 
 // AnyTopic is a [Topic] of any event type.
 type AnyTopic interface{ Info() TopicInfo }
@@ -107,7 +103,4 @@ type Subscriber struct {
 }
 
 // Module returns the part of the name before the dot.
-func (s Subscriber) Module() string {
-	module, _, _ := strings.Cut(s.Name, ".")
-	return module
-}
+func (s Subscriber) Module() string { return modulePrefix(s.Name) }

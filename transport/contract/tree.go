@@ -1,9 +1,6 @@
 package contract
 
-import (
-	"strings"
-	"time"
-)
+import "time"
 
 // Tree holds the calls that a measured request made, or those that the handler of one call made. Copies share memory: do not change it.
 type Tree struct {
@@ -35,10 +32,7 @@ type Branch struct {
 }
 
 // Module returns the module that owns the method.
-func (b Branch) Module() string {
-	module, _, _ := strings.Cut(b.Method, ".")
-	return module
-}
+func (b Branch) Module() string { return modulePrefix(b.Method) }
 
 // WaitsFor reports whether b could begin only after an earlier call of the same Tree had ended. Calls from two goroutines that a handler
 // has started count as parallel, even if they were too quick to overlap.

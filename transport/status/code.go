@@ -76,19 +76,16 @@ func Codes() []Code {
 func (c Code) Known() bool { return c >= Internal && int(c) < len(table) }
 
 // String returns the code's snake_case name, "internal" for a number outside the set.
-func (c Code) String() string {
-	if !c.Known() {
-		c = Internal
-	}
-	return table[c].name
-}
+func (c Code) String() string { return c.row().name }
 
 // HTTP returns the HTTP status of the code, 500 for a number outside the set.
-func (c Code) HTTP() int {
+func (c Code) HTTP() int { return c.row().http }
+
+func (c Code) row() row {
 	if !c.Known() {
-		c = Internal
+		return table[Internal]
 	}
-	return table[c].http
+	return table[c]
 }
 
 // FromHTTP returns the code of an HTTP status. A 4xx that no code stands for is Malformed and any other unknown

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -51,10 +52,8 @@ func Wrap(cause error) *Error {
 // With returns a copy of e with one more detail.
 func (e *Error) With(detail, value string) *Error {
 	c := *e
-	c.Details = maps.Clone(e.Details)
-	if c.Details == nil {
-		c.Details = make(map[string]string, 1)
-	}
+	c.Details = make(map[string]string, len(e.Details)+1)
+	maps.Copy(c.Details, e.Details)
 	c.Details[detail] = value
 	return &c
 }
@@ -93,12 +92,7 @@ func (e *Error) WithCause(cause error) *Error {
 }
 
 // Name is Reason, or the name of the code where there is none.
-func (e *Error) Name() string {
-	if e.Reason != "" {
-		return e.Reason
-	}
-	return e.Code.String()
-}
+func (e *Error) Name() string { return cmp.Or(e.Reason, e.Code.String()) }
 
 // Error names the failure and, on the node where it happened, its cause.
 func (e *Error) Error() string {
