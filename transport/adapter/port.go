@@ -114,7 +114,7 @@ func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Header.Get(headHello) != "":
 		refuse(w, whyGoing)
 		return
-	case !r.Context().Value(proved{}).(*trust.Peer).Speaks(string(contract.Gateway)):
+	case !r.Context().Value(proved{}).(*trust.Peer).MayCallAs(string(contract.Gateway)):
 		http.Error(w, whyNoGateway, http.StatusForbidden)
 		return
 	case module == "":

@@ -84,7 +84,7 @@ func (n *Node) Remote() *rpc.Remote { return n.remote }
 func (n *Node) Attach(d *rpc.Dispatcher, a *adapter.Adapter, gatewayConns int) (err error) {
 	n.dispatcher = d
 	p := wire.ServerParams{
-		Handler: d.Answer, Hello: n.hello, Secure: n.params.Trust.Accept, Check: n.check, Limits: wire.DefaultLimits(), Log: n.params.Log, Metrics: n.metrics,
+		Handler: d.HandleRequest, Hello: n.hello, Secure: n.params.Trust.Accept, Check: n.check, Limits: wire.DefaultLimits(), Log: n.params.Log, Metrics: n.metrics,
 	}
 	if gatewayConns > 0 {
 		n.port = adapter.NewPort(a, n.id(), gatewayConns, n.params.Log)
