@@ -32,9 +32,9 @@ type Message struct {
 func (m Message) Event() (Event, error) {
 	e := Event{Attributes: make(map[string]string, len(m.Attributes)+2), Data: m.Body}
 	maps.Copy(e.Attributes, m.Attributes)
-	err := e.unwrap(m.ContentType)
+	err := e.unpackStructured(m.ContentType)
 	if e.Attributes["specversion"] != "" {
-		err = cmp.Or(err, e.check())
+		err = cmp.Or(err, e.validate())
 	}
 	if e.Attributes["specversion"] == "" || e.ID() == "" {
 		e.Attributes["id"], e.Attributes["source"] = m.ID, ""
@@ -60,35 +60,35 @@ func (m Message) Event() (Event, error) {
 
 var byteOrderMark = []byte("\uFEFF")
 
-// unwrap takes the attributes and the data out of a structured event. Many senders give it the content type of plain JSON, or none, so a
+// unpackStructured takes the attributes and the data out of a structured event. Many senders give it the content type of plain JSON, or none, so a
 // body with a specversion counts as one too.
-func (e *Event) unwrap(contentType string) error {
-	media, _, _ := mime.ParseMediaType(contentType) // empty for what is malformed
-	declared := media == StructuredType
+func (e *Event) unpackStructured(contentType string) error {
+	mediaType, _, _ := mime.ParseMediaType(contentType) // empty for what is malformed
+	declaredStructured := mediaType == StructuredType
 	switch {
-	case declared:
-	case strings.HasPrefix(media, "application/cloudevents"):
-		return fmt.Errorf("the content type %s is not supported: send single events as %s", media, StructuredType)
+	case declaredStructured:
+	case strings.HasPrefix(mediaType, "application/cloudevents"):
+		return fmt.Errorf("the content type %s is not supported: send single events as %s", mediaType, StructuredType)
 	case e.Attributes["specversion"] != "" || !bytes.Contains(e.Data, []byte(`"specversion"`)):
 		return nil
 	}
 	var members map[string]json.RawMessage
 	err := json.Unmarshal(bytes.TrimPrefix(e.Data, byteOrderMark), &members)
 	switch {
-	case members["specversion"] == nil && !declared:
+	case members["specversion"] == nil && !declaredStructured:
 		return nil
 	case err != nil:
 		return fmt.Errorf("the message is of type %s, and is not a JSON object: %w", StructuredType, err)
 	}
 	for name, raw := range members {
 		if name != "data" && name != "data_base64" {
-			e.Attributes[name] = attribute(raw)
+			e.Attributes[name] = attributeText(raw)
 		}
 	}
 	if e.Attributes["specversion"] == "" {
 		return errors.New("the CloudEvent has no specversion")
 	}
-	if encoded := attribute(members["data_base64"]); encoded != "" {
+	if encoded := attributeText(members["data_base64"]); encoded != "" {
 		data, err := base64.StdEncoding.DecodeString(encoded)
 		if err != nil {
 			return fmt.Errorf("data_base64 of the CloudEvent cannot be read: %w", err)
@@ -102,8 +102,8 @@ func (e *Event) unwrap(contentType string) error {
 	return nil
 }
 
-// attribute returns a JSON value as text: an extension may be a number or a boolean. null is empty.
-func attribute(raw json.RawMessage) (text string) {
+// attributeText returns a JSON value as text: an extension may be a number or a boolean. null is empty.
+func attributeText(raw json.RawMessage) (text string) {
 	if len(raw) > 1 && raw[0] == '"' && bytes.IndexByte(raw, '\\') < 0 && utf8.Valid(raw) {
 		return string(raw[1 : len(raw)-1])
 	}
@@ -113,8 +113,8 @@ func attribute(raw json.RawMessage) (text string) {
 	return text
 }
 
-// check returns an error if a CloudEvent lacks what the specification requires.
-func (e Event) check() error {
+// validate returns an error if a CloudEvent lacks what the specification requires.
+func (e Event) validate() error {
 	if version := e.Attributes["specversion"]; version != "1.0" {
 		return fmt.Errorf("the CloudEvent has the specversion %.20q, and only 1.0 is supported", version)
 	}

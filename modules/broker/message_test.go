@@ -10,7 +10,7 @@ import (
 	"holon/modules/broker"
 )
 
-func structured(members string) []byte {
+func structuredEvent(members string) []byte {
 	return []byte(`{"specversion":"1.0","id":"e1","source":"bank","type":"paid",` + members + `}`)
 }
 
@@ -22,16 +22,16 @@ func TestMessagesAreRead(t *testing.T) {
 		id, source, key, data string
 	}{
 		"binary":     {broker.Message{ID: "m1", Attributes: binary, Body: []byte(`{"a":1}`)}, "e1", "bank", "s", `{"a":1}`},
-		"structured": {broker.Message{ContentType: broker.StructuredType + "; charset=UTF-8", Body: structured(`"data":{"a":1}`)}, "e1", "bank", "", `{"a":1}`},
+		"structured": {broker.Message{ContentType: broker.StructuredType + "; charset=UTF-8", Body: structuredEvent(`"data":{"a":1}`)}, "e1", "bank", "", `{"a":1}`},
 		"structured, labelled as plain JSON": {
-			broker.Message{ID: "m1", ContentType: "application/json", Body: structured(`"data":[1]`)}, "e1", "bank", "", `[1]`},
-		"base64":             {broker.Message{Body: structured(`"data_base64":"eyJhIjoxfQ=="`)}, "e1", "bank", "", `{"a":1}`},
-		"a number as key":    {broker.Message{Body: structured(`"partitionkey":7,"subject":"s","data":1`)}, "e1", "bank", "7", `1`},
+			broker.Message{ID: "m1", ContentType: "application/json", Body: structuredEvent(`"data":[1]`)}, "e1", "bank", "", `[1]`},
+		"base64":             {broker.Message{Body: structuredEvent(`"data_base64":"eyJhIjoxfQ=="`)}, "e1", "bank", "", `{"a":1}`},
+		"a number as key":    {broker.Message{Body: structuredEvent(`"partitionkey":7,"subject":"s","data":1`)}, "e1", "bank", "7", `1`},
 		"plain":              {broker.Message{ID: "m1", Key: "k", Body: []byte(`{"id":"x"}`)}, "m1", "", "k", `{"id":"x"}`},
 		"byte-order mark":    {broker.Message{ID: "m1", Body: []byte("\uFEFF{}")}, "m1", "", "", `{}`},
 		"nested specversion": {broker.Message{ID: "m1", Body: []byte(`{"a":{"specversion":1}}`)}, "m1", "", "", `{"a":{"specversion":1}}`},
 		"binary whose data is an event": {
-			broker.Message{Attributes: binary, Body: structured(`"data":1`)}, "e1", "bank", "s", string(structured(`"data":1`))},
+			broker.Message{Attributes: binary, Body: structuredEvent(`"data":1`)}, "e1", "bank", "s", string(structuredEvent(`"data":1`))},
 	} {
 		e, err := c.m.Event()
 		require.NoError(t, err, name)
@@ -46,7 +46,7 @@ func TestBadMessagesKeepAnID(t *testing.T) {
 		id string
 	}{
 		"the message has no id":           {broker.Message{Body: []byte(`{}`)}, ""},
-		"the message has no data":         {broker.Message{Body: structured(`"data":null`)}, "e1"},
+		"the message has no data":         {broker.Message{Body: structuredEvent(`"data":null`)}, "e1"},
 		"invalid character 'h'":           {broker.Message{ID: "m1", Body: []byte(`hello`)}, "m1"},
 		"not UTF-8":                       {broker.Message{ID: "m1", Body: []byte("\"\xff\"")}, "m1"},
 		"is not a JSON object":            {broker.Message{ID: "m1", ContentType: broker.StructuredType, Body: []byte(`[`)}, "m1"},
@@ -54,7 +54,7 @@ func TestBadMessagesKeepAnID(t *testing.T) {
 		"cloudevents-batch+json is not":   {broker.Message{ID: "m1", ContentType: "application/cloudevents-batch+json", Body: []byte(`[]`)}, "m1"},
 		`specversion "0.3"`:               {broker.Message{ID: "m1", Body: []byte(`{"specversion":"0.3","id":"e1"}`)}, "e1"},
 		"the CloudEvent has no id":        {broker.Message{ID: "m1", Body: []byte(`{"specversion":"1.0","source":"s"}`)}, "m1"},
-		"data_base64 of the CloudEvent c": {broker.Message{Body: structured(`"data_base64":"*"`)}, "e1"},
+		"data_base64 of the CloudEvent c": {broker.Message{Body: structuredEvent(`"data_base64":"*"`)}, "e1"},
 	} {
 		e, err := c.m.Event()
 		require.ErrorContains(t, err, reason)
@@ -64,8 +64,8 @@ func TestBadMessagesKeepAnID(t *testing.T) {
 
 // FuzzMessage checks that what is read without an error is fit to be stored, and survives being written and read again.
 func FuzzMessage(f *testing.F) {
-	f.Add(broker.StructuredType, structured(`"subject":"a \"b\" ü","data":{"a":[1]}`))
-	f.Add("", structured(`"data_base64":"e30="`))
+	f.Add(broker.StructuredType, structuredEvent(`"subject":"a \"b\" ü","data":{"a":[1]}`))
+	f.Add("", structuredEvent(`"data_base64":"e30="`))
 	f.Add("application/json", []byte(`{"a":1}`))
 	f.Fuzz(func(t *testing.T, contentType string, body []byte) {
 		e, err := broker.Message{ID: "m1", ContentType: contentType, Body: body}.Event()

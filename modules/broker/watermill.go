@@ -51,10 +51,10 @@ type WatermillConfig struct {
 func (w Watermill) Kind() Kind {
 	k := Kind{Name: w.Name}
 	if w.Publisher != nil {
-		k.Target = func() Target { return &watermillTarget{Mode: Structured, construct: w.Publisher} }
+		k.Target = func() Target { return &watermillTarget{Mode: Structured, newPublisher: w.Publisher} }
 	}
 	if w.Subscriber != nil {
-		k.Source = func() Source { return &watermillSource{construct: w.Subscriber} }
+		k.Source = func() Source { return &watermillSource{newSubscriber: w.Subscriber} }
 	}
 	return k
 }
@@ -72,18 +72,18 @@ type watermillTarget struct {
 	Create       bool   `yaml:"create" help:"let the client create what is missing at the broker, if the program supports that"`
 	Mode         Mode   `yaml:"mode" help:"structured puts the CloudEvents attributes into the payload, and binary puts them into the metadata"`
 
-	construct func(context.Context, WatermillConfig) (message.Publisher, error)
+	newPublisher func(context.Context, WatermillConfig) (message.Publisher, error)
 }
 
-func (t *watermillTarget) shared() watermillSettings {
+func (t *watermillTarget) commonSettings() watermillSettings {
 	return watermillSettings{t.URL, t.User, t.Password, t.PasswordFile, t.UseTLS, t.TLS, t.Insecure, t.Topic, "", t.Create}
 }
 
 func (t *watermillTarget) Validate() error {
-	return errors.Join(t.shared().validate(pattern.Topic), configs.OneOf("mode", string(t.Mode), string(Binary), string(Structured)))
+	return errors.Join(t.commonSettings().validate(pattern.Topic), configs.OneOf("mode", string(t.Mode), string(Binary), string(Structured)))
 }
 
-func (t *watermillTarget) String() string { return t.shared().String() }
+func (t *watermillTarget) String() string { return t.commonSettings().String() }
 
 // watermillSource is the settings of an inlet.
 type watermillSource struct {
@@ -98,16 +98,16 @@ type watermillSource struct {
 	Create       bool   `yaml:"create" help:"let the client create what is missing at the broker, if the program supports that"`
 	Group        string `yaml:"group" help:"consumer group or durable subscription, if the broker has those"`
 
-	construct func(context.Context, WatermillConfig) (message.Subscriber, error)
+	newSubscriber func(context.Context, WatermillConfig) (message.Subscriber, error)
 }
 
-func (s *watermillSource) shared() watermillSettings {
+func (s *watermillSource) commonSettings() watermillSettings {
 	return watermillSettings{s.URL, s.User, s.Password, s.PasswordFile, s.UseTLS, s.TLS, s.Insecure, s.Topic, s.Group, s.Create}
 }
 
-func (s *watermillSource) Validate() error { return s.shared().validate() }
+func (s *watermillSource) Validate() error { return s.commonSettings().validate() }
 
-func (s *watermillSource) String() string { return s.shared().String() }
+func (s *watermillSource) String() string { return s.commonSettings().String() }
 
 // watermillSettings is what the settings of outlets and inlets have in common.
 type watermillSettings struct {
@@ -119,13 +119,13 @@ type watermillSettings struct {
 	create                            bool
 }
 
-func (s watermillSettings) encrypted() bool {
-	policy := cleartext.Policy{Asked: s.useTLS || s.tls != TLS{}, Credentials: s.user+s.password+s.passwordFile != "", Insecure: s.insecure}
-	return policy.Encrypts(strings.Split(s.url, ",")...)
+func (s watermillSettings) usesTLS() bool {
+	policy := cleartext.Policy{TLSRequested: s.useTLS || s.tls != TLS{}, HasCredentials: s.user+s.password+s.passwordFile != "", Insecure: s.insecure}
+	return policy.UseTLS(strings.Split(s.url, ",")...)
 }
 
 func (s watermillSettings) validate(placeholders ...string) error {
-	errs := []error{pattern.Check("topic", s.topic, placeholders...)}
+	errs := []error{pattern.Validate("topic", s.topic, placeholders...)}
 	if strings.Contains(s.url, "@") {
 		errs = append(errs, configs.Invalid("url", "must have no user or password: move them to the settings user and password_file"))
 	}
@@ -143,18 +143,18 @@ func (s watermillSettings) String() string {
 	return fmt.Sprintf("topic %s at %s", s.topic, address)
 }
 
-// config reads the password and the certificates.
-func (s watermillSettings) config(env Env) (c WatermillConfig, err error) {
+// loadConfig reads the password and the certificates.
+func (s watermillSettings) loadConfig(env Env) (c WatermillConfig, err error) {
 	c = WatermillConfig{URL: s.url, User: s.user, Topic: s.topic, Group: s.group, Create: s.create, Log: watermill.NewSlogLogger(env.Log)}
-	if c.Password, err = Secret("password", s.password, s.passwordFile); err != nil || !s.encrypted() {
+	if c.Password, err = Secret("password", s.password, s.passwordFile); err != nil || !s.usesTLS() {
 		return c, err
 	}
 	c.TLS, err = s.tls.Config(env)
 	return c, err
 }
 
-// mask removes the password from an error: a package may quote a URL that it has been put into.
-func (c WatermillConfig) mask(err error) error {
+// maskPassword removes the password from an error: a package may quote a URL that it has been put into.
+func (c WatermillConfig) maskPassword(err error) error {
 	if err == nil || c.Password == "" || !strings.Contains(err.Error(), c.Password) {
 		return err
 	}

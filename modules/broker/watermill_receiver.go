@@ -14,8 +14,8 @@ import (
 	"holon/modules/broker/internal/binding"
 )
 
-// watermillBatch is the most messages that are stored at once.
-const watermillBatch = 256
+// maxWatermillBatch is the most messages that are stored at once.
+const maxWatermillBatch = 256
 
 // watermillReceiver makes a new Subscriber for each Receive.
 type watermillReceiver struct {
@@ -24,7 +24,7 @@ type watermillReceiver struct {
 }
 
 func (s *watermillSource) Open(env Env) (Receiver, error) {
-	if _, err := s.shared().config(env); err != nil {
+	if _, err := s.commonSettings().loadConfig(env); err != nil {
 		return nil, err
 	}
 	return watermillReceiver{s, env}, nil
@@ -34,25 +34,25 @@ func (s *watermillSource) Open(env Env) (Receiver, error) {
 func (watermillReceiver) Shared() bool { return false }
 
 func (r watermillReceiver) Receive(ctx context.Context, sink Sink) error {
-	config, err := r.source.shared().config(r.env)
+	config, err := r.source.commonSettings().loadConfig(r.env)
 	if err != nil {
 		return err
 	}
-	if err := config.mask(recovered(func() error { return r.subscribe(ctx, config, sink) })); err != nil {
+	if err := config.maskPassword(catchPanic(func() error { return r.subscribe(ctx, config, sink) })); err != nil {
 		return fmt.Errorf("read %s: %w", r.source, err)
 	}
 	return nil
 }
 
 func (r watermillReceiver) subscribe(ctx context.Context, config WatermillConfig, sink Sink) error {
-	var reading sync.WaitGroup
-	defer reading.Wait()
+	var forwarder sync.WaitGroup
+	defer forwarder.Wait()
 	// Once subscribed, the subscriber's context ends only after Close: watermill-nats can panic in the other order.
-	life, end := context.WithCancel(context.WithoutCancel(ctx))
-	defer end()
-	detach := context.AfterFunc(ctx, end)
+	subscriberCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	detach := context.AfterFunc(ctx, cancel)
 	defer detach()
-	subscriber, err := r.source.construct(life, config)
+	subscriber, err := r.source.newSubscriber(subscriberCtx, config)
 	if err != nil {
 		return err
 	}
@@ -60,23 +60,23 @@ func (r watermillReceiver) subscribe(ctx context.Context, config WatermillConfig
 	defer func() {
 		close(stopping)
 		if err := subscriber.Close(); err != nil {
-			config.Log.Error("could not close the subscriber", config.mask(err), nil)
+			config.Log.Error("could not close the subscriber", config.maskPassword(err), nil)
 		}
 	}()
-	messages, err := subscriber.Subscribe(life, config.Topic)
+	messages, err := subscriber.Subscribe(subscriberCtx, config.Topic)
 	if err != nil {
 		return err
 	}
 	detach()
 	sink.Connected()
 	// Messages that a subscriber delivers during a Store collect here.
-	arrived := make(chan *message.Message, watermillBatch)
-	reading.Go(func() { forward(messages, arrived, stopping) })
-	return storeAll(ctx, arrived, sink)
+	incoming := make(chan *message.Message, maxWatermillBatch)
+	forwarder.Go(func() { forwardMessages(messages, incoming, stopping) })
+	return storeMessages(ctx, incoming, sink)
 }
 
-// forward passes messages on until from or stop is closed.
-func forward(from <-chan *message.Message, to chan<- *message.Message, stop <-chan struct{}) {
+// forwardMessages passes messages on until from or stop is closed.
+func forwardMessages(from <-chan *message.Message, to chan<- *message.Message, stop <-chan struct{}) {
 	defer close(to)
 	for {
 		select {
@@ -95,25 +95,25 @@ func forward(from <-chan *message.Message, to chan<- *message.Message, stop <-ch
 	}
 }
 
-// storeAll never waits for a batch to fill: many subscribers deliver the next message only after the last one's Ack. Nor does it Nack,
+// storeMessages never waits for a batch to fill: many subscribers deliver the next message only after the last one's Ack. Nor does it Nack,
 // which would have a message delivered again behind newer ones.
-func storeAll(ctx context.Context, arrived <-chan *message.Message, sink Sink) error {
+func storeMessages(ctx context.Context, incoming <-chan *message.Message, sink Sink) error {
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
-		case first, ok := <-arrived:
+		case first, ok := <-incoming:
 			if !ok {
 				return errors.New("the subscriber has closed its channel: check that the broker is running")
 			}
-			taken, batch := []*message.Message{first}, []Message{fromWatermill(first)}
-			for len(taken) < watermillBatch && len(arrived) > 0 {
-				m := <-arrived
-				taken, batch = append(taken, m), append(batch, fromWatermill(m))
+			originals, batch := []*message.Message{first}, []Message{fromWatermill(first)}
+			for len(originals) < maxWatermillBatch && len(incoming) > 0 {
+				m := <-incoming
+				originals, batch = append(originals, m), append(batch, fromWatermill(m))
 			}
 			if err := sink.Store(ctx, batch); err != nil {
 				return err
 			}
-			for _, m := range taken {
+			for _, m := range originals {
 				m.Ack()
 			}
 		}
@@ -131,7 +131,7 @@ func fromWatermill(from *message.Message) Message {
 		case "partitionkey":
 			m.Key = value
 		default:
-			binding.Read(m.Attributes, name, value, binding.HTTP, binding.Kafka, binding.AMQP, binding.AMQPColon)
+			binding.ReadHeader(m.Attributes, name, value, binding.HTTPPrefix, binding.KafkaPrefix, binding.AMQPPrefix, binding.AMQPColonPrefix)
 		}
 	}
 	return m

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// maxPublishes is how many calls of Publish an outlet has at once, including those that hang.
-	maxPublishes = 32
+	// maxConcurrentPublishes is how many calls of Publish an outlet has at once, including those that hang.
+	maxConcurrentPublishes = 32
 	// watermillCloseTimeout is how long Close waits for a package's calls to return.
 	watermillCloseTimeout = 5 * time.Second
 )
@@ -26,11 +26,11 @@ const (
 type watermillSender struct {
 	target *watermillTarget
 	env    Env
-	// life ends with Close.
-	life  context.Context
-	end   context.CancelFunc
-	slots chan struct{}
-	calls sync.WaitGroup
+	// lifetime ends with Close.
+	lifetime     context.Context
+	cancel       context.CancelFunc
+	publishSlots chan struct{}
+	running      sync.WaitGroup
 
 	mu      sync.Mutex
 	current *watermillPublisher
@@ -43,80 +43,80 @@ type watermillPublisher struct {
 	config    WatermillConfig
 	publisher message.Publisher
 	err       error
-	// end has it closed.
-	end context.CancelFunc
-	// sends counts its users, under the sender's lock.
-	sends int
+	// cancel has it closed.
+	cancel context.CancelFunc
+	// activeSends counts its users, under the sender's lock.
+	activeSends int
 }
 
 func (t *watermillTarget) Open(env Env) (Sender, error) {
-	if _, err := t.shared().config(env); err != nil {
+	if _, err := t.commonSettings().loadConfig(env); err != nil {
 		return nil, err
 	}
-	s := &watermillSender{target: t, env: env, slots: make(chan struct{}, maxPublishes)}
-	s.life, s.end = context.WithCancel(context.Background())
+	s := &watermillSender{target: t, env: env, publishSlots: make(chan struct{}, maxConcurrentPublishes)}
+	s.lifetime, s.cancel = context.WithCancel(context.Background())
 	return s, nil
 }
 
 func (s *watermillSender) Send(ctx context.Context, batch []Event) error {
-	p, err := s.acquire()
+	p, err := s.acquirePublisher()
 	if err != nil {
 		return err
 	}
 	failed := false
-	defer func() { s.release(p, failed) }()
+	defer func() { s.releasePublisher(p, failed) }()
 	select {
 	case <-p.ready:
 	case <-ctx.Done():
 		return fmt.Errorf("connect for %s: %w", s.target, ctx.Err())
 	}
 	if failed = p.err != nil; failed {
-		return fmt.Errorf("connect for %s: %w", s.target, p.config.mask(p.err))
+		return fmt.Errorf("connect for %s: %w", s.target, p.config.maskPassword(p.err))
 	}
 	errs := s.publish(ctx, p, batch)
 	if failed = !slices.Contains(errs, nil); ctx.Err() != nil {
 		failed = true
-		p.end() // Publish may ignore its context, and only Close may end it
+		p.cancel() // Publish may ignore its context, and only Close may end it
 	}
 	return Results(errs)
 }
 
-// acquire returns the publisher, which may still be connecting. The caller must release it.
-func (s *watermillSender) acquire() (*watermillPublisher, error) {
+// acquirePublisher returns the publisher, which may still be connecting. The caller must release it.
+func (s *watermillSender) acquirePublisher() (*watermillPublisher, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.life.Err() != nil {
+	if s.lifetime.Err() != nil {
 		return nil, errors.New("the outlet is closed")
 	}
 	if s.current == nil {
-		ctx, end := context.WithCancel(s.life)
-		p := &watermillPublisher{ready: make(chan struct{}), end: end}
+		ctx, cancel := context.WithCancel(s.lifetime)
+		p := &watermillPublisher{ready: make(chan struct{}), cancel: cancel}
 		s.current = p
-		s.calls.Go(func() { s.run(ctx, p) })
+		s.running.Go(func() { s.runPublisher(ctx, p) })
 	}
-	s.current.sends++
-	s.calls.Add(1)
+	s.current.activeSends++
+	s.running.Add(1)
 	return s.current, nil
 }
 
-// release has the next Send make a new publisher if this one has failed. The old one is closed when its last Send returns.
-func (s *watermillSender) release(p *watermillPublisher, failed bool) {
-	defer s.calls.Done()
+// releasePublisher has the next Send make a new publisher if this one has failed. The old one is closed when its last Send returns.
+func (s *watermillSender) releasePublisher(p *watermillPublisher, failed bool) {
+	defer s.running.Done()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if failed && s.current == p {
 		s.current = nil
 	}
-	if p.sends--; p.sends == 0 && s.current != p {
-		p.end()
+	if p.activeSends--; p.activeSends == 0 && s.current != p {
+		p.cancel()
 	}
 }
 
-// run constructs a publisher, and closes it when ctx ends.
-func (s *watermillSender) run(ctx context.Context, p *watermillPublisher) {
-	p.err = recovered(func() (err error) {
-		if p.config, err = s.target.shared().config(s.env); err == nil {
-			p.publisher, err = s.target.construct(ctx, p.config)
+// runPublisher constructs a publisher, and closes it when ctx ends.
+func (s *watermillSender) runPublisher(ctx context.Context, p *watermillPublisher) {
+	p.err = catchPanic(func() (err error) {
+		if p.config, err = s.target.commonSettings().loadConfig(s.env); err == nil {
+			p.publisher, err = s.target.newPublisher(ctx, p.config)
 		}
 		return err
 	})
@@ -125,8 +125,8 @@ func (s *watermillSender) run(ctx context.Context, p *watermillPublisher) {
 		return
 	}
 	<-ctx.Done()
-	if err := recovered(p.publisher.Close); err != nil {
-		p.config.Log.Error("could not close the publisher", p.config.mask(err), nil)
+	if err := catchPanic(p.publisher.Close); err != nil {
+		p.config.Log.Error("could not close the publisher", p.config.maskPassword(err), nil)
 	}
 }
 
@@ -140,7 +140,7 @@ func (s *watermillSender) publish(ctx context.Context, p *watermillPublisher, ba
 	}
 	errs, results := slices.Repeat([]error{errUnconfirmed}, len(batch)), make(chan result, len(batch))
 	for started, finished := 0, 0; finished < len(batch) && ctx.Err() == nil; {
-		slots := s.slots
+		slots := s.publishSlots
 		if started == len(batch) {
 			slots = nil
 		}
@@ -150,12 +150,12 @@ func (s *watermillSender) publish(ctx context.Context, p *watermillPublisher, ba
 			started++
 			topic, m := pattern.Fill(s.target.Topic, e.Type(), ""), toWatermill(e, s.target.Mode)
 			m.SetContext(ctx)
-			s.calls.Go(func() {
-				defer func() { <-s.slots }()
-				results <- result{i, recovered(func() error { return p.publisher.Publish(topic, m) })}
+			s.running.Go(func() {
+				defer func() { <-s.publishSlots }()
+				results <- result{i, catchPanic(func() error { return p.publisher.Publish(topic, m) })}
 			})
 		case r := <-results:
-			errs[r.i] = p.config.mask(r.err)
+			errs[r.i] = p.config.maskPassword(r.err)
 			finished++
 		case <-ctx.Done():
 		}
@@ -165,11 +165,11 @@ func (s *watermillSender) publish(ctx context.Context, p *watermillPublisher, ba
 
 func (s *watermillSender) Close() error {
 	s.mu.Lock()
-	s.end()
+	s.cancel()
 	s.mu.Unlock()
 	returned := make(chan struct{})
 	go func() {
-		s.calls.Wait()
+		s.running.Wait()
 		close(returned)
 	}()
 	select {
@@ -180,8 +180,8 @@ func (s *watermillSender) Close() error {
 	}
 }
 
-// recovered turns a panic of a package's code into an error, so that it does not end the node.
-func recovered(f func() error) (err error) {
+// catchPanic turns a panic of a package's code into an error, so that it does not end the node.
+func catchPanic(f func() error) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("panic: %v", r)
@@ -194,7 +194,7 @@ func recovered(f func() error) (err error) {
 func toWatermill(e Event, mode Mode) *message.Message {
 	m := message.NewMessage(e.ID(), nil)
 	m.Metadata["partitionkey"] = e.Key()
-	for name, value := range binding.Headers(e.Attributes, binding.HTTP, mode == Structured) {
+	for name, value := range binding.Headers(e.Attributes, binding.HTTPPrefix, mode == Structured) {
 		m.Metadata[name] = value
 	}
 	m.Metadata["content-type"], m.Payload = binding.Content(e.Attributes, e.Data, mode == Structured)

@@ -28,51 +28,51 @@ type Adapter struct {
 	log    *slog.Logger
 	tracer trace.Tracer
 
-	// life ends with the adapter, streaming when it begins to go.
-	life, streaming context.Context
-	end             context.CancelFunc
-	endStreaming    context.CancelCauseFunc
+	// lifetime ends with the adapter, streaming when it begins to go.
+	lifetime, streamLifetime context.Context
+	cancel                   context.CancelFunc
+	cancelStreams            context.CancelCauseFunc
 
 	mu       sync.Mutex
-	handlers map[string]*handler
+	handlers map[string]*moduleHandler
 	inFlight int
 	// idle tells when a handler has nothing in flight any more, or only streams.
 	idle wake.Signal
-	// checking is set between StartChecks and StopChecks.
-	checking bool
-	told     func(module string, fault error)
+	// checksEnabled is set between StartChecks and StopChecks.
+	checksEnabled  bool
+	onHealthChange func(module string, fault error)
 }
 
-// handler is one module's, from Register to Unregister.
-type handler struct {
-	module string
-	http   http.Handler
-	health string
-	// life and streaming are the adapter's, and end with Unregister too.
-	life, streaming context.Context
-	end             context.CancelFunc
-	endStreaming    context.CancelCauseFunc
-	// checks is nil while its health is not checked. Adapter.mu guards it.
-	checks *checks
-	// live is set between Serve and Withdraw; fault is what its health says, nil while it is well. Adapter.mu guards both.
-	live  bool
-	fault error
-	// atWork is how many requests it is at work on.
-	atWork int
-	// finite is the part of atWork that does not stream.
-	finite int
+// moduleHandler is one module's, from Register to Unregister.
+type moduleHandler struct {
+	module     string
+	http       http.Handler
+	healthPath string
+	// lifetime and streaming are the adapter's, and end with Unregister too.
+	lifetime, streamLifetime context.Context
+	cancel                   context.CancelFunc
+	cancelStreams            context.CancelCauseFunc
+	// checker is nil while its health is not checked. Adapter.mu guards it.
+	checker *healthChecker
+	// serving is set between Serve and Withdraw; fault is what its health says, nil while it is well. Adapter.mu guards both.
+	serving   bool
+	healthErr error
+	// inFlight is how many requests it is at work on.
+	inFlight int
+	// nonStreaming is the part of inFlight that does not stream.
+	nonStreaming int
 }
 
-// maxAtWork is how many requests a handler is given at once, those counted that nobody waits for any more.
-const maxAtWork = 4096
+// maxInFlight is how many requests a handler is given at once, those counted that nobody waits for any more.
+const maxInFlight = 4096
 
 const tracerName = "holon/transport/adapter"
 
 // New returns an adapter without handlers.
 func New(p Params) *Adapter {
-	a := &Adapter{log: p.Log, handlers: make(map[string]*handler)}
-	a.life, a.end = context.WithCancel(context.Background())
-	a.streaming, a.endStreaming = context.WithCancelCause(a.life)
+	a := &Adapter{log: p.Log, handlers: make(map[string]*moduleHandler)}
+	a.lifetime, a.cancel = context.WithCancel(context.Background())
+	a.streamLifetime, a.cancelStreams = context.WithCancelCause(a.lifetime)
 	if p.Tracer != nil {
 		a.tracer = p.Tracer.Tracer(tracerName)
 	}
@@ -81,7 +81,7 @@ func New(p Params) *Adapter {
 
 // Register takes the handler of a module. Health is a path that it answers with less than 400 while it can work; "" means
 // that it always can.
-func (a *Adapter) Register(module string, h http.Handler, health string) error {
+func (a *Adapter) Register(module string, h http.Handler, healthPath string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch {
@@ -89,13 +89,13 @@ func (a *Adapter) Register(module string, h http.Handler, health string) error {
 		return fmt.Errorf("module %q has no handler", module)
 	case a.handlers[module] != nil:
 		return fmt.Errorf("module %q has two handlers", module)
-	case health != "" && !strings.HasPrefix(health, "/"):
-		return fmt.Errorf("module %q: the path of its health must begin with /, not %q", module, health)
+	case healthPath != "" && !strings.HasPrefix(healthPath, "/"):
+		return fmt.Errorf("module %q: the path of its health must begin with /, not %q", module, healthPath)
 	}
-	own := &handler{module: module, http: h, health: health}
-	own.life, own.end = context.WithCancel(a.life)
-	own.streaming, own.endStreaming = context.WithCancelCause(a.streaming)
-	a.handlers[module] = own
+	entry := &moduleHandler{module: module, http: h, healthPath: healthPath}
+	entry.lifetime, entry.cancel = context.WithCancel(a.lifetime)
+	entry.streamLifetime, entry.cancelStreams = context.WithCancelCause(a.streamLifetime)
+	a.handlers[module] = entry
 	return nil
 }
 
@@ -110,10 +110,10 @@ func (a *Adapter) Unregister(ctx context.Context, module string) error {
 	if h == nil {
 		return nil
 	}
-	defer h.end()
-	h.endStreaming(errStopping)
-	a.stopChecks(h)
-	if n := a.await(ctx, &h.atWork); n > 0 {
+	defer h.cancel()
+	h.cancelStreams(errModuleStopping)
+	a.stopChecker(h)
+	if n := a.awaitZero(ctx, &h.inFlight); n > 0 {
 		return fmt.Errorf("requests of module %s that still ran and were cancelled: %d: %w", module, n, ctx.Err())
 	}
 	return nil
@@ -129,45 +129,45 @@ func (a *Adapter) Empty() bool {
 // Serve opens a module's handler to requests. One that has none is passed over. After StartChecks, the first Serve of a handler
 // also starts its health check, and returns when the first result is in Faults.
 func (a *Adapter) Serve(module string) {
-	a.turn(module, true)
-	a.startChecks(module)
+	a.setServing(module, true)
+	a.startChecker(module)
 }
 
 // Withdraw closes it: requests from now on are refused. Those in flight go on.
-func (a *Adapter) Withdraw(module string) { a.turn(module, false) }
+func (a *Adapter) Withdraw(module string) { a.setServing(module, false) }
 
 // Hold withdraws a module's handler and waits for its requests, except for streams and upgraded connections, which go on until Unregister.
 // When ctx ends first, the error says how many still run. Either way Serve undoes it.
 func (a *Adapter) Hold(ctx context.Context, module string) error {
-	h := a.turn(module, false)
+	h := a.setServing(module, false)
 	if h == nil {
 		return nil
 	}
-	if n := a.await(ctx, &h.finite); n > 0 {
+	if n := a.awaitZero(ctx, &h.nonStreaming); n > 0 {
 		return fmt.Errorf("HTTP requests that still run: %d", n)
 	}
 	return nil
 }
 
-func (a *Adapter) turn(module string, live bool) *handler {
+func (a *Adapter) setServing(module string, serving bool) *moduleHandler {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	h := a.handlers[module]
 	if h != nil {
-		h.live = live
+		h.serving = serving
 	}
 	return h
 }
 
-// Serves reports whether a module's handler takes requests here, and whether it is well.
-func (a *Adapter) Serves(module string) (live, well bool) {
+// State reports whether a module's handler takes requests here, and whether it is well.
+func (a *Adapter) State(module string) (serving, healthy bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	h := a.handlers[module]
 	if h == nil {
 		return false, false
 	}
-	return h.live, h.fault == nil
+	return h.serving, h.healthErr == nil
 }
 
 // Faults are the modules whose health is bad, and how.
@@ -176,51 +176,51 @@ func (a *Adapter) Faults() map[string]error {
 	defer a.mu.Unlock()
 	out := make(map[string]error)
 	for name, h := range a.handlers {
-		if h.fault != nil {
-			out[name] = h.fault
+		if h.healthErr != nil {
+			out[name] = h.healthErr
 		}
 	}
 	return out
 }
 
-// begin counts a request in, nil for a module that takes none.
-func (a *Adapter) begin(module string, streams bool) *handler {
+// beginRequest counts a request in, nil for a module that takes none.
+func (a *Adapter) beginRequest(module string, streaming bool) *moduleHandler {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	h := a.handlers[module]
-	if h == nil || !h.live || h.atWork >= maxAtWork {
+	if h == nil || !h.serving || h.inFlight >= maxInFlight {
 		return nil
 	}
 	a.inFlight++
-	h.atWork++
-	if !streams {
-		h.finite++
+	h.inFlight++
+	if !streaming {
+		h.nonStreaming++
 	}
 	return h
 }
 
-func (a *Adapter) leave(h *handler, streams bool) {
+func (a *Adapter) endRequest(h *moduleHandler, streaming bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.inFlight--
-	if !streams {
-		h.finite--
+	if !streaming {
+		h.nonStreaming--
 	}
-	if h.atWork--; h.finite == 0 {
+	if h.inFlight--; h.nonStreaming == 0 {
 		a.idle.Send()
 	}
 }
 
 // Wait returns when the handlers are at work on nothing, or with the context's error when it ends first.
 func (a *Adapter) Wait(ctx context.Context) error {
-	if a.await(ctx, &a.inFlight) > 0 {
+	if a.awaitZero(ctx, &a.inFlight) > 0 {
 		return ctx.Err()
 	}
 	return nil
 }
 
-// await waits until a count of requests, which mu guards, is 0 or ctx ends, and returns the count.
-func (a *Adapter) await(ctx context.Context, count *int) int {
+// awaitZero waits until a count of requests, which mu guards, is 0 or ctx ends, and returns the count.
+func (a *Adapter) awaitZero(ctx context.Context, count *int) int {
 	for {
 		a.mu.Lock()
 		n, idle := *count, a.idle.Next()
@@ -236,22 +236,22 @@ func (a *Adapter) await(ctx context.Context, count *int) int {
 }
 
 // EndStreams ends the contexts of requests that stream: the node begins to go.
-func (a *Adapter) EndStreams() { a.endStreaming(errGoing) }
+func (a *Adapter) EndStreams() { a.cancelStreams(errNodeStopping) }
 
 // Stop ends the checks and the contexts of all requests, and waits for the handlers until ctx ends; one that takes no notice is
 // left behind.
 func (a *Adapter) Stop(ctx context.Context) error {
 	a.StopChecks()
-	a.end()
+	a.cancel()
 	if err := a.Wait(ctx); err != nil {
 		return fmt.Errorf("handlers are still at work: %w", err)
 	}
 	return nil
 }
 
-// registered returns the handlers, sorted by module.
-func (a *Adapter) registered() []*handler {
+// sortedHandlers returns the handlers, sorted by module.
+func (a *Adapter) sortedHandlers() []*moduleHandler {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return slices.SortedFunc(maps.Values(a.handlers), func(x, y *handler) int { return strings.Compare(x.module, y.module) })
+	return slices.SortedFunc(maps.Values(a.handlers), func(x, y *moduleHandler) int { return strings.Compare(x.module, y.module) })
 }

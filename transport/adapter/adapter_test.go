@@ -24,11 +24,11 @@ import (
 	"holon/transport/contract"
 )
 
-var quiet = slog.New(slog.DiscardHandler)
+var discardLog = slog.New(slog.DiscardHandler)
 
-func serving(t testing.TB, h http.HandlerFunc) *adapter.Adapter {
+func newServingAdapter(t testing.TB, h http.HandlerFunc) *adapter.Adapter {
 	t.Helper()
-	a := adapter.New(adapter.Params{Log: quiet})
+	a := adapter.New(adapter.Params{Log: discardLog})
 	require.NoError(t, a.Register("shop", h, ""))
 	a.Serve("shop")
 	return a
@@ -36,7 +36,7 @@ func serving(t testing.TB, h http.HandlerFunc) *adapter.Adapter {
 
 func TestRegisterRefuses(t *testing.T) {
 	t.Parallel()
-	a := serving(t, func(http.ResponseWriter, *http.Request) {})
+	a := newServingAdapter(t, func(http.ResponseWriter, *http.Request) {})
 	require.ErrorContains(t, a.Register("shop", http.NotFoundHandler(), ""), "two handlers")
 	require.ErrorContains(t, a.Register("other", nil, ""), "no handler")
 	require.ErrorContains(t, a.Register("other", http.NotFoundHandler(), "health"), "must begin with /")
@@ -44,17 +44,17 @@ func TestRegisterRefuses(t *testing.T) {
 
 func TestServeAndWithdraw(t *testing.T) {
 	t.Parallel()
-	a := serving(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "here") })
-	ask := func(module string) bool {
-		return a.ServeHere(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/", nil), module)
+	a := newServingAdapter(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "here") })
+	request := func(module string) bool {
+		return a.ServeLocal(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/", nil), module)
 	}
-	require.True(t, ask("shop"))
-	require.False(t, ask("other"))
+	require.True(t, request("shop"))
+	require.False(t, request("other"))
 	a.Withdraw("shop")
-	require.False(t, ask("shop"))
-	live, well := a.Serves("shop")
-	require.False(t, live)
-	require.True(t, well)
+	require.False(t, request("shop"))
+	serving, healthy := a.State("shop")
+	require.False(t, serving)
+	require.True(t, healthy)
 }
 
 // TestWaitsForHandlers has a handler at work while its module goes.
@@ -62,8 +62,8 @@ func TestWaitsForHandlers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
-		a := serving(t, func(http.ResponseWriter, *http.Request) { <-release })
-		go a.ServeHere(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/", nil), "shop")
+		a := newServingAdapter(t, func(http.ResponseWriter, *http.Request) { <-release })
+		go a.ServeLocal(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/", nil), "shop")
 		synctest.Wait()
 		a.Withdraw("shop")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -78,11 +78,11 @@ func TestWaitsForHandlers(t *testing.T) {
 func TestContext(t *testing.T) {
 	t.Parallel()
 	type foreign struct{}
-	var who contract.Principal
+	var principal contract.Principal
 	var found any
 	ended := make(chan error, 1)
-	a := serving(t, func(_ http.ResponseWriter, r *http.Request) {
-		who, found = contract.PrincipalOf(r.Context()), r.Context().Value(foreign{})
+	a := newServingAdapter(t, func(_ http.ResponseWriter, r *http.Request) {
+		principal, found = contract.PrincipalOf(r.Context()), r.Context().Value(foreign{})
 		<-r.Context().Done()
 		ended <- context.Cause(r.Context())
 	})
@@ -90,17 +90,17 @@ func TestContext(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(context.WithValue(t.Context(), foreign{}, "x"))
 	r := httptest.NewRequest(http.MethodGet, "/", nil).WithContext(ctx)
 	want := contract.Principal{Subject: "u1", Roles: []string{"admin", "clerk"}, Scopes: []string{"module:a", "*"}, Key: "k"}
-	adapter.Introduce(r.Header, want)
+	adapter.SetPrincipal(r.Header, want)
 	go cancel(gone)
-	require.True(t, a.ServeHere(httptest.NewRecorder(), r, "shop"))
-	require.Equal(t, want, who)
+	require.True(t, a.ServeLocal(httptest.NewRecorder(), r, "shop"))
+	require.Equal(t, want, principal)
 	require.Nil(t, found)
 	require.ErrorIs(t, <-ended, gone)
 }
 
 func TestPanics(t *testing.T) {
 	t.Parallel()
-	a := serving(t, func(w http.ResponseWriter, r *http.Request) {
+	a := newServingAdapter(t, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Secret", "half done")
 		switch r.URL.Path {
 		case "/begun":
@@ -112,14 +112,14 @@ func TestPanics(t *testing.T) {
 		panic("early")
 	})
 	w := httptest.NewRecorder()
-	require.True(t, a.ServeHere(w, httptest.NewRequest(http.MethodGet, "/", nil), "shop"))
+	require.True(t, a.ServeLocal(w, httptest.NewRequest(http.MethodGet, "/", nil), "shop"))
 	require.Equal(t, http.StatusInternalServerError, w.Code)
 	require.Contains(t, w.Body.String(), `"code":"internal"`)
 	require.NotContains(t, w.Body.String(), "early")
 	require.Empty(t, w.Header().Get("X-Secret"))
 	for _, path := range []string{"/begun", "/abort"} {
 		require.PanicsWithValue(t, http.ErrAbortHandler, func() {
-			a.ServeHere(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, path, nil), "shop")
+			a.ServeLocal(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, path, nil), "shop")
 		})
 	}
 	require.NoError(t, a.Wait(t.Context()))
@@ -132,8 +132,8 @@ func TestHealth(t *testing.T) {
 		var code atomic.Int64
 		code.Store(http.StatusOK)
 		release := make(chan struct{})
-		a := adapter.New(adapter.Params{Log: quiet})
-		var told []string
+		a := adapter.New(adapter.Params{Log: discardLog})
+		var onChange []string
 		var mu sync.Mutex
 		require.NoError(t, a.Register("shop", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path != "/healthz" {
@@ -152,42 +152,42 @@ func TestHealth(t *testing.T) {
 		a.StartChecks(func(module string, fault error) {
 			mu.Lock()
 			defer mu.Unlock()
-			told = append(told, fmt.Sprint(module, ": ", fault))
+			onChange = append(onChange, fmt.Sprint(module, ": ", fault))
 		})
-		heard := func() string {
+		takeChanges := func() string {
 			synctest.Wait()
 			mu.Lock()
 			defer mu.Unlock()
-			defer func() { told = nil }()
-			return strings.Join(told, ", ")
+			defer func() { onChange = nil }()
+			return strings.Join(onChange, ", ")
 		}
 		sleep := func(d time.Duration) { <-time.After(d) } // in a bubble, where it takes no time
-		require.Empty(t, heard())
+		require.Empty(t, takeChanges())
 		code.Store(http.StatusServiceUnavailable)
 		sleep(1500 * time.Millisecond)
-		require.Empty(t, heard(), "once is not twice")
+		require.Empty(t, takeChanges(), "once is not twice")
 		sleep(time.Second)
-		require.Equal(t, "shop: GET /healthz answers 503", heard())
-		_, well := a.Serves("shop")
-		require.False(t, well)
+		require.Equal(t, "shop: GET /healthz answers 503", takeChanges())
+		_, healthy := a.State("shop")
+		require.False(t, healthy)
 		require.ErrorContains(t, a.Faults()["shop"], "503")
 		code.Store(http.StatusFound)
 		sleep(time.Second)
-		require.Equal(t, "shop: <nil>", heard())
+		require.Equal(t, "shop: <nil>", takeChanges())
 		require.Empty(t, a.Faults())
 		code.Store(1)
 		sleep(2 * time.Second)
-		require.Equal(t, "shop: GET /healthz answers 500", heard())
+		require.Equal(t, "shop: GET /healthz answers 500", takeChanges())
 		code.Store(http.StatusOK)
 		sleep(time.Second)
-		require.Equal(t, "shop: <nil>", heard())
+		require.Equal(t, "shop: <nil>", takeChanges())
 		code.Store(0)
 		sleep(5 * time.Second)
-		require.Equal(t, "shop: its health check does not answer", heard())
+		require.Equal(t, "shop: its health check does not answer", takeChanges())
 		code.Store(http.StatusOK)
 		close(release)
 		sleep(2 * time.Second)
-		require.Equal(t, "shop: <nil>", heard())
+		require.Equal(t, "shop: <nil>", takeChanges())
 		a.StopChecks()
 	})
 }
@@ -195,7 +195,7 @@ func TestHealth(t *testing.T) {
 // TestFirstCheckDecides has a handler that is not well from the beginning.
 func TestFirstCheckDecides(t *testing.T) {
 	t.Parallel()
-	a := adapter.New(adapter.Params{Log: quiet})
+	a := adapter.New(adapter.Params{Log: discardLog})
 	require.NoError(t, a.Register("shop", http.NotFoundHandler(), "/healthz"))
 	a.StartChecks(nil)
 	defer a.StopChecks()
@@ -206,17 +206,17 @@ func TestFirstCheckDecides(t *testing.T) {
 func TestSpans(t *testing.T) {
 	t.Parallel()
 	spans := tracetest.NewSpanRecorder()
-	a := adapter.New(adapter.Params{Log: quiet, Tracer: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))})
+	a := adapter.New(adapter.Params{Log: discardLog, Tracer: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))})
 	require.NoError(t, a.Register("shop", http.NotFoundHandler(), ""))
 	a.Serve("shop")
-	ask := func(flags string) {
+	request := func(flags string) {
 		r := httptest.NewRequest(http.MethodGet, "/x", nil)
 		r.Header.Set("Traceparent", "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-"+flags)
-		a.ServeHere(httptest.NewRecorder(), r, "shop")
+		a.ServeLocal(httptest.NewRecorder(), r, "shop")
 	}
-	ask("00")
+	request("00")
 	require.Empty(t, spans.Ended())
-	ask("01")
+	request("01")
 	require.Len(t, spans.Ended(), 1)
 	s := spans.Ended()[0]
 	require.Equal(t, "shop GET", s.Name())
@@ -224,11 +224,11 @@ func TestSpans(t *testing.T) {
 	require.Equal(t, "b7ad6b7169203331", s.Parent().SpanID().String())
 }
 
-// node is a port on a real socket.
-func node(t testing.TB, h http.HandlerFunc) (a *adapter.Adapter, p *adapter.Port, addr string) {
+// startPort is a port on a real socket.
+func startPort(t testing.TB, h http.HandlerFunc) (a *adapter.Adapter, p *adapter.Port, addr string) {
 	t.Helper()
-	a = serving(t, h)
-	p = adapter.NewPort(a, "n1~boot", 100, quiet)
+	a = newServingAdapter(t, h)
+	p = adapter.NewPort(a, "n1~boot", 100, discardLog)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	var accepting sync.WaitGroup
@@ -238,7 +238,7 @@ func node(t testing.TB, h http.HandlerFunc) (a *adapter.Adapter, p *adapter.Port
 			if err != nil {
 				return
 			}
-			p.Take(c)
+			p.ServeConn(c)
 		}
 	})
 	t.Cleanup(func() {
@@ -251,7 +251,7 @@ func node(t testing.TB, h http.HandlerFunc) (a *adapter.Adapter, p *adapter.Port
 
 func TestPort(t *testing.T) {
 	t.Parallel()
-	a, p, addr := node(t, func(w http.ResponseWriter, r *http.Request) {
+	a, p, addr := startPort(t, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Holon-Refused", "me")
 		w.Header().Set("Keep-Alive", "timeout=1")
 		w.WriteHeader(http.StatusServiceUnavailable)
@@ -259,32 +259,32 @@ func TestPort(t *testing.T) {
 	})
 	dialer := &net.Dialer{}
 	transport := &http.Transport{DialContext: adapter.Dial(dialer.DialContext, 5*time.Second), DisableKeepAlives: true}
-	ask := func(module, instance string) (int, string, string) {
+	request := func(module, instance string) (int, string, string) {
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+addr+"/x", nil)
 		require.NoError(t, err)
-		adapter.Address(r.Header, module, instance, "192.0.2.1:77", "shop.example.com")
+		adapter.SetTarget(r.Header, module, instance, "192.0.2.1:77", "shop.example.com")
 		resp, err := transport.RoundTrip(r)
 		require.NoError(t, err)
 		defer func() { _ = resp.Body.Close() }()
 		body, err := io.ReadAll(resp.Body)
 		require.NoError(t, err)
-		why, _ := adapter.Refusal(resp)
+		reason, _ := adapter.RefusalReason(resp)
 		require.Empty(t, resp.Header.Get("Keep-Alive"))
-		return resp.StatusCode, why, string(body)
+		return resp.StatusCode, reason, string(body)
 	}
-	_, why, body := ask("shop", "n1~boot")
-	require.Empty(t, why, "a handler cannot say that it was not asked")
+	_, reason, body := request("shop", "n1~boot")
+	require.Empty(t, reason, "a handler cannot say that it was not asked")
 	require.Equal(t, "192.0.2.1:77 ", body)
-	_, why, _ = ask("other", "n1~boot")
-	require.Contains(t, why, "not here")
-	_, why, _ = ask("shop", "n1~before")
-	require.Contains(t, why, "another process")
-	code, _, body := ask("", "n1~boot")
+	_, reason, _ = request("other", "n1~boot")
+	require.Contains(t, reason, "not here")
+	_, reason, _ = request("shop", "n1~before")
+	require.Contains(t, reason, "another process")
+	code, _, body := request("", "n1~boot")
 	require.Equal(t, http.StatusBadRequest, code)
 	require.Contains(t, body, "for the nodes of a holon cluster")
 	a.Withdraw("shop")
-	_, why, _ = ask("shop", "n1~boot")
-	require.Contains(t, why, "not here")
+	_, reason, _ = request("shop", "n1~boot")
+	require.Contains(t, reason, "not here")
 
 	require.NoError(t, p.Drain(t.Context()))
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+addr+"/x", nil)
@@ -296,8 +296,8 @@ func TestPort(t *testing.T) {
 	require.ErrorContains(t, err, "takes no requests")
 }
 
-// TestDialToSomebodyElse meets a port that says nothing, one that speaks otherwise, and one that closes.
-func TestDialToSomebodyElse(t *testing.T) {
+// TestDialFailsIfThePeerIsNoNode meets a port that says nothing, one that speaks otherwise, and one that closes.
+func TestDialFailsIfThePeerIsNoNode(t *testing.T) {
 	t.Parallel()
 	for what, answer := range map[string]string{"silent": "", "other": "hello, who is there?\r\n\r\n", "web": "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"} {
 		t.Run(what, func(t *testing.T) {

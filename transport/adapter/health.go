@@ -12,58 +12,58 @@ import (
 )
 
 const (
-	// checkEvery is how often a handler is asked for its health, checkTimeout how long it may take.
-	checkEvery   = time.Second
-	checkTimeout = time.Second
-	// fall is how many bad checks in a row make a handler unwell; one good one makes it well. The first check decides alone.
-	fall = 2
+	// checkInterval is how often a handler is asked for its health, checkTimeout how long it may take.
+	checkInterval = time.Second
+	checkTimeout  = time.Second
+	// unhealthyThreshold is how many bad checks in a row make a handler unwell; one good one makes it well. The first check decides alone.
+	unhealthyThreshold = 2
 )
 
 // StartChecks asks every handler that has one for its health, and goes on to until StopChecks. Told, which may be nil, hears of
 // each turn, from the first check on, where that is bad.
-func (a *Adapter) StartChecks(told func(module string, fault error)) {
+func (a *Adapter) StartChecks(onChange func(module string, fault error)) {
 	a.mu.Lock()
-	a.checking, a.told = true, told
+	a.checksEnabled, a.onHealthChange = true, onChange
 	a.mu.Unlock()
-	for _, h := range a.registered() {
-		a.startChecks(h.module)
+	for _, h := range a.sortedHandlers() {
+		a.startChecker(h.module)
 	}
 }
 
 // StopChecks ends the checks. A handler that does not answer one is not waited for.
 func (a *Adapter) StopChecks() {
 	a.mu.Lock()
-	a.checking = false
+	a.checksEnabled = false
 	a.mu.Unlock()
-	for _, h := range a.registered() {
-		a.stopChecks(h)
+	for _, h := range a.sortedHandlers() {
+		a.stopChecker(h)
 	}
 }
 
-// startChecks begins those of one module, if they are due and do not run yet, and returns after the first.
-func (a *Adapter) startChecks(module string) {
+// startChecker begins those of one module, if they are due and do not run yet, and returns after the first.
+func (a *Adapter) startChecker(module string) {
 	a.mu.Lock()
 	h := a.handlers[module]
-	if !a.checking || h == nil || h.health == "" || h.checks != nil {
+	if !a.checksEnabled || h == nil || h.healthPath == "" || h.checker != nil {
 		a.mu.Unlock()
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	c := &checks{adapter: a, handler: h, row: fall - 1, stop: cancel, stopped: make(chan struct{})}
-	h.checks = c
+	c := &healthChecker{adapter: a, handler: h, failuresInARow: unhealthyThreshold - 1, stop: cancel, stopped: make(chan struct{})}
+	h.checker = c
 	a.mu.Unlock()
-	c.once(ctx)
+	c.check(ctx)
 	go func() {
 		defer close(c.stopped)
-		wake.Every(ctx, checkEvery, c.once)
+		wake.Every(ctx, checkInterval, c.check)
 	}()
 }
 
-// stopChecks ends those of one handler.
-func (a *Adapter) stopChecks(h *handler) {
+// stopChecker ends those of one handler.
+func (a *Adapter) stopChecker(h *moduleHandler) {
 	a.mu.Lock()
-	c := h.checks
-	h.checks = nil
+	c := h.checker
+	h.checker = nil
 	a.mu.Unlock()
 	if c != nil {
 		c.stop()
@@ -71,47 +71,47 @@ func (a *Adapter) stopChecks(h *handler) {
 	}
 }
 
-// checks are those of one handler.
-type checks struct {
+// healthChecker are those of one handler.
+type healthChecker struct {
 	adapter *Adapter
-	handler *handler
+	handler *moduleHandler
 	stop    context.CancelFunc
 	stopped chan struct{}
-	// row is how many were bad in a row; late is closed when a check that nobody waits for any more is over.
-	row  int
-	late chan struct{}
+	// failuresInARow is how many were bad in a row; late is closed when a check that nobody waits for any more is over.
+	failuresInARow int
+	overdueCheck   chan struct{}
 }
 
-// once asks, and notes the answer. While an earlier question is not answered there is no other.
-func (c *checks) once(ctx context.Context) {
-	err := errHangs
+// check asks, and notes the answer. While an earlier question is not answered there is no other.
+func (c *healthChecker) check(ctx context.Context) {
+	err := errCheckTimeout
 	select {
-	case <-c.late:
-		c.late = nil
+	case <-c.overdueCheck:
+		c.overdueCheck = nil
 	default:
 	}
-	if c.late == nil {
-		err = c.ask(ctx)
+	if c.overdueCheck == nil {
+		err = c.sendRequest(ctx)
 	}
 	switch {
 	case ctx.Err() != nil:
 		return
 	case err == nil:
-		c.row = 0
+		c.failuresInARow = 0
 	default:
-		c.row++
+		c.failuresInARow++
 	}
-	if err != nil && c.row < fall {
+	if err != nil && c.failuresInARow < unhealthyThreshold {
 		return
 	}
-	c.adapter.note(c.handler, err)
+	c.adapter.recordHealth(c.handler, err)
 }
 
-var errHangs = errors.New("its health check does not answer")
+var errCheckTimeout = errors.New("its health check does not answer")
 
-// ask makes one request, as a client in this process would.
-func (c *checks) ask(ctx context.Context) error {
-	target, err := url.ParseRequestURI(c.handler.health)
+// sendRequest makes one request, as a client in this process would.
+func (c *healthChecker) sendRequest(ctx context.Context) error {
+	target, err := url.ParseRequestURI(c.handler.healthPath)
 	if err != nil {
 		return fmt.Errorf("path of its health: %w", err)
 	}
@@ -120,7 +120,7 @@ func (c *checks) ask(ctx context.Context) error {
 		Method: http.MethodGet, URL: target, Header: http.Header{"User-Agent": {"holon"}}, Host: c.handler.module, RemoteAddr: "127.0.0.1:0",
 	}).WithContext(ctx)
 	done := make(chan struct{})
-	w := &nowhere{header: make(http.Header)}
+	w := &discardWriter{header: make(http.Header)}
 	go func() {
 		defer close(done)
 		defer cancel()
@@ -137,24 +137,24 @@ func (c *checks) ask(ctx context.Context) error {
 		select {
 		case <-done: // both at once
 		case <-time.After(checkTimeout / 10):
-			c.late = done
-			return errHangs
+			c.overdueCheck = done
+			return errCheckTimeout
 		}
 	}
 	if w.status >= http.StatusBadRequest {
-		return fmt.Errorf("GET %s answers %d", c.handler.health, w.status)
+		return fmt.Errorf("GET %s answers %d", c.handler.healthPath, w.status)
 	}
 	return nil
 }
 
-// note has everybody see a handler as its last checks have found it.
-func (a *Adapter) note(h *handler, fault error) {
+// recordHealth has everybody see a handler as its last checks have found it.
+func (a *Adapter) recordHealth(h *moduleHandler, fault error) {
 	a.mu.Lock()
-	turned := (h.fault == nil) != (fault == nil)
-	h.fault = fault
-	told := a.told
+	changed := (h.healthErr == nil) != (fault == nil)
+	h.healthErr = fault
+	onChange := a.onHealthChange
 	a.mu.Unlock()
-	if !turned {
+	if !changed {
 		return
 	}
 	if fault != nil {
@@ -162,29 +162,29 @@ func (a *Adapter) note(h *handler, fault error) {
 	} else {
 		a.log.Info("module passes its health check again", "module", h.module)
 	}
-	if told != nil {
-		told(h.module, fault)
+	if onChange != nil {
+		onChange(h.module, fault)
 	}
 }
 
-// nowhere is where the answer to a health check goes.
-type nowhere struct {
+// discardWriter is where the answer to a health check goes.
+type discardWriter struct {
 	header http.Header
 	status int
 }
 
-func (n *nowhere) Header() http.Header { return n.header }
+func (w *discardWriter) Header() http.Header { return w.header }
 
-func (n *nowhere) WriteHeader(code int) {
-	if n.status < http.StatusOK {
-		n.status = code
+func (w *discardWriter) WriteHeader(code int) {
+	if w.status < http.StatusOK {
+		w.status = code
 	}
 }
 
-func (n *nowhere) Write(p []byte) (int, error) {
-	n.WriteHeader(http.StatusOK)
+func (w *discardWriter) Write(p []byte) (int, error) {
+	w.WriteHeader(http.StatusOK)
 	return len(p), nil
 }
 
 // FlushError is for handlers that flush.
-func (n *nowhere) FlushError() error { return nil }
+func (w *discardWriter) FlushError() error { return nil }

@@ -9,76 +9,76 @@ import (
 	"holon/transport/internal/linger"
 )
 
-// handed is a listener of connections that were handed over.
-type handed struct {
-	conns  chan net.Conn
-	closed chan struct{}
-	once   sync.Once
-	// room has an entry for each connection that is open.
-	room chan struct{}
-	// open has each of them as a key.
-	open sync.Map
+// connListener is a listener of connections that were handed over.
+type connListener struct {
+	pending   chan net.Conn
+	closed    chan struct{}
+	closeOnce sync.Once
+	// slots has an entry for each connection that is open.
+	slots chan struct{}
+	// openConns has each of them as a key.
+	openConns sync.Map
 }
 
-func (h *handed) take(c net.Conn) {
+func (l *connListener) add(c net.Conn) {
 	select {
-	case h.room <- struct{}{}:
+	case l.slots <- struct{}{}:
 	default:
 		_ = c.Close() // there is no room: its gateway tries another instance
 		return
 	}
-	counted := &countedConn{Conn: c}
-	counted.left = sync.OnceFunc(func() {
-		h.open.Delete(counted)
-		<-h.room
+	conn := &portConn{Conn: c}
+	conn.releaseSlot = sync.OnceFunc(func() {
+		l.openConns.Delete(conn)
+		<-l.slots
 	})
-	h.open.Store(counted, nil)
+	l.openConns.Store(conn, nil)
 	select {
-	case h.conns <- counted:
-	case <-h.closed:
-		_ = counted.Close() // nobody serves any more
+	case l.pending <- conn:
+	case <-l.closed:
+		_ = conn.Close() // nobody serves any more
 	}
 }
 
-func (h *handed) Accept() (net.Conn, error) {
+func (l *connListener) Accept() (net.Conn, error) {
 	select {
-	case c := <-h.conns:
+	case c := <-l.pending:
 		return c, nil
-	case <-h.closed:
+	case <-l.closed:
 		return nil, net.ErrClosed
 	}
 }
 
-func (h *handed) Close() error {
-	h.once.Do(func() { close(h.closed) })
+func (l *connListener) Close() error {
+	l.closeOnce.Do(func() { close(l.closed) })
 	return nil
 }
 
-func (h *handed) Addr() net.Addr { return &net.TCPAddr{} }
+func (l *connListener) Addr() net.Addr { return &net.TCPAddr{} }
 
-// countedConn gives its room back.
-type countedConn struct {
+// portConn gives its room back.
+type portConn struct {
 	net.Conn
-	left func()
-	// unread says that the gateway may still be sending the body of a request whose handler has ended.
-	unread atomic.Bool
-	// ending says that a review has found it not to be trusted any more.
-	ending atomic.Bool
+	releaseSlot func()
+	// hasUnreadBody says that the gateway may still be sending the body of a request whose handler has ended.
+	hasUnreadBody atomic.Bool
+	// distrusted says that a review has found it not to be trusted any more.
+	distrusted atomic.Bool
 }
 
-func (c *countedConn) Close() error {
-	defer c.left()
-	if c.unread.Swap(false) {
+func (c *portConn) Close() error {
+	defer c.releaseSlot()
+	if c.hasUnreadBody.Swap(false) {
 		return linger.Close(c.Conn)
 	}
 	return c.Conn.Close()
 }
 
 // NetConn returns what the connection stands on.
-func (c *countedConn) NetConn() net.Conn { return c.Conn }
+func (c *portConn) NetConn() net.Conn { return c.Conn }
 
 // CloseWrite lets HTTP/1.1 end its answers as on the connection itself.
-func (c *countedConn) CloseWrite() error {
+func (c *portConn) CloseWrite() error {
 	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
 	}

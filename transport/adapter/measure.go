@@ -12,11 +12,11 @@ import (
 	"holon/transport/internal/calltree"
 )
 
-// headMeasured in a request asks for headReport in the response: the handler's time and calls up to then, in base64. The report takes this
+// headerMeasured in a request asks for headerReport in the response: the handler's time and calls up to then, in base64. The report takes this
 // way within one process too, so a tree does not depend on where the handler runs.
 const (
-	headMeasured = Ours + "Measured"
-	headReport   = Ours + "Report"
+	headerMeasured = HeaderPrefix + "Measured"
+	headerReport   = HeaderPrefix + "Report"
 )
 
 // Measure records a request to a module's handler as a call, if the request's journal is measured. It is for the gateway, which calls end
@@ -26,9 +26,9 @@ func Measure(r *http.Request, module string) (end func(remote bool, httpStatus i
 	if !journal.Measured() {
 		return func(bool, int, http.Header) {}
 	}
-	r.Header.Set(headMeasured, "full")
+	r.Header.Set(headerMeasured, "full")
 	if calltree.IsBrief(r.Context()) {
-		r.Header.Set(headMeasured, "brief")
+		r.Header.Set(headerMeasured, "brief")
 	}
 	started := time.Now()
 	var ended atomic.Bool
@@ -46,7 +46,7 @@ func Measure(r *http.Request, module string) (end func(remote bool, httpStatus i
 		case httpStatus >= http.StatusBadRequest:
 			b.Code = "http_" + strconv.Itoa(httpStatus)
 		}
-		report, _ := base64.StdEncoding.DecodeString(response.Get(headReport)) // Read refuses a part of one
+		report, _ := base64.StdEncoding.DecodeString(response.Get(headerReport)) // Read refuses a part of one
 		calltree.ApplyReport(&b, report)
 		b.Unseen = b.Unseen && httpStatus != http.StatusSwitchingProtocols // a handler that takes the connection writes no header of ours
 		if remote {
@@ -58,18 +58,18 @@ func Measure(r *http.Request, module string) (end func(remote bool, httpStatus i
 	}
 }
 
-// measure returns the context for the handler of a request that asks for a report.
-func (a *answer) measure(ctx context.Context, request http.Header) context.Context {
-	if how := request.Get(headMeasured); how != "" {
-		delete(request, headMeasured)
-		ctx, a.measured = calltree.Begin(ctx, time.Now(), how == "brief")
+// startMeasuring returns the context for the handler of a request that asks for a report.
+func (w *responseWriter) startMeasuring(ctx context.Context, request http.Header) context.Context {
+	if mode := request.Get(headerMeasured); mode != "" {
+		delete(request, headerMeasured)
+		ctx, w.measurement = calltree.Begin(ctx, time.Now(), mode == "brief")
 	}
 	return ctx
 }
 
-// report adds the report to a response that is about to begin, if the request is measured.
-func (a *answer) report() {
-	if report := a.measured.Report(); report != nil {
-		a.Header().Set(headReport, base64.StdEncoding.EncodeToString(report))
+// addReportHeader adds the report to a response that is about to begin, if the request is measured.
+func (w *responseWriter) addReportHeader() {
+	if report := w.measurement.Report(); report != nil {
+		w.Header().Set(headerReport, base64.StdEncoding.EncodeToString(report))
 	}
 }

@@ -24,6 +24,6 @@ func TestHealthChecksSkipMiddleware(t *testing.T) {
 	require.Empty(t, a.Faults())
 
 	w := httptest.NewRecorder()
-	require.True(t, a.ServeHere(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/up", nil), "shop"))
+	require.True(t, a.ServeLocal(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/up", nil), "shop"))
 	require.Equal(t, http.StatusTooManyRequests, w.Code, "a client's request for the same path")
 }

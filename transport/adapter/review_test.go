@@ -16,16 +16,16 @@ import (
 // TestReviewEndsConnections has four connections, of which one stays trusted. The others get one more answer at most.
 func TestReviewEndsConnections(t *testing.T) {
 	t.Parallel()
-	_, port, addr := node(t, func(w http.ResponseWriter, r *http.Request) {
+	_, port, addr := startPort(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/stream" {
 			_ = http.NewResponseController(w).Flush() // the test waits for it
 			<-r.Context().Done()
 		}
 	})
-	ask := func(c net.Conn, path string) *http.Response {
+	request := func(c net.Conn, path string) *http.Response {
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+addr+path, nil)
 		require.NoError(t, err)
-		adapter.Address(r.Header, "shop", "n1~boot", "192.0.2.1:1", "example.com")
+		adapter.SetTarget(r.Header, "shop", "n1~boot", "192.0.2.1:1", "example.com")
 		require.NoError(t, r.Write(c))
 		resp, err := http.ReadResponse(bufio.NewReader(c), r)
 		require.NoError(t, err)
@@ -33,7 +33,7 @@ func TestReviewEndsConnections(t *testing.T) {
 		return resp
 	}
 	closes := func(c net.Conn) bool {
-		resp := ask(c, "/")
+		resp := request(c, "/")
 		require.NoError(t, resp.Body.Close())
 		return resp.Close
 	}
@@ -46,7 +46,7 @@ func TestReviewEndsConnections(t *testing.T) {
 		return c
 	}
 	trusted, busy, idle, streaming := open(), open(), open(), open()
-	stream := ask(streaming, "/stream")
+	stream := request(streaming, "/stream")
 	fine := func(c net.Conn) bool { return c.RemoteAddr().String() == trusted.LocalAddr().String() }
 
 	port.Review(fine)

@@ -21,35 +21,35 @@ import (
 	"holon/transport/web"
 )
 
-// ServeHere has the module's handler of this process answer a request, which says who asks (see Introduce). It reports false,
+// ServeLocal has the module's handler of this process answer a request, which says who asks (see Introduce). It reports false,
 // and has done nothing, where the module takes no requests here. It panics with http.ErrAbortHandler when the answer breaks
 // off, as handlers do.
-func (a *Adapter) ServeHere(w http.ResponseWriter, r *http.Request, module string) bool {
-	streams := r.Header.Get(headStreams) != ""
-	h := a.begin(module, streams)
+func (a *Adapter) ServeLocal(w http.ResponseWriter, r *http.Request, module string) bool {
+	streaming := r.Header.Get(headerStreaming) != ""
+	h := a.beginRequest(module, streaming)
 	if h == nil {
 		return false
 	}
-	defer a.leave(h, streams)
+	defer a.endRequest(h, streaming)
 	a.serve(h, w, r)
 	return true
 }
 
 // serve is all that happens around a handler, whichever way its request came.
-func (a *Adapter) serve(h *handler, rw http.ResponseWriter, r *http.Request) {
-	w := &answer{to: rw, upgrade: r.Header.Get("Upgrade")}
-	w.on, _ = r.Context().Value(connKey{}).(*countedConn)
-	ctx, cancel := context.WithCancelCause(h.life)
+func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Request) {
+	w := &responseWriter{inner: rw, upgradeProtocol: r.Header.Get("Upgrade")}
+	w.portConn, _ = r.Context().Value(connKey{}).(*portConn)
+	ctx, cancel := context.WithCancelCause(h.lifetime)
 	defer cancel(nil)
 	defer context.AfterFunc(r.Context(), func() { cancel(context.Cause(r.Context())) })()
-	if r.Header.Get(headStreams) != "" {
-		r.Header.Del(headStreams)
-		defer context.AfterFunc(h.streaming, func() { cancel(context.Cause(h.streaming)) })()
-		defer context.AfterFunc(ctx, w.hangUp)()
+	if r.Header.Get(headerStreaming) != "" {
+		r.Header.Del(headerStreaming)
+		defer context.AfterFunc(h.streamLifetime, func() { cancel(context.Cause(h.streamLifetime)) })()
+		defer context.AfterFunc(ctx, w.closeHijacked)()
 	}
-	from, _ := r.Context().Value(proved{}).(*trust.Peer)                                    // nil for a gateway of this process
-	if who, _, _ := from.Admit(introduced(r.Header), vouched(r.Header)); !who.Anonymous() { // the port has let in a gateway alone
-		ctx = contract.WithPrincipal(ctx, who)
+	peer, _ := r.Context().Value(peerKey{}).(*trust.Peer)                                                        // nil for a gateway of this process
+	if principal, _, _ := peer.Admit(readPrincipal(r.Header), takeSignature(r.Header)); !principal.Anonymous() { // the port has let in a gateway alone
+		ctx = contract.WithPrincipal(ctx, principal)
 	}
 	ctx = propagation.TraceContext{}.Extract(ctx, propagation.HeaderCarrier(r.Header))
 	var span trace.Span
@@ -57,18 +57,18 @@ func (a *Adapter) serve(h *handler, rw http.ResponseWriter, r *http.Request) {
 		ctx, span = a.tracer.Start(ctx, h.module+" "+r.Method, trace.WithSpanKind(trace.SpanKindServer),
 			trace.WithAttributes(attribute.String("holon.module", h.module), attribute.String("url.path", r.URL.Path)))
 	}
-	in := plain(w.measure(ctx, r.Header), r)
+	in := isolatedRequest(w.startMeasuring(ctx, r.Header), r)
 	defer func() {
 		p := recover()
 		if p != nil {
-			p = a.broke(ctx, h, w, r, p)
+			p = a.handlePanic(ctx, h, w, r, p)
 		}
 		w.finish()
 		if in.MultipartForm != nil {
 			_ = in.MultipartForm.RemoveAll() // of its own request net/http does so
 		}
 		if span != nil {
-			endSpan(span, w.begun(), p != nil)
+			endSpan(span, w.sentStatus(), p != nil)
 		}
 		if p != nil {
 			panic(p)
@@ -77,14 +77,14 @@ func (a *Adapter) serve(h *handler, rw http.ResponseWriter, r *http.Request) {
 	h.http.ServeHTTP(w, in)
 }
 
-// errGoing says that the node goes, errStopping that one module does: what has no end in sight ends now.
+// errNodeStopping says that the node goes, errModuleStopping that one module does: what has no end in sight ends now.
 var (
-	errGoing    = errors.New("the node is stopping")
-	errStopping = errors.New("the module is stopping")
+	errNodeStopping   = errors.New("the node is stopping")
+	errModuleStopping = errors.New("the module is stopping")
 )
 
-// plain is a request with nothing in it but what has come over the network, or could have.
-func plain(ctx context.Context, r *http.Request) *http.Request {
+// isolatedRequest is a request with nothing in it but what has come over the network, or could have.
+func isolatedRequest(ctx context.Context, r *http.Request) *http.Request {
 	in := &http.Request{
 		Method: r.Method, URL: r.URL, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Header: r.Header, Body: r.Body,
 		ContentLength: r.ContentLength, TransferEncoding: r.TransferEncoding, Host: r.Host, RemoteAddr: r.RemoteAddr,
@@ -102,14 +102,14 @@ func plain(ctx context.Context, r *http.Request) *http.Request {
 	return in.WithContext(ctx)
 }
 
-// broke sees to a handler that panicked, and returns what to panic with, nil where the answer could be given in its place.
-func (a *Adapter) broke(ctx context.Context, h *handler, w *answer, r *http.Request, p any) any {
+// handlePanic sees to a handler that panicked, and returns what to panic with, nil where the answer could be given in its place.
+func (a *Adapter) handlePanic(ctx context.Context, h *moduleHandler, w *responseWriter, r *http.Request, p any) any {
 	if err, ok := p.(error); ok && errors.Is(err, http.ErrAbortHandler) {
 		return http.ErrAbortHandler
 	}
 	a.log.ErrorContext(ctx, "handler panicked", "module", h.module, "method", r.Method, "path", r.URL.Path,
 		"err", fmt.Sprint(p), "stack", string(debug.Stack()))
-	if w.begun() != 0 {
+	if w.sentStatus() != 0 {
 		return http.ErrAbortHandler // half an answer must not look whole
 	}
 	clear(w.Header())
@@ -117,9 +117,9 @@ func (a *Adapter) broke(ctx context.Context, h *handler, w *answer, r *http.Requ
 	return nil
 }
 
-func endSpan(span trace.Span, code int, broke bool) {
+func endSpan(span trace.Span, code int, aborted bool) {
 	switch {
-	case broke:
+	case aborted:
 		span.SetStatus(codes.Error, "broke off")
 	case code >= http.StatusInternalServerError:
 		span.SetStatus(codes.Error, strconv.Itoa(code))
@@ -148,9 +148,9 @@ func Wrap(h http.Handler, middleware ...func(http.Handler) http.Handler) http.Ha
 
 // isHealthCheck looks at the writer, which a client cannot imitate as it could a header or a path.
 func isHealthCheck(w http.ResponseWriter) bool {
-	a, ok := w.(*answer)
+	response, ok := w.(*responseWriter)
 	if ok {
-		_, ok = a.to.(*nowhere)
+		_, ok = response.inner.(*discardWriter)
 	}
 	return ok
 }

@@ -25,23 +25,23 @@ func TestUnregisterWaitsForRequestsAndEndsStreams(t *testing.T) {
 			}
 			ended <- context.Cause(r.Context())
 		})
-		a := serving(t, handler)
-		ask := func(streams bool) bool {
+		a := newServingAdapter(t, handler)
+		request := func(streaming bool) bool {
 			r := httptest.NewRequest(http.MethodGet, "/", nil)
-			if streams {
-				adapter.Streams(r.Header)
+			if streaming {
+				adapter.SetStreaming(r.Header)
 			}
-			return a.ServeHere(httptest.NewRecorder(), r, "shop")
+			return a.ServeLocal(httptest.NewRecorder(), r, "shop")
 		}
-		again := func(streams bool) {
+		again := func(streaming bool) {
 			require.NoError(t, a.Register("shop", handler, ""))
 			a.Serve("shop")
-			go ask(streams)
+			go request(streaming)
 			synctest.Wait()
 			require.Empty(t, ended, "the end of one run does not end requests of the next")
 		}
 
-		go ask(false)
+		go request(false)
 		synctest.Wait()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -49,7 +49,7 @@ func TestUnregisterWaitsForRequestsAndEndsStreams(t *testing.T) {
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.ErrorContains(t, err, "module shop that still ran and were cancelled: 1")
 		require.ErrorIs(t, <-ended, context.Canceled)
-		require.False(t, ask(false))
+		require.False(t, request(false))
 
 		again(true)
 		require.NoError(t, a.Unregister(t.Context(), "shop"))
@@ -75,7 +75,7 @@ func TestEachRunHasItsOwnHealthCheck(t *testing.T) {
 			asked.Add(1)
 			w.WriteHeader(http.StatusInternalServerError)
 		})
-		a := adapter.New(adapter.Params{Log: quiet})
+		a := adapter.New(adapter.Params{Log: discardLog})
 		a.StartChecks(nil)
 		defer a.StopChecks()
 		for range 2 {

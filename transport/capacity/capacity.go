@@ -20,48 +20,48 @@ type Use struct {
 // registry cannot unregister one: use Of for a limit that ends before its registry does.
 type Collector func() []Use
 
-var used, limit = describe([]string{"resource", "name"}, nil)
+var usedDesc, limitDesc = newDescs([]string{"resource", "name"}, nil)
 
-func describe(labels []string, fixed prometheus.Labels) (used, limit *prometheus.Desc) {
-	return prometheus.NewDesc("holon_capacity_used", "How much of a limited resource is in use or waited for.", labels, fixed),
-		prometheus.NewDesc("holon_capacity_limit", "How much of a resource may be in use before the node waits or refuses.", labels, fixed)
+func newDescs(labels []string, constLabels prometheus.Labels) (used, limit *prometheus.Desc) {
+	return prometheus.NewDesc("holon_capacity_used", "How much of a limited resource is in use or waited for.", labels, constLabels),
+		prometheus.NewDesc("holon_capacity_limit", "How much of a resource may be in use before the node waits or refuses.", labels, constLabels)
 }
 
 // Describe sends nothing, because a registry refuses a second collector that describes the same families.
 func (Collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect sends two gauges for each limit.
-func (c Collector) Collect(to chan<- prometheus.Metric) {
+func (c Collector) Collect(ch chan<- prometheus.Metric) {
 	for _, u := range c() {
 		if u.Limit > 0 {
-			to <- prometheus.MustNewConstMetric(used, prometheus.GaugeValue, float64(u.Used), u.Resource, u.Name)
-			to <- prometheus.MustNewConstMetric(limit, prometheus.GaugeValue, float64(u.Limit), u.Resource, u.Name)
+			ch <- prometheus.MustNewConstMetric(usedDesc, prometheus.GaugeValue, float64(u.Used), u.Resource, u.Name)
+			ch <- prometheus.MustNewConstMetric(limitDesc, prometheus.GaugeValue, float64(u.Limit), u.Resource, u.Name)
 		}
 	}
 }
 
 // Of returns the collector of one limit, which a registry can unregister. It calls state at each scrape. See Use for the values.
 func Of(resource, name string, state func() (used, limit int)) prometheus.Collector {
-	s := &single{state: state}
-	s.used, s.limit = describe(nil, prometheus.Labels{"resource": resource, "name": name})
+	s := &limitCollector{state: state}
+	s.usedDesc, s.limitDesc = newDescs(nil, prometheus.Labels{"resource": resource, "name": name})
 	return s
 }
 
-type single struct {
-	used, limit *prometheus.Desc
-	state       func() (used, limit int)
+type limitCollector struct {
+	usedDesc, limitDesc *prometheus.Desc
+	state               func() (used, limit int)
 }
 
 // Describe sends descriptions with fixed labels, by which a registry tells this collector from others.
-func (s *single) Describe(to chan<- *prometheus.Desc) {
-	to <- s.used
-	to <- s.limit
+func (c *limitCollector) Describe(ch chan<- *prometheus.Desc) {
+	ch <- c.usedDesc
+	ch <- c.limitDesc
 }
 
 // Collect sends two gauges.
-func (s *single) Collect(to chan<- prometheus.Metric) {
-	if used, limit := s.state(); limit > 0 {
-		to <- prometheus.MustNewConstMetric(s.used, prometheus.GaugeValue, float64(used))
-		to <- prometheus.MustNewConstMetric(s.limit, prometheus.GaugeValue, float64(limit))
+func (c *limitCollector) Collect(ch chan<- prometheus.Metric) {
+	if used, limit := c.state(); limit > 0 {
+		ch <- prometheus.MustNewConstMetric(c.usedDesc, prometheus.GaugeValue, float64(used))
+		ch <- prometheus.MustNewConstMetric(c.limitDesc, prometheus.GaugeValue, float64(limit))
 	}
 }

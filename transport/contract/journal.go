@@ -11,11 +11,11 @@ import (
 
 // How many calls a journal keeps. It counts the others.
 const (
-	maxCalls = 32
-	// A measured journal takes any call up to maxRepeats. Up to maxBranches it then takes only the first call of each method, so that a
+	maxListedCalls = 32
+	// A measured journal takes any call up to maxCallsWithRepeats. Up to maxMeasuredCalls it then takes only the first call of each method, so that a
 	// long loop does not hide what follows it.
-	maxRepeats  = 128
-	maxBranches = 256
+	maxCallsWithRepeats = 128
+	maxMeasuredCalls    = 256
 )
 
 // Call is one call made on behalf of a request.
@@ -35,8 +35,8 @@ type Call struct {
 // Journal records the calls of one request, and how the request failed. It lists the calls that this process makes, unless it is
 // [Journal.Measured]. A nil Journal takes everything and keeps nothing.
 type Journal struct {
-	began    time.Time
-	measured atomic.Bool
+	startedAt time.Time
+	measured  atomic.Bool
 
 	// mu, because what a request has started may go on calling after its answer, while somebody reads.
 	mu sync.Mutex
@@ -44,22 +44,22 @@ type Journal struct {
 	tree Tree
 	size int
 	code string
-	// one is room for the call of most requests.
-	one [1]Branch
+	// inlineCall is room for the call of most requests.
+	inlineCall [1]Branch
 }
 
-// journaled is a journal together with the context that carries it, so that a request pays for one piece of memory.
-type journaled struct {
-	scoped
+// journalContext is a journal together with the context that carries it, so that a request pays for one piece of memory.
+type journalContext struct {
+	scopeContext
 	journal Journal
 }
 
 // WithJournal returns a context whose calls are noted, and where. began is the start of the request.
 func WithJournal(ctx context.Context, began time.Time) (context.Context, *Journal) {
-	j := &journaled{scoped: scoped{Context: ctx, scope: *scopeOf(ctx)}}
-	j.journal.began = began
-	j.scoped.journal = &j.journal
-	return &j.scoped, &j.journal
+	j := &journalContext{scopeContext: scopeContext{Context: ctx, scope: *scopeOf(ctx)}}
+	j.journal.startedAt = began
+	j.scopeContext.journal = &j.journal
+	return &j.scopeContext, &j.journal
 }
 
 // JournalOf returns the journal of the request that the work is done for, nil for none.
@@ -76,43 +76,43 @@ func (j *Journal) Measure() {
 // runs, and that journal's tree becomes the Inside of the call.
 func (j *Journal) Measured() bool { return j != nil && j.measured.Load() }
 
-// Note keeps a call that began at started.
-func (j *Journal) Note(started time.Time, c Call) { j.Add(started, Branch{Call: c, Served: c.Took}) }
+// AddCall keeps a call that began at started.
+func (j *Journal) AddCall(started time.Time, c Call) { j.Add(started, Branch{Call: c, Served: c.Took}) }
 
 // Add keeps a call that began at started, with the calls inside it.
 func (j *Journal) Add(started time.Time, b Branch) {
 	if j == nil {
 		return
 	}
-	b.Start = started.Sub(j.began)
-	size, most := 1+b.Inside.size(), maxCalls
+	b.Start = started.Sub(j.startedAt)
+	size, limit := 1+b.Inside.size(), maxListedCalls
 	if j.Measured() {
-		most = maxBranches
+		limit = maxMeasuredCalls
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.size >= most || j.size+size > maxRepeats {
-		if like := j.latest(b.Method); like != nil {
-			like.Again++
+	if j.size >= limit || j.size+size > maxCallsWithRepeats {
+		if previous := j.lastCallOf(b.Method); previous != nil {
+			previous.Again++
 			j.tree.More += 1 + b.Inside.Count()
 			return
 		}
 	}
 	switch {
-	case j.size >= most:
+	case j.size >= limit:
 		j.tree.More += 1 + b.Inside.Count()
 		return
-	case j.size+size > most:
+	case j.size+size > limit:
 		b.Inside, size = Tree{More: b.Inside.Count()}, 1
 	}
 	if j.tree.Calls == nil {
-		j.tree.Calls = j.one[:0]
+		j.tree.Calls = j.inlineCall[:0]
 	}
 	j.tree.Calls, j.size = append(j.tree.Calls, b), j.size+size
 }
 
-// latest returns the last call of a method, or nil. The caller holds j.mu.
-func (j *Journal) latest(method string) *Branch {
+// lastCallOf returns the last call of a method, or nil. The caller holds j.mu.
+func (j *Journal) lastCallOf(method string) *Branch {
 	for i := len(j.tree.Calls) - 1; i >= 0; i-- {
 		if j.tree.Calls[i].Method == method {
 			return &j.tree.Calls[i]
@@ -148,7 +148,7 @@ func (j *Journal) Calls() (calls []Call, more int) {
 	if len(calls) > len(t.Calls) { // the calls inside parallel calls may interleave
 		slices.SortStableFunc(calls, func(a, b Call) int { return cmp.Compare(a.Start+a.Took, b.Start+b.Took) })
 	}
-	calls = slices.Clone(calls[:min(len(calls), maxCalls)])
+	calls = slices.Clone(calls[:min(len(calls), maxListedCalls)])
 	return calls, t.Count() - len(calls)
 }
 

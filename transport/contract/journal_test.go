@@ -18,10 +18,10 @@ func TestJournal(t *testing.T) {
 		ctx, j := contract.WithJournal(ctx, time.Now())
 		require.Equal(t, "u1", contract.PrincipalOf(ctx).Subject, "the scope stays")
 		require.Same(t, j, contract.JournalOf(contract.WithCause(contract.WithPrincipal(ctx, contract.Principal{}), "e1")))
-		_, _, found := contract.Standing(ctx)
+		_, _, found := contract.CallState(ctx)
 		require.Same(t, j, found)
 		<-time.After(time.Second)
-		j.Note(time.Now(), contract.Call{Method: "user.get", Place: "local", Took: time.Millisecond, Code: "ok"})
+		j.AddCall(time.Now(), contract.Call{Method: "user.get", Place: "local", Took: time.Millisecond, Code: "ok"})
 		j.Fail("not_found")
 		calls, more := j.Calls()
 		require.Equal(t, []contract.Call{{Method: "user.get", Place: "local", Start: time.Second, Took: time.Millisecond, Code: "ok"}}, calls)
@@ -38,7 +38,7 @@ func TestJournalIsBounded(t *testing.T) {
 	for range 5 {
 		writers.Go(func() {
 			for range 10 {
-				j.Note(time.Now(), contract.Call{Method: "user.get"})
+				j.AddCall(time.Now(), contract.Call{Method: "user.get"})
 				j.Calls()
 			}
 		})
@@ -52,11 +52,11 @@ func TestJournalIsBounded(t *testing.T) {
 	require.Equal(t, "user.get", again[0].Method, "a copy")
 }
 
-func TestNoJournalTakesEverything(t *testing.T) {
+func TestNilJournalIgnoresCalls(t *testing.T) {
 	t.Parallel()
 	j := contract.JournalOf(t.Context())
 	require.Nil(t, j)
-	j.Note(time.Now(), contract.Call{})
+	j.AddCall(time.Now(), contract.Call{})
 	j.Fail("internal")
 	calls, more := j.Calls()
 	require.Empty(t, calls)
@@ -64,11 +64,11 @@ func TestNoJournalTakesEverything(t *testing.T) {
 	require.Empty(t, j.Code())
 }
 
-func TestStanding(t *testing.T) {
+func TestCallState(t *testing.T) {
 	t.Parallel()
-	tx, caused, j := contract.Standing(t.Context())
+	tx, caused, j := contract.CallState(t.Context())
 	require.Equal(t, []any{false, false}, []any{tx, caused})
 	require.Nil(t, j)
-	tx, caused, _ = contract.Standing(contract.WithCause(contract.WithinTransaction(t.Context(), 1), "e1"))
+	tx, caused, _ = contract.CallState(contract.WithCause(contract.WithinTransaction(t.Context(), 1), "e1"))
 	require.Equal(t, []any{true, true}, []any{tx, caused})
 }

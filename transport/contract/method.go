@@ -17,7 +17,7 @@ const (
 	Node Caller = "node"
 )
 
-// Method describes one method of a module. Req and Resp must pass [Plain]: they have exported fields of plain types, and nothing that is
+// Method describes one method of a module. Req and Resp must pass [ValidatePlain]: they have exported fields of plain types, and nothing that is
 // valid in only one process.
 type Method[Req, Resp any] struct {
 	// Name is "<module>.<verb>" in snake_case, unique in the binary.

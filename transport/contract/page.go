@@ -18,10 +18,10 @@ const (
 // cursorVersion leads every cursor, so that a later form can be told from this one.
 const cursorVersion = "1"
 
-// maxCursor bounds what is decoded, in bytes of the encoded form.
-const maxCursor = 512
+// maxCursorBytes bounds what is decoded, in bytes of the encoded form.
+const maxCursorBytes = 512
 
-var errCursor = errors.New("not a cursor of this list")
+var errInvalidCursor = errors.New("not a cursor of this list")
 
 // EncodeCursor returns an opaque, URL-safe position in the named list. key identifies the last item of the page, and must be printable
 // text. The list's name must not contain "|".
@@ -35,32 +35,32 @@ func DecodeCursor(list, cursor string) (key string, err error) {
 	if cursor == "" {
 		return "", nil
 	}
-	if len(cursor) > maxCursor {
-		return "", errCursor
+	if len(cursor) > maxCursorBytes {
+		return "", errInvalidCursor
 	}
 	raw, err := base64.RawURLEncoding.DecodeString(cursor)
 	if err != nil {
-		return "", errCursor
+		return "", errInvalidCursor
 	}
 	key, ok := strings.CutPrefix(string(raw), cursorVersion+"|"+list+"|")
 	if !ok || key == "" || !utf8.ValidString(key) || strings.ContainsFunc(key, unicode.IsControl) {
-		return "", errCursor
+		return "", errInvalidCursor
 	}
 	if EncodeCursor(list, key) != cursor { // base64 skips line breaks and stray bits; a position has one spelling
-		return "", errCursor
+		return "", errInvalidCursor
 	}
 	return key, nil
 }
 
 // PageLimit returns the number of items for a page: DefaultPageLimit for 0, and otherwise the given number. It returns an error for a
 // number outside 1 to MaxPageLimit.
-func PageLimit(asked int) (int, error) {
+func PageLimit(requested int) (int, error) {
 	switch {
-	case asked == 0:
+	case requested == 0:
 		return DefaultPageLimit, nil
-	case asked < 1 || asked > MaxPageLimit:
-		return 0, fmt.Errorf("limit must be 1 to %d, not %d", MaxPageLimit, asked)
+	case requested < 1 || requested > MaxPageLimit:
+		return 0, fmt.Errorf("limit must be 1 to %d, not %d", MaxPageLimit, requested)
 	default:
-		return asked, nil
+		return requested, nil
 	}
 }

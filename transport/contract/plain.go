@@ -11,17 +11,19 @@ import (
 	"time"
 )
 
-// Plain refuses a type whose values would be lost or mean something else on another node. The error names the place,
+// ValidatePlain refuses a type whose values would be lost or mean something else on another node. The error names the place,
 // starting with at.
 //
 // Plain are booleans, numbers, strings, times and types with MarshalText and UnmarshalText, and pointers, slices, arrays, maps
 // and structs of plain types. A map's keys are strings or integers, or have these two methods. A struct's fields are exported.
-func Plain(at string, t reflect.Type) error { return walk{text: true}.check(at, t) }
+func ValidatePlain(path string, t reflect.Type) error {
+	return typeChecker{allowText: true}.check(path, t)
+}
 
-// CrossesAsText reports whether values of a type go to another module as the result of their MarshalText. A type that is plain
+// EncodesAsText reports whether values of a type go to another module as the result of their MarshalText. A type that is plain
 // without that method, such as an integer with names, goes as what it is made of.
-func CrossesAsText(t reflect.Type) bool {
-	return reflect.PointerTo(t).Implements(textMarshaler) && reflect.PointerTo(t).Implements(textUnmarshaler) && walk{}.check("", t) != nil
+func EncodesAsText(t reflect.Type) bool {
+	return reflect.PointerTo(t).Implements(textMarshaler) && reflect.PointerTo(t).Implements(textUnmarshaler) && typeChecker{}.check("", t) != nil
 }
 
 var (
@@ -29,63 +31,63 @@ var (
 	textUnmarshaler = reflect.TypeFor[encoding.TextUnmarshaler]()
 )
 
-// walk goes through a type and its parts.
-type walk struct {
-	// text accepts types that cross as text, and keys that are not strings. Without it, the walk accepts what every release has
+// typeChecker goes through a type and its parts.
+type typeChecker struct {
+	// allowText accepts types that cross as text, and keys that are not strings. Without it, the walk accepts what every release has
 	// accepted: such types must keep their bytes.
-	text bool
-	// above holds the types on the way here, to refuse cycles.
-	above []reflect.Type
+	allowText bool
+	// ancestors holds the types on the way here, to refuse cycles.
+	ancestors []reflect.Type
 }
 
-func (w walk) check(at string, t reflect.Type) error {
-	if w.text && CrossesAsText(t) {
-		return checkText(at, t, len(w.above) > 0 && w.above[len(w.above)-1].Kind() == reflect.Pointer)
+func (c typeChecker) check(path string, t reflect.Type) error {
+	if c.allowText && EncodesAsText(t) {
+		return checkText(path, t, len(c.ancestors) > 0 && c.ancestors[len(c.ancestors)-1].Kind() == reflect.Pointer)
 	}
-	if slices.Contains(w.above, t) {
-		return fmt.Errorf("%s: %s contains itself", at, t)
+	if slices.Contains(c.ancestors, t) {
+		return fmt.Errorf("%s: %s contains itself", path, t)
 	}
-	w.above = append(slices.Clip(w.above), t)
+	c.ancestors = append(slices.Clip(c.ancestors), t)
 	switch t.Kind() {
 	case reflect.Bool, reflect.String, reflect.Float32, reflect.Float64:
 		return nil
 	case reflect.Slice, reflect.Array, reflect.Pointer:
-		return w.check(at, t.Elem())
+		return c.check(path, t.Elem())
 	case reflect.Map:
-		return errors.Join(w.checkKey(at, t.Key()), w.check(at, t.Elem()))
+		return errors.Join(c.checkKey(path, t.Key()), c.check(path, t.Elem()))
 	case reflect.Struct:
 		if t == reflect.TypeFor[time.Time]() || t == reflect.TypeFor[Principal]() { // whose word is for calls in its name alone
 			return nil
 		}
-		return w.checkFields(at, t)
+		return c.checkFields(path, t)
 	case reflect.Interface:
 		return fmt.Errorf("%s: %s is not a plain value, because another node cannot know its type: use a struct, "+
-			"with a pointer field for each alternative, or json.RawMessage for arbitrary JSON", at, t)
+			"with a pointer field for each alternative, or json.RawMessage for arbitrary JSON", path, t)
 	default:
 		if isInteger(t) {
 			return nil
 		}
-		return fmt.Errorf("%s: %s is not a plain value", at, t)
+		return fmt.Errorf("%s: %s is not a plain value", path, t)
 	}
 }
 
 func isInteger(t reflect.Type) bool { return reflect.Int <= t.Kind() && t.Kind() <= reflect.Uint64 }
 
-func (w walk) checkKey(at string, key reflect.Type) error {
+func (c typeChecker) checkKey(path string, key reflect.Type) error {
 	switch {
-	case key.Kind() == reflect.String, w.text && isInteger(key):
+	case key.Kind() == reflect.String, c.allowText && isInteger(key):
 		return nil
-	case w.text && key.Implements(textMarshaler) && reflect.PointerTo(key).Implements(textUnmarshaler):
-		return checkText(at, key, false)
+	case c.allowText && key.Implements(textMarshaler) && reflect.PointerTo(key).Implements(textUnmarshaler):
+		return checkText(path, key, false)
 	default:
-		return fmt.Errorf("%s: a map's keys must be strings or integers, or have MarshalText and UnmarshalText, and %s is none of these", at, key)
+		return fmt.Errorf("%s: a map's keys must be strings or integers, or have MarshalText and UnmarshalText, and %s is none of these", path, key)
 	}
 }
 
 // checkText refuses a type whose MarshalText would not be called, or would leave out fields.
-func checkText(at string, t reflect.Type, behindPointer bool) error {
+func checkText(path string, t reflect.Type, behindPointer bool) error {
 	if !behindPointer && !t.Implements(textMarshaler) { // encoding/json would write an event without the value
-		return fmt.Errorf("%s: the MarshalText of %s has a pointer receiver: use *%[2]s", at, t)
+		return fmt.Errorf("%s: the MarshalText of %s has a pointer receiver: use *%[2]s", path, t)
 	}
 	if t.Kind() != reflect.Struct {
 		return nil
@@ -93,37 +95,37 @@ func checkText(at string, t reflect.Type, behindPointer bool) error {
 	for f := range t.Fields() {
 		marshals := f.Type.Implements(textMarshaler) || reflect.PointerTo(f.Type).Implements(textMarshaler)
 		if f.Anonymous && marshals && (t.NumField() > 1 || f.Type.Kind() == reflect.Pointer) {
-			return embedded(at+"."+f.Name, f.Type)
+			return embeddedTextError(path+"."+f.Name, f.Type)
 		}
 	}
 	return nil
 }
 
-func embedded(at string, t reflect.Type) error {
-	return fmt.Errorf("%s: the MarshalText of an embedded %s does not keep the struct around it: give the field a name", at, t)
+func embeddedTextError(path string, t reflect.Type) error {
+	return fmt.Errorf("%s: the MarshalText of an embedded %s does not keep the struct around it: give the field a name", path, t)
 }
 
-func (w walk) checkFields(at string, t reflect.Type) error {
+func (c typeChecker) checkFields(path string, t reflect.Type) error {
 	var errs []error
 	names := make(map[string]bool, t.NumField())
 	for f := range t.Fields() {
-		where := at + "." + f.Name
+		fieldPath := path + "." + f.Name
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		name = cmp.Or(name, f.Name)
 		_, cborTag := f.Tag.Lookup("cbor")
 		switch {
 		case !f.IsExported():
-			errs = append(errs, fmt.Errorf("%s: unexported fields do not cross: export the field, or give %s the methods MarshalText and UnmarshalText", where, t))
+			errs = append(errs, fmt.Errorf("%s: unexported fields do not cross: export the field, or give %s the methods MarshalText and UnmarshalText", fieldPath, t))
 		case f.Tag.Get("json") == "-":
-			errs = append(errs, fmt.Errorf("%s: a field hidden from JSON does not cross", where))
+			errs = append(errs, fmt.Errorf("%s: a field hidden from JSON does not cross", fieldPath))
 		case cborTag:
-			errs = append(errs, fmt.Errorf("%s: a field has one name, that of its json tag", where))
+			errs = append(errs, fmt.Errorf("%s: a field has one name, that of its json tag", fieldPath))
 		case names[name]:
-			errs = append(errs, fmt.Errorf("%s: another field is called %q", where, name))
-		case w.text && f.Anonymous && (CrossesAsText(f.Type) || f.Type.Kind() == reflect.Pointer && CrossesAsText(f.Type.Elem())):
-			errs = append(errs, embedded(where, f.Type))
+			errs = append(errs, fmt.Errorf("%s: another field is called %q", fieldPath, name))
+		case c.allowText && f.Anonymous && (EncodesAsText(f.Type) || f.Type.Kind() == reflect.Pointer && EncodesAsText(f.Type.Elem())):
+			errs = append(errs, embeddedTextError(fieldPath, f.Type))
 		default:
-			errs = append(errs, w.check(where, f.Type))
+			errs = append(errs, c.check(fieldPath, f.Type))
 		}
 		names[name] = true
 	}

@@ -20,8 +20,8 @@ type Principal struct {
 	Scopes []string `json:"scopes,omitempty"`
 	// Key is the ID of the request's API key, or "" for a user who signed in.
 	Key string `json:"key,omitempty"`
-	// word is there where the principal has come from another node. It is a pointer so that logs do not show it.
-	word *Signature
+	// signature is there where the principal has come from another node. It is a pointer so that logs do not show it.
+	signature *Signature
 }
 
 // Signature is a gateway's signature of a principal, with the certificates of the node that has signed. Only the kernel uses it.
@@ -29,17 +29,17 @@ type Signature struct{ Text, By string }
 
 // Signature returns the gateway's signature of the principal, or the zero Word if the principal was made in this process. It is for the kernel.
 func (p Principal) Signature() Signature {
-	if p.word == nil {
+	if p.signature == nil {
 		return Signature{}
 	}
-	return *p.word
+	return *p.signature
 }
 
 // WithSignature returns the principal with the gateway's signature, as it has arrived from another node. It is for the kernel.
-func (p Principal) WithSignature(w Signature) Principal {
-	p.word = nil
-	if w != (Signature{}) {
-		p.word = &w
+func (p Principal) WithSignature(signature Signature) Principal {
+	p.signature = nil
+	if signature != (Signature{}) {
+		p.signature = &signature
 	}
 	return p
 }
@@ -50,18 +50,20 @@ func (p Principal) Anonymous() bool { return p.Subject == "" && p.Key == "" && l
 // External reports whether the principal is a user of an outside issuer, who has no account.
 func (p Principal) External() bool { return strings.Contains(p.Subject, "|") }
 
-// ModuleItself is whom a module works for that a program has granted a method (modules.Module.Grant): nobody but itself. It may do
+// ModulePrincipal is whom a module works for that a program has granted a method (modules.Module.Grant): nobody but itself. It may do
 // there what an admin may.
-func ModuleItself(c Caller) Principal {
-	return Principal{Subject: ofModule + string(c), Roles: []string{RoleAdmin}}
+func ModulePrincipal(c Caller) Principal {
+	return Principal{Subject: moduleSubjectPrefix + string(c), Roles: []string{RoleAdmin}}
 }
 
-// ofModule begins the subject of a module itself. An account's is a UUID, and that of an outside issuer has a "|".
-const ofModule = "module:"
+// moduleSubjectPrefix begins the subject of a module itself. An account's is a UUID, and that of an outside issuer has a "|".
+const moduleSubjectPrefix = "module:"
 
 // Module reports whether the principal is a module that calls with a grant. That holds for one call: the node of the called module makes
 // this principal, and no other node accepts it.
-func (p Principal) Module() bool { return strings.HasPrefix(p.Subject, ofModule) && !p.External() }
+func (p Principal) Module() bool {
+	return strings.HasPrefix(p.Subject, moduleSubjectPrefix) && !p.External()
+}
 
 // Admin reports whether the principal has the admin role.
 func (p Principal) Admin() bool { return slices.Contains(p.Roles, RoleAdmin) }
@@ -69,8 +71,8 @@ func (p Principal) Admin() bool { return slices.Contains(p.Roles, RoleAdmin) }
 // ScopeAll is the scope of an API key that is for everything its user may do.
 const ScopeAll = "*"
 
-// Holds reports whether the principal is an API key with any scope of this kind.
-func (p Principal) Holds(kind string) bool {
+// HasScopeKind reports whether the principal is an API key with any scope of this kind.
+func (p Principal) HasScopeKind(kind string) bool {
 	return p.Key != "" && slices.ContainsFunc(p.Scopes, func(scope string) bool { return strings.HasPrefix(scope, kind+":") })
 }
 
@@ -81,8 +83,8 @@ func (p Principal) Covers(kind, name string) bool {
 		return true
 	}
 	return slices.ContainsFunc(p.Scopes, func(scope string) bool {
-		of, pattern, _ := strings.Cut(scope, ":")
-		prefix, open := strings.CutSuffix(pattern, "*")
-		return scope == ScopeAll || of == kind && (pattern == name || open && strings.HasPrefix(name, prefix))
+		scopeKind, pattern, _ := strings.Cut(scope, ":")
+		prefix, isWildcard := strings.CutSuffix(pattern, "*")
+		return scope == ScopeAll || scopeKind == kind && (pattern == name || isWildcard && strings.HasPrefix(name, prefix))
 	})
 }

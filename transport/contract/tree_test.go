@@ -18,7 +18,7 @@ func branch(method string, goroutine uint64, start, took time.Duration, inside .
 
 func TestDepth(t *testing.T) {
 	t.Parallel()
-	at := func(goroutine uint64, start, took time.Duration, inside ...contract.Branch) contract.Branch {
+	path := func(goroutine uint64, start, took time.Duration, inside ...contract.Branch) contract.Branch {
 		return branch("user.get", goroutine, start, took, inside...)
 	}
 	for name, c := range map[string]struct {
@@ -26,11 +26,11 @@ func TestDepth(t *testing.T) {
 		depth int
 	}{
 		"no call":                         {nil, 0},
-		"one after another":               {[]contract.Branch{at(0, 0, 1), at(0, 1, 1)}, 2},
-		"goroutines that did not overlap": {[]contract.Branch{at(7, 0, 1), at(8, 2, 1)}, 1},
-		"the handler beside a goroutine":  {[]contract.Branch{at(0, 0, 3), at(7, 1, 1)}, 1},
-		"before and after goroutines":     {[]contract.Branch{at(0, 0, 1), at(7, 1, 1), at(8, 2, 1), at(0, 3, 1)}, 3},
-		"the longest chain, not the last": {[]contract.Branch{at(7, 0, 1, at(0, 0, 1)), at(7, 1, 1), at(8, 2, 9)}, 3},
+		"one after another":               {[]contract.Branch{path(0, 0, 1), path(0, 1, 1)}, 2},
+		"goroutines that did not overlap": {[]contract.Branch{path(7, 0, 1), path(8, 2, 1)}, 1},
+		"the handler beside a goroutine":  {[]contract.Branch{path(0, 0, 3), path(7, 1, 1)}, 1},
+		"before and after goroutines":     {[]contract.Branch{path(0, 0, 1), path(7, 1, 1), path(8, 2, 1), path(0, 3, 1)}, 3},
+		"the longest chain, not the last": {[]contract.Branch{path(7, 0, 1, path(0, 0, 1)), path(7, 1, 1), path(8, 2, 9)}, 3},
 	} {
 		require.Equal(t, c.depth, contract.Tree{Calls: c.calls}.Depth(), name)
 	}
@@ -62,7 +62,7 @@ func TestMeasuredJournalIsBounded(t *testing.T) {
 	require.Len(t, tree.Calls, 256)
 	require.Equal(t, contract.Tree{More: 128}, tree.Calls[128].Inside)
 	require.Equal(t, 1000+129+1+200, tree.Count())
-	j.Note(now, contract.Call{Method: "mail.late"})
+	j.AddCall(now, contract.Call{Method: "mail.late"})
 	require.Len(t, j.End().Calls, 256, "also after its end")
 	calls, more := j.Calls()
 	require.Equal(t, []int{32, tree.Count() + 1 - 32}, []int{len(calls), more})

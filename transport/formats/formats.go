@@ -34,20 +34,20 @@ func (e *NewerError) Error() string {
 }
 
 // Check returns a *NewerError for a format above known.
-func (m Mark) Check(what string, known int) error {
-	if m.Format > known {
-		return &NewerError{What: what, Format: m.Format, Known: known, Release: m.Release}
+func (m Mark) Check(what string, maxFormat int) error {
+	if m.Format > maxFormat {
+		return &NewerError{What: what, Format: m.Format, Known: maxFormat, Release: m.Release}
 	}
 	return nil
 }
 
 // Decode reads a file's JSON. The mark comes first: in another format other types may be in the same places.
-func Decode(what string, text []byte, known int, into any) error {
+func Decode(what string, text []byte, maxFormat int, into any) error {
 	var m Mark
 	if err := json.Unmarshal(text, &m); err != nil {
 		return err
 	}
-	if err := m.Check(what, known); err != nil {
+	if err := m.Check(what, maxFormat); err != nil {
 		return err
 	}
 	return json.Unmarshal(text, into)

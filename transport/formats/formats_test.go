@@ -9,7 +9,7 @@ import (
 	"holon/transport/formats"
 )
 
-type note struct {
+type testFile struct {
 	formats.Mark
 	Names []string `json:"names"`
 }
@@ -17,7 +17,7 @@ type note struct {
 func TestDecode(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{`{"names":["a"]}`, `{"format":1,"release":"0.1.0","names":["a"],"later":1}`} {
-		var n note
+		var n testFile
 		require.NoError(t, formats.Decode("x.json", []byte(text), 1, &n))
 		require.Equal(t, []string{"a"}, n.Names)
 	}
@@ -25,7 +25,7 @@ func TestDecode(t *testing.T) {
 
 func TestHigherFormatIsRefused(t *testing.T) {
 	t.Parallel()
-	n := note{Names: []string{"as it was"}}
+	n := testFile{Names: []string{"as it was"}}
 	err := formats.Decode("x.json", []byte(`{"format":2,"release":"0.3.0","names":{"a":1}}`), 1, &n)
 	newer, ok := errors.AsType[*formats.NewerError](err)
 	require.True(t, ok, err)
@@ -38,6 +38,6 @@ func TestHigherFormatIsRefused(t *testing.T) {
 func TestNoJSON(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{"", "[]", `{"format":"2"}`, `{"names":1}`} {
-		require.Error(t, formats.Decode("x.json", []byte(text), 1, &note{}), text)
+		require.Error(t, formats.Decode("x.json", []byte(text), 1, &testFile{}), text)
 	}
 }

@@ -55,8 +55,8 @@ type Node struct {
 	server     *wire.Server
 	port       *adapter.Port
 
-	// offered is how many methods this node offered at the last Renew, or at Listen. A method is never taken back.
-	offered atomic.Int64
+	// offeredMethods is how many methods this node offered at the last Renew, or at Listen. A method is never taken back.
+	offeredMethods atomic.Int64
 }
 
 // New returns a Node without opening anything.
@@ -67,7 +67,7 @@ func New(p Params) (*Node, error) {
 		return nil, fmt.Errorf("register metrics of connections: %w", err)
 	}
 	n.remote, err = rpc.NewRemote(rpc.RemoteParams{
-		Self: n.id(), Instancer: p.Instancer, Modules: p.Contracts, Patience: p.Wait, Dial: n.dial, Log: p.Log, Metrics: p.Metrics,
+		Self: n.instanceID(), Instancer: p.Instancer, Modules: p.Contracts, Patience: p.Wait, Dial: n.dial, Log: p.Log, Metrics: p.Metrics,
 		Guards: p.Guards, Version: p.Version,
 	})
 	if err != nil {
@@ -81,13 +81,13 @@ func (n *Node) Remote() *rpc.Remote { return n.remote }
 
 // Attach has the dispatcher answer what other nodes ask, and the adapter what their gateways do, on at most gatewayConns
 // connections. With 0 the node takes no requests of gateways.
-func (n *Node) Attach(d *rpc.Dispatcher, a *adapter.Adapter, gatewayConns int) (err error) {
+func (n *Node) Attach(d *rpc.Dispatcher, a *adapter.Adapter, maxGatewayConns int) (err error) {
 	n.dispatcher = d
 	p := wire.ServerParams{
-		Handler: d.HandleRequest, Hello: n.hello, Secure: n.params.Trust.Accept, Check: n.check, Limits: wire.DefaultLimits(), Log: n.params.Log, Metrics: n.metrics,
+		Handler: d.HandleRequest, Hello: n.hello, Secure: n.params.Trust.Accept, Check: n.checkCluster, Limits: wire.DefaultLimits(), Log: n.params.Log, Metrics: n.metrics,
 	}
-	if gatewayConns > 0 {
-		n.port = adapter.NewPort(a, n.id(), gatewayConns, n.params.Log)
+	if maxGatewayConns > 0 {
+		n.port = adapter.NewPort(a, n.instanceID(), maxGatewayConns, n.params.Log)
 		p.Other = n.port.Take
 	}
 	n.server, err = wire.NewServer(p)
@@ -95,9 +95,9 @@ func (n *Node) Attach(d *rpc.Dispatcher, a *adapter.Adapter, gatewayConns int) (
 }
 
 // Listen accepts the connections of other nodes on ln, and closes it in the end. It calls died when accepting fails for good.
-func (n *Node) Listen(ln net.Listener, died func(error)) {
-	n.offered.Store(n.countOffered())
-	n.server.Start(ln, died)
+func (n *Node) Listen(ln net.Listener, onFailure func(error)) {
+	n.offeredMethods.Store(n.countOfferedMethods())
+	n.server.Start(ln, onFailure)
 }
 
 // Renew has the other nodes connect anew if this one offers more methods than they were told: a node reads that once for each connection.
@@ -106,12 +106,12 @@ func (n *Node) Renew() {
 	if n.server == nil {
 		return
 	}
-	if now := n.countOffered(); n.offered.Swap(now) != now {
+	if now := n.countOfferedMethods(); n.offeredMethods.Swap(now) != now {
 		n.server.Renew()
 	}
 }
 
-func (n *Node) countOffered() (methods int64) {
+func (n *Node) countOfferedMethods() (methods int64) {
 	for _, m := range n.dispatcher.Offered(n.params.Contracts) {
 		methods += int64(len(m.Methods))
 	}
@@ -138,10 +138,10 @@ func (n *Node) Review() {
 // Drain takes no more of other nodes and finishes what is in flight, until ctx ends. Calls that are left then are an error.
 // Requests of gateways are only logged: a download may take an hour.
 func (n *Node) Drain(ctx context.Context) error {
-	var port sync.WaitGroup
-	defer port.Wait()
+	var portDrain sync.WaitGroup
+	defer portDrain.Wait()
 	if n.port != nil {
-		port.Go(func() {
+		portDrain.Go(func() {
 			if n.port.Drain(ctx) != nil {
 				n.params.Log.Warn("requests were cut off before they ended", "of", "gateways on other nodes")
 			}
@@ -169,8 +169,8 @@ func (n *Node) Probe(ctx context.Context, addr, node, boot string) bool {
 	return true
 }
 
-// id is this process as an instance.
-func (n *Node) id() string { return n.params.Name + "~" + n.params.Boot }
+// instanceID is this process as an instance.
+func (n *Node) instanceID() string { return n.params.Name + "~" + n.params.Boot }
 
 // hello is what this node says of itself when a connection opens.
 func (n *Node) hello() wire.Hello {
@@ -178,8 +178,8 @@ func (n *Node) hello() wire.Hello {
 	return wire.Hello{Cluster: p.Cluster(), Node: p.Name, Boot: p.Boot, Modules: n.dispatcher.Offered(p.Contracts), Release: p.Release}
 }
 
-// check refuses nodes of another cluster. One that has not joined any yet may ask.
-func (n *Node) check(h wire.Hello) error {
+// checkCluster refuses nodes of another cluster. One that has not joined any yet may ask.
+func (n *Node) checkCluster(h wire.Hello) error {
 	own := n.params.Cluster()
 	if own != "" && h.Cluster != "" && !trust.SameCluster(h.Cluster, own) {
 		return status.New(status.PermissionDenied, "other_cluster", "node %s belongs to cluster %.8s, this one to %.8s", h.Node, h.Cluster, own)
@@ -191,7 +191,7 @@ func (n *Node) check(h wire.Hello) error {
 func (n *Node) dial(ctx context.Context, in balance.Instance) (*wire.Conn, error) {
 	var d net.Dialer
 	return wire.Dial(ctx, wire.DialParams{
-		Addr: in.Addr, Expect: wire.Expect{Node: in.Node(), Boot: in.Boot()}, Hello: n.hello, Check: n.check,
+		Addr: in.Addr, Expect: wire.Expect{Node: in.Node(), Boot: in.Boot()}, Hello: n.hello, Check: n.checkCluster,
 		Dial: n.params.Trust.Dial(d.DialContext), Limits: wire.DefaultLimits(), Log: n.params.Log, Metrics: n.metrics,
 	})
 }
@@ -206,13 +206,13 @@ type Instance struct {
 
 // Follow tells where a module runs on other nodes, soon after the call and after each change, from one goroutine. Stop returns
 // when tell is not called any more.
-func (n *Node) Follow(module string, tell func([]Instance)) (stop func()) {
+func (n *Node) Follow(module string, onChange func([]Instance)) (stop func()) {
 	events := make(chan sd.Event, 1)
-	var following sync.WaitGroup
-	following.Go(func() {
+	var follower sync.WaitGroup
+	follower.Go(func() {
 		for e := range events {
 			if e.Err == nil { // else what was known last may still be there
-				tell(n.others(module, e.Instances))
+				onChange(n.parseRemoteInstances(module, e.Instances))
 			}
 		}
 	})
@@ -221,12 +221,12 @@ func (n *Node) Follow(module string, tell func([]Instance)) (stop func()) {
 	return sync.OnceFunc(func() {
 		instancer.Deregister(events)
 		close(events)
-		following.Wait()
+		follower.Wait()
 	})
 }
 
-// others reads what an instancer says, and leaves this node out.
-func (n *Node) others(module string, instances []string) (found []Instance) {
+// parseRemoteInstances reads what an instancer says, and leaves this node out.
+func (n *Node) parseRemoteInstances(module string, instances []string) (found []Instance) {
 	for _, text := range instances {
 		// Remote follows the same instancer, and logs what cannot be read.
 		if in, err := balance.Parse(text); err == nil && in.Node() != n.params.Name {

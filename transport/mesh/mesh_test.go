@@ -58,7 +58,7 @@ func TestProbeFindsOnlyThatProcessOfTheSameCluster(t *testing.T) {
 	require.False(t, member.Probe(t.Context(), addr, "a", "boot"))
 }
 
-func TestFollowTellsOtherNodesWithTheirVersions(t *testing.T) {
+func TestFollowReportsOtherNodesWithTheirVersions(t *testing.T) {
 	t.Parallel()
 	p := params("a", "one")
 	p.Instancer = func(string) sd.Instancer { return sd.FixedInstancer{"a~boot@a:1;ready", "b~boot@b:1;draining"} }

@@ -9,19 +9,19 @@ import (
 // Owner returns whose a piece of work is, which a kind and an id name. When a node goes only its part moves
 // (rendezvous hashing, Thaler and Ravishankar 1998). It is "" for no nodes.
 func Owner(kind, id string, nodes []string) (owner string) {
-	var most uint64
+	var bestScore uint64
 	for _, n := range nodes {
 		h := fnv.New64a()
 		_, _ = h.Write([]byte(strings.Join([]string{n, kind, id}, "\x00"))) // a hash takes all
-		if sum := mix(h.Sum64()); owner == "" || sum > most || sum == most && n < owner {
-			owner, most = n, sum
+		if score := mixBits(h.Sum64()); owner == "" || score > bestScore || score == bestScore && n < owner {
+			owner, bestScore = n, score
 		}
 	}
 	return owner
 }
 
-// mix spreads what FNV leaves close together (the finalizer of MurmurHash3, Appleby).
-func mix(h uint64) uint64 {
+// mixBits spreads what FNV leaves close together (the finalizer of MurmurHash3, Appleby).
+func mixBits(h uint64) uint64 {
 	h ^= h >> 33
 	h *= 0xff51afd7ed558ccd
 	h ^= h >> 33

@@ -38,14 +38,14 @@ const (
 	Unimplemented Code = 15
 )
 
-// row is one line of the table that ties a code to its name and its HTTP status.
-type row struct {
-	name string
-	http int
+// codeInfo is one line of the table that ties a code to its name and its HTTP status.
+type codeInfo struct {
+	name       string
+	httpStatus int
 }
 
-// table is the one place where codes meet HTTP. 499 is the customary status of a client that hung up.
-var table = [...]row{
+// codeTable is the one place where codes meet HTTP. 499 is the customary status of a client that hung up.
+var codeTable = [...]codeInfo{
 	Internal:           {"internal", 500},
 	Malformed:          {"malformed", 400},
 	Invalid:            {"invalid", 422},
@@ -65,34 +65,34 @@ var table = [...]row{
 
 // Codes returns every code in ascending order.
 func Codes() []Code {
-	out := make([]Code, 0, len(table)-1)
-	for c := Internal; int(c) < len(table); c++ {
+	out := make([]Code, 0, len(codeTable)-1)
+	for c := Internal; int(c) < len(codeTable); c++ {
 		out = append(out, c)
 	}
 	return out
 }
 
 // Known reports whether c is one of the closed set.
-func (c Code) Known() bool { return c >= Internal && int(c) < len(table) }
+func (c Code) Known() bool { return c >= Internal && int(c) < len(codeTable) }
 
 // String returns the code's snake_case name, "internal" for a number outside the set.
-func (c Code) String() string { return c.row().name }
+func (c Code) String() string { return c.info().name }
 
 // HTTP returns the HTTP status of the code, 500 for a number outside the set.
-func (c Code) HTTP() int { return c.row().http }
+func (c Code) HTTP() int { return c.info().httpStatus }
 
-func (c Code) row() row {
+func (c Code) info() codeInfo {
 	if !c.Known() {
-		return table[Internal]
+		return codeTable[Internal]
 	}
-	return table[c]
+	return codeTable[c]
 }
 
 // FromHTTP returns the code of an HTTP status. A 4xx that no code stands for is Malformed and any other unknown
 // status is Internal.
 func FromHTTP(httpStatus int) Code {
 	for _, c := range Codes() {
-		if table[c].http == httpStatus {
+		if codeTable[c].httpStatus == httpStatus {
 			return c
 		}
 	}

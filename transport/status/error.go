@@ -36,8 +36,8 @@ const (
 	DetailScope = "scope"
 )
 
-// errNil is what an error that holds a nil *Error becomes: whoever returned it took it for no error.
-var errNil = errors.New("a nil *status.Error was returned as an error")
+// errTypedNil is what an error that holds a nil *Error becomes: whoever returned it took it for no error.
+var errTypedNil = errors.New("a nil *status.Error was returned as an error")
 
 // New returns an error of the given code. The reason may be empty; the message is formatted.
 func New(code Code, reason, format string, args ...any) *Error {
@@ -58,23 +58,23 @@ func (e *Error) With(detail, value string) *Error {
 	return &c
 }
 
-// detailField begins the details that WithField adds.
-const detailField = "field:"
+// fieldDetailPrefix begins the details that WithField adds.
+const fieldDetailPrefix = "field:"
 
 // WithField returns a copy of e that also says what is wrong with one field of the request, such as WithField("email", "is taken"). It
 // survives a call between nodes, and the HTTP response lists it among its errors.
 func (e *Error) WithField(field, message string) *Error {
 	message = strings.ReplaceAll(message, "\n", " ")
-	if before, ok := e.Details[detailField+field]; ok {
+	if before, ok := e.Details[fieldDetailPrefix+field]; ok {
 		message = before + "\n" + message
 	}
-	return e.With(detailField+field, message)
+	return e.With(fieldDetailPrefix+field, message)
 }
 
 // Fields returns the messages of WithField by field, nil if there are none.
 func (e *Error) Fields() (fields map[string][]string) {
 	for detail, messages := range e.Details {
-		if field, ok := strings.CutPrefix(detail, detailField); ok {
+		if field, ok := strings.CutPrefix(detail, fieldDetailPrefix); ok {
 			if fields == nil {
 				fields = make(map[string][]string)
 			}
@@ -97,7 +97,7 @@ func (e *Error) Name() string { return cmp.Or(e.Reason, e.Code.String()) }
 // Error names the failure and, on the node where it happened, its cause.
 func (e *Error) Error() string {
 	if e == nil {
-		return errNil.Error()
+		return errTypedNil.Error()
 	}
 	if e.cause != nil {
 		return fmt.Sprintf("%s: %s: %v", e.Name(), e.Message, e.cause)
@@ -126,7 +126,7 @@ func From(err error) *Error {
 	case found && e != nil:
 		return e
 	case found:
-		return Wrap(errNil)
+		return Wrap(errTypedNil)
 	case errors.Is(err, context.DeadlineExceeded):
 		return New(DeadlineExceeded, "", "the deadline passed before the work was done").WithCause(err)
 	case errors.Is(err, context.Canceled):
@@ -136,9 +136,9 @@ func From(err error) *Error {
 	}
 }
 
-// Reduce is From without the cause: exactly what crosses from one module to another. A code outside the set, which
+// WithoutCause is From without the cause: exactly what crosses from one module to another. A code outside the set, which
 // only a faulty peer can send, becomes Internal.
-func Reduce(err error) *Error {
+func WithoutCause(err error) *Error {
 	e := From(err)
 	if e == nil {
 		return nil

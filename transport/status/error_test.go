@@ -11,7 +11,7 @@ import (
 	"holon/transport/status"
 )
 
-func TestErrorSaysWhatAndWhy(t *testing.T) {
+func TestErrorTextHasMessageAndCause(t *testing.T) {
 	t.Parallel()
 	e := status.New(status.Conflict, "email_taken", "%s is taken", "ada@example.com")
 	require.EqualError(t, e, "email_taken: ada@example.com is taken")
@@ -28,7 +28,7 @@ func TestWrapKeepsTheCauseHere(t *testing.T) {
 	require.NotContains(t, e.Message, "fire")
 }
 
-func TestWithAndBecauseLeaveTheirReceiverAlone(t *testing.T) {
+func TestWithAndWithCauseReturnCopies(t *testing.T) {
 	t.Parallel()
 	one := status.New(status.Exhausted, "", "slow down").With(status.DetailRetryAfter, "3")
 	two := one.With(status.DetailHint, "wait").WithCause(errors.New("bucket"))
@@ -56,7 +56,7 @@ func TestIsComparesCodeAndNamedReason(t *testing.T) {
 			t.Parallel()
 			require.Equal(t, row.want, errors.Is(taken, row.target))
 			require.Equal(t, row.want, errors.Is(fmt.Errorf("register: %w", taken), row.target), "wrapped")
-			require.Equal(t, row.want, errors.Is(status.Reduce(taken), row.target), "crossed")
+			require.Equal(t, row.want, errors.Is(status.WithoutCause(taken), row.target), "crossed")
 		})
 	}
 	require.NotErrorIs(t, &status.Error{Code: status.Conflict}, taken, "a reason asked for must be there")

@@ -47,22 +47,22 @@ func TestFrom(t *testing.T) {
 func TestNilStaysNil(t *testing.T) {
 	t.Parallel()
 	require.Nil(t, status.From(nil))
-	require.Nil(t, status.Reduce(nil))
+	require.Nil(t, status.WithoutCause(nil))
 	require.Zero(t, status.CodeOf(nil))
 }
 
-func TestTypedNilSaysSo(t *testing.T) {
+func TestTypedNilIsReported(t *testing.T) {
 	t.Parallel()
 	var typedNil *status.Error
 	require.EqualError(t, typedNil, "a nil *status.Error was returned as an error")
 }
 
-func TestReduce(t *testing.T) {
+func TestWithoutCause(t *testing.T) {
 	t.Parallel()
 	t.Run("drops the cause and keeps the rest", func(t *testing.T) {
 		t.Parallel()
 		e := status.New(status.Conflict, "email_taken", "taken").With("field", "email").WithCause(errors.New("row 17"))
-		got := status.Reduce(fmt.Errorf("register: %w", e))
+		got := status.WithoutCause(fmt.Errorf("register: %w", e))
 		require.NoError(t, got.Unwrap())
 		require.Equal(t, &status.Error{Code: status.Conflict, Reason: "email_taken", Message: "taken",
 			Details: map[string]string{"field": "email"}}, got)
@@ -71,18 +71,18 @@ func TestReduce(t *testing.T) {
 	t.Run("clones the details", func(t *testing.T) {
 		t.Parallel()
 		e := status.New(status.Conflict, "", "x").With("a", "1")
-		got := status.Reduce(e)
+		got := status.WithoutCause(e)
 		got.Details["a"] = "2"
 		require.Equal(t, "1", e.Details["a"])
 	})
 	t.Run("makes an unknown code internal", func(t *testing.T) {
 		t.Parallel()
 		for _, number := range []status.Code{0, 16, 255} {
-			require.Equal(t, status.Internal, status.Reduce(&status.Error{Code: number, Message: "?"}).Code)
+			require.Equal(t, status.Internal, status.WithoutCause(&status.Error{Code: number, Message: "?"}).Code)
 		}
 	})
 	t.Run("hides what is outside the set", func(t *testing.T) {
 		t.Parallel()
-		require.Equal(t, &status.Error{Code: status.Internal, Message: "internal error"}, status.Reduce(errors.New("row 17")))
+		require.Equal(t, &status.Error{Code: status.Internal, Message: "internal error"}, status.WithoutCause(errors.New("row 17")))
 	})
 }

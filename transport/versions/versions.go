@@ -15,8 +15,8 @@ const Latest = "latest"
 // Choice is a choice among the versions of a service. The zero value chooses all, also what has none.
 type Choice struct {
 	latest bool
-	// within is nil where any version will do.
-	within *semver.Constraints
+	// constraint is nil where any version will do.
+	constraint *semver.Constraints
 }
 
 // Parse reads Latest, a version or a constraint such as ^1.2; "" chooses all. The error says what it must be.
@@ -27,25 +27,25 @@ func Parse(text string) (Choice, error) {
 	case strings.EqualFold(text, Latest):
 		return Choice{latest: true}, nil
 	}
-	within, err := semver.NewConstraint(text)
+	constraint, err := semver.NewConstraint(text)
 	if err != nil {
 		return Choice{}, fmt.Errorf("must be %s, a version such as 1.2.0 or a constraint such as ^1.2, not %.80q", Latest, text)
 	}
-	return Choice{within: within}, nil
+	return Choice{constraint: constraint}, nil
 }
 
-// Of returns the indexes of the versions that are chosen. What is no version is chosen only where all are.
-func (c Choice) Of(all []string) (chosen []int) {
+// Select returns the indexes of the versions that are chosen. What is no version is chosen only where all are.
+func (c Choice) Select(all []string) (chosen []int) {
 	var greatest *semver.Version
 	for i, text := range all {
-		v := read(text)
+		v := parseVersion(text)
 		switch {
-		case !c.latest && c.within == nil:
+		case !c.latest && c.constraint == nil:
 			chosen = append(chosen, i)
 		case v == nil:
 		case c.latest && (greatest == nil || v.GreaterThan(greatest)):
 			greatest, chosen = v, []int{i}
-		case c.latest && v.Equal(greatest), !c.latest && c.within.Check(v):
+		case c.latest && v.Equal(greatest), !c.latest && c.constraint.Check(v):
 			chosen = append(chosen, i)
 		}
 	}
@@ -55,15 +55,15 @@ func (c Choice) Of(all []string) (chosen []int) {
 // Canonical returns a version as semver writes it: v1.2 is 1.2.0, and 2026.01.05 is 2026.1.5. For a text that is not a version, it returns
 // the text and false.
 func Canonical(text string) (string, bool) {
-	if v := read(text); v != nil {
+	if v := parseVersion(text); v != nil {
 		return v.String(), true
 	}
 	return text, false
 }
 
-// read returns nil for a text that is not a version. A number without a dot needs a v, so that a commit such as 1234567 or a date such as
+// parseVersion returns nil for a text that is not a version. A number without a dot needs a v, so that a commit such as 1234567 or a date such as
 // 2026-01-05 is not taken for the latest version.
-func read(text string) *semver.Version {
+func parseVersion(text string) *semver.Version {
 	if v, err := semver.StrictNewVersion(text); err == nil {
 		return v
 	}

@@ -17,7 +17,7 @@ func TestChoice(t *testing.T) {
 	} {
 		c, err := versions.Parse(text)
 		require.NoError(t, err, text)
-		require.Equal(t, want, c.Of(all), text)
+		require.Equal(t, want, c.Select(all), text)
 	}
 	for _, text := range []string{"newest", "^", "1.2.3.4", "v"} {
 		_, err := versions.Parse(text)
@@ -39,7 +39,7 @@ func TestVersionsAsPeopleWriteThem(t *testing.T) {
 	for text, want := range map[string][]int{"Latest": {4}, "v1.2": {0, 1}, "^1": {0, 1, 2}, "2026.01.05": {3}, ">=2026.01.06": {4}} {
 		c, err := versions.Parse(text)
 		require.NoError(t, err, text)
-		require.Equal(t, want, c.Of(all), text)
+		require.Equal(t, want, c.Select(all), text)
 	}
 }
 
@@ -55,6 +55,6 @@ func FuzzChoice(f *testing.F) {
 		if err != nil {
 			return
 		}
-		require.LessOrEqual(t, len(c.Of([]string{version, "1.0.0"})), 2)
+		require.LessOrEqual(t, len(c.Select([]string{version, "1.0.0"})), 2)
 	})
 }

@@ -16,10 +16,10 @@ import (
 	"holon/transport/events"
 )
 
-var errNotTheAPI = errors.New("the response is not one of the EventBridge API: check endpoint")
+var errUnexpectedResponse = errors.New("the response is not one of the EventBridge API: check endpoint")
 
-// advice says what an operator can do about an error code.
-var advice = map[string]string{
+// hintByErrorCode says what an operator can do about an error code.
+var hintByErrorCode = map[string]string{
 	"UnrecognizedClientException":         "check the access key and the region",
 	"InvalidSignatureException":           "check secret_access_key and the node's clock",
 	"ExpiredTokenException":               "renew session_token",
@@ -30,14 +30,14 @@ var advice = map[string]string{
 
 // apiError has only the first line of the message: the further lines of a signature error repeat the request, with its session token.
 func apiError(code, message string) error {
-	hint := advice[code]
+	hint := hintByErrorCode[code]
 	if hint != "" {
 		hint = " (" + hint + ")"
 	}
 	message, _, _ = strings.Cut(message, "\n")
 	err := fmt.Errorf("EventBridge responded %s%s: %s", code, hint, message)
 	if code == "ThrottlingException" {
-		return events.Throttled(err, maxEntries)
+		return events.Throttled(err, maxEntriesPerCall)
 	}
 	return err
 }
@@ -48,7 +48,7 @@ func entryError(result types.PutEventsResultEntry) error {
 	switch code {
 	case "":
 		if aws.ToString(result.EventId) == "" {
-			return errNotTheAPI
+			return errUnexpectedResponse
 		}
 		return nil
 	case "MalformedDetail", "InvalidArgument", "RedactionFailure":
@@ -62,11 +62,11 @@ func callError(err error) error {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return errors.New("EventBridge has not responded in time")
 	}
-	if failed, ok := errors.AsType[*url.Error](err); ok {
-		return fmt.Errorf("no response from EventBridge: %w", failed.Err)
+	if urlErr, ok := errors.AsType[*url.Error](err); ok {
+		return fmt.Errorf("no response from EventBridge: %w", urlErr.Err)
 	}
-	if refusal, ok := errors.AsType[smithy.APIError](err); ok && refusal.ErrorCode() != "UnknownError" {
-		return apiError(refusal.ErrorCode(), refusal.ErrorMessage())
+	if apiErr, ok := errors.AsType[smithy.APIError](err); ok && apiErr.ErrorCode() != "UnknownError" {
+		return apiError(apiErr.ErrorCode(), apiErr.ErrorMessage())
 	}
 	if status := httpStatus(err); status != 0 {
 		return fmt.Errorf("the endpoint responded %d %s, without a result of the EventBridge API", status, http.StatusText(status))
@@ -74,8 +74,8 @@ func callError(err error) error {
 	return err
 }
 
-// blamesAnEntry reports whether a whole call has failed for the content of an entry.
-func blamesAnEntry(err error) bool {
+// isEntryError reports whether a whole call has failed for the content of an entry.
+func isEntryError(err error) bool {
 	if errorCode(err) == "ValidationException" {
 		return !strings.Contains(strings.ToLower(err.Error()), "eventbusname")
 	}
@@ -83,8 +83,8 @@ func blamesAnEntry(err error) bool {
 }
 
 func errorCode(err error) string {
-	if refusal, ok := errors.AsType[smithy.APIError](err); ok {
-		return refusal.ErrorCode()
+	if apiErr, ok := errors.AsType[smithy.APIError](err); ok {
+		return apiErr.ErrorCode()
 	}
 	return ""
 }

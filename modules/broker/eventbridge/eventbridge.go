@@ -50,9 +50,9 @@ type target struct {
 }
 
 var (
-	// busForm is the pattern of the API reference. Its group is the region of an ARN.
-	busForm    = regexp.MustCompile(`^(?:arn:aws[\w-]*:events:([a-z0-9-]+):\d{12}:event-bus/)?[\w.-]{1,256}$`)
-	regionForm = regexp.MustCompile(`^[a-z0-9]+(-[a-z0-9]+)+$`)
+	// busPattern is the pattern of the API reference. Its group is the region of an ARN.
+	busPattern    = regexp.MustCompile(`^(?:arn:aws[\w-]*:events:([a-z0-9-]+):\d{12}:event-bus/)?[\w.-]{1,256}$`)
+	regionPattern = regexp.MustCompile(`^[a-z0-9]+(-[a-z0-9]+)+$`)
 )
 
 func (t *target) Validate() error {
@@ -61,15 +61,15 @@ func (t *target) Validate() error {
 		configs.Between("timeout", t.Timeout, 10*time.Millisecond, 10*time.Minute),
 		configs.Between("check_bus_every", t.CheckBusEvery, 0, 24*time.Hour),
 	}
-	if !busForm.MatchString(t.Bus) {
+	if !busPattern.MatchString(t.Bus) {
 		errs = append(errs, configs.Invalid("bus", "must be the name of an event bus, such as default, or its ARN, not %q", t.Bus))
 	}
-	switch ofBus := t.regionOfBus(); {
+	switch busRegion := t.regionOfBus(); {
 	case t.Region == "":
-	case !regionForm.MatchString(t.Region):
+	case !regionPattern.MatchString(t.Region):
 		errs = append(errs, configs.Invalid("region", "must be the code of a region, such as eu-central-1, not %q", t.Region))
-	case ofBus != "" && ofBus != t.Region:
-		errs = append(errs, configs.Invalid("region", "is %s, but the bus is in %s: remove region", t.Region, ofBus))
+	case busRegion != "" && busRegion != t.Region:
+		errs = append(errs, configs.Invalid("region", "is %s, but the bus is in %s: remove region", t.Region, busRegion))
 	}
 	if t.Endpoint != "" {
 		_, err := endpoint.Parse("endpoint", t.Endpoint, t.TLS, t.Insecure)
@@ -80,7 +80,7 @@ func (t *target) Validate() error {
 
 // regionOfBus is empty unless the bus is an ARN.
 func (t *target) regionOfBus() string {
-	if found := busForm.FindStringSubmatch(t.Bus); found != nil {
+	if found := busPattern.FindStringSubmatch(t.Bus); found != nil {
 		return found[1]
 	}
 	return ""
@@ -94,30 +94,30 @@ func (t *target) String() string {
 }
 
 func (t *target) Open(env broker.Env) (broker.Sender, error) {
-	sdk, err := t.loadSDK()
+	awsConfig, err := t.loadAWSConfig()
 	if err != nil {
 		return nil, err
 	}
-	files := t.TLS
-	files.CAFile = cmp.Or(files.CAFile, os.Getenv("AWS_CA_BUNDLE"))
-	tlsConfig, err := files.Config(env)
+	tlsSettings := t.TLS
+	tlsSettings.CAFile = cmp.Or(tlsSettings.CAFile, os.Getenv("AWS_CA_BUNDLE"))
+	tlsConfig, err := tlsSettings.Config(env)
 	if err != nil {
 		return nil, err
 	}
-	c := &clients{config: sdk, endpoint: t.Endpoint, transport: endpoint.Transport(tlsConfig, t.Concurrency, true)}
-	if url := c.with(aws.Credentials{}).Options().BaseEndpoint; url != nil && t.Endpoint == "" {
+	c := &clientCache{config: awsConfig, endpoint: t.Endpoint, transport: endpoint.NewTransport(tlsConfig, t.Concurrency, true)}
+	if url := c.newClient(aws.Credentials{}).Options().BaseEndpoint; url != nil && t.Endpoint == "" {
 		if _, err := endpoint.Parse("the endpoint in AWS_ENDPOINT_URL or in the AWS profile", *url, t.TLS, t.Insecure); err != nil {
 			return nil, err
 		}
 	}
 	return &sender{
 		bus: t.Bus, timeout: t.Timeout, clients: c, limiter: fanout.New(t.Concurrency, t.Timeout),
-		check: newBusCheck(t.Bus, t.CheckBusEvery, env),
+		busChecker: newBusChecker(t.Bus, t.CheckBusEvery, env),
 	}, nil
 }
 
-// loadSDK reads the AWS variables and profile. The SDK fetches credentials only when they are used.
-func (t *target) loadSDK() (aws.Config, error) {
+// loadAWSConfig reads the AWS variables and profile. The SDK fetches credentials only when they are used.
+func (t *target) loadAWSConfig() (aws.Config, error) {
 	options := []func(*config.LoadOptions) error{
 		config.WithRegion(cmp.Or(t.Region, t.regionOfBus())),
 		config.WithDefaultsMode(aws.DefaultsModeStandard), // the mode auto would ask the instance's metadata service now
@@ -130,24 +130,24 @@ func (t *target) loadSDK() (aws.Config, error) {
 	if key.HasKeys() {
 		options = append(options, config.WithCredentialsProvider(aws.AnonymousCredentials{})) // skips the default chain
 	}
-	sdk, err := config.LoadDefaultConfig(context.Background(), options...)
+	awsConfig, err := config.LoadDefaultConfig(context.Background(), options...)
 	switch {
 	case err != nil:
-		return sdk, fmt.Errorf("the AWS variables or profile cannot be used: %w", err)
-	case sdk.Region == "":
-		return sdk, errors.New("region is not set: set it or AWS_REGION, or give bus as an ARN")
+		return awsConfig, fmt.Errorf("the AWS variables or profile cannot be used: %w", err)
+	case awsConfig.Region == "":
+		return awsConfig, errors.New("region is not set: set it or AWS_REGION, or give bus as an ARN")
 	case key.HasKeys():
-		sdk.Credentials = aws.CredentialsProviderFunc(t.accessKey) // without the SDK's cache, so that the files can be replaced
+		awsConfig.Credentials = aws.CredentialsProviderFunc(t.accessKey) // without the SDK's cache, so that the files can be replaced
 	}
-	return sdk, nil
+	return awsConfig, nil
 }
 
 // accessKey reads the key in the settings. It is empty if they have none.
 func (t *target) accessKey(context.Context) (aws.Credentials, error) {
-	id, badID := broker.Secret("access_key_id", t.AccessKeyID, t.AccessKeyIDFile)
-	secret, badSecret := broker.Secret("secret_access_key", t.SecretAccessKey, t.SecretAccessKeyFile)
-	token, badToken := broker.Secret("session_token", t.SessionToken, t.SessionTokenFile)
-	if err := cmp.Or(badID, badSecret, badToken); err != nil {
+	id, idErr := broker.Secret("access_key_id", t.AccessKeyID, t.AccessKeyIDFile)
+	secret, secretErr := broker.Secret("secret_access_key", t.SecretAccessKey, t.SecretAccessKeyFile)
+	token, tokenErr := broker.Secret("session_token", t.SessionToken, t.SessionTokenFile)
+	if err := cmp.Or(idErr, secretErr, tokenErr); err != nil {
 		return aws.Credentials{}, err
 	}
 	key := aws.Credentials{AccessKeyID: strings.TrimSpace(id), SecretAccessKey: strings.TrimSpace(secret), SessionToken: strings.TrimSpace(token)}

@@ -14,11 +14,11 @@ import (
 )
 
 type sender struct {
-	bus     string
-	timeout time.Duration
-	clients *clients
-	check   *busCheck
-	limiter *fanout.Limiter
+	bus        string
+	timeout    time.Duration
+	clients    *clientCache
+	busChecker *busChecker
+	limiter    *fanout.Limiter
 }
 
 func (s *sender) Send(ctx context.Context, batch []broker.Event) error {
@@ -29,15 +29,15 @@ func (s *sender) Send(ctx context.Context, batch []broker.Event) error {
 	errs := make([]error, len(batch))
 	entries := make([]entry, 0, len(batch))
 	for i, event := range batch {
-		if e := newEntry(s.bus, event, i); e.size() < maxSize {
+		if e := newEntry(s.bus, event, i); e.size() < maxCallBytes {
 			entries = append(entries, e)
 		} else {
-			errs[i] = events.Permanent(fmt.Errorf("the event has %d bytes as an entry, and EventBridge takes less than %d", e.size(), maxSize))
+			errs[i] = events.Permanent(fmt.Errorf("the event has %d bytes as an entry, and EventBridge takes less than %d", e.size(), maxCallBytes))
 		}
 	}
-	calls := pack(entries)
-	begun, reason := s.limiter.Run(ctx, len(calls), func(ctx context.Context, i int) error { return put(ctx, client, calls[i], errs) })
-	for _, call := range calls[begun:] {
+	calls := splitIntoCalls(entries)
+	started, reason := s.limiter.Run(ctx, len(calls), func(ctx context.Context, i int) error { return putEvents(ctx, client, calls[i], errs) })
+	for _, call := range calls[started:] {
 		failAll(call, errs, reason)
 	}
 	return broker.Results(errs)
@@ -47,15 +47,15 @@ func (s *sender) Send(ctx context.Context, batch []broker.Event) error {
 func (s *sender) prepare(ctx context.Context) (*api.Client, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	client, err := s.clients.current(ctx)
+	client, err := s.clients.get(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return client, s.check.ensure(ctx, client)
+	return client, s.busChecker.ensureExists(ctx, client)
 }
 
-// put makes one call, and writes the result of each entry to errs. It returns a fault that other calls would meet too.
-func put(ctx context.Context, client *api.Client, call []entry, errs []error) (fault error) {
+// putEvents makes one call, and writes the result of each entry to errs. It returns a fault that other calls would meet too.
+func putEvents(ctx context.Context, client *api.Client, call []entry, errs []error) (fault error) {
 	input := &api.PutEventsInput{Entries: make([]types.PutEventsRequestEntry, len(call))}
 	for i, e := range call {
 		input.Entries[i] = e.PutEventsRequestEntry
@@ -68,15 +68,15 @@ func put(ctx context.Context, client *api.Client, call []entry, errs []error) (f
 		}
 		return nil
 	case err == nil:
-		fault = errNotTheAPI
-	case !blamesAnEntry(err):
+		fault = errUnexpectedResponse
+	case !isEntryError(err):
 		fault = callError(err)
 	case len(call) == 1:
 		errs[call[0].index] = events.Refused(callError(err))
 		return nil
 	default: // the error does not say reliably which entry is invalid, so each is sent alone
 		for len(call) > 0 && fault == nil {
-			fault, call = put(ctx, client, call[:1], errs), call[1:]
+			fault, call = putEvents(ctx, client, call[:1], errs), call[1:]
 		}
 	}
 	failAll(call, errs, fault)

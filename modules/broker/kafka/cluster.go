@@ -21,33 +21,33 @@ import (
 
 const dialTimeout = 5 * time.Second
 
-// cluster is the settings that outlets and inlets share.
-type cluster struct {
+// clusterSettings is the settings that outlets and inlets share.
+type clusterSettings struct {
 	brokers  []string
 	useTLS   bool
 	tls      broker.TLS
-	login    login
+	sasl     saslSettings
 	insecure bool
 
-	create               bool
+	createTopics         bool
 	partitions, replicas int
 }
 
-func (c cluster) String() string {
-	if c.encrypted() {
+func (c clusterSettings) String() string {
+	if c.usesTLS() {
 		return strings.Join(c.brokers, ",") + " (TLS)"
 	}
 	return strings.Join(c.brokers, ",")
 }
 
-func (c cluster) policy() cleartext.Policy {
-	return cleartext.Policy{Asked: c.useTLS || c.tls != broker.TLS{}, Credentials: c.login.used(), Insecure: c.insecure}
+func (c clusterSettings) tlsPolicy() cleartext.Policy {
+	return cleartext.Policy{TLSRequested: c.useTLS || c.tls != broker.TLS{}, HasCredentials: c.sasl.enabled(), Insecure: c.insecure}
 }
 
-func (c cluster) encrypted() bool { return c.policy().Encrypts(c.brokers...) }
+func (c clusterSettings) usesTLS() bool { return c.tlsPolicy().UseTLS(c.brokers...) }
 
-// options reads the secrets and certificates, and returns the options of a client.
-func (c cluster) options(env broker.Env) ([]kgo.Opt, error) {
+// clientOptions reads the secrets and certificates, and returns the options of a client.
+func (c clusterSettings) clientOptions(env broker.Env) ([]kgo.Opt, error) {
 	options := []kgo.Opt{
 		kgo.SeedBrokers(c.brokers...),
 		kgo.ClientID(cmp.Or(env.Program, "holon") + "." + env.Name + "." + env.Node),
@@ -57,13 +57,13 @@ func (c cluster) options(env broker.Env) ([]kgo.Opt, error) {
 		kgo.MetadataMinAge(250 * time.Millisecond),
 		kgo.MetadataMaxAge(30 * time.Second),
 	}
-	if c.login.used() {
-		if _, err := c.login.password(); err != nil {
+	if c.sasl.enabled() {
+		if _, err := c.sasl.readPassword(); err != nil {
 			return nil, err
 		}
-		options = append(options, kgo.SASL(c.login.mechanism()))
+		options = append(options, kgo.SASL(c.sasl.mechanism()))
 	}
-	if !c.encrypted() {
+	if !c.usesTLS() {
 		return append(options, kgo.Dialer(c.dialPlain)), nil
 	}
 	config, err := c.tls.Config(env)
@@ -74,30 +74,30 @@ func (c cluster) options(env broker.Env) ([]kgo.Opt, error) {
 	return append(options, kgo.Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := dialer.DialContext(ctx, network, addr)
 		// A timeout of the handshake is the bare error of a context, which names neither the step nor the address.
-		if _, named := errors.AsType[*net.OpError](err); !named && errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+		if _, isOpError := errors.AsType[*net.OpError](err); !isOpError && errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 			return nil, fmt.Errorf("%s has not answered the TLS handshake in %s: check that the port has TLS", addr, dialTimeout)
 		}
 		return conn, err
 	})), nil
 }
 
-func (c cluster) dialPlain(ctx context.Context, network, addr string) (net.Conn, error) {
-	if err := c.policy().CheckDial(addr); err != nil {
+func (c clusterSettings) dialPlain(ctx context.Context, network, addr string) (net.Conn, error) {
+	if err := c.tlsPolicy().CheckDial(addr); err != nil {
 		return nil, err
 	}
 	return (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, addr)
 }
 
-// explain puts what to do in front of an error of the client. The advice comes first because long reasons are cut.
-func (c cluster) explain(err error) error {
+// withHint puts what to do in front of an error of the client. The advice comes first because long reasons are cut.
+func (c clusterSettings) withHint(err error) error {
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
 	op, _ := errors.AsType[*net.OpError](err)
 	switch {
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
-		return fmt.Errorf("the broker refused the user %q: check sasl.user and the password: %w", c.login.User, err)
+		return fmt.Errorf("the broker refused the user %q: check sasl.user and the password: %w", c.sasl.User, err)
 	case errors.Is(err, kerr.UnsupportedSaslMechanism), errors.Is(err, kerr.IllegalSaslState):
-		return fmt.Errorf("the broker does not offer %s on this port: check sasl.mechanism and brokers: %w", c.login.Mechanism, err)
+		return fmt.Errorf("the broker does not offer %s on this port: check sasl.mechanism and brokers: %w", c.sasl.Mechanism, err)
 	case untrusted:
 		return fmt.Errorf("the broker's certificate is not trusted: check tls.ca_file and tls.server_name: %w", err)
 	case op != nil && op.Op == "remote error": // a TLS alert
@@ -105,18 +105,18 @@ func (c cluster) explain(err error) error {
 	case op != nil && op.Timeout():
 		return fmt.Errorf("the broker does not respond: %w", err)
 	case notTLS, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
-		return fmt.Errorf("the broker closed the connection: if this lasts, check %s: %w", c.suspects(), err)
+		return fmt.Errorf("the broker closed the connection: if this lasts, check %s: %w", c.settingsToCheck(), err)
 	}
 	return err
 }
 
-// suspects names the settings to check when a broker closes connections without giving a reason.
-func (c cluster) suspects() string {
+// settingsToCheck names the settings to check when a broker closes connections without giving a reason.
+func (c clusterSettings) settingsToCheck() string {
 	transport, user := "whether it needs use_tls: true", "whether it needs sasl"
-	if c.encrypted() {
+	if c.usesTLS() {
 		transport = "that the port has TLS"
 	}
-	if c.login.used() {
+	if c.sasl.enabled() {
 		user = "sasl.mechanism, sasl.user and the password"
 	}
 	return transport + ", and " + user

@@ -26,18 +26,18 @@ func Kind() broker.Kind {
 			return &target{Mode: broker.Binary, Compression: "none", MaxBytes: configs.MiB}
 		},
 		Source: func() broker.Source {
-			return &source{Start: earliest, SessionTimeout: 10 * time.Second}
+			return &source{Start: startEarliest, SessionTimeout: 10 * time.Second}
 		},
 	}
 }
 
 // The values of an inlet's setting start.
 const (
-	earliest = "earliest"
-	latest   = "latest"
+	startEarliest = "earliest"
+	startLatest   = "latest"
 )
 
-var codecs = map[string]kgo.CompressionCodec{
+var compressionCodecs = map[string]kgo.CompressionCodec{
 	"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(),
 	"lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
 }
@@ -51,17 +51,17 @@ type target struct {
 	MaxBytes    configs.Bytes `yaml:"max_bytes" help:"largest batch of records before compression; an event that is larger is parked"`
 	UseTLS      bool          `yaml:"use_tls" help:"connect with TLS; a setting under tls implies it, and so do credentials for a host that is not loopback"`
 	TLS         broker.TLS    `yaml:"tls"`
-	SASL        login         `yaml:"sasl"`
+	SASL        saslSettings  `yaml:"sasl"`
 	Insecure    bool          `yaml:"insecure" help:"allow credentials to go without TLS to a host that is not loopback"`
 	Create      bool          `yaml:"create" help:"create the topic if it does not exist"`
 	Partitions  int           `yaml:"partitions" help:"partitions of a topic that is created; 0 means the broker's default"`
 	Replicas    int           `yaml:"replication_factor" like:"replicas" help:"copies of each partition of a topic that is created; 0 means the broker's default"`
 }
 
-func (t *target) cluster() cluster {
-	return cluster{
-		brokers: t.Brokers, useTLS: t.UseTLS, tls: t.TLS, login: t.SASL, insecure: t.Insecure,
-		create: t.Create, partitions: t.Partitions, replicas: t.Replicas,
+func (t *target) cluster() clusterSettings {
+	return clusterSettings{
+		brokers: t.Brokers, useTLS: t.UseTLS, tls: t.TLS, sasl: t.SASL, insecure: t.Insecure,
+		createTopics: t.Create, partitions: t.Partitions, replicas: t.Replicas,
 	}
 }
 
@@ -72,7 +72,7 @@ func (t *target) Validate() error {
 		t.cluster().validate(),
 		validateTopic(t.Topic, pattern.Topic),
 		configs.OneOf("mode", string(t.Mode), string(broker.Binary), string(broker.Structured)),
-		configs.OneOf("compression", t.Compression, slices.Sorted(maps.Keys(codecs))...),
+		configs.OneOf("compression", t.Compression, slices.Sorted(maps.Keys(compressionCodecs))...),
 		configs.Between("max_bytes", t.MaxBytes, configs.KiB, 64*configs.MiB),
 	)
 }
@@ -86,17 +86,17 @@ type source struct {
 	SessionTimeout time.Duration `yaml:"session_timeout" help:"how long the broker waits for a node that has died before it moves the node's partitions"`
 	UseTLS         bool          `yaml:"use_tls" help:"connect with TLS; a setting under tls implies it, and so do credentials for a host that is not loopback"`
 	TLS            broker.TLS    `yaml:"tls"`
-	SASL           login         `yaml:"sasl"`
+	SASL           saslSettings  `yaml:"sasl"`
 	Insecure       bool          `yaml:"insecure" help:"allow credentials to go without TLS to a host that is not loopback"`
 	Create         bool          `yaml:"create" help:"create the topic if it does not exist"`
 	Partitions     int           `yaml:"partitions" help:"partitions of a topic that is created; 0 means the broker's default"`
 	Replicas       int           `yaml:"replication_factor" like:"replicas" help:"copies of each partition of a topic that is created; 0 means the broker's default"`
 }
 
-func (s *source) cluster() cluster {
-	return cluster{
-		brokers: s.Brokers, useTLS: s.UseTLS, tls: s.TLS, login: s.SASL, insecure: s.Insecure,
-		create: s.Create, partitions: s.Partitions, replicas: s.Replicas,
+func (s *source) cluster() clusterSettings {
+	return clusterSettings{
+		brokers: s.Brokers, useTLS: s.UseTLS, tls: s.TLS, sasl: s.SASL, insecure: s.Insecure,
+		createTopics: s.Create, partitions: s.Partitions, replicas: s.Replicas,
 	}
 }
 
@@ -105,22 +105,22 @@ func (s *source) String() string {
 }
 
 func (s *source) Validate() error {
-	var group error
+	var groupErr error
 	if s.Group == "" {
-		group = configs.Invalid("group", "must be set: name a consumer group that only this inlet uses")
+		groupErr = configs.Invalid("group", "must be set: name a consumer group that only this inlet uses")
 	}
 	return errors.Join(
 		s.cluster().validate(),
 		validateTopic(s.Topic),
-		group,
-		configs.OneOf("start", s.Start, earliest, latest),
+		groupErr,
+		configs.OneOf("start", s.Start, startEarliest, startLatest),
 		configs.Between("session_timeout", s.SessionTimeout, 500*time.Millisecond, 30*time.Minute),
 	)
 }
 
-func (c cluster) validate() error {
+func (c clusterSettings) validate() error {
 	errs := []error{
-		c.login.validate(),
+		c.sasl.validate(),
 		configs.Between("partitions", c.partitions, 0, math.MaxInt32),
 		configs.Between("replication_factor", c.replicas, 0, math.MaxInt16),
 	}
@@ -135,16 +135,16 @@ func (c cluster) validate() error {
 	return errors.Join(errs...)
 }
 
-var topicName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,249}$`)
+var topicNamePattern = regexp.MustCompile(`^[A-Za-z0-9._-]{1,249}$`)
 
 func validateTopic(value string, placeholders ...string) error {
-	if err := pattern.Check("topic", value, placeholders...); err != nil {
+	if err := pattern.Validate("topic", value, placeholders...); err != nil {
 		return err
 	}
 	switch name := pattern.Fill(value, "x", ""); {
 	case name == "":
 		return configs.Invalid("topic", "must be set: name a Kafka topic")
-	case !topicName.MatchString(name) || name == "." || name == "..":
+	case !topicNamePattern.MatchString(name) || name == "." || name == "..":
 		return configs.Invalid("topic", "must be at most 249 letters, digits, dots, dashes and underscores, not %q", value)
 	}
 	return nil

@@ -15,103 +15,103 @@ import (
 	"holon/transport/wake"
 )
 
-// commitPause is the least time between two commits, which keeps a busy inlet from flooding the group's coordinator.
-const commitPause = 100 * time.Millisecond
+// minCommitInterval is the least time between two commits, which keeps a busy inlet from flooding the group's coordinator.
+const minCommitInterval = 100 * time.Millisecond
 
-// offsets commits how far the partitions of a group member are stored.
-type offsets struct {
-	topic string
-	guard *resetGuard
-	wake  chan struct{}
-	// committing is held during a commit, so that no partition is given up while its offset is under way.
-	committing sync.Mutex
-	// owned maps partitions to their *position. A position is dropped with its partition, so a Store that returns after a rebalance
+// offsetCommitter commits how far the partitions of a group member are stored.
+type offsetCommitter struct {
+	topic        string
+	guard        *resetGuard
+	commitNeeded chan struct{}
+	// commitMu is held during a commit, so that no partition is given up while its offset is under way.
+	commitMu sync.Mutex
+	// pending maps partitions to their *position. A position is dropped with its partition, so a Store that returns after a rebalance
 	// cannot move the new owner's offset back.
-	owned sync.Map
+	pending sync.Map
 }
 
-// position has the last stored record of a partition, until its offset is committed.
-type position = atomic.Pointer[kgo.Record]
+// pendingRecord has the last stored record of a partition, until its offset is committed.
+type pendingRecord = atomic.Pointer[kgo.Record]
 
 // track takes the last record of each partition, and returns the function to call when they are stored.
 // Rebalances must be blocked from the poll until track returns.
-func (o *offsets) track(records []*kgo.Record) (stored func()) {
-	last := map[*position]*kgo.Record{}
+func (o *offsetCommitter) track(records []*kgo.Record) (markStored func()) {
+	last := map[*pendingRecord]*kgo.Record{}
 	for _, r := range records {
-		p, _ := o.owned.LoadOrStore(r.Partition, new(position))
-		last[p.(*position)] = r
+		p, _ := o.pending.LoadOrStore(r.Partition, new(pendingRecord))
+		last[p.(*pendingRecord)] = r
 	}
 	return func() {
 		for p, r := range last {
 			p.Store(r)
 		}
-		wake.Notify(o.wake)
+		wake.Notify(o.commitNeeded)
 	}
 }
 
-// keepCommitting returns when ctx ends or a commit fails.
-func (o *offsets) keepCommitting(ctx context.Context, c *kgo.Client) error {
+// run returns when ctx ends or a commit fails.
+func (o *offsetCommitter) run(ctx context.Context, c *kgo.Client) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-o.wake:
+		case <-o.commitNeeded:
 		}
-		if err := o.commit(ctx, c); rebalancing(err) {
-			wake.Notify(o.wake)
+		if err := o.commit(ctx, c); isRebalanceError(err) {
+			wake.Notify(o.commitNeeded)
 		} else if err != nil {
 			return err
 		}
-		_ = wake.Sleep(ctx, commitPause) // the next round returns if ctx has ended
+		_ = wake.Sleep(ctx, minCommitInterval) // the next round returns if ctx has ended
 	}
 }
 
-func (o *offsets) commit(ctx context.Context, c *kgo.Client) error {
-	o.committing.Lock()
-	defer o.committing.Unlock()
-	var positions []*position
+func (o *offsetCommitter) commit(ctx context.Context, c *kgo.Client) error {
+	o.commitMu.Lock()
+	defer o.commitMu.Unlock()
+	var pending []*pendingRecord
 	var records []*kgo.Record
-	next := map[string]int64{}
-	for _, p := range o.owned.Range {
-		if r := p.(*position).Load(); r != nil {
-			positions, records = append(positions, p.(*position)), append(records, r)
-			next[o.guard.name(r.Partition)] = r.Offset + 1
+	nextOffsets := map[string]int64{}
+	for _, p := range o.pending.Range {
+		if r := p.(*pendingRecord).Load(); r != nil {
+			pending, records = append(pending, p.(*pendingRecord)), append(records, r)
+			nextOffsets[o.guard.positionName(r.Partition)] = r.Offset + 1
 		}
 	}
 	if len(records) == 0 {
 		return nil
 	}
-	if err := o.guard.positions.Save(ctx, next, false); err != nil {
+	if err := o.guard.positions.Save(ctx, nextOffsets, false); err != nil {
 		return fmt.Errorf("save the inlet's position: %w", err)
 	}
 	if err := c.CommitRecords(ctx, records...); err != nil {
 		return fmt.Errorf("commit offsets: %w", err)
 	}
-	for i, p := range positions {
+	for i, p := range pending {
 		p.CompareAndSwap(records[i], nil)
 	}
 	return nil
 }
 
-// revoke commits what is stored before the partitions go to another member.
-func (o *offsets) revoke(ctx context.Context, c *kgo.Client, partitions map[string][]int32) {
+// onRevoked commits what is stored before the partitions go to another member.
+func (o *offsetCommitter) onRevoked(ctx context.Context, c *kgo.Client, partitions map[string][]int32) {
 	if len(partitions) > 0 {
 		_ = o.commit(ctx, c) // if it fails, the next member reads some records again
-		o.lose(ctx, c, partitions)
+		o.onLost(ctx, c, partitions)
 	}
 }
 
-func (o *offsets) lose(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
-	o.committing.Lock()
-	defer o.committing.Unlock()
+func (o *offsetCommitter) onLost(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
+	o.commitMu.Lock()
+	defer o.commitMu.Unlock()
 	for _, partition := range partitions[o.topic] {
-		o.owned.Delete(partition)
+		o.pending.Delete(partition)
 	}
 }
 
-// pinEnds replaces each start that means "the end of the partition" with that offset, and commits it. Without the commit, a member that
+// commitEndOffsets replaces each start that means "the end of the partition" with that offset, and commits it. Without the commit, a member that
 // restarts before its first message would skip what has arrived in between.
-func (o *offsets) pinEnds(ctx context.Context, c *kgo.Client, starts map[int32]kgo.Offset) error {
+func (o *offsetCommitter) commitEndOffsets(ctx context.Context, c *kgo.Client, starts map[int32]kgo.Offset) error {
 	const end, readCommitted = -1, 1
 	topic := kmsg.ListOffsetsRequestTopic{Topic: o.topic}
 	for partition, start := range starts {
@@ -143,7 +143,7 @@ func (o *offsets) pinEnds(ctx context.Context, c *kgo.Client, starts map[int32]k
 	return c.CommitRecords(ctx, skipped...)
 }
 
-// rebalancing reports whether err means only that the group is changing.
-func rebalancing(err error) bool {
+// isRebalanceError reports whether err means only that the group is changing.
+func isRebalanceError(err error) bool {
 	return errors.Is(err, kerr.RebalanceInProgress) || errors.Is(err, kerr.IllegalGeneration) || errors.Is(err, kerr.UnknownMemberID)
 }

@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	// storeBatch is the most records that one Store gets.
-	storeBatch = 512
-	// fetchBytes bounds what the client reads ahead from each broker.
-	fetchBytes = 8 << 20
-	// idleCheck is how long no record may arrive before the receiver checks that the broker and the topic are still there.
-	idleCheck = 2 * time.Second
+	// maxStoreBatch is the most records that one Store gets.
+	maxStoreBatch = 512
+	// maxFetchBytes bounds what the client reads ahead from each broker.
+	maxFetchBytes = 8 << 20
+	// idleCheckInterval is how long no record may arrive before the receiver checks that the broker and the topic are still there.
+	idleCheckInterval = 2 * time.Second
 	// leaveTimeout bounds the last commit and leaving the group.
 	leaveTimeout = 2 * time.Second
 )
@@ -34,12 +34,12 @@ type receiver struct {
 }
 
 func (s *source) Open(env broker.Env) (broker.Receiver, error) {
-	options, err := s.cluster().options(env)
+	options, err := s.cluster().clientOptions(env)
 	if err != nil {
 		return nil, err
 	}
 	start := kgo.NewOffset().AtStart()
-	if s.Start == latest {
+	if s.Start == startLatest {
 		start = start.AtEnd()
 	}
 	if env.Positions == nil {
@@ -53,7 +53,7 @@ func (s *source) Open(env broker.Env) (broker.Receiver, error) {
 		kgo.BlockRebalanceOnPoll(),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.KeepControlRecords(), // so that the committed offset passes a transaction's marker, and the lag reaches 0
-		kgo.FetchMaxBytes(fetchBytes),
+		kgo.FetchMaxBytes(maxFetchBytes),
 		kgo.FetchMaxWait(500*time.Millisecond), // a newly assigned partition waits for the fetch that is under way
 		kgo.ConsumeStartOffset(start),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), // skips no new record; receipts and the resetGuard drop the old ones
@@ -64,7 +64,7 @@ func (*receiver) Shared() bool { return true }
 
 func (r *receiver) Receive(ctx context.Context, sink broker.Sink) error {
 	guard := &resetGuard{positions: r.env.Positions, log: r.env.Log}
-	progress := &offsets{topic: r.settings.Topic, guard: guard, wake: make(chan struct{}, 1)}
+	offsets := &offsetCommitter{topic: r.settings.Topic, guard: guard, commitNeeded: make(chan struct{}, 1)}
 	connected := sync.OnceFunc(sink.Connected)
 	var c *client
 	c, err := newClient(r.settings.cluster(), slices.Concat(r.options, []kgo.Opt{
@@ -74,48 +74,48 @@ func (r *receiver) Receive(ctx context.Context, sink broker.Sink) error {
 			}
 		}),
 		kgo.AdjustFetchOffsetsFn(func(ctx context.Context, starts map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
-			own := starts[r.settings.Topic]
-			if err := guard.resume(ctx, own, r.settings.Start == latest, func() error { return progress.pinEnds(ctx, c.Client, own) }); err != nil {
+			topicStarts := starts[r.settings.Topic]
+			if err := guard.adjustStartOffsets(ctx, topicStarts, r.settings.Start == startLatest, func() error { return offsets.commitEndOffsets(ctx, c.Client, topicStarts) }); err != nil {
 				return nil, err
 			}
 			connected()
 			return starts, nil
 		}),
-		kgo.OnPartitionsRevoked(progress.revoke),
-		kgo.OnPartitionsLost(progress.lose),
+		kgo.OnPartitionsRevoked(offsets.onRevoked),
+		kgo.OnPartitionsLost(offsets.onLost),
 	})...)
 	if err != nil {
 		return err
 	}
 	defer c.close(nil)
-	if err := c.find(ctx, r.settings.Topic); err != nil {
+	if err := c.ensureTopic(ctx, r.settings.Topic); err != nil {
 		return err
 	}
-	id, _ := c.known.Load(r.settings.Topic)
-	guard.prefix = fmt.Sprintf("%s/%s/%x/", r.env.Name, r.settings.Topic, id)
+	id, _ := c.topicIDs.Load(r.settings.Topic)
+	guard.namePrefix = fmt.Sprintf("%s/%s/%x/", r.env.Name, r.settings.Topic, id)
 	c.AddConsumeTopics(r.settings.Topic)
 
-	running, stop := context.WithCancelCause(ctx)
-	var committer sync.WaitGroup
-	committer.Go(func() { stop(r.explain(c, progress.keepCommitting(running, c.Client))) })
-	stop(r.consume(running, c, progress, sink))
+	runCtx, stop := context.WithCancelCause(ctx)
+	var committing sync.WaitGroup
+	committing.Go(func() { stop(r.withHint(c, offsets.run(runCtx, c.Client))) })
+	stop(r.consume(runCtx, c, offsets, sink))
 
 	// If one of these steps fails, the next member reads some records again, or gets the partitions only after the session timeout.
 	defer time.AfterFunc(leaveTimeout, func() { c.cancel(nil) }).Stop()
-	committer.Wait()
-	_ = progress.commit(c.life, c.Client)
-	_ = c.LeaveGroupContext(c.life)
-	return context.Cause(running)
+	committing.Wait()
+	_ = offsets.commit(c.lifetime, c.Client)
+	_ = c.LeaveGroupContext(c.lifetime)
+	return context.Cause(runCtx)
 }
 
 // consume stores batches, while the client fetches the next one and the offsets of the last one are committed.
-func (r *receiver) consume(ctx context.Context, c *client, progress *offsets, sink broker.Sink) error {
+func (r *receiver) consume(ctx context.Context, c *client, offsets *offsetCommitter, sink broker.Sink) error {
 	for ctx.Err() == nil {
-		polling, cancel := context.WithTimeout(ctx, idleCheck)
-		fetches := c.PollRecords(polling, storeBatch)
+		pollCtx, cancel := context.WithTimeout(ctx, idleCheckInterval)
+		fetches := c.PollRecords(pollCtx, maxStoreBatch)
 		cancel()
-		records, reached, err := progress.guard.filter(ctx, fetches)
-		stored := progress.track(reached)
+		records, committable, err := offsets.guard.filter(ctx, fetches)
+		markStored := offsets.track(committable)
 		// Store may wait for minutes, so the group must not wait for it. A member that takes a partition over starts at the committed
 		// offset, and the inlet's receipts drop whichever copy of a message comes second.
 		c.AllowRebalance()
@@ -124,7 +124,7 @@ func (r *receiver) consume(ctx context.Context, c *client, progress *offsets, si
 		}
 		batch := make([]broker.Message, 0, len(records))
 		for _, record := range records {
-			if m, ok := message(record); ok {
+			if m, ok := decodeRecord(record); ok {
 				batch = append(batch, m)
 			}
 		}
@@ -133,9 +133,9 @@ func (r *receiver) consume(ctx context.Context, c *client, progress *offsets, si
 				return err
 			}
 		}
-		stored()
-		for _, failed := range fetches.Errors() {
-			if err := r.judge(ctx, c, failed.Err); err != nil {
+		markStored()
+		for _, fetchErr := range fetches.Errors() {
+			if err := r.handlePollError(ctx, c, fetchErr.Err); err != nil {
 				return err
 			}
 		}
@@ -143,8 +143,8 @@ func (r *receiver) consume(ctx context.Context, c *client, progress *offsets, si
 	return ctx.Err()
 }
 
-// judge returns nil if the receiver can go on after an error of a poll.
-func (r *receiver) judge(ctx context.Context, c *client, err error) error {
+// handlePollError returns nil if the receiver can go on after an error of a poll.
+func (r *receiver) handlePollError(ctx context.Context, c *client, err error) error {
 	if _, lost := errors.AsType[*kgo.ErrDataLoss](err); lost {
 		r.env.Log.WarnContext(ctx, "the broker has lost records that it had delivered", "err", err)
 		return nil
@@ -152,16 +152,16 @@ func (r *receiver) judge(ctx context.Context, c *client, err error) error {
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return r.checkIdle(ctx, c)
-	case rebalancing(err): // the client joins again
+	case isRebalanceError(err): // the client joins again
 		return nil
 	}
-	return r.explain(c, err)
+	return r.withHint(c, err)
 }
 
 // checkIdle returns nil while some partitions can be read. Leaving the group would stop those too, and make all members rebalance.
 func (r *receiver) checkIdle(ctx context.Context, c *client) error {
-	err := c.diagnose(ctx, r.settings.Topic)
-	if _, partial := errors.AsType[partialOutage](err); !partial {
+	err := c.diagnoseTopic(ctx, r.settings.Topic)
+	if _, partial := errors.AsType[partialOutageError](err); !partial {
 		return err
 	}
 	r.outageLog.Do(func() {
@@ -170,7 +170,7 @@ func (r *receiver) checkIdle(ctx context.Context, c *client) error {
 	return nil
 }
 
-func (r *receiver) explain(c *client, err error) error {
+func (r *receiver) withHint(c *client, err error) error {
 	switch {
 	case errors.Is(err, kerr.GroupAuthorizationFailed):
 		return fmt.Errorf("not authorized for the group %q: the user needs the ACL Read on it: %w", r.settings.Group, err)
@@ -180,5 +180,5 @@ func (r *receiver) explain(c *client, err error) error {
 	case errors.Is(err, kerr.InconsistentGroupProtocol):
 		return fmt.Errorf("other consumers use the group %q: give the inlet a group of its own: %w", r.settings.Group, err)
 	}
-	return c.explain(r.settings.Topic, err)
+	return c.withHint(r.settings.Topic, err)
 }

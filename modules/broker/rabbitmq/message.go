@@ -12,7 +12,7 @@ import (
 
 func encode(e broker.Event, mode broker.Mode) amqp.Publishing {
 	p := amqp.Publishing{DeliveryMode: amqp.Persistent, MessageId: e.ID(), Type: e.Type(), Headers: make(amqp.Table, len(e.Attributes)+1)}
-	for name, value := range binding.Headers(e.Attributes, binding.AMQP, mode == broker.Structured) {
+	for name, value := range binding.Headers(e.Attributes, binding.AMQPPrefix, mode == broker.Structured) {
 		p.Headers[name] = value
 	}
 	p.ContentType, p.Body = binding.Content(e.Attributes, e.Data, mode == broker.Structured)
@@ -24,7 +24,7 @@ func headerSize(p amqp.Publishing) int {
 	const frameOverhead, headerOverhead = 32, 6
 	size := frameOverhead + len(p.MessageId) + len(p.Type) + len(p.ContentType)
 	for name, value := range p.Headers {
-		size += headerOverhead + len(name) + len(text(value))
+		size += headerOverhead + len(name) + len(headerText(value))
 	}
 	return size
 }
@@ -32,13 +32,13 @@ func headerSize(p amqp.Publishing) int {
 func decode(d *amqp.Delivery) broker.Message {
 	m := broker.Message{ID: d.MessageId, Key: d.RoutingKey, ContentType: d.ContentType, Body: d.Body, Attributes: make(map[string]string, len(d.Headers))}
 	for name, value := range d.Headers {
-		binding.Read(m.Attributes, name, text(value), binding.AMQP, binding.AMQPColon)
+		binding.ReadHeader(m.Attributes, name, headerText(value), binding.AMQPPrefix, binding.AMQPColonPrefix)
 	}
 	return m
 }
 
-// text returns a header's value as a string: the binding lets senders use AMQP's own types.
-func text(value any) string {
+// headerText returns a header's value as a string: the binding lets senders use AMQP's own types.
+func headerText(value any) string {
 	switch v := value.(type) {
 	case nil:
 		return ""

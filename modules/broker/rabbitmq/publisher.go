@@ -23,9 +23,9 @@ type publisher struct {
 	target  *target
 	channel *amqp.Channel
 	returns <-chan amqp.Return
-	// closeReason waits until the channel has been closed.
-	closeReason func() error
-	frameSize   int
+	// awaitCloseReason waits until the channel has been closed.
+	awaitCloseReason func() error
+	frameSize        int
 }
 
 func newPublisher(conn *connection, t *target) (*publisher, error) {
@@ -46,8 +46,8 @@ func newPublisher(conn *connection, t *target) (*publisher, error) {
 	closed := ch.NotifyClose(make(chan *amqp.Error, 1))
 	return &publisher{
 		target: t, channel: ch, frameSize: conn.Config.FrameSize,
-		returns:     ch.NotifyReturn(make(chan amqp.Return, maxUnconfirmed)),
-		closeReason: sync.OnceValue(func() error { return closeReason(closed) }),
+		returns:          ch.NotifyReturn(make(chan amqp.Return, maxUnconfirmed)),
+		awaitCloseReason: sync.OnceValue(func() error { return awaitCloseReason(closed) }),
 	}, ch.Confirm(false)
 }
 
@@ -61,7 +61,7 @@ func (p *publisher) publish(batch []broker.Event) []error {
 	for i, e := range batch {
 		key, m := pattern.Fill(p.target.RoutingKey, e.Type(), e.Key()), encode(e, p.target.Mode)
 		sizes[i] = len(m.Body)
-		if errs[i] = p.check(key, m); errs[i] == nil {
+		if errs[i] = p.validate(key, m); errs[i] == nil {
 			confirms[i], errs[i] = p.channel.PublishWithDeferredConfirm(p.target.Exchange, key, true, false, m)
 		}
 	}
@@ -69,11 +69,11 @@ func (p *publisher) publish(batch []broker.Event) []error {
 		switch {
 		case confirm != nil && confirm.Wait():
 		case p.channel.IsClosed() && (confirm != nil || errors.Is(errs[i], amqp.ErrClosed)):
-			errs[i] = p.interrupted(sizes[i])
+			errs[i] = p.closedChannelError(sizes[i])
 		case confirm != nil:
 			errs[i] = errNacked
 		default:
-			errs[i] = readable(errs[i])
+			errs[i] = simplifyError(errs[i])
 		}
 	}
 	// RabbitMQ also confirms a message that no queue takes, after it has returned it.
@@ -81,17 +81,17 @@ func (p *publisher) publish(batch []broker.Event) []error {
 		returned := <-p.returns
 		for i, e := range batch {
 			if e.ID() == returned.MessageId {
-				errs[i] = p.unroutable(returned.RoutingKey)
+				errs[i] = p.unroutableError(returned.RoutingKey)
 			}
 		}
 	}
 	return errs
 }
 
-// check refuses a message that AMQP cannot carry. Sending it would end the connection.
-func (p *publisher) check(key string, m amqp.Publishing) error {
-	if len(key) > maxName {
-		return events.Permanent(fmt.Errorf("the routing key has %d bytes, and AMQP allows %d: change routing_key, then retry the event", len(key), maxName))
+// validate refuses a message that AMQP cannot carry. Sending it would end the connection.
+func (p *publisher) validate(key string, m amqp.Publishing) error {
+	if len(key) > maxNameBytes {
+		return events.Permanent(fmt.Errorf("the routing key has %d bytes, and AMQP allows %d: change routing_key, then retry the event", len(key), maxNameBytes))
 	}
 	if size := headerSize(m); size > p.frameSize {
 		return events.Permanent(fmt.Errorf("the headers have %d bytes, and a frame holds %d: set mode to structured, then retry the event", size, p.frameSize))
@@ -99,15 +99,15 @@ func (p *publisher) check(key string, m amqp.Publishing) error {
 	return nil
 }
 
-var sizeLimit = regexp.MustCompile(`message size \d+ is larger than (?:configured )?max size (\d+)`)
+var sizeLimitPattern = regexp.MustCompile(`message size \d+ is larger than (?:configured )?max size (\d+)`)
 
-// interrupted returns the result of a message that was not confirmed when the channel was closed. If the cause was RabbitMQ's size limit,
+// closedChannelError returns the result of a message that was not confirmed when the channel was closed. If the cause was RabbitMQ's size limit,
 // only the messages above the limit are blamed.
-func (p *publisher) interrupted(size int) error {
-	reason := p.closeReason()
-	match := sizeLimit.FindStringSubmatch(reason.Error())
+func (p *publisher) closedChannelError(size int) error {
+	reason := p.awaitCloseReason()
+	match := sizeLimitPattern.FindStringSubmatch(reason.Error())
 	if match == nil {
-		return advise(reason, p.target.Create)
+		return withHint(reason, p.target.Create)
 	}
 	if limit, _ := strconv.Atoi(match[1]); size > limit {
 		return events.Permanent(fmt.Errorf("the message has %d bytes, and RabbitMQ allows %d: raise its max_message_size, then retry the event", size, limit))
@@ -115,9 +115,9 @@ func (p *publisher) interrupted(size int) error {
 	return errors.New("RabbitMQ closed the channel because another message was too large")
 }
 
-// unroutable does not blame the event: a missing queue or binding is a fault of the broker's setup. Parking would let the next event of the
+// unroutableError does not blame the event: a missing queue or binding is a fault of the broker's setup. Parking would let the next event of the
 // key overtake this one, and leave an operator to retry all that came while the queue was missing.
-func (p *publisher) unroutable(key string) error {
+func (p *publisher) unroutableError(key string) error {
 	if p.target.Exchange == "" {
 		return fmt.Errorf("RabbitMQ has no queue %q: create it in RabbitMQ, or set create to true", key)
 	}

@@ -24,8 +24,8 @@ func Kind() broker.Kind {
 	}
 }
 
-// maxName is AMQP's limit for a routing key and for the name of an exchange or a queue, in bytes.
-const maxName = 255
+// maxNameBytes is AMQP's limit for a routing key and for the name of an exchange or a queue, in bytes.
+const maxNameBytes = 255
 
 // target is the settings of an outlet.
 type target struct {
@@ -42,13 +42,13 @@ type target struct {
 	ExchangeType string      `yaml:"exchange_type" help:"type of the exchange that create makes, such as topic, fanout or x-consistent-hash"`
 }
 
-func (t *target) server() server {
-	return server{t.URL, t.User, t.Password, t.PasswordFile, t.TLS, t.Insecure}
+func (t *target) server() serverSettings {
+	return serverSettings{t.URL, t.User, t.Password, t.PasswordFile, t.TLS, t.Insecure}
 }
 
 func (t *target) Validate() error {
 	errs := []error{
-		t.server().validate(), checkName("exchange", t.Exchange), pattern.Check("routing_key", t.RoutingKey, pattern.Topic, pattern.Key),
+		t.server().validate(), validateName("exchange", t.Exchange), pattern.Validate("routing_key", t.RoutingKey, pattern.Topic, pattern.Key),
 		configs.OneOf("mode", string(t.Mode), string(broker.Binary), string(broker.Structured)),
 	}
 	fixed := pattern.Fill(t.RoutingKey, "", "")
@@ -58,13 +58,13 @@ func (t *target) Validate() error {
 	if t.ExchangeType == "" {
 		errs = append(errs, configs.Invalid("exchange_type", "is empty: name a type, such as topic"))
 	}
-	return errors.Join(append(errs, checkName("routing_key", fixed), checkName("exchange_type", t.ExchangeType))...)
+	return errors.Join(append(errs, validateName("routing_key", fixed), validateName("exchange_type", t.ExchangeType))...)
 }
 
-func (t *target) String() string { return t.place() + " at " + t.server().String() }
+func (t *target) String() string { return t.destination() + " at " + t.server().String() }
 
-// place names what the outlet publishes to.
-func (t *target) place() string {
+// destination names what the outlet publishes to.
+func (t *target) destination() string {
 	if t.Exchange == "" {
 		return "queue " + t.RoutingKey
 	}
@@ -85,12 +85,12 @@ type source struct {
 	Bindings     []string   `yaml:"bindings" help:"bindings that create adds to the queue, each as EXCHANGE=ROUTING_KEY"`
 }
 
-func (s *source) server() server {
-	return server{s.URL, s.User, s.Password, s.PasswordFile, s.TLS, s.Insecure}
+func (s *source) server() serverSettings {
+	return serverSettings{s.URL, s.User, s.Password, s.PasswordFile, s.TLS, s.Insecure}
 }
 
 func (s *source) Validate() error {
-	errs := []error{s.server().validate(), checkName("queue", s.Queue), configs.Between("prefetch", s.Prefetch, 1, math.MaxUint16)}
+	errs := []error{s.server().validate(), validateName("queue", s.Queue), configs.Between("prefetch", s.Prefetch, 1, math.MaxUint16)}
 	if s.Queue == "" {
 		errs = append(errs, configs.Invalid("queue", "is missing: name the queue to read"))
 	}
@@ -102,16 +102,16 @@ func (s *source) Validate() error {
 		if !found || exchange == "" {
 			errs = append(errs, configs.Invalid("bindings", "has %q: write EXCHANGE=ROUTING_KEY, such as payments=payment.#", binding))
 		}
-		errs = append(errs, checkName("bindings", exchange), checkName("bindings", key))
+		errs = append(errs, validateName("bindings", exchange), validateName("bindings", key))
 	}
 	return errors.Join(errs...)
 }
 
 func (s *source) String() string { return fmt.Sprintf("queue %s at %s", s.Queue, s.server()) }
 
-func checkName(key, name string) error {
-	if len(name) > maxName {
-		return configs.Invalid(key, "has %d bytes, and AMQP allows %d: shorten it", len(name), maxName)
+func validateName(key, name string) error {
+	if len(name) > maxNameBytes {
+		return configs.Invalid(key, "has %d bytes, and AMQP allows %d: shorten it", len(name), maxNameBytes)
 	}
 	return nil
 }

@@ -34,81 +34,81 @@ func (r receiver) Receive(ctx context.Context, sink broker.Sink) error {
 	if err != nil {
 		return err
 	}
-	var reading sync.WaitGroup
-	defer reading.Wait()
+	var forwarder sync.WaitGroup
+	defer forwarder.Wait()
 	defer conn.close()
-	keep := context.AfterFunc(ctx, conn.abort)
+	stopAbort := context.AfterFunc(ctx, conn.abort)
 	c, err := r.subscribe(conn)
-	if !keep() {
+	if !stopAbort() {
 		return ctx.Err()
 	}
 	if err != nil {
-		return r.failed(err)
+		return r.wrapError(err)
 	}
 	sink.Connected()
 	// The library hands over one delivery at a time. Those that arrive during a Store collect here, and prefetch bounds their number.
-	arrived := make(chan *amqp.Delivery, r.source.Prefetch)
+	incoming := make(chan *amqp.Delivery, r.source.Prefetch)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	reading.Go(func() {
-		defer close(arrived)
+	forwarder.Go(func() {
+		defer close(incoming)
 		for d := range c.deliveries {
 			select {
-			case arrived <- &d:
+			case incoming <- &d:
 			case <-ctx.Done():
 			}
 		}
 	})
 	for {
 		// Half of prefetch, so that RabbitMQ sends the next batch while this one is stored.
-		batch, last := nextBatch(ctx, arrived, (r.source.Prefetch+1)/2)
+		batch, lastTag := nextBatch(ctx, incoming, (r.source.Prefetch+1)/2)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 		if len(batch) == 0 {
-			return r.failed(c.ended(errCancelled))
+			return r.wrapError(c.closeReasonOr(errCancelled))
 		}
 		if err := sink.Store(ctx, batch); err != nil {
 			return err
 		}
-		if err := c.channel.Ack(last, true); err != nil {
-			return r.failed(c.ended(err))
+		if err := c.channel.Ack(lastTag, true); err != nil {
+			return r.wrapError(c.closeReasonOr(err))
 		}
 	}
 }
 
-func (r receiver) failed(err error) error {
-	return fmt.Errorf("read the queue %s: %w", r.source.Queue, advise(err, r.source.Create))
+func (r receiver) wrapError(err error) error {
+	return fmt.Errorf("read the queue %s: %w", r.source.Queue, withHint(err, r.source.Create))
 }
 
 // nextBatch waits for a message, and returns it with those that have arrived too, and the delivery tag of the last.
-func nextBatch(ctx context.Context, arrived <-chan *amqp.Delivery, limit int) (batch []broker.Message, last uint64) {
-	for len(batch) == 0 || len(batch) < limit && len(arrived) > 0 {
+func nextBatch(ctx context.Context, incoming <-chan *amqp.Delivery, limit int) (batch []broker.Message, lastTag uint64) {
+	for len(batch) == 0 || len(batch) < limit && len(incoming) > 0 {
 		select {
-		case d, ok := <-arrived:
+		case d, ok := <-incoming:
 			if !ok {
-				return batch, last
+				return batch, lastTag
 			}
-			batch, last = append(batch, decode(d)), d.DeliveryTag
+			batch, lastTag = append(batch, decode(d)), d.DeliveryTag
 		case <-ctx.Done():
 			return nil, 0
 		}
 	}
-	return batch, last
+	return batch, lastTag
 }
 
 var (
-	errCancelled = errors.New("RabbitMQ cancelled the consumer: the queue was deleted, or its node is down")
-	errTaken     = errors.New("it has another consumer, and two would break the order: stop that one, or give the inlet a queue of its own")
+	errCancelled     = errors.New("RabbitMQ cancelled the consumer: the queue was deleted, or its node is down")
+	errOtherConsumer = errors.New("it has another consumer, and two would break the order: stop that one, or give the inlet a queue of its own")
 )
 
 // subscribe creates what the settings ask for, and becomes the queue's only consumer. An exclusive consumer is not enough for that: a quorum
 // queue ignores the flag, and a classic queue with a single active consumer refuses it. So it also counts the consumers, before and after.
 func (r receiver) subscribe(conn *connection) (*consumer, error) {
-	if err := r.create(conn); err != nil {
+	if err := r.createQueueAndBindings(conn); err != nil {
 		return nil, err
 	}
-	if err := r.expectConsumers(conn, 0); err != nil {
+	if err := r.checkConsumerCount(conn, 0); err != nil {
 		return nil, err
 	}
 	c, err := r.consume(conn, true)
@@ -118,17 +118,17 @@ func (r receiver) subscribe(conn *connection) (*consumer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c, r.expectConsumers(conn, 1)
+	return c, r.checkConsumerCount(conn, 1)
 }
 
-func (r receiver) create(conn *connection) error {
+func (r receiver) createQueueAndBindings(conn *connection) error {
 	if !r.source.Create {
 		return nil
 	}
 	if err := conn.ensureQueue(r.source.Queue); err != nil {
 		return err
 	}
-	return conn.try(func(ch *amqp.Channel) error {
+	return conn.withTempChannel(func(ch *amqp.Channel) error {
 		for _, binding := range r.source.Bindings {
 			exchange, key, _ := strings.Cut(binding, "=")
 			if err := ch.QueueBind(r.source.Queue, key, exchange, false, nil); err != nil {
@@ -139,10 +139,10 @@ func (r receiver) create(conn *connection) error {
 	})
 }
 
-func (r receiver) expectConsumers(conn *connection, limit int) error {
-	n, err := conn.consumers(r.source.Queue)
+func (r receiver) checkConsumerCount(conn *connection, limit int) error {
+	n, err := conn.countConsumers(r.source.Queue)
 	if n > limit {
-		return errTaken
+		return errOtherConsumer
 	}
 	return err
 }
@@ -167,10 +167,10 @@ type consumer struct {
 	deliveries <-chan amqp.Delivery
 }
 
-// ended returns why the channel was closed, or else err.
-func (c *consumer) ended(err error) error {
+// closeReasonOr returns why the channel was closed, or else err.
+func (c *consumer) closeReasonOr(err error) error {
 	if c.channel.IsClosed() {
-		return closeReason(c.closed)
+		return awaitCloseReason(c.closed)
 	}
 	return err
 }

@@ -12,22 +12,22 @@ import (
 	"holon/modules/broker"
 )
 
-// maxIdle is how many channels a sender keeps open between batches.
-const maxIdle = 16
+// maxIdlePublishers is how many channels a sender keeps open between batches.
+const maxIdlePublishers = 16
 
 // sender has one connection. Each batch has a channel to itself, so a message that makes RabbitMQ close the channel disturbs no other batch.
 type sender struct {
 	target *target
 	dialer dialer
-	// life ends with Close.
-	life    context.Context
-	end     context.CancelFunc
-	batches sync.WaitGroup
+	// lifetime ends with Close.
+	lifetime context.Context
+	cancel   context.CancelFunc
+	batches  sync.WaitGroup
 
-	// turn is a lock that a context can stop waiting for. It guards conn and idle.
-	turn *semaphore.Weighted
-	conn *connection
-	idle chan *publisher
+	// lock is a lock that a context can stop waiting for. It guards conn and idle.
+	lock           *semaphore.Weighted
+	conn           *connection
+	idlePublishers chan *publisher
 }
 
 func (t *target) Open(env broker.Env) (broker.Sender, error) {
@@ -35,8 +35,8 @@ func (t *target) Open(env broker.Env) (broker.Sender, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &sender{target: t, dialer: d, turn: semaphore.NewWeighted(1)}
-	s.life, s.end = context.WithCancel(context.Background())
+	s := &sender{target: t, dialer: d, lock: semaphore.NewWeighted(1)}
+	s.lifetime, s.cancel = context.WithCancel(context.Background())
 	return s, nil
 }
 
@@ -45,7 +45,7 @@ func (s *sender) Send(ctx context.Context, batch []broker.Event) error {
 	if err != nil {
 		return err
 	}
-	unblocked := conn.unblocked()
+	unblocked := conn.untilBlocked()
 	result := make(chan error, 1)
 	go func() {
 		defer s.batches.Done()
@@ -65,32 +65,32 @@ func (s *sender) Send(ctx context.Context, batch []broker.Event) error {
 
 // connect returns a connection that takes messages, with its idle channels, and counts a batch for Close to wait for.
 func (s *sender) connect(ctx context.Context) (*connection, chan *publisher, error) {
-	if err := s.turn.Acquire(ctx, 1); err != nil {
+	if err := s.lock.Acquire(ctx, 1); err != nil {
 		return nil, nil, fmt.Errorf("connect to %s: %w", s.dialer.server, err)
 	}
-	defer s.turn.Release(1)
-	if err := errors.Join(ctx.Err(), s.life.Err()); err != nil {
+	defer s.lock.Release(1)
+	if err := errors.Join(ctx.Err(), s.lifetime.Err()); err != nil {
 		return nil, nil, err
 	}
-	if s.conn != nil && s.conn.ended() {
+	if s.conn != nil && s.conn.isDead() {
 		s.conn.close()
 		s.conn = nil
 	}
 	if s.conn == nil {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		defer context.AfterFunc(s.life, cancel)()
+		defer context.AfterFunc(s.lifetime, cancel)()
 		conn, err := s.dialer.dial(ctx)
 		if err != nil {
 			return nil, nil, err
 		}
-		s.conn, s.idle = conn, make(chan *publisher, maxIdle)
+		s.conn, s.idlePublishers = conn, make(chan *publisher, maxIdlePublishers)
 	}
-	if err := context.Cause(s.conn.unblocked()); err != nil {
+	if err := context.Cause(s.conn.untilBlocked()); err != nil {
 		return nil, nil, err
 	}
 	s.batches.Add(1)
-	return s.conn, s.idle, nil
+	return s.conn, s.idlePublishers, nil
 }
 
 // publish sends a batch on an idle channel, or on a new one. It keeps the channel only if all went well, so the next batch after a failure
@@ -101,7 +101,7 @@ func (s *sender) publish(conn *connection, idle chan *publisher, batch []broker.
 	case p = <-idle:
 	default:
 		if p, err = newPublisher(conn, s.target); err != nil {
-			return fmt.Errorf("open %s: %w", s.target.place(), advise(err, s.target.Create))
+			return fmt.Errorf("open %s: %w", s.target.destination(), withHint(err, s.target.Create))
 		}
 	}
 	errs := make([]error, 0, len(batch))
@@ -120,9 +120,9 @@ func (s *sender) publish(conn *connection, idle chan *publisher, batch []broker.
 }
 
 func (s *sender) Close() error {
-	s.end()
-	_ = s.turn.Acquire(context.Background(), 1) // fails only if its context ends
-	defer s.turn.Release(1)
+	s.cancel()
+	_ = s.lock.Acquire(context.Background(), 1) // fails only if its context ends
+	defer s.lock.Release(1)
 	if s.conn != nil {
 		s.conn.close()
 		s.conn = nil

@@ -20,38 +20,38 @@ import (
 // dialTimeout bounds the TCP connect, the TLS handshake and the login together.
 const dialTimeout = 10 * time.Second
 
-// server is the settings that outlets and inlets share: where RabbitMQ is, and how to log in.
-type server struct {
+// serverSettings is the settings that outlets and inlets share: where RabbitMQ is, and how to log in.
+type serverSettings struct {
 	url, user, password, passwordFile string
 	tls                               broker.TLS
 	insecure                          bool
 }
 
 // validate never quotes the URL, which may have a password by mistake.
-func (s server) validate() error {
+func (s serverSettings) validate() error {
 	const form = "amqps://HOST[:PORT][/VHOST]"
 	u, err := url.Parse(s.url)
-	_, notAMQP := amqp.ParseURI(s.url)
+	_, uriErr := amqp.ParseURI(s.url)
 	switch {
 	case s.url == "":
 		return configs.Invalid("url", "is missing: write %s", form)
 	case strings.Contains(s.url, "@"):
 		return configs.Invalid("url", "must have no user or password: move them to the settings user and password_file")
-	case err != nil || notAMQP != nil || u.Hostname() == "" || u.RawQuery != "" || u.Fragment != "":
+	case err != nil || uriErr != nil || u.Hostname() == "" || u.RawQuery != "" || u.Fragment != "":
 		return configs.Invalid("url", "must have the form %s, or amqp:// for a connection without TLS", form)
 	}
-	return cleartext.Policy{Asked: s.tls != broker.TLS{}, Credentials: true, Insecure: s.insecure}.CheckURL("url", u, "amqps")
+	return cleartext.Policy{TLSRequested: s.tls != broker.TLS{}, HasCredentials: true, Insecure: s.insecure}.CheckURL("url", u, "amqps")
 }
 
-func (s server) String() string {
+func (s serverSettings) String() string {
 	if s.validate() != nil {
 		return "an invalid URL"
 	}
 	return s.url
 }
 
-// login reads the password, and returns the SASL mechanism.
-func (s server) login() (amqp.Authentication, error) {
+// authentication reads the password, and returns the SASL mechanism.
+func (s serverSettings) authentication() (amqp.Authentication, error) {
 	password, err := broker.Secret("password", s.password, s.passwordFile)
 	switch {
 	case err != nil:
@@ -68,15 +68,15 @@ func (s server) login() (amqp.Authentication, error) {
 
 // dialer makes the connections of one outlet or inlet.
 type dialer struct {
-	server server
+	server serverSettings
 	tls    *tls.Config
-	// name is shown in RabbitMQ's list of connections.
-	name string
+	// connectionName is shown in RabbitMQ's list of connections.
+	connectionName string
 }
 
 // newDialer checks the secret and the certificates. role is outlet or inlet.
-func newDialer(s server, env broker.Env, role string) (dialer, error) {
-	if _, err := s.login(); err != nil {
+func newDialer(s serverSettings, env broker.Env, role string) (dialer, error) {
+	if _, err := s.authentication(); err != nil {
 		return dialer{}, err
 	}
 	config, err := s.tls.Config(env)
@@ -84,36 +84,36 @@ func newDialer(s server, env broker.Env, role string) (dialer, error) {
 }
 
 func (d dialer) dial(ctx context.Context) (*connection, error) {
-	auth, err := d.server.login()
+	auth, err := d.server.authentication()
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, dialTimeout, fmt.Errorf("no response within %s: check the host and the port in url", dialTimeout))
 	defer cancel()
 	properties := amqp.NewConnectionProperties()
-	properties.SetClientConnectionName(d.name)
+	properties.SetClientConnectionName(d.connectionName)
 	var socket net.Conn
-	keep := func() bool { return true }
+	stopClose := func() bool { return true }
 	client, err := amqp.DialConfig(d.server.url, amqp.Config{
 		SASL: []amqp.Authentication{auth}, TLSClientConfig: d.tls.Clone(), Properties: properties,
 		Dial: func(network, addr string) (_ net.Conn, err error) {
 			if socket, err = new(net.Dialer).DialContext(ctx, network, addr); err == nil {
-				keep = context.AfterFunc(ctx, func() { _ = socket.Close() })
+				stopClose = context.AfterFunc(ctx, func() { _ = socket.Close() })
 			}
 			return socket, err
 		},
 	})
-	if !keep() {
+	if !stopClose() {
 		err = context.Cause(ctx)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("connect to %s: %w", d.server, d.explain(err, auth))
+		return nil, fmt.Errorf("connect to %s: %w", d.server, d.loginError(err, auth))
 	}
 	return newConnection(client, socket), nil
 }
 
-// explain says what to do about a failed login.
-func (d dialer) explain(err error, auth amqp.Authentication) error {
+// loginError says what to do about a failed login.
+func (d dialer) loginError(err error, auth amqp.Authentication) error {
 	external := auth.Mechanism() == "EXTERNAL"
 	switch {
 	case errors.Is(err, amqp.ErrSASL) && external:
@@ -125,9 +125,9 @@ func (d dialer) explain(err error, auth amqp.Authentication) error {
 	case errors.Is(err, amqp.ErrCredentials):
 		return fmt.Errorf("RabbitMQ refused the user %s: check user and the password", d.server.user)
 	case errors.Is(err, amqp.ErrVhost), hasCode(err, amqp.NotAllowed):
-		return fmt.Errorf("%w: check the virtual host in url, and the user's permissions for it", readable(err))
+		return fmt.Errorf("%w: check the virtual host in url, and the user's permissions for it", simplifyError(err))
 	case hasCode(err, amqp.FrameError), errors.As(err, new(tls.RecordHeaderError)):
-		return fmt.Errorf("the handshake failed: check the port, and amqp:// or amqps:// in url (%w)", readable(err))
+		return fmt.Errorf("the handshake failed: check the port, and amqp:// or amqps:// in url (%w)", simplifyError(err))
 	}
-	return readable(err)
+	return simplifyError(err)
 }

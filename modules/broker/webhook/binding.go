@@ -13,7 +13,7 @@ import (
 // encode returns the headers and the body of an event, by the HTTP binding.
 func encode(e broker.Event, mode broker.Mode) (http.Header, []byte) {
 	header := http.Header{}
-	for name, value := range binding.Headers(e.Attributes, binding.HTTP, mode == broker.Structured) {
+	for name, value := range binding.Headers(e.Attributes, binding.HTTPPrefix, mode == broker.Structured) {
 		header.Set(name, escape(value))
 	}
 	contentType, body := binding.Content(e.Attributes, e.Data, mode == broker.Structured)
@@ -21,15 +21,15 @@ func encode(e broker.Event, mode broker.Mode) (http.Header, []byte) {
 	return header, body
 }
 
-// attributes returns the attributes in the headers of a request.
-func attributes(header http.Header) map[string]string {
-	found := map[string]string{}
+// readAttributes returns the attributes in the headers of a request.
+func readAttributes(header http.Header) map[string]string {
+	attributes := map[string]string{}
 	for name, values := range header {
 		if len(values) > 0 {
-			binding.Read(found, name, unescape(values[0]), binding.HTTP)
+			binding.ReadHeader(attributes, name, unescape(values[0]), binding.HTTPPrefix)
 		}
 	}
-	return found
+	return attributes
 }
 
 // escape percent-encodes the space, the double quote, the percent sign and all that is not printable ASCII.

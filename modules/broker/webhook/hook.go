@@ -31,15 +31,15 @@ func (h *hook) Open(broker.Env) (broker.Verifier, error) {
 		return nil, err
 	}
 	return func(header http.Header, body []byte) (broker.Message, error) {
-		all, err := readKeys(h.Secret, h.SecretFile)
+		keys, err := readKeys(h.Secret, h.SecretFile)
 		if err != nil {
 			return broker.Message{}, status.New(status.Unavailable, "", "%v", err)
 		}
 		signed := signatureHeaders(header)
-		if err := verify(all, signed, body); err != nil {
+		if err := verifySignature(keys, signed, body); err != nil {
 			return broker.Message{}, err
 		}
-		return h.message(signed.Get(standardwebhooks.HeaderWebhookID), header, body)
+		return h.toMessage(signed.Get(standardwebhooks.HeaderWebhookID), header, body)
 	}, nil
 }
 
@@ -52,9 +52,9 @@ func signatureHeaders(header http.Header) http.Header {
 	return signed
 }
 
-// verify returns an error for the sender to read.
-func verify(all keys, signed http.Header, body []byte) error {
-	for _, key := range all {
+// verifySignature returns an error for the sender to read.
+func verifySignature(keys signingKeys, signed http.Header, body []byte) error {
+	for _, key := range keys {
 		switch err := key.Verify(body, signed); {
 		case err == nil:
 			return nil
@@ -69,30 +69,30 @@ func verify(all keys, signed http.Header, body []byte) error {
 	return errors.New("no signature in webhook-signature matches: check the secret, and sign the exact bytes of the body")
 }
 
-// message reads a request whose signature is right. That does not cover the ce- headers, so whoever has seen the request can send it again
+// toMessage reads a request whose signature is right. That does not cover the ce- headers, so whoever has seen the request can send it again
 // with others.
-func (h *hook) message(id string, header http.Header, body []byte) (broker.Message, error) {
-	found, contentType := attributes(header), header.Get("Content-Type")
+func (h *hook) toMessage(id string, header http.Header, body []byte) (broker.Message, error) {
+	attributes, contentType := readAttributes(header), header.Get("Content-Type")
 	switch {
 	case h.TrustHeaders: // but not to identify the message, or a copy with another ce-id would have a second effect
-		delete(found, "specversion")
-		delete(found, "id")
-		delete(found, "source")
-	case found["type"] != "" && !strings.HasPrefix(strings.ToLower(contentType), broker.StructuredType):
+		delete(attributes, "specversion")
+		delete(attributes, "id")
+		delete(attributes, "source")
+	case attributes["type"] != "" && !strings.HasPrefix(strings.ToLower(contentType), broker.StructuredType):
 		// Without its headers, the event could go to the wrong topic.
 		return broker.Message{}, errors.New("the signature does not cover the header ce-type: send the CloudEvent in structured mode, " +
 			"or have the receiver set trust_headers")
 	default:
-		maps.DeleteFunc(found, func(name, _ string) bool { return name != "traceparent" })
+		maps.DeleteFunc(attributes, func(name, _ string) bool { return name != "traceparent" })
 	}
-	if found["type"] == "" {
+	if attributes["type"] == "" {
 		// Standard Webhooks recommends a body with a member "type".
 		var payload struct {
 			Type string `json:"type"`
 		}
 		if json.Unmarshal(body, &payload) == nil && payload.Type != "" {
-			found["type"] = payload.Type
+			attributes["type"] = payload.Type
 		}
 	}
-	return broker.Message{ID: id, ContentType: contentType, Attributes: found, Body: body}, nil
+	return broker.Message{ID: id, ContentType: contentType, Attributes: attributes, Body: body}, nil
 }

@@ -15,16 +15,16 @@ import (
 )
 
 const (
-	// maxPause bounds Retry-After, and is the pause after 410 Gone.
-	maxPause = time.Hour
-	// maxExcerpt is how many bytes of a response's body a reason has.
-	maxExcerpt = 200
-	// minMasked is the length from which a part of the URL may be a secret.
-	minMasked = 8
+	// maxRetryAfter bounds Retry-After, and is the pause after 410 Gone.
+	maxRetryAfter = time.Hour
+	// maxExcerptBytes is how many bytes of a response's body a reason has.
+	maxExcerptBytes = 200
+	// minSecretLength is the length from which a part of the URL may be a secret.
+	minSecretLength = 8
 )
 
-// advice has the statuses below 500 that blame the endpoint or the settings, and what the operator can do.
-var advice = map[int]string{
+// hintByStatus has the statuses below 500 that blame the endpoint or the settings, and what the operator can do.
+var hintByStatus = map[int]string{
 	http.StatusUnauthorized:         "check secret and authorization",
 	http.StatusPaymentRequired:      "",
 	http.StatusForbidden:            "check secret and authorization",
@@ -41,17 +41,17 @@ var advice = map[int]string{
 	http.StatusTooManyRequests:      "",
 }
 
-// failure returns the error for a response that is not 2xx. general reports that other events would fail in the same way.
-func failure(host string, response *http.Response, excerpt string) (general bool, err error) {
+// responseError returns the error for a response that is not 2xx. general reports that other events would fail in the same way.
+func responseError(host string, response *http.Response, excerpt string) (affectsAll bool, err error) {
 	code := response.StatusCode
-	hint, waits := advice[code]
+	hint, blamesEndpoint := hintByStatus[code]
 	if code/100 == 3 {
 		hint = "redirects are not followed: set url to the new address"
 	}
-	waits = waits || code/100 != 4
+	blamesEndpoint = blamesEndpoint || code/100 != 4
 	pause := retryAfter(response.Header)
 	if code == http.StatusGone {
-		pause = maxPause
+		pause = maxRetryAfter
 	}
 
 	text := strings.TrimSpace(fmt.Sprintf("%s responded %d %s", host, code, http.StatusText(code)))
@@ -66,7 +66,7 @@ func failure(host string, response *http.Response, excerpt string) (general bool
 	switch {
 	case code == http.StatusRequestEntityTooLarge:
 		return false, events.Permanent(err)
-	case !waits:
+	case !blamesEndpoint:
 		return false, events.Refused(err)
 	case pause > 0:
 		return true, events.RetryAfter(err, pause)
@@ -81,7 +81,7 @@ func failure(host string, response *http.Response, excerpt string) (general bool
 func retryAfter(header http.Header) time.Duration {
 	value := header.Get("Retry-After")
 	if seconds, err := strconv.ParseUint(value, 10, 64); err == nil || errors.Is(err, strconv.ErrRange) {
-		return time.Duration(min(seconds, uint64(maxPause/time.Second))) * time.Second
+		return time.Duration(min(seconds, uint64(maxRetryAfter/time.Second))) * time.Second
 	}
 	until, err := http.ParseTime(value)
 	if err != nil {
@@ -91,18 +91,18 @@ func retryAfter(header http.Header) time.Duration {
 	if err != nil {
 		now = time.Now().Truncate(time.Second)
 	}
-	return min(max(until.Sub(now), 0), maxPause)
+	return min(max(until.Sub(now), 0), maxRetryAfter)
 }
 
-// mask hides what may be a secret in a receiver's text. Error pages often repeat the request, as in "Cannot POST /hooks/TOKEN".
-func mask(text string, u *url.URL, authorization string) string {
+// maskSecrets hides what may be a secret in a receiver's text. Error pages often repeat the request, as in "Cannot POST /hooks/TOKEN".
+func maskSecrets(text string, u *url.URL, authorization string) string {
 	parts := slices.Concat(strings.Split(u.EscapedPath(), "/"), strings.Split(u.Path, "/"), strings.Fields(authorization),
 		strings.FieldsFunc(u.RawQuery, func(r rune) bool { return r == '&' || r == '=' }))
 	for _, values := range u.Query() {
 		parts = append(parts, values...)
 	}
 	for _, part := range parts {
-		if len(part) >= minMasked {
+		if len(part) >= minSecretLength {
 			text = strings.ReplaceAll(text, part, "***")
 		}
 	}
@@ -117,5 +117,5 @@ func firstLine(body string) string {
 			return r
 		}
 		return -1
-	}, strings.ToValidUTF8(line[:min(len(line), maxExcerpt)], ""))
+	}, strings.ToValidUTF8(line[:min(len(line), maxExcerptBytes)], ""))
 }

@@ -15,27 +15,27 @@ import (
 
 const (
 	secretPrefix = "whsec_"
-	// minSecret is the specification's least size of a key, in bytes.
-	minSecret  = 24
-	makeSecret = `echo "whsec_$(openssl rand -base64 32)" makes one`
+	// minKeyBytes is the specification's least size of a key, in bytes.
+	minKeyBytes    = 24
+	makeSecretHint = `echo "whsec_$(openssl rand -base64 32)" makes one`
 )
 
-// keys sign and verify. There are several while a secret is rotated.
-type keys []*standardwebhooks.Webhook
+// signingKeys sign and verify. There are several while a secret is rotated.
+type signingKeys []*standardwebhooks.Webhook
 
 // readKeys reads the settings secret and secret_file.
-func readKeys(secret, file string) (keys, error) {
+func readKeys(secret, file string) (signingKeys, error) {
 	text, err := broker.Secret("secret", secret, file)
 	switch {
 	case err != nil:
 		return nil, err
 	case text == "":
-		return nil, errors.New("neither secret nor secret_file is set: both sides need the same secret, and " + makeSecret)
+		return nil, errors.New("neither secret nor secret_file is set: both sides need the same secret, and " + makeSecretHint)
 	}
-	all, err := parseKeys(text)
+	keys, err := parseKeys(text)
 	switch {
 	case err == nil:
-		return all, nil
+		return keys, nil
 	case file != "":
 		return nil, fmt.Errorf("secret_file %s %w", file, err)
 	}
@@ -54,22 +54,22 @@ func validateSecret(secret string) error {
 }
 
 // parseKeys reads secrets between commas or white space. An error continues a sentence that begins with the name of the setting.
-func parseKeys(text string) (keys, error) {
-	var all keys
+func parseKeys(text string) (signingKeys, error) {
+	var keys signingKeys
 	for secret := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
 		encoded, prefixed := strings.CutPrefix(secret, secretPrefix)
 		raw, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(encoded, "="))
 		switch {
 		case !prefixed || err != nil:
-			return nil, fmt.Errorf("has a secret (number %d) that is not %s followed by base64: %s", len(all)+1, secretPrefix, makeSecret)
-		case len(raw) < minSecret:
-			return nil, fmt.Errorf("has a secret (number %d) of %d bytes, and the minimum is %d: %s", len(all)+1, len(raw), minSecret, makeSecret)
+			return nil, fmt.Errorf("has a secret (number %d) that is not %s followed by base64: %s", len(keys)+1, secretPrefix, makeSecretHint)
+		case len(raw) < minKeyBytes:
+			return nil, fmt.Errorf("has a secret (number %d) of %d bytes, and the minimum is %d: %s", len(keys)+1, len(raw), minKeyBytes, makeSecretHint)
 		}
 		key, _ := standardwebhooks.NewWebhookRaw(raw) // fails only for an empty key
-		all = append(all, key)
+		keys = append(keys, key)
 	}
-	if len(all) == 0 {
-		return nil, errors.New("has no secret: " + makeSecret)
+	if len(keys) == 0 {
+		return nil, errors.New("has no secret: " + makeSecretHint)
 	}
-	return all, nil
+	return keys, nil
 }

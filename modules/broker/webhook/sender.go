@@ -18,39 +18,39 @@ import (
 	"holon/modules/broker/internal/fanout"
 )
 
-// maxResponse is how much of a response's body is read. A longer body costs the connection.
-const maxResponse = 64 << 10
+// maxResponseBytes is how much of a response's body is read. A longer body costs the connection.
+const maxResponseBytes = 64 << 10
 
 type sender struct {
 	target    *target
-	agent     string
+	userAgent string
 	transport *http.Transport
 	limiter   *fanout.Limiter
 }
 
 // Send reads the secrets for each batch, so that their files can be replaced while the node runs.
 func (s *sender) Send(ctx context.Context, batch []broker.Event) error {
-	c, err := s.target.credentials()
+	c, err := s.target.readCredentials()
 	if err != nil {
 		return err
 	}
 	errs := make([]error, len(batch))
-	begun, reason := s.limiter.Run(ctx, len(batch), func(ctx context.Context, i int) error {
-		var general bool
-		if general, errs[i] = s.post(ctx, batch[i], c); general {
+	started, reason := s.limiter.Run(ctx, len(batch), func(ctx context.Context, i int) error {
+		var affectsAll bool
+		if affectsAll, errs[i] = s.post(ctx, batch[i], c); affectsAll {
 			return errs[i]
 		}
 		return nil
 	})
-	for i := begun; i < len(batch); i++ {
+	for i := started; i < len(batch); i++ {
 		errs[i] = reason
 	}
 	return broker.Results(errs)
 }
 
 // post sends one event. general reports that other events would fail in the same way.
-func (s *sender) post(ctx context.Context, e broker.Event, c credentials) (general bool, err error) {
-	request, err := s.request(ctx, e, c)
+func (s *sender) post(ctx context.Context, e broker.Event, c credentials) (affectsAll bool, err error) {
+	request, err := s.newRequest(ctx, e, c)
 	if err != nil {
 		return true, err
 	}
@@ -60,17 +60,17 @@ func (s *sender) post(ctx context.Context, e broker.Event, c credentials) (gener
 	case err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return true, fmt.Errorf("%s has not responded in time (timeout is %s)", c.url.Host, s.target.Timeout)
 	case err != nil:
-		return true, fmt.Errorf("no response from %s: %s", c.url.Host, mask(err.Error(), c.url, c.authorization))
+		return true, fmt.Errorf("no response from %s: %s", c.url.Host, maskSecrets(err.Error(), c.url, c.authorization))
 	}
 	defer func() { _ = response.Body.Close() }()
-	body, _ := io.ReadAll(io.LimitReader(response.Body, maxResponse)) // the status decides, also if the body breaks off
+	body, _ := io.ReadAll(io.LimitReader(response.Body, maxResponseBytes)) // the status decides, also if the body breaks off
 	if response.StatusCode/100 == 2 {
 		return false, nil
 	}
-	return failure(c.url.Host, response, firstLine(mask(string(body), c.url, c.authorization)))
+	return responseError(c.url.Host, response, firstLine(maskSecrets(string(body), c.url, c.authorization)))
 }
 
-func (s *sender) request(ctx context.Context, e broker.Event, c credentials) (*http.Request, error) {
+func (s *sender) newRequest(ctx context.Context, e broker.Event, c credentials) (*http.Request, error) {
 	header, body := encode(e, s.target.Mode)
 	id, now := webhookID(e), time.Now()
 	signatures := make([]string, len(c.keys))
@@ -83,7 +83,7 @@ func (s *sender) request(ctx context.Context, e broker.Event, c credentials) (*h
 	header.Set(standardwebhooks.HeaderWebhookID, id)
 	header.Set(standardwebhooks.HeaderWebhookTimestamp, strconv.FormatInt(now.Unix(), 10))
 	header.Set(standardwebhooks.HeaderWebhookSignature, strings.Join(signatures, " "))
-	header.Set("User-Agent", cmp.Or(s.agent, "holon"))
+	header.Set("User-Agent", cmp.Or(s.userAgent, "holon"))
 	if c.authorization != "" {
 		header.Set("Authorization", c.authorization)
 	}

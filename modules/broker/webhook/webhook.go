@@ -45,11 +45,11 @@ type target struct {
 
 // Validate does not demand the URL: it is a secret, which only the sending nodes need.
 func (t *target) Validate() error {
-	var badURL error
+	var urlErr error
 	if t.URL != "" {
-		_, badURL = endpoint.Parse("url", t.URL, t.TLS, t.Insecure)
+		_, urlErr = endpoint.Parse("url", t.URL, t.TLS, t.Insecure)
 	}
-	return errors.Join(badURL, validateSecret(t.Secret),
+	return errors.Join(urlErr, validateSecret(t.Secret),
 		configs.OneOf("mode", string(t.Mode), string(broker.Structured), string(broker.Binary)),
 		configs.Between("concurrency", t.Concurrency, 1, 512),
 		configs.Between("timeout", t.Timeout, 10*time.Millisecond, 10*time.Minute))
@@ -68,7 +68,7 @@ func (t *target) String() string {
 }
 
 func (t *target) Open(env broker.Env) (broker.Sender, error) {
-	if _, err := t.credentials(); err != nil {
+	if _, err := t.readCredentials(); err != nil {
 		return nil, err
 	}
 	config, err := t.TLS.Config(env)
@@ -76,8 +76,8 @@ func (t *target) Open(env broker.Env) (broker.Sender, error) {
 		return nil, err
 	}
 	return &sender{
-		target: t, agent: env.Program,
-		transport: endpoint.Transport(config, t.Concurrency, t.Proxy),
+		target: t, userAgent: env.Program,
+		transport: endpoint.NewTransport(config, t.Concurrency, t.Proxy),
 		limiter:   fanout.New(t.Concurrency, t.Timeout),
 	}, nil
 }
@@ -85,11 +85,11 @@ func (t *target) Open(env broker.Env) (broker.Sender, error) {
 // credentials are the secrets of a request.
 type credentials struct {
 	url           *url.URL
-	keys          keys
+	keys          signingKeys
 	authorization string
 }
 
-func (t *target) credentials() (c credentials, err error) {
+func (t *target) readCredentials() (c credentials, err error) {
 	if c.url, err = t.readURL(); err != nil {
 		return c, err
 	}

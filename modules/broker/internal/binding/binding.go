@@ -12,17 +12,17 @@ import (
 
 // The prefixes of headers in the CloudEvents bindings. NATS has that of HTTP. The binding for AMQP lets senders use either of its two.
 const (
-	HTTP      = "ce-"
-	Kafka     = "ce_"
-	AMQP      = "cloudEvents_"
-	AMQPColon = "cloudEvents:"
+	HTTPPrefix      = "ce-"
+	KafkaPrefix     = "ce_"
+	AMQPPrefix      = "cloudEvents_"
+	AMQPColonPrefix = "cloudEvents:"
 )
 
 const (
 	// traceparent is also a header without a prefix, where tracing libraries look for it.
 	traceparent = "traceparent"
-	// dataType travels as the message's content type.
-	dataType = "datacontenttype"
+	// dataContentType travels as the message's content type.
+	dataContentType = "datacontenttype"
 )
 
 // StructuredType is the content type of a message in structured mode.
@@ -33,19 +33,19 @@ func Content(attributes map[string]string, data []byte, structured bool) (conten
 	if structured {
 		return StructuredType, Structured(attributes, data)
 	}
-	return cmp.Or(attributes[dataType], "application/json"), data
+	return cmp.Or(attributes[dataContentType], "application/json"), data
 }
 
 // Structured returns the body of a message in structured mode.
 func Structured(attributes map[string]string, data []byte) []byte {
 	out := append(make([]byte, 0, 512+len(data)), '{')
 	for _, name := range slices.Sorted(maps.Keys(attributes)) {
-		out = append(appendString(append(appendString(out, name), ':'), attributes[name]), ',')
+		out = append(appendJSONString(append(appendJSONString(out, name), ':'), attributes[name]), ',')
 	}
 	return append(append(append(out, `"data":`...), data...), '}')
 }
 
-func appendString(out []byte, s string) []byte {
+func appendJSONString(out []byte, s string) []byte {
 	for i := range len(s) {
 		if c := s[i]; c < ' ' || c > '~' || c == '"' || c == '\\' {
 			quoted, _ := json.Marshal(s) // a string always encodes
@@ -62,16 +62,16 @@ func Headers(attributes map[string]string, prefix string, structured bool) iter.
 			return
 		}
 		for name, value := range attributes {
-			if name != dataType && !yield(prefix+name, value) {
+			if name != dataContentType && !yield(prefix+name, value) {
 				return
 			}
 		}
 	}
 }
 
-// Read adds a header to attributes if it has one of the prefixes, in any case, or is traceparent. The event's own traceparent is
+// ReadHeader adds a header to attributes if it has one of the prefixes, in any case, or is traceparent. The event's own traceparent is
 // preferred to that header, in whichever order they come.
-func Read(attributes map[string]string, name, value string, prefixes ...string) {
+func ReadHeader(attributes map[string]string, name, value string, prefixes ...string) {
 	for _, prefix := range prefixes {
 		if len(name) > len(prefix) && strings.EqualFold(name[:len(prefix)], prefix) {
 			attributes[strings.ToLower(name[len(prefix):])] = value

@@ -18,17 +18,17 @@ func TestWebhookAddressGuards(t *testing.T) {
 		"224.0.0.1:80": "multicast", "[ff02::1]:80": "multicast", "0.0.0.0:80": "unspecified", "[::]:80": "unspecified",
 		"[fd00:ec2::254]:80": "metadata service",
 	} {
-		require.ErrorContains(t, endpoint.Control("tcp", address, nil), want)
+		require.ErrorContains(t, endpoint.CheckAddress("tcp", address, nil), want)
 		_, err := endpoint.Parse("url", "https://"+strings.ReplaceAll(address, "%", "%25"), broker.TLS{}, true)
 		require.ErrorContains(t, err, want)
 	}
 	for _, address := range []string{"127.0.0.1:80", "[::1]:80", "10.0.0.1:443", "192.0.2.1:443", "[fd00::1]:443"} {
-		require.NoError(t, endpoint.Control("tcp", address, nil))
+		require.NoError(t, endpoint.CheckAddress("tcp", address, nil))
 	}
 	for url, insecure := range map[string]bool{"http://localhost/": false, "http://[::1]:1": false, "https://a.invalid": false, "http://a.invalid": true} {
 		_, err := endpoint.Parse("url", url, broker.TLS{}, insecure)
 		require.NoError(t, err, url)
 	}
-	require.Nil(t, endpoint.Transport(nil, 1, false).Proxy)
-	require.NotNil(t, endpoint.Transport(nil, 1, true).Proxy)
+	require.Nil(t, endpoint.NewTransport(nil, 1, false).Proxy)
+	require.NotNil(t, endpoint.NewTransport(nil, 1, true).Proxy)
 }

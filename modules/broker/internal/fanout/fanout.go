@@ -15,8 +15,8 @@ type Limiter struct {
 
 	mu sync.Mutex
 	// healthy is cancelled with the first fault, for all batches that have begun. The next batch replaces it.
-	healthy context.Context
-	fail    context.CancelCauseFunc
+	healthy     context.Context
+	reportFault context.CancelCauseFunc
 }
 
 // New returns a Limiter for concurrency requests at once, each of which may last for timeout.
@@ -28,21 +28,21 @@ func New(concurrency int, timeout time.Duration) *Limiter {
 // meet too. Then this batch and the concurrent ones begin no more requests.
 //
 // Run returns how many requests it has begun, and if they are fewer than n, the reason.
-func (l *Limiter) Run(ctx context.Context, n int, request func(ctx context.Context, i int) (fault error)) (begun int, reason error) {
-	healthy, fail := l.join()
-	inTime, cancel := l.whileInTime(ctx)
+func (l *Limiter) Run(ctx context.Context, n int, request func(ctx context.Context, i int) (fault error)) (started int, reason error) {
+	healthy, fail := l.currentHealth()
+	startWindow, cancel := l.withStartDeadline(ctx)
 	defer cancel()
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for i := range n {
-		if err := l.acquire(healthy, inTime); err != nil {
+		if err := l.acquireSlot(healthy, startWindow); err != nil {
 			return i, err
 		}
 		wg.Go(func() {
 			defer func() { <-l.slots }()
-			limited, cancel := context.WithTimeout(ctx, l.timeout)
+			requestCtx, cancel := context.WithTimeout(ctx, l.timeout)
 			defer cancel()
-			if fault := request(limited, i); fault != nil && ctx.Err() == nil {
+			if fault := request(requestCtx, i); fault != nil && ctx.Err() == nil {
 				fail(fault)
 			}
 		})
@@ -50,18 +50,18 @@ func (l *Limiter) Run(ctx context.Context, n int, request func(ctx context.Conte
 	return n, nil
 }
 
-func (l *Limiter) join() (context.Context, context.CancelCauseFunc) {
+func (l *Limiter) currentHealth() (context.Context, context.CancelCauseFunc) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.healthy == nil || l.healthy.Err() != nil {
-		l.healthy, l.fail = context.WithCancelCause(context.Background())
+		l.healthy, l.reportFault = context.WithCancelCause(context.Background())
 	}
-	return l.healthy, l.fail
+	return l.healthy, l.reportFault
 }
 
-// whileInTime ends when a new request might be cut off by the deadline of ctx: the receiver would get its events twice. At least half of
+// withStartDeadline ends when a new request might be cut off by the deadline of ctx: the receiver would get its events twice. At least half of
 // the time is open for requests to begin.
-func (l *Limiter) whileInTime(ctx context.Context) (context.Context, context.CancelFunc) {
+func (l *Limiter) withStartDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
 	deadline, ok := ctx.Deadline()
 	if !ok {
 		return context.WithCancel(ctx)
@@ -70,19 +70,19 @@ func (l *Limiter) whileInTime(ctx context.Context) (context.Context, context.Can
 		fmt.Errorf("the receiver is too slow for %d requests at once: raise concurrency", cap(l.slots)))
 }
 
-// acquire takes a slot, unless one of the contexts has ended by then.
-func (l *Limiter) acquire(healthy, inTime context.Context) error {
+// acquireSlot takes a slot, unless one of the contexts has ended by then.
+func (l *Limiter) acquireSlot(healthy, startWindow context.Context) error {
 	select {
 	case l.slots <- struct{}{}:
-		if healthy.Err() == nil && inTime.Err() == nil {
+		if healthy.Err() == nil && startWindow.Err() == nil {
 			return nil
 		}
 		<-l.slots
 	case <-healthy.Done():
-	case <-inTime.Done():
+	case <-startWindow.Done():
 	}
 	if healthy.Err() != nil {
 		return context.Cause(healthy)
 	}
-	return context.Cause(inTime)
+	return context.Cause(startWindow)
 }

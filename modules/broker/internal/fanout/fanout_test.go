@@ -16,20 +16,20 @@ import (
 func TestFanoutStopsAllBatchesAtAFault(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		limiter, away, respond := fanout.New(2, time.Minute), errors.New("away"), make(chan struct{})
+		limiter, errUnreachable, respond := fanout.New(2, time.Minute), errors.New("away"), make(chan struct{})
 		var wg sync.WaitGroup
-		begun, reasons := make([]int, 8), make([]error, 8)
-		for b := range begun {
+		started, reasons := make([]int, 8), make([]error, 8)
+		for b := range started {
 			wg.Go(func() {
-				begun[b], reasons[b] = limiter.Run(t.Context(), 64, func(context.Context, int) error { <-respond; return away })
+				started[b], reasons[b] = limiter.Run(t.Context(), 64, func(context.Context, int) error { <-respond; return errUnreachable })
 			})
 			synctest.Wait()
 		}
 		close(respond)
 		wg.Wait()
-		require.Equal(t, []int{2, 0, 0, 0, 0, 0, 0, 0}, begun)
+		require.Equal(t, []int{2, 0, 0, 0, 0, 0, 0, 0}, started)
 		for _, reason := range reasons {
-			require.Equal(t, away, reason)
+			require.Equal(t, errUnreachable, reason)
 		}
 		n, reason := limiter.Run(t.Context(), 64, func(context.Context, int) error { return nil })
 		require.NoError(t, reason)
@@ -42,12 +42,12 @@ func TestFanoutBeginsNoRequestThatItsDeadlineWouldCut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
-		begun, reason := fanout.New(2, 10*time.Second).Run(ctx, 64, func(ctx context.Context, _ int) error {
+		started, reason := fanout.New(2, 10*time.Second).Run(ctx, 64, func(ctx context.Context, _ int) error {
 			<-time.After(7 * time.Second)
 			return ctx.Err()
 		})
 		require.EqualError(t, reason, "the receiver is too slow for 2 requests at once: raise concurrency")
-		require.Equal(t, 6, begun, "at 0, 7 and 14 s")
+		require.Equal(t, 6, started, "at 0, 7 and 14 s")
 		require.NoError(t, ctx.Err())
 	})
 }

@@ -20,11 +20,11 @@ func Fill(text, topic, key string) string {
 	return strings.ReplaceAll(strings.ReplaceAll(text, Topic, topic), Key, key)
 }
 
-var placeholder = regexp.MustCompile(`\{[^{}]*\}?|\}`)
+var placeholderPattern = regexp.MustCompile(`\{[^{}]*\}?|\}`)
 
-// Check refuses braces in a setting that are not one of the allowed placeholders.
-func Check(setting, text string, allowed ...string) error {
-	for _, found := range placeholder.FindAllString(text, -1) {
+// Validate refuses braces in a setting that are not one of the allowed placeholders.
+func Validate(setting, text string, allowed ...string) error {
+	for _, found := range placeholderPattern.FindAllString(text, -1) {
 		switch {
 		case len(allowed) == 0:
 			return configs.Invalid(setting, "has %s, and an inlet takes no placeholders: write the whole name", found)

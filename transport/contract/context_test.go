@@ -11,7 +11,7 @@ import (
 
 var ada = contract.Principal{Subject: "u1", Roles: []string{"member", contract.RoleAdmin}}
 
-func TestPlainContextIsNobodyOutsideATransaction(t *testing.T) {
+func TestPlainContextIsAnonymousAndOutsideATransaction(t *testing.T) {
 	t.Parallel()
 	require.Zero(t, contract.PrincipalOf(t.Context()))
 	require.False(t, contract.InTransaction(t.Context()))
@@ -47,7 +47,7 @@ func TestTheLastPrincipalCounts(t *testing.T) {
 	require.Equal(t, ada, contract.PrincipalOf(outer))
 }
 
-func TestScopeLeavesTheRestOfTheContextAlone(t *testing.T) {
+func TestScopeKeepsTheRestOfTheContext(t *testing.T) {
 	t.Parallel()
 	parent, cancel := context.WithCancel(context.WithValue(t.Context(), t, "mine"))
 	ctx := contract.WithinTransaction(contract.WithPrincipal(parent, ada), t)

@@ -11,16 +11,16 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Kept returns the messages of testdata/releases/<commit>.txt by name. A line has a name and the message in hexadecimal.
-func Kept(t *testing.T, commit string) map[string][]byte {
+// ReleaseMessages returns the messages of testdata/releases/<commit>.txt by name. A line has a name and the message in hexadecimal.
+func ReleaseMessages(t *testing.T, commit string) map[string][]byte {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("testdata", "releases", commit+".txt"))
 	require.NoError(t, err)
-	kept := map[string][]byte{}
+	messages := map[string][]byte{}
 	for line := range strings.Lines(string(text)) {
 		name, digits, _ := strings.Cut(strings.TrimSpace(line), " ")
-		kept[name], err = hex.DecodeString(digits)
+		messages[name], err = hex.DecodeString(digits)
 		require.NoError(t, err, name)
 	}
-	return kept
+	return messages
 }

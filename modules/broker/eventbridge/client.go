@@ -12,22 +12,22 @@ import (
 	api "github.com/aws/aws-sdk-go-v2/service/eventbridge"
 )
 
-// clients makes a new client of the SDK whenever the credentials change. A client keeps its signing key for a day unless the key's id
+// clientCache makes a new client of the SDK whenever the credentials change. A client keeps its signing key for a day unless the key's id
 // changes, so it would not notice a corrected secret.
-type clients struct {
+type clientCache struct {
 	config    aws.Config
 	endpoint  string
 	transport *http.Transport
 
-	mu     sync.Mutex
-	key    aws.Credentials
-	client *api.Client
+	mu          sync.Mutex
+	credentials aws.Credentials
+	client      *api.Client
 }
 
-// current returns a client with the present credentials.
-func (c *clients) current(ctx context.Context) (*api.Client, error) {
+// get returns a client with the present credentials.
+func (c *clientCache) get(ctx context.Context) (*api.Client, error) {
 	key, err := c.config.Credentials.Retrieve(ctx)
-	if _, ran := errors.AsType[*processcreds.ProviderError](err); ran { // the SDK's error can quote the command's output, with the key
+	if _, processFailed := errors.AsType[*processcreds.ProviderError](err); processFailed { // the SDK's error can quote the command's output, with the key
 		return nil, errors.New("no AWS credentials: the profile's credential_process has failed: run it by hand, and check that it prints valid JSON")
 	}
 	if err != nil {
@@ -35,13 +35,13 @@ func (c *clients) current(ctx context.Context) (*api.Client, error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.client == nil || key != c.key {
-		c.key, c.client = key, c.with(key)
+	if c.client == nil || key != c.credentials {
+		c.credentials, c.client = key, c.newClient(key)
 	}
 	return c.client, nil
 }
 
-func (c *clients) with(key aws.Credentials) *api.Client {
+func (c *clientCache) newClient(key aws.Credentials) *api.Client {
 	return api.NewFromConfig(c.config, func(o *api.Options) {
 		o.Credentials = aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) { return key, nil })
 		o.Retryer = aws.NopRetryer{} // the relay retries, and shows the reason meanwhile

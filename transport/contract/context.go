@@ -2,9 +2,9 @@ package contract
 
 import "context"
 
-// scoped is a context that carries everything of ours at once. It is a type of its own rather than a value in the
+// scopeContext is a context that carries everything of ours at once. It is a type of its own rather than a value in the
 // context because every guard of every call looks here: mostly it finds it on top and pays for a type assertion.
-type scoped struct {
+type scopeContext struct {
 	context.Context
 	scope
 }
@@ -17,13 +17,13 @@ type scope struct {
 	journal   *Journal
 }
 
-// nowhere is the scope of a context without one; nobody writes to it.
-var nowhere scope
+// emptyScope is the scope of a context without one; nobody writes to it.
+var emptyScope scope
 
 type scopeKey struct{}
 
 // Value finds the scope below other contexts.
-func (s *scoped) Value(key any) any {
+func (s *scopeContext) Value(key any) any {
 	if key == (scopeKey{}) {
 		return s
 	}
@@ -32,18 +32,18 @@ func (s *scoped) Value(key any) any {
 
 // scopeOf returns the scope of ctx for reading, the zero scope for none.
 func scopeOf(ctx context.Context) *scope {
-	if s, ok := ctx.(*scoped); ok {
+	if s, ok := ctx.(*scopeContext); ok {
 		return &s.scope
 	}
-	if s, ok := ctx.Value(scopeKey{}).(*scoped); ok {
+	if s, ok := ctx.Value(scopeKey{}).(*scopeContext); ok {
 		return &s.scope
 	}
-	return &nowhere
+	return &emptyScope
 }
 
-// Standing returns at one look what the guard of a call asks of its context: whether a transaction is open, whether an
+// CallState returns at one look what the guard of a call asks of its context: whether a transaction is open, whether an
 // event is the cause, and the journal, nil for none.
-func Standing(ctx context.Context) (inTransaction, caused bool, journal *Journal) {
+func CallState(ctx context.Context) (inTransaction, caused bool, journal *Journal) {
 	s := scopeOf(ctx)
 	return s.tx != nil, s.cause != "", s.journal
 }
@@ -51,7 +51,7 @@ func Standing(ctx context.Context) (inTransaction, caused bool, journal *Journal
 // WithPrincipal returns a context in which work is done for p. Modules on other machines believe only a principal that has come with a
 // request, as PrincipalOf returns it.
 func WithPrincipal(ctx context.Context, p Principal) context.Context {
-	s := &scoped{Context: ctx, scope: *scopeOf(ctx)}
+	s := &scopeContext{Context: ctx, scope: *scopeOf(ctx)}
 	s.principal = p
 	return s
 }
@@ -63,7 +63,7 @@ func PrincipalOf(ctx context.Context) Principal { return scopeOf(ctx).principal 
 // that waits for another module holds everyone who waits for the transaction. tx is how whoever began it knows it
 // again; it is not nil.
 func WithinTransaction(ctx context.Context, tx any) context.Context {
-	s := &scoped{Context: ctx, scope: *scopeOf(ctx)}
+	s := &scopeContext{Context: ctx, scope: *scopeOf(ctx)}
 	s.tx = tx
 	return s
 }
@@ -76,7 +76,7 @@ func InTransaction(ctx context.Context) bool { return TransactionOf(ctx) != nil 
 
 // WithCause returns a context in which work is done because of the event with this id.
 func WithCause(ctx context.Context, event string) context.Context {
-	s := &scoped{Context: ctx, scope: *scopeOf(ctx)}
+	s := &scopeContext{Context: ctx, scope: *scopeOf(ctx)}
 	s.cause = event
 	return s
 }

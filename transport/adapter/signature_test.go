@@ -15,28 +15,28 @@ import (
 	"holon/transport/trust"
 )
 
-// TestWordReachesHandlers: a handler on another node can call modules for who has asked it. It sees nothing of how that is shown, and a
+// TestSignedPrincipalReachesHandlers: a handler on another node can call modules for who has asked it. It sees nothing of how that is shown, and a
 // node that is no gateway does not get so far.
-func TestWordReachesHandlers(t *testing.T) {
+func TestSignedPrincipalReachesHandlers(t *testing.T) {
 	t.Parallel()
 	authority, err := trust.NewAuthority("test")
 	require.NoError(t, err)
-	door := func(module string) *trust.PeerAuth {
+	newAuth := func(module string) *trust.PeerAuth {
 		d, err := trust.NewPeerAuth(trust.Issued(authority, trust.Subject{Node: module, Modules: []string{module}}), false)
 		require.NoError(t, err)
 		return d
 	}
-	gateway, shop, user := door("gateway"), door("shop"), door("user")
-	var who contract.Principal
-	port := adapter.NewPort(serving(t, func(w http.ResponseWriter, r *http.Request) {
-		who = contract.PrincipalOf(r.Context())
+	gateway, shop, user := newAuth("gateway"), newAuth("shop"), newAuth("user")
+	var principal contract.Principal
+	port := adapter.NewPort(newServingAdapter(t, func(w http.ResponseWriter, r *http.Request) {
+		principal = contract.PrincipalOf(r.Context())
 		for name := range r.Header {
-			if strings.HasPrefix(name, adapter.Ours+"Word") {
+			if strings.HasPrefix(name, adapter.HeaderPrefix+"Word") {
 				t.Errorf("the handler sees %s", name)
 			}
 		}
 		fmt.Fprint(w, "done")
-	}), "shop~b", 4, quiet)
+	}), "shop~b", 4, discardLog)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	accepted := make(chan struct{})
@@ -48,26 +48,26 @@ func TestWordReachesHandlers(t *testing.T) {
 				return
 			}
 			if c, err = shop.Accept(c); err == nil {
-				port.Take(c)
+				port.ServeConn(c)
 			}
 		}
 	}()
-	ask := func(by *trust.PeerAuth) int {
+	request := func(by *trust.PeerAuth) int {
 		client := &http.Client{Transport: &http.Transport{DialContext: by.Dial(new(net.Dialer).DialContext), DisableKeepAlives: true}}
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+ln.Addr().String(), nil)
 		require.NoError(t, err)
-		adapter.Introduce(r.Header, contract.Principal{Subject: "ada", Roles: []string{"a,b", "c"}, Scopes: []string{"x"}})
-		adapter.Address(r.Header, "shop", "shop~b", "192.0.2.1:1", "example.com")
-		adapter.Vouch(r.Header, by)
+		adapter.SetPrincipal(r.Header, contract.Principal{Subject: "ada", Roles: []string{"a,b", "c"}, Scopes: []string{"x"}})
+		adapter.SetTarget(r.Header, "shop", "shop~b", "192.0.2.1:1", "example.com")
+		adapter.SignPrincipal(r.Header, by)
 		resp, err := client.Do(r)
 		require.NoError(t, err)
 		require.NoError(t, resp.Body.Close())
 		return resp.StatusCode
 	}
-	require.Equal(t, http.StatusForbidden, ask(user))
-	require.Equal(t, contract.Principal{}, who)
-	require.Equal(t, http.StatusOK, ask(gateway))
-	require.Equal(t, "ada", who.Subject)
+	require.Equal(t, http.StatusForbidden, request(user))
+	require.Equal(t, contract.Principal{}, principal)
+	require.Equal(t, http.StatusOK, request(gateway))
+	require.Equal(t, "ada", principal.Subject)
 
 	// The next node believes it.
 	next, err := net.Listen("tcp", "127.0.0.1:0")
@@ -86,7 +86,7 @@ func TestWordReachesHandlers(t *testing.T) {
 	c, err := shop.Dial(new(net.Dialer).DialContext)(t.Context(), "tcp", next.Addr().String())
 	require.NoError(t, err)
 	theirs := <-opened
-	_, proved, err := trust.PeerOf(theirs).Admit(who, trust.PeerOf(c).Vouch(who, time.Time{}))
+	_, proved, err := trust.PeerOf(theirs).Admit(principal, trust.PeerOf(c).Vouch(principal, time.Time{}))
 	require.NoError(t, err)
 	require.Equal(t, trust.Signed, proved)
 	for _, end := range []interface{ Close() error }{c, theirs, next, port, ln} {
