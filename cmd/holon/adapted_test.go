@@ -304,7 +304,7 @@ func TestAdaptedIll(t *testing.T) {
 	require.Eventually(t, func() bool { return get() == http.StatusNotFound }, 10*time.Second, 20*time.Millisecond, "the other node has no nails")
 	code, out := marketVerb(t, "health", "--node", one, "--data-dir", dir)
 	require.Equal(t, exit.Failed, code)
-	require.Contains(t, out, "market: GET /healthz answers 503")
+	require.Contains(t, out, "market: GET /healthz returned status 503")
 	_, out = marketVerb(t, "routes", "ls", "--node", one, "--data-dir", dir)
 	require.Regexp(t, `market +all +all +/market/\{rest\.\.\.\} +any +this node 1\.4\.2 +closed, fails its checks or drains`, out)
 	require.Eventually(t, func() bool {

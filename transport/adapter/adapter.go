@@ -90,7 +90,7 @@ func (a *Adapter) Register(module string, h http.Handler, healthPath string) err
 	case a.handlers[module] != nil:
 		return fmt.Errorf("module %q has two handlers", module)
 	case healthPath != "" && !strings.HasPrefix(healthPath, "/"):
-		return fmt.Errorf("module %q: the path of its health must begin with /, not %q", module, healthPath)
+		return fmt.Errorf("module %q: the path of its health check must begin with /, not %q", module, healthPath)
 	}
 	entry := &moduleHandler{module: module, http: h, healthPath: healthPath}
 	entry.lifetime, entry.cancel = context.WithCancel(a.lifetime)
@@ -114,7 +114,7 @@ func (a *Adapter) Unregister(ctx context.Context, module string) error {
 	h.cancelStreams(errModuleStopping)
 	a.stopChecker(h)
 	if n := a.awaitZero(ctx, &h.inFlight); n > 0 {
-		return fmt.Errorf("requests of module %s that still ran and were cancelled: %d: %w", module, n, ctx.Err())
+		return fmt.Errorf("module %s still had running requests (%d), which were cancelled: %w", module, n, ctx.Err())
 	}
 	return nil
 }
@@ -244,7 +244,7 @@ func (a *Adapter) Stop(ctx context.Context) error {
 	a.StopChecks()
 	a.cancel()
 	if err := a.Wait(ctx); err != nil {
-		return fmt.Errorf("handlers are still at work: %w", err)
+		return fmt.Errorf("HTTP handlers are still running: %w", err)
 	}
 	return nil
 }

@@ -167,7 +167,7 @@ func TestHealth(t *testing.T) {
 		sleep(1500 * time.Millisecond)
 		require.Empty(t, takeChanges(), "once is not twice")
 		sleep(time.Second)
-		require.Equal(t, "shop: GET /healthz answers 503", takeChanges())
+		require.Equal(t, "shop: GET /healthz returned status 503", takeChanges())
 		_, healthy := a.State("shop")
 		require.False(t, healthy)
 		require.ErrorContains(t, a.Faults()["shop"], "503")
@@ -177,13 +177,13 @@ func TestHealth(t *testing.T) {
 		require.Empty(t, a.Faults())
 		code.Store(1)
 		sleep(2 * time.Second)
-		require.Equal(t, "shop: GET /healthz answers 500", takeChanges())
+		require.Equal(t, "shop: GET /healthz returned status 500", takeChanges())
 		code.Store(http.StatusOK)
 		sleep(time.Second)
 		require.Equal(t, "shop: <nil>", takeChanges())
 		code.Store(0)
 		sleep(5 * time.Second)
-		require.Equal(t, "shop: its health check does not answer", takeChanges())
+		require.Equal(t, "shop: the health check timed out", takeChanges())
 		code.Store(http.StatusOK)
 		close(release)
 		sleep(2 * time.Second)
@@ -199,7 +199,7 @@ func TestFirstCheckDecides(t *testing.T) {
 	require.NoError(t, a.Register("shop", http.NotFoundHandler(), "/healthz"))
 	a.StartChecks(nil)
 	defer a.StopChecks()
-	require.ErrorContains(t, a.Faults()["shop"], "GET /healthz answers 404")
+	require.ErrorContains(t, a.Faults()["shop"], "GET /healthz returned status 404")
 }
 
 // TestSpans are those of the handler's node, below the gateway's.
@@ -293,7 +293,7 @@ func TestPort(t *testing.T) {
 	op, ok := errors.AsType[*net.OpError](err)
 	require.True(t, ok, "%v", err)
 	require.Equal(t, "dial", op.Op)
-	require.ErrorContains(t, err, "takes no requests")
+	require.ErrorContains(t, err, "does not accept requests")
 }
 
 // TestDialFailsIfThePeerIsNoNode meets a port that says nothing, one that speaks otherwise, and one that closes.

@@ -14,7 +14,7 @@ import (
 const helloRequest = "OPTIONS * HTTP/1.1\r\nHost: node\r\n" + headerHello + ": 1\r\n\r\n"
 
 // errNodeRefuses says that a node takes no requests.
-var errNodeRefuses = errors.New("the node takes no requests")
+var errNodeRefuses = errors.New("the node does not accept requests")
 
 // Dial wraps what opens connections to node ports: they are open when the node has said so.
 func Dial(dial func(ctx context.Context, network, addr string) (net.Conn, error), timeout time.Duration) func(context.Context, string, string) (net.Conn, error) {

@@ -107,13 +107,13 @@ func (c *healthChecker) check(ctx context.Context) {
 	c.adapter.recordHealth(c.handler, err)
 }
 
-var errCheckTimeout = errors.New("its health check does not answer")
+var errCheckTimeout = errors.New("the health check timed out")
 
 // sendRequest makes one request, as a client in this process would.
 func (c *healthChecker) sendRequest(ctx context.Context) error {
 	target, err := url.ParseRequestURI(c.handler.healthPath)
 	if err != nil {
-		return fmt.Errorf("path of its health: %w", err)
+		return fmt.Errorf("invalid path of the health check: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	r := (&http.Request{
@@ -142,7 +142,7 @@ func (c *healthChecker) sendRequest(ctx context.Context) error {
 		}
 	}
 	if w.status >= http.StatusBadRequest {
-		return fmt.Errorf("GET %s answers %d", c.handler.healthPath, w.status)
+		return fmt.Errorf("GET %s returned status %d", c.handler.healthPath, w.status)
 	}
 	return nil
 }

@@ -196,7 +196,7 @@ func (p *Port) Drain(ctx context.Context) error {
 	}
 	p.adapter.EndStreams()
 	if err := p.requests.Wait(ctx); err != nil {
-		return fmt.Errorf("%d requests of gateways on other nodes are left: %w", p.requests.Count(), err)
+		return fmt.Errorf("%d requests from gateways on other nodes are still running: %w", p.requests.Count(), err)
 	}
 	return nil
 }

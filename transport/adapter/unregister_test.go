@@ -47,7 +47,7 @@ func TestUnregisterWaitsForRequestsAndEndsStreams(t *testing.T) {
 		defer cancel()
 		err := a.Unregister(ctx, "shop")
 		require.ErrorIs(t, err, context.DeadlineExceeded)
-		require.ErrorContains(t, err, "module shop that still ran and were cancelled: 1")
+		require.ErrorContains(t, err, "module shop still had running requests (1), which were cancelled")
 		require.ErrorIs(t, <-ended, context.Canceled)
 		require.False(t, request(false))
 
@@ -84,7 +84,7 @@ func TestEachRunHasItsOwnHealthCheck(t *testing.T) {
 			require.Zero(t, asked.Load(), "the module has not started yet")
 			a.Serve("shop")
 			a.Serve("shop")
-			require.ErrorContains(t, a.Faults()["shop"], "answers 500")
+			require.ErrorContains(t, a.Faults()["shop"], "returned status 500")
 			<-time.After(1500 * time.Millisecond)
 			require.NoError(t, a.Unregister(t.Context(), "shop"))
 			<-time.After(time.Minute)

@@ -102,7 +102,7 @@ func checkText(path string, t reflect.Type, behindPointer bool) error {
 }
 
 func embeddedTextError(path string, t reflect.Type) error {
-	return fmt.Errorf("%s: the MarshalText of an embedded %s does not keep the struct around it: give the field a name", path, t)
+	return fmt.Errorf("%s: the MarshalText of an embedded %s does not encode the struct around it: give the field a name", path, t)
 }
 
 func (c typeChecker) checkFields(path string, t reflect.Type) error {
@@ -115,11 +115,11 @@ func (c typeChecker) checkFields(path string, t reflect.Type) error {
 		_, cborTag := f.Tag.Lookup("cbor")
 		switch {
 		case !f.IsExported():
-			errs = append(errs, fmt.Errorf("%s: unexported fields do not cross: export the field, or give %s the methods MarshalText and UnmarshalText", fieldPath, t))
+			errs = append(errs, fmt.Errorf("%s: unexported fields are not sent to other modules: export the field, or give %s the methods MarshalText and UnmarshalText", fieldPath, t))
 		case f.Tag.Get("json") == "-":
-			errs = append(errs, fmt.Errorf("%s: a field hidden from JSON does not cross", fieldPath))
+			errs = append(errs, fmt.Errorf("%s: a field hidden from JSON is not sent to other modules", fieldPath))
 		case cborTag:
-			errs = append(errs, fmt.Errorf("%s: a field has one name, that of its json tag", fieldPath))
+			errs = append(errs, fmt.Errorf("%s: cbor tags are not allowed: name the field with a json tag", fieldPath))
 		case names[name]:
 			errs = append(errs, fmt.Errorf("%s: another field is called %q", fieldPath, name))
 		case c.allowText && f.Anonymous && (EncodesAsText(f.Type) || f.Type.Kind() == reflect.Pointer && EncodesAsText(f.Type.Elem())):

@@ -34,7 +34,7 @@ func TestOutboxThatIsWiredWrong(t *testing.T) {
 		},
 		"an event that is not plain": {
 			topics: []contract.AnyTopic{contract.Topic[hidden]{Name: "shop.sold", Schema: 1}},
-			want:   `shop.sold event.secret: unexported fields do not cross: export the field, or give events_test.hidden the methods MarshalText and UnmarshalText`,
+			want:   `shop.sold event.secret: unexported fields are not sent to other modules: export the field, or give events_test.hidden the methods MarshalText and UnmarshalText`,
 		},
 		"a topic twice": {
 			topics: []contract.AnyTopic{sold, sold}, want: `module "shop" has topic "shop.sold" twice`,

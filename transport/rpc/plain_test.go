@@ -48,13 +48,13 @@ func TestTypesThatCannotCrossAreRefused(t *testing.T) {
 		{"func", tryRegister[struct{ Do func() }], ".Do: func() is not a plain value"},
 		{"channel", tryRegister[struct{ C chan int }], ".C: chan int is not a plain value"},
 		{"complex number", tryRegister[struct{ Z complex128 }], ".Z: complex128 is not a plain value"},
-		{"unexported field", tryRegister[struct{ V hidden }], ".V.secret: unexported fields do not cross"},
+		{"unexported field", tryRegister[struct{ V hidden }], ".V.secret: unexported fields are not sent to other modules"},
 		{"hidden from JSON", tryRegister[struct {
 			V int `json:"-"`
-		}], ".V: a field hidden from JSON does not cross"},
+		}], ".V: a field hidden from JSON is not sent to other modules"},
 		{"named for the codec alone", tryRegister[struct {
 			V int `cbor:"x"`
-		}], ".V: a field has one name, that of its json tag"},
+		}], ".V: cbor tags are not allowed: name the field with a json tag"},
 		{"two fields of one name", tryRegister[struct {
 			A int `json:"B"`
 			B int
@@ -66,7 +66,7 @@ func TestTypesThatCannotCrossAreRefused(t *testing.T) {
 		{"marshaler that is embedded beside a field", tryRegister[struct {
 			netip.Addr
 			Name string
-		}], ".Addr: the MarshalText of an embedded netip.Addr does not keep the struct around it: give the field a name"},
+		}], ".Addr: the MarshalText of an embedded netip.Addr does not encode the struct around it: give the field a name"},
 		{"two marshalers that are embedded", tryRegister[struct {
 			netip.Prefix
 			*big.Rat

@@ -204,9 +204,9 @@ func TestEventBridgeTrustsNoOtherResponse(t *testing.T) {
 		status             int
 		body, more, reason string
 	}{
-		{200, `{}`, "", "not one of the EventBridge API"},
-		{200, `{}`, "check_bus_every: 0s", "not one of the EventBridge API"},
-		{200, `{"Entries":[{},{},{},{},{},{},{},{},{},{}]}`, "check_bus_every: 0s", "not one of the EventBridge API"},
+		{200, `{}`, "", "does not come from the EventBridge API"},
+		{200, `{}`, "check_bus_every: 0s", "does not come from the EventBridge API"},
+		{200, `{"Entries":[{},{},{},{},{},{},{},{},{},{}]}`, "check_bus_every: 0s", "does not come from the EventBridge API"},
 		{200, `<html>`, "check_bus_every: 0s", "responded 200 OK, without a result"},
 		{307, ``, "check_bus_every: 0s", "responded 307"},
 		{502, `<html>`, "check_bus_every: 0s", "responded 502"},

@@ -16,7 +16,7 @@ import (
 	"holon/transport/events"
 )
 
-var errUnexpectedResponse = errors.New("the response is not one of the EventBridge API: check endpoint")
+var errUnexpectedResponse = errors.New("the response does not come from the EventBridge API: check endpoint")
 
 // hintByErrorCode says what an operator can do about an error code.
 var hintByErrorCode = map[string]string{

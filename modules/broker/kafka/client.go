@@ -109,7 +109,7 @@ func (c *client) describeTopic(ctx context.Context, name string) (kmsg.MetadataR
 		return kmsg.MetadataResponseTopic{}, c.cluster.withHint(err)
 	}
 	if len(response.Topics) != 1 {
-		return kmsg.MetadataResponseTopic{}, fmt.Errorf("the broker described %d topics when asked for %q", len(response.Topics), name)
+		return kmsg.MetadataResponseTopic{}, fmt.Errorf("the broker returned %d topics in the metadata for %q", len(response.Topics), name)
 	}
 	return response.Topics[0], nil
 }

@@ -75,7 +75,7 @@ func (c clusterSettings) clientOptions(env broker.Env) ([]kgo.Opt, error) {
 		conn, err := dialer.DialContext(ctx, network, addr)
 		// A timeout of the handshake is the bare error of a context, which names neither the step nor the address.
 		if _, isOpError := errors.AsType[*net.OpError](err); !isOpError && errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-			return nil, fmt.Errorf("%s has not answered the TLS handshake in %s: check that the port has TLS", addr, dialTimeout)
+			return nil, fmt.Errorf("%s has not completed the TLS handshake in %s: check that the port has TLS", addr, dialTimeout)
 		}
 		return conn, err
 	})), nil
