@@ -1,32 +1,33 @@
 package broker
 
-// Outlet is an entry of the setting outlets, as the kernel gets it.
+// Outlet is one entry of the setting outlets, after it has been loaded and validated. The kernel uses it; module authors do not need
+// it.
 type Outlet struct {
 	Name string
-	// Topics are the names of public topics, sorted.
+	// Topics are the names of the public topics that the outlet sends, sorted.
 	Topics []string
-	// Source replaces "holon" in the source attribute of the events, such as holon/order.
+	// Source replaces "holon" in the source attribute of each event, as in holon/order.
 	Source string
-	// MaxBacklog is how many deliveries each module keeps for the outlet. Beyond it the oldest are dropped.
+	// MaxBacklog is the number of deliveries that each module keeps for the outlet. If there are more, the oldest are dropped.
 	MaxBacklog int
-	// Kind is the name of the broker's Kind.
+	// Kind is the Name of the broker's [Kind], and Target holds the settings for that broker.
 	Kind   string
 	Target Target
 }
 
-// Subscriber returns the name under which the outlet's deliveries are stored and listed.
+// Subscriber returns the subscriber name under which the outlet's deliveries are stored and listed.
 func (o Outlet) Subscriber() string { return "outlet." + o.Name }
 
-// Inlet is an entry of the setting inlets, as the kernel gets it.
+// Inlet is one entry of the setting inlets, after it has been loaded and validated. The kernel uses it; module authors do not need it.
 type Inlet struct {
 	Name string
-	// Module announces the messages. All topics of the inlet are in its Inbound.
+	// Module is the module that publishes the inlet's messages as events. Its Inbound list contains all topics of the inlet.
 	Module string
-	// Types maps CloudEvents types to topics. Messages of a type that maps to "" are acknowledged and ignored.
+	// Types maps CloudEvents types to topics. A message whose type maps to "" is acknowledged and ignored.
 	Types map[string]string
-	// Topic takes all other messages. If it is empty, they are parked.
+	// Topic is the topic for messages whose type is not in Types. If it is empty, such messages are parked.
 	Topic string
-	// Kind is the name of the broker's Kind. One of Source and Hook is set.
+	// Kind is the Name of the broker's [Kind]. Either Source or Hook holds the settings for that broker.
 	Kind   string
 	Source Source
 	Hook   Hook

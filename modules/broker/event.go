@@ -6,34 +6,36 @@ import (
 	"holon/modules/broker/internal/binding"
 )
 
-// StructuredType is the media type of a CloudEvent whose attributes and data are in one JSON object.
+// StructuredType is "application/cloudevents+json", the media type of a CloudEvent whose attributes and data are in one JSON object.
 const StructuredType = binding.StructuredType
 
-// Event is a CloudEvent 1.0 whose data is JSON.
+// Event is a CloudEvent (version 1.0) whose data is JSON.
 type Event struct {
-	// Attributes have id, source, type, specversion and the other attributes, with extensions such as partitionkey.
+	// Attributes holds id, source, type, specversion and all other attributes, including extensions such as partitionkey.
 	Attributes map[string]string
 	Data       []byte
 }
 
-// ID returns the event's id, which is the same each time that it is sent.
+// ID returns the event's id. It is the same each time the event is sent, so a receiver can use it to recognise duplicates.
 func (e Event) ID() string { return e.Attributes["id"] }
 
-// Type returns the event's type. For an outlet's event it is the topic.
+// Type returns the event's type. For an event that an outlet sends, this is the name of its topic.
 func (e Event) Type() string { return e.Attributes["type"] }
 
-// Key returns what the event is about: its partitionkey, or else its subject.
+// Key returns the event's partitionkey attribute, or its subject if it has none. The key names what the event is about, and events
+// with the same key must stay in order.
 func (e Event) Key() string { return cmp.Or(e.Attributes["partitionkey"], e.Attributes["subject"]) }
 
-// Structured returns the event as one JSON object, of the media type [StructuredType].
+// Structured encodes the event's attributes and data as one JSON object, of the media type [StructuredType].
 func (e Event) Structured() []byte { return binding.Structured(e.Attributes, e.Data) }
 
-// Mode is how a CloudEvent is put into a broker's message. It is a setting with the values binary and structured.
+// Mode selects how a CloudEvent is encoded in a broker's message. Use it as the type of a setting.
 type Mode string
 
+// The two modes that CloudEvents defines.
 const (
-	// Binary puts the attributes into headers, and the data into the body.
+	// Binary puts the attributes into the message's headers, and the data into its body.
 	Binary Mode = "binary"
-	// Structured puts both into the body: see [Event.Structured].
+	// Structured puts both the attributes and the data into the body. See [Event.Structured].
 	Structured Mode = "structured"
 )

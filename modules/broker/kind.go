@@ -11,64 +11,79 @@ import (
 	"holon/transport/events"
 )
 
-// Kind is a kind of broker. Each function returns a pointer to a struct of settings with their defaults, tagged as package configs
-// describes, and is nil if the broker cannot be used that way. The struct may have a method Validate() error, which every node calls: it
-// must read no file and demand no secret.
+// Kind describes one kind of broker, such as Kafka. A program lists its kinds in cmd.Program.Brokers.
+//
+// Each function returns a pointer to a new struct of settings, filled with the defaults and tagged as package configs describes. Leave
+// a function nil if the broker cannot be used in that way.
+//
+// The struct may have a method Validate() error. Every node calls it, even a node that never uses the broker, so it must not read
+// files or require secrets.
 type Kind struct {
-	// Name is the key of the broker's settings in an outlet or an inlet, such as kafka.
+	// Name is the key under which an outlet or an inlet has the broker's settings, such as "kafka".
 	Name string
-	// Target is for outlets.
+	// Target returns the default settings of an outlet.
 	Target func() Target
-	// Source is for inlets that fetch their messages, and Hook for those that get them by HTTP. A Kind has at most one of the two.
+	// Source returns the default settings of an inlet that fetches its messages, and Hook those of an inlet that receives them by
+	// HTTP. Set at most one of the two.
 	Source func() Source
 	Hook   func() Hook
 }
 
-// Env is what a node gives the client of a broker.
+// Env holds the values that a node provides to the client of a broker.
 type Env struct {
-	// Name is that of the outlet or inlet. Program and Node name the binary and the node, for a broker's list of clients.
+	// Name is the name of the outlet or inlet. Program and Node are the names of the binary and of the node. Use them to identify the
+	// connection in the broker's list of clients.
 	Name, Program, Node string
 	Log                 *slog.Logger
-	// Roots are the certificate authorities that the node trusts; nil means those of the system.
+	// Roots holds the certificate authorities that the node trusts. If it is nil, the node trusts those of the system.
 	Roots *x509.CertPool
-	// Positions is nil for an outlet.
+	// Positions stores an inlet's offsets. It is nil for an outlet.
 	Positions Positions
 }
 
-// Positions is for an inlet whose broker can deliver old messages again, such as Kafka. It keeps offsets in the module's database, so
-// they go back with a restore. The name of a partition must differ between inlets.
+// Positions stores how far an inlet has read each partition. It is for brokers that can deliver old messages again, such as Kafka. The
+// offsets are kept in the module's database, so a restore from a backup sets them back together with the data. Two inlets must not use
+// the same partition name.
 type Positions interface {
-	// Save notes that the messages below these offsets are stored. With beginning, they are skipped instead, and a partition that has a
-	// position stays as it is.
+	// Save records that the messages below the given offsets have been stored. The keys of offsets are partition names.
+	//
+	// If beginning is true, the offsets are where the inlet starts to read, and the messages below them count as skipped. A partition
+	// that already has a position is then left unchanged.
 	Save(ctx context.Context, offsets map[string]int64, beginning bool) error
-	// Floor returns the offset below which the inlet has skipped the messages or may no longer recognise them, and when it had reached
-	// that offset. The time is zero if there is no such offset.
+	// Floor returns the lowest offset from which it is safe to read the partition again. Messages below it were skipped, or are so old
+	// that the inlet may no longer recognise them as duplicates. at is the time when the inlet reached the offset. It is zero if the
+	// partition has no floor.
 	Floor(ctx context.Context, partition string) (offset int64, at time.Time, err error)
 }
 
-// Target is the settings of the place that an outlet sends to.
+// Target holds the settings of an outlet's destination, such as a broker's address and topic.
 type Target interface {
-	// String names the place for operators, without secrets.
+	// String describes the destination for operators. It must not contain secrets.
 	String() string
-	// Open reads secrets and certificates, and does not use the network: a node must start while its broker is away. It is called at each
-	// start of a module that has topics in the outlet. An error ends the start.
+	// Open reads secrets and certificates, and returns a Sender. It must not use the network, because a node has to start while its
+	// broker is down. Open is called at each start of a module that has topics in the outlet, and an error makes that start fail.
 	Open(Env) (Sender, error)
 }
 
-// Sender sends events to a broker. It connects when it has to.
+// Sender sends events to a broker. It connects on first use, and again after a failure.
 type Sender interface {
-	// Send returns when the broker has confirmed or refused each event, and at the latest when ctx ends. It is called concurrently, but
-	// never with two events of one key at a time.
+	// Send sends a batch of events. It returns when the broker has confirmed or rejected each of them, and at the latest when ctx
+	// ends. Send is called concurrently, but two events with the same key are never in flight at once.
 	//
-	// It returns nil if all were confirmed, and [Results] if it knows the result of each. An error made by events.Refused or
-	// events.Hopeless blames the event. Any other error blames the broker: the events wait, and no attempt is counted. One made
-	// by events.Throttled or events.RetryAfter also slows the outlet down.
+	// Return nil if the broker has confirmed all events, and use [Results] to report a separate result for each event. The kind of
+	// error decides what happens next:
+	//
+	//   - events.Refused means that the event is at fault. It is retried, and parked after the last attempt.
+	//   - events.Permanent means the same, but the event is parked at once.
+	//   - Any other error means that the broker is at fault. The events wait, and no attempt is counted.
+	//   - events.Throttled and events.RetryAfter are faults of the broker that also slow the outlet down.
 	Send(ctx context.Context, batch []Event) error
-	// Close ends the connections and waits for their goroutines.
+	// Close closes the connections and waits for their goroutines to exit.
 	Close() error
 }
 
-// Results returns the error of a Send that knows the result of each event: errs has nil for each confirmed one.
+// Results combines the results of a batch into the error that [Sender.Send] returns. errs has one entry for each event, in the order
+// of the batch, and the entry is nil if the event was confirmed. Results returns nil if all entries are nil.
 func Results(errs []error) error {
 	if slices.ContainsFunc(errs, func(err error) bool { return err != nil }) {
 		return &events.PartialError{Errs: errs}
@@ -76,42 +91,49 @@ func Results(errs []error) error {
 	return nil
 }
 
-// Source is the settings of the place that an inlet reads.
+// Source holds the settings of an inlet that fetches its messages, such as a broker's address and queue.
 type Source interface {
-	// String names the place for operators, without secrets.
+	// String describes the source for operators. It must not contain secrets.
 	String() string
-	// Open reads secrets and certificates, and does not use the network. An error ends the start.
+	// Open reads secrets and certificates, and returns a Receiver. It must not use the network. An error makes the module's start
+	// fail.
 	Open(Env) (Receiver, error)
 }
 
 // Receiver reads messages from a broker.
 type Receiver interface {
-	// Receive connects and passes messages to the sink in their order, until ctx ends or the connection fails. It leaves no goroutine
-	// behind. After an error it is called again, with growing pauses.
+	// Receive connects to the broker and passes its messages to the sink in order, until ctx ends or the connection fails. It must
+	// stop all its goroutines before it returns. After an error the kernel calls Receive again, with a growing delay.
 	Receive(ctx context.Context, sink Sink) error
-	// Shared reports whether all replicas of a module may receive at once, because the broker gives each key to one of them. Otherwise
-	// only one replica receives.
+	// Shared reports whether all replicas of a module may receive at the same time. Return true only if the broker sends all messages
+	// with the same key to the same replica. If Shared is false, only one replica receives.
 	Shared() bool
 }
 
-// Sink takes the messages of a Receiver.
+// Sink stores the messages that a [Receiver] has read. The kernel implements it.
 type Sink interface {
-	// Connected reports that the broker has accepted the receiver.
+	// Connected reports to the kernel that the broker has accepted the receiver.
 	Connected()
-	// Store returns nil when all messages are on disk; only then may they be acknowledged. That includes repeats and bad messages. It
-	// waits while the module can store nothing, and fails only when ctx ends. Batches of several hundred are fastest.
+	// Store returns nil when the whole batch is on disk. Acknowledge messages to the broker only after that. Duplicates and invalid
+	// messages cause no error, so acknowledge them too.
+	//
+	// Store blocks while the module cannot store anything, and fails only when ctx ends. Batches of several hundred messages are the
+	// fastest.
 	Store(ctx context.Context, batch []Message) error
 }
 
-// Hook is the settings of an inlet that gets its messages by POST /hooks/NAME.
+// Hook holds the settings of an inlet that receives its messages by POST /hooks/NAME.
 type Hook interface {
-	// String names the kind of signature for operators, without secrets.
+	// String names the signature scheme for operators. It must not contain secrets.
 	String() string
-	// Open reads the secrets. It is called on the nodes of the receiving module, so gateways need none. An error ends the start.
+	// Open reads the secrets and returns a Verifier. It is called on the nodes of the receiving module, so gateways do not need the
+	// secrets. An error makes the module's start fail.
 	Open(Env) (Verifier, error)
 }
 
-// Verifier returns the message of a request, or an error if the request does not prove its sender. The sender sees the error, with
-// status 401. If the request cannot be checked now, return a status.Error with the code Unavailable: the sender then gets 503, and only
-// operators see the error.
+// Verifier authenticates an HTTP request and returns the message in it. If the request is not authentic, return an error: the sender
+// gets its text with status 401.
+//
+// If the request cannot be checked at the moment, return a status.Error with the code Unavailable. The sender then gets status 503,
+// and only operators see the error.
 type Verifier func(header http.Header, body []byte) (Message, error)

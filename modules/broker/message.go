@@ -13,22 +13,23 @@ import (
 	"unicode/utf8"
 )
 
-// Message is what a broker has delivered to an inlet: a CloudEvent in either mode, or plain JSON.
+// Message is a message that a broker has delivered to an inlet. It holds a CloudEvent in either [Mode], or plain JSON.
 type Message struct {
-	// ID is the broker's name for the message, which is the same when it is delivered again. A CloudEvent's own source and id are
-	// preferred to it. A message that has neither is parked.
+	// ID is the broker's identifier of the message, and must stay the same when the message is delivered again. The inlet uses it to
+	// recognise duplicates, unless the message is a CloudEvent with its own source and id. A message with neither is parked.
 	ID string
-	// Key is the broker's key of the message, if it has one.
+	// Key is the broker's key for the message, such as a Kafka record's key. It may be empty.
 	Key string
-	// ContentType is empty if the sender gave none.
+	// ContentType is the media type of Body. It is empty if the sender gave none.
 	ContentType string
-	// Attributes are the CloudEvents attributes in the message's headers, without the broker's prefix, and traceparent.
+	// Attributes holds the CloudEvents attributes from the message's headers, without the broker's prefix (such as "ce-"). It also
+	// holds the traceparent header, if there is one.
 	Attributes map[string]string
 	Body       []byte
 }
 
-// Event reads the message. Plain JSON becomes an event with the message's ID and no source or type. With an error, the event has what could
-// be read, so that the message can be parked under its id.
+// Event parses the message. Plain JSON becomes an event that has the message's ID and no source. If Event returns an error, the event
+// still holds the parts that could be parsed, so that the message can be parked under its id.
 func (m Message) Event() (Event, error) {
 	e := Event{Attributes: make(map[string]string, len(m.Attributes)+2), Data: m.Body}
 	maps.Copy(e.Attributes, m.Attributes)
@@ -60,10 +61,11 @@ func (m Message) Event() (Event, error) {
 
 var byteOrderMark = []byte("\uFEFF")
 
-// unpackStructured takes the attributes and the data out of a structured event. Many senders give it the content type of plain JSON, or none, so a
-// body with a specversion counts as one too.
+// unpackStructured replaces the event's data with the attributes and data in it, if it is a CloudEvent in structured mode. Many
+// senders give such a message the content type of plain JSON, or none. A body with a specversion member therefore counts as structured
+// too.
 func (e *Event) unpackStructured(contentType string) error {
-	mediaType, _, _ := mime.ParseMediaType(contentType) // empty for what is malformed
+	mediaType, _, _ := mime.ParseMediaType(contentType) // empty if contentType is malformed
 	declaredStructured := mediaType == StructuredType
 	switch {
 	case declaredStructured:
@@ -102,7 +104,7 @@ func (e *Event) unpackStructured(contentType string) error {
 	return nil
 }
 
-// attributeText returns a JSON value as text: an extension may be a number or a boolean. null is empty.
+// attributeText returns a JSON value as text, because an extension attribute may be a number or a boolean. It returns "" for null.
 func attributeText(raw json.RawMessage) (text string) {
 	if len(raw) > 1 && raw[0] == '"' && bytes.IndexByte(raw, '\\') < 0 && utf8.Valid(raw) {
 		return string(raw[1 : len(raw)-1])
@@ -113,7 +115,7 @@ func attributeText(raw json.RawMessage) (text string) {
 	return text
 }
 
-// validate returns an error if a CloudEvent lacks what the specification requires.
+// validate returns an error if a CloudEvent has an unsupported version, or lacks an attribute that the specification requires.
 func (e Event) validate() error {
 	if version := e.Attributes["specversion"]; version != "1.0" {
 		return fmt.Errorf("the CloudEvent has the specversion %.20q, and only 1.0 is supported", version)

@@ -62,7 +62,8 @@ func TestBadMessagesKeepAnID(t *testing.T) {
 	}
 }
 
-// FuzzMessage checks that what is read without an error is fit to be stored, and survives being written and read again.
+// FuzzMessage checks that every message that is parsed without an error can be stored, and is the same after it is encoded and parsed
+// again.
 func FuzzMessage(f *testing.F) {
 	f.Add(broker.StructuredType, structuredEvent(`"subject":"a \"b\" ü","data":{"a":[1]}`))
 	f.Add("", structuredEvent(`"data_base64":"e30="`))

@@ -10,8 +10,11 @@ import (
 	"holon/configs"
 )
 
-// Secret returns a secret that is either the value of the setting name, or in the file that the setting name_file names. It is empty if
-// neither is set. Call it for each new connection, so that the file can be replaced while the node runs.
+// Secret returns a secret that operators can give either directly or in a file. name is the key of the setting, and is used in errors.
+// value is the value of that setting, and file is the value of the setting with the suffix "_file". Secret returns "" if neither is
+// set, and an error if both are.
+//
+// Call Secret for each new connection, so that the file can be replaced while the node runs.
 func Secret(name, value, file string) (string, error) {
 	switch {
 	case file == "":
@@ -26,7 +29,8 @@ func Secret(name, value, file string) (string, error) {
 	return secret, nil
 }
 
-// TLS is the group of settings named tls that the built-in brokers have.
+// TLS holds the certificate settings that the built-in kinds have under the key tls. Use it as a field in the settings of your own
+// kind.
 type TLS struct {
 	CAFile     string `yaml:"ca_file" help:"PEM file of the authorities that sign the broker's certificate; empty means those of the system and of the node's ca_file"`
 	CertFile   string `yaml:"cert_file" help:"PEM file of a client certificate, if the broker asks for one"`
@@ -34,7 +38,8 @@ type TLS struct {
 	ServerName string `yaml:"server_name" help:"name that the broker's certificate must have; empty means the host that is dialled"`
 }
 
-// Config reads the files. The client certificate is read again for each connection, so that it can be renewed while the node runs.
+// Config reads the certificate files and returns the configuration for a TLS client. The client certificate is read again for each
+// connection, so that it can be renewed while the node runs.
 func (t TLS) Config(env Env) (*tls.Config, error) {
 	c := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: env.Roots, ServerName: t.ServerName}
 	if t.CAFile != "" {

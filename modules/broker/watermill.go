@@ -15,39 +15,43 @@ import (
 	"holon/modules/broker/internal/pattern"
 )
 
-// Watermill makes a [Kind] from the Publisher and Subscriber of any watermill package. docs/brokers/other.md has an example, and lists the
-// guarantees that depend on the package.
+// Watermill makes a [Kind] from the Publisher and Subscriber of any watermill package. docs/brokers/other.md has an example, and lists
+// the guarantees that depend on the package.
 //
-// The functions may connect, and must then give up after a while. They are first called when the client is needed, and again after a failure.
-// Their context ends when the client is no longer used, also if they return an error.
+// The two constructor functions are called when the client is first needed, and again after a failure. They may connect to the broker,
+// but must then apply a timeout. Their context ends when the client is no longer used, or when they have returned an error.
 type Watermill struct {
-	// Name is the key of the broker's settings in an outlet or an inlet, such as nats.
+	// Name is the key under which an outlet or an inlet has the broker's settings, such as "nats".
 	Name string
-	// Publisher is nil if the broker has no outlets. Publish must return nil only when the broker has stored the message. It is called
-	// concurrently, with one message at a time. An error made by events.Refused or events.Hopeless blames the message.
+	// Publisher creates the client of an outlet. Leave it nil if the broker cannot be used for outlets.
+	//
+	// The client's Publish method is called concurrently, with one message per call. It must return nil only when the broker has
+	// stored the message. If the message itself is at fault, it should return an error made by events.Refused or events.Permanent.
 	Publisher func(context.Context, WatermillConfig) (message.Publisher, error)
-	// Subscriber is nil if the broker has no inlets. It must deliver again what was not acknowledged, and close its channel when it gives up.
+	// Subscriber creates the client of an inlet. Leave it nil if the broker cannot be used for inlets.
+	//
+	// The client must redeliver messages that were not acknowledged, and must close its channel when it can no longer receive.
 	Subscriber func(context.Context, WatermillConfig) (message.Subscriber, error)
 }
 
-// WatermillConfig is what the settings of an outlet or inlet give the functions of a [Watermill].
+// WatermillConfig passes the settings of an outlet or inlet to the constructor functions of a [Watermill].
 type WatermillConfig struct {
 	// URL is the broker's address, without credentials.
 	URL string
-	// Password has been read from its file, if the settings name one.
+	// User and Password are the credentials. If the settings name a password file, Password holds its content.
 	User, Password string
-	// TLS is nil for a connection without TLS. Otherwise the function must use it.
+	// TLS is nil for a connection without TLS. If it is not nil, the client must use it.
 	TLS *tls.Config
-	// Topic is the setting topic. That of an outlet may contain {topic}.
+	// Topic is the broker's topic, as the settings give it. An outlet's topic may contain the placeholder {topic}.
 	Topic string
-	// Group is an inlet's consumer group or durable subscription.
+	// Group is the name of an inlet's consumer group or durable subscription.
 	Group string
 	// Create allows the client to create topics and subscriptions.
 	Create bool
 	Log    watermill.LoggerAdapter
 }
 
-// Kind returns the kind for a program's Brokers.
+// Kind returns the [Kind] to list in cmd.Program.Brokers.
 func (w Watermill) Kind() Kind {
 	k := Kind{Name: w.Name}
 	if w.Publisher != nil {
@@ -59,7 +63,7 @@ func (w Watermill) Kind() Kind {
 	return k
 }
 
-// watermillTarget is the settings of an outlet.
+// watermillTarget holds the settings of an outlet.
 type watermillTarget struct {
 	URL          string `yaml:"url" help:"address of the broker, without credentials"`
 	User         string `yaml:"user" like:"username" help:"user to log in as"`
@@ -85,7 +89,7 @@ func (t *watermillTarget) Validate() error {
 
 func (t *watermillTarget) String() string { return t.commonSettings().String() }
 
-// watermillSource is the settings of an inlet.
+// watermillSource holds the settings of an inlet.
 type watermillSource struct {
 	URL          string `yaml:"url" help:"address of the broker, without credentials"`
 	User         string `yaml:"user" like:"username" help:"user to log in as"`
@@ -109,7 +113,7 @@ func (s *watermillSource) Validate() error { return s.commonSettings().validate(
 
 func (s *watermillSource) String() string { return s.commonSettings().String() }
 
-// watermillSettings is what the settings of outlets and inlets have in common.
+// watermillSettings holds the settings that outlets and inlets have in common.
 type watermillSettings struct {
 	url, user, password, passwordFile string
 	useTLS                            bool
@@ -143,7 +147,7 @@ func (s watermillSettings) String() string {
 	return fmt.Sprintf("topic %s at %s", s.topic, address)
 }
 
-// loadConfig reads the password and the certificates.
+// loadConfig reads the password and the certificates, and returns the argument for a constructor function.
 func (s watermillSettings) loadConfig(env Env) (c WatermillConfig, err error) {
 	c = WatermillConfig{URL: s.url, User: s.user, Topic: s.topic, Group: s.group, Create: s.create, Log: watermill.NewSlogLogger(env.Log)}
 	if c.Password, err = Secret("password", s.password, s.passwordFile); err != nil || !s.usesTLS() {
@@ -153,7 +157,7 @@ func (s watermillSettings) loadConfig(env Env) (c WatermillConfig, err error) {
 	return c, err
 }
 
-// maskPassword removes the password from an error: a package may quote a URL that it has been put into.
+// maskPassword replaces the password in an error's text with "***". A client library may quote a URL that contains the password.
 func (c WatermillConfig) maskPassword(err error) error {
 	if err == nil || c.Password == "" || !strings.Contains(err.Error(), c.Password) {
 		return err

@@ -14,10 +14,10 @@ import (
 	"holon/modules/broker/internal/binding"
 )
 
-// maxWatermillBatch is the most messages that are stored at once.
+// maxWatermillBatch is the largest number of messages in one call of Sink.Store.
 const maxWatermillBatch = 256
 
-// watermillReceiver makes a new Subscriber for each Receive.
+// watermillReceiver is the Receiver of a Watermill kind. It creates a new Subscriber for each call of Receive.
 type watermillReceiver struct {
 	source *watermillSource
 	env    Env
@@ -30,7 +30,7 @@ func (s *watermillSource) Open(env Env) (Receiver, error) {
 	return watermillReceiver{s, env}, nil
 }
 
-// Shared is false because watermill does not say whether a broker gives each key to one subscriber.
+// Shared returns false, because watermill does not reveal whether a broker sends all messages of a key to the same subscriber.
 func (watermillReceiver) Shared() bool { return false }
 
 func (r watermillReceiver) Receive(ctx context.Context, sink Sink) error {
@@ -44,10 +44,12 @@ func (r watermillReceiver) Receive(ctx context.Context, sink Sink) error {
 	return nil
 }
 
+// subscribe creates a Subscriber and stores its messages until ctx ends or the subscription fails.
 func (r watermillReceiver) subscribe(ctx context.Context, config WatermillConfig, sink Sink) error {
 	var forwarder sync.WaitGroup
 	defer forwarder.Wait()
-	// Once subscribed, the subscriber's context ends only after Close: watermill-nats can panic in the other order.
+	// Until Subscribe has returned, the subscriber's context ends with ctx. From then on it ends only after Close, because
+	// watermill-nats can panic if its context ends first.
 	subscriberCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	detach := context.AfterFunc(ctx, cancel)
@@ -69,13 +71,13 @@ func (r watermillReceiver) subscribe(ctx context.Context, config WatermillConfig
 	}
 	detach()
 	sink.Connected()
-	// Messages that a subscriber delivers during a Store collect here.
+	// This channel collects the messages that arrive while a batch is being stored.
 	incoming := make(chan *message.Message, maxWatermillBatch)
 	forwarder.Go(func() { forwardMessages(messages, incoming, stopping) })
 	return storeMessages(ctx, incoming, sink)
 }
 
-// forwardMessages passes messages on until from or stop is closed.
+// forwardMessages copies messages from one channel to the other, until from or stop is closed. It then closes to.
 func forwardMessages(from <-chan *message.Message, to chan<- *message.Message, stop <-chan struct{}) {
 	defer close(to)
 	for {
@@ -95,8 +97,9 @@ func forwardMessages(from <-chan *message.Message, to chan<- *message.Message, s
 	}
 }
 
-// storeMessages never waits for a batch to fill: many subscribers deliver the next message only after the last one's Ack. Nor does it Nack,
-// which would have a message delivered again behind newer ones.
+// storeMessages stores incoming messages in batches and acknowledges them. It never waits for a batch to fill, because many
+// subscribers deliver a message only after the previous one was acknowledged. It never calls Nack, because the message would then be
+// redelivered after newer ones.
 func storeMessages(ctx context.Context, incoming <-chan *message.Message, sink Sink) error {
 	for ctx.Err() == nil {
 		select {
@@ -121,7 +124,8 @@ func storeMessages(ctx context.Context, incoming <-chan *message.Message, sink S
 	return ctx.Err()
 }
 
-// fromWatermill accepts the prefixes of all bindings. It sorts the names, so that a message with two prefixes always gets the same id.
+// fromWatermill converts a watermill message, and accepts the header prefixes of all CloudEvents bindings. It reads the headers in
+// sorted order, so that a message that has an id under two prefixes always gets the same one.
 func fromWatermill(from *message.Message) Message {
 	m := Message{ID: from.UUID, Body: from.Payload, Attributes: make(map[string]string, len(from.Metadata))}
 	for _, name := range slices.Sorted(maps.Keys(from.Metadata)) {

@@ -15,18 +15,19 @@ import (
 )
 
 const (
-	// maxConcurrentPublishes is how many calls of Publish an outlet has at once, including those that hang.
+	// maxConcurrentPublishes limits an outlet's concurrent calls of Publish, including calls that hang.
 	maxConcurrentPublishes = 32
-	// watermillCloseTimeout is how long Close waits for a package's calls to return.
+	// watermillCloseTimeout is how long Close waits for calls into the client library to return.
 	watermillCloseTimeout = 5 * time.Second
 )
 
-// watermillSender publishes each event by itself. Publish stops at the first failure and does not say where, so in a batch one message
-// that the broker refuses would hold up those behind it, and have those before it repeated at every try.
+// watermillSender is the Sender of a Watermill kind. It calls Publish separately for each event, because Publish stops at the first
+// failure and does not report which message failed. In a batch, one rejected message would block the messages after it, and those
+// before it would be sent again with every retry.
 type watermillSender struct {
 	target *watermillTarget
 	env    Env
-	// lifetime ends with Close.
+	// lifetime is cancelled by Close.
 	lifetime     context.Context
 	cancel       context.CancelFunc
 	publishSlots chan struct{}
@@ -36,16 +37,16 @@ type watermillSender struct {
 	current *watermillPublisher
 }
 
-// watermillPublisher is one Publisher, from the call of its constructor to its Close.
+// watermillPublisher tracks one Publisher, from the call of its constructor until it is closed.
 type watermillPublisher struct {
 	// ready is closed when config, publisher and err have been set.
 	ready     chan struct{}
 	config    WatermillConfig
 	publisher message.Publisher
 	err       error
-	// cancel has it closed.
+	// cancel makes runPublisher close the Publisher.
 	cancel context.CancelFunc
-	// activeSends counts its users, under the sender's lock.
+	// activeSends counts the calls of Send that use this publisher. watermillSender.mu guards it.
 	activeSends int
 }
 
@@ -76,12 +77,13 @@ func (s *watermillSender) Send(ctx context.Context, batch []Event) error {
 	errs := s.publish(ctx, p, batch)
 	if failed = !slices.Contains(errs, nil); ctx.Err() != nil {
 		failed = true
-		p.cancel() // Publish may ignore its context, and only Close may end it
+		p.cancel() // Publish may ignore its context, and return only when the publisher is closed
 	}
 	return Results(errs)
 }
 
-// acquirePublisher returns the publisher, which may still be connecting. The caller must release it.
+// acquirePublisher returns the current publisher, and starts one if there is none. The publisher may still be connecting. The caller
+// must call releasePublisher.
 func (s *watermillSender) acquirePublisher() (*watermillPublisher, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -99,7 +101,8 @@ func (s *watermillSender) acquirePublisher() (*watermillPublisher, error) {
 	return s.current, nil
 }
 
-// releasePublisher has the next Send make a new publisher if this one has failed. The old one is closed when its last Send returns.
+// releasePublisher ends one Send's use of p. If p has failed, the next Send creates a new publisher, and p is closed when its last
+// Send has returned.
 func (s *watermillSender) releasePublisher(p *watermillPublisher, failed bool) {
 	defer s.running.Done()
 	s.mu.Lock()
@@ -112,7 +115,7 @@ func (s *watermillSender) releasePublisher(p *watermillPublisher, failed bool) {
 	}
 }
 
-// runPublisher constructs a publisher, and closes it when ctx ends.
+// runPublisher calls the Publisher's constructor, and closes the Publisher when ctx ends.
 func (s *watermillSender) runPublisher(ctx context.Context, p *watermillPublisher) {
 	p.err = catchPanic(func() (err error) {
 		if p.config, err = s.target.commonSettings().loadConfig(s.env); err == nil {
@@ -132,7 +135,8 @@ func (s *watermillSender) runPublisher(ctx context.Context, p *watermillPublishe
 
 var errUnconfirmed = errors.New("the broker has not confirmed the message in time")
 
-// publish returns the result of each event, at the latest when ctx ends.
+// publish publishes the events concurrently and returns the result of each. It returns at the latest when ctx ends, and the events
+// without a result then have errUnconfirmed.
 func (s *watermillSender) publish(ctx context.Context, p *watermillPublisher, batch []Event) []error {
 	type result struct {
 		i   int
@@ -180,7 +184,7 @@ func (s *watermillSender) Close() error {
 	}
 }
 
-// catchPanic turns a panic of a package's code into an error, so that it does not end the node.
+// catchPanic calls f and turns a panic into an error, so that a faulty client library cannot crash the node.
 func catchPanic(f func() error) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -190,7 +194,8 @@ func catchPanic(f func() error) (err error) {
 	return f()
 }
 
-// toWatermill has partitionkey in the metadata in both modes, for marshalers that choose a partition.
+// toWatermill converts an event to a watermill message. The metadata has partitionkey in both modes, so that a marshaler can choose a
+// partition by it.
 func toWatermill(e Event, mode Mode) *message.Message {
 	m := message.NewMessage(e.ID(), nil)
 	m.Metadata["partitionkey"] = e.Key()

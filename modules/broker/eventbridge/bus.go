@@ -11,15 +11,16 @@ import (
 	"holon/modules/broker"
 )
 
-// busChecker makes sure that the bus exists. PutEvents reports success for a bus that does not, and drops the events.
+// busChecker periodically verifies that the event bus exists. This is necessary because PutEvents reports success for a missing bus,
+// and drops the events.
 type busChecker struct {
 	bus      string
 	interval time.Duration
 	env      broker.Env
 
-	// lock is a lock for seen that a context can interrupt.
+	// lock guards lastSeen. It is a semaphore, so that a caller can stop waiting when its context ends.
 	lock *semaphore.Weighted
-	// lastSeen is when the bus last existed. It is zero before the first check, and while the bus is missing.
+	// lastSeen is the time of the last check that found the bus. It is zero before the first check, and while the bus is missing.
 	lastSeen time.Time
 }
 
@@ -27,7 +28,8 @@ func newBusChecker(bus string, interval time.Duration, env broker.Env) *busCheck
 	return &busChecker{bus: bus, interval: interval, env: env, lock: semaphore.NewWeighted(1)}
 }
 
-// ensureExists returns nil if the bus has been seen recently enough.
+// ensureExists returns nil if the bus exists. It calls the API only if the last successful check is older than the interval. An
+// interval of 0 turns the check off.
 func (b *busChecker) ensureExists(ctx context.Context, client *api.Client) error {
 	if b.interval == 0 {
 		return nil

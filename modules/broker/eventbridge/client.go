@@ -12,8 +12,8 @@ import (
 	api "github.com/aws/aws-sdk-go-v2/service/eventbridge"
 )
 
-// clientCache makes a new client of the SDK whenever the credentials change. A client keeps its signing key for a day unless the key's id
-// changes, so it would not notice a corrected secret.
+// clientCache holds the SDK client, and replaces it whenever the credentials change. A client caches its signing key for a day unless
+// the access key's id changes, so it would keep using a secret that has been corrected.
 type clientCache struct {
 	config    aws.Config
 	endpoint  string
@@ -24,10 +24,10 @@ type clientCache struct {
 	client      *api.Client
 }
 
-// get returns a client with the present credentials.
+// get returns a client that uses the current credentials.
 func (c *clientCache) get(ctx context.Context) (*api.Client, error) {
 	key, err := c.config.Credentials.Retrieve(ctx)
-	if _, processFailed := errors.AsType[*processcreds.ProviderError](err); processFailed { // the SDK's error can quote the command's output, with the key
+	if _, processFailed := errors.AsType[*processcreds.ProviderError](err); processFailed { // the SDK's error may quote the key
 		return nil, errors.New("no AWS credentials: the profile's credential_process has failed: run it by hand, and check that it prints valid JSON")
 	}
 	if err != nil {
@@ -44,8 +44,9 @@ func (c *clientCache) get(ctx context.Context) (*api.Client, error) {
 func (c *clientCache) newClient(key aws.Credentials) *api.Client {
 	return api.NewFromConfig(c.config, func(o *api.Options) {
 		o.Credentials = aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) { return key, nil })
-		o.Retryer = aws.NopRetryer{} // the relay retries, and shows the reason meanwhile
-		// The providers of credentials keep the SDK's transport: they need link-local addresses, which this one refuses.
+		o.Retryer = aws.NopRetryer{} // the relay retries, and reports the reason to operators
+		// Only API calls use this transport. Credential providers keep the SDK's own, because they need link-local addresses, which
+		// this transport rejects.
 		o.HTTPClient = &http.Client{
 			Transport:     c.transport,
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },

@@ -11,16 +11,17 @@ import (
 )
 
 const (
-	// maxEntriesPerCall and maxCallBytes are the limits of one call of PutEvents. The size must be less than maxCallBytes.
+	// maxEntriesPerCall and maxCallBytes are the API's limits for one call of PutEvents. A call must be smaller than maxCallBytes.
 	maxEntriesPerCall = 10
 	maxCallBytes      = 1 << 20
-	// maxMultiEntryBytes bounds a call with several entries. It is the API's former limit, which emulators still have. A larger entry is sent alone.
+	// maxMultiEntryBytes limits the size of a call with several entries. It is an older limit of the API, which emulators still
+	// enforce. A larger entry is sent alone.
 	maxMultiEntryBytes = 256_000
-	// timeFieldBytes is what the time counts for in the size of an entry.
+	// timeFieldBytes is the size that EventBridge counts for an entry's Time field.
 	timeFieldBytes = 14
 )
 
-// entry is an event as PutEvents takes it, and its place in the batch.
+// entry is an event in the form that PutEvents takes, together with its index in the batch.
 type entry struct {
 	types.PutEventsRequestEntry
 	index int
@@ -40,15 +41,16 @@ func newEntry(bus string, e broker.Event, index int) entry {
 	return entry{request, index}
 }
 
-// size is computed as the EventBridge user guide says.
+// size returns the entry's size in bytes, by the formula in the EventBridge user guide.
 func (e entry) size() int {
 	return timeFieldBytes + len(*e.Source) + len(*e.DetailType) + len(*e.Detail)
 }
 
-// traceparentPattern has the two parts of an X-Ray trace id, the span, and the last digit of the flags if the trace is sampled.
+// traceparentPattern matches a W3C traceparent. Its groups are the two parts of an X-Ray trace id, the span id, and the last digit of
+// the flags if the trace is sampled.
 var traceparentPattern = regexp.MustCompile(`^00-([0-9a-f]{8})([0-9a-f]{24})-([0-9a-f]{16})-[0-9a-f](?:([13579bdf])|[02468ace])$`)
 
-// xrayTraceHeader translates a W3C traceparent for X-Ray. It returns nil for any other text.
+// xrayTraceHeader converts a W3C traceparent to an X-Ray trace header. It returns nil if the traceparent is invalid.
 func xrayTraceHeader(traceparent string) *string {
 	parts := traceparentPattern.FindStringSubmatch(traceparent)
 	if parts == nil {
@@ -61,7 +63,7 @@ func xrayTraceHeader(traceparent string) *string {
 	return aws.String("Root=1-" + parts[1] + "-" + parts[2] + ";Parent=" + parts[3] + ";Sampled=" + sampled)
 }
 
-// splitIntoCalls divides entries into calls.
+// splitIntoCalls groups entries, in order, into calls of PutEvents that stay within the limits for number and size.
 func splitIntoCalls(entries []entry) (calls [][]entry) {
 	first, size := 0, 0
 	for i, e := range entries {

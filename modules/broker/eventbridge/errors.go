@@ -18,7 +18,7 @@ import (
 
 var errUnexpectedResponse = errors.New("the response does not come from the EventBridge API: check endpoint")
 
-// hintByErrorCode says what an operator can do about an error code.
+// hintByErrorCode maps the API's error codes to advice for the operator.
 var hintByErrorCode = map[string]string{
 	"UnrecognizedClientException":         "check the access key and the region",
 	"InvalidSignatureException":           "check secret_access_key and the node's clock",
@@ -28,7 +28,8 @@ var hintByErrorCode = map[string]string{
 	"ThrottlingException":                 "to send faster, raise the account's quota",
 }
 
-// apiError has only the first line of the message: the further lines of a signature error repeat the request, with its session token.
+// apiError builds an error from the API's error code and message. It keeps only the first line of the message, because the other lines
+// of a signature error repeat the request, including its session token.
 func apiError(code, message string) error {
 	hint := hintByErrorCode[code]
 	if hint != "" {
@@ -42,7 +43,8 @@ func apiError(code, message string) error {
 	return err
 }
 
-// entryError returns the result of one entry. An unknown code makes the event wait, as it may be a fault of the account.
+// entryError returns the error for one entry of a PutEvents response, or nil if the entry was accepted. An unknown error code does not
+// count against the event, because the account may be at fault.
 func entryError(result types.PutEventsResultEntry) error {
 	code := aws.ToString(result.ErrorCode)
 	switch code {
@@ -57,7 +59,7 @@ func entryError(result types.PutEventsResultEntry) error {
 	return apiError(code, aws.ToString(result.ErrorMessage))
 }
 
-// callError returns why a whole call has failed, without the SDK's long preamble.
+// callError turns the error of a whole API call into a short one, without the SDK's long preamble.
 func callError(err error) error {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return errors.New("EventBridge has not responded in time")
@@ -74,7 +76,7 @@ func callError(err error) error {
 	return err
 }
 
-// isEntryError reports whether a whole call has failed for the content of an entry.
+// isEntryError reports whether a whole call has failed because of the content of one of its entries.
 func isEntryError(err error) bool {
 	if errorCode(err) == "ValidationException" {
 		return !strings.Contains(strings.ToLower(err.Error()), "eventbusname")
@@ -82,6 +84,7 @@ func isEntryError(err error) bool {
 	return httpStatus(err) == http.StatusRequestEntityTooLarge
 }
 
+// errorCode returns the API's error code in err, or "" if there is none.
 func errorCode(err error) string {
 	if apiErr, ok := errors.AsType[smithy.APIError](err); ok {
 		return apiErr.ErrorCode()
@@ -89,7 +92,7 @@ func errorCode(err error) string {
 	return ""
 }
 
-// httpStatus is 0 if there was no response.
+// httpStatus returns the HTTP status in err, or 0 if there was no response.
 func httpStatus(err error) int {
 	if response, ok := errors.AsType[*smithyhttp.ResponseError](err); ok {
 		return response.HTTPStatusCode()

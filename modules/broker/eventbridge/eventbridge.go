@@ -1,4 +1,8 @@
-// Package eventbridge sends events to an event bus of Amazon EventBridge, with PutEvents. docs/brokers/eventbridge.md has the settings.
+// Package eventbridge lets outlets send events to an event bus of Amazon EventBridge. A program enables it by listing [Kind] in
+// cmd.Program.Brokers. docs/brokers/eventbridge.md lists the settings.
+//
+// The sender (sender.go) converts events to entries (entry.go) and sends them with concurrent calls of PutEvents. Before each batch it
+// gets a client with current credentials (client.go), and makes sure that the bus exists (bus.go).
 package eventbridge
 
 import (
@@ -21,7 +25,7 @@ import (
 	"holon/modules/broker/internal/fanout"
 )
 
-// Kind returns the broker named eventbridge, for outlets.
+// Kind returns the kind of broker named eventbridge. It supports only outlets.
 func Kind() broker.Kind {
 	return broker.Kind{
 		Name: "eventbridge",
@@ -31,7 +35,7 @@ func Kind() broker.Kind {
 	}
 }
 
-// target is the settings of an outlet.
+// target holds the settings of an outlet.
 type target struct {
 	Bus                 string        `yaml:"bus" help:"name or ARN of the event bus"`
 	Region              string        `yaml:"region" help:"AWS region; empty means that of the bus's ARN, of AWS_REGION or of the profile"`
@@ -50,7 +54,7 @@ type target struct {
 }
 
 var (
-	// busPattern is the pattern of the API reference. Its group is the region of an ARN.
+	// busPattern matches the name or ARN of a bus, as the API reference defines them. Its group captures the region of an ARN.
 	busPattern    = regexp.MustCompile(`^(?:arn:aws[\w-]*:events:([a-z0-9-]+):\d{12}:event-bus/)?[\w.-]{1,256}$`)
 	regionPattern = regexp.MustCompile(`^[a-z0-9]+(-[a-z0-9]+)+$`)
 )
@@ -78,7 +82,7 @@ func (t *target) Validate() error {
 	return errors.Join(errs...)
 }
 
-// regionOfBus is empty unless the bus is an ARN.
+// regionOfBus returns the region in the bus's ARN, or "" if the bus is given by name.
 func (t *target) regionOfBus() string {
 	if found := busPattern.FindStringSubmatch(t.Bus); found != nil {
 		return found[1]
@@ -116,11 +120,12 @@ func (t *target) Open(env broker.Env) (broker.Sender, error) {
 	}, nil
 }
 
-// loadAWSConfig reads the AWS variables and profile. The SDK fetches credentials only when they are used.
+// loadAWSConfig reads the AWS environment variables and profile. It does not use the network: the SDK fetches credentials only when
+// they are needed.
 func (t *target) loadAWSConfig() (aws.Config, error) {
 	options := []func(*config.LoadOptions) error{
 		config.WithRegion(cmp.Or(t.Region, t.regionOfBus())),
-		config.WithDefaultsMode(aws.DefaultsModeStandard), // the mode auto would ask the instance's metadata service now
+		config.WithDefaultsMode(aws.DefaultsModeStandard), // the mode auto would query the metadata service now
 		config.WithLogger(logging.Nop{}),
 	}
 	key, err := t.accessKey(context.Background())
@@ -128,7 +133,7 @@ func (t *target) loadAWSConfig() (aws.Config, error) {
 		return aws.Config{}, err
 	}
 	if key.HasKeys() {
-		options = append(options, config.WithCredentialsProvider(aws.AnonymousCredentials{})) // skips the default chain
+		options = append(options, config.WithCredentialsProvider(aws.AnonymousCredentials{})) // skips the default credential chain
 	}
 	awsConfig, err := config.LoadDefaultConfig(context.Background(), options...)
 	switch {
@@ -137,12 +142,12 @@ func (t *target) loadAWSConfig() (aws.Config, error) {
 	case awsConfig.Region == "":
 		return awsConfig, errors.New("region is not set: set it or AWS_REGION, or give bus as an ARN")
 	case key.HasKeys():
-		awsConfig.Credentials = aws.CredentialsProviderFunc(t.accessKey) // without the SDK's cache, so that the files can be replaced
+		awsConfig.Credentials = aws.CredentialsProviderFunc(t.accessKey) // bypasses the SDK's cache, so that the files can be replaced
 	}
 	return awsConfig, nil
 }
 
-// accessKey reads the key in the settings. It is empty if they have none.
+// accessKey reads the access key from the settings or their files. The result is empty if the settings have no key.
 func (t *target) accessKey(context.Context) (aws.Credentials, error) {
 	id, idErr := broker.Secret("access_key_id", t.AccessKeyID, t.AccessKeyIDFile)
 	secret, secretErr := broker.Secret("secret_access_key", t.SecretAccessKey, t.SecretAccessKeyFile)

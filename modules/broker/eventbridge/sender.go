@@ -13,6 +13,7 @@ import (
 	"holon/transport/events"
 )
 
+// sender implements broker.Sender with calls of PutEvents.
 type sender struct {
 	bus        string
 	timeout    time.Duration
@@ -43,7 +44,7 @@ func (s *sender) Send(ctx context.Context, batch []broker.Event) error {
 	return broker.Results(errs)
 }
 
-// prepare gets the credentials, and checks the bus.
+// prepare returns a client with current credentials, and checks that the bus exists.
 func (s *sender) prepare(ctx context.Context) (*api.Client, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
@@ -54,7 +55,8 @@ func (s *sender) prepare(ctx context.Context) (*api.Client, error) {
 	return client, s.busChecker.ensureExists(ctx, client)
 }
 
-// putEvents makes one call, and writes the result of each entry to errs. It returns a fault that other calls would meet too.
+// putEvents sends the entries with PutEvents, and writes the result of each to errs. It returns an error only for a failure that would
+// affect other calls too.
 func putEvents(ctx context.Context, client *api.Client, call []entry, errs []error) (fault error) {
 	input := &api.PutEventsInput{Entries: make([]types.PutEventsRequestEntry, len(call))}
 	for i, e := range call {
@@ -74,7 +76,7 @@ func putEvents(ctx context.Context, client *api.Client, call []entry, errs []err
 	case len(call) == 1:
 		errs[call[0].index] = events.Refused(callError(err))
 		return nil
-	default: // the error does not say reliably which entry is invalid, so each is sent alone
+	default: // the error does not reliably identify the invalid entry, so send each one alone
 		for len(call) > 0 && fault == nil {
 			fault, call = putEvents(ctx, client, call[:1], errs), call[1:]
 		}
@@ -83,6 +85,7 @@ func putEvents(ctx context.Context, client *api.Client, call []entry, errs []err
 	return fault
 }
 
+// failAll sets err as the result of each entry of the call.
 func failAll(call []entry, errs []error, err error) {
 	for _, e := range call {
 		errs[e.index] = err

@@ -16,24 +16,24 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// client is a franz-go client that can say why it makes no progress. franz-go itself retries in silence.
+// client wraps a franz-go client, and can diagnose why it makes no progress. franz-go itself retries without reporting the cause.
 type client struct {
 	*kgo.Client
 	cluster clusterSettings
-	// lifetime ends when the client is closed, and has the reason as its cause.
+	// lifetime is cancelled when the client is closed. Its cause is the reason for closing.
 	lifetime  context.Context
 	cancel    context.CancelCauseFunc
 	closeOnce sync.Once
-	// topicIDs maps the topics that were found to their ids.
+	// topicIDs maps the name of each topic that is known to exist to its id.
 	topicIDs sync.Map
-	// lastConnectErr is the error of the last connection that failed, until one succeeds.
+	// lastConnectErr holds the error of the last failed connection attempt. A successful attempt clears it.
 	lastConnectErr atomic.Pointer[error]
 }
 
-// topicError is a failure that leaves the other topics of a client usable.
+// topicError is a failure of one topic. The client can still use other topics.
 type topicError struct{ error }
 
-// partialOutageError is a failure that leaves other partitions of the topic usable.
+// partialOutageError is a failure of some partitions. The client can still use the topic's other partitions.
 type partialOutageError struct{ error }
 
 func newClient(settings clusterSettings, options ...kgo.Opt) (*client, error) {
@@ -56,7 +56,8 @@ func (c *client) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ net.Co
 	}
 }
 
-// abort closes the client, and returns the first reason that it was closed for. So concurrent calls all report the real cause.
+// abort closes the client and returns the reason of the first close, so that concurrent calls all report the original cause. If ctx
+// has ended, the reason is replaced by the last connection error, or else by the context's error.
 func (c *client) abort(ctx context.Context, reason error) error {
 	if ctx.Err() != nil {
 		reason = unconfirmedError(ctx.Err())
@@ -72,13 +73,14 @@ func unconfirmedError(err error) error {
 	return fmt.Errorf("the broker has not confirmed the event: %w", err)
 }
 
-// close ends the connections without waiting for the broker, and fails the records that are not confirmed.
+// close closes the connections without waiting for the broker. All unconfirmed records fail.
 func (c *client) close(reason error) {
 	c.cancel(reason)
 	c.closeOnce.Do(c.CloseAllowingRebalance)
 }
 
-// ensureTopic returns nil if the topic exists, and creates it if the settings allow that. It asks the broker until it has found the topic once.
+// ensureTopic returns nil if the topic exists, and creates a missing topic if the settings allow that. Once it has found a topic, it
+// does not query the broker for it again.
 func (c *client) ensureTopic(ctx context.Context, name string) error {
 	if _, ok := c.topicIDs.Load(name); ok {
 		return nil
@@ -97,8 +99,9 @@ func (c *client) ensureTopic(ctx context.Context, name string) error {
 	return nil
 }
 
+// describeTopic fetches the metadata of a topic, without creating the topic.
 func (c *client) describeTopic(ctx context.Context, name string) (kmsg.MetadataResponseTopic, error) {
-	// Ping tries each broker once, and so fails at once and with the cause.
+	// Ping tries each broker once, so it fails quickly and returns the real cause.
 	if err := c.Ping(ctx); err != nil {
 		return kmsg.MetadataResponseTopic{}, c.cluster.withHint(err)
 	}
@@ -114,7 +117,8 @@ func (c *client) describeTopic(ctx context.Context, name string) (kmsg.MetadataR
 	return response.Topics[0], nil
 }
 
-// createTopic returns the new topic's id, if the broker tells it.
+// createTopic creates a topic, and succeeds if the topic already exists. The result holds only the topic's id, and only if the broker
+// returned one.
 func (c *client) createTopic(ctx context.Context, name string) (kmsg.MetadataResponseTopic, error) {
 	const brokersDefault = -1
 	request := kmsg.NewPtrCreateTopicsRequest()
@@ -138,7 +142,8 @@ func (c *client) createTopic(ctx context.Context, name string) (kmsg.MetadataRes
 	return created, nil
 }
 
-// diagnoseTopic returns what keeps the client from using a topic that it has found, or nil if it sees nothing wrong.
+// diagnoseTopic returns the reason why the client cannot use a topic that ensureTopic has found earlier. It returns nil if it finds no
+// problem.
 func (c *client) diagnoseTopic(ctx context.Context, name string) error {
 	topic, err := c.describeTopic(ctx, name)
 	if err != nil {
@@ -153,7 +158,8 @@ func (c *client) diagnoseTopic(ctx context.Context, name string) error {
 	return c.checkLeaders(ctx, name, topic.Partitions)
 }
 
-// checkLeaders returns nil if each partition has a leader that responds, and a partialOutageError if only some have.
+// checkLeaders returns nil if each partition has a leader that responds. If only some partitions have one, the error is a
+// partialOutageError.
 func (c *client) checkLeaders(ctx context.Context, topic string, partitions []kmsg.MetadataResponseTopicPartition) (failure error) {
 	checked, someReachable := map[int32]bool{}, false
 	for _, partition := range partitions {
@@ -175,7 +181,7 @@ func (c *client) checkLeaders(ctx context.Context, topic string, partitions []km
 	return failure
 }
 
-// withHint is cluster.explain for an error that may be about a topic.
+// withHint adds advice for the operator to an error about a topic. It passes other errors to clusterSettings.withHint.
 func (c *client) withHint(topic string, err error) error {
 	switch {
 	case errors.Is(err, kerr.UnknownTopicOrPartition) && !c.cluster.createTopics:

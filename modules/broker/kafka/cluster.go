@@ -21,7 +21,7 @@ import (
 
 const dialTimeout = 5 * time.Second
 
-// clusterSettings is the settings that outlets and inlets share.
+// clusterSettings holds the settings that outlets and inlets have in common.
 type clusterSettings struct {
 	brokers  []string
 	useTLS   bool
@@ -46,13 +46,14 @@ func (c clusterSettings) tlsPolicy() cleartext.Policy {
 
 func (c clusterSettings) usesTLS() bool { return c.tlsPolicy().UseTLS(c.brokers...) }
 
-// clientOptions reads the secrets and certificates, and returns the options of a client.
+// clientOptions reads the secrets and certificates, and returns the franz-go options that outlets and inlets have in common.
 func (c clusterSettings) clientOptions(env broker.Env) ([]kgo.Opt, error) {
 	options := []kgo.Opt{
 		kgo.SeedBrokers(c.brokers...),
 		kgo.ClientID(cmp.Or(env.Program, "holon") + "." + env.Name + "." + env.Node),
 		kgo.DisableClientMetrics(),
-		// The relay and the inlet retry, and show the reason while they do. So the client retries only long enough to find a new leader.
+		// The relay and the inlet do their own retries, and report the reason to operators meanwhile. The client therefore retries
+		// only long enough to find a new leader.
 		kgo.RequestRetries(3),
 		kgo.MetadataMinAge(250 * time.Millisecond),
 		kgo.MetadataMaxAge(30 * time.Second),
@@ -73,7 +74,7 @@ func (c clusterSettings) clientOptions(env broker.Env) ([]kgo.Opt, error) {
 	dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: dialTimeout}, Config: config}
 	return append(options, kgo.Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := dialer.DialContext(ctx, network, addr)
-		// A timeout of the handshake is the bare error of a context, which names neither the step nor the address.
+		// If the handshake times out, the error is a bare context error that names neither the step nor the address.
 		if _, isOpError := errors.AsType[*net.OpError](err); !isOpError && errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 			return nil, fmt.Errorf("%s has not completed the TLS handshake in %s: check that the port has TLS", addr, dialTimeout)
 		}
@@ -81,6 +82,7 @@ func (c clusterSettings) clientOptions(env broker.Env) ([]kgo.Opt, error) {
 	})), nil
 }
 
+// dialPlain connects without TLS, unless that would expose credentials.
 func (c clusterSettings) dialPlain(ctx context.Context, network, addr string) (net.Conn, error) {
 	if err := c.tlsPolicy().CheckDial(addr); err != nil {
 		return nil, err
@@ -88,7 +90,8 @@ func (c clusterSettings) dialPlain(ctx context.Context, network, addr string) (n
 	return (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, addr)
 }
 
-// withHint puts what to do in front of an error of the client. The advice comes first because long reasons are cut.
+// withHint adds advice for the operator to a connection or login error. The advice comes first, because long errors are truncated when
+// they are shown.
 func (c clusterSettings) withHint(err error) error {
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
@@ -110,7 +113,7 @@ func (c clusterSettings) withHint(err error) error {
 	return err
 }
 
-// settingsToCheck names the settings to check when a broker closes connections without giving a reason.
+// settingsToCheck lists the settings that may be wrong if a broker closes connections without giving a reason.
 func (c clusterSettings) settingsToCheck() string {
 	transport, user := "whether it needs use_tls: true", "whether it needs sasl"
 	if c.usesTLS() {

@@ -1,4 +1,9 @@
-// Package kafka sends events to Kafka topics and reads messages from them. docs/brokers/kafka.md lists the settings.
+// Package kafka lets outlets send events to Kafka topics, and inlets read messages from them. A program enables it by listing [Kind]
+// in cmd.Program.Brokers. docs/brokers/kafka.md lists the settings.
+//
+// The sender (sender.go) and the receiver (receiver.go) both use franz-go through client (client.go), which explains failures to
+// operators. The receiver is a member of a consumer group. Its offsetCommitter (offsets.go) commits an offset only after the record is
+// stored, and its resetGuard (resets.go) keeps a reset of the offsets from delivering very old records again.
 package kafka
 
 import (
@@ -18,7 +23,7 @@ import (
 	"holon/modules/broker/internal/pattern"
 )
 
-// Kind returns the broker named kafka, for outlets and inlets.
+// Kind returns the kind of broker named kafka. It supports outlets and inlets.
 func Kind() broker.Kind {
 	return broker.Kind{
 		Name: "kafka",
@@ -31,7 +36,7 @@ func Kind() broker.Kind {
 	}
 }
 
-// The values of an inlet's setting start.
+// The values of an inlet's "start" setting.
 const (
 	startEarliest = "earliest"
 	startLatest   = "latest"
@@ -42,7 +47,7 @@ var compressionCodecs = map[string]kgo.CompressionCodec{
 	"lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
 }
 
-// target is the settings of an outlet.
+// target holds the settings of an outlet.
 type target struct {
 	Brokers     []string      `yaml:"brokers" help:"host:port of one or more brokers of the cluster"`
 	Topic       string        `yaml:"topic" help:"Kafka topic to write to; {topic} in it stands for the event's topic, as in shop.{topic}"`
@@ -77,7 +82,7 @@ func (t *target) Validate() error {
 	)
 }
 
-// source is the settings of an inlet.
+// source holds the settings of an inlet.
 type source struct {
 	Brokers        []string      `yaml:"brokers" help:"host:port of one or more brokers of the cluster"`
 	Topic          string        `yaml:"topic" help:"Kafka topic to read"`

@@ -15,26 +15,27 @@ import (
 	"holon/transport/wake"
 )
 
-// minCommitInterval is the least time between two commits, which keeps a busy inlet from flooding the group's coordinator.
+// minCommitInterval is the minimum time between two commits. It keeps a busy inlet from flooding the group's coordinator.
 const minCommitInterval = 100 * time.Millisecond
 
-// offsetCommitter commits how far the partitions of a group member are stored.
+// offsetCommitter commits the offsets of stored records to the consumer group, for the partitions that this member owns. It saves them
+// in the inlet's Positions too.
 type offsetCommitter struct {
 	topic        string
 	guard        *resetGuard
 	commitNeeded chan struct{}
-	// commitMu is held during a commit, so that no partition is given up while its offset is under way.
+	// commitMu is held during a commit, so that a partition is not given up while its offset is being committed.
 	commitMu sync.Mutex
-	// pending maps partitions to their *position. A position is dropped with its partition, so a Store that returns after a rebalance
-	// cannot move the new owner's offset back.
+	// pending maps each owned partition to its *pendingRecord. The entry is deleted when the partition is lost, so a Store that
+	// returns after a rebalance cannot move the new owner's offset back.
 	pending sync.Map
 }
 
-// pendingRecord has the last stored record of a partition, until its offset is committed.
+// pendingRecord holds the last stored record of a partition. It is nil once that record's offset is committed.
 type pendingRecord = atomic.Pointer[kgo.Record]
 
-// track takes the last record of each partition, and returns the function to call when they are stored.
-// Rebalances must be blocked from the poll until track returns.
+// track takes the last polled record of each partition. The caller calls the returned function when the records are stored, which
+// schedules the commit of their offsets. Rebalances must stay blocked from the poll until track returns.
 func (o *offsetCommitter) track(records []*kgo.Record) (markStored func()) {
 	last := map[*pendingRecord]*kgo.Record{}
 	for _, r := range records {
@@ -49,7 +50,8 @@ func (o *offsetCommitter) track(records []*kgo.Record) (markStored func()) {
 	}
 }
 
-// run returns when ctx ends or a commit fails.
+// run commits offsets whenever new records have been stored, until ctx ends or a commit fails. A commit that fails because of a
+// rebalance is retried.
 func (o *offsetCommitter) run(ctx context.Context, c *kgo.Client) error {
 	for {
 		select {
@@ -62,10 +64,11 @@ func (o *offsetCommitter) run(ctx context.Context, c *kgo.Client) error {
 		} else if err != nil {
 			return err
 		}
-		_ = wake.Sleep(ctx, minCommitInterval) // the next round returns if ctx has ended
+		_ = wake.Sleep(ctx, minCommitInterval) // if ctx has ended, the next iteration returns
 	}
 }
 
+// commit saves the pending offsets in the inlet's Positions, and then commits them to the group.
 func (o *offsetCommitter) commit(ctx context.Context, c *kgo.Client) error {
 	o.commitMu.Lock()
 	defer o.commitMu.Unlock()
@@ -93,14 +96,15 @@ func (o *offsetCommitter) commit(ctx context.Context, c *kgo.Client) error {
 	return nil
 }
 
-// onRevoked commits what is stored before the partitions go to another member.
+// onRevoked commits the pending offsets before the partitions go to another member.
 func (o *offsetCommitter) onRevoked(ctx context.Context, c *kgo.Client, partitions map[string][]int32) {
 	if len(partitions) > 0 {
-		_ = o.commit(ctx, c) // if it fails, the next member reads some records again
+		_ = o.commit(ctx, c) // if this fails, the next owner reads some records again
 		o.onLost(ctx, c, partitions)
 	}
 }
 
+// onLost drops the pending offsets of partitions that this member no longer owns.
 func (o *offsetCommitter) onLost(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
 	o.commitMu.Lock()
 	defer o.commitMu.Unlock()
@@ -109,8 +113,8 @@ func (o *offsetCommitter) onLost(_ context.Context, _ *kgo.Client, partitions ma
 	}
 }
 
-// commitEndOffsets replaces each start that means "the end of the partition" with that offset, and commits it. Without the commit, a member that
-// restarts before its first message would skip what has arrived in between.
+// commitEndOffsets replaces each start offset that means "the end of the partition" with the actual offset, and commits it. Without
+// the commit, a member that restarts before its first message would skip the messages that arrived in between.
 func (o *offsetCommitter) commitEndOffsets(ctx context.Context, c *kgo.Client, starts map[int32]kgo.Offset) error {
 	const end, readCommitted = -1, 1
 	topic := kmsg.ListOffsetsRequestTopic{Topic: o.topic}
@@ -143,7 +147,7 @@ func (o *offsetCommitter) commitEndOffsets(ctx context.Context, c *kgo.Client, s
 	return c.CommitRecords(ctx, skipped...)
 }
 
-// isRebalanceError reports whether err means only that the group is changing.
+// isRebalanceError reports whether err means only that the group's membership is changing.
 func isRebalanceError(err error) bool {
 	return errors.Is(err, kerr.RebalanceInProgress) || errors.Is(err, kerr.IllegalGeneration) || errors.Is(err, kerr.UnknownMemberID)
 }

@@ -16,16 +16,18 @@ import (
 )
 
 const (
-	// maxStoreBatch is the most records that one Store gets.
+	// maxStoreBatch is the largest number of records in one call of Sink.Store.
 	maxStoreBatch = 512
-	// maxFetchBytes bounds what the client reads ahead from each broker.
+	// maxFetchBytes limits how much the client reads ahead from each broker.
 	maxFetchBytes = 8 << 20
-	// idleCheckInterval is how long no record may arrive before the receiver checks that the broker and the topic are still there.
+	// idleCheckInterval is how long the receiver waits for a record before it checks that the broker and the topic are still
+	// available.
 	idleCheckInterval = 2 * time.Second
-	// leaveTimeout bounds the last commit and leaving the group.
+	// leaveTimeout limits the time for the last commit and for leaving the group.
 	leaveTimeout = 2 * time.Second
 )
 
+// receiver implements broker.Receiver. Each call of Receive joins the consumer group with a new client.
 type receiver struct {
 	settings  source
 	options   []kgo.Opt
@@ -52,14 +54,15 @@ func (s *source) Open(env broker.Env) (broker.Receiver, error) {
 		kgo.DisableAutoCommit(),
 		kgo.BlockRebalanceOnPoll(),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
-		kgo.KeepControlRecords(), // so that the committed offset passes a transaction's marker, and the lag reaches 0
+		kgo.KeepControlRecords(), // lets the committed offset pass a transaction's marker, so that the lag reaches 0
 		kgo.FetchMaxBytes(maxFetchBytes),
-		kgo.FetchMaxWait(500*time.Millisecond), // a newly assigned partition waits for the fetch that is under way
+		kgo.FetchMaxWait(500*time.Millisecond), // a newly assigned partition has to wait for the fetch in flight
 		kgo.ConsumeStartOffset(start),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), // skips no new record; receipts and the resetGuard drop the old ones
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), // skips no new record; receipts and the resetGuard drop old ones
 	)}, nil
 }
 
+// Shared returns true, because Kafka assigns each partition to one member of the group.
 func (*receiver) Shared() bool { return true }
 
 func (r *receiver) Receive(ctx context.Context, sink broker.Sink) error {
@@ -100,7 +103,8 @@ func (r *receiver) Receive(ctx context.Context, sink broker.Sink) error {
 	committing.Go(func() { stop(r.withHint(c, offsets.run(runCtx, c.Client))) })
 	stop(r.consume(runCtx, c, offsets, sink))
 
-	// If one of these steps fails, the next member reads some records again, or gets the partitions only after the session timeout.
+	// Errors of the following steps are ignored. At worst, the next member reads some records again, or gets the partitions only after
+	// the session timeout.
 	defer time.AfterFunc(leaveTimeout, func() { c.cancel(nil) }).Stop()
 	committing.Wait()
 	_ = offsets.commit(c.lifetime, c.Client)
@@ -108,7 +112,8 @@ func (r *receiver) Receive(ctx context.Context, sink broker.Sink) error {
 	return context.Cause(runCtx)
 }
 
-// consume stores batches, while the client fetches the next one and the offsets of the last one are committed.
+// consume polls for records and stores them, until ctx ends or an error occurs. While it stores one batch, the client fetches the
+// next, and the offsets of the previous one are committed.
 func (r *receiver) consume(ctx context.Context, c *client, offsets *offsetCommitter, sink broker.Sink) error {
 	for ctx.Err() == nil {
 		pollCtx, cancel := context.WithTimeout(ctx, idleCheckInterval)
@@ -116,8 +121,8 @@ func (r *receiver) consume(ctx context.Context, c *client, offsets *offsetCommit
 		cancel()
 		records, committable, err := offsets.guard.filter(ctx, fetches)
 		markStored := offsets.track(committable)
-		// Store may wait for minutes, so the group must not wait for it. A member that takes a partition over starts at the committed
-		// offset, and the inlet's receipts drop whichever copy of a message comes second.
+		// Store may block for minutes, so a rebalance must not wait for it. A member that takes over a partition starts at the
+		// committed offset. If both members store a message, the inlet's receipts drop the second copy.
 		c.AllowRebalance()
 		if err != nil {
 			return fmt.Errorf("read the inlet's position: %w", err)
@@ -143,7 +148,7 @@ func (r *receiver) consume(ctx context.Context, c *client, offsets *offsetCommit
 	return ctx.Err()
 }
 
-// handlePollError returns nil if the receiver can go on after an error of a poll.
+// handlePollError returns nil if the receiver can continue after an error of a poll. Otherwise it returns the error that ends Receive.
 func (r *receiver) handlePollError(ctx context.Context, c *client, err error) error {
 	if _, lost := errors.AsType[*kgo.ErrDataLoss](err); lost {
 		r.env.Log.WarnContext(ctx, "the broker has lost records that it had delivered", "err", err)
@@ -152,13 +157,14 @@ func (r *receiver) handlePollError(ctx context.Context, c *client, err error) er
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return r.checkIdle(ctx, c)
-	case isRebalanceError(err): // the client joins again
+	case isRebalanceError(err): // the client rejoins the group by itself
 		return nil
 	}
 	return r.withHint(c, err)
 }
 
-// checkIdle returns nil while some partitions can be read. Leaving the group would stop those too, and make all members rebalance.
+// checkIdle checks the broker and the topic after a poll that returned nothing. It only logs a warning if some partitions can still be
+// read. An error would make the receiver leave the group, which would stop those partitions too and make all members rebalance.
 func (r *receiver) checkIdle(ctx context.Context, c *client) error {
 	err := c.diagnoseTopic(ctx, r.settings.Topic)
 	if _, partial := errors.AsType[partialOutageError](err); !partial {
@@ -170,6 +176,7 @@ func (r *receiver) checkIdle(ctx context.Context, c *client) error {
 	return nil
 }
 
+// withHint adds advice for the operator to an error about the consumer group. It passes other errors to client.withHint.
 func (r *receiver) withHint(c *client, err error) error {
 	switch {
 	case errors.Is(err, kerr.GroupAuthorizationFailed):

@@ -13,10 +13,11 @@ import (
 	"holon/modules/broker/internal/binding"
 )
 
-// contentTypeHeader is the name of a header, by the CloudEvents binding for Kafka.
+// contentTypeHeader is the header in which the CloudEvents binding for Kafka puts the content type.
 const contentTypeHeader = "content-type"
 
-// encodeRecord leaves the timestamp to the client. With the event's own time, the topic's retention could delete a replayed event at once.
+// encodeRecord converts an event to a Kafka record. It lets the client set the timestamp: with the event's own time, the topic's
+// retention could delete a replayed event at once.
 func encodeRecord(e broker.Event, topic string, mode broker.Mode) *kgo.Record {
 	r := &kgo.Record{Topic: topic, Headers: make([]kgo.RecordHeader, 0, len(e.Attributes)+1)}
 	addHeader := func(name, value string) {
@@ -34,10 +35,11 @@ func encodeRecord(e broker.Event, topic string, mode broker.Mode) *kgo.Record {
 	return r
 }
 
-// decodeRecord returns false for a record that carries no message: the marker of a transaction, or a tombstone that is not a CloudEvent.
+// decodeRecord converts a Kafka record to a message. It returns false if the record carries no message, because it is a transaction
+// marker, or a tombstone that is not a CloudEvent.
 func decodeRecord(r *kgo.Record) (broker.Message, bool) {
 	m := broker.Message{
-		// A topic that is deleted and created again repeats its offsets, but not their timestamps.
+		// The ID includes the timestamp, because a topic that is deleted and created again reuses its offsets.
 		ID:         fmt.Sprintf("%s/%d/%d@%d", r.Topic, r.Partition, r.Offset, r.Timestamp.UnixMilli()),
 		Key:        string(r.Key),
 		Attributes: make(map[string]string, len(r.Headers)),

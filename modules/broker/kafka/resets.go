@@ -12,18 +12,21 @@ import (
 	"holon/modules/broker"
 )
 
-// resetGuard keeps a reset of offsets from taking the inlet below a partition's floor, where it would not recognise repeats. It leaves an
-// offset alone that an operator has committed for the group, as after a restore.
+// resetGuard keeps the inlet from storing old records again after its offsets were reset or lost. Below a partition's floor (see
+// broker.Positions), the inlet can no longer recognise duplicates. The guard does respect an offset that an operator has committed for
+// the group, for example after a restore.
 type resetGuard struct {
 	positions broker.Positions
 	log       *slog.Logger
-	// namePrefix names the inlet and the topic. It has the topic's id, because a topic that is created again repeats its offsets.
+	// namePrefix begins the name of each partition in positions, and identifies the inlet and the topic. It includes the topic's id,
+	// because a topic that is created again reuses its offsets.
 	namePrefix string
-	// cursors maps partitions to their *cursor.
+	// cursors maps each partition to its *partitionCursor.
 	cursors sync.Map
 }
 
-// partitionCursor has the offset that is expected next. Its floor is loaded when the client goes back, and is zero until then.
+// partitionCursor holds the next offset that is expected from a partition. floor and floorTime are zero until the client jumps back to
+// an earlier offset, and are loaded then.
 type partitionCursor struct {
 	nextOffset, floor int64
 	floorTime         time.Time
@@ -31,7 +34,9 @@ type partitionCursor struct {
 
 func (g *resetGuard) positionName(partition int32) string { return fmt.Sprint(g.namePrefix, partition) }
 
-// adjustStartOffsets starts each partition at its floor if the group has lost its offset. It calls commitEndOffsets for the partitions that are left.
+// adjustStartOffsets sets the start of each newly assigned partition to its floor, if the group has lost its offset. It then calls
+// commitEndOffsets for the partitions that still start at their end. If fromLatest is true, it also records that the records before
+// the start offsets were skipped.
 func (g *resetGuard) adjustStartOffsets(ctx context.Context, starts map[int32]kgo.Offset, fromLatest bool, commitEndOffsets func() error) error {
 	for partition, start := range starts {
 		floor, at, err := g.positions.Floor(ctx, g.positionName(partition))
@@ -61,10 +66,11 @@ func (g *resetGuard) adjustStartOffsets(ctx context.Context, starts map[int32]kg
 	return g.positions.Save(ctx, startOffsets, true)
 }
 
-// filter returns the records to store, and the last record of each partition whose offset may be committed after that.
+// filter drops the fetched records that are too old to be recognised as duplicates, and returns the others in toStore. committable has
+// the last record of each partition whose offset may be committed once toStore is stored.
 //
-// A broker that has lost records gives their offsets to new ones. So the client goes back to the start, and a record counts as old only if
-// both its offset and its timestamp are below the floor.
+// A broker that has lost records reuses their offsets for new records. After a reset, the client therefore reads from the start of the
+// partition. A record counts as old only if its offset is below the floor and its timestamp is not after the floor's time.
 func (g *resetGuard) filter(ctx context.Context, fetches kgo.Fetches) (toStore, committable []*kgo.Record, err error) {
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
 		found, _ := g.cursors.LoadOrStore(p.Partition, new(partitionCursor))
@@ -86,7 +92,8 @@ func (g *resetGuard) filter(ctx context.Context, fetches kgo.Fetches) (toStore, 
 				toStore = append(toStore, r)
 			}
 		}
-		// An offset in the middle of the old records is not committed: the next member would take it for an operator's choice.
+		// Do not commit an offset in the middle of the old records. The next member would assume that an operator had chosen it, and
+		// would store the old records after it.
 		if !old || c.nextOffset >= min(c.floor, p.LastStableOffset) {
 			committable = append(committable, p.Records[len(p.Records)-1])
 		}
@@ -94,7 +101,7 @@ func (g *resetGuard) filter(ctx context.Context, fetches kgo.Fetches) (toStore, 
 	return toStore, committable, err
 }
 
-// noPositions stands in where an Env has no Positions.
+// noPositions is a broker.Positions that stores nothing. It is used if the Env has none.
 type noPositions struct{}
 
 func (noPositions) Floor(context.Context, string) (int64, time.Time, error) {

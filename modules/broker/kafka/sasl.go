@@ -13,7 +13,7 @@ import (
 	"holon/modules/broker"
 )
 
-// saslSettings is the group of settings named sasl.
+// saslSettings holds the login settings under the key sasl.
 type saslSettings struct {
 	Mechanism    string `yaml:"mechanism" help:"plain, scram-sha-256 or scram-sha-512; empty means no SASL"`
 	User         string `yaml:"user" like:"username" help:"user to log in as"`
@@ -42,6 +42,7 @@ func (s saslSettings) readPassword() (string, error) {
 	return password, err
 }
 
+// mechanism returns the SASL mechanism. It reads the password again for each connection.
 func (s saslSettings) mechanism() sasl.Mechanism {
 	if s.Mechanism == "plain" {
 		return plain.Plain(func(context.Context) (plain.Auth, error) {

@@ -21,10 +21,10 @@ import (
 	"holon/transport/wake"
 )
 
-// diagnoseAfter is how long records may stay unconfirmed before the sender looks for the cause.
+// diagnoseAfter is how long records may stay unconfirmed before the sender checks for the cause.
 const diagnoseAfter = time.Second
 
-// The weights of a sender's turns.
+// The weights with which sender.sendLock is acquired: shared for a batch, and exclusive for a record that is sent alone.
 const (
 	sharedWeight    = 1
 	exclusiveWeight = math.MaxInt32
@@ -32,12 +32,12 @@ const (
 
 var errClosed = errors.New("the outlet is closed")
 
-// sender replaces its client after each failure of the broker. franz-go keeps a record that may have reached the broker until it learns
-// the result, so closing the client is the one way to be sure that nothing stays in its buffer.
+// sender implements broker.Sender. It replaces its client after each failure of the broker. franz-go keeps a record that may have
+// reached the broker until the result is known, so only closing the client guarantees that its buffer is empty.
 type sender struct {
 	settings target
 	options  []kgo.Opt
-	// sendLock is a read-write lock that a context can stop waiting for.
+	// sendLock is a read-write lock. It is a semaphore, so that a caller can stop waiting when its context ends.
 	sendLock *semaphore.Weighted
 
 	mu      sync.Mutex
@@ -58,10 +58,11 @@ func (t *target) Open(env broker.Env) (broker.Sender, error) {
 		kgo.ProducerBatchCompression(compressionCodecs[t.Compression]),
 		kgo.ProducerBatchMaxBytes(int32(t.MaxBytes)), //nolint:gosec // Validate bounds it
 		kgo.RecordRetries(4),
-		kgo.RequestTimeoutOverhead(dialTimeout), // so that a broker that hangs is named before the delivery times out
+		kgo.RequestTimeoutOverhead(dialTimeout), // reports a hanging broker before the delivery times out
 	)}, nil
 }
 
+// currentClient returns the client, and creates a new one if the last one was closed.
 func (s *sender) currentClient() (*client, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -93,8 +94,8 @@ func (s *sender) Send(ctx context.Context, batch []broker.Event) error {
 	if err != nil {
 		return err
 	}
-	// When the broker refuses one record, all that wait for its partition fail with it, also those of other calls. Only a record that is
-	// sent alone can be blamed.
+	// When the broker rejects one record, all records that wait for the same partition fail with it, even those of other calls. To
+	// find the record that is at fault, send each of them alone.
 	for i := range errs {
 		if isTooLarge(errs[i]) || isInvalidRecord(errs[i]) {
 			errs[i] = s.sendAlone(ctx, batch[i])
@@ -103,6 +104,7 @@ func (s *sender) Send(ctx context.Context, batch []broker.Event) error {
 	return broker.Results(errs)
 }
 
+// sendAlone sends one event while no other is in flight, so that a rejection can be attributed to this event.
 func (s *sender) sendAlone(ctx context.Context, e broker.Event) error {
 	errs, err := s.send(ctx, []broker.Event{e}, exclusiveWeight)
 	switch {
@@ -123,7 +125,8 @@ func isTooLarge(err error) bool {
 
 func isInvalidRecord(err error) bool { return errors.Is(err, kerr.InvalidRecord) }
 
-// send returns the result of each event, or an error if it has sent none.
+// send sends a batch while it holds sendLock with the given weight. It returns the result of each event, or an error if it has sent
+// none.
 func (s *sender) send(ctx context.Context, batch []broker.Event, weight int64) ([]error, error) {
 	if err := s.sendLock.Acquire(ctx, weight); err != nil {
 		return nil, unconfirmedError(err)
@@ -150,7 +153,8 @@ func (s *sender) send(ctx context.Context, batch []broker.Event, weight int64) (
 	return errs, nil
 }
 
-// produce sends the records that are not nil, and puts their results into errs. None of them is left in the client afterwards.
+// produce sends the records that are not nil, and writes their results to errs. When it returns, none of them is left in the client's
+// buffer.
 func produce(ctx context.Context, c *client, records []*kgo.Record, errs []error) {
 	waitCtx, finish := context.WithCancel(ctx)
 	defer finish()
@@ -163,7 +167,7 @@ func produce(ctx context.Context, c *client, records []*kgo.Record, errs []error
 		}
 	}
 	var topics []string
-	remaining.Add(1) // until all records are handed over
+	remaining.Add(1) // keeps the count above 0 until all records are produced
 	for i, r := range records {
 		if r == nil {
 			continue
@@ -180,7 +184,7 @@ func produce(ctx context.Context, c *client, records []*kgo.Record, errs []error
 	release()
 	cause := awaitTopicFailure(waitCtx, c, topics)
 	if remaining.Load() > 0 {
-		_ = c.abort(ctx, cause) // the records fail now, and get the reason below
+		_ = c.abort(ctx, cause) // fails the pending records, which get the reason below
 	}
 	<-done
 	for i, r := range records {
@@ -188,7 +192,7 @@ func produce(ctx context.Context, c *client, records []*kgo.Record, errs []error
 		case r == nil, err == nil, isTooLarge(err), isInvalidRecord(err):
 		case errors.Is(err, kerr.TopicAuthorizationFailed):
 			errs[i] = c.withHint(r.Topic, err)
-		case errors.Is(err, kgo.ErrRecordRetries) && c.lifetime.Err() == nil: // which does not say what has failed
+		case errors.Is(err, kgo.ErrRecordRetries) && c.lifetime.Err() == nil: // this error does not name the cause
 			errs[i] = c.abort(ctx, cmp.Or(c.diagnoseTopic(ctx, r.Topic), err))
 		default:
 			errs[i] = c.abort(ctx, c.withHint(r.Topic, err))
@@ -196,7 +200,8 @@ func produce(ctx context.Context, c *client, records []*kgo.Record, errs []error
 	}
 }
 
-// awaitTopicFailure returns when ctx ends, or when it finds why the topics cannot be written.
+// awaitTopicFailure diagnoses the topics at intervals, and returns the first reason why one of them cannot be written. If ctx ends
+// first, it returns the context's error.
 func awaitTopicFailure(ctx context.Context, c *client, topics []string) error {
 	for wake.Sleep(ctx, diagnoseAfter) == nil {
 		for _, topic := range topics {

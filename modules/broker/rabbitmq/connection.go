@@ -13,10 +13,11 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// closeTimeout is how long RabbitMQ may take to confirm the end of a connection.
+// closeTimeout is how long close waits for RabbitMQ to confirm the end of a connection.
 const closeTimeout = time.Second
 
-// connection is a connection to RabbitMQ. The client library's calls ignore contexts: only closing the socket ends one that hangs.
+// connection is a connection to RabbitMQ, together with its socket. The client library's calls ignore contexts, so closing the socket
+// is the only way to interrupt a call that hangs.
 type connection struct {
 	*amqp.Connection
 	socket       net.Conn
@@ -27,6 +28,7 @@ type connection struct {
 	unblockedCtx context.Context
 }
 
+// newConnection wraps client, and starts a goroutine that tracks RabbitMQ's alarms until the connection ends.
 func newConnection(client *amqp.Connection, socket net.Conn) *connection {
 	unblockedCtx, block := context.WithCancelCause(context.Background())
 	c := &connection{Connection: client, socket: socket, unblockedCtx: unblockedCtx}
@@ -45,34 +47,35 @@ func newConnection(client *amqp.Connection, socket net.Conn) *connection {
 	return c
 }
 
-// untilBlocked returns a context that ends, with the reason as its cause, when RabbitMQ stops reading from the connection because of a memory
-// or disk alarm. It has ended already while the alarm lasts.
+// untilBlocked returns a context that is cancelled when RabbitMQ stops reading from the connection because of a memory or disk alarm.
+// The context's cause describes the alarm. During an alarm, the returned context is already cancelled.
 func (c *connection) untilBlocked() context.Context {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.unblockedCtx
 }
 
-// abort makes all calls on the connection fail.
+// abort closes the socket, which makes all calls on the connection fail.
 func (c *connection) abort() {
 	c.aborted.Store(true)
 	_ = c.socket.Close()
 }
 
-// isDead reports whether the connection is of no more use.
+// isDead reports whether the connection has been aborted or closed.
 func (c *connection) isDead() bool { return c.aborted.Load() || c.IsClosed() }
 
-// close ends the connection after RabbitMQ has processed what was sent, or after closeTimeout.
+// close closes the connection after RabbitMQ has processed all that was sent, or after closeTimeout.
 func (c *connection) close() {
 	defer time.AfterFunc(closeTimeout, c.abort).Stop()
 	if !c.isDead() && c.untilBlocked().Err() == nil {
-		_ = c.Close() // fails only if the connection has ended in another way
+		_ = c.Close() // fails only if the connection has already ended
 	}
 	c.abort()
 	c.alarmWatcher.Wait()
 }
 
-// withTempChannel runs f on a channel of its own, because RabbitMQ closes a channel to report an error.
+// withTempChannel calls f with a new channel, and closes the channel afterwards. RabbitMQ reports an error by closing the channel, so
+// an operation that may fail needs its own.
 func (c *connection) withTempChannel(f func(*amqp.Channel) error) error {
 	ch, err := c.Channel()
 	if err != nil {
@@ -82,7 +85,7 @@ func (c *connection) withTempChannel(f func(*amqp.Channel) error) error {
 	return f(ch)
 }
 
-// ensureExchange creates a durable exchange unless there is one of that name, of whatever type.
+// ensureExchange creates a durable exchange, unless an exchange with that name exists. It accepts an existing exchange of any type.
 func (c *connection) ensureExchange(name, kind string) error {
 	err := c.withTempChannel(func(ch *amqp.Channel) error {
 		return ch.ExchangeDeclarePassive(name, kind, true, false, false, false, nil)
@@ -93,7 +96,8 @@ func (c *connection) ensureExchange(name, kind string) error {
 	return c.withTempChannel(func(ch *amqp.Channel) error { return ch.ExchangeDeclare(name, kind, true, false, false, false, nil) })
 }
 
-// ensureQueue creates a queue that loses nothing and keeps its order, unless there is one of that name, of whatever type.
+// ensureQueue creates a queue that loses no messages and keeps their order, unless a queue with that name exists. It accepts an
+// existing queue of any type.
 func (c *connection) ensureQueue(name string) error {
 	if _, err := c.countConsumers(name); !hasCode(err, amqp.NotFound) {
 		return err
@@ -101,14 +105,15 @@ func (c *connection) ensureQueue(name string) error {
 	return c.withTempChannel(func(ch *amqp.Channel) error {
 		_, err := ch.QueueDeclare(name, true, false, false, false, amqp.Table{
 			"x-queue-type": "quorum", "x-single-active-consumer": true,
-			// By default RabbitMQ 4 drops a message after 20 connections have ended without acknowledging it. Only 4 knows -1 for no limit.
+			// By default, RabbitMQ 4 drops a message after 20 connections have ended without acknowledging it. The value -1 for "no
+			// limit" works only in version 4, so use a very high limit.
 			"x-delivery-limit": int32(math.MaxInt32),
 		})
 		return err
 	})
 }
 
-// countConsumers returns how many consumers a queue has.
+// countConsumers returns the number of consumers of a queue.
 func (c *connection) countConsumers(queue string) (n int, err error) {
 	err = c.withTempChannel(func(ch *amqp.Channel) error {
 		q, err := ch.QueueDeclarePassive(queue, true, false, false, false, nil)
@@ -123,7 +128,7 @@ func hasCode(err error, code int) bool {
 	return ok && e.Code == code
 }
 
-// simplifyError returns an error of the client library without its code and quotes.
+// simplifyError makes an error of the client library easier to read, by removing its numeric code and its quotes.
 func simplifyError(err error) error {
 	e, ok := errors.AsType[*amqp.Error](err)
 	switch {
@@ -135,7 +140,8 @@ func simplifyError(err error) error {
 	return errors.New(e.Reason)
 }
 
-// withHint adds what to do to an error about a missing exchange or queue, or about a missing permission.
+// withHint simplifies an error, and adds advice for the operator if an exchange, a queue or a permission is missing. create is the
+// value of the "create" setting.
 func withHint(err error, create bool) error {
 	switch {
 	case hasCode(err, amqp.NotFound) && !create:
@@ -148,7 +154,8 @@ func withHint(err error, create bool) error {
 	return simplifyError(err)
 }
 
-// awaitCloseReason waits until a channel has been closed, and returns why. closed is from its NotifyClose.
+// awaitCloseReason waits until an AMQP channel has been closed, and returns the reason. closed must come from that channel's
+// NotifyClose.
 func awaitCloseReason(closed <-chan *amqp.Error) error {
 	if err := <-closed; err != nil {
 		return err

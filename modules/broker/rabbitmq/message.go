@@ -10,6 +10,7 @@ import (
 	"holon/modules/broker/internal/binding"
 )
 
+// encode converts an event to a persistent AMQP message.
 func encode(e broker.Event, mode broker.Mode) amqp.Publishing {
 	p := amqp.Publishing{DeliveryMode: amqp.Persistent, MessageId: e.ID(), Type: e.Type(), Headers: make(amqp.Table, len(e.Attributes)+1)}
 	for name, value := range binding.Headers(e.Attributes, binding.AMQPPrefix, mode == broker.Structured) {
@@ -19,7 +20,7 @@ func encode(e broker.Event, mode broker.Mode) amqp.Publishing {
 	return p
 }
 
-// headerSize returns an upper bound for the frame that carries the properties and headers of an encoded event.
+// headerSize returns an upper bound for the size of the frame that carries a message's properties and headers.
 func headerSize(p amqp.Publishing) int {
 	const frameOverhead, headerOverhead = 32, 6
 	size := frameOverhead + len(p.MessageId) + len(p.Type) + len(p.ContentType)
@@ -29,6 +30,7 @@ func headerSize(p amqp.Publishing) int {
 	return size
 }
 
+// decode converts an AMQP delivery to a message.
 func decode(d *amqp.Delivery) broker.Message {
 	m := broker.Message{ID: d.MessageId, Key: d.RoutingKey, ContentType: d.ContentType, Body: d.Body, Attributes: make(map[string]string, len(d.Headers))}
 	for name, value := range d.Headers {
@@ -37,7 +39,7 @@ func decode(d *amqp.Delivery) broker.Message {
 	return m
 }
 
-// headerText returns a header's value as a string: the binding lets senders use AMQP's own types.
+// headerText returns a header's value as a string. The CloudEvents binding lets senders use AMQP's own types, such as timestamps.
 func headerText(value any) string {
 	switch v := value.(type) {
 	case nil:

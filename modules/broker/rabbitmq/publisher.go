@@ -14,20 +14,21 @@ import (
 	"holon/transport/events"
 )
 
-// maxUnconfirmed is how many messages a publisher has in flight. It has room for as many returned ones: the client library drops a
-// return that finds no room, and the message would then count as delivered.
+// maxUnconfirmed is the number of messages that a publisher may have in flight. The buffer for returned messages has the same size,
+// because the client library drops a return when that buffer is full, and the message would then count as delivered.
 const maxUnconfirmed = 256
 
-// publisher is a channel in confirm mode. One goroutine uses it at a time.
+// publisher publishes on one AMQP channel in confirm mode. Only one goroutine may use it at a time.
 type publisher struct {
 	target  *target
 	channel *amqp.Channel
 	returns <-chan amqp.Return
-	// awaitCloseReason waits until the channel has been closed.
+	// awaitCloseReason waits until the channel has been closed, and returns the reason. It may be called more than once.
 	awaitCloseReason func() error
 	frameSize        int
 }
 
+// newPublisher creates the exchange or queue if the settings require that, and opens a channel in confirm mode.
 func newPublisher(conn *connection, t *target) (*publisher, error) {
 	var err error
 	switch {
@@ -53,7 +54,7 @@ func newPublisher(conn *connection, t *target) (*publisher, error) {
 
 var errNacked = errors.New("RabbitMQ rejected the message because a queue is full or unavailable: check the queues' consumers and length limits")
 
-// publish sends all events, then waits for their confirms, and returns the result of each.
+// publish sends all events, then waits for RabbitMQ to confirm them, and returns the result of each.
 func (p *publisher) publish(batch []broker.Event) []error {
 	errs := make([]error, len(batch))
 	sizes := make([]int, len(batch))
@@ -76,7 +77,7 @@ func (p *publisher) publish(batch []broker.Event) []error {
 			errs[i] = simplifyError(errs[i])
 		}
 	}
-	// RabbitMQ also confirms a message that no queue takes, after it has returned it.
+	// If no queue accepts a message, RabbitMQ first returns it and then confirms it anyway. Replace such a confirmation with an error.
 	for len(p.returns) > 0 {
 		returned := <-p.returns
 		for i, e := range batch {
@@ -88,7 +89,7 @@ func (p *publisher) publish(batch []broker.Event) []error {
 	return errs
 }
 
-// validate refuses a message that AMQP cannot carry. Sending it would end the connection.
+// validate returns a permanent error for a message that AMQP cannot carry. Sending such a message would end the connection.
 func (p *publisher) validate(key string, m amqp.Publishing) error {
 	if len(key) > maxNameBytes {
 		return events.Permanent(fmt.Errorf("the routing key has %d bytes, and AMQP allows %d: change routing_key, then retry the event", len(key), maxNameBytes))
@@ -101,8 +102,8 @@ func (p *publisher) validate(key string, m amqp.Publishing) error {
 
 var sizeLimitPattern = regexp.MustCompile(`message size \d+ is larger than (?:configured )?max size (\d+)`)
 
-// closedChannelError returns the result of a message that was not confirmed when the channel was closed. If the cause was RabbitMQ's size limit,
-// only the messages above the limit are blamed.
+// closedChannelError returns the error for a message of the given size that was still unconfirmed when the channel was closed. If
+// RabbitMQ's size limit caused the close, only messages above the limit get a permanent error.
 func (p *publisher) closedChannelError(size int) error {
 	reason := p.awaitCloseReason()
 	match := sizeLimitPattern.FindStringSubmatch(reason.Error())
@@ -115,8 +116,9 @@ func (p *publisher) closedChannelError(size int) error {
 	return errors.New("RabbitMQ closed the channel because another message was too large")
 }
 
-// unroutableError does not blame the event: a missing queue or binding is a fault of the broker's setup. Parking would let the next event of the
-// key overtake this one, and leave an operator to retry all that came while the queue was missing.
+// unroutableError returns the error for a message that no queue has accepted. The error does not count against the event, because a
+// missing queue or binding is a fault in the broker's setup. If the event were parked, the next event with its key could overtake it,
+// and an operator would have to retry every event that was sent while the queue was missing.
 func (p *publisher) unroutableError(key string) error {
 	if p.target.Exchange == "" {
 		return fmt.Errorf("RabbitMQ has no queue %q: create it in RabbitMQ, or set create to true", key)

@@ -1,5 +1,9 @@
-// Package rabbitmq lets outlets send to a RabbitMQ exchange, and inlets read a RabbitMQ queue. It speaks AMQP 0-9-1.
-// docs/brokers/rabbitmq.md lists the settings.
+// Package rabbitmq lets outlets send events to a RabbitMQ exchange, and inlets read a RabbitMQ queue, over AMQP 0-9-1. A program
+// enables it by listing [Kind] in cmd.Program.Brokers. docs/brokers/rabbitmq.md lists the settings.
+//
+// A dialer (server.go) logs in and returns a connection (connection.go). The sender (sender.go) keeps one connection, and sends each
+// batch through a publisher (publisher.go) that has its own channel. The receiver (receiver.go) is the only consumer of its queue, and
+// acknowledges messages after they are stored.
 package rabbitmq
 
 import (
@@ -13,7 +17,7 @@ import (
 	"holon/modules/broker/internal/pattern"
 )
 
-// Kind returns the kind of broker named rabbitmq.
+// Kind returns the kind of broker named rabbitmq. It supports outlets and inlets.
 func Kind() broker.Kind {
 	return broker.Kind{
 		Name: "rabbitmq",
@@ -27,7 +31,7 @@ func Kind() broker.Kind {
 // maxNameBytes is AMQP's limit for a routing key and for the name of an exchange or a queue, in bytes.
 const maxNameBytes = 255
 
-// target is the settings of an outlet.
+// target holds the settings of an outlet.
 type target struct {
 	URL          string      `yaml:"url" help:"amqps://HOST[:PORT][/VHOST], or amqp:// for a connection without TLS"`
 	User         string      `yaml:"user" like:"username" help:"user to log in as; empty means that the client certificate names the user"`
@@ -63,7 +67,7 @@ func (t *target) Validate() error {
 
 func (t *target) String() string { return t.destination() + " at " + t.server().String() }
 
-// destination names what the outlet publishes to.
+// destination describes the exchange or queue to which the outlet publishes.
 func (t *target) destination() string {
 	if t.Exchange == "" {
 		return "queue " + t.RoutingKey
@@ -71,7 +75,7 @@ func (t *target) destination() string {
 	return "exchange " + t.Exchange
 }
 
-// source is the settings of an inlet.
+// source holds the settings of an inlet.
 type source struct {
 	URL          string     `yaml:"url" help:"amqps://HOST[:PORT][/VHOST], or amqp:// for a connection without TLS"`
 	User         string     `yaml:"user" like:"username" help:"user to log in as; empty means that the client certificate names the user"`

@@ -12,7 +12,8 @@ import (
 	"holon/modules/broker"
 )
 
-// receiver reads a queue as its only consumer: RabbitMQ would give the messages of one key to several.
+// receiver implements broker.Receiver. It must be the queue's only consumer, because RabbitMQ would spread the messages of one key
+// over several consumers.
 type receiver struct {
 	source *source
 	dialer dialer
@@ -28,7 +29,8 @@ func (s *source) Open(env broker.Env) (broker.Receiver, error) {
 
 func (receiver) Shared() bool { return false }
 
-// Receive never rejects a message. When the connection ends, RabbitMQ puts those that were not acknowledged back in their old order.
+// Receive stores and acknowledges the queue's messages, and never rejects one. When the connection ends, RabbitMQ requeues the
+// unacknowledged messages in their original order.
 func (r receiver) Receive(ctx context.Context, sink broker.Sink) error {
 	conn, err := r.dialer.dial(ctx)
 	if err != nil {
@@ -46,7 +48,8 @@ func (r receiver) Receive(ctx context.Context, sink broker.Sink) error {
 		return r.wrapError(err)
 	}
 	sink.Connected()
-	// The library hands over one delivery at a time. Those that arrive during a Store collect here, and prefetch bounds their number.
+	// The library delivers one message at a time. This channel collects those that arrive while a batch is being stored. The prefetch
+	// setting limits their number.
 	incoming := make(chan *amqp.Delivery, r.source.Prefetch)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -60,7 +63,7 @@ func (r receiver) Receive(ctx context.Context, sink broker.Sink) error {
 		}
 	})
 	for {
-		// Half of prefetch, so that RabbitMQ sends the next batch while this one is stored.
+		// A batch is at most half of prefetch, so that RabbitMQ can send the next batch while this one is being stored.
 		batch, lastTag := nextBatch(ctx, incoming, (r.source.Prefetch+1)/2)
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -81,7 +84,8 @@ func (r receiver) wrapError(err error) error {
 	return fmt.Errorf("read the queue %s: %w", r.source.Queue, withHint(err, r.source.Create))
 }
 
-// nextBatch waits for a message, and returns it with those that have arrived too, and the delivery tag of the last.
+// nextBatch waits for one message, and returns it together with those that have already arrived, up to limit. It also returns the
+// delivery tag of the last one. The batch is empty if ctx has ended, or if incoming is closed and drained.
 func nextBatch(ctx context.Context, incoming <-chan *amqp.Delivery, limit int) (batch []broker.Message, lastTag uint64) {
 	for len(batch) == 0 || len(batch) < limit && len(incoming) > 0 {
 		select {
@@ -102,8 +106,9 @@ var (
 	errOtherConsumer = errors.New("it has another consumer, and two would break the order: stop that one, or give the inlet a queue of its own")
 )
 
-// subscribe creates what the settings ask for, and becomes the queue's only consumer. An exclusive consumer is not enough for that: a quorum
-// queue ignores the flag, and a classic queue with a single active consumer refuses it. So it also counts the consumers, before and after.
+// subscribe creates the queue and its bindings if the settings require that, and becomes the queue's only consumer. The exclusive flag
+// is not enough to ensure this: a quorum queue ignores it, and a classic queue with a single active consumer rejects it. subscribe
+// therefore also counts the consumers before and after it subscribes.
 func (r receiver) subscribe(conn *connection) (*consumer, error) {
 	if err := r.createQueueAndBindings(conn); err != nil {
 		return nil, err
@@ -139,6 +144,7 @@ func (r receiver) createQueueAndBindings(conn *connection) error {
 	})
 }
 
+// checkConsumerCount returns errOtherConsumer if the queue has more than limit consumers.
 func (r receiver) checkConsumerCount(conn *connection, limit int) error {
 	n, err := conn.countConsumers(r.source.Queue)
 	if n > limit {
@@ -147,6 +153,7 @@ func (r receiver) checkConsumerCount(conn *connection, limit int) error {
 	return err
 }
 
+// consume opens a channel and starts to consume from the queue.
 func (r receiver) consume(conn *connection, exclusive bool) (*consumer, error) {
 	ch, err := conn.Channel()
 	if err != nil {
@@ -167,7 +174,7 @@ type consumer struct {
 	deliveries <-chan amqp.Delivery
 }
 
-// closeReasonOr returns why the channel was closed, or else err.
+// closeReasonOr returns the reason why the channel was closed, or err if it is still open.
 func (c *consumer) closeReasonOr(err error) error {
 	if c.channel.IsClosed() {
 		return awaitCloseReason(c.closed)

@@ -12,19 +12,20 @@ import (
 	"holon/modules/broker"
 )
 
-// maxIdlePublishers is how many channels a sender keeps open between batches.
+// maxIdlePublishers is the number of publishers whose channels a sender keeps open between batches.
 const maxIdlePublishers = 16
 
-// sender has one connection. Each batch has a channel to itself, so a message that makes RabbitMQ close the channel disturbs no other batch.
+// sender implements broker.Sender with one connection. Each batch uses a separate channel, so a message that makes RabbitMQ close its
+// channel does not affect other batches.
 type sender struct {
 	target *target
 	dialer dialer
-	// lifetime ends with Close.
+	// lifetime is cancelled by Close.
 	lifetime context.Context
 	cancel   context.CancelFunc
 	batches  sync.WaitGroup
 
-	// lock is a lock that a context can stop waiting for. It guards conn and idle.
+	// lock guards conn and idlePublishers. It is a semaphore, so that a caller can stop waiting when its context ends.
 	lock           *semaphore.Weighted
 	conn           *connection
 	idlePublishers chan *publisher
@@ -55,7 +56,8 @@ func (s *sender) Send(ctx context.Context, batch []broker.Event) error {
 	case err := <-result:
 		return err
 	case <-unblocked.Done():
-		// The connection stays, to hear of the alarm's end. RabbitMQ would not even notice that it was closed.
+		// Keep the connection, because the end of the alarm is reported on it. During the alarm, RabbitMQ would not even notice a
+		// close.
 		return context.Cause(unblocked)
 	case <-ctx.Done():
 		conn.abort()
@@ -63,7 +65,8 @@ func (s *sender) Send(ctx context.Context, batch []broker.Event) error {
 	}
 }
 
-// connect returns a connection that takes messages, with its idle channels, and counts a batch for Close to wait for.
+// connect returns a usable connection and its idle publishers, and dials if necessary. On success it adds one to s.batches, and the
+// caller must call Done.
 func (s *sender) connect(ctx context.Context) (*connection, chan *publisher, error) {
 	if err := s.lock.Acquire(ctx, 1); err != nil {
 		return nil, nil, fmt.Errorf("connect to %s: %w", s.dialer.server, err)
@@ -93,8 +96,8 @@ func (s *sender) connect(ctx context.Context) (*connection, chan *publisher, err
 	return s.conn, s.idlePublishers, nil
 }
 
-// publish sends a batch on an idle channel, or on a new one. It keeps the channel only if all went well, so the next batch after a failure
-// creates again what has been deleted.
+// publish sends a batch with an idle publisher, or with a new one. It keeps the publisher for reuse only if every event was confirmed.
+// After a failure, a new publisher can thus recreate an exchange or queue that was deleted.
 func (s *sender) publish(conn *connection, idle chan *publisher, batch []broker.Event) (err error) {
 	var p *publisher
 	select {
@@ -121,7 +124,7 @@ func (s *sender) publish(conn *connection, idle chan *publisher, batch []broker.
 
 func (s *sender) Close() error {
 	s.cancel()
-	_ = s.lock.Acquire(context.Background(), 1) // fails only if its context ends
+	_ = s.lock.Acquire(context.Background(), 1) // cannot fail with this context
 	defer s.lock.Release(1)
 	if s.conn != nil {
 		s.conn.close()

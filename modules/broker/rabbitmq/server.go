@@ -17,17 +17,17 @@ import (
 	"holon/modules/broker/internal/cleartext"
 )
 
-// dialTimeout bounds the TCP connect, the TLS handshake and the login together.
+// dialTimeout limits the total time for the TCP connection, the TLS handshake and the login.
 const dialTimeout = 10 * time.Second
 
-// serverSettings is the settings that outlets and inlets share: where RabbitMQ is, and how to log in.
+// serverSettings holds the settings that outlets and inlets have in common: the address of RabbitMQ, and the credentials.
 type serverSettings struct {
 	url, user, password, passwordFile string
 	tls                               broker.TLS
 	insecure                          bool
 }
 
-// validate never quotes the URL, which may have a password by mistake.
+// validate checks the URL. Its errors never quote the URL, which may contain a password by mistake.
 func (s serverSettings) validate() error {
 	const form = "amqps://HOST[:PORT][/VHOST]"
 	u, err := url.Parse(s.url)
@@ -50,7 +50,8 @@ func (s serverSettings) String() string {
 	return s.url
 }
 
-// authentication reads the password, and returns the SASL mechanism.
+// authentication reads the password, and returns the SASL mechanism: PLAIN for a user with a password, or EXTERNAL for a client
+// certificate.
 func (s serverSettings) authentication() (amqp.Authentication, error) {
 	password, err := broker.Secret("password", s.password, s.passwordFile)
 	switch {
@@ -66,7 +67,7 @@ func (s serverSettings) authentication() (amqp.Authentication, error) {
 	return &amqp.ExternalAuth{}, nil
 }
 
-// dialer makes the connections of one outlet or inlet.
+// dialer opens the connections of one outlet or inlet.
 type dialer struct {
 	server serverSettings
 	tls    *tls.Config
@@ -74,7 +75,7 @@ type dialer struct {
 	connectionName string
 }
 
-// newDialer checks the secret and the certificates. role is outlet or inlet.
+// newDialer returns a dialer, or an error if the password or the certificates cannot be read. role is "outlet" or "inlet".
 func newDialer(s serverSettings, env broker.Env, role string) (dialer, error) {
 	if _, err := s.authentication(); err != nil {
 		return dialer{}, err
@@ -83,6 +84,7 @@ func newDialer(s serverSettings, env broker.Env, role string) (dialer, error) {
 	return dialer{s, config, fmt.Sprintf("%s %s %s on %s", env.Program, role, env.Name, env.Node)}, err
 }
 
+// dial connects and logs in. The client library takes no context, so dial closes the socket if ctx ends first.
 func (d dialer) dial(ctx context.Context) (*connection, error) {
 	auth, err := d.server.authentication()
 	if err != nil {
@@ -112,7 +114,7 @@ func (d dialer) dial(ctx context.Context) (*connection, error) {
 	return newConnection(client, socket), nil
 }
 
-// loginError says what to do about a failed login.
+// loginError turns the error of a failed connection or login into one with advice for the operator.
 func (d dialer) loginError(err error, auth amqp.Authentication) error {
 	external := auth.Mechanism() == "EXTERNAL"
 	switch {

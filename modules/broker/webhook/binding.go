@@ -10,7 +10,7 @@ import (
 	"holon/modules/broker/internal/binding"
 )
 
-// encode returns the headers and the body of an event, by the HTTP binding.
+// encode returns the headers and the body of an event's request, as the CloudEvents binding for HTTP defines them.
 func encode(e broker.Event, mode broker.Mode) (http.Header, []byte) {
 	header := http.Header{}
 	for name, value := range binding.Headers(e.Attributes, binding.HTTPPrefix, mode == broker.Structured) {
@@ -21,7 +21,7 @@ func encode(e broker.Event, mode broker.Mode) (http.Header, []byte) {
 	return header, body
 }
 
-// readAttributes returns the attributes in the headers of a request.
+// readAttributes returns the CloudEvents attributes in the headers of a request.
 func readAttributes(header http.Header) map[string]string {
 	attributes := map[string]string{}
 	for name, values := range header {
@@ -32,7 +32,7 @@ func readAttributes(header http.Header) map[string]string {
 	return attributes
 }
 
-// escape percent-encodes the space, the double quote, the percent sign and all that is not printable ASCII.
+// escape percent-encodes spaces, double quotes, percent signs and every byte that is not printable ASCII.
 func escape(value string) string {
 	out := make([]byte, 0, len(value))
 	for _, c := range []byte(value) {
@@ -45,7 +45,7 @@ func escape(value string) string {
 	return string(out)
 }
 
-// unescape reverses escape. Many senders do not encode, so a value that cannot be decoded stays as it is.
+// unescape reverses escape. Many senders do not encode their headers, so a value that cannot be decoded is returned unchanged.
 func unescape(value string) string {
 	if decoded, err := url.PathUnescape(value); err == nil && utf8.ValidString(decoded) {
 		return decoded

@@ -14,7 +14,7 @@ import (
 	"holon/transport/status"
 )
 
-// hook is the settings of an inlet.
+// hook holds the settings of an inlet.
 type hook struct {
 	Secret       string `yaml:"secret" secret:"optional" help:"whsec_ and base64, which the sender signs with; of several, separated by commas, any one will do"`
 	SecretFile   string `yaml:"secret_file" help:"file with the secret, or with one secret on each line"`
@@ -43,7 +43,8 @@ func (h *hook) Open(broker.Env) (broker.Verifier, error) {
 	}, nil
 }
 
-// signatureHeaders returns the three headers under their standard names. Svix sends the same ones with its own prefix.
+// signatureHeaders returns the three signature headers under their Standard Webhooks names. It also accepts the prefix "svix-", under
+// which Svix sends the same headers.
 func signatureHeaders(header http.Header) http.Header {
 	signed := http.Header{}
 	for _, name := range []string{"id", "timestamp", "signature"} {
@@ -52,7 +53,7 @@ func signatureHeaders(header http.Header) http.Header {
 	return signed
 }
 
-// verifySignature returns an error for the sender to read.
+// verifySignature returns nil if one of the keys has signed the request. Its errors are shown to the sender.
 func verifySignature(keys signingKeys, signed http.Header, body []byte) error {
 	for _, key := range keys {
 		switch err := key.Verify(body, signed); {
@@ -69,24 +70,24 @@ func verifySignature(keys signingKeys, signed http.Header, body []byte) error {
 	return errors.New("no signature in webhook-signature matches: check the secret, and sign the exact bytes of the body")
 }
 
-// toMessage reads a request whose signature is right. That does not cover the ce- headers, so whoever has seen the request can send it again
-// with others.
+// toMessage converts a request whose signature is valid. The signature does not cover the ce- headers, so anyone who has seen the
+// request can send it again with different ones. They are therefore used only if trust_headers is set.
 func (h *hook) toMessage(id string, header http.Header, body []byte) (broker.Message, error) {
 	attributes, contentType := readAttributes(header), header.Get("Content-Type")
 	switch {
-	case h.TrustHeaders: // but not to identify the message, or a copy with another ce-id would have a second effect
+	case h.TrustHeaders: // except for the message's identity: a copy with another ce-id would have a second effect
 		delete(attributes, "specversion")
 		delete(attributes, "id")
 		delete(attributes, "source")
 	case attributes["type"] != "" && !strings.HasPrefix(strings.ToLower(contentType), broker.StructuredType):
-		// Without its headers, the event could go to the wrong topic.
+		// Ignoring the ce-type header could send the event to the wrong topic, so reject the request.
 		return broker.Message{}, errors.New("the signature does not cover the header ce-type: send the CloudEvent in structured mode, " +
 			"or have the receiver set trust_headers")
 	default:
 		maps.DeleteFunc(attributes, func(name, _ string) bool { return name != "traceparent" })
 	}
 	if attributes["type"] == "" {
-		// Standard Webhooks recommends a body with a member "type".
+		// Standard Webhooks recommends that the body has a member named "type".
 		var payload struct {
 			Type string `json:"type"`
 		}

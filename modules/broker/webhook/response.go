@@ -15,15 +15,16 @@ import (
 )
 
 const (
-	// maxRetryAfter bounds Retry-After, and is the pause after 410 Gone.
+	// maxRetryAfter is the longest pause that a Retry-After header can cause. It is also the pause after 410 Gone.
 	maxRetryAfter = time.Hour
-	// maxExcerptBytes is how many bytes of a response's body a reason has.
+	// maxExcerptBytes limits how much of a response's body is quoted in an error.
 	maxExcerptBytes = 200
-	// minSecretLength is the length from which a part of the URL may be a secret.
+	// minSecretLength is the length from which a part of the URL or of the Authorization header is masked as a possible secret.
 	minSecretLength = 8
 )
 
-// hintByStatus has the statuses below 500 that blame the endpoint or the settings, and what the operator can do.
+// hintByStatus lists the 4xx statuses that indicate a fault of the endpoint or the settings, and not of the event. The values are
+// advice for the operator.
 var hintByStatus = map[int]string{
 	http.StatusUnauthorized:         "check secret and authorization",
 	http.StatusPaymentRequired:      "",
@@ -41,7 +42,8 @@ var hintByStatus = map[int]string{
 	http.StatusTooManyRequests:      "",
 }
 
-// responseError returns the error for a response that is not 2xx. general reports that other events would fail in the same way.
+// responseError returns the error for a response whose status is not 2xx. affectsAll is true if other events would fail in the same
+// way.
 func responseError(host string, response *http.Response, excerpt string) (affectsAll bool, err error) {
 	code := response.StatusCode
 	hint, blamesEndpoint := hintByStatus[code]
@@ -73,11 +75,12 @@ func responseError(host string, response *http.Response, excerpt string) (affect
 	case code == http.StatusTooManyRequests:
 		return true, events.Throttled(err, 1)
 	}
-	// A receiver often responds 500 to a single event that it cannot handle. That event must not keep the others from being sent.
+	// A receiver often responds with 500 to a single event that it cannot handle. That event must not keep the others from being sent.
 	return code != http.StatusInternalServerError, err
 }
 
-// retryAfter reads the header as seconds or as a date. It is 0 if there is none. A date is compared with the receiver's own clock.
+// retryAfter returns the pause in the Retry-After header, which holds seconds or a date. It returns 0 if there is no valid header. A
+// date is compared with the response's Date header, because the receiver's clock may differ from the node's.
 func retryAfter(header http.Header) time.Duration {
 	value := header.Get("Retry-After")
 	if seconds, err := strconv.ParseUint(value, 10, 64); err == nil || errors.Is(err, strconv.ErrRange) {
@@ -94,7 +97,8 @@ func retryAfter(header http.Header) time.Duration {
 	return min(max(until.Sub(now), 0), maxRetryAfter)
 }
 
-// maskSecrets hides what may be a secret in a receiver's text. Error pages often repeat the request, as in "Cannot POST /hooks/TOKEN".
+// maskSecrets replaces the parts of the URL and of the Authorization header that occur in text with "***". Error pages often repeat
+// the request, as in "Cannot POST /hooks/TOKEN".
 func maskSecrets(text string, u *url.URL, authorization string) string {
 	parts := slices.Concat(strings.Split(u.EscapedPath(), "/"), strings.Split(u.Path, "/"), strings.Fields(authorization),
 		strings.FieldsFunc(u.RawQuery, func(r rune) bool { return r == '&' || r == '=' }))
@@ -109,7 +113,7 @@ func maskSecrets(text string, u *url.URL, authorization string) string {
 	return text
 }
 
-// firstLine returns the start of a body's first line, without control characters: it is shown in terminals.
+// firstLine returns the start of a body's first line. It removes control characters, because the text is shown in terminals.
 func firstLine(body string) string {
 	line, _, _ := strings.Cut(strings.TrimSpace(body), "\n")
 	return strings.Map(func(r rune) rune {

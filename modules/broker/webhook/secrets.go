@@ -15,15 +15,15 @@ import (
 
 const (
 	secretPrefix = "whsec_"
-	// minKeyBytes is the specification's least size of a key, in bytes.
+	// minKeyBytes is the minimum size of a key in the Standard Webhooks specification.
 	minKeyBytes    = 24
 	makeSecretHint = `echo "whsec_$(openssl rand -base64 32)" makes one`
 )
 
-// signingKeys sign and verify. There are several while a secret is rotated.
+// signingKeys are the keys that sign and verify requests. There are several while a secret is being rotated.
 type signingKeys []*standardwebhooks.Webhook
 
-// readKeys reads the settings secret and secret_file.
+// readKeys returns the keys in the setting secret or secret_file.
 func readKeys(secret, file string) (signingKeys, error) {
 	text, err := broker.Secret("secret", secret, file)
 	switch {
@@ -42,7 +42,7 @@ func readKeys(secret, file string) (signingKeys, error) {
 	return nil, fmt.Errorf("secret %w", err)
 }
 
-// validateSecret checks the setting secret, if this node has it.
+// validateSecret checks the format of the setting secret. An empty value is valid, because not every node needs the secret.
 func validateSecret(secret string) error {
 	if secret == "" {
 		return nil
@@ -53,7 +53,8 @@ func validateSecret(secret string) error {
 	return nil
 }
 
-// parseKeys reads secrets between commas or white space. An error continues a sentence that begins with the name of the setting.
+// parseKeys parses secrets that are separated by commas or white space. The caller puts the name of the setting before the text of an
+// error, which makes it a sentence.
 func parseKeys(text string) (signingKeys, error) {
 	var keys signingKeys
 	for secret := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {

@@ -18,9 +18,10 @@ import (
 	"holon/modules/broker/internal/fanout"
 )
 
-// maxResponseBytes is how much of a response's body is read. A longer body costs the connection.
+// maxResponseBytes limits how much of a response's body is read. After a longer body, the connection cannot be reused.
 const maxResponseBytes = 64 << 10
 
+// sender implements broker.Sender with one signed POST request for each event.
 type sender struct {
 	target    *target
 	userAgent string
@@ -28,7 +29,7 @@ type sender struct {
 	limiter   *fanout.Limiter
 }
 
-// Send reads the secrets for each batch, so that their files can be replaced while the node runs.
+// Send posts the events concurrently. It reads the secrets for each batch, so that their files can be replaced while the node runs.
 func (s *sender) Send(ctx context.Context, batch []broker.Event) error {
 	c, err := s.target.readCredentials()
 	if err != nil {
@@ -48,13 +49,13 @@ func (s *sender) Send(ctx context.Context, batch []broker.Event) error {
 	return broker.Results(errs)
 }
 
-// post sends one event. general reports that other events would fail in the same way.
+// post sends one event. affectsAll is true if other events would fail in the same way.
 func (s *sender) post(ctx context.Context, e broker.Event, c credentials) (affectsAll bool, err error) {
 	request, err := s.newRequest(ctx, e, c)
 	if err != nil {
 		return true, err
 	}
-	// Unlike an http.Client, the transport follows no redirect, and does not put the URL into its errors.
+	// Use the transport directly. Unlike an http.Client, it follows no redirects, and does not put the secret URL into its errors.
 	response, err := s.transport.RoundTrip(request)
 	switch {
 	case err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded):
@@ -63,13 +64,14 @@ func (s *sender) post(ctx context.Context, e broker.Event, c credentials) (affec
 		return true, fmt.Errorf("no response from %s: %s", c.url.Host, maskSecrets(err.Error(), c.url, c.authorization))
 	}
 	defer func() { _ = response.Body.Close() }()
-	body, _ := io.ReadAll(io.LimitReader(response.Body, maxResponseBytes)) // the status decides, also if the body breaks off
+	body, _ := io.ReadAll(io.LimitReader(response.Body, maxResponseBytes)) // only the status matters, even if the body is cut off
 	if response.StatusCode/100 == 2 {
 		return false, nil
 	}
 	return responseError(c.url.Host, response, firstLine(maskSecrets(string(body), c.url, c.authorization)))
 }
 
+// newRequest returns the request for an event, signed with every key.
 func (s *sender) newRequest(ctx context.Context, e broker.Event, c credentials) (*http.Request, error) {
 	header, body := encode(e, s.target.Mode)
 	id, now := webhookID(e), time.Now()
@@ -87,17 +89,19 @@ func (s *sender) newRequest(ctx context.Context, e broker.Event, c credentials) 
 	if c.authorization != "" {
 		header.Set("Authorization", c.authorization)
 	}
-	// This header is not sent. It lets the transport repeat a request whose kept connection the receiver had just closed.
+	// A nil header is not sent. This one allows the transport to retry the request if the receiver has just closed the idle
+	// connection.
 	header["Idempotency-Key"] = nil
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, c.url.String(), bytes.NewReader(body))
 	if err != nil {
-		return nil, errors.New("url is not a valid URL") // err repeats it
+		return nil, errors.New("url is not a valid URL") // err would quote the secret URL
 	}
 	request.Header = header
 	return request, nil
 }
 
-// webhookID is the same for each attempt. A replay gets a new one, or a receiver that drops known ids would ignore it.
+// webhookID returns the value of the webhook-id header, which is the same for each attempt. A replay gets a new id, because a receiver
+// that drops known ids would otherwise ignore it.
 func webhookID(e broker.Event) string {
 	if replay := e.Attributes["replayid"]; replay != "" {
 		return escape(e.ID() + "_" + replay)

@@ -1,5 +1,9 @@
-// Package webhook sends and receives events as HTTP requests that are signed as Standard Webhooks (standardwebhooks.com) specifies.
-// docs/brokers/webhooks.md has the settings.
+// Package webhook lets outlets send events as HTTP requests, and inlets receive such requests. The requests are signed as Standard
+// Webhooks (standardwebhooks.com) specifies. A program enables it by listing [Kind] in cmd.Program.Brokers. docs/brokers/webhooks.md
+// lists the settings.
+//
+// The sender (sender.go) posts each event, and response.go decides what a failed request means for it. The hook (hook.go) verifies
+// incoming requests.
 package webhook
 
 import (
@@ -16,7 +20,7 @@ import (
 	"holon/modules/broker/internal/fanout"
 )
 
-// Kind returns the broker named webhook, for outlets and inlets.
+// Kind returns the kind of broker named webhook. It supports outlets and inlets.
 func Kind() broker.Kind {
 	return broker.Kind{
 		Name: "webhook",
@@ -27,7 +31,7 @@ func Kind() broker.Kind {
 	}
 }
 
-// target is the settings of an outlet.
+// target holds the settings of an outlet.
 type target struct {
 	URL               string        `yaml:"url" secret:"optional" help:"where each event is posted; it is masked, as its path or query may be a secret"`
 	URLFile           string        `yaml:"url_file" help:"file with the URL"`
@@ -43,7 +47,7 @@ type target struct {
 	TLS               broker.TLS    `yaml:"tls" help:"certificates for https"`
 }
 
-// Validate does not demand the URL: it is a secret, which only the sending nodes need.
+// Validate checks the settings. It accepts an empty URL, because the URL is a secret that only the sending nodes need.
 func (t *target) Validate() error {
 	var urlErr error
 	if t.URL != "" {
@@ -55,12 +59,12 @@ func (t *target) Validate() error {
 		configs.Between("timeout", t.Timeout, 10*time.Millisecond, 10*time.Minute))
 }
 
-// String leaves out the path and the query, and reads no file.
+// String returns the URL's scheme and host. It omits the path and the query, which may be secret, and does not read url_file.
 func (t *target) String() string {
 	u, err := url.Parse(t.URL)
 	switch {
 	case t.URLFile != "":
-		return "the URL in url_file" // not the path: the URL may stand there by mistake
+		return "the URL in url_file" // the setting may hold the secret URL by mistake
 	case err != nil || u.Host == "":
 		return "a webhook"
 	}
@@ -82,7 +86,7 @@ func (t *target) Open(env broker.Env) (broker.Sender, error) {
 	}, nil
 }
 
-// credentials are the secrets of a request.
+// credentials holds the secret parts of a request.
 type credentials struct {
 	url           *url.URL
 	keys          signingKeys
@@ -105,7 +109,7 @@ func (t *target) readCredentials() (c credentials, err error) {
 	return c, nil
 }
 
-// readURL reads the settings url and url_file.
+// readURL returns the validated URL from the setting url or url_file.
 func (t *target) readURL() (*url.URL, error) {
 	text, err := broker.Secret("url", t.URL, t.URLFile)
 	switch {

@@ -1,4 +1,5 @@
-// Package binding puts the attributes of a CloudEvent into a message's headers, and finds them there.
+// Package binding implements the parts of the CloudEvents protocol bindings that all kinds of broker share. It encodes an event as the
+// headers and body of a message, and reads attributes from headers.
 package binding
 
 import (
@@ -10,7 +11,8 @@ import (
 	"strings"
 )
 
-// The prefixes of headers in the CloudEvents bindings. NATS has that of HTTP. The binding for AMQP lets senders use either of its two.
+// The prefixes that the CloudEvents bindings put before an attribute's name in a header. NATS uses the prefix of HTTP. The AMQP
+// binding lets senders use either of two.
 const (
 	HTTPPrefix      = "ce-"
 	KafkaPrefix     = "ce_"
@@ -19,16 +21,16 @@ const (
 )
 
 const (
-	// traceparent is also a header without a prefix, where tracing libraries look for it.
+	// traceparent is also sent as a header without a prefix, because tracing libraries expect it there.
 	traceparent = "traceparent"
-	// dataContentType travels as the message's content type.
+	// dataContentType is the attribute that is sent as the message's content type, and not as a header.
 	dataContentType = "datacontenttype"
 )
 
 // StructuredType is the content type of a message in structured mode.
 const StructuredType = "application/cloudevents+json"
 
-// Content returns the content type and the body of a message.
+// Content returns the content type and the body of an event's message, in structured or in binary mode.
 func Content(attributes map[string]string, data []byte, structured bool) (contentType string, body []byte) {
 	if structured {
 		return StructuredType, Structured(attributes, data)
@@ -36,7 +38,7 @@ func Content(attributes map[string]string, data []byte, structured bool) (conten
 	return cmp.Or(attributes[dataContentType], "application/json"), data
 }
 
-// Structured returns the body of a message in structured mode.
+// Structured returns the body of a message in structured mode: one JSON object with the attributes and the data.
 func Structured(attributes map[string]string, data []byte) []byte {
 	out := append(make([]byte, 0, 512+len(data)), '{')
 	for _, name := range slices.Sorted(maps.Keys(attributes)) {
@@ -45,17 +47,19 @@ func Structured(attributes map[string]string, data []byte) []byte {
 	return append(append(append(out, `"data":`...), data...), '}')
 }
 
+// appendJSONString appends s as a JSON string. It calls the encoder only if s is not plain ASCII or needs escaping.
 func appendJSONString(out []byte, s string) []byte {
 	for i := range len(s) {
 		if c := s[i]; c < ' ' || c > '~' || c == '"' || c == '\\' {
-			quoted, _ := json.Marshal(s) // a string always encodes
+			quoted, _ := json.Marshal(s) // encoding a string cannot fail
 			return append(out, quoted...)
 		}
 	}
 	return append(append(append(out, '"'), s...), '"')
 }
 
-// Headers returns the headers of a message, without its content type. In structured mode the attributes are in the body.
+// Headers returns the headers of an event's message, except for the content type. In structured mode that is at most traceparent,
+// because the attributes are in the body.
 func Headers(attributes map[string]string, prefix string, structured bool) iter.Seq2[string, string] {
 	return func(yield func(name, value string) bool) {
 		if parent := attributes[traceparent]; parent != "" && !yield(traceparent, parent) || structured {
@@ -69,8 +73,8 @@ func Headers(attributes map[string]string, prefix string, structured bool) iter.
 	}
 }
 
-// ReadHeader adds a header to attributes if it has one of the prefixes, in any case, or is traceparent. The event's own traceparent is
-// preferred to that header, in whichever order they come.
+// ReadHeader adds a header to attributes if its name is traceparent or has one of the prefixes. Names are compared without regard to
+// case. If a message has traceparent both with and without a prefix, the prefixed header wins, whichever comes first.
 func ReadHeader(attributes map[string]string, name, value string, prefixes ...string) {
 	for _, prefix := range prefixes {
 		if len(name) > len(prefix) && strings.EqualFold(name[:len(prefix)], prefix) {

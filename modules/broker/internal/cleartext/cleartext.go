@@ -1,4 +1,5 @@
-// Package cleartext has the rule that all brokers share: credentials go without TLS only to loopback, or with the setting insecure.
+// Package cleartext enforces a rule that all kinds of broker share: credentials are sent without TLS only to a loopback address, or if
+// the setting insecure is true.
 package cleartext
 
 import (
@@ -12,22 +13,23 @@ import (
 	"holon/configs"
 )
 
-// Policy is what the settings of an outlet or inlet say about TLS.
+// Policy holds the settings of an outlet or inlet that decide whether TLS is required.
 type Policy struct {
-	// TLSRequested is set by use_tls, and by any setting under tls.
+	// TLSRequested is true if use_tls or any setting under tls is set.
 	TLSRequested bool
-	// HasCredentials says that a connection carries a password, a token or a signature.
+	// HasCredentials is true if a connection carries a password, a token or a signature.
 	HasCredentials bool
 	Insecure       bool
 }
 
-// exposesCredentials reports whether a connection without TLS to a host would break the rule.
+// exposesCredentials reports whether a connection to host without TLS would break the package's rule.
 func (p Policy) exposesCredentials(host string) bool {
-	ip, _ := netip.ParseAddr(host) // the zero Addr for a name
+	ip, _ := netip.ParseAddr(host) // ip is the zero Addr if host is a name
 	return p.HasCredentials && !p.Insecure && !ip.IsLoopback() && !strings.EqualFold(host, "localhost")
 }
 
-// UseTLS reports whether to use TLS for a broker that has the setting use_tls. Each address is a URL or host:port.
+// UseTLS reports whether to connect with TLS, for kinds of broker that have the setting use_tls. That is so if TLS was requested, or
+// if credentials would be exposed on the way to any of the addresses. Each address is a URL or host:port.
 func (p Policy) UseTLS(addresses ...string) bool {
 	return p.TLSRequested || slices.ContainsFunc(addresses, func(address string) bool {
 		if !strings.Contains(address, "://") {
@@ -41,15 +43,17 @@ func (p Policy) UseTLS(addresses ...string) bool {
 	})
 }
 
-// CheckDial is called before each connection without TLS to host:port, because a broker on loopback may advertise others that are not.
+// CheckDial returns an error if a connection without TLS to address (host:port) would expose credentials. Call it before each such
+// connection, because a broker on loopback may advertise other brokers that are remote.
 func (p Policy) CheckDial(address string) error {
-	if host, _, _ := net.SplitHostPort(address); p.exposesCredentials(host) { // host is empty for what is malformed
+	if host, _, _ := net.SplitHostPort(address); p.exposesCredentials(host) { // host is empty if address is malformed
 		return fmt.Errorf("credentials would go to %s without TLS: set use_tls: true, or insecure: true", address)
 	}
 	return nil
 }
 
-// CheckURL is for the setting key of a broker whose scheme decides. secure is the scheme with TLS. An error repeats at most the host.
+// CheckURL validates the URL in the setting key, for kinds of broker where the URL's scheme selects TLS. Its errors quote at most the
+// scheme and the host, because other parts of the URL may be secret.
 func (p Policy) CheckURL(key string, u *url.URL, tlsScheme string) error {
 	switch {
 	case u.Scheme == tlsScheme:

@@ -8,7 +8,7 @@ import (
 	"holon/modules/broker/internal/cleartext"
 )
 
-// A broker on loopback may advertise any address. The guard that Kafka's dialer asks is called as a function: nothing here dials.
+// A broker on loopback may advertise any address. This test calls the check of Kafka's dialer directly, and opens no connection.
 func TestKafkaSendsNoPasswordToAnAdvertisedAddressWithoutTLS(t *testing.T) {
 	t.Parallel()
 	withPassword := cleartext.Policy{HasCredentials: true}

@@ -1,4 +1,4 @@
-// Package endpoint checks the URLs that outlets send HTTP requests to, and makes their transport.
+// Package endpoint validates the URLs to which outlets send HTTP requests, and creates the HTTP transport for them.
 package endpoint
 
 import (
@@ -18,14 +18,16 @@ import (
 
 const (
 	connectTimeout = 10 * time.Second
-	// idleTimeout is below the 60 s after which common load balancers close an idle connection.
+	// idleTimeout is shorter than the 60 s after which common load balancers close an idle connection.
 	idleTimeout = 50 * time.Second
-	// http2PingAfter is how long an HTTP/2 connection may be silent. Without pings, all requests would keep using a dead one.
+	// http2PingAfter is how long an HTTP/2 connection may be silent before it is pinged. Without pings, all requests would keep using
+	// a dead connection.
 	http2PingAfter = 15 * time.Second
 	maxHeaderBytes = 64 << 10
 )
 
-// Parse reads the URL of the setting key. Its errors are made by configs.Invalid, and repeat at most the host.
+// Parse parses and validates the URL in the setting key. Its errors are made by configs.Invalid. They quote at most the scheme and the
+// host, because other parts of the URL may be secret.
 func Parse(key, text string, tlsSettings broker.TLS, insecure bool) (*url.URL, error) {
 	u, err := url.Parse(text)
 	switch {
@@ -34,7 +36,7 @@ func Parse(key, text string, tlsSettings broker.TLS, insecure bool) (*url.URL, e
 	case u.User != nil:
 		return nil, configs.Invalid(key, "must not have a user or a password before its host: credentials have their own settings")
 	}
-	ip, _ := netip.ParseAddr(u.Hostname()) // the zero Addr for a name
+	ip, _ := netip.ParseAddr(u.Hostname()) // ip is the zero Addr if the host is a name
 	if kind := forbiddenKind(ip); kind != "" {
 		return nil, configs.Invalid(key, "must not name %s, which is %s", ip, kind)
 	}
@@ -45,7 +47,8 @@ func Parse(key, text string, tlsSettings broker.TLS, insecure bool) (*url.URL, e
 	return u, nil
 }
 
-// NewTransport keeps up to idle connections open. It uses the proxy that the environment names only if proxy is set.
+// NewTransport returns a transport that refuses to dial forbidden addresses (see [CheckAddress]). It uses the proxy from the
+// environment variables only if useProxy is true.
 func NewTransport(config *tls.Config, maxIdleConns int, useProxy bool) *http.Transport {
 	t := &http.Transport{
 		DialContext:            (&net.Dialer{Timeout: connectTimeout, Control: CheckAddress}).DialContext,
@@ -64,8 +67,8 @@ func NewTransport(config *tls.Config, maxIdleConns int, useProxy bool) *http.Tra
 	return t
 }
 
-// CheckAddress is for net.Dialer. It sees the address that a name has resolved to, so a DNS record cannot lead requests to a cloud's metadata
-// service. Private addresses are allowed: only operators name endpoints.
+// CheckAddress is a Control function for net.Dialer that rejects forbidden addresses. It runs after name resolution, so a DNS record
+// cannot direct requests to a cloud's metadata service. Private addresses are allowed, because only operators configure endpoints.
 func CheckAddress(_, address string, _ syscall.RawConn) error {
 	to, err := netip.ParseAddrPort(address)
 	if err != nil {
@@ -77,10 +80,11 @@ func CheckAddress(_, address string, _ syscall.RawConn) error {
 	return nil
 }
 
-// awsMetadataAddr is the IPv6 address of EC2's metadata service, which is not link-local.
+// awsMetadataAddr is the IPv6 address of EC2's metadata service. It needs a check of its own because it is not link-local.
 var awsMetadataAddr = netip.MustParseAddr("fd00:ec2::254")
 
-// forbiddenKind names the kind of an address that no receiver has. It is empty for all others.
+// forbiddenKind describes ip if it is an address that no legitimate receiver has, such as "a multicast address". It returns "" for an
+// allowed address.
 func forbiddenKind(ip netip.Addr) string {
 	switch ip = ip.Unmap().WithZone(""); {
 	case ip.IsLinkLocalUnicast():

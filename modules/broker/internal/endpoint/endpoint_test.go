@@ -10,7 +10,7 @@ import (
 	"holon/modules/broker/internal/endpoint"
 )
 
-// The guards are called as functions: nothing here dials.
+// This test calls the address checks directly, and opens no connection.
 func TestWebhookAddressGuards(t *testing.T) {
 	t.Parallel()
 	for address, want := range map[string]string{

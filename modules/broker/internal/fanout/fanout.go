@@ -1,4 +1,4 @@
-// Package fanout runs the requests of an outlet's batches side by side, within one limit for all batches.
+// Package fanout runs the HTTP requests of an outlet concurrently, with one limit for all of the outlet's batches.
 package fanout
 
 import (
@@ -8,26 +8,28 @@ import (
 	"time"
 )
 
-// Limiter bounds the requests in flight, and stops the waiting ones when one request finds that the receiver takes none.
+// Limiter limits the number of requests in flight. When one request shows that the receiver is failing, the Limiter does not start the
+// requests that are still waiting.
 type Limiter struct {
 	slots   chan struct{}
 	timeout time.Duration
 
 	mu sync.Mutex
-	// healthy is cancelled with the first fault, for all batches that have begun. The next batch replaces it.
+	// healthy is shared by all running batches, and reportFault cancels it with the first fault as its cause. The next batch then
+	// replaces both.
 	healthy     context.Context
 	reportFault context.CancelCauseFunc
 }
 
-// New returns a Limiter for concurrency requests at once, each of which may last for timeout.
+// New returns a Limiter that runs up to concurrency requests at once, each with the given timeout.
 func New(concurrency int, timeout time.Duration) *Limiter {
 	return &Limiter{slots: make(chan struct{}, concurrency), timeout: timeout}
 }
 
-// Run calls request for 0 to n-1, and waits for those calls. A request returns an error only for a fault that the other requests would
-// meet too. Then this batch and the concurrent ones begin no more requests.
+// Run calls request concurrently for each i from 0 to n-1, and waits for those calls. request must return an error only for a fault
+// that would affect the other requests too. After such a fault, this batch and all concurrent batches start no further requests.
 //
-// Run returns how many requests it has begun, and if they are fewer than n, the reason.
+// Run returns the number of requests that it has started. If that is less than n, it also returns the reason.
 func (l *Limiter) Run(ctx context.Context, n int, request func(ctx context.Context, i int) (fault error)) (started int, reason error) {
 	healthy, fail := l.currentHealth()
 	startWindow, cancel := l.withStartDeadline(ctx)
@@ -50,6 +52,7 @@ func (l *Limiter) Run(ctx context.Context, n int, request func(ctx context.Conte
 	return n, nil
 }
 
+// currentHealth returns l.healthy and its cancel function. It first replaces them if an earlier batch has reported a fault.
 func (l *Limiter) currentHealth() (context.Context, context.CancelCauseFunc) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -59,8 +62,9 @@ func (l *Limiter) currentHealth() (context.Context, context.CancelCauseFunc) {
 	return l.healthy, l.reportFault
 }
 
-// withStartDeadline ends when a new request might be cut off by the deadline of ctx: the receiver would get its events twice. At least half of
-// the time is open for requests to begin.
+// withStartDeadline returns a context that ends when it is too late to start a request. A request that started later might be cut off
+// by the deadline of ctx, and the receiver would then get its events twice. Requests can always start during the first half of the
+// remaining time.
 func (l *Limiter) withStartDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
 	deadline, ok := ctx.Deadline()
 	if !ok {
@@ -70,7 +74,7 @@ func (l *Limiter) withStartDeadline(ctx context.Context) (context.Context, conte
 		fmt.Errorf("the receiver is too slow for %d requests at once: raise concurrency", cap(l.slots)))
 }
 
-// acquireSlot takes a slot, unless one of the contexts has ended by then.
+// acquireSlot waits for a free slot and takes it. If one of the contexts has ended by then, it returns that context's cause instead.
 func (l *Limiter) acquireSlot(healthy, startWindow context.Context) error {
 	select {
 	case l.slots <- struct{}{}:

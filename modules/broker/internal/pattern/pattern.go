@@ -1,4 +1,4 @@
-// Package pattern fills the placeholders in settings such as topic: "shop.{topic}".
+// Package pattern validates and fills the placeholders in settings such as topic: "shop.{topic}".
 package pattern
 
 import (
@@ -15,14 +15,14 @@ const (
 	Key   = "{key}"
 )
 
-// Fill replaces the placeholders. It takes the key last, because a key may be any text.
+// Fill replaces the placeholders in text. It replaces the key last, because a key may itself contain "{topic}".
 func Fill(text, topic, key string) string {
 	return strings.ReplaceAll(strings.ReplaceAll(text, Topic, topic), Key, key)
 }
 
 var placeholderPattern = regexp.MustCompile(`\{[^{}]*\}?|\}`)
 
-// Validate refuses braces in a setting that are not one of the allowed placeholders.
+// Validate returns an error if the text of a setting has braces that are not one of the allowed placeholders.
 func Validate(setting, text string, allowed ...string) error {
 	for _, found := range placeholderPattern.FindAllString(text, -1) {
 		switch {
