@@ -15,20 +15,21 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// Params are what an adapter needs.
+// Params holds the dependencies of an Adapter.
 type Params struct {
 	Log *slog.Logger
-	// Tracer takes a span of every request that is traced; it may be nil.
+	// Tracer records a span for each request whose trace is sampled. It may be nil.
 	Tracer trace.TracerProvider
 }
 
-// Adapter is the handlers of one node. It is safe for concurrent use: a module may go through Register, Serve and Unregister any
-// number of times.
+// Adapter runs the HTTP handlers of one node's plain modules. It is safe for concurrent use. A module may go through Register, Serve
+// and Unregister any number of times.
 type Adapter struct {
 	log    *slog.Logger
 	tracer trace.Tracer
 
-	// lifetime ends with the adapter, streaming when it begins to go.
+	// lifetime is the parent of every request's context, and Stop cancels it. streamLifetime also ends streaming requests, and
+	// EndStreams cancels it earlier.
 	lifetime, streamLifetime context.Context
 	cancel                   context.CancelFunc
 	cancelStreams            context.CancelCauseFunc
@@ -36,34 +37,37 @@ type Adapter struct {
 	mu       sync.Mutex
 	handlers map[string]*moduleHandler
 	inFlight int
-	// idle tells when a handler has nothing in flight any more, or only streams.
+	// idle is sent when a request ends and leaves its handler with no requests in flight other than streams.
 	idle wake.Signal
-	// checksEnabled is set between StartChecks and StopChecks.
+	// checksEnabled is true between StartChecks and StopChecks.
 	checksEnabled  bool
 	onHealthChange func(module string, fault error)
 }
 
-// moduleHandler is one module's, from Register to Unregister.
+// moduleHandler holds one module's handler and its state, from Register to Unregister. Adapter.mu guards checker and the fields after
+// it.
 type moduleHandler struct {
 	module     string
 	http       http.Handler
 	healthPath string
-	// lifetime and streaming are the adapter's, and end with Unregister too.
+	// lifetime and streamLifetime are derived from the Adapter's contexts of the same names. Unregister cancels them too.
 	lifetime, streamLifetime context.Context
 	cancel                   context.CancelFunc
 	cancelStreams            context.CancelCauseFunc
-	// checker is nil while its health is not checked. Adapter.mu guards it.
+	// checker is nil while no health checks run.
 	checker *healthChecker
-	// serving is set between Serve and Withdraw; fault is what its health says, nil while it is well. Adapter.mu guards both.
+	// serving is true between Serve and Withdraw. healthErr is the result of the health checks, and is nil while the handler is
+	// healthy.
 	serving   bool
 	healthErr error
-	// inFlight is how many requests it is at work on.
+	// inFlight counts the requests that the handler is running.
 	inFlight int
-	// nonStreaming is the part of inFlight that does not stream.
+	// nonStreaming counts those of them that are not streams.
 	nonStreaming int
 }
 
-// maxInFlight is how many requests a handler is given at once, those counted that nobody waits for any more.
+// maxInFlight limits the requests that one handler runs at once. A request counts until the handler returns, even if its client has
+// disconnected.
 const maxInFlight = 4096
 
 const tracerName = "holon/transport/adapter"
@@ -79,8 +83,8 @@ func New(p Params) *Adapter {
 	return a
 }
 
-// Register takes the handler of a module. Health is a path that it answers with less than 400 while it can work; "" means
-// that it always can.
+// Register adds a module's handler, which gets no requests before Serve. healthPath is a path for which the handler returns a status
+// below 400 while it is healthy. If healthPath is empty, the handler always counts as healthy.
 func (a *Adapter) Register(module string, h http.Handler, healthPath string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -99,9 +103,9 @@ func (a *Adapter) Register(module string, h http.Handler, healthPath string) err
 	return nil
 }
 
-// Unregister withdraws a module's handler and forgets it, so that Register and Serve work again. It stops the health check, ends
-// streams and upgraded connections at once, and waits for the other requests until ctx ends. Then it cancels those that still
-// run, and the error says how many they are. A module without a handler is passed over.
+// Unregister removes a module's handler, so that the module can be registered again. It stops the health checks, ends streams and
+// upgraded connections at once, and waits for the other requests. If ctx ends first, it cancels them and returns an error with their
+// number. It does nothing if the module has no handler.
 func (a *Adapter) Unregister(ctx context.Context, module string) error {
 	a.mu.Lock()
 	h := a.handlers[module]
@@ -119,25 +123,25 @@ func (a *Adapter) Unregister(ctx context.Context, module string) error {
 	return nil
 }
 
-// Empty reports whether no module has a handler here.
+// Empty reports whether no handler is registered.
 func (a *Adapter) Empty() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return len(a.handlers) == 0
 }
 
-// Serve opens a module's handler to requests. One that has none is passed over. After StartChecks, the first Serve of a handler
-// also starts its health check, and returns when the first result is in Faults.
+// Serve lets a module's handler receive requests. It does nothing if the module has no handler. After StartChecks, the first Serve of
+// a handler also starts its health checks, and returns when Faults reflects the first result.
 func (a *Adapter) Serve(module string) {
 	a.setServing(module, true)
 	a.startChecker(module)
 }
 
-// Withdraw closes it: requests from now on are refused. Those in flight go on.
+// Withdraw makes the adapter refuse new requests for a module. Requests in flight continue.
 func (a *Adapter) Withdraw(module string) { a.setServing(module, false) }
 
-// Hold withdraws a module's handler and waits for its requests, except for streams and upgraded connections, which go on until Unregister.
-// When ctx ends first, the error says how many still run. Either way Serve undoes it.
+// Hold withdraws a module's handler and waits for its requests. It does not wait for streams and upgraded connections, which continue
+// until Unregister. If ctx ends first, Hold returns an error with the number of running requests. In both cases, Serve undoes it.
 func (a *Adapter) Hold(ctx context.Context, module string) error {
 	h := a.setServing(module, false)
 	if h == nil {
@@ -149,6 +153,7 @@ func (a *Adapter) Hold(ctx context.Context, module string) error {
 	return nil
 }
 
+// setServing sets whether a module's handler receives requests. It returns the handler, or nil if the module has none.
 func (a *Adapter) setServing(module string, serving bool) *moduleHandler {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -159,7 +164,8 @@ func (a *Adapter) setServing(module string, serving bool) *moduleHandler {
 	return h
 }
 
-// State reports whether a module's handler takes requests here, and whether it is well.
+// State reports whether a module's handler accepts requests on this node, and whether it is healthy. Both are false if the module has
+// no handler.
 func (a *Adapter) State(module string) (serving, healthy bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -170,7 +176,7 @@ func (a *Adapter) State(module string) (serving, healthy bool) {
 	return h.serving, h.healthErr == nil
 }
 
-// Faults are the modules whose health is bad, and how.
+// Faults returns the error of each module that fails its health checks.
 func (a *Adapter) Faults() map[string]error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -183,7 +189,8 @@ func (a *Adapter) Faults() map[string]error {
 	return out
 }
 
-// beginRequest counts a request in, nil for a module that takes none.
+// beginRequest counts a new request and returns the module's handler. The caller must then call endRequest. It returns nil if the
+// module has no handler, is withdrawn, or has reached maxInFlight.
 func (a *Adapter) beginRequest(module string, streaming bool) *moduleHandler {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -211,7 +218,7 @@ func (a *Adapter) endRequest(h *moduleHandler, streaming bool) {
 	}
 }
 
-// Wait returns when the handlers are at work on nothing, or with the context's error when it ends first.
+// Wait waits until no handler is running a request. If ctx ends first, it returns the context's error.
 func (a *Adapter) Wait(ctx context.Context) error {
 	if a.awaitZero(ctx, &a.inFlight) > 0 {
 		return ctx.Err()
@@ -219,7 +226,8 @@ func (a *Adapter) Wait(ctx context.Context) error {
 	return nil
 }
 
-// awaitZero waits until a count of requests, which mu guards, is 0 or ctx ends, and returns the count.
+// awaitZero waits until *count is 0 or ctx ends, and returns its last value. count must point to one of the request counters that a.mu
+// guards.
 func (a *Adapter) awaitZero(ctx context.Context, count *int) int {
 	for {
 		a.mu.Lock()
@@ -235,11 +243,11 @@ func (a *Adapter) awaitZero(ctx context.Context, count *int) int {
 	}
 }
 
-// EndStreams ends the contexts of requests that stream: the node begins to go.
+// EndStreams cancels the contexts of all streaming requests. A node calls it when it begins to stop.
 func (a *Adapter) EndStreams() { a.cancelStreams(errNodeStopping) }
 
-// Stop ends the checks and the contexts of all requests, and waits for the handlers until ctx ends; one that takes no notice is
-// left behind.
+// Stop stops the health checks, cancels the contexts of all requests, and waits for the handlers until ctx ends. A handler that
+// ignores its context keeps running, and Stop then returns an error.
 func (a *Adapter) Stop(ctx context.Context) error {
 	a.StopChecks()
 	a.cancel()
@@ -249,7 +257,7 @@ func (a *Adapter) Stop(ctx context.Context) error {
 	return nil
 }
 
-// sortedHandlers returns the handlers, sorted by module.
+// sortedHandlers returns the registered handlers, sorted by module name.
 func (a *Adapter) sortedHandlers() []*moduleHandler {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -57,7 +57,7 @@ func TestServeAndWithdraw(t *testing.T) {
 	require.True(t, healthy)
 }
 
-// TestWaitsForHandlers has a handler at work while its module goes.
+// TestWaitsForHandlers checks that the adapter waits for a handler that is still running when its module stops.
 func TestWaitsForHandlers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -74,7 +74,7 @@ func TestWaitsForHandlers(t *testing.T) {
 	})
 }
 
-// TestContext has in it who asks and nothing of this process.
+// TestContext checks that a handler's context has the principal, and no other values of the gateway's context.
 func TestContext(t *testing.T) {
 	t.Parallel()
 	type foreign struct{}
@@ -125,7 +125,8 @@ func TestPanics(t *testing.T) {
 	require.NoError(t, a.Wait(t.Context()))
 }
 
-// TestHealth turns after two bad checks and one good one, hears of a handler that hangs, and ends with it.
+// TestHealth checks that a handler becomes unhealthy after two failed checks and healthy after one successful check. An error status,
+// a panic and a hang all count as failures.
 func TestHealth(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -161,7 +162,7 @@ func TestHealth(t *testing.T) {
 			defer func() { onChange = nil }()
 			return strings.Join(onChange, ", ")
 		}
-		sleep := func(d time.Duration) { <-time.After(d) } // in a bubble, where it takes no time
+		sleep := func(d time.Duration) { <-time.After(d) } // takes no real time inside synctest
 		require.Empty(t, takeChanges())
 		code.Store(http.StatusServiceUnavailable)
 		sleep(1500 * time.Millisecond)
@@ -192,7 +193,7 @@ func TestHealth(t *testing.T) {
 	})
 }
 
-// TestFirstCheckDecides has a handler that is not well from the beginning.
+// TestFirstCheckDecides checks that a handler is unhealthy at once if its first check fails.
 func TestFirstCheckDecides(t *testing.T) {
 	t.Parallel()
 	a := adapter.New(adapter.Params{Log: discardLog})
@@ -202,7 +203,7 @@ func TestFirstCheckDecides(t *testing.T) {
 	require.ErrorContains(t, a.Faults()["shop"], "GET /healthz returned status 404")
 }
 
-// TestSpans are those of the handler's node, below the gateway's.
+// TestSpans checks that the handler's node records its spans as children of the gateway's span.
 func TestSpans(t *testing.T) {
 	t.Parallel()
 	spans := tracetest.NewSpanRecorder()
@@ -224,7 +225,7 @@ func TestSpans(t *testing.T) {
 	require.Equal(t, "b7ad6b7169203331", s.Parent().SpanID().String())
 }
 
-// startPort is a port on a real socket.
+// startPort starts a Port that serves h on a loopback socket.
 func startPort(t testing.TB, h http.HandlerFunc) (a *adapter.Adapter, p *adapter.Port, addr string) {
 	t.Helper()
 	a = newServingAdapter(t, h)
@@ -296,7 +297,7 @@ func TestPort(t *testing.T) {
 	require.ErrorContains(t, err, "does not accept requests")
 }
 
-// TestDialFailsIfThePeerIsNoNode meets a port that says nothing, one that speaks otherwise, and one that closes.
+// TestDialFailsIfThePeerIsNoNode dials a server that stays silent, one that uses another protocol, and one that closes the connection.
 func TestDialFailsIfThePeerIsNoNode(t *testing.T) {
 	t.Parallel()
 	for what, answer := range map[string]string{"silent": "", "other": "hello, who is there?\r\n\r\n", "web": "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"} {

@@ -9,14 +9,16 @@ import (
 	"time"
 )
 
-// helloRequest is what a gateway says on a new connection before it sends a request: one that the kernel has taken, and a node that is
-// going has not, would swallow the request, and nobody could say whether it was begun.
+// helloRequest is the request that a gateway sends first on each new connection. The operating system may accept a connection that a
+// stopping node never reads. A real request on such a connection would be lost, and the gateway could not know whether it is safe to
+// retry.
 const helloRequest = "OPTIONS * HTTP/1.1\r\nHost: node\r\n" + headerHello + ": 1\r\n\r\n"
 
-// errNodeRefuses says that a node takes no requests.
+// errNodeRefuses is the error of a handshake that the node has rejected.
 var errNodeRefuses = errors.New("the node does not accept requests")
 
-// Dial wraps what opens connections to node ports: they are open when the node has said so.
+// Dial wraps a function that dials node ports. The wrapper returns a connection only after the node has confirmed, within the timeout,
+// that it accepts requests. A failed handshake is reported as a dial error.
 func Dial(dial func(ctx context.Context, network, addr string) (net.Conn, error), timeout time.Duration) func(context.Context, string, string) (net.Conn, error) {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		c, err := dial(ctx, network, addr)
@@ -24,14 +26,14 @@ func Dial(dial func(ctx context.Context, network, addr string) (net.Conn, error)
 			return nil, err
 		}
 		if err := handshake(ctx, c, timeout); err != nil {
-			_ = c.Close() // it was never open
+			_ = c.Close() // the handshake's error is the one to report
 			return nil, &net.OpError{Op: "dial", Net: network, Addr: c.RemoteAddr(), Err: err}
 		}
 		return c, nil
 	}
 }
 
-// handshake returns when the node has answered.
+// handshake sends helloRequest on c and waits for the node to confirm it.
 func handshake(ctx context.Context, c net.Conn, timeout time.Duration) error {
 	deadline := time.Now().Add(timeout)
 	if d, ok := ctx.Deadline(); ok && d.Before(deadline) {
@@ -47,7 +49,7 @@ func handshake(ctx context.Context, c net.Conn, timeout time.Duration) error {
 	if err != nil {
 		return err
 	}
-	_ = resp.Body.Close() // it is empty
+	_ = resp.Body.Close() // the body is empty
 	if resp.StatusCode != http.StatusNoContent {
 		return errNodeRefuses
 	}

@@ -1,20 +1,26 @@
-// Package adapter serves modules that are plain http.Handlers: code that was there before holon and knows nothing of it. A
-// gateway asks a handler of its own process directly, and one on another node by HTTP/1.1 on the node port, which it shares
-// with the wire; what the handler is given and may answer is the same both ways.
+// Package adapter serves plain modules, which are ordinary http.Handlers that need not know about holon. It is holon's machinery:
+// module authors use modules.FromHTTP, and need only the two sections below.
 //
-// It is not a proxy: who may ask, where a request goes, how long it may take and when it is made again is the gateway's
-// business. It carries no calls between modules either; those are package rpc's.
+// An [Adapter] holds the handlers of one node, counts their requests and checks their health (adapter.go, health.go). A gateway in the
+// same process calls [Adapter.ServeLocal]. A gateway on another node sends the request by HTTP/1.1 to the node port, which package
+// wire shares with a [Port] (port.go). The functions in headers.go set the headers for that hop. Both paths end in the same code
+// (serve.go, response.go), so a handler behaves the same wherever it runs.
 //
-// # What a handler gets
+// The adapter is not a proxy. The gateway decides on access, routing, timeouts and retries. Calls between modules go through package
+// rpc.
 //
-// The request as its client made it, without what is for one connection only, and with what the gateway says of it: the
-// X-Holon- headers name who asks, the X-Forwarded- headers the way it came. RemoteAddr is the client's. The context ends when
-// the client has gone or the route's time is over; in it are the contract.Principal, the trace and the journal of a
-// measured request, and nothing else.
+// # What a handler receives
 //
-// # What it may not
+// The handler receives the client's request without its hop-by-hop headers. The gateway adds X-Holon- headers that identify the user,
+// and X-Forwarded- headers that describe the request's path. RemoteAddr is the client's address.
 //
-// Deadlines of the connection are the gateway's: http.ResponseController sets none. A connection is handed over (Hijack) only
-// for a request that asks for an upgrade, on a route that has one. Headers for one connection only, and X-Holon- headers, are
-// taken out of answers. As with net/http, who begins an answer before it has read a large body may not get the rest of it.
+// The context ends when the client disconnects or the route's timeout expires. Its only values are the contract.Principal, the trace,
+// and the journal of a measured request.
+//
+// # Limits for a handler
+//
+//   - The gateway controls the connection's deadlines, so http.ResponseController cannot set any.
+//   - Hijack works only if the request has an Upgrade header and the route allows upgrades.
+//   - Hop-by-hop headers and X-Holon- headers are removed from responses.
+//   - As with net/http, a handler that starts its response before it has read a large body may not get the rest of the body.
 package adapter

@@ -12,32 +12,35 @@ import (
 	"holon/transport/trust"
 )
 
-// HeaderPrefix begins the names of headers by which gateways and nodes speak to each other and to services; clients cannot.
+// HeaderPrefix begins the names of the headers that gateways and nodes send to each other and to services. Clients cannot set such
+// headers.
 const HeaderPrefix = "X-Holon-"
 
-// ViaMarker is in the name of every gateway in Via, by which a request tells whom it has passed.
+// ViaMarker is part of the name that every gateway adds to the Via header. It shows that a request has passed through a gateway.
 const ViaMarker = ".holon-"
 
-// Headers of a request between nodes; the handler does not see them.
+// The headers that a gateway and another node exchange. The handler does not see them.
 const (
 	headerModule = HeaderPrefix + "Module"
-	// headerInstance is the "<node>~<boot>" that is meant: another process may have the address by now.
+	// headerInstance identifies the intended process as "<node>~<boot>", because another process may have taken over its address.
 	headerInstance   = HeaderPrefix + "Instance"
 	headerRemoteAddr = HeaderPrefix + "Remote"
 	headerHello      = HeaderPrefix + "Hello"
 	headerHost       = HeaderPrefix + "Host"
 	headerStreaming  = HeaderPrefix + "Streams"
-	// headerSignature and headerSigner are contract.Word, in base64.
+	// headerSignature and headerSigner hold the two fields of a contract.Signature, in base64.
 	headerSignature = HeaderPrefix + "Word"
 	headerSigner    = HeaderPrefix + "Word-By"
-	// headerRefused is in an answer that says that the handler was not asked, and why.
+	// headerRefused is set in a response if the node has not called the handler. It holds the reason.
 	headerRefused = HeaderPrefix + "Refused"
 )
 
-// hopByHopHeaders are headers for one connection only (RFC 9110, section 7.6.1, and what was common before it), as net/http spells them.
+// hopByHopHeaders lists the headers that apply to only one connection (RFC 9110, section 7.6.1, and older practice), in the canonical
+// spelling of net/http.
 var hopByHopHeaders = []string{"Connection", "Proxy-Connection", "Keep-Alive", "Proxy-Authenticate", "Proxy-Authorization", "Te", "Transfer-Encoding", "Upgrade"}
 
-// CleanRequestHeaders takes out of a request's headers what is for one connection only, as net/http/httputil does on the way to another node.
+// CleanRequestHeaders removes the hop-by-hop headers and the Trailer header from a request, but keeps "Te: trailers" and a requested
+// upgrade. net/http/httputil does the same to a request that it forwards.
 func CleanRequestHeaders(h http.Header) {
 	upgrade := ""
 	if httpguts.HeaderValuesContainsToken(h["Connection"], "Upgrade") {
@@ -55,7 +58,7 @@ func CleanRequestHeaders(h http.Header) {
 	}
 }
 
-// RemoveHopByHop takes out of headers what is for one connection only, but for the announcement of trailers.
+// RemoveHopByHop removes the hop-by-hop headers, including those that the Connection header names. It keeps the Trailer header.
 func RemoveHopByHop(h http.Header) {
 	for _, value := range h["Connection"] {
 		for name := range strings.SplitSeq(value, ",") {
@@ -67,7 +70,7 @@ func RemoveHopByHop(h http.Header) {
 	}
 }
 
-// SetPrincipal has a request say who asks, for handlers and for services that are none of ours.
+// SetPrincipal writes the principal into a request's X-Holon- headers, where handlers and outside services can read it.
 func SetPrincipal(h http.Header, principal contract.Principal) {
 	set := func(name, value string) {
 		if value != "" {
@@ -80,7 +83,9 @@ func SetPrincipal(h http.Header, principal contract.Principal) {
 	set("Key", principal.Key)
 }
 
-// SignPrincipal has a request to another node show that this gateway knows who asks. Streams are those that may go on for hours.
+// SignPrincipal signs the principal that SetPrincipal has written, so that another node can verify that it comes from a gateway. Call
+// SetStreaming first: a stream may run for hours, so its signature gets the longest possible lifetime. SignPrincipal does nothing if
+// auth is nil.
 func SignPrincipal(h http.Header, auth *trust.PeerAuth) {
 	if auth == nil {
 		return
@@ -89,17 +94,17 @@ func SignPrincipal(h http.Header, auth *trust.PeerAuth) {
 	if h.Get(headerStreaming) != "" {
 		deadline = time.Time{}
 	}
-	principal := readPrincipal(h) // as the other node reads it
+	principal := readPrincipal(h) // sign exactly what the other node will read
 	if signature := auth.Vouch(principal, deadline); !principal.Anonymous() {
 		h.Set(headerSignature, base64.StdEncoding.EncodeToString([]byte(signature.Text)))
 		h.Set(headerSigner, base64.StdEncoding.EncodeToString([]byte(signature.By)))
 	}
 }
 
-// signatureLifetime is how long a handler may call other modules for who has asked, where the request is none that streams.
+// signatureLifetime is how long a handler may call other modules on behalf of the user, if the request is not a stream.
 const signatureLifetime = time.Hour
 
-// takeSignature takes what Vouch has written out of the headers, which are the handler's.
+// takeSignature returns the signature that SignPrincipal has written, and removes its headers so that the handler does not see them.
 func takeSignature(h http.Header) (signature contract.Signature) {
 	for name, to := range map[string]*string{headerSignature: &signature.Text, headerSigner: &signature.By} {
 		raw, err := base64.StdEncoding.DecodeString(h.Get(name))
@@ -111,7 +116,7 @@ func takeSignature(h http.Header) (signature contract.Signature) {
 	return signature
 }
 
-// readPrincipal is who asks by what Introduce has written.
+// readPrincipal returns the principal that SetPrincipal has written.
 func readPrincipal(h http.Header) contract.Principal {
 	principal := contract.Principal{Subject: h.Get(HeaderPrefix + "Subject"), Key: h.Get(HeaderPrefix + "Key"), Scopes: strings.Fields(h.Get(HeaderPrefix + "Scopes"))}
 	if roles := h.Get(HeaderPrefix + "Roles"); roles != "" {
@@ -120,7 +125,8 @@ func readPrincipal(h http.Header) contract.Principal {
 	return principal
 }
 
-// SetTarget has a request find a module on another node. From is the client's address and port, host what it asks for.
+// SetTarget addresses a request to a module's instance on another node. remoteAddr is the client's address and port, and host is the
+// Host of the client's request.
 func SetTarget(h http.Header, module, instance, remoteAddr, host string) {
 	h.Set(headerModule, module)
 	h.Set(headerInstance, instance)
@@ -128,10 +134,12 @@ func SetTarget(h http.Header, module, instance, remoteAddr, host string) {
 	h.Set(headerHost, host)
 }
 
-// SetStreaming says of a request that it may go on for hours: it ends when its node, or its gateway, begins to go.
+// SetStreaming marks a request as a stream, which may run for hours. A stream is ended as soon as its node or its gateway begins to
+// stop.
 func SetStreaming(h http.Header) { h.Set(headerStreaming, "1") }
 
-// RefusalReason says why a node has not asked its handler; ok is false for an answer of the handler's.
+// RefusalReason returns the reason why a node has refused a request without calling its handler. ok is false if the response is not
+// such a refusal.
 func RefusalReason(resp *http.Response) (reason string, ok bool) {
 	if resp.StatusCode != http.StatusServiceUnavailable {
 		return "", false

@@ -12,15 +12,17 @@ import (
 )
 
 const (
-	// checkInterval is how often a handler is asked for its health, checkTimeout how long it may take.
+	// checkInterval is the time between two health checks of a handler, and checkTimeout is how long each may take.
 	checkInterval = time.Second
 	checkTimeout  = time.Second
-	// unhealthyThreshold is how many bad checks in a row make a handler unwell; one good one makes it well. The first check decides alone.
+	// unhealthyThreshold is the number of consecutive failed checks that make a handler unhealthy. If the very first check fails, that
+	// is enough. One successful check makes the handler healthy again.
 	unhealthyThreshold = 2
 )
 
-// StartChecks asks every handler that has one for its health, and goes on to until StopChecks. Told, which may be nil, hears of
-// each turn, from the first check on, where that is bad.
+// StartChecks starts the health checks of every handler that has a health path, and returns after their first results. The checks run
+// until StopChecks. onChange is called whenever a handler becomes unhealthy or healthy again, which includes a failed first check. It
+// may be nil.
 func (a *Adapter) StartChecks(onChange func(module string, fault error)) {
 	a.mu.Lock()
 	a.checksEnabled, a.onHealthChange = true, onChange
@@ -30,7 +32,7 @@ func (a *Adapter) StartChecks(onChange func(module string, fault error)) {
 	}
 }
 
-// StopChecks ends the checks. A handler that does not answer one is not waited for.
+// StopChecks stops all health checks. It does not wait for a handler that hangs in a check.
 func (a *Adapter) StopChecks() {
 	a.mu.Lock()
 	a.checksEnabled = false
@@ -40,7 +42,8 @@ func (a *Adapter) StopChecks() {
 	}
 }
 
-// startChecker begins those of one module, if they are due and do not run yet, and returns after the first.
+// startChecker starts the health checks of one module, and returns after the first check. It does nothing if checks are disabled, if
+// the module has no health path, or if its checks already run.
 func (a *Adapter) startChecker(module string) {
 	a.mu.Lock()
 	h := a.handlers[module]
@@ -59,7 +62,7 @@ func (a *Adapter) startChecker(module string) {
 	}()
 }
 
-// stopChecker ends those of one handler.
+// stopChecker stops the health checks of one handler, and waits for the checker's goroutine.
 func (a *Adapter) stopChecker(h *moduleHandler) {
 	a.mu.Lock()
 	c := h.checker
@@ -71,18 +74,20 @@ func (a *Adapter) stopChecker(h *moduleHandler) {
 	}
 }
 
-// healthChecker are those of one handler.
+// healthChecker periodically checks the health of one handler.
 type healthChecker struct {
 	adapter *Adapter
 	handler *moduleHandler
 	stop    context.CancelFunc
 	stopped chan struct{}
-	// failuresInARow is how many were bad in a row; late is closed when a check that nobody waits for any more is over.
+	// failuresInARow counts consecutive failed checks. overdueCheck is set when a check has timed out, and is closed when the handler
+	// returns from that check.
 	failuresInARow int
 	overdueCheck   chan struct{}
 }
 
-// check asks, and notes the answer. While an earlier question is not answered there is no other.
+// check runs one health check and records the result. While the handler still hangs in an earlier check, it sends no new request and
+// counts a failure.
 func (c *healthChecker) check(ctx context.Context) {
 	err := errCheckTimeout
 	select {
@@ -109,7 +114,8 @@ func (c *healthChecker) check(ctx context.Context) {
 
 var errCheckTimeout = errors.New("the health check timed out")
 
-// sendRequest makes one request, as a client in this process would.
+// sendRequest sends a GET request for the health path directly to the handler. It returns an error if the status is 400 or higher, or
+// if the handler does not return in time.
 func (c *healthChecker) sendRequest(ctx context.Context) error {
 	target, err := url.ParseRequestURI(c.handler.healthPath)
 	if err != nil {
@@ -126,7 +132,7 @@ func (c *healthChecker) sendRequest(ctx context.Context) error {
 		defer cancel()
 		defer func() {
 			if recover() != nil && w.status < http.StatusBadRequest {
-				w.status = http.StatusInternalServerError // the panic has been logged
+				w.status = http.StatusInternalServerError // serve has logged the panic
 			}
 		}()
 		c.adapter.serve(c.handler, w, r)
@@ -135,7 +141,7 @@ func (c *healthChecker) sendRequest(ctx context.Context) error {
 	case <-done:
 	case <-ctx.Done():
 		select {
-		case <-done: // both at once
+		case <-done: // the handler has returned just as the context ended
 		case <-time.After(checkTimeout / 10):
 			c.overdueCheck = done
 			return errCheckTimeout
@@ -147,7 +153,7 @@ func (c *healthChecker) sendRequest(ctx context.Context) error {
 	return nil
 }
 
-// recordHealth has everybody see a handler as its last checks have found it.
+// recordHealth stores a handler's health. If the handler has become unhealthy or healthy again, it logs that and calls onHealthChange.
 func (a *Adapter) recordHealth(h *moduleHandler, fault error) {
 	a.mu.Lock()
 	changed := (h.healthErr == nil) != (fault == nil)
@@ -167,7 +173,7 @@ func (a *Adapter) recordHealth(h *moduleHandler, fault error) {
 	}
 }
 
-// discardWriter is where the answer to a health check goes.
+// discardWriter is the ResponseWriter of a health check. It keeps only the status.
 type discardWriter struct {
 	header http.Header
 	status int
@@ -186,5 +192,5 @@ func (w *discardWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// FlushError is for handlers that flush.
+// FlushError does nothing. It lets a handler flush without getting an error.
 func (w *discardWriter) FlushError() error { return nil }

@@ -9,22 +9,23 @@ import (
 	"holon/transport/internal/linger"
 )
 
-// connListener is a listener of connections that were handed over.
+// connListener is a net.Listener for connections that were accepted elsewhere. It limits how many of them are open.
 type connListener struct {
 	pending   chan net.Conn
 	closed    chan struct{}
 	closeOnce sync.Once
-	// slots has an entry for each connection that is open.
+	// slots holds one element for each open connection. Its capacity is the limit.
 	slots chan struct{}
-	// openConns has each of them as a key.
+	// openConns is the set of open connections. Its keys are of type *portConn.
 	openConns sync.Map
 }
 
+// add passes c to Accept. It closes c if the limit is reached or the listener is closed.
 func (l *connListener) add(c net.Conn) {
 	select {
 	case l.slots <- struct{}{}:
 	default:
-		_ = c.Close() // there is no room: its gateway tries another instance
+		_ = c.Close() // the gateway then tries another instance
 		return
 	}
 	conn := &portConn{Conn: c}
@@ -36,7 +37,7 @@ func (l *connListener) add(c net.Conn) {
 	select {
 	case l.pending <- conn:
 	case <-l.closed:
-		_ = conn.Close() // nobody serves any more
+		_ = conn.Close() // the server has stopped
 	}
 }
 
@@ -56,16 +57,17 @@ func (l *connListener) Close() error {
 
 func (l *connListener) Addr() net.Addr { return &net.TCPAddr{} }
 
-// portConn gives its room back.
+// portConn is a connection from a gateway. Closing it frees its slot in the connListener.
 type portConn struct {
 	net.Conn
 	releaseSlot func()
-	// hasUnreadBody says that the gateway may still be sending the body of a request whose handler has ended.
+	// hasUnreadBody is true if the gateway may still be sending the body of a request whose handler has returned.
 	hasUnreadBody atomic.Bool
-	// distrusted says that a review has found it not to be trusted any more.
+	// distrusted is true once Port.Review has found that the peer is no longer trusted.
 	distrusted atomic.Bool
 }
 
+// Close closes the connection. If the gateway may still be sending a body, it lingers so that the response is not lost.
 func (c *portConn) Close() error {
 	defer c.releaseSlot()
 	if c.hasUnreadBody.Swap(false) {
@@ -74,10 +76,10 @@ func (c *portConn) Close() error {
 	return c.Conn.Close()
 }
 
-// NetConn returns what the connection stands on.
+// NetConn returns the underlying connection.
 func (c *portConn) NetConn() net.Conn { return c.Conn }
 
-// CloseWrite lets HTTP/1.1 end its answers as on the connection itself.
+// CloseWrite half-closes the underlying connection. net/http uses it before it closes a connection.
 func (c *portConn) CloseWrite() error {
 	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()

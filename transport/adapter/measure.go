@@ -12,15 +12,16 @@ import (
 	"holon/transport/internal/calltree"
 )
 
-// headerMeasured in a request asks for headerReport in the response: the handler's time and calls up to then, in base64. The report takes this
-// way within one process too, so a tree does not depend on where the handler runs.
+// If a request has headerMeasured, the response gets headerReport. That header holds the handler's time and calls up to the start of
+// the response, in base64. The headers are used within one process too, so that a call tree does not depend on where the handler runs.
 const (
 	headerMeasured = HeaderPrefix + "Measured"
 	headerReport   = HeaderPrefix + "Report"
 )
 
-// Measure records a request to a module's handler as a call, if the request's journal is measured. It is for the gateway, which calls end
-// when the response begins, or without a header when the handler gave none. Only the first call of end counts.
+// Measure records a request to a module's handler as a call in the request's journal, if that journal is measured. The gateway calls
+// end when the response begins. If there was no response, it calls end with status 0 and no header. Only the first call of end has an
+// effect.
 func Measure(r *http.Request, module string) (end func(remote bool, httpStatus int, response http.Header)) {
 	journal := contract.JournalOf(r.Context())
 	if !journal.Measured() {
@@ -46,9 +47,9 @@ func Measure(r *http.Request, module string) (end func(remote bool, httpStatus i
 		case httpStatus >= http.StatusBadRequest:
 			b.Code = "http_" + strconv.Itoa(httpStatus)
 		}
-		report, _ := base64.StdEncoding.DecodeString(response.Get(headerReport)) // Read refuses a part of one
+		report, _ := base64.StdEncoding.DecodeString(response.Get(headerReport)) // ApplyReport rejects a truncated report
 		calltree.ApplyReport(&b, report)
-		b.Unseen = b.Unseen && httpStatus != http.StatusSwitchingProtocols // a handler that takes the connection writes no header of ours
+		b.Unseen = b.Unseen && httpStatus != http.StatusSwitchingProtocols // a hijacking handler sends no report
 		if remote {
 			b.Place = "remote"
 		} else {
@@ -58,7 +59,7 @@ func Measure(r *http.Request, module string) (end func(remote bool, httpStatus i
 	}
 }
 
-// startMeasuring returns the context for the handler of a request that asks for a report.
+// startMeasuring starts to record the handler's calls if the request has headerMeasured. It returns the context for the handler.
 func (w *responseWriter) startMeasuring(ctx context.Context, request http.Header) context.Context {
 	if mode := request.Get(headerMeasured); mode != "" {
 		delete(request, headerMeasured)
@@ -67,7 +68,7 @@ func (w *responseWriter) startMeasuring(ctx context.Context, request http.Header
 	return ctx
 }
 
-// addReportHeader adds the report to a response that is about to begin, if the request is measured.
+// addReportHeader adds headerReport to the response if the request is measured. It is called just before the headers are sent.
 func (w *responseWriter) addReportHeader() {
 	if report := w.measurement.Report(); report != nil {
 		w.Header().Set(headerReport, base64.StdEncoding.EncodeToString(report))

@@ -17,28 +17,31 @@ import (
 )
 
 const (
-	// maxHeaderBytes bounds the headers of a request, in bytes: those of the public port and what a gateway adds.
+	// maxHeaderBytes limits the headers of a request. It has to cover those that the public port accepts, plus those that a gateway
+	// adds.
 	maxHeaderBytes = 1 << 20
-	// maxBufferedBody is how much of a body gateways keep, in bytes.
+	// maxBufferedBody is the size in bytes up to which a gateway buffers a request's body. The port buffers such bodies too.
 	maxBufferedBody = 64 << 10
-	// readTimeout bounds how long the headers of a request may take, idleTimeout how long a connection is kept without one;
-	// gateways keep it less long, so that no request meets a connection that is being closed.
+	// readTimeout limits the time to read a request's headers, and again its buffered body. idleTimeout is how long a connection stays
+	// open without a request. Gateways use a shorter idle timeout, so that they never send a request on a connection that is being
+	// closed.
 	readTimeout = 10 * time.Second
 	idleTimeout = 2 * time.Minute
-	// drainGracePeriod is how long a request may be on its way on a connection that was open when the node began to go.
+	// drainGracePeriod is how long Drain waits for requests that gateways had already sent when the drain began.
 	drainGracePeriod = 100 * time.Millisecond
 )
 
-// Why a node does not ask its handler.
+// The reasons for which a node refuses a request without calling a handler. They are sent to the gateway.
 const (
 	reasonNoModule     = "the module is not here, or takes no requests"
 	reasonOtherProcess = "another process has the address"
 	reasonStopping     = "the node is stopping"
-	// reasonNotGateway is told to a node that has no right to ask at all.
+	// reasonNotGateway is the response to a peer that is not allowed to send any request.
 	reasonNotGateway = "the certificate of this node does not name the module gateway"
 )
 
-// Port serves the requests of gateways on other nodes, on connections that somebody else has accepted.
+// Port is the HTTP server for requests from gateways on other nodes. It has no listener of its own: the node accepts the connections,
+// and passes them to [Port.ServeConn].
 type Port struct {
 	adapter    *Adapter
 	instanceID string
@@ -46,11 +49,12 @@ type Port struct {
 	listener   *connListener
 	done       chan struct{}
 
-	// requests counts those that a gateway waits for.
+	// requests counts the requests for which a gateway is still waiting. Drain closes it.
 	requests wake.InFlight
 }
 
-// NewPort returns a port that serves; self is this process, "<node>~<boot>", conns how many connections it takes.
+// NewPort starts a Port that passes requests to a. instanceID identifies this process as "<node>~<boot>". maxConns limits the number
+// of open connections.
 func NewPort(a *Adapter, instanceID string, maxConns int, log *slog.Logger) *Port {
 	p := &Port{adapter: a, instanceID: instanceID, done: make(chan struct{}), listener: &connListener{pending: make(chan net.Conn), closed: make(chan struct{})}}
 	p.server = &http.Server{
@@ -68,34 +72,35 @@ func NewPort(a *Adapter, instanceID string, maxConns int, log *slog.Logger) *Por
 	p.listener.slots = make(chan struct{}, maxConns)
 	go func() {
 		defer close(p.done)
-		_ = p.server.Serve(p.listener) // it ends when it is told to
+		_ = p.server.Serve(p.listener) // returns only when the port is closed
 	}()
 	return p
 }
 
-// peerKey is the key of what is proved of the node at the other end of a connection.
+// peerKey is the context key for the *trust.Peer at the other end of a request's connection.
 type peerKey struct{}
 
-// connKey is the key of a request's *portConn.
+// connKey is the context key for a request's *portConn.
 type connKey struct{}
 
-// ServeConn serves a connection, or closes it where there is no room.
+// ServeConn starts to serve HTTP on c. It closes c if the port already has its maximum number of connections.
 func (p *Port) ServeConn(c net.Conn) { p.listener.add(c) }
 
-// Review has gateways connect again that fine does not take any more: the next answer on such a connection is its last. Those that are
-// still open at the next review are closed, with their requests and streams.
+// Review makes gateways reconnect if isTrusted rejects their connection: the next response on such a connection has "Connection:
+// close". If the connection is still open and rejected at the next call of Review, it is closed together with its requests and
+// streams.
 func (p *Port) Review(isTrusted func(net.Conn) bool) {
 	for c := range p.listener.openConns.Range {
 		if c := c.(*portConn); !isTrusted(c) && c.distrusted.Swap(true) {
-			_ = c.Conn.Close() // without lingering; its server sees to the rest
+			_ = c.Conn.Close() // no lingering; the HTTP server then frees the slot
 		}
 	}
 }
 
-// InFlight returns how many requests of other nodes are under way.
+// InFlight returns the number of requests for which gateways on other nodes are waiting.
 func (p *Port) InFlight() int { return p.requests.Count() }
 
-// ServeHTTP has the handler answer that a gateway means.
+// ServeHTTP checks a gateway's request, and passes it to the handler of the module that its headers name.
 func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	module := r.Header.Get(headerModule)
 	instance, remoteAddr := r.Header.Get(headerInstance), r.Header.Get(headerRemoteAddr)
@@ -105,7 +110,7 @@ func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	} else {
 		endRequest := sync.OnceFunc(p.requests.End)
 		defer endRequest()
-		defer context.AfterFunc(r.Context(), endRequest)() // nobody waits for the answer to one whose client has gone
+		defer context.AfterFunc(r.Context(), endRequest)() // stop counting the request when its client disconnects
 	}
 	switch {
 	case r.Header.Get(headerHello) != "" && !draining:
@@ -128,7 +133,7 @@ func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	body, err := bufferBody(w, r)
-	if err != nil { // its gateway has gone in the middle of a request
+	if err != nil { // the gateway has disconnected or stalled in the middle of the body
 		panic(http.ErrAbortHandler)
 	}
 	streaming := r.Header.Get(headerStreaming) != ""
@@ -139,7 +144,8 @@ func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	defer p.adapter.endRequest(h, streaming)
 	if r.Header.Get("Expect") != "" {
-		// The handler may answer before it reads. net/http then discards nothing of such a body, and closes the connection.
+		// The gateway has sent "Expect: 100-continue", and the handler may respond before it reads the body. net/http then closes the
+		// connection without draining the body, so the close has to linger.
 		w.WriteHeader(http.StatusContinue)
 		defer r.Context().Value(connKey{}).(*portConn).hasUnreadBody.Store(true)
 	}
@@ -150,13 +156,14 @@ func (p *Port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		r.Header.Del(name)
 	}
 	if r.Header.Get("Upgrade") == "" {
-		r.Header.Del("Connection") // what it says is for this connection
+		r.Header.Del("Connection") // it applies only to the gateway's connection
 	}
 	p.adapter.serve(h, w, r)
 }
 
-// bufferBody reads a body that its gateway has whole: net/http looks whether the connection is still there only behind the body, and
-// the handler would not hear that nobody waits for it.
+// bufferBody reads a small request body into memory, and returns a replacement for r.Body. net/http notices a closed connection only
+// after the body has been read. Without buffering, the context of a handler that does not read the body would not end when the gateway
+// disconnects.
 func bufferBody(w http.ResponseWriter, r *http.Request) (io.ReadCloser, error) {
 	if r.ContentLength == 0 || r.ContentLength > maxBufferedBody || r.Header.Get("Expect") != "" || r.Header.Get(headerStreaming) != "" {
 		return r.Body, nil
@@ -175,24 +182,24 @@ func bufferBody(w http.ResponseWriter, r *http.Request) (io.ReadCloser, error) {
 	if buffered.Len() <= maxBufferedBody {
 		return io.NopCloser(&buffered), nil
 	}
-	return struct { // there is more than its gateway keeps
+	return struct { // the body is longer than the buffer, so stream the rest
 		io.Reader
 		io.Closer
 	}{io.MultiReader(&buffered, r.Body), r.Body}, nil
 }
 
-// refuse says that the handler was not asked, so that another instance may be.
+// refuse responds that the handler was not called, so that the gateway can safely try another instance.
 func refuse(w http.ResponseWriter, reason string) {
 	w.Header().Set(headerRefused, reason)
 	w.WriteHeader(http.StatusServiceUnavailable)
 }
 
-// Drain refuses requests from now on, ends those that stream, and waits for the others until ctx ends. Connections stay, so that
-// whoever sends yet another request is told.
+// Drain refuses new requests, ends the streaming ones, and waits for the others until ctx ends. It leaves the connections open, so
+// that a gateway that sends another request gets a refusal.
 func (p *Port) Drain(ctx context.Context) error {
 	p.requests.Close()
 	if len(p.listener.slots) > 0 {
-		_ = wake.Sleep(ctx, drainGracePeriod) // Wait reports the end of ctx
+		_ = wake.Sleep(ctx, drainGracePeriod) // Wait handles the end of ctx
 	}
 	p.adapter.EndStreams()
 	if err := p.requests.Wait(ctx); err != nil {
@@ -201,14 +208,14 @@ func (p *Port) Drain(ctx context.Context) error {
 	return nil
 }
 
-// shutdownTimeout is how long Close lets requests end that have just come.
+// shutdownTimeout is how long Close waits for requests that are still running.
 const shutdownTimeout = 500 * time.Millisecond
 
-// Close ends all connections, and the contexts of requests with them.
+// Close closes all connections, which cancels the contexts of their requests.
 func (p *Port) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 	defer cancel()
-	_ = p.server.Shutdown(ctx) // what it has not closed is closed now
+	_ = p.server.Shutdown(ctx) // server.Close closes the remaining connections
 	err := p.server.Close()
 	<-p.done
 	return err

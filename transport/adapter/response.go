@@ -11,46 +11,47 @@ import (
 	"holon/transport/internal/calltree"
 )
 
-// responseWriter is what a handler writes its answer to, until it has returned: what somebody of its own writes later would land in
-// somebody else's answer.
+// responseWriter is the http.ResponseWriter that a module's handler gets. It removes headers that a handler may not send. It also
+// rejects writes after the handler has returned, because a late write from one of the handler's goroutines could end up in another
+// request's response.
 type responseWriter struct {
 	inner http.ResponseWriter
-	// upgradeProtocol is the protocol that the request asks for, "" for none.
+	// upgradeProtocol is the value of the request's Upgrade header, or "" if it has none.
 	upgradeProtocol string
-	// portConn is the request's connection, nil for a gateway of this process.
+	// portConn is the request's connection. It is nil if the gateway is in this process.
 	portConn *portConn
-	// measurement records the calls of the handler, if the gateway has asked for that.
+	// measurement records the handler's calls, if the gateway has requested that.
 	measurement calltree.Recorder
 
 	mu sync.Mutex
-	// status is 0 until the answer begins.
+	// status is 0 until the final header has been written. finished is true once the handler has returned.
 	status   int
 	finished bool
-	// hijackedConn was handed over to another protocol.
+	// hijackedConn is the connection that Hijack has returned, if any.
 	hijackedConn net.Conn
 }
 
-// Header is the handler's until the answer begins.
+// Header returns the response's headers. The handler may change them until the response begins.
 func (w *responseWriter) Header() http.Header { return w.inner.Header() }
 
-// WriteHeader begins the answer, without what is not a handler's to say.
+// WriteHeader sends the status and the headers, except for those that a handler may not send.
 func (w *responseWriter) WriteHeader(code int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.writeHeaderLocked(code)
 }
 
-// writeHeaderLocked is called with mu held.
+// writeHeaderLocked implements WriteHeader. The caller holds w.mu.
 func (w *responseWriter) writeHeaderLocked(code int) {
 	if w.finished {
 		return
 	}
 	if w.status != 0 {
-		w.inner.WriteHeader(code) // net/http has something to say of it
+		w.inner.WriteHeader(code) // net/http logs the superfluous call
 		return
 	}
 	if code == http.StatusSwitchingProtocols && (w.upgradeProtocol == "" || !strings.EqualFold(w.upgradeProtocol, w.Header().Get("Upgrade"))) {
-		code = http.StatusInternalServerError // nobody has asked for that protocol
+		code = http.StatusInternalServerError // the client has not requested that protocol
 	}
 	w.cleanHeaders(code)
 	if code >= 200 || code == http.StatusSwitchingProtocols {
@@ -60,7 +61,8 @@ func (w *responseWriter) writeHeaderLocked(code int) {
 	w.inner.WriteHeader(code)
 }
 
-// cleanHeaders takes headers out of the answer that are for one connection only, or look like ours.
+// cleanHeaders removes the X-Holon- headers from the response, and the hop-by-hop headers unless the response is an upgrade. If the
+// peer is no longer trusted, it adds "Connection: close".
 func (w *responseWriter) cleanHeaders(code int) {
 	h := w.Header()
 	if code != http.StatusSwitchingProtocols {
@@ -76,7 +78,7 @@ func (w *responseWriter) cleanHeaders(code int) {
 	}
 }
 
-// Write begins the answer with 200 where nothing else did.
+// Write writes to the body. It first sends status 200 if the handler has not sent a status.
 func (w *responseWriter) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -89,7 +91,7 @@ func (w *responseWriter) Write(p []byte) (int, error) {
 	return w.inner.Write(p)
 }
 
-// FlushError sends what there is.
+// FlushError sends the buffered part of the response.
 func (w *responseWriter) FlushError() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -102,10 +104,10 @@ func (w *responseWriter) FlushError() error {
 	return http.NewResponseController(w.inner).Flush()
 }
 
-// Flush is FlushError for handlers that know http.Flusher.
-func (w *responseWriter) Flush() { _ = w.FlushError() } // an http.Flusher has nobody to tell
+// Flush implements http.Flusher.
+func (w *responseWriter) Flush() { _ = w.FlushError() } // http.Flusher cannot return an error
 
-// Hijack hands the connection over to another protocol.
+// Hijack lets the handler take over the connection. It fails unless the request has an Upgrade header.
 func (w *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -120,13 +122,14 @@ func (w *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return c, rw, err
 }
 
-// EnableFullDuplex has nothing to do: a handler may always read the request body while it writes the answer.
+// EnableFullDuplex does nothing, because a handler may always read the request's body while it writes the response.
 func (w *responseWriter) EnableFullDuplex() error { return nil }
 
-// SetWriteDeadline takes a deadline off that nobody has set, as handlers do that stream; others are the gateway's.
+// SetWriteDeadline accepts only the zero time, which streaming handlers pass to clear the deadline. The gateway controls the real
+// deadlines.
 func (w *responseWriter) SetWriteDeadline(t time.Time) error { return w.SetReadDeadline(t) }
 
-// SetReadDeadline is like SetWriteDeadline.
+// SetReadDeadline accepts only the zero time, like SetWriteDeadline.
 func (w *responseWriter) SetReadDeadline(t time.Time) error {
 	if t.IsZero() {
 		return nil
@@ -134,29 +137,29 @@ func (w *responseWriter) SetReadDeadline(t time.Time) error {
 	return http.ErrNotSupported
 }
 
-// sentStatus is the status, 0 for an answer that has not begun.
+// sentStatus returns the response's status, or 0 if the response has not begun.
 func (w *responseWriter) sentStatus() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.status
 }
 
-// finish takes the answer away from its handler, which has returned.
+// finish is called when the handler has returned. It makes all later writes fail.
 func (w *responseWriter) finish() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.status == 0 {
-		w.cleanHeaders(http.StatusOK) // the server is about to begin it
+		w.cleanHeaders(http.StatusOK) // the server is about to send the implicit 200
 		w.addReportHeader()
 	}
 	w.finished = true
 }
 
-// closeHijacked ends a connection that was handed over: nobody else would.
+// closeHijacked closes a hijacked connection. The HTTP server no longer tracks such a connection, and would leave it open.
 func (w *responseWriter) closeHijacked() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.hijackedConn != nil {
-		_ = w.hijackedConn.Close() // its handler finds out
+		_ = w.hijackedConn.Close() // the handler's next read or write fails
 	}
 }

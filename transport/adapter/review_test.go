@@ -13,12 +13,12 @@ import (
 	"holon/transport/adapter"
 )
 
-// TestReviewEndsConnections has four connections, of which one stays trusted. The others get one more answer at most.
+// TestReviewEndsConnections opens four connections, of which one stays trusted. The others get at most one more response.
 func TestReviewEndsConnections(t *testing.T) {
 	t.Parallel()
 	_, port, addr := startPort(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/stream" {
-			_ = http.NewResponseController(w).Flush() // the test waits for it
+			_ = http.NewResponseController(w).Flush() // the test waits for the header
 			<-r.Context().Done()
 		}
 	})
@@ -59,6 +59,6 @@ func TestReviewEndsConnections(t *testing.T) {
 	}
 	_, err := io.ReadAll(stream.Body)
 	require.ErrorIs(t, err, io.ErrUnexpectedEOF)
-	_ = stream.Body.Close() // it has failed
+	_ = stream.Body.Close() // the stream has already failed
 	require.False(t, closes(trusted))
 }

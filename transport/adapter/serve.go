@@ -21,9 +21,9 @@ import (
 	"holon/transport/web"
 )
 
-// ServeLocal has the module's handler of this process answer a request, which says who asks (see Introduce). It reports false,
-// and has done nothing, where the module takes no requests here. It panics with http.ErrAbortHandler when the answer breaks
-// off, as handlers do.
+// ServeLocal passes a request from a gateway in this process to a module's handler. The request's headers must hold the principal (see
+// [SetPrincipal]). If the module does not accept requests on this node, ServeLocal does nothing and returns false. Like any handler,
+// it panics with http.ErrAbortHandler to abort a response.
 func (a *Adapter) ServeLocal(w http.ResponseWriter, r *http.Request, module string) bool {
 	streaming := r.Header.Get(headerStreaming) != ""
 	h := a.beginRequest(module, streaming)
@@ -35,7 +35,8 @@ func (a *Adapter) ServeLocal(w http.ResponseWriter, r *http.Request, module stri
 	return true
 }
 
-// serve is all that happens around a handler, whichever way its request came.
+// serve calls the handler with a new context that holds only the principal, the trace and the journal, and handles a panic. Local
+// requests, remote requests and health checks all go through it.
 func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Request) {
 	w := &responseWriter{inner: rw, upgradeProtocol: r.Header.Get("Upgrade")}
 	w.portConn, _ = r.Context().Value(connKey{}).(*portConn)
@@ -47,8 +48,9 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 		defer context.AfterFunc(h.streamLifetime, func() { cancel(context.Cause(h.streamLifetime)) })()
 		defer context.AfterFunc(ctx, w.closeHijacked)()
 	}
-	peer, _ := r.Context().Value(peerKey{}).(*trust.Peer)                                                        // nil for a gateway of this process
-	if principal, _, _ := peer.Admit(readPrincipal(r.Header), takeSignature(r.Header)); !principal.Anonymous() { // the port has let in a gateway alone
+	peer, _ := r.Context().Value(peerKey{}).(*trust.Peer) // nil for a gateway in this process
+	// cannot fail: Port admits only gateways
+	if principal, _, _ := peer.Admit(readPrincipal(r.Header), takeSignature(r.Header)); !principal.Anonymous() {
 		ctx = contract.WithPrincipal(ctx, principal)
 	}
 	ctx = propagation.TraceContext{}.Extract(ctx, propagation.HeaderCarrier(r.Header))
@@ -65,7 +67,7 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 		}
 		w.finish()
 		if in.MultipartForm != nil {
-			_ = in.MultipartForm.RemoveAll() // of its own request net/http does so
+			_ = in.MultipartForm.RemoveAll() // net/http does this only for its own copy of the request
 		}
 		if span != nil {
 			endSpan(span, w.sentStatus(), p != nil)
@@ -77,13 +79,14 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 	h.http.ServeHTTP(w, in)
 }
 
-// errNodeStopping says that the node goes, errModuleStopping that one module does: what has no end in sight ends now.
+// errNodeStopping and errModuleStopping are the causes with which the contexts of streaming requests are cancelled.
 var (
 	errNodeStopping   = errors.New("the node is stopping")
 	errModuleStopping = errors.New("the module is stopping")
 )
 
-// isolatedRequest is a request with nothing in it but what has come over the network, or could have.
+// isolatedRequest copies only those fields of r that could have come over the network, so that a handler sees no difference between a
+// local and a remote gateway.
 func isolatedRequest(ctx context.Context, r *http.Request) *http.Request {
 	in := &http.Request{
 		Method: r.Method, URL: r.URL, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Header: r.Header, Body: r.Body,
@@ -91,10 +94,10 @@ func isolatedRequest(ctx context.Context, r *http.Request) *http.Request {
 		RequestURI: r.URL.RequestURI(), Trailer: r.Trailer,
 	}
 	if strings.HasPrefix(r.RequestURI, "/") {
-		in.RequestURI = r.RequestURI // URL encodes a path with a sign such as { anew
+		in.RequestURI = r.RequestURI // URL.RequestURI would re-encode characters such as {
 	}
 	if in.ContentLength < 0 {
-		in.TransferEncoding = []string{"chunked"} // also where the client has sent it by HTTP/2
+		in.TransferEncoding = []string{"chunked"} // even if the client used HTTP/2
 	}
 	if in.Body == nil {
 		in.Body = http.NoBody
@@ -102,7 +105,8 @@ func isolatedRequest(ctx context.Context, r *http.Request) *http.Request {
 	return in.WithContext(ctx)
 }
 
-// handlePanic sees to a handler that panicked, and returns what to panic with, nil where the answer could be given in its place.
+// handlePanic logs a handler's panic, and sends status 500 if the response has not begun. It returns nil in that case. Otherwise it
+// returns http.ErrAbortHandler, with which the caller must panic.
 func (a *Adapter) handlePanic(ctx context.Context, h *moduleHandler, w *responseWriter, r *http.Request, p any) any {
 	if err, ok := p.(error); ok && errors.Is(err, http.ErrAbortHandler) {
 		return http.ErrAbortHandler
@@ -110,7 +114,7 @@ func (a *Adapter) handlePanic(ctx context.Context, h *moduleHandler, w *response
 	a.log.ErrorContext(ctx, "handler panicked", "module", h.module, "method", r.Method, "path", r.URL.Path,
 		"err", fmt.Sprint(p), "stack", string(debug.Stack()))
 	if w.sentStatus() != 0 {
-		return http.ErrAbortHandler // half an answer must not look whole
+		return http.ErrAbortHandler // a partial response must not appear to be complete
 	}
 	clear(w.Header())
 	web.WriteProblem(w, r.WithContext(ctx), status.New(status.Internal, "", "internal error"))
@@ -130,8 +134,8 @@ func endSpan(span trace.Span, code int, aborted bool) {
 	span.End()
 }
 
-// Wrap returns a module's handler inside middleware, of which the first is the outermost. Health checks go straight to the handler: a
-// limiter or a check of credentials must not make the module look unwell.
+// Wrap wraps a module's handler in middleware, the first of which is the outermost. Health checks bypass the middleware, so that a
+// rate limiter or a check of credentials cannot make the module appear unhealthy.
 func Wrap(h http.Handler, middleware ...func(http.Handler) http.Handler) http.Handler {
 	if len(middleware) == 0 || h == nil {
 		return h
@@ -146,7 +150,7 @@ func Wrap(h http.Handler, middleware ...func(http.Handler) http.Handler) http.Ha
 	})
 }
 
-// isHealthCheck looks at the writer, which a client cannot imitate as it could a header or a path.
+// isHealthCheck recognises a health check by the type of its writer. Unlike a header or a path, a client cannot forge that.
 func isHealthCheck(w http.ResponseWriter) bool {
 	response, ok := w.(*responseWriter)
 	if ok {

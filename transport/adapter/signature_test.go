@@ -15,8 +15,8 @@ import (
 	"holon/transport/trust"
 )
 
-// TestSignedPrincipalReachesHandlers: a handler on another node can call modules for who has asked it. It sees nothing of how that is shown, and a
-// node that is no gateway does not get so far.
+// TestSignedPrincipalReachesHandlers checks that a handler on another node can call modules on behalf of the request's user. The
+// handler does not see the signature headers, and a node that is not a gateway cannot reach the handler.
 func TestSignedPrincipalReachesHandlers(t *testing.T) {
 	t.Parallel()
 	authority, err := trust.NewAuthority("test")
@@ -69,7 +69,7 @@ func TestSignedPrincipalReachesHandlers(t *testing.T) {
 	require.Equal(t, http.StatusOK, request(gateway))
 	require.Equal(t, "ada", principal.Subject)
 
-	// The next node believes it.
+	// A third node accepts the principal that the handler has received.
 	next, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	opened := make(chan net.Conn, 1)
@@ -90,7 +90,7 @@ func TestSignedPrincipalReachesHandlers(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, trust.Signed, proved)
 	for _, end := range []interface{ Close() error }{c, theirs, next, port, ln} {
-		_ = end.Close() // one of two ends may have gone
+		_ = end.Close() // the other end may have closed already
 	}
 	<-accepted
 }

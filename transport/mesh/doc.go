@@ -1,6 +1,9 @@
-// Package mesh connects one node to the others. It puts together what the packages beside it provide: rpc.Remote for calls that
-// leave, wire.Server for calls that arrive, adapter.Port for requests of gateways, and the handshake of each connection. A real
-// node and the nodes of modulestest both use it, so that a test reaches a module in the same way as production.
+// Package mesh connects one node to the other nodes of its cluster. It is holon's machinery, and module authors do not need it.
 //
-// It does not find out where modules run. Its caller says that: a node from gossip, a test from fixed addresses.
+// A [Node] combines rpc.Remote for outgoing calls, wire.Server for incoming calls, and adapter.Port for HTTP requests from other
+// gateways. It also supplies the handshake of each connection. Real nodes and the nodes of modulestest both use it, so a test reaches
+// a module in the same way as production does.
+//
+// The package does not discover where modules run. The caller provides that in [Params]: a real node from gossip, and a test from
+// fixed addresses.
 package mesh

@@ -22,44 +22,45 @@ import (
 	"holon/transport/wire"
 )
 
-// Params are what a Node needs.
+// Params holds the settings and dependencies of a Node.
 type Params struct {
-	// Name and Boot identify this process to its peers; Release is the version of its program.
+	// Name and Boot identify this process to its peers: Boot differs for each start of a node. Release is the version of the program.
 	Name, Boot, Release string
-	// Contracts are those of all modules that this node may call or offer.
+	// Contracts lists the contracts of all modules that this node may call or offer.
 	Contracts []contract.Contract
-	// Cluster returns the id of this node's cluster, "" while it has none.
+	// Cluster returns the id of this node's cluster, or "" if the node has not joined one yet.
 	Cluster func() string
-	// Instancer tells where a module runs, and Version which version of a module an instance has.
+	// Instancer returns the source of a module's instances. Version returns the version of the module that an instance runs.
 	Instancer func(module string) sd.Instancer
 	Version   func(module string, in balance.Instance) string
-	// Guards has the guards of modules; nil guards none.
+	// Guards holds the balance guards of the called modules. It may be nil.
 	Guards *balance.Guards
-	// Trust proves who is at the other end of a connection.
+	// Trust authenticates the peer of each connection.
 	Trust *trust.PeerAuth
-	// Wait is how long a call waits for an instance at most; 0 means 4 s.
+	// Wait is the longest time that a call waits for an instance of its module. 0 means 4 s.
 	Wait    time.Duration
 	Log     *slog.Logger
 	Metrics prometheus.Registerer
 }
 
-// Node is one process's end of the connections between nodes. Call New, Attach and Listen in this order, and in the end Drain,
-// if there is time, and Close.
+// Node manages one process's connections to and from other nodes. To start it, call New, Attach and Listen in this order. To stop it,
+// call Drain if there is time, and then Close.
 type Node struct {
 	params  Params
 	metrics *wire.Metrics
 	remote  *rpc.Remote
 
-	// These are set by Attach; port stays nil on a node that takes no requests of gateways.
+	// Attach sets these fields. port stays nil if the node accepts no requests from other gateways.
 	dispatcher *rpc.Dispatcher
 	server     *wire.Server
 	port       *adapter.Port
 
-	// offeredMethods is how many methods this node offered at the last Renew, or at Listen. A method is never taken back.
+	// offeredMethods is the number of methods that this node offered at Listen or at the last Renew. Methods are only ever added, so
+	// the count is enough to detect a change.
 	offeredMethods atomic.Int64
 }
 
-// New returns a Node without opening anything.
+// New returns a Node. It opens no connections yet.
 func New(p Params) (*Node, error) {
 	n := &Node{params: p}
 	var err error
@@ -76,11 +77,11 @@ func New(p Params) (*Node, error) {
 	return n, nil
 }
 
-// Remote makes the calls to other nodes. Give it to the dispatcher, and Start and Stop it.
+// Remote returns the client for calls to other nodes. The caller passes it to the dispatcher, and has to start and stop it.
 func (n *Node) Remote() *rpc.Remote { return n.remote }
 
-// Attach has the dispatcher answer what other nodes ask, and the adapter what their gateways do, on at most gatewayConns
-// connections. With 0 the node takes no requests of gateways.
+// Attach routes incoming calls to the dispatcher, and HTTP requests from other gateways to the adapter. Those gateways may open up to
+// maxGatewayConns connections in total. If it is 0, the node accepts no requests from them.
 func (n *Node) Attach(d *rpc.Dispatcher, a *adapter.Adapter, maxGatewayConns int) (err error) {
 	n.dispatcher = d
 	p := wire.ServerParams{
@@ -94,14 +95,15 @@ func (n *Node) Attach(d *rpc.Dispatcher, a *adapter.Adapter, maxGatewayConns int
 	return err
 }
 
-// Listen accepts the connections of other nodes on ln, and closes it in the end. It calls died when accepting fails for good.
+// Listen starts to accept connections from other nodes on ln, and closes ln when the node stops. It calls onFailure if accepting fails
+// permanently.
 func (n *Node) Listen(ln net.Listener, onFailure func(error)) {
 	n.offeredMethods.Store(n.countOfferedMethods())
 	n.server.Start(ln, onFailure)
 }
 
-// Renew has the other nodes connect anew if this one offers more methods than they were told: a node reads that once for each connection.
-// No call fails because of it.
+// Renew makes the other nodes reconnect if this node has begun to offer more methods. A peer receives the list of methods only when it
+// connects. No call fails because of the reconnection.
 func (n *Node) Renew() {
 	if n.server == nil {
 		return
@@ -118,7 +120,7 @@ func (n *Node) countOfferedMethods() (methods int64) {
 	return methods
 }
 
-// InFlight returns how many calls and requests of other nodes are running.
+// InFlight returns the number of running calls and HTTP requests from other nodes.
 func (n *Node) InFlight() int {
 	calls := n.server.InFlight()
 	if n.port != nil {
@@ -127,7 +129,7 @@ func (n *Node) InFlight() int {
 	return calls
 }
 
-// Review ends the connections of nodes that are not trusted any more.
+// Review ends the connections from nodes that are no longer trusted.
 func (n *Node) Review() {
 	n.server.Review(n.params.Trust.Trusts)
 	if n.port != nil {
@@ -135,8 +137,8 @@ func (n *Node) Review() {
 	}
 }
 
-// Drain takes no more of other nodes and finishes what is in flight, until ctx ends. Calls that are left then are an error.
-// Requests of gateways are only logged: a download may take an hour.
+// Drain refuses new calls and requests from other nodes, and waits for those in flight until ctx ends. It returns an error if calls
+// are still running then. Unfinished HTTP requests are only logged, because a download may take an hour.
 func (n *Node) Drain(ctx context.Context) error {
 	var portDrain sync.WaitGroup
 	defer portDrain.Wait()
@@ -150,7 +152,7 @@ func (n *Node) Drain(ctx context.Context) error {
 	return n.server.Drain(ctx)
 }
 
-// Close ends all connections of other nodes.
+// Close closes all incoming connections.
 func (n *Node) Close() error {
 	err := n.server.Close()
 	if n.port != nil {
@@ -159,26 +161,27 @@ func (n *Node) Close() error {
 	return err
 }
 
-// Probe reports whether that very process answers at an address. Somebody else may have the address by now.
+// Probe reports whether the process with the given node name and boot id responds at addr. It returns false if another process has
+// taken over the address.
 func (n *Node) Probe(ctx context.Context, addr, node, boot string) bool {
 	conn, err := n.dial(ctx, balance.Instance{ID: node + "~" + boot, Addr: addr})
 	if err != nil {
 		return false
 	}
-	_ = conn.Close() // it has said what was to be known
+	_ = conn.Close() // only the handshake was needed
 	return true
 }
 
-// instanceID is this process as an instance.
+// instanceID returns the id under which other nodes address this process.
 func (n *Node) instanceID() string { return n.params.Name + "~" + n.params.Boot }
 
-// hello is what this node says of itself when a connection opens.
+// hello returns the description of this node that is sent when a connection opens.
 func (n *Node) hello() wire.Hello {
 	p := &n.params
 	return wire.Hello{Cluster: p.Cluster(), Node: p.Name, Boot: p.Boot, Modules: n.dispatcher.Offered(p.Contracts), Release: p.Release}
 }
 
-// checkCluster refuses nodes of another cluster. One that has not joined any yet may ask.
+// checkCluster rejects a peer that belongs to another cluster. It accepts the peer if either side has not joined a cluster yet.
 func (n *Node) checkCluster(h wire.Hello) error {
 	own := n.params.Cluster()
 	if own != "" && h.Cluster != "" && !trust.SameCluster(h.Cluster, own) {
@@ -187,7 +190,7 @@ func (n *Node) checkCluster(h wire.Hello) error {
 	return nil
 }
 
-// dial connects to an instance.
+// dial opens an authenticated connection to an instance.
 func (n *Node) dial(ctx context.Context, in balance.Instance) (*wire.Conn, error) {
 	var d net.Dialer
 	return wire.Dial(ctx, wire.DialParams{
@@ -196,22 +199,22 @@ func (n *Node) dial(ctx context.Context, in balance.Instance) (*wire.Conn, error
 	})
 }
 
-// Instance is an http.Handler module on another node.
+// Instance is an instance of a plain module (an http.Handler) on another node.
 type Instance struct {
 	balance.Instance
 
-	// Version is the module's own.
+	// Version is the version of the module, not of the program.
 	Version string
 }
 
-// Follow tells where a module runs on other nodes, soon after the call and after each change, from one goroutine. Stop returns
-// when tell is not called any more.
+// Follow calls onChange with a module's instances on other nodes: once soon after the call, and again after each change. All calls
+// come from one goroutine. stop returns after the last of them has finished.
 func (n *Node) Follow(module string, onChange func([]Instance)) (stop func()) {
 	events := make(chan sd.Event, 1)
 	var follower sync.WaitGroup
 	follower.Go(func() {
 		for e := range events {
-			if e.Err == nil { // else what was known last may still be there
+			if e.Err == nil { // after an error, keep the last known instances
 				onChange(n.parseRemoteInstances(module, e.Instances))
 			}
 		}
@@ -225,10 +228,10 @@ func (n *Node) Follow(module string, onChange func([]Instance)) (stop func()) {
 	})
 }
 
-// parseRemoteInstances reads what an instancer says, and leaves this node out.
+// parseRemoteInstances parses the instances that an instancer has reported, and omits those on this node.
 func (n *Node) parseRemoteInstances(module string, instances []string) (found []Instance) {
 	for _, text := range instances {
-		// Remote follows the same instancer, and logs what cannot be read.
+		// Parse errors are ignored here, because rpc.Remote follows the same instancer and logs them.
 		if in, err := balance.Parse(text); err == nil && in.Node() != n.params.Name {
 			found = append(found, Instance{Instance: in, Version: n.params.Version(module, in)})
 		}

@@ -19,7 +19,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// params are those of a node whose boot is "boot".
+// params returns the Params of a node whose boot id is "boot".
 func params(name, cluster string) mesh.Params {
 	return mesh.Params{
 		Name: name, Boot: "boot", Cluster: func() string { return cluster }, Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry(),
