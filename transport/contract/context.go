@@ -2,14 +2,14 @@ package contract
 
 import "context"
 
-// scopeContext is a context that carries everything of ours at once. It is a type of its own rather than a value in the
-// context because every guard of every call looks here: mostly it finds it on top and pays for a type assertion.
+// scopeContext is a context that carries all of holon's values at once. Every call between modules reads them. The scopeContext is
+// usually the outermost context, so a type assertion finds them without a search through the parents.
 type scopeContext struct {
 	context.Context
 	scope
 }
 
-// scope is what a context says of the work done with it.
+// scope holds the values that holon keeps in a context.
 type scope struct {
 	principal Principal
 	tx        any
@@ -17,12 +17,12 @@ type scope struct {
 	journal   *Journal
 }
 
-// emptyScope is the scope of a context without one; nobody writes to it.
+// emptyScope is the scope of a context that has none. It must not be modified.
 var emptyScope scope
 
 type scopeKey struct{}
 
-// Value finds the scope below other contexts.
+// Value returns s for scopeKey, so that scopeOf can find s below other contexts.
 func (s *scopeContext) Value(key any) any {
 	if key == (scopeKey{}) {
 		return s
@@ -30,7 +30,7 @@ func (s *scopeContext) Value(key any) any {
 	return s.Context.Value(key)
 }
 
-// scopeOf returns the scope of ctx for reading, the zero scope for none.
+// scopeOf returns the scope of ctx, or emptyScope if it has none. The caller must not modify the result.
 func scopeOf(ctx context.Context) *scope {
 	if s, ok := ctx.(*scopeContext); ok {
 		return &s.scope
@@ -41,45 +41,45 @@ func scopeOf(ctx context.Context) *scope {
 	return &emptyScope
 }
 
-// CallState returns at one look what the guard of a call asks of its context: whether a transaction is open, whether an
-// event is the cause, and the journal, nil for none.
+// CallState returns, in one lookup, the values of ctx that the kernel checks before a call. inTransaction is true if a transaction is
+// open, and caused is true if the work is done because of an event. journal is nil if the context has none.
 func CallState(ctx context.Context) (inTransaction, caused bool, journal *Journal) {
 	s := scopeOf(ctx)
 	return s.tx != nil, s.cause != "", s.journal
 }
 
-// WithPrincipal returns a context in which work is done for p. Modules on other machines believe only a principal that has come with a
-// request, as PrincipalOf returns it.
+// WithPrincipal returns a context in which work is done on behalf of p. Modules on other machines accept only a principal that has
+// arrived with a request, unchanged from [PrincipalOf].
 func WithPrincipal(ctx context.Context, p Principal) context.Context {
 	s := &scopeContext{Context: ctx, scope: *scopeOf(ctx)}
 	s.principal = p
 	return s
 }
 
-// PrincipalOf returns the user of the context's request, or the zero Principal if it is anonymous.
+// PrincipalOf returns the user on whose behalf the context's request is made. For an anonymous request it returns the zero Principal.
 func PrincipalOf(ctx context.Context) Principal { return scopeOf(ctx).principal }
 
-// WithinTransaction marks a context as that of an open transaction. A call made with it is refused: a transaction
-// that waits for another module holds everyone who waits for the transaction. tx is how whoever began it knows it
-// again; it is not nil.
+// WithinTransaction marks a context as belonging to an open transaction. Calls to other modules with such a context are rejected,
+// because a transaction that waits for another module blocks everything that waits for the transaction. tx identifies the transaction
+// to the code that began it, and must not be nil. It is for the kernel.
 func WithinTransaction(ctx context.Context, tx any) context.Context {
 	s := &scopeContext{Context: ctx, scope: *scopeOf(ctx)}
 	s.tx = tx
 	return s
 }
 
-// TransactionOf returns what WithinTransaction was given, nil outside a transaction.
+// TransactionOf returns the value that was passed to [WithinTransaction], or nil outside a transaction.
 func TransactionOf(ctx context.Context) any { return scopeOf(ctx).tx }
 
 // InTransaction reports whether ctx belongs to an open transaction.
 func InTransaction(ctx context.Context) bool { return TransactionOf(ctx) != nil }
 
-// WithCause returns a context in which work is done because of the event with this id.
+// WithCause returns a context for work that is done because of the event with the given id. It is for the kernel.
 func WithCause(ctx context.Context, event string) context.Context {
 	s := &scopeContext{Context: ctx, scope: *scopeOf(ctx)}
 	s.cause = event
 	return s
 }
 
-// CauseOf returns the id of the event that the work is done because of, "" when it is no event.
+// CauseOf returns the id of the event that has caused the context's work, or "" if no event has.
 func CauseOf(ctx context.Context) string { return scopeOf(ctx).cause }

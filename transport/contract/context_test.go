@@ -17,7 +17,7 @@ func TestPlainContextIsAnonymousAndOutsideATransaction(t *testing.T) {
 	require.False(t, contract.InTransaction(t.Context()))
 }
 
-// TestNestingKeepsBoth puts principal and transaction on in both orders, with other contexts on top and between.
+// TestNestingKeepsBoth adds a principal and a transaction to a context in both orders, with other contexts between and on top.
 func TestNestingKeepsBoth(t *testing.T) {
 	t.Parallel()
 	other := func(ctx context.Context) context.Context {

@@ -68,7 +68,7 @@ func TestDecodeCursorRefuses(t *testing.T) {
 	}
 }
 
-// FuzzDecodeCursor: what a client sends never panics, and a position has one spelling.
+// FuzzDecodeCursor checks that no input causes a panic, and that each position has only one valid cursor.
 func FuzzDecodeCursor(f *testing.F) {
 	f.Add("")
 	f.Add(contract.EncodeCursor("users", "u1"))

@@ -30,7 +30,7 @@ func ExampleTopic() {
 		Version: func(i Invoice) int64 { return i.Version },
 	}
 
-	fact := wasPaid.Fact(Invoice{ID: "A-17", Version: 2}) // for Outbox.Announce
+	fact := wasPaid.Fact(Invoice{ID: "A-17", Version: 2}) // for Outbox.Publish
 	fmt.Println(fact.Topic, fact.Key, fact.Version)
 	// Output: invoice.paid A-17 2
 }

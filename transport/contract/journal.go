@@ -9,52 +9,53 @@ import (
 	"time"
 )
 
-// How many calls a journal keeps. It counts the others.
+// The limits on the calls that a journal stores. Further calls are only counted.
 const (
 	maxListedCalls = 32
-	// A measured journal takes any call up to maxCallsWithRepeats. Up to maxMeasuredCalls it then takes only the first call of each method, so that a
-	// long loop does not hide what follows it.
+	// A measured journal stores every call until it has maxCallsWithRepeats. From there up to maxMeasuredCalls, it stores only the
+	// first call of each method, so that a long loop does not hide the calls after it.
 	maxCallsWithRepeats = 128
 	maxMeasuredCalls    = 256
 )
 
-// Call is one call made on behalf of a request.
+// Call describes one call that was made on behalf of a request.
 type Call struct {
 	Method string `json:"method"`
-	// Place is where the owner ran, local or remote.
+	// Place is "local" if the called module ran in the caller's process, and otherwise "remote".
 	Place string `json:"place"`
-	// Start counts from the request's own.
+	// Start is the time from the start of the request to the start of the call. Took is the call's duration.
 	Start time.Duration `json:"start_ns"`
 	Took  time.Duration `json:"took_ns"`
-	// Code is "ok", or the reason of the failure, or its code where it has none.
+	// Code is "ok" for a successful call. For a failed call it is the error's reason, or the name of its code if it has no reason.
 	Code string `json:"code"`
 	// Caller is the module that made the call.
 	Caller Caller `json:"caller,omitempty"`
 }
 
-// Journal records the calls of one request, and how the request failed. It lists the calls that this process makes, unless it is
-// [Journal.Measured]. A nil Journal takes everything and keeps nothing.
+// Journal records the calls of one request, and the code with which the request failed. It normally lists only the calls that this
+// process makes, but see [Journal.Measured]. All methods work on a nil Journal, which records nothing. It is for the kernel.
 type Journal struct {
 	startedAt time.Time
 	measured  atomic.Bool
 
-	// mu, because what a request has started may go on calling after its answer, while somebody reads.
+	// mu guards the fields below. Goroutines that a request has started may still make calls after the response, while the journal is
+	// being read.
 	mu sync.Mutex
-	// tree has its calls in the order in which they ended, and size is how many it holds at all levels.
+	// tree holds the calls in the order in which they ended. size is the number of calls that it stores at all levels.
 	tree Tree
 	size int
 	code string
-	// inlineCall is room for the call of most requests.
+	// inlineCall is the initial backing array of tree.Calls. It saves an allocation, because most requests make only one call.
 	inlineCall [1]Branch
 }
 
-// journalContext is a journal together with the context that carries it, so that a request pays for one piece of memory.
+// journalContext combines a journal with the context that carries it, so that both need only one allocation.
 type journalContext struct {
 	scopeContext
 	journal Journal
 }
 
-// WithJournal returns a context whose calls are noted, and where. began is the start of the request.
+// WithJournal returns a new journal, and a context whose calls are recorded in it. began is the time at which the request started.
 func WithJournal(ctx context.Context, began time.Time) (context.Context, *Journal) {
 	j := &journalContext{scopeContext: scopeContext{Context: ctx, scope: *scopeOf(ctx)}}
 	j.journal.startedAt = began
@@ -62,24 +63,24 @@ func WithJournal(ctx context.Context, began time.Time) (context.Context, *Journa
 	return &j.scopeContext, &j.journal
 }
 
-// JournalOf returns the journal of the request that the work is done for, nil for none.
+// JournalOf returns the journal of the context's request, or nil if it has none.
 func JournalOf(ctx context.Context) *Journal { return scopeOf(ctx).journal }
 
-// Measure makes the journal record a whole [Tree], until [Journal.End].
+// Measure makes the journal record a whole [Tree] of calls, until [Journal.End] is called.
 func (j *Journal) Measure() {
 	if j != nil {
 		j.measured.Store(true)
 	}
 }
 
-// Measured reports whether the journal records a whole [Tree]. The handler of each call then has a journal of its own, on whichever node it
-// runs, and that journal's tree becomes the Inside of the call.
+// Measured reports whether the journal records a whole [Tree]. If it does, the handler of each call gets a journal of its own, on
+// whichever node it runs. That journal's tree becomes the Inside field of the call.
 func (j *Journal) Measured() bool { return j != nil && j.measured.Load() }
 
-// AddCall keeps a call that began at started.
+// AddCall records a call that began at started and has no nested calls.
 func (j *Journal) AddCall(started time.Time, c Call) { j.Add(started, Branch{Call: c, Served: c.Took}) }
 
-// Add keeps a call that began at started, with the calls inside it.
+// Add records a call that began at started, together with its nested calls. If the journal is full, it only counts them.
 func (j *Journal) Add(started time.Time, b Branch) {
 	if j == nil {
 		return
@@ -111,7 +112,7 @@ func (j *Journal) Add(started time.Time, b Branch) {
 	j.tree.Calls, j.size = append(j.tree.Calls, b), j.size+size
 }
 
-// lastCallOf returns the last call of a method, or nil. The caller holds j.mu.
+// lastCallOf returns the last stored call of a method, or nil if there is none. The caller holds j.mu.
 func (j *Journal) lastCallOf(method string) *Branch {
 	for i := len(j.tree.Calls) - 1; i >= 0; i-- {
 		if j.tree.Calls[i].Method == method {
@@ -121,8 +122,8 @@ func (j *Journal) lastCallOf(method string) *Branch {
 	return nil
 }
 
-// End stops measuring, and returns the calls that have ended. So a stream or a goroutine that keeps the context does not pay for a tree that
-// nobody reads.
+// End stops measuring, and returns the calls that have finished, in the order in which they began. A stream or a goroutine that keeps
+// using the context then no longer pays for a tree that is never read.
 func (j *Journal) End() Tree {
 	if j != nil {
 		j.measured.Store(false)
@@ -141,18 +142,18 @@ func (j *Journal) snapshot() Tree {
 	return Tree{Calls: slices.Clone(j.tree.Calls), More: j.tree.More}
 }
 
-// Calls returns the first 32 calls of all levels, in the order in which they ended, and how many more there were.
+// Calls returns the first 32 calls of all levels, in the order in which they ended, and the number of further calls.
 func (j *Journal) Calls() (calls []Call, more int) {
 	t := j.snapshot()
 	calls = t.flatten(nil, 0)
-	if len(calls) > len(t.Calls) { // the calls inside parallel calls may interleave
+	if len(calls) > len(t.Calls) { // the nested calls of parallel calls may interleave
 		slices.SortStableFunc(calls, func(a, b Call) int { return cmp.Compare(a.Start+a.Took, b.Start+b.Took) })
 	}
 	calls = slices.Clone(calls[:min(len(calls), maxListedCalls)])
 	return calls, t.Count() - len(calls)
 }
 
-// Fail keeps the code that the request was answered with.
+// Fail records the error code of the request's response.
 func (j *Journal) Fail(code string) {
 	if j == nil {
 		return
@@ -162,7 +163,7 @@ func (j *Journal) Fail(code string) {
 	j.code = code
 }
 
-// Code returns what Fail was given last, "" for a request that did not fail.
+// Code returns the last code that was passed to Fail, or "" if the request has not failed.
 func (j *Journal) Code() string {
 	if j == nil {
 		return ""

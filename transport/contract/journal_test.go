@@ -30,7 +30,7 @@ func TestJournal(t *testing.T) {
 	})
 }
 
-// TestJournalIsBounded, and takes what comes while somebody reads.
+// TestJournalIsBounded checks the limit on stored calls, while calls are added and read concurrently.
 func TestJournalIsBounded(t *testing.T) {
 	t.Parallel()
 	_, j := contract.WithJournal(t.Context(), time.Now())

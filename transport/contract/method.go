@@ -7,31 +7,34 @@ import (
 	"strings"
 )
 
-// Caller names the source of a call: a module, [Gateway] or [Node].
+// Caller identifies the source of a call. It is the name of a module, [Gateway] or [Node].
 type Caller string
 
+// The callers that are not ordinary modules.
 const (
-	// Gateway is the caller of every HTTP route.
+	// Gateway is the caller when an HTTP route calls a method.
 	Gateway Caller = "gateway"
-	// Node is the caller of an operator's commands.
+	// Node is the caller when an operator's command calls a method.
 	Node Caller = "node"
 )
 
-// Method describes one method of a module. Req and Resp must pass [ValidatePlain]: they have exported fields of plain types, and nothing that is
-// valid in only one process.
+// Method describes one method of a module, with the request type Req and the reply type Resp. Both must be plain types, whose values
+// mean the same in another process. [ValidatePlain] has the rules.
 type Method[Req, Resp any] struct {
-	// Name is "<module>.<verb>" in snake_case, unique in the binary.
+	// Name has the form "<module>.<verb>" in snake_case. It must be unique in the program.
 	Name string
-	// Idempotent says that a second call has no further effect, so a call whose reply was lost may be retried.
+	// Idempotent declares that a second call with the same request has no further effect. holon may then retry a call whose reply was
+	// lost.
 	Idempotent bool
-	// Callers lists who may call the method. A program can add more with modules.Module.Allow and Grant.
+	// Callers lists the callers that may call the method. A program can add more with modules.Module.Allow and modules.Module.Grant.
 	Callers []Caller
-	// Looks marks a method that only shows an operator what all nodes may know. Any node of the cluster may call it as [Node], even one
-	// that may not send commands to others. A method that does more than show must check its caller with rpc.PeerOf.
+	// Looks marks a read-only method for operators, whose reply every node is allowed to see. Any node of the cluster may call it as
+	// [Node], even a node that is not allowed to send commands to others. If such a method does change something, it must check its
+	// caller with rpc.PeerOf.
 	Looks bool
 }
 
-// Info returns the description in a form without type parameters.
+// Info returns the method's description without type parameters.
 func (m Method[Req, Resp]) Info() Info {
 	return Info{
 		Name: m.Name, Idempotent: m.Idempotent, Callers: slices.Clone(m.Callers), Looks: m.Looks,
@@ -39,7 +42,7 @@ func (m Method[Req, Resp]) Info() Info {
 	}
 }
 
-// Info is a method's description in a form that all methods share.
+// Info describes a [Method] without type parameters, so that different methods can be kept in one list.
 type Info struct {
 	Name       string
 	Idempotent bool
@@ -48,29 +51,31 @@ type Info struct {
 	Req, Resp  reflect.Type
 }
 
-// Module returns the part of the name before the dot.
+// Module returns the name of the module that owns the method, which is the part of Name before the dot.
 func (i Info) Module() string { return modulePrefix(i.Name) }
 
-// Allows reports whether the method's owner consented to this caller.
+// Allows reports whether c is one of the method's Callers.
 func (i Info) Allows(c Caller) bool { return slices.Contains(i.Callers, c) }
 
-// Described is any Method.
+// Described is a [Method] of any request and reply type.
 type Described interface{ Info() Info }
 
-// Contract lists what a module offers to other modules. Raise Major only for a change that is not an addition: nodes route calls only
-// between equal majors.
+// Contract lists the methods and topics that a module offers to other modules.
+//
+// Major is the contract's version. Raise it only for a change that is not an addition, because calls are routed only between nodes
+// that have the same major.
 type Contract struct {
 	Module  string
 	Major   int
 	Methods []Described
-	// Topics are the kinds of events that the module announces.
+	// Topics lists the kinds of events that the module publishes.
 	Topics []AnyTopic
-	// Former are earlier majors that the module still serves, for nodes that are not upgraded yet. They have only methods. Method names are
-	// unique over all majors, so a method whose types change needs a new name.
+	// Former lists earlier majors that the module still serves, for nodes that have not been upgraded yet. They have methods but no
+	// topics. A method's name must be unique over all majors, so a method whose types change needs a new name.
 	Former []Contract
 }
 
-// Majors returns each major as a contract of its own, the oldest first.
+// Majors returns the current major and each former one as a separate contract, the oldest first.
 func (c Contract) Majors() []Contract {
 	out := append(slices.Clone(c.Former), c)
 	out[len(out)-1].Former = nil

@@ -1,13 +1,14 @@
 package contract
 
-// Once is an idempotency key: it asks for work to be done at most once, however often the request arrives. The zero value means no key. A
-// key is scoped to the subject and the operation.
+// Once is an idempotency key. A client sends one so that its request takes effect at most once, however often it is retried. A key is
+// scoped to the user (the principal's subject) and the operation. The zero value means that the request has no key.
 type Once struct {
-	// Key is the client's name for this piece of work, 1 to 255 characters; empty means none was given.
+	// Key is the value that the client has chosen, of 1 to 255 characters. It is empty if the client sent none.
 	Key string `json:"key,omitempty"`
-	// Fingerprint tells whether two requests with one key are the same request: SHA-256 of path and raw body.
+	// Fingerprint is a SHA-256 hash of the request's path and raw body. It shows whether two requests with the same key are really the
+	// same request.
 	Fingerprint []byte `json:"fingerprint,omitempty"`
 }
 
-// MaxOnceKey is the longest key, in bytes.
+// MaxOnceKey is the maximum length of an idempotency key, in bytes.
 const MaxOnceKey = 255

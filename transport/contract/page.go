@@ -9,28 +9,29 @@ import (
 	"unicode/utf8"
 )
 
-// Limits of a page.
+// The default and the maximum number of items in a page. See [PageLimit].
 const (
 	DefaultPageLimit = 50
 	MaxPageLimit     = 200
 )
 
-// cursorVersion leads every cursor, so that a later form can be told from this one.
+// cursorVersion begins every cursor, so that a later format can be distinguished from this one.
 const cursorVersion = "1"
 
-// maxCursorBytes bounds what is decoded, in bytes of the encoded form.
+// maxCursorBytes is the length of the longest encoded cursor that DecodeCursor accepts.
 const maxCursorBytes = 512
 
 var errInvalidCursor = errors.New("not a cursor of this list")
 
-// EncodeCursor returns an opaque, URL-safe position in the named list. key identifies the last item of the page, and must be printable
-// text. The list's name must not contain "|".
+// EncodeCursor returns an opaque, URL-safe cursor, which a client sends back to get the next page of a list. key identifies the last
+// item of the current page, and must be printable text. list names the list, so that the cursor is not valid for any other. It must
+// not contain "|".
 func EncodeCursor(list, key string) string {
 	return base64.RawURLEncoding.EncodeToString([]byte(cursorVersion + "|" + list + "|" + key))
 }
 
-// DecodeCursor returns the key that EncodeCursor has stored, or "" for an empty cursor, which is the start of the list. It returns an error
-// for anything else, including a cursor of another list.
+// DecodeCursor returns the key that was passed to [EncodeCursor]. For an empty cursor it returns "", which means the start of the
+// list. It returns an error if the cursor is malformed or belongs to another list.
 func DecodeCursor(list, cursor string) (key string, err error) {
 	if cursor == "" {
 		return "", nil
@@ -46,14 +47,14 @@ func DecodeCursor(list, cursor string) (key string, err error) {
 	if !ok || key == "" || !utf8.ValidString(key) || strings.ContainsFunc(key, unicode.IsControl) {
 		return "", errInvalidCursor
 	}
-	if EncodeCursor(list, key) != cursor { // base64 skips line breaks and stray bits; a position has one spelling
+	if EncodeCursor(list, key) != cursor { // base64 ignores line breaks and stray bits; accept only one spelling
 		return "", errInvalidCursor
 	}
 	return key, nil
 }
 
-// PageLimit returns the number of items for a page: DefaultPageLimit for 0, and otherwise the given number. It returns an error for a
-// number outside 1 to MaxPageLimit.
+// PageLimit validates the page size that a client has requested, and returns the size to use. 0 means [DefaultPageLimit]. Any other
+// number must be between 1 and [MaxPageLimit].
 func PageLimit(requested int) (int, error) {
 	switch {
 	case requested == 0:

@@ -11,17 +11,22 @@ import (
 	"time"
 )
 
-// ValidatePlain refuses a type whose values would be lost or mean something else on another node. The error names the place,
-// starting with at.
+// ValidatePlain returns an error if t is not a plain type, because its values would lose data or change their meaning on another node.
+// The error names the offending field, as a path that begins with the given one.
 //
-// Plain are booleans, numbers, strings, times and types with MarshalText and UnmarshalText, and pointers, slices, arrays, maps
-// and structs of plain types. A map's keys are strings or integers, or have these two methods. A struct's fields are exported.
+// These types are plain:
+//
+//   - booleans, numbers, strings and time.Time
+//   - types with the methods MarshalText and UnmarshalText
+//   - pointers, slices and arrays of plain types
+//   - maps of plain types whose keys are strings, integers, or types with those two methods
+//   - structs whose fields are all exported and plain
 func ValidatePlain(path string, t reflect.Type) error {
 	return typeChecker{allowText: true}.check(path, t)
 }
 
-// EncodesAsText reports whether values of a type go to another module as the result of their MarshalText. A type that is plain
-// without that method, such as an integer with names, goes as what it is made of.
+// EncodesAsText reports whether values of t are sent to other modules as the result of their MarshalText method. That is false for a
+// type that would be plain without the method, such as an integer with named values. Such a type is sent as its underlying value.
 func EncodesAsText(t reflect.Type) bool {
 	return reflect.PointerTo(t).Implements(textMarshaler) && reflect.PointerTo(t).Implements(textUnmarshaler) && typeChecker{}.check("", t) != nil
 }
@@ -31,12 +36,12 @@ var (
 	textUnmarshaler = reflect.TypeFor[encoding.TextUnmarshaler]()
 )
 
-// typeChecker goes through a type and its parts.
+// typeChecker checks recursively that a type is plain.
 type typeChecker struct {
-	// allowText accepts types that cross as text, and keys that are not strings. Without it, the walk accepts what every release has
-	// accepted: such types must keep their bytes.
+	// allowText permits types that are encoded as text, and map keys that are not strings. If it is false, the checker accepts only
+	// the types that every release has accepted. The encoding of those types must not change.
 	allowText bool
-	// ancestors holds the types on the way here, to refuse cycles.
+	// ancestors holds the types that enclose the current one, in order to detect recursive types.
 	ancestors []reflect.Type
 }
 
@@ -56,7 +61,7 @@ func (c typeChecker) check(path string, t reflect.Type) error {
 	case reflect.Map:
 		return errors.Join(c.checkKey(path, t.Key()), c.check(path, t.Elem()))
 	case reflect.Struct:
-		if t == reflect.TypeFor[time.Time]() || t == reflect.TypeFor[Principal]() { // whose word is for calls in its name alone
+		if t == reflect.TypeFor[time.Time]() || t == reflect.TypeFor[Principal]() { // its unexported signature is not sent as data
 			return nil
 		}
 		return c.checkFields(path, t)
@@ -84,9 +89,9 @@ func (c typeChecker) checkKey(path string, key reflect.Type) error {
 	}
 }
 
-// checkText refuses a type whose MarshalText would not be called, or would leave out fields.
+// checkText returns an error for a type whose MarshalText would not be called, or would omit some of its fields.
 func checkText(path string, t reflect.Type, behindPointer bool) error {
-	if !behindPointer && !t.Implements(textMarshaler) { // encoding/json would write an event without the value
+	if !behindPointer && !t.Implements(textMarshaler) { // encoding/json would not call it, and an event would lose the value
 		return fmt.Errorf("%s: the MarshalText of %s has a pointer receiver: use *%[2]s", path, t)
 	}
 	if t.Kind() != reflect.Struct {

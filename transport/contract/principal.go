@@ -5,29 +5,32 @@ import (
 	"strings"
 )
 
-// RoleAdmin is the role that may see and change what belongs to others.
+// RoleAdmin is the role of users who may read and change the data of other users.
 const RoleAdmin = "admin"
 
-// Principal is the user for whom a request is made, as the gateway has authenticated them. It passes unchanged through every call. The zero
-// value is anonymous.
+// Principal is the user on whose behalf a request is made, as the gateway has authenticated them. It is passed unchanged through every
+// call. The zero value is an anonymous user.
 type Principal struct {
-	// Subject is the user's ID. For a user of an outside issuer it is "<issuer's name>|<subject there>", which never equals the ID of an
-	// account.
+	// Subject is the user's ID. For a user of an external token issuer it is "<issuer's name>|<subject at the issuer>", which never
+	// equals the ID of an account.
 	Subject string `json:"subject"`
-	// Roles are the user's roles when the token was issued.
+	// Roles are the roles that the user had when the token was issued.
 	Roles []string `json:"roles,omitempty"`
-	// Scopes are what the token or the API key was issued for. A token without any may do what its user may.
+	// Scopes are the scopes for which the token or the API key was issued. A token without scopes may do everything that its user may
+	// do.
 	Scopes []string `json:"scopes,omitempty"`
-	// Key is the ID of the request's API key, or "" for a user who signed in.
+	// Key is the ID of the request's API key. It is empty for a user who has signed in.
 	Key string `json:"key,omitempty"`
-	// signature is there where the principal has come from another node. It is a pointer so that logs do not show it.
+	// signature is set if the principal has come from another node. It is a pointer so that logs do not print it.
 	signature *Signature
 }
 
-// Signature is a gateway's signature of a principal, with the certificates of the node that has signed. Only the kernel uses it.
+// Signature proves to other nodes that a gateway has authenticated a principal. Text is the signature, and By holds the certificates
+// of the node that made it. It is for the kernel.
 type Signature struct{ Text, By string }
 
-// Signature returns the gateway's signature of the principal, or the zero Word if the principal was made in this process. It is for the kernel.
+// Signature returns the gateway's signature of the principal, or the zero Signature if the principal was created in this process. It
+// is for the kernel.
 func (p Principal) Signature() Signature {
 	if p.signature == nil {
 		return Signature{}
@@ -35,7 +38,7 @@ func (p Principal) Signature() Signature {
 	return *p.signature
 }
 
-// WithSignature returns the principal with the gateway's signature, as it has arrived from another node. It is for the kernel.
+// WithSignature returns a copy of the principal with the signature that has arrived from another node. It is for the kernel.
 func (p Principal) WithSignature(signature Signature) Principal {
 	p.signature = nil
 	if signature != (Signature{}) {
@@ -44,23 +47,24 @@ func (p Principal) WithSignature(signature Signature) Principal {
 	return p
 }
 
-// Anonymous reports whether the request is anonymous.
+// Anonymous reports whether the request was made without a user or an API key.
 func (p Principal) Anonymous() bool { return p.Subject == "" && p.Key == "" && len(p.Roles) == 0 }
 
-// External reports whether the principal is a user of an outside issuer, who has no account.
+// External reports whether the principal is a user of an external token issuer. Such a user has no account in this program.
 func (p Principal) External() bool { return strings.Contains(p.Subject, "|") }
 
-// ModulePrincipal is whom a module works for that a program has granted a method (modules.Module.Grant): nobody but itself. It may do
-// there what an admin may.
+// ModulePrincipal returns the principal with which module c calls a method that the program has granted to it (see
+// modules.Module.Grant). It stands for the module and not for a user, and has the admin role.
 func ModulePrincipal(c Caller) Principal {
 	return Principal{Subject: moduleSubjectPrefix + string(c), Roles: []string{RoleAdmin}}
 }
 
-// moduleSubjectPrefix begins the subject of a module itself. An account's is a UUID, and that of an outside issuer has a "|".
+// moduleSubjectPrefix begins the subject of a module's principal. No user has such a subject: an account's is a UUID, and an external
+// user's contains "|".
 const moduleSubjectPrefix = "module:"
 
-// Module reports whether the principal is a module that calls with a grant. That holds for one call: the node of the called module makes
-// this principal, and no other node accepts it.
+// Module reports whether the principal is a module that calls with a grant. Such a principal is valid for that one call: the node of
+// the called module creates it, and no other node accepts it.
 func (p Principal) Module() bool {
 	return strings.HasPrefix(p.Subject, moduleSubjectPrefix) && !p.External()
 }
@@ -68,16 +72,20 @@ func (p Principal) Module() bool {
 // Admin reports whether the principal has the admin role.
 func (p Principal) Admin() bool { return slices.Contains(p.Roles, RoleAdmin) }
 
-// ScopeAll is the scope of an API key that is for everything its user may do.
+// ScopeAll is the scope of an API key that may do everything that its user may do.
 const ScopeAll = "*"
 
-// HasScopeKind reports whether the principal is an API key with any scope of this kind.
+// HasScopeKind reports whether the principal is an API key with at least one scope of the form "<kind>:<name>". [ScopeAll] does not
+// count.
 func (p Principal) HasScopeKind(kind string) bool {
 	return p.Key != "" && slices.ContainsFunc(p.Scopes, func(scope string) bool { return strings.HasPrefix(scope, kind+":") })
 }
 
-// Covers reports whether the principal may be used for the given kind and name. That is always true without an API key; with one, the key's
-// scopes decide. A scope is "<kind>:<name>", such as "module:order". A name that ends in * matches all names with that prefix.
+// Covers reports whether the principal's scopes permit access to the resource with the given kind and name. It is always true for a
+// principal without an API key.
+//
+// A key's scope has the form "<kind>:<name>", such as "module:order". A name that ends in * matches all names with that prefix, and
+// [ScopeAll] matches everything.
 func (p Principal) Covers(kind, name string) bool {
 	if p.Key == "" {
 		return true

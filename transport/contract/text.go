@@ -6,11 +6,12 @@ import (
 	"unicode/utf8"
 )
 
-// IsText reports whether s is text that looks the same wherever it is shown: valid UTF-8, without characters that are Unseen.
+// IsText reports whether s is safe to display: it is valid UTF-8, and has no character for which [IsDisplayControl] is true.
 func IsText(s string) bool { return utf8.ValidString(s) && !strings.ContainsFunc(s, IsDisplayControl) }
 
-// IsDisplayControl reports whether a character shows nothing itself and changes how others are shown: a control character, which a terminal obeys,
-// or one that turns the direction of writing. Joiners, which some scripts need inside of words, are text.
+// IsDisplayControl reports whether r is an invisible character that can change how other text is displayed. These are the control
+// characters, which a terminal interprets, the characters that change the direction of writing, and the byte order mark. Zero-width
+// joiners are allowed, because some scripts need them inside words.
 func IsDisplayControl(r rune) bool {
 	return unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) || r == '\ufeff'
 }

@@ -8,27 +8,31 @@ import (
 	"time"
 )
 
-// Topic describes a kind of event that a module announces. E is a plain type, like a request. Only add to it: a subscriber may be a release
-// behind, and may get replays of events that are days old.
+// Topic describes a kind of event that a module publishes. The event type E must be plain, like the request of a [Method]. Change E
+// only by adding fields, because a subscriber may run an older release, and may get replays of events that are days old.
 type Topic[E any] struct {
-	// Name is "<module>.<past participle>" in snake_case, unique in the binary.
+	// Name has the form "<module>.<past participle>" in snake_case, such as "order.created". It must be unique in the program.
 	Name string
-	// Schema is the version of E's structure, from 1.
+	// Schema is the version of E's structure. It starts at 1.
 	Schema int
-	// Key returns what the event is about. A subscriber gets the events of one key in order. A topic that only inlets feed
-	// may leave it nil: the key is then that of the broker's message, or else the message's id.
+	// Key returns what an event is about, such as the ID of an order. A subscriber gets the events with the same key in order.
+	//
+	// Key may be nil if the topic's events come only from inlets. The key is then that of the broker's message, or else the message's
+	// id.
 	Key func(E) string
-	// Version returns the key's version after the change. It must grow with every event of a key, over all topics, so that a subscriber can
-	// tell an old event from a new one. A topic that only inlets feed may leave it nil: the version is then 0.
+	// Version returns the version of the keyed thing after the change. It must increase with every event for a key, across all topics,
+	// so that a subscriber can distinguish an old event from a new one.
+	//
+	// Version may be nil if the topic's events come only from inlets. The version is then 0.
 	Version func(E) int64
 }
 
-// Info returns the description in a form without type parameters.
+// Info returns the topic's description without type parameters.
 func (t Topic[E]) Info() TopicInfo {
 	return TopicInfo{Name: t.Name, Schema: t.Schema, Event: reflect.TypeFor[E]()}
 }
 
-// Fact returns e as an event of this topic, for events.Outbox.Announce.
+// Fact returns e as an event of this topic, ready for events.Outbox.Publish.
 func (t Topic[E]) Fact(e E) Fact {
 	f := Fact{Topic: t.Name, Schema: t.Schema, Event: e}
 	if t.Key != nil {
@@ -40,8 +44,8 @@ func (t Topic[E]) Fact(e E) Fact {
 	return f
 }
 
-// Decode returns the fact of an event in JSON, as inlets get it. It fails if the JSON does not fit E, if Key returns an empty key, and if
-// a function of the topic or of E panics.
+// Decode parses the JSON of an event that an inlet has received, and returns it as a Fact. It returns an error if the JSON does not
+// fit E, if Key returns an empty key, or if a function of the topic or a method of E panics.
 func (t Topic[E]) Decode(data []byte) (f Fact, err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -58,20 +62,20 @@ func (t Topic[E]) Decode(data []byte) (f Fact, err error) {
 	return f, nil
 }
 
-// TopicInfo is a topic's description in a form that all topics share.
+// TopicInfo describes a [Topic] without type parameters, so that different topics can be kept in one list.
 type TopicInfo struct {
 	Name   string
 	Schema int
 	Event  reflect.Type
 }
 
-// Module returns the part of the name before the dot.
+// Module returns the name of the module that owns the topic, which is the part of Name before the dot.
 func (i TopicInfo) Module() string { return modulePrefix(i.Name) }
 
 // AnyTopic is a [Topic] of any event type.
 type AnyTopic interface{ Info() TopicInfo }
 
-// Fact is an event that a module is about to announce. [Topic.Fact] makes one.
+// Fact is an event that a module is about to publish. Create one with [Topic.Fact].
 type Fact struct {
 	Topic   string
 	Schema  int
@@ -80,27 +84,29 @@ type Fact struct {
 	Event   any
 }
 
-// Subscriber is a named consumer of topics, of other modules or of its own. Each subscriber of a topic gets its own delivery of every
-// event.
+// Subscriber declares a named consumer of topics, which may belong to other modules or to its own. Each subscriber of a topic gets its
+// own delivery of every event.
 type Subscriber struct {
-	// Name is "<module>.<purpose>" in snake_case. Waiting deliveries are stored under it, so a rename loses them.
+	// Name has the form "<module>.<purpose>" in snake_case. Waiting deliveries are stored under this name, so renaming the subscriber
+	// loses them.
 	Name   string
 	Topics []AnyTopic
-	// Replayable lets an operator deliver old events again.
+	// Replayable allows an operator to deliver past events to the subscriber again.
 	Replayable bool
-	// Forgets says that the subscriber has an events.Forget handler. Its data is then corrected automatically when its own module, or the
-	// module that it subscribes to, was restored from a backup.
+	// Forgets declares that the subscriber has an events.Forget handler. holon then corrects the subscriber's data automatically after
+	// its own module, or the publishing module, has been restored from a backup.
 	Forgets bool
-	// Timeout is how long the preparation of one event (events.OnPrepared) may take; 0 means the setting delivery.timeout.
-	// Concurrency is how many events a node prepares at once: up to 1024; 0 means 64 if there is a Timeout. They are divided among all
-	// nodes of the subscriber's module.
+	// Timeout limits how long the preparation of one event may take (see events.OnPrepared). 0 means the setting delivery.timeout.
 	//
-	// Declare one of them for work that takes more than a moment. Each event then travels by itself and delays no other key, and only
-	// one node works on it. Without both, events travel in batches, and a node prepares up to 512 of each publishing node at once.
-	// A subscriber that Forgets can declare neither.
+	// Concurrency is the number of events that a node prepares at once, up to 1024. 0 means 64 if Timeout is set. The events are
+	// spread over all nodes of the subscriber's module.
+	//
+	// Set at least one of the two for work that takes more than a moment. Each event is then delivered separately, is handled by only
+	// one node, and does not delay events with other keys. If neither is set, events are delivered in batches, and a node prepares up
+	// to 512 at once from each publishing node. A subscriber that sets Forgets cannot set either.
 	Timeout     time.Duration
 	Concurrency int
 }
 
-// Module returns the part of the name before the dot.
+// Module returns the name of the module that owns the subscriber, which is the part of Name before the dot.
 func (s Subscriber) Module() string { return modulePrefix(s.Name) }

@@ -42,7 +42,8 @@ func measuredJournal(t *testing.T, began time.Time) *contract.Journal {
 	return j
 }
 
-// TestMeasuredJournalIsBounded has a long loop, then a large call, then more methods than fit. Every call is counted.
+// TestMeasuredJournalIsBounded adds a long loop, then a call with many nested calls, then more methods than fit. Every call must be
+// counted.
 func TestMeasuredJournalIsBounded(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
@@ -68,7 +69,8 @@ func TestMeasuredJournalIsBounded(t *testing.T) {
 	require.Equal(t, []int{32, tree.Count() + 1 - 32}, []int{len(calls), more})
 }
 
-// TestCallsOfATree are listed as they ended, by the request's clock. Half of a crossing lies before the handler.
+// TestCallsOfATree checks that Calls lists nested calls in the order in which they ended, with times relative to the request. Half of
+// a call's time on the network counts as passing before its handler starts.
 func TestCallsOfATree(t *testing.T) {
 	t.Parallel()
 	now := time.Now()

@@ -1,50 +1,51 @@
 package status
 
-// Code is the class of an error. The set is closed, and its numbers travel between nodes: a number is never reused, and a new code goes to
-// the end.
+// Code is the class of an error, and determines its HTTP status. Modules cannot add codes; use [Error.Reason] for finer distinctions.
+//
+// The numbers are sent between nodes, so a number is never reused, and a new code is added at the end.
 type Code uint8
 
-// The codes, with what a caller may conclude from each.
+// The codes. Each comment states what a caller may conclude from the code.
 const (
-	// Internal means a fault of the server. Its cause stays in the log of the node where it happened.
+	// Internal means that the server is at fault. The cause appears only in the log of the node where the error happened.
 	Internal Code = 1
-	// Malformed means the request could not be read at all.
+	// Malformed means that the request could not be parsed.
 	Malformed Code = 2
-	// Invalid means the request was read and breaks a rule; the message says which.
+	// Invalid means that the request was parsed but breaks a rule. The message names the rule.
 	Invalid Code = 3
-	// Unauthenticated means the request has no valid credentials.
+	// Unauthenticated means that the request has no valid credentials.
 	Unauthenticated Code = 4
-	// PermissionDenied means the caller is known, and lacks the permission.
+	// PermissionDenied means that the caller is authenticated but lacks the permission.
 	PermissionDenied Code = 5
-	// NotFound means the thing does not exist, or is hidden from the caller.
+	// NotFound means that the resource does not exist, or is hidden from the caller.
 	NotFound Code = 6
-	// Conflict means the present state of the thing forbids the change.
+	// Conflict means that the current state of the resource does not allow the change.
 	Conflict Code = 7
-	// PreconditionFailed means the caller's own condition (If-Match) does not hold.
+	// PreconditionFailed means that a condition in the request, such as If-Match, is not met.
 	PreconditionFailed Code = 8
-	// TooLarge means the request exceeds a named limit.
+	// TooLarge means that the request exceeds a size limit. The message names the limit.
 	TooLarge Code = 9
-	// Exhausted means the caller used up its share; it may try again later.
+	// Exhausted means that the caller has reached a rate limit or quota. It may try again later.
 	Exhausted Code = 10
-	// Unavailable means the work was not begun, because no instance could take it. A retry is safe.
+	// Unavailable means that the work was not started, because no instance could accept it. It is safe to retry.
 	Unavailable Code = 11
-	// DeadlineExceeded means time ran out; the work may or may not have been done.
+	// DeadlineExceeded means that the time ran out. The work may or may not have been done.
 	DeadlineExceeded Code = 12
-	// Canceled means the caller went away; the work may or may not have been done.
+	// Canceled means that the caller stopped waiting. The work may or may not have been done.
 	Canceled Code = 13
-	// StorageFull means the write was not done because the disk has no room.
+	// StorageFull means that a write was not done because the disk is full.
 	StorageFull Code = 14
-	// Unimplemented means this version does not have the method.
+	// Unimplemented means that the running version of the module does not have the method.
 	Unimplemented Code = 15
 )
 
-// codeInfo is one line of the table that ties a code to its name and its HTTP status.
+// codeInfo holds the name and the HTTP status of a code.
 type codeInfo struct {
 	name       string
 	httpStatus int
 }
 
-// codeTable is the one place where codes meet HTTP. 499 is the customary status of a client that hung up.
+// codeTable is the only mapping between codes and HTTP statuses. 499 is the customary status for a client that has disconnected.
 var codeTable = [...]codeInfo{
 	Internal:           {"internal", 500},
 	Malformed:          {"malformed", 400},
@@ -72,13 +73,13 @@ func Codes() []Code {
 	return out
 }
 
-// Known reports whether c is one of the closed set.
+// Known reports whether c is one of the defined codes.
 func (c Code) Known() bool { return c >= Internal && int(c) < len(codeTable) }
 
-// String returns the code's snake_case name, "internal" for a number outside the set.
+// String returns the code's name in snake_case. For an unknown code it returns "internal".
 func (c Code) String() string { return c.info().name }
 
-// HTTP returns the HTTP status of the code, 500 for a number outside the set.
+// HTTP returns the code's HTTP status. For an unknown code it returns 500.
 func (c Code) HTTP() int { return c.info().httpStatus }
 
 func (c Code) info() codeInfo {
@@ -88,8 +89,8 @@ func (c Code) info() codeInfo {
 	return codeTable[c]
 }
 
-// FromHTTP returns the code of an HTTP status. A 4xx that no code stands for is Malformed and any other unknown
-// status is Internal.
+// FromHTTP returns the code for an HTTP status. If no code has that status, it returns Malformed for a 4xx status, and Internal for
+// any other.
 func FromHTTP(httpStatus int) Code {
 	for _, c := range Codes() {
 		if codeTable[c].httpStatus == httpStatus {

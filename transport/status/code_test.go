@@ -8,8 +8,8 @@ import (
 	"holon/transport/status"
 )
 
-// TestCodes holds the numbers, names and HTTP statuses still: numbers cross between releases, names and statuses are
-// in the programs of others.
+// TestCodes pins the numbers, names and HTTP statuses. The numbers are sent between releases, and clients depend on the names and
+// statuses.
 func TestCodes(t *testing.T) {
 	t.Parallel()
 	frozen := []struct {

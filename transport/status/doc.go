@@ -1,5 +1,8 @@
-// Package status has the errors that modules return to each other and to HTTP clients. Begin with [New] and the list of [Code] values;
-// [CodeOf] and [From] inspect an error. The set of codes is closed, and each maps to an HTTP status.
+// Package status defines the errors that modules return to each other and to HTTP clients. It is for module authors.
 //
-// Inside a module, wrap errors as usual. An error without a code becomes Internal when it leaves the module.
+// Create an [Error] with [New] and one of the fixed [Code] values, each of which maps to an HTTP status. Inspect an error with
+// [CodeOf], [From] or errors.Is.
+//
+// Inside a module, wrap errors as usual. When an error without a code leaves the module, the caller gets the code Internal and none of
+// the error's text.
 package status

@@ -9,24 +9,25 @@ import (
 	"strings"
 )
 
-// Error is an error that passes from one module to another. A caller sees only its exported fields, in one process as between nodes.
+// Error is an error that passes from one module to another, or to an HTTP client. The caller receives only the exported fields,
+// whether it runs in the same process or on another node.
 type Error struct {
 	// Code is the class of the failure.
 	Code Code `json:"code"`
-	// Reason is the stable snake_case name a program may switch on, for example "email_taken". Empty means the
-	// name of the code.
+	// Reason is a stable name in snake_case that a program can test for, such as "email_taken". If it is empty, the name of the code
+	// is used.
 	Reason string `json:"reason,omitempty"`
-	// Message is one sentence for a person.
+	// Message describes the failure to a person, in one sentence.
 	Message string `json:"message"`
-	// Details are further facts by name. The Detail constants name those that the gateway understands.
+	// Details holds additional information by key. The Detail constants are the keys that the gateway understands.
 	Details map[string]string `json:"details,omitempty"`
 
 	cause error
 }
 
-// The details that the gateway turns into headers or members of a response.
+// The keys of the details that the gateway turns into headers or fields of an HTTP response.
 const (
-	// DetailHint says what to do next, in a sentence.
+	// DetailHint is one sentence of advice on what to do next.
 	DetailHint = "hint"
 	// DetailRetryAfter is the number of whole seconds to wait before a retry.
 	DetailRetryAfter = "retry_after"
@@ -36,20 +37,20 @@ const (
 	DetailScope = "scope"
 )
 
-// errTypedNil is what an error that holds a nil *Error becomes: whoever returned it took it for no error.
+// errTypedNil describes a non-nil error that holds a nil *Error. The function that returned it probably meant to return no error.
 var errTypedNil = errors.New("a nil *status.Error was returned as an error")
 
-// New returns an error of the given code. The reason may be empty; the message is formatted.
+// New returns an error with the given code and reason, and a message that is formatted as by fmt.Sprintf. The reason may be empty.
 func New(code Code, reason, format string, args ...any) *Error {
 	return &Error{Code: code, Reason: reason, Message: fmt.Sprintf(format, args...)}
 }
 
-// Wrap returns an Internal error that keeps cause for the log of this node and hides it from callers.
+// Wrap returns an Internal error with the given cause. The cause appears in this node's log, and is hidden from callers.
 func Wrap(cause error) *Error {
 	return &Error{Code: Internal, Message: "internal error", cause: cause}
 }
 
-// With returns a copy of e with one more detail.
+// With returns a copy of e in which the given detail is set to value.
 func (e *Error) With(detail, value string) *Error {
 	c := *e
 	c.Details = make(map[string]string, len(e.Details)+1)
@@ -58,11 +59,11 @@ func (e *Error) With(detail, value string) *Error {
 	return &c
 }
 
-// fieldDetailPrefix begins the details that WithField adds.
+// fieldDetailPrefix begins the keys of the details that WithField adds.
 const fieldDetailPrefix = "field:"
 
-// WithField returns a copy of e that also says what is wrong with one field of the request, such as WithField("email", "is taken"). It
-// survives a call between nodes, and the HTTP response lists it among its errors.
+// WithField returns a copy of e that also reports a problem with one field of the request, as in WithField("email", "is taken"). A
+// field can have several messages. They are preserved in calls between nodes, and an HTTP response lists them among its errors.
 func (e *Error) WithField(field, message string) *Error {
 	message = strings.ReplaceAll(message, "\n", " ")
 	if before, ok := e.Details[fieldDetailPrefix+field]; ok {
@@ -71,7 +72,7 @@ func (e *Error) WithField(field, message string) *Error {
 	return e.With(fieldDetailPrefix+field, message)
 }
 
-// Fields returns the messages of WithField by field, nil if there are none.
+// Fields returns the messages that WithField has added, by field. It returns nil if there are none.
 func (e *Error) Fields() (fields map[string][]string) {
 	for detail, messages := range e.Details {
 		if field, ok := strings.CutPrefix(detail, fieldDetailPrefix); ok {
@@ -84,17 +85,17 @@ func (e *Error) Fields() (fields map[string][]string) {
 	return fields
 }
 
-// WithCause returns a copy of e that keeps cause for the log of this node. Callers do not get the cause.
+// WithCause returns a copy of e with the given cause. The cause appears in this node's log, and is hidden from callers.
 func (e *Error) WithCause(cause error) *Error {
 	c := *e
 	c.cause = cause
 	return &c
 }
 
-// Name is Reason, or the name of the code where there is none.
+// Name returns Reason, or the name of the code if Reason is empty.
 func (e *Error) Name() string { return cmp.Or(e.Reason, e.Code.String()) }
 
-// Error names the failure and, on the node where it happened, its cause.
+// Error returns the error's name and message. On the node where the error happened, it includes the cause.
 func (e *Error) Error() string {
 	if e == nil {
 		return errTypedNil.Error()
@@ -105,18 +106,20 @@ func (e *Error) Error() string {
 	return e.Name() + ": " + e.Message
 }
 
-// Unwrap returns the cause, nil on the caller's side of a call.
+// Unwrap returns the cause. It is nil for an error that was received from another module.
 func (e *Error) Unwrap() error { return e.cause }
 
-// Is makes errors.Is(err, target) true if target is an *Error with the same code and, if target has a reason, the same reason. It also
-// works for errors from other nodes.
+// Is makes errors.Is(err, target) true if target is an *Error with the same code. If target has a reason, the reasons must be equal
+// too. This also works for errors from other nodes.
 func (e *Error) Is(target error) bool {
 	t, ok := target.(*Error)
 	return ok && t.Code == e.Code && (t.Reason == "" || t.Reason == e.Reason)
 }
 
-// From converts any error. It returns an *Error in the chain as it is, gives the two context errors their codes, and makes any other
-// Internal, with the error as its cause. It returns nil for nil.
+// From converts any error to an *Error, and returns nil for nil.
+//
+// If err wraps an *Error, From returns that one unchanged. The two context errors become DeadlineExceeded and Canceled. Any other
+// error becomes Internal, with err as its cause.
 func From(err error) *Error {
 	if err == nil {
 		return nil
@@ -136,8 +139,8 @@ func From(err error) *Error {
 	}
 }
 
-// WithoutCause is From without the cause: exactly what crosses from one module to another. A code outside the set, which
-// only a faulty peer can send, becomes Internal.
+// WithoutCause is like [From], but returns a copy without the cause. The result is exactly what one module receives from another. An
+// unknown code, which only a faulty peer can send, becomes Internal.
 func WithoutCause(err error) *Error {
 	e := From(err)
 	if e == nil {
@@ -151,7 +154,7 @@ func WithoutCause(err error) *Error {
 	return &c
 }
 
-// CodeOf returns the code of err as [From] finds it: Internal for an error without a code, and 0 for nil.
+// CodeOf returns the code of err, as [From] determines it. That is Internal for an error without a code, and 0 for nil.
 func CodeOf(err error) Code {
 	if err == nil {
 		return 0

@@ -62,7 +62,7 @@ func TestIsComparesCodeAndNamedReason(t *testing.T) {
 	require.NotErrorIs(t, &status.Error{Code: status.Conflict}, taken, "a reason asked for must be there")
 }
 
-// TestWireForm holds the names under which an error crosses.
+// TestWireForm pins the field names under which an error is sent.
 func TestWireForm(t *testing.T) {
 	t.Parallel()
 	e := status.New(status.Unavailable, "busy", "not now").With(status.DetailRetryAfter, "1").WithCause(errors.New("secret"))
