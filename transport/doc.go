@@ -1,26 +1,35 @@
-// Package transport says how modules talk. It holds no code of its own. The packages below it:
+// Package transport holds the packages through which modules communicate with each other and with clients. It has no code of its own.
 //
-//   - contract describes methods, topics and callers, and status is the closed set of errors.
-//   - rpc carries calls between modules, and wire is the connection between two nodes that they travel over.
-//   - mesh puts these two together for one node, so that it calls other nodes and answers them.
-//   - events delivers events.
-//   - balance chooses an instance of a module or service, and versions says which of its versions are meant.
-//   - rendezvous divides work among nodes, wake wakes goroutines, and formats keeps releases from misreading files.
-//   - web is the public HTTP API, and adapter serves modules that are plain http.Handlers.
+// Module authors use these packages:
 //
-// What may cross from one module to another, in one process as between two:
+//   - contract describes methods, topics and callers, and status defines the errors that they return.
+//   - web adds HTTP routes, and events publishes and delivers events.
+//   - capacity exports metrics for a module's own limits.
 //
-//   - A request and a reply: plain values of the types that the owner's contract package declares. Exported fields of
-//     booleans, numbers, strings, times, types with MarshalText and UnmarshalText, byte slices, slices, maps and structs of these;
-//     pointers only to say "absent". No interfaces, functions, channels, unexported or hidden fields: a check at wiring refuses them.
-//   - A failure: its code, its reason, one sentence and string details. Causes, stacks and Go types stay where they
-//     happened.
-//   - The deadline and the caller's wish to stop.
-//   - The principal, which is who the work is for, and the trace it belongs to.
+// The others are holon's machinery:
 //
-// Nothing else crosses. A value put into a context by one module is not there for the next; a pointer kept from a
-// request is a pointer into somebody else's memory today and a copy tomorrow. Running with --strict makes a single
-// process behave like the network in both points.
+//   - rpc carries calls between modules, over the connections between nodes that wire provides and trust authenticates.
+//   - adapter serves modules that are plain http.Handlers.
+//   - mesh combines rpc, wire and adapter for one node.
+//   - balance picks an instance, versions selects among versions, and check runs health checks of outside services.
+//   - rendezvous divides work among nodes, and wake has tools for waiting and retrying.
+//   - formats keeps one release from misreading the files of another.
 //
-// A time in a request or a reply keeps its instant. It keeps its zone only inside one process, and is UTC on another node.
+// # What passes between modules
+//
+// The same things pass from one module to another, whether the two run in one process or on different nodes:
+//
+//   - A request and a reply, of plain types that the called module's contract declares. Plain types are booleans, numbers, strings,
+//     times, types with MarshalText and UnmarshalText, and slices, maps and structs of these. A pointer only expresses that a value
+//     may be absent. A check at startup rejects interfaces, functions, channels, and unexported or hidden fields.
+//   - An error's code, reason, message and details. Its cause, stack and Go type stay in the module where it happened.
+//   - The context's deadline and cancellation.
+//   - The principal on whose behalf the work is done, and the trace.
+//
+// Do not rely on anything else. A value that one module puts into a context is not available to a module on another node. A pointer in
+// a request refers to the caller's memory in one process, but to a copy on another node. The flag --strict makes a single process
+// behave like the network in both respects.
+//
+// A time in a request or a reply keeps its instant. It keeps its time zone only within one process, and arrives as UTC on another
+// node.
 package transport

@@ -1,23 +1,26 @@
-// Package capacity exports how full a limit is. All limits of a node share two metric families, so that one query finds the fullest:
+// Package capacity exports metrics that show how close a node is to each of its limits. All limits share two metric families, so that
+// one query finds the limit that is most nearly reached:
 //
 //	topk(1, holon_capacity_used / holon_capacity_limit)
 //
-// It enforces no limit, and does not count refusals.
+// A module can add its own limits by registering a [Collector], or the result of [Of]. The package does not enforce limits, and does
+// not count rejections.
 package capacity
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// Use is the state of one limit.
+// Use is the current usage of one limited resource.
 type Use struct {
-	// Resource is what is limited, such as "jobs". Name tells several limits of one resource apart, and may be empty.
-	// No two limits of a node may have the same pair.
+	// Resource names what is limited, such as "jobs". Name distinguishes several limits on the same resource, and may be empty. The
+	// pair must be unique on a node.
 	Resource, Name string
-	// Used may include those that wait, and so exceed Limit. A Limit of 0 means none, and has no series.
+	// Used may include work that is waiting for the resource, so it can exceed Limit. A Limit of 0 means unlimited, and no metrics are
+	// exported for it.
 	Used, Limit int
 }
 
-// Collector is a prometheus.Collector that calls the function at each scrape. Any number of them can share a registry, but a
-// registry cannot unregister one: use Of for a limit that ends before its registry does.
+// Collector is a prometheus.Collector that calls the function at each scrape. A registry can hold any number of Collectors, but cannot
+// unregister them. Use [Of] for a limit that does not live as long as its registry.
 type Collector func() []Use
 
 var usedDesc, limitDesc = newDescs([]string{"resource", "name"}, nil)
@@ -27,7 +30,7 @@ func newDescs(labels []string, constLabels prometheus.Labels) (used, limit *prom
 		prometheus.NewDesc("holon_capacity_limit", "How much of a resource may be in use before the node waits or refuses.", labels, constLabels)
 }
 
-// Describe sends nothing, because a registry refuses a second collector that describes the same families.
+// Describe sends nothing, because a registry would reject a second collector that describes the same metric families.
 func (Collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect sends two gauges for each limit.
@@ -40,25 +43,27 @@ func (c Collector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// Of returns the collector of one limit, which a registry can unregister. It calls state at each scrape. See Use for the values.
+// Of returns a collector for one limit, which calls state at each scrape. Unlike a [Collector], it can be unregistered. [Use] explains
+// the values.
 func Of(resource, name string, state func() (used, limit int)) prometheus.Collector {
 	s := &limitCollector{state: state}
 	s.usedDesc, s.limitDesc = newDescs(nil, prometheus.Labels{"resource": resource, "name": name})
 	return s
 }
 
+// limitCollector is the collector that Of returns.
 type limitCollector struct {
 	usedDesc, limitDesc *prometheus.Desc
 	state               func() (used, limit int)
 }
 
-// Describe sends descriptions with fixed labels, by which a registry tells this collector from others.
+// Describe sends descriptions with constant labels, by which a registry distinguishes this collector from others.
 func (c *limitCollector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- c.usedDesc
 	ch <- c.limitDesc
 }
 
-// Collect sends two gauges.
+// Collect sends the two gauges, unless the limit is 0.
 func (c *limitCollector) Collect(ch chan<- prometheus.Metric) {
 	if used, limit := c.state(); limit > 0 {
 		ch <- prometheus.MustNewConstMetric(c.usedDesc, prometheus.GaugeValue, float64(used))

@@ -1,5 +1,7 @@
-// Package formats keeps releases from misreading each other's files: what a program writes to disk as JSON bears a format
-// number, and what has a higher one than is known is refused. Replace writes one.
+// Package formats keeps one release from misreading the files of another. Each JSON file that holon writes embeds a [Mark] with a
+// format number, and [Decode] rejects a file whose format is newer than the reader supports. [Replace] writes a file atomically.
+//
+// The package is holon's machinery, and module authors do not need it.
 package formats
 
 import (
@@ -7,20 +9,21 @@ import (
 	"fmt"
 )
 
-// Mark is what such a file says of itself; it is embedded. Files from before there were marks have none, which means format 1.
+// Mark is the version header of a JSON file. Embed it in the file's struct. The oldest files have no format number, which means format
+// 1.
 type Mark struct {
 	Format int `json:"format,omitempty"`
-	// Release is the version of the program that wrote the file, where that is known.
+	// Release is the version of the program that wrote the file. It may be empty.
 	Release string `json:"release,omitempty"`
 }
 
-// NewerError says that a later release has written something in a form that this one does not know.
+// NewerError reports that a later release has written data in a format that this release cannot read.
 type NewerError struct {
-	// What it is: a path, or a sentence's subject.
+	// What names the data, for example by its path. It is the subject of the error's sentence.
 	What string
-	// Format is what it has, Known the highest that this release reads.
+	// Format is the format of the data, and Known is the highest format that this release can read.
 	Format, Known int
-	// Release wrote it; it may be "".
+	// Release is the release that wrote the data. It may be empty.
 	Release string
 }
 
@@ -33,7 +36,7 @@ func (e *NewerError) Error() string {
 	return fmt.Sprintf("%s has format %d, written by %s, and this release reads formats up to %d", e.What, e.Format, by, e.Known)
 }
 
-// Check returns a *NewerError for a format above known.
+// Check returns a *NewerError if the format is higher than maxFormat. what names the data in that error.
 func (m Mark) Check(what string, maxFormat int) error {
 	if m.Format > maxFormat {
 		return &NewerError{What: what, Format: m.Format, Known: maxFormat, Release: m.Release}
@@ -41,7 +44,8 @@ func (m Mark) Check(what string, maxFormat int) error {
 	return nil
 }
 
-// Decode reads a file's JSON. The mark comes first: in another format other types may be in the same places.
+// Decode unmarshals a file's JSON into the given value, or returns a *NewerError if its format is higher than maxFormat. It checks the
+// format first, because a newer format may use other types for the same fields.
 func Decode(what string, text []byte, maxFormat int, into any) error {
 	var m Mark
 	if err := json.Unmarshal(text, &m); err != nil {

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 )
 
-// Replace writes a file that only its owner reads in one step, so that a crash leaves the old one or the new one.
+// Replace writes a file atomically, so that a crash leaves either the old or the new content. Only the file's owner can read it.
 func Replace(path string, content []byte) error {
 	temp, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
 	if err != nil {
@@ -14,7 +14,7 @@ func Replace(path string, content []byte) error {
 	}
 	_, err = temp.Write(content)
 	if err == nil {
-		err = temp.Sync() // a name must not reach the disk before what it names
+		err = temp.Sync() // the content must reach the disk before the rename
 	}
 	err = errors.Join(err, temp.Close())
 	if err == nil {

@@ -1,4 +1,5 @@
-// Package rendezvous divides work among nodes that ask nobody: each comes to the same answer.
+// Package rendezvous divides work among nodes without coordination: all nodes that have the same list of nodes compute the same owner.
+// It is holon's machinery, and module authors do not need it.
 package rendezvous
 
 import (
@@ -6,13 +7,13 @@ import (
 	"strings"
 )
 
-// Owner returns whose a piece of work is, which a kind and an id name. When a node goes only its part moves
-// (rendezvous hashing, Thaler and Ravishankar 1998). It is "" for no nodes.
+// Owner returns the node that owns the piece of work with the given kind and id, or "" if nodes is empty. When a node leaves, only its
+// own work moves to other nodes (rendezvous hashing, Thaler and Ravishankar 1998).
 func Owner(kind, id string, nodes []string) (owner string) {
 	var bestScore uint64
 	for _, n := range nodes {
 		h := fnv.New64a()
-		_, _ = h.Write([]byte(strings.Join([]string{n, kind, id}, "\x00"))) // a hash takes all
+		_, _ = h.Write([]byte(strings.Join([]string{n, kind, id}, "\x00"))) // writing to a hash cannot fail
 		if score := mixBits(h.Sum64()); owner == "" || score > bestScore || score == bestScore && n < owner {
 			owner, bestScore = n, score
 		}
@@ -20,7 +21,7 @@ func Owner(kind, id string, nodes []string) (owner string) {
 	return owner
 }
 
-// mixBits spreads what FNV leaves close together (the finalizer of MurmurHash3, Appleby).
+// mixBits scatters the hashes of similar inputs, which FNV leaves close together. It is the finalizer of MurmurHash3 (Appleby).
 func mixBits(h uint64) uint64 {
 	h ^= h >> 33
 	h *= 0xff51afd7ed558ccd

@@ -9,7 +9,7 @@ import (
 	"holon/transport/rendezvous"
 )
 
-// TestShares holds that parts are about equal, the same for all, and that only a lost node's part moves.
+// TestShares checks that the nodes get about equal shares, that all compute the same owners, and that only a lost node's share moves.
 func TestShares(t *testing.T) {
 	nodes := []string{"a", "b", "c"}
 	parts := make(map[string]int)

@@ -1,5 +1,5 @@
-// Package versions says which of several versions of a service are meant. It knows no instances, and nothing of how they are
-// reached.
+// Package versions parses the versions of a service, and selects among them by a constraint such as ^1.2. It works on version strings
+// only, and not on instances. It is holon's machinery, and module authors do not need it.
 package versions
 
 import (
@@ -9,17 +9,19 @@ import (
 	"github.com/Masterminds/semver/v3"
 )
 
-// Latest chooses the greatest version there is, by semver's precedence: pre-releases come before their release.
+// Latest selects the highest version by semver's precedence, in which a pre-release is lower than its release.
 const Latest = "latest"
 
-// Choice is a choice among the versions of a service. The zero value chooses all, also what has none.
+// Choice is a rule that selects among the versions of a service. The zero value selects everything, including instances without a
+// version.
 type Choice struct {
 	latest bool
-	// constraint is nil where any version will do.
+	// constraint is nil if the Choice selects all versions, or the latest.
 	constraint *semver.Constraints
 }
 
-// Parse reads Latest, a version or a constraint such as ^1.2; "" chooses all. The error says what it must be.
+// Parse parses [Latest], a version, or a constraint such as ^1.2. The empty text selects everything. An error begins with "must be",
+// so that the caller can put the name of a setting before it.
 func Parse(text string) (Choice, error) {
 	switch {
 	case text == "":
@@ -34,7 +36,7 @@ func Parse(text string) (Choice, error) {
 	return Choice{constraint: constraint}, nil
 }
 
-// Select returns the indexes of the versions that are chosen. What is no version is chosen only where all are.
+// Select returns the indexes of the selected versions. A text that is not a valid version is selected only by the zero Choice.
 func (c Choice) Select(all []string) (chosen []int) {
 	var greatest *semver.Version
 	for i, text := range all {
@@ -52,8 +54,8 @@ func (c Choice) Select(all []string) (chosen []int) {
 	return chosen
 }
 
-// Canonical returns a version as semver writes it: v1.2 is 1.2.0, and 2026.01.05 is 2026.1.5. For a text that is not a version, it returns
-// the text and false.
+// Canonical returns a version in semver's canonical form: v1.2 becomes 1.2.0, and 2026.01.05 becomes 2026.1.5. If the text is not a
+// version, Canonical returns it unchanged, and false.
 func Canonical(text string) (string, bool) {
 	if v := parseVersion(text); v != nil {
 		return v.String(), true
@@ -61,8 +63,8 @@ func Canonical(text string) (string, bool) {
 	return text, false
 }
 
-// parseVersion returns nil for a text that is not a version. A number without a dot needs a v, so that a commit such as 1234567 or a date such as
-// 2026-01-05 is not taken for the latest version.
+// parseVersion returns nil if the text is not a version. A number without a dot needs the prefix "v", so that a commit such as 1234567
+// or a date such as 2026-01-05 is not mistaken for the latest version.
 func parseVersion(text string) *semver.Version {
 	if v, err := semver.StrictNewVersion(text); err == nil {
 		return v
@@ -74,6 +76,6 @@ func parseVersion(text string) *semver.Version {
 	if err != nil {
 		return nil
 	}
-	v, _ := semver.StrictNewVersion(loose.String()) // nil if earlier releases could not read it
+	v, _ := semver.StrictNewVersion(loose.String()) // nil if earlier releases could not parse it
 	return v
 }

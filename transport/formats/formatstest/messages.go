@@ -1,4 +1,4 @@
-// Package formatstest reads what tests keep of earlier releases: messages as their nodes have sent them.
+// Package formatstest loads messages that were recorded from the nodes of earlier releases, for holon's own compatibility tests.
 package formatstest
 
 import (
@@ -11,7 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// ReleaseMessages returns the messages of testdata/releases/<commit>.txt by name. A line has a name and the message in hexadecimal.
+// ReleaseMessages returns the messages in testdata/releases/<commit>.txt by name. Each line of the file has a name, a space, and the
+// message in hexadecimal.
 func ReleaseMessages(t *testing.T, commit string) map[string][]byte {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("testdata", "releases", commit+".txt"))
