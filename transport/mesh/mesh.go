@@ -89,7 +89,7 @@ func (n *Node) Attach(d *rpc.Dispatcher, a *adapter.Adapter, maxGatewayConns int
 	}
 	if maxGatewayConns > 0 {
 		n.port = adapter.NewPort(a, n.instanceID(), maxGatewayConns, n.params.Log)
-		p.Other = n.port.Take
+		p.Other = n.port.ServeConn
 	}
 	n.server, err = wire.NewServer(p)
 	return err
