@@ -157,7 +157,7 @@ func ModulesOnPages(m HomeMessage) (all []ModuleRecord) {
 
 // OversizedBroadcasts returns how many queued broadcasts are too large for any packet.
 func (c *Cluster) OversizedBroadcasts() int {
-	for len(c.gossip.broadcasts.GetBroadcasts(0, 1400-trust.SealedRoom)) > 0 { //nolint:revive // each call takes some
+	for len(c.gossip.broadcasts.GetBroadcasts(0, 1400-trust.SealOverhead)) > 0 { //nolint:revive // each call takes some
 	}
 	return c.gossip.broadcasts.NumQueued()
 }

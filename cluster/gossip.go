@@ -104,7 +104,7 @@ func (g *gossip) listen(ctx, runCtx context.Context, conf *memberlist.Config) er
 		conf.Transport = gossipnet.NewAuthTransport(base, g.params.Trust, g.roster, func(reason string, err error, from net.Addr) {
 			g.reportRefusal(refusalError{reason, err.Error()}, from.String())
 		})
-		conf.UDPBufferSize -= trust.SealedRoom
+		conf.UDPBufferSize -= trust.SealOverhead
 	}
 	return nil
 }

@@ -171,7 +171,7 @@ func (t *AuthTransport) handshake(c net.Conn) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := trust.PeerOf(opened).Stranger(); err != nil {
+	if err := trust.PeerOf(opened).Rejection(); err != nil {
 		return nil, err
 	}
 	return opened, c.SetDeadline(time.Time{})
