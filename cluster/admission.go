@@ -132,3 +132,9 @@ func (a *admission) newID() string {
 	}
 	return strings.ToLower(rand.Text())[:16]
 }
+
+// foreignClusterError returns the refusal for a node that has the id of another cluster.
+func (a *admission) foreignClusterError(id string) refusalError {
+	return refusalError{reasonOtherCluster, fmt.Sprintf("it belongs to cluster %s, and this node's data dir to cluster %s: use another data dir, or another seed",
+		id, a.roster.copySelf().clusterID)}
+}

@@ -25,6 +25,7 @@ type Cluster struct {
 	contact   *peerContact
 	announcer *announcer
 	joiner    *joiner
+	lost      *lostPeers
 	loopback  *loopbackPeers
 	nameGuard *nameGuard
 	views     *viewPublisher
@@ -63,20 +64,20 @@ func New(p Params) (*Cluster, error) {
 
 // assemble creates the parts of a Cluster. Each part depends only on parts that are created before it.
 func assemble(env *nodeEnv, seeds []seed) *Cluster {
-	c := &Cluster{nodeEnv: env, contact: &peerContact{stateChanged: &env.stateChanged}, homes: newHomeTable(&env.stateChanged)}
-	lost, feed := newLostPeers(), newViewFeed(env.roster.view())
-	c.gossip = &gossip{nodeEnv: env, contact: c.contact, lost: lost, lookupHost: net.DefaultResolver.LookupHost,
+	c := &Cluster{nodeEnv: env, contact: &peerContact{stateChanged: &env.stateChanged}, lost: newLostPeers(), homes: newHomeTable(&env.stateChanged)}
+	feed := newViewFeed(env.roster.view())
+	c.gossip = &gossip{nodeEnv: env, contact: c.contact, lost: c.lost, lookupHost: net.DefaultResolver.LookupHost,
 		broadcasts: memberlist.TransmitLimitedQueue{NumNodes: func() int { return env.roster.peerCount() + 1 }, RetransmitMult: 4}}
 	c.announcer = &announcer{nodeEnv: env, gossip: c.gossip}
 	admission := &admission{nodeEnv: env, contact: c.contact, announcer: c.announcer}
-	c.joiner = &joiner{nodeEnv: env, gossip: c.gossip, contact: c.contact, admission: admission, lost: lost, seeds: seeds,
+	c.joiner = &joiner{nodeEnv: env, gossip: c.gossip, contact: c.contact, admission: admission, lost: c.lost, seeds: seeds,
 		inProgress: make(map[string]bool), joined: make(map[string]bool)}
 	c.loopback = &loopbackPeers{nodeEnv: env, gossip: c.gossip, confirmed: make(map[string]bool), unconfirmed: make(map[string]member)}
-	c.views = &viewPublisher{nodeEnv: env, homes: c.homes, lost: lost, feed: feed,
+	c.views = &viewPublisher{nodeEnv: env, homes: c.homes, lost: c.lost, feed: feed,
 		stale: staleNodes{gone: make(map[string]goneNode)}, instancers: make(map[string]*instancer)}
 
 	homeGossip := &homeGossip{nodeEnv: env, gossip: c.gossip, homes: c.homes}
-	c.files = &stateFiles{nodeEnv: env, admission: admission, homeGossip: homeGossip, homes: c.homes, lost: lost, feed: feed}
+	c.files = &stateFiles{nodeEnv: env, admission: admission, homeGossip: homeGossip, homes: c.homes, lost: c.lost, feed: feed}
 	c.ownHomes = &ownHomes{life: env.life, homeGossip: homeGossip, homes: c.homes,
 		markGen: markGenerator{releaseMarks: make(map[string]string)}, held: make(map[string]Home), lostHomes: make(map[string]*TakenError)}
 	c.claimer = &claimer{nodeEnv: env, gossip: c.gossip, contact: c.contact, joiner: c.joiner,
@@ -84,7 +85,7 @@ func assemble(env *nodeEnv, seeds []seed) *Cluster {
 	c.homeGuard = &homeGuard{nodeEnv: env, gossip: c.gossip, announcer: c.announcer, homes: c.homes, ownHomes: c.ownHomes}
 	c.nameGuard = &nameGuard{nodeEnv: env, gossip: c.gossip, contact: c.contact, announcer: c.announcer, homes: c.homes, ownHomes: c.ownHomes}
 
-	c.delegate = &delegate{nodeEnv: env, gossip: c.gossip, contact: c.contact, admission: admission, loopback: c.loopback, homeGossip: homeGossip}
+	c.delegate = &delegate{nodeEnv: env, gossip: c.gossip, contact: c.contact, admission: admission, loopback: c.loopback, homeGossip: homeGossip, homes: c.homes}
 	return c
 }
 
@@ -201,7 +202,7 @@ func (c *Cluster) Alone() bool { return !c.Joined() && c.joiner.outcome() >= see
 
 // Missing returns, in random order, the gossip addresses of the nodes that were lost in the last hour. This includes peers of an
 // earlier run that this run has not met.
-func (c *Cluster) Missing() []string { return c.gossip.lost.pickRandom(maxLostPeers, time.Now()) }
+func (c *Cluster) Missing() []string { return c.lost.pickRandom(maxLostPeers, time.Now()) }
 
 // UncertifiedNodes returns the sorted names of the members that have no certificate of this node's cluster.
 func (c *Cluster) UncertifiedNodes() []string {

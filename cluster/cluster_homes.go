@@ -48,10 +48,8 @@ func (c *Cluster) ClaimHome(ctx context.Context, claim Claim) (Home, error) {
 // response that depends on the module's data. It normally only reads the clock. If the process has stalled, CheckHome first exchanges
 // state with the peers.
 func (c *Cluster) CheckHome(module string) error {
-	if c.ownHomes.anyLost.Load() {
-		if err := c.ownHomes.lostError(module); err != nil {
-			return err
-		}
+	if err := c.ownHomes.lostError(module); err != nil {
+		return err
 	}
 	if !c.homeGuard.stalls.hasStalled(time.Now()) {
 		return nil

@@ -17,6 +17,7 @@ type delegate struct {
 	admission  *admission
 	loopback   *loopbackPeers
 	homeGossip *homeGossip
+	homes      *homeTable
 }
 
 // NodeMeta returns this node's metadata. It always fits memberlist's limit, because further modules go onto pages.
@@ -93,7 +94,7 @@ func (d *delegate) GetBroadcasts(overhead, limit int) [][]byte {
 
 // LocalState returns all homes, claims and pages for a push/pull, which is memberlist's exchange of the full state.
 func (d *delegate) LocalState(bool) []byte {
-	m := homeMessage{clusterID: d.roster.copySelf().clusterID, from: d.gossipName, homes: d.homeGossip.homes.homesAndClaims(), pages: d.roster.allPages()}
+	m := homeMessage{clusterID: d.roster.copySelf().clusterID, from: d.gossipName, homes: d.homes.homesAndClaims(), pages: d.roster.allPages()}
 	return m.encode()
 }
 
@@ -124,7 +125,7 @@ func (d *delegate) acceptMessage(b []byte) (homeMessage, bool) {
 		// This node adopts its id from the sender's metadata, which may arrive later. It then joins again and so gets the homes.
 		return m, false
 	case !trust.SameCluster(m.clusterID, own):
-		d.reportRefusal(d.foreignClusterError(m.clusterID), m.from)
+		d.reportRefusal(d.admission.foreignClusterError(m.clusterID), m.from)
 		return m, false
 	}
 	m.homes = d.homeGossip.dropUnverified(d.loopback.dropUnreachable(m.homes, m.from), m.from)

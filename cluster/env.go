@@ -2,8 +2,6 @@ package cluster
 
 import (
 	"context"
-	"fmt"
-	"sync"
 	"time"
 
 	"holon/cluster/internal/gossiplog"
@@ -11,7 +9,8 @@ import (
 	"holon/transport/wake"
 )
 
-// nodeEnv holds what all parts of a Cluster share: the parameters, the roster, the log and the signals. It refers to none of those parts.
+// nodeEnv holds what the parts of a Cluster share: the parameters, the log, the lifecycle, the signals, and the roster, which each of
+// them reads. It refers to no other part. A part that needs another one has a field for it (see assemble).
 type nodeEnv struct {
 	params     Params
 	gossipName string // node~boot
@@ -57,12 +56,6 @@ const (
 	reasonUnproved     = gossipnet.ReasonUnproved
 	reasonLoopback     = "loopback"
 )
-
-// foreignClusterError returns the refusal for a node that has the id of another cluster.
-func (env *nodeEnv) foreignClusterError(id string) refusalError {
-	return refusalError{reasonOtherCluster, fmt.Sprintf("it belongs to cluster %s, and this node's data dir to cluster %s: use another data dir, or another seed",
-		id, env.roster.copySelf().clusterID)}
-}
 
 // reportRefusal counts a refusal in the metrics and writes a throttled warning.
 func (env *nodeEnv) reportRefusal(err error, from string) {
@@ -113,20 +106,4 @@ func (env *nodeEnv) probe(ctx context.Context, e member) (result probeResult) {
 	default:
 		return probeGone
 	}
-}
-
-// probeAll probes the runs in parallel and returns the highest result. If a run is alive, it also returns a *DoubleError for that run.
-func (env *nodeEnv) probeAll(ctx context.Context, runs []member) (best probeResult, duplicateErr error) {
-	results := make([]probeResult, len(runs))
-	var group sync.WaitGroup
-	for i, e := range runs {
-		group.Go(func() { results[i] = env.probe(ctx, e) })
-	}
-	group.Wait()
-	for i, e := range runs {
-		if best = max(best, results[i]); results[i] == probeAlive {
-			duplicateErr = &DoubleError{Node: e.node, Boot: e.boot, Addr: e.addr}
-		}
-	}
-	return best, duplicateErr
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 )
 
@@ -104,4 +105,20 @@ func (g *nameGuard) olderRuns() []member {
 		}
 	}
 	return slices.Collect(maps.Values(runs))
+}
+
+// probeAll probes the runs in parallel and returns the highest result. If a run is alive, it also returns a *DoubleError for that run.
+func (g *nameGuard) probeAll(ctx context.Context, runs []member) (best probeResult, duplicateErr error) {
+	results := make([]probeResult, len(runs))
+	var group sync.WaitGroup
+	for i, e := range runs {
+		group.Go(func() { results[i] = g.probe(ctx, e) })
+	}
+	group.Wait()
+	for i, e := range runs {
+		if best = max(best, results[i]); results[i] == probeAlive {
+			duplicateErr = &DoubleError{Node: e.node, Boot: e.boot, Addr: e.addr}
+		}
+	}
+	return best, duplicateErr
 }

@@ -27,7 +27,7 @@ type ownHomes struct {
 	mu        sync.Mutex
 	held      map[string]Home        // by module
 	lostHomes map[string]*TakenError // by module
-	// anyLost is true once lostHomes has an entry. It lets Cluster.CheckHome avoid the lock.
+	// anyLost is true once lostHomes has an entry. It lets lostError, which runs before each response, avoid the lock.
 	anyLost atomic.Bool
 }
 
@@ -150,6 +150,9 @@ func (o *ownHomes) yieldAll(to *SupersededError) {
 
 // lostError returns the *TakenError of a lost home, or nil if the module's home was not lost.
 func (o *ownHomes) lostError(module string) error {
+	if !o.anyLost.Load() {
+		return nil
+	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if err := o.lostHomes[module]; err != nil {
