@@ -57,8 +57,8 @@ func (a *admission) admit(id string) error {
 }
 
 // admitAll returns an error unless all live nodes on the other side of a join belong to this node's cluster. If this node has no id
-// yet, it adopts theirs. Both sides of a join run this check, so a refusal is mutual.
-func (a *admission) admitAll(nodes []*memberlist.Node) error {
+// yet, it adopts theirs. Both sides of a join run this check, so a refusal is mutual. admitAll also returns those nodes, decoded.
+func (a *admission) admitAll(nodes []*memberlist.Node) (live []member, err error) {
 	ownID := a.roster.copySelf().clusterID
 	peerID := ""
 	for _, n := range nodes {
@@ -67,22 +67,23 @@ func (a *admission) admitAll(nodes []*memberlist.Node) error {
 		}
 		e, err := decodeNode(n)
 		if err != nil {
-			return err
+			return nil, err
 		}
+		live = append(live, e)
 		switch {
 		case e.clusterID == "":
 		case ownID != "" && !trust.SameCluster(e.clusterID, ownID):
-			return a.foreignClusterError(e.clusterID)
+			return nil, a.foreignClusterError(e.clusterID)
 		case peerID != "" && !trust.SameCluster(e.clusterID, peerID):
-			return refusalError{reasonOtherCluster, fmt.Sprintf("it knows nodes of two clusters, %s and %s", peerID, e.clusterID)}
+			return nil, refusalError{reasonOtherCluster, fmt.Sprintf("it knows nodes of two clusters, %s and %s", peerID, e.clusterID)}
 		case peerID == "" || peerID == trust.SecretCluster: // prefer a real id: earlier releases accept only their own
 			peerID = e.clusterID
 		}
 	}
 	if ownID == "" && peerID != "" {
-		return a.adoptID(peerID)
+		return live, a.adoptID(peerID)
 	}
-	return nil
+	return live, nil
 }
 
 // adoptID makes id this node's cluster id, unless the node already has one. It returns an error if that one belongs to another

@@ -121,10 +121,8 @@ func (a *announcer) updateKeys() {
 	if a.params.Trust == nil {
 		return
 	}
-	keys, own := a.params.Trust.Keys(), a.roster.copySelf()
-	if slices.Equal(keys, own.keys()) {
-		return
+	if keys := a.params.Trust.Keys(); !slices.Equal(keys, a.roster.copySelf().keys) {
+		a.roster.editSelf(func(r *nodeRecord) { r.keys = keys })
+		a.announce()
 	}
-	a.roster.editSelf(func(r *nodeRecord) { r.setKeys(keys) })
-	a.announce()
 }

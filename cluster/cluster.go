@@ -128,7 +128,6 @@ func (c *Cluster) Start(ctx context.Context) (err error) {
 		if err != nil {
 			c.life.setStage(stageStopping)
 			c.shutdown()
-			close(c.life.stopped)
 		}
 	}()
 	if err := c.files.load(); err != nil {
@@ -275,25 +274,21 @@ const (
 
 // Leave notifies the other nodes that this node leaves, responds to them a little longer, and closes the gossip port. It returns when
 // all goroutines have ended. If ctx ends, Leave skips the remaining waits for peers. The Cluster cannot be started again.
-func (c *Cluster) Leave(ctx context.Context) error {
-	if !c.life.stopOnce(c.views.feed.close) {
-		<-c.life.stopped
-		return nil
+func (c *Cluster) Leave(ctx context.Context) (err error) {
+	if c.life.stopOnce(c.views.feed.close) {
+		err = c.leaveGossip(ctx)
+		c.shutdown()
 	}
-	defer close(c.life.stopped)
-	err := c.leaveGossip(ctx)
-	c.shutdown()
+	<-c.life.stopped
 	return err
 }
 
 // Stop closes the gossip port without notifying the other nodes, which see a crash. It returns when all goroutines have ended.
 func (c *Cluster) Stop() {
-	if !c.life.stopOnce(c.views.feed.close) {
-		<-c.life.stopped
-		return
+	if c.life.stopOnce(c.views.feed.close) {
+		c.shutdown()
 	}
-	defer close(c.life.stopped)
-	c.shutdown()
+	<-c.life.stopped
 }
 
 // leaveGossip first announces the state Draining, so that peers know that this node leaves on purpose. It then sends memberlist's
@@ -339,6 +334,7 @@ func (c *Cluster) stopLoops() {
 // shutdown closes the gossip port and stops memberlist. The announcer may still be blocked in memberlist, waiting for an update to be
 // sent. A leave message replaces that update and so unblocks the announcer.
 func (c *Cluster) shutdown() {
+	defer close(c.life.stopped)
 	c.stopLoops()
 	if c.gossip.transport != nil {
 		_ = c.gossip.transport.Shutdown()

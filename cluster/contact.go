@@ -20,22 +20,19 @@ type peerContact struct {
 // recordResponse records that a peer has responded. withHomes is true if the peer has a cluster id, and so could remember homes.
 func (p *peerContact) recordResponse(withHomes bool) {
 	p.mu.Lock()
-	changed := p.joinedAt.IsZero() || withHomes && !p.hasHomes
+	defer p.mu.Unlock()
 	if p.joinedAt.IsZero() {
 		p.joinedAt = time.Now()
+		p.stateChanged.Send()
 	}
-	p.hasHomes = p.hasHomes || withHomes
-	p.mu.Unlock()
-	if changed {
+	if withHomes && !p.hasHomes {
+		p.hasHomes = true
 		p.stateChanged.Send()
 	}
 }
 
-func (p *peerContact) joined() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return !p.joinedAt.IsZero()
-}
+// joined reports whether a peer has responded.
+func (p *peerContact) joined() bool { return p.joinedFor(0) }
 
 // joinedFor reports whether the first response of a peer came at least d ago.
 func (p *peerContact) joinedFor(d time.Duration) bool {

@@ -46,17 +46,12 @@ func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 // NotifyMerge checks all nodes on the other side of a join before memberlist merges them. It runs without memberlist's node lock, so
 // it may wait for the probes of loopback addresses.
 func (d *delegate) NotifyMerge(nodes []*memberlist.Node) error {
-	if err := d.admission.admitAll(nodes); err != nil {
+	live, err := d.admission.admitAll(nodes)
+	if err != nil {
 		d.reportRefusal(err, "")
 		return err
 	}
-	var all []member
-	for _, n := range nodes {
-		if e, err := decodeNode(n); err == nil && n.State != memberlist.StateDead && n.State != memberlist.StateLeft {
-			all = append(all, e)
-		}
-	}
-	d.loopback.confirm(context.Background(), all)
+	d.loopback.confirm(context.Background(), live)
 	return nil
 }
 
@@ -115,7 +110,7 @@ func (d *delegate) MergeRemoteState(b []byte, _ bool) {
 func (d *delegate) acceptMessage(b []byte) (homeMessage, bool) {
 	m, err := decodeHomeMessage(b)
 	if err != nil {
-		d.reportRefusal(refusalError{reasonUnreadable, err.Error()}, "")
+		d.reportRefusal(err, "")
 		return m, false
 	}
 	switch own := d.roster.copySelf().clusterID; {
@@ -136,18 +131,8 @@ func (d *delegate) acceptMessage(b []byte) (homeMessage, bool) {
 func decodeNode(n *memberlist.Node) (member, error) {
 	node, boot, err := splitGossipName(n.Name)
 	if err != nil {
-		return member{}, refusalError{reasonUnreadable, err.Error()}
+		return member{}, err
 	}
 	r, err := decodeRecord(n.Meta)
-	if err != nil {
-		return member{}, refusalError{reasonUnreadable, err.Error()}
-	}
-	return member{nodeRecord: r, node: node, boot: boot, gossipAddr: n.Address()}, nil
+	return member{nodeRecord: r, node: node, boot: boot, gossipAddr: n.Address()}, err
 }
-
-var (
-	_ memberlist.Delegate      = (*delegate)(nil)
-	_ memberlist.EventDelegate = (*delegate)(nil)
-	_ memberlist.MergeDelegate = (*delegate)(nil)
-	_ memberlist.AliveDelegate = (*delegate)(nil)
-)

@@ -57,7 +57,8 @@ const (
 	reasonLoopback     = "loopback"
 )
 
-// reportRefusal counts a refusal in the metrics and writes a throttled warning.
+// reportRefusal counts a refusal in the metrics and writes a throttled warning. An error other than a refusalError counts as
+// reasonUnreadable.
 func (env *nodeEnv) reportRefusal(err error, from string) {
 	reason := reasonUnreadable
 	if r, ok := err.(refusalError); ok { //nolint:errorlint // never wrapped

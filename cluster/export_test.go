@@ -164,7 +164,7 @@ func (c *Cluster) OversizedBroadcasts() int {
 
 // WithKeys returns r with the given gossip keys.
 func WithKeys(r Record, keys ...uint32) Record {
-	r.setKeys(keys)
+	r.keys = keys
 	return r
 }
 

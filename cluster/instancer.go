@@ -67,9 +67,8 @@ func (i *instancer) Stop() {}
 
 // serve offers the instances of the newest view on ch whenever they differ from the last ones sent.
 func (i *instancer) serve(views <-chan *View, ch chan<- sd.Event, stop <-chan struct{}) {
-	var sent, offer []string
-	first := true
-	var out chan<- sd.Event // nil while there is nothing to send
+	var sent, offer []string // sent is nil until the first event
+	var out chan<- sd.Event  // nil while there is nothing to send
 	for {
 		select {
 		case v, ok := <-views:
@@ -77,17 +76,18 @@ func (i *instancer) serve(views <-chan *View, ch chan<- sd.Event, stop <-chan st
 				return
 			}
 			offer, out = i.instanceStrings(v), ch
-			if !first && slices.Equal(offer, sent) {
+			if sent != nil && slices.Equal(offer, sent) {
 				out = nil
 			}
 		case out <- sd.Event{Instances: slices.Clone(offer)}:
-			sent, first, out = offer, false, nil
+			sent, out = offer, nil
 		case <-stop:
 			return
 		}
 	}
 }
 
+// instanceStrings returns the module's instances in a view, in go-kit's form. The result is never nil.
 func (i *instancer) instanceStrings(v *View) []string {
 	found := v.instances(i.module, true)
 	out := make([]string, len(found))
@@ -96,5 +96,3 @@ func (i *instancer) instanceStrings(v *View) []string {
 	}
 	return out
 }
-
-var _ sd.Instancer = (*instancer)(nil)

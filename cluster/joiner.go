@@ -186,12 +186,9 @@ func (r *joinRound) run(ctx context.Context) {
 	}
 	r.reportFailure()
 	j.mu.Lock()
-	changed := j.lastOutcome != r.outcome && (r.isFirst || j.lastOutcome != seedsUntried)
-	if changed {
+	defer j.mu.Unlock()
+	if j.lastOutcome != r.outcome && (r.isFirst || j.lastOutcome != seedsUntried) {
 		j.lastOutcome = r.outcome
-	}
-	j.mu.Unlock()
-	if changed {
 		j.stateChanged.Send()
 	}
 }

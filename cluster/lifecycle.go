@@ -53,19 +53,14 @@ func (l *lifecycle) setStage(next stage) {
 func (l *lifecycle) stopOnce(closeFeed func()) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	switch l.stage {
-	case stageNew:
+	previous := l.stage
+	l.stage = stageStopping
+	if previous == stageNew {
 		close(l.stopped)
 		close(l.stopping)
 		closeFeed()
-		l.stage = stageStopping
-		return false
-	case stageRunning:
-		l.stage = stageStopping
-		return true
-	default:
-		return false
 	}
+	return previous == stageRunning
 }
 
 func (l *lifecycle) isRunning() bool {

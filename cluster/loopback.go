@@ -32,21 +32,18 @@ type loopbackPeers struct {
 
 var errUnconfirmed = errors.New("the node announces a loopback address and has not responded there yet")
 
-// needsConfirmation reports whether a peer's address could be the loopback address of another machine.
-func (l *loopbackPeers) needsConfirmation(addr string) bool {
-	return l.params.Probe != nil && isLoopback(addr) && !isLoopback(l.params.Addr)
+// needsConfirmation reports whether a node is not a member yet, and its address could be the loopback address of another machine.
+func (l *loopbackPeers) needsConfirmation(e member) bool {
+	return l.params.Probe != nil && isLoopback(e.addr) && !isLoopback(l.params.Addr) && !l.roster.hasPeer(e.node, e.boot)
 }
 
 // checkOrEnqueue reports whether a peer is known to be reachable at the address that it announces. If not, it queues the peer for a
 // probe in the background. It cannot probe itself, because it runs under memberlist's node lock.
 func (l *loopbackPeers) checkOrEnqueue(e member) bool {
-	if !l.needsConfirmation(e.addr) {
+	if !l.needsConfirmation(e) {
 		return true
 	}
 	name := gossipName(e.node, e.boot)
-	if l.roster.hasPeer(e.node, e.boot) {
-		return true
-	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.confirmed[name] {
@@ -64,7 +61,7 @@ func (l *loopbackPeers) checkOrEnqueue(e member) bool {
 func (l *loopbackPeers) confirm(ctx context.Context, nodes []member) (responded []string) {
 	var group sync.WaitGroup
 	for _, e := range nodes {
-		if !l.needsConfirmation(e.addr) || l.roster.hasPeer(e.node, e.boot) {
+		if !l.needsConfirmation(e) {
 			continue
 		}
 		group.Go(func() {
@@ -104,7 +101,7 @@ func (l *loopbackPeers) run(ctx context.Context) {
 // dropUnreachable removes the sender's own homes if they have a loopback address and the sender is not a member yet.
 func (l *loopbackPeers) dropUnreachable(homes []homeUpdate, from string) []homeUpdate {
 	return slices.DeleteFunc(homes, func(h homeUpdate) bool {
-		return from == gossipName(h.Node, h.Boot) && l.needsConfirmation(h.Addr) && !l.roster.hasPeer(h.Node, h.Boot)
+		return from == gossipName(h.Node, h.Boot) && l.needsConfirmation(h.nodeEntry())
 	})
 }
 

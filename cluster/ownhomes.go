@@ -127,14 +127,11 @@ func (o *ownHomes) closeAll(ctx context.Context, keep func(context.Context, Home
 func (o *ownHomes) markLost(mine, winner Home) {
 	err := &TakenError{Module: mine.Module, Winner: winner, Lost: mine}
 	o.mu.Lock()
-	current, held := o.held[mine.Module]
-	if held = held && current.Mark == mine.Mark; held { // update both maps under one lock, so that the home is always in one of them
+	defer o.mu.Unlock()
+	if current, held := o.held[mine.Module]; held && current.Mark == mine.Mark { // update both maps under one lock, so that the home is always in one of them
 		o.lostHomes[mine.Module] = err
 		o.anyLost.Store(true)
 		delete(o.held, mine.Module)
-	}
-	o.mu.Unlock()
-	if held {
 		o.life.reportFault(err)
 	}
 }

@@ -43,7 +43,7 @@ func (r *nodeRecord) metadata() []byte {
 // does not change when the node adopts an id.
 func (r *nodeRecord) modulesInMetadata() int {
 	bare := *r
-	bare.modules, bare.moreKeys = nil, nil // a change of keys must not move modules to other pages
+	bare.modules, bare.keys = nil, nil // a change of keys must not move modules to other pages
 	free := maxMetadataSize - 1 - len(bare.encode()) + len(r.clusterID) - maxIDLen
 	for n, m := range r.modules {
 		if free -= m.sizeInMetadata(); free < 0 {
@@ -89,8 +89,8 @@ func appendPages(b []byte, pages []modulePage) []byte {
 
 // readPages reads the optional pages at the end of a homeMessage.
 func readPages(in *fieldReader) (all []modulePage, err error) {
-	if in.err != nil || len(in.unread) == 0 {
-		return nil, in.err
+	if len(in.unread) == 0 {
+		return nil, nil
 	}
 	n := int(in.uint16())
 	if n > maxPages {

@@ -154,7 +154,7 @@ func (p *Params) moduleNamesByHash() (map[uint32]string, error) {
 func (p *Params) initialRecord() (nodeRecord, error) {
 	r := nodeRecord{addr: p.Addr, version: p.Version}
 	if p.Trust != nil {
-		r.setKeys(p.Trust.Keys())
+		r.keys = p.Trust.Keys()
 	}
 	for _, m := range p.Modules {
 		placed, err := m.record()

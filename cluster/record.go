@@ -12,7 +12,7 @@ import (
 
 const (
 	formatVersion = 1
-	// maxMetadataSize limits a node's metadata in bytes, not counting moreKeys. memberlist panics above 512 bytes.
+	// maxMetadataSize limits a node's metadata in bytes, not counting the gossip keys after the first. memberlist panics above 512 bytes.
 	maxMetadataSize = 400
 	// maxIDLen, maxNameLen and maxVersionLen limit the strings of a record, in bytes.
 	maxIDLen, maxNameLen, maxVersionLen = 40, 128, 32
@@ -26,10 +26,9 @@ type nodeRecord struct {
 	nameClaimed              bool
 	clusterID, addr, version string
 	modules                  []moduleRecord
-	// key is the number of the key with which peers should seal packets for the node. It is 0 if the node cannot open sealed packets.
-	// The node also accepts the keys in moreKeys.
-	key      uint32
-	moreKeys []uint32
+	// keys has the numbers of the gossip keys that the node accepts, beginning with the one that peers should prefer. It is empty if
+	// the node cannot open sealed packets.
+	keys []uint32
 }
 
 // moduleRecord describes one module in a nodeRecord or on a modulePage.
@@ -88,35 +87,26 @@ func (r *nodeRecord) encode() []byte {
 			b = appendString(append(b, byte(i)), m.version)
 		}
 	}
-	b = binary.BigEndian.AppendUint32(b, r.key)
-	if len(r.moreKeys) > 0 {
-		b = append(b, byte(len(r.moreKeys)))
-		for _, key := range r.moreKeys {
+	if len(r.keys) == 0 {
+		return binary.BigEndian.AppendUint32(b, 0)
+	}
+	b = binary.BigEndian.AppendUint32(b, r.keys[0])
+	if more := r.keys[1:]; len(more) > 0 {
+		b = append(b, byte(len(more)))
+		for _, key := range more {
 			b = binary.BigEndian.AppendUint32(b, key)
 		}
 	}
 	return b
 }
 
-// keys returns the numbers of all keys that the node accepts, with the preferred key first.
-func (r *nodeRecord) keys() []uint32 {
-	if r.key == 0 {
-		return nil
-	}
-	return append([]uint32{r.key}, r.moreKeys...)
-}
-
-func (r *nodeRecord) setKeys(keys []uint32) {
-	r.key, r.moreKeys = 0, nil
-	if len(keys) > 0 {
-		r.key, r.moreKeys = keys[0], keys[1:]
-	}
-}
-
 func decodeRecord(meta []byte) (nodeRecord, error) {
 	in := fieldReader{unread: meta}
 	format, flags := in.uint8(), in.uint8()
-	r := nodeRecord{state: knownNodeState(State(flags & stateMask)), nameClaimed: flags&flagNameClaimed != 0}
+	r := nodeRecord{state: State(flags & stateMask), nameClaimed: flags&flagNameClaimed != 0}
+	if r.state == Failing { // only modules have this state
+		r.state = Starting
+	}
 	r.clusterID, r.addr, r.version = in.string(), in.string(), in.string()
 	if in.err == nil && format != formatVersion {
 		return nodeRecord{}, unknownFormatError("its metadata", format, "release "+r.version)
@@ -141,11 +131,13 @@ func decodeRecord(meta []byte) (nodeRecord, error) {
 		}
 	}
 	if len(in.unread) > 0 { // absent in releases before packets were sealed
-		r.key = in.uint32()
+		if key := in.uint32(); key != 0 {
+			r.keys = []uint32{key}
+		}
 	}
-	if len(in.unread) > 0 && len(in.unread) > 4*int(in.unread[0]) {
+	if r.keys != nil && len(in.unread) > 0 && len(in.unread) > 4*int(in.unread[0]) {
 		for range in.uint8() {
-			r.moreKeys = append(r.moreKeys, in.uint32())
+			r.keys = append(r.keys, in.uint32())
 		}
 	}
 	if in.err != nil {

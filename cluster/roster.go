@@ -114,7 +114,7 @@ func (r *roster) KeysOf(name string) (keys []uint32, known bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e, known := r.peers[name]
-	return e.keys(), known
+	return e.keys, known
 }
 
 // SharesKey implements gossipnet.Peers.
@@ -122,7 +122,7 @@ func (r *roster) SharesKey(addr string, keys []uint32) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, e := range r.peers {
-		if e.gossipAddr == addr && slices.ContainsFunc(e.keys(), func(key uint32) bool { return slices.Contains(keys, key) }) {
+		if e.gossipAddr == addr && slices.ContainsFunc(e.keys, func(key uint32) bool { return slices.Contains(keys, key) }) {
 			return true
 		}
 	}
@@ -134,7 +134,7 @@ func (r *roster) peersWithoutKey(has func(key uint32) bool) (names []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, e := range r.peers {
-		if !slices.ContainsFunc(e.keys(), has) && !slices.Contains(names, e.node) {
+		if !slices.ContainsFunc(e.keys, has) && !slices.Contains(names, e.node) {
 			names = append(names, e.node)
 		}
 	}

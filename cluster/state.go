@@ -29,14 +29,6 @@ func (s State) String() string {
 	}
 }
 
-// knownNodeState is like knownState for a node, which cannot be Failing.
-func knownNodeState(s State) State {
-	if s > Draining {
-		return Starting
-	}
-	return s
-}
-
 // knownState maps a state that this release does not know to Starting. That is the safe choice, because it gets no calls.
 func knownState(s State) State {
 	if s > Failing {

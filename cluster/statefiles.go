@@ -20,12 +20,9 @@ import (
 
 const (
 	homesFile = "homes.json"
+	peersFile = "peers.json"
 	// saveInterval is how long changes are collected before they are saved.
 	saveInterval = 2 * time.Second
-)
-
-const (
-	peersFile = "peers.json"
 	// maxSavedPeers limits the addresses in peers.json. A few suffice, because one responding peer is enough to join.
 	maxSavedPeers = 20
 )

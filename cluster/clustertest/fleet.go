@@ -184,5 +184,3 @@ func (s *ID) Adopt(id string) (string, error) {
 	}
 	return s.id, nil
 }
-
-var _ cluster.IDStore = (*ID)(nil)

@@ -205,5 +205,3 @@ type address string
 
 func (a address) Network() string { return "memory" }
 func (a address) String() string  { return string(a) }
-
-var _ memberlist.Transport = (*Transport)(nil)
