@@ -17,8 +17,9 @@ const retiredKeyGrace = 10 * time.Second
 // for a grace period, and has connections verified again after a cluster secret was dropped.
 type credentials struct {
 	source Source
-	// signed and verified are cleared whenever the bundle changes.
-	signed, verified *signatureCache
+	// signed caches this node's signatures of principals, and verified the successful verifications. Both are on the path of every
+	// call between nodes, and are cleared whenever the bundle changes.
+	signed, verified signatureCache
 
 	// mu guards the fields below, except for rechecks. It is locked before the locks of the Source and of the caches.
 	mu      sync.Mutex

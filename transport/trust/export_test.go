@@ -83,11 +83,11 @@ func VerifiedCacheKey(who contract.Principal, w contract.Signature) string {
 const MaxCacheEntries = maxCacheEntries
 
 // CachedSignatures returns how many of the node's own signatures are cached.
-func (a *PeerAuth) CachedSignatures() int { return len(a.principals.signed.entries) }
+func (a *PeerAuth) CachedSignatures() int { return len(a.creds.signed.entries) }
 
 // ClearCaches makes the node sign and verify all principals again.
 func (a *PeerAuth) ClearCaches() {
-	a.principals.signed.entries, a.principals.verified.entries = nil, nil
+	a.creds.signed.entries, a.creds.verified.entries = nil, nil
 }
 
 // NameOf returns the name in the certificate of an authority.

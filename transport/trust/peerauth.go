@@ -47,10 +47,9 @@ type PeerAuth struct {
 // NewPeerAuth returns the PeerAuth of a node. With insecure, peers need no certificate, which is only for networks where every host is
 // trusted.
 func NewPeerAuth(s Source, insecure bool) (*PeerAuth, error) {
-	signed, verified := new(signatureCache), new(signatureCache)
-	creds := &credentials{source: s, signed: signed, verified: verified}
+	creds := &credentials{source: s}
 	a := &PeerAuth{
-		creds: creds, principals: &principalSigner{creds: creds, signed: signed, verified: verified, now: time.Now},
+		creds: creds, principals: &principalSigner{creds: creds, now: time.Now},
 		insecure: insecure, checkDialer: checkDialerUser, checkListener: checkListenerUser, checkSender: checkSenderUser,
 	}
 	a.links, _ = s.(faultyLinks)

@@ -64,10 +64,7 @@ func (p *Peer) Vouch(principal contract.Principal, deadline time.Time) contract.
 // principalSigner signs principals on a gateway's node, and verifies forwarded signatures on any node.
 type principalSigner struct {
 	creds *credentials
-	// signed caches this node's signatures, and verified the successful verifications. Both are on the path of every call between
-	// nodes.
-	signed, verified *signatureCache
-	now              func() time.Time
+	now   func() time.Time
 }
 
 // sign implements PeerAuth.Vouch. The lifetime is rounded up by doubling, so that calls with similar deadlines share one cached
@@ -79,7 +76,7 @@ func (s *principalSigner) sign(principal contract.Principal, deadline time.Time)
 	}
 	var buf [512]byte
 	key := sha256.Sum256(appendPrincipal(buf[:0], principal, int64(lifetime)))
-	if signed, ok := s.signed.get(key, now); ok {
+	if signed, ok := s.creds.signed.get(key, now); ok {
 		return signed
 	}
 	b, err := s.creds.bundle()
@@ -92,7 +89,7 @@ func (s *principalSigner) sign(principal contract.Principal, deadline time.Time)
 		return contract.Signature{}
 	}
 	signed := contract.Signature{Text: string(append(binary.BigEndian.AppendUint64(nil, uint64(until)), signature...)), By: cmp.Or(b.compactChain, b.chain)}
-	s.signed.put(key, signed, now)
+	s.creds.signed.put(key, signed, now)
 	return signed
 }
 
@@ -128,7 +125,7 @@ func (s *principalSigner) verify(principal contract.Principal, sig contract.Sign
 			end.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	}
 	statement := appendPrincipal(make([]byte, 0, 1<<10), principal, until)
-	return s.verified.verifyOnce(appendText(appendText(statement, sig.Text), sig.By), now, func() error {
+	return s.creds.verified.verifyOnce(appendText(appendText(statement, sig.Text), sig.By), now, func() error {
 		signer, gateway, err := s.verifyGateway(sig.By)
 		if err != nil {
 			return err
@@ -142,7 +139,7 @@ func (s *principalSigner) verify(principal contract.Principal, sig contract.Sign
 
 // isLegacyGateway reports whether the chain belongs to a valid gateway of a release that does not sign principals.
 func (s *principalSigner) isLegacyGateway(chain string) bool {
-	return chain != "" && s.verified.verifyOnce([]byte("holon gateway\n"+chain), s.now(), func() error {
+	return chain != "" && s.creds.verified.verifyOnce([]byte("holon gateway\n"+chain), s.now(), func() error {
 		signer, _, err := s.verifyGateway(chain)
 		if err == nil && hasSigningMarker(signer) {
 			err = errors.New("the gateway is of a release that signs principals")

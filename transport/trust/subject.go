@@ -121,10 +121,7 @@ func hasSigningMarker(c *x509.Certificate) bool { return slices.Contains(c.DNSNa
 
 // CheckCluster checks that a cluster id can be used in a certificate. The id must be a valid SPIFFE trust domain.
 func CheckCluster(id string) error {
-	odd := strings.IndexFunc(id, func(r rune) bool {
-		return (r < 'a' || r > 'z') && (r < '0' || r > '9') && !strings.ContainsRune("-_.", r)
-	})
-	if id == "" || len(id) > 255 || odd >= 0 {
+	if id == "" || len(id) > 255 || strings.Trim(id, "abcdefghijklmnopqrstuvwxyz0123456789-_.") != "" {
 		return fmt.Errorf("a certificate cannot name the cluster %q: use small letters, digits, '-', '_' and '.'", id)
 	}
 	return nil

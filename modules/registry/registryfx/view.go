@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -126,17 +125,15 @@ func (v *view) Nodes() []registry.Node {
 		return []registry.Node{self}
 	}
 	out := []registry.Node{}
-	for _, n := range gossip.Nodes {
+	for _, n := range gossip.Nodes { // The view has sorted the nodes and their modules.
 		node := registry.Node{Name: n.Name, Boot: n.Boot, Version: n.Version, Address: n.Addr, State: n.State.String(), Modules: []string{}}
 		for _, m := range n.Modules {
 			if v.IsModule(m.Name) {
 				node.Modules = append(node.Modules, m.Name)
 			}
 		}
-		slices.Sort(node.Modules)
 		out = append(out, node)
 	}
-	slices.SortFunc(out, func(a, b registry.Node) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }
 
@@ -147,10 +144,8 @@ func (v *view) Peers() (out []replication.Peer) {
 		return nil
 	}
 	for _, n := range gossip.Nodes {
-		for _, m := range n.Modules {
-			if m.Name == registry.Contract.Module && n.Name != gossip.Self.Name && moduleState(n, m) != cluster.Starting {
-				out = append(out, replication.Peer{Node: n.Name, Boot: n.Boot})
-			}
+		if m, ok := n.Module(registry.Contract.Module); ok && n.Name != gossip.Self.Name && moduleState(n, m) != cluster.Starting {
+			out = append(out, replication.Peer{Node: n.Name, Boot: n.Boot})
 		}
 	}
 	return out
@@ -175,9 +170,8 @@ func (v *view) ExpectsPeers() bool {
 	}
 	starting := slices.ContainsFunc(gossip.Nodes, func(n cluster.Node) bool {
 		awaited := time.Since(v.joinedAt) < concurrentStartWait || bootTime(n.Boot).Before(bootTime(gossip.Self.Boot))
-		return awaited && n.Name != gossip.Self.Name && slices.ContainsFunc(n.Modules, func(m cluster.ModuleState) bool {
-			return m.Name == registry.Contract.Module && moduleState(n, m) == cluster.Starting
-		})
+		m, ok := n.Module(registry.Contract.Module)
+		return ok && awaited && n.Name != gossip.Self.Name && moduleState(n, m) == cluster.Starting
 	})
 	return len(gossip.Nodes) < 2 || starting // Just after the join, the other nodes may not be in the view yet.
 }

@@ -74,9 +74,13 @@ type Page struct {
 }
 
 func (r *routes) list(ctx context.Context, in *listIn, public bool) (*etagResponse[Page], error) {
-	after, limit, err := parsePage(in.Cursor, in.Limit)
+	limit, err := contract.PageLimit(in.Limit)
 	if err != nil {
-		return nil, err
+		return nil, status.New(status.Invalid, "", "%v", err)
+	}
+	after, err := contract.DecodeCursor(servicesCursorKind, in.Cursor)
+	if err != nil {
+		return nil, status.New(status.Invalid, "invalid_cursor", "the cursor is %v", err)
 	}
 	reply, err := r.service.List(ctx, registry.ListRequest{Healthy: in.Healthy, Tag: in.Tag, After: after, Limit: limit, Public: public})
 	if err != nil {
@@ -172,17 +176,6 @@ func withETag[T any](body T, ifNoneMatch string) (*etagResponse[T], error) {
 
 // servicesCursorKind marks a cursor as belonging to the list of services.
 const servicesCursorKind = "services"
-
-// parsePage validates the paging parameters, and returns the name after which the page begins and the page's size.
-func parsePage(cursor string, requestedLimit int) (after string, limit int, err error) {
-	if limit, err = contract.PageLimit(requestedLimit); err != nil {
-		return "", 0, status.New(status.Invalid, "", "%v", err)
-	}
-	if after, err = contract.DecodeCursor(servicesCursorKind, cursor); err != nil {
-		return "", 0, status.New(status.Invalid, "invalid_cursor", "the cursor is %v", err)
-	}
-	return after, limit, nil
-}
 
 // nextCursor returns the cursor of the page after r, or "" if r is the last page.
 func nextCursor(r registry.ListReply) string {

@@ -44,7 +44,7 @@ type guard struct {
 }
 
 // update starts or ends the hold. alarming is true if too many leases are silent, and due is true if any lease is past its deadline.
-func (g *guard) update(alarming, due bool, now, window time.Duration) {
+func (g *guard) update(alarming, due bool, now time.Duration) {
 	switch {
 	case !g.holding:
 		g.holding, g.recovering = alarming && due, false
@@ -52,7 +52,7 @@ func (g *guard) update(alarming, due bool, now, window time.Duration) {
 		g.recovering = false
 	case !g.recovering:
 		g.recovering, g.recoveredAt = true, now
-	case now-g.recoveredAt >= window:
+	case now-g.recoveredAt >= guardWindow:
 		g.holding = false
 	}
 }
@@ -79,7 +79,7 @@ func (gs *guardSet) update(now time.Duration) (changed bool) {
 	gs.holding = 0
 	for _, o := range gs.owners.byName {
 		wasHolding := o.guard.holding
-		o.guard.update(o.counts.mostAreLost() && (o.counts.lost() >= gs.minSilent || outage), o.counts.due > 0, now, guardWindow)
+		o.guard.update(o.counts.mostAreLost() && (o.counts.lost() >= gs.minSilent || outage), o.counts.due > 0, now)
 		if o.guard.holding {
 			gs.holding++
 			changed = changed || !wasHolding

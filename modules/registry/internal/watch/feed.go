@@ -20,16 +20,16 @@ type feed struct {
 	mu sync.Mutex
 	// instances has all current instances, by service and id.
 	instances map[string]map[string]*registry.Instance
-	// seq is the number of the last event. events and changes are ring buffers, with event n at index n % eventBufferSize.
+	// seq is the number of the last event, or 0 until the registry has sent its first reply. events and changes are ring buffers, with
+	// event n at index n % eventBufferSize.
 	seq     uint64
 	events  [eventBufferSize][]byte
 	changes [eventBufferSize][]registry.Change
 	// snapshot is the cached, encoded snapshot as of event snapshotSeq.
 	snapshot    []byte
 	snapshotSeq uint64
-	// changed wakes the watchers after each event. initialized is false until the registry has sent its first reply.
-	changed     wake.Signal
-	initialized bool
+	// changed wakes the watchers after each event.
+	changed wake.Signal
 }
 
 func newFeed(id string) *feed {
@@ -65,7 +65,6 @@ func (f *feed) apply(changes []registry.Change, _ bool) {
 			f.instances[c.Service][c.ID] = c.Instance
 		}
 	}
-	f.initialized = true
 	f.seq++
 	f.changes[f.seq%eventBufferSize] = changes
 	f.events[f.seq%eventBufferSize] = f.encode("change", f.seq, Delta{f.seq, redactReasons(changes, noReasons)})
@@ -88,7 +87,7 @@ func (f *feed) next(after uint64, seesReasons func(service string) bool) (event 
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
-	case !f.initialized || after == f.seq && after > 0:
+	case after == f.seq:
 		return nil, after, f.changed.Next()
 	case after > 0 && after < f.seq && f.seq-after < eventBufferSize:
 		if seq = after + 1; seesReasons != nil {
