@@ -122,12 +122,11 @@ func (c *Cluster) Start(ctx context.Context) (err error) {
 	defer func() {
 		if _, isBindError := errors.AsType[*BindError](err); isBindError { // nothing runs yet, so the caller may retry after SetBind
 			cancel()
-			c.life.setStage(stageNew)
+			c.life.undoStart()
 			return
 		}
 		if err != nil {
-			c.life.setStage(stageStopping)
-			c.shutdown()
+			c.Stop()
 		}
 	}()
 	if err := c.files.load(); err != nil {

@@ -42,10 +42,13 @@ func (l *lifecycle) startOnce() bool {
 	return true
 }
 
-func (l *lifecycle) setStage(next stage) {
+// undoStart allows another start, unless the cluster was stopped in the meantime.
+func (l *lifecycle) undoStart() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.stage = next
+	if l.stage == stageRunning {
+		l.stage = stageNew
+	}
 }
 
 // stopOnce reports whether the caller is the one to shut down a running cluster. A cluster that was never started has nothing to shut

@@ -76,6 +76,19 @@ func TestAdvertisedName(t *testing.T) {
 	require.ErrorContains(t, named("0.0.0.0:0", "127.0.1.1").Start(t.Context()), "is 127.0.1.1 on this machine, where no other machine finds it")
 }
 
+// TestStopDuringStart stops a node while Start waits for DNS to have its advertised name.
+func TestStopDuringStart(t *testing.T) {
+	t.Parallel()
+	n, err := clustertest.NewFleet(t).New(onSockets(func(p *cluster.Params) { p.Advertise = "this-host.example" }))
+	require.NoError(t, err)
+	n.SetLookup(func(context.Context, string) ([]string, error) {
+		n.Stop()
+		return nil, errors.New("no such host")
+	})
+	require.NotPanics(t, func() { err = n.Start(t.Context()) })
+	require.ErrorIs(t, err, cluster.ErrStopped)
+}
+
 func TestPortTaken(t *testing.T) {
 	t.Parallel()
 	a := startReal(t, nil)
