@@ -10,7 +10,6 @@ import (
 	"errors"
 	"log/slog"
 	"syscall"
-	"time"
 
 	"go.uber.org/fx"
 
@@ -87,7 +86,7 @@ type optionalUsers struct {
 func newCore(v core.View, n modules.Node, run runID, s *Settings, l rpc.Link, u optionalUsers, log *slog.Logger) *core.Core {
 	p := core.Params{
 		Node: n.Name, Boot: string(run), View: v, Sync: rpc.BindAt(l, registry.Sync), Fetch: rpc.BindAt(l, registry.Fetch),
-		Control: dialControl(n.Ports), Roots: n.Roots, MaxLeases: s.MaxLeases, GuardMin: s.GuardMin, Log: log, Now: time.Now,
+		Control: dialControl(n.Ports), Roots: n.Roots, MaxLeases: s.MaxLeases, GuardMin: s.GuardMin, Log: log,
 		Withdrawn: l.Withdrawn,
 	}
 	if census, ok := u.Service.(user.Census); ok {

@@ -67,7 +67,6 @@ type Params struct {
 	Control check.Control
 	Roots   *x509.CertPool
 	Log     *slog.Logger
-	Now     func() time.Time
 }
 
 // Core implements the registry's methods on one node.
@@ -91,7 +90,7 @@ func New(p Params) *Core {
 	c := &Core{params: p, catalog: catalog.New(), stopping: make(chan struct{})}
 	c.mirror = &viewMirror{node: p.Node, view: p.View, catalog: c.catalog}
 	c.table = lease.New(lease.Params{
-		Node: p.Node + "~" + p.Boot, Now: p.Now, MaxLeases: p.MaxLeases, GuardMin: p.GuardMin, OnChange: c.onLeaseChange, OnGuardChange: c.logGuardChange, OnExpire: c.logExpired,
+		Node: p.Node + "~" + p.Boot, MaxLeases: p.MaxLeases, GuardMin: p.GuardMin, OnChange: c.onLeaseChange, OnGuardChange: c.logGuardChange, OnExpire: c.logExpired,
 	})
 	c.checker = check.New(check.Params[lease.Key, registry.Stamp]{
 		Mine: c.mirror.isAssignedHere, Control: p.Control, Roots: p.Roots, Found: func(k lease.Key, stamp registry.Stamp, h check.Health) {

@@ -4,7 +4,6 @@ import (
 	"log/slog"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
@@ -38,7 +37,7 @@ func (v *view) Peers() []replication.Peer {
 }
 
 func newSingleCore(v *view) *core.Core {
-	return core.New(core.Params{Node: "n1", Boot: "b1", View: v, Log: slog.New(slog.DiscardHandler), Now: time.Now})
+	return core.New(core.Params{Node: "n1", Boot: "b1", View: v, Log: slog.New(slog.DiscardHandler)})
 }
 
 func module(id string) registry.Instance {

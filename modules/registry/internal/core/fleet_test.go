@@ -9,7 +9,6 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -44,7 +43,7 @@ func newFleet(t *testing.T) *fleet {
 // start runs a node; the test stops it.
 func (f *fleet) start(name, boot string) *core.Core {
 	c := core.New(core.Params{
-		Node: name, Boot: boot, View: &memberView{f, name}, Now: time.Now, Log: slog.New(slog.NewTextHandler(f, nil)),
+		Node: name, Boot: boot, View: &memberView{f, name}, Log: slog.New(slog.NewTextHandler(f, nil)),
 		Sync: func(ctx context.Context, to string, r registry.SyncRequest) (registry.SyncReply, error) {
 			at := f.core(to)
 			if at == nil {
