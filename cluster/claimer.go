@@ -25,8 +25,8 @@ type claimer struct {
 	files      *stateFiles
 }
 
-// claim implements Cluster.ClaimHome.
-func (c *claimer) claim(ctx context.Context, claim Claim) (Home, error) {
+// claimHome implements Cluster.ClaimHome.
+func (c *claimer) claimHome(ctx context.Context, claim Claim) (Home, error) {
 	held, isHeld := c.ownHomes.get(claim.Module)
 	if isHeld && !claim.NewStore && held.StoreID == claim.StoreID && slices.Contains(claim.Marks, held.Mark) {
 		if claim.Keep != nil {

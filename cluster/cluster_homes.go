@@ -41,7 +41,7 @@ type Claim struct {
 // A node remains the home while it closes and reopens a store, so a second claim for that store returns at once. So does a claim for a
 // store that its previous home has released (see Release).
 func (c *Cluster) ClaimHome(ctx context.Context, claim Claim) (Home, error) {
-	return c.claimer.claim(ctx, claim)
+	return c.claimer.claimHome(ctx, claim)
 }
 
 // CheckHome returns a *TakenError if this node has lost the home of a module to another node, and otherwise nil. Call it before each
@@ -68,7 +68,7 @@ func (c *Cluster) Lost() []*TakenError { return c.ownHomes.allLost() }
 // mark, so that no earlier copy can pass for the store that is handed over. MarkGiven notifies no peer, and is harmless if the module
 // stays. Each call creates a new mark. It does nothing if this node is not the module's home.
 func (c *Cluster) MarkGiven(ctx context.Context, module string, keep func(context.Context, Home) error) error {
-	return c.ownHomes.markReleased(ctx, module, keep)
+	return c.ownHomes.saveReleaseMark(ctx, module, keep)
 }
 
 // Release ends this node's tenure as the home of a module, while the node keeps running. The module's store must be closed. Release

@@ -76,8 +76,8 @@ func (h *Home) succeed(previous Home) {
 	}
 }
 
-// nodeEntry returns the run that has the home, with only the fields that a probe needs.
-func (h Home) nodeEntry() member {
+// asMember returns the run that has the home, with only the fields that a probe needs.
+func (h Home) asMember() member {
 	return member{nodeRecord: nodeRecord{addr: h.Addr}, node: h.Node, boot: h.Boot}
 }
 

@@ -92,7 +92,7 @@ func (g *homeGuard) replacedBy(mine Home) (winner Home, lost bool) {
 	case known.Node == mine.Node && known.Boot > mine.Boot:
 		// The other home is a newer run of this node with a copy of its data. That run has claimed the name, or it could not be a
 		// home. Its home may arrive before its membership does, so probe it if the roster lacks it.
-		return known, g.roster.hasPeer(known.Node, known.Boot) || g.probe(context.Background(), known.nodeEntry()) == probeAlive
+		return known, g.roster.hasPeer(known.Node, known.Boot) || g.probe(context.Background(), known.asMember()) == probeAlive
 	case known.StoreID != mine.StoreID:
 		// Do not require that the other node is alive, which is unknown right after a partition has healed. If it is dead, the next
 		// claim finds that out.

@@ -101,7 +101,7 @@ func (l *loopbackPeers) run(ctx context.Context) {
 // dropUnreachable removes the sender's own homes if they have a loopback address and the sender is not a member yet.
 func (l *loopbackPeers) dropUnreachable(homes []homeUpdate, from string) []homeUpdate {
 	return slices.DeleteFunc(homes, func(h homeUpdate) bool {
-		return from == gossipName(h.Node, h.Boot) && l.needsConfirmation(h.nodeEntry())
+		return from == gossipName(h.Node, h.Boot) && l.needsConfirmation(h.asMember())
 	})
 }
 

@@ -96,7 +96,7 @@ func (g *nameGuard) olderRuns() []member {
 	runs := make(map[string]member)
 	for _, h := range g.homes.list() {
 		if h.Node == own.node && h.Boot < own.boot && !h.isClosed() {
-			runs[h.Boot] = h.nodeEntry()
+			runs[h.Boot] = h.asMember()
 		}
 	}
 	for _, e := range g.roster.listPeers() {

@@ -65,8 +65,8 @@ func (o *ownHomes) reassert(mine Home) {
 	}
 }
 
-// markReleased implements Cluster.MarkGiven.
-func (o *ownHomes) markReleased(ctx context.Context, module string, keep func(context.Context, Home) error) error {
+// saveReleaseMark implements Cluster.MarkGiven.
+func (o *ownHomes) saveReleaseMark(ctx context.Context, module string, keep func(context.Context, Home) error) error {
 	h, held := o.get(module)
 	if !held {
 		return nil
