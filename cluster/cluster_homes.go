@@ -17,8 +17,9 @@ type Claim struct {
 	Marks []string
 	// NewStore makes this store replace the one that the cluster remembers. The data of the old store is no longer served.
 	NewStore bool
-	// Replaces limits NewStore to the homes for which it returns true; against any other the claim is an ordinary one. If no peer has
-	// answered, the new home also yields later to a node that has been serving another store since before. Nil means no limit.
+	// Replaces limits NewStore to the homes for which it returns true. Against any other home, the claim is treated as if NewStore
+	// were false. If Replaces is set and no peer has responded, the new home is provisional: it later yields to a node that was
+	// already serving another store. If Replaces is nil, NewStore applies to every home.
 	Replaces func(Home) bool
 	// Keep saves the home's Settled and Mark in the store. It is called before any peer learns that the claim has succeeded, so that
 	// no earlier copy of the store can pass for this one. If Keep fails, ClaimHome returns its error. Keep may be nil.
@@ -72,7 +73,7 @@ func (c *Cluster) MarkGiven(ctx context.Context, module string, keep func(contex
 }
 
 // Release ends this node's tenure as the home of a module, while the node keeps running. The module's store must be closed. Release
-// notifies the node named to directly, and waits up to 100 ms for that.
+// directly notifies the module's next node, whose name is in the parameter to, and waits up to 100 ms for its response.
 //
 // A node that then claims the store with the mark from MarkGiven becomes the home at once. If MarkGiven was not called, for example
 // because the store could not be opened, any copy from this tenure is accepted. Release does nothing if this node is not the module's

@@ -8,7 +8,7 @@
 // # Parts
 //
 // [Cluster] creates the parts below, starts their goroutines and forwards to them. Each part is in the file of its name. They share a
-// nodeEnv (env.go), which holds the parameters, the log, the signals that wake the goroutines, and the roster.
+// nodeEnv (env.go), which holds the parameters, the log, the lifecycle, the signals that wake the goroutines, and the roster.
 //
 // Membership:
 //
@@ -35,8 +35,8 @@
 // copies data and sends signals. No code calls memberlist while it holds a mutex that the delegate takes.
 //
 // Locks are taken in this order: homeGuard.catchUpMu, ownHomes.declareMu or stateFiles.mu, homeTable.mu, roster.mu. Apart from that,
-// lifecycle.mu and instancer.mu are taken before viewFeed.mu. Code that holds any other mutex takes no lock of another part, except
-// to send a signal.
+// lifecycle.mu and instancer.mu are taken before viewFeed.mu, and the holder of catchUpMu or declareMu may take any mutex that is not
+// named here, as well as lifecycle.mu. Code that holds any other mutex takes no lock of another part, except to send a signal.
 //
 // # Wire format
 //

@@ -68,7 +68,8 @@ type Params struct {
 	Others []string
 	// ID saves the cluster id.
 	ID IDStore
-	// Probe checks whether another run with this node's name is still alive. If it is nil, every other run counts as gone.
+	// Probe checks whether another run with this node's name is still alive, and whether a peer can be reached at the loopback
+	// address that it announces. If Probe is nil, every other run counts as gone, and loopback addresses are not checked.
 	Probe Probe
 	// MaxStale is how long the view keeps offering peers after all of them were lost at once (see View.Stale). The default is five
 	// minutes.

@@ -9,7 +9,7 @@ import (
 	"sync"
 )
 
-// member is one run of a node, as gossip describes it.
+// member is one run of a node, as gossip describes it. A run is one process, from its start to its exit, and has its own boot id.
 type member struct {
 	nodeRecord
 	node, boot, gossipAddr string

@@ -24,7 +24,7 @@ type State struct {
 // PeerState is the status of replication to another registry node.
 type PeerState struct {
 	Node string `json:"node"`
-	// Behind is true until the peer has received all that this node knows.
+	// Behind is true while the peer waits for this node's whole table, because the peer is new or has missed changes.
 	Behind bool `json:"behind"`
 }
 

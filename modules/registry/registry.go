@@ -25,8 +25,8 @@ type Instance struct {
 	Version string `json:"version"`
 	// Address is the host:port at which the instance accepts requests. For a module it is the address at which its node accepts calls.
 	Address string `json:"address,omitempty"`
-	// State is "starting", "ready", "draining" (still serving, but about to stop) or "stopping" for a module. A lease is "ready", or
-	// "overdue" if it has expired but the guard keeps it (see State.Guard).
+	// State is "starting", "ready", "failing" (its own health check fails), "draining" (still serving, but about to stop) or
+	// "stopping" for a module. A lease is "ready", or "overdue" if it has expired but the guard keeps it (see State.Guard).
 	State  string `json:"state"`
 	Health Health `json:"health"`
 	// Dependencies lists the services that the instance calls.
@@ -82,7 +82,8 @@ type Service interface {
 	List(ctx context.Context, r ListRequest) (ListReply, error)
 
 	// Get returns one service. It fails with NotFound "service_not_found" if the service has no instance, NotFound "no_such_version"
-	// if no instance has a requested version, and Invalid "bad_version" if the version cannot be parsed.
+	// if no instance has a requested version, NotFound "no_such_instance" if the filters Healthy and Tag leave no instance, and
+	// Invalid "bad_version" if the version cannot be parsed.
 	Get(ctx context.Context, r GetRequest) (Listing, error)
 
 	// Nodes returns the nodes of the cluster, sorted by name.

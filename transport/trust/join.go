@@ -75,7 +75,7 @@ func requestCertificate(
 	secured := tls.Client(c, &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: []string{protocolJoin},
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &own, nil },
-		InsecureSkipVerify:   true, //nolint:gosec // VerifyConnection does it
+		InsecureSkipVerify:   true, //nolint:gosec // VerifyConnection verifies the certificate
 		VerifyConnection:     func(s tls.ConnectionState) error { return verifyServer(s.PeerCertificates) },
 	})
 	if err := secured.HandshakeContext(ctx); err != nil {

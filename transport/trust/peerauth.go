@@ -325,7 +325,7 @@ func (a *PeerAuth) tlsConfig(peer *Peer) *tls.Config {
 			}
 			return nil, nil //nolint:nilnil // nil selects this configuration
 		},
-		InsecureSkipVerify: true, //nolint:gosec // VerifyConnection does it, without host names
+		InsecureSkipVerify: true, //nolint:gosec // VerifyConnection verifies the certificate, which has no host name
 		VerifyConnection: func(s tls.ConnectionState) error {
 			b, err := a.creds.bundle()
 			if err != nil {

@@ -219,7 +219,7 @@ func (t *Table) SetHealth(k Key, stamp registry.Stamp, h registry.Health) bool {
 	return true
 }
 
-// All returns every lease, sorted by service and id.
+// All returns every lease, sorted by service and id. Only tests call it, because the core follows the table through OnChange.
 func (t *Table) All() []State {
 	t.mu.Lock()
 	defer t.mu.Unlock()
