@@ -8,6 +8,7 @@ import (
 	"maps"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -22,17 +23,25 @@ const (
 	cancelGrace = 100 * time.Millisecond
 )
 
+// dialer opens the connections of a pool, and remembers which host of the address takes writes.
+type dialer struct {
+	config *Config
+	// host is the one in the address that was reached last, and direct says that it has taken all of lifeLimits then.
+	host   atomic.Int32
+	direct atomic.Bool
+}
+
 // dial connects to the host that takes writes. It begins with the one that was reached last.
-func (p *Pool) dial(ctx context.Context) (*conn, *ConnectError) {
-	hosts, first := hostsOf(p.config.Server), int(p.host.Load())
+func (d *dialer) dial(ctx context.Context) (*conn, *ConnectError) {
+	hosts, first := hostsOf(d.config.Server), int(d.host.Load())
 	for _, host := range hosts {
-		if err := p.config.BeforeConnect(ctx, host); err != nil {
+		if err := d.config.BeforeConnect(ctx, host); err != nil {
 			return nil, &ConnectError{Cause: err}
 		}
 	}
-	if p.direct.Swap(false) {
+	if d.direct.Swap(false) {
 		// The node may vanish before the inquiry. A pooler would refuse these, so they wait until the host is known to be none.
-		maps.Copy(hosts[first].RuntimeParams, p.lifeLimits())
+		maps.Copy(hosts[first].RuntimeParams, d.lifeLimits())
 	}
 	conns, errs := make([]*conn, len(hosts)), make([]error, len(hosts))
 	ctx, cancel := context.WithCancel(ctx)
@@ -42,7 +51,7 @@ func (p *Pool) dial(ctx context.Context) (*conn, *ConnectError) {
 		i, over := (first+n)%len(hosts), make(chan struct{})
 		tries.Go(func() {
 			defer close(over)
-			if conns[i], errs[i] = p.connect(ctx, hosts[i], len(hosts) > 1); errs[i] == nil {
+			if conns[i], errs[i] = d.connect(ctx, hosts[i], len(hosts) > 1); errs[i] == nil {
 				cancel()
 			}
 		})
@@ -60,8 +69,8 @@ func (p *Pool) dial(ctx context.Context) (*conn, *ConnectError) {
 		case reached == nil:
 			reached = conns[i]
 			reached.host = int32(i)
-			p.host.Store(reached.host)
-			p.direct.Store(reached.limited)
+			d.host.Store(reached.host)
+			d.direct.Store(reached.limited)
 		default:
 			conns[i].close()
 		}
@@ -88,8 +97,8 @@ func hostsOf(config *pgx.ConnConfig) (hosts []*pgx.ConnConfig) {
 }
 
 // connect opens a connection to one host. Of several hosts it takes none that is read-only, unless target_session_attrs says what to take.
-func (p *Pool) connect(ctx context.Context, config *pgx.ConnConfig, several bool) (*conn, error) {
-	c := &conn{pool: p, prepared: make(map[*statement]bool)}
+func (d *dialer) connect(ctx context.Context, config *pgx.ConnConfig, several bool) (*conn, error) {
+	c := &conn{prepared: make(map[*statement]bool)}
 	config.DefaultQueryExecMode = pgx.QueryExecModeDescribeExec // for CopyFrom: no statement with a name
 	config.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
 		// The warning has no code of its own, and its text is in the server's language.
@@ -100,7 +109,7 @@ func (p *Pool) connect(ctx context.Context, config *pgx.ConnConfig, several bool
 	}
 	asked := config.ValidateConnect
 	config.ValidateConnect = func(ctx context.Context, pg *pgconn.PgConn) error {
-		err := c.inquire(ctx, pg, several && asked == nil)
+		err := d.inquire(ctx, c, pg, several && asked == nil)
 		if err == nil && asked != nil {
 			err = asked(ctx, pg)
 		}
@@ -115,9 +124,9 @@ func (p *Pool) connect(ctx context.Context, config *pgx.ConnConfig, several bool
 }
 
 // lifeLimits are settings with which the server ends a session within a minute if the node vanishes.
-func (p *Pool) lifeLimits() map[string]string {
+func (d *dialer) lifeLimits() map[string]string {
 	limits := map[string]string{"tcp_keepalives_idle": "20", "tcp_keepalives_interval": "5", "tcp_keepalives_count": "4", "tcp_user_timeout": "40s"}
-	if !p.config.Private {
+	if !d.config.Private {
 		limits["idle_session_timeout"] = "45s" // the pool has closed it long before
 	}
 	return limits
@@ -134,8 +143,8 @@ const inquiry = `SELECT pg_is_in_recovery(), current_setting('transaction_read_o
 		WHERE pg_backend_pid() = $1::bigint AND current_setting(name, true) IS NOT NULL)`
 
 // inquire finds out what is at the other end of a new connection, and refuses a standby.
-func (c *conn) inquire(ctx context.Context, pg *pgconn.PgConn, mustWrite bool) error {
-	limits := c.pool.lifeLimits()
+func (d *dialer) inquire(ctx context.Context, c *conn, pg *pgconn.PgConn, mustWrite bool) error {
+	limits := d.lifeLimits()
 	text, err := json.Marshal(limits)
 	if err != nil {
 		return err

@@ -2,6 +2,7 @@ package pgdriver
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"slices"
 	"sync"
@@ -37,12 +38,10 @@ const (
 // Pool has connections to one database. It opens them when they are needed, and closes those that are not.
 type Pool struct {
 	config     Config
+	dialer     dialer
 	statements statements
 	// clock counts the ticks of watch. Unlike the time, it stands still while the process is frozen. heard is the tick of the last answer.
 	clock, heard atomic.Int64
-	// host is the one in the address that was reached last, and direct says that it has taken all of lifeLimits then.
-	host   atomic.Int32
-	direct atomic.Bool
 
 	// streams is how many connections are kept by results that their callers read at their own pace: see Stream.
 	streams atomic.Int32
@@ -80,6 +79,7 @@ type waiter struct {
 // NewPool returns a pool that is at work as long as one of its Connectors is open.
 func NewPool(c Config) *Pool {
 	p := &Pool{config: c, limit: c.Limit}
+	p.dialer.config = &p.config
 	if p.limit == 0 {
 		p.limit = leastLimit
 	}
@@ -87,11 +87,30 @@ func NewPool(c Config) *Pool {
 	return p
 }
 
+// Open returns sessions of a role. The pool works until all that it has returned are closed.
+func (p *Pool) Open(r Role) *sql.DB {
+	p.enter()
+	return sql.OpenDB(&connector{p, r})
+}
+
 // Use returns how many connections are lent or waited for, and how many may be open.
 func (p *Pool) Use() (used, limit int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.open) - len(p.idle) + len(p.waiting), p.limit
+}
+
+// Stream reports whether one more result of such a sql.DB may keep its connection until done is called. Half of the pool is kept from
+// that, for all other work of the node.
+func Stream(db *sql.DB) (done func(), ok bool) {
+	p := db.Driver().(*connector).pool
+	_, limit := p.Use()
+	done = func() { p.streams.Add(-1) }
+	if int(p.streams.Add(1)) > limit/2 {
+		done()
+		return nil, false
+	}
+	return done, true
 }
 
 func (p *Pool) enter() {
@@ -299,4 +318,10 @@ func (p *Pool) retire(which func(*conn) bool) {
 	for _, c := range closing {
 		c.close()
 	}
+}
+
+// forget has all statements described and prepared again, on new connections.
+func (p *Pool) forget() {
+	p.statements.clear()
+	p.retire(everyConn)
 }

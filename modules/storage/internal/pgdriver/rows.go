@@ -6,7 +6,11 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"math"
+	"reflect"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -89,4 +93,78 @@ func (r *rows) Close() error {
 	r.closed = true
 	r.session.resume(r, false)
 	return r.err
+}
+
+// binaryTypes are those that database/sql has values of, with what ColumnTypeScanType says of each. All others are read as text.
+var binaryTypes = map[uint32]reflect.Type{
+	pgtype.BoolOID: reflect.TypeFor[bool](), pgtype.ByteaOID: reflect.TypeFor[[]byte](),
+	pgtype.Int2OID: reflect.TypeFor[int16](), pgtype.Int4OID: reflect.TypeFor[int32](), pgtype.Int8OID: reflect.TypeFor[int64](),
+	pgtype.OIDOID: reflect.TypeFor[string](), pgtype.XIDOID: reflect.TypeFor[string](), pgtype.CIDOID: reflect.TypeFor[string](),
+	pgtype.Float4OID: reflect.TypeFor[float32](), pgtype.Float8OID: reflect.TypeFor[float64](),
+	pgtype.DateOID: reflect.TypeFor[time.Time](), pgtype.TimestampOID: reflect.TypeFor[time.Time](), pgtype.TimestamptzOID: reflect.TypeFor[time.Time](),
+}
+
+func formatOf(oid uint32) int16 {
+	if binaryTypes[oid] != nil {
+		return pgtype.BinaryFormatCode
+	}
+	return pgtype.TextFormatCode
+}
+
+// Columns returns their names.
+func (r *rows) Columns() []string {
+	names := make([]string, len(r.fields))
+	for i, f := range r.fields {
+		names[i] = f.Name
+	}
+	return names
+}
+
+// ColumnTypeDatabaseTypeName returns the name of a column's type, or its number.
+func (r *rows) ColumnTypeDatabaseTypeName(i int) string {
+	if t, known := r.session.types.TypeForOID(r.fields[i].DataTypeOID); known {
+		return strings.ToUpper(t.Name)
+	}
+	return strconv.FormatUint(uint64(r.fields[i].DataTypeOID), 10)
+}
+
+// ColumnTypeScanType returns what a column can be scanned into.
+func (r *rows) ColumnTypeScanType(i int) reflect.Type {
+	switch oid := r.fields[i].DataTypeOID; {
+	case binaryTypes[oid] != nil:
+		return binaryTypes[oid]
+	case oid == pgtype.NumericOID:
+		return reflect.TypeFor[float64]()
+	}
+	return reflect.TypeFor[string]()
+}
+
+// header is what the server adds to the modifier of a type whose values vary in size.
+const header = 4
+
+// ColumnTypeLength returns the limit of a column of text or bytes.
+func (r *rows) ColumnTypeLength(i int) (length int64, has bool) {
+	switch f := r.fields[i]; {
+	case f.DataTypeOID != pgtype.TextOID && f.DataTypeOID != pgtype.ByteaOID && f.DataTypeOID != pgtype.VarcharOID && f.DataTypeOID != pgtype.BPCharOID:
+		return 0, false
+	case f.TypeModifier < 0:
+		return math.MaxInt64, true
+	default:
+		return int64(f.TypeModifier - header), true
+	}
+}
+
+// ColumnTypePrecisionScale returns the digits of a decimal number, or those of the seconds of a time.
+func (r *rows) ColumnTypePrecisionScale(i int) (precision, scale int64, has bool) {
+	const usual, low = 6, 1<<16 - 1
+	modifier := int64(r.fields[i].TypeModifier)
+	switch r.fields[i].DataTypeOID {
+	case pgtype.NumericOID:
+		if modifier >= header {
+			return (modifier - header) >> 16, (modifier - header) & low, true
+		}
+	case pgtype.TimestampOID, pgtype.TimestamptzOID, pgtype.TimeOID, pgtype.TimetzOID, pgtype.IntervalOID:
+		return 0, min(modifier&low, usual), true
+	}
+	return 0, 0, false
 }

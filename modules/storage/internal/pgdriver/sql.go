@@ -11,12 +11,6 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
-// Open returns sessions of a role. The pool works until all that it has returned are closed.
-func (p *Pool) Open(r Role) *sql.DB {
-	p.enter()
-	return sql.OpenDB(&connector{p, r})
-}
-
 // SessionOf runs work with the session that a connection of such a sql.DB is.
 func SessionOf(on *sql.Conn, work func(*Session) error) error {
 	return on.Raw(func(c any) error {
@@ -26,19 +20,6 @@ func SessionOf(on *sql.Conn, work func(*Session) error) error {
 		}
 		return work(conn.s)
 	})
-}
-
-// Stream reports whether one more result of such a sql.DB may keep its connection until done is called. Half of the pool is kept from
-// that, for all other work of the node.
-func Stream(db *sql.DB) (done func(), ok bool) {
-	p := db.Driver().(*connector).pool
-	_, limit := p.Use()
-	done = func() { p.streams.Add(-1) }
-	if int(p.streams.Add(1)) > limit/2 {
-		done()
-		return nil, false
-	}
-	return done, true
 }
 
 type connector struct {

@@ -127,12 +127,6 @@ func (all *statements) clear() {
 	all.known = nil
 }
 
-// forget has all statements described and prepared again, on new connections.
-func (p *Pool) forget() {
-	p.statements.clear()
-	p.retire(everyConn)
-}
-
 // encoder turns arguments into what the server reads. It is for one goroutine.
 type encoder struct {
 	types   *pgtype.Map

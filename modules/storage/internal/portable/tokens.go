@@ -1,6 +1,8 @@
 package portable
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 
 	"holon/modules/storage/internal/sqlscan"
@@ -79,4 +81,21 @@ func (ts tokens) join(separator string) string {
 		texts[i] = t.text
 	}
 	return strings.Join(texts, separator)
+}
+
+// edit replaces a part of the SQL.
+type edit struct {
+	start, end int
+	text       string
+}
+
+func apply(sql string, edits []edit) string {
+	slices.SortStableFunc(edits, func(a, b edit) int { return cmp.Compare(a.start, b.start) })
+	var out strings.Builder
+	done := 0
+	for _, e := range edits {
+		out.WriteString(sql[done:max(done, e.start)] + e.text)
+		done = max(done, e.end)
+	}
+	return out.String() + sql[done:]
 }

@@ -14,15 +14,6 @@ import (
 	"holon/transport/contract"
 )
 
-// Connect returns a connection, which holds nothing until it begins a transaction.
-func (h *Handle) Connect(context.Context) (driver.Conn, error) { return &conn{handle: h}, nil }
-
-// Driver returns the handle itself, so that it can be found from its sql.DB.
-func (h *Handle) Driver() driver.Driver { return h }
-
-// Open refuses: a handle has no address.
-func (*Handle) Open(string) (driver.Conn, error) { return nil, errors.ErrUnsupported }
-
 // transaction is a nested, a held or a replaying one.
 type transaction interface {
 	driver.Tx

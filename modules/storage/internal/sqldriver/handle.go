@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -14,6 +15,13 @@ import (
 
 	"holon/transport/status"
 )
+
+// Conn is one of the module's own connections, or a pool of them.
+type Conn interface {
+	ExecContext(context.Context, string, ...any) (sql.Result, error)
+	QueryContext(context.Context, string, ...any) (*sql.Rows, error)
+	PrepareContext(context.Context, string) (*sql.Stmt, error)
+}
 
 // Store is a module's database. Its writes and reads refuse a store that is not open.
 type Store interface {
@@ -77,6 +85,15 @@ func New(store Store, module string, postgres bool, log *slog.Logger) *Handle {
 	h.DB.SetMaxIdleConns(64) // they are a few bytes each
 	return h
 }
+
+// Connect returns a connection, which holds nothing until it begins a transaction.
+func (h *Handle) Connect(context.Context) (driver.Conn, error) { return &conn{handle: h}, nil }
+
+// Driver returns the handle itself, so that it can be found from its sql.DB.
+func (h *Handle) Driver() driver.Driver { return h }
+
+// Open refuses: a handle has no address.
+func (*Handle) Open(string) (driver.Conn, error) { return nil, errors.ErrUnsupported }
 
 // Stop rolls back the transactions of Begin and ends streams, so that the store does not wait for them.
 func (h *Handle) Stop() {

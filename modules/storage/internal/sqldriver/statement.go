@@ -1,6 +1,7 @@
 package sqldriver
 
 import (
+	"context"
 	"strings"
 
 	"holon/modules/storage/internal/sqlscan"
@@ -98,4 +99,30 @@ func savepointIn(words []string) (_ kind, name string) {
 		return controls, ""
 	}
 	return k, strings.ToLower(strings.Trim(words[0], "\"'`"))
+}
+
+// call is a statement with its arguments, and then its result.
+type call struct {
+	statement
+	args []any
+	// wantsRows tells a query from an Exec.
+	wantsRows bool
+	rows      *rows
+	result    result
+}
+
+// on runs the statement, and reads about limit bytes of its rows. It may be called again.
+func (c *call) on(ctx context.Context, conn Conn, limit int) error {
+	if !c.wantsRows {
+		res, err := conn.ExecContext(ctx, c.text, c.args...)
+		if err == nil {
+			c.result, err = readResult(res)
+		}
+		return err
+	}
+	found, err := conn.QueryContext(ctx, c.text, c.args...)
+	if err == nil {
+		c.rows, err = readRows(found, limit)
+	}
+	return err
 }

@@ -34,7 +34,7 @@ func (p *Pool) watch(ctx context.Context) {
 		p.mu.Lock()
 		for _, c := range p.open {
 			limit := p.config.Silence
-			if c.host != p.host.Load() { // its host has lost against another one
+			if c.host != p.dialer.host.Load() { // its host has lost against another one
 				limit = min(limit, doubtAfter)
 			}
 			if limit > 0 && c.waits(limit) {
@@ -74,7 +74,7 @@ func (p *Pool) keepDialing(ctx context.Context, dials <-chan struct{}) {
 		if !wanted {
 			continue
 		}
-		c, err := p.dial(ctx)
+		c, err := p.dialer.dial(ctx)
 		if err == nil {
 			p.add(c)
 			continue
@@ -90,6 +90,7 @@ func (p *Pool) keepDialing(ctx context.Context, dials <-chan struct{}) {
 
 // add takes a new connection in. If it leads to another server than the older ones, there was a failover, and they all end.
 func (p *Pool) add(c *conn) {
+	c.pool = p
 	p.heard.Store(p.clock.Load())
 	p.retire(func(old *conn) bool {
 		if old.server != c.server {

@@ -6,39 +6,6 @@ import (
 	"sync"
 )
 
-// Conn is one of the module's own connections, or a pool of them.
-type Conn interface {
-	ExecContext(context.Context, string, ...any) (sql.Result, error)
-	QueryContext(context.Context, string, ...any) (*sql.Rows, error)
-	PrepareContext(context.Context, string) (*sql.Stmt, error)
-}
-
-// call is a statement with its arguments, and then its result.
-type call struct {
-	statement
-	args []any
-	// wantsRows tells a query from an Exec.
-	wantsRows bool
-	rows      *rows
-	result    result
-}
-
-// on runs the statement, and reads about limit bytes of its rows. It may be called again.
-func (c *call) on(ctx context.Context, conn Conn, limit int) error {
-	if !c.wantsRows {
-		res, err := conn.ExecContext(ctx, c.text, c.args...)
-		if err == nil {
-			c.result, err = readResult(res)
-		}
-		return err
-	}
-	found, err := conn.QueryContext(ctx, c.text, c.args...)
-	if err == nil {
-		c.rows, err = readRows(found, limit)
-	}
-	return err
-}
-
 // A connection keeps the first maxPrepared statements of up to maxPreparedText bytes. Others are compiled each time.
 const (
 	maxPrepared     = 256
