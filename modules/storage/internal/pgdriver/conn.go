@@ -1,6 +1,7 @@
 package pgdriver
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -187,10 +188,7 @@ func (x *exchange) receive(pause bool) (more bool, err error) {
 				delete(x.conn.prepared, st.statement)
 			}
 		}
-		if closing := x.pipeline.Close(); err == nil {
-			err = closing
-		}
-		return err
+		return cmp.Or(err, x.pipeline.Close())
 	})
 	if len(x.steps) > 0 && !x.steps[0].describes && isStale(err) {
 		if failed := x.steps[0].statement; x.conn.pool.statements.get(failed.key) == failed {

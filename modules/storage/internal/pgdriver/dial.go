@@ -109,11 +109,10 @@ func (d *dialer) connect(ctx context.Context, config *pgx.ConnConfig, several bo
 	}
 	asked := config.ValidateConnect
 	config.ValidateConnect = func(ctx context.Context, pg *pgconn.PgConn) error {
-		err := d.inquire(ctx, c, pg, several && asked == nil)
-		if err == nil && asked != nil {
-			err = asked(ctx, pg)
+		if err := d.inquire(ctx, c, pg, several && asked == nil); err != nil || asked == nil {
+			return err
 		}
-		return err
+		return asked(ctx, pg)
 	}
 	var err error
 	if c.pgx, err = pgx.ConnectConfig(ctx, config); err != nil {

@@ -1,6 +1,7 @@
 package pgdriver
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -10,6 +11,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"holon/transport/wake"
 )
 
 // Config says what a Pool connects to.
@@ -78,11 +81,8 @@ type waiter struct {
 
 // NewPool returns a pool that is at work as long as one of its Connectors is open.
 func NewPool(c Config) *Pool {
-	p := &Pool{config: c, limit: c.Limit}
+	p := &Pool{config: c, limit: cmp.Or(c.Limit, leastLimit)}
 	p.dialer.config = &p.config
-	if p.limit == 0 {
-		p.limit = leastLimit
-	}
 	p.clock.Store(1)
 	return p
 }
@@ -124,7 +124,7 @@ func (p *Pool) enter() {
 	p.mu.Lock()
 	p.stop, p.dials, p.failure = stop, dials, nil
 	p.mu.Unlock()
-	p.running.Go(func() { p.watch(ctx) })
+	p.running.Go(func() { wake.Every(ctx, tick, p.watch) })
 	p.running.Go(func() { p.keepDialing(ctx, dials) })
 }
 
@@ -250,21 +250,13 @@ func (p *Pool) serve() {
 		}
 	}
 	if p.lacks() {
-		p.askDial()
+		wake.Notify(p.dials)
 	}
 }
 
 // lacks reports whether somebody would get a connection that is opened now. The caller holds mu.
 func (p *Pool) lacks() bool {
 	return len(p.open) < p.limit && slices.ContainsFunc(p.waiting, func(w *waiter) bool { return p.admits(w.writes) })
-}
-
-// askDial is called with mu held.
-func (p *Pool) askDial() {
-	select {
-	case p.dials <- struct{}{}:
-	default:
-	}
 }
 
 // refuse ends the waiting of those for whom a connection was tried, or of all. The caller holds mu.

@@ -6,6 +6,8 @@ import (
 	"io"
 	"slices"
 	"time"
+
+	"holon/transport/wake"
 )
 
 const (
@@ -20,32 +22,23 @@ const (
 func ticks(d time.Duration) int64 { return int64(d / tick) }
 
 // watch closes connections that nobody needs or that get no answer, until ctx ends.
-func (p *Pool) watch(ctx context.Context) {
-	ticker := time.NewTicker(tick)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
+func (p *Pool) watch(context.Context) {
+	now := p.clock.Add(1)
+	p.retire(func(c *conn) bool { return now-c.rested > ticks(restLimit) && slices.Contains(p.idle, c) })
+	p.mu.Lock()
+	for _, c := range p.open {
+		limit := p.config.Silence
+		if c.host != p.dialer.host.Load() { // its host has lost against another one
+			limit = min(limit, doubtAfter)
 		}
-		now := p.clock.Add(1)
-		p.retire(func(c *conn) bool { return now-c.rested > ticks(restLimit) && slices.Contains(p.idle, c) })
-		p.mu.Lock()
-		for _, c := range p.open {
-			limit := p.config.Silence
-			if c.host != p.dialer.host.Load() { // its host has lost against another one
-				limit = min(limit, doubtAfter)
-			}
-			if limit > 0 && c.waits(limit) {
-				c.abort(fmt.Errorf("the database server has not answered for %s: %w", limit, io.ErrUnexpectedEOF))
-			}
+		if limit > 0 && c.waits(limit) {
+			c.abort(fmt.Errorf("the database server has not answered for %s: %w", limit, io.ErrUnexpectedEOF))
 		}
-		if p.doubts() {
-			p.askDial()
-		}
-		p.mu.Unlock()
 	}
+	if p.doubts() {
+		wake.Notify(p.dials)
+	}
+	p.mu.Unlock()
 }
 
 // doubts reports whether the server seems to be gone. The caller holds mu.
@@ -74,16 +67,10 @@ func (p *Pool) keepDialing(ctx context.Context, dials <-chan struct{}) {
 		if !wanted {
 			continue
 		}
-		c, err := p.dialer.dial(ctx)
-		if err == nil {
+		if c, err := p.dialer.dial(ctx); err == nil {
 			p.add(c)
-			continue
-		}
-		if p.fail(err) {
-			select {
-			case <-ctx.Done():
-			case <-time.After(tick):
-			}
+		} else if p.fail(err) {
+			_ = wake.Sleep(ctx, tick) // the loop checks ctx
 		}
 	}
 }

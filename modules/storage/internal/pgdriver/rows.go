@@ -2,6 +2,7 @@ package pgdriver
 
 import (
 	"bytes"
+	"cmp"
 	"database/sql/driver"
 	"encoding/binary"
 	"fmt"
@@ -79,10 +80,7 @@ func (r *rows) Next(into []driver.Value) error {
 		r.session.resume(r, true)
 	}
 	if r.n == 0 {
-		if r.err != nil {
-			return r.err
-		}
-		return io.EOF
+		return cmp.Or(r.err, io.EOF)
 	}
 	r.n, r.values = r.n-1, r.values[copy(into, r.values[:len(r.fields)]):]
 	return nil

@@ -133,11 +133,11 @@ func (*heldResult) LastInsertId() (int64, error) { return driver.RowsAffected(0)
 
 // RowsAffected guesses, or asks the server if the guess is often wrong for this statement.
 func (r *heldResult) RowsAffected() (int64, error) {
-	if !r.step.done && r.step.guessable() {
-		r.step.guessed = true
-		return 1, nil
-	}
 	if !r.step.done {
+		if r.step.guessable() {
+			r.step.guessed = true
+			return 1, nil
+		}
 		if err := r.session.do(r.ctx); err != nil {
 			return 0, err
 		}

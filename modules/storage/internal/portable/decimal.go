@@ -23,11 +23,10 @@ const maxWhole, maxScale = 131072, 16383
 // ParseDecimal reads a number such as -12.50 or 1e3.
 func ParseDecimal(text string) (d Decimal, ok bool) {
 	d.sign = 1
-	if text != "" && (text[0] == '-' || text[0] == '+') {
-		if text[0] == '-' {
-			d.sign = -1
-		}
-		text = text[1:]
+	if unsigned, negative := strings.CutPrefix(text, "-"); negative {
+		d.sign, text = -1, unsigned
+	} else {
+		text = strings.TrimPrefix(text, "+")
 	}
 	exponent := 0
 	if at := strings.IndexAny(text, "eE"); at >= 0 {

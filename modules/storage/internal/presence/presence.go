@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -74,10 +75,8 @@ func Nodes(ctx context.Context, db Querier, schema string) (nodes []Node, err er
 
 // Names returns each name among the result of Nodes once.
 func Names(nodes []Node) (names []string) {
-	for i, n := range nodes {
-		if i == 0 || n.Name != nodes[i-1].Name {
-			names = append(names, n.Name)
-		}
+	for _, n := range nodes {
+		names = append(names, n.Name)
 	}
-	return names
+	return slices.Compact(names)
 }

@@ -55,8 +55,10 @@ func (c *conn) leave() (tx transaction) {
 }
 
 func (c *conn) ExecContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Result, error) {
-	if p := probeIn(args); p != nil {
-		return result{}, p.find(c)
+	if len(args) == 1 {
+		if p, ok := args[0].Value.(*probe); ok {
+			return result{}, p.find(c)
+		}
 	}
 	call := c.callOf(text, args)
 	err := c.do(ctx, call)
@@ -65,7 +67,7 @@ func (c *conn) ExecContext(ctx context.Context, text string, args []driver.Named
 
 func (c *conn) QueryContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Rows, error) {
 	if h := c.handle; !h.postgres && !h.store.Opened() && strings.EqualFold(text, "select sqlite_version()") {
-		return &oneValue{sqlite.SQLITE_VERSION}, nil // gorm.Open asks, in a constructor
+		return singleValue(sqlite.SQLITE_VERSION), nil // gorm.Open asks, in a constructor
 	}
 	call := c.callOf(text, args)
 	call.wantsRows = true
@@ -145,13 +147,6 @@ func (stmt) Query([]driver.Value) (driver.Rows, error)  { return nil, errors.Err
 type probe struct {
 	member any
 	use    func(func() error) error
-}
-
-func probeIn(args []driver.NamedValue) (p *probe) {
-	if len(args) == 1 {
-		p, _ = args[0].Value.(*probe)
-	}
-	return p
 }
 
 func (p *probe) find(c *conn) error {

@@ -8,12 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"holon/transport/status"
+	"holon/transport/wake"
 )
 
 // Conn is one of the module's own connections, or a pool of them.
@@ -68,10 +68,9 @@ type Handle struct {
 
 	streams  chan struct{}
 	stopping context.Context
-	// mu orders stop and the additions to busy, which counts held transactions and streams.
-	mu   sync.Mutex
-	stop context.CancelFunc
-	busy sync.WaitGroup
+	stop     context.CancelFunc
+	// busy counts held transactions and streams.
+	busy wake.InFlight
 }
 
 // New returns the handle of a store. Shutdown must follow.
@@ -97,27 +96,15 @@ func (*Handle) Open(string) (driver.Conn, error) { return nil, errors.ErrUnsuppo
 
 // Stop rolls back the transactions of Begin and ends streams, so that the store does not wait for them.
 func (h *Handle) Stop() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+	h.busy.Close()
 	h.stop()
 }
 
 // Shutdown closes the sql.DB, after the store's work has ended.
 func (h *Handle) Shutdown() {
 	h.Stop()
-	h.busy.Wait()
+	<-h.busy.Idle()
 	_ = h.DB.Close() // its connections hold nothing
-}
-
-// enter adds one to busy, unless the handle is stopped.
-func (h *Handle) enter() bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.stopping.Err() == nil {
-		h.busy.Add(1)
-		return true
-	}
-	return false
 }
 
 // Transact runs fn in a transaction: a new one, or a nested one if ctx has one already.
@@ -192,7 +179,7 @@ func (h *Handle) stream(r *rows) bool {
 		return false
 	}
 	done, ok := h.store.Stream()
-	if ok && !h.enter() {
+	if ok && !h.busy.Begin() {
 		done()
 		ok = false
 	}
@@ -205,7 +192,7 @@ func (h *Handle) stream(r *rows) bool {
 		_ = rest.Close() // the reader of the rows gets the error
 		done()
 		<-h.streams
-		h.busy.Done()
+		h.busy.End()
 	}
 	cancel := context.AfterFunc(h.stopping, end)
 	r.explain = h.store.Explain

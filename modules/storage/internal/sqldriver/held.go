@@ -66,11 +66,11 @@ func (h *Handle) hold(ctx context.Context, readOnly bool) (*held, error) {
 	if readOnly {
 		work = func() error { return h.snapshot(ctx, keep) }
 	}
-	if !h.enter() {
+	if !h.busy.Begin() {
 		return nil, h.store.NotOpen()
 	}
 	go func() {
-		defer h.busy.Done()
+		defer h.busy.End()
 		t.outcome = work()
 		close(t.done)
 	}()

@@ -120,17 +120,9 @@ func (r *rows) ColumnTypeLength(i int) (int64, bool)                { return r.t
 func (r *rows) ColumnTypeNullable(i int) (nullable, ok bool)        { return r.types[i].Nullable() }
 func (r *rows) ColumnTypePrecisionScale(i int) (int64, int64, bool) { return r.types[i].DecimalSize() }
 
-// oneValue is a result that no database was asked for.
-type oneValue struct{ value driver.Value }
-
-func (*oneValue) Columns() []string { return []string{""} }
-func (*oneValue) Close() error      { return nil }
-
-func (o *oneValue) Next(into []driver.Value) error {
-	if into[0], o.value = o.value, nil; into[0] == nil {
-		return io.EOF
-	}
-	return nil
+// singleValue returns a result with one row and one unnamed column. The wrapper hides the methods for column types, which it lacks.
+func singleValue(value any) driver.Rows {
+	return struct{ driver.Rows }{&rows{types: []*sql.ColumnType{{}}, values: []any{value}, n: 1}}
 }
 
 // result is that of a statement without rows. Unlike the database's own, it can be used after its connection has gone on to other work.
