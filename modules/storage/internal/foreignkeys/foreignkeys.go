@@ -19,12 +19,12 @@ import (
 
 // The patterns of this file match what words returns.
 var (
-	turnsOff = regexp.MustCompile(` pragma foreign_keys [=(] (off|0|false|no) `)
-	needsOff = regexp.MustCompile(` drop table | replace into | or replace [^(]| pragma legacy_alter_table |` + turnsOff.String())
+	pragmaOffPattern = regexp.MustCompile(` pragma foreign_keys [=(] (off|0|false|no) `)
+	needsOffPattern  = regexp.MustCompile(` drop table | replace into | or replace [^(]| pragma legacy_alter_table |` + pragmaOffPattern.String())
 )
 
-// words returns the tokens of SQL in lower case and without quotes, each between blanks. It leaves out strings of several words.
-func words(sql string) string {
+// normalize returns the tokens of SQL in lower case and without quotes, each between blanks. It leaves out strings of several words.
+func normalize(sql string) string {
 	var out strings.Builder
 	for _, token := range sqlscan.Tokens(sql) {
 		if token != "[" && token != "]" && (token[0] != '\'' || !strings.ContainsAny(token, " ;")) {
@@ -36,26 +36,26 @@ func words(sql string) string {
 
 // NeedsOff reports whether a migration must run with foreign keys off: it asks for that, or it drops a table or replaces rows, which
 // SQLite would take for deletes.
-func NeedsOff(migration string) bool { return needsOff.MatchString(words(migration)) }
+func NeedsOff(migration string) bool { return needsOffPattern.MatchString(normalize(migration)) }
 
 // Remedy says what to do with a migration that a Guard has refused.
 const Remedy = "delete or update the referring rows first, or give their foreign key an ON DELETE or ON UPDATE action. " +
 	"SQLite takes no such action in a file with DROP TABLE, REPLACE or PRAGMA foreign_keys = OFF, so move those statements to another file"
 
-// key is a foreign key, with the SQL that finds and repairs its rows.
-type key struct {
+// foreignKey is a foreign key, with the SQL that finds and repairs its rows.
+type foreignKey struct {
 	child, parent string
-	// columns are those of the parent, with | between them. selectUsed asks whether any row of the child refers to a row.
-	columns, selectUsed string
+	// parentColumns are those of the parent, with | between them. isUsedQuery asks whether any row of the child refers to a row.
+	parentColumns, isUsedQuery string
 	// hasUpdateAction is true if the child's rows are to change when the parent's key does.
 	hasUpdateAction bool
-	// repair does to the orphans what the key's ON DELETE would have done, or else deletes them.
-	repair string
+	// repairSQL does to the orphans what the key's ON DELETE would have done, or else deletes them.
+	repairSQL string
 	// orphans is how many rows of the child refer to a row that does not exist.
 	orphans int
 }
 
-const selectKeys = `WITH broken AS MATERIALIZED (SELECT "table" AS child, fkid, count(*) AS n FROM pragma_foreign_key_check GROUP BY 1, 2),
+const foreignKeysQuery = `WITH broken AS MATERIALIZED (SELECT "table" AS child, fkid, count(*) AS n FROM pragma_foreign_key_check GROUP BY 1, 2),
 	pairs AS (SELECT t.name AS child, k."table" AS parent, k.id, k.on_delete, k.on_update, k."from" AS source,
 			coalesce(k."to", (SELECT name FROM pragma_table_info(k."table") WHERE pk = k.seq + 1), 'rowid') AS target
 		FROM sqlite_schema t, pragma_foreign_key_list(t.name) k WHERE t.type = 'table')
@@ -67,16 +67,16 @@ const selectKeys = `WITH broken AS MATERIALIZED (SELECT "table" AS child, fkid, 
 		coalesce((SELECT n FROM broken WHERE broken.child = pairs.child AND fkid = id), 0)
 	FROM pairs GROUP BY child, id`
 
-// readKeys returns all foreign keys of the file. It reads every row that refers to another.
-func readKeys(ctx context.Context, db database.DBTxConn) (keys []key, err error) {
-	rows, err := db.QueryContext(ctx, selectKeys)
+// readForeignKeys returns all foreign keys of the file. It reads every row that refers to another.
+func readForeignKeys(ctx context.Context, db database.DBTxConn) (keys []foreignKey, err error) {
+	rows, err := db.QueryContext(ctx, foreignKeysQuery)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = rows.Close() }() // rows.Err has told
 	for rows.Next() {
-		var k key
-		if err := rows.Scan(&k.child, &k.parent, &k.columns, &k.hasUpdateAction, &k.selectUsed, &k.repair, &k.orphans); err != nil {
+		var k foreignKey
+		if err := rows.Scan(&k.child, &k.parent, &k.parentColumns, &k.hasUpdateAction, &k.isUsedQuery, &k.repairSQL, &k.orphans); err != nil {
 			return nil, err
 		}
 		keys = append(keys, k)
@@ -94,18 +94,18 @@ type OrphansError struct {
 func (e *OrphansError) Error() string { return e.Rows }
 
 // Guard checks a migration that runs with foreign keys off. Its zero value assumes that no reference was broken before.
-type Guard struct{ before []key }
+type Guard struct{ keysBefore []foreignKey }
 
 // NewGuard is called before the migration runs. It refuses a migration that may give the key of a row to another row, which Check cannot
 // see. Without a transaction (atomic is false), Check would come too late, so it also refuses any delete of parent rows or change of their keys.
 func NewGuard(ctx context.Context, db database.DBTxConn, migration string, atomic bool) (Guard, error) {
-	keys, _ := readKeys(ctx, db) // the migration may repair a key that SQLite cannot check; if it does not, Check fails
-	text := words(migration)
-	if atomic && turnsOff.MatchString(text) { // the author has asked for no ON DELETE and ON UPDATE
+	keys, _ := readForeignKeys(ctx, db) // the migration may repair a key that SQLite cannot check; if it does not, Check fails
+	text := normalize(migration)
+	if atomic && pragmaOffPattern.MatchString(text) { // the author has asked for no ON DELETE and ON UPDATE
 		return Guard{keys}, nil
 	}
 	for _, k := range keys {
-		columns := strings.ReplaceAll(regexp.QuoteMeta(k.columns), `\|`, "|")
+		columns := strings.ReplaceAll(regexp.QuoteMeta(k.parentColumns), `\|`, "|")
 		pattern := `(?is) delete from %[1]s `
 		if atomic {
 			pattern += `.* into %[1]s `
@@ -115,7 +115,7 @@ func NewGuard(ctx context.Context, db database.DBTxConn, migration string, atomi
 		}
 		refused, _ := regexp.MatchString(fmt.Sprintf(pattern, regexp.QuoteMeta(k.parent), columns), text) // fails only for names that are not UTF-8
 		if refused {
-			if err := db.QueryRowContext(ctx, k.selectUsed).Scan(&refused); err != nil {
+			if err := db.QueryRowContext(ctx, k.isUsedQuery).Scan(&refused); err != nil {
 				return Guard{}, err
 			}
 		}
@@ -131,14 +131,14 @@ func NewGuard(ctx context.Context, db database.DBTxConn, migration string, atomi
 // Check returns an *OrphansError if more rows refer to nothing than before. Rows that did so before do not count: a later migration
 // may be there to repair them.
 func (g Guard) Check(ctx context.Context, db database.DBTxConn) error {
-	keys, err := readKeys(ctx, db)
+	keys, err := readForeignKeys(ctx, db)
 	if err != nil {
 		return fmt.Errorf("references that cannot be checked: %w", err)
 	}
 	var rows, repairs []string
 	for _, k := range keys {
-		if k.orphans > 0 && !slices.ContainsFunc(g.before, func(was key) bool { return was.repair == k.repair && was.orphans >= k.orphans }) {
-			rows, repairs = append(rows, "rows in "+k.child+" that refer to nothing in "+k.parent), append(repairs, k.repair)
+		if k.orphans > 0 && !slices.ContainsFunc(g.keysBefore, func(was foreignKey) bool { return was.repairSQL == k.repairSQL && was.orphans >= k.orphans }) {
+			rows, repairs = append(rows, "rows in "+k.child+" that refer to nothing in "+k.parent), append(repairs, k.repairSQL)
 		}
 	}
 	if len(rows) == 0 {

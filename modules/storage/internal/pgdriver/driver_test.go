@@ -23,8 +23,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // database is a new one with the schemas a and b. Each has a table t whose one row names the schema.
 type database struct {
 	postgres.Config
-	// plain is pgx's own driver, at the same address.
-	plain *sql.DB
+	// pgxDB is pgx's own driver, at the same address.
+	pgxDB *sql.DB
 }
 
 func newDatabase(t *testing.T, address string, connections int) database {
@@ -45,8 +45,8 @@ func (d database) open(t *testing.T, r postgres.Role) *sql.DB {
 	return db
 }
 
-// bothWays runs a test on one connection to the server, and behind a pooler that gives all its clients the same one.
-func bothWays(t *testing.T, test func(*testing.T, database)) {
+// directAndPooled runs a test on one connection to the server, and behind a pooler that gives all its clients the same one.
+func directAndPooled(t *testing.T, test func(*testing.T, database)) {
 	t.Helper()
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -66,10 +66,10 @@ func exec(t *testing.T, db *sql.DB, text string) {
 	require.NoError(t, err)
 }
 
-func ask(t *testing.T, db *sql.DB, text string) (answer string) {
+func queryString(t *testing.T, db *sql.DB, text string) (result string) {
 	t.Helper()
-	require.NoError(t, db.QueryRowContext(t.Context(), text).Scan(&answer))
-	return answer
+	require.NoError(t, db.QueryRowContext(t.Context(), text).Scan(&result))
+	return result
 }
 
 // TestValues are those that pgx's own driver gives.
@@ -110,8 +110,8 @@ func TestValues(t *testing.T) {
 
 // TestRolesShareAConnection gives each statement its own schema and isolation, whatever came before it.
 func TestRolesShareAConnection(t *testing.T) {
-	bothWays(t, func(t *testing.T, d database) {
-		const standing = `SELECT concat_ws(' ', name, current_setting('transaction_isolation'), current_setting('transaction_read_only')) FROM t`
+	directAndPooled(t, func(t *testing.T, d database) {
+		const selectState = `SELECT concat_ws(' ', name, current_setting('transaction_isolation'), current_setting('transaction_read_only')) FROM t`
 		roles := map[string]*sql.DB{
 			"a serializable on":    d.open(t, postgres.Role{Shared: true, Schema: "a", Reads: true}),
 			"b serializable off":   d.open(t, postgres.Role{Shared: true, Schema: "b"}),
@@ -134,25 +134,25 @@ func TestRolesShareAConnection(t *testing.T) {
 			for _, first := range roles {
 				for want, second := range roles {
 					do(first)
-					require.Equal(t, want, ask(t, second, standing))
+					require.Equal(t, want, queryString(t, second, selectState))
 				}
 			}
 		}
 		_, err := roles["a serializable on"].ExecContext(t.Context(), "DELETE FROM t")
 		require.ErrorContains(t, err, "read-only")
-		require.Equal(t, `"$user", public 0`, ask(t, d.plain, `SELECT current_setting('search_path') || ' ' || current_setting('lock_timeout')`))
+		require.Equal(t, `"$user", public 0`, queryString(t, d.pgxDB, `SELECT current_setting('search_path') || ' ' || current_setting('lock_timeout')`))
 	})
 }
 
 // TestStatementOutsideOfATransaction has its schema, and leaves it to no other client of a pooler, also when it fails.
 func TestStatementOutsideOfATransaction(t *testing.T) {
-	bothWays(t, func(t *testing.T, d database) {
+	directAndPooled(t, func(t *testing.T, d database) {
 		db := d.open(t, postgres.Role{Schema: "b", Loose: true, Patient: true})
 		exec(t, db, "CREATE INDEX CONCURRENTLY by_name ON t (name)")
-		require.Equal(t, "b", ask(t, d.plain, "SELECT schemaname::text FROM pg_indexes WHERE indexname = 'by_name'"))
+		require.Equal(t, "b", queryString(t, d.pgxDB, "SELECT schemaname::text FROM pg_indexes WHERE indexname = 'by_name'"))
 		_, err := db.ExecContext(t.Context(), "CREATE INDEX CONCURRENTLY by_name ON t (name)")
 		require.ErrorContains(t, err, "already exists")
-		require.Equal(t, `"$user", public`, ask(t, d.plain, "SHOW search_path"))
+		require.Equal(t, `"$user", public`, queryString(t, d.pgxDB, "SHOW search_path"))
 
 		exec(t, db, "DO $$ BEGIN INSERT INTO t VALUES ('c'); COMMIT; INSERT INTO t VALUES ('d'); END $$")
 		conn, err := db.Conn(t.Context())
@@ -162,22 +162,22 @@ func TestStatementOutsideOfATransaction(t *testing.T) {
 			require.NoError(t, err)
 		}
 		require.NoError(t, conn.Close())
-		require.Equal(t, "bcd", ask(t, db, "SELECT string_agg(name, '' ORDER BY name) FROM t"))
+		require.Equal(t, "bcd", queryString(t, db, "SELECT string_agg(name, '' ORDER BY name) FROM t"))
 	})
 }
 
-// TestStatementsOutliveTheirTypes with one error that asks for another try, at most.
-func TestStatementsOutliveTheirTypes(t *testing.T) {
-	bothWays(t, func(t *testing.T, d database) {
+// TestStatementsSurviveTypeChanges with one error that asks for another try, at most.
+func TestStatementsSurviveTypeChanges(t *testing.T) {
+	directAndPooled(t, func(t *testing.T, d database) {
 		db := d.open(t, postgres.Role{Shared: true, Schema: "a", Reads: true})
 		const id = "0198c0de-0000-7000-8000-000000000000"
-		exec(t, d.plain, "UPDATE a.t SET name = '"+id+"'")
+		exec(t, d.pgxDB, "UPDATE a.t SET name = '"+id+"'")
 		read := func() (name string, err error) {
 			err = db.QueryRowContext(t.Context(), "SELECT name FROM t WHERE name = $1", id).Scan(&name)
 			return name, err
 		}
 		for _, kind := range []string{"text", "varchar(40)", "uuid USING name::uuid"} {
-			exec(t, d.plain, "ALTER TABLE a.t ALTER name TYPE "+kind)
+			exec(t, d.pgxDB, "ALTER TABLE a.t ALTER name TYPE "+kind)
 			name, err := read()
 			if postgres.KindOf(err) == postgres.Again {
 				name, err = read()
@@ -185,7 +185,7 @@ func TestStatementsOutliveTheirTypes(t *testing.T) {
 			require.NoError(t, err, kind)
 			require.Equal(t, id, name)
 		}
-		exec(t, d.plain, "DROP TABLE a.t")
+		exec(t, d.pgxDB, "DROP TABLE a.t")
 		_, _ = read()
 		_, err := read()
 		require.ErrorContains(t, err, "does not exist")
@@ -195,7 +195,7 @@ func TestStatementsOutliveTheirTypes(t *testing.T) {
 
 // TestLargeResult comes in pieces, and is whole although another statement of its transaction comes in between.
 func TestLargeResult(t *testing.T) {
-	bothWays(t, func(t *testing.T, d database) {
+	directAndPooled(t, func(t *testing.T, d database) {
 		db := d.open(t, postgres.Role{Shared: true, Schema: "a"})
 		const large = "SELECT 5000 / (5001 - n), repeat('x', 1000) FROM generate_series(1, $1::int) AS n"
 		count := func(rows *sql.Rows, each func(n int)) (n int) {
@@ -226,7 +226,7 @@ func TestLargeResult(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, rows.Err())
 		require.NoError(t, rows.Close(), "which gives the one connection back")
-		require.Equal(t, "changed", ask(t, db, "SELECT name FROM t"))
+		require.Equal(t, "changed", queryString(t, db, "SELECT name FROM t"))
 	})
 }
 
@@ -243,9 +243,9 @@ func TestWritesLeaveAConnection(t *testing.T) {
 	soon, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	require.ErrorIs(t, writes.PingContext(soon), context.DeadlineExceeded)
-	require.Equal(t, "b", ask(t, reads, "SELECT name FROM t"))
+	require.Equal(t, "b", queryString(t, reads, "SELECT name FROM t"))
 	require.NoError(t, tx.Commit())
-	require.Equal(t, "0", ask(t, writes, "SELECT count(*) FROM t"))
+	require.Equal(t, "0", queryString(t, writes, "SELECT count(*) FROM t"))
 }
 
 // TestFullServer has statements wait for the connections that the pool has.
@@ -254,7 +254,7 @@ func TestFullServer(t *testing.T) {
 	t.Parallel()
 	address, err := url.Parse(postgrestest.Start(t).Database(t))
 	require.NoError(t, err)
-	exec(t, newDatabase(t, address.String(), 1).plain, "CREATE ROLE few LOGIN CONNECTION LIMIT 2")
+	exec(t, newDatabase(t, address.String(), 1).pgxDB, "CREATE ROLE few LOGIN CONNECTION LIMIT 2")
 	address.User = url.User("few")
 	config, err := postgres.Parse(address.String())
 	require.NoError(t, err)
@@ -279,11 +279,11 @@ func TestManyStatements(t *testing.T) {
 	for n := range 2100 {
 		exec(t, db, "SELECT"+strings.Repeat(" ", n))
 	}
-	require.Equal(t, "true", ask(t, db, "SELECT count(*) < 100 FROM pg_prepared_statements"))
+	require.Equal(t, "true", queryString(t, db, "SELECT count(*) < 100 FROM pg_prepared_statements"))
 }
 
-// TestLimitsFromTheStart are those of each connection but the first: a node may vanish before it has sent a statement.
-func TestLimitsFromTheStart(t *testing.T) {
+// TestLivenessSettingsAtStartup are those of each connection but the first: a node may vanish before it has sent a statement.
+func TestLivenessSettingsAtStartup(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	db := newDatabase(t, postgrestest.Start(t).Database(t), 2).open(t, postgres.Role{Shared: true, Loose: true})

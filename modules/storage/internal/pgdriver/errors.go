@@ -19,15 +19,15 @@ var (
 	// ErrGuess is in the chain of the error of a statement that did not turn out as was guessed.
 	ErrGuess = errors.New("a statement that was held back has not changed exactly one row")
 
-	errOver   = errors.New("the transaction was ended by a statement in it")
-	errClosed = errors.New("the pool of database connections is closed")
+	errTransactionEnded = errors.New("the transaction was ended by a statement in it")
+	errPoolClosed       = errors.New("the pool of database connections is closed")
 )
 
 // ConnectError says why there is no connection.
 type ConnectError struct {
 	Cause error
-	// answers says that the host of the last connection has sent an error, so it is alive.
-	answers bool
+	// hostResponded says that the host of the last connection has sent an error, so it is alive.
+	hostResponded bool
 }
 
 // Error names each host that was tried.
@@ -38,23 +38,23 @@ func (e *ConnectError) Unwrap() error { return e.Cause }
 
 // The server's codes that this package acts on.
 const (
-	tooManyConnections = "53300"
-	readOnly           = "25006"
+	codeTooManyConnections = "53300"
+	codeReadOnly           = "25006"
 	// A statement that cannot run inside a transaction, and a procedure that tries to commit there.
-	insideTransaction, endsTransaction = "25001", "2D000"
+	codeActiveTransaction, codeInvalidTermination = "25001", "2D000"
 )
 
-// codeOf returns the server's code of an error, "" for none.
-func codeOf(err error) string {
+// errorCode returns the server's code of an error, "" for none.
+func errorCode(err error) string {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
 		return e.Code
 	}
 	return ""
 }
 
-// isStale reports whether a statement that the server has once described fails because its result or its parameters have other types now.
+// isStaleStatement reports whether a statement that the server has once described fails because its result or its parameters have other types now.
 // If it is wrong for good, describing it again fails.
-func isStale(err error) bool {
+func isStaleStatement(err error) bool {
 	e, ok := errors.AsType[*pgconn.PgError](err)
 	return ok && e.Where == "" &&
 		(e.Routine == "RevalidateCachedQuery" || e.Routine == "PortalSetResultFormat" || strings.HasPrefix(e.Code, "42") && e.Position > 0)

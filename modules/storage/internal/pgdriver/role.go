@@ -17,8 +17,8 @@ type Role struct {
 	UTC bool
 }
 
-// mayWait reports whether the role is that of a module's writes, which can wait long for a lock or for the standby.
-func (r *Role) mayWait() bool { return !r.Reads && !r.Loose }
+// isModuleWrite reports whether the role is that of a module's writes, which can wait long for a lock or for the standby.
+func (r *Role) isModuleWrite() bool { return !r.Reads && !r.Loose }
 
 // Settings are those of the server that differ from role to role.
 type Settings struct {
@@ -32,16 +32,16 @@ type Settings struct {
 	Scans bool
 }
 
-// setAll applies settings, for the transaction if $1 is true and else for the session. The price that keeps the server from scans would have
+// applySettings applies settings, for the transaction if $1 is true and else for the session. The price that keeps the server from scans would have
 // it compile the statements that have no other plan, for 100 ms each, so jit is off. Warnings tell of a commit that was not confirmed.
-var setAll = builtIn(`SELECT set_config('search_path', $2, $1), set_config('application_name', $3, $1),
+var applySettings = builtInStatement(`SELECT set_config('search_path', $2, $1), set_config('application_name', $3, $1),
 	set_config('statement_timeout', $4, $1), set_config('lock_timeout', $5, $1), set_config('idle_in_transaction_session_timeout', $6, $1),
 	set_config('enable_seqscan', $7, $1), set_config('synchronous_commit', $8, $1), set_config('jit', 'off', $1),
 	set_config('client_min_messages', 'warning', $1), set_config('default_transaction_isolation', 'read committed', $1)`)
 
-// on returns the step that applies the settings to a connection.
-func (s *Settings) on(c *conn, local bool) *step {
-	path := c.path
+// applyStep returns the step that applies the settings to a connection.
+func (s *Settings) applyStep(c *conn, local bool) *step {
+	path := c.searchPath
 	if s.OnlySchema {
 		path = ""
 	}
@@ -51,35 +51,35 @@ func (s *Settings) on(c *conn, local bool) *step {
 		path = strings.TrimSuffix(pgx.Identifier{s.Schema}.Sanitize()+", "+path, ", ") + ", pg_temp"
 	}
 	ms := func(d time.Duration) []byte { return strconv.AppendInt(nil, d.Milliseconds(), 10) }
-	return &step{statement: setAll, values: [][]byte{
+	return &step{statement: applySettings, values: [][]byte{
 		strconv.AppendBool(nil, local), []byte(path), []byte(s.Name), ms(s.Statement), ms(s.Lock), ms(s.IdleInTransaction),
-		strconv.AppendBool(nil, s.Scans), []byte(c.synchronous),
+		strconv.AppendBool(nil, s.Scans), []byte(c.synchronousCommit),
 	}}
 }
 
-// defaults returns the step that gives a session the role's kind of transactions.
-func (r *Role) defaults() *step {
-	return unprepared("SET SESSION CHARACTERISTICS AS TRANSACTION" + strings.TrimPrefix(beginOf(r.Reads, r.Loose).text, "BEGIN"))
+// defaultsStep returns the step that gives a session the role's kind of transactions.
+func (r *Role) defaultsStep() *step {
+	return unpreparedStep("SET SESSION CHARACTERISTICS AS TRANSACTION" + strings.TrimPrefix(beginStatement(r.Reads, r.Loose).text, "BEGIN"))
 }
 
 // No BEGIN says READ WRITE: that would overrule an operator who has made the server read-only.
 var (
-	beginWrite      = builtIn("BEGIN ISOLATION LEVEL SERIALIZABLE")
-	beginRead       = builtIn("BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY")
-	beginLooseWrite = builtIn("BEGIN ISOLATION LEVEL READ COMMITTED")
-	beginLooseRead  = builtIn("BEGIN ISOLATION LEVEL READ COMMITTED READ ONLY")
-	commit          = builtIn("COMMIT")
-	rollback        = builtIn("ROLLBACK")
+	beginSerializable          = builtInStatement("BEGIN ISOLATION LEVEL SERIALIZABLE")
+	beginSerializableReadOnly  = builtInStatement("BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY")
+	beginReadCommitted         = builtInStatement("BEGIN ISOLATION LEVEL READ COMMITTED")
+	beginReadCommittedReadOnly = builtInStatement("BEGIN ISOLATION LEVEL READ COMMITTED READ ONLY")
+	commitStatement            = builtInStatement("COMMIT")
+	rollbackStatement          = builtInStatement("ROLLBACK")
 )
 
-func beginOf(reads, loose bool) *statement {
+func beginStatement(readOnly, readCommitted bool) *statement {
 	switch {
-	case reads && loose:
-		return beginLooseRead
-	case loose:
-		return beginLooseWrite
-	case reads:
-		return beginRead
+	case readOnly && readCommitted:
+		return beginReadCommittedReadOnly
+	case readCommitted:
+		return beginReadCommitted
+	case readOnly:
+		return beginSerializableReadOnly
 	}
-	return beginWrite
+	return beginSerializable
 }

@@ -18,24 +18,24 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
-// readAhead is how many bytes of a result are read before its caller asks for them. A smaller result gives its connection back at once.
-const readAhead = 1 << 20
+// readAheadBytes is how many bytes of a result are read before its caller asks for them. A smaller result gives its connection back at once.
+const readAheadBytes = 1 << 20
 
 // rows is the result of a query.
 type rows struct {
 	session *Session
 	fields  []pgconn.FieldDescription
 	// values are those of the n rows that were read and not yet asked for, and size is how many bytes were read since there were none.
-	values  []driver.Value
-	n, size int
-	closed  bool
-	err     error
+	values                      []driver.Value
+	bufferedRows, bufferedBytes int
+	closed                      bool
+	err                         error
 }
 
-func (r *rows) begin(fields []pgconn.FieldDescription) { r.fields = slices.Clone(fields) }
+func (r *rows) setFields(fields []pgconn.FieldDescription) { r.fields = slices.Clone(fields) }
 
-// add keeps a row, and reports whether enough has been read ahead.
-func (r *rows) add(row [][]byte) (enough bool) {
+// addRow keeps a row, and reports whether enough has been read ahead.
+func (r *rows) addRow(row [][]byte) (bufferFull bool) {
 	if r.closed || r.err != nil {
 		return false
 	}
@@ -45,10 +45,10 @@ func (r *rows) add(row [][]byte) (enough bool) {
 			r.err = fmt.Errorf("read column %s: %w", r.fields[i].Name, err)
 			return false
 		}
-		r.values, r.size = append(r.values, value), r.size+len(raw)+16
+		r.values, r.bufferedBytes = append(r.values, value), r.bufferedBytes+len(raw)+16
 	}
-	r.n++
-	return r.size > readAhead
+	r.bufferedRows++
+	return r.bufferedBytes > readAheadBytes
 }
 
 func (r *rows) decode(f *pgconn.FieldDescription, raw []byte) (driver.Value, error) {
@@ -67,7 +67,7 @@ func (r *rows) decode(f *pgconn.FieldDescription, raw []byte) (driver.Value, err
 		return nil, fmt.Errorf("its type %d is unknown", f.DataTypeOID)
 	}
 	value, err := t.Codec.DecodeDatabaseSQLValue(r.session.types, f.DataTypeOID, f.Format, raw)
-	if at, is := value.(time.Time); is && r.session.role.UTC {
+	if at, isTime := value.(time.Time); isTime && r.session.role.UTC {
 		return at.UTC(), err
 	}
 	return value, err
@@ -75,21 +75,21 @@ func (r *rows) decode(f *pgconn.FieldDescription, raw []byte) (driver.Value, err
 
 // Next returns the next row, or io.EOF.
 func (r *rows) Next(into []driver.Value) error {
-	if r.n == 0 {
-		r.values, r.size = nil, 0
-		r.session.resume(r, true)
+	if r.bufferedRows == 0 {
+		r.values, r.bufferedBytes = nil, 0
+		r.session.continueReading(r, true)
 	}
-	if r.n == 0 {
+	if r.bufferedRows == 0 {
 		return cmp.Or(r.err, io.EOF)
 	}
-	r.n, r.values = r.n-1, r.values[copy(into, r.values[:len(r.fields)]):]
+	r.bufferedRows, r.values = r.bufferedRows-1, r.values[copy(into, r.values[:len(r.fields)]):]
 	return nil
 }
 
 // Close drops what is left.
 func (r *rows) Close() error {
 	r.closed = true
-	r.session.resume(r, false)
+	r.session.continueReading(r, false)
 	return r.err
 }
 
@@ -102,7 +102,7 @@ var binaryTypes = map[uint32]reflect.Type{
 	pgtype.DateOID: reflect.TypeFor[time.Time](), pgtype.TimestampOID: reflect.TypeFor[time.Time](), pgtype.TimestamptzOID: reflect.TypeFor[time.Time](),
 }
 
-func formatOf(oid uint32) int16 {
+func resultFormat(oid uint32) int16 {
 	if binaryTypes[oid] != nil {
 		return pgtype.BinaryFormatCode
 	}
@@ -137,32 +137,32 @@ func (r *rows) ColumnTypeScanType(i int) reflect.Type {
 	return reflect.TypeFor[string]()
 }
 
-// header is what the server adds to the modifier of a type whose values vary in size.
-const header = 4
+// typeModifierOffset is what the server adds to the modifier of a type whose values vary in size.
+const typeModifierOffset = 4
 
 // ColumnTypeLength returns the limit of a column of text or bytes.
-func (r *rows) ColumnTypeLength(i int) (length int64, has bool) {
+func (r *rows) ColumnTypeLength(i int) (length int64, ok bool) {
 	switch f := r.fields[i]; {
 	case f.DataTypeOID != pgtype.TextOID && f.DataTypeOID != pgtype.ByteaOID && f.DataTypeOID != pgtype.VarcharOID && f.DataTypeOID != pgtype.BPCharOID:
 		return 0, false
 	case f.TypeModifier < 0:
 		return math.MaxInt64, true
 	default:
-		return int64(f.TypeModifier - header), true
+		return int64(f.TypeModifier - typeModifierOffset), true
 	}
 }
 
 // ColumnTypePrecisionScale returns the digits of a decimal number, or those of the seconds of a time.
-func (r *rows) ColumnTypePrecisionScale(i int) (precision, scale int64, has bool) {
-	const usual, low = 6, 1<<16 - 1
+func (r *rows) ColumnTypePrecisionScale(i int) (precision, scale int64, ok bool) {
+	const defaultDigits, low16Bits = 6, 1<<16 - 1
 	modifier := int64(r.fields[i].TypeModifier)
 	switch r.fields[i].DataTypeOID {
 	case pgtype.NumericOID:
-		if modifier >= header {
-			return (modifier - header) >> 16, (modifier - header) & low, true
+		if modifier >= typeModifierOffset {
+			return (modifier - typeModifierOffset) >> 16, (modifier - typeModifierOffset) & low16Bits, true
 		}
 	case pgtype.TimestampOID, pgtype.TimestamptzOID, pgtype.TimeOID, pgtype.TimetzOID, pgtype.IntervalOID:
-		return 0, min(modifier&low, usual), true
+		return 0, min(modifier&low16Bits, defaultDigits), true
 	}
 	return 0, 0, false
 }

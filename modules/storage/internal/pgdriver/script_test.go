@@ -10,9 +10,9 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-// TestTransactionsInWords are the role's, and end as their words say.
-func TestTransactionsInWords(t *testing.T) {
-	bothWays(t, func(t *testing.T, d database) {
+// TestTransactionControlStatements are the role's, and end as their words say.
+func TestTransactionControlStatements(t *testing.T) {
+	directAndPooled(t, func(t *testing.T, d database) {
 		run := func(r postgres.Role, texts ...string) (*sql.Conn, error) {
 			conn, err := d.open(t, r).Conn(t.Context())
 			require.NoError(t, err)
@@ -25,39 +25,39 @@ func TestTransactionsInWords(t *testing.T) {
 			}
 			return conn, nil
 		}
-		own := postgres.Role{Schema: "a"}
-		conn, err := run(own, "BEGIN; DELETE FROM t", "ROLLBACK", "RESET search_path", "VACUUM t", "BEGIN",
+		autoCommit := postgres.Role{Schema: "a"}
+		conn, err := run(autoCommit, "BEGIN; DELETE FROM t", "ROLLBACK", "RESET search_path", "VACUUM t", "BEGIN",
 			"INSERT INTO t VALUES (current_setting('transaction_isolation'))")
 		require.NoError(t, err)
 		require.NoError(t, postgres.Session{Conn: conn}.Commit(t.Context(), nil))
-		require.Equal(t, "a serializable", ask(t, d.plain, "SELECT string_agg(name, ' ' ORDER BY name) FROM a.t"))
+		require.Equal(t, "a serializable", queryString(t, d.pgxDB, "SELECT string_agg(name, ' ' ORDER BY name) FROM a.t"))
 
 		_, err = run(postgres.Role{Schema: "a", Reads: true}, "BEGIN", "DELETE FROM t")
 		require.ErrorContains(t, err, "read-only")
 		_, err = run(postgres.Role{Schema: "a", Reads: true, Loose: true, Shared: true}, "WITH gone AS (DELETE FROM t) SELECT")
 		require.ErrorContains(t, err, "read-only")
 
-		if _, err = run(own, "BEGIN; CREATE TABLE one (); COMMIT; CREATE TABLE two ()"); err != nil {
+		if _, err = run(autoCommit, "BEGIN; CREATE TABLE one (); COMMIT; CREATE TABLE two ()"); err != nil {
 			require.ErrorContains(t, err, "behind a pooler")
 		}
-		require.Equal(t, "0", ask(t, d.plain, "SELECT count(*) FROM pg_tables WHERE schemaname = 'public'"))
+		require.Equal(t, "0", queryString(t, d.pgxDB, "SELECT count(*) FROM pg_tables WHERE schemaname = 'public'"))
 	})
 }
 
-// TestWhatAModuleLeavesBehind does not hide the tables of another one.
-func TestWhatAModuleLeavesBehind(t *testing.T) {
-	bothWays(t, func(t *testing.T, d database) {
+// TestSessionStateDoesNotLeakBetweenModules does not hide the tables of another one.
+func TestSessionStateDoesNotLeakBetweenModules(t *testing.T) {
+	directAndPooled(t, func(t *testing.T, d database) {
 		a, b := d.open(t, postgres.Role{Shared: true, Schema: "a"}), d.open(t, postgres.Role{Shared: true, Schema: "b"})
 		for _, text := range []string{"CREATE TEMPORARY TABLE t AS SELECT 'temporary' AS name", "SET search_path = b"} {
 			exec(t, a, text)
-			require.Equal(t, "a b", ask(t, a, "SELECT name FROM t")+" "+ask(t, b, "SELECT name FROM t"))
+			require.Equal(t, "a b", queryString(t, a, "SELECT name FROM t")+" "+queryString(t, b, "SELECT name FROM t"))
 		}
 	})
 }
 
-// TestOptionsOfPgx may stand before the arguments, as libraries for PostgreSQL put them there.
-func TestOptionsOfPgx(t *testing.T) {
-	bothWays(t, func(t *testing.T, d database) {
+// TestPgxOptions may stand before the arguments, as libraries for PostgreSQL put them there.
+func TestPgxOptions(t *testing.T) {
+	directAndPooled(t, func(t *testing.T, d database) {
 		var sum int
 		db := d.open(t, postgres.Role{Shared: true})
 		require.NoError(t, db.QueryRowContext(t.Context(), "SELECT @n::int + 1", pgx.QueryExecModeSimpleProtocol, pgx.NamedArgs{"n": 2}).Scan(&sum))

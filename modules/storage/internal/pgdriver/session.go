@@ -15,35 +15,35 @@ type Session struct {
 	role *Role
 	encoder
 	conn *conn
-	// lost is why a private session has no connection any more. Another one would lack what was set on it.
-	lost error
-	tx   transaction
+	// connLostErr is why a private session has no connection any more. Another one would lack what was set on it.
+	connLostErr error
+	tx          transaction
 	// confirmed says that the last transaction has left nothing to wait for.
 	confirmed bool
 
-	// reading are the rows of a large result that the server is still sending, and rest reads more of them.
-	reading *rows
-	rest    func(pause bool) (more bool, err error)
+	// streamingRows are the rows of a large result that the server is still sending, and rest reads more of them.
+	streamingRows *rows
+	readMore      func(mayPause bool) (more bool, err error)
 }
 
 // describe returns a statement with its types. The server is asked once for all sessions.
 func (s *Session) describe(ctx context.Context, text string) (*statement, error) {
-	k := key{s.role.Schema, text}
+	k := statementKey{s.role.Schema, text}
 	if known := s.pool.statements.get(k); known != nil {
 		return known, nil
 	}
-	st := &step{statement: newStatement(k), describes: true}
-	if err := s.do(ctx, st); err != nil {
+	st := &step{statement: newStatement(k), describeOnly: true}
+	if err := s.execute(ctx, st); err != nil {
 		return nil, err
 	}
 	if !s.pool.statements.add(st.statement) {
-		s.pool.forget()
+		s.pool.resetStatements()
 	}
 	return st.statement, nil
 }
 
-// stepOf returns a run of a statement.
-func (s *Session) stepOf(ctx context.Context, text string, args []any) (*step, error) {
+// newStep returns a run of a statement.
+func (s *Session) newStep(ctx context.Context, text string, args []any) (*step, error) {
 	text, args, err := withoutOptions(ctx, text, args)
 	if err != nil {
 		return nil, err
@@ -55,199 +55,199 @@ func (s *Session) stepOf(ctx context.Context, text string, args []any) (*step, e
 	return s.bind(described, args)
 }
 
-// connect makes sure that the session has a connection that is not busy.
-func (s *Session) connect(ctx context.Context) (err error) {
-	s.resume(s.reading, false)
-	if err := cmp.Or(s.lost, s.tx.over); err != nil {
+// ensureConn makes sure that the session has a connection that is not busy.
+func (s *Session) ensureConn(ctx context.Context) (err error) {
+	s.continueReading(s.streamingRows, false)
+	if err := cmp.Or(s.connLostErr, s.tx.fatalErr); err != nil {
 		return err
 	}
 	if s.conn == nil {
-		if s.conn, err = s.pool.take(ctx, s.role); err != nil && s.tx.begin != nil {
-			s.tx.over = err
+		if s.conn, err = s.pool.acquire(ctx, s.role); err != nil && s.tx.begin != nil {
+			s.tx.fatalErr = err
 		}
 	}
-	if err != nil || !s.owns() || s.conn.settings != nil || s.conn.pg.TxStatus() == failedTransaction {
+	if err != nil || !s.ownsServerSession() || s.conn.settings != nil || s.conn.pg.TxStatus() == txStatusFailed {
 		return err
 	}
-	if err = s.conn.run(ctx, s.role.on(s.conn, false), s.role.defaults()); err != nil {
-		return s.finish(ctx, nil, false, err)
+	if err = s.conn.run(ctx, s.role.applyStep(s.conn, false), s.role.defaultsStep()); err != nil {
+		return s.applyResults(ctx, nil, false, err)
 	}
 	s.conn.settings = &s.role.Settings
 	return nil
 }
 
-// owns reports whether the server's session is this one's alone. Then it has the role's settings as its defaults, and statements go out as they are.
-func (s *Session) owns() bool { return s.pool.config.Private && !s.conn.pooled }
+// ownsServerSession reports whether the server's session is this one's alone. Then it has the role's settings as its defaults, and statements go out as they are.
+func (s *Session) ownsServerSession() bool { return s.pool.config.Private && !s.conn.behindPooler }
 
-// afterCommit returns the steps to send in one message with a COMMIT. A private session, such as that of a migration, may have changed
+// stepsAfterCommit returns the steps to send in one message with a COMMIT. A private session, such as that of a migration, may have changed
 // any setting, and a pooler gives the server's session to another client when that message ends. A statement that commits by itself
 // keeps its temporary tables, because the next statement of its migration may need them.
-func (s *Session) afterCommit() []*step {
-	if s.pool.config.Private && s.conn.pooled {
-		return s.conn.resets(s.tx.begin == nil)
+func (s *Session) stepsAfterCommit() []*step {
+	if s.pool.config.Private && s.conn.behindPooler {
+		return s.conn.resetSteps(s.tx.begin == nil)
 	}
 	return nil
 }
 
 // Reset removes all that statements have left on a private session, such as settings, the role and temporary tables.
 func (s *Session) Reset(ctx context.Context) error {
-	if err := s.connect(ctx); err != nil {
-		return s.failed(ctx, err)
+	if err := s.ensureConn(ctx); err != nil {
+		return s.reportError(ctx, err)
 	}
-	steps := s.conn.resets(false)
-	return s.finish(ctx, steps, false, s.conn.run(ctx, steps...))
+	steps := s.conn.resetSteps(false)
+	return s.applyResults(ctx, steps, false, s.conn.run(ctx, steps...))
 }
 
-// release gives the connection back, unless the session still needs it.
-func (s *Session) release() {
+// releaseConn gives the connection back, unless the session still needs it.
+func (s *Session) releaseConn() {
 	c := s.conn
 	if c == nil || !c.pg.IsClosed() && (s.pool.config.Private || s.tx.begin != nil || c.inTransaction()) {
 		return
 	}
 	s.conn = nil
-	s.pool.put(c)
+	s.pool.release(c)
 }
 
-// opening returns the steps that begin a transaction, or only the settings if begin is nil. Behind a pooler they last as long as it does.
-func (s *Session) opening(begin *statement) (steps []*step) {
+// beginSteps returns the steps that begin a transaction, or only the settings if begin is nil. Behind a pooler they last as long as it does.
+func (s *Session) beginSteps(begin *statement) (steps []*step) {
 	if begin != nil {
 		steps = append(steps, &step{statement: begin})
 	}
-	if c := s.conn; !s.owns() && !c.has(&s.role.Settings) {
-		steps = append(steps, s.role.on(c, c.pooled))
-		if !c.pooled {
-			c.settings, c.trying = nil, &s.role.Settings
+	if c := s.conn; !s.ownsServerSession() && !c.hasSettings(&s.role.Settings) {
+		steps = append(steps, s.role.applyStep(c, c.behindPooler))
+		if !c.behindPooler {
+			c.settings, c.pendingSettings = nil, &s.role.Settings
 		}
 	}
 	return steps
 }
 
-// frame returns what must be sent before the next statement, and whether that begins a transaction for this statement alone.
-func (s *Session) frame(onlyReads bool) (before []*step, own bool) {
+// leadingSteps returns what must be sent before the next statement, and whether that begins a transaction for this statement alone.
+func (s *Session) leadingSteps(onlyReads bool) (before []*step, autoCommit bool) {
 	switch r := s.role; {
 	case s.tx.begin != nil:
-		if !s.tx.begun {
-			before, s.tx.begun = s.opening(s.tx.begin), true
-			if s.tx.mark != 0 {
-				before = append(before, markStep(s.tx.mark))
+		if !s.tx.beginSent {
+			before, s.tx.beginSent = s.beginSteps(s.tx.begin), true
+			if s.tx.lockKey != 0 {
+				before = append(before, lockStep(s.tx.lockKey))
 			}
 		}
 		before, s.tx.held = append(before, s.tx.held...), nil
 		return before, false
-	case s.owns() || s.conn.inTransaction(): // by a BEGIN among the statements
+	case s.ownsServerSession() || s.conn.inTransaction(): // by a BEGIN among the statements
 		return nil, false
-	case r.Loose && !s.conn.pooled && (onlyReads || !r.Reads):
-		return s.opening(nil), false
+	case r.Loose && !s.conn.behindPooler && (onlyReads || !r.Reads):
+		return s.beginSteps(nil), false
 	default:
-		return s.opening(beginOf(r.Reads, r.Loose)), true
+		return s.beginSteps(beginStatement(r.Reads, r.Loose)), true
 	}
 }
 
-// do sends steps with all that must come before them. If the last one has a large result, its rows go on reading.
-func (s *Session) do(ctx context.Context, steps ...*step) error {
-	if err := s.connect(ctx); err != nil {
-		return s.failed(ctx, err)
+// execute sends steps with all that must come before them. If the last one has a large result, its rows go on reading.
+func (s *Session) execute(ctx context.Context, steps ...*step) error {
+	if err := s.ensureConn(ctx); err != nil {
+		return s.reportError(ctx, err)
 	}
 	var last *step
 	if len(steps) > 0 {
 		last = steps[len(steps)-1]
 	}
 	held := s.tx.held
-	before, own := s.frame(last != nil && (last.kind == selects || last.describes))
+	before, autoCommit := s.leadingSteps(last != nil && (last.kind == kindSelect || last.describeOnly))
 	all := slices.Concat(before, steps)
-	if own {
-		all = append(all, &step{statement: commit})
+	if autoCommit {
+		all = append(all, &step{statement: commitStatement})
 	}
 	if len(all) == 0 {
 		return nil
 	}
-	if all[len(all)-1].statement == commit {
-		all = append(all, s.afterCommit()...)
+	if all[len(all)-1].statement == commitStatement {
+		all = append(all, s.stepsAfterCommit()...)
 	}
-	x := s.conn.send(ctx, all)
-	read := func(pause bool) (more bool, err error) {
-		if more, err = x.receive(pause); !more {
-			err = s.finish(ctx, all, own, s.tx.check(held, err))
+	rt := s.conn.send(ctx, all)
+	read := func(mayPause bool) (more bool, err error) {
+		if more, err = rt.receive(mayPause); !more {
+			err = s.applyResults(ctx, all, autoCommit, s.tx.verifyHeld(held, err))
 		}
 		return more, err
 	}
 	more, err := read(last != nil && last.rows != nil && len(held) == 0)
 	if more {
-		s.reading, s.rest = last.rows, read
+		s.streamingRows, s.readMore = last.rows, read
 	}
 	return err
 }
 
-// resume reads more of a large result, or without pause all of it.
-func (s *Session) resume(r *rows, pause bool) {
-	if r == nil || r != s.reading {
+// continueReading reads more of a large result, or without pause all of it.
+func (s *Session) continueReading(r *rows, mayPause bool) {
+	if r == nil || r != s.streamingRows {
 		return
 	}
-	s.reading = nil
-	more, err := s.rest(pause)
+	s.streamingRows = nil
+	more, err := s.readMore(mayPause)
 	if r.err = cmp.Or(r.err, err); more {
-		s.reading = r
+		s.streamingRows = r
 	}
 }
 
-// finish draws the conclusions of steps that were sent. own says that they had a transaction to themselves.
-func (s *Session) finish(ctx context.Context, steps []*step, own bool, err error) error {
-	c, undone := s.conn, err != nil
+// applyResults draws the conclusions of steps that were sent. own says that they had a transaction to themselves.
+func (s *Session) applyResults(ctx context.Context, steps []*step, autoCommit bool, err error) error {
+	c, rolledBack := s.conn, err != nil
 	for _, st := range steps {
 		if !st.done {
 			break
 		}
 		switch tag := st.tag; {
 		case tag.Insert() || tag.Update() || tag.Delete():
-			st.count(tag.RowsAffected())
-			s.tx.changed = s.tx.changed || tag.RowsAffected() > 0
+			st.recordRowCount(tag.RowsAffected())
+			s.tx.changedRows = s.tx.changedRows || tag.RowsAffected() > 0
 		case tag.String() == "ROLLBACK":
-			undone = true
+			rolledBack = true
 		default:
-			s.noteSettings(tag)
+			s.invalidateSettings(tag)
 		}
 	}
-	if own && !c.pg.IsClosed() && c.inTransaction() {
-		_ = c.run(context.WithoutCancel(ctx), &step{statement: rollback}) // else the connection is lost, and the transaction with it
+	if autoCommit && !c.pg.IsClosed() && c.inTransaction() {
+		_ = c.run(context.WithoutCancel(ctx), &step{statement: rollbackStatement}) // else the connection is lost, and the transaction with it
 	}
 	switch {
 	case c.pg.IsClosed():
 		if s.tx.begin != nil {
-			s.tx.over = err
+			s.tx.fatalErr = err
 		}
-		if s.owns() {
-			s.lost = err
+		if s.ownsServerSession() {
+			s.connLostErr = err
 		}
 	case !c.inTransaction():
-		if c.trying != nil && !undone {
-			c.settings = c.trying
+		if c.pendingSettings != nil && !rolledBack {
+			c.settings = c.pendingSettings
 		}
-		if c.trying = nil; s.tx.begin != nil {
-			s.tx.over = cmp.Or(s.tx.over, err, errOver)
+		if c.pendingSettings = nil; s.tx.begin != nil {
+			s.tx.fatalErr = cmp.Or(s.tx.fatalErr, err, errTransactionEnded)
 		}
 	}
-	if codeOf(err) == readOnly && !s.role.Reads {
-		s.pool.retire(everyConn) // another host may take writes by now
+	if errorCode(err) == codeReadOnly && !s.role.Reads {
+		s.pool.retire(allConns) // another host may take writes by now
 	}
-	s.release()
-	return s.failed(ctx, err)
+	s.releaseConn()
+	return s.reportError(ctx, err)
 }
 
-// noteSettings has the settings applied again after a statement that may have taken them back.
-func (s *Session) noteSettings(tag pgconn.CommandTag) {
-	switch done := tag.String(); {
-	case done == "DISCARD ALL" || done == "DEALLOCATE ALL":
+// invalidateSettings has the settings applied again after a statement that may have taken them back.
+func (s *Session) invalidateSettings(tag pgconn.CommandTag) {
+	switch command := tag.String(); {
+	case command == "DISCARD ALL" || command == "DEALLOCATE ALL":
 		clear(s.conn.prepared)
 		fallthrough
-	case done == "RESET" || done == "SET" && !s.owns():
-		s.conn.settings, s.conn.trying = nil, nil
+	case command == "RESET" || command == "SET" && !s.ownsServerSession():
+		s.conn.settings, s.conn.pendingSettings = nil, nil
 	}
 }
 
-// failed notes the error of a statement.
-func (s *Session) failed(ctx context.Context, err error) error {
+// reportError notes the error of a statement.
+func (s *Session) reportError(ctx context.Context, err error) error {
 	if err != nil {
-		s.tx.err = cmp.Or(s.tx.err, err)
+		s.tx.firstErr = cmp.Or(s.tx.firstErr, err)
 		s.pool.config.Failed(ctx, err)
 	}
 	return err

@@ -12,13 +12,13 @@ import (
 )
 
 // SessionOf runs work with the session that a connection of such a sql.DB is.
-func SessionOf(on *sql.Conn, work func(*Session) error) error {
-	return on.Raw(func(c any) error {
+func SessionOf(sqlConnection *sql.Conn, work func(*Session) error) error {
+	return sqlConnection.Raw(func(c any) error {
 		conn, ok := c.(sqlConn)
 		if !ok {
 			return fmt.Errorf("the driver's connection is a %T", c)
 		}
-		return work(conn.s)
+		return work(conn.session)
 	})
 }
 
@@ -30,8 +30,8 @@ type connector struct {
 func (c *connector) Connect(ctx context.Context) (driver.Conn, error) {
 	s := &Session{pool: c.pool, role: &c.role, encoder: encoder{types: pgtype.NewMap()}}
 	if c.pool.config.Private {
-		if err := s.connect(ctx); err != nil {
-			return nil, s.failed(ctx, err)
+		if err := s.ensureConn(ctx); err != nil {
+			return nil, s.reportError(ctx, err)
 		}
 	}
 	return sqlConn{s}, nil
@@ -42,28 +42,28 @@ func (c *connector) Driver() driver.Driver { return c }
 func (*connector) Open(string) (driver.Conn, error) { return nil, errors.ErrUnsupported }
 
 func (c *connector) Close() error {
-	c.pool.leave()
+	c.pool.removeUser()
 	return nil
 }
 
 // sqlConn is a Session in the words of database/sql.
-type sqlConn struct{ s *Session }
+type sqlConn struct{ session *Session }
 
 func (c sqlConn) ExecContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Result, error) {
 	if len(args) == 0 && isScript(text) {
-		tag, err := c.s.script(ctx, text)
+		tag, err := c.session.execScript(ctx, text)
 		return driver.RowsAffected(tag.RowsAffected()), err
 	}
-	return c.s.Exec(ctx, text, valuesOf(args))
+	return c.session.Exec(ctx, text, argValues(args))
 }
 
 func (c sqlConn) QueryContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Rows, error) {
-	st, err := c.s.stepOf(ctx, text, valuesOf(args))
+	st, err := c.session.newStep(ctx, text, argValues(args))
 	if err != nil {
 		return nil, err
 	}
-	st.rows = &rows{session: c.s}
-	if err := c.s.do(ctx, st); err != nil {
+	st.rows = &rows{session: c.session}
+	if err := c.session.execute(ctx, st); err != nil {
 		return nil, err
 	}
 	return st.rows, nil
@@ -71,39 +71,39 @@ func (c sqlConn) QueryContext(ctx context.Context, text string, args []driver.Na
 
 // PrepareContext has the server check the statement. It is prepared on each connection when it first runs there.
 func (c sqlConn) PrepareContext(ctx context.Context, text string) (driver.Stmt, error) {
-	if _, err := c.s.describe(ctx, text); err != nil {
+	if _, err := c.session.describe(ctx, text); err != nil {
 		return nil, err
 	}
 	return sqlStmt{c, text}, nil
 }
 
 func (c sqlConn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, error) {
-	begin := beginOf(c.s.role.Reads || o.ReadOnly, c.s.role.Loose)
+	begin := beginStatement(c.session.role.Reads || o.ReadOnly, c.session.role.Loose)
 	if level := sql.IsolationLevel(o.Isolation); level != sql.LevelDefault {
 		if level == sql.LevelSnapshot {
 			level = sql.LevelRepeatableRead
 		}
 		text := "BEGIN ISOLATION LEVEL " + strings.ToUpper(level.String())
-		if c.s.role.Reads || o.ReadOnly {
+		if c.session.role.Reads || o.ReadOnly {
 			text += " READ ONLY"
 		}
-		begin = unprepared(text).statement
+		begin = unpreparedStep(text).statement
 	}
-	c.s.tx, c.s.confirmed = transaction{begin: begin}, false
-	return sqlTx{c.s, ctx}, nil
+	c.session.tx, c.session.confirmed = transaction{begin: begin}, false
+	return sqlTx{c.session, ctx}, nil
 }
 
 // Ping sends a message without a statement.
 func (c sqlConn) Ping(ctx context.Context) error {
-	if err := c.s.connect(ctx); err != nil {
+	if err := c.session.ensureConn(ctx); err != nil {
 		return err
 	}
-	return c.s.finish(ctx, nil, false, c.s.conn.run(ctx))
+	return c.session.applyResults(ctx, nil, false, c.session.conn.run(ctx))
 }
 
 // ResetSession is called before a session is used again. A private one may have lost its connection meanwhile.
 func (c sqlConn) ResetSession(ctx context.Context) error {
-	if c.s.pool.config.Private && c.Ping(ctx) != nil {
+	if c.session.pool.config.Private && c.Ping(ctx) != nil {
 		return driver.ErrBadConn
 	}
 	return nil
@@ -111,15 +111,15 @@ func (c sqlConn) ResetSession(ctx context.Context) error {
 
 // IsValid is asked when a session is put back.
 func (c sqlConn) IsValid() bool {
-	return c.s.lost == nil && c.s.tx.begin == nil && (c.s.conn == nil || !c.s.conn.inTransaction())
+	return c.session.connLostErr == nil && c.session.tx.begin == nil && (c.session.conn == nil || !c.session.conn.inTransaction())
 }
 
 func (c sqlConn) Close() error {
-	c.s.End()
-	if conn := c.s.conn; conn != nil {
-		c.s.conn = nil
+	c.session.End()
+	if conn := c.session.conn; conn != nil {
+		c.session.conn = nil
 		conn.close()
-		c.s.pool.put(conn)
+		c.session.pool.release(conn)
 	}
 	return nil
 }
@@ -139,7 +139,7 @@ type sqlStmt struct {
 }
 
 func (st sqlStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
-	return st.conn.s.Exec(ctx, st.text, valuesOf(args))
+	return st.conn.session.Exec(ctx, st.text, argValues(args))
 }
 
 func (st sqlStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
@@ -150,20 +150,20 @@ func (sqlStmt) NumInput() int { return -1 }
 func (sqlStmt) Close() error  { return nil }
 
 type sqlTx struct {
-	s   *Session
-	ctx context.Context
+	session *Session
+	ctx     context.Context
 }
 
 func (tx sqlTx) Commit() error {
-	_, err := tx.s.Commit(tx.ctx, nil, false)
+	_, err := tx.session.Commit(tx.ctx, nil, false)
 	if err != nil {
-		_ = tx.s.Rollback(context.WithoutCancel(tx.ctx)) // else End closes the connection
+		_ = tx.session.Rollback(context.WithoutCancel(tx.ctx)) // else End closes the connection
 	}
-	tx.s.End()
+	tx.session.End()
 	return err
 }
 
 func (tx sqlTx) Rollback() error {
-	defer tx.s.End()
-	return tx.s.Rollback(context.WithoutCancel(tx.ctx))
+	defer tx.session.End()
+	return tx.session.Rollback(context.WithoutCancel(tx.ctx))
 }

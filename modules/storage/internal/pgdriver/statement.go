@@ -20,111 +20,113 @@ import (
 
 // statement is SQL, and what the server has said of its parameters and columns.
 type statement struct {
-	key
+	statementKey
 	// name is what it is prepared as, on connections whose session is their own.
 	name string
-	// params are types, and formats say how columns are asked for. Both are nil for built-in statements, which use text.
-	params  []uint32
-	formats []int16
-	kind    kind
-	// misses rises when it changes another number of rows than one, and falls slowly when it changes one.
-	misses atomic.Int32
+	// paramOIDs are types, and formats say how columns are asked for. Both are nil for built-in statements, which use text.
+	paramOIDs     []uint32
+	resultFormats []int16
+	kind          statementKind
+	// missScore rises when it changes another number of rows than one, and falls slowly when it changes one.
+	missScore atomic.Int32
 }
 
-// key tells statements apart: the same text means other tables in another schema.
-type key struct{ schema, text string }
+// statementKey tells statements apart: the same text means other tables in another schema.
+type statementKey struct{ schema, text string }
 
-var lastName atomic.Int64
+var statementCounter atomic.Int64
 
-func newStatement(k key) *statement {
-	return &statement{key: k, name: "holon_" + strconv.FormatInt(lastName.Add(1), 10), kind: kindOf(k.text)}
+func newStatement(k statementKey) *statement {
+	return &statement{statementKey: k, name: "holon_" + strconv.FormatInt(statementCounter.Add(1), 10), kind: classify(k.text)}
 }
 
-// unprepared returns a run of SQL that is not kept on the server.
-func unprepared(text string) *step { return &step{statement: &statement{key: key{text: text}}} }
+// unpreparedStep returns a run of SQL that is not kept on the server.
+func unpreparedStep(text string) *step {
+	return &step{statement: &statement{statementKey: statementKey{text: text}}}
+}
 
-// kind is what the first word of a statement tells.
-type kind int
+// statementKind is what the first word of a statement tells.
+type statementKind int
 
 const (
-	other kind = iota
-	selects
-	// mayChange is a query with a word in it that changes rows, as in a WITH.
-	mayChange
-	changes
-	begins
+	kindOther statementKind = iota
+	kindSelect
+	// kindModifyingSelect is a query with a word in it that changes rows, as in a WITH.
+	kindModifyingSelect
+	kindModify
+	kindBegin
 )
 
-var kinds = map[string]kind{
-	"SELECT": selects, "WITH": selects, "INSERT": changes, "UPDATE": changes, "DELETE": changes, "BEGIN": begins, "START": begins,
+var kindByKeyword = map[string]statementKind{
+	"SELECT": kindSelect, "WITH": kindSelect, "INSERT": kindModify, "UPDATE": kindModify, "DELETE": kindModify, "BEGIN": kindBegin, "START": kindBegin,
 }
 
-func kindOf(text string) (k kind) {
+func classify(text string) (k statementKind) {
 	for _, token := range sqlscan.Tokens(text) {
-		if k == other { // the first token
-			if k = kinds[strings.ToUpper(token)]; k != selects {
+		if k == kindOther { // the first token
+			if k = kindByKeyword[strings.ToUpper(token)]; k != kindSelect {
 				break
 			}
 		} else if sqlscan.IsOneOf(token, "INSERT", "UPDATE", "DELETE", "MERGE") {
-			return mayChange
+			return kindModifyingSelect
 		}
 	}
 	return k
 }
 
-func builtIn(text string) *statement { return newStatement(key{text: text}) }
+func builtInStatement(text string) *statement { return newStatement(statementKey{text: text}) }
 
-func (s *statement) describe(d *pgconn.StatementDescription) {
-	s.params, s.formats = d.ParamOIDs, make([]int16, len(d.Fields))
+func (s *statement) setDescription(d *pgconn.StatementDescription) {
+	s.paramOIDs, s.resultFormats = d.ParamOIDs, make([]int16, len(d.Fields))
 	for i, f := range d.Fields {
-		s.formats[i] = formatOf(f.DataTypeOID)
+		s.resultFormats[i] = resultFormat(f.DataTypeOID)
 	}
 }
 
 // A statement is guessed to change one row until about one in ten of its runs has not.
-const missWeight, missLimit = 8, 32
+const missWeight, maxMissScore = 8, 32
 
-func (s *statement) guessable() bool { return s.misses.Load() < missLimit }
+func (s *statement) maySpeculate() bool { return s.missScore.Load() < maxMissScore }
 
-// count notes how many rows a run has changed. Two that do so at once may lose a count.
-func (s *statement) count(rows int64) {
-	if n := s.misses.Load(); rows != 1 {
-		s.misses.Store(min(n+missWeight, 2*missLimit))
+// recordRowCount notes how many rows a run has changed. Two that do so at once may lose a count.
+func (s *statement) recordRowCount(rows int64) {
+	if n := s.missScore.Load(); rows != 1 {
+		s.missScore.Store(min(n+missWeight, 2*maxMissScore))
 	} else if n > 0 {
-		s.misses.Store(n - 1)
+		s.missScore.Store(n - 1)
 	}
 }
 
 // maxStatements bounds what a program leaves on the server that writes values into its SQL.
 const maxStatements = 2048
 
-// statements are those that the server has described.
-type statements struct {
+// statementCache are those that the server has described.
+type statementCache struct {
 	mu    sync.RWMutex
-	known map[key]*statement
+	byKey map[statementKey]*statement
 }
 
-func (all *statements) get(k key) *statement {
-	all.mu.RLock()
-	defer all.mu.RUnlock()
-	return all.known[k]
+func (c *statementCache) get(k statementKey) *statement {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return c.byKey[k]
 }
 
 // add reports whether there was room.
-func (all *statements) add(s *statement) bool {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	if all.known == nil {
-		all.known = make(map[key]*statement)
+func (c *statementCache) add(s *statement) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.byKey == nil {
+		c.byKey = make(map[statementKey]*statement)
 	}
-	all.known[s.key] = s
-	return len(all.known) <= maxStatements
+	c.byKey[s.statementKey] = s
+	return len(c.byKey) <= maxStatements
 }
 
-func (all *statements) clear() {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	all.known = nil
+func (c *statementCache) clear() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.byKey = nil
 }
 
 // encoder turns arguments into what the server reads. It is for one goroutine.
@@ -135,11 +137,11 @@ type encoder struct {
 
 // bind returns a run of a statement. It keeps nothing of the arguments, which their owner may change before the step is sent.
 func (e *encoder) bind(s *statement, args []any) (_ *step, err error) {
-	defer survive(&err)
-	if len(args) != len(s.params) {
-		return nil, fmt.Errorf("the statement has %d parameters and got %d arguments: %s", len(s.params), len(args), s.text)
+	defer recoverAsError(&err)
+	if len(args) != len(s.paramOIDs) {
+		return nil, fmt.Errorf("the statement has %d parameters and got %d arguments: %s", len(s.paramOIDs), len(args), s.text)
 	}
-	if err := e.builder.Build(e.types, &pgconn.StatementDescription{ParamOIDs: s.params}, args); err != nil {
+	if err := e.builder.Build(e.types, &pgconn.StatementDescription{ParamOIDs: s.paramOIDs}, args); err != nil {
 		return nil, err
 	}
 	size := 0
@@ -157,8 +159,8 @@ func (e *encoder) bind(s *statement, args []any) (_ *step, err error) {
 	return st, nil
 }
 
-// survive turns a panic in a caller's code into an error. database/sql would close the session for good.
-func survive(err *error) {
+// recoverAsError turns a panic in a caller's code into an error. database/sql would close the session for good.
+func recoverAsError(err *error) {
 	if v := recover(); v != nil {
 		*err = fmt.Errorf("panic: %v\n%s", v, debug.Stack())
 	}
@@ -178,7 +180,7 @@ func withoutOptions(ctx context.Context, text string, args []any) (string, []any
 	return text, args, nil
 }
 
-func valuesOf(named []driver.NamedValue) []any {
+func argValues(named []driver.NamedValue) []any {
 	args := make([]any, len(named))
 	for i, a := range named {
 		args[i] = a.Value

@@ -13,8 +13,8 @@ import (
 func Adapt(sql string) (string, error) {
 	var edits []edit
 	var errs []error
-	for _, statement := range scan(sql).split(";") {
-		for _, c := range columnsOf(statement) {
+	for _, statement := range tokenize(sql).split(";") {
+		for _, c := range declaredColumns(statement) {
 			if err := c.adapt(); err != nil {
 				errs = append(errs, fmt.Errorf("column %s of table %s %w", c.name, c.table, err))
 			}
@@ -24,33 +24,33 @@ func Adapt(sql string) (string, error) {
 	if len(errs) > 0 {
 		return "", errors.Join(errs...)
 	}
-	return apply(sql, edits), nil
+	return applyEdits(sql, edits), nil
 }
 
-// column is a declaration.
-type column struct {
+// columnDecl is a declaration.
+type columnDecl struct {
 	table, name string
 	// typ is the type with its arguments, and rest are the constraints.
-	typ, rest tokens
-	// added says that ALTER TABLE declares it.
-	added bool
-	edits []edit
+	typ, constraints tokens
+	// addedByAlter says that ALTER TABLE declares it.
+	addedByAlter bool
+	edits        []edit
 }
 
-// columnsOf returns the columns that a statement declares.
-func columnsOf(statement tokens) (columns []*column) {
+// declaredColumns returns the columns that a statement declares.
+func declaredColumns(statement tokens) (columns []*columnDecl) {
 	var declarations []tokens
-	rest, creates := statement.cut("CREATE TABLE")
-	rest, alters := rest.cut("ALTER TABLE")
-	rest, _ = rest.cut("IF NOT EXISTS")
-	if len(rest) == 0 {
+	remainder, creates := statement.cutPrefix("CREATE TABLE")
+	remainder, alters := remainder.cutPrefix("ALTER TABLE")
+	remainder, _ = remainder.cutPrefix("IF NOT EXISTS")
+	if len(remainder) == 0 {
 		return nil
 	}
-	table := rest[0].text
-	if list, _, ok := rest[1:].group(); ok && creates {
+	table := remainder[0].text
+	if list, _, ok := remainder[1:].cutParens(); ok && creates {
 		declarations = list.split(",")
-	} else if added, ok := rest[1:].cut("ADD"); ok && alters {
-		added, _ = added.cut("COLUMN")
+	} else if added, ok := remainder[1:].cutPrefix("ADD"); ok && alters {
+		added, _ = added.cutPrefix("COLUMN")
 		declarations = []tokens{added}
 	}
 	for _, d := range declarations {
@@ -58,54 +58,54 @@ func columnsOf(statement tokens) (columns []*column) {
 			continue
 		}
 		name, d := d[0].text, d[1:]
-		end := endOfClause(d)
-		columns = append(columns, &column{table: table, name: name, typ: d[:end], rest: d[end:], added: alters})
+		end := nextConstraint(d)
+		columns = append(columns, &columnDecl{table: table, name: name, typ: d[:end], constraints: d[end:], addedByAlter: alters})
 	}
 	return columns
 }
 
-// endOfClause returns where the next constraint of a column begins.
-func endOfClause(ts tokens) int {
+// nextConstraint returns where the next constraint of a column begins.
+func nextConstraint(ts tokens) int {
 	end := len(ts)
-	for _, word := range [...]string{"CONSTRAINT", "PRIMARY", "NOT", "NULL", "UNIQUE", "CHECK", "DEFAULT", "COLLATE", "REFERENCES", "GENERATED"} {
-		if at := ts.find(word); at >= 0 {
+	for _, keyword := range [...]string{"CONSTRAINT", "PRIMARY", "NOT", "NULL", "UNIQUE", "CHECK", "DEFAULT", "COLLATE", "REFERENCES", "GENERATED"} {
+		if at := ts.index(keyword); at >= 0 {
 			end = min(end, at)
 		}
 	}
 	return end
 }
 
-func (c *column) replace(ts tokens, text string) {
+func (c *columnDecl) replace(ts tokens, text string) {
 	c.edits = append(c.edits, edit{ts[0].start, ts[len(ts)-1].end, text})
 }
 
-func (c *column) adapt() error {
-	if c.typ.find("[") >= 0 {
+func (c *columnDecl) adapt() error {
+	if c.typ.index("[") >= 0 {
 		return errors.New("is an array, which a file cannot keep: use jsonb, or a table of its own")
 	}
 	name, arguments := c.typ, ""
-	if at := c.typ.find("("); at >= 0 {
-		inner, after, _ := c.typ[at:].group()
+	if at := c.typ.index("("); at >= 0 {
+		inner, after, _ := c.typ[at:].cutParens()
 		name, arguments = slices.Concat(c.typ[:at], after), "("+inner.join("")+")"
 	}
 	typ := strings.ToLower(name.join(" "))
-	of := families[typ]
-	switch identity := c.identity(); {
-	case of == serials, of == integers && identity != nil:
-		return c.countUp(identity)
-	case of == localTimes:
+	fam := familyByType[typ]
+	switch identity := c.identityClause(); {
+	case fam == familySerial, fam == familyInteger && identity != nil:
+		return c.declareAutoIncrement(identity)
+	case fam == familyTimestamp:
 		return errors.New("is a timestamp without a time zone, which the engines read differently: use timestamptz")
-	case of == times && arguments != "" && arguments != "(6)":
+	case fam == familyTimestampTZ && arguments != "" && arguments != "(6)":
 		return errors.New("has a precision, and a file keeps microseconds: use timestamptz without one")
-	case of == decimals && strings.Contains(arguments, "-"):
+	case fam == familyDecimal && strings.Contains(arguments, "-"):
 		return errors.New("has a negative scale, which a file cannot keep: use a scale of 0")
-	case of == times:
+	case fam == familyTimestampTZ:
 		c.declare(timeType, "a time.Time, now() or timestamptz(text)", c.name+" GLOB '????-??-?? ??:??:??.??????Z'")
-	case of == dates:
+	case fam == familyDate:
 		c.declare(dateType, "a time.Time at midnight in UTC", c.name+" GLOB '????-??-?? 00:00:00.000000Z'")
-	case of == documents:
+	case fam == familyJSON:
 		c.declare(jsonType, "JSON", c.name+" IS NULL OR json_valid(CAST("+c.name+" AS text))")
-	case of == decimals:
+	case fam == familyDecimal:
 		c.declare(decimalType+arguments+" COLLATE "+decimalCollation, "a number such as 12.50",
 			c.name+" GLOB '*[0-9]*' AND "+c.name+" NOT GLOB '*[^0-9.eE+-]*' AND "+c.name+" NOT GLOB '*.*.*'")
 	}
@@ -114,15 +114,15 @@ func (c *column) adapt() error {
 
 // declare gives the column a type and a check. SQLite's error quotes the check, so a comment in it says what to write. It has no name,
 // because SQLite would give that to the next checks too.
-func (c *column) declare(typ, takes, check string) {
-	c.replace(c.typ, typ+" CHECK (/* write "+takes+" */ "+check+")")
+func (c *columnDecl) declare(typ, accepted, check string) {
+	c.replace(c.typ, typ+" CHECK (/* write "+accepted+" */ "+check+")")
 }
 
-// identity returns the words GENERATED … AS IDENTITY, nil if the column has none.
-func (c *column) identity() tokens {
-	for _, words := range [...]string{"GENERATED ALWAYS AS IDENTITY", "GENERATED BY DEFAULT AS IDENTITY"} {
-		if at := c.rest.find(words); at >= 0 {
-			return c.rest[at : at+len(strings.Fields(words))]
+// identityClause returns the words GENERATED … AS IDENTITY, nil if the column has none.
+func (c *columnDecl) identityClause() tokens {
+	for _, keywords := range [...]string{"GENERATED ALWAYS AS IDENTITY", "GENERATED BY DEFAULT AS IDENTITY"} {
+		if at := c.constraints.index(keywords); at >= 0 {
+			return c.constraints[at : at+len(strings.Fields(keywords))]
 		}
 	}
 	return nil
@@ -131,14 +131,14 @@ func (c *column) identity() tokens {
 // Counter keeps SQLite from using the id of a deleted row again. The file keeps the comment, which tells that the server counts too.
 const Counter = "AUTOINCREMENT /* serial */"
 
-// countUp declares an id that counts up.
-func (c *column) countUp(identity tokens) error {
-	key := c.rest.find("PRIMARY KEY")
-	if key < 0 || c.added || c.rest.find("IDENTITY (") >= 0 {
+// declareAutoIncrement declares an id that counts up.
+func (c *columnDecl) declareAutoIncrement(identity tokens) error {
+	key := c.constraints.index("PRIMARY KEY")
+	if key < 0 || c.addedByAlter || c.constraints.index("IDENTITY (") >= 0 {
 		return fmt.Errorf("counts up, which in a file only a primary key can, from 1: write %q in CREATE TABLE", c.name+" bigserial PRIMARY KEY")
 	}
 	c.replace(c.typ, "integer")
-	c.replace(c.rest[key:key+2], "PRIMARY KEY "+Counter)
+	c.replace(c.constraints[key:key+2], "PRIMARY KEY "+Counter)
 	if identity != nil {
 		c.replace(identity, "")
 	}
@@ -150,51 +150,51 @@ const randomUUID = `(lower(hex(randomblob(4)) || '-' || hex(randomblob(2)) || '-
 	`substr('89ab', 1 + (random() & 3), 1) || substr(hex(randomblob(2)), 2) || '-' || hex(randomblob(6))))`
 
 // adaptDefault drops the cast of a literal, and writes the value as a file keeps it.
-func (c *column) adaptDefault(typ string) error {
-	whole := c.defaultValue()
-	if len(whole) == 0 {
+func (c *columnDecl) adaptDefault(typ string) error {
+	expression := c.defaultValue()
+	if len(expression) == 0 {
 		return nil
 	}
-	value := whole
-	if inner, rest, ok := value.group(); ok && len(rest) == 0 && len(inner) > 0 {
+	value := expression
+	if inner, remainder, ok := value.cutParens(); ok && len(remainder) == 0 && len(inner) > 0 {
 		value = inner
 	}
-	if at := value.find("::"); at > 0 && isLiteral(value[:at]) {
+	if at := value.index("::"); at > 0 && isLiteral(value[:at]) {
 		value = value[:at]
 	}
-	of, text := families[typ], value.join("")
-	word := strings.ToLower(text)
-	isNow := word == "now()" || word == "current_timestamp"
+	fam, text := familyByType[typ], value.join("")
+	lower := strings.ToLower(text)
+	isNow := lower == "now()" || lower == "current_timestamp"
 	switch {
-	case of == times && isNow:
-		return c.computedDefault(whole, "(now())")
-	case of == dates && (isNow || word == "current_date"):
-		return c.computedDefault(whole, "(date('now') || ' 00:00:00.000000Z')")
-	case word == "gen_random_uuid()":
-		return c.computedDefault(whole, randomUUID)
+	case fam == familyTimestampTZ && isNow:
+		return c.setComputedDefault(expression, "(now())")
+	case fam == familyDate && (isNow || lower == "current_date"):
+		return c.setComputedDefault(expression, "(date('now') || ' 00:00:00.000000Z')")
+	case lower == "gen_random_uuid()":
+		return c.setComputedDefault(expression, randomUUID)
 	case !isLiteral(value):
 	case text[0] == '\'':
 		stored, err := storedLiteral(typ, text)
 		if err != nil {
 			return fmt.Errorf("has a default that a file cannot keep: %w", err)
 		}
-		c.replace(whole, stored)
-	case of == decimals && isDecimal(text): // SQLite would read it as a floating-point number
-		c.replace(whole, "'"+text+"'")
+		c.replace(expression, stored)
+	case fam == familyDecimal && isDecimal(text): // SQLite would read it as a floating-point number
+		c.replace(expression, "'"+text+"'")
 	default:
-		c.replace(whole, text)
+		c.replace(expression, text)
 	}
 	return nil
 }
 
 // defaultValue returns the expression after DEFAULT.
-func (c *column) defaultValue() tokens {
-	at := c.rest.find("DEFAULT")
-	if at < 0 || at == len(c.rest)-1 || at > 0 && c.rest[at-1].is("SET", "BY") { // of a foreign key, or of an identity
+func (c *columnDecl) defaultValue() tokens {
+	at := c.constraints.index("DEFAULT")
+	if at < 0 || at == len(c.constraints)-1 || at > 0 && c.constraints[at-1].is("SET", "BY") { // of a foreign key, or of an identity
 		return nil
 	}
-	value := c.rest[at+1:]
-	return value[:1+endOfClause(value[1:])] // it may begin with NULL
+	value := c.constraints[at+1:]
+	return value[:1+nextConstraint(value[1:])] // it may begin with NULL
 }
 
 func isLiteral(ts tokens) bool {
@@ -204,9 +204,9 @@ func isLiteral(ts tokens) bool {
 // storedLiteral returns the value that the server reads from a string for a type. SQLite would keep the string.
 func storedLiteral(typ, literal string) (string, error) {
 	text := strings.Trim(literal, "'")
-	switch of := families[typ]; {
-	case of == times || of == dates:
-		stored, err := normalTime(text)
+	switch fam := familyByType[typ]; {
+	case fam == familyTimestampTZ || fam == familyDate:
+		stored, err := normalizeTime(text)
 		return "'" + stored + "'", err
 	case typ == "boolean" || typ == "bool":
 		at := slices.Index([]string{"false", "true", "f", "t", "no", "yes", "n", "y", "off", "on", "0", "1"}, strings.ToLower(text))
@@ -224,9 +224,9 @@ func storedLiteral(typ, literal string) (string, error) {
 	return literal, nil
 }
 
-// computedDefault refuses what SQLite does only to an empty table: the migration would pass its tests and fail in production.
-func (c *column) computedDefault(ts tokens, text string) error {
-	if c.added {
+// setComputedDefault refuses what SQLite does only to an empty table: the migration would pass its tests and fail in production.
+func (c *columnDecl) setComputedDefault(ts tokens, text string) error {
+	if c.addedByAlter {
 		return errors.New("has a default that SQLite cannot add to a table with rows: " +
 			"give it none or a fixed one (for a time, '1970-01-01 00:00:00Z'), and set the rows with UPDATE")
 	}

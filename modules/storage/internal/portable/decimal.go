@@ -18,7 +18,7 @@ type Decimal struct {
 }
 
 // The most digits that PostgreSQL keeps before and after the point.
-const maxWhole, maxScale = 131072, 16383
+const maxIntegerDigits, maxScale = 131072, 16383
 
 // ParseDecimal reads a number such as -12.50 or 1e3.
 func ParseDecimal(text string) (d Decimal, ok bool) {
@@ -46,7 +46,7 @@ func ParseDecimal(text string) (d Decimal, ok bool) {
 	if d.digits == "" {
 		d.sign, d.point = 0, 0
 	}
-	return d, d.point <= maxWhole && d.scale <= maxScale
+	return d, d.point <= maxIntegerDigits && d.scale <= maxScale
 }
 
 // Compare orders by value, so 1.5 equals 1.50.

@@ -18,7 +18,7 @@ func Wrap(c driver.Connector) driver.Connector { return connector{c} }
 type connector struct{ driver.Connector }
 
 func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
-	inner, err := as[sqliteConn](c.Connector.Connect(ctx))
+	inner, err := assertType[sqliteConn](c.Connector.Connect(ctx))
 	if err != nil {
 		return nil, err
 	}
@@ -52,12 +52,12 @@ type (
 	}
 )
 
-// as returns what the driver has made with all of its methods.
-func as[T any](made interface{ Close() error }, err error) (T, error) {
-	full, ok := made.(T)
+// assertType returns what the driver has made with all of its methods.
+func assertType[T any](value interface{ Close() error }, err error) (T, error) {
+	full, ok := value.(T)
 	if err == nil && !ok {
-		_ = made.Close() // the error below says more
-		err = fmt.Errorf("the driver's %T is not a %v", made, reflect.TypeFor[T]())
+		_ = value.Close() // the error below says more
+		err = fmt.Errorf("the driver's %T is not a %v", value, reflect.TypeFor[T]())
 	}
 	return full, err
 }
@@ -67,14 +67,14 @@ type conn struct{ sqliteConn }
 // CheckNamedValue writes times as a file keeps them, also those behind a pointer or a driver.Valuer.
 func (conn) CheckNamedValue(v *driver.NamedValue) (err error) {
 	v.Value, err = driver.DefaultParameterConverter.ConvertValue(v.Value)
-	if t, is := v.Value.(time.Time); is {
+	if t, ok := v.Value.(time.Time); ok {
 		v.Value, err = FormatTime(t)
 	}
 	return err
 }
 
 func (c conn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
-	inner, err := as[sqliteStmt](c.sqliteConn.PrepareContext(ctx, adaptCasts(query)))
+	inner, err := assertType[sqliteStmt](c.sqliteConn.PrepareContext(ctx, adaptCasts(query)))
 	if err != nil {
 		return nil, err
 	}
@@ -99,15 +99,15 @@ func (s stmt) QueryContext(ctx context.Context, args []driver.NamedValue) (drive
 type rows struct{ sqliteRows }
 
 func wrapRows(r driver.Rows, err error) (driver.Rows, error) {
-	inner, err := as[sqliteRows](r, err)
+	inner, err := assertType[sqliteRows](r, err)
 	if err != nil {
 		return nil, err
 	}
 	return rows{inner}, nil
 }
 
-// typeOf returns the type of an adapted column, and false for other columns. An expression has a type without a name.
-func (r rows) typeOf(i int) (Type, bool) {
+// columnType returns the type of an adapted column, and false for other columns. An expression has a type without a name.
+func (r rows) columnType(i int) (Type, bool) {
 	declared := r.ColumnTypeDatabaseTypeName(i)
 	if declared != "" && !strings.Contains(declared, "_TEXT") {
 		return Type{}, false
@@ -120,9 +120,9 @@ func (r rows) Next(into []driver.Value) error {
 		return err
 	}
 	for i, v := range into {
-		if text, is := v.(string); is {
-			if t, converts := r.typeOf(i); converts {
-				into[i] = t.read(text)
+		if text, ok := v.(string); ok {
+			if t, converts := r.columnType(i); converts {
+				into[i] = t.decode(text)
 			}
 		}
 	}
@@ -131,17 +131,17 @@ func (r rows) Next(into []driver.Value) error {
 
 // ColumnTypeScanType is what mappers such as GORM go by.
 func (r rows) ColumnTypeScanType(i int) reflect.Type {
-	if t, _ := r.typeOf(i); t.Name == timeType || t.Name == dateType {
+	if t, _ := r.columnType(i); t.Name == timeType || t.Name == dateType {
 		return reflect.TypeFor[time.Time]()
 	}
 	return r.sqliteRows.ColumnTypeScanType(i)
 }
 
-// read returns stored text as the server's driver would return the value.
-func (t Type) read(text string) driver.Value {
+// decode returns stored text as the server's driver would return the value.
+func (t Type) decode(text string) driver.Value {
 	switch t.Name {
 	case timeType, dateType, "": // SQLite knows no type of an expression such as max(created_at), so the form of the text decides
-		if at, ok := storedTime(text); ok {
+		if at, ok := parseStoredTime(text); ok {
 			return at
 		}
 	case decimalType:
@@ -154,9 +154,9 @@ func (t Type) read(text string) driver.Value {
 	return text
 }
 
-// casts are what stands before and after the operand in place of CAST(… AS type). SQLite does not know these types, and would make the
+// castRewrites are what stands before and after the operand in place of CAST(… AS type). SQLite does not know these types, and would make the
 // number 2026 of a time.
-var casts = map[string][2]string{
+var castRewrites = map[string][2]string{
 	"timestamptz":              {"timestamptz(", ")"},
 	"timestamp with time zone": {"timestamptz(", ")"},
 	"date":                     {"timestamptz(date(", "))"},
@@ -171,28 +171,28 @@ func adaptCasts(sql string) string {
 		return sql
 	}
 	var edits []edit
-	all := scan(sql)
+	all := tokenize(sql)
 	for i, t := range all {
 		if !t.is("CAST") {
 			continue
 		}
-		inner, _, _ := all[i+1:].group()
-		as := inner.find("AS")
+		inner, _, _ := all[i+1:].cutParens()
+		as := inner.index("AS")
 		if as < 0 {
 			continue
 		}
-		if with, known := casts[strings.ToLower(inner[as+1:].join(" "))]; known {
-			edits = append(edits, edit{t.start, all[i+1].end, with[0]}, edit{inner[as].start, all[i+2+len(inner)].end, with[1]})
+		if rewrite, known := castRewrites[strings.ToLower(inner[as+1:].join(" "))]; known {
+			edits = append(edits, edit{t.start, all[i+1].end, rewrite[0]}, edit{inner[as].start, all[i+2+len(inner)].end, rewrite[1]})
 		}
 	}
-	return apply(sql, edits)
+	return applyEdits(sql, edits)
 }
 
 // hasCast spares most statements the scan.
 func hasCast(sql string) bool {
-	const word = "cast"
-	for i := range len(sql) - len(word) {
-		if sql[i]|0x20 == word[0] && strings.EqualFold(sql[i:i+len(word)], word) {
+	const keyword = "cast"
+	for i := range len(sql) - len(keyword) {
+		if sql[i]|0x20 == keyword[0] && strings.EqualFold(sql[i:i+len(keyword)], keyword) {
 			return true
 		}
 	}
@@ -213,6 +213,6 @@ var Register = sync.OnceFunc(func() {
 		if args[0] == nil {
 			return nil, nil
 		}
-		return normalTime(fmt.Sprint(args[0]))
+		return normalizeTime(fmt.Sprint(args[0]))
 	})
 })

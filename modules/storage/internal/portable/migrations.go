@@ -24,25 +24,25 @@ var directiveLine = regexp.MustCompile(`(?im)^[ \t]*--[ \t]*\+[ \t]*holon\b.*`)
 // Directives reports whether a migration has the line Breaks, with any blanks and in any case. It also returns the lines for holon that
 // mean nothing.
 func Directives(migration string) (breaks bool, unknown []string) {
-	squeezed := func(line string) string { return strings.ToLower(strings.Join(strings.Fields(line), "")) }
+	normalize := func(line string) string { return strings.ToLower(strings.Join(strings.Fields(line), "")) }
 	for _, line := range directiveLine.FindAllString(migration, -1) {
-		if squeezed(line) == squeezed(Breaks) {
+		if normalize(line) == normalize(Breaks) {
 			breaks = true
-		} else if !asks(line) {
+		} else if !hasDirective(line) {
 			unknown = append(unknown, strings.TrimSpace(line))
 		}
 	}
 	return breaks, unknown
 }
 
-// asks allows the blanks that goose allows in its lines.
-var asks = regexp.MustCompile(`(?m)^[ \t]*--[ \t]*\+holon portable\s*$`).MatchString
+// hasDirective allows the blanks that goose allows in its lines.
+var hasDirective = regexp.MustCompile(`(?m)^[ \t]*--[ \t]*\+holon portable\s*$`).MatchString
 
 // Asked reports whether one of the migrations has the directive. Those that cannot be read fail when they are run.
 func Asked(migrations fs.FS) bool {
 	names, _ := fs.Glob(migrations, "*.sql")
 	for _, name := range names {
-		if text, err := fs.ReadFile(migrations, name); err == nil && asks(string(text)) {
+		if text, err := fs.ReadFile(migrations, name); err == nil && hasDirective(string(text)) {
 			return true
 		}
 	}
@@ -51,14 +51,14 @@ func Asked(migrations fs.FS) bool {
 
 // ForFile returns the migrations as SQLite gets them. Opening one fails if Adapt refuses it.
 func ForFile(migrations fs.FS) fs.FS {
-	return rewritten{migrations, func(text string) (string, error) {
+	return rewritingFS{migrations, func(text string) (string, error) {
 		var err error
 		up := Up(text)
-		rest := text[len(up):]
-		if asks(text) {
+		remainder := text[len(up):]
+		if hasDirective(text) {
 			up, err = Adapt(up)
 		}
-		return inOneTransaction(up, rest), err
+		return inOneTransaction(up, remainder), err
 	}}
 }
 
@@ -68,13 +68,13 @@ var NoTransaction = regexp.MustCompile(`(?im)^--\s*\+goose\s+NO TRANSACTION`)
 // inOneTransaction returns a migration that goose runs in one transaction, so that it can be rolled back when it breaks a reference.
 // The migration's own BEGIN and COMMIT do nothing then, nor do the settings that would give up durability. A migration that has a
 // statement which needs to be outside a transaction is returned as it is.
-func inOneTransaction(up, rest string) string {
+func inOneTransaction(up, remainder string) string {
 	var edits []edit
 	inTrigger := false // there, END closes the body and does not commit
-	for _, s := range scan(up).split(";") {
-		switch pragma, _ := s.cut("PRAGMA"); {
+	for _, s := range tokenize(up).split(";") {
+		switch pragma, _ := s.cutPrefix("PRAGMA"); {
 		case len(pragma) == 0:
-		case s.find("TRIGGER") > 0 && s.find("BEGIN") > 0: // at any place, as goose needs no semicolon before StatementEnd
+		case s.index("TRIGGER") > 0 && s.index("BEGIN") > 0: // at any place, as goose needs no semicolon before StatementEnd
 			inTrigger = true
 		case inTrigger && s[0].is("END"):
 			inTrigger = false
@@ -82,17 +82,17 @@ func inOneTransaction(up, rest string) string {
 			edits = append(edits, edit{s[0].start, s[len(s)-1].end, "SELECT 1"})
 		case pragma[0].is("foreign_keys", "foreign_key_check", "defer_foreign_keys", "legacy_alter_table", "cache_size"):
 		case s[0].is("PRAGMA", "VACUUM", "ATTACH", "DETACH", "ROLLBACK"):
-			return up + rest
+			return up + remainder
 		}
 	}
-	return NoTransaction.ReplaceAllString(apply(up, edits)+rest, "--")
+	return NoTransaction.ReplaceAllString(applyEdits(up, edits)+remainder, "--")
 }
 
-// down matches the line as goose reads it.
-var down = regexp.MustCompile(`(?mi)^--[ \t]*\+goose[ \t]*down\s*$`)
+// downDirective matches the line as goose reads it.
+var downDirective = regexp.MustCompile(`(?mi)^--[ \t]*\+goose[ \t]*down\s*$`)
 
 // Up returns a migration without the part that undoes it, which holon never runs.
-func Up(migration string) string { return down.Split(migration, 2)[0] }
+func Up(migration string) string { return downDirective.Split(migration, 2)[0] }
 
 // Tables returns the names of the tables that the migrations in some folders leave, in lower case.
 func Tables(migrations fs.FS, folders ...string) (tables []string) {
@@ -100,8 +100,8 @@ func Tables(migrations fs.FS, folders ...string) (tables []string) {
 		names, _ := fs.Glob(migrations, path.Join(folder, "*.sql"))
 		for _, name := range names {
 			text, _ := fs.ReadFile(migrations, name) // as in Asked
-			for _, statement := range scan(Up(string(text))).split(";") {
-				tables = afterStatement(tables, statement)
+			for _, statement := range tokenize(Up(string(text))).split(";") {
+				tables = updateTables(tables, statement)
 			}
 		}
 	}
@@ -109,32 +109,32 @@ func Tables(migrations fs.FS, folders ...string) (tables []string) {
 	return slices.Compact(tables)
 }
 
-// afterStatement adds the table that a statement creates, and removes the one that it drops.
-func afterStatement(tables []string, statement tokens) []string {
+// updateTables adds the table that a statement creates, and removes the one that it drops.
+func updateTables(tables []string, statement tokens) []string {
 	if len(statement) < 3 || !statement[1].is("TABLE") {
 		return tables
 	}
-	rest, _ := statement[2:].cut("IF NOT EXISTS")
-	if rest, _ = rest.cut("IF EXISTS"); len(rest) == 0 {
+	remainder, _ := statement[2:].cutPrefix("IF NOT EXISTS")
+	if remainder, _ = remainder.cutPrefix("IF EXISTS"); len(remainder) == 0 {
 		return tables
 	}
-	nameOf := func(t token) string { return strings.ToLower(strings.Trim(t.text, `"`)) }
-	renamed, renames := rest[1:].cut("RENAME TO")
+	tableName := func(t token) string { return strings.ToLower(strings.Trim(t.text, `"`)) }
+	renamed, renames := remainder[1:].cutPrefix("RENAME TO")
 	if statement[0].is("DROP") || renames {
-		tables = slices.DeleteFunc(tables, func(table string) bool { return table == nameOf(rest[0]) })
+		tables = slices.DeleteFunc(tables, func(table string) bool { return table == tableName(remainder[0]) })
 	}
 	switch {
 	case statement[0].is("CREATE"):
-		return append(tables, nameOf(rest[0]))
+		return append(tables, tableName(remainder[0]))
 	case renames && len(renamed) > 0:
-		return append(tables, nameOf(renamed[0]))
+		return append(tables, tableName(renamed[0]))
 	}
 	return tables
 }
 
 // InUTF8 returns migrations without the byte order mark that editors on Windows write, and in UTF-8 where that mark says UTF-16.
 func InUTF8(migrations fs.FS) fs.FS {
-	return rewritten{migrations, func(text string) (string, error) {
+	return rewritingFS{migrations, func(text string) (string, error) {
 		var order binary.ByteOrder
 		switch {
 		case strings.HasPrefix(text, "\xff\xfe"):
@@ -150,13 +150,13 @@ func InUTF8(migrations fs.FS) fs.FS {
 	}}
 }
 
-// rewritten changes the text of each file when it is opened.
-type rewritten struct {
+// rewritingFS changes the text of each file when it is opened.
+type rewritingFS struct {
 	fs.FS
 	rewrite func(text string) (string, error)
 }
 
-func (r rewritten) Open(name string) (fs.File, error) {
+func (r rewritingFS) Open(name string) (fs.File, error) {
 	f, err := r.FS.Open(name)
 	if err != nil {
 		return nil, err
@@ -165,9 +165,9 @@ func (r rewritten) Open(name string) (fs.File, error) {
 		return f, nil
 	}
 	var text string
-	was, err := io.ReadAll(f)
+	original, err := io.ReadAll(f)
 	if err == nil {
-		text, err = r.rewrite(string(was))
+		text, err = r.rewrite(string(original))
 	}
 	if err != nil {
 		_ = f.Close() // err says more
@@ -177,9 +177,9 @@ func (r rewritten) Open(name string) (fs.File, error) {
 }
 
 // Stat does not rewrite: goose passes over a file whose Stat fails.
-func (r rewritten) Stat(name string) (fs.FileInfo, error) { return fs.Stat(r.FS, name) }
+func (r rewritingFS) Stat(name string) (fs.FileInfo, error) { return fs.Stat(r.FS, name) }
 
-func (r rewritten) ReadDir(name string) ([]fs.DirEntry, error) { return fs.ReadDir(r.FS, name) }
+func (r rewritingFS) ReadDir(name string) ([]fs.DirEntry, error) { return fs.ReadDir(r.FS, name) }
 
 type rewrittenFile struct {
 	fs.File

@@ -39,7 +39,7 @@ func TestAdapt(t *testing.T) {
 	}
 }
 
-func TestAdaptNamesAllThatItRefuses(t *testing.T) {
+func TestAdaptReportsEveryRejectedColumn(t *testing.T) {
 	t.Parallel()
 	_, err := Adapt(`CREATE TABLE t (a serial, b text[], c timestamp, d timestamptz(3), e numeric(5,-2), f date DEFAULT 'soon',
 		h bool DEFAULT 'maybe', i bytea DEFAULT 'ab', PRIMARY KEY (a));
@@ -81,7 +81,7 @@ func FuzzAdapt(f *testing.F) {
 		if err == nil && !strings.Contains(strings.ToUpper(sql), "TABLE") {
 			require.Equal(t, sql, got)
 		}
-		require.Len(t, scan(inOneTransaction(sql, "")).split(";"), len(scan(sql).split(";")), "no statement is lost")
+		require.Len(t, tokenize(inOneTransaction(sql, "")).split(";"), len(tokenize(sql).split(";")), "no statement is lost")
 		Tables(fstest.MapFS{"1.sql": {Data: []byte(sql)}}, ".")
 	})
 }
@@ -123,9 +123,9 @@ func FuzzTime(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if stored, err := normalTime(text); err == nil {
+		if stored, err := normalizeTime(text); err == nil {
 			was, _ := ParseTime(text)
-			is, ok := storedTime(stored)
+			is, ok := parseStoredTime(stored)
 			require.True(t, ok && is.Equal(was.Truncate(time.Microsecond)), stored)
 		}
 	})

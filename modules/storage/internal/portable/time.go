@@ -18,8 +18,8 @@ func FormatTime(t time.Time) (string, error) {
 	return t.Format(timeLayout), nil
 }
 
-// storedTime reads exactly what FormatTime writes.
-func storedTime(text string) (time.Time, bool) {
+// parseStoredTime reads exactly what FormatTime writes.
+func parseStoredTime(text string) (time.Time, bool) {
 	if len(text) != len(timeLayout) || text[len(text)-1] != 'Z' {
 		return time.Time{}, false
 	}
@@ -27,8 +27,8 @@ func storedTime(text string) (time.Time, bool) {
 	return t, err == nil
 }
 
-// otherLayouts are those of ISO 8601, SQLite and PostgreSQL. Each also reads fractions of a second.
-var otherLayouts = [...]string{
+// inputLayouts are those of ISO 8601, SQLite and PostgreSQL. Each also reads fractions of a second.
+var inputLayouts = [...]string{
 	"2006-01-02 15:04:05Z07:00", "2006-01-02 15:04:05 -0700", "2006-01-02 15:04:05Z07", time.DateTime, "2006-01-02 15:04", time.DateOnly,
 }
 
@@ -38,10 +38,10 @@ func ParseTime(text string) (time.Time, bool) {
 	if day := len(time.DateOnly); len(text) > day && text[day] == 'T' {
 		text = text[:day] + " " + text[day+1:]
 	}
-	if words := strings.SplitN(text, " ", 4); len(words) == 4 { // the zone's name and the monotonic clock
-		text = strings.Join(words[:3], " ")
+	if fields := strings.SplitN(text, " ", 4); len(fields) == 4 { // the zone's name and the monotonic clock
+		text = strings.Join(fields[:3], " ")
 	}
-	for _, layout := range otherLayouts {
+	for _, layout := range inputLayouts {
 		if t, err := time.Parse(layout, text); err == nil {
 			return t, true
 		}
@@ -49,8 +49,8 @@ func ParseTime(text string) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// normalTime rewrites a time in any form as a file keeps it.
-func normalTime(text string) (string, error) {
+// normalizeTime rewrites a time in any form as a file keeps it.
+func normalizeTime(text string) (string, error) {
 	t, ok := ParseTime(text)
 	if !ok {
 		return "", fmt.Errorf("%q is not a time such as 2026-01-31 12:00:00Z", text)

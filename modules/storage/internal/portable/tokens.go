@@ -16,8 +16,8 @@ type token struct {
 
 type tokens []token
 
-// scan splits SQL, and leaves out comments.
-func scan(sql string) (all tokens) {
+// tokenize splits SQL, and leaves out comments.
+func tokenize(sql string) (all tokens) {
 	for at, text := range sqlscan.Tokens(sql) {
 		all = append(all, token{text, at, at + len(text)})
 	}
@@ -25,25 +25,25 @@ func scan(sql string) (all tokens) {
 }
 
 // is reports whether the token is one of some keywords or signs.
-func (t token) is(words ...string) bool { return sqlscan.IsOneOf(t.text, words...) }
+func (t token) is(keywords ...string) bool { return sqlscan.IsOneOf(t.text, keywords...) }
 
-// cut returns what follows some words, and whether the tokens begin with them.
-func (ts tokens) cut(words string) (tokens, bool) {
-	rest := ts
-	for word := range strings.FieldsSeq(words) {
-		if len(rest) == 0 || !rest[0].is(word) {
+// cutPrefix returns what follows some words, and whether the tokens begin with them.
+func (ts tokens) cutPrefix(keywords string) (tokens, bool) {
+	remainder := ts
+	for keyword := range strings.FieldsSeq(keywords) {
+		if len(remainder) == 0 || !remainder[0].is(keyword) {
 			return ts, false
 		}
-		rest = rest[1:]
+		remainder = remainder[1:]
 	}
-	return rest, true
+	return remainder, true
 }
 
-// find returns where some words first stand outside of parentheses, or -1.
-func (ts tokens) find(words string) int {
+// index returns where some words first stand outside of parentheses, or -1.
+func (ts tokens) index(keywords string) int {
 	depth := 0
 	for i, t := range ts {
-		if _, found := ts[i:].cut(words); found && depth == 0 {
+		if _, found := ts[i:].cutPrefix(keywords); found && depth == 0 {
 			return i
 		}
 		switch t.text {
@@ -57,17 +57,17 @@ func (ts tokens) find(words string) int {
 }
 
 // split cuts at a sign that stands outside of parentheses.
-func (ts tokens) split(sign string) (parts []tokens) {
-	for at := ts.find(sign); at >= 0; at = ts.find(sign) {
+func (ts tokens) split(separator string) (parts []tokens) {
+	for at := ts.index(separator); at >= 0; at = ts.index(separator) {
 		parts, ts = append(parts, ts[:at]), ts[at+1:]
 	}
 	return append(parts, ts)
 }
 
-// group returns what stands in the parentheses that the tokens begin with, and what follows them.
-func (ts tokens) group() (inner, rest tokens, ok bool) {
-	if inner, ok = ts.cut("("); ok {
-		if end := inner.find(")"); end >= 0 {
+// cutParens returns what stands in the parentheses that the tokens begin with, and what follows them.
+func (ts tokens) cutParens() (inner, remainder tokens, ok bool) {
+	if inner, ok = ts.cutPrefix("("); ok {
+		if end := inner.index(")"); end >= 0 {
 			return inner[:end], inner[end+1:], true
 		}
 	}
@@ -89,13 +89,13 @@ type edit struct {
 	text       string
 }
 
-func apply(sql string, edits []edit) string {
+func applyEdits(sql string, edits []edit) string {
 	slices.SortStableFunc(edits, func(a, b edit) int { return cmp.Compare(a.start, b.start) })
 	var out strings.Builder
-	done := 0
+	copied := 0
 	for _, e := range edits {
-		out.WriteString(sql[done:max(done, e.start)] + e.text)
-		done = max(done, e.end)
+		out.WriteString(sql[copied:max(copied, e.start)] + e.text)
+		copied = max(copied, e.end)
 	}
-	return out.String() + sql[done:]
+	return out.String() + sql[copied:]
 }

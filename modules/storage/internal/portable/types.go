@@ -44,7 +44,7 @@ func (t Type) KeepsText() bool {
 }
 
 // Serial reports whether the type is one that only the server fills by itself.
-func (t Type) Serial() bool { return families[t.Name] == serials }
+func (t Type) Serial() bool { return familyByType[t.Name] == familySerial }
 
 // Show returns a number as a column of the type gives it back.
 func (t Type) Show(d Decimal) Decimal {
@@ -54,34 +54,34 @@ func (t Type) Show(d Decimal) Decimal {
 	return d.Round(t.Scale)
 }
 
-// family is a group of the server's types that a file treats alike.
-type family int
+// typeFamily is a group of the server's types that a file treats alike.
+type typeFamily int
 
 const (
-	// unknown types are those that db copy refuses, or that the server does not have.
-	unknown family = iota
-	alike
-	integers
-	reals
-	serials
-	times
-	localTimes
-	dates
-	decimals
-	documents
+	// familyUnknown types are those that db copy refuses, or that the server does not have.
+	familyUnknown typeFamily = iota
+	familyCompatible
+	familyInteger
+	familyReal
+	familySerial
+	familyTimestampTZ
+	familyTimestamp
+	familyDate
+	familyDecimal
+	familyJSON
 )
 
-var families = map[string]family{
-	"text": alike, "varchar": alike, "character varying": alike, "uuid": alike, "boolean": alike, "bool": alike, "bytea": alike,
-	"double precision": alike, "float8": alike, "float": alike,
-	"real": reals, "float4": reals,
-	"smallint": integers, "int2": integers, "integer": integers, "int": integers, "int4": integers, "bigint": integers, "int8": integers,
-	"smallserial": serials, "serial2": serials, "serial": serials, "serial4": serials, "bigserial": serials, "serial8": serials,
-	"timestamptz": times, "timestamp with time zone": times,
-	"timestamp": localTimes, "timestamp without time zone": localTimes,
-	"date":    dates,
-	"numeric": decimals, "decimal": decimals,
-	"json": documents, "jsonb": documents,
+var familyByType = map[string]typeFamily{
+	"text": familyCompatible, "varchar": familyCompatible, "character varying": familyCompatible, "uuid": familyCompatible, "boolean": familyCompatible, "bool": familyCompatible, "bytea": familyCompatible,
+	"double precision": familyCompatible, "float8": familyCompatible, "float": familyCompatible,
+	"real": familyReal, "float4": familyReal,
+	"smallint": familyInteger, "int2": familyInteger, "integer": familyInteger, "int": familyInteger, "int4": familyInteger, "bigint": familyInteger, "int8": familyInteger,
+	"smallserial": familySerial, "serial2": familySerial, "serial": familySerial, "serial4": familySerial, "bigserial": familySerial, "serial8": familySerial,
+	"timestamptz": familyTimestampTZ, "timestamp with time zone": familyTimestampTZ,
+	"timestamp": familyTimestamp, "timestamp without time zone": familyTimestamp,
+	"date":    familyDate,
+	"numeric": familyDecimal, "decimal": familyDecimal,
+	"json": familyJSON, "jsonb": familyJSON,
 }
 
 // Column is what a file says of a column.
@@ -91,31 +91,31 @@ type Column struct {
 	RowID bool
 }
 
-const inPortable = ` in a migration with the line "` + Directive + `"`
+const directiveHint = ` in a migration with the line "` + Directive + `"`
 
 // Problem returns what goes wrong with the column and what to write in its place, or two empty strings. oneSet says that the server gets
 // the same migrations. Otherwise the file does not tell which type the server has, and only what goes wrong in the file is named.
-func (c Column) Problem(oneSet bool) (effect, remedy string) {
-	switch of := families[c.Type.Name]; {
+func (c Column) Problem(sharedMigrations bool) (effect, remedy string) {
+	switch fam := familyByType[c.Type.Name]; {
 	case c.Type.Adapted():
-	case of == serials:
-		return "SQLite does not fill it, so every id is NULL", "declare it bigserial PRIMARY KEY" + inPortable
-	case of == decimals:
-		return "SQLite rounds it to about 15 digits", "declare it numeric" + inPortable
-	case of == times:
-		return "SQLite returns it as a string, and sorts it without regard to its time zone", "declare it timestamptz" + inPortable
-	case of == localTimes, c.Type.Name == "datetime":
-		return "SQLite sorts and compares it without regard to its time zone", "declare it timestamptz" + inPortable
-	case of == dates:
-		return "SQLite keeps a time of day and a time zone with it, so equal days can differ", "declare it date" + inPortable
-	case of == documents:
-		return "SQLite takes any text for it, and rounds a document that is only a number", "declare it jsonb" + inPortable
-	case !oneSet:
+	case fam == familySerial:
+		return "SQLite does not fill it, so every id is NULL", "declare it bigserial PRIMARY KEY" + directiveHint
+	case fam == familyDecimal:
+		return "SQLite rounds it to about 15 digits", "declare it numeric" + directiveHint
+	case fam == familyTimestampTZ:
+		return "SQLite returns it as a string, and sorts it without regard to its time zone", "declare it timestamptz" + directiveHint
+	case fam == familyTimestamp, c.Type.Name == "datetime":
+		return "SQLite sorts and compares it without regard to its time zone", "declare it timestamptz" + directiveHint
+	case fam == familyDate:
+		return "SQLite keeps a time of day and a time zone with it, so equal days can differ", "declare it date" + directiveHint
+	case fam == familyJSON:
+		return "SQLite takes any text for it, and rounds a document that is only a number", "declare it jsonb" + directiveHint
+	case !sharedMigrations:
 	case c.RowID:
-		return "SQLite fills it by itself and PostgreSQL does not", "declare it bigint if the module sets it, or else bigserial PRIMARY KEY" + inPortable
-	case of == reals:
+		return "SQLite fills it by itself and PostgreSQL does not", "declare it bigint if the module sets it, or else bigserial PRIMARY KEY" + directiveHint
+	case fam == familyReal:
 		return "PostgreSQL rounds it to about 6 digits, so db copy refuses most values", "declare it double precision"
-	case of == unknown:
+	case fam == familyUnknown:
 		return "PostgreSQL lacks the type, or db copy refuses it", "declare it " + Instead(c.Type.Name)
 	}
 	return "", ""
@@ -125,13 +125,13 @@ func (c Column) Problem(oneSet bool) (effect, remedy string) {
 func Instead(name string) string {
 	switch {
 	case strings.HasSuffix(name, "]"), name == "hstore":
-		return "jsonb" + inPortable
+		return "jsonb" + directiveHint
 	case strings.Contains(name, "blob"), strings.Contains(name, "binary"):
 		return "bytea"
 	case name == "interval", name == "time", strings.HasPrefix(name, "time "):
 		return "bigint, with microseconds"
 	case name == "money":
-		return "numeric" + inPortable
+		return "numeric" + directiveHint
 	case name == "double":
 		return "double precision"
 	case strings.HasSuffix(name, "int"):

@@ -21,7 +21,7 @@ const Lease = 12 * time.Second
 const Leased = "@"
 
 // SessionName is how the server lists the sessions of a node, or those for a job: "schema" or "copy".
-func SessionName(schema, who string) string { return "holon " + schema + " " + who }
+func SessionName(schema, owner string) string { return "holon " + schema + " " + owner }
 
 // Node has a schema open, or had it open when it vanished.
 type Node struct {
@@ -36,26 +36,26 @@ type Querier interface {
 	QueryRowContext(context.Context, string, ...any) *sql.Row
 }
 
-// bySession finds the nodes of releases without leases. An idle session of a node with a lease says nothing, as a pooler keeps it after
+// nodesBySessionQuery finds the nodes of releases without leases. An idle session of a node with a lease says nothing, as a pooler keeps it after
 // the node has gone. One in a transaction counts: the node may have been frozen just before its commit.
-const bySession = `SELECT DISTINCT ltrim(who, '` + Leased + `'), NULL::timestamptz
+const nodesBySessionQuery = `SELECT DISTINCT ltrim(who, '` + Leased + `'), NULL::timestamptz
 	FROM pg_stat_activity, substr(application_name, length($1) + 1) AS who
 	WHERE datname = current_database() AND starts_with(application_name, $1)
 		AND application_name NOT IN (left($1 || 'schema', 63), left($1 || 'copy', 63))
 		AND (NOT starts_with(who, '` + Leased + `') OR state <> 'idle')`
 
-// byLease passes over rows that end later than any renewal has them end: they came with a dump from a server whose clock is ahead.
-const byLease = ` UNION ALL SELECT node, until FROM %s WHERE until BETWEEN clock_timestamp() AND clock_timestamp() + interval '1 minute'`
+// nodesByLeaseQuery passes over rows that end later than any renewal has them end: they came with a dump from a server whose clock is ahead.
+const nodesByLeaseQuery = ` UNION ALL SELECT node, until FROM %s WHERE until BETWEEN clock_timestamp() AND clock_timestamp() + interval '1 minute'`
 
 // Nodes returns those that have the schema open, by name. A node may be there twice, with its lease and with a session.
 func Nodes(ctx context.Context, db Querier, schema string) (nodes []Node, err error) {
-	table, query := pgx.Identifier{schema, Table}.Sanitize(), bySession
-	var leases bool
-	if err := db.QueryRowContext(ctx, `SELECT to_regclass($1) IS NOT NULL`, table).Scan(&leases); err != nil {
+	table, query := pgx.Identifier{schema, Table}.Sanitize(), nodesBySessionQuery
+	var hasLeaseTable bool
+	if err := db.QueryRowContext(ctx, `SELECT to_regclass($1) IS NOT NULL`, table).Scan(&hasLeaseTable); err != nil {
 		return nil, fmt.Errorf("look for running nodes: %w", err)
 	}
-	if leases {
-		query += fmt.Sprintf(byLease, table)
+	if hasLeaseTable {
+		query += fmt.Sprintf(nodesByLeaseQuery, table)
 	}
 	rows, err := db.QueryContext(ctx, query+` ORDER BY 1`, SessionName(schema, ""))
 	if err != nil {

@@ -17,9 +17,9 @@ import (
 // transaction is a nested, a held or a replaying one.
 type transaction interface {
 	driver.Tx
-	do(context.Context, *call) error
-	// share lets other code take part: it gets member in its context, and runs inside of use.
-	share() (member any, use func(work func() error) error)
+	execute(context.Context, *call) error
+	// join lets other code take part: it gets member in its context, and runs inside of use.
+	join() (contextValue any, use func(work func() error) error)
 }
 
 // conn is a connection in the words of database/sql.
@@ -35,7 +35,7 @@ func (c *conn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, erro
 	var tx transaction
 	run, err := c.handle.store.Join(ctx)
 	if run != nil {
-		tx, err = run.begin(ctx)
+		tx, err = run.beginNested(ctx)
 	} else if err == nil {
 		tx, err = c.handle.begin(ctx, o.ReadOnly)
 	}
@@ -46,32 +46,32 @@ func (c *conn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, erro
 	return c, nil
 }
 
-func (c *conn) Commit() error   { return c.leave().Commit() }
-func (c *conn) Rollback() error { return c.leave().Rollback() }
+func (c *conn) Commit() error   { return c.takeTx().Commit() }
+func (c *conn) Rollback() error { return c.takeTx().Rollback() }
 
-func (c *conn) leave() (tx transaction) {
+func (c *conn) takeTx() (tx transaction) {
 	tx, c.tx, c.readOnly = c.tx, nil, false
 	return tx
 }
 
 func (c *conn) ExecContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Result, error) {
 	if len(args) == 1 {
-		if p, ok := args[0].Value.(*probe); ok {
-			return result{}, p.find(c)
+		if p, ok := args[0].Value.(*txProbe); ok {
+			return result{}, p.fillFrom(c)
 		}
 	}
-	call := c.callOf(text, args)
-	err := c.do(ctx, call)
+	call := c.newCall(text, args)
+	err := c.execute(ctx, call)
 	return call.result, err
 }
 
 func (c *conn) QueryContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Rows, error) {
-	if h := c.handle; !h.postgres && !h.store.Opened() && strings.EqualFold(text, "select sqlite_version()") {
+	if h := c.handle; !h.isPostgres && !h.store.Opened() && strings.EqualFold(text, "select sqlite_version()") {
 		return singleValue(sqlite.SQLITE_VERSION), nil // gorm.Open asks, in a constructor
 	}
-	call := c.callOf(text, args)
+	call := c.newCall(text, args)
 	call.wantsRows = true
-	if err := c.do(ctx, call); err != nil {
+	if err := c.execute(ctx, call); err != nil {
 		return nil, err
 	}
 	if call.rows == nil { // a savepoint
@@ -80,9 +80,9 @@ func (c *conn) QueryContext(ctx context.Context, text string, args []driver.Name
 	return call.rows, nil
 }
 
-func (c *conn) callOf(text string, named []driver.NamedValue) *call {
+func (c *conn) newCall(text string, named []driver.NamedValue) *call {
 	call := &call{statement: parse(text), args: make([]any, len(named))}
-	if c.handle.postgres && len(named) > 0 {
+	if c.handle.isPostgres && len(named) > 0 {
 		call.text = sqlscan.Numbered(text)
 	}
 	for i, a := range named {
@@ -93,14 +93,14 @@ func (c *conn) callOf(text string, named []driver.NamedValue) *call {
 	return call
 }
 
-func (c *conn) do(ctx context.Context, call *call) error {
+func (c *conn) execute(ctx context.Context, call *call) error {
 	switch {
 	case c.tx == nil:
-		return c.handle.do(ctx, call)
-	case c.readOnly && call.kind == writes:
+		return c.handle.execute(ctx, call)
+	case c.readOnly && call.kind == kindWrite:
 		return errReadOnly
 	}
-	return c.tx.do(ctx, call)
+	return c.tx.execute(ctx, call)
 }
 
 // CheckNamedValue leaves arguments to the database's own driver.
@@ -111,7 +111,7 @@ func (c *conn) Ping(ctx context.Context) error {
 	if !c.handle.store.Opened() {
 		return nil
 	}
-	return c.do(ctx, c.callOf("SELECT 1", nil))
+	return c.execute(ctx, c.newCall("SELECT 1", nil))
 }
 
 // Prepare only keeps the text, so it works before the store has opened.
@@ -143,35 +143,35 @@ func (*conn) Begin() (driver.Tx, error)                 { return nil, errors.Err
 func (stmt) Exec([]driver.Value) (driver.Result, error) { return nil, errors.ErrUnsupported }
 func (stmt) Query([]driver.Value) (driver.Rows, error)  { return nil, errors.ErrUnsupported }
 
-// probe is the argument of a statement that finds the transaction behind a sql.Tx, and behind whatever wraps one.
-type probe struct {
-	member any
-	use    func(func() error) error
+// txProbe is the argument of a statement that finds the transaction behind a sql.Tx, and behind whatever wraps one.
+type txProbe struct {
+	contextValue any
+	use          func(func() error) error
 }
 
-func (p *probe) find(c *conn) error {
+func (p *txProbe) fillFrom(c *conn) error {
 	if c.readOnly {
 		return errors.New("the transaction is read-only")
 	}
 	if c.tx != nil {
-		p.member, p.use = c.tx.share()
+		p.contextValue, p.use = c.tx.join()
 	}
 	return nil
 }
 
-var errNoTx = errors.New("it is not a transaction of a handle from storage.SQL: pass what BeginTx has returned")
+var errNotATransaction = errors.New("it is not a transaction of a handle from storage.SQL: pass what BeginTx has returned")
 
 // Within runs fn with a context that belongs to the transaction that exec runs its statements in.
 func Within(ctx context.Context, exec func(context.Context, string, ...any) (sql.Result, error), fn func(context.Context) error) error {
-	var p probe
+	var p txProbe
 	if _, err := exec(ctx, "SELECT $1", &p); err != nil {
 		return fmt.Errorf("join a transaction: %w", err)
 	}
 	switch {
 	case p.use != nil:
-		return p.use(func() error { return fn(contract.WithinTransaction(context.WithoutCancel(ctx), p.member)) })
+		return p.use(func() error { return fn(contract.WithinTransaction(context.WithoutCancel(ctx), p.contextValue)) })
 	case contract.InTransaction(ctx): // exec is the handle's, as in a hook of GORM with SkipDefaultTransaction
 		return fn(ctx)
 	}
-	return fmt.Errorf("join a transaction: %w", errNoTx)
+	return fmt.Errorf("join a transaction: %w", errNotATransaction)
 }

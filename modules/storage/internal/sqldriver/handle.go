@@ -62,24 +62,24 @@ type Handle struct {
 
 	store  Store
 	module string
-	// postgres tells the engines apart.
-	postgres bool
-	log      *slog.Logger
+	// isPostgres tells the engines apart.
+	isPostgres bool
+	log        *slog.Logger
 
-	streams  chan struct{}
-	stopping context.Context
-	stop     context.CancelFunc
-	// busy counts held transactions and streams.
-	busy wake.InFlight
+	streamSlots chan struct{}
+	stopCtx     context.Context
+	stop        context.CancelFunc
+	// inFlight counts held transactions and streams.
+	inFlight wake.InFlight
 }
 
 // New returns the handle of a store. Shutdown must follow.
-func New(store Store, module string, postgres bool, log *slog.Logger) *Handle {
+func New(store Store, module string, isPostgres bool, log *slog.Logger) *Handle {
 	h := &Handle{
 		Limits: Limits{Turn: 5 * time.Second, Idle: 10 * time.Second},
-		store:  store, module: module, postgres: postgres, log: log, streams: make(chan struct{}, maxStreams),
+		store:  store, module: module, isPostgres: isPostgres, log: log, streamSlots: make(chan struct{}, maxStreams),
 	}
-	h.stopping, h.stop = context.WithCancel(context.Background())
+	h.stopCtx, h.stop = context.WithCancel(context.Background())
 	h.DB = sql.OpenDB(h)
 	h.DB.SetMaxIdleConns(64) // they are a few bytes each
 	return h
@@ -96,14 +96,14 @@ func (*Handle) Open(string) (driver.Conn, error) { return nil, errors.ErrUnsuppo
 
 // Stop rolls back the transactions of Begin and ends streams, so that the store does not wait for them.
 func (h *Handle) Stop() {
-	h.busy.Close()
+	h.inFlight.Close()
 	h.stop()
 }
 
 // Shutdown closes the sql.DB, after the store's work has ended.
 func (h *Handle) Shutdown() {
 	h.Stop()
-	<-h.busy.Idle()
+	<-h.inFlight.Idle()
 	_ = h.DB.Close() // its connections hold nothing
 }
 
@@ -116,7 +116,7 @@ func (h *Handle) Transact(ctx context.Context, fn func(context.Context) error) e
 	if run == nil {
 		return h.write(ctx, false, func(ctx context.Context, _ Conn) error { return fn(ctx) })
 	}
-	tx, err := run.begin(context.WithoutCancel(ctx))
+	tx, err := run.beginNested(context.WithoutCancel(ctx))
 	if err != nil {
 		return err
 	}
@@ -127,76 +127,76 @@ func (h *Handle) Transact(ctx context.Context, fn func(context.Context) error) e
 	return tx.Commit()
 }
 
-// do runs a statement that is not part of a sql.Tx.
-func (h *Handle) do(ctx context.Context, c *call) error {
+// execute runs a statement that is not part of a sql.Tx.
+func (h *Handle) execute(ctx context.Context, c *call) error {
 	switch run, err := h.store.Join(ctx); {
 	case err != nil:
 		return err
 	case run != nil:
-		return run.do(ctx, c)
-	case c.kind == reads:
+		return run.execute(ctx, c)
+	case c.kind == kindRead:
 		if err := h.read(ctx, c); !errors.Is(err, errReadOnly) {
 			return err
 		}
-	case c.kind != writes:
-		return errControls
+	case c.kind != kindWrite:
+		return errTransactionControl
 	}
-	return h.write(ctx, false, func(ctx context.Context, conn Conn) error { return c.on(ctx, conn, whole) })
+	return h.write(ctx, false, func(ctx context.Context, conn Conn) error { return c.runOn(ctx, conn, noByteLimit) })
 }
 
 // read runs a query on a reader. It returns errReadOnly if PostgreSQL finds that it writes, as SELECT nextval('s') does.
 func (h *Handle) read(ctx context.Context, c *call) error {
-	refused := false
+	wantsWrite := false
 	err := h.store.Read(ctx, func(ctx context.Context, conn Conn) error {
-		err := c.on(ctx, conn, readAhead)
-		if refused = isReadOnly(err); refused {
+		err := c.runOn(ctx, conn, readAheadBytes)
+		if wantsWrite = isReadOnlyError(err); wantsWrite {
 			return nil
 		}
-		if err != nil || c.rows == nil || c.rows.rest == nil || h.stream(c.rows) {
+		if err != nil || c.rows == nil || c.rows.source == nil || h.tryStream(c.rows) {
 			return err
 		}
-		return c.rows.fill(whole)
+		return c.rows.fill(noByteLimit)
 	})
 	if err != nil && c.rows != nil {
 		_ = c.rows.Close() // err says more
 	}
-	if refused {
+	if wantsWrite {
 		return cmp.Or(err, errReadOnly)
 	}
 	return err
 }
 
-func isReadOnly(err error) bool {
+func isReadOnlyError(err error) bool {
 	e, ok := errors.AsType[*pgconn.PgError](err)
 	return ok && e.Code == "25006"
 }
 
-// stream lets the rest of a result be read later, until the handle stops. It reports whether there was room for that.
-func (h *Handle) stream(r *rows) bool {
+// tryStream lets the rest of a result be read later, until the handle stops. It reports whether there was room for that.
+func (h *Handle) tryStream(r *rows) bool {
 	select {
-	case h.streams <- struct{}{}:
+	case h.streamSlots <- struct{}{}:
 	default:
 		return false
 	}
 	done, ok := h.store.Stream()
-	if ok && !h.busy.Begin() {
+	if ok && !h.inFlight.Begin() {
 		done()
 		ok = false
 	}
 	if !ok {
-		<-h.streams
+		<-h.streamSlots
 		return false
 	}
-	rest := r.rest
+	source := r.source
 	end := func() {
-		_ = rest.Close() // the reader of the rows gets the error
+		_ = source.Close() // the reader of the rows gets the error
 		done()
-		<-h.streams
-		h.busy.End()
+		<-h.streamSlots
+		h.inFlight.End()
 	}
-	cancel := context.AfterFunc(h.stopping, end)
-	r.explain = h.store.Explain
-	r.done = func() error {
+	cancel := context.AfterFunc(h.stopCtx, end)
+	r.translateError = h.store.Explain
+	r.endStream = func() error {
 		if !cancel() {
 			return h.store.NotOpen()
 		}
@@ -206,16 +206,16 @@ func (h *Handle) stream(r *rows) bool {
 	return true
 }
 
-var errNoTurn = errors.New("no turn")
+var errWaitTimeout = errors.New("no turn")
 
-// inTime runs work with a context that ends if work has not called begun within the limit.
-func (h *Handle) inTime(ctx context.Context, work func(ctx context.Context, begun func() bool) error) error {
+// withWaitTimeout runs work with a context that ends if work has not called begun within the limit.
+func (h *Handle) withWaitTimeout(ctx context.Context, work func(ctx context.Context, started func() bool) error) error {
 	limited, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	timer := time.AfterFunc(h.Limits.Turn, func() { cancel(errNoTurn) })
+	timer := time.AfterFunc(h.Limits.Turn, func() { cancel(errWaitTimeout) })
 	defer timer.Stop()
 	err := work(limited, timer.Stop)
-	if !errors.Is(err, context.Canceled) || !errors.Is(context.Cause(limited), errNoTurn) {
+	if !errors.Is(err, context.Canceled) || !errors.Is(context.Cause(limited), errWaitTimeout) {
 		return err
 	}
 	const hint = "inside a transaction, give each statement the transaction's context or its Tx: without, it waits for that transaction"
@@ -225,20 +225,20 @@ func (h *Handle) inTime(ctx context.Context, work func(ctx context.Context, begu
 }
 
 func (h *Handle) write(ctx context.Context, once bool, fn func(context.Context, Conn) error) error {
-	return h.inTime(ctx, func(ctx context.Context, begun func() bool) error {
+	return h.withWaitTimeout(ctx, func(ctx context.Context, started func() bool) error {
 		return h.store.Write(ctx, once, func(ctx context.Context, conn Conn) error {
-			begun()
+			started()
 			return fn(ctx, conn)
 		})
 	})
 }
 
-// snapshot runs fn with a read-only transaction on a reader.
-func (h *Handle) snapshot(ctx context.Context, fn func(*Run) error) error {
-	return h.inTime(ctx, func(ctx context.Context, begun func() bool) error {
+// withReadOnlyTx runs fn with a read-only transaction on a reader.
+func (h *Handle) withReadOnlyTx(ctx context.Context, fn func(*Run) error) error {
+	return h.withWaitTimeout(ctx, func(ctx context.Context, started func() bool) error {
 		return h.store.ReadOnce(ctx, func(pool *sql.DB) error {
 			conn, err := pool.Conn(ctx)
-			if begun(); err != nil {
+			if started(); err != nil {
 				return err
 			}
 			defer func() { _ = conn.Close() }() // which only puts it back
@@ -255,8 +255,8 @@ func (h *Handle) snapshot(ctx context.Context, fn func(*Run) error) error {
 	})
 }
 
-// leftIdle logs that a transaction is rolled back for its caller, and returns the error for the caller's next use of it.
-func (h *Handle) leftIdle(ctx context.Context) error {
+// reportIdleTimeout logs that a transaction is rolled back for its caller, and returns the error for the caller's next use of it.
+func (h *Handle) reportIdleTimeout(ctx context.Context) error {
 	const hint = "add `defer tx.Rollback()` after BeginTx, and wait for nothing else inside a transaction"
 	h.log.ErrorContext(ctx, "rolled back a transaction that was left open without a statement", "after", h.Limits.Idle.String(), "hint", hint)
 	return fmt.Errorf("a transaction of module %s was rolled back after %s without a statement: %s", h.module, h.Limits.Idle, hint)

@@ -11,50 +11,50 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-// maxReplay is how many bytes of statements, arguments and results a transaction keeps for a replay.
-const maxReplay = 1 << 20
+// maxReplayBytes is how many bytes of statements, arguments and results a transaction keeps for a replay.
+const maxReplayBytes = 1 << 20
 
-// replaying is a held transaction on PostgreSQL that survives conflicts where it can. Its caller's code cannot run again, but its
+// replayingTx is a held transaction on PostgreSQL that survives conflicts where it can. Its caller's code cannot run again, but its
 // statements can: if they give the same results in a new transaction, the caller would have done the same there, and goes on in it.
 // GORM needs this, because it puts each write into a transaction of Begin.
-type replaying struct {
-	*held
+type replayingTx struct {
+	*heldTx
 	// begin starts another transaction, until ctx ends.
-	begin func() (*held, error)
+	begin func() (*heldTx, error)
 	ctx   context.Context
 
-	// done are the statements so far, with copies of their arguments and results. off says that more has happened than they tell.
-	done []call
-	size int
-	off  bool
+	// history are the statements so far, with copies of their arguments and results. off says that more has happened than they tell.
+	history        []call
+	historyBytes   int
+	replayDisabled bool
 }
 
-var errDiffers = errors.New("a statement has another result now")
+var errResultChanged = errors.New("a statement has another result now")
 
-func (t *replaying) do(ctx context.Context, c *call) error {
-	if err := t.retry(ctx, func() error { return t.held.do(ctx, c) }); err != nil {
-		t.forget()
+func (t *replayingTx) execute(ctx context.Context, c *call) error {
+	if err := t.retry(ctx, func() error { return t.heldTx.execute(ctx, c) }); err != nil {
+		t.disableReplay()
 		return err
 	}
-	t.note(*c)
+	t.record(*c)
 	return nil
 }
 
-func (t *replaying) Commit() error {
-	return t.retry(t.ctx, func() error { return t.held.Commit() })
+func (t *replayingTx) Commit() error {
+	return t.retry(t.ctx, func() error { return t.heldTx.Commit() })
 }
 
-// share stops replays, because they would lack what others do in the transaction.
-func (t *replaying) share() (member any, use func(func() error) error) {
-	t.forget()
-	return t.held.share()
+// join stops replays, because they would lack what others do in the transaction.
+func (t *replayingTx) join() (contextValue any, use func(func() error) error) {
+	t.disableReplay()
+	return t.heldTx.join()
 }
 
-func (t *replaying) forget() { t.done, t.off = nil, true }
+func (t *replayingTx) disableReplay() { t.history, t.replayDisabled = nil, true }
 
 // retry runs a step, and after a conflict again in a new transaction.
-func (t *replaying) retry(ctx context.Context, step func() error) error {
-	if t.off {
+func (t *replayingTx) retry(ctx context.Context, step func() error) error {
+	if t.replayDisabled {
 		return step()
 	}
 	var conflict error
@@ -71,7 +71,7 @@ func (t *replaying) retry(ctx context.Context, step func() error) error {
 		}
 		return err
 	})
-	if errors.Is(err, errDiffers) {
+	if errors.Is(err, errResultChanged) {
 		return conflict
 	}
 	return err
@@ -80,53 +80,53 @@ func (t *replaying) retry(ctx context.Context, step func() error) error {
 func isConflict(err error) bool { return postgres.KindOf(err) == postgres.Again }
 
 // replay runs the statements so far in a new transaction. If one has another result, that transaction ends with the conflict too.
-func (t *replaying) replay(ctx context.Context, conflict error) error {
+func (t *replayingTx) replay(ctx context.Context, conflict error) error {
 	next, err := t.begin()
 	if err != nil {
 		return err
 	}
-	t.held = next
-	for _, was := range t.done {
-		now := was
-		err := next.do(ctx, &now)
+	t.heldTx = next
+	for _, original := range t.history {
+		repeated := original
+		err := next.execute(ctx, &repeated)
 		if isConflict(err) {
 			return err
 		}
-		if err != nil || now.result != was.result || was.rows != nil && !was.rows.equal(now.rows) {
+		if err != nil || repeated.result != original.result || original.rows != nil && !original.rows.equal(repeated.rows) {
 			next.abort(conflict)
-			return errDiffers
+			return errResultChanged
 		}
 	}
 	return nil
 }
 
-// note keeps a statement that has succeeded.
-func (t *replaying) note(c call) {
-	if t.off {
+// record keeps a statement that has succeeded.
+func (t *replayingTx) record(c call) {
+	if t.replayDisabled {
 		return
 	}
-	t.size += len(c.text)
+	t.historyBytes += len(c.text)
 	for i, arg := range c.args {
-		var fixed bool
-		if c.args[i], fixed = frozen(arg); !fixed {
-			t.forget()
+		var copied bool
+		if c.args[i], copied = copyArgument(arg); !copied {
+			t.disableReplay()
 			return
 		}
-		t.size += sizeOf(c.args[i])
+		t.historyBytes += estimateSize(c.args[i])
 	}
 	if c.rows != nil {
 		c.rows = new(*c.rows) // the caller's moves on
 		for _, v := range c.rows.values {
-			t.size += sizeOf(v)
+			t.historyBytes += estimateSize(v)
 		}
 	}
-	if t.done = append(t.done, c); t.size > maxReplay {
-		t.forget()
+	if t.history = append(t.history, c); t.historyBytes > maxReplayBytes {
+		t.disableReplay()
 	}
 }
 
-// frozen returns an argument in a form that its owner cannot change, and reports whether it has found one.
-func frozen(arg any) (_ any, fixed bool) {
+// copyArgument returns an argument in a form that its owner cannot change, and reports whether it has found one.
+func copyArgument(arg any) (_ any, copied bool) {
 	v := reflect.ValueOf(arg)
 	if !v.IsValid() || v.Kind() == reflect.Pointer && v.IsNil() {
 		return arg, true
@@ -143,13 +143,13 @@ func frozen(arg any) (_ any, fixed bool) {
 	}
 	switch k := v.Kind(); {
 	case k == reflect.Pointer:
-		value, fixed := frozen(v.Elem().Interface())
+		value, copied := copyArgument(v.Elem().Interface())
 		if reflect.TypeOf(value) != v.Type().Elem() {
-			return value, fixed
+			return value, copied
 		}
 		p := reflect.New(v.Type().Elem()) // a method of the pointer, such as MarshalJSON, may decide what is written
 		p.Elem().Set(reflect.ValueOf(value))
-		return p.Interface(), fixed
+		return p.Interface(), copied
 	case k == reflect.Slice && v.Type().Elem() == reflect.TypeFor[byte]():
 		return reflect.ValueOf(bytes.Clone(v.Bytes())).Convert(v.Type()).Interface(), true
 	default:

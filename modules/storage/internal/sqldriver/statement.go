@@ -7,24 +7,24 @@ import (
 	"holon/modules/storage/internal/sqlscan"
 )
 
-// kind is what a statement does, as far as its words tell.
-type kind int
+// statementKind is what a statement does, as far as its words tell.
+type statementKind int
 
 const (
-	// writes is also the kind of all that is not known to be something else.
-	writes kind = iota
-	reads
-	setsSavepoint
-	releasesSavepoint
-	rollsBackToSavepoint
-	// controls begins or ends a transaction, or hides a savepoint among other statements.
-	controls
+	// kindWrite is also the kind of all that is not known to be something else.
+	kindWrite statementKind = iota
+	kindRead
+	kindSavepoint
+	kindRelease
+	kindRollbackTo
+	// kindTransactionControl begins or ends a transaction, or hides a savepoint among other statements.
+	kindTransactionControl
 )
 
 // statement is SQL, and what its words say.
 type statement struct {
 	text string
-	kind kind
+	kind statementKind
 	// savepoint is the name of the savepoint that it is about.
 	savepoint string
 }
@@ -33,72 +33,72 @@ type statement struct {
 func parse(text string) statement {
 	st := statement{text: text}
 	var (
-		room                                     [6]string
-		head                                     = room[:0] // the first tokens
-		changes, ended, isScript, hides, hasBody bool
+		buffer                                                       [6]string
+		head                                                         = buffer[:0] // the first tokens
+		modifies, afterSemicolon, isScript, hasLaterControl, hasBody bool
 	)
 	for _, token := range sqlscan.Tokens(text) {
 		if token == ";" {
-			ended = len(head) > 0
+			afterSemicolon = len(head) > 0
 			continue
 		}
-		if ended { // END closes the body of a trigger or a function, and otherwise commits
-			closes := hasBody && sqlscan.IsOneOf(token, "END")
-			ended, isScript, hasBody = false, true, hasBody && !closes
-			hides = hides || !closes && isControl(token)
+		if afterSemicolon { // END closes the body of a trigger or a function, and otherwise commits
+			closesBody := hasBody && sqlscan.IsOneOf(token, "END")
+			afterSemicolon, isScript, hasBody = false, true, hasBody && !closesBody
+			hasLaterControl = hasLaterControl || !closesBody && isControlKeyword(token)
 		}
 		hasBody = hasBody || sqlscan.IsOneOf(token, "BEGIN")
 		if len(head) < cap(head) && (len(head) > 0 || token != "(") {
 			head = append(head, token)
 		}
-		changes = changes || sqlscan.IsOneOf(token, "INSERT", "UPDATE", "DELETE", "MERGE", "INTO")
+		modifies = modifies || sqlscan.IsOneOf(token, "INSERT", "UPDATE", "DELETE", "MERGE", "INTO")
 	}
 	switch {
 	case len(head) == 0:
-	case hides:
-		st.kind = controls
+	case hasLaterControl:
+		st.kind = kindTransactionControl
 	case sqlscan.IsOneOf(head[0], "SELECT", "WITH", "VALUES", "TABLE", "SHOW", "EXPLAIN"):
-		if !changes && !isScript {
-			st.kind = reads
+		if !modifies && !isScript {
+			st.kind = kindRead
 		}
-	case isControl(head[0]):
-		if st.kind = controls; !isScript {
-			st.kind, st.savepoint = savepointIn(head)
+	case isControlKeyword(head[0]):
+		if st.kind = kindTransactionControl; !isScript {
+			st.kind, st.savepoint = parseSavepoint(head)
 		}
 	}
 	return st
 }
 
-func isControl(first string) bool {
+func isControlKeyword(first string) bool {
 	return sqlscan.IsOneOf(first, "BEGIN", "START", "COMMIT", "END", "ABORT", "ROLLBACK", "SAVEPOINT", "RELEASE")
 }
 
-// savepointIn reads SAVEPOINT a, RELEASE [SAVEPOINT] a and ROLLBACK [WORK | TRANSACTION] TO [SAVEPOINT] a.
-func savepointIn(words []string) (_ kind, name string) {
-	skip := func(these ...string) bool {
-		found := len(words) > 1 && sqlscan.IsOneOf(words[0], these...)
+// parseSavepoint reads SAVEPOINT a, RELEASE [SAVEPOINT] a and ROLLBACK [WORK | TRANSACTION] TO [SAVEPOINT] a.
+func parseSavepoint(tokens []string) (_ statementKind, name string) {
+	skip := func(keywords ...string) bool {
+		found := len(tokens) > 1 && sqlscan.IsOneOf(tokens[0], keywords...)
 		if found {
-			words = words[1:]
+			tokens = tokens[1:]
 		}
 		return found
 	}
-	k := controls
+	k := kindTransactionControl
 	switch {
 	case skip("SAVEPOINT"):
-		k = setsSavepoint
+		k = kindSavepoint
 	case skip("RELEASE"):
-		k = releasesSavepoint
+		k = kindRelease
 		skip("SAVEPOINT")
 	case skip("ROLLBACK"):
 		if skip("WORK", "TRANSACTION"); skip("TO") {
-			k = rollsBackToSavepoint
+			k = kindRollbackTo
 			skip("SAVEPOINT")
 		}
 	}
-	if k == controls || len(words) != 1 {
-		return controls, ""
+	if k == kindTransactionControl || len(tokens) != 1 {
+		return kindTransactionControl, ""
 	}
-	return k, strings.ToLower(strings.Trim(words[0], "\"'`"))
+	return k, strings.ToLower(strings.Trim(tokens[0], "\"'`"))
 }
 
 // call is a statement with its arguments, and then its result.
@@ -111,8 +111,8 @@ type call struct {
 	result    result
 }
 
-// on runs the statement, and reads about limit bytes of its rows. It may be called again.
-func (c *call) on(ctx context.Context, conn Conn, limit int) error {
+// runOn runs the statement, and reads about limit bytes of its rows. It may be called again.
+func (c *call) runOn(ctx context.Context, conn Conn, limit int) error {
 	if !c.wantsRows {
 		res, err := conn.ExecContext(ctx, c.text, c.args...)
 		if err == nil {
@@ -120,9 +120,9 @@ func (c *call) on(ctx context.Context, conn Conn, limit int) error {
 		}
 		return err
 	}
-	found, err := conn.QueryContext(ctx, c.text, c.args...)
+	source, err := conn.QueryContext(ctx, c.text, c.args...)
 	if err == nil {
-		c.rows, err = readRows(found, limit)
+		c.rows, err = readRows(source, limit)
 	}
 	return err
 }

@@ -6,36 +6,36 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var kinds = map[string]kind{
-	"select 1": reads, " /* insert */ -- delete\n(SELECT 'update', \"into\", `delete`) ;; ": reads, "SELECT updated_at, $a$ ; delete $a$ FROM t": reads,
-	`WITH a AS (SELECT E'\' delete') SELECT * FROM a`: reads, "EXPLAIN SELECT 1": reads,
+var kindByStatement = map[string]statementKind{
+	"select 1": kindRead, " /* insert */ -- delete\n(SELECT 'update', \"into\", `delete`) ;; ": kindRead, "SELECT updated_at, $a$ ; delete $a$ FROM t": kindRead,
+	`WITH a AS (SELECT E'\' delete') SELECT * FROM a`: kindRead, "EXPLAIN SELECT 1": kindRead,
 
-	"": writes, "PRAGMA x": writes, "SELECT 1 FOR UPDATE": writes, "SELECT 1; DROP TABLE t": writes, "SELECT * INTO u FROM t": writes,
-	"WITH a AS (DELETE FROM t RETURNING *) SELECT * FROM a": writes, "CREATE TRIGGER x AFTER INSERT ON t BEGIN SELECT 1; END": writes,
+	"": kindWrite, "PRAGMA x": kindWrite, "SELECT 1 FOR UPDATE": kindWrite, "SELECT 1; DROP TABLE t": kindWrite, "SELECT * INTO u FROM t": kindWrite,
+	"WITH a AS (DELETE FROM t RETURNING *) SELECT * FROM a": kindWrite, "CREATE TRIGGER x AFTER INSERT ON t BEGIN SELECT 1; END": kindWrite,
 
-	"BEGIN": controls, "commit;": controls, "END": controls, "ROLLBACK": controls, "ROLLBACK TRANSACTION": controls, "ROLLBACK WORK a": controls,
-	"SAVEPOINT": controls, "SAVEPOINT a; DELETE FROM t": controls, "; COMMIT": controls, "DELETE FROM t; COMMIT": controls,
-	"DELETE FROM t; END": controls, "DELETE FROM t; ABORT": controls, "CREATE TRIGGER x AFTER INSERT ON t BEGIN SELECT 1; END; END": controls,
+	"BEGIN": kindTransactionControl, "commit;": kindTransactionControl, "END": kindTransactionControl, "ROLLBACK": kindTransactionControl, "ROLLBACK TRANSACTION": kindTransactionControl, "ROLLBACK WORK a": kindTransactionControl,
+	"SAVEPOINT": kindTransactionControl, "SAVEPOINT a; DELETE FROM t": kindTransactionControl, "; COMMIT": kindTransactionControl, "DELETE FROM t; COMMIT": kindTransactionControl,
+	"DELETE FROM t; END": kindTransactionControl, "DELETE FROM t; ABORT": kindTransactionControl, "CREATE TRIGGER x AFTER INSERT ON t BEGIN SELECT 1; END; END": kindTransactionControl,
 
-	"SAVEPOINT A": setsSavepoint, "RELEASE a": releasesSavepoint, `RELEASE SAVEPOINT "a";`: releasesSavepoint,
-	"ROLLBACK TO a": rollsBackToSavepoint, "rollback transaction to savepoint `a`": rollsBackToSavepoint,
+	"SAVEPOINT A": kindSavepoint, "RELEASE a": kindRelease, `RELEASE SAVEPOINT "a";`: kindRelease,
+	"ROLLBACK TO a": kindRollbackTo, "rollback transaction to savepoint `a`": kindRollbackTo,
 }
 
 func TestParse(t *testing.T) {
 	t.Parallel()
-	for text, want := range kinds {
+	for text, want := range kindByStatement {
 		st := parse(text)
 		require.Equal(t, want, st.kind, text)
-		require.Equal(t, want != reads && want != writes && want != controls, st.savepoint == "a", text)
+		require.Equal(t, want != kindRead && want != kindWrite && want != kindTransactionControl, st.savepoint == "a", text)
 	}
 }
 
 func FuzzParse(f *testing.F) {
-	for text := range kinds {
+	for text := range kindByStatement {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		require.Equal(t, parse(text).kind, parse("/* DELETE */ "+text).kind, "a comment changes nothing")
-		require.NotEqual(t, reads, parse("DELETE FROM t; "+text).kind)
+		require.NotEqual(t, kindRead, parse("DELETE FROM t; "+text).kind)
 	})
 }

@@ -14,7 +14,7 @@ func Numbered(text string) string {
 	out := make([]byte, 0, len(text)+len(text)/4)
 	next, copied := 0, 0
 	for at, token := range Tokens(text) {
-		if isNumbered(token) {
+		if isNumberedParameter(token) {
 			return text
 		}
 		if token[0] != '?' {
@@ -26,11 +26,11 @@ func Numbered(text string) string {
 		}
 		next = max(next, n) // as SQLite counts
 		out, copied = append(out, text[copied:at]...), at+len(token)
-		if at > 0 && (isWord(text[at-1]) || text[at-1] == '$') { // LIMIT$1 would be one word
+		if at > 0 && (isWordByte(text[at-1]) || text[at-1] == '$') { // LIMIT$1 would be one word
 			out = append(out, ' ')
 		}
 		out = strconv.AppendInt(append(out, '$'), int64(n), 10)
-		if copied < len(text) && isWord(text[copied]) {
+		if copied < len(text) && isWordByte(text[copied]) {
 			out = append(out, ' ')
 		}
 	}
@@ -43,7 +43,7 @@ func Unnumbered(text string) string {
 	var out []byte
 	next, copied := 1, 0
 	for at, token := range Tokens(text) {
-		if !isNumbered(token) {
+		if !isNumberedParameter(token) {
 			continue
 		}
 		if token[1:] != strconv.Itoa(next) {
@@ -55,4 +55,6 @@ func Unnumbered(text string) string {
 	return string(out) + text[copied:]
 }
 
-func isNumbered(token string) bool { return len(token) > 1 && token[0] == '$' && isDigit(token[1]) }
+func isNumberedParameter(token string) bool {
+	return len(token) > 1 && token[0] == '$' && isDigit(token[1])
+}

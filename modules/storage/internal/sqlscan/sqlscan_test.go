@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func texts(sql string) (all []string) {
+func tokenTexts(sql string) (all []string) {
 	for _, token := range Tokens(sql) {
 		all = append(all, token)
 	}
@@ -17,10 +17,10 @@ func texts(sql string) (all []string) {
 func TestTokens(t *testing.T) {
 	t.Parallel()
 	want := []string{"a$1", "'it''s'", `"a""b"`, "`c`", `E'\';'`, "$f$ $$; $f$", "::", "$12", "?3", ";", "'open"}
-	require.Equal(t, want, texts(strings.Join(want, " /* ' */ -- '\n")))
+	require.Equal(t, want, tokenTexts(strings.Join(want, " /* ' */ -- '\n")))
 }
 
-var numbered = map[string]string{
+var numberedCases = map[string]string{
 	`SELECT ?, '?''?', "?", $$?$$, ?5, ? -- ?`: `SELECT $1, '?''?', "?", $$?$$, $5, $6 -- ?`,
 	`SELECT 1 LIMIT?OFFSET?7`:                  `SELECT 1 LIMIT $1 OFFSET $7`,
 	`SELECT data ? $1`:                         `SELECT data ? $1`,
@@ -28,7 +28,7 @@ var numbered = map[string]string{
 
 func TestNumbered(t *testing.T) {
 	t.Parallel()
-	for query, want := range numbered {
+	for query, want := range numberedCases {
 		require.Equal(t, want, Numbered(query))
 	}
 }
@@ -54,7 +54,7 @@ func TestUnnumbered(t *testing.T) {
 
 // FuzzTokens checks that tokens are parts of the text in their order, and that a translation changes only the parameters.
 func FuzzTokens(f *testing.F) {
-	for query := range numbered {
+	for query := range numberedCases {
 		f.Add(query)
 	}
 	f.Add(`a$? $? ?$$ $1$2 E'\\' ''' /*`)
@@ -64,12 +64,12 @@ func FuzzTokens(f *testing.F) {
 			require.True(t, at >= end && token != "" && strings.HasPrefix(text[at:], token))
 			end = at + len(token)
 		}
-		before := texts(text)
+		before := tokenTexts(text)
 		for _, translated := range []string{Numbered(text), Unnumbered(text)} {
-			after := texts(translated)
+			after := tokenTexts(translated)
 			require.Len(t, after, len(before))
 			for i, token := range before {
-				if token[0] != '?' && !isNumbered(token) {
+				if token[0] != '?' && !isNumberedParameter(token) {
 					require.Equal(t, token, after[i])
 				}
 			}

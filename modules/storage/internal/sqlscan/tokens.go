@@ -9,16 +9,16 @@ import (
 )
 
 // IsOneOf reports whether a token is one of the keywords or signs, in any case.
-func IsOneOf(token string, words ...string) bool {
-	return slices.ContainsFunc(words, func(word string) bool { return len(word) == len(token) && strings.EqualFold(word, token) })
+func IsOneOf(token string, keywords ...string) bool {
+	return slices.ContainsFunc(keywords, func(keyword string) bool { return len(keyword) == len(token) && strings.EqualFold(keyword, token) })
 }
 
 // Tokens yields the words, parameters, quoted texts and other characters of SQL with their offsets. It leaves out spaces and comments.
 func Tokens(text string) iter.Seq2[int, string] {
 	return func(yield func(int, string) bool) {
 		for at := 0; at < len(text); {
-			n, counts := tokenAt(text[at:])
-			if counts && !yield(at, text[at:at+n]) {
+			n, significant := nextToken(text[at:])
+			if significant && !yield(at, text[at:at+n]) {
 				return
 			}
 			at += n
@@ -26,8 +26,8 @@ func Tokens(text string) iter.Seq2[int, string] {
 	}
 }
 
-// tokenAt returns the length of the first token, and false for a space or a comment. What is not closed reaches to the end.
-func tokenAt(s string) (n int, counts bool) {
+// nextToken returns the length of the first token, and false for a space or a comment. What is not closed reaches to the end.
+func nextToken(s string) (n int, significant bool) {
 	through := func(from int, end string) int {
 		if at := strings.Index(s[from:], end); at >= 0 {
 			return from + at + len(end)
@@ -56,22 +56,22 @@ func tokenAt(s string) (n int, counts bool) {
 	case strings.HasPrefix(s, "::"):
 		return 2, true
 	case strings.HasPrefix(s, "E'") || strings.HasPrefix(s, "e'"):
-		return escapedAt(s), true
-	case c == '?' || isNumbered(s):
+		return escapeStringLength(s), true
+	case c == '?' || isNumberedParameter(s):
 		return while(isDigit), true
 	case c == '$':
-		if n = while(isWord); n < len(s) && s[n] == '$' {
+		if n = while(isWordByte); n < len(s) && s[n] == '$' {
 			return through(n+1, s[:n+1]), true
 		}
 		return n, true
-	case isWord(c):
-		return while(func(c byte) bool { return isWord(c) || c == '$' }), true
+	case isWordByte(c):
+		return while(func(c byte) bool { return isWordByte(c) || c == '$' }), true
 	}
 	return 1, true
 }
 
-// escapedAt returns the length of a string of the form E'it\'s'.
-func escapedAt(s string) int {
+// escapeStringLength returns the length of a string of the form E'it\'s'.
+func escapeStringLength(s string) int {
 	for i := 2; i < len(s); i++ {
 		if s[i] == '\\' || strings.HasPrefix(s[i:], "''") {
 			i++
@@ -83,6 +83,6 @@ func escapedAt(s string) int {
 }
 
 func isDigit(c byte) bool { return '0' <= c && c <= '9' }
-func isWord(c byte) bool {
+func isWordByte(c byte) bool {
 	return isDigit(c) || c == '_' || c >= 0x80 || 'a' <= c|0x20 && c|0x20 <= 'z'
 }
