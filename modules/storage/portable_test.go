@@ -133,7 +133,7 @@ func TestPortableColumnsRefuse(t *testing.T) {
 	p = params(t.TempDir())
 	p.Migrations = fstest.MapFS{"00001_a.sql": portableMigration(`CREATE TABLE a (n serial);`)}
 	_, _, err = openWithEventLog(t, p)
-	require.ErrorContains(t, err, "00001_a.sql: column n of table a counts up")
+	require.ErrorContains(t, err, "00001_a.sql: column n of table a is auto-incremented")
 }
 
 // TestMigrationsAsEditorsSaveThem also has a Down part, which is never run and so is not refused.

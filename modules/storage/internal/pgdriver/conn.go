@@ -221,7 +221,7 @@ func (rt *roundTrip) readResult(mayPause bool) (more bool, err error) {
 				st.rows.setFields(result.FieldDescriptions())
 			}
 		default:
-			return false, fmt.Errorf("the server has answered a statement with %T", result)
+			return false, fmt.Errorf("unexpected response %T to a statement", result)
 		}
 	}
 	for rt.reader.NextRow() {

@@ -156,7 +156,7 @@ func (d *dialer) readServerInfo(ctx context.Context, c *conn, pg *pgconn.PgConn,
 	isTrue := func(i int) bool { return string(row[i]) == "t" }
 	switch {
 	case isTrue(0):
-		return errors.New("the server is a standby and takes no writes")
+		return errors.New("the server is a standby and does not accept writes")
 	case isTrue(1) && mustWrite:
 		return errors.New("the server is read-only")
 	}

@@ -9,7 +9,7 @@ import (
 
 var (
 	// ErrUndone is the error of a commit that the server turned into a rollback: a statement had failed before.
-	ErrUndone = errors.New("the server has undone the transaction, because a statement in it had failed")
+	ErrUndone = errors.New("the server rolled back the transaction, because one of its statements failed")
 	// ErrUnconfirmed is the error of a commit whose wait for the standby was cancelled. The server reports success for it, with a warning.
 	ErrUnconfirmed = errors.New("the primary has committed, but its synchronous standby has not confirmed that")
 	// ErrNoneFree is the error of waiting in vain for a connection.
@@ -17,9 +17,9 @@ var (
 	// ErrStale is in the chain of the error of a statement that was prepared before its tables changed. The next try prepares it again.
 	ErrStale = errors.New("the schema has changed")
 	// ErrGuess is in the chain of the error of a statement that did not turn out as was guessed.
-	ErrGuess = errors.New("a statement that was held back has not changed exactly one row")
+	ErrGuess = errors.New("speculation failed: a held statement did not change exactly one row")
 
-	errTransactionEnded = errors.New("the transaction was ended by a statement in it")
+	errTransactionEnded = errors.New("the transaction was ended by one of its own statements")
 	errPoolClosed       = errors.New("the pool of database connections is closed")
 )
 

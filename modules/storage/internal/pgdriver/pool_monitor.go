@@ -32,7 +32,7 @@ func (p *Pool) checkConns(context.Context) {
 			limit = min(limit, probeAfter)
 		}
 		if limit > 0 && c.hasWaitedFor(limit) {
-			c.abort(fmt.Errorf("the database server has not answered for %s: %w", limit, io.ErrUnexpectedEOF))
+			c.abort(fmt.Errorf("the database server has not responded for %s: %w", limit, io.ErrUnexpectedEOF))
 		}
 	}
 	if p.serverSeemsDown() {
@@ -114,7 +114,7 @@ func (p *Pool) handleDialError(err *ConnectError) (hasWaiters bool) {
 	p.mu.Unlock()
 	if serverDown {
 		p.retire(func(c *conn) bool {
-			c.abort(fmt.Errorf("the database server does not answer (%s): %w", err.Error(), io.ErrUnexpectedEOF))
+			c.abort(fmt.Errorf("the database server does not respond (%s): %w", err.Error(), io.ErrUnexpectedEOF))
 			return true
 		})
 	}

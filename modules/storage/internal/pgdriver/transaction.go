@@ -285,7 +285,7 @@ func (s *Session) Confirm(ctx context.Context) error {
 		err = ErrUnconfirmed
 	}
 	if err = s.applyResults(ctx, nil, true, err); err != nil {
-		return fmt.Errorf("wait for the standby to have what was read: %w", err)
+		return fmt.Errorf("wait for the standby to confirm the data that was read: %w", err)
 	}
 	return nil
 }

@@ -81,7 +81,7 @@ func (c *columnDecl) replace(ts tokens, text string) {
 
 func (c *columnDecl) adapt() error {
 	if c.typ.index("[") >= 0 {
-		return errors.New("is an array, which a file cannot keep: use jsonb, or a table of its own")
+		return errors.New("is an array, which SQLite cannot store: use jsonb, or a separate table")
 	}
 	name, arguments := c.typ, ""
 	if at := c.typ.index("("); at >= 0 {
@@ -96,9 +96,9 @@ func (c *columnDecl) adapt() error {
 	case fam == familyTimestamp:
 		return errors.New("is a timestamp without a time zone, which the engines read differently: use timestamptz")
 	case fam == familyTimestampTZ && arguments != "" && arguments != "(6)":
-		return errors.New("has a precision, and a file keeps microseconds: use timestamptz without one")
+		return errors.New("has a precision, but SQLite always stores microseconds: use timestamptz without one")
 	case fam == familyDecimal && strings.Contains(arguments, "-"):
-		return errors.New("has a negative scale, which a file cannot keep: use a scale of 0")
+		return errors.New("has a negative scale, which SQLite cannot store: use a scale of 0")
 	case fam == familyTimestampTZ:
 		c.declare(timeType, "a time.Time, now() or timestamptz(text)", c.name+" GLOB '????-??-?? ??:??:??.??????Z'")
 	case fam == familyDate:
@@ -135,7 +135,7 @@ const Counter = "AUTOINCREMENT /* serial */"
 func (c *columnDecl) declareAutoIncrement(identity tokens) error {
 	key := c.constraints.index("PRIMARY KEY")
 	if key < 0 || c.addedByAlter || c.constraints.index("IDENTITY (") >= 0 {
-		return fmt.Errorf("counts up, which in a file only a primary key can, from 1: write %q in CREATE TABLE", c.name+" bigserial PRIMARY KEY")
+		return fmt.Errorf("is auto-incremented, which SQLite supports only for a primary key that starts at 1: write %q in CREATE TABLE", c.name+" bigserial PRIMARY KEY")
 	}
 	c.replace(c.typ, "integer")
 	c.replace(c.constraints[key:key+2], "PRIMARY KEY "+Counter)
@@ -176,7 +176,7 @@ func (c *columnDecl) adaptDefault(typ string) error {
 	case text[0] == '\'':
 		stored, err := storedLiteral(typ, text)
 		if err != nil {
-			return fmt.Errorf("has a default that a file cannot keep: %w", err)
+			return fmt.Errorf("has a default that SQLite cannot store: %w", err)
 		}
 		c.replace(expression, stored)
 	case fam == familyDecimal && isDecimal(text): // SQLite would read it as a floating-point number

@@ -45,9 +45,9 @@ func TestAdaptReportsEveryRejectedColumn(t *testing.T) {
 		h bool DEFAULT 'maybe', i bytea DEFAULT 'ab', PRIMARY KEY (a));
 		ALTER TABLE t ADD g timestamptz NOT NULL DEFAULT now()`)
 	for _, says := range []string{
-		"a of table t counts up", "b of table t is an array", "c of table t is a timestamp without", "d of table t has a precision",
-		"e of table t has a negative scale", "f of table t has a default that a file", "g of table t has a default that SQLite cannot add",
-		"h of table t has a default that a file", "i of table t has a default that a file",
+		"a of table t is auto-incremented", "b of table t is an array", "c of table t is a timestamp without", "d of table t has a precision",
+		"e of table t has a negative scale", "f of table t has a default that SQLite cannot store", "g of table t has a default that SQLite cannot add",
+		"h of table t has a default that SQLite cannot store", "i of table t has a default that SQLite cannot store",
 	} {
 		require.ErrorContains(t, err, "column "+says)
 	}

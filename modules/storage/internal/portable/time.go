@@ -13,7 +13,7 @@ const timeLayout = "2006-01-02 15:04:05.000000Z"
 // FormatTime returns a time as a file keeps it. It drops what is below a microsecond, as the server's driver does.
 func FormatTime(t time.Time) (string, error) {
 	if t = t.UTC(); t.Year() < 0 || t.Year() > 9999 {
-		return "", fmt.Errorf("a file keeps times of the years 0 to 9999, not of the year %d", t.Year())
+		return "", fmt.Errorf("SQLite stores times in the years 0 to 9999, not in the year %d", t.Year())
 	}
 	return t.Format(timeLayout), nil
 }

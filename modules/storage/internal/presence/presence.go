@@ -52,14 +52,14 @@ func Nodes(ctx context.Context, db Querier, schema string) (nodes []Node, err er
 	table, query := pgx.Identifier{schema, Table}.Sanitize(), nodesBySessionQuery
 	var hasLeaseTable bool
 	if err := db.QueryRowContext(ctx, `SELECT to_regclass($1) IS NOT NULL`, table).Scan(&hasLeaseTable); err != nil {
-		return nil, fmt.Errorf("look for running nodes: %w", err)
+		return nil, fmt.Errorf("list the running nodes: %w", err)
 	}
 	if hasLeaseTable {
 		query += fmt.Sprintf(nodesByLeaseQuery, table)
 	}
 	rows, err := db.QueryContext(ctx, query+` ORDER BY 1`, SessionName(schema, ""))
 	if err != nil {
-		return nil, fmt.Errorf("look for running nodes: %w", err)
+		return nil, fmt.Errorf("list the running nodes: %w", err)
 	}
 	defer func() { _ = rows.Close() }() // rows.Err has told
 	for rows.Next() {

@@ -206,7 +206,7 @@ func (h *Handle) tryStream(r *rows) bool {
 	return true
 }
 
-var errWaitTimeout = errors.New("no turn")
+var errWaitTimeout = errors.New("timed out waiting for other transactions")
 
 // withWaitTimeout runs work with a context that ends if work has not called begun within the limit.
 func (h *Handle) withWaitTimeout(ctx context.Context, work func(ctx context.Context, started func() bool) error) error {
@@ -218,7 +218,7 @@ func (h *Handle) withWaitTimeout(ctx context.Context, work func(ctx context.Cont
 	if !errors.Is(err, context.Canceled) || !errors.Is(context.Cause(limited), errWaitTimeout) {
 		return err
 	}
-	const hint = "inside a transaction, give each statement the transaction's context or its Tx: without, it waits for that transaction"
+	const hint = "inside a transaction, give each statement the transaction's context or its Tx: otherwise the statement waits for that transaction"
 	h.log.WarnContext(ctx, "a statement has waited too long for other transactions", "waited", h.Limits.Turn.String(), "hint", hint)
 	return status.New(status.Unavailable, "storage_busy", "the storage of module %s has been busy with other transactions for %s", h.module, h.Limits.Turn).
 		With(status.DetailRetryAfter, "1").WithCause(errors.New(hint))

@@ -29,7 +29,7 @@ type replayingTx struct {
 	replayDisabled bool
 }
 
-var errResultChanged = errors.New("a statement has another result now")
+var errResultChanged = errors.New("a replayed statement returned a different result")
 
 func (t *replayingTx) execute(ctx context.Context, c *call) error {
 	if err := t.retry(ctx, func() error { return t.heldTx.execute(ctx, c) }); err != nil {
