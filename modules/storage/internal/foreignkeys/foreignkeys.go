@@ -1,8 +1,8 @@
-// Package foreignkeys keeps the references between rows whole while SQLite runs a migration.
+// Package foreignkeys protects referential integrity while SQLite runs a migration. It is machinery of package storage.
 //
-// A migration runs with foreign keys on, so that ON DELETE and ON UPDATE act as they do on PostgreSQL. That is not possible for one
-// that rebuilds a table: DROP TABLE would delete all rows that refer to it, and the setting cannot change within a transaction. Such
-// a migration runs with foreign keys off, between the checks of a Guard.
+// A migration normally runs with foreign keys on, so that ON DELETE and ON UPDATE act as they do on PostgreSQL. That is not possible
+// for a migration that rebuilds a table: DROP TABLE would delete all rows that refer to the table, and the setting cannot change
+// within a transaction. [NeedsOff] detects such a migration. It then runs with foreign keys off, between [NewGuard] and [Guard.Check].
 package foreignkeys
 
 import (
@@ -17,13 +17,14 @@ import (
 	"holon/modules/storage/internal/sqlscan"
 )
 
-// The patterns of this file match what words returns.
+// The patterns in this file match the output of normalize.
 var (
 	pragmaOffPattern = regexp.MustCompile(` pragma foreign_keys [=(] (off|0|false|no) `)
 	needsOffPattern  = regexp.MustCompile(` drop table | replace into | or replace [^(]| pragma legacy_alter_table |` + pragmaOffPattern.String())
 )
 
-// normalize returns the tokens of SQL in lower case and without quotes, each between blanks. It leaves out strings of several words.
+// normalize returns the tokens of SQL in lower case, without quotes, and each surrounded by spaces. It omits string literals that
+// contain a space or a semicolon.
 func normalize(sql string) string {
 	var out strings.Builder
 	for _, token := range sqlscan.Tokens(sql) {
@@ -34,24 +35,24 @@ func normalize(sql string) string {
 	return strings.ReplaceAll(out.String()+" ", " main . ", " ")
 }
 
-// NeedsOff reports whether a migration must run with foreign keys off: it asks for that, or it drops a table or replaces rows, which
-// SQLite would take for deletes.
+// NeedsOff reports whether a migration must run with foreign keys off. That is so if it turns them off itself, or if it drops a table
+// or replaces rows, which SQLite would treat as deletes.
 func NeedsOff(migration string) bool { return needsOffPattern.MatchString(normalize(migration)) }
 
-// Remedy says what to do with a migration that a Guard has refused.
+// Remedy is the advice for the author of a migration that a [Guard] has rejected.
 const Remedy = "delete or update the referring rows first, or give their foreign key an ON DELETE or ON UPDATE action. " +
 	"SQLite takes no such action in a file with DROP TABLE, REPLACE or PRAGMA foreign_keys = OFF, so move those statements to another file"
 
-// foreignKey is a foreign key, with the SQL that finds and repairs its rows.
+// foreignKey describes a foreign key from the table child to the table parent.
 type foreignKey struct {
 	child, parent string
-	// parentColumns are those of the parent, with | between them. isUsedQuery asks whether any row of the child refers to a row.
+	// parentColumns lists the referenced columns, separated by |. isUsedQuery selects whether any child row has a non-NULL reference.
 	parentColumns, isUsedQuery string
-	// hasUpdateAction is true if the child's rows are to change when the parent's key does.
+	// hasUpdateAction is true if the key's ON UPDATE action changes the child rows.
 	hasUpdateAction bool
-	// repairSQL does to the orphans what the key's ON DELETE would have done, or else deletes them.
+	// repairSQL sets the references of the orphans to NULL if the key has ON DELETE SET NULL, and otherwise deletes the orphans.
 	repairSQL string
-	// orphans is how many rows of the child refer to a row that does not exist.
+	// orphans is the number of child rows whose parent row does not exist.
 	orphans int
 }
 
@@ -67,13 +68,13 @@ const foreignKeysQuery = `WITH broken AS MATERIALIZED (SELECT "table" AS child, 
 		coalesce((SELECT n FROM broken WHERE broken.child = pairs.child AND fkid = id), 0)
 	FROM pairs GROUP BY child, id`
 
-// readForeignKeys returns all foreign keys of the file. It reads every row that refers to another.
+// readForeignKeys returns all foreign keys of the database. To count the orphans, it reads every child row.
 func readForeignKeys(ctx context.Context, db database.DBTxConn) (keys []foreignKey, err error) {
 	rows, err := db.QueryContext(ctx, foreignKeysQuery)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = rows.Close() }() // rows.Err has told
+	defer func() { _ = rows.Close() }() // rows.Err reports any error
 	for rows.Next() {
 		var k foreignKey
 		if err := rows.Scan(&k.child, &k.parent, &k.parentColumns, &k.hasUpdateAction, &k.isUsedQuery, &k.repairSQL, &k.orphans); err != nil {
@@ -84,9 +85,10 @@ func readForeignKeys(ctx context.Context, db database.DBTxConn) (keys []foreignK
 	return keys, rows.Err()
 }
 
-// OrphansError says that rows refer to rows that do not exist.
+// OrphansError reports rows whose parent rows do not exist.
 type OrphansError struct {
-	// Rows names their tables. Repair is SQL for both engines that deletes them, or clears the reference where ON DELETE says so.
+	// Rows describes the orphans by their tables. Repair is SQL for both engines that deletes them, or sets their references to NULL
+	// if the key has ON DELETE SET NULL.
 	Rows, Repair string
 }
 
@@ -96,12 +98,13 @@ func (e *OrphansError) Error() string { return e.Rows }
 // Guard checks a migration that runs with foreign keys off. Its zero value assumes that no reference was broken before.
 type Guard struct{ keysBefore []foreignKey }
 
-// NewGuard is called before the migration runs. It refuses a migration that may give the key of a row to another row, which Check cannot
-// see. Without a transaction (atomic is false), Check would come too late, so it also refuses any delete of parent rows or change of their keys.
+// NewGuard records the state of the foreign keys before a migration runs. It rejects a migration that may give one row's key to
+// another row, because Check cannot detect that. If atomic is false, the migration has no transaction and Check would come too late.
+// NewGuard then also rejects any deletion of parent rows, and any change of their keys.
 func NewGuard(ctx context.Context, db database.DBTxConn, migration string, atomic bool) (Guard, error) {
-	keys, _ := readForeignKeys(ctx, db) // the migration may repair a key that SQLite cannot check; if it does not, Check fails
+	keys, _ := readForeignKeys(ctx, db) // the migration may repair a key that SQLite cannot check; otherwise Check fails
 	text := normalize(migration)
-	if atomic && pragmaOffPattern.MatchString(text) { // the author has asked for no ON DELETE and ON UPDATE
+	if atomic && pragmaOffPattern.MatchString(text) { // the author has explicitly disabled ON DELETE and ON UPDATE
 		return Guard{keys}, nil
 	}
 	for _, k := range keys {
@@ -110,7 +113,7 @@ func NewGuard(ctx context.Context, db database.DBTxConn, migration string, atomi
 		if atomic {
 			pattern += `.* into %[1]s `
 		}
-		if !atomic || k.hasUpdateAction { // otherwise it is the migration's job to update the child, and Check sees if it has not
+		if !atomic || k.hasUpdateAction { // otherwise the migration must update the child rows itself, which Check verifies
 			pattern += `| update (or \w+ )?%[1]s (as \w+ )?set (([^;]*, )?(%[2]s) =|\( ([^)]*, )?(%[2]s) )`
 		}
 		refused, _ := regexp.MatchString(fmt.Sprintf(pattern, regexp.QuoteMeta(k.parent), columns), text) // fails only for names that are not UTF-8
@@ -128,8 +131,8 @@ func NewGuard(ctx context.Context, db database.DBTxConn, migration string, atomi
 	return Guard{keys}, nil
 }
 
-// Check returns an *OrphansError if more rows refer to nothing than before. Rows that did so before do not count: a later migration
-// may be there to repair them.
+// Check returns an [*OrphansError] if a foreign key has more orphans than before the migration. Earlier orphans are tolerated, because
+// a later migration may repair them.
 func (g Guard) Check(ctx context.Context, db database.DBTxConn) error {
 	keys, err := readForeignKeys(ctx, db)
 	if err != nil {

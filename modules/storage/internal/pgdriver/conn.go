@@ -21,53 +21,60 @@ type conn struct {
 	pgx    *pgx.Conn
 	pg     *pgconn.PgConn
 	socket net.Conn
-	// hostIndex is its place among the hosts of the address.
+	// hostIndex is the position of the connection's host among the hosts of the address.
 	hostIndex int32
 
-	// behindPooler says that a pooler is in between: each transaction may get another of the server's sessions, which others use too.
+	// behindPooler is true if the peer is a pooler. Each transaction may then get a different server session, which other clients use
+	// too.
 	behindPooler bool
-	// hasLivenessSettings says that the session has taken all of livenessSettings.
+	// hasLivenessSettings is true if the server session has accepted all of dialer.livenessSettings.
 	hasLivenessSettings bool
-	// serverStartTime tells one run of a server from all others, and allowed is how many connections it allows.
+	// serverStartTime identifies the server process, so it changes with a restart or a failover. maxConnections is the lowest of the
+	// connection limits of the server, the user and the database.
 	serverStartTime string
 	maxConnections  int
-	// searchPath is the search path that psql would have, and synchronous the value of synchronous_commit that holon needs.
+	// searchPath is the server's default search path. synchronousCommit is the server's synchronous_commit, raised to "on" if it was
+	// "off" or "local".
 	searchPath, synchronousCommit string
-	// initialSettings has the settings, as JSON, that the session has from its start and that DISCARD ALL would take away.
+	// initialSettings is a JSON object of the settings that resetSteps must restore, because DISCARD ALL would remove them.
 	initialSettings []byte
 
-	// Those up to the next comment belong to whoever has taken the connection.
+	// prepared holds the statements that are prepared on this connection. Only the session that has borrowed the connection uses this
+	// field and the next three.
 	prepared map[*statement]bool
-	// settings are the session's, nil when they are not known. trying are those of the open transaction, which a rollback takes back.
+	// settings are the current settings of the server session, or nil if they are unknown. pendingSettings were applied in the open
+	// transaction, so a rollback would revert them.
 	settings, pendingSettings *Settings
-	// standbyWaitCancelled says that the wait of a commit for the standby was cancelled.
+	// standbyWaitCancelled is set when the server warns that a commit has stopped waiting for the synchronous standby.
 	standbyWaitCancelled bool
 
-	// waitingSince is the tick since which it waits for the server, 0 when it does not. aborted is why the pool has ended it.
+	// waitingSince is the pool's tick at which the connection began to wait for the server, or 0 if it is not waiting. abortErr is the
+	// cause that was passed to abort.
 	waitingSince atomic.Int64
 	abortErr     atomic.Pointer[error]
 
-	// The pool's mu guards these. rested is the tick at which it was given back.
+	// idleSince is the tick at which the connection was returned to the pool. A retired connection is closed instead of being reused.
+	// Pool.mu guards these three fields.
 	idleSince             int64
 	lentForWrite, retired bool
 }
 
-// step is one run of a statement, and its result.
+// step is one execution of a statement: its encoded arguments, and later its result.
 type step struct {
 	*statement
 	values       [][]byte
 	valueFormats []int16
-	// describeOnly has the statement described and not run.
+	// describeOnly requests the statement's parameter and column types, without executing it.
 	describeOnly bool
-	// rows takes its rows, or row scans each; without both they are dropped.
+	// rows collects the result's rows, and onRow is called for each row. If both are nil, the rows are discarded.
 	rows  *rows
 	onRow func(scan func(into ...any) error) error
-	// speculated says that somebody was told that it has changed one row.
+	// speculated is true if the caller was given a count of one changed row before the statement was executed.
 	speculated bool
 
 	preparePending, done bool
 	tag                  pgconn.CommandTag
-	// rowErr is the error of row. The server knows nothing of it, and goes on.
+	// rowErr is the first error from onRow. It does not stop the server from executing the later steps.
 	rowErr error
 }
 
@@ -75,19 +82,19 @@ func (c *conn) hasSettings(s *Settings) bool {
 	return s != nil && c.settings != nil && *c.settings == *s
 }
 
-// The states of a connection: without a transaction, and in one that can only be undone.
+// The server reports these transaction states: no open transaction, and a failed transaction that can only be rolled back.
 const txStatusIdle, txStatusFailed = 'I', 'E'
 
 func (c *conn) inTransaction() bool { return c.pg.TxStatus() != txStatusIdle }
 
-// hasWaitedFor reports whether the server has not answered for more than some time.
+// hasWaitedFor reports whether the connection has been waiting for a response for longer than d.
 func (c *conn) hasWaitedFor(d time.Duration) bool {
 	since := c.waitingSince.Load()
 	return since > 0 && c.pool.clock.Load()-since > ticks(d)
 }
 
-// resetSteps returns the steps that make the server's session like a new one, except for its temporary tables if keepTables is set.
-// They cannot run in a transaction.
+// resetSteps returns the steps that restore the server session to its initial state. With keepTables, temporary tables remain. The
+// steps cannot run inside a transaction.
 func (c *conn) resetSteps(keepTables bool) []*step {
 	restore := unpreparedStep(`SELECT set_config(key, value, false) FROM json_each_text($1::json) WHERE current_setting(key, true) IS NOT NULL`)
 	restore.values = [][]byte{c.initialSettings}
@@ -97,23 +104,24 @@ func (c *conn) resetSteps(keepTables bool) []*step {
 	return []*step{unpreparedStep("DISCARD ALL"), restore}
 }
 
-// abort makes whatever uses the connection fail. Any goroutine may call it.
+// abort closes the socket, so that the current and all later operations fail with cause. Any goroutine may call it.
 func (c *conn) abort(cause error) {
 	c.abortErr.CompareAndSwap(nil, &cause)
 	socket := c.socket
 	if secure, ok := socket.(*tls.Conn); ok {
-		socket = secure.NetConn() // TLS would say goodbye first
+		socket = secure.NetConn() // closing the TLS layer would first write to the peer
 	}
-	_ = socket.Close() // it may be closed already
+	_ = socket.Close() // the socket may be closed already
 }
 
 func (c *conn) close() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	_ = c.pg.Close(ctx) // it is of no more use either way
+	_ = c.pg.Close(ctx) // the connection is unusable even if this fails
 }
 
-// runMonitored runs work that waits for the server. If the connection is lost, so are the pool's others as a rule, and they are closed.
+// runMonitored runs work, which waits for the server, and records the wait for Pool.checkConns. If the connection is lost
+// unexpectedly, the pool's other connections are probably lost too, so runMonitored retires them all.
 func (c *conn) runMonitored(ctx context.Context, work func() error) error {
 	c.waitingSince.Store(c.pool.clock.Load())
 	err := work()
@@ -134,24 +142,24 @@ func (c *conn) runMonitored(ctx context.Context, work func() error) error {
 	return fmt.Errorf("%w: %w", io.ErrUnexpectedEOF, err)
 }
 
-// run sends steps in one message and reads their results. The server skips those that follow an error.
+// run sends steps in one round trip and reads their results. After an error, the server skips the remaining steps.
 func (c *conn) run(ctx context.Context, steps ...*step) error {
 	_, err := c.send(ctx, steps).receive(false)
 	return err
 }
 
-// roundTrip is steps whose results are being read.
+// roundTrip is a batch of pipelined steps whose results are being read.
 type roundTrip struct {
 	conn     *conn
 	ctx      context.Context
 	pipeline *pgconn.Pipeline
-	// steps are those without a result so far. reader is that of the first, once it has begun.
+	// steps are the steps that have no result yet. reader is non-nil while the rows of steps[0] are being read.
 	steps  []*step
 	reader *pgconn.ResultReader
 	sent   bool
 }
 
-// send makes a message of steps. It goes out with the first receive.
+// send queues steps in a pipeline. They are flushed to the server by the first call of receive.
 func (c *conn) send(ctx context.Context, steps []*step) *roundTrip {
 	p := c.pg.StartPipeline(ctx)
 	for _, st := range steps {
@@ -173,7 +181,8 @@ func (c *conn) send(ctx context.Context, steps []*step) *roundTrip {
 	return &roundTrip{conn: c, ctx: ctx, pipeline: p, steps: steps}
 }
 
-// receive reads results. With pause it returns early when the rows of a step take much memory, and reports that there is more.
+// receive reads the results of the steps. With mayPause it returns early, with more set, when a step's row buffer is full. The caller
+// must then call receive again.
 func (rt *roundTrip) receive(mayPause bool) (more bool, err error) {
 	err = rt.conn.runMonitored(rt.ctx, func() (err error) {
 		if !rt.sent {
@@ -186,7 +195,7 @@ func (rt *roundTrip) receive(mayPause bool) (more bool, err error) {
 			return nil
 		}
 		for _, st := range rt.steps {
-			if st.preparePending && !st.describeOnly { // the server has not come to it
+			if st.preparePending && !st.describeOnly { // the server has not prepared the statement
 				delete(rt.conn.prepared, st.statement)
 			}
 		}
@@ -201,7 +210,7 @@ func (rt *roundTrip) receive(mayPause bool) (more bool, err error) {
 	return more, err
 }
 
-// readResult reads the result of the first step.
+// readResult reads the result of steps[0], and removes that step if it has succeeded. See receive for mayPause and more.
 func (rt *roundTrip) readResult(mayPause bool) (more bool, err error) {
 	st := rt.steps[0]
 	for rt.reader == nil {
@@ -240,7 +249,7 @@ func (rt *roundTrip) readResult(mayPause bool) (more bool, err error) {
 	return false, err
 }
 
-// scanRow gives the row that was read last to a function.
+// scanRow passes the current row to onRow.
 func (rt *roundTrip) scanRow(onRow func(scan func(into ...any) error) error) (err error) {
 	defer recoverAsError(&err)
 	return onRow(func(into ...any) error {

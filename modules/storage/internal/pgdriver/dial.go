@@ -17,21 +17,24 @@ import (
 )
 
 const (
-	// nextHostDelay is how long a host has to itself before the next one in the address is tried as well.
+	// nextHostDelay is how long the dialer waits for one host before it also tries the next host of the address.
 	nextHostDelay = 250 * time.Millisecond
-	// cancelGrace is how long a statement may go on after its context has ended. To stop it costs the connection, and most are over by then.
+	// cancelGrace is how long a statement may continue after its context has ended. Interrupting a statement closes the connection,
+	// and most statements finish within this time.
 	cancelGrace = 100 * time.Millisecond
 )
 
-// dialer opens the connections of a pool, and remembers which host of the address takes writes.
+// dialer opens the connections of a pool, and remembers which host of the address accepts writes.
 type dialer struct {
 	config *Config
-	// lastHost is the one in the address that was reached last, and direct says that it has taken all of livenessSettings then.
+	// lastHost is the index of the host that the last successful dial reached. acceptsLivenessSettings is true if that host accepted
+	// all of livenessSettings, which also shows that it is not a pooler.
 	lastHost                atomic.Int32
 	acceptsLivenessSettings atomic.Bool
 }
 
-// dial connects to the host that takes writes. It begins with the one that was reached last.
+// dial connects to the host that accepts writes. It tries lastHost first, and starts on the next host after a failure or after
+// nextHostDelay.
 func (d *dialer) dial(ctx context.Context) (*conn, *ConnectError) {
 	hosts, first := splitHosts(d.config.Server), int(d.lastHost.Load())
 	for _, host := range hosts {
@@ -40,7 +43,8 @@ func (d *dialer) dial(ctx context.Context) (*conn, *ConnectError) {
 		}
 	}
 	if d.acceptsLivenessSettings.Swap(false) {
-		// The node may vanish before the inquiry. A pooler would refuse these, so they wait until the host is known to be none.
+		// Send the settings at startup, because the node may vanish before serverInfoQuery applies them. A pooler would reject them as
+		// startup parameters, so this is done only for a host that has accepted them before.
 		maps.Copy(hosts[first].RuntimeParams, d.livenessSettings())
 	}
 	conns, errs := make([]*conn, len(hosts)), make([]error, len(hosts))
@@ -81,10 +85,11 @@ func (d *dialer) dial(ctx context.Context) (*conn, *ConnectError) {
 	return reached, nil
 }
 
-// splitHosts returns the settings for each host of an address. pgx lists a host twice when it may be reached with and without TLS.
+// splitHosts returns one configuration for each host of an address. pgx lists a host twice if it may be reached with and without TLS,
+// and both entries stay in the same configuration.
 func splitHosts(config *pgx.ConnConfig) (hosts []*pgx.ConnConfig) {
 	for i := 0; i <= len(config.Fallbacks); {
-		// pgx knows the client's certificate only for the TLS settings of the same copy.
+		// Take the fallbacks from the copy, because pgx finds the client certificate only for TLS settings of the same copy.
 		host := config.Copy()
 		targets := append([]*pgconn.FallbackConfig{{Host: host.Host, Port: host.Port, TLSConfig: host.TLSConfig}}, host.Fallbacks...)
 		host.Host, host.Port, host.TLSConfig, host.Fallbacks = targets[i].Host, targets[i].Port, targets[i].TLSConfig, nil
@@ -96,12 +101,14 @@ func splitHosts(config *pgx.ConnConfig) (hosts []*pgx.ConnConfig) {
 	return hosts
 }
 
-// connect opens a connection to one host. Of several hosts it takes none that is read-only, unless target_session_attrs says what to take.
+// connect opens a connection to one host. If the address has several hosts, connect rejects a read-only one, unless
+// target_session_attrs sets another rule.
 func (d *dialer) connect(ctx context.Context, config *pgx.ConnConfig, multiHost bool) (*conn, error) {
 	c := &conn{prepared: make(map[*statement]bool)}
-	config.DefaultQueryExecMode = pgx.QueryExecModeDescribeExec // for CopyFrom: no statement with a name
+	config.DefaultQueryExecMode = pgx.QueryExecModeDescribeExec // keeps CopyFrom from preparing a named statement
 	config.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
-		// The warning has no code of its own, and its text is in the server's language.
+		// The warning about a cancelled wait for the standby has no error code of its own, and its text is localized. So identify it
+		// by its source file.
 		c.standbyWaitCancelled = c.standbyWaitCancelled || n.File == "syncrep.c"
 	}
 	config.BuildContextWatcherHandler = func(pg *pgconn.PgConn) ctxwatch.Handler {
@@ -122,17 +129,17 @@ func (d *dialer) connect(ctx context.Context, config *pgx.ConnConfig, multiHost 
 	return c, nil
 }
 
-// livenessSettings are settings with which the server ends a session within a minute if the node vanishes.
+// livenessSettings returns settings that make the server end a session within a minute after the node has vanished.
 func (d *dialer) livenessSettings() map[string]string {
 	settings := map[string]string{"tcp_keepalives_idle": "20", "tcp_keepalives_interval": "5", "tcp_keepalives_count": "4", "tcp_user_timeout": "40s"}
 	if !d.config.Private {
-		settings["idle_session_timeout"] = "45s" // the pool has closed it long before
+		settings["idle_session_timeout"] = "45s" // the pool closes an idle connection much earlier
 	}
 	return settings
 }
 
-// serverInfoQuery is what a new connection asks. $1 is the process id that it was told at the start, which a pooler makes up. A session that is the
-// connection's own gets those of the settings $2 that the server knows.
+// serverInfoQuery is the first query on a new connection. $1 is the process id that the peer sent at startup. A pooler invents that
+// id, so a mismatch reveals a pooler. Without a pooler, the query also applies those settings in $2 that the server supports.
 const serverInfoQuery = `SELECT pg_is_in_recovery(), current_setting('transaction_read_only')::bool, pg_backend_pid() <> $1::bigint,
 	extract(epoch FROM pg_postmaster_start_time()), current_setting('search_path'), current_setting('synchronous_commit'),
 	least(current_setting('max_connections')::int,
@@ -141,7 +148,7 @@ const serverInfoQuery = `SELECT pg_is_in_recovery(), current_setting('transactio
 	(SELECT count(set_config(name, value, false)) FROM json_each_text($2::json) AS s (name, value)
 		WHERE pg_backend_pid() = $1::bigint AND current_setting(name, true) IS NOT NULL)`
 
-// readServerInfo finds out what is at the other end of a new connection, and refuses a standby.
+// readServerInfo runs serverInfoQuery and stores the results in c. It rejects a standby, and with mustWrite also a read-only server.
 func (d *dialer) readServerInfo(ctx context.Context, c *conn, pg *pgconn.PgConn, mustWrite bool) error {
 	settings := d.livenessSettings()
 	text, err := json.Marshal(settings)
@@ -165,8 +172,8 @@ func (d *dialer) readServerInfo(ctx context.Context, c *conn, pg *pgconn.PgConn,
 		c.synchronousCommit = "on"
 	}
 	c.hasLivenessSettings = string(row[7]) == strconv.Itoa(len(settings))
-	if c.initialSettings = text; c.behindPooler { // PgBouncer keeps these for each client
-		c.initialSettings, _ = json.Marshal(map[string]string{ // texts cannot fail
+	if c.initialSettings = text; c.behindPooler { // PgBouncer tracks these settings for each client
+		c.initialSettings, _ = json.Marshal(map[string]string{ // encoding strings cannot fail
 			"client_encoding": pg.ParameterStatus("client_encoding"), "TimeZone": pg.ParameterStatus("TimeZone"), "DateStyle": pg.ParameterStatus("DateStyle"),
 		})
 	}

@@ -1,7 +1,21 @@
-// Package pgdriver is a database/sql driver for PostgreSQL on top of pgx's connections. It does three things that pgx's own does not:
+// Package pgdriver is holon's database/sql driver for PostgreSQL, built on pgx's connections. It is machinery of package storage, and
+// module authors do not use it directly.
 //
-//   - What database/sql takes for a connection is a Session, which borrows a real one from a Pool for one transaction. So all modules of
-//     a node share a few connections, each with its own schema.
-//   - Nothing depends on the state of a server's session when a pooler such as PgBouncer is in between.
-//   - Statements travel together: BEGIN and the settings with the first one, and in a transaction that guesses, all that return no rows.
+// Storage has three drivers, which are layers. Package sqldriver, on top, routes the statements of storage.SQL to a module's readers
+// or writer. Those use this package on PostgreSQL. On SQLite they use SQLite's own driver, which package portable may wrap.
+//
+// This driver differs from pgx's own in three ways:
+//   - A connection of database/sql is a [Session], which borrows a real connection from a [Pool] for one transaction. So all modules
+//     of a node share a few connections, although each module has its own schema.
+//   - Behind a pooler such as PgBouncer, nothing depends on the state of a server session.
+//   - Statements are pipelined. BEGIN and the settings are sent with the first statement. A speculative transaction also holds back
+//     its INSERT, UPDATE and DELETE statements, and sends them together (transaction.go).
+//
+// A statement passes through the files in this order. sql.go adapts a Session to database/sql. The Session (session.go) finds the
+// statement's types in a cache and encodes its arguments (statement.go), which gives a step. It adds the steps that its [Role] needs
+// (role.go), and sends them all in one round trip (conn.go). rows.go decodes the result. SQL that cannot be prepared takes the path in
+// script.go instead.
+//
+// The Pool lends connections (pool.go). In the background it opens them, closes idle ones and detects a failed server
+// (pool_monitor.go). Its dialer finds the host that accepts writes (dial.go).
 package pgdriver

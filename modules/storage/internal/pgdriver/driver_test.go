@@ -20,10 +20,10 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// database is a new one with the schemas a and b. Each has a table t whose one row names the schema.
+// database is a new database with the schemas a and b. Each has a table t, whose only row holds the schema's name.
 type database struct {
 	postgres.Config
-	// pgxDB is pgx's own driver, at the same address.
+	// pgxDB uses pgx's own driver, with the same address.
 	pgxDB *sql.DB
 }
 
@@ -45,7 +45,7 @@ func (d database) open(t *testing.T, r postgres.Role) *sql.DB {
 	return db
 }
 
-// directAndPooled runs a test on one connection to the server, and behind a pooler that gives all its clients the same one.
+// directAndPooled runs a test twice: with one direct connection, and behind a pooler whose clients all share one server session.
 func directAndPooled(t *testing.T, test func(*testing.T, database)) {
 	t.Helper()
 	testenv.SkipIfShort(t)
@@ -72,7 +72,7 @@ func queryString(t *testing.T, db *sql.DB, text string) (result string) {
 	return result
 }
 
-// TestValues are those that pgx's own driver gives.
+// TestValues checks that values and column types equal those of pgx's own driver.
 func TestValues(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -108,7 +108,8 @@ func TestValues(t *testing.T) {
 	}
 }
 
-// TestRolesShareAConnection gives each statement its own schema and isolation, whatever came before it.
+// TestRolesShareAConnection checks that each statement gets its role's schema and isolation level, whatever ran on the connection
+// before.
 func TestRolesShareAConnection(t *testing.T) {
 	directAndPooled(t, func(t *testing.T, d database) {
 		const selectState = `SELECT concat_ws(' ', name, current_setting('transaction_isolation'), current_setting('transaction_read_only')) FROM t`
@@ -144,7 +145,8 @@ func TestRolesShareAConnection(t *testing.T) {
 	})
 }
 
-// TestStatementOutsideOfATransaction has its schema, and leaves it to no other client of a pooler, also when it fails.
+// TestStatementOutsideOfATransaction checks that such a statement gets its schema, and that the schema does not leak to another client
+// of a pooler, even after an error.
 func TestStatementOutsideOfATransaction(t *testing.T) {
 	directAndPooled(t, func(t *testing.T, d database) {
 		db := d.open(t, postgres.Role{Schema: "b", Loose: true, Patient: true})
@@ -166,7 +168,7 @@ func TestStatementOutsideOfATransaction(t *testing.T) {
 	})
 }
 
-// TestStatementsSurviveTypeChanges with one error that asks for another try, at most.
+// TestStatementsSurviveTypeChanges checks that a changed column type causes at most one retryable error.
 func TestStatementsSurviveTypeChanges(t *testing.T) {
 	directAndPooled(t, func(t *testing.T, d database) {
 		db := d.open(t, postgres.Role{Shared: true, Schema: "a", Reads: true})
@@ -193,7 +195,7 @@ func TestStatementsSurviveTypeChanges(t *testing.T) {
 	})
 }
 
-// TestLargeResult comes in pieces, and is whole although another statement of its transaction comes in between.
+// TestLargeResult checks that a large result is streamed, and stays complete if its transaction runs another statement meanwhile.
 func TestLargeResult(t *testing.T) {
 	directAndPooled(t, func(t *testing.T, d database) {
 		db := d.open(t, postgres.Role{Shared: true, Schema: "a"})
@@ -230,7 +232,7 @@ func TestLargeResult(t *testing.T) {
 	})
 }
 
-// TestWritesLeaveAConnection to reads, and wait for each other.
+// TestWritesLeaveAConnection checks that writes wait for each other instead of taking the last connection from reads.
 func TestWritesLeaveAConnection(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -248,7 +250,7 @@ func TestWritesLeaveAConnection(t *testing.T) {
 	require.Equal(t, "0", queryString(t, writes, "SELECT count(*) FROM t"))
 }
 
-// TestFullServer has statements wait for the connections that the pool has.
+// TestFullServer checks that statements wait for the pool's existing connections when the server accepts no more.
 func TestFullServer(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -271,7 +273,7 @@ func TestFullServer(t *testing.T) {
 	all.Wait()
 }
 
-// TestManyStatements does not leave them all on the server.
+// TestManyStatements checks that the number of prepared statements on the server is bounded.
 func TestManyStatements(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -282,7 +284,8 @@ func TestManyStatements(t *testing.T) {
 	require.Equal(t, "true", queryString(t, db, "SELECT count(*) < 100 FROM pg_prepared_statements"))
 }
 
-// TestLivenessSettingsAtStartup are those of each connection but the first: a node may vanish before it has sent a statement.
+// TestLivenessSettingsAtStartup checks that every connection after the first sends the settings at startup, because a node may vanish
+// before its first statement.
 func TestLivenessSettingsAtStartup(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -290,7 +293,7 @@ func TestLivenessSettingsAtStartup(t *testing.T) {
 	for _, want := range []string{"45000 0", "45000 45000"} {
 		tx, err := db.BeginTx(t.Context(), nil)
 		require.NoError(t, err)
-		t.Cleanup(func() { _ = tx.Rollback() }) // the end of the test may have done so
+		t.Cleanup(func() { _ = tx.Rollback() }) // the end of the test's context may have rolled it back already
 		var got string
 		require.NoError(t, tx.QueryRowContext(t.Context(), "SELECT setting || ' ' || reset_val FROM pg_settings WHERE name = 'idle_session_timeout'").Scan(&got))
 		require.Equal(t, want, got)

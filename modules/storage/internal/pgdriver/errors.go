@@ -8,25 +8,27 @@ import (
 )
 
 var (
-	// ErrUndone is the error of a commit that the server turned into a rollback: a statement had failed before.
+	// ErrRolledBack is returned by a commit if the transaction can only be rolled back, because one of its statements has failed.
 	ErrUndone = errors.New("the server rolled back the transaction, because one of its statements failed")
-	// ErrUnconfirmed is the error of a commit whose wait for the standby was cancelled. The server reports success for it, with a warning.
+	// ErrUnconfirmed is returned by a commit whose wait for the synchronous standby was cancelled. The server itself reports success
+	// in this case, with a warning.
 	ErrUnconfirmed = errors.New("the primary has committed, but its synchronous standby has not confirmed that")
-	// ErrNoneFree is the error of waiting in vain for a connection.
+	// ErrNoFreeConn is returned when no connection became free within the timeout.
 	ErrNoneFree = errors.New("all of the node's connections to the database are in use (database_connections)")
-	// ErrStale is in the chain of the error of a statement that was prepared before its tables changed. The next try prepares it again.
+	// ErrStaleStatement is wrapped in the error of a statement that was prepared before its tables changed. A retry prepares the
+	// statement again.
 	ErrStale = errors.New("the schema has changed")
-	// ErrGuess is in the chain of the error of a statement that did not turn out as was guessed.
+	// ErrSpeculation is returned or wrapped when a held statement fails, or does not change the one row that was reported for it.
 	ErrGuess = errors.New("speculation failed: a held statement did not change exactly one row")
 
 	errTransactionEnded = errors.New("the transaction was ended by one of its own statements")
 	errPoolClosed       = errors.New("the pool of database connections is closed")
 )
 
-// ConnectError says why there is no connection.
+// ConnectError reports a failed attempt to open a connection.
 type ConnectError struct {
 	Cause error
-	// hostResponded says that the host of the last connection has sent an error, so it is alive.
+	// hostResponded is true if the most recently used host replied with an error, which shows that it is alive.
 	hostResponded bool
 }
 
@@ -36,15 +38,15 @@ func (e *ConnectError) Error() string { return e.Cause.Error() }
 // Unwrap returns the cause.
 func (e *ConnectError) Unwrap() error { return e.Cause }
 
-// The server's codes that this package acts on.
+// These are the SQLSTATE codes that this package handles.
 const (
 	codeTooManyConnections = "53300"
 	codeReadOnly           = "25006"
-	// A statement that cannot run inside a transaction, and a procedure that tries to commit there.
+	// The server returns these for a statement that cannot run inside a transaction, and for a procedure that commits inside one.
 	codeActiveTransaction, codeInvalidTermination = "25001", "2D000"
 )
 
-// errorCode returns the server's code of an error, "" for none.
+// errorCode returns the SQLSTATE code of an error from the server, and "" for any other error.
 func errorCode(err error) string {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
 		return e.Code
@@ -52,8 +54,8 @@ func errorCode(err error) string {
 	return ""
 }
 
-// isStaleStatement reports whether a statement that the server has once described fails because its result or its parameters have other types now.
-// If it is wrong for good, describing it again fails.
+// isStaleStatement reports whether err suggests that the parameter or result types of a statement have changed since it was described.
+// If the statement is simply invalid now, the next attempt to describe it fails.
 func isStaleStatement(err error) bool {
 	e, ok := errors.AsType[*pgconn.PgError](err)
 	return ok && e.Where == "" &&

@@ -15,71 +15,73 @@ import (
 	"holon/transport/wake"
 )
 
-// Config says what a Pool connects to.
+// Config configures a [Pool].
 type Config struct {
 	Server *pgx.ConnConfig
 	// BeforeConnect may change the settings of a new connection.
 	BeforeConnect func(context.Context, *pgx.ConnConfig) error
-	// Failed is told the errors of statements.
+	// OnError is called with the error of each statement that fails.
 	Failed func(context.Context, error)
-	// Limit is how many connections are open at most; 0 for a share of what the server allows.
+	// MaxConns is the maximum number of open connections. With 0, the pool uses a share of the server's limit.
 	Limit int
-	// Silence is how long the server may say nothing when it is to answer; 0 for no end.
+	// ResponseTimeout is how long a connection may wait without data from the server. 0 means no timeout.
 	Silence time.Duration
-	// Private gives each session one connection for its whole life.
+	// Dedicated makes each session keep one connection for its whole life, instead of borrowing one for each transaction.
 	Private bool
 }
 
 const (
-	// Without a limit of its own a pool takes one of serverShareDivisor of the server's connections, within these bounds.
+	// If Config.MaxConns is 0, the pool's limit is the server's limit divided by serverShareDivisor, within these bounds.
 	serverShareDivisor, minDefaultLimit, maxDefaultLimit = 6, 4, 16
 	// acquireTimeout is how long a statement waits for a connection. unreachableTimeout replaces it after a connection attempt has timed out, and
 	// counts from the start of the next attempt. If it counted for each statement, queued writes would miss their deadlines.
 	acquireTimeout, unreachableTimeout = 5 * time.Second, time.Second
 )
 
-// Pool has connections to one database. It opens them when they are needed, and closes those that are not.
+// Pool holds the connections to one database. It opens them on demand, lends them to sessions, and closes idle ones.
 type Pool struct {
 	config     Config
 	dialer     dialer
 	statements statementCache
-	// clock counts the ticks of watch. Unlike the time, it stands still while the process is frozen. heard is the tick of the last answer.
+	// clock counts the calls of checkConns. Unlike the real time, it does not advance while the process is frozen, so a freeze causes
+	// no timeouts. lastResponseTick is the clock's value at the server's last response.
 	clock, lastResponseTick atomic.Int64
 
-	// streams is how many connections are kept by results that their callers read at their own pace: see Stream.
+	// streams is the number of connections that streamed results occupy. See ReserveStream.
 	streams atomic.Int32
 
-	// lifecycleMu is held while the first user comes or the last one leaves.
+	// lifecycleMu serializes addUser and removeUser, and is locked before mu. users is the number of open sql.DBs from Open.
 	lifecycleMu sync.Mutex
 	users       int
 	stop        context.CancelFunc
 	goroutines  sync.WaitGroup
 
 	mu sync.Mutex
-	// dialRequests asks watch for another connection. It is nil while the pool is closed.
+	// dialRequests wakes dialLoop. It is nil while the pool is closed. mu guards this field and all below it.
 	dialRequests chan struct{}
 	limit        int
 	open         []*conn
 	idle         []*conn
 	waiters      []*waiter
-	// writeConns is how many connections are taken for writes.
+	// writeConns is the number of connections that are lent for writes.
 	writeConns int
-	// dialErr is that of the last try to connect, nil when it went well.
+	// dialErr is the error of the last connection attempt, or nil if that attempt succeeded.
 	dialErr *ConnectError
 	// dialStartedAt is when the current connection attempt began, and zero between attempts.
 	dialStartedAt time.Time
 }
 
-// waiter waits for a connection. It gets nil if the server cannot be reached.
+// waiter is a session that waits for a connection. It receives the connection on result, or nil after err was set.
 type waiter struct {
 	forWrite bool
-	// dialAttempted says that a try to connect has begun since it came. One that began earlier may fail for a reason that is over.
+	// dialAttempted is true if a connection attempt has begun since the waiter arrived. The failure of an earlier attempt must not
+	// fail the waiter, because its cause may be gone.
 	dialAttempted bool
 	result        chan *conn
 	err           error
 }
 
-// NewPool returns a pool that is at work as long as one of its Connectors is open.
+// NewPool returns a pool. The pool runs only while at least one sql.DB from [Pool.Open] is open.
 func NewPool(c Config) *Pool {
 	p := &Pool{config: c, limit: cmp.Or(c.Limit, minDefaultLimit)}
 	p.dialer.config = &p.config
@@ -87,21 +89,21 @@ func NewPool(c Config) *Pool {
 	return p
 }
 
-// Open returns sessions of a role. The pool works until all that it has returned are closed.
+// Open returns a sql.DB whose connections are sessions with the given role. The caller must close it.
 func (p *Pool) Open(r Role) *sql.DB {
 	p.addUser()
 	return sql.OpenDB(&connector{p, r})
 }
 
-// Use returns how many connections are lent or waited for, and how many may be open.
+// Usage returns the number of lent connections plus the number of waiting sessions, and the pool's limit.
 func (p *Pool) Use() (used, limit int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.open) - len(p.idle) + len(p.waiters), p.limit
 }
 
-// Stream reports whether one more result of such a sql.DB may keep its connection until done is called. Half of the pool is kept from
-// that, for all other work of the node.
+// ReserveStream reports whether one more streamed result may occupy a connection of db, which must come from [Pool.Open]. If so, the
+// caller must call done afterwards. Streams get at most half of the pool, so that the node's other work can continue.
 func Stream(db *sql.DB) (done func(), ok bool) {
 	p := db.Driver().(*connector).pool
 	_, limit := p.Use()
@@ -113,6 +115,7 @@ func Stream(db *sql.DB) (done func(), ok bool) {
 	return done, true
 }
 
+// addUser counts a new sql.DB. The first one starts the pool's goroutines.
 func (p *Pool) addUser() {
 	p.lifecycleMu.Lock()
 	defer p.lifecycleMu.Unlock()
@@ -128,7 +131,8 @@ func (p *Pool) addUser() {
 	p.goroutines.Go(func() { p.dialLoop(ctx, requests) })
 }
 
-// removeUser closes all connections, as any may still show the name of who leaves. The last user closes the pool.
+// removeUser is called when a sql.DB closes. It retires all connections, because any of them may still show that user's application
+// name. Removing the last user closes the pool.
 func (p *Pool) removeUser() {
 	p.lifecycleMu.Lock()
 	defer p.lifecycleMu.Unlock()
@@ -146,7 +150,7 @@ func (p *Pool) removeUser() {
 	p.statements.clear()
 }
 
-// acquire returns a connection that the server has answered on lately.
+// acquire borrows a connection for a role. It first pings a connection that has been idle for more than a second.
 func (p *Pool) acquire(ctx context.Context, r *Role) (*conn, error) {
 	for {
 		c, err := p.waitForConn(ctx, r)
@@ -163,7 +167,7 @@ func (p *Pool) acquire(ctx context.Context, r *Role) (*conn, error) {
 	}
 }
 
-// waitForConn returns an idle connection, or the first that is given back or opened.
+// waitForConn returns an idle connection, or waits until one is released or opened.
 func (p *Pool) waitForConn(ctx context.Context, r *Role) (*conn, error) {
 	p.mu.Lock()
 	if p.dialRequests == nil {
@@ -180,7 +184,7 @@ func (p *Pool) waitForConn(ctx context.Context, r *Role) (*conn, error) {
 	switch {
 	case p.hasUsableConn():
 	case p.dialErr == nil:
-		timeout += p.config.Server.ConnectTimeout // to tell why there is none
+		timeout += p.config.Server.ConnectTimeout // wait for the attempt, so that the caller gets its error
 	case errors.Is(p.dialErr, context.DeadlineExceeded) && !p.config.Private:
 		if timeout = unreachableTimeout; !p.dialStartedAt.IsZero() {
 			timeout -= time.Since(p.dialStartedAt)
@@ -212,17 +216,18 @@ func (p *Pool) waitForConn(ctx context.Context, r *Role) (*conn, error) {
 	return nil, ErrNoneFree
 }
 
-// hasUsableConn reports whether a connection may be given back that is worth waiting for. The caller holds mu.
+// hasUsableConn reports whether the pool has a connection that is not retired, and so is worth waiting for. The caller holds mu.
 func (p *Pool) hasUsableConn() bool {
 	return slices.ContainsFunc(p.open, func(c *conn) bool { return !c.retired })
 }
 
-// mayLend keeps one connection from writes, so that reads and the node's upkeep go on while writes wait for a lock or for the standby. The caller holds mu.
+// mayLend reports whether the pool may lend another connection. Writes never get the last one of several, so that reads and the node's
+// internal work continue while writes wait for a lock or for the standby. The caller holds mu.
 func (p *Pool) mayLend(forWrite bool) bool {
 	return !forWrite || p.config.Private || p.writeConns < max(p.limit-1, 1)
 }
 
-// lendIdle returns the idle connection that was used last, if possible with the same settings. The caller holds mu.
+// lendIdle lends the most recently used idle connection, preferring one that already has the settings s. The caller holds mu.
 func (p *Pool) lendIdle(s *Settings, forWrite bool) *conn {
 	at := len(p.idle) - 1
 	for i, c := range slices.Backward(p.idle) {
@@ -239,7 +244,7 @@ func (p *Pool) lendIdle(s *Settings, forWrite bool) *conn {
 	return c
 }
 
-// serveWaiters gives idle connections to those who wait, in their order, and asks for another if that is not enough. The caller holds mu.
+// serveWaiters lends idle connections to the waiters in order of arrival, and wakes dialLoop if more are needed. The caller holds mu.
 func (p *Pool) serveWaiters() {
 	for i := 0; i < len(p.waiters) && len(p.idle) > 0; {
 		if w := p.waiters[i]; p.mayLend(w.forWrite) {
@@ -254,12 +259,12 @@ func (p *Pool) serveWaiters() {
 	}
 }
 
-// needsConn reports whether somebody would get a connection that is opened now. The caller holds mu.
+// needsConn reports whether the pool is below its limit and has a waiter that could use a new connection. The caller holds mu.
 func (p *Pool) needsConn() bool {
 	return len(p.open) < p.limit && slices.ContainsFunc(p.waiters, func(w *waiter) bool { return p.mayLend(w.forWrite) })
 }
 
-// failWaiters ends the waiting of those for whom a connection was tried, or of all. The caller holds mu.
+// failWaiters fails all waiters with err, or only those with dialAttempted if all is false. The caller holds mu.
 func (p *Pool) failWaiters(err error, all bool) {
 	p.waiters = slices.DeleteFunc(p.waiters, func(w *waiter) bool {
 		if all || w.dialAttempted {
@@ -270,7 +275,7 @@ func (p *Pool) failWaiters(err error, all bool) {
 	})
 }
 
-// release takes a connection back. One that is lost or inside a transaction is closed.
+// release returns a connection to the pool. It closes a connection that is retired, lost, busy or still in a transaction.
 func (p *Pool) release(c *conn) {
 	p.mu.Lock()
 	if c.lentForWrite {
@@ -292,7 +297,7 @@ func (p *Pool) release(c *conn) {
 
 func allConns(*conn) bool { return true }
 
-// retire closes connections: idle ones now, and the others when they are given back. which is called with mu held.
+// retire closes the matching connections: idle ones at once, and lent ones when they are released. It calls matches with mu held.
 func (p *Pool) retire(matches func(*conn) bool) {
 	var closing []*conn
 	p.mu.Lock()
@@ -312,7 +317,8 @@ func (p *Pool) retire(matches func(*conn) bool) {
 	}
 }
 
-// resetStatements has all statements described and prepared again, on new connections.
+// resetStatements empties the statement cache. It also retires all connections, which removes their prepared statements from the
+// server.
 func (p *Pool) resetStatements() {
 	p.statements.clear()
 	p.retire(allConns)

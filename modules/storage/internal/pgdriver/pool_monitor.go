@@ -12,23 +12,25 @@ import (
 
 const (
 	tickInterval = 250 * time.Millisecond
-	// maxIdleTime is how long a connection stays open without being used.
+	// maxIdleTime is how long an unused connection stays open.
 	maxIdleTime = 10 * time.Second
-	// probeAfter is how long the server may answer nobody before the pool looks whether it is still there. The system notices a machine that
-	// is gone only after minutes, and one that hangs never.
+	// probeAfter is how long the server may be silent on all connections before the pool tests it with a new connection. The operating
+	// system takes minutes to detect a vanished machine, and never detects a hung server.
 	probeAfter = 2 * time.Second
 )
 
+// ticks converts a duration to ticks of Pool.clock.
 func ticks(d time.Duration) int64 { return int64(d / tickInterval) }
 
-// checkConns closes connections that nobody needs or that get no answer, until ctx ends.
+// checkConns runs once per tick. It closes connections that have been idle for too long, aborts those that have waited too long for a
+// response, and requests a probe if the server seems down.
 func (p *Pool) checkConns(context.Context) {
 	now := p.clock.Add(1)
 	p.retire(func(c *conn) bool { return now-c.idleSince > ticks(maxIdleTime) && slices.Contains(p.idle, c) })
 	p.mu.Lock()
 	for _, c := range p.open {
 		limit := p.config.Silence
-		if c.hostIndex != p.dialer.lastHost.Load() { // its host has lost against another one
+		if c.hostIndex != p.dialer.lastHost.Load() { // a newer connection has reached another host
 			limit = min(limit, probeAfter)
 		}
 		if limit > 0 && c.hasWaitedFor(limit) {
@@ -41,13 +43,14 @@ func (p *Pool) checkConns(context.Context) {
 	p.mu.Unlock()
 }
 
-// serverSeemsDown reports whether the server seems to be gone. The caller holds mu.
+// serverSeemsDown reports whether a connection has waited for longer than probeAfter, and no other has received a response in that
+// time. The caller holds mu.
 func (p *Pool) serverSeemsDown() bool {
 	return p.config.Silence > 0 && p.clock.Load()-p.lastResponseTick.Load() > ticks(probeAfter) &&
 		slices.ContainsFunc(p.open, func(c *conn) bool { return c.hasWaitedFor(probeAfter) })
 }
 
-// dialLoop opens one connection after the other, as long as somebody needs one or the server is in doubt.
+// dialLoop opens connections, one at a time, while a waiter needs one or the server must be probed. It returns when ctx ends.
 func (p *Pool) dialLoop(ctx context.Context, requests <-chan struct{}) {
 	for {
 		select {
@@ -75,7 +78,8 @@ func (p *Pool) dialLoop(ctx context.Context, requests <-chan struct{}) {
 	}
 }
 
-// addConn takes a new connection in. If it leads to another server than the older ones, there was a failover, and they all end.
+// addConn adds a new connection to the pool. If it leads to another server process than the older connections, there was a failover or
+// a restart, and addConn aborts them. Connections to the same server through another host are only retired.
 func (p *Pool) addConn(c *conn) {
 	c.pool = p
 	p.lastResponseTick.Store(p.clock.Load())
@@ -95,7 +99,8 @@ func (p *Pool) addConn(c *conn) {
 	p.release(c)
 }
 
-// handleDialError notes that no connection was opened, and reports whether somebody goes on waiting: for one that the pool has, or for room on the server.
+// handleDialError records a failed connection attempt. If the attempt confirms that the server is down, it aborts all connections. It
+// reports whether sessions are still waiting, either for an existing connection or for the server to accept more connections.
 func (p *Pool) handleDialError(err *ConnectError) (hasWaiters bool) {
 	p.mu.Lock()
 	p.dialErr, p.dialStartedAt = err, time.Time{}

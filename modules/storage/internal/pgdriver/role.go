@@ -8,45 +8,49 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// Role is what a session is for.
+// Role describes how a session's transactions run.
 type Role struct {
 	Settings
-	// Reads refuses writes. Loose is READ COMMITTED in place of SERIALIZABLE.
+	// ReadOnly makes the server reject writes. ReadCommitted selects READ COMMITTED instead of SERIALIZABLE.
 	Reads, Loose bool
-	// UTC has times returned in UTC.
+	// UTC makes queries return times in UTC.
 	UTC bool
 }
 
-// isModuleWrite reports whether the role is that of a module's writes, which can wait long for a lock or for the standby.
+// isModuleWrite reports whether the role is for a module's writes, which may wait long for a lock or for the standby.
 func (r *Role) isModuleWrite() bool { return !r.Reads && !r.Loose }
 
-// Settings are those of the server that differ from role to role.
+// Settings are the server settings that differ between roles.
 type Settings struct {
-	// Schema comes first in the search path, before those that psql would have. Name is shown in pg_stat_activity.
+	// Schema is put before the server's default search path. ApplicationName appears in pg_stat_activity.
 	Schema, Name string
-	// OnlySchema leaves the others out.
+	// OnlySchema omits the server's default search path.
 	OnlySchema bool
-	// The time limits; 0 for none.
+	// The server enforces these timeouts. 0 means no timeout.
 	Statement, Lock, IdleInTransaction time.Duration
-	// Scans allows plans that read whole tables. Such a plan locks all of a small table for SERIALIZABLE, and is kept when the table has grown.
+	// AllowSeqScan allows plans that read whole tables. Under SERIALIZABLE such a plan locks all of a small table, and a prepared
+	// statement keeps the plan after the table has grown.
 	Scans bool
 }
 
-// applySettings applies settings, for the transaction if $1 is true and else for the session. The price that keeps the server from scans would have
-// it compile the statements that have no other plan, for 100 ms each, so jit is off. Warnings tell of a commit that was not confirmed.
+// applySettings applies a role's settings: to the transaction if $1 is true, and otherwise to the server session.
+//
+// It turns jit off, because disabling enable_seqscan gives scans a very high cost. The server would then compile each statement that
+// has no other plan, which takes 100 ms. It enables warnings, because an unconfirmed commit is reported by a warning.
 var applySettings = builtInStatement(`SELECT set_config('search_path', $2, $1), set_config('application_name', $3, $1),
 	set_config('statement_timeout', $4, $1), set_config('lock_timeout', $5, $1), set_config('idle_in_transaction_session_timeout', $6, $1),
 	set_config('enable_seqscan', $7, $1), set_config('synchronous_commit', $8, $1), set_config('jit', 'off', $1),
 	set_config('client_min_messages', 'warning', $1), set_config('default_transaction_isolation', 'read committed', $1)`)
 
-// applyStep returns the step that applies the settings to a connection.
+// applyStep returns the step that applies the settings to c. With local they last only until the transaction ends.
 func (s *Settings) applyStep(c *conn, local bool) *step {
 	path := c.searchPath
 	if s.OnlySchema {
 		path = ""
 	}
 	if s.Schema != "" {
-		// The schema of the user's name may be another module's, and so may temporary tables, which would come first.
+		// Remove "$user", because the schema with the user's name may belong to another module. Temporary tables may belong to another
+		// module too, and would be searched first unless pg_temp is listed last.
 		path = strings.TrimLeft(strings.TrimPrefix(path, `"$user"`), ", ")
 		path = strings.TrimSuffix(pgx.Identifier{s.Schema}.Sanitize()+", "+path, ", ") + ", pg_temp"
 	}
@@ -57,12 +61,13 @@ func (s *Settings) applyStep(c *conn, local bool) *step {
 	}}
 }
 
-// defaultsStep returns the step that gives a session the role's kind of transactions.
+// defaultsStep returns the step that makes the role's isolation level and read-only mode the defaults of the server session.
 func (r *Role) defaultsStep() *step {
 	return unpreparedStep("SET SESSION CHARACTERISTICS AS TRANSACTION" + strings.TrimPrefix(beginStatement(r.Reads, r.Loose).text, "BEGIN"))
 }
 
-// No BEGIN says READ WRITE: that would overrule an operator who has made the server read-only.
+// These statements begin and end transactions. None specifies READ WRITE, which would override an operator who has made the server
+// read-only.
 var (
 	beginSerializable          = builtInStatement("BEGIN ISOLATION LEVEL SERIALIZABLE")
 	beginSerializableReadOnly  = builtInStatement("BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY")

@@ -18,14 +18,15 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
-// readAheadBytes is how many bytes of a result are read before its caller asks for them. A smaller result gives its connection back at once.
+// readAheadBytes is how much of a result is buffered before the caller reads it. A smaller result releases its connection at once.
 const readAheadBytes = 1 << 20
 
-// rows is the result of a query.
+// rows is the result of a query. It implements driver.Rows.
 type rows struct {
 	session *Session
 	fields  []pgconn.FieldDescription
-	// values are those of the n rows that were read and not yet asked for, and size is how many bytes were read since there were none.
+	// values holds the columns of the bufferedRows rows that Next has not returned yet. bufferedBytes estimates how much was read
+	// since the buffer was last empty.
 	values                      []driver.Value
 	bufferedRows, bufferedBytes int
 	closed                      bool
@@ -34,7 +35,7 @@ type rows struct {
 
 func (r *rows) setFields(fields []pgconn.FieldDescription) { r.fields = slices.Clone(fields) }
 
-// addRow keeps a row, and reports whether enough has been read ahead.
+// addRow decodes a row into the buffer, and reports whether the buffer is full.
 func (r *rows) addRow(row [][]byte) (bufferFull bool) {
 	if r.closed || r.err != nil {
 		return false
@@ -86,14 +87,15 @@ func (r *rows) Next(into []driver.Value) error {
 	return nil
 }
 
-// Close drops what is left.
+// Close reads and discards the remaining rows, which frees the connection.
 func (r *rows) Close() error {
 	r.closed = true
 	r.session.continueReading(r, false)
 	return r.err
 }
 
-// binaryTypes are those that database/sql has values of, with what ColumnTypeScanType says of each. All others are read as text.
+// binaryTypes lists the types that are read in binary format, because database/sql has Go values for them. It maps each to its
+// ColumnTypeScanType. All other types are read as text.
 var binaryTypes = map[uint32]reflect.Type{
 	pgtype.BoolOID: reflect.TypeFor[bool](), pgtype.ByteaOID: reflect.TypeFor[[]byte](),
 	pgtype.Int2OID: reflect.TypeFor[int16](), pgtype.Int4OID: reflect.TypeFor[int32](), pgtype.Int8OID: reflect.TypeFor[int64](),
@@ -109,7 +111,7 @@ func resultFormat(oid uint32) int16 {
 	return pgtype.TextFormatCode
 }
 
-// Columns returns their names.
+// Columns returns the column names.
 func (r *rows) Columns() []string {
 	names := make([]string, len(r.fields))
 	for i, f := range r.fields {
@@ -118,7 +120,7 @@ func (r *rows) Columns() []string {
 	return names
 }
 
-// ColumnTypeDatabaseTypeName returns the name of a column's type, or its number.
+// ColumnTypeDatabaseTypeName returns the name of a column's type, or its OID if the name is unknown.
 func (r *rows) ColumnTypeDatabaseTypeName(i int) string {
 	if t, known := r.session.types.TypeForOID(r.fields[i].DataTypeOID); known {
 		return strings.ToUpper(t.Name)
@@ -126,7 +128,7 @@ func (r *rows) ColumnTypeDatabaseTypeName(i int) string {
 	return strconv.FormatUint(uint64(r.fields[i].DataTypeOID), 10)
 }
 
-// ColumnTypeScanType returns what a column can be scanned into.
+// ColumnTypeScanType returns a Go type that the column can be scanned into.
 func (r *rows) ColumnTypeScanType(i int) reflect.Type {
 	switch oid := r.fields[i].DataTypeOID; {
 	case binaryTypes[oid] != nil:
@@ -137,10 +139,10 @@ func (r *rows) ColumnTypeScanType(i int) reflect.Type {
 	return reflect.TypeFor[string]()
 }
 
-// typeModifierOffset is what the server adds to the modifier of a type whose values vary in size.
+// typeModifierOffset is the header size that the server adds to the modifier of a variable-length type.
 const typeModifierOffset = 4
 
-// ColumnTypeLength returns the limit of a column of text or bytes.
+// ColumnTypeLength returns the maximum length of a text or bytea column.
 func (r *rows) ColumnTypeLength(i int) (length int64, ok bool) {
 	switch f := r.fields[i]; {
 	case f.DataTypeOID != pgtype.TextOID && f.DataTypeOID != pgtype.ByteaOID && f.DataTypeOID != pgtype.VarcharOID && f.DataTypeOID != pgtype.BPCharOID:
@@ -152,7 +154,8 @@ func (r *rows) ColumnTypeLength(i int) (length int64, ok bool) {
 	}
 }
 
-// ColumnTypePrecisionScale returns the digits of a decimal number, or those of the seconds of a time.
+// ColumnTypePrecisionScale returns the precision and scale of a numeric column. For a time or an interval, scale is the number of
+// fractional digits of the seconds.
 func (r *rows) ColumnTypePrecisionScale(i int) (precision, scale int64, ok bool) {
 	const defaultDigits, low16Bits = 6, 1<<16 - 1
 	modifier := int64(r.fields[i].TypeModifier)

@@ -13,7 +13,8 @@ import (
 	"holon/modules/storage/internal/sqlscan"
 )
 
-// isScript reports whether SQL without arguments is sent as it is: it may be several statements, or one that is not worth preparing.
+// isScript reports whether SQL without arguments should be sent unprepared. That applies if it may contain several statements, or is
+// not a query, INSERT, UPDATE or DELETE.
 func isScript(text string) bool {
 	kind := classify(text)
 	return kind == kindOther || kind == kindBegin || strings.Contains(strings.TrimRight(text, "; \t\r\n"), ";")
@@ -21,12 +22,12 @@ func isScript(text string) bool {
 
 var errStatementAfterCommit = errors.New("behind a pooler, the statements after a COMMIT or ROLLBACK would lose their schema: send them separately")
 
-// trailingCommit finds a COMMIT at the end of a script, which must be sent with the steps of stepsAfterCommit.
+// trailingCommit matches a COMMIT at the end of a script. That COMMIT must be sent together with stepsAfterCommit.
 var trailingCommit = regexp.MustCompile(`(?i)(^|;)\s*COMMIT(\s+(WORK|TRANSACTION))?[\s;]*$`)
 
-// continuesAfterTransaction reports whether a script has a statement after the end of a transaction.
+// continuesAfterTransaction reports whether a script has a statement after a COMMIT or ROLLBACK.
 func continuesAfterTransaction(text string) bool {
-	atStart, txEnded := true, false // whether a token begins its statement, and whether a statement has ended the transaction
+	atStart, txEnded := true, false // atStart is true for the first token of a statement
 	for _, token := range sqlscan.Tokens(text) {
 		if atStart && txEnded && token != ";" {
 			return true
@@ -37,12 +38,12 @@ func continuesAfterTransaction(text string) bool {
 	return false
 }
 
-// execScript runs SQL as psql would, and returns the result of its last statement.
+// execScript runs SQL with the simple query protocol, as psql would, and returns the command tag of its last statement.
 func (s *Session) execScript(ctx context.Context, text string) (tag pgconn.CommandTag, err error) {
 	if err := s.ensureConn(ctx); err != nil {
 		return tag, s.reportError(ctx, err)
 	}
-	s.StopGuessing() // it may be a SAVEPOINT: what follows needs its errors at once
+	s.StopGuessing() // the script may set a savepoint, after which errors must not be delayed
 	if s.conn.behindPooler && continuesAfterTransaction(text) {
 		return tag, s.applyResults(ctx, nil, false, errStatementAfterCommit)
 	}
@@ -53,7 +54,7 @@ func (s *Session) execScript(ctx context.Context, text string) (tag pgconn.Comma
 		return tag, err
 	}
 	needsBegin := s.tx.begin == nil && !s.conn.inTransaction() && !s.ownsServerSession()
-	if needsBegin && classify(text) == kindBegin { // the role's BEGIN comes first, so that this one only adds to it
+	if needsBegin && classify(text) == kindBegin { // send the role's BEGIN first, so that the script's BEGIN only adds options
 		first, remainder, _ := strings.Cut(text, ";")
 		steps := slices.Insert(s.beginSteps(beginStatement(s.role.Reads, s.role.Loose)), 1, unpreparedStep(first))
 		if err := s.applyResults(ctx, steps, false, s.conn.run(ctx, steps...)); err != nil {
@@ -64,7 +65,7 @@ func (s *Session) execScript(ctx context.Context, text string) (tag pgconn.Comma
 	err = s.Native(ctx, func(c *pgx.Conn) error {
 		results := c.PgConn().Exec(ctx, text)
 		for results.NextResult() {
-			tag, _ = results.ResultReader().Close() // Close tells the error too
+			tag, _ = results.ResultReader().Close() // results.Close returns the error too
 			s.invalidateSettings(tag)
 		}
 		return results.Close()
@@ -75,7 +76,7 @@ func (s *Session) execScript(ctx context.Context, text string) (tag pgconn.Comma
 	return tag, err
 }
 
-// Native runs work that needs pgx's own connection, in the session's transaction and with its settings.
+// WithPgxConn calls work with the underlying pgx connection, inside the session's transaction and with its settings.
 func (s *Session) Native(ctx context.Context, work func(*pgx.Conn) error) error {
 	if err := s.ensureConn(ctx); err != nil {
 		return s.reportError(ctx, err)
@@ -92,7 +93,7 @@ func (s *Session) Native(ctx context.Context, work func(*pgx.Conn) error) error 
 	if autoCommit && err == nil && c.inTransaction() {
 		err = c.run(ctx, append([]*step{{statement: commitStatement}}, s.stepsAfterCommit()...)...)
 	}
-	if !s.ownsServerSession() { // work may have ended the transaction that they were set in
+	if !s.ownsServerSession() { // work may have ended the transaction in which the settings were applied
 		c.settings, c.pendingSettings = nil, nil
 	}
 	return s.applyResults(ctx, before, autoCommit, err)
@@ -100,8 +101,9 @@ func (s *Session) Native(ctx context.Context, work func(*pgx.Conn) error) error 
 
 var resetAll = builtInStatement("RESET ALL")
 
-// execOutsideTransaction runs a statement such as CREATE INDEX CONCURRENTLY behind a pooler. It needs the settings for the session, which nobody else
-// must get. A pooler gives a session away only after a Sync message, so none is sent, and the connection is closed instead.
+// execOutsideTransaction runs a statement that is not allowed in a transaction, such as CREATE INDEX CONCURRENTLY. The role's settings
+// must then apply to the whole server session, which a pooler must not pass on to another client. A pooler reassigns a server session
+// only after a Sync message, so this method sends none, and closes the connection instead.
 func (s *Session) execOutsideTransaction(ctx context.Context, text string) error {
 	if err := s.ensureConn(ctx); err != nil {
 		return s.reportError(ctx, err)
@@ -120,7 +122,7 @@ func (s *Session) execOutsideTransaction(ctx context.Context, text string) error
 		return err
 	})
 	c.abort(errors.ErrUnsupported)
-	_ = rt.pipeline.Close() // it complains of the missing Sync, and closes the connection
+	_ = rt.pipeline.Close() // reports the missing Sync, and closes the connection
 	s.releaseConn()
 	return s.reportError(ctx, err)
 }

@@ -10,7 +10,8 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-// TestTransactionControlStatements are the role's, and end as their words say.
+// TestTransactionControlStatements checks that a transaction begun by a BEGIN statement has the role's mode, and ends with COMMIT or
+// ROLLBACK.
 func TestTransactionControlStatements(t *testing.T) {
 	directAndPooled(t, func(t *testing.T, d database) {
 		run := func(r postgres.Role, texts ...string) (*sql.Conn, error) {
@@ -44,7 +45,8 @@ func TestTransactionControlStatements(t *testing.T) {
 	})
 }
 
-// TestSessionStateDoesNotLeakBetweenModules does not hide the tables of another one.
+// TestSessionStateDoesNotLeakBetweenModules checks that one module's temporary table or search path does not hide another module's
+// tables.
 func TestSessionStateDoesNotLeakBetweenModules(t *testing.T) {
 	directAndPooled(t, func(t *testing.T, d database) {
 		a, b := d.open(t, postgres.Role{Shared: true, Schema: "a"}), d.open(t, postgres.Role{Shared: true, Schema: "b"})
@@ -55,7 +57,7 @@ func TestSessionStateDoesNotLeakBetweenModules(t *testing.T) {
 	})
 }
 
-// TestPgxOptions may stand before the arguments, as libraries for PostgreSQL put them there.
+// TestPgxOptions checks that pgx's options may precede the arguments, because libraries for PostgreSQL pass them there.
 func TestPgxOptions(t *testing.T) {
 	directAndPooled(t, func(t *testing.T, d database) {
 		var sum int

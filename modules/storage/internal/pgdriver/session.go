@@ -8,25 +8,27 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// Session runs the statements of one role. It has a connection from the first statement of a transaction to its end. It is for one
-// goroutine at a time.
+// Session runs the statements of one role. It borrows a connection from the first statement of a transaction until its end, or for its
+// whole life if the pool is dedicated. It is not safe for concurrent use.
 type Session struct {
 	pool *Pool
 	role *Role
 	encoder
 	conn *conn
-	// connLostErr is why a private session has no connection any more. Another one would lack what was set on it.
+	// connLostErr is set when a session that owns its server session loses the connection. The session does not reconnect, because a
+	// new connection would lack the state of the old one.
 	connLostErr error
 	tx          transaction
-	// confirmed says that the last transaction has left nothing to wait for.
+	// confirmed is true if the last transaction has ended so that Confirm need not wait for the standby.
 	confirmed bool
 
-	// streamingRows are the rows of a large result that the server is still sending, and rest reads more of them.
+	// streamingRows is a large result that the server is still sending, or nil. readMore continues its round trip.
 	streamingRows *rows
 	readMore      func(mayPause bool) (more bool, err error)
 }
 
-// describe returns a statement with its types. The server is asked once for all sessions.
+// describe returns the statement for text, with its parameter and column types. The pool caches the server's description for all
+// sessions.
 func (s *Session) describe(ctx context.Context, text string) (*statement, error) {
 	k := statementKey{s.role.Schema, text}
 	if known := s.pool.statements.get(k); known != nil {
@@ -42,7 +44,7 @@ func (s *Session) describe(ctx context.Context, text string) (*statement, error)
 	return st.statement, nil
 }
 
-// newStep returns a run of a statement.
+// newStep describes a statement and binds its arguments.
 func (s *Session) newStep(ctx context.Context, text string, args []any) (*step, error) {
 	text, args, err := withoutOptions(ctx, text, args)
 	if err != nil {
@@ -55,7 +57,7 @@ func (s *Session) newStep(ctx context.Context, text string, args []any) (*step, 
 	return s.bind(described, args)
 }
 
-// ensureConn makes sure that the session has a connection that is not busy.
+// ensureConn gives the session a connection that is ready for a statement. It first buffers the remainder of a streamed result.
 func (s *Session) ensureConn(ctx context.Context) (err error) {
 	s.continueReading(s.streamingRows, false)
 	if err := cmp.Or(s.connLostErr, s.tx.fatalErr); err != nil {
@@ -76,12 +78,14 @@ func (s *Session) ensureConn(ctx context.Context) (err error) {
 	return nil
 }
 
-// ownsServerSession reports whether the server's session is this one's alone. Then it has the role's settings as its defaults, and statements go out as they are.
+// ownsServerSession reports whether no other session uses this server session. The role's settings are then its defaults, and
+// statements need no BEGIN or settings before them.
 func (s *Session) ownsServerSession() bool { return s.pool.config.Private && !s.conn.behindPooler }
 
-// stepsAfterCommit returns the steps to send in one message with a COMMIT. A private session, such as that of a migration, may have changed
-// any setting, and a pooler gives the server's session to another client when that message ends. A statement that commits by itself
-// keeps its temporary tables, because the next statement of its migration may need them.
+// stepsAfterCommit returns the steps that must be sent in the same round trip as a COMMIT. A dedicated session, such as a migration's,
+// may have changed any setting, and a pooler passes the server session to another client after that round trip. So these steps reset
+// the server session. Outside of a transaction from Begin, they keep temporary tables, because the migration's next statement may need
+// them.
 func (s *Session) stepsAfterCommit() []*step {
 	if s.pool.config.Private && s.conn.behindPooler {
 		return s.conn.resetSteps(s.tx.begin == nil)
@@ -89,7 +93,7 @@ func (s *Session) stepsAfterCommit() []*step {
 	return nil
 }
 
-// Reset removes all that statements have left on a private session, such as settings, the role and temporary tables.
+// Reset removes the state that statements have left on a dedicated session, such as settings, SET ROLE and temporary tables.
 func (s *Session) Reset(ctx context.Context) error {
 	if err := s.ensureConn(ctx); err != nil {
 		return s.reportError(ctx, err)
@@ -98,7 +102,7 @@ func (s *Session) Reset(ctx context.Context) error {
 	return s.applyResults(ctx, steps, false, s.conn.run(ctx, steps...))
 }
 
-// releaseConn gives the connection back, unless the session still needs it.
+// releaseConn returns the connection to the pool, unless the session still needs it.
 func (s *Session) releaseConn() {
 	c := s.conn
 	if c == nil || !c.pg.IsClosed() && (s.pool.config.Private || s.tx.begin != nil || c.inTransaction()) {
@@ -108,7 +112,8 @@ func (s *Session) releaseConn() {
 	s.pool.release(c)
 }
 
-// beginSteps returns the steps that begin a transaction, or only the settings if begin is nil. Behind a pooler they last as long as it does.
+// beginSteps returns the begin statement, unless it is nil, followed by the role's settings if the connection lacks them. Behind a
+// pooler, the settings last only as long as the transaction.
 func (s *Session) beginSteps(begin *statement) (steps []*step) {
 	if begin != nil {
 		steps = append(steps, &step{statement: begin})
@@ -122,7 +127,8 @@ func (s *Session) beginSteps(begin *statement) (steps []*step) {
 	return steps
 }
 
-// leadingSteps returns what must be sent before the next statement, and whether that begins a transaction for this statement alone.
+// leadingSteps returns the steps that must precede the next statement: BEGIN, the settings, the advisory lock and the held statements,
+// as needed. If autoCommit is true, they begin a transaction for this one statement, and the caller must commit it.
 func (s *Session) leadingSteps(onlyReads bool) (before []*step, autoCommit bool) {
 	switch r := s.role; {
 	case s.tx.begin != nil:
@@ -134,7 +140,7 @@ func (s *Session) leadingSteps(onlyReads bool) (before []*step, autoCommit bool)
 		}
 		before, s.tx.held = append(before, s.tx.held...), nil
 		return before, false
-	case s.ownsServerSession() || s.conn.inTransaction(): // by a BEGIN among the statements
+	case s.ownsServerSession() || s.conn.inTransaction(): // the caller has executed its own BEGIN
 		return nil, false
 	case r.Loose && !s.conn.behindPooler && (onlyReads || !r.Reads):
 		return s.beginSteps(nil), false
@@ -143,7 +149,8 @@ func (s *Session) leadingSteps(onlyReads bool) (before []*step, autoCommit bool)
 	}
 }
 
-// execute sends steps with all that must come before them. If the last one has a large result, its rows go on reading.
+// execute sends the leadingSteps and steps in one round trip. If the last step has a large result, execute may return before it is
+// complete, and its rows read the remainder on demand.
 func (s *Session) execute(ctx context.Context, steps ...*step) error {
 	if err := s.ensureConn(ctx); err != nil {
 		return s.reportError(ctx, err)
@@ -178,7 +185,7 @@ func (s *Session) execute(ctx context.Context, steps ...*step) error {
 	return err
 }
 
-// continueReading reads more of a large result, or without pause all of it.
+// continueReading reads more of r, if r is the result that is being streamed. Unless mayPause is set, it reads to the end.
 func (s *Session) continueReading(r *rows, mayPause bool) {
 	if r == nil || r != s.streamingRows {
 		return
@@ -190,7 +197,9 @@ func (s *Session) continueReading(r *rows, mayPause bool) {
 	}
 }
 
-// applyResults draws the conclusions of steps that were sent. own says that they had a transaction to themselves.
+// applyResults updates the session after a round trip that ended with err. It records row counts, tracks the settings and the end of
+// the transaction, and releases the connection if possible. If autoCommit is set and the transaction is still open, it rolls the
+// transaction back.
 func (s *Session) applyResults(ctx context.Context, steps []*step, autoCommit bool, err error) error {
 	c, rolledBack := s.conn, err != nil
 	for _, st := range steps {
@@ -208,7 +217,8 @@ func (s *Session) applyResults(ctx context.Context, steps []*step, autoCommit bo
 		}
 	}
 	if autoCommit && !c.pg.IsClosed() && c.inTransaction() {
-		_ = c.run(context.WithoutCancel(ctx), &step{statement: rollbackStatement}) // else the connection is lost, and the transaction with it
+		// if this fails, the connection is lost, and the transaction with it
+		_ = c.run(context.WithoutCancel(ctx), &step{statement: rollbackStatement})
 	}
 	switch {
 	case c.pg.IsClosed():
@@ -227,13 +237,13 @@ func (s *Session) applyResults(ctx context.Context, steps []*step, autoCommit bo
 		}
 	}
 	if errorCode(err) == codeReadOnly && !s.role.Reads {
-		s.pool.retire(allConns) // another host may take writes by now
+		s.pool.retire(allConns) // another host may accept writes by now
 	}
 	s.releaseConn()
 	return s.reportError(ctx, err)
 }
 
-// invalidateSettings has the settings applied again after a statement that may have taken them back.
+// invalidateSettings marks the connection's settings as unknown if the command may have changed them, so that they are applied again.
 func (s *Session) invalidateSettings(tag pgconn.CommandTag) {
 	switch command := tag.String(); {
 	case command == "DISCARD ALL" || command == "DEALLOCATE ALL":
@@ -244,7 +254,7 @@ func (s *Session) invalidateSettings(tag pgconn.CommandTag) {
 	}
 }
 
-// reportError notes the error of a statement.
+// reportError records a non-nil err for [Session.Err], passes it to Config.OnError, and returns it.
 func (s *Session) reportError(ctx context.Context, err error) error {
 	if err != nil {
 		s.tx.firstErr = cmp.Or(s.tx.firstErr, err)

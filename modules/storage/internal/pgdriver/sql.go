@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
-// SessionOf runs work with the session that a connection of such a sql.DB is.
+// WithSession calls work with the [Session] behind a connection, which must belong to a sql.DB from [Pool.Open].
 func SessionOf(sqlConnection *sql.Conn, work func(*Session) error) error {
 	return sqlConnection.Raw(func(c any) error {
 		conn, ok := c.(sqlConn)
@@ -22,6 +22,7 @@ func SessionOf(sqlConnection *sql.Conn, work func(*Session) error) error {
 	})
 }
 
+// connector creates the sessions of one role. It implements driver.Connector and driver.Driver.
 type connector struct {
 	pool *Pool
 	role Role
@@ -46,7 +47,7 @@ func (c *connector) Close() error {
 	return nil
 }
 
-// sqlConn is a Session in the words of database/sql.
+// sqlConn adapts a Session to driver.Conn.
 type sqlConn struct{ session *Session }
 
 func (c sqlConn) ExecContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Result, error) {
@@ -69,7 +70,7 @@ func (c sqlConn) QueryContext(ctx context.Context, text string, args []driver.Na
 	return st.rows, nil
 }
 
-// PrepareContext has the server check the statement. It is prepared on each connection when it first runs there.
+// PrepareContext only describes the statement, which validates it. Each connection prepares the statement when it first executes it.
 func (c sqlConn) PrepareContext(ctx context.Context, text string) (driver.Stmt, error) {
 	if _, err := c.session.describe(ctx, text); err != nil {
 		return nil, err
@@ -93,7 +94,7 @@ func (c sqlConn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, er
 	return sqlTx{c.session, ctx}, nil
 }
 
-// Ping sends a message without a statement.
+// Ping makes a round trip without a statement.
 func (c sqlConn) Ping(ctx context.Context) error {
 	if err := c.session.ensureConn(ctx); err != nil {
 		return err
@@ -101,7 +102,8 @@ func (c sqlConn) Ping(ctx context.Context) error {
 	return c.session.applyResults(ctx, nil, false, c.session.conn.run(ctx))
 }
 
-// ResetSession is called before a session is used again. A private one may have lost its connection meanwhile.
+// ResetSession is called by database/sql before it reuses a session. A dedicated session may have lost its connection while it was
+// idle.
 func (c sqlConn) ResetSession(ctx context.Context) error {
 	if c.session.pool.config.Private && c.Ping(ctx) != nil {
 		return driver.ErrBadConn
@@ -109,7 +111,7 @@ func (c sqlConn) ResetSession(ctx context.Context) error {
 	return nil
 }
 
-// IsValid is asked when a session is put back.
+// IsValid reports whether database/sql may keep the session for reuse.
 func (c sqlConn) IsValid() bool {
 	return c.session.connLostErr == nil && c.session.tx.begin == nil && (c.session.conn == nil || !c.session.conn.inTransaction())
 }
@@ -124,15 +126,16 @@ func (c sqlConn) Close() error {
 	return nil
 }
 
-// CheckNamedValue leaves arguments to pgx, which knows more types than database/sql.
+// CheckNamedValue accepts every argument, because pgx can encode more types than database/sql.
 func (sqlConn) CheckNamedValue(*driver.NamedValue) error { return nil }
 
-// database/sql calls the forms with a context instead of these.
+// database/sql never calls these four methods, because their variants with a context exist.
 func (sqlConn) Prepare(string) (driver.Stmt, error)        { return nil, errors.ErrUnsupported }
 func (sqlConn) Begin() (driver.Tx, error)                  { return nil, errors.ErrUnsupported }
 func (sqlStmt) Exec([]driver.Value) (driver.Result, error) { return nil, errors.ErrUnsupported }
 func (sqlStmt) Query([]driver.Value) (driver.Rows, error)  { return nil, errors.ErrUnsupported }
 
+// sqlStmt implements driver.Stmt. It holds only the text, because the session may use a different connection each time.
 type sqlStmt struct {
 	conn sqlConn
 	text string
@@ -149,6 +152,7 @@ func (st sqlStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (d
 func (sqlStmt) NumInput() int { return -1 }
 func (sqlStmt) Close() error  { return nil }
 
+// sqlTx adapts a session's transaction to driver.Tx.
 type sqlTx struct {
 	session *Session
 	ctx     context.Context
@@ -157,7 +161,7 @@ type sqlTx struct {
 func (tx sqlTx) Commit() error {
 	_, err := tx.session.Commit(tx.ctx, nil, false)
 	if err != nil {
-		_ = tx.session.Rollback(context.WithoutCancel(tx.ctx)) // else End closes the connection
+		_ = tx.session.Rollback(context.WithoutCancel(tx.ctx)) // without a rollback, End would close the connection
 	}
 	tx.session.End()
 	return err

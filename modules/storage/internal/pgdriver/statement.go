@@ -18,40 +18,42 @@ import (
 	"holon/modules/storage/internal/sqlscan"
 )
 
-// statement is SQL, and what the server has said of its parameters and columns.
+// statement is an SQL text with the server's description of its parameters and columns. All sessions of a pool share it.
 type statement struct {
 	statementKey
-	// name is what it is prepared as, on connections whose session is their own.
+	// name is the name of the prepared statement on the server. It is not used behind a pooler.
 	name string
-	// paramOIDs are types, and formats say how columns are asked for. Both are nil for built-in statements, which use text.
+	// paramOIDs are the parameter types, and resultFormats select text or binary for each column. Both are nil for built-in
+	// statements, which use text.
 	paramOIDs     []uint32
 	resultFormats []int16
 	kind          statementKind
-	// missScore rises when it changes another number of rows than one, and falls slowly when it changes one.
+	// missScore rises when an execution does not change exactly one row, and falls slowly when it does. See maySpeculate.
 	missScore atomic.Int32
 }
 
-// statementKey tells statements apart: the same text means other tables in another schema.
+// statementKey identifies a statement. It includes the schema, because the same text refers to different tables in each schema.
 type statementKey struct{ schema, text string }
 
+// statementCounter makes the names of prepared statements unique.
 var statementCounter atomic.Int64
 
 func newStatement(k statementKey) *statement {
 	return &statement{statementKey: k, name: "holon_" + strconv.FormatInt(statementCounter.Add(1), 10), kind: classify(k.text)}
 }
 
-// unpreparedStep returns a run of SQL that is not kept on the server.
+// unpreparedStep returns a step for SQL that the server does not keep as a prepared statement.
 func unpreparedStep(text string) *step {
 	return &step{statement: &statement{statementKey: statementKey{text: text}}}
 }
 
-// statementKind is what the first word of a statement tells.
+// statementKind classifies a statement, mainly by its first keyword.
 type statementKind int
 
 const (
 	kindOther statementKind = iota
 	kindSelect
-	// kindModifyingSelect is a query with a word in it that changes rows, as in a WITH.
+	// kindModifyingSelect is a query that contains a keyword which changes rows, such as a WITH with a DELETE.
 	kindModifyingSelect
 	kindModify
 	kindBegin
@@ -74,6 +76,7 @@ func classify(text string) (k statementKind) {
 	return k
 }
 
+// builtInStatement returns one of the driver's own statements. They are neither described nor cached.
 func builtInStatement(text string) *statement { return newStatement(statementKey{text: text}) }
 
 func (s *statement) setDescription(d *pgconn.StatementDescription) {
@@ -83,12 +86,14 @@ func (s *statement) setDescription(d *pgconn.StatementDescription) {
 	}
 }
 
-// A statement is guessed to change one row until about one in ten of its runs has not.
+// With these values, speculation stops for a statement when more than about one in ten of its executions do not change exactly one
+// row.
 const missWeight, maxMissScore = 8, 32
 
+// maySpeculate reports whether the statement usually changes exactly one row.
 func (s *statement) maySpeculate() bool { return s.missScore.Load() < maxMissScore }
 
-// recordRowCount notes how many rows a run has changed. Two that do so at once may lose a count.
+// recordRowCount updates missScore after an execution. Concurrent calls may lose an update, which is harmless.
 func (s *statement) recordRowCount(rows int64) {
 	if n := s.missScore.Load(); rows != 1 {
 		s.missScore.Store(min(n+missWeight, 2*maxMissScore))
@@ -97,10 +102,11 @@ func (s *statement) recordRowCount(rows int64) {
 	}
 }
 
-// maxStatements bounds what a program leaves on the server that writes values into its SQL.
+// maxStatements limits the statement cache. Without it, a program that writes values into its SQL would leave ever more prepared
+// statements on the server.
 const maxStatements = 2048
 
-// statementCache are those that the server has described.
+// statementCache holds the statements that the server has described.
 type statementCache struct {
 	mu    sync.RWMutex
 	byKey map[statementKey]*statement
@@ -112,7 +118,7 @@ func (c *statementCache) get(k statementKey) *statement {
 	return c.byKey[k]
 }
 
-// add reports whether there was room.
+// add stores s, and reports whether the cache is still within maxStatements.
 func (c *statementCache) add(s *statement) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -129,13 +135,14 @@ func (c *statementCache) clear() {
 	c.byKey = nil
 }
 
-// encoder turns arguments into what the server reads. It is for one goroutine.
+// encoder converts arguments to PostgreSQL's wire format. It is not safe for concurrent use.
 type encoder struct {
 	types   *pgtype.Map
 	builder pgx.ExtendedQueryBuilder
 }
 
-// bind returns a run of a statement. It keeps nothing of the arguments, which their owner may change before the step is sent.
+// bind returns a step that executes s with args. It copies the encoded arguments, because the caller may change them before the step
+// is sent.
 func (e *encoder) bind(s *statement, args []any) (_ *step, err error) {
 	defer recoverAsError(&err)
 	if len(args) != len(s.paramOIDs) {
@@ -151,7 +158,7 @@ func (e *encoder) bind(s *statement, args []any) (_ *step, err error) {
 	st := &step{statement: s, values: make([][]byte, len(args)), valueFormats: slices.Clone(e.builder.ParamFormats)}
 	all := make([]byte, 0, size)
 	for i, v := range e.builder.ParamValues {
-		if v != nil { // which is NULL
+		if v != nil { // nil means NULL
 			all = append(all, v...)
 			st.values[i] = all[len(all)-len(v):]
 		}
@@ -159,14 +166,15 @@ func (e *encoder) bind(s *statement, args []any) (_ *step, err error) {
 	return st, nil
 }
 
-// recoverAsError turns a panic in a caller's code into an error. database/sql would close the session for good.
+// recoverAsError turns a panic in the caller's code, such as a driver.Valuer, into an error. After a panic, database/sql would close
+// the session permanently.
 func recoverAsError(err *error) {
 	if v := recover(); v != nil {
 		*err = fmt.Errorf("panic: %v\n%s", v, debug.Stack())
 	}
 }
 
-// withoutOptions takes pgx's options off the arguments, and has one such as pgx.NamedArgs rewrite the statement.
+// withoutOptions removes pgx's options from the start of args. An option such as pgx.NamedArgs also rewrites the statement.
 func withoutOptions(ctx context.Context, text string, args []any) (string, []any, error) {
 	for ; len(args) > 0; args = args[1:] {
 		switch option := args[0].(type) {

@@ -11,34 +11,37 @@ import (
 	"strconv"
 )
 
-// transaction is a session's open transaction. The zero value is none.
+// transaction is the state of a session's open transaction. The zero value means that none is open.
 //
-// One that guesses holds its INSERT, UPDATE and DELETE statements back, and answers each with "one row changed". They go out in their order
-// with the next statement that needs the server, and the commit is sent only after each guess has come true. So whoever made them has seen
-// what he would have seen otherwise, or the transaction fails with ErrGuess.
+// A speculative transaction holds back its INSERT, UPDATE and DELETE statements, and reports one changed row for each. It sends them,
+// in order, with the next statement that needs the server, and it commits only after it has verified each reported count. So either
+// the caller has seen the same results as without speculation, or the transaction fails with ErrSpeculation.
 type transaction struct {
-	// begin goes out with the first statement; begun says that it has.
+	// begin is the BEGIN statement, which is sent together with the first other statement.
 	begin     *statement
 	beginSent bool
 
-	// lockKey is the key of an advisory lock that the transaction holds from its first message on, 0 for none. See Await.
+	// lockKey is the key of an advisory lock that the transaction takes in its first round trip, or 0 for none. See AwaitTransaction.
 	lockKey int64
 
 	speculative bool
 	held        []*step
-	// mispredicted are the held steps that did not turn out as was guessed.
+	// mispredicted are the held steps that failed, or did not change the one row that was reported.
 	mispredicted []*step
 
-	// changedRows says that a statement has changed rows. One that hides its changes, as in a WITH, costs a needless touch.
+	// changedRows is true if a statement is known to have changed rows. Changes inside a WITH are not detected, which only costs an
+	// unnecessary forceStandbyWait.
 	changedRows bool
-	// firstErr is the first error of a statement. over is the error of all further ones.
+	// firstErr is the first error of a statement. Once fatalErr is set, all further statements fail with it.
 	firstErr, fatalErr error
 }
 
-// maxHeldStatements is how many statements are held back at most. It also ends a loop that repeats a statement until it changes nothing.
+// maxHeldStatements limits how many statements are held back. The limit also ends a caller's loop that repeats a statement until it
+// changes no row.
 const maxHeldStatements = 1024
 
-// verifyHeld compares the results of steps that were held back with the guesses. err is that of the message that they went with.
+// verifyHeld compares the results of the held steps with the counts that were reported for them. err is the error of the round trip
+// that sent them. A mismatch or a failed step fails the transaction with ErrSpeculation.
 func (t *transaction) verifyHeld(held []*step, err error) error {
 	for _, st := range held {
 		if !st.done {
@@ -60,7 +63,8 @@ func (t *transaction) verifyHeld(held []*step, err error) error {
 	return t.fatalErr
 }
 
-// Begin begins a transaction, which costs no message of its own. See Role for loose. End must follow.
+// Begin starts a transaction without a round trip. The transaction is SERIALIZABLE unless readCommitted is set. If it is speculative,
+// Exec may hold statements back. The caller must call End afterwards.
 func (s *Session) Begin(readCommitted, speculative bool) {
 	s.tx, s.confirmed = transaction{begin: beginStatement(s.role.Reads, readCommitted), speculative: speculative}, false
 	if !readCommitted {
@@ -68,6 +72,7 @@ func (s *Session) Begin(readCommitted, speculative bool) {
 	}
 }
 
+// newLockKey returns a random key that is never 0.
 func newLockKey() int64 { return rand.Int64() | 1 }
 
 var takeAdvisoryLock = builtInStatement("SELECT pg_advisory_xact_lock($1)")
@@ -76,22 +81,22 @@ func lockStep(lockKey int64) *step {
 	return &step{statement: takeAdvisoryLock, values: [][]byte{strconv.AppendInt(nil, lockKey, 10)}}
 }
 
-// Mark returns what another session needs to wait for the end of this transaction.
+// LockKey returns the key with which another session can wait for the end of this transaction. See [Session.AwaitTransaction].
 func (s *Session) Mark() int64 { return s.tx.lockKey }
 
-// Await waits until the transaction with a mark has ended on the server. A commit whose answer was lost may still be on its way there, so
-// what is not visible before that proves nothing.
+// AwaitTransaction waits until the transaction with the given lock key has ended on the server. If the response to a commit was lost,
+// the commit may still be in flight. Until the transaction has ended, the absence of its changes does not prove a rollback.
 func (s *Session) Await(ctx context.Context, lockKey int64) error {
 	return s.execute(ctx, lockStep(lockKey))
 }
 
-// StopGuessing has the further statements of the transaction sent at once.
+// StopSpeculating makes Exec send the transaction's further statements at once.
 func (s *Session) StopGuessing() { s.tx.speculative = false }
 
-// Reserve takes the transaction's connection now, and not with its first statement.
+// AcquireConn borrows the transaction's connection now, instead of at its first statement.
 func (s *Session) Reserve(ctx context.Context) error { return s.ensureConn(ctx) }
 
-// End gives the connection back. It is closed if the transaction is still open on the server.
+// End finishes the transaction and releases its connection. If the transaction is still open on the server, End closes the connection.
 func (s *Session) End() {
 	s.continueReading(s.streamingRows, false)
 	s.tx = transaction{}
@@ -101,10 +106,11 @@ func (s *Session) End() {
 	s.releaseConn()
 }
 
-// Err returns the first error of a statement in the transaction. Whoever made it may have put an error of his own in its place, or nothing.
+// Err returns the first error of a statement in the transaction. The code that ran the statement may have replaced or ignored that
+// error.
 func (s *Session) Err() error { return s.tx.firstErr }
 
-// Exec runs a statement without rows, or holds it back.
+// Exec runs a statement that returns no rows. A speculative transaction may hold the statement back.
 func (s *Session) Exec(ctx context.Context, text string, args []any) (driver.Result, error) {
 	st, err := s.newStep(ctx, text, args)
 	if err != nil {
@@ -114,7 +120,7 @@ func (s *Session) Exec(ctx context.Context, text string, args []any) (driver.Res
 		t.held = append(t.held, st)
 		return &heldResult{s, ctx, st}, nil
 	}
-	if st.kind == kindOther { // as in script
+	if st.kind == kindOther { // may be a SAVEPOINT, as in execScript
 		s.StopGuessing()
 	}
 	if err := s.execute(ctx, st); err != nil {
@@ -130,10 +136,11 @@ type heldResult struct {
 	step    *step
 }
 
-// LastInsertId is not known to PostgreSQL.
+// LastInsertId returns an error, because PostgreSQL does not support it.
 func (*heldResult) LastInsertId() (int64, error) { return driver.RowsAffected(0).LastInsertId() }
 
-// RowsAffected guesses, or asks the server if the guess is often wrong for this statement.
+// RowsAffected speculates that the statement changes one row, unless it has been executed already. If that speculation is often wrong
+// for this statement, RowsAffected sends the held statements and returns the real count.
 func (r *heldResult) RowsAffected() (int64, error) {
 	if !r.step.done {
 		if r.step.maySpeculate() {
@@ -147,7 +154,7 @@ func (r *heldResult) RowsAffected() (int64, error) {
 	return r.step.tag.RowsAffected(), nil
 }
 
-// Flush sends what was held back, and checks the guesses.
+// Flush sends the held statements, and verifies the counts that were reported for them.
 func (s *Session) Flush(ctx context.Context) error {
 	if len(s.tx.held) == 0 {
 		return s.tx.fatalErr
@@ -155,10 +162,12 @@ func (s *Session) Flush(ctx context.Context) error {
 	return s.execute(ctx)
 }
 
-// Held are the statements of a transaction that has not needed the server so far. Any session of the same schema can run them.
+// HeldStatements are the statements of a transaction that has sent nothing to the server yet. Any session with the same schema can
+// execute them.
 type Held struct{ steps []*step }
 
-// Detach takes the statements out of a transaction that has sent nothing. It returns nil for any other.
+// Detach removes and returns the held statements of a speculative transaction that has sent nothing yet. In any other case it returns
+// nil.
 func (s *Session) Detach() *Held {
 	t := &s.tx
 	if !t.speculative || t.beginSent || t.fatalErr != nil || len(t.held) == 0 {
@@ -169,15 +178,16 @@ func (s *Session) Detach() *Held {
 	return held
 }
 
-// Attach adds statements to the transaction, to go out with the next Flush.
+// Attach adds detached statements to the transaction. The next Flush sends them.
 func (s *Session) Attach(h *Held) { s.tx.held = append(s.tx.held, h.steps...) }
 
-// Wrong reports whether one of the statements has not turned out as was guessed.
+// Mispredicted reports whether one of h's statements has failed in this transaction, or did not change the one row that was reported.
 func (s *Session) Wrong(h *Held) bool {
 	return slices.ContainsFunc(s.tx.mispredicted, func(st *step) bool { return slices.Contains(h.steps, st) })
 }
 
-// Last is postgres.Last.
+// CommitStatement is a statement that is sent in the same round trip as COMMIT. It has the same fields as postgres.Last, which
+// documents them.
 type Last struct {
 	SQL    string
 	Args   []any
@@ -194,27 +204,28 @@ func InAnyOrder(ctx context.Context) context.Context { return context.WithValue(
 // IsInAnyOrder reports whether a context comes from InAnyOrder.
 func IsInAnyOrder(ctx context.Context) bool { return ctx.Value(anyOrder{}) != nil }
 
-// A commit waits for the synchronous standby after the primary has it on disk. If that wait is cancelled, or the primary restarts, every
-// session sees the commit, although a failover would lose it. So a transaction can rely on what it has read only when a later commit of
-// its own was confirmed: the standby gets commits in order. PostgreSQL waits only for transactions that have written something.
+// A commit waits for the synchronous standby after the primary has written it to disk. If that wait is cancelled, or the primary
+// restarts, every session sees the commit, although a failover would lose it. The standby receives commits in order. So a transaction
+// can rely on what it has read only after the standby has confirmed a later commit of the same session. However, PostgreSQL waits for
+// the standby only if the transaction has written something.
 
-// forceStandbyWait is the least that makes a commit wait for the standby: a shared lock on a row goes into the write-ahead log, and is in nobody's
-// way. On a server without a synchronous standby it writes nothing. The session's schema must be a module's.
+// forceStandbyWait is the cheapest statement that makes a commit wait for the standby: a shared row lock is written to the write-ahead
+// log, and blocks no other transaction. Without a synchronous standby it writes nothing. The session's schema must belong to a module.
 var forceStandbyWait = builtInStatement(`SELECT FROM holon_store WHERE current_setting('synchronous_standby_names') <> '' FOR KEY SHARE`)
 
-// Commit checks the guesses, and then runs the last statements and commits in one message. With confirm it waits for the standby even if
-// nothing was changed. doubt says that the transaction may have been kept in spite of the error.
+// Commit flushes the held statements, and then sends statements and COMMIT in one round trip. With confirm, it waits for the standby
+// even if no row was changed. If outcomeUnknown is true, the transaction may have been committed in spite of the error.
 func (s *Session) Commit(ctx context.Context, statements []Last, confirm bool) (outcomeUnknown bool, err error) {
 	t := &s.tx
 	if err := s.Flush(ctx); err != nil {
 		return false, err
 	}
 	if !t.beginSent && len(statements) == 0 && (s.conn == nil || !s.conn.inTransaction()) {
-		s.confirmed = true // nothing was said
+		s.confirmed = true // nothing was sent to the server
 		return false, nil
 	}
 	if (!t.beginSent || t.lockKey == 0) && slices.ContainsFunc(statements, func(l Last) bool { return l.Proof != "" }) {
-		t.lockKey = newLockKey() // the server must have it before the commit is on its way
+		t.lockKey = newLockKey() // the server must hold the lock before the commit is sent
 		if err := s.execute(ctx, lockStep(t.lockKey)); err != nil {
 			return false, err
 		}
@@ -224,7 +235,7 @@ func (s *Session) Commit(ctx context.Context, statements []Last, confirm bool) (
 		if steps[i], err = s.newStep(ctx, l.SQL, l.Args); err != nil {
 			return false, err
 		}
-		steps[i].onRow, t.changedRows = l.Row, t.changedRows || l.Proof != "" // a proof meets a row that this one inserts
+		steps[i].onRow, t.changedRows = l.Row, t.changedRows || l.Proof != "" // a statement with a proof inserts a row
 	}
 	if err := s.ensureConn(ctx); err != nil {
 		return false, err
@@ -252,7 +263,7 @@ func (s *Session) Commit(ctx context.Context, statements []Last, confirm bool) (
 	return false, nil
 }
 
-// Rollback undoes the transaction.
+// Rollback discards the held statements and rolls the transaction back.
 func (s *Session) Rollback(ctx context.Context) error {
 	s.continueReading(s.streamingRows, false)
 	s.tx.held = nil
@@ -263,8 +274,8 @@ func (s *Session) Rollback(ctx context.Context) error {
 	return s.applyResults(ctx, steps, false, s.conn.run(ctx, steps...))
 }
 
-// Confirm undoes a transaction that is still open, and returns when the synchronous standby, if there is one, has all that the session has
-// seen. It needs the connection that has seen it: another one may lead to a new primary.
+// Confirm rolls back the transaction if it is still open. It then waits until the synchronous standby, if there is one, has all data
+// that the session has read. It must use the connection that read the data, because another connection may lead to a new primary.
 func (s *Session) Confirm(ctx context.Context) error {
 	s.continueReading(s.streamingRows, false)
 	if s.confirmed || s.tx.begin != nil && !s.tx.beginSent {

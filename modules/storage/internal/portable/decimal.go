@@ -10,14 +10,14 @@ import (
 // Decimal is an exact number: sign × 0.digits × 10^point.
 type Decimal struct {
 	sign int
-	// digits neither begin nor end with a zero.
+	// digits has no leading or trailing zeros.
 	digits string
 	point  int
-	// scale is how many digits were written after the point.
+	// scale is the number of digits after the point, including trailing zeros.
 	scale int
 }
 
-// The most digits that PostgreSQL keeps before and after the point.
+// PostgreSQL stores at most this many digits before and after the point.
 const maxIntegerDigits, maxScale = 131072, 16383
 
 // ParseDecimal reads a number such as -12.50 or 1e3.
@@ -54,27 +54,27 @@ func (d Decimal) Compare(o Decimal) int {
 	return cmp.Or(cmp.Compare(d.sign, o.sign), d.sign*cmp.Or(cmp.Compare(d.point, o.point), strings.Compare(d.digits, o.digits)))
 }
 
-// Digits returns how many digits the value needs before the point, after it, and from its first to its last that is not zero.
+// Digits returns the number of digits that the value needs before and after the point, and its number of significant digits.
 func (d Decimal) Digits() (whole, fraction, significant int) {
 	return max(d.point, 0), max(len(d.digits)-d.point, 0), len(d.digits)
 }
 
-// Key is a short text that equal values have in common.
+// Key returns a short text that is the same for equal values.
 func (d Decimal) Key() string {
 	return [...]string{"-0.", "0.0", "0."}[d.sign+1] + d.digits + "e" + strconv.Itoa(d.point)
 }
 
-// Round returns the value with a number of digits after the point. It rounds halves away from zero, as the server does.
+// Round rounds the value to scale digits after the point. Like PostgreSQL, it rounds halves away from zero.
 func (d Decimal) Round(scale int) Decimal {
 	if _, fraction, _ := d.Digits(); fraction > scale {
-		exact, _ := new(big.Rat).SetString(d.Key()) // which is a number
+		exact, _ := new(big.Rat).SetString(d.Key()) // Key always returns a valid number
 		d, _ = ParseDecimal(exact.FloatString(scale))
 	}
 	d.scale = scale
 	return d
 }
 
-// String writes the number as the server does: without an exponent, and with the zeros that it was written with.
+// String formats the number as PostgreSQL does: without an exponent, and with the trailing zeros of its scale.
 func (d Decimal) String() string {
 	whole, _, _ := d.Digits()
 	all := strings.Repeat("0", max(-d.point, 0)) + d.digits
@@ -89,7 +89,7 @@ func (d Decimal) String() string {
 	return text
 }
 
-// compareDecimals is the collation of decimal columns. Text that is not a number comes last, as NaN does on the server.
+// compareDecimals is the collation of decimal columns. Text that is not a number sorts last, as NaN does in PostgreSQL.
 func compareDecimals(left, right string) int {
 	l, lOK := ParseDecimal(left)
 	r, rOK := ParseDecimal(right)

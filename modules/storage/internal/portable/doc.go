@@ -1,9 +1,15 @@
-// Package portable lets an SQLite file keep PostgreSQL's column types: ids that count up, times, decimals and JSON.
+// Package portable lets SQLite store PostgreSQL's column types: serial ids, timestamps, decimals and JSON. It is machinery of package
+// storage. A module author enables it by adding [Directive] to a migration.
 //
-// A migration asks for it with the line Directive. Adapt rewrites the column declarations of such a migration before SQLite gets it
-// (adapt.go). An adapted column has a type that ends in _text, such as timestamptz_text: SQLite then stores text and converts nothing,
-// and the name tells which type the server has. Wrap converts arguments, casts and results of a module with such a migration (driver.go).
-// Problems names the columns of a file that behave differently on a server (problems.go).
+// Storage has three drivers, which are layers. Package sqldriver, on top, routes the statements of storage.SQL to a module's readers
+// or writer. Those use package pgdriver on PostgreSQL. On SQLite they use SQLite's own driver, which this package wraps if a migration
+// has the directive.
+//   - [ForSQLite] rewrites the migration files before goose reads them (migrations.go), and [Adapt] rewrites their column declarations
+//     (adapt.go). An adapted column has a type that ends in _text, such as timestamptz_text. SQLite then stores text without
+//     converting it, and the name shows the PostgreSQL type.
+//   - [WrapConnector] converts arguments, casts and results at run time (driver.go). time.go and decimal.go define the text of the
+//     values.
+//   - [Column.Problem] describes a column that behaves differently on the two engines (types.go).
 //
-// Files keep the adapted declarations and the text of the values, so both are a stored format.
+// Database files contain the adapted declarations and the text of the values, so both are a stored format.
 package portable

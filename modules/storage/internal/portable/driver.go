@@ -12,7 +12,7 @@ import (
 	"modernc.org/sqlite"
 )
 
-// Wrap returns SQLite connections that take and return the Go values that the server's do.
+// WrapConnector wraps an SQLite connector, so that its connections accept and return the same Go values as connections to PostgreSQL.
 func Wrap(c driver.Connector) driver.Connector { return connector{c} }
 
 type connector struct{ driver.Connector }
@@ -25,7 +25,7 @@ func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 	return conn{inner}, nil
 }
 
-// What database/sql and package storage use of SQLite's driver.
+// These interfaces list the methods of SQLite's driver that database/sql and package storage use. The wrappers embed them.
 type (
 	sqliteConn interface {
 		driver.Conn
@@ -52,19 +52,21 @@ type (
 	}
 )
 
-// assertType returns what the driver has made with all of its methods.
+// assertType converts a value from SQLite's driver to the interface T, and passes err through. It closes a value that does not
+// implement T.
 func assertType[T any](value interface{ Close() error }, err error) (T, error) {
 	full, ok := value.(T)
 	if err == nil && !ok {
-		_ = value.Close() // the error below says more
+		_ = value.Close() // the error below is more useful
 		err = fmt.Errorf("the driver's %T is not a %v", value, reflect.TypeFor[T]())
 	}
 	return full, err
 }
 
+// conn converts the arguments, casts and results of an SQLite connection.
 type conn struct{ sqliteConn }
 
-// CheckNamedValue writes times as a file keeps them, also those behind a pointer or a driver.Valuer.
+// CheckNamedValue converts a time to its stored form, also if it is behind a pointer or a driver.Valuer.
 func (conn) CheckNamedValue(v *driver.NamedValue) (err error) {
 	v.Value, err = driver.DefaultParameterConverter.ConvertValue(v.Value)
 	if t, ok := v.Value.(time.Time); ok {
@@ -95,7 +97,7 @@ func (s stmt) QueryContext(ctx context.Context, args []driver.NamedValue) (drive
 	return wrapRows(s.sqliteStmt.QueryContext(ctx, args))
 }
 
-// rows converts the text of adapted columns.
+// rows converts the text of adapted columns to Go values.
 type rows struct{ sqliteRows }
 
 func wrapRows(r driver.Rows, err error) (driver.Rows, error) {
@@ -106,7 +108,8 @@ func wrapRows(r driver.Rows, err error) (driver.Rows, error) {
 	return rows{inner}, nil
 }
 
-// columnType returns the type of an adapted column, and false for other columns. An expression has a type without a name.
+// columnType returns the type of column i, and whether its values may need conversion. That is true for an adapted column, and for an
+// expression, whose type has an empty name.
 func (r rows) columnType(i int) (Type, bool) {
 	declared := r.ColumnTypeDatabaseTypeName(i)
 	if declared != "" && !strings.Contains(declared, "_TEXT") {
@@ -129,7 +132,7 @@ func (r rows) Next(into []driver.Value) error {
 	return nil
 }
 
-// ColumnTypeScanType is what mappers such as GORM go by.
+// ColumnTypeScanType reports time.Time for adapted times and dates. Mappers such as GORM rely on it.
 func (r rows) ColumnTypeScanType(i int) reflect.Type {
 	if t, _ := r.columnType(i); t.Name == timeType || t.Name == dateType {
 		return reflect.TypeFor[time.Time]()
@@ -137,10 +140,10 @@ func (r rows) ColumnTypeScanType(i int) reflect.Type {
 	return r.sqliteRows.ColumnTypeScanType(i)
 }
 
-// decode returns stored text as the server's driver would return the value.
+// decode converts stored text to the value that the PostgreSQL driver would return.
 func (t Type) decode(text string) driver.Value {
 	switch t.Name {
-	case timeType, dateType, "": // SQLite knows no type of an expression such as max(created_at), so the form of the text decides
+	case timeType, dateType, "": // an expression such as max(created_at) has no type in SQLite, so its text decides
 		if at, ok := parseStoredTime(text); ok {
 			return at
 		}
@@ -148,14 +151,14 @@ func (t Type) decode(text string) driver.Value {
 		if d, ok := ParseDecimal(text); ok {
 			return t.Show(d).String()
 		}
-	case jsonType: // a json.RawMessage takes no string
+	case jsonType: // a string cannot be scanned into a json.RawMessage
 		return []byte(text)
 	}
 	return text
 }
 
-// castRewrites are what stands before and after the operand in place of CAST(… AS type). SQLite does not know these types, and would make the
-// number 2026 of a time.
+// castRewrites maps a type to the texts that replace "CAST(" and "AS type)" around the operand. SQLite does not support these types,
+// and would for example cast a time to the number 2026.
 var castRewrites = map[string][2]string{
 	"timestamptz":              {"timestamptz(", ")"},
 	"timestamp with time zone": {"timestamptz(", ")"},
@@ -165,7 +168,8 @@ var castRewrites = map[string][2]string{
 	"jsonb":                    {"CAST(", "AS blob)"},
 }
 
-// adaptCasts rewrites the casts of a statement, which sqlc needs to give a parameter or a result its type.
+// adaptCasts rewrites a statement's casts for SQLite. Queries contain casts because sqlc needs them to infer the type of a parameter
+// or a result.
 func adaptCasts(sql string) string {
 	if !hasCast(sql) {
 		return sql
@@ -188,7 +192,7 @@ func adaptCasts(sql string) string {
 	return applyEdits(sql, edits)
 }
 
-// hasCast spares most statements the scan.
+// hasCast is a cheap test that lets most statements skip tokenizing.
 func hasCast(sql string) bool {
 	const keyword = "cast"
 	for i := range len(sql) - len(keyword) {
@@ -199,11 +203,12 @@ func hasCast(sql string) bool {
 	return false
 }
 
-// decimalCollation has the name of the one in the sqlite3 shell, so the shell can sort and check such columns too.
+// decimalCollation is also the name of a collation in the sqlite3 shell, so the shell can sort and check decimal columns too.
 const decimalCollation = "decimal"
 
-// Register gives all later SQLite connections of the process what adapted columns need: a check or a backup reads their indexes too.
-// It is called late and ignores names that are taken, so that a program which registers its own now() still starts.
+// RegisterFunctions registers the collation and the functions that adapted columns need, for all SQLite connections that the process
+// opens later. Integrity checks and backups need them too, because they read indexes. It is not called at init, and ignores names that
+// are taken, so that a program which registers its own now() still starts.
 var Register = sync.OnceFunc(func() {
 	_ = sqlite.RegisterCollationUtf8(decimalCollation, compareDecimals)
 	_ = sqlite.RegisterScalarFunction("now", 0, func(*sqlite.FunctionContext, []driver.Value) (driver.Value, error) {

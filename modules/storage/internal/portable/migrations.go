@@ -13,16 +13,16 @@ import (
 )
 
 const (
-	// Directive is the line by which a migration has its columns adapted.
+	// Directive is the line that enables [Adapt] for a migration.
 	Directive = "-- +holon portable"
-	// Breaks is the line by which a migration says that binaries without it must not write any more.
+	// BreakingDirective is the line that declares that binaries without this migration must no longer write to the database.
 	Breaks = "-- +holon breaks older releases"
 )
 
 var directiveLine = regexp.MustCompile(`(?im)^[ \t]*--[ \t]*\+[ \t]*holon\b.*`)
 
-// Directives reports whether a migration has the line Breaks, with any blanks and in any case. It also returns the lines for holon that
-// mean nothing.
+// ParseDirectives reports whether a migration has [BreakingDirective], ignoring spaces and case. It also returns the "+holon" lines
+// that are not valid directives.
 func Directives(migration string) (breaks bool, unknown []string) {
 	normalize := func(line string) string { return strings.ToLower(strings.Join(strings.Fields(line), "")) }
 	for _, line := range directiveLine.FindAllString(migration, -1) {
@@ -35,10 +35,10 @@ func Directives(migration string) (breaks bool, unknown []string) {
 	return breaks, unknown
 }
 
-// hasDirective allows the blanks that goose allows in its lines.
+// hasDirective reports whether a text contains [Directive]. It allows the same spacing as goose does in its own directives.
 var hasDirective = regexp.MustCompile(`(?m)^[ \t]*--[ \t]*\+holon portable\s*$`).MatchString
 
-// Asked reports whether one of the migrations has the directive. Those that cannot be read fail when they are run.
+// IsEnabled reports whether any of the migrations has [Directive]. It skips unreadable files, which fail later when they are run.
 func Asked(migrations fs.FS) bool {
 	names, _ := fs.Glob(migrations, "*.sql")
 	for _, name := range names {
@@ -49,7 +49,7 @@ func Asked(migrations fs.FS) bool {
 	return false
 }
 
-// ForFile returns the migrations as SQLite gets them. Opening one fails if Adapt refuses it.
+// ForSQLite returns the migrations, rewritten for SQLite. Opening a file fails if [Adapt] rejects it.
 func ForFile(migrations fs.FS) fs.FS {
 	return rewritingFS{migrations, func(text string) (string, error) {
 		var err error
@@ -62,19 +62,19 @@ func ForFile(migrations fs.FS) fs.FS {
 	}}
 }
 
-// NoTransaction matches the line by which a migration has goose run it without a transaction.
+// NoTransaction matches the directive that makes goose run a migration without a transaction.
 var NoTransaction = regexp.MustCompile(`(?im)^--\s*\+goose\s+NO TRANSACTION`)
 
-// inOneTransaction returns a migration that goose runs in one transaction, so that it can be rolled back when it breaks a reference.
-// The migration's own BEGIN and COMMIT do nothing then, nor do the settings that would give up durability. A migration that has a
-// statement which needs to be outside a transaction is returned as it is.
+// inOneTransaction rewrites a migration so that goose runs it in one transaction, which can be rolled back if it breaks a foreign key.
+// It replaces the migration's own BEGIN and COMMIT with no-ops, and also the pragmas that would reduce durability. It returns the
+// migration unchanged if one of its statements cannot run in a transaction.
 func inOneTransaction(up, remainder string) string {
 	var edits []edit
-	inTrigger := false // there, END closes the body and does not commit
+	inTrigger := false // in a trigger, END closes the body and does not commit
 	for _, s := range tokenize(up).split(";") {
 		switch pragma, _ := s.cutPrefix("PRAGMA"); {
 		case len(pragma) == 0:
-		case s.index("TRIGGER") > 0 && s.index("BEGIN") > 0: // at any place, as goose needs no semicolon before StatementEnd
+		case s.index("TRIGGER") > 0 && s.index("BEGIN") > 0: // at any position, because goose needs no semicolon before StatementEnd
 			inTrigger = true
 		case inTrigger && s[0].is("END"):
 			inTrigger = false
@@ -88,18 +88,18 @@ func inOneTransaction(up, remainder string) string {
 	return NoTransaction.ReplaceAllString(applyEdits(up, edits)+remainder, "--")
 }
 
-// downDirective matches the line as goose reads it.
+// downDirective matches the start of a migration's down section, in every form that goose accepts.
 var downDirective = regexp.MustCompile(`(?mi)^--[ \t]*\+goose[ \t]*down\s*$`)
 
-// Up returns a migration without the part that undoes it, which holon never runs.
+// UpSection returns a migration without its down section, which holon never runs.
 func Up(migration string) string { return downDirective.Split(migration, 2)[0] }
 
-// Tables returns the names of the tables that the migrations in some folders leave, in lower case.
+// Tables returns the sorted, lower-case names of the tables that exist after the migrations in the folders have run.
 func Tables(migrations fs.FS, folders ...string) (tables []string) {
 	for _, folder := range folders {
 		names, _ := fs.Glob(migrations, path.Join(folder, "*.sql"))
 		for _, name := range names {
-			text, _ := fs.ReadFile(migrations, name) // as in Asked
+			text, _ := fs.ReadFile(migrations, name) // an unreadable file fails later, when it is run
 			for _, statement := range tokenize(Up(string(text))).split(";") {
 				tables = updateTables(tables, statement)
 			}
@@ -109,7 +109,7 @@ func Tables(migrations fs.FS, folders ...string) (tables []string) {
 	return slices.Compact(tables)
 }
 
-// updateTables adds the table that a statement creates, and removes the one that it drops.
+// updateTables applies a statement that creates, drops or renames a table to the list of tables.
 func updateTables(tables []string, statement tokens) []string {
 	if len(statement) < 3 || !statement[1].is("TABLE") {
 		return tables
@@ -132,7 +132,8 @@ func updateTables(tables []string, statement tokens) []string {
 	return tables
 }
 
-// InUTF8 returns migrations without the byte order mark that editors on Windows write, and in UTF-8 where that mark says UTF-16.
+// InUTF8 returns the migrations without the byte order mark that editors on Windows write. It converts a file from UTF-16 if the mark
+// indicates that.
 func InUTF8(migrations fs.FS) fs.FS {
 	return rewritingFS{migrations, func(text string) (string, error) {
 		var order binary.ByteOrder
@@ -150,7 +151,7 @@ func InUTF8(migrations fs.FS) fs.FS {
 	}}
 }
 
-// rewritingFS changes the text of each file when it is opened.
+// rewritingFS is a file system that rewrites the text of each file when it is opened.
 type rewritingFS struct {
 	fs.FS
 	rewrite func(text string) (string, error)
@@ -170,13 +171,13 @@ func (r rewritingFS) Open(name string) (fs.File, error) {
 		text, err = r.rewrite(string(original))
 	}
 	if err != nil {
-		_ = f.Close() // err says more
+		_ = f.Close() // err is more useful
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	return rewrittenFile{f, strings.NewReader(text)}, nil
 }
 
-// Stat does not rewrite: goose passes over a file whose Stat fails.
+// Stat avoids Open, because goose would silently skip a file whose Stat fails with a rewrite error.
 func (r rewritingFS) Stat(name string) (fs.FileInfo, error) { return fs.Stat(r.FS, name) }
 
 func (r rewritingFS) ReadDir(name string) ([]fs.DirEntry, error) { return fs.ReadDir(r.FS, name) }

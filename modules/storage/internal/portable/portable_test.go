@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestAdapt fixes what files store of a declaration.
+// TestAdapt pins the adapted declarations, which are a stored format.
 func TestAdapt(t *testing.T) {
 	t.Parallel()
 	const at = `timestamptz_text CHECK (/* write a time.Time, now() or timestamptz(text) */ at GLOB '????-??-?? ??:??:??.??????Z')`
@@ -86,7 +86,7 @@ func FuzzAdapt(f *testing.F) {
 	})
 }
 
-// FuzzDecimal compares with math/big.
+// FuzzDecimal compares Decimal with math/big.
 func FuzzDecimal(f *testing.F) {
 	for _, pair := range [][2]string{{"9.5", "10"}, {"-0.001", "0"}, {"1.50", "+15e-1"}, {"-2", "-10.995"}, {".05", "5."}, {"1e3", "999.999"}, {"NaN", "1_0"}} {
 		f.Add(pair[0], pair[1])

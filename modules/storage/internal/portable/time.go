@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// timeLayout is how a file keeps a time. It has a fixed width and is in UTC, so the text sorts as the times do. SQLite's date functions
-// read it.
+// timeLayout is the stored form of a time. It has a fixed width and is in UTC, so the texts sort in time order. SQLite's date
+// functions can parse it.
 const timeLayout = "2006-01-02 15:04:05.000000Z"
 
-// FormatTime returns a time as a file keeps it. It drops what is below a microsecond, as the server's driver does.
+// FormatTime returns the stored form of a time. Like the PostgreSQL driver, it truncates to microseconds.
 func FormatTime(t time.Time) (string, error) {
 	if t = t.UTC(); t.Year() < 0 || t.Year() > 9999 {
 		return "", fmt.Errorf("SQLite stores times in the years 0 to 9999, not in the year %d", t.Year())
@@ -18,7 +18,7 @@ func FormatTime(t time.Time) (string, error) {
 	return t.Format(timeLayout), nil
 }
 
-// parseStoredTime reads exactly what FormatTime writes.
+// parseStoredTime parses only the exact form that FormatTime returns.
 func parseStoredTime(text string) (time.Time, bool) {
 	if len(text) != len(timeLayout) || text[len(text)-1] != 'Z' {
 		return time.Time{}, false
@@ -27,18 +27,18 @@ func parseStoredTime(text string) (time.Time, bool) {
 	return t, err == nil
 }
 
-// inputLayouts are those of ISO 8601, SQLite and PostgreSQL. Each also reads fractions of a second.
+// inputLayouts are the time formats of ISO 8601, SQLite and PostgreSQL. Those with seconds also accept fractions of a second.
 var inputLayouts = [...]string{
 	"2006-01-02 15:04:05Z07:00", "2006-01-02 15:04:05 -0700", "2006-01-02 15:04:05Z07", time.DateTime, "2006-01-02 15:04", time.DateOnly,
 }
 
-// ParseTime reads a time in any form that a file may have, also that of time.Time.String, which SQLite's driver writes by default.
-// A time without an offset is in UTC.
+// ParseTime parses a time in any form that an SQLite database may contain. That includes the form of time.Time.String, which SQLite's
+// driver writes by default. A time without an offset is in UTC.
 func ParseTime(text string) (time.Time, bool) {
 	if day := len(time.DateOnly); len(text) > day && text[day] == 'T' {
 		text = text[:day] + " " + text[day+1:]
 	}
-	if fields := strings.SplitN(text, " ", 4); len(fields) == 4 { // the zone's name and the monotonic clock
+	if fields := strings.SplitN(text, " ", 4); len(fields) == 4 { // drop the zone's name and the monotonic clock reading
 		text = strings.Join(fields[:3], " ")
 	}
 	for _, layout := range inputLayouts {
@@ -49,7 +49,7 @@ func ParseTime(text string) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// normalizeTime rewrites a time in any form as a file keeps it.
+// normalizeTime converts a time from any form that ParseTime accepts to the stored form.
 func normalizeTime(text string) (string, error) {
 	t, ok := ParseTime(text)
 	if !ok {

@@ -8,7 +8,7 @@ import (
 	"holon/modules/storage/internal/sqlscan"
 )
 
-// token is a word, a literal or a sign of SQL, and where it stands.
+// token is a keyword, name, literal or symbol, with its byte offsets in the SQL text.
 type token struct {
 	text       string
 	start, end int
@@ -16,7 +16,7 @@ type token struct {
 
 type tokens []token
 
-// tokenize splits SQL, and leaves out comments.
+// tokenize splits SQL into tokens, and omits comments.
 func tokenize(sql string) (all tokens) {
 	for at, text := range sqlscan.Tokens(sql) {
 		all = append(all, token{text, at, at + len(text)})
@@ -24,10 +24,10 @@ func tokenize(sql string) (all tokens) {
 	return all
 }
 
-// is reports whether the token is one of some keywords or signs.
+// is reports whether the token equals one of the keywords or symbols, ignoring case.
 func (t token) is(keywords ...string) bool { return sqlscan.IsOneOf(t.text, keywords...) }
 
-// cutPrefix returns what follows some words, and whether the tokens begin with them.
+// cutPrefix removes the space-separated keywords from the start of ts, and reports whether they were there.
 func (ts tokens) cutPrefix(keywords string) (tokens, bool) {
 	remainder := ts
 	for keyword := range strings.FieldsSeq(keywords) {
@@ -39,7 +39,7 @@ func (ts tokens) cutPrefix(keywords string) (tokens, bool) {
 	return remainder, true
 }
 
-// index returns where some words first stand outside of parentheses, or -1.
+// index returns the first position of the space-separated keywords outside of parentheses, or -1.
 func (ts tokens) index(keywords string) int {
 	depth := 0
 	for i, t := range ts {
@@ -56,7 +56,7 @@ func (ts tokens) index(keywords string) int {
 	return -1
 }
 
-// split cuts at a sign that stands outside of parentheses.
+// split splits ts at each separator that is outside of parentheses.
 func (ts tokens) split(separator string) (parts []tokens) {
 	for at := ts.index(separator); at >= 0; at = ts.index(separator) {
 		parts, ts = append(parts, ts[:at]), ts[at+1:]
@@ -64,7 +64,7 @@ func (ts tokens) split(separator string) (parts []tokens) {
 	return append(parts, ts)
 }
 
-// cutParens returns what stands in the parentheses that the tokens begin with, and what follows them.
+// cutParens returns the tokens inside the parentheses at the start of ts, and the tokens after them.
 func (ts tokens) cutParens() (inner, remainder tokens, ok bool) {
 	if inner, ok = ts.cutPrefix("("); ok {
 		if end := inner.index(")"); end >= 0 {
@@ -74,7 +74,7 @@ func (ts tokens) cutParens() (inner, remainder tokens, ok bool) {
 	return nil, ts, false
 }
 
-// join returns the texts with a separator between them.
+// join concatenates the texts of the tokens, with separator between them.
 func (ts tokens) join(separator string) string {
 	texts := make([]string, len(ts))
 	for i, t := range ts {
@@ -83,7 +83,7 @@ func (ts tokens) join(separator string) string {
 	return strings.Join(texts, separator)
 }
 
-// edit replaces a part of the SQL.
+// edit replaces the bytes from start to end of an SQL text.
 type edit struct {
 	start, end int
 	text       string

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// The names of adapted types. Those with "text" in them have SQLite store text as it is given.
+// These are the names of the adapted types. SQLite stores text unchanged in a column whose type name contains "text".
 const (
 	timeType    = "timestamptz_text"
 	dateType    = "date_text"
@@ -13,11 +13,11 @@ const (
 	jsonType    = "json_text"
 )
 
-// Type is a column's type as a file declares it.
+// Type is the declared type of a column in SQLite.
 type Type struct {
-	// Name is in lower case and has no arguments, such as "double precision". That of an array ends in [].
+	// Name is in lower case and has no arguments, for example "double precision". The name of an array type ends in [].
 	Name string
-	// Scale is how many digits a decimal type has after the point, -1 for any number.
+	// Scale is the number of digits after the point for a decimal type, or -1 if it is unlimited.
 	Scale int
 }
 
@@ -27,26 +27,27 @@ func ParseType(declared string) Type {
 	t := Type{Name: strings.Join(strings.Fields(name), " "), Scale: -1}
 	if has {
 		_, scale, _ := strings.Cut(strings.TrimSuffix(arguments, ")"), ",")
-		t.Scale, _ = strconv.Atoi(strings.TrimSpace(scale)) // numeric(20) has none
+		t.Scale, _ = strconv.Atoi(strings.TrimSpace(scale)) // numeric(20) has scale 0
 	}
 	return t
 }
 
-// Adapted reports whether Adapt has declared the type.
+// IsAdapted reports whether the type is one that [Adapt] declares.
 func (t Type) Adapted() bool {
 	return t.Name == timeType || t.Name == dateType || t.Name == decimalType || t.Name == jsonType
 }
 
-// KeepsText reports whether SQLite leaves text as it is in such a column. In others it turns text that looks like a number into one.
+// KeepsText reports whether SQLite stores text unchanged in a column of this type. In other columns, SQLite converts numeric text to a
+// number.
 func (t Type) KeepsText() bool {
 	has := func(part string) bool { return strings.Contains(t.Name, part) }
 	return !has("int") && (has("text") || has("char") || has("clob") || has("blob") || t.Name == "" || t.Name == "any")
 }
 
-// Serial reports whether the type is one that only the server fills by itself.
+// IsSerial reports whether the type is a serial type, whose values only PostgreSQL generates.
 func (t Type) Serial() bool { return familyByType[t.Name] == familySerial }
 
-// Show returns a number as a column of the type gives it back.
+// ApplyScale rounds d to the scale of an adapted decimal type. For other types it returns d unchanged.
 func (t Type) Show(d Decimal) Decimal {
 	if t.Name != decimalType || t.Scale < 0 {
 		return d
@@ -54,11 +55,11 @@ func (t Type) Show(d Decimal) Decimal {
 	return d.Round(t.Scale)
 }
 
-// typeFamily is a group of the server's types that a file treats alike.
+// typeFamily is a group of PostgreSQL types that are treated alike on SQLite.
 type typeFamily int
 
 const (
-	// familyUnknown types are those that db copy refuses, or that the server does not have.
+	// familyUnknown covers the types that db copy rejects, and those that PostgreSQL does not have.
 	familyUnknown typeFamily = iota
 	familyCompatible
 	familyInteger
@@ -84,17 +85,18 @@ var familyByType = map[string]typeFamily{
 	"json": familyJSON, "jsonb": familyJSON,
 }
 
-// Column is what a file says of a column.
+// Column describes a column of an SQLite table.
 type Column struct {
 	Type Type
-	// RowID says that it is an integer primary key, which SQLite fills by itself, and that Adapt has not declared it.
+	// RowID is true for an integer primary key that [Adapt] has not declared. SQLite generates its values, but PostgreSQL does not.
 	RowID bool
 }
 
 const directiveHint = ` in a migration with the line "` + Directive + `"`
 
-// Problem returns what goes wrong with the column and what to write in its place, or two empty strings. oneSet says that the server gets
-// the same migrations. Otherwise the file does not tell which type the server has, and only what goes wrong in the file is named.
+// Problem describes how the column misbehaves and how to declare it instead, or returns two empty strings. sharedMigrations is true if
+// PostgreSQL runs the same migrations. Otherwise the column's type on PostgreSQL is unknown, and Problem reports only what goes wrong
+// on SQLite.
 func (c Column) Problem(sharedMigrations bool) (effect, remedy string) {
 	switch fam := familyByType[c.Type.Name]; {
 	case c.Type.Adapted():
@@ -121,7 +123,7 @@ func (c Column) Problem(sharedMigrations bool) (effect, remedy string) {
 	return "", ""
 }
 
-// Instead returns the type to use for one that only one of the engines keeps.
+// ReplacementType suggests a type to use instead of one that only one of the engines supports.
 func Instead(name string) string {
 	switch {
 	case strings.HasSuffix(name, "]"), name == "hstore":

@@ -1,4 +1,5 @@
-// Package presence finds the nodes that have a module's schema on a PostgreSQL server open. It only reads: package storage keeps the leases.
+// Package presence finds the nodes that have a module's PostgreSQL schema open. It only reads their leases and sessions: package
+// storage writes the leases. It is machinery of storage and of db copy.
 package presence
 
 import (
@@ -11,22 +12,23 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// Table has a lease for each node that has the schema open.
+// Table is the table that holds a lease for each node that has the schema open.
 const Table = "holon_nodes"
 
-// Lease is how long a row of Table counts after it was renewed.
+// LeaseDuration is how long a row of [Table] stays valid after it was renewed.
 const Lease = 12 * time.Second
 
-// Leased stands before the name of a node with a lease in the names of its sessions. No node's name begins with it.
+// LeasedPrefix precedes the node's name in the session names of a node that holds a lease. No node name begins with it.
 const Leased = "@"
 
-// SessionName is how the server lists the sessions of a node, or those for a job: "schema" or "copy".
+// SessionName returns the application name under which PostgreSQL lists a session. owner is a node's name, or one of the tasks
+// "schema" and "copy".
 func SessionName(schema, owner string) string { return "holon " + schema + " " + owner }
 
-// Node has a schema open, or had it open when it vanished.
+// Node is a node that has the schema open, or had it open when it vanished.
 type Node struct {
 	Name string
-	// Until is when its lease ends, by the server's clock. It is zero for a node that is known by its sessions.
+	// Until is the end of the node's lease, by the server's clock. It is zero for a node that was found by its sessions.
 	Until time.Time
 }
 
@@ -36,18 +38,20 @@ type Querier interface {
 	QueryRowContext(context.Context, string, ...any) *sql.Row
 }
 
-// nodesBySessionQuery finds the nodes of releases without leases. An idle session of a node with a lease says nothing, as a pooler keeps it after
-// the node has gone. One in a transaction counts: the node may have been frozen just before its commit.
+// nodesBySessionQuery finds nodes by their sessions, which is needed for releases without leases. It ignores an idle session of a node
+// that uses leases, because a pooler keeps such a session after the node has gone. A session in a transaction does count, because the
+// node may have been frozen just before its commit.
 const nodesBySessionQuery = `SELECT DISTINCT ltrim(who, '` + Leased + `'), NULL::timestamptz
 	FROM pg_stat_activity, substr(application_name, length($1) + 1) AS who
 	WHERE datname = current_database() AND starts_with(application_name, $1)
 		AND application_name NOT IN (left($1 || 'schema', 63), left($1 || 'copy', 63))
 		AND (NOT starts_with(who, '` + Leased + `') OR state <> 'idle')`
 
-// nodesByLeaseQuery passes over rows that end later than any renewal has them end: they came with a dump from a server whose clock is ahead.
+// nodesByLeaseQuery finds nodes by their leases. It ignores a lease that ends later than any renewal could have set: such a row was
+// restored from a dump of a server whose clock is ahead.
 const nodesByLeaseQuery = ` UNION ALL SELECT node, until FROM %s WHERE until BETWEEN clock_timestamp() AND clock_timestamp() + interval '1 minute'`
 
-// Nodes returns those that have the schema open, by name. A node may be there twice, with its lease and with a session.
+// Nodes returns the nodes that have the schema open, sorted by name. A node may appear twice, for its lease and for a session.
 func Nodes(ctx context.Context, db Querier, schema string) (nodes []Node, err error) {
 	table, query := pgx.Identifier{schema, Table}.Sanitize(), nodesBySessionQuery
 	var hasLeaseTable bool
@@ -61,7 +65,7 @@ func Nodes(ctx context.Context, db Querier, schema string) (nodes []Node, err er
 	if err != nil {
 		return nil, fmt.Errorf("list the running nodes: %w", err)
 	}
-	defer func() { _ = rows.Close() }() // rows.Err has told
+	defer func() { _ = rows.Close() }() // rows.Err reports any error
 	for rows.Next() {
 		var name string
 		var until sql.NullTime
@@ -73,7 +77,7 @@ func Nodes(ctx context.Context, db Querier, schema string) (nodes []Node, err er
 	return nodes, rows.Err()
 }
 
-// Names returns each name among the result of Nodes once.
+// Names returns the distinct names in a result of [Nodes].
 func Names(nodes []Node) (names []string) {
 	for _, n := range nodes {
 		names = append(names, n.Name)

@@ -14,15 +14,16 @@ import (
 	"holon/transport/contract"
 )
 
-// transaction is a nested, a held or a replaying one.
+// transaction is the transaction behind a sql.Tx: a nestedTx, a heldTx or a replayingTx.
 type transaction interface {
 	driver.Tx
 	execute(context.Context, *call) error
-	// join lets other code take part: it gets member in its context, and runs inside of use.
+	// join lets code that does not use the sql.Tx take part in the transaction. That code must have contextValue in its context, and
+	// must run inside of use.
 	join() (contextValue any, use func(work func() error) error)
 }
 
-// conn is a connection in the words of database/sql.
+// conn implements driver.Conn, and driver.Tx for its current transaction. It holds no database connection.
 type conn struct {
 	handle *Handle
 	// tx is nil outside of a sql.Tx.
@@ -30,7 +31,7 @@ type conn struct {
 	readOnly bool
 }
 
-// BeginTx takes any isolation level: all transactions are serializable.
+// BeginTx ignores the requested isolation level, because all transactions are serializable.
 func (c *conn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, error) {
 	var tx transaction
 	run, err := c.handle.store.Join(ctx)
@@ -49,6 +50,7 @@ func (c *conn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, erro
 func (c *conn) Commit() error   { return c.takeTx().Commit() }
 func (c *conn) Rollback() error { return c.takeTx().Rollback() }
 
+// takeTx removes the current transaction from the connection and returns it.
 func (c *conn) takeTx() (tx transaction) {
 	tx, c.tx, c.readOnly = c.tx, nil, false
 	return tx
@@ -67,14 +69,14 @@ func (c *conn) ExecContext(ctx context.Context, text string, args []driver.Named
 
 func (c *conn) QueryContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Rows, error) {
 	if h := c.handle; !h.isPostgres && !h.store.Opened() && strings.EqualFold(text, "select sqlite_version()") {
-		return singleValue(sqlite.SQLITE_VERSION), nil // gorm.Open asks, in a constructor
+		return singleValue(sqlite.SQLITE_VERSION), nil // gorm.Open sends this from a constructor, before the store is open
 	}
 	call := c.newCall(text, args)
 	call.wantsRows = true
 	if err := c.execute(ctx, call); err != nil {
 		return nil, err
 	}
-	if call.rows == nil { // a savepoint
+	if call.rows == nil { // the statement was a savepoint command
 		return &rows{}, nil
 	}
 	return call.rows, nil
@@ -103,7 +105,7 @@ func (c *conn) execute(ctx context.Context, call *call) error {
 	return c.tx.execute(ctx, call)
 }
 
-// CheckNamedValue leaves arguments to the database's own driver.
+// CheckNamedValue accepts every argument, and leaves its conversion to the underlying driver.
 func (c *conn) CheckNamedValue(*driver.NamedValue) error { return nil }
 
 // Ping succeeds before the store has opened, because libraries ping in their constructors.
@@ -114,14 +116,15 @@ func (c *conn) Ping(ctx context.Context) error {
 	return c.execute(ctx, c.newCall("SELECT 1", nil))
 }
 
-// Prepare only keeps the text, so it works before the store has opened.
+// Prepare only stores the text, so it works before the store has opened.
 func (c *conn) Prepare(text string) (driver.Stmt, error) { return stmt{c, text}, nil }
 
-// With these two, database/sql keeps a connection whose transaction was rolled back because its context ended.
+// Because ResetSession and IsValid exist, database/sql reuses a connection after a cancelled context has rolled back its transaction.
 func (*conn) ResetSession(context.Context) error { return nil }
 func (*conn) IsValid() bool                      { return true }
 func (*conn) Close() error                       { return nil }
 
+// stmt implements driver.Stmt by running its text on the connection each time.
 type stmt struct {
 	conn *conn
 	text string
@@ -138,12 +141,13 @@ func (s stmt) QueryContext(ctx context.Context, args []driver.NamedValue) (drive
 func (stmt) NumInput() int { return -1 }
 func (stmt) Close() error  { return nil }
 
-// database/sql calls the forms with a context instead of these.
+// database/sql never calls these three methods, because their variants with a context exist.
 func (*conn) Begin() (driver.Tx, error)                 { return nil, errors.ErrUnsupported }
 func (stmt) Exec([]driver.Value) (driver.Result, error) { return nil, errors.ErrUnsupported }
 func (stmt) Query([]driver.Value) (driver.Rows, error)  { return nil, errors.ErrUnsupported }
 
-// txProbe is the argument of a statement that finds the transaction behind a sql.Tx, and behind whatever wraps one.
+// txProbe finds the transaction behind a sql.Tx, or behind a library's wrapper of one. JoinTx passes it as the argument of a dummy
+// statement, and conn.ExecContext fills it in instead of running the statement.
 type txProbe struct {
 	contextValue any
 	use          func(func() error) error
@@ -161,7 +165,7 @@ func (p *txProbe) fillFrom(c *conn) error {
 
 var errNotATransaction = errors.New("it is not a transaction of a handle from storage.SQL: pass what BeginTx has returned")
 
-// Within runs fn with a context that belongs to the transaction that exec runs its statements in.
+// JoinTx calls fn with a context that belongs to the transaction in which exec runs its statements.
 func Within(ctx context.Context, exec func(context.Context, string, ...any) (sql.Result, error), fn func(context.Context) error) error {
 	var p txProbe
 	if _, err := exec(ctx, "SELECT $1", &p); err != nil {
@@ -170,7 +174,7 @@ func Within(ctx context.Context, exec func(context.Context, string, ...any) (sql
 	switch {
 	case p.use != nil:
 		return p.use(func() error { return fn(contract.WithinTransaction(context.WithoutCancel(ctx), p.contextValue)) })
-	case contract.InTransaction(ctx): // exec is the handle's, as in a hook of GORM with SkipDefaultTransaction
+	case contract.InTransaction(ctx): // exec belongs to the sql.DB, as in a GORM hook with SkipDefaultTransaction
 		return fn(ctx)
 	}
 	return fmt.Errorf("join a transaction: %w", errNotATransaction)

@@ -1,11 +1,17 @@
-// Package sqldriver is the database/sql driver behind storage.SQL. Its connections hold nothing: each statement is passed on to the
-// module's own readers or to its writer.
+// Package sqldriver is the database/sql driver behind storage.SQL. It is machinery of package storage: module authors see only the
+// sql.DB.
 //
-//   - A statement whose context belongs to a write function runs on that function's connection (run.go). Begin sets a savepoint there.
-//   - Any other statement is one read or one write of the store (handle.go). Its words decide which (statement.go).
-//   - Begin outside of a write function starts one, which waits for Commit or Rollback (held.go). On PostgreSQL its statements are
-//     sent again after a conflict (replay.go).
+// It is the top layer of storage's three drivers, and opens no database connection itself. It passes each statement to the module's
+// readers or writer. Those use package pgdriver on PostgreSQL. On SQLite they use SQLite's own driver, which package portable may
+// wrap.
 //
-// Results are read into memory before a query returns (rows.go), so open rows never hold the writer. Only a large result of a reader
-// is streamed.
+// A [Handle] connects one [Store] to database/sql (handle.go, conn.go), and routes statements as follows:
+//   - A statement whose context belongs to a write function runs in that function's transaction, a [StoreTx] (storetx.go). BeginTx
+//     sets a savepoint there.
+//   - Any other statement becomes one read or one write of the store. Its keywords decide which (statement.go).
+//   - Outside of a write function, BeginTx starts one that waits for Commit or Rollback (held.go). On PostgreSQL, the transaction's
+//     statements are replayed after a conflict (replay.go).
+//
+// A query reads its result into memory before it returns (rows.go), so open rows never block the writer. Only a large result from a
+// reader is streamed.
 package sqldriver

@@ -16,64 +16,65 @@ import (
 	"holon/transport/wake"
 )
 
-// Conn is one of the module's own connections, or a pool of them.
+// Conn is one of the module's database connections, or a pool of them.
 type Conn interface {
 	ExecContext(context.Context, string, ...any) (sql.Result, error)
 	QueryContext(context.Context, string, ...any) (*sql.Rows, error)
 	PrepareContext(context.Context, string) (*sql.Stmt, error)
 }
 
-// Store is a module's database. Its writes and reads refuse a store that is not open.
+// Store is a module's database, as this driver needs it. Its reads and writes fail while it is not open.
 type Store interface {
-	// Join returns the run of the write function that ctx belongs to, and nil for a context without a transaction.
+	// Join returns the transaction of the write function that ctx belongs to, or nil if ctx has no transaction.
 	Join(ctx context.Context) (*Run, error)
-	// Write runs fn as a write function. Unless once is set, it runs again after a conflict and in strict mode.
+	// Write runs fn as a write function. Unless once is set, fn runs again after a conflict, and in strict mode.
 	Write(ctx context.Context, once bool, fn func(context.Context, Conn) error) error
-	// Read runs fn with the readers, and again after a conflict.
+	// Read calls fn with the readers, and calls it again after a conflict.
 	Read(ctx context.Context, fn func(context.Context, Conn) error) error
-	// ReadOnce runs fn once, with the pool of the readers.
+	// ReadOnce calls fn once, with the pool of readers.
 	ReadOnce(ctx context.Context, fn func(*sql.DB) error) error
-	// Stream reports whether a result may keep its reader until done is called. On PostgreSQL the modules of a node share connections.
+	// ReserveStream reports whether a result may occupy its reader until done is called. On PostgreSQL this is limited, because the
+	// modules of a node share connections.
 	Stream() (done func(), ok bool)
-	// Again runs work, and again after a pause as long as it fails with a conflict. Only PostgreSQL has it.
+	// RetryConflicts calls work, and retries it after a pause while it fails with a conflict. It may be called only on PostgreSQL.
 	Again(ctx context.Context, work func() error) error
-	// Explain gives an error of the database its meaning for callers.
+	// TranslateError converts a database error to the error that callers should see.
 	Explain(error) error
-	// Opened reports whether the store has ever been open, and NotOpen is the error of using it while it is not.
+	// WasOpened reports whether the store has ever been open. NotOpenError returns the error for using the store while it is not open.
 	Opened() bool
 	NotOpen() error
 }
 
-// Limits keep a mistake of the caller from blocking the module for ever.
+// Timeouts keep a caller's mistake from blocking the module forever.
 type Limits struct {
-	// Turn is how long a write waits for the writer. Idle is how long a transaction of Begin may go without a statement. It is the
-	// longer one, so that a statement that waits for its own goroutine's transaction gets the error that says so.
+	// Wait is how long a statement waits for other transactions. Idle is how long a transaction from BeginTx may stay open without a
+	// statement. Idle is longer, so that a statement which waits for its own goroutine's transaction gets the error that explains this
+	// mistake.
 	Turn, Idle time.Duration
 }
 
-// maxStreams is how many large results keep a reader at once; further ones are read whole. It is half the readers of a file, so that
-// queries inside of loops over rows always find one.
+// maxStreams is how many large results may occupy a reader at once. Further results are read into memory completely. The limit is half
+// of SQLite's readers, so that a query inside a loop over rows always finds a free reader.
 const maxStreams = 4
 
-// Handle is the driver and the connector of one store.
+// Handle owns the sql.DB of one store, and routes its statements. It implements driver.Connector and driver.Driver.
 type Handle struct {
 	DB     *sql.DB
 	Limits Limits
 
-	store  Store
-	module string
-	// isPostgres tells the engines apart.
+	store      Store
+	module     string
 	isPostgres bool
 	log        *slog.Logger
 
 	streamSlots chan struct{}
 	stopCtx     context.Context
 	stop        context.CancelFunc
-	// inFlight counts held transactions and streams.
+	// inFlight counts the held transactions and the streamed results. Both end when stopCtx ends.
 	inFlight wake.InFlight
 }
 
-// New returns the handle of a store. Shutdown must follow.
+// New returns a handle for a store. The caller must call Shutdown.
 func New(store Store, module string, isPostgres bool, log *slog.Logger) *Handle {
 	h := &Handle{
 		Limits: Limits{Turn: 5 * time.Second, Idle: 10 * time.Second},
@@ -81,30 +82,31 @@ func New(store Store, module string, isPostgres bool, log *slog.Logger) *Handle 
 	}
 	h.stopCtx, h.stop = context.WithCancel(context.Background())
 	h.DB = sql.OpenDB(h)
-	h.DB.SetMaxIdleConns(64) // they are a few bytes each
+	h.DB.SetMaxIdleConns(64) // a connection takes only a few bytes
 	return h
 }
 
-// Connect returns a connection, which holds nothing until it begins a transaction.
+// Connect returns a connection, which holds no resources until it begins a transaction.
 func (h *Handle) Connect(context.Context) (driver.Conn, error) { return &conn{handle: h}, nil }
 
-// Driver returns the handle itself, so that it can be found from its sql.DB.
+// Driver returns the handle itself, so that callers can get the handle from its sql.DB.
 func (h *Handle) Driver() driver.Driver { return h }
 
-// Open refuses: a handle has no address.
+// Open always fails, because a handle has no data source name.
 func (*Handle) Open(string) (driver.Conn, error) { return nil, errors.ErrUnsupported }
 
-// Stop rolls back the transactions of Begin and ends streams, so that the store does not wait for them.
+// Stop rolls back the transactions from BeginTx and ends streamed results, so that the store need not wait for them.
 func (h *Handle) Stop() {
 	h.inFlight.Close()
 	h.stop()
 }
 
-// Shutdown closes the sql.DB, after the store's work has ended.
+// Shutdown stops the handle, waits for its transactions and streams to end, and closes the sql.DB. Call it after the store's work has
+// ended.
 func (h *Handle) Shutdown() {
 	h.Stop()
 	<-h.inFlight.Idle()
-	_ = h.DB.Close() // its connections hold nothing
+	_ = h.DB.Close() // the connections hold no resources
 }
 
 // Transact runs fn in a transaction: a new one, or a nested one if ctx has one already.
@@ -120,8 +122,8 @@ func (h *Handle) Transact(ctx context.Context, fn func(context.Context) error) e
 	if err != nil {
 		return err
 	}
-	if err := fn(ctx); err != nil { // after a panic the savepoint stays open, which fails the outer function
-		_ = tx.Rollback() // so does a rollback that fails
+	if err := fn(ctx); err != nil { // after a panic, the savepoint stays open, which fails the outer function
+		_ = tx.Rollback() // a failed rollback also fails the outer function
 		return err
 	}
 	return tx.Commit()
@@ -144,7 +146,7 @@ func (h *Handle) execute(ctx context.Context, c *call) error {
 	return h.write(ctx, false, func(ctx context.Context, conn Conn) error { return c.runOn(ctx, conn, noByteLimit) })
 }
 
-// read runs a query on a reader. It returns errReadOnly if PostgreSQL finds that it writes, as SELECT nextval('s') does.
+// read runs a query on a reader. It returns errReadOnly if PostgreSQL rejects the query as a write, as it does SELECT nextval('s').
 func (h *Handle) read(ctx context.Context, c *call) error {
 	wantsWrite := false
 	err := h.store.Read(ctx, func(ctx context.Context, conn Conn) error {
@@ -158,7 +160,7 @@ func (h *Handle) read(ctx context.Context, c *call) error {
 		return c.rows.fill(noByteLimit)
 	})
 	if err != nil && c.rows != nil {
-		_ = c.rows.Close() // err says more
+		_ = c.rows.Close() // err is more useful
 	}
 	if wantsWrite {
 		return cmp.Or(err, errReadOnly)
@@ -171,7 +173,8 @@ func isReadOnlyError(err error) bool {
 	return ok && e.Code == "25006"
 }
 
-// tryStream lets the rest of a result be read later, until the handle stops. It reports whether there was room for that.
+// tryStream lets the caller read the remainder of r on demand, until the handle stops. It returns false if there are too many streams,
+// or the handle has stopped.
 func (h *Handle) tryStream(r *rows) bool {
 	select {
 	case h.streamSlots <- struct{}{}:
@@ -189,7 +192,7 @@ func (h *Handle) tryStream(r *rows) bool {
 	}
 	source := r.source
 	end := func() {
-		_ = source.Close() // the reader of the rows gets the error
+		_ = source.Close() // rows.fill or rows.Close reports the error
 		done()
 		<-h.streamSlots
 		h.inFlight.End()
@@ -208,7 +211,7 @@ func (h *Handle) tryStream(r *rows) bool {
 
 var errWaitTimeout = errors.New("timed out waiting for other transactions")
 
-// withWaitTimeout runs work with a context that ends if work has not called begun within the limit.
+// withWaitTimeout calls work with a context that is cancelled unless work calls started within Timeouts.Wait.
 func (h *Handle) withWaitTimeout(ctx context.Context, work func(ctx context.Context, started func() bool) error) error {
 	limited, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -224,6 +227,7 @@ func (h *Handle) withWaitTimeout(ctx context.Context, work func(ctx context.Cont
 		With(status.DetailRetryAfter, "1").WithCause(errors.New(hint))
 }
 
+// write runs fn as a write function of the store. It fails if fn has not started within Timeouts.Wait.
 func (h *Handle) write(ctx context.Context, once bool, fn func(context.Context, Conn) error) error {
 	return h.withWaitTimeout(ctx, func(ctx context.Context, started func() bool) error {
 		return h.store.Write(ctx, once, func(ctx context.Context, conn Conn) error {
@@ -241,7 +245,7 @@ func (h *Handle) withReadOnlyTx(ctx context.Context, fn func(*Run) error) error 
 			if started(); err != nil {
 				return err
 			}
-			defer func() { _ = conn.Close() }() // which only puts it back
+			defer func() { _ = conn.Close() }() // only returns the connection to the pool
 			tx, err := conn.BeginTx(context.WithoutCancel(ctx), nil)
 			if err != nil {
 				return err
@@ -255,7 +259,7 @@ func (h *Handle) withReadOnlyTx(ctx context.Context, fn func(*Run) error) error 
 	})
 }
 
-// reportIdleTimeout logs that a transaction is rolled back for its caller, and returns the error for the caller's next use of it.
+// reportIdleTimeout logs that an idle transaction is being rolled back. It returns the error that later uses of the transaction get.
 func (h *Handle) reportIdleTimeout(ctx context.Context) error {
 	const hint = "add `defer tx.Rollback()` after BeginTx, and wait for nothing else inside a transaction"
 	h.log.ErrorContext(ctx, "rolled back a transaction that was left open without a statement", "after", h.Limits.Idle.String(), "hint", hint)

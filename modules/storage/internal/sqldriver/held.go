@@ -15,28 +15,31 @@ var (
 	errEndedInUse = errors.New("the transaction was rolled back: commit it after storage.InTx has returned, not inside of its function")
 )
 
-// heldTx is a transaction that Begin has started outside of any write function. A goroutine holds it open until it is told how it ends.
+// heldTx is a transaction that BeginTx has started outside of any write function. A goroutine holds it open, by blocking in a write
+// function or a read-only transaction until requestEnd is called.
 type heldTx struct {
 	handle  *Handle
 	storeTx *Run
-	// contextValue is what marks a context as part of it, nil for a read-only one.
+	// contextValue identifies the transaction in a context. It is nil for a read-only transaction.
 	contextValue any
 
 	mu sync.Mutex
-	// users is how many statements and functions use it now, and used when the last one returned.
+	// users is the number of statements and functions that are using the transaction. lastUsedAt is when the last one returned. mu
+	// guards these fields, ending and endErr.
 	users      int
 	lastUsedAt time.Time
-	// verdict is nil for a commit. It is set once, together with ending. free is closed when it has no users after that.
+	// requestEnd sets ending and endErr once. A nil endErr requests a commit. released is closed when ending is set and no users
+	// remain.
 	ending   bool
 	endErr   error
 	released chan struct{}
 
-	// result is set before done is closed.
+	// result is the outcome of the commit or rollback. It is set before done is closed.
 	result error
 	done   chan struct{}
 }
 
-// begin begins a transaction outside of any write function.
+// begin starts a transaction outside of any write function.
 func (h *Handle) begin(ctx context.Context, readOnly bool) (transaction, error) {
 	begin := func() (*heldTx, error) { return h.beginHeld(ctx, readOnly) }
 	t, err := begin()
@@ -46,6 +49,7 @@ func (h *Handle) begin(ctx context.Context, readOnly bool) (transaction, error) 
 	return t, err
 }
 
+// beginHeld starts the goroutine of a heldTx, and waits until its transaction has begun.
 func (h *Handle) beginHeld(ctx context.Context, readOnly bool) (*heldTx, error) {
 	t := &heldTx{handle: h, released: make(chan struct{}), done: make(chan struct{})}
 	begun := make(chan struct{})
@@ -82,7 +86,8 @@ func (h *Handle) beginHeld(ctx context.Context, readOnly bool) (*heldTx, error) 
 	}
 }
 
-// waitForEnd returns the verdict. It gives one itself when the transaction is left idle or the module stops.
+// waitForEnd blocks until the transaction is released, and returns endErr. It requests a rollback itself if the transaction stays idle
+// for too long, or the handle stops.
 func (t *heldTx) waitForEnd(ctx context.Context) error {
 	h := t.handle
 	timer := time.NewTimer(h.Limits.Idle)
@@ -113,7 +118,8 @@ func (t *heldTx) idleTime() time.Duration {
 	return time.Since(t.lastUsedAt)
 }
 
-// requestEnd says how the transaction ends, unless that was said before. It reports whether the transaction is still in use.
+// requestEnd requests a commit if endErr is nil, and otherwise a rollback. Only the first call has an effect. It reports whether the
+// transaction is still in use, in which case a commit becomes a rollback.
 func (t *heldTx) requestEnd(endErr error) (inUse bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -127,7 +133,7 @@ func (t *heldTx) requestEnd(endErr error) (inUse bool) {
 	return t.users > 0
 }
 
-// use runs work, and keeps the transaction open meanwhile.
+// use calls work, and keeps the transaction open until work returns.
 func (t *heldTx) use(work func() error) error {
 	t.mu.Lock()
 	if t.ending {
@@ -162,15 +168,15 @@ func (t *heldTx) Commit() error {
 	return t.result
 }
 
-// Rollback cannot fail: a transaction that is not committed is gone with its connection.
+// Rollback never fails: even if the database cannot be reached, an uncommitted transaction ends with its connection.
 func (t *heldTx) Rollback() error {
 	t.abort(errRolledBack)
 	return nil
 }
 
-// abort rolls back. Further uses get the error why.
+// abort rolls the transaction back. Later uses fail with cause.
 func (t *heldTx) abort(cause error) {
-	if inUse := t.requestEnd(cause); !inUse { // else the caller may be the user, and would wait for itself
+	if inUse := t.requestEnd(cause); !inUse { // otherwise the caller may be that user, and waiting would deadlock
 		<-t.done
 	}
 }

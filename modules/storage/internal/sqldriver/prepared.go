@@ -6,7 +6,8 @@ import (
 	"sync"
 )
 
-// A connection keeps the first maxCachedStatements statements of up to maxCachedTextBytes bytes. Others are compiled each time.
+// A cachingConn keeps the first maxCachedStatements statements of up to maxCachedTextBytes bytes. Other statements are compiled each
+// time.
 const (
 	maxCachedStatements = 256
 	maxCachedTextBytes  = 2048
@@ -20,7 +21,7 @@ type cachingConn struct {
 	stmts map[string]*sql.Stmt
 }
 
-// Preparing returns a Conn that prepares each statement once, for a database that does not do so by itself.
+// WithStatementCache returns a Conn that prepares each statement once. It is for SQLite, whose driver has no such cache.
 func Preparing(conn Conn) Conn { return &cachingConn{Conn: conn, stmts: make(map[string]*sql.Stmt)} }
 
 func (c *cachingConn) ExecContext(ctx context.Context, text string, args ...any) (sql.Result, error) {
@@ -37,7 +38,8 @@ func (c *cachingConn) QueryContext(ctx context.Context, text string, args ...any
 	return c.Conn.QueryContext(ctx, text, args...)
 }
 
-// cachedStmt returns nil for a statement that is not kept. One that cannot be prepared tells its error when it runs.
+// cachedStmt returns the prepared statement for text, or nil if it cannot be cached. If preparing fails, the caller gets the error
+// when it runs the statement unprepared.
 func (c *cachingConn) cachedStmt(ctx context.Context, text string) *sql.Stmt {
 	if len(text) > maxCachedTextBytes {
 		return nil
@@ -55,7 +57,7 @@ func (c *cachingConn) cachedStmt(ctx context.Context, text string) *sql.Stmt {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if first := c.stmts[text]; first != nil {
-		_ = stmt.Close() // it has not run
+		_ = stmt.Close() // another goroutine was faster, and this copy is unused
 		return first
 	}
 	c.stmts[text] = stmt

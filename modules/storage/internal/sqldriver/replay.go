@@ -14,16 +14,17 @@ import (
 // maxReplayBytes is how many bytes of statements, arguments and results a transaction keeps for a replay.
 const maxReplayBytes = 1 << 20
 
-// replayingTx is a held transaction on PostgreSQL that survives conflicts where it can. Its caller's code cannot run again, but its
-// statements can: if they give the same results in a new transaction, the caller would have done the same there, and goes on in it.
-// GORM needs this, because it puts each write into a transaction of Begin.
+// replayingTx is a held transaction on PostgreSQL that recovers from conflicts where possible. The caller's code cannot be run again,
+// but its statements can. If they return the same results in a new transaction, the caller would have acted the same way, and can
+// continue in that transaction. GORM needs this, because it wraps each write in BeginTx.
 type replayingTx struct {
 	*heldTx
-	// begin starts another transaction, until ctx ends.
+	// begin starts a replacement transaction. ctx is the context that was passed to BeginTx.
 	begin func() (*heldTx, error)
 	ctx   context.Context
 
-	// history are the statements so far, with copies of their arguments and results. off says that more has happened than they tell.
+	// history holds the statements so far, with copies of their arguments and results. replayDisabled is set once the history is
+	// incomplete.
 	history        []call
 	historyBytes   int
 	replayDisabled bool
@@ -44,7 +45,7 @@ func (t *replayingTx) Commit() error {
 	return t.retry(t.ctx, func() error { return t.heldTx.Commit() })
 }
 
-// join stops replays, because they would lack what others do in the transaction.
+// join disables replays, because the history would lack the statements of the joining code.
 func (t *replayingTx) join() (contextValue any, use func(func() error) error) {
 	t.disableReplay()
 	return t.heldTx.join()
@@ -52,7 +53,7 @@ func (t *replayingTx) join() (contextValue any, use func(func() error) error) {
 
 func (t *replayingTx) disableReplay() { t.history, t.replayDisabled = nil, true }
 
-// retry runs a step, and after a conflict again in a new transaction.
+// retry calls step. After a conflict, it replays the history in a new transaction and calls step again.
 func (t *replayingTx) retry(ctx context.Context, step func() error) error {
 	if t.replayDisabled {
 		return step()
@@ -79,7 +80,8 @@ func (t *replayingTx) retry(ctx context.Context, step func() error) error {
 
 func isConflict(err error) bool { return postgres.KindOf(err) == postgres.Again }
 
-// replay runs the statements so far in a new transaction. If one has another result, that transaction ends with the conflict too.
+// replay runs the history in a new transaction. If a statement returns a different result, replay aborts that transaction with the
+// original conflict.
 func (t *replayingTx) replay(ctx context.Context, conflict error) error {
 	next, err := t.begin()
 	if err != nil {
@@ -100,7 +102,8 @@ func (t *replayingTx) replay(ctx context.Context, conflict error) error {
 	return nil
 }
 
-// record keeps a statement that has succeeded.
+// record adds a successful statement to the history. It disables replays if an argument cannot be copied, or the history grows too
+// large.
 func (t *replayingTx) record(c call) {
 	if t.replayDisabled {
 		return
@@ -115,7 +118,7 @@ func (t *replayingTx) record(c call) {
 		t.historyBytes += estimateSize(c.args[i])
 	}
 	if c.rows != nil {
-		c.rows = new(*c.rows) // the caller's moves on
+		c.rows = new(*c.rows) // copy the position, because the caller advances the original
 		for _, v := range c.rows.values {
 			t.historyBytes += estimateSize(v)
 		}
@@ -125,7 +128,7 @@ func (t *replayingTx) record(c call) {
 	}
 }
 
-// copyArgument returns an argument in a form that its owner cannot change, and reports whether it has found one.
+// copyArgument returns a copy of arg that the caller cannot change, and reports whether such a copy was possible.
 func copyArgument(arg any) (_ any, copied bool) {
 	v := reflect.ValueOf(arg)
 	if !v.IsValid() || v.Kind() == reflect.Pointer && v.IsNil() {
@@ -147,7 +150,7 @@ func copyArgument(arg any) (_ any, copied bool) {
 		if reflect.TypeOf(value) != v.Type().Elem() {
 			return value, copied
 		}
-		p := reflect.New(v.Type().Elem()) // a method of the pointer, such as MarshalJSON, may decide what is written
+		p := reflect.New(v.Type().Elem()) // keep a pointer, because its methods, such as MarshalJSON, may decide the encoding
 		p.Elem().Set(reflect.ValueOf(value))
 		return p.Interface(), copied
 	case k == reflect.Slice && v.Type().Elem() == reflect.TypeFor[byte]():

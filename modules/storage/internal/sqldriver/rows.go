@@ -10,27 +10,27 @@ import (
 	"reflect"
 )
 
-// How many bytes of a result are read before the caller asks for them.
+// These limits say how many bytes of a result are buffered before the caller reads them.
 const (
 	readAheadBytes = 1 << 20
 	noByteLimit    = math.MaxInt
 )
 
-// rows is the result of a query.
+// rows is the result of a query. It implements driver.Rows.
 type rows struct {
 	types []*sql.ColumnType
-	// values are those of the n rows that were read and not yet asked for.
+	// values holds the columns of the bufferedRows rows that Next has not returned yet.
 	values       []any
 	bufferedRows int
-	// source has the further rows of a large result, and is nil when all were read.
+	// source supplies the remaining rows of a large result. It is nil once all rows are buffered.
 	source *sql.Rows
-	// A stream has explain, which gives the errors of rest their meaning, and done. That is called when rest is closed, and returns an
-	// error if the stream was cut short.
+	// These two are set only for a streamed result. translateError converts the errors of source. endStream is called after source is
+	// closed, and returns an error if the handle has stopped the stream early.
 	translateError func(error) error
 	endStream      func() error
 }
 
-// readRows reads about limit bytes of a result. It closes the result unless more is left.
+// readRows buffers about limit bytes of a result. It closes from, unless it stops at the limit.
 func readRows(from *sql.Rows, limit int) (_ *rows, err error) {
 	r := &rows{source: from}
 	if r.types, err = from.ColumnTypes(); err != nil {
@@ -39,7 +39,7 @@ func readRows(from *sql.Rows, limit int) (_ *rows, err error) {
 	return r, r.fill(limit)
 }
 
-// fill reads about limit more bytes.
+// fill buffers about limit more bytes, and closes source at its end or after an error.
 func (r *rows) fill(limit int) (err error) {
 	into := make([]any, len(r.types))
 	for size := 0; err == nil && r.source.Next(); {
@@ -60,6 +60,7 @@ func (r *rows) fill(limit int) (err error) {
 	return cmp.Or(err, r.Close())
 }
 
+// estimateSize returns roughly how many bytes of memory a value takes.
 func estimateSize(value any) int {
 	const overhead = 32
 	switch v := value.(type) {
@@ -89,12 +90,12 @@ func (r *rows) Next(into []driver.Value) error {
 	return nil
 }
 
-// equal reports whether two results that were read whole have the same rows.
+// equal reports whether two completely buffered results have the same rows.
 func (r *rows) equal(other *rows) bool {
 	return r.bufferedRows == other.bufferedRows && reflect.DeepEqual(r.values, other.values)
 }
 
-// Close drops what was not read.
+// Close discards the rows that are not buffered yet.
 func (r *rows) Close() error {
 	if r.source == nil {
 		return nil
@@ -120,12 +121,14 @@ func (r *rows) ColumnTypeLength(i int) (int64, bool)                { return r.t
 func (r *rows) ColumnTypeNullable(i int) (nullable, ok bool)        { return r.types[i].Nullable() }
 func (r *rows) ColumnTypePrecisionScale(i int) (int64, int64, bool) { return r.types[i].DecimalSize() }
 
-// singleValue returns a result with one row and one unnamed column. The wrapper hides the methods for column types, which it lacks.
+// singleValue returns a result with one row and one unnamed column. The column has no type, so the wrapper hides the ColumnType
+// methods.
 func singleValue(value any) driver.Rows {
 	return struct{ driver.Rows }{&rows{types: []*sql.ColumnType{{}}, values: []any{value}, bufferedRows: 1}}
 }
 
-// result is that of a statement without rows. Unlike the database's own, it can be used after its connection has gone on to other work.
+// result is the result of an Exec. Unlike the underlying driver's result, it stays usable after its connection has moved on to other
+// work.
 type result struct {
 	lastInsertID, rowsAffected int64
 	hasID                      bool

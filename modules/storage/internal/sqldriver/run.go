@@ -12,7 +12,7 @@ import (
 	"holon/transport/contract"
 )
 
-// ErrEnded is the error of a statement whose context has outlived its transaction.
+// ErrTxEnded is returned for a statement whose context has outlived its transaction.
 var ErrEnded = errors.New("the transaction of this context has ended: do not keep the context of a transaction beyond its function")
 
 var (
@@ -22,28 +22,32 @@ var (
 	errReadOnly           = errors.New("the transaction is read-only, and this statement may write")
 )
 
-// Run is one run of a write function, as the statements that join it see it. They run one at a time.
+// StoreTx is an open transaction of the store: one execution of a write function, or a read-only transaction. It runs the statements
+// that join it one at a time, and tracks their savepoints.
 type Run struct {
 	Conn Conn
-	// Mark notes what the function has asked to be done at the commit, such as sending events. undo drops what it has asked for since.
+	// OnSavepoint is called for each new savepoint. After a rollback to that savepoint, undo must discard what the write function has
+	// scheduled for the commit since then, such as events.
 	Mark func() (undo func())
-	// Interruptible lets a context end a statement that has begun. Otherwise that would undo the other writes of the transaction.
+	// Interruptible lets a context cancel a running statement. It is off for most writes, because the cancellation would roll back the
+	// other writes that share the database transaction.
 	Interruptible bool
 
 	mu         sync.Mutex
 	savepoints []*savepoint
-	// fatalErr is why the run must not be committed. No statement runs after it is set.
+	// fatalErr is the reason why the transaction must not be committed. No statement runs after it is set.
 	fatalErr error
 }
 
-// savepoint has a name if a SAVEPOINT statement has set it, and none if Begin has. The database knows it by its depth.
+// savepoint is set by a SAVEPOINT statement, which gives it a name, or by a nested transaction. Its name in the database is derived
+// from its depth.
 type savepoint struct {
 	name       string
 	isNestedTx bool
 	undo       func()
 }
 
-// End waits for a running statement and refuses further ones. It returns an error if the run must not be committed.
+// End waits for a running statement and rejects further ones. It returns an error if the transaction must not be committed.
 func (r *Run) End() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -55,7 +59,7 @@ func (r *Run) End() error {
 	return err
 }
 
-// withConn runs work while nothing else uses the connection.
+// withConn calls work with exclusive use of the connection.
 func (r *Run) withConn(ctx context.Context, work func(context.Context) error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -116,7 +120,8 @@ func (r *Run) releaseSavepoint(ctx context.Context, depth int) error {
 }
 
 func (r *Run) rollBackTo(ctx context.Context, depth int) error {
-	if r.fatalErr = r.execSavepointCommand(ctx, "ROLLBACK TO", depth); r.fatalErr == nil { // callers often ignore the error of a rollback
+	// a failure is fatal, because callers often ignore the error of a rollback
+	if r.fatalErr = r.execSavepointCommand(ctx, "ROLLBACK TO", depth); r.fatalErr == nil {
 		r.savepoints[depth].undo()
 		r.savepoints = r.savepoints[:depth+1]
 	}
@@ -128,11 +133,12 @@ func (r *Run) execSavepointCommand(ctx context.Context, verb string, depth int) 
 	return err
 }
 
+// hasNestedTxAfter reports whether a nested transaction is open that is deeper than the savepoint at depth.
 func (r *Run) hasNestedTxAfter(depth int) bool {
 	return slices.ContainsFunc(r.savepoints[depth+1:], func(p *savepoint) bool { return p.isNestedTx })
 }
 
-// nestedTx is a transaction inside a write function.
+// nestedTx is a transaction inside a write function, implemented as a savepoint.
 type nestedTx struct {
 	*Run
 	ctx       context.Context
@@ -147,8 +153,9 @@ func (r *Run) beginNested(ctx context.Context) (*nestedTx, error) {
 func (n *nestedTx) Commit() error   { return n.end(true) }
 func (n *nestedTx) Rollback() error { return n.end(false) }
 
-// end does nothing after the context has ended. database/sql then calls Rollback on a goroutine of its own, which must not undo what
-// the function does meanwhile. The savepoint stays open, and so the whole function fails.
+// end commits or rolls back the nested transaction. It does nothing after the context has ended: database/sql then calls Rollback from
+// another goroutine, which must not undo what the write function does meanwhile. The savepoint stays open in that case, so the whole
+// write function fails.
 func (n *nestedTx) end(commit bool) error {
 	return n.withConn(n.ctx, func(ctx context.Context) (err error) {
 		depth := slices.Index(n.savepoints, n.savepoint)
@@ -157,7 +164,7 @@ func (n *nestedTx) end(commit bool) error {
 			return n.fatalErr
 		}
 		if commit {
-			if err = n.releaseSavepoint(ctx, depth); err == nil { // PostgreSQL refuses after a statement has failed
+			if err = n.releaseSavepoint(ctx, depth); err == nil { // PostgreSQL rejects RELEASE after a failed statement
 				return nil
 			}
 		}

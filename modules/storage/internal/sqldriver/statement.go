@@ -7,29 +7,30 @@ import (
 	"holon/modules/storage/internal/sqlscan"
 )
 
-// statementKind is what a statement does, as far as its words tell.
+// statementKind classifies a statement by its keywords.
 type statementKind int
 
 const (
-	// kindWrite is also the kind of all that is not known to be something else.
+	// kindWrite is also the kind of every unrecognized statement.
 	kindWrite statementKind = iota
 	kindRead
 	kindSavepoint
 	kindRelease
 	kindRollbackTo
-	// kindTransactionControl begins or ends a transaction, or hides a savepoint among other statements.
+	// kindTransactionControl is a statement that begins or ends a transaction, or a script that contains such a statement or a
+	// savepoint command.
 	kindTransactionControl
 )
 
-// statement is SQL, and what its words say.
+// statement is an SQL text with its classification.
 type statement struct {
 	text string
 	kind statementKind
-	// savepoint is the name of the savepoint that it is about.
+	// savepoint is the name of the savepoint that the statement sets, releases or rolls back to.
 	savepoint string
 }
 
-// parse reads as much of SQL as is needed to route it. It leaves errors to the database.
+// parse classifies SQL just enough to route it. It leaves syntax errors to the database.
 func parse(text string) statement {
 	st := statement{text: text}
 	var (
@@ -73,7 +74,8 @@ func isControlKeyword(first string) bool {
 	return sqlscan.IsOneOf(first, "BEGIN", "START", "COMMIT", "END", "ABORT", "ROLLBACK", "SAVEPOINT", "RELEASE")
 }
 
-// parseSavepoint reads SAVEPOINT a, RELEASE [SAVEPOINT] a and ROLLBACK [WORK | TRANSACTION] TO [SAVEPOINT] a.
+// parseSavepoint parses SAVEPOINT a, RELEASE [SAVEPOINT] a and ROLLBACK [WORK | TRANSACTION] TO [SAVEPOINT] a. Anything else is
+// kindTransactionControl.
 func parseSavepoint(tokens []string) (_ statementKind, name string) {
 	skip := func(keywords ...string) bool {
 		found := len(tokens) > 1 && sqlscan.IsOneOf(tokens[0], keywords...)
@@ -101,17 +103,17 @@ func parseSavepoint(tokens []string) (_ statementKind, name string) {
 	return k, strings.ToLower(strings.Trim(tokens[0], "\"'`"))
 }
 
-// call is a statement with its arguments, and then its result.
+// call is a statement with its arguments and, after it has run, its result.
 type call struct {
 	statement
 	args []any
-	// wantsRows tells a query from an Exec.
+	// wantsRows is true for a query, and false for an Exec.
 	wantsRows bool
 	rows      *rows
 	result    result
 }
 
-// runOn runs the statement, and reads about limit bytes of its rows. It may be called again.
+// runOn runs the statement on conn, and buffers about limit bytes of its rows. It may be called again for a retry.
 func (c *call) runOn(ctx context.Context, conn Conn, limit int) error {
 	if !c.wantsRows {
 		res, err := conn.ExecContext(ctx, c.text, c.args...)

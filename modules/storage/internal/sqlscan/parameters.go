@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Numbered returns a statement with $1, $2, … for its question marks, as PostgreSQL needs it. A statement that has such a
-// parameter already is returned as it is: there, a question mark is an operator.
+// Numbered replaces a statement's question marks with $1, $2, …, as PostgreSQL requires. A statement that already has such a parameter
+// is returned unchanged, because its question marks are operators.
 func Numbered(text string) string {
 	if !strings.Contains(text, "?") {
 		return text
@@ -22,11 +22,11 @@ func Numbered(text string) string {
 		}
 		n := next + 1
 		if len(token) > 1 {
-			n, _ = strconv.Atoi(token[1:]) // the server refuses a number that is too large
+			n, _ = strconv.Atoi(token[1:]) // PostgreSQL rejects a number that is too large
 		}
-		next = max(next, n) // as SQLite counts
+		next = max(next, n) // as in SQLite, a bare ? follows the highest number so far
 		out, copied = append(out, text[copied:at]...), at+len(token)
-		if at > 0 && (isWordByte(text[at-1]) || text[at-1] == '$') { // LIMIT$1 would be one word
+		if at > 0 && (isWordByte(text[at-1]) || text[at-1] == '$') { // LIMIT$1 would be one identifier
 			out = append(out, ' ')
 		}
 		out = strconv.AppendInt(append(out, '$'), int64(n), 10)
@@ -37,8 +37,8 @@ func Numbered(text string) string {
 	return string(append(out, text[copied:]...))
 }
 
-// Unnumbered returns a statement with question marks for $1, $2, … if these come in that order, each once. Any other statement is
-// returned as it is.
+// Unnumbered replaces $1, $2, … with question marks, if they appear in that order and once each. Any other statement is returned
+// unchanged.
 func Unnumbered(text string) string {
 	var out []byte
 	next, copied := 1, 0

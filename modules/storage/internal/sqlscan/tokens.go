@@ -1,5 +1,6 @@
-// Package sqlscan splits SQL into tokens, and translates the parameters of a statement between the two engines. It knows the
-// strings, quoted names and comments of SQLite and PostgreSQL, so that nothing in them is taken for a keyword or a parameter.
+// Package sqlscan splits SQL into tokens (tokens.go), and translates a statement's parameters between SQLite and PostgreSQL
+// (parameters.go). It recognizes the strings, quoted names and comments of both engines, so their contents are never mistaken for a
+// keyword or a parameter. It is machinery of package storage and its drivers.
 package sqlscan
 
 import (
@@ -8,12 +9,12 @@ import (
 	"strings"
 )
 
-// IsOneOf reports whether a token is one of the keywords or signs, in any case.
+// IsOneOf reports whether token equals one of the keywords or symbols, ignoring case.
 func IsOneOf(token string, keywords ...string) bool {
 	return slices.ContainsFunc(keywords, func(keyword string) bool { return len(keyword) == len(token) && strings.EqualFold(keyword, token) })
 }
 
-// Tokens yields the words, parameters, quoted texts and other characters of SQL with their offsets. It leaves out spaces and comments.
+// Tokens yields the words, parameters, quoted texts and symbols of SQL, with their byte offsets. It omits spaces and comments.
 func Tokens(text string) iter.Seq2[int, string] {
 	return func(yield func(int, string) bool) {
 		for at := 0; at < len(text); {
@@ -26,7 +27,8 @@ func Tokens(text string) iter.Seq2[int, string] {
 	}
 }
 
-// nextToken returns the length of the first token, and false for a space or a comment. What is not closed reaches to the end.
+// nextToken returns the length of the first token of s. significant is false for a space or a comment. An unterminated string or
+// comment extends to the end of s.
 func nextToken(s string) (n int, significant bool) {
 	through := func(from int, end string) int {
 		if at := strings.Index(s[from:], end); at >= 0 {
