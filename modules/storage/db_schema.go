@@ -87,7 +87,7 @@ func (d *DB) Rehearse(ctx context.Context, tx DBTX) error {
 			if err != nil {
 				return err
 			}
-			up := portable.Up(string(text))
+			up := portable.UpSection(string(text))
 			if _, err := tx.ExecContext(ctx, concurrentIndexPattern.ReplaceAllString(up, "$1")+"\n;SELECT set_config('search_path', "+path+", true)"); err != nil {
 				return fmt.Errorf("migration %s of %s: %w", name, p.name, err)
 			}

@@ -47,5 +47,5 @@ func AgeLease(db *DB) {
 // SetSQLLimits sets how long a write of the handle of db waits for its turn, and how long a transaction may be idle.
 func SetSQLLimits(db *DB, turn, idle time.Duration) {
 	h := db.sql.get(db)
-	h.Limits.Turn, h.Limits.Idle = turn, idle
+	h.Timeouts.Wait, h.Timeouts.Idle = turn, idle
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"holon/modules/storage/internal/upkeep"
+	"holon/modules/storage/internal/writeflag"
 	"holon/transport/capacity"
 )
 
@@ -46,7 +46,7 @@ func (l lazyCollector) Collect(to chan<- prometheus.Metric) {
 
 // markUsed is called for each write, and sets used unless the write is upkeep. A write that frees space counts as upkeep.
 func (m *metrics) markUsed(ctx context.Context) {
-	if !m.used.Load() && !upkeep.Is(ctx) && ctx.Value(freeingKey{}) == nil {
+	if !m.used.Load() && !writeflag.Upkeep.IsSet(ctx) && ctx.Value(freeingKey{}) == nil {
 		m.used.Store(true)
 	}
 }

@@ -138,7 +138,7 @@ func (h migrationHistory) lastBreakingVersion(version int64) (last int64, err er
 		if err != nil {
 			return 0, err
 		}
-		breaks, unknown := portable.Directives(string(text))
+		breaks, unknown := portable.ParseDirectives(string(text))
 		if breaks && s.Version <= version {
 			last = max(last, s.Version)
 		}

@@ -64,7 +64,7 @@ func (s *migrationSet) columnProblems(ctx context.Context, db querier) (found []
 	holonTables, sharedMigrations := s.holonTables(), !hasPostgresFolder(s.moduleFiles)
 	var p Problem
 	var c portable.Column
-	err = forEachRow(ctx, db, query, []any{portable.Counter}, []any{&p.Table, &p.Column, &p.Type, &c.RowID}, func() {
+	err = forEachRow(ctx, db, query, []any{portable.AutoIncrement}, []any{&p.Table, &p.Column, &p.Type, &c.RowID}, func() {
 		c.Type = portable.ParseType(p.Type)
 		if p.Effect, p.Remedy = c.Problem(sharedMigrations); p.Effect != "" && !slices.Contains(holonTables, p.Table) {
 			found = append(found, p)
@@ -148,7 +148,7 @@ func warnAboutIgnoredFiles(log *slog.Logger, p part) {
 				"hint", "name it like 00002_add_books.sql, with a higher number than all that have run, and put it beside the others; or remove it")
 		default:
 			text, _ := fs.ReadFile(p.migrations, name) // an unreadable migration fails later, when it runs
-			if _, unknown := portable.Directives(string(text)); len(unknown) > 0 {
+			if _, unknown := portable.ParseDirectives(string(text)); len(unknown) > 0 {
 				log.Warn("a migration has lines that holon does not know", "file", name, "of", p.name, "lines", unknown, "hint", directivesHint)
 			}
 		}
@@ -156,7 +156,7 @@ func warnAboutIgnoredFiles(log *slog.Logger, p part) {
 	})
 }
 
-const directivesHint = `use "` + portable.Breaks + `" or "` + portable.Directive + `"`
+const directivesHint = `use "` + portable.BreakingDirective + `" or "` + portable.Directive + `"`
 
 // migrationsColumns defines the table holon_migrations, which holds a digest of each migration that has run. The stores of early
 // releases lack the table. The start that creates it records the digests of the files as they are at that time.

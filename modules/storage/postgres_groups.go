@@ -27,7 +27,7 @@ type groupCommitter struct {
 	module string
 	pools  *postgresPools
 	// commitSession is the method postgresWriter.commit.
-	commitSession func(ctx context.Context, session *pgdriver.Session, last []pgdriver.Last, writes int) error
+	commitSession func(ctx context.Context, session *pgdriver.Session, last []pgdriver.CommitStatement, writes int) error
 	running       sync.WaitGroup
 
 	mu      sync.Mutex
@@ -41,15 +41,15 @@ type groupCommitter struct {
 
 // pendingWrite is a write that waits to be committed in a group.
 type pendingWrite struct {
-	statements       *pgdriver.Held
-	commitStatements []pgdriver.Last
+	statements       *pgdriver.HeldStatements
+	commitStatements []pgdriver.CommitStatement
 	queuedAt         time.Time
 	done             chan error
 }
 
-// commit commits the statements of one write, together with the other waiting writes. If it returns pgdriver.ErrGuess, the write must
+// commit commits the statements of one write, together with the other waiting writes. If it returns pgdriver.ErrSpeculation, the write must
 // run again in its own transaction. If ctx ends, the write is withdrawn, unless a group has already taken it.
-func (g *groupCommitter) commit(ctx context.Context, held *pgdriver.Held, commitStatements []pgdriver.Last) error {
+func (g *groupCommitter) commit(ctx context.Context, held *pgdriver.HeldStatements, commitStatements []pgdriver.CommitStatement) error {
 	w := &pendingWrite{statements: held, commitStatements: commitStatements, queuedAt: time.Now(), done: make(chan error, 1)}
 	g.mu.Lock()
 	g.waiting = append(g.waiting, w)
@@ -91,7 +91,7 @@ func (g *groupCommitter) runSender() {
 		var group []*pendingWrite
 		err := withSession(ctx, g.pools.grouping, func(session *pgdriver.Session) (err error) {
 			session.Begin(false, true)
-			err = session.Reserve(ctx) // more writes can arrive while this waits for a connection
+			err = session.AcquireConn(ctx) // more writes can arrive while this waits for a connection
 			if group = g.takeGroup(); err == nil && len(group) > 0 {
 				group, err = g.commitGroup(ctx, session, group)
 			}
@@ -119,7 +119,7 @@ func (g *groupCommitter) takeGroup() []*pendingWrite {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for len(g.waiting) > 0 && time.Since(g.waiting[0].queuedAt) > retryTimeout {
-		g.waiting[0].done <- pgdriver.ErrNoneFree
+		g.waiting[0].done <- pgdriver.ErrNoFreeConn
 		g.waiting = g.waiting[1:]
 	}
 	group := slices.Clone(g.waiting[:min(len(g.waiting), g.maxGroupSize)])
@@ -132,7 +132,7 @@ func (g *groupCommitter) takeGroup() []*pendingWrite {
 func (g *groupCommitter) commitGroup(ctx context.Context, session *pgdriver.Session, group []*pendingWrite) ([]*pendingWrite, error) {
 	for try := 0; try < maxGroupAttempts && len(group) > 0; try++ {
 		session.Begin(false, true)
-		var commitStatements []pgdriver.Last
+		var commitStatements []pgdriver.CommitStatement
 		for _, w := range group {
 			session.Attach(w.statements)
 			commitStatements = append(commitStatements, w.commitStatements...)
@@ -154,15 +154,15 @@ func (g *groupCommitter) commitGroup(ctx context.Context, session *pgdriver.Sess
 		}
 		if kind != postgres.Conflict {
 			group = slices.DeleteFunc(group, func(w *pendingWrite) bool {
-				wrong := session.Wrong(w.statements)
+				wrong := session.Mispredicted(w.statements)
 				if wrong {
-					w.done <- pgdriver.ErrGuess
+					w.done <- pgdriver.ErrSpeculation
 				}
 				return wrong
 			})
 		}
 	}
-	return group, pgdriver.ErrGuess
+	return group, pgdriver.ErrSpeculation
 }
 
 // adjustGroupSize adapts the size of later groups to the outcome of one attempt.

@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	leaseRenewInterval = presence.Lease / 3
+	leaseRenewInterval = presence.LeaseDuration / 3
 	// leaseCommitWindow is for how long after the start of a renewal the node may begin commits. The rest of the lease gives these
 	// commits time to reach the server.
-	leaseCommitWindow = presence.Lease - 2*time.Second
+	leaseCommitWindow = presence.LeaseDuration - 2*time.Second
 	// leaseCheckTimeout limits how long a health check waits for a renewal, leaseRenewTimeout limits the renewal itself, and
 	// leaseReleaseTimeout limits how long a stop waits for the server.
 	leaseCheckTimeout   = 250 * time.Millisecond
@@ -143,7 +143,7 @@ func (l *schemaLease) extend(ctx context.Context) ([]requirement, error) {
 			INSERT INTO `+l.schema.table(presence.Table)+` (id, node, release, until) VALUES ($1, $2, $3, clock_timestamp() + make_interval(secs => $4))
 			ON CONFLICT (id) DO UPDATE SET until = excluded.until)
 		SELECT coalesce(part, ''), coalesce(version, 0), coalesce(release, '') FROM `+localCommit+` LEFT JOIN `+l.schema.table("holon_needs")+` ON true`,
-		l.id, l.node, l.schema.migrations.release, presence.Lease.Seconds())
+		l.id, l.node, l.schema.migrations.release, presence.LeaseDuration.Seconds())
 	if err != nil {
 		return nil, err
 	}

@@ -37,7 +37,7 @@ const selectForeignObjects = `SELECT coalesce(string_agg(DISTINCT format('%s.%I'
 // must run with only its own schema in the search path.
 func (m *postgresMigrator) namesForeignObjects(ctx context.Context, file, text string) (bool, error) {
 	var names []string
-	for _, statement := range ifExistsPattern.FindAllStringSubmatch(portable.Up(text), -1) {
+	for _, statement := range ifExistsPattern.FindAllStringSubmatch(portable.UpSection(text), -1) {
 		for _, name := range sqlNamePattern.FindAllString(statement[1], -1) {
 			names = append(names, strings.ToLower(name), strings.Trim(name, `"`))
 		}
@@ -81,7 +81,7 @@ func (m *postgresMigrator) warnOutsideSchema(ctx context.Context) {
 		files := postgresMigrations(p.migrations)
 		for _, file := range sortedMigrations(files) {
 			text, _ := fs.ReadFile(files, file) // apply has already read every file
-			up := portable.Up(string(text))
+			up := portable.UpSection(string(text))
 			unqualified = unqualified || otherSchemaPattern.MatchString(up)
 			for _, found := range targetTablePattern.FindAllStringSubmatch(up, -1) {
 				names = append(names, strings.ToValidUTF8(found[1], "?"))

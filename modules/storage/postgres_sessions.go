@@ -40,7 +40,7 @@ type postgresPools struct {
 // open creates the pools, which connect when they are first used.
 func (p *postgresPools) open(schema *postgresSchema, node string, writers int) {
 	open := func(options postgres.SessionOptions, size int) *sql.DB {
-		options.Schema, options.Name, options.Shared, options.UTC = schema.name, presence.SessionName(schema.name, presence.Leased+node), true, schema.migrations.isPortable()
+		options.Schema, options.Name, options.Shared, options.UTC = schema.name, presence.SessionName(schema.name, presence.LeasedPrefix+node), true, schema.migrations.isPortable()
 		return schema.database.Open(options, size)
 	}
 	p.writing = open(postgres.SessionOptions{}, 2*writers) // half of the sessions are for resolveCommit
@@ -67,7 +67,7 @@ func withSession(ctx context.Context, pool *sql.DB, work func(*pgdriver.Session)
 		return err
 	}
 	defer func() { _ = conn.Close() }() // Close only returns the session to the pool
-	return pgdriver.SessionOf(conn, func(session *pgdriver.Session) error {
+	return pgdriver.WithSession(conn, func(session *pgdriver.Session) error {
 		defer session.End()
 		return work(session)
 	})

@@ -39,7 +39,7 @@ type writeSlot struct {
 
 // use runs work with exclusive access to the slot's driver session. It fails if the session is closed.
 func (slot *writeSlot) use(work func(*pgdriver.Session)) error {
-	return pgdriver.SessionOf(slot.conn.Conn, func(session *pgdriver.Session) error {
+	return pgdriver.WithSession(slot.conn.Conn, func(session *pgdriver.Session) error {
 		work(session)
 		return nil
 	})
@@ -129,7 +129,7 @@ func (w *postgresWriter) attempt(ctx context.Context, r *writeRequest) error {
 			err = unconfirmed.cause
 		}
 		switch kind := postgres.KindOf(err); {
-		case kind == postgres.Other && speculated && errors.Is(err, pgdriver.ErrGuess):
+		case kind == postgres.Other && speculated && errors.Is(err, pgdriver.ErrSpeculation):
 			r.speculative = false
 			w.retrier.countRetry()
 		case kind == postgres.Unavailable && postgres.WasConnected(err) && !reconnected && !r.runOnce:
@@ -154,7 +154,7 @@ func (w *postgresWriter) transact(ctx context.Context, r *writeRequest) error {
 
 // runFunction runs a request's function on a free slot. If the function has sent nothing to the server, runFunction returns the held
 // statements for a group to commit. Otherwise it ends the transaction and returns the result.
-func (w *postgresWriter) runFunction(ctx context.Context, r *writeRequest) (held *pgdriver.Held, err error) {
+func (w *postgresWriter) runFunction(ctx context.Context, r *writeRequest) (held *pgdriver.HeldStatements, err error) {
 	var slot *writeSlot
 	select {
 	case slot = <-w.free:
@@ -168,7 +168,7 @@ func (w *postgresWriter) runFunction(ctx context.Context, r *writeRequest) (held
 	readCommitted := ctx.Value(freeingKey{}) != nil
 	sessionErr := slot.use(func(session *pgdriver.Session) {
 		if session.Begin(readCommitted, r.speculative); !r.speculative {
-			err = session.Reserve(ctx)
+			err = session.AcquireConn(ctx)
 		}
 	})
 	if err := cmp.Or(sessionErr, err); err != nil {
@@ -195,9 +195,9 @@ func (w *postgresWriter) runFunction(ctx context.Context, r *writeRequest) (held
 }
 
 // finishTransaction commits or rolls back the transaction of a single write function, which has returned writeErr.
-func (w *postgresWriter) finishTransaction(ctx context.Context, session *pgdriver.Session, commitStatements []pgdriver.Last, writeErr error) error {
+func (w *postgresWriter) finishTransaction(ctx context.Context, session *pgdriver.Session, commitStatements []pgdriver.CommitStatement, writeErr error) error {
 	err := writeErr
-	if flushErr := session.Flush(ctx); writeErr == nil || errors.Is(flushErr, pgdriver.ErrGuess) {
+	if flushErr := session.Flush(ctx); writeErr == nil || errors.Is(flushErr, pgdriver.ErrSpeculation) {
 		err = flushErr
 	}
 	if err == nil {
@@ -209,7 +209,7 @@ func (w *postgresWriter) finishTransaction(ctx context.Context, session *pgdrive
 	if driverErr := session.Err(); postgres.KindOf(driverErr) != postgres.Other { // the function may have replaced the driver's error with its own
 		err = driverErr
 	}
-	if postgres.KindOf(err) != postgres.Other || errors.Is(err, pgdriver.ErrGuess) {
+	if postgres.KindOf(err) != postgres.Other || errors.Is(err, pgdriver.ErrSpeculation) {
 		_ = session.Rollback(ctx) // if this fails, the connection is lost, and the transaction with it
 		return err
 	}
@@ -222,20 +222,20 @@ func (w *postgresWriter) finishTransaction(ctx context.Context, session *pgdrive
 }
 
 // commit checks the lease and commits the session's transaction. writes is the number of writes in it, for the metrics.
-func (w *postgresWriter) commit(ctx context.Context, session *pgdriver.Session, commitStatements []pgdriver.Last, writes int) error {
+func (w *postgresWriter) commit(ctx context.Context, session *pgdriver.Session, commitStatements []pgdriver.CommitStatement, writes int) error {
 	// The node may have been frozen since the function began, so check the lease again. The wait must be short, because the
 	// transaction holds its locks.
 	leaseCtx, cancel := context.WithTimeout(ctx, connectRetryDelay)
 	defer cancel()
 	if err := w.lease.checkWritable(leaseCtx); err != nil {
 		if leaseCtx.Err() != nil {
-			return pgdriver.ErrNoneFree
+			return pgdriver.ErrNoFreeConn
 		}
 		return err
 	}
 	unconfirmed, err := session.Commit(ctx, commitStatements, true)
 	if unconfirmed {
-		return &unconfirmedCommitError{err, session.Mark()}
+		return &unconfirmedCommitError{err, session.LockKey()}
 	}
 	if err == nil {
 		w.metrics.commits.Inc()
@@ -261,8 +261,8 @@ func (e *unconfirmedCommitError) Unwrap() error { return e.cause }
 // resolveCommit finds out whether an unconfirmed commit took effect, once the server is reachable again. It waits for the transaction
 // to end, and then runs the proof of one of its commit statements: a unique violation means that the transaction was committed. The
 // outcome stays unknown if the write has no proof, or if the synchronous standby does not confirm what the primary has.
-func (w *postgresWriter) resolveCommit(ctx context.Context, lockKey int64, commitStatements []pgdriver.Last) (committed, known bool) {
-	proof := slices.IndexFunc(commitStatements, func(l pgdriver.Last) bool { return l.Proof != "" })
+func (w *postgresWriter) resolveCommit(ctx context.Context, lockKey int64, commitStatements []pgdriver.CommitStatement) (committed, known bool) {
+	proof := slices.IndexFunc(commitStatements, func(l pgdriver.CommitStatement) bool { return l.Proof != "" })
 	if proof < 0 {
 		return false, false
 	}
@@ -271,7 +271,7 @@ func (w *postgresWriter) resolveCommit(ctx context.Context, lockKey int64, commi
 	for {
 		err := withSession(ctx, w.pools.writing, func(session *pgdriver.Session) error {
 			session.Begin(true, false)
-			if err := session.Await(ctx, lockKey); err != nil {
+			if err := session.AwaitTransaction(ctx, lockKey); err != nil {
 				return err
 			}
 			switch _, err := session.Exec(ctx, commitStatements[proof].Proof, commitStatements[proof].Proven); {

@@ -12,6 +12,7 @@ import (
 
 	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/sqldriver"
+	"holon/modules/storage/internal/writeflag"
 	"holon/modules/storage/postgres"
 	"holon/transport/contract"
 	"holon/transport/status"
@@ -37,10 +38,10 @@ type writeRequest struct {
 	done              chan struct{}
 	// generation counts how often run has returned. A context from an earlier generation no longer belongs to a transaction.
 	generation atomic.Uint64
-	// endMu is held to change generation or sqlRun. sqlRun is the state that the statements of the [SQL] handle share during one run.
+	// endMu is held to change generation or sqlTx. sqlTx is the state that the statements of the [SQL] handle share during one run.
 	// It is nil before the first such statement.
-	endMu  sync.Mutex
-	sqlRun *sqldriver.Run
+	endMu sync.Mutex
+	sqlTx *sqldriver.StoreTx
 	// tallies are written when run returns. The first sealedTallies of them were begun before the latest savepoint, and take no more
 	// changes.
 	tallies       []tallyEntry
@@ -48,12 +49,12 @@ type writeRequest struct {
 	// afterCommit holds the functions that were passed to AfterCommit.
 	afterCommit []func()
 	// commitStatements holds the statements that were passed to WithCommit.
-	commitStatements []pgdriver.Last
+	commitStatements []pgdriver.CommitStatement
 	// slot is the index of the connection on which run writes, and session is that connection on PostgreSQL. On SQLite slot is always
 	// 0.
 	slot    int
 	session *writeSlot
-	// runFirst makes the SQLite writer run this request before the others in its batch; see package interruptible.
+	// runFirst makes the SQLite writer run this request before the others in its batch; see writeflag.Interruptible.
 	runFirst bool
 }
 
@@ -101,8 +102,8 @@ func (r *writeRequest) call() (err error) {
 // endRun detaches the function's context from the transaction. It returns an error if the function's changes must not be committed.
 func (r *writeRequest) endRun() error {
 	r.endMu.Lock()
-	run := r.sqlRun
-	r.sqlRun = nil
+	run := r.sqlTx
+	r.sqlTx = nil
 	r.generation.Add(1)
 	r.endMu.Unlock()
 	if run == nil {
@@ -132,7 +133,7 @@ func (r *writeRequest) resetForRerun() {
 func (r *writeRequest) stopSpeculating() {
 	if r.speculative {
 		r.speculative = false
-		_ = r.session.use((*pgdriver.Session).StopGuessing) // if the session is closed, the next statement fails
+		_ = r.session.use((*pgdriver.Session).StopSpeculating) // if the session is closed, the next statement fails
 	}
 }
 
@@ -189,10 +190,10 @@ func WithCommit(ctx context.Context, last postgres.CommitStatement) error {
 	if r == nil || r.session == nil {
 		return fmt.Errorf("write with a commit: %w", errNoTransaction)
 	}
-	if !pgdriver.IsInAnyOrder(ctx) { // in a group, other writes would run between this write's statements and this one
+	if !writeflag.AnyOrder.IsSet(ctx) { // in a group, other writes would run between this write's statements and this one
 		r.stopSpeculating()
 	}
-	r.commitStatements = append(r.commitStatements, pgdriver.Last(last))
+	r.commitStatements = append(r.commitStatements, pgdriver.CommitStatement(last))
 	return nil
 }
 

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"holon/modules/storage/internal/interruptible"
 	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/internal/sqldriver"
+	"holon/modules/storage/internal/writeflag"
 	"holon/transport/contract"
 )
 
@@ -47,7 +47,7 @@ func InTx(ctx context.Context, tx interface {
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
 }, fn func(ctx context.Context) error,
 ) error {
-	return sqldriver.Within(ctx, tx.ExecContext, fn)
+	return sqldriver.JoinTx(ctx, tx.ExecContext, fn)
 }
 
 // sqlHandle holds the handle that [SQL] returns, and creates it on first use.
@@ -84,25 +84,25 @@ func (s *sqlHandle) stop(stop func(*sqldriver.Handle)) {
 // sqlStore adapts a DB to the interface that package sqldriver needs.
 type sqlStore struct{ db *DB }
 
-func (s sqlStore) Opened() bool { return s.db.sql.opened.Load() }
+func (s sqlStore) WasOpened() bool { return s.db.sql.opened.Load() }
 
-func (s sqlStore) NotOpen() error { return s.db.notOpenError() }
+func (s sqlStore) NotOpenError() error { return s.db.notOpenError() }
 
-func (s sqlStore) Explain(err error) error { return s.db.engine.translateError(err) }
+func (s sqlStore) TranslateError(err error) error { return s.db.engine.translateError(err) }
 
-func (s sqlStore) Again(ctx context.Context, work func() error) error {
+func (s sqlStore) RetryConflicts(ctx context.Context, work func() error) error {
 	return s.db.engine.(*postgresEngine).retrier.run(ctx, work)
 }
 
-func (s sqlStore) Stream() (done func(), ok bool) {
+func (s sqlStore) ReserveStream() (done func(), ok bool) {
 	if !s.db.Shared() {
 		return func() {}, true
 	}
 	_, pool := s.db.engine.sqlReaders()
-	return pgdriver.Stream(pool)
+	return pgdriver.ReserveStream(pool)
 }
 
-func (s sqlStore) Join(ctx context.Context) (*sqldriver.Run, error) {
+func (s sqlStore) Join(ctx context.Context) (*sqldriver.StoreTx, error) {
 	ref, inside := contract.TransactionOf(ctx).(transactionRef)
 	if !inside {
 		return nil, nil
@@ -112,14 +112,14 @@ func (s sqlStore) Join(ctx context.Context) (*sqldriver.Run, error) {
 	defer r.endMu.Unlock()
 	switch {
 	case ref.generation != r.generation.Load():
-		return nil, sqldriver.ErrEnded
+		return nil, sqldriver.ErrTxEnded
 	case r.db != s.db:
 		return nil, fmt.Errorf("use the storage of %s in a transaction of %s: %w", s.db.module, r.db.module, ErrInTransaction)
-	case r.sqlRun == nil:
+	case r.sqlTx == nil:
 		r.stopSpeculating()
-		r.sqlRun = &sqldriver.Run{Conn: s.db.engine.sqlWriter(r), Mark: r.savepoint, Interruptible: interruptible.Is(r.ctx)}
+		r.sqlTx = &sqldriver.StoreTx{Conn: s.db.engine.sqlWriter(r), OnSavepoint: r.savepoint, Interruptible: writeflag.Interruptible.IsSet(r.ctx)}
 	}
-	return r.sqlRun, nil
+	return r.sqlTx, nil
 }
 
 func (s sqlStore) Write(ctx context.Context, once bool, fn func(context.Context, sqldriver.Conn) error) error {
@@ -142,6 +142,6 @@ func (s sqlStore) ReadOnce(ctx context.Context, fn func(*sql.DB) error) error {
 			return err
 		}
 		_, pool := s.db.engine.sqlReaders()
-		return s.Explain(fn(pool))
+		return s.TranslateError(fn(pool))
 	})
 }

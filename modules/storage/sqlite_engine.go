@@ -16,8 +16,8 @@ import (
 	"holon/modules/storage/internal/sqldriver"
 	"holon/modules/storage/internal/sqlitefile"
 	"holon/modules/storage/internal/sqlscan"
-	"holon/modules/storage/internal/upkeep"
 	"holon/modules/storage/internal/wal"
+	"holon/modules/storage/internal/writeflag"
 )
 
 // sqliteReaders is how many reads of one module run at once. It does not grow with the machine, because each reader has its own cache
@@ -107,7 +107,7 @@ func (e *sqliteEngine) start(ctx context.Context, bindings []binding) (err error
 			return err
 		}
 	}
-	e.preparedWrite, e.preparedRead = sqldriver.Preparing(e.writeConn), sqldriver.Preparing(e.readPool)
+	e.preparedWrite, e.preparedRead = sqldriver.WithStatementCache(e.writeConn), sqldriver.WithStatementCache(e.readPool)
 	if err := e.writer.tx.prepare(ctx); err != nil {
 		return err
 	}
@@ -186,7 +186,7 @@ func (e *sqliteEngine) newWriter(ctx context.Context) (*sqliteWriter, error) {
 // their values.
 func (e *sqliteEngine) openForModule(dsn string, size int) (*sql.DB, error) {
 	if e.migrations.isPortable() {
-		return sqlitefile.OpenPool(dsn, size, portable.Wrap)
+		return sqlitefile.OpenPool(dsn, size, portable.WrapConnector)
 	}
 	return sqlitefile.OpenPool(dsn, size)
 }
@@ -253,7 +253,7 @@ func (e *sqliteEngine) check(ctx context.Context) error {
 	case !os.SameFile(info, e.openedFile):
 		return errors.New("database file " + e.file.path + " was replaced while open")
 	}
-	err := e.internalQueries.Write(upkeep.Mark(ctx), func(ctx context.Context, q DBTX) error {
+	err := e.internalQueries.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q DBTX) error {
 		e.followers.tail.HasProbe = true
 		_, err := q.ExecContext(ctx, `UPDATE holon_store SET probed_at = $1`, now.UnixMicro())
 		return err
@@ -270,7 +270,7 @@ const maxTenureMarks = 1000
 
 func (e *sqliteEngine) recordHome(ctx context.Context, since time.Time, mark string) error {
 	var settledAt int64
-	err := e.internalQueries.Write(upkeep.Mark(ctx), func(ctx context.Context, q DBTX) error {
+	err := e.internalQueries.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q DBTX) error {
 		err := q.QueryRowContext(ctx, `UPDATE holon_store SET settled_at = coalesce(settled_at, $1) RETURNING settled_at`, since.UnixMicro()).Scan(&settledAt)
 		if err != nil {
 			return err

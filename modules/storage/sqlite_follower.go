@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"holon/modules/storage/internal/sqlitefile"
-	"holon/modules/storage/internal/upkeep"
 	"holon/modules/storage/internal/wal"
+	"holon/modules/storage/internal/writeflag"
 )
 
 const (
@@ -381,7 +381,7 @@ func (r *changesRead) begin(ctx context.Context) error {
 		// Another program has written to the file. Only the writer can read those commits reliably, so make it run an empty
 		// transaction, and try again.
 		r.end(ctx)
-		if err := stale.internalQueries.Write(Freeing(upkeep.Mark(ctx)), func(context.Context, DBTX) error { return nil }); err != nil {
+		if err := stale.internalQueries.Write(Freeing(writeflag.Upkeep.Set(ctx)), func(context.Context, DBTX) error { return nil }); err != nil {
 			return err
 		}
 	}

@@ -88,9 +88,9 @@ func (m *sqliteMigrator) newHistory(p part) (migrationHistory, error) {
 	h := migrationHistory{name: p.name, migrations: p.migrations, versions: versions, allowsOutOfOrder: func(source *goose.Source) bool {
 		// A migration that rebuilds a table must not run late: it would drop the columns that later migrations have added.
 		text, err := fs.ReadFile(p.migrations, source.Path)
-		return err == nil && hasPostgresFolder(p.migrations) && !foreignkeys.NeedsOff(portable.Up(string(text)))
+		return err == nil && hasPostgresFolder(p.migrations) && !foreignkeys.NeedsOff(portable.UpSection(string(text)))
 	}}
-	h.provider, err = newProvider(m.pool, portable.ForFile(p.migrations), versions)
+	h.provider, err = newProvider(m.pool, portable.ForSQLite(p.migrations), versions)
 	if err != nil {
 		return migrationHistory{}, fmt.Errorf("read migrations of %s: %w", p.name, err)
 	}
@@ -126,12 +126,12 @@ func (m *sqliteMigrator) apply(ctx context.Context, h migrationHistory) error {
 // runMigration runs one migration. Foreign keys are enforced if enforce is set and the migration allows it; see package foreignkeys. A
 // migration that violates a foreign key is retried without enforcement, because only its final state has to be consistent.
 func (m *sqliteMigrator) runMigration(ctx context.Context, h migrationHistory, source *goose.Source, pending []*goose.Source, enforce bool) error {
-	files := portable.ForFile(h.migrations)
+	files := portable.ForSQLite(h.migrations)
 	text, err := fs.ReadFile(files, source.Path)
 	if err != nil {
 		return err
 	}
-	up, atomic, versions := portable.Up(string(text)), !portable.NoTransaction.Match(text), h.versions
+	up, atomic, versions := portable.UpSection(string(text)), !portable.NoTransaction.Match(text), h.versions
 	if enforce = enforce && !foreignkeys.NeedsOff(up); !enforce {
 		guard, err := foreignkeys.NewGuard(ctx, m.pool, up, atomic)
 		if err != nil {
@@ -236,7 +236,7 @@ func (v guardedVersions) runUntilRepaired(ctx context.Context, db database.DBTxC
 		if err != nil || portable.NoTransaction.Match(text) || strings.Contains(strings.ToUpper(string(text)), "ENVSUB") { // only goose can run these
 			return false
 		}
-		up := portable.Up(string(text))
+		up := portable.UpSection(string(text))
 		*v.executedSQL += "\n;" + up
 		if _, err = foreignkeys.NewGuard(ctx, db, *v.executedSQL, true); err == nil {
 			_, err = db.ExecContext(ctx, up)

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holon/modules/storage/internal/interruptible"
+	"holon/modules/storage/internal/writeflag"
 )
 
 // maxQueuedWrites is the capacity of the queue. It is far above the number of callers in a healthy node, and low enough that a stuck
@@ -31,7 +31,7 @@ type writeQueue struct {
 func (q *writeQueue) submit(ctx context.Context, r *writeRequest) (reusable bool, err error) {
 	// Other writes share the transaction, so the caller's cancellation must not interrupt it.
 	r.ctx = withTransaction(context.WithoutCancel(ctx), r)
-	r.afterCommit, r.runFirst = r.afterCommit[:0], interruptible.Is(ctx)
+	r.afterCommit, r.runFirst = r.afterCommit[:0], writeflag.Interruptible.IsSet(ctx)
 	r.state.Store(requestWaiting)
 	r.queuedAt = time.Now()
 	select {

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"holon/modules/storage"
-	"holon/modules/storage/internal/upkeep"
+	"holon/modules/storage/internal/writeflag"
 	"holon/transport/events"
 )
 
@@ -45,7 +45,7 @@ const (
 // Listen returns since when a subscriber of the module listens to a topic: now, when that is heard of for the first time.
 func (l *Log) Listen(ctx context.Context, subscriber, topic string) (since time.Time, err error) {
 	var us int64
-	err = l.queries.Write(upkeep.Mark(ctx), func(ctx context.Context, q *statements) error {
+	err = l.queries.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q *statements) error {
 		return q.insertListening.QueryRowContext(ctx, subscriber, topic, time.Now().UnixMicro()).Scan(&us)
 	})
 	if err != nil {
@@ -60,7 +60,7 @@ func (l *Log) Rejoin(ctx context.Context, subscriber, topic string, absence time
 	if since, err = l.Listen(ctx, subscriber, topic); err != nil {
 		return since, missed, err
 	}
-	err = l.queries.Write(upkeep.Mark(ctx), func(ctx context.Context, q *statements) error {
+	err = l.queries.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q *statements) error {
 		_, err := q.insertCaughtUp.ExecContext(ctx, noteOf(subscriber, topic), bound(since))
 		return err
 	})
@@ -81,7 +81,7 @@ func (l *Log) Rejoin(ctx context.Context, subscriber, topic string, absence time
 	})
 	if err == nil && len(first) > 0 {
 		since, missed = fromMicros(l.now().UnixMicro()), first[0].Time
-		err = l.queries.Write(upkeep.Mark(ctx), func(ctx context.Context, q *statements) error {
+		err = l.queries.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q *statements) error {
 			_, err := q.updateListening.ExecContext(ctx, subscriber, topic, since.UnixMicro())
 			return err
 		})
@@ -169,7 +169,7 @@ func (l *Log) Lacks(ctx context.Context, subscriber string, topics []string) (la
 		return err
 	})
 	if err == nil && !lacks && p.upTo != p.newest {
-		err = l.queries.Write(upkeep.Mark(ctx), p.advance)
+		err = l.queries.Write(writeflag.Upkeep.Set(ctx), p.advance)
 	}
 	if err != nil {
 		return false, fmt.Errorf("look for events that %s lacks: %w", subscriber, err)

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"holon/modules/storage/internal/upkeep"
+	"holon/modules/storage/internal/writeflag"
 	"holon/transport/events"
 )
 
@@ -40,7 +40,7 @@ func (l *Log) Resume(ctx context.Context) error {
 	if l.shared {
 		return nil // it has no start of its own, but checkpoints
 	}
-	err := l.queries.Write(upkeep.Mark(ctx), func(ctx context.Context, q *statements) error {
+	err := l.queries.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q *statements) error {
 		for _, old := range []*sql.Stmt{q.deleteResumed, q.forgetDropped} {
 			if _, err := old.ExecContext(ctx); err != nil {
 				return err

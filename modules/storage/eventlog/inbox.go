@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"holon/modules/storage/internal/interruptible"
+	"holon/modules/storage/internal/writeflag"
 	"holon/transport/contract"
 	"holon/transport/events"
 )
@@ -35,7 +35,7 @@ func (l *Log) Has(ctx context.Context, r events.Receipt) (has bool, err error) {
 // What fn wrote stays when fn and Once return nil, and never otherwise. fn's errors are returned as they are; the
 // others are those of storage's Write.
 func (l *Log) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (ran bool, err error) {
-	err = l.queries.Write(interruptible.Mark(ctx), func(ctx context.Context, q *statements) error {
+	err = l.queries.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q *statements) error {
 		e := &events.Effect{Receipt: r}
 		err := l.receive(ctx, q, []*events.Effect{e})
 		if ran = e.Ran; !ran || err != nil {
@@ -49,7 +49,7 @@ func (l *Log) Once(ctx context.Context, r events.Receipt, fn func(context.Contex
 // OnceEach runs the effects one after the other in one transaction, each unless its receipt is there already. The
 // first error undoes all of them and is returned as it is.
 func (l *Log) OnceEach(ctx context.Context, effects []*events.Effect) error {
-	return l.queries.Write(interruptible.Mark(ctx), func(ctx context.Context, q *statements) error {
+	return l.queries.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q *statements) error {
 		if err := l.receive(ctx, q, effects); err != nil {
 			return err
 		}

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"holon/modules/storage"
-	"holon/modules/storage/internal/pgdriver"
+	"holon/modules/storage/internal/writeflag"
 	"holon/modules/storage/postgres"
 	"holon/transport/events"
 )
@@ -114,7 +114,7 @@ func onServer(text string) string {
 // the transaction was, and few are committed after others with higher ones. Who delivers finds them in the table.
 func (l *Log) appendShared(ctx context.Context, e *events.Event, id any, subscribers []string, committed func([]events.Delivery)) error {
 	var deliveries []events.Delivery
-	err := storage.WithCommit(pgdriver.InAnyOrder(ctx), postgres.Last{
+	err := storage.WithCommit(writeflag.AnyOrder.Set(ctx), postgres.Last{
 		SQL: appendShared,
 		Args: []any{id, e.Topic, e.Key, e.Version, e.Schema, e.Time.UnixMicro(), e.Trace, e.Cause, strings.Join(subscribers, ","), e.Data,
 			events.ShardOf(e.Key), e.Timer},

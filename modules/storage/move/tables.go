@@ -168,10 +168,10 @@ func matchTables(ctx context.Context, file storage.DBTX, module string, tables [
 func (c column) typeProblem(toSQLite bool) string {
 	switch {
 	case c.kind == kindUnsupported:
-		return fmt.Sprintf("is of type %s, which SQLite and PostgreSQL keep differently; change it to %s", c.sqlType, portable.Instead(c.sqlType))
+		return fmt.Sprintf("is of type %s, which SQLite and PostgreSQL keep differently; change it to %s", c.sqlType, portable.ReplacementType(c.sqlType))
 	case (c.kind == kindTime || c.kind == kindDate) && strings.Contains(c.sqliteType.Name, "int"):
 		return "is a time on the server and a number in the file; give it one type in a migration"
-	case toSQLite && c.sqliteType.Serial():
+	case toSQLite && c.sqliteType.IsSerial():
 		effect, remedy := portable.Column{Type: c.sqliteType}.Problem(false)
 		return fmt.Sprintf("is of type %s: %s; %s", c.sqliteType.Name, effect, remedy)
 	}

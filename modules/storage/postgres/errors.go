@@ -56,9 +56,9 @@ func KindOf(err error) Kind {
 		return Refused
 	case !WasConnected(err) && IsConnectionLost(err):
 		return Unavailable
-	case errors.Is(err, pgdriver.ErrStale):
+	case errors.Is(err, pgdriver.ErrStaleStatement):
 		return Conflict
-	case errors.Is(err, pgdriver.ErrNoneFree):
+	case errors.Is(err, pgdriver.ErrNoFreeConn):
 		return Busy
 	case isServerError && e.Code[:2] == "08":
 		return Unavailable

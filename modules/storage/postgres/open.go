@@ -42,7 +42,7 @@ func (c Config) WithStatementTimeout(d time.Duration) Config {
 
 // Connections returns how many connections of the shared pool are in use or being waited for, and the pool's limit.
 func (c Config) Connections() (used, limit int) {
-	return c.poolFor(SessionOptions{Shared: true}, 0).Use()
+	return c.poolFor(SessionOptions{Shared: true}, 0).Usage()
 }
 
 // SessionOptions configures the sessions of a pool: their schema, isolation level and timeouts.
@@ -69,11 +69,15 @@ type SessionOptions struct {
 // Open returns a pool of at most size sessions, which connects on first use. Unless options.Shared is set, each session has its own
 // connection. Behind a pooler such as PgBouncer, a setting made on a session lasts only for its transaction.
 func (c Config) Open(options SessionOptions, size int) *sql.DB {
-	settings := pgdriver.Settings{Schema: options.Schema, OnlySchema: options.OnlySchema, Name: options.Name, Lock: options.LockTimeout, Scans: options.Patient}
-	if !options.Patient {
-		settings.Statement, settings.Lock, settings.IdleInTransaction = c.statementTimeout, cmp.Or(options.LockTimeout, defaultLockTimeout), idleInTransactionTimeout
+	settings := pgdriver.Settings{
+		Schema: options.Schema, OnlySchema: options.OnlySchema, ApplicationName: options.Name,
+		LockTimeout: options.LockTimeout, AllowSeqScan: options.Patient,
 	}
-	db := c.poolFor(options, size).Open(pgdriver.Role{Settings: settings, Reads: options.Reads, Loose: options.Loose, UTC: options.UTC})
+	if !options.Patient {
+		settings.StatementTimeout, settings.IdleInTransactionTimeout = c.statementTimeout, idleInTransactionTimeout
+		settings.LockTimeout = cmp.Or(options.LockTimeout, defaultLockTimeout)
+	}
+	db := c.poolFor(options, size).Open(pgdriver.Role{Settings: settings, ReadOnly: options.Reads, ReadCommitted: options.Loose, UTC: options.UTC})
 	db.SetMaxOpenConns(size)
 	db.SetMaxIdleConns(size)
 	if !options.Shared {
@@ -82,21 +86,21 @@ func (c Config) Open(options SessionOptions, size int) *sql.DB {
 	return db
 }
 
-// poolFor returns the shared connection pool, or else a new private pool of the given size.
+// poolFor returns the shared connection pool, or else a new dedicated pool of the given size.
 func (c Config) poolFor(options SessionOptions, size int) *pgdriver.Pool {
-	config := pgdriver.Config{Server: c.pgx, BeforeConnect: c.reloadPassword, Failed: recordError, Silence: c.responseTimeout}
+	config := pgdriver.Config{Server: c.pgx, BeforeConnect: c.reloadPassword, OnError: recordError, ResponseTimeout: c.responseTimeout}
 	if options.Shared {
 		c.sharedPool.once.Do(func() {
-			config.Limit = c.sharedPool.limit
+			config.MaxConns = c.sharedPool.limit
 			c.sharedPool.pool = pgdriver.NewPool(config)
 		})
 		return c.sharedPool.pool
 	}
-	if config.Limit, config.Private = size, true; size < 1 { // as in database/sql, such a size means no limit
-		config.Limit = math.MaxInt
+	if config.MaxConns, config.Dedicated = size, true; size < 1 { // as in database/sql, such a size means no limit
+		config.MaxConns = math.MaxInt
 	}
 	if options.Patient {
-		config.Silence = 0
+		config.ResponseTimeout = 0
 	}
 	return pgdriver.NewPool(config)
 }

@@ -28,12 +28,12 @@ type CommitStatement struct {
 }
 
 // ErrRolledBack reports that the server turned a commit into a rollback, because an earlier statement had failed.
-var ErrRolledBack = pgdriver.ErrUndone
+var ErrRolledBack = pgdriver.ErrRolledBack
 
 // Begin starts a transaction, but sends nothing before its first statement. With loose, the transaction is READ COMMITTED, and is not
 // serialized with others.
 func (s Session) Begin(loose bool) error {
-	return pgdriver.SessionOf(s.Conn, func(s *pgdriver.Session) error {
+	return pgdriver.WithSession(s.Conn, func(s *pgdriver.Session) error {
 		s.Begin(loose, false)
 		return nil
 	})
@@ -43,11 +43,11 @@ func (s Session) Begin(loose bool) error {
 // although the server reports that as a success. It also returns an error, of kind Unavailable, if the wait for the standby was
 // cancelled. A failover may or may not lose such a commit.
 func (s Session) Commit(ctx context.Context, last []CommitStatement) error {
-	all := make([]pgdriver.Last, len(last))
+	all := make([]pgdriver.CommitStatement, len(last))
 	for i, l := range last {
-		all[i] = pgdriver.Last(l)
+		all[i] = pgdriver.CommitStatement(l)
 	}
-	return pgdriver.SessionOf(s.Conn, func(s *pgdriver.Session) error {
+	return pgdriver.WithSession(s.Conn, func(s *pgdriver.Session) error {
 		_, err := s.Commit(ctx, all, false)
 		if err == nil {
 			s.End()
@@ -58,7 +58,7 @@ func (s Session) Commit(ctx context.Context, last []CommitStatement) error {
 
 // Rollback rolls the transaction back.
 func (s Session) Rollback(ctx context.Context) error {
-	return pgdriver.SessionOf(s.Conn, func(s *pgdriver.Session) error {
+	return pgdriver.WithSession(s.Conn, func(s *pgdriver.Session) error {
 		defer s.End()
 		return s.Rollback(ctx)
 	})
@@ -68,7 +68,7 @@ func (s Session) Rollback(ctx context.Context) error {
 // read. It costs nothing after a Commit with changes, or if the transaction had no statement. The session's schema must be a module's.
 // After an error, the caller must close the connection.
 func (s Session) Confirm(ctx context.Context) error {
-	return pgdriver.SessionOf(s.Conn, func(s *pgdriver.Session) error {
+	return pgdriver.WithSession(s.Conn, func(s *pgdriver.Session) error {
 		defer s.End()
 		return s.Confirm(ctx)
 	})
@@ -76,8 +76,8 @@ func (s Session) Confirm(ctx context.Context) error {
 
 // CopyInto adds rows to a table with COPY, which is much faster than INSERT. It runs in the connection's current transaction.
 func CopyInto(ctx context.Context, conn *sql.Conn, table string, columns []string, rows pgx.CopyFromSource) error {
-	return pgdriver.SessionOf(conn, func(s *pgdriver.Session) error {
-		return s.Native(ctx, func(conn *pgx.Conn) error {
+	return pgdriver.WithSession(conn, func(s *pgdriver.Session) error {
+		return s.WithPgxConn(ctx, func(conn *pgx.Conn) error {
 			_, err := conn.CopyFrom(ctx, pgx.Identifier{table}, columns, rows)
 			return err
 		})

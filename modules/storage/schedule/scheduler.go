@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"holon/modules/storage"
-	"holon/modules/storage/internal/upkeep"
+	"holon/modules/storage/internal/writeflag"
 	"holon/transport/wake"
 )
 
@@ -270,7 +270,7 @@ func (s *Scheduler) readState(ctx context.Context, e *entry) (state State, spec 
 
 // writeState stores a schedule's state. It returns errClaimLost if another node has taken the schedule over.
 func (s *Scheduler) writeState(ctx context.Context, e *entry, state State) error {
-	return s.queries.Write(upkeep.Mark(ctx), func(ctx context.Context, q storage.DBTX) error {
+	return s.queries.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q storage.DBTX) error {
 		if err := s.fence(ctx, q, e); err != nil {
 			return err
 		}

@@ -205,7 +205,7 @@ func (rt *roundTrip) receive(mayPause bool) (more bool, err error) {
 		if failed := rt.steps[0].statement; rt.conn.pool.statements.get(failed.statementKey) == failed {
 			rt.conn.pool.resetStatements()
 		}
-		err = fmt.Errorf("%w: %w", ErrStale, err)
+		err = fmt.Errorf("%w: %w", ErrStaleStatement, err)
 	}
 	return more, err
 }

@@ -132,7 +132,7 @@ func (d *dialer) connect(ctx context.Context, config *pgx.ConnConfig, multiHost 
 // livenessSettings returns settings that make the server end a session within a minute after the node has vanished.
 func (d *dialer) livenessSettings() map[string]string {
 	settings := map[string]string{"tcp_keepalives_idle": "20", "tcp_keepalives_interval": "5", "tcp_keepalives_count": "4", "tcp_user_timeout": "40s"}
-	if !d.config.Private {
+	if !d.config.Dedicated {
 		settings["idle_session_timeout"] = "45s" // the pool closes an idle connection much earlier
 	}
 	return settings

@@ -38,7 +38,7 @@ func newDatabase(t *testing.T, address string, connections int) database {
 	return database{config.WithConnections(connections), plain}
 }
 
-func (d database) open(t *testing.T, r postgres.Role) *sql.DB {
+func (d database) open(t *testing.T, r postgres.SessionOptions) *sql.DB {
 	t.Helper()
 	db := d.Open(r, 8)
 	t.Cleanup(func() { require.NoError(t, db.Close()) })
@@ -77,7 +77,7 @@ func TestValues(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
-	ours := newDatabase(t, address, 1).open(t, postgres.Role{Shared: true})
+	ours := newDatabase(t, address, 1).open(t, postgres.SessionOptions{Shared: true})
 	theirs, err := sql.Open("pgx", address)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, theirs.Close()) }()
@@ -114,9 +114,9 @@ func TestRolesShareAConnection(t *testing.T) {
 	directAndPooled(t, func(t *testing.T, d database) {
 		const selectState = `SELECT concat_ws(' ', name, current_setting('transaction_isolation'), current_setting('transaction_read_only')) FROM t`
 		roles := map[string]*sql.DB{
-			"a serializable on":    d.open(t, postgres.Role{Shared: true, Schema: "a", Reads: true}),
-			"b serializable off":   d.open(t, postgres.Role{Shared: true, Schema: "b"}),
-			"a read committed off": d.open(t, postgres.Role{Shared: true, Schema: "a", Loose: true}),
+			"a serializable on":    d.open(t, postgres.SessionOptions{Shared: true, Schema: "a", Reads: true}),
+			"b serializable off":   d.open(t, postgres.SessionOptions{Shared: true, Schema: "b"}),
+			"a read committed off": d.open(t, postgres.SessionOptions{Shared: true, Schema: "a", Loose: true}),
 		}
 		before := []func(*sql.DB){
 			func(*sql.DB) {},
@@ -149,7 +149,7 @@ func TestRolesShareAConnection(t *testing.T) {
 // of a pooler, even after an error.
 func TestStatementOutsideOfATransaction(t *testing.T) {
 	directAndPooled(t, func(t *testing.T, d database) {
-		db := d.open(t, postgres.Role{Schema: "b", Loose: true, Patient: true})
+		db := d.open(t, postgres.SessionOptions{Schema: "b", Loose: true, Patient: true})
 		exec(t, db, "CREATE INDEX CONCURRENTLY by_name ON t (name)")
 		require.Equal(t, "b", queryString(t, d.pgxDB, "SELECT schemaname::text FROM pg_indexes WHERE indexname = 'by_name'"))
 		_, err := db.ExecContext(t.Context(), "CREATE INDEX CONCURRENTLY by_name ON t (name)")
@@ -171,7 +171,7 @@ func TestStatementOutsideOfATransaction(t *testing.T) {
 // TestStatementsSurviveTypeChanges checks that a changed column type causes at most one retryable error.
 func TestStatementsSurviveTypeChanges(t *testing.T) {
 	directAndPooled(t, func(t *testing.T, d database) {
-		db := d.open(t, postgres.Role{Shared: true, Schema: "a", Reads: true})
+		db := d.open(t, postgres.SessionOptions{Shared: true, Schema: "a", Reads: true})
 		const id = "0198c0de-0000-7000-8000-000000000000"
 		exec(t, d.pgxDB, "UPDATE a.t SET name = '"+id+"'")
 		read := func() (name string, err error) {
@@ -181,7 +181,7 @@ func TestStatementsSurviveTypeChanges(t *testing.T) {
 		for _, kind := range []string{"text", "varchar(40)", "uuid USING name::uuid"} {
 			exec(t, d.pgxDB, "ALTER TABLE a.t ALTER name TYPE "+kind)
 			name, err := read()
-			if postgres.KindOf(err) == postgres.Again {
+			if postgres.KindOf(err) == postgres.Conflict {
 				name, err = read()
 			}
 			require.NoError(t, err, kind)
@@ -198,7 +198,7 @@ func TestStatementsSurviveTypeChanges(t *testing.T) {
 // TestLargeResult checks that a large result is streamed, and stays complete if its transaction runs another statement meanwhile.
 func TestLargeResult(t *testing.T) {
 	directAndPooled(t, func(t *testing.T, d database) {
-		db := d.open(t, postgres.Role{Shared: true, Schema: "a"})
+		db := d.open(t, postgres.SessionOptions{Shared: true, Schema: "a"})
 		const large = "SELECT 5000 / (5001 - n), repeat('x', 1000) FROM generate_series(1, $1::int) AS n"
 		count := func(rows *sql.Rows, each func(n int)) (n int) {
 			for ; rows.Next(); n++ {
@@ -237,7 +237,7 @@ func TestWritesLeaveAConnection(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	d := newDatabase(t, postgrestest.Database(t), 2)
-	writes, reads := d.open(t, postgres.Role{Shared: true, Schema: "a"}), d.open(t, postgres.Role{Shared: true, Schema: "b", Reads: true})
+	writes, reads := d.open(t, postgres.SessionOptions{Shared: true, Schema: "a"}), d.open(t, postgres.SessionOptions{Shared: true, Schema: "b", Reads: true})
 	tx, err := writes.BeginTx(t.Context(), nil)
 	require.NoError(t, err)
 	_, err = tx.ExecContext(t.Context(), "DELETE FROM t")
@@ -260,7 +260,7 @@ func TestFullServer(t *testing.T) {
 	address.User = url.User("few")
 	config, err := postgres.Parse(address.String())
 	require.NoError(t, err)
-	db := database{Config: config.WithConnections(8)}.open(t, postgres.Role{Shared: true, Reads: true})
+	db := database{Config: config.WithConnections(8)}.open(t, postgres.SessionOptions{Shared: true, Reads: true})
 	var all sync.WaitGroup
 	for range 8 {
 		all.Go(func() {
@@ -277,7 +277,7 @@ func TestFullServer(t *testing.T) {
 func TestManyStatements(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	db := newDatabase(t, postgrestest.Database(t), 1).open(t, postgres.Role{Shared: true, Loose: true})
+	db := newDatabase(t, postgrestest.Database(t), 1).open(t, postgres.SessionOptions{Shared: true, Loose: true})
 	for n := range 2100 {
 		exec(t, db, "SELECT"+strings.Repeat(" ", n))
 	}
@@ -289,7 +289,7 @@ func TestManyStatements(t *testing.T) {
 func TestLivenessSettingsAtStartup(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	db := newDatabase(t, postgrestest.Start(t).Database(t), 2).open(t, postgres.Role{Shared: true, Loose: true})
+	db := newDatabase(t, postgrestest.Start(t).Database(t), 2).open(t, postgres.SessionOptions{Shared: true, Loose: true})
 	for _, want := range []string{"45000 0", "45000 45000"} {
 		tx, err := db.BeginTx(t.Context(), nil)
 		require.NoError(t, err)

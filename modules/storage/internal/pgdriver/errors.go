@@ -9,17 +9,17 @@ import (
 
 var (
 	// ErrRolledBack is returned by a commit if the transaction can only be rolled back, because one of its statements has failed.
-	ErrUndone = errors.New("the server rolled back the transaction, because one of its statements failed")
+	ErrRolledBack = errors.New("the server rolled back the transaction, because one of its statements failed")
 	// ErrUnconfirmed is returned by a commit whose wait for the synchronous standby was cancelled. The server itself reports success
 	// in this case, with a warning.
 	ErrUnconfirmed = errors.New("the primary has committed, but its synchronous standby has not confirmed that")
 	// ErrNoFreeConn is returned when no connection became free within the timeout.
-	ErrNoneFree = errors.New("all of the node's connections to the database are in use (database_connections)")
+	ErrNoFreeConn = errors.New("all of the node's connections to the database are in use (database_connections)")
 	// ErrStaleStatement is wrapped in the error of a statement that was prepared before its tables changed. A retry prepares the
 	// statement again.
-	ErrStale = errors.New("the schema has changed")
+	ErrStaleStatement = errors.New("the schema has changed")
 	// ErrSpeculation is returned or wrapped when a held statement fails, or does not change the one row that was reported for it.
-	ErrGuess = errors.New("speculation failed: a held statement did not change exactly one row")
+	ErrSpeculation = errors.New("speculation failed: a held statement did not change exactly one row")
 
 	errTransactionEnded = errors.New("the transaction was ended by one of its own statements")
 	errPoolClosed       = errors.New("the pool of database connections is closed")

@@ -21,13 +21,13 @@ type Config struct {
 	// BeforeConnect may change the settings of a new connection.
 	BeforeConnect func(context.Context, *pgx.ConnConfig) error
 	// OnError is called with the error of each statement that fails.
-	Failed func(context.Context, error)
+	OnError func(context.Context, error)
 	// MaxConns is the maximum number of open connections. With 0, the pool uses a share of the server's limit.
-	Limit int
+	MaxConns int
 	// ResponseTimeout is how long a connection may wait without data from the server. 0 means no timeout.
-	Silence time.Duration
+	ResponseTimeout time.Duration
 	// Dedicated makes each session keep one connection for its whole life, instead of borrowing one for each transaction.
-	Private bool
+	Dedicated bool
 }
 
 const (
@@ -83,7 +83,7 @@ type waiter struct {
 
 // NewPool returns a pool. The pool runs only while at least one sql.DB from [Pool.Open] is open.
 func NewPool(c Config) *Pool {
-	p := &Pool{config: c, limit: cmp.Or(c.Limit, minDefaultLimit)}
+	p := &Pool{config: c, limit: cmp.Or(c.MaxConns, minDefaultLimit)}
 	p.dialer.config = &p.config
 	p.clock.Store(1)
 	return p
@@ -96,7 +96,7 @@ func (p *Pool) Open(r Role) *sql.DB {
 }
 
 // Usage returns the number of lent connections plus the number of waiting sessions, and the pool's limit.
-func (p *Pool) Use() (used, limit int) {
+func (p *Pool) Usage() (used, limit int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.open) - len(p.idle) + len(p.waiters), p.limit
@@ -104,9 +104,9 @@ func (p *Pool) Use() (used, limit int) {
 
 // ReserveStream reports whether one more streamed result may occupy a connection of db, which must come from [Pool.Open]. If so, the
 // caller must call done afterwards. Streams get at most half of the pool, so that the node's other work can continue.
-func Stream(db *sql.DB) (done func(), ok bool) {
+func ReserveStream(db *sql.DB) (done func(), ok bool) {
 	p := db.Driver().(*connector).pool
-	_, limit := p.Use()
+	_, limit := p.Usage()
 	done = func() { p.streams.Add(-1) }
 	if int(p.streams.Add(1)) > limit/2 {
 		done()
@@ -185,7 +185,7 @@ func (p *Pool) waitForConn(ctx context.Context, r *Role) (*conn, error) {
 	case p.hasUsableConn():
 	case p.dialErr == nil:
 		timeout += p.config.Server.ConnectTimeout // wait for the attempt, so that the caller gets its error
-	case errors.Is(p.dialErr, context.DeadlineExceeded) && !p.config.Private:
+	case errors.Is(p.dialErr, context.DeadlineExceeded) && !p.config.Dedicated:
 		if timeout = unreachableTimeout; !p.dialStartedAt.IsZero() {
 			timeout -= time.Since(p.dialStartedAt)
 		}
@@ -213,7 +213,7 @@ func (p *Pool) waitForConn(ctx context.Context, r *Role) (*conn, error) {
 	case p.dialErr != nil:
 		return nil, p.dialErr
 	}
-	return nil, ErrNoneFree
+	return nil, ErrNoFreeConn
 }
 
 // hasUsableConn reports whether the pool has a connection that is not retired, and so is worth waiting for. The caller holds mu.
@@ -224,7 +224,7 @@ func (p *Pool) hasUsableConn() bool {
 // mayLend reports whether the pool may lend another connection. Writes never get the last one of several, so that reads and the node's
 // internal work continue while writes wait for a lock or for the standby. The caller holds mu.
 func (p *Pool) mayLend(forWrite bool) bool {
-	return !forWrite || p.config.Private || p.writeConns < max(p.limit-1, 1)
+	return !forWrite || p.config.Dedicated || p.writeConns < max(p.limit-1, 1)
 }
 
 // lendIdle lends the most recently used idle connection, preferring one that already has the settings s. The caller holds mu.

@@ -29,7 +29,7 @@ func (p *Pool) checkConns(context.Context) {
 	p.retire(func(c *conn) bool { return now-c.idleSince > ticks(maxIdleTime) && slices.Contains(p.idle, c) })
 	p.mu.Lock()
 	for _, c := range p.open {
-		limit := p.config.Silence
+		limit := p.config.ResponseTimeout
 		if c.hostIndex != p.dialer.lastHost.Load() { // a newer connection has reached another host
 			limit = min(limit, probeAfter)
 		}
@@ -46,7 +46,7 @@ func (p *Pool) checkConns(context.Context) {
 // serverSeemsDown reports whether a connection has waited for longer than probeAfter, and no other has received a response in that
 // time. The caller holds mu.
 func (p *Pool) serverSeemsDown() bool {
-	return p.config.Silence > 0 && p.clock.Load()-p.lastResponseTick.Load() > ticks(probeAfter) &&
+	return p.config.ResponseTimeout > 0 && p.clock.Load()-p.lastResponseTick.Load() > ticks(probeAfter) &&
 		slices.ContainsFunc(p.open, func(c *conn) bool { return c.hasWaitedFor(probeAfter) })
 }
 
@@ -90,7 +90,7 @@ func (p *Pool) addConn(c *conn) {
 		return old.serverStartTime != c.serverStartTime || old.hostIndex != c.hostIndex
 	})
 	p.mu.Lock()
-	if p.config.Limit == 0 {
+	if p.config.MaxConns == 0 {
 		p.limit = min(max(c.maxConnections/serverShareDivisor, minDefaultLimit), maxDefaultLimit)
 	}
 	p.dialErr, p.dialStartedAt, p.open = nil, time.Time{}, append(p.open, c)

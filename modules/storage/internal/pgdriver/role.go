@@ -12,25 +12,25 @@ import (
 type Role struct {
 	Settings
 	// ReadOnly makes the server reject writes. ReadCommitted selects READ COMMITTED instead of SERIALIZABLE.
-	Reads, Loose bool
+	ReadOnly, ReadCommitted bool
 	// UTC makes queries return times in UTC.
 	UTC bool
 }
 
 // isModuleWrite reports whether the role is for a module's writes, which may wait long for a lock or for the standby.
-func (r *Role) isModuleWrite() bool { return !r.Reads && !r.Loose }
+func (r *Role) isModuleWrite() bool { return !r.ReadOnly && !r.ReadCommitted }
 
 // Settings are the server settings that differ between roles.
 type Settings struct {
 	// Schema is put before the server's default search path. ApplicationName appears in pg_stat_activity.
-	Schema, Name string
+	Schema, ApplicationName string
 	// OnlySchema omits the server's default search path.
 	OnlySchema bool
 	// The server enforces these timeouts. 0 means no timeout.
-	Statement, Lock, IdleInTransaction time.Duration
+	StatementTimeout, LockTimeout, IdleInTransactionTimeout time.Duration
 	// AllowSeqScan allows plans that read whole tables. Under SERIALIZABLE such a plan locks all of a small table, and a prepared
 	// statement keeps the plan after the table has grown.
-	Scans bool
+	AllowSeqScan bool
 }
 
 // applySettings applies a role's settings: to the transaction if $1 is true, and otherwise to the server session.
@@ -56,14 +56,14 @@ func (s *Settings) applyStep(c *conn, local bool) *step {
 	}
 	ms := func(d time.Duration) []byte { return strconv.AppendInt(nil, d.Milliseconds(), 10) }
 	return &step{statement: applySettings, values: [][]byte{
-		strconv.AppendBool(nil, local), []byte(path), []byte(s.Name), ms(s.Statement), ms(s.Lock), ms(s.IdleInTransaction),
-		strconv.AppendBool(nil, s.Scans), []byte(c.synchronousCommit),
+		strconv.AppendBool(nil, local), []byte(path), []byte(s.ApplicationName), ms(s.StatementTimeout), ms(s.LockTimeout), ms(s.IdleInTransactionTimeout),
+		strconv.AppendBool(nil, s.AllowSeqScan), []byte(c.synchronousCommit),
 	}}
 }
 
 // defaultsStep returns the step that makes the role's isolation level and read-only mode the defaults of the server session.
 func (r *Role) defaultsStep() *step {
-	return unpreparedStep("SET SESSION CHARACTERISTICS AS TRANSACTION" + strings.TrimPrefix(beginStatement(r.Reads, r.Loose).text, "BEGIN"))
+	return unpreparedStep("SET SESSION CHARACTERISTICS AS TRANSACTION" + strings.TrimPrefix(beginStatement(r.ReadOnly, r.ReadCommitted).text, "BEGIN"))
 }
 
 // These statements begin and end transactions. None specifies READ WRITE, which would override an operator who has made the server
@@ -73,8 +73,8 @@ var (
 	beginSerializableReadOnly  = builtInStatement("BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY")
 	beginReadCommitted         = builtInStatement("BEGIN ISOLATION LEVEL READ COMMITTED")
 	beginReadCommittedReadOnly = builtInStatement("BEGIN ISOLATION LEVEL READ COMMITTED READ ONLY")
-	commitStatement            = builtInStatement("COMMIT")
-	rollbackStatement          = builtInStatement("ROLLBACK")
+	commitCommand              = builtInStatement("COMMIT")
+	rollbackCommand            = builtInStatement("ROLLBACK")
 )
 
 func beginStatement(readOnly, readCommitted bool) *statement {

@@ -43,26 +43,26 @@ func (s *Session) execScript(ctx context.Context, text string) (tag pgconn.Comma
 	if err := s.ensureConn(ctx); err != nil {
 		return tag, s.reportError(ctx, err)
 	}
-	s.StopGuessing() // the script may set a savepoint, after which errors must not be delayed
+	s.StopSpeculating() // the script may set a savepoint, after which errors must not be delayed
 	if s.conn.behindPooler && continuesAfterTransaction(text) {
 		return tag, s.applyResults(ctx, nil, false, errStatementAfterCommit)
 	}
 	if s.stepsAfterCommit() != nil && trailingCommit.MatchString(text) {
 		if tag, err = s.execScript(ctx, trailingCommit.ReplaceAllString(text, "")); err == nil {
-			err = s.execute(ctx, &step{statement: commitStatement})
+			err = s.execute(ctx, &step{statement: commitCommand})
 		}
 		return tag, err
 	}
 	needsBegin := s.tx.begin == nil && !s.conn.inTransaction() && !s.ownsServerSession()
 	if needsBegin && classify(text) == kindBegin { // send the role's BEGIN first, so that the script's BEGIN only adds options
 		first, remainder, _ := strings.Cut(text, ";")
-		steps := slices.Insert(s.beginSteps(beginStatement(s.role.Reads, s.role.Loose)), 1, unpreparedStep(first))
+		steps := slices.Insert(s.beginSteps(beginStatement(s.role.ReadOnly, s.role.ReadCommitted)), 1, unpreparedStep(first))
 		if err := s.applyResults(ctx, steps, false, s.conn.run(ctx, steps...)); err != nil {
 			return tag, err
 		}
 		text, needsBegin = remainder, false
 	}
-	err = s.Native(ctx, func(c *pgx.Conn) error {
+	err = s.WithPgxConn(ctx, func(c *pgx.Conn) error {
 		results := c.PgConn().Exec(ctx, text)
 		for results.NextResult() {
 			tag, _ = results.ResultReader().Close() // results.Close returns the error too
@@ -77,7 +77,7 @@ func (s *Session) execScript(ctx context.Context, text string) (tag pgconn.Comma
 }
 
 // WithPgxConn calls work with the underlying pgx connection, inside the session's transaction and with its settings.
-func (s *Session) Native(ctx context.Context, work func(*pgx.Conn) error) error {
+func (s *Session) WithPgxConn(ctx context.Context, work func(*pgx.Conn) error) error {
 	if err := s.ensureConn(ctx); err != nil {
 		return s.reportError(ctx, err)
 	}
@@ -91,7 +91,7 @@ func (s *Session) Native(ctx context.Context, work func(*pgx.Conn) error) error 
 		err = c.runMonitored(ctx, func() error { return work(c.pgx) })
 	}
 	if autoCommit && err == nil && c.inTransaction() {
-		err = c.run(ctx, append([]*step{{statement: commitStatement}}, s.stepsAfterCommit()...)...)
+		err = c.run(ctx, append([]*step{{statement: commitCommand}}, s.stepsAfterCommit()...)...)
 	}
 	if !s.ownsServerSession() { // work may have ended the transaction in which the settings were applied
 		c.settings, c.pendingSettings = nil, nil
@@ -110,8 +110,8 @@ func (s *Session) execOutsideTransaction(ctx context.Context, text string) error
 	}
 	c := s.conn
 	rt := c.send(ctx, []*step{
-		{statement: beginReadCommitted}, s.role.applyStep(c, false), {statement: commitStatement},
-		unpreparedStep(text), {statement: resetAll}, {statement: commitStatement},
+		{statement: beginReadCommitted}, s.role.applyStep(c, false), {statement: commitCommand},
+		unpreparedStep(text), {statement: resetAll}, {statement: commitCommand},
 	})
 	rt.pipeline.SendFlushRequest()
 	err := c.runMonitored(ctx, func() error {

@@ -14,7 +14,7 @@ import (
 // ROLLBACK.
 func TestTransactionControlStatements(t *testing.T) {
 	directAndPooled(t, func(t *testing.T, d database) {
-		run := func(r postgres.Role, texts ...string) (*sql.Conn, error) {
+		run := func(r postgres.SessionOptions, texts ...string) (*sql.Conn, error) {
 			conn, err := d.open(t, r).Conn(t.Context())
 			require.NoError(t, err)
 			t.Cleanup(func() { _ = conn.Close() })
@@ -26,16 +26,16 @@ func TestTransactionControlStatements(t *testing.T) {
 			}
 			return conn, nil
 		}
-		autoCommit := postgres.Role{Schema: "a"}
+		autoCommit := postgres.SessionOptions{Schema: "a"}
 		conn, err := run(autoCommit, "BEGIN; DELETE FROM t", "ROLLBACK", "RESET search_path", "VACUUM t", "BEGIN",
 			"INSERT INTO t VALUES (current_setting('transaction_isolation'))")
 		require.NoError(t, err)
 		require.NoError(t, postgres.Session{Conn: conn}.Commit(t.Context(), nil))
 		require.Equal(t, "a serializable", queryString(t, d.pgxDB, "SELECT string_agg(name, ' ' ORDER BY name) FROM a.t"))
 
-		_, err = run(postgres.Role{Schema: "a", Reads: true}, "BEGIN", "DELETE FROM t")
+		_, err = run(postgres.SessionOptions{Schema: "a", Reads: true}, "BEGIN", "DELETE FROM t")
 		require.ErrorContains(t, err, "read-only")
-		_, err = run(postgres.Role{Schema: "a", Reads: true, Loose: true, Shared: true}, "WITH gone AS (DELETE FROM t) SELECT")
+		_, err = run(postgres.SessionOptions{Schema: "a", Reads: true, Loose: true, Shared: true}, "WITH gone AS (DELETE FROM t) SELECT")
 		require.ErrorContains(t, err, "read-only")
 
 		if _, err = run(autoCommit, "BEGIN; CREATE TABLE one (); COMMIT; CREATE TABLE two ()"); err != nil {
@@ -49,7 +49,7 @@ func TestTransactionControlStatements(t *testing.T) {
 // tables.
 func TestSessionStateDoesNotLeakBetweenModules(t *testing.T) {
 	directAndPooled(t, func(t *testing.T, d database) {
-		a, b := d.open(t, postgres.Role{Shared: true, Schema: "a"}), d.open(t, postgres.Role{Shared: true, Schema: "b"})
+		a, b := d.open(t, postgres.SessionOptions{Shared: true, Schema: "a"}), d.open(t, postgres.SessionOptions{Shared: true, Schema: "b"})
 		for _, text := range []string{"CREATE TEMPORARY TABLE t AS SELECT 'temporary' AS name", "SET search_path = b"} {
 			exec(t, a, text)
 			require.Equal(t, "a b", queryString(t, a, "SELECT name FROM t")+" "+queryString(t, b, "SELECT name FROM t"))
@@ -61,7 +61,7 @@ func TestSessionStateDoesNotLeakBetweenModules(t *testing.T) {
 func TestPgxOptions(t *testing.T) {
 	directAndPooled(t, func(t *testing.T, d database) {
 		var sum int
-		db := d.open(t, postgres.Role{Shared: true})
+		db := d.open(t, postgres.SessionOptions{Shared: true})
 		require.NoError(t, db.QueryRowContext(t.Context(), "SELECT @n::int + 1", pgx.QueryExecModeSimpleProtocol, pgx.NamedArgs{"n": 2}).Scan(&sum))
 		require.Equal(t, 3, sum)
 	})

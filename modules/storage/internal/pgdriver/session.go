@@ -80,14 +80,14 @@ func (s *Session) ensureConn(ctx context.Context) (err error) {
 
 // ownsServerSession reports whether no other session uses this server session. The role's settings are then its defaults, and
 // statements need no BEGIN or settings before them.
-func (s *Session) ownsServerSession() bool { return s.pool.config.Private && !s.conn.behindPooler }
+func (s *Session) ownsServerSession() bool { return s.pool.config.Dedicated && !s.conn.behindPooler }
 
 // stepsAfterCommit returns the steps that must be sent in the same round trip as a COMMIT. A dedicated session, such as a migration's,
 // may have changed any setting, and a pooler passes the server session to another client after that round trip. So these steps reset
 // the server session. Outside of a transaction from Begin, they keep temporary tables, because the migration's next statement may need
 // them.
 func (s *Session) stepsAfterCommit() []*step {
-	if s.pool.config.Private && s.conn.behindPooler {
+	if s.pool.config.Dedicated && s.conn.behindPooler {
 		return s.conn.resetSteps(s.tx.begin == nil)
 	}
 	return nil
@@ -105,7 +105,7 @@ func (s *Session) Reset(ctx context.Context) error {
 // releaseConn returns the connection to the pool, unless the session still needs it.
 func (s *Session) releaseConn() {
 	c := s.conn
-	if c == nil || !c.pg.IsClosed() && (s.pool.config.Private || s.tx.begin != nil || c.inTransaction()) {
+	if c == nil || !c.pg.IsClosed() && (s.pool.config.Dedicated || s.tx.begin != nil || c.inTransaction()) {
 		return
 	}
 	s.conn = nil
@@ -142,10 +142,10 @@ func (s *Session) leadingSteps(onlyReads bool) (before []*step, autoCommit bool)
 		return before, false
 	case s.ownsServerSession() || s.conn.inTransaction(): // the caller has executed its own BEGIN
 		return nil, false
-	case r.Loose && !s.conn.behindPooler && (onlyReads || !r.Reads):
+	case r.ReadCommitted && !s.conn.behindPooler && (onlyReads || !r.ReadOnly):
 		return s.beginSteps(nil), false
 	default:
-		return s.beginSteps(beginStatement(r.Reads, r.Loose)), true
+		return s.beginSteps(beginStatement(r.ReadOnly, r.ReadCommitted)), true
 	}
 }
 
@@ -163,12 +163,12 @@ func (s *Session) execute(ctx context.Context, steps ...*step) error {
 	before, autoCommit := s.leadingSteps(last != nil && (last.kind == kindSelect || last.describeOnly))
 	all := slices.Concat(before, steps)
 	if autoCommit {
-		all = append(all, &step{statement: commitStatement})
+		all = append(all, &step{statement: commitCommand})
 	}
 	if len(all) == 0 {
 		return nil
 	}
-	if all[len(all)-1].statement == commitStatement {
+	if all[len(all)-1].statement == commitCommand {
 		all = append(all, s.stepsAfterCommit()...)
 	}
 	rt := s.conn.send(ctx, all)
@@ -218,7 +218,7 @@ func (s *Session) applyResults(ctx context.Context, steps []*step, autoCommit bo
 	}
 	if autoCommit && !c.pg.IsClosed() && c.inTransaction() {
 		// if this fails, the connection is lost, and the transaction with it
-		_ = c.run(context.WithoutCancel(ctx), &step{statement: rollbackStatement})
+		_ = c.run(context.WithoutCancel(ctx), &step{statement: rollbackCommand})
 	}
 	switch {
 	case c.pg.IsClosed():
@@ -236,7 +236,7 @@ func (s *Session) applyResults(ctx context.Context, steps []*step, autoCommit bo
 			s.tx.fatalErr = cmp.Or(s.tx.fatalErr, err, errTransactionEnded)
 		}
 	}
-	if errorCode(err) == codeReadOnly && !s.role.Reads {
+	if errorCode(err) == codeReadOnly && !s.role.ReadOnly {
 		s.pool.retire(allConns) // another host may accept writes by now
 	}
 	s.releaseConn()
@@ -258,7 +258,7 @@ func (s *Session) invalidateSettings(tag pgconn.CommandTag) {
 func (s *Session) reportError(ctx context.Context, err error) error {
 	if err != nil {
 		s.tx.firstErr = cmp.Or(s.tx.firstErr, err)
-		s.pool.config.Failed(ctx, err)
+		s.pool.config.OnError(ctx, err)
 	}
 	return err
 }

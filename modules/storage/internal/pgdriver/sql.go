@@ -12,7 +12,7 @@ import (
 )
 
 // WithSession calls work with the [Session] behind a connection, which must belong to a sql.DB from [Pool.Open].
-func SessionOf(sqlConnection *sql.Conn, work func(*Session) error) error {
+func WithSession(sqlConnection *sql.Conn, work func(*Session) error) error {
 	return sqlConnection.Raw(func(c any) error {
 		conn, ok := c.(sqlConn)
 		if !ok {
@@ -30,7 +30,7 @@ type connector struct {
 
 func (c *connector) Connect(ctx context.Context) (driver.Conn, error) {
 	s := &Session{pool: c.pool, role: &c.role, encoder: encoder{types: pgtype.NewMap()}}
-	if c.pool.config.Private {
+	if c.pool.config.Dedicated {
 		if err := s.ensureConn(ctx); err != nil {
 			return nil, s.reportError(ctx, err)
 		}
@@ -79,13 +79,13 @@ func (c sqlConn) PrepareContext(ctx context.Context, text string) (driver.Stmt, 
 }
 
 func (c sqlConn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, error) {
-	begin := beginStatement(c.session.role.Reads || o.ReadOnly, c.session.role.Loose)
+	begin := beginStatement(c.session.role.ReadOnly || o.ReadOnly, c.session.role.ReadCommitted)
 	if level := sql.IsolationLevel(o.Isolation); level != sql.LevelDefault {
 		if level == sql.LevelSnapshot {
 			level = sql.LevelRepeatableRead
 		}
 		text := "BEGIN ISOLATION LEVEL " + strings.ToUpper(level.String())
-		if c.session.role.Reads || o.ReadOnly {
+		if c.session.role.ReadOnly || o.ReadOnly {
 			text += " READ ONLY"
 		}
 		begin = unpreparedStep(text).statement
@@ -105,7 +105,7 @@ func (c sqlConn) Ping(ctx context.Context) error {
 // ResetSession is called by database/sql before it reuses a session. A dedicated session may have lost its connection while it was
 // idle.
 func (c sqlConn) ResetSession(ctx context.Context) error {
-	if c.session.pool.config.Private && c.Ping(ctx) != nil {
+	if c.session.pool.config.Dedicated && c.Ping(ctx) != nil {
 		return driver.ErrBadConn
 	}
 	return nil

@@ -56,9 +56,9 @@ func (t *transaction) verifyHeld(held []*step, err error) error {
 	case len(t.mispredicted) == 0:
 		return err
 	case err == nil:
-		t.fatalErr = ErrGuess
+		t.fatalErr = ErrSpeculation
 	default:
-		t.fatalErr = fmt.Errorf("%w: %w", err, ErrGuess)
+		t.fatalErr = fmt.Errorf("%w: %w", err, ErrSpeculation)
 	}
 	return t.fatalErr
 }
@@ -66,7 +66,7 @@ func (t *transaction) verifyHeld(held []*step, err error) error {
 // Begin starts a transaction without a round trip. The transaction is SERIALIZABLE unless readCommitted is set. If it is speculative,
 // Exec may hold statements back. The caller must call End afterwards.
 func (s *Session) Begin(readCommitted, speculative bool) {
-	s.tx, s.confirmed = transaction{begin: beginStatement(s.role.Reads, readCommitted), speculative: speculative}, false
+	s.tx, s.confirmed = transaction{begin: beginStatement(s.role.ReadOnly, readCommitted), speculative: speculative}, false
 	if !readCommitted {
 		s.tx.lockKey = newLockKey()
 	}
@@ -82,19 +82,19 @@ func lockStep(lockKey int64) *step {
 }
 
 // LockKey returns the key with which another session can wait for the end of this transaction. See [Session.AwaitTransaction].
-func (s *Session) Mark() int64 { return s.tx.lockKey }
+func (s *Session) LockKey() int64 { return s.tx.lockKey }
 
 // AwaitTransaction waits until the transaction with the given lock key has ended on the server. If the response to a commit was lost,
 // the commit may still be in flight. Until the transaction has ended, the absence of its changes does not prove a rollback.
-func (s *Session) Await(ctx context.Context, lockKey int64) error {
+func (s *Session) AwaitTransaction(ctx context.Context, lockKey int64) error {
 	return s.execute(ctx, lockStep(lockKey))
 }
 
 // StopSpeculating makes Exec send the transaction's further statements at once.
-func (s *Session) StopGuessing() { s.tx.speculative = false }
+func (s *Session) StopSpeculating() { s.tx.speculative = false }
 
 // AcquireConn borrows the transaction's connection now, instead of at its first statement.
-func (s *Session) Reserve(ctx context.Context) error { return s.ensureConn(ctx) }
+func (s *Session) AcquireConn(ctx context.Context) error { return s.ensureConn(ctx) }
 
 // End finishes the transaction and releases its connection. If the transaction is still open on the server, End closes the connection.
 func (s *Session) End() {
@@ -121,7 +121,7 @@ func (s *Session) Exec(ctx context.Context, text string, args []any) (driver.Res
 		return &heldResult{s, ctx, st}, nil
 	}
 	if st.kind == kindOther { // may be a SAVEPOINT, as in execScript
-		s.StopGuessing()
+		s.StopSpeculating()
 	}
 	if err := s.execute(ctx, st); err != nil {
 		return nil, err
@@ -164,45 +164,37 @@ func (s *Session) Flush(ctx context.Context) error {
 
 // HeldStatements are the statements of a transaction that has sent nothing to the server yet. Any session with the same schema can
 // execute them.
-type Held struct{ steps []*step }
+type HeldStatements struct{ steps []*step }
 
 // Detach removes and returns the held statements of a speculative transaction that has sent nothing yet. In any other case it returns
 // nil.
-func (s *Session) Detach() *Held {
+func (s *Session) Detach() *HeldStatements {
 	t := &s.tx
 	if !t.speculative || t.beginSent || t.fatalErr != nil || len(t.held) == 0 {
 		return nil
 	}
-	held := &Held{t.held}
+	held := &HeldStatements{t.held}
 	t.held = nil
 	return held
 }
 
 // Attach adds detached statements to the transaction. The next Flush sends them.
-func (s *Session) Attach(h *Held) { s.tx.held = append(s.tx.held, h.steps...) }
+func (s *Session) Attach(h *HeldStatements) { s.tx.held = append(s.tx.held, h.steps...) }
 
 // Mispredicted reports whether one of h's statements has failed in this transaction, or did not change the one row that was reported.
-func (s *Session) Wrong(h *Held) bool {
+func (s *Session) Mispredicted(h *HeldStatements) bool {
 	return slices.ContainsFunc(s.tx.mispredicted, func(st *step) bool { return slices.Contains(h.steps, st) })
 }
 
-// CommitStatement is a statement that is sent in the same round trip as COMMIT. It has the same fields as postgres.Last, which
-// documents them.
-type Last struct {
+// CommitStatement is a statement that is sent in the same round trip as COMMIT. It mirrors postgres.CommitStatement, which documents
+// the fields.
+type CommitStatement struct {
 	SQL    string
 	Args   []any
 	Row    func(scan func(into ...any) error) error
 	Proof  string
 	Proven []any
 }
-
-type anyOrder struct{}
-
-// InAnyOrder says of a last statement that it reads nothing that other writes change, so that theirs may run before it.
-func InAnyOrder(ctx context.Context) context.Context { return context.WithValue(ctx, anyOrder{}, true) }
-
-// IsInAnyOrder reports whether a context comes from InAnyOrder.
-func IsInAnyOrder(ctx context.Context) bool { return ctx.Value(anyOrder{}) != nil }
 
 // A commit waits for the synchronous standby after the primary has written it to disk. If that wait is cancelled, or the primary
 // restarts, every session sees the commit, although a failover would lose it. The standby receives commits in order. So a transaction
@@ -215,7 +207,7 @@ var forceStandbyWait = builtInStatement(`SELECT FROM holon_store WHERE current_s
 
 // Commit flushes the held statements, and then sends statements and COMMIT in one round trip. With confirm, it waits for the standby
 // even if no row was changed. If outcomeUnknown is true, the transaction may have been committed in spite of the error.
-func (s *Session) Commit(ctx context.Context, statements []Last, confirm bool) (outcomeUnknown bool, err error) {
+func (s *Session) Commit(ctx context.Context, statements []CommitStatement, confirm bool) (outcomeUnknown bool, err error) {
 	t := &s.tx
 	if err := s.Flush(ctx); err != nil {
 		return false, err
@@ -224,7 +216,7 @@ func (s *Session) Commit(ctx context.Context, statements []Last, confirm bool) (
 		s.confirmed = true // nothing was sent to the server
 		return false, nil
 	}
-	if (!t.beginSent || t.lockKey == 0) && slices.ContainsFunc(statements, func(l Last) bool { return l.Proof != "" }) {
+	if (!t.beginSent || t.lockKey == 0) && slices.ContainsFunc(statements, func(l CommitStatement) bool { return l.Proof != "" }) {
 		t.lockKey = newLockKey() // the server must hold the lock before the commit is sent
 		if err := s.execute(ctx, lockStep(t.lockKey)); err != nil {
 			return false, err
@@ -241,12 +233,12 @@ func (s *Session) Commit(ctx context.Context, statements []Last, confirm bool) (
 		return false, err
 	}
 	if s.conn.pg.TxStatus() == txStatusFailed {
-		return false, ErrUndone
+		return false, ErrRolledBack
 	}
 	if confirm && !t.changedRows {
 		steps = append(steps, &step{statement: forceStandbyWait})
 	}
-	c, end := s.conn, &step{statement: commitStatement}
+	c, end := s.conn, &step{statement: commitCommand}
 	c.standbyWaitCancelled = false
 	if err := s.execute(ctx, append(steps, end)...); err != nil {
 		return end.done || c.pg.IsClosed(), err
@@ -270,7 +262,7 @@ func (s *Session) Rollback(ctx context.Context) error {
 	if s.conn == nil || !s.conn.inTransaction() {
 		return nil
 	}
-	steps := []*step{{statement: rollbackStatement}}
+	steps := []*step{{statement: rollbackCommand}}
 	return s.applyResults(ctx, steps, false, s.conn.run(ctx, steps...))
 }
 
@@ -287,9 +279,9 @@ func (s *Session) Confirm(ctx context.Context) error {
 	}
 	var steps []*step
 	if c.inTransaction() {
-		steps, c.pendingSettings = append(steps, &step{statement: rollbackStatement}), nil
+		steps, c.pendingSettings = append(steps, &step{statement: rollbackCommand}), nil
 	}
-	steps = append(append(steps, s.beginSteps(beginReadCommitted)...), &step{statement: forceStandbyWait}, &step{statement: commitStatement})
+	steps = append(append(steps, s.beginSteps(beginReadCommitted)...), &step{statement: forceStandbyWait}, &step{statement: commitCommand})
 	c.standbyWaitCancelled = false
 	err := c.run(ctx, steps...)
 	if err == nil && c.standbyWaitCancelled {

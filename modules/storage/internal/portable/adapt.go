@@ -132,7 +132,7 @@ func (c *columnDecl) identityClause() tokens {
 
 // AutoIncrement keeps SQLite from reusing the id of a deleted row. SQLite stores the comment with the schema, where it shows that
 // PostgreSQL also generates the column's values.
-const Counter = "AUTOINCREMENT /* serial */"
+const AutoIncrement = "AUTOINCREMENT /* serial */"
 
 // declareAutoIncrement turns a serial or identity column into SQLite's auto-incremented primary key.
 func (c *columnDecl) declareAutoIncrement(identity tokens) error {
@@ -141,7 +141,7 @@ func (c *columnDecl) declareAutoIncrement(identity tokens) error {
 		return fmt.Errorf("is auto-incremented, which SQLite supports only for a primary key that starts at 1: write %q in CREATE TABLE", c.name+" bigserial PRIMARY KEY")
 	}
 	c.replace(c.typ, "integer")
-	c.replace(c.constraints[key:key+2], "PRIMARY KEY "+Counter)
+	c.replace(c.constraints[key:key+2], "PRIMARY KEY "+AutoIncrement)
 	if identity != nil {
 		c.replace(identity, "")
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // WrapConnector wraps an SQLite connector, so that its connections accept and return the same Go values as connections to PostgreSQL.
-func Wrap(c driver.Connector) driver.Connector { return connector{c} }
+func WrapConnector(c driver.Connector) driver.Connector { return connector{c} }
 
 type connector struct{ driver.Connector }
 
@@ -149,7 +149,7 @@ func (t Type) decode(text string) driver.Value {
 		}
 	case decimalType:
 		if d, ok := ParseDecimal(text); ok {
-			return t.Show(d).String()
+			return t.ApplyScale(d).String()
 		}
 	case jsonType: // a string cannot be scanned into a json.RawMessage
 		return []byte(text)
@@ -209,7 +209,7 @@ const decimalCollation = "decimal"
 // RegisterFunctions registers the collation and the functions that adapted columns need, for all SQLite connections that the process
 // opens later. Integrity checks and backups need them too, because they read indexes. It is not called at init, and ignores names that
 // are taken, so that a program which registers its own now() still starts.
-var Register = sync.OnceFunc(func() {
+var RegisterFunctions = sync.OnceFunc(func() {
 	_ = sqlite.RegisterCollationUtf8(decimalCollation, compareDecimals)
 	_ = sqlite.RegisterScalarFunction("now", 0, func(*sqlite.FunctionContext, []driver.Value) (driver.Value, error) {
 		return FormatTime(time.Now())

@@ -16,17 +16,17 @@ const (
 	// Directive is the line that enables [Adapt] for a migration.
 	Directive = "-- +holon portable"
 	// BreakingDirective is the line that declares that binaries without this migration must no longer write to the database.
-	Breaks = "-- +holon breaks older releases"
+	BreakingDirective = "-- +holon breaks older releases"
 )
 
 var directiveLine = regexp.MustCompile(`(?im)^[ \t]*--[ \t]*\+[ \t]*holon\b.*`)
 
 // ParseDirectives reports whether a migration has [BreakingDirective], ignoring spaces and case. It also returns the "+holon" lines
 // that are not valid directives.
-func Directives(migration string) (breaks bool, unknown []string) {
+func ParseDirectives(migration string) (breaks bool, unknown []string) {
 	normalize := func(line string) string { return strings.ToLower(strings.Join(strings.Fields(line), "")) }
 	for _, line := range directiveLine.FindAllString(migration, -1) {
-		if normalize(line) == normalize(Breaks) {
+		if normalize(line) == normalize(BreakingDirective) {
 			breaks = true
 		} else if !hasDirective(line) {
 			unknown = append(unknown, strings.TrimSpace(line))
@@ -39,7 +39,7 @@ func Directives(migration string) (breaks bool, unknown []string) {
 var hasDirective = regexp.MustCompile(`(?m)^[ \t]*--[ \t]*\+holon portable\s*$`).MatchString
 
 // IsEnabled reports whether any of the migrations has [Directive]. It skips unreadable files, which fail later when they are run.
-func Asked(migrations fs.FS) bool {
+func IsEnabled(migrations fs.FS) bool {
 	names, _ := fs.Glob(migrations, "*.sql")
 	for _, name := range names {
 		if text, err := fs.ReadFile(migrations, name); err == nil && hasDirective(string(text)) {
@@ -50,10 +50,10 @@ func Asked(migrations fs.FS) bool {
 }
 
 // ForSQLite returns the migrations, rewritten for SQLite. Opening a file fails if [Adapt] rejects it.
-func ForFile(migrations fs.FS) fs.FS {
+func ForSQLite(migrations fs.FS) fs.FS {
 	return rewritingFS{migrations, func(text string) (string, error) {
 		var err error
-		up := Up(text)
+		up := UpSection(text)
 		remainder := text[len(up):]
 		if hasDirective(text) {
 			up, err = Adapt(up)
@@ -92,7 +92,7 @@ func inOneTransaction(up, remainder string) string {
 var downDirective = regexp.MustCompile(`(?mi)^--[ \t]*\+goose[ \t]*down\s*$`)
 
 // UpSection returns a migration without its down section, which holon never runs.
-func Up(migration string) string { return downDirective.Split(migration, 2)[0] }
+func UpSection(migration string) string { return downDirective.Split(migration, 2)[0] }
 
 // Tables returns the sorted, lower-case names of the tables that exist after the migrations in the folders have run.
 func Tables(migrations fs.FS, folders ...string) (tables []string) {
@@ -100,7 +100,7 @@ func Tables(migrations fs.FS, folders ...string) (tables []string) {
 		names, _ := fs.Glob(migrations, path.Join(folder, "*.sql"))
 		for _, name := range names {
 			text, _ := fs.ReadFile(migrations, name) // an unreadable file fails later, when it is run
-			for _, statement := range tokenize(Up(string(text))).split(";") {
+			for _, statement := range tokenize(UpSection(string(text))).split(";") {
 				tables = updateTables(tables, statement)
 			}
 		}

@@ -53,10 +53,10 @@ func TestAdaptReportsEveryRejectedColumn(t *testing.T) {
 	}
 }
 
-func TestUp(t *testing.T) {
+func TestUpSection(t *testing.T) {
 	t.Parallel()
 	for _, line := range []string{"-- +goose Down", "--+goose down\r", "-- +goose  DOWN "} {
-		require.Equal(t, "SELECT '-- +goose Down';\n", Up("SELECT '-- +goose Down';\n"+line+"\nDROP TABLE t;"))
+		require.Equal(t, "SELECT '-- +goose Down';\n", UpSection("SELECT '-- +goose Down';\n"+line+"\nDROP TABLE t;"))
 	}
 }
 

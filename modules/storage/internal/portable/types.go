@@ -33,7 +33,7 @@ func ParseType(declared string) Type {
 }
 
 // IsAdapted reports whether the type is one that [Adapt] declares.
-func (t Type) Adapted() bool {
+func (t Type) IsAdapted() bool {
 	return t.Name == timeType || t.Name == dateType || t.Name == decimalType || t.Name == jsonType
 }
 
@@ -45,10 +45,10 @@ func (t Type) KeepsText() bool {
 }
 
 // IsSerial reports whether the type is a serial type, whose values only PostgreSQL generates.
-func (t Type) Serial() bool { return familyByType[t.Name] == familySerial }
+func (t Type) IsSerial() bool { return familyByType[t.Name] == familySerial }
 
 // ApplyScale rounds d to the scale of an adapted decimal type. For other types it returns d unchanged.
-func (t Type) Show(d Decimal) Decimal {
+func (t Type) ApplyScale(d Decimal) Decimal {
 	if t.Name != decimalType || t.Scale < 0 {
 		return d
 	}
@@ -73,10 +73,12 @@ const (
 )
 
 var familyByType = map[string]typeFamily{
-	"text": familyCompatible, "varchar": familyCompatible, "character varying": familyCompatible, "uuid": familyCompatible, "boolean": familyCompatible, "bool": familyCompatible, "bytea": familyCompatible,
+	"text": familyCompatible, "varchar": familyCompatible, "character varying": familyCompatible, "uuid": familyCompatible,
+	"boolean": familyCompatible, "bool": familyCompatible, "bytea": familyCompatible,
 	"double precision": familyCompatible, "float8": familyCompatible, "float": familyCompatible,
 	"real": familyReal, "float4": familyReal,
-	"smallint": familyInteger, "int2": familyInteger, "integer": familyInteger, "int": familyInteger, "int4": familyInteger, "bigint": familyInteger, "int8": familyInteger,
+	"smallint": familyInteger, "int2": familyInteger, "integer": familyInteger, "int": familyInteger, "int4": familyInteger,
+	"bigint": familyInteger, "int8": familyInteger,
 	"smallserial": familySerial, "serial2": familySerial, "serial": familySerial, "serial4": familySerial, "bigserial": familySerial, "serial8": familySerial,
 	"timestamptz": familyTimestampTZ, "timestamp with time zone": familyTimestampTZ,
 	"timestamp": familyTimestamp, "timestamp without time zone": familyTimestamp,
@@ -99,7 +101,7 @@ const directiveHint = ` in a migration with the line "` + Directive + `"`
 // on SQLite.
 func (c Column) Problem(sharedMigrations bool) (effect, remedy string) {
 	switch fam := familyByType[c.Type.Name]; {
-	case c.Type.Adapted():
+	case c.Type.IsAdapted():
 	case fam == familySerial:
 		return "SQLite does not fill it, so every id is NULL", "declare it bigserial PRIMARY KEY" + directiveHint
 	case fam == familyDecimal:
@@ -118,13 +120,13 @@ func (c Column) Problem(sharedMigrations bool) (effect, remedy string) {
 	case fam == familyReal:
 		return "PostgreSQL rounds it to about 6 digits, so db copy refuses most values", "declare it double precision"
 	case fam == familyUnknown:
-		return "PostgreSQL lacks the type, or db copy refuses it", "declare it " + Instead(c.Type.Name)
+		return "PostgreSQL lacks the type, or db copy refuses it", "declare it " + ReplacementType(c.Type.Name)
 	}
 	return "", ""
 }
 
 // ReplacementType suggests a type to use instead of one that only one of the engines supports.
-func Instead(name string) string {
+func ReplacementType(name string) string {
 	switch {
 	case strings.HasSuffix(name, "]"), name == "hstore":
 		return "jsonb" + directiveHint

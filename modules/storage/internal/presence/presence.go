@@ -16,10 +16,10 @@ import (
 const Table = "holon_nodes"
 
 // LeaseDuration is how long a row of [Table] stays valid after it was renewed.
-const Lease = 12 * time.Second
+const LeaseDuration = 12 * time.Second
 
 // LeasedPrefix precedes the node's name in the session names of a node that holds a lease. No node name begins with it.
-const Leased = "@"
+const LeasedPrefix = "@"
 
 // SessionName returns the application name under which PostgreSQL lists a session. owner is a node's name, or one of the tasks
 // "schema" and "copy".
@@ -41,11 +41,11 @@ type Querier interface {
 // nodesBySessionQuery finds nodes by their sessions, which is needed for releases without leases. It ignores an idle session of a node
 // that uses leases, because a pooler keeps such a session after the node has gone. A session in a transaction does count, because the
 // node may have been frozen just before its commit.
-const nodesBySessionQuery = `SELECT DISTINCT ltrim(who, '` + Leased + `'), NULL::timestamptz
+const nodesBySessionQuery = `SELECT DISTINCT ltrim(who, '` + LeasedPrefix + `'), NULL::timestamptz
 	FROM pg_stat_activity, substr(application_name, length($1) + 1) AS who
 	WHERE datname = current_database() AND starts_with(application_name, $1)
 		AND application_name NOT IN (left($1 || 'schema', 63), left($1 || 'copy', 63))
-		AND (NOT starts_with(who, '` + Leased + `') OR state <> 'idle')`
+		AND (NOT starts_with(who, '` + LeasedPrefix + `') OR state <> 'idle')`
 
 // nodesByLeaseQuery finds nodes by their leases. It ignores a lease that ends later than any renewal could have set: such a row was
 // restored from a dump of a server whose clock is ahead.

@@ -34,9 +34,9 @@ type conn struct {
 // BeginTx ignores the requested isolation level, because all transactions are serializable.
 func (c *conn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, error) {
 	var tx transaction
-	run, err := c.handle.store.Join(ctx)
-	if run != nil {
-		tx, err = run.beginNested(ctx)
+	storeTx, err := c.handle.store.Join(ctx)
+	if storeTx != nil {
+		tx, err = storeTx.beginNested(ctx)
 	} else if err == nil {
 		tx, err = c.handle.begin(ctx, o.ReadOnly)
 	}
@@ -68,7 +68,7 @@ func (c *conn) ExecContext(ctx context.Context, text string, args []driver.Named
 }
 
 func (c *conn) QueryContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Rows, error) {
-	if h := c.handle; !h.isPostgres && !h.store.Opened() && strings.EqualFold(text, "select sqlite_version()") {
+	if h := c.handle; !h.isPostgres && !h.store.WasOpened() && strings.EqualFold(text, "select sqlite_version()") {
 		return singleValue(sqlite.SQLITE_VERSION), nil // gorm.Open sends this from a constructor, before the store is open
 	}
 	call := c.newCall(text, args)
@@ -110,7 +110,7 @@ func (c *conn) CheckNamedValue(*driver.NamedValue) error { return nil }
 
 // Ping succeeds before the store has opened, because libraries ping in their constructors.
 func (c *conn) Ping(ctx context.Context) error {
-	if !c.handle.store.Opened() {
+	if !c.handle.store.WasOpened() {
 		return nil
 	}
 	return c.execute(ctx, c.newCall("SELECT 1", nil))
@@ -166,7 +166,7 @@ func (p *txProbe) fillFrom(c *conn) error {
 var errNotATransaction = errors.New("it is not a transaction of a handle from storage.SQL: pass what BeginTx has returned")
 
 // JoinTx calls fn with a context that belongs to the transaction in which exec runs its statements.
-func Within(ctx context.Context, exec func(context.Context, string, ...any) (sql.Result, error), fn func(context.Context) error) error {
+func JoinTx(ctx context.Context, exec func(context.Context, string, ...any) (sql.Result, error), fn func(context.Context) error) error {
 	var p txProbe
 	if _, err := exec(ctx, "SELECT $1", &p); err != nil {
 		return fmt.Errorf("join a transaction: %w", err)

@@ -26,7 +26,7 @@ type Conn interface {
 // Store is a module's database, as this driver needs it. Its reads and writes fail while it is not open.
 type Store interface {
 	// Join returns the transaction of the write function that ctx belongs to, or nil if ctx has no transaction.
-	Join(ctx context.Context) (*Run, error)
+	Join(ctx context.Context) (*StoreTx, error)
 	// Write runs fn as a write function. Unless once is set, fn runs again after a conflict, and in strict mode.
 	Write(ctx context.Context, once bool, fn func(context.Context, Conn) error) error
 	// Read calls fn with the readers, and calls it again after a conflict.
@@ -35,22 +35,22 @@ type Store interface {
 	ReadOnce(ctx context.Context, fn func(*sql.DB) error) error
 	// ReserveStream reports whether a result may occupy its reader until done is called. On PostgreSQL this is limited, because the
 	// modules of a node share connections.
-	Stream() (done func(), ok bool)
+	ReserveStream() (done func(), ok bool)
 	// RetryConflicts calls work, and retries it after a pause while it fails with a conflict. It may be called only on PostgreSQL.
-	Again(ctx context.Context, work func() error) error
+	RetryConflicts(ctx context.Context, work func() error) error
 	// TranslateError converts a database error to the error that callers should see.
-	Explain(error) error
+	TranslateError(error) error
 	// WasOpened reports whether the store has ever been open. NotOpenError returns the error for using the store while it is not open.
-	Opened() bool
-	NotOpen() error
+	WasOpened() bool
+	NotOpenError() error
 }
 
 // Timeouts keep a caller's mistake from blocking the module forever.
-type Limits struct {
+type Timeouts struct {
 	// Wait is how long a statement waits for other transactions. Idle is how long a transaction from BeginTx may stay open without a
 	// statement. Idle is longer, so that a statement which waits for its own goroutine's transaction gets the error that explains this
 	// mistake.
-	Turn, Idle time.Duration
+	Wait, Idle time.Duration
 }
 
 // maxStreams is how many large results may occupy a reader at once. Further results are read into memory completely. The limit is half
@@ -59,8 +59,8 @@ const maxStreams = 4
 
 // Handle owns the sql.DB of one store, and routes its statements. It implements driver.Connector and driver.Driver.
 type Handle struct {
-	DB     *sql.DB
-	Limits Limits
+	DB       *sql.DB
+	Timeouts Timeouts
 
 	store      Store
 	module     string
@@ -77,8 +77,8 @@ type Handle struct {
 // New returns a handle for a store. The caller must call Shutdown.
 func New(store Store, module string, isPostgres bool, log *slog.Logger) *Handle {
 	h := &Handle{
-		Limits: Limits{Turn: 5 * time.Second, Idle: 10 * time.Second},
-		store:  store, module: module, isPostgres: isPostgres, log: log, streamSlots: make(chan struct{}, maxStreams),
+		Timeouts: Timeouts{Wait: 5 * time.Second, Idle: 10 * time.Second},
+		store:    store, module: module, isPostgres: isPostgres, log: log, streamSlots: make(chan struct{}, maxStreams),
 	}
 	h.stopCtx, h.stop = context.WithCancel(context.Background())
 	h.DB = sql.OpenDB(h)
@@ -111,14 +111,14 @@ func (h *Handle) Shutdown() {
 
 // Transact runs fn in a transaction: a new one, or a nested one if ctx has one already.
 func (h *Handle) Transact(ctx context.Context, fn func(context.Context) error) error {
-	run, err := h.store.Join(ctx)
+	storeTx, err := h.store.Join(ctx)
 	if err != nil {
 		return err
 	}
-	if run == nil {
+	if storeTx == nil {
 		return h.write(ctx, false, func(ctx context.Context, _ Conn) error { return fn(ctx) })
 	}
-	tx, err := run.beginNested(context.WithoutCancel(ctx))
+	tx, err := storeTx.beginNested(context.WithoutCancel(ctx))
 	if err != nil {
 		return err
 	}
@@ -131,11 +131,11 @@ func (h *Handle) Transact(ctx context.Context, fn func(context.Context) error) e
 
 // execute runs a statement that is not part of a sql.Tx.
 func (h *Handle) execute(ctx context.Context, c *call) error {
-	switch run, err := h.store.Join(ctx); {
+	switch storeTx, err := h.store.Join(ctx); {
 	case err != nil:
 		return err
-	case run != nil:
-		return run.execute(ctx, c)
+	case storeTx != nil:
+		return storeTx.execute(ctx, c)
 	case c.kind == kindRead:
 		if err := h.read(ctx, c); !errors.Is(err, errReadOnly) {
 			return err
@@ -181,7 +181,7 @@ func (h *Handle) tryStream(r *rows) bool {
 	default:
 		return false
 	}
-	done, ok := h.store.Stream()
+	done, ok := h.store.ReserveStream()
 	if ok && !h.inFlight.Begin() {
 		done()
 		ok = false
@@ -198,10 +198,10 @@ func (h *Handle) tryStream(r *rows) bool {
 		h.inFlight.End()
 	}
 	cancel := context.AfterFunc(h.stopCtx, end)
-	r.translateError = h.store.Explain
+	r.translateError = h.store.TranslateError
 	r.endStream = func() error {
 		if !cancel() {
-			return h.store.NotOpen()
+			return h.store.NotOpenError()
 		}
 		end()
 		return nil
@@ -215,15 +215,15 @@ var errWaitTimeout = errors.New("timed out waiting for other transactions")
 func (h *Handle) withWaitTimeout(ctx context.Context, work func(ctx context.Context, started func() bool) error) error {
 	limited, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	timer := time.AfterFunc(h.Limits.Turn, func() { cancel(errWaitTimeout) })
+	timer := time.AfterFunc(h.Timeouts.Wait, func() { cancel(errWaitTimeout) })
 	defer timer.Stop()
 	err := work(limited, timer.Stop)
 	if !errors.Is(err, context.Canceled) || !errors.Is(context.Cause(limited), errWaitTimeout) {
 		return err
 	}
 	const hint = "inside a transaction, give each statement the transaction's context or its Tx: otherwise the statement waits for that transaction"
-	h.log.WarnContext(ctx, "a statement has waited too long for other transactions", "waited", h.Limits.Turn.String(), "hint", hint)
-	return status.New(status.Unavailable, "storage_busy", "the storage of module %s has been busy with other transactions for %s", h.module, h.Limits.Turn).
+	h.log.WarnContext(ctx, "a statement has waited too long for other transactions", "waited", h.Timeouts.Wait.String(), "hint", hint)
+	return status.New(status.Unavailable, "storage_busy", "the storage of module %s has been busy with other transactions for %s", h.module, h.Timeouts.Wait).
 		With(status.DetailRetryAfter, "1").WithCause(errors.New(hint))
 }
 
@@ -238,7 +238,7 @@ func (h *Handle) write(ctx context.Context, once bool, fn func(context.Context, 
 }
 
 // withReadOnlyTx runs fn with a read-only transaction on a reader.
-func (h *Handle) withReadOnlyTx(ctx context.Context, fn func(*Run) error) error {
+func (h *Handle) withReadOnlyTx(ctx context.Context, fn func(*StoreTx) error) error {
 	return h.withWaitTimeout(ctx, func(ctx context.Context, started func() bool) error {
 		return h.store.ReadOnce(ctx, func(pool *sql.DB) error {
 			conn, err := pool.Conn(ctx)
@@ -250,7 +250,7 @@ func (h *Handle) withReadOnlyTx(ctx context.Context, fn func(*Run) error) error 
 			if err != nil {
 				return err
 			}
-			if err := fn(&Run{Conn: tx, Mark: func() func() { return func() {} }, Interruptible: true}); err != nil {
+			if err := fn(&StoreTx{Conn: tx, OnSavepoint: func() func() { return func() {} }, Interruptible: true}); err != nil {
 				_ = tx.Rollback() // nothing was written
 				return err
 			}
@@ -262,6 +262,6 @@ func (h *Handle) withReadOnlyTx(ctx context.Context, fn func(*Run) error) error 
 // reportIdleTimeout logs that an idle transaction is being rolled back. It returns the error that later uses of the transaction get.
 func (h *Handle) reportIdleTimeout(ctx context.Context) error {
 	const hint = "add `defer tx.Rollback()` after BeginTx, and wait for nothing else inside a transaction"
-	h.log.ErrorContext(ctx, "rolled back a transaction that was left open without a statement", "after", h.Limits.Idle.String(), "hint", hint)
-	return fmt.Errorf("a transaction of module %s was rolled back after %s without a statement: %s", h.module, h.Limits.Idle, hint)
+	h.log.ErrorContext(ctx, "rolled back a transaction that was left open without a statement", "after", h.Timeouts.Idle.String(), "hint", hint)
+	return fmt.Errorf("a transaction of module %s was rolled back after %s without a statement: %s", h.module, h.Timeouts.Idle, hint)
 }

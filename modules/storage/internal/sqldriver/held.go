@@ -19,7 +19,7 @@ var (
 // function or a read-only transaction until requestEnd is called.
 type heldTx struct {
 	handle  *Handle
-	storeTx *Run
+	storeTx *StoreTx
 	// contextValue identifies the transaction in a context. It is nil for a read-only transaction.
 	contextValue any
 
@@ -53,25 +53,25 @@ func (h *Handle) begin(ctx context.Context, readOnly bool) (transaction, error) 
 func (h *Handle) beginHeld(ctx context.Context, readOnly bool) (*heldTx, error) {
 	t := &heldTx{handle: h, released: make(chan struct{}), done: make(chan struct{})}
 	begun := make(chan struct{})
-	keepOpen := func(run *Run) error {
-		t.storeTx, t.lastUsedAt = run, time.Now()
+	keepOpen := func(storeTx *StoreTx) error {
+		t.storeTx, t.lastUsedAt = storeTx, time.Now()
 		close(begun)
 		return t.waitForEnd(ctx)
 	}
 	work := func() error {
 		return h.write(ctx, true, func(ctx context.Context, _ Conn) error {
-			run, err := h.store.Join(ctx)
+			storeTx, err := h.store.Join(ctx)
 			if t.contextValue = contract.TransactionOf(ctx); err != nil {
 				return err
 			}
-			return keepOpen(run)
+			return keepOpen(storeTx)
 		})
 	}
 	if readOnly {
 		work = func() error { return h.withReadOnlyTx(ctx, keepOpen) }
 	}
 	if !h.inFlight.Begin() {
-		return nil, h.store.NotOpen()
+		return nil, h.store.NotOpenError()
 	}
 	go func() {
 		defer h.inFlight.End()
@@ -90,17 +90,17 @@ func (h *Handle) beginHeld(ctx context.Context, readOnly bool) (*heldTx, error) 
 // for too long, or the handle stops.
 func (t *heldTx) waitForEnd(ctx context.Context) error {
 	h := t.handle
-	timer := time.NewTimer(h.Limits.Idle)
+	timer := time.NewTimer(h.Timeouts.Idle)
 	defer timer.Stop()
 	for {
 		select {
 		case <-t.released:
 			return t.endErr
 		case <-h.stopCtx.Done():
-			t.requestEnd(h.store.NotOpen())
+			t.requestEnd(h.store.NotOpenError())
 			<-t.released
 		case <-timer.C:
-			left := h.Limits.Idle - t.idleTime()
+			left := h.Timeouts.Idle - t.idleTime()
 			if timer.Reset(left); left <= 0 {
 				t.requestEnd(h.reportIdleTimeout(ctx))
 				<-t.released
@@ -138,7 +138,7 @@ func (t *heldTx) use(work func() error) error {
 	t.mu.Lock()
 	if t.ending {
 		defer t.mu.Unlock()
-		return cmp.Or(t.endErr, ErrEnded)
+		return cmp.Or(t.endErr, ErrTxEnded)
 	}
 	t.users++
 	t.mu.Unlock()
@@ -149,7 +149,7 @@ func (t *heldTx) use(work func() error) error {
 			close(t.released)
 		}
 	}()
-	return t.handle.store.Explain(work())
+	return t.handle.store.TranslateError(work())
 }
 
 func (t *heldTx) execute(ctx context.Context, c *call) error {

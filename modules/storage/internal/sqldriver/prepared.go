@@ -22,7 +22,9 @@ type cachingConn struct {
 }
 
 // WithStatementCache returns a Conn that prepares each statement once. It is for SQLite, whose driver has no such cache.
-func Preparing(conn Conn) Conn { return &cachingConn{Conn: conn, stmts: make(map[string]*sql.Stmt)} }
+func WithStatementCache(conn Conn) Conn {
+	return &cachingConn{Conn: conn, stmts: make(map[string]*sql.Stmt)}
+}
 
 func (c *cachingConn) ExecContext(ctx context.Context, text string, args ...any) (sql.Result, error) {
 	if stmt := c.cachedStmt(ctx, text); stmt != nil {

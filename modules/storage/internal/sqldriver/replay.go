@@ -59,7 +59,7 @@ func (t *replayingTx) retry(ctx context.Context, step func() error) error {
 		return step()
 	}
 	var conflict error
-	err := t.handle.store.Again(ctx, func() (err error) {
+	err := t.handle.store.RetryConflicts(ctx, func() (err error) {
 		if conflict != nil {
 			err = t.replay(ctx, conflict)
 		}
@@ -78,7 +78,7 @@ func (t *replayingTx) retry(ctx context.Context, step func() error) error {
 	return err
 }
 
-func isConflict(err error) bool { return postgres.KindOf(err) == postgres.Again }
+func isConflict(err error) bool { return postgres.KindOf(err) == postgres.Conflict }
 
 // replay runs the history in a new transaction. If a statement returns a different result, replay aborts that transaction with the
 // original conflict.

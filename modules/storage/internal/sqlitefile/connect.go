@@ -25,7 +25,7 @@ const BusyTimeout = 5 * time.Second
 
 // OpenPool returns a pool of up to size connections, which stay open when idle. Each wrapper is applied to the driver's connector.
 func OpenPool(dsn string, size int, wrappers ...func(driver.Connector) driver.Connector) (*sql.DB, error) {
-	portable.Register()
+	portable.RegisterFunctions()
 	c, err := sqlite.NewConnector(dsn)
 	if err != nil {
 		return nil, fmt.Errorf("open database: %w", err)

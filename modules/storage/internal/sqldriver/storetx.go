@@ -13,7 +13,7 @@ import (
 )
 
 // ErrTxEnded is returned for a statement whose context has outlived its transaction.
-var ErrEnded = errors.New("the transaction of this context has ended: do not keep the context of a transaction beyond its function")
+var ErrTxEnded = errors.New("the transaction of this context has ended: do not keep the context of a transaction beyond its function")
 
 var (
 	errTransactionControl = errors.New("this statement would bypass the module's transaction: use storage.Transact or BeginTx, and send a SAVEPOINT by itself")
@@ -24,11 +24,11 @@ var (
 
 // StoreTx is an open transaction of the store: one execution of a write function, or a read-only transaction. It runs the statements
 // that join it one at a time, and tracks their savepoints.
-type Run struct {
+type StoreTx struct {
 	Conn Conn
 	// OnSavepoint is called for each new savepoint. After a rollback to that savepoint, undo must discard what the write function has
 	// scheduled for the commit since then, such as events.
-	Mark func() (undo func())
+	OnSavepoint func() (undo func())
 	// Interruptible lets a context cancel a running statement. It is off for most writes, because the cancellation would roll back the
 	// other writes that share the database transaction.
 	Interruptible bool
@@ -48,106 +48,106 @@ type savepoint struct {
 }
 
 // End waits for a running statement and rejects further ones. It returns an error if the transaction must not be committed.
-func (r *Run) End() error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	err := r.fatalErr
-	if err == nil && r.hasNestedTxAfter(-1) {
+func (s *StoreTx) End() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	err := s.fatalErr
+	if err == nil && s.hasNestedTxAfter(-1) {
 		err = errNestedLeftOpen
 	}
-	r.fatalErr = ErrEnded
+	s.fatalErr = ErrTxEnded
 	return err
 }
 
 // withConn calls work with exclusive use of the connection.
-func (r *Run) withConn(ctx context.Context, work func(context.Context) error) error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if err := cmp.Or(r.fatalErr, ctx.Err()); err != nil {
+func (s *StoreTx) withConn(ctx context.Context, work func(context.Context) error) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := cmp.Or(s.fatalErr, ctx.Err()); err != nil {
 		return err
 	}
-	if !r.Interruptible && ctx.Done() != nil {
+	if !s.Interruptible && ctx.Done() != nil {
 		ctx = context.WithoutCancel(ctx)
 	}
 	return work(ctx)
 }
 
-func (r *Run) execute(ctx context.Context, c *call) error {
-	return r.withConn(ctx, func(ctx context.Context) error {
+func (s *StoreTx) execute(ctx context.Context, c *call) error {
+	return s.withConn(ctx, func(ctx context.Context) error {
 		switch c.kind {
 		case kindRead, kindWrite:
-			return c.runOn(ctx, r.Conn, noByteLimit)
+			return c.runOn(ctx, s.Conn, noByteLimit)
 		case kindSavepoint:
-			return r.setSavepoint(ctx, &savepoint{name: c.savepoint})
+			return s.setSavepoint(ctx, &savepoint{name: c.savepoint})
 		case kindTransactionControl:
 			return errTransactionControl
 		default:
-			return r.endNamedSavepoint(ctx, c.statement)
+			return s.endNamedSavepoint(ctx, c.statement)
 		}
 	})
 }
 
 // endNamedSavepoint releases a savepoint of the innermost transaction, or rolls back to it.
-func (r *Run) endNamedSavepoint(ctx context.Context, st statement) error {
-	for depth, p := range slices.Backward(r.savepoints) {
+func (s *StoreTx) endNamedSavepoint(ctx context.Context, st statement) error {
+	for depth, p := range slices.Backward(s.savepoints) {
 		switch {
 		case p.isNestedTx:
 			return fmt.Errorf("the nested transaction has no savepoint %q", st.savepoint)
 		case p.name != st.savepoint:
 		case st.kind == kindRelease:
-			return r.releaseSavepoint(ctx, depth)
+			return s.releaseSavepoint(ctx, depth)
 		default:
-			return r.rollBackTo(ctx, depth)
+			return s.rollBackTo(ctx, depth)
 		}
 	}
 	return fmt.Errorf("the transaction has no savepoint %q", st.savepoint)
 }
 
-func (r *Run) setSavepoint(ctx context.Context, p *savepoint) error {
-	if err := r.execSavepointCommand(ctx, "SAVEPOINT", len(r.savepoints)); err != nil {
+func (s *StoreTx) setSavepoint(ctx context.Context, p *savepoint) error {
+	if err := s.execSavepointCommand(ctx, "SAVEPOINT", len(s.savepoints)); err != nil {
 		return err
 	}
-	p.undo, r.savepoints = r.Mark(), append(r.savepoints, p)
+	p.undo, s.savepoints = s.OnSavepoint(), append(s.savepoints, p)
 	return nil
 }
 
-func (r *Run) releaseSavepoint(ctx context.Context, depth int) error {
-	if err := r.execSavepointCommand(ctx, "RELEASE", depth); err != nil {
+func (s *StoreTx) releaseSavepoint(ctx context.Context, depth int) error {
+	if err := s.execSavepointCommand(ctx, "RELEASE", depth); err != nil {
 		return err
 	}
-	r.savepoints = r.savepoints[:depth]
+	s.savepoints = s.savepoints[:depth]
 	return nil
 }
 
-func (r *Run) rollBackTo(ctx context.Context, depth int) error {
+func (s *StoreTx) rollBackTo(ctx context.Context, depth int) error {
 	// a failure is fatal, because callers often ignore the error of a rollback
-	if r.fatalErr = r.execSavepointCommand(ctx, "ROLLBACK TO", depth); r.fatalErr == nil {
-		r.savepoints[depth].undo()
-		r.savepoints = r.savepoints[:depth+1]
+	if s.fatalErr = s.execSavepointCommand(ctx, "ROLLBACK TO", depth); s.fatalErr == nil {
+		s.savepoints[depth].undo()
+		s.savepoints = s.savepoints[:depth+1]
 	}
-	return r.fatalErr
+	return s.fatalErr
 }
 
-func (r *Run) execSavepointCommand(ctx context.Context, verb string, depth int) error {
-	_, err := r.Conn.ExecContext(ctx, verb+" holon_"+strconv.Itoa(depth))
+func (s *StoreTx) execSavepointCommand(ctx context.Context, verb string, depth int) error {
+	_, err := s.Conn.ExecContext(ctx, verb+" holon_"+strconv.Itoa(depth))
 	return err
 }
 
 // hasNestedTxAfter reports whether a nested transaction is open that is deeper than the savepoint at depth.
-func (r *Run) hasNestedTxAfter(depth int) bool {
-	return slices.ContainsFunc(r.savepoints[depth+1:], func(p *savepoint) bool { return p.isNestedTx })
+func (s *StoreTx) hasNestedTxAfter(depth int) bool {
+	return slices.ContainsFunc(s.savepoints[depth+1:], func(p *savepoint) bool { return p.isNestedTx })
 }
 
 // nestedTx is a transaction inside a write function, implemented as a savepoint.
 type nestedTx struct {
-	*Run
+	*StoreTx
 	ctx       context.Context
 	savepoint *savepoint
 }
 
-func (r *Run) beginNested(ctx context.Context) (*nestedTx, error) {
-	n := &nestedTx{r, ctx, &savepoint{isNestedTx: true}}
-	return n, r.withConn(ctx, func(ctx context.Context) error { return r.setSavepoint(ctx, n.savepoint) })
+func (s *StoreTx) beginNested(ctx context.Context) (*nestedTx, error) {
+	n := &nestedTx{s, ctx, &savepoint{isNestedTx: true}}
+	return n, s.withConn(ctx, func(ctx context.Context) error { return s.setSavepoint(ctx, n.savepoint) })
 }
 
 func (n *nestedTx) Commit() error   { return n.end(true) }
