@@ -6,15 +6,13 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
-
-	"golang.org/x/sync/singleflight"
 
 	"holon/modules/user"
 	"holon/transport/contract"
 	"holon/transport/status"
-	"holon/transport/wake"
 )
 
 // The user module's reply about an API key is trusted for replyTTL, counted from the start of the call. A revocation therefore takes
@@ -22,7 +20,7 @@ import (
 const (
 	replyTTL        = 5 * time.Second
 	renewAfter      = replyTTL / 2           // a key in use is checked again before any request has to wait
-	renewRetryDelay = 250 * time.Millisecond // the minimum time between two attempts to renew
+	renewRetryDelay = 250 * time.Millisecond // after a renewal that has failed
 )
 
 // rejectedKeyCacheSize is the size of the cache of rejected keys. That cache is separate, so that invented keys cannot evict valid
@@ -48,6 +46,9 @@ type APIKeysParams struct {
 
 // APIKeys authenticates API keys. It checks each key with the user module and caches the reply for replyTTL. Concurrent requests with
 // the same key share one call, and each request waits only until its own context ends.
+//
+// A fixed number of workers make the calls, between Start and Stop. APIKeys does not use singleflight, which would start a goroutine
+// for every invented key, and could not skip a renewal when all workers are busy.
 type APIKeys struct {
 	users APIKeyChecker
 	log   *slog.Logger
@@ -56,17 +57,18 @@ type APIKeys struct {
 	validKeys    *cache[*validKey]
 	rejectedKeys *cache[rejectedKey]
 
-	// checks merges concurrent checks of one key, by its digest.
-	checks singleflight.Group
-	// A check holds a token from one of these channels while it calls the user module. Only keys that were valid before may
-	// take a token from reservedSlots, so a flood of invented keys cannot delay them. Start fills both channels.
-	reservedSlots, sharedSlots chan struct{}
-	// running counts the checks that wait for a slot or hold one.
-	running wake.InFlight
+	// The workers receive checks from these unbuffered channels. knownKeys is for keys that were valid before. Some workers receive
+	// only from it, so a flood of invented keys cannot delay those keys.
+	knownKeys, newKeys chan *keyCheck
+	workers            int
 
-	// ctx lasts from Start to Stop. The calls use it instead of a request's context, because many requests may share one call.
-	ctx    context.Context
+	// mu guards pending, which has the checks that run or wait for a worker.
+	mu      sync.Mutex
+	pending map[digest]*keyCheck
+
 	cancel context.CancelFunc
+	// stopped is closed when all workers have ended.
+	stopped chan struct{}
 }
 
 // validKey is the cache entry of a key that the user module accepted.
@@ -86,31 +88,36 @@ type rejectedKey struct {
 
 // NewAPIKeys returns an APIKeys with empty caches. Call Start before you use it.
 func NewAPIKeys(p APIKeysParams) *APIKeys {
-	slots := max(p.MaxChecks, 2)
-	reserved := max(slots/4, 1)
 	return &APIKeys{
 		users: p.Users, log: p.Log, now: p.Now,
 		validKeys: newCache[*validKey](p.CacheSize), rejectedKeys: newCache[rejectedKey](rejectedKeyCacheSize),
-		reservedSlots: make(chan struct{}, reserved), sharedSlots: make(chan struct{}, slots-reserved),
+		knownKeys: make(chan *keyCheck), newKeys: make(chan *keyCheck), workers: max(p.MaxChecks, 2),
+		pending: make(map[digest]*keyCheck), stopped: make(chan struct{}),
 	}
 }
 
-// Start allows calls to the user module. Until then, checks wait.
+// Start starts the workers. Until then, checks wait.
 func (a *APIKeys) Start(ctx context.Context) error {
-	a.ctx, a.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	for _, slots := range []chan struct{}{a.reservedSlots, a.sharedSlots} {
-		for range cap(slots) {
-			slots <- struct{}{}
+	ctx, a.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	var workers sync.WaitGroup
+	for i := range a.workers {
+		newKeys := a.newKeys
+		if i < max(a.workers/4, 1) {
+			newKeys = nil // this worker is reserved for known keys
 		}
+		workers.Go(func() { a.work(ctx, newKeys) })
 	}
+	go func() {
+		workers.Wait()
+		close(a.stopped)
+	}()
 	return nil
 }
 
 // Stop cancels the running checks and waits until they have ended.
 func (a *APIKeys) Stop() {
-	a.running.Close()
 	a.cancel()
-	<-a.running.Idle()
+	<-a.stopped
 }
 
 // Authenticate returns the principal of an API key. A bad key gets Unauthenticated, with the reason "invalid_api_key" or
@@ -120,9 +127,8 @@ func (a *APIKeys) Authenticate(ctx context.Context, text string) (contract.Princ
 	now := a.now()
 	k, wasValid := a.validKeys.get(d)
 	if wasValid && now.Sub(k.checkedAt) < replyTTL {
-		// The swap lets only one request per renewRetryDelay start a renewal.
-		if age, due := now.Sub(k.checkedAt), k.renewAtAge.Load(); int64(age) >= due && k.renewAtAge.CompareAndSwap(due, int64(age+renewRetryDelay)) {
-			go a.renew(k.principal.Key, d)
+		if now.Sub(k.checkedAt) >= time.Duration(k.renewAtAge.Load()) {
+			a.renew(k.principal.Key, d)
 		}
 		return k.principalAt(now)
 	}
@@ -164,76 +170,106 @@ func apiKeysUnavailable(cause error) error {
 		With(status.DetailRetryAfter, "1").WithCause(cause)
 }
 
-// checkResult is the outcome of one call to the user module. All requests that waited for the call share it.
-type checkResult struct {
-	key *validKey
-	err error
-	// calls is the call's entry for the journals of those requests.
+// keyCheck is one call to the user module. All requests with its key share it.
+type keyCheck struct {
+	id     string
+	digest digest
+	// done is closed when the fields below are final. If key and err are both nil, the check was abandoned before a worker took it.
+	done chan struct{}
+	key  *validKey
+	err  error
+	// calls is the call's entry for the journals of the requests.
 	calls contract.Tree
 }
 
-// renew checks a cached key again before its entry expires, so that no request has to wait. If no slot becomes free in time, a
-// later request tries again.
+// renew checks a cached key again before its entry expires, so that no request has to wait. It needs an idle worker: a renewal that
+// waited for one would delay the requests behind it. If all workers are busy, the next request with the key tries again.
 func (a *APIKeys) renew(id string, d digest) {
-	ctx, cancel := context.WithTimeout(context.Background(), renewRetryDelay)
-	defer cancel()
-	_, _ = a.awaitCheck(ctx, id, d, true) // the result goes into the cache
+	if c, isNew := a.joinCheck(id, d); isNew {
+		select {
+		case a.knownKeys <- c:
+		default:
+			a.endCheck(c)
+		}
+	}
 }
 
-// awaitCheck joins the running check of a key, or starts one, and waits for the result until ctx ends.
+// awaitCheck joins the pending check of a key, or starts one, and waits for the result until ctx ends.
 func (a *APIKeys) awaitCheck(ctx context.Context, id string, d digest, wasValid bool) (*validKey, error) {
-	for began := time.Now(); ctx.Err() == nil; {
+	began, queue := time.Now(), a.newKeys
+	if wasValid {
+		queue = a.knownKeys
+	}
+	for {
+		c, isNew := a.joinCheck(id, d)
+		if isNew {
+			select {
+			case queue <- c:
+			case <-a.stopped:
+				a.endCheck(c)
+			case <-ctx.Done():
+				a.endCheck(c)
+			}
+		}
 		select {
+		case <-a.stopped:
+			return nil, apiKeysUnavailable(errStopped)
 		case <-ctx.Done():
-		case shared := <-a.checks.DoChan(string(d[:]), func() (any, error) { return a.check(ctx, id, d, wasValid) }):
-			// An error means that the request which started the check ended before it got a slot. The loop then starts a new check.
-			if shared.Err == nil {
-				result := shared.Val.(checkResult)
-				result.addToJournal(ctx, began)
-				return result.key, result.err
+			return nil, apiKeysUnavailable(ctx.Err())
+		case <-c.done:
+			if c.key != nil || c.err != nil { // otherwise the check was abandoned, and the loop starts a new one
+				c.addToJournal(ctx, began)
+				return c.key, c.err
 			}
 		}
 	}
-	return nil, apiKeysUnavailable(ctx.Err())
 }
 
-// check waits for a slot and calls the user module. ctx limits only the wait, and the only error is that of ctx.
-func (a *APIKeys) check(ctx context.Context, id string, d digest, wasValid bool) (checkResult, error) {
-	if !a.running.Begin() {
-		return checkResult{err: apiKeysUnavailable(errStopped)}, nil
+// joinCheck returns the pending check of a key, or a new one. The caller must send a new check to a worker, or else end it.
+func (a *APIKeys) joinCheck(id string, d digest) (c *keyCheck, isNew bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if isNew = a.pending[d] == nil; isNew {
+		a.pending[d] = &keyCheck{id: id, digest: d, done: make(chan struct{})}
 	}
-	defer a.running.End()
-	var reserved chan struct{}
-	if wasValid {
-		reserved = a.reservedSlots
+	return a.pending[d], isNew
+}
+
+// endCheck wakes the requests that wait for a check, and allows the next check of its key.
+func (a *APIKeys) endCheck(c *keyCheck) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.pending, c.digest)
+	close(c.done)
+}
+
+// work runs checks until ctx ends. The calls use ctx instead of a request's context, because many requests may share one call.
+func (a *APIKeys) work(ctx context.Context, newKeys <-chan *keyCheck) {
+	for {
+		var c *keyCheck
+		select {
+		case <-ctx.Done():
+			return
+		case c = <-a.knownKeys:
+		case c = <-newKeys:
+		}
+		checkedAt := a.now()
+		measured, journal := contract.WithJournal(ctx, time.Now())
+		journal.Measure()
+		reply, err := callSafely(measured, userCallTimeout, func(ctx context.Context) (user.CheckAPIKeyReply, error) {
+			return a.users.CheckAPIKey(ctx, user.CheckAPIKeyRequest{ID: c.id, Digest: c.digest[:]})
+		})
+		c.calls = journal.End()
+		c.key, c.err = a.cacheReply(c.id, c.digest, checkedAt, reply, err)
+		a.endCheck(c)
 	}
-	select {
-	case slot := <-reserved:
-		defer func() { reserved <- slot }()
-	case slot := <-a.sharedSlots:
-		defer func() { a.sharedSlots <- slot }()
-	case <-ctx.Done():
-		return checkResult{}, ctx.Err()
-	}
-	if a.running.Closed() {
-		return checkResult{err: apiKeysUnavailable(errStopped)}, nil
-	}
-	checkedAt := a.now()
-	measured, journal := contract.WithJournal(a.ctx, time.Now())
-	journal.Measure()
-	reply, err := callSafely(measured, userCallTimeout, func(ctx context.Context) (user.CheckAPIKeyReply, error) {
-		return a.users.CheckAPIKey(ctx, user.CheckAPIKeyRequest{ID: id, Digest: d[:]})
-	})
-	result := checkResult{calls: journal.End()}
-	result.key, result.err = a.cacheReply(id, d, checkedAt, reply, err)
-	return result, nil
 }
 
 // addToJournal adds the call to the journal of a request that has waited for it since began. The meter then shows that the request
 // needed the user module.
-func (r checkResult) addToJournal(ctx context.Context, began time.Time) {
+func (c *keyCheck) addToJournal(ctx context.Context, began time.Time) {
 	now := time.Now()
-	for _, call := range r.calls.Calls {
+	for _, call := range c.calls.Calls {
 		call.Took = min(call.Took, now.Sub(began)) // the request may have joined a call that was already running
 		call.Served, call.Goroutine = min(call.Served, call.Took), 0
 		contract.JournalOf(ctx).Add(now.Add(-call.Took), call)

@@ -192,6 +192,29 @@ func TestRenewalWithoutFreeSlot(t *testing.T) {
 	})
 }
 
+// Renewals do not queue, so a request that needs a check never waits behind one that has not begun.
+func TestRenewalsDoNotDelayRequests(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		d := newKeyChecker(0, 1, 2, 3, 4, 5, 6, 7)
+		p := newAPIKeys(t, d, 2)
+		useKeys := func() {
+			for n := range 7 {
+				_, err := authenticateKey(t.Context(), p, n)
+				require.NoError(t, err)
+				synctest.Wait()
+			}
+		}
+		useKeys()
+		advanceTime(3 * time.Second)
+		d.respondWith(100*time.Millisecond, nil)
+		useKeys() // all seven keys are due, and two renewals begin
+		took, err := authenticateKey(t.Context(), p, 7)
+		require.NoError(t, err)
+		require.Equal(t, 200*time.Millisecond, took, "the running renewal, and the key's own check")
+	})
+}
+
 // If the request that started a check ends, other requests for the same key still get a result.
 func TestCheckSurvivesFirstCaller(t *testing.T) {
 	t.Parallel()

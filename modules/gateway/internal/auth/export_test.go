@@ -39,7 +39,9 @@ func (c *cache[V]) len() int {
 
 // Sizes returns the numbers of cached valid and rejected keys, and of running checks.
 func (a *APIKeys) Sizes() (good, refused, pending int) {
-	return a.validKeys.len(), a.rejectedKeys.len(), a.running.Count()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.validKeys.len(), a.rejectedKeys.len(), len(a.pending)
 }
 
 // ParseJWKS calls parseJWKS, and returns the public keys by ID.
