@@ -8,7 +8,6 @@ import (
 	"net/netip"
 	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -20,17 +19,6 @@ import (
 	"holon/transport/web/internal/binding"
 	"holon/transport/web/internal/routestats"
 )
-
-// Guard decides which requests to the routes of modules may proceed. The gateway implements it with scopes, rate limits and
-// concurrency limits.
-type Guard interface {
-	// Admit is called after authentication and before the body is read. It returns a status.Error to reject the request, and may set
-	// response headers in h. If authentication has failed, Admit is called with the zero Principal.
-	Admit(h http.Header, r *http.Request, route *RouteInfo, who contract.Principal) error
-	// Enter is called when the whole request has arrived, so that a slow client occupies no concurrency slot. The API calls done with
-	// the status of the response.
-	Enter(ctx context.Context, r *http.Request, route *RouteInfo, who contract.Principal) (done func(httpStatus int), err error)
-}
 
 // chainConfig holds the dependencies that the chains of all routes share.
 type chainConfig struct {
@@ -53,8 +41,8 @@ type routeChain struct {
 	middleware http.Handler
 }
 
-// steps returns the route's steps, outermost first. This is the sequence of admission: authentication, Guard.Admit, roles, the
-// surface's middleware, the body, Guard.Enter.
+// steps returns the route's steps, outermost first. The main ones are Admit with the roles, the surface's middleware, the body and
+// Guard.Enter.
 //
 // If the route takes a body, the route's timeout starts after the body has been read, so that a slow network does not use up the
 // handler's time.
@@ -67,13 +55,9 @@ func (ch *routeChain) steps() huma.Middlewares {
 		chain = append(chain, acceptQueryToken)
 	}
 	if r.Access == SignedIn {
-		chain = append(chain, ch.authenticate)
-	}
-	if ch.guard != nil {
-		chain = append(chain, ch.guardAdmit)
-	}
-	if len(r.Roles) > 0 {
-		chain = append(chain, ch.requireRole)
+		chain = append(chain, ch.admit)
+	} else if ch.guard != nil {
+		chain = append(chain, ch.admitPublic)
 	}
 	if r.NeedsToken {
 		chain = append(chain, ch.provideToken)
@@ -134,21 +118,22 @@ func acceptQueryToken(c huma.Context, next func(huma.Context)) {
 	next(c)
 }
 
-// authenticate puts the principal of the request's token into the context. It rejects a request without a valid token.
-func (ch *routeChain) authenticate(c huma.Context, next func(huma.Context)) {
+// admit runs Admit, checks the route's roles, and puts the principal into the context.
+func (ch *routeChain) admit(c huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(c)
-	p, err := ch.identify(c.Context(), r.Header.Values("Authorization"))
-	if err != nil && ch.guard != nil { // failed attempts count towards the rate limit of the client's address
-		if limitErr := ch.guard.Admit(w.Header(), r, ch.info, contract.Principal{}); limitErr != nil {
-			err = limitErr
-		}
+	principal, err := Admit(w,
+		func() (contract.Principal, error) { return ch.identify(c.Context(), r.Header["Authorization"]) },
+		func(p contract.Principal) error { return ch.applyLimits(w, r, p) })
+	if err == nil {
+		c, err = huma.WithContext(c, contract.WithPrincipal(c.Context(), principal)), CheckRoles(principal, ch.route.Roles)
 	}
-	if err != nil {
-		ch.conventions.errors.reject(c, err)
-		return
-	}
-	w.(*response).state.subject = p.Subject
-	next(huma.WithContext(c, contract.WithPrincipal(c.Context(), p)))
+	ch.continueUnless(err, c, next)
+}
+
+// admitPublic applies the limits to a route that needs no token.
+func (ch *routeChain) admitPublic(c huma.Context, next func(huma.Context)) {
+	r, w := humago.Unwrap(c)
+	ch.continueUnless(ch.applyLimits(w, r, contract.PrincipalOf(c.Context())), c, next)
 }
 
 // identify returns the principal of a token. If ctx has no deadline yet, the route's timeout limits the check.
@@ -158,25 +143,25 @@ func (ch *routeChain) identify(ctx context.Context, header []string) (contract.P
 		ctx, cancel = context.WithTimeout(ctx, ch.route.Timeout)
 		defer cancel()
 	}
-	return ch.conventions.identify(ctx, ch.auth, header)
-}
-
-// guardAdmit rejects the request if Guard.Admit does.
-func (ch *routeChain) guardAdmit(c huma.Context, next func(huma.Context)) {
-	r, w := humago.Unwrap(c)
-	if err := ch.guard.Admit(w.Header(), r, ch.info, contract.PrincipalOf(c.Context())); err != nil {
-		ch.conventions.errors.reject(c, err)
-		return
+	principal, err := ch.conventions.identify(ctx, ch.auth, header)
+	if err != nil {
+		return contract.Principal{}, err // an Authenticator may return an unverified principal with its error
 	}
-	next(c)
+	return principal, nil
 }
 
-// requireRole sends 403 if the caller has none of the route's roles.
-func (ch *routeChain) requireRole(c huma.Context, next func(huma.Context)) {
-	roles := contract.PrincipalOf(c.Context()).Roles
-	if !slices.ContainsFunc(ch.route.Roles, func(role string) bool { return slices.Contains(roles, role) }) {
-		ch.conventions.errors.reject(c, status.New(status.PermissionDenied, "", "this needs one of the roles %s", strings.Join(ch.route.Roles, ", ")).
-			With(status.DetailTokenFault, FaultScope))
+// applyLimits calls Guard.Admit, if the API has a Guard.
+func (ch *routeChain) applyLimits(w http.ResponseWriter, r *http.Request, principal contract.Principal) error {
+	if ch.guard == nil {
+		return nil
+	}
+	return ch.guard.Admit(w.Header(), r, ch.info, principal)
+}
+
+// continueUnless ends a step. It sends err, or calls next if err is nil.
+func (ch *routeChain) continueUnless(err error, c huma.Context, next func(huma.Context)) {
+	if err != nil {
+		ch.conventions.errors.reject(c, err)
 		return
 	}
 	next(c)
@@ -276,11 +261,7 @@ func (ch *routeChain) authenticateOptionally(c huma.Context, next func(huma.Cont
 // checkParams rejects a request with parameters that huma would silently change.
 func (ch *routeChain) checkParams(c huma.Context, next func(huma.Context)) {
 	r, _ := humago.Unwrap(c)
-	if err := ch.params.Check(r); err != nil {
-		ch.conventions.errors.reject(c, err)
-		return
-	}
-	next(c)
+	ch.continueUnless(ch.params.Check(r), c, next)
 }
 
 // accessCheck returns a function that authenticates the header again, for RecheckAccess. The function also fails if the caller's roles

@@ -24,8 +24,8 @@
 //   - dispatcher.route checks the size of the headers and moves a token from a cookie into the Authorization header (cookie.go). A
 //     request for a proxied service or a plain handler goes to its [ProxyRoute] (proxyroute.go). All other requests go to the route
 //     table's http.ServeMux.
-//   - The mux calls huma, which first runs the steps that routeChain.steps lists: authentication, the [Guard]'s rate limits, roles,
-//     [Surface.Middleware] (middleware.go), reading the body (body.go) and the Guard's concurrency limits.
+//   - The mux calls huma, which first runs the steps that routeChain.steps lists: [Admit] (admit.go) for authentication and the
+//     [Guard]'s rate limits, the roles, [Surface.Middleware] (middleware.go), reading the body (body.go) and the Guard's concurrency limits.
 //   - Huma fills and validates the input struct. The closure in addRoute then calls the function that the module passed to [Add], and
 //     converts an error into a [Problem] (problem.go).
 //   - routeTable.encodeResponse encodes the output or the problem, and huma writes it. response.begin adds the CORS, cache and

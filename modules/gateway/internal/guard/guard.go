@@ -106,13 +106,13 @@ func (g *Guard) Enter(ctx context.Context, r *http.Request, route *web.RouteInfo
 	return g.acquire(ctx, "module:"+route.Module, requestClass(r, principal))
 }
 
-// AdmitOut checks the rate limit for a route to an upstream or to a handler module.
-func (g *Guard) AdmitOut(h http.Header, r *http.Request, c *routes.Compiled, principal contract.Principal) error {
+// AdmitProxied checks the rate limit for a route to an upstream or to a handler module.
+func (g *Guard) AdmitProxied(h http.Header, r *http.Request, c *routes.Compiled, principal contract.Principal) error {
 	return g.checkRateLimit(h, r, proxyDestination(c, proxyRequestClass(r, c, principal)), principal)
 }
 
-// EnterOut applies the concurrency limit to a route to an upstream or to a handler module.
-func (g *Guard) EnterOut(ctx context.Context, r *http.Request, c *routes.Compiled, principal contract.Principal) (func(int), error) {
+// EnterProxied applies the concurrency limit to a route to an upstream or to a handler module.
+func (g *Guard) EnterProxied(ctx context.Context, r *http.Request, c *routes.Compiled, principal contract.Principal) (func(int), error) {
 	if c.ToHandler && !g.params.LimitModules {
 		return func(int) {}, nil
 	}

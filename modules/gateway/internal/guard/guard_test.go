@@ -147,7 +147,7 @@ func TestProxyRoutes(t *testing.T) {
 	b := newGuard(t, nil, rule("shop", 1, "service:shop"), rule("slow", 2, "service:other"))
 	enter := func(c routes.Route) string {
 		h := make(http.Header)
-		if err := b.AdmitOut(h, httptest.NewRequest(http.MethodGet, "http://h/", nil), &routes.Compiled{Route: c}, ada); err != nil {
+		if err := b.AdmitProxied(h, httptest.NewRequest(http.MethodGet, "http://h/", nil), &routes.Compiled{Route: c}, ada); err != nil {
 			return status.From(err).Name()
 		}
 		return ""

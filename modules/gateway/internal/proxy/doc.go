@@ -8,7 +8,7 @@
 //     A handler module in this process is called directly (local.go).
 //   - upstreamRequest (upstream_request.go) picks an instance from the route's [Service] (service.go), and sends the request. It tries
 //     another instance if the first did not receive the request, or if a retry is safe.
-//   - The forwarder copies the response to the client, or errorWriter (errors.go) explains the failure.
+//   - The forwarder copies the response to the client, or failureReporter (errors.go) explains the failure.
 //
 // Simple requests take the fast path, the client in internal/http1. Other HTTP requests use net/http's transport (transport.go,
 // duplex.go), and gRPC calls use http2Pool (http2pool.go). addrMonitor (reachability.go) probes unreachable addresses in the

@@ -62,16 +62,16 @@ func (e refusedError) Error() string { return e.reason }
 // errUpstreamFailed means that an instance responded with a server error, or that a local handler panicked.
 var errUpstreamFailed = errors.New("the upstream responded with a server error")
 
-// errorWriter turns the failures of a route's requests into error responses, which never contain an upstream's address or its
-// response.
-type errorWriter struct {
+// failureReporter turns the failures of a route's requests into error responses, which never contain an upstream's address or its
+// response. It only chooses the error. Package web encodes and sends it, as it does for the routes of modules.
+type failureReporter struct {
 	route   *routes.Compiled
 	service *Service
 	log     *slog.Logger
 }
 
 // write sends the error response for err. If the request's context has ended, its cause takes precedence over most errors.
-func (ew *errorWriter) write(w http.ResponseWriter, r *http.Request, err error) {
+func (fr *failureReporter) write(w http.ResponseWriter, r *http.Request, err error) {
 	noInstance, isNoInstance := errors.AsType[*noInstanceError](err)
 	_, tooLarge := errors.AsType[*http.MaxBytesError](err)
 	_, isClient := errors.AsType[*clientError](err)
@@ -79,58 +79,58 @@ func (ew *errorWriter) write(w http.ResponseWriter, r *http.Request, err error) 
 	case accessRevoked(r.Context()) != nil:
 		web.WriteProblem(w, r, accessRevoked(r.Context()))
 	case tooLarge:
-		web.WriteProblem(w, r, ew.tooLargeError())
+		web.WriteProblem(w, r, fr.tooLargeError())
 	case web.BodyTimedOut(r):
 		web.WriteBodyTimeout(w, r)
 	case errors.Is(cause, errUpstreamTimeout), errors.Is(cause, context.DeadlineExceeded):
 		web.WriteProblem(w, r, status.New(status.DeadlineExceeded, "upstream_timeout", "service %s did not answer within %s (%s): the request may have taken effect",
-			ew.route.Name, ew.route.Timeout, ew.timeoutSetting()))
+			fr.route.Name, fr.route.Timeout, fr.timeoutSetting()))
 	case cause != nil: // the context decides: err may be the cancellation of an earlier request on the same connection
 		web.WriteProblem(w, r, status.New(status.Canceled, "", "the client went away"))
 	case isClient:
 		web.WriteProblem(w, r, status.New(status.Malformed, "", "the request body could not be read"))
 	case isNoInstance && (noInstance.lastErr == nil || isUnreached(noInstance.lastErr)):
-		web.WriteProblem(w, r, ew.unavailableError(noInstance.lastErr))
+		web.WriteProblem(w, r, fr.unavailableError(noInstance.lastErr))
 	case errors.Is(err, errUnrequestedUpgrade):
-		web.WriteRefusal(w, r, http.StatusBadGateway, "bad_gateway", "service "+ew.route.Name+" changed to another protocol without a request for it")
+		web.WriteRefusal(w, r, http.StatusBadGateway, "bad_gateway", "service "+fr.route.Name+" changed to another protocol without a request for it")
 	default:
-		ew.log.DebugContext(r.Context(), "upstream failed", "route", ew.route.Name, "err", err)
-		web.WriteRefusal(w, r, http.StatusBadGateway, "bad_gateway", "service "+ew.route.Name+" "+ew.describeBadResponse(err)+": the request may have taken effect")
+		fr.log.DebugContext(r.Context(), "upstream failed", "route", fr.route.Name, "err", err)
+		web.WriteRefusal(w, r, http.StatusBadGateway, "bad_gateway", "service "+fr.route.Name+" "+fr.describeBadResponse(err)+": the request may have taken effect")
 	}
 }
 
 // unavailableError returns the 503 for a request that reached no instance. lastErr is the error of the last attempt, or nil if there
 // was no instance to try.
-func (ew *errorWriter) unavailableError(lastErr error) error {
-	detail := ew.service.noInstanceReason()
+func (fr *failureReporter) unavailableError(lastErr error) error {
+	detail := fr.service.noInstanceReason()
 	switch {
 	case lastErr != nil:
 		detail = "none of its instances can be reached: " + unreachedReason(lastErr)
-	case ew.route.ToHandler && detail == reasonNoInstance:
-		return status.New(status.Unavailable, "service_unavailable", "no node runs module %s", ew.route.Service).
+	case fr.route.ToHandler && detail == reasonNoInstance:
+		return status.New(status.Unavailable, "service_unavailable", "no node runs module %s", fr.route.Service).
 			With(status.DetailRetryAfter, "1").
-			With(status.DetailHint, fmt.Sprintf("start one with: holon run -m %[1]s   (holon why-not-ready %[1]s prints the whole command)", ew.route.Service))
-	case ew.route.Service != "" && detail == reasonNoInstance:
+			With(status.DetailHint, fmt.Sprintf("start one with: holon run -m %[1]s   (holon why-not-ready %[1]s prints the whole command)", fr.route.Service))
+	case fr.route.Service != "" && detail == reasonNoInstance:
 		detail += " (none is registered under the route's service; see holon registry ls)"
 	}
-	return status.New(status.Unavailable, "service_unavailable", "service %s is not available: %s", ew.route.Name, detail).
+	return status.New(status.Unavailable, "service_unavailable", "service %s is not available: %s", fr.route.Name, detail).
 		With(status.DetailRetryAfter, "1")
 }
 
 // tooLargeError returns the error for a request body over the limit, with a hint that names the setting.
-func (ew *errorWriter) tooLargeError() error {
-	setting := "max_body of route " + ew.route.Name
-	if ew.route.Implicit {
-		setting = "gateway.max_upload, or MaxBody of module " + ew.route.Service
+func (fr *failureReporter) tooLargeError() error {
+	setting := "max_body of route " + fr.route.Name
+	if fr.route.Implicit {
+		setting = "gateway.max_upload, or MaxBody of module " + fr.route.Service
 	}
-	return status.New(status.TooLarge, "", "the request body is over %s", ew.route.MaxBody).With(status.DetailHint, "the limit is "+setting)
+	return status.New(status.TooLarge, "", "the request body is over %s", fr.route.MaxBody).With(status.DetailHint, "the limit is "+setting)
 }
 
 // reportTruncated handles a response that is about to be aborted. It records a timeout as the reason, and flushes the part that
 // exists. Without the flush, the client would see a connection that closed before any response, and would send the request again.
-func (ew *errorWriter) reportTruncated(w *statusWriter, r *http.Request) {
+func (fr *failureReporter) reportTruncated(w *statusWriter, r *http.Request) {
 	if errors.Is(context.Cause(r.Context()), errUpstreamTimeout) {
-		web.SetAbortReason(w, "upstream_timeout", fmt.Sprintf("service %s was silent for %s in the middle of its answer (%s)", ew.route.Name, ew.route.Timeout, ew.timeoutSetting()))
+		web.SetAbortReason(w, "upstream_timeout", fmt.Sprintf("service %s was silent for %s in the middle of its answer (%s)", fr.route.Name, fr.route.Timeout, fr.timeoutSetting()))
 	}
 	if w.status >= http.StatusOK && r.ProtoAtLeast(1, 1) { // an HTTP/1.0 client could mistake the end of the connection for the end of the response
 		_ = http.NewResponseController(w).Flush() // the client may have disconnected
@@ -138,23 +138,23 @@ func (ew *errorWriter) reportTruncated(w *statusWriter, r *http.Request) {
 }
 
 // timeoutSetting names the setting that holds the route's timeout.
-func (ew *errorWriter) timeoutSetting() string {
-	if ew.route.Implicit {
+func (fr *failureReporter) timeoutSetting() string {
+	if fr.route.Implicit {
 		return "gateway.request_timeout, or the module's own Timeout"
 	}
-	return "timeout of route " + ew.route.Name
+	return "timeout of route " + fr.route.Name
 }
 
 // describeBadResponse returns the words that follow "service NAME" in a 502. It never quotes err, which may contain the upstream's
 // address or its bytes. It matches error texts, because net/http has no types for most of these errors.
-func (ew *errorWriter) describeBadResponse(err error) string {
+func (fr *failureReporter) describeBadResponse(err error) string {
 	text := err.Error()
 	has := func(part string) bool { return strings.Contains(text, part) }
 	_, badHeader := errors.AsType[textproto.ProtocolError](err)
 	switch {
 	case errors.Is(err, http1.ErrHeaderTooLarge), has("response headers exceeded"), has("header list larger"):
 		limit := configs.Bytes(maxResponseHeaderBytes)
-		if ew.route.ToHandler {
+		if fr.route.ToHandler {
 			limit = maxNodeHeaderBytes
 		}
 		return fmt.Sprintf("sent response headers of over %s", limit)

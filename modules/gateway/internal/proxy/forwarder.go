@@ -32,7 +32,7 @@ type forwarder struct {
 	table      func() *routes.Table
 	authorizer *authorizer
 	rewriter   *rewriter
-	errors     *errorWriter
+	errors     *failureReporter
 	// proxy serves the requests that cannot take the fast path.
 	proxy *httputil.ReverseProxy
 }
@@ -346,7 +346,9 @@ func (st *requestState) Interim(interim *http.Response) {
 	maps.Copy(h, gatewayHeader)
 }
 
-// statusWriter is the client's ResponseWriter. It records the status, and corrects the headers around 1xx responses.
+// statusWriter is the client's ResponseWriter. It records the status, and corrects the headers around 1xx responses. It wraps
+// package web's writer, which serves all requests. That writer cannot supply the status, because a writer in between may hold the
+// response back to convert its error format.
 type statusWriter struct {
 	http.ResponseWriter
 	status int

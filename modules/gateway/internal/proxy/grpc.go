@@ -30,7 +30,7 @@ type grpcForwarder struct {
 	admission    Admission
 	authorizer   *authorizer
 	rewriter     *rewriter
-	errors       *errorWriter
+	errors       *failureReporter
 	unaryMethods unaryMethods
 }
 
@@ -51,7 +51,7 @@ func (g *grpcForwarder) serve(w http.ResponseWriter, r *http.Request, principal 
 		ctx, stop = context.WithDeadline(ctx, c.deadline)
 		defer stop()
 	}
-	done, err := g.admission.EnterOut(ctx, r, g.route, principal)
+	done, err := g.admission.EnterProxied(ctx, r, g.route, principal)
 	if err != nil {
 		web.WriteProblem(w, r, err)
 		return

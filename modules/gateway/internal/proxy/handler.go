@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -15,14 +14,16 @@ import (
 	"holon/transport/web"
 )
 
-// Admission applies the gateway's rate limits and concurrency limits to proxied requests.
+// Admission applies the gateway's rate limits and concurrency limits to proxied requests. It corresponds to web.Guard, and one
+// guard implements both with the same limits. The proxy cannot call web.Guard, whose RouteInfo lacks a route's priority and the name of
+// its rate limit.
 type Admission interface {
-	// AdmitOut applies the rate limits. The handler calls it after authentication and before it reads the body. It returns a status
+	// AdmitProxied applies the rate limits. The handler calls it after authentication and before it reads the body. It returns a status
 	// error to reject the request, and may set response headers in h.
-	AdmitOut(h http.Header, r *http.Request, c *routes.Compiled, principal contract.Principal) error
-	// EnterOut takes a slot in the concurrency limit. The handler calls it after it has buffered the body, if it buffers one. The
+	AdmitProxied(h http.Header, r *http.Request, c *routes.Compiled, principal contract.Principal) error
+	// EnterProxied takes a slot in the concurrency limit. The handler calls it after it has buffered the body, if it buffers one. The
 	// caller must call done with the status of the response.
-	EnterOut(ctx context.Context, r *http.Request, c *routes.Compiled, principal contract.Principal) (done func(httpStatus int), err error)
+	EnterProxied(ctx context.Context, r *http.Request, c *routes.Compiled, principal contract.Principal) (done func(httpStatus int), err error)
 }
 
 // handler admits the requests of one route, and passes them to the route's forwarder.
@@ -32,7 +33,7 @@ type handler struct {
 	authorizer *authorizer
 	sanitizer  *sanitizer
 	rewriter   *rewriter
-	errors     *errorWriter
+	errors     *failureReporter
 	// bufferedBytes counts the bytes of the request bodies that all routes hold in memory.
 	bufferedBytes *atomic.Int64
 	http          *forwarder
@@ -68,25 +69,22 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// admit is the sequence of admission: it authenticates and authorizes the caller, and then applies the rate limits. The concurrency
-// limit follows later, in receiveAndForward or grpcForwarder.serve.
-func (h *handler) admit(w http.ResponseWriter, r *http.Request, preflight bool) (principal contract.Principal, err error) {
+// admit runs web.Admit for the route. The concurrency limit follows later, in receiveAndForward or grpcForwarder.serve.
+func (h *handler) admit(w http.ResponseWriter, r *http.Request, preflight bool) (contract.Principal, error) {
+	applyLimits := func(p contract.Principal) error { return h.admission.AdmitProxied(w.Header(), r, h.route, p) }
 	if preflight {
-		return principal, h.admission.AdmitOut(w.Header(), r, h.route, principal)
+		return contract.Principal{}, applyLimits(contract.Principal{})
 	}
 	if h.route.Auth != routes.AuthNone && web.MoveStreamToken(r) {
 		w.Header().Set("Cache-Control", "private") // without an Authorization header, a cache would share the response
 	}
-	if principal, err = h.authorizer.authorize(r.Context(), r.Header["Authorization"]); err == nil {
-		err = h.sanitizer.checkRouteBypass(r, principal)
-	}
-	if principal.Subject != "" {
-		web.SetSubject(w, principal.Subject)
-	}
-	if err != nil { // a rejected request counts against the limit of its address, which slows down the guessing of tokens
-		return principal, cmp.Or(h.admission.AdmitOut(w.Header(), r, h.route, contract.Principal{}), err)
-	}
-	return principal, h.admission.AdmitOut(w.Header(), r, h.route, principal)
+	return web.Admit(w, func() (contract.Principal, error) {
+		principal, err := h.authorizer.authorize(r.Context(), r.Header["Authorization"])
+		if err == nil {
+			err = h.sanitizer.checkRouteBypass(r, principal)
+		}
+		return principal, err
+	}, applyLimits)
 }
 
 // receiveAndForward buffers a short request body, takes a slot in the concurrency limit, and forwards the request. In this order, a
@@ -106,7 +104,7 @@ func (h *handler) receiveAndForward(w http.ResponseWriter, r *http.Request, prin
 		return
 	}
 	defer body.release()
-	done, err := h.admission.EnterOut(r.Context(), r, c, principal)
+	done, err := h.admission.EnterProxied(r.Context(), r, c, principal)
 	if err != nil {
 		web.WriteProblem(w, r, err)
 		return
@@ -143,25 +141,22 @@ func (a *authorizer) authorize(ctx context.Context, authorization []string) (con
 	if err != nil {
 		return contract.Principal{}, err
 	}
-	if denied := checkPermissions(c, principal); denied != nil {
-		return principal, denied.With(status.DetailTokenFault, web.FaultScope)
-	}
-	return principal, nil
+	return principal, checkPermissions(c, principal)
 }
 
 // checkPermissions returns an error that names the role or scope which the principal lacks for the route, or nil.
-func checkPermissions(c *routes.Compiled, principal contract.Principal) *status.Error {
-	switch {
-	case !principal.Covers("service", c.Name) && (!c.ToHandler || !principal.Covers("module", c.Service)):
+func checkPermissions(c *routes.Compiled, principal contract.Principal) error {
+	if !principal.Covers("service", c.Name) && (!c.ToHandler || !principal.Covers("module", c.Service)) {
 		return status.New(status.PermissionDenied, "out_of_scope", "the API key is not for service %s", c.Name).
-			With(status.DetailHint, "it lacks the scope "+c.Scope())
-	case len(c.Roles) > 0 && !slices.ContainsFunc(c.Roles, func(role string) bool { return slices.Contains(principal.Roles, role) }):
-		return status.New(status.PermissionDenied, "", "this needs one of the roles %s", strings.Join(c.Roles, ", "))
+			With(status.DetailHint, "it lacks the scope "+c.Scope()).With(status.DetailTokenFault, web.FaultScope)
+	}
+	if err := web.CheckRoles(principal, c.Roles); err != nil {
+		return err
 	}
 	for _, scope := range c.Scopes {
 		if !slices.Contains(principal.Scopes, scope) {
 			return status.New(status.PermissionDenied, "", "this needs the scope %s", scope).
-				With(status.DetailScope, strings.Join(c.Scopes, " "))
+				With(status.DetailScope, strings.Join(c.Scopes, " ")).With(status.DetailTokenFault, web.FaultScope)
 		}
 	}
 	return nil

@@ -76,10 +76,10 @@ func (k tokens) Authenticate(_ context.Context, token string) (contract.Principa
 
 type admitAll struct{}
 
-func (admitAll) AdmitOut(http.Header, *http.Request, *routes.Compiled, contract.Principal) error {
+func (admitAll) AdmitProxied(http.Header, *http.Request, *routes.Compiled, contract.Principal) error {
 	return nil
 }
-func (admitAll) EnterOut(context.Context, *http.Request, *routes.Compiled, contract.Principal) (func(int), error) {
+func (admitAll) EnterProxied(context.Context, *http.Request, *routes.Compiled, contract.Principal) (func(int), error) {
 	return func(int) {}, nil
 }
 

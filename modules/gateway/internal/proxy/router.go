@@ -205,7 +205,7 @@ func (rt *Router) newProxyRoute(c *routes.Compiled, s *Service) *web.ProxyRoute 
 	}
 	auth := &authorizer{route: c, auth: rt.params.Auth}
 	rw := &rewriter{route: c, trusted: rt.params.TrustedProxies, via: newViaEntry(c.Name, rt.pseudonym), traced: rt.params.Traced}
-	errs := &errorWriter{route: c, service: s, log: rt.params.Log}
+	errs := &failureReporter{route: c, service: s, log: rt.params.Log}
 	f := &forwarder{route: c, service: s, table: rt.Table, authorizer: auth, rewriter: rw, errors: errs}
 	f.proxy = f.newReverseProxy(rt.params.Log)
 	p.Handler = &handler{route: c, admission: rt.params.Admission, authorizer: auth, sanitizer: sanitize, rewriter: rw, errors: errs, bufferedBytes: &rt.bufferedBytes, http: f,

@@ -1,0 +1,55 @@
+package web
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+
+	"holon/transport/contract"
+	"holon/transport/status"
+)
+
+// Guard decides which requests to the routes of modules may proceed. The gateway implements it with scopes, rate limits and
+// concurrency limits.
+type Guard interface {
+	// Admit is called after authentication and before the body is read. It returns a status.Error to reject the request, and may set
+	// response headers in h. If authentication has failed, Admit is called with the zero Principal.
+	Admit(h http.Header, r *http.Request, route *RouteInfo, who contract.Principal) error
+	// Enter is called when the whole request has arrived, so that a slow client occupies no concurrency slot. The API calls done with
+	// the status of the response.
+	Enter(ctx context.Context, r *http.Request, route *RouteInfo, who contract.Principal) (done func(httpStatus int), err error)
+}
+
+// Admit is the sequence that admits a request to a route which needs a token. It is holon's machinery: the routes of modules and the
+// gateway's proxy both call it, before they read the body.
+//
+// Admit calls identify, reports the caller with SetSubject, and calls applyLimits. If identify fails, applyLimits gets the zero
+// Principal. The request then counts against the rate limit of its address, which slows down the guessing of tokens, and an error from
+// that limit takes precedence. If identify returns a principal together with its error, the Recorder still shows that caller.
+//
+// Two steps remain with the callers, because the two kinds of routes differ in them:
+//   - Permissions. The proxy checks them in identify, so a 403 counts against the address. A module's route checks the scopes of an API
+//     key in Guard.Admit, before anything is counted, and the roles after Admit, so that 403 counts against the caller.
+//   - The concurrency slot. A module's route takes it after its middleware and the whole body, and holds it until the handler returns.
+//     The proxy buffers only a short body first, and releases the slot when the response begins.
+func Admit(w http.ResponseWriter, identify func() (contract.Principal, error), applyLimits func(contract.Principal) error) (contract.Principal, error) {
+	principal, err := identify()
+	if principal.Subject != "" {
+		SetSubject(w, principal.Subject)
+	}
+	if err != nil {
+		return contract.Principal{}, cmp.Or(applyLimits(contract.Principal{}), err)
+	}
+	return principal, applyLimits(principal)
+}
+
+// CheckRoles returns the 403 for a principal that has none of the roles. It returns nil if the principal has one of them, or if roles is
+// empty. It is holon's machinery: an author sets Route.Roles.
+func CheckRoles(principal contract.Principal, roles []string) error {
+	if len(roles) == 0 || slices.ContainsFunc(roles, func(role string) bool { return slices.Contains(principal.Roles, role) }) {
+		return nil
+	}
+	return status.New(status.PermissionDenied, "", "this needs one of the roles %s", strings.Join(roles, ", ")).With(status.DetailTokenFault, FaultScope)
+}
