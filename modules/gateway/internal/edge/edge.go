@@ -158,14 +158,12 @@ const (
 
 // newGuard builds the guard. It also returns the probe for the node's own load, which is nil if Shed does not include the node.
 func newGuard(p Params) (*guard.Guard, *runQueueProbe, error) {
-	metrics, err := guard.NewMetrics(p.Metrics)
-	if err != nil {
-		return nil, nil, fmt.Errorf("register metrics of the gateway: %w", err)
-	}
-	params := guard.Params{MaxClients: p.MaxClients, Gateways: gatewayCounter(p.Cluster), ClientAddr: p.TrustedProxies.ClientAddr, Metrics: metrics}
+	params := guard.Params{MaxClients: p.MaxClients, Gateways: gatewayCounter(p.Cluster), ClientAddr: p.TrustedProxies.ClientAddr, Metrics: p.Metrics}
 	var probe *runQueueProbe
 	if p.Shed != ShedNone {
-		params.Concurrency, params.LimitModules = concurrencyParams(), p.Shed == ShedAll
+		params.Concurrency, params.LimitModules = new(limit.DefaultParams()), p.Shed == ShedAll
+		// The limit starts higher than most targets need. A limit that had to grow first would reject a burst that the target could serve.
+		params.Concurrency.Start = 256
 	}
 	if p.Shed == ShedNode || p.Shed == ShedAll {
 		params.Node = limit.NewNode(runtime.GOMAXPROCS(0), func() { probe.trigger() })
@@ -173,14 +171,6 @@ func newGuard(p Params) (*guard.Guard, *runQueueProbe, error) {
 	}
 	g, err := guard.New(params)
 	return g, probe, err
-}
-
-// concurrencyParams returns the settings for each target's concurrency limit. The limit starts higher than most targets need, because
-// a limit that had to grow first would reject a burst that the target could serve.
-func concurrencyParams() *limit.Params {
-	p := limit.DefaultParams()
-	p.Start = 256
-	return &p
 }
 
 // Runners starts its elements in order, and stops them in reverse order.

@@ -1,8 +1,10 @@
 package guard
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -11,6 +13,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"holon/modules/gateway/internal/limit"
 	"holon/modules/gateway/internal/proxy"
@@ -36,7 +40,7 @@ type Params struct {
 	Node *limit.Node
 	// Now returns the current time. Nil means time.Now.
 	Now     func() time.Time
-	Metrics *Metrics
+	Metrics prometheus.Registerer
 }
 
 // Guard decides whether to admit each request. It is safe for concurrent use.
@@ -48,23 +52,31 @@ type Guard struct {
 	limiters sync.Map
 	// rejections maps the name of a route or of a target to its *rejectionCounts.
 	rejections sync.Map
+	// rateLimited and shed count the same rejections for Prometheus.
+	rateLimited, shed *prometheus.CounterVec
 }
 
-// New returns a Guard without rate limits. It fails if p.Concurrency is invalid.
+// New returns a Guard without rate limits. It fails if it cannot register its metrics.
 func New(p Params) (*Guard, error) {
-	if p.Concurrency != nil {
-		if err := p.Concurrency.Validate(); err != nil {
-			return nil, err
-		}
-	}
 	if p.Gateways == nil {
 		p.Gateways = func() int { return 1 }
 	}
 	if p.Now == nil {
 		p.Now = time.Now
 	}
-	g := &Guard{params: p, rates: limit.NewRates(p.MaxClients)}
-	g.rules.Store(newRuleSet(nil))
+	g := &Guard{
+		params: p, rates: limit.NewRates(p.MaxClients),
+		rateLimited: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "holon_gateway_limited_total", Help: "Requests that came too often (429), by route and rate limit.",
+		}, []string{"route", "limit"}),
+		shed: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "holon_gateway_shed_total", Help: "Requests that were not let in because their target was crowded (503), by target and class.",
+		}, []string{"target", "class"}),
+	}
+	g.SetRules(nil)
+	if err := errors.Join(p.Metrics.Register(g.rateLimited), p.Metrics.Register(g.shed)); err != nil {
+		return nil, fmt.Errorf("register metrics of the gateway: %w", err)
+	}
 	return g, nil
 }
 
@@ -134,8 +146,9 @@ func (g *Guard) checkRateLimit(h http.Header, r *http.Request, p *destination, p
 	if v.Allowed {
 		return nil
 	}
-	g.params.Metrics.rateLimited.WithLabelValues(p.metricLabel(), rule.Policy.Name).Inc()
-	g.rejectionsFor(p.metricLabel()).limited.Add(1)
+	route := cmp.Or(p.service, p.route)
+	g.rateLimited.WithLabelValues(route, rule.Policy.Name).Inc()
+	g.rejectionsFor(route).limited.Add(1)
 	share := ""
 	if gateways > 1 {
 		share = "this gateway's share (1 of " + strconv.Itoa(gateways) + ") of "
@@ -151,7 +164,7 @@ func (g *Guard) acquire(ctx context.Context, target string, class limit.Class) (
 	}
 	t, err := g.limiterFor(target).Acquire(ctx, class)
 	if refused, ok := errors.AsType[*limit.RejectedError](err); ok {
-		g.params.Metrics.shed.WithLabelValues(target, class.String()).Inc()
+		g.shed.WithLabelValues(target, class.String()).Inc()
 		g.rejectionsFor(target).shed.Add(1)
 		return nil, status.New(status.Unavailable, "crowded", "this service is overloaded").
 			With(status.DetailRetryAfter, limit.RetryAfter(refused.RetryAfter))
@@ -162,16 +175,13 @@ func (g *Guard) acquire(ctx context.Context, target string, class limit.Class) (
 	return func(code int) { t.Done(outcomeFromStatus(ctx, code)) }, nil
 }
 
-func (g *Guard) limiterFor(name string) *limit.Concurrency {
-	if c, ok := g.limiters.Load(name); ok {
-		return c.(*limit.Concurrency)
+// limiterFor returns the concurrency limit of a target, and creates it on first use.
+func (g *Guard) limiterFor(target string) *limit.Concurrency {
+	c, ok := g.limiters.Load(target)
+	if !ok {
+		c, _ = g.limiters.LoadOrStore(target, limit.NewConcurrency(*g.params.Concurrency))
 	}
-	c, err := limit.NewConcurrency(*g.params.Concurrency)
-	if err != nil {
-		panic(err) // New has validated the parameters
-	}
-	stored, _ := g.limiters.LoadOrStore(name, c)
-	return stored.(*limit.Concurrency)
+	return c.(*limit.Concurrency)
 }
 
 // outcomeFromStatus classifies a response for the concurrency limit.

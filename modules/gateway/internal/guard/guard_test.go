@@ -36,9 +36,8 @@ type fixture struct {
 func newGuard(t *testing.T, crowd *limit.Params, rules ...guard.Rule) *fixture {
 	t.Helper()
 	b := &fixture{t: t, now: time.Unix(1_800_000_000, 0), gateways: 1}
-	counts, err := guard.NewMetrics(prometheus.NewRegistry())
-	require.NoError(t, err)
-	b.Guard, err = guard.New(guard.Params{MaxClients: 10_000, Gateways: func() int { return b.gateways }, Concurrency: crowd, LimitModules: true, Metrics: counts,
+	var err error
+	b.Guard, err = guard.New(guard.Params{MaxClients: 10_000, Gateways: func() int { return b.gateways }, Concurrency: crowd, LimitModules: true, Metrics: prometheus.NewRegistry(),
 		Now:        func() time.Time { return b.now },
 		ClientAddr: func(r *http.Request) netip.Addr { return netip.MustParseAddrPort(r.RemoteAddr).Addr() }})
 	require.NoError(t, err)
@@ -219,9 +218,7 @@ func TestSelectors(t *testing.T) {
 
 func BenchmarkGuards(b *testing.B) {
 	crowd := limit.DefaultParams()
-	metrics, err := guard.NewMetrics(prometheus.NewRegistry())
-	require.NoError(b, err)
-	g, err := guard.New(guard.Params{MaxClients: 100_000, Metrics: metrics, ClientAddr: func(*http.Request) netip.Addr { return netip.Addr{} }, Concurrency: &crowd, LimitModules: true})
+	g, err := guard.New(guard.Params{MaxClients: 100_000, Metrics: prometheus.NewRegistry(), ClientAddr: func(*http.Request) netip.Addr { return netip.Addr{} }, Concurrency: &crowd, LimitModules: true})
 	require.NoError(b, err)
 	g.SetRules([]guard.Rule{{Policy: limit.Policy{Name: "default", Requests: 1_000_000, Per: time.Second}}})
 	r := httptest.NewRequest(http.MethodGet, "http://h/", nil)

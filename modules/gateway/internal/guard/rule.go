@@ -126,26 +126,15 @@ func proxyDestination(c *routes.Compiled, class limit.Class) *destination {
 	return p
 }
 
-// metricLabel returns the value of the route label in metrics.
-func (p *destination) metricLabel() string {
-	if p.service != "" {
-		return p.service
-	}
-	return p.route
+// classByPriority has the class for each priority that a route can configure, except for auto.
+var classByPriority = map[string]limit.Class{
+	routes.PriorityCritical: limit.Critical, routes.PriorityWrite: limit.Write, routes.PriorityRead: limit.Read, routes.PriorityAnonymous: limit.Anonymous,
 }
 
 // proxyRequestClass returns the priority that a proxied route configures, or else derives one from the request.
 func proxyRequestClass(r *http.Request, c *routes.Compiled, principal contract.Principal) limit.Class {
-	switch c.Priority {
-	case routes.PriorityCritical:
-		return limit.Critical
-	case routes.PriorityWrite:
-		return limit.Write
-	case routes.PriorityRead:
-		return limit.Read
-	case routes.PriorityAnonymous:
-		return limit.Anonymous
-	default:
-		return requestClass(r, principal)
+	if class, ok := classByPriority[c.Priority]; ok {
+		return class
 	}
+	return requestClass(r, principal)
 }

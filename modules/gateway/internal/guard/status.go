@@ -1,12 +1,9 @@
 package guard
 
 import (
-	"errors"
 	"slices"
 	"strings"
 	"sync/atomic"
-
-	"github.com/prometheus/client_golang/prometheus"
 
 	"holon/modules/gateway"
 	"holon/modules/gateway/internal/limit"
@@ -67,22 +64,4 @@ func (g *Guard) Usage() (all []capacity.Use) {
 		return true
 	})
 	return all
-}
-
-// Metrics holds the Prometheus counters for rejected requests.
-type Metrics struct {
-	rateLimited, shed *prometheus.CounterVec
-}
-
-// NewMetrics creates the counters and registers them with r.
-func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
-	m := &Metrics{
-		rateLimited: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "holon_gateway_limited_total", Help: "Requests that came too often (429), by route and rate limit.",
-		}, []string{"route", "limit"}),
-		shed: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "holon_gateway_shed_total", Help: "Requests that were not let in because their target was crowded (503), by target and class.",
-		}, []string{"target", "class"}),
-	}
-	return m, errors.Join(r.Register(m.rateLimited), r.Register(m.shed))
 }

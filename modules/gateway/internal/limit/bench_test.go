@@ -64,17 +64,13 @@ func BenchmarkHeaders(b *testing.B) {
 }
 
 func BenchmarkAcquire(b *testing.B) {
-	newLimit := func(b *testing.B, queue int) *limit.Concurrency {
+	newLimit := func(queue int) *limit.Concurrency {
 		p := limit.DefaultParams()
 		p.Queue = queue
-		c, err := limit.NewConcurrency(p)
-		if err != nil {
-			b.Fatal(err)
-		}
-		return c
+		return limit.NewConcurrency(p)
 	}
 	b.Run("free", func(b *testing.B) {
-		c := newLimit(b, 16)
+		c := newLimit(16)
 		b.ReportAllocs()
 		for b.Loop() {
 			ticket, _ := c.Acquire(b.Context(), limit.Read)
@@ -82,7 +78,7 @@ func BenchmarkAcquire(b *testing.B) {
 		}
 	})
 	b.Run("parallel", func(b *testing.B) {
-		c := newLimit(b, 16)
+		c := newLimit(16)
 		b.ReportAllocs()
 		b.RunParallel(func(pb *testing.PB) {
 			for pb.Next() {
@@ -92,7 +88,7 @@ func BenchmarkAcquire(b *testing.B) {
 		})
 	})
 	b.Run("refused", func(b *testing.B) {
-		c := newLimit(b, 0)
+		c := newLimit(0)
 		for range 32 {
 			_, _ = c.Acquire(b.Context(), limit.Critical)
 		}

@@ -22,14 +22,11 @@ type Concurrency struct {
 	queue       waitQueue
 }
 
-// NewConcurrency returns a limiter with no requests in flight. It fails if p is invalid.
-func NewConcurrency(p Params) (*Concurrency, error) {
-	if err := p.Validate(); err != nil {
-		return nil, err
-	}
+// NewConcurrency returns a limiter with no requests in flight.
+func NewConcurrency(p Params) *Concurrency {
 	c := &Concurrency{params: p, adaptive: newAdaptiveLimit(p, time.Now())}
 	c.updateClassLimits()
-	return c, nil
+	return c
 }
 
 // Acquire admits a request and returns its ticket. The caller must call Done on the ticket. If the limit for the class is reached,
@@ -206,16 +203,10 @@ func (q *waitQueue) add(w *waiter, size int) (evicted *waiter) {
 		}
 		return 1
 	})
-	if len(*q) < size {
-		*q = slices.Insert(*q, at, w)
-		return nil
+	if *q = slices.Insert(*q, at, w); len(*q) > size {
+		evicted = (*q)[0] // w itself, if all queued requests are more important
+		*q = slices.Delete(*q, 0, 1)
 	}
-	if at == 0 {
-		return w // all queued requests are more important, or size is 0
-	}
-	evicted = (*q)[0]
-	copy((*q)[:at-1], (*q)[1:at])
-	(*q)[at-1] = w
 	return evicted
 }
 

@@ -20,9 +20,7 @@ func newLimit(t *testing.T, change func(*limit.Params)) *limit.Concurrency {
 	if change != nil {
 		change(&p)
 	}
-	c, err := limit.NewConcurrency(p)
-	require.NoError(t, err)
-	return c
+	return limit.NewConcurrency(p)
 }
 
 func noQueue(p *limit.Params) { p.Queue = 0 }

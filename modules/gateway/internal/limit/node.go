@@ -1,6 +1,7 @@
 package limit
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -163,7 +164,8 @@ func (n *Node) rejectExpired(now time.Time) {
 // go to the oldest request of any class. The caller holds mu.
 func (n *Node) admitNext() {
 	n.turns++
-	q, overloaded := n.highestPriorityQueue(), n.waiting > 2*n.roundSize
+	mostImportant := slices.IndexFunc(n.queues[:], func(q []nodeWaiter) bool { return len(q) > 0 })
+	q, overloaded := &n.queues[mostImportant], n.waiting > 2*n.roundSize
 	if n.turns%oldestTurnInterval == 0 {
 		q, overloaded = &n.queues[n.oldestClass()], false
 	}
@@ -175,15 +177,6 @@ func (n *Node) admitNext() {
 	}
 	(*q)[0].admitted <- true
 	*q = (*q)[1:]
-}
-
-// highestPriorityQueue returns the non-empty queue of the most important class. At least one request must be waiting.
-func (n *Node) highestPriorityQueue() *[]nodeWaiter {
-	class := 0
-	for len(n.queues[class]) == 0 {
-		class++
-	}
-	return &n.queues[class]
 }
 
 // oldestClass returns the class of the request that has waited longest. At least one request must be waiting.

@@ -63,8 +63,7 @@ func setUpSimulation(t *testing.T) {
 
 func newSimulation(t *testing.T, u *upstream) *simulation {
 	t.Helper()
-	c, err := limit.NewConcurrency(limit.DefaultParams())
-	require.NoError(t, err)
+	c := limit.NewConcurrency(limit.DefaultParams())
 	return &simulation{
 		t: t, limit: c, upstream: u, random: rand.New(rand.NewPCG(1, 2)),
 		class: func() limit.Class { return limit.Critical },
