@@ -56,8 +56,7 @@ func With(o Options) modules.Module {
 			}),
 			fx.Provide(fx.Private, newAccounts, newKeyring, newRevocations, newIssuers, newAPIKeys, newAuthenticator, newCertificateManager),
 			o.authentication(),
-			fx.Provide(o.apiOptions, fx.Private),
-			fx.Provide(newEdge, newRecorder, (*Settings).limits, (*acme.Manager).TLSConfig),
+			fx.Provide(o.newEdge, newRecorder, (*Settings).limits, (*acme.Manager).TLSConfig),
 		),
 	}
 }
@@ -142,7 +141,6 @@ type edgeParams struct {
 	fx.In
 	Surfaces     modules.Surfaces
 	Auth         edge.Authenticator
-	API          edge.APIOptions
 	Keys         *auth.Keyring
 	Issuers      *auth.Issuers
 	Certificates *acme.Manager
@@ -163,16 +161,19 @@ type edgeParams struct {
 	Guards   *balance.Guards      `optional:"true"`
 }
 
-func newEdge(p edgeParams) (*web.API, *Routes, error) {
+func (o Options) newEdge(p edgeParams) (*web.API, *Routes, error) {
 	s := p.Settings
 	if _, idle := p.Tracer.(noop.TracerProvider); idle {
 		p.Tracer = nil
 	}
 	public, r, err := edge.New(edge.Params{
-		Surfaces: p.Surfaces.All, Auth: p.Auth, API: p.API, Issuers: p.Issuers, Certificates: p.Certificates, Node: p.Node, Modules: p.Placement.All,
-		Log: p.Log, Metrics: p.Metrics, Recorder: p.Recorder, Limits: p.Limits, MaxUpload: max(s.MaxUpload, s.MaxBody), TrustedProxies: s.trustedProxies(),
-		MaxClients: s.MaxClients, Shed: s.Shed, Routing: s.routing(),
-		Tracer: p.Tracer, Registry: p.Registry, Cluster: p.Cluster, Mesh: p.Mesh, Handlers: p.Handlers, PeerAuth: p.Trust, Guards: p.Guards,
+		API: web.Params{
+			Title: o.Title, About: o.Description, License: o.License, Schemes: o.Schemes, Cookie: o.Cookie, Errors: o.Errors, Lenient: o.Lenient, Middleware: o.Middleware,
+			Surfaces: p.Surfaces.All, Auth: p.Auth, Limits: p.Limits, Log: p.Log, Metrics: p.Metrics, Recorder: p.Recorder, Tracer: p.Tracer,
+		},
+		Issuers: p.Issuers, Certificates: p.Certificates, Node: p.Node, Modules: p.Placement.All,
+		MaxUpload: max(s.MaxUpload, s.MaxBody), TrustedProxies: s.trustedProxies(), MaxClients: s.MaxClients, Shed: s.Shed, Routing: s.routing(),
+		Registry: p.Registry, Cluster: p.Cluster, Mesh: p.Mesh, Handlers: p.Handlers, PeerAuth: p.Trust, Guards: p.Guards,
 	})
 	return public, &Routes{Routes: r, keys: p.Keys, certificates: p.Certificates}, err
 }

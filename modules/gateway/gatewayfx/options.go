@@ -52,10 +52,3 @@ func (o Options) authentication() fx.Option {
 		edge.WrapCustomAuthenticator,
 	)
 }
-
-func (o Options) apiOptions() edge.APIOptions {
-	return edge.APIOptions{
-		Title: o.Title, Description: o.Description, License: o.License, Schemes: o.Schemes, Cookie: o.Cookie, Errors: o.Errors,
-		Lenient: o.Lenient, Middleware: o.Middleware,
-	}
-}

@@ -11,18 +11,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"holon/modules/gateway/internal/acme"
-	"log/slog"
-	"net/http"
 	"runtime"
 	"slices"
-
-	"github.com/prometheus/client_golang/prometheus"
-	"go.opentelemetry.io/otel/trace"
 
 	"holon/cluster"
 	"holon/configs"
 	"holon/modules"
+	"holon/modules/gateway/internal/acme"
 	"holon/modules/gateway/internal/api"
 	"holon/modules/gateway/internal/auth"
 	"holon/modules/gateway/internal/guard"
@@ -37,30 +32,16 @@ import (
 	"holon/transport/web"
 )
 
-// APIOptions holds a program's choices for its API. gatewayfx.Options describes the fields.
-type APIOptions struct {
-	Title, Description, License string
-	Schemes                     []string
-	Cookie                      web.Cookie
-	Errors                      web.ErrorFormat
-	Lenient                     bool
-	Middleware                  []func(http.Handler) http.Handler
-}
-
 // Params configures New.
 type Params struct {
-	Surfaces     []web.Surface
-	Auth         web.Authenticator
-	API          APIOptions
+	// API has the program's choices and the node's dependencies. New adds the gateway's own parts and the default title and description.
+	// API.Tracer is nil if tracing is off.
+	API          web.Params
 	Issuers      *auth.Issuers
 	Certificates *acme.Manager
 	Node         modules.Node
 	// Modules lists all modules of the program, including those that run on other nodes.
-	Modules  []modules.Module
-	Log      *slog.Logger
-	Metrics  prometheus.Registerer
-	Recorder *web.Recorder
-	Limits   web.Limits
+	Modules []modules.Module
 	// MaxUpload limits the request body for a handler module that sets no MaxBody.
 	MaxUpload      configs.Bytes
 	TrustedProxies proxy.TrustedProxies
@@ -69,8 +50,6 @@ type Params struct {
 	// Shed is one of the Shed constants.
 	Shed    string
 	Routing Routing
-	// Tracer is nil if tracing is off.
-	Tracer trace.TracerProvider
 	// Registry is nil in a program without the registry module. Services then cannot register.
 	Registry registry.Service
 	// Cluster and Mesh are nil on a node without a cluster.
@@ -89,35 +68,28 @@ func New(p Params) (*web.API, *Routes, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	var admission web.Admission
+	a, program := p.API, cmp.Or(p.Node.Program, "holon")
+	a.Title, a.About, a.Version = cmp.Or(a.Title, program), cmp.Or(a.About, defaultDescription), p.Node.Version
+	a.Guard, a.Client = g, p.TrustedProxies.ClientAddr
 	if probe != nil {
-		admission = g
+		a.Doorman = g
 	}
-	s, program := p.API, cmp.Or(p.Node.Program, "holon")
-	s.Title = cmp.Or(s.Title, program)
-	front, err := api.NewFrontPageHandler(api.FrontPage{Title: s.Title, Program: program, Version: p.Node.Version})
-	if err != nil {
+	if a.Front, err = api.NewFrontPageHandler(api.FrontPage{Title: a.Title, Program: program, Version: a.Version}); err != nil {
 		return nil, nil, fmt.Errorf("make the front page: %w", err)
 	}
-	var prefixes []string
 	versions := make(map[string]string)
 	for _, m := range p.Modules {
 		if m.HTTP != nil {
-			prefixes, versions[m.Name] = append(prefixes, m.HTTP.Prefix), m.HTTP.Version
+			a.Prefixes, versions[m.Name] = append(a.Prefixes, m.HTTP.Prefix), m.HTTP.Version
 		}
 	}
-	public, err := web.New(web.Params{
-		Title: s.Title, Version: p.Node.Version, About: cmp.Or(s.Description, defaultDescription), License: s.License,
-		Schemes: s.Schemes, Cookie: s.Cookie, Errors: s.Errors, Lenient: s.Lenient, Middleware: s.Middleware,
-		Auth: p.Auth, Guard: g, Doorman: admission, Limits: p.Limits, Log: p.Log,
-		Metrics: p.Metrics, Recorder: p.Recorder, Tracer: p.Tracer, Client: p.TrustedProxies.ClientAddr, Front: front, Surfaces: p.Surfaces, Prefixes: prefixes,
-	})
+	public, err := web.New(a)
 	if err != nil {
 		return nil, nil, err
 	}
 	router := proxy.New(proxy.Params{
-		Auth: p.Auth, Admission: g, TrustedProxies: p.TrustedProxies, Log: p.Log, ServeModule: public.ServeModule, Handlers: p.Handlers, PeerAuth: p.PeerAuth,
-		Versions: versions, Control: p.Node.Ports.Control, Roots: p.Node.Roots, Traced: p.Tracer != nil, Guards: p.Guards,
+		Auth: a.Auth, Admission: g, TrustedProxies: p.TrustedProxies, Log: a.Log, ServeModule: public.ServeModule, Handlers: p.Handlers, PeerAuth: p.PeerAuth,
+		Versions: versions, Control: p.Node.Ports.Control, Roots: p.Node.Roots, Traced: a.Tracer != nil, Guards: p.Guards,
 		OnRouteRemoved: func(p *web.ProxyRoute) {
 			public.RemoveProxyRoute(p)
 			g.RemoveService(p.Name)
@@ -126,9 +98,9 @@ func New(p Params) (*web.API, *Routes, error) {
 	public.SetProxyRouter(router)
 	r := &Routes{
 		api: public, probe: probe, router: router, guard: g, issuers: p.Issuers, certificates: p.Certificates, ports: p.Node.Ports,
-		leaseFollower:   &leaseFollower{service: p.Registry, router: router, log: p.Log},
+		leaseFollower:   &leaseFollower{service: p.Registry, router: router, log: a.Log},
 		handlerFollower: &handlerFollower{mesh: p.Mesh, router: router},
-		majorVersions:   make(map[string]int), handlerRoutes: handlerRoutes(p.Modules, p.Limits.RequestTimeout, p.MaxUpload),
+		majorVersions:   make(map[string]int), handlerRoutes: handlerRoutes(p.Modules, a.Limits.RequestTimeout, p.MaxUpload),
 	}
 	for _, c := range modules.Contracts(p.Modules) {
 		r.majorVersions[c.Module] = c.Major
@@ -136,7 +108,7 @@ func New(p Params) (*web.API, *Routes, error) {
 	if err := checkPrefixCollisions(r.handlerRoutes, r.moduleRoutes()); err != nil {
 		return nil, nil, err
 	}
-	if err := errors.Join(p.Metrics.Register(collector{router, p.Certificates}), p.Metrics.Register(capacity.Collector(g.Usage))); err != nil {
+	if err := errors.Join(a.Metrics.Register(collector{router, p.Certificates}), a.Metrics.Register(capacity.Collector(g.Usage))); err != nil {
 		return nil, nil, fmt.Errorf("register metrics of the gateway: %w", err)
 	}
 	_, err = r.Reload(p.Routing)
@@ -158,7 +130,7 @@ const (
 
 // newGuard builds the guard. It also returns the probe for the node's own load, which is nil if Shed does not include the node.
 func newGuard(p Params) (*guard.Guard, *runQueueProbe, error) {
-	params := guard.Params{MaxClients: p.MaxClients, Gateways: gatewayCounter(p.Cluster), ClientAddr: p.TrustedProxies.ClientAddr, Metrics: p.Metrics}
+	params := guard.Params{MaxClients: p.MaxClients, Gateways: gatewayCounter(p.Cluster), ClientAddr: p.TrustedProxies.ClientAddr, Metrics: p.API.Metrics}
 	var probe *runQueueProbe
 	if p.Shed != ShedNone {
 		params.Concurrency, params.LimitModules = new(limit.DefaultParams()), p.Shed == ShedAll

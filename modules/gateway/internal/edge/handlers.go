@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -19,7 +20,7 @@ func handlerRoutes(all []modules.Module, timeout time.Duration, maxUpload config
 		}
 		r := routes.Route{Name: m.Name, Path: m.HTTP.Prefix + "{rest...}", Service: m.Name}
 		r.Defaults()
-		r.Timeout, r.MaxBody = timeout, maxUpload
+		r.Timeout, r.MaxBody = cmp.Or(max(m.HTTP.Timeout, 0), timeout), cmp.Or(configs.Bytes(max(m.HTTP.MaxBody, 0)), maxUpload)
 		r.Streams, r.Upgrade, r.ForwardToken = m.HTTP.Streams, m.HTTP.Upgrades, m.HTTP.ForwardToken
 		r.PassHeaders, r.RawPaths, r.KeepRedirects = m.HTTP.PassHeaders, m.HTTP.RawPaths, m.HTTP.KeepRedirects
 		if m.HTTP.Access == web.Public {
@@ -27,12 +28,6 @@ func handlerRoutes(all []modules.Module, timeout time.Duration, maxUpload config
 		}
 		if m.HTTP.Strip {
 			r.Strip = m.HTTP.Prefix[:len(m.HTTP.Prefix)-1]
-		}
-		if m.HTTP.Timeout > 0 {
-			r.Timeout = m.HTTP.Timeout
-		}
-		if m.HTTP.MaxBody > 0 {
-			r.MaxBody = configs.Bytes(m.HTTP.MaxBody)
 		}
 		implicit = append(implicit, r)
 	}

@@ -49,7 +49,8 @@ func (f *leaseFollower) startIfNeeded() {
 			}
 		},
 	}
-	f.group.Go(func() { follower.Run(f.ctx) })
+	ctx := f.ctx
+	f.group.Go(func() { follower.Run(ctx) })
 }
 
 func (f *leaseFollower) start(ctx context.Context) {
@@ -62,9 +63,7 @@ func (f *leaseFollower) start(ctx context.Context) {
 func (f *leaseFollower) stop() {
 	f.mu.Lock()
 	f.cancel()
-	f.mu.Unlock()
-	f.group.Wait()
-	f.mu.Lock()
 	f.ctx = nil
 	f.mu.Unlock()
+	f.group.Wait()
 }
