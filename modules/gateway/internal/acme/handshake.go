@@ -54,17 +54,20 @@ func (m *Manager) getCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, 
 	if h == nil {
 		return nil, nil //nolint:nilnil // crypto/tls then sends the alert unrecognized_name
 	}
-	if p, soon := m.currentCertificate(h); p != nil || !soon {
-		return certificateOrError(p, host)
+	p, soon := m.currentCertificate(h)
+	if p == nil && soon {
+		select {
+		case <-h.firstCertReady:
+		case <-time.After(m.params.HandshakeWait):
+		case <-hello.Context().Done():
+		case <-m.stopped:
+		}
+		p, _ = m.currentCertificate(h)
 	}
-	select {
-	case <-h.firstCertReady:
-	case <-time.After(m.params.HandshakeWait):
-	case <-hello.Context().Done():
-	case <-m.stopped:
+	if p == nil {
+		return nil, fmt.Errorf("there is no certificate for %s yet", host)
 	}
-	p, _ := m.currentCertificate(h)
-	return certificateOrError(p, host)
+	return &p.Certificate, nil
 }
 
 // currentCertificate returns the certificate of a host, or nil. soon is true if the backoff allows an order within HandshakeWait.
@@ -72,11 +75,4 @@ func (m *Manager) currentCertificate(h *hostState) (p *keyPair, soon bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return h.cert, time.Until(h.backoff.Next) < m.params.HandshakeWait
-}
-
-func certificateOrError(p *keyPair, host string) (*tls.Certificate, error) {
-	if p == nil {
-		return nil, fmt.Errorf("there is no certificate for %s yet", host)
-	}
-	return &p.Certificate, nil
 }

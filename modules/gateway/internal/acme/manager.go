@@ -239,14 +239,7 @@ func (m *Manager) selectHosts(polled pollResult, due func(*hostState, time.Time)
 
 // anyCertificateMissing reports whether a host has no certificate at all.
 func (m *Manager) anyCertificateMissing() bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, h := range m.hosts {
-		if h.cert == nil && !m.coveredByFile(h.host) {
-			return true
-		}
-	}
-	return false
+	return len(m.selectHosts(pollResult{}, func(h *hostState, _ time.Time) bool { return h.cert == nil })) > 0
 }
 
 // coveredByFile reports whether the certificate file is valid for a host.

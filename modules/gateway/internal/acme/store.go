@@ -77,21 +77,11 @@ func (s diskStore) lock() (unlock func(), ok bool) {
 }
 
 // readAccount returns the saved account, or nil if there is none.
-func (s diskStore) readAccount() (*account, error) {
-	text, err := s.read(accountFile)
-	if text == nil || err != nil {
-		return nil, err
-	}
-	return parseAccount(text)
-}
+func (s diskStore) readAccount() (*account, error) { return readPEM(s.path(accountFile), parseAccount) }
 
 // readKeyPair returns the saved certificate of a host, or nil if there is none.
 func (s diskStore) readKeyPair(host string) (*keyPair, error) {
-	text, err := s.read(host)
-	if text == nil || err != nil {
-		return nil, err
-	}
-	return parseKeyPair(text)
+	return readPEM(s.path(host), parseKeyPair)
 }
 
 func (s diskStore) backoffPath(host string) string {
@@ -119,13 +109,16 @@ func (s diskStore) writeBackoff(host string, current *keyPair, b backoff) error 
 
 func (s diskStore) path(name string) string { return filepath.Join(string(s), name+".pem") }
 
-// read returns the content of a PEM file, or nil if the file does not exist.
-func (s diskStore) read(name string) ([]byte, error) {
-	text, err := os.ReadFile(s.path(name))
+// readPEM reads and parses a file. It returns nil if the file does not exist.
+func readPEM[T any](path string, parse func([]byte) (*T, error)) (*T, error) {
+	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	return text, err
+	if err != nil {
+		return nil, err
+	}
+	return parse(text)
 }
 
 func (s diskStore) write(name string, text []byte) error { return s.writeFile(s.path(name), text) }
@@ -135,7 +128,7 @@ func (s diskStore) updateIfExists(name string, text []byte) error {
 	if _, err := os.Stat(string(s)); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if old, _ := s.read(name); bytes.Equal(old, text) { // an unreadable file is replaced
+	if old, _ := os.ReadFile(s.path(name)); bytes.Equal(old, text) { // an unreadable file is replaced
 		return nil
 	}
 	return s.write(name, text)

@@ -26,22 +26,20 @@ func NewFetcher(roots *x509.CertPool) func(ctx context.Context, url string) ([]b
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Timeout:       10 * time.Second,
 	}
-	return func(ctx context.Context, url string) ([]byte, error) { return fetch(ctx, client, url) }
-}
-
-func fetch(ctx context.Context, client *http.Client, url string) ([]byte, error) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return nil, err
+	return func(ctx context.Context, url string) ([]byte, error) {
+		r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+		if err != nil {
+			return nil, err
+		}
+		r.Header.Set("Accept", "application/jwk-set+json, application/json")
+		resp, err := client.Do(r)
+		if err != nil {
+			return nil, err
+		}
+		defer func() { _ = resp.Body.Close() }() // closing a response body cannot lose data
+		if resp.StatusCode != http.StatusOK {
+			return nil, fmt.Errorf("%s responded with %s", url, resp.Status)
+		}
+		return io.ReadAll(io.LimitReader(resp.Body, maxKeySetSize))
 	}
-	r.Header.Set("Accept", "application/jwk-set+json, application/json")
-	resp, err := client.Do(r)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = resp.Body.Close() }() // closing a response body cannot lose data
-	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s responded with %s", url, resp.Status)
-	}
-	return io.ReadAll(io.LimitReader(resp.Body, maxKeySetSize))
 }

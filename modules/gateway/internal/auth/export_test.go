@@ -59,7 +59,7 @@ func (a *Authenticator) ClearCache() { a.cache = newCache[verifiedToken](a.cache
 
 // Key returns the public key with this ID, as keyCache.keyByID does.
 func (k *Keyring) Key(ctx context.Context, id string) (ed25519.PublicKey, error) {
-	found, err := k.keys.keyByID(ctx, id)
+	found, err := k.keyByID(ctx, id)
 	if err != nil {
 		return nil, err
 	}
@@ -68,6 +68,6 @@ func (k *Keyring) Key(ctx context.Context, id string) (ed25519.PublicKey, error)
 
 // HasKey reports whether the keyring has a key. It never fetches.
 func (k *Keyring) HasKey(id string) bool {
-	_, ok := k.keys.currentKeys()[id]
+	_, ok := k.currentKeys()[id]
 	return ok
 }

@@ -95,7 +95,7 @@ func newExternalIssuer(i Issuer, p IssuersParams) *externalIssuer {
 // Start loads the saved keys and begins to refresh them in the background.
 func (is *Issuers) Start(ctx context.Context) error {
 	for _, i := range is.all {
-		i.keys.start(ctx)
+		_ = i.keys.Start(ctx) // never fails
 	}
 	return nil
 }
@@ -103,7 +103,7 @@ func (is *Issuers) Start(ctx context.Context) error {
 // Stop ends the refreshing and cancels running downloads.
 func (is *Issuers) Stop() {
 	for _, i := range is.all {
-		i.keys.stop()
+		i.keys.Stop()
 	}
 }
 

@@ -84,7 +84,7 @@ type fetchPolicy struct {
 // keyCache holds the public keys of one issuer. It fetches them at the start and then periodically. It also saves them to disk, so
 // that the gateway can verify tokens while the issuer is down.
 //
-// One goroutine does all fetches, between start and stop. A request that needs a missing key waits for that goroutine until its own
+// One goroutine does all fetches, between Start and Stop. A request that needs a missing key waits for that goroutine until its own
 // context ends. The cache does not use singleflight, because it must decide under one lock whether a request joins a fetch or is
 // rate-limited.
 type keyCache struct {
@@ -115,7 +115,7 @@ type keyCache struct {
 	done   chan struct{}
 }
 
-// newKeyCache returns a cache that is empty until start is called.
+// newKeyCache returns a cache that is empty until Start is called.
 func newKeyCache(h fetchPolicy, s keyStore, log *slog.Logger, now func() time.Time) *keyCache {
 	return &keyCache{
 		fetchPolicy: h, store: s, log: log, now: now,
@@ -123,8 +123,8 @@ func newKeyCache(h fetchPolicy, s keyStore, log *slog.Logger, now func() time.Ti
 	}
 }
 
-// start loads the saved keys and begins to refresh them in the background. An unreadable store counts as empty.
-func (c *keyCache) start(ctx context.Context) {
+// Start loads the saved keys and begins to refresh them in the background. An unreadable store counts as empty, so Start never fails.
+func (c *keyCache) Start(ctx context.Context) error {
 	if s, err := c.store.read(); err != nil {
 		c.log.Warn("could not read the saved keys, fetching them again", "err", err)
 	} else if len(s.keys) > 0 {
@@ -133,10 +133,11 @@ func (c *keyCache) start(ctx context.Context) {
 	}
 	ctx, c.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	go c.run(ctx)
+	return nil
 }
 
-// stop cancels a running fetch and waits until the goroutine has ended.
-func (c *keyCache) stop() {
+// Stop cancels a running fetch and waits until the goroutine has ended.
+func (c *keyCache) Stop() {
 	c.cancel()
 	<-c.done
 }

@@ -30,7 +30,7 @@ type KeySource interface {
 }
 
 // Keyring holds the public keys of holon's own access tokens, which the user module publishes.
-type Keyring struct{ keys *keyCache }
+type Keyring struct{ *keyCache }
 
 // NewKeyring returns a Keyring that is empty until Start is called. It saves its keys in the file at path.
 func NewKeyring(s KeySource, path string, refreshInterval time.Duration, log *slog.Logger, now func() time.Time) *Keyring {
@@ -66,17 +66,8 @@ func newEd25519Key(public ed25519.PublicKey) *publicKey {
 	return &publicKey{public: public, kind: kindEd25519}
 }
 
-// Start loads the saved keys and begins to refresh them in the background. An unreadable file counts as missing.
-func (k *Keyring) Start(ctx context.Context) error {
-	k.keys.start(ctx)
-	return nil
-}
-
-// Stop ends the refreshing and cancels a running call.
-func (k *Keyring) Stop() { k.keys.stop() }
-
 // HasKeys reports whether the keyring has any keys. It does not call the user module.
-func (k *Keyring) HasKeys() bool { return len(k.keys.currentKeys()) > 0 }
+func (k *Keyring) HasKeys() bool { return len(k.currentKeys()) > 0 }
 
 // userKeyFile is the path of the file that saves the user module's public keys between starts. The file is a JSON object that maps key
 // IDs to base64.

@@ -130,7 +130,7 @@ func (r *Revocations) awaitFirstPoll(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-late:
-			if !isClosed(r.params.Keys.keys.fetchedOnce) {
+			if !isClosed(r.params.Keys.fetchedOnce) {
 				return nil
 			}
 		}
@@ -149,13 +149,13 @@ func isClosed(c <-chan struct{}) bool {
 // run waits until the user module has sent its keys, and then polls for revocations until ctx ends.
 func (r *Revocations) run(ctx context.Context) {
 	defer close(r.done)
-	for grace := time.After(startGrace); !isClosed(r.params.Keys.keys.fetchedOnce); {
+	for grace := time.After(startGrace); !isClosed(r.params.Keys.fetchedOnce); {
 		select {
 		case <-ctx.Done():
 			return
 		case <-grace:
 			close(r.graceOver)
-		case <-r.params.Keys.keys.fetchedOnce:
+		case <-r.params.Keys.fetchedOnce:
 		}
 	}
 	err := r.poll(ctx)

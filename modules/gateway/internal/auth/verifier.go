@@ -112,7 +112,7 @@ func (v *verifier) checkHeader(header map[string]any) error {
 func newUserModuleVerifier(k *Keyring, now func() time.Time) *verifier {
 	return &verifier{
 		name: user.Issuer, audience: user.Audience, algorithms: []string{algEdDSA},
-		keys: k.keys, now: now, expiredHint: "refresh the session, or sign in again", revocable: true, principalFromClaims: principalFromUserClaims,
+		keys: k.keyCache, now: now, expiredHint: "refresh the session, or sign in again", revocable: true, principalFromClaims: principalFromUserClaims,
 		parser: newParser(user.Issuer, user.Audience, []string{algEdDSA}, now),
 	}
 }
