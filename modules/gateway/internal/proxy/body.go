@@ -86,7 +86,7 @@ func (b *requestBody) release() {
 }
 
 // isConsumed reports whether an attempt has read from a streamed body, which then cannot be sent again.
-func (b *requestBody) isConsumed() bool { return !b.buffered && b.reader.Load() != nil }
+func (b *requestBody) isConsumed() bool { return b != nil && !b.buffered && b.reader.Load() != nil }
 
 // clientErr returns the error with which reading the client's body failed, or nil. b may be nil.
 func (b *requestBody) clientErr() error {

@@ -73,12 +73,10 @@ type failureReporter struct {
 // write sends the error response for err. If the request's context has ended, its cause takes precedence over most errors.
 func (fr *failureReporter) write(w http.ResponseWriter, r *http.Request, err error) {
 	noInstance, isNoInstance := errors.AsType[*noInstanceError](err)
-	_, tooLarge := errors.AsType[*http.MaxBytesError](err)
-	_, isClient := errors.AsType[*clientError](err)
 	switch cause := context.Cause(r.Context()); {
 	case accessRevoked(r.Context()) != nil:
 		web.WriteProblem(w, r, accessRevoked(r.Context()))
-	case tooLarge:
+	case hasType[*http.MaxBytesError](err):
 		web.WriteProblem(w, r, fr.tooLargeError())
 	case web.BodyTimedOut(r):
 		web.WriteBodyTimeout(w, r)
@@ -87,7 +85,7 @@ func (fr *failureReporter) write(w http.ResponseWriter, r *http.Request, err err
 			fr.route.Name, fr.route.Timeout, fr.timeoutSetting()))
 	case cause != nil: // the context decides: err may be the cancellation of an earlier request on the same connection
 		web.WriteProblem(w, r, status.New(status.Canceled, "", "the client went away"))
-	case isClient:
+	case hasType[*clientError](err):
 		web.WriteProblem(w, r, status.New(status.Malformed, "", "the request body could not be read"))
 	case isNoInstance && (noInstance.lastErr == nil || isUnreached(noInstance.lastErr)):
 		web.WriteProblem(w, r, fr.unavailableError(noInstance.lastErr))
@@ -150,7 +148,6 @@ func (fr *failureReporter) timeoutSetting() string {
 func (fr *failureReporter) describeBadResponse(err error) string {
 	text := err.Error()
 	has := func(part string) bool { return strings.Contains(text, part) }
-	_, badHeader := errors.AsType[textproto.ProtocolError](err)
 	switch {
 	case errors.Is(err, http1.ErrHeaderTooLarge), has("response headers exceeded"), has("header list larger"):
 		limit := configs.Bytes(maxResponseHeaderBytes)
@@ -172,7 +169,7 @@ func (fr *failureReporter) describeBadResponse(err error) string {
 		return "expects TLS (write its address with https)"
 	case has("malformed HTTP"), errors.Is(err, errInvalidStatus):
 		return "sent a response that is not HTTP"
-	case badHeader, has("bad trailer key"):
+	case hasType[textproto.ProtocolError](err), has("bad trailer key"):
 		return "sent a malformed response header"
 	case has("remote error: tls: "):
 		return "refused the TLS connection, as services do that require a client certificate"
@@ -185,17 +182,13 @@ func (fr *failureReporter) describeBadResponse(err error) string {
 // isUnreached reports whether err proves that the upstream did not process the request: the dial or the TLS handshake failed, or the
 // instance refused the request.
 func isUnreached(err error) bool {
-	if _, refused := errors.AsType[refusedError](err); refused {
-		return true
-	}
 	op, ok := errors.AsType[*net.OpError](err)
-	return ok && op.Op == "dial" || check.TLSFailureReason(err) != ""
+	return hasType[refusedError](err) || ok && op.Op == "dial" || check.TLSFailureReason(err) != ""
 }
 
 // unreachedReason describes why an instance was not reached, without revealing its address.
 func unreachedReason(err error) string {
 	var timeout interface{ Timeout() bool }
-	_, noName := errors.AsType[*net.DNSError](err)
 	refused, isRefused := errors.AsType[refusedError](err)
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
@@ -210,11 +203,17 @@ func unreachedReason(err error) string {
 		return errOwnPort.Error()
 	case errors.Is(err, errNoHTTP2):
 		return errNoHTTP2.Error()
-	case noName:
+	case hasType[*net.DNSError](err):
 		return "its host name cannot be resolved"
 	case errors.As(err, &timeout) && timeout.Timeout():
 		return "connection attempt timed out"
 	default:
 		return "no connection"
 	}
+}
+
+// hasType reports whether err is an E or wraps one.
+func hasType[E error](err error) bool {
+	_, ok := errors.AsType[E](err)
+	return ok
 }

@@ -318,7 +318,6 @@ const minBlamedWait = 100 * time.Millisecond
 
 // outcome classifies the end of a call for the balancer. The call ended with err or, if err is nil, with the upstream's code.
 func (c *grpcCall) outcome(code codes.Code, err error) balance.Outcome {
-	_, client := errors.AsType[*clientError](err)
 	gatewayErr, isGatewayErr := errors.AsType[*gatewayError](err)
 	switch {
 	case err != nil && c.ctx.Err() == nil && isUnreached(err):
@@ -333,7 +332,7 @@ func (c *grpcCall) outcome(code codes.Code, err error) balance.Outcome {
 		return balance.Unknown
 	case isGatewayErr && !isServerFailure(gatewayErr.httpStatus):
 		return balance.Unknown
-	case client, err != nil && c.ctx.Err() != nil, err == nil && code == codes.Canceled, resetCode(err) == http2.ErrCodeCancel, errors.Is(err, errRefusedNoReplay):
+	case hasType[*clientError](err), err != nil && c.ctx.Err() != nil, err == nil && code == codes.Canceled, resetCode(err) == http2.ErrCodeCancel, errors.Is(err, errRefusedNoReplay):
 		return balance.Unknown
 	case isGatewayErr, resetCode(err) != http2.ErrCodeNo:
 		return balance.Failed
@@ -378,7 +377,6 @@ func (c *grpcCall) writeError(w http.ResponseWriter, r *http.Request, err error)
 		web.WriteProblem(w, r, err)
 		return status.CodeOf(err).HTTP()
 	}
-	_, client := errors.AsType[*clientError](err)
 	gatewayErr, isGatewayErr := errors.AsType[*gatewayError](err)
 	noInstance, isNoInstance := errors.AsType[*noInstanceError](err)
 	switch {
@@ -392,7 +390,7 @@ func (c *grpcCall) writeError(w http.ResponseWriter, r *http.Request, err error)
 		return problem(c.forwarder.errors.unavailableError(noInstance.lastErr))
 	case c.deadlineExpired():
 		return refusal(http.StatusGatewayTimeout, "deadline_exceeded", "service "+name+" did not finish within the deadline of the call (grpc-timeout): the call may have taken effect")
-	case client, c.ctx.Err() != nil:
+	case hasType[*clientError](err), c.ctx.Err() != nil:
 		return problem(status.New(status.Canceled, "", "the client went away"))
 	case errors.Is(err, errRefusedNoReplay):
 		return problem(status.New(status.Unavailable, "service_unavailable", "service %s is not available: %v", name, err))

@@ -248,7 +248,7 @@ func (rt *Router) ApplyLeaseChanges(changes []registry.Change) {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
 	services := rt.leases.apply(changes)
-	rt.refresh(func(c *routes.Compiled) bool { return c.Leased() && slices.Contains(services, c.Service) })
+	rt.refresh(func(c *routes.Compiled) bool { return c.Leased() && services[c.Service] })
 }
 
 // HasLeasedRoutes reports whether any route gets its instances from leases in the registry.

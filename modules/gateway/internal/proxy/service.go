@@ -258,7 +258,10 @@ func (s *Service) hasHealthyRemote() bool {
 // Instances returns the state of each instance, for status output.
 func (s *Service) Instances() []gateway.Instance {
 	now, m := time.Now(), s.snapshot.Load()
-	out := s.localInstance()
+	var out []gateway.Instance
+	if live, healthy := s.localState(); live {
+		out = append(out, gateway.Instance{Address: "this node", Version: s.handlerModule.version, Here: true, Weight: 1, Last: !healthy, Breaker: gateway.Closed})
+	}
 	for _, v := range m.versions {
 		for _, st := range v.Set.States() {
 			out = append(out, gateway.Instance{Address: m.address(st.Instance), Version: v.Version, Weight: v.Weight, Last: st.Instance.Draining, Away: st.Away,
@@ -266,15 +269,6 @@ func (s *Service) Instances() []gateway.Instance {
 		}
 	}
 	return out
-}
-
-// localInstance returns the state of the handler in this process, or nil if it does not serve the route.
-func (s *Service) localInstance() []gateway.Instance {
-	live, healthy := s.localState()
-	if !live {
-		return nil
-	}
-	return []gateway.Instance{{Address: "this node", Version: s.handlerModule.version, Here: true, Weight: 1, Last: !healthy, Breaker: gateway.Closed}}
 }
 
 func breakerState(s balance.State, now time.Time) gateway.Breaker {

@@ -16,7 +16,8 @@ import (
 type leasedTargets map[string]map[string]routes.Target
 
 // apply stores changes from the registry, and returns the services that they affect.
-func (l leasedTargets) apply(changes []registry.Change) (services []string) {
+func (l leasedTargets) apply(changes []registry.Change) map[string]bool {
+	services := make(map[string]bool)
 	for _, c := range changes {
 		t, ok := leaseTarget(c)
 		switch {
@@ -29,9 +30,7 @@ func (l leasedTargets) apply(changes []registry.Change) (services []string) {
 		default:
 			delete(l[c.Service], c.ID)
 		}
-		if !slices.Contains(services, c.Service) {
-			services = append(services, c.Service)
-		}
+		services[c.Service] = true
 	}
 	return services
 }

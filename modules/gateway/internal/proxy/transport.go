@@ -179,10 +179,9 @@ func (p *connPool) close() {
 // close an idle connection before the upstream does. A request that is sent on a connection as it closes is lost, and may not be safe
 // to repeat.
 type keepAlivePolicy struct {
-	pool      *connPool
+	pool *connPool
+	// transport has the effective idle timeout, which is the lower of routeTimeout and upstreamTimeout.
 	transport atomic.Pointer[http.Transport]
-	// effectiveTimeout is the idle timeout in nanoseconds: the lower of routeTimeout and upstreamTimeout.
-	effectiveTimeout atomic.Int64
 	// upstreamTimeout is the lowest timeout, in nanoseconds, that was derived from a Keep-Alive header. The lowest one counts, because
 	// several servers may share an address.
 	upstreamTimeout atomic.Int64
@@ -203,14 +202,12 @@ func (k *keepAlivePolicy) setRouteTimeout(idle time.Duration) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.routeTimeout = idle
-	idle = min(idle, time.Duration(k.upstreamTimeout.Load()))
-	k.effectiveTimeout.Store(int64(idle))
-	k.transport.Store(k.pool.transport(idle))
+	k.transport.Store(k.pool.transport(min(idle, time.Duration(k.upstreamTimeout.Load()))))
 }
 
 // idleTimeout returns the effective idle timeout. With 0, connections are not reused.
 func (k *keepAlivePolicy) idleTimeout() time.Duration {
-	return time.Duration(k.effectiveTimeout.Load())
+	return k.transport.Load().IdleConnTimeout
 }
 
 // applyHeader lowers the idle timeout to fit an upstream's Keep-Alive header, such as "timeout=5, max=100".
@@ -230,11 +227,10 @@ func (k *keepAlivePolicy) lowerTimeout(idle time.Duration) {
 	if int64(idle) >= k.upstreamTimeout.Load() {
 		return
 	}
-	k.upstreamTimeout.Store(int64(idle)) // a race is harmless, because the next response repeats the header
 	k.mu.Lock()
-	routeTimeout := k.routeTimeout
-	k.mu.Unlock()
-	k.setRouteTimeout(routeTimeout)
+	defer k.mu.Unlock()
+	k.upstreamTimeout.Store(int64(idle)) // a race with the check above is harmless, because the next response repeats the header
+	k.transport.Store(k.pool.transport(min(idle, k.routeTimeout)))
 }
 
 // safeIdleTimeout returns the idle timeout to use for an upstream that closes connections after timeout: at most half of it. The

@@ -76,27 +76,23 @@ func parseRemoteAddr(hostPort string) netip.Addr {
 // strip is the prefix that the route removes from the path.
 func (t TrustedProxies) setForwardedHeaders(in *http.Request, out http.Header, strip string) {
 	sender := parseRemoteAddr(in.RemoteAddr)
-	chain := ""
-	if sender.IsValid() { // a Unix socket has no address
-		chain = sender.String()
-	}
+	var hops []string
 	proto, host, prefix := "http", in.Host, strip
 	if web.IsTLS(in) {
 		proto = "https"
 	}
 	if t.contains(sender) {
-		if hops := forwardedFor(in); len(hops) > 0 && chain != "" {
-			chain = strings.Join(hops, ", ") + ", " + chain
-		} else if len(hops) > 0 {
-			chain = strings.Join(hops, ", ")
-		}
+		hops = forwardedFor(in)
 		proto = parseForwardedProto(in.Header.Get("X-Forwarded-Proto"), proto)
 		host = cmp.Or(in.Header.Get("X-Forwarded-Host"), host)
 		prefix = strings.TrimRight(in.Header.Get("X-Forwarded-Prefix"), "/") + strip
 	}
+	if sender.IsValid() { // a Unix socket has no address
+		hops = append(hops, sender.String())
+	}
 	out.Set("X-Forwarded-Proto", proto)
 	out.Set("X-Forwarded-Host", host)
-	setOrDelete(out, "X-Forwarded-For", chain)
+	setOrDelete(out, "X-Forwarded-For", strings.Join(hops, ", "))
 	setOrDelete(out, "X-Forwarded-Prefix", prefix)
 }
 

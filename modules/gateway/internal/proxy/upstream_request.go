@@ -114,7 +114,7 @@ func (u *upstreamRequest) RoundTrip(req *http.Request) (*http.Response, error) {
 			if reason, refused := adapter.Refusal(resp); refused {
 				_ = resp.Body.Close() // a refusal has no body
 				attempt.Done(balance.Unknown)
-				if u.body != nil && u.body.isConsumed() {
+				if u.body.isConsumed() {
 					return nil, &noInstanceError{refusedError{reason}}
 				}
 				lastErr = refusedError{reason}
@@ -137,7 +137,7 @@ func (u *upstreamRequest) RoundTrip(req *http.Request) (*http.Response, error) {
 		}
 		s.scheduleProbe(target.Host, 0)
 		lastErr = err
-		if !sent && u.isUnsent(err) {
+		if !sent && isUnreached(err) && !u.body.isConsumed() { // the instance has received nothing
 			continue
 		}
 		u.maybeProcessedErr = err
@@ -221,8 +221,7 @@ func (u *upstreamRequest) send(transport http.RoundTripper, out *http.Request) (
 		if addr := u.service.snapshot.Load().addrs[out.URL.Host]; addr != nil { // nil if the instance has just been removed
 			out.Close = u.service.keepAlive.idleTimeout() <= 0
 			resp, err = addr.fastTransport.RoundTrip(out)
-			_, sent = errors.AsType[http1.SentError](err)
-			return resp, sent, err
+			return resp, hasType[http1.SentError](err), err
 		}
 	}
 	return u.sendGuarded(transport, out)
@@ -319,12 +318,11 @@ func (u *upstreamRequest) outcome(ctx context.Context, err error, elapsed time.D
 	if u.grpcCall != nil {
 		return u.grpcCall.outcome(codes.Unknown, err)
 	}
-	_, tooLarge := errors.AsType[*http.MaxBytesError](err)
-	_, client := errors.AsType[*clientError](err)
 	switch {
 	case elapsed < balance.HangThreshold && !isUnreached(err) && errors.Is(context.Cause(ctx), errUpstreamTimeout):
 		return balance.Late
-	case u.clientCtx.Err() != nil, ctx.Err() != nil && (elapsed < balance.HangThreshold || accessRevoked(ctx) != nil), tooLarge, client:
+	case u.clientCtx.Err() != nil, ctx.Err() != nil && (elapsed < balance.HangThreshold || accessRevoked(ctx) != nil),
+		hasType[*http.MaxBytesError](err), hasType[*clientError](err):
 		return balance.Unknown
 	case isUnreached(err):
 		return balance.Unreached
@@ -335,14 +333,9 @@ func (u *upstreamRequest) outcome(ctx context.Context, err error, elapsed time.D
 	}
 }
 
-// isUnsent reports whether the attempt left no trace: the instance was not reached, and no part of a streamed body was consumed.
-func (u *upstreamRequest) isUnsent(err error) bool {
-	return isUnreached(err) && (u.body == nil || !u.body.isConsumed())
-}
-
 // takeRetry reports whether the request may be retried. If so, it counts the retry and charges it to the service's budget.
 func (u *upstreamRequest) takeRetry(ctx context.Context) bool {
-	if !u.repeatable || u.repeated || ctx.Err() != nil || u.body != nil && u.body.isConsumed() || !u.hasAlternative() || !u.service.budget.Take() {
+	if !u.repeatable || u.repeated || ctx.Err() != nil || u.body.isConsumed() || !u.hasAlternative() || !u.service.budget.Take() {
 		return false
 	}
 	u.repeated = true

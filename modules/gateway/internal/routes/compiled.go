@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -116,11 +117,10 @@ func (c *Compiled) versionWeights(chosen []Target) (shares []Weight) {
 	for _, w := range c.Weights {
 		configured[canonicalVersion(w.Version)] += w.Weight
 	}
-	indexOf, count := make(map[string]int), make(map[string]int)
+	count := make(map[string]int)
 	ready := false
 	for _, t := range chosen {
-		if _, known := indexOf[t.Version]; !known {
-			indexOf[t.Version] = len(shares)
+		if !slices.ContainsFunc(shares, func(w Weight) bool { return w.Version == t.Version }) {
 			shares = append(shares, Weight{Version: t.Version, Weight: configured[t.Version]})
 		}
 		if !t.LastResort {
