@@ -65,10 +65,8 @@ func (cv *conventions) identify(ctx context.Context, a Authenticator, header []s
 	return p, err
 }
 
-// Bearer returns the bearer token in an Authorization header. If there is none, it returns Unauthenticated with a hint.
-func Bearer(header []string) (string, error) { return defaultConventions.parseToken(header) }
-
-// parseToken is like Bearer, but accepts the API's schemes.
+// parseToken returns the token in an Authorization header with one of the API's schemes. If there is none, it returns Unauthenticated
+// with a hint.
 func (cv *conventions) parseToken(header []string) (string, error) {
 	if len(header) == 0 || header[0] == "" {
 		hint := "send it as "

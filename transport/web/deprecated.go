@@ -113,3 +113,8 @@ func OnLeaving(ctx context.Context, f func()) (stop func() bool) { return OnDrai
 func Confirm(ctx context.Context, check func(context.Context) error, onDenied func(error)) (stop func()) {
 	return RecheckAccess(ctx, check, onDenied)
 }
+
+// Bearer returns the bearer token in an Authorization header. If there is none, it returns Unauthenticated with a hint.
+//
+// Deprecated: Use [TokenOf] on a route with NeedsToken. It also accepts the other schemes of the API.
+func Bearer(header []string) (string, error) { return defaultConventions.parseToken(header) }

@@ -11,7 +11,6 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
-	"holon/transport/internal/httpchain"
 	"holon/transport/status"
 )
 
@@ -28,14 +27,6 @@ type suspendedChain struct {
 }
 
 type suspendedChainKey struct{}
-
-// buildSurfaceMiddleware builds the middleware of a surface once for all its routes. It returns nil for a surface without any.
-func buildSurfaceMiddleware(s Surface, errs errorWriter) http.Handler {
-	if len(s.Middleware) == 0 {
-		return nil
-	}
-	return httpchain.Wrap(chainResumer{errs}, s.Middleware)
-}
 
 var wildcardPattern = regexp.MustCompile(`\{(\w+)`)
 
@@ -58,14 +49,12 @@ func middlewareStep(middleware http.Handler, route Route) func(huma.Context, fun
 
 var errContextReplaced = errors.New("an HTTP middleware replaced the request's context: derive the new context from r.Context()")
 
-// chainResumer is the handler at the end of a surface's middleware.
-type chainResumer struct{ errors errorWriter }
-
-// ServeHTTP runs the remaining steps of the route's chain, with the request and the writer that the middleware has passed on.
-func (h chainResumer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+// resumeChain is the handler at the end of a surface's middleware. It runs the remaining steps of the route's chain, with the request
+// and the writer that the middleware has passed on.
+func (cv *conventions) resumeChain(w http.ResponseWriter, r *http.Request) {
 	s, ok := r.Context().Value(suspendedChainKey{}).(*suspendedChain)
 	if !ok {
-		writeProblem(w, r, h.errors.logAndConvert(r.Context(), status.Wrap(errContextReplaced)))
+		writeProblem(w, r, cv.errors.logAndConvert(r.Context(), status.Wrap(errContextReplaced)))
 		return
 	}
 	r = r.WithContext(r.Context()) // a copy, because later steps change its fields

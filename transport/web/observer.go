@@ -50,7 +50,9 @@ func newObserver(p Params) observer {
 // begin assigns the request's ID, and returns a context with its trace and the journal that collects its calls.
 func (o *observer) begin(w *response, r *http.Request) context.Context {
 	state := &w.state
-	state.start, state.id, state.route = time.Now(), newRequestID(), routestats.NoRoute
+	state.start, state.route = time.Now(), routestats.NoRoute
+	id, _ := uuid.NewV7() // sorts by time; without randomness it is the nil UUID, and the request is served anyway
+	state.id = id.String()
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set(RequestIDHeader, state.id)
 	ctx := o.startTrace(state, r)
@@ -60,14 +62,6 @@ func (o *observer) begin(w *response, r *http.Request) context.Context {
 		ctx, state.journal = contract.WithJournal(ctx, state.start)
 	}
 	return ctx
-}
-
-func newRequestID() string {
-	id, err := uuid.NewV7()
-	if err != nil {
-		return uuid.Nil.String() // no randomness is available; serve the request anyway
-	}
-	return id.String()
 }
 
 // end ends the request's span, logs the request and records it. It is the last step of a request, and also runs during a panic.

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-	"unicode/utf8"
 
 	"go.opentelemetry.io/otel/trace"
 
@@ -149,13 +148,7 @@ func (r *Recorder) add(buffer *requestRing, q Request) {
 // trace collectors reject a whole batch that contains any.
 func truncateText(s string, n int) string {
 	s = strings.ToValidUTF8(s, "\uFFFD")
-	if len(s) > n {
-		for n > 0 && !utf8.RuneStart(s[n]) {
-			n--
-		}
-		s = s[:n]
-	}
-	return strings.Clone(s)
+	return strings.Clone(strings.ToValidUTF8(s[:min(len(s), n)], "")) // drops a character that was cut in half
 }
 
 // Await returns a channel that receives the record of the next request with this trace ID, even if that request succeeds quickly. Call

@@ -18,6 +18,7 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"holon/transport/contract"
+	"holon/transport/internal/httpchain"
 	"holon/transport/status"
 	"holon/transport/web/internal/binding"
 	"holon/transport/web/internal/jsonbody"
@@ -99,8 +100,10 @@ func (t *routeTable) mount(a *API, surfaces []Surface, prefixes []string) (err e
 	}()
 	sorted := slices.SortedFunc(slices.Values(surfaces), func(x, y Surface) int { return strings.Compare(x.Module, y.Module) })
 	for _, s := range sorted {
-		t.module = s.Module
-		t.middleware = buildSurfaceMiddleware(s, t.conventions.errors)
+		t.module, t.middleware = s.Module, nil
+		if len(s.Middleware) > 0 {
+			t.middleware = httpchain.Wrap(http.HandlerFunc(t.conventions.resumeChain), s.Middleware)
+		}
 		s.Routes(a)
 	}
 	for _, y := range t.yieldingRoutes {
@@ -318,11 +321,10 @@ func accessTokenParam() *huma.Param {
 
 // idempotencyKeyParam describes the Idempotency-Key header for the OpenAPI document.
 func idempotencyKeyParam() *huma.Param {
-	minLength, maxLength := 1, contract.MaxOnceKey
 	return &huma.Param{
 		Name: idempotencyKeyHeader, In: "header",
 		Description: "A name of your own for this piece of work. Sending it again within 24 hours gives the same answer " +
 			"and does nothing twice.",
-		Schema: &huma.Schema{Type: huma.TypeString, MinLength: &minLength, MaxLength: &maxLength},
+		Schema: &huma.Schema{Type: huma.TypeString, MinLength: new(1), MaxLength: new(contract.MaxOnceKey)},
 	}
 }

@@ -127,15 +127,10 @@ func (c *addressCounter) add(a netip.Addr, change int, force bool) bool {
 
 // clientAddr returns the address under which a connection is counted. With IPv6, a whole /64 counts as one client.
 func clientAddr(c net.Conn) netip.Addr {
-	ap, err := netip.ParseAddrPort(c.RemoteAddr().String())
-	if err != nil {
-		return netip.Addr{}
-	}
+	ap, _ := netip.ParseAddrPort(c.RemoteAddr().String()) // the zero value for a Unix socket
 	a := ap.Addr().Unmap()
 	if a.Is6() {
-		if prefix, err := a.Prefix(64); err == nil {
-			return prefix.Addr()
-		}
+		return netip.PrefixFrom(a, 64).Masked().Addr()
 	}
 	return a
 }

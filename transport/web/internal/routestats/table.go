@@ -129,9 +129,7 @@ func (r *Route) Begin() {
 
 // End counts a finished request. A code of 0 means that a panic prevented the response, and counts as 500.
 func (r *Route) End(code int, start time.Time, duration time.Duration) {
-	if code == 0 {
-		code = http.StatusInternalServerError
-	}
+	code = cmp.Or(code, http.StatusInternalServerError)
 	r.inFlight.Dec()
 	r.durations.Observe(float64(duration) * 1e-9)
 	r.requests.Add(1)
