@@ -167,11 +167,6 @@ func updateContact(ctx context.Context, c *acme.Client, contact []string) (err e
 	return err
 }
 
-// Window implements Issuer.
-func (d *Directory) Window(ctx context.Context, leaf *x509.Certificate) (Window, error) {
-	return fetchWindow(ctx, d.http, d.address, leaf)
-}
-
 // discardClient makes the next order register the account again, in case the issuer has lost it.
 func (d *Directory) discardClient(c *acme.Client) {
 	d.mu.Lock()

@@ -71,13 +71,13 @@ func (r *renewalPlan) update(now time.Time, w Window) {
 	}
 }
 
-// fetchWindow requests a certificate's renewal window from an issuer. golang.org/x/crypto/acme does not support RFC 9773, and does not
+// Window requests a certificate's renewal window from an issuer. golang.org/x/crypto/acme does not support RFC 9773, and does not
 // expose the directory's renewalInfo field.
-func fetchWindow(ctx context.Context, client *http.Client, directory string, leaf *x509.Certificate) (w Window, err error) {
+func (d *Directory) Window(ctx context.Context, leaf *x509.Certificate) (w Window, err error) {
 	var endpoints struct {
 		RenewalInfo string `json:"renewalInfo"`
 	}
-	if wait, err := getJSON(ctx, client, directory, &endpoints); err != nil || endpoints.RenewalInfo == "" {
+	if wait, err := getJSON(ctx, d.http, d.address, &endpoints); err != nil || endpoints.RenewalInfo == "" {
 		return Window{RetryAfter: wait}, err
 	}
 	id, err := certificateID(leaf)
@@ -91,7 +91,7 @@ func fetchWindow(ctx context.Context, client *http.Client, directory string, lea
 		} `json:"suggestedWindow"`
 		Explanation string `json:"explanationURL"`
 	}
-	if w.RetryAfter, err = getJSON(ctx, client, strings.TrimSuffix(endpoints.RenewalInfo, "/")+"/"+id, &info); err != nil {
+	if w.RetryAfter, err = getJSON(ctx, d.http, strings.TrimSuffix(endpoints.RenewalInfo, "/")+"/"+id, &info); err != nil {
 		return w, err
 	}
 	if info.Window.Start.IsZero() || !info.Window.End.After(info.Window.Start) {
