@@ -17,7 +17,7 @@ func withRecorder(p *web.Params) { p.Recorder = web.NewRecorder(0) }
 
 func recordCalls(ctx context.Context, n int) {
 	for range n {
-		contract.JournalOf(ctx).Note(time.Now(), contract.Call{Method: "user.get"})
+		contract.JournalOf(ctx).AddCall(time.Now(), contract.Call{Method: "user.get"})
 	}
 }
 

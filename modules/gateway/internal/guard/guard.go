@@ -99,7 +99,7 @@ func (g *Guard) Leave(int64) {}
 func (g *Guard) Admit(h http.Header, r *http.Request, route *web.RouteInfo, principal contract.Principal) error {
 	via := routes.Via(r.Context())
 	if !principal.Covers("module", route.Module) && !principal.Covers("route", route.ID) && (via == "" || !principal.Covers("service", via)) &&
-		(route.Scope == "" || !principal.Holds(route.Scope)) {
+		(route.Scope == "" || !principal.HasScopeKind(route.Scope)) {
 		hint := "it lacks the scope module:" + route.Module + " or route:" + route.ID
 		if route.Scope != "" {
 			hint = "it lacks the scope " + route.Scope + ":NAME, for what it is about"

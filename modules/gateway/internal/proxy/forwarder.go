@@ -165,7 +165,7 @@ func (f *forwarder) forwardFast(w *statusWriter, r *http.Request, st *requestSta
 	}
 	defer func() { _ = resp.Body.Close() }() // an error here cannot affect the client
 	header := w.Header()
-	adapter.DropHop(resp.Header)
+	adapter.RemoveHopByHop(resp.Header)
 	delete(resp.Header, "Trailer") // net/http has parsed this header into resp.Trailer
 	addHeaders(header, resp.Header)
 	announced := len(resp.Trailer)
@@ -339,7 +339,7 @@ func (st *requestState) Interim(interim *http.Response) {
 	w := st.writer
 	h := w.Header()
 	gatewayHeader := maps.Clone(h)
-	adapter.DropHop(interim.Header)
+	adapter.RemoveHopByHop(interim.Header)
 	addHeaders(h, interim.Header)
 	w.WriteHeader(interim.StatusCode)
 	clear(h)

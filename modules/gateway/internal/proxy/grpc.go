@@ -255,7 +255,7 @@ func (c *grpcCall) copyResponse(w http.ResponseWriter, resp *http.Response) (cod
 	}
 	header := w.Header()
 	delete(header, "X-Content-Type-Options")
-	adapter.DropHop(resp.Header)
+	adapter.RemoveHopByHop(resp.Header)
 	c.forwarder.rewriter.dropGatewayHeaders(resp.Header)
 	header["Date"] = nil // clients would treat Date and Content-Length as metadata
 	addHeaders(header, resp.Header)

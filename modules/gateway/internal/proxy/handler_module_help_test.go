@@ -276,7 +276,7 @@ func startShopNode(t testing.TB, name string, s http.Handler) *shopNode {
 			if err != nil {
 				return
 			}
-			n.port.Take(c)
+			n.port.ServeConn(c)
 		}
 	})
 	t.Cleanup(func() {

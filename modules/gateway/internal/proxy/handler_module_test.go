@@ -364,7 +364,7 @@ func TestHandlerModulePrefersHealthyInstance(t *testing.T) {
 	require.Equal(t, 1, others.count("/shop/empty"))
 	require.Equal(t, before, own.count("/shop/empty"))
 	own.setUnhealthy(false)
-	require.Eventually(t, func() bool { _, healthy := a.Serves("shop"); return healthy }, 10*time.Second, 10*time.Millisecond)
+	require.Eventually(t, func() bool { _, healthy := a.State("shop"); return healthy }, 10*time.Second, 10*time.Millisecond)
 	require.Equal(t, http.StatusOK, f.request("GET", "/shop/empty", "").code)
 	require.Equal(t, 1, others.count("/shop/empty"))
 }

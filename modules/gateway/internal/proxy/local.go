@@ -48,7 +48,7 @@ func (f *forwarder) serveLocally(w *statusWriter, r *http.Request, st *requestSt
 			ended <- res
 		}()
 		res.served = true // stays true if the handler panics
-		res.served = f.service.handlerModule.handlers.ServeHere(writer, out, f.service.handlerModule.name)
+		res.served = f.service.handlerModule.handlers.ServeLocal(writer, out, f.service.handlerModule.name)
 	}()
 	var err error
 	select {

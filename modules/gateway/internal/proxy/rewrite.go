@@ -34,7 +34,7 @@ func (rw *rewriter) outgoingRequest(r *http.Request, header http.Header) *http.R
 	out := *r
 	target := *r.URL
 	out.URL, out.Header, out.Body = &target, header, nil
-	adapter.Unhop(out.Header)
+	adapter.CleanRequestHeaders(out.Header)
 	rw.rewrite(&httputil.ProxyRequest{In: r, Out: &out})
 	return &out
 }
@@ -50,7 +50,7 @@ func (rw *rewriter) rewrite(p *httputil.ProxyRequest) {
 		out.Host = p.In.Host
 	}
 	if c.ToHandler && isStream(c, p.In) {
-		adapter.Streams(out.Header)
+		adapter.SetStreaming(out.Header)
 	}
 	out.Trailer = nil
 	out.Header.Del("Expect") // the gateway sends its own 100 Continue
@@ -68,7 +68,7 @@ func (rw *rewriter) rewrite(p *httputil.ProxyRequest) {
 		out.Header.Del("Authorization")
 	}
 	out.Header.Set(web.RequestIDHeader, st.requestID)
-	adapter.Introduce(out.Header, st.principal)
+	adapter.SetPrincipal(out.Header, st.principal)
 	rw.propagateTrace(p.In.Context(), out.Header)
 	if _, named := out.Header["User-Agent"]; !named {
 		out.Header.Set("User-Agent", "") // otherwise the transport would add its own
@@ -109,7 +109,7 @@ func (rw *rewriter) isLoop(r *http.Request) bool {
 type viaEntry struct{ receivedBy, http1, http2 string }
 
 // newPseudonym returns a random name for this gateway in the Via header, which must not reveal its address.
-func newPseudonym() string { return fmt.Sprintf("%s%08x", adapter.Gateway, rand.Uint32()) }
+func newPseudonym() string { return fmt.Sprintf("%s%08x", adapter.ViaMarker, rand.Uint32()) }
 
 // newViaEntry returns the entry that a route adds to Via (RFC 9110, section 7.6.3). The entry includes the route's name, because a
 // service may call another route of this gateway with the headers that it received. Only a return to the same route is a loop.

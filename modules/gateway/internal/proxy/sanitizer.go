@@ -18,7 +18,7 @@ import (
 )
 
 // holonHeaderPrefix starts the names of the headers that only a gateway may send to an upstream.
-const holonHeaderPrefix = adapter.Ours
+const holonHeaderPrefix = adapter.HeaderPrefix
 
 // endToEndHeaders are the headers that a client must not name in Connection, which would make a proxy remove them.
 var endToEndHeaders = map[string]bool{

@@ -241,7 +241,7 @@ func (s *Service) localState() (live, healthy bool) {
 	if s.handlerModule == nil || s.handlerModule.handlers == nil || !s.snapshot.Load().includesLocal {
 		return false, false
 	}
-	return s.handlerModule.handlers.Serves(s.handlerModule.name)
+	return s.handlerModule.handlers.State(s.handlerModule.name)
 }
 
 // servesLocally reports whether the handler in this process serves the route, healthy or not.

@@ -111,7 +111,7 @@ func (u *upstreamRequest) RoundTrip(req *http.Request) (*http.Response, error) {
 		began := time.Now()
 		resp, sent, err := u.sendTraced(transport, out, attempt.Entry)
 		if err == nil && s.handlerModule != nil {
-			if reason, refused := adapter.Refusal(resp); refused {
+			if reason, refused := adapter.RefusalReason(resp); refused {
 				_ = resp.Body.Close() // a refusal has no body
 				attempt.Done(balance.Unknown)
 				if u.body.isConsumed() {
@@ -160,8 +160,8 @@ func (u *upstreamRequest) waitForInstance(ctx context.Context, changed <-chan st
 // that it is still unread if the node refuses the request.
 func (u *upstreamRequest) addressToNode(out *http.Request, e *balance.Entry) {
 	out.Header = out.Header.Clone()
-	adapter.Address(out.Header, u.service.handlerModule.name, e.Instance().ID, u.remoteAddr, out.Host)
-	adapter.Vouch(out.Header, u.service.handlerModule.peerAuth)
+	adapter.SetTarget(out.Header, u.service.handlerModule.name, e.Instance().ID, u.remoteAddr, out.Host)
+	adapter.SignPrincipal(out.Header, u.service.handlerModule.peerAuth)
 	if u.body != nil && !u.body.buffered {
 		out.Header.Set("Expect", "100-continue")
 	}

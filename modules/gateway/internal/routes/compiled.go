@@ -106,7 +106,7 @@ func (c *Compiled) ChooseTargets(all []Target) (chosen []Target, shares []Weight
 	for i, t := range all {
 		names[i] = t.Version
 	}
-	for _, i := range choice.Of(names) {
+	for _, i := range choice.Select(names) {
 		chosen = append(chosen, all[i])
 	}
 	return chosen, c.versionWeights(chosen)

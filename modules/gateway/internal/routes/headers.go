@@ -71,7 +71,7 @@ func ClassifyHeader(name string) HeaderKind {
 		}
 	}
 	switch {
-	case strings.HasPrefix(name, adapter.Ours):
+	case strings.HasPrefix(name, adapter.HeaderPrefix):
 		return ReservedHeader
 	case strings.HasPrefix(name, "X-Forwarded") && lookAlikeKinds[name] == OrdinaryHeader:
 		return ProxyHeader

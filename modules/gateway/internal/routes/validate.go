@@ -111,7 +111,7 @@ func (r *Route) validateTarget(prefix string, invalid func(key, format string, a
 	choice, err := versions.Parse(r.Version)
 	if err != nil {
 		add(invalid("version", "%v", err))
-	} else if r.Service == "" && len(r.Upstreams) > 0 && len(choice.Of(r.upstreamVersions())) == 0 {
+	} else if r.Service == "" && len(r.Upstreams) > 0 && len(choice.Select(r.upstreamVersions())) == 0 {
 		add(invalid("version", "is %q, and no upstream has such a version", r.Version))
 	}
 	sum := 0
@@ -205,7 +205,7 @@ func (r *Route) validateModuleService(prefix string, program *ProgramRoutes) err
 // as the latest.
 func VersionMatches(text, version string) bool {
 	choice, err := versions.Parse(text)
-	return err == nil && len(choice.Of([]string{version})) == 1
+	return err == nil && len(choice.Select([]string{version})) == 1
 }
 
 // parseURL validates the upstream's URL, adds the default port and removes a trailing slash.
