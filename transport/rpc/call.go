@@ -107,7 +107,7 @@ func newBoundCall[Req, Resp any](l Link, m contract.Method[Req, Resp]) (*boundCa
 // invoke makes a call. It runs the handler on the caller's goroutine if the module serves on this node, and otherwise continues in
 // invokeRemote. This is the hot path: an ordinary local call must not allocate.
 func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, err error) {
-	inTx, caused, journal := contract.Standing(ctx)
+	inTx, caused, journal := contract.CallState(ctx)
 	if err := ctx.Err(); err != nil {
 		return resp, c.refuse(ctx, status.From(err))
 	}
@@ -172,7 +172,7 @@ func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, 
 func (c *boundCall[Req, Resp]) withPrincipal(ctx context.Context) context.Context {
 	switch {
 	case c.permission == allowedForModule:
-		return contract.WithPrincipal(ctx, contract.ModuleItself(c.caller))
+		return contract.WithPrincipal(ctx, contract.ModulePrincipal(c.caller))
 	case contract.PrincipalOf(ctx).Module():
 		return contract.WithPrincipal(ctx, contract.Principal{})
 	default:
@@ -227,7 +227,7 @@ func (c *boundCall[Req, Resp]) finish(ctx context.Context, m *callMetrics, span 
 	var failure *status.Error
 	if err != nil {
 		if m == &c.remoteMetrics && isRemoteError(err) {
-			failure = status.Reduce(err) // the other node has already logged it
+			failure = status.WithoutCause(err) // the other node has already logged it
 		} else {
 			failure = c.d.reduceError(ctx, c.caller, c.method, err)
 		}

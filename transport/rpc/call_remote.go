@@ -16,7 +16,7 @@ import (
 
 // invokeAt calls the method on the named other node, after the same checks as in invoke.
 func (c *boundCall[Req, Resp]) invokeAt(ctx context.Context, node string, req Req) (resp Resp, err error) {
-	inTx, caused, journal := contract.Standing(ctx)
+	inTx, caused, journal := contract.CallState(ctx)
 	if err := ctx.Err(); err != nil {
 		return resp, c.refuse(ctx, status.From(err))
 	}

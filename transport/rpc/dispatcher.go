@@ -33,7 +33,7 @@ type Params struct {
 	// Tracer creates the spans of calls from other nodes. It may be nil.
 	Tracer trace.TracerProvider
 	// Grants and Allows list, by method name, the callers that the program permits in addition to the method's Callers. A caller in
-	// Grants calls as contract.ModuleItself. A caller in Allows keeps the principal of its context.
+	// Grants calls as contract.ModulePrincipal. A caller in Allows keeps the principal of its context.
 	Grants, Allows map[string][]contract.Caller
 	// Metrics registers the metrics of calls. Two dispatchers cannot share a registerer.
 	Metrics prometheus.Registerer
@@ -151,8 +151,8 @@ func (d *Dispatcher) Register(c contract.Contract, handlers ...Handler) error {
 // validateMethodTypes returns an error if a method's request or reply cannot be sent to another node unchanged.
 func validateMethodTypes(info contract.Info) error {
 	return errors.Join(
-		contract.Plain(info.Name+" request", info.Req),
-		contract.Plain(info.Name+" reply", info.Resp))
+		contract.ValidatePlain(info.Name+" request", info.Req),
+		contract.ValidatePlain(info.Name+" reply", info.Resp))
 }
 
 // Offered lists the methods that this node has handlers for, for the handshake. A module has one entry for each major version of its
@@ -294,7 +294,7 @@ const (
 	denied permission = iota
 	// With allowedForUser, a call keeps the principal of its context. It comes from the method's Callers or from Params.Allows.
 	allowedForUser
-	// With allowedForModule, a call's principal is contract.ModuleItself. It comes from Params.Grants.
+	// With allowedForModule, a call's principal is contract.ModulePrincipal. It comes from Params.Grants.
 	allowedForModule
 )
 
@@ -394,7 +394,7 @@ func (d *Dispatcher) clock() time.Duration { return time.Since(d.epoch) }
 // reduceError reduces a handler's error to the parts that its caller may see. It logs an Internal error, because the caller does not
 // get the cause.
 func (d *Dispatcher) reduceError(ctx context.Context, caller contract.Caller, method string, err error) *status.Error {
-	e := status.Reduce(err)
+	e := status.WithoutCause(err)
 	if e.Code == status.Internal {
 		d.log.ErrorContext(ctx, "call failed", "method", method, "caller", string(caller), "err", err)
 	}

@@ -76,7 +76,7 @@ func (s *slot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher, r *w
 		return err
 	}
 	if perm == allowedForModule {
-		principal = contract.ModuleItself(caller)
+		principal = contract.ModulePrincipal(caller)
 	}
 	if !principal.Anonymous() {
 		ctx = contract.WithPrincipal(ctx, principal)

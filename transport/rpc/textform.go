@@ -24,7 +24,7 @@ type conversion func(to, from reflect.Value) error
 
 // newTextForm returns the form of t. It returns nil if t needs no conversion, or if Register will refuse t.
 func newTextForm(t reflect.Type) *textForm {
-	if contract.Plain("", t) != nil {
+	if contract.ValidatePlain("", t) != nil {
 		return nil
 	}
 	if f := typeForm(t); f.wireType != t {
@@ -35,7 +35,7 @@ func newTextForm(t reflect.Type) *textForm {
 
 // typeForm returns the form of any type. For a type without text marshalers, the wire type is t itself.
 func typeForm(t reflect.Type) textForm {
-	if contract.CrossesAsText(t) {
+	if contract.EncodesAsText(t) {
 		return textForm{reflect.TypeFor[*string](), encodeText, decodeText}
 	}
 	if !reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.BinaryMarshaler]()) { // the codec handles binary marshalers itself

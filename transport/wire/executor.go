@@ -131,7 +131,7 @@ func (t *task) respond(err error) {
 	}
 	switch {
 	case err != nil:
-		t.sendFrame(kindError, appendError(nil, status.Reduce(err), isNotBegun(err)))
+		t.sendFrame(kindError, appendError(nil, status.WithoutCause(err), isNotBegun(err)))
 	case t.reply.Len() > maxFramePayload:
 		t.sendLargeReply()
 	default:

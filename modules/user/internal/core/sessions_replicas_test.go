@@ -51,7 +51,7 @@ func TestSessionsOverReplicas(t *testing.T) {
 	t.Run("a gateway that follows the list misses nothing", func(t *testing.T) {
 		sessions := make([]user.Session, 24)
 		require.Equal(t, make([]error, len(sessions)), together(len(sessions), func(u sessionFixture, i int) (err error) {
-			sessions[i], err = u.IssueSession(contract.WithPrincipal(t.Context(), contract.ModuleItself("profile")), user.IssueSessionRequest{ID: "bob"})
+			sessions[i], err = u.IssueSession(contract.WithPrincipal(t.Context(), contract.ModulePrincipal("profile")), user.IssueSessionRequest{ID: "bob"})
 			return err
 		}))
 		ended := make(chan []error, 1)

@@ -256,7 +256,7 @@ func (a *attempt) redactError(err error) string {
 	runes := []rune(text)
 	runes = runes[:min(len(runes), maxErrorLength)]
 	for i, r := range runes {
-		if contract.Unseen(r) {
+		if contract.IsDisplayControl(r) {
 			runes[i] = ' '
 		}
 	}
