@@ -130,7 +130,7 @@ func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, 
 		if c.remoteModule != nil {
 			return c.invokeRemote(ctx, req, journal, "")
 		}
-		return resp, c.refuse(ctx, moduleUnavailableError(c.slot.module()))
+		return resp, c.refuse(ctx, moduleUnavailableError(moduleOf(c.method)))
 	}
 	var span trace.Span
 	if parent := trace.SpanFromContext(ctx); parent.IsRecording() {
@@ -186,10 +186,10 @@ func (c *boundCall[Req, Resp]) withPrincipal(ctx context.Context) context.Contex
 func (c *boundCall[Req, Resp]) invokeWithCopies(ctx context.Context, req Req, handler handlerFunc[Req, Resp]) (resp Resp, err error) {
 	body := bufferPool.Get().(*bytes.Buffer)
 	defer releaseBuffer(body)
-	if err := c.d.codec.encode(c.slot.reqForm, &req, body); err != nil {
+	if err := encodeBody(c.slot.reqForm, &req, body); err != nil {
 		return resp, fmt.Errorf("encode the request: %w", err)
 	}
-	reqCopy, err := c.slot.decodeRequest(c.d, body.Bytes())
+	reqCopy, err := c.slot.decodeRequest(body.Bytes())
 	if err != nil {
 		return resp, err
 	}
@@ -198,10 +198,10 @@ func (c *boundCall[Req, Resp]) invokeWithCopies(ctx context.Context, req Req, ha
 		return resp, err
 	}
 	body.Reset()
-	if err := c.d.codec.encode(c.slot.respForm, &reply, body); err != nil {
+	if err := encodeBody(c.slot.respForm, &reply, body); err != nil {
 		return resp, fmt.Errorf("encode the reply: %w", err)
 	}
-	if err := c.d.codec.decode(c.slot.respForm, body.Bytes(), &resp); err != nil {
+	if err := decodeBody(c.slot.respForm, body.Bytes(), &resp); err != nil {
 		return resp, fmt.Errorf("decode the reply: %w", err)
 	}
 	return resp, nil

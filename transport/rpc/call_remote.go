@@ -72,7 +72,7 @@ func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journa
 	}
 	body := bufferPool.Get().(*bytes.Buffer)
 	defer releaseBuffer(body)
-	if err := c.d.codec.encode(c.slot.reqForm, &req, body); err != nil {
+	if err := encodeBody(c.slot.reqForm, &req, body); err != nil {
 		return resp, status.Wrap(err)
 	}
 	c.d.remote.retryBudget.Earn()
@@ -82,7 +82,7 @@ func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journa
 		decodeReply: func(reply []byte) error {
 			var zero Resp // discard anything that an earlier attempt has decoded
 			resp = zero
-			return c.d.codec.decode(c.slot.respForm, reply, &resp)
+			return decodeBody(c.slot.respForm, reply, &resp)
 		},
 		request: wire.Request{
 			Method: c.method, Caller: string(c.caller), Principal: principal,

@@ -45,7 +45,6 @@ type Dispatcher struct {
 	strict  bool
 	log     *slog.Logger
 	metrics *metrics
-	codec   codec
 	remote  *Remote
 	tracer  trace.Tracer
 	grants  map[string][]contract.Caller
@@ -73,12 +72,8 @@ func New(p Params) (*Dispatcher, error) {
 	if err != nil {
 		return nil, fmt.Errorf("register call metrics: %w", err)
 	}
-	c, err := newCodec()
-	if err != nil {
-		return nil, fmt.Errorf("create the codec: %w", err)
-	}
 	d := &Dispatcher{
-		strict: p.Strict, log: p.Log, metrics: m, codec: c, remote: p.Remote, epoch: time.Now(), slots: make(map[string]anySlot),
+		strict: p.Strict, log: p.Log, metrics: m, remote: p.Remote, epoch: time.Now(), slots: make(map[string]anySlot),
 		grants: p.Grants, allows: p.Allows, bindErrors: make(map[string]error), withdrawn: make(map[string]chan struct{}),
 	}
 	if p.Tracer != nil {
@@ -164,7 +159,7 @@ func (d *Dispatcher) Offered(contracts []contract.Contract) []wire.Module {
 	d.mu.RLock()
 	for name, s := range d.slots {
 		if s.isOffered() {
-			byModule[s.module()] = append(byModule[s.module()], name)
+			byModule[moduleOf(name)] = append(byModule[moduleOf(name)], name)
 		}
 	}
 	d.mu.RUnlock()
@@ -260,7 +255,7 @@ func (d *Dispatcher) runningCalls(module string) map[string]int64 {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	for name, s := range d.slots {
-		if s.module() == module {
+		if moduleOf(name) == module {
 			calls[name] += s.remoteCallCount().Load()
 		}
 	}
@@ -273,8 +268,8 @@ func (d *Dispatcher) runningCalls(module string) map[string]int64 {
 func (d *Dispatcher) setServing(module string, serving bool, change func(anySlot)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, s := range d.slots {
-		if s.module() == module {
+	for name, s := range d.slots {
+		if moduleOf(name) == module {
 			change(s)
 		}
 	}

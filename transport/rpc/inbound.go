@@ -24,7 +24,7 @@ func (d *Dispatcher) HandleRequest(ctx context.Context, r *wire.Request, reply *
 		return wire.NotBegun(status.New(status.NotFound, "no_such_method", "this node has no method %q", r.Method))
 	}
 	if !s.isServing() {
-		return wire.NotBegun(moduleUnavailableError(s.module()))
+		return wire.NotBegun(moduleUnavailableError(moduleOf(r.Method)))
 	}
 	s.remoteCallCount().Add(1)
 	defer func() {
@@ -48,7 +48,7 @@ func (d *Dispatcher) HandleRequest(ctx context.Context, r *wire.Request, reply *
 func (s *slot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher, r *wire.Request, reply *bytes.Buffer) (err error) {
 	handler := s.active.Load()
 	if handler == nil {
-		return wire.NotBegun(moduleUnavailableError(s.module()))
+		return wire.NotBegun(moduleUnavailableError(moduleOf(r.Method)))
 	}
 	caller := contract.Caller(r.Caller)
 	perm := d.permissionFor(caller, s.info)
@@ -71,7 +71,7 @@ func (s *slot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher, r *w
 	if err != nil {
 		return err
 	}
-	req, err := s.decodeRequest(d, r.Body)
+	req, err := s.decodeRequest(r.Body)
 	if err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func (s *slot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher, r *w
 	if err != nil {
 		return err
 	}
-	return d.codec.encode(s.respForm, &resp, reply)
+	return encodeBody(s.respForm, &resp, reply)
 }
 
 // verifyPrincipal returns the principal of a call from another node. It refuses the call if the node cannot prove that a gateway has

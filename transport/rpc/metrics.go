@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 	"sync"
@@ -34,7 +35,8 @@ const proofRefused = "refused"
 
 func newMetrics(r prometheus.Registerer) (*metrics, error) {
 	m := &metrics{
-		stats: newCallStatsCollector(),
+		stats: &callStatsCollector{desc: prometheus.NewDesc("holon_call_duration_seconds",
+			"Time a call between modules took, by caller, method and place (local or remote).", []string{"caller", "method", "place"}, nil)},
 		failures: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "holon_call_failures_total",
 			Help: "Calls between modules that ended in an error, by caller, method, place and code.",
@@ -52,12 +54,7 @@ func newMetrics(r prometheus.Registerer) (*metrics, error) {
 	for _, proof := range []string{trust.Signed, trust.Unsigned, proofRefused} {
 		m.principals.WithLabelValues(proof)
 	}
-	for _, c := range []prometheus.Collector{m.stats, m.failures, m.panics, m.principals} {
-		if err := r.Register(c); err != nil {
-			return nil, err
-		}
-	}
-	return m, nil
+	return m, cmp.Or(r.Register(m.stats), r.Register(m.failures), r.Register(m.panics), r.Register(m.principals))
 }
 
 // callMetrics holds the series of one caller, method and place. A failure's series is looked up only when it occurs, because failures
@@ -139,11 +136,6 @@ type callStatsCollector struct {
 
 	mu  sync.Mutex
 	all []*callStats
-}
-
-func newCallStatsCollector() *callStatsCollector {
-	return &callStatsCollector{desc: prometheus.NewDesc("holon_call_duration_seconds",
-		"Time a call between modules took, by caller, method and place (local or remote).", []string{"caller", "method", "place"}, nil)}
 }
 
 // bind returns the callStats of a caller, method and place, and creates them on first use.

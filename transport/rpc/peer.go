@@ -27,10 +27,6 @@ type peerPool struct {
 	byKey map[string]*peer
 }
 
-func newPeerPool(dial func(context.Context, balance.Instance) (*wire.Conn, error)) *peerPool {
-	return &peerPool{dial: dial, stopping: make(chan struct{}), byKey: make(map[string]*peer)}
-}
-
 func peerPoolKey(in balance.Instance) string { return in.ID + "@" + in.Addr }
 
 // acquire is the sd.Factory of every module's balance.Set. It returns the endpoint of the instance's peer, and the closer that

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -78,7 +79,8 @@ func NewRemote(p RemoteParams) (*Remote, error) {
 	if p.Patience == 0 {
 		p.Patience = balance.MaxWait
 	}
-	r := &Remote{params: p, modules: make(map[string]*remoteModule), metrics: m, peers: newPeerPool(p.Dial)}
+	peers := &peerPool{dial: p.Dial, stopping: make(chan struct{}), byKey: make(map[string]*peer)}
+	r := &Remote{params: p, modules: make(map[string]*remoteModule), metrics: m, peers: peers}
 	for _, c := range p.Modules {
 		r.modules[c.Module] = r.newRemoteModule(c)
 	}
@@ -189,10 +191,5 @@ func newRemoteMetrics(r prometheus.Registerer) (*remoteMetrics, error) {
 			Name: "holon_calls_waiting", Help: "Calls that wait because no instance can be reached.",
 		}),
 	}
-	for _, c := range []prometheus.Collector{m.ejections, m.repeats, m.waits, m.waiting} {
-		if err := r.Register(c); err != nil {
-			return nil, err
-		}
-	}
-	return m, nil
+	return m, cmp.Or(r.Register(m.ejections), r.Register(m.repeats), r.Register(m.waits), r.Register(m.waiting))
 }

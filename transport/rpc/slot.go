@@ -34,7 +34,6 @@ type slot[Req, Resp any] struct {
 
 // anySlot is a slot of any request and reply type, or a rawSlot. serve, withdraw, unregister and isOffered need the dispatcher's lock.
 type anySlot interface {
-	module() string
 	serve()
 	withdraw()
 	unregister()
@@ -73,11 +72,9 @@ func checkSameMethod(a, b contract.Info) error {
 	}
 }
 
-func (s *slot[Req, Resp]) module() string { return s.info.Module() }
-
 // decodeRequest decodes the body of a call.
-func (s *slot[Req, Resp]) decodeRequest(d *Dispatcher, body []byte) (req Req, err error) {
-	if err := d.codec.decode(s.reqForm, body, &req); err != nil {
+func (s *slot[Req, Resp]) decodeRequest(body []byte) (req Req, err error) {
+	if err := decodeBody(s.reqForm, body, &req); err != nil {
 		return req, status.New(status.Malformed, "", "the request of %s cannot be read", s.info.Name).WithCause(err)
 	}
 	return req, nil

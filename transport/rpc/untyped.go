@@ -13,18 +13,12 @@ import (
 
 // rawSlot holds a handler for raw messages from other nodes, such as batches of events. They are not part of the module's contract,
 // and this package does not interpret their bytes.
-type rawSlot struct {
-	handlerHolder[wire.Handler]
-
-	name string
-}
-
-func (r *rawSlot) module() string { return moduleOf(r.name) }
+type rawSlot struct{ handlerHolder[wire.Handler] }
 
 func (r *rawSlot) handleRequest(ctx context.Context, _ *Dispatcher, req *wire.Request, reply *bytes.Buffer) error {
 	handler := r.active.Load()
 	if handler == nil {
-		return wire.NotBegun(moduleUnavailableError(r.module()))
+		return wire.NotBegun(moduleUnavailableError(moduleOf(req.Method)))
 	}
 	return (*handler)(ctx, req, reply)
 }
@@ -35,7 +29,7 @@ func (d *Dispatcher) HandleRaw(name string, h wire.Handler) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.slots[name] == nil {
-		d.slots[name] = &rawSlot{name: name}
+		d.slots[name] = new(rawSlot)
 	}
 	r, isRaw := d.slots[name].(*rawSlot)
 	if !isRaw || r.registered != nil {
@@ -90,7 +84,7 @@ type sendFunc = func(ctx context.Context, method string, request []byte) (reply 
 
 // encodedSlot is a method's slot, for code that has encoded requests and does not have the method's types.
 type encodedSlot interface {
-	forward(c codec, send sendFunc)
+	forward(send sendFunc)
 	callEncoded(ctx context.Context, l Link, request []byte) ([]byte, error)
 }
 
@@ -101,22 +95,22 @@ func (d *Dispatcher) Forward(send func(ctx context.Context, method string, reque
 	defer d.mu.Unlock()
 	for _, s := range d.slots {
 		if method, ok := s.(encodedSlot); ok {
-			method.forward(d.codec, send)
+			method.forward(send)
 		}
 	}
 }
 
-func (s *slot[Req, Resp]) forward(c codec, send sendFunc) {
+func (s *slot[Req, Resp]) forward(send sendFunc) {
 	s.register(func(ctx context.Context, req Req) (resp Resp, _ error) {
 		var request bytes.Buffer
-		if err := c.encode(s.reqForm, &req, &request); err != nil {
+		if err := encodeBody(s.reqForm, &req, &request); err != nil {
 			return resp, status.New(status.Malformed, "", "the request of %s cannot be encoded: %v", s.info.Name, err)
 		}
 		reply, err := send(ctx, s.info.Name, request.Bytes())
 		if err != nil {
 			return resp, err
 		}
-		if err := c.decode(s.respForm, reply, &resp); err != nil {
+		if err := decodeBody(s.respForm, reply, &resp); err != nil {
 			return resp, status.New(status.Malformed, "", "the reply of %s cannot be read: %v", s.info.Name, err)
 		}
 		return resp, nil
@@ -137,7 +131,7 @@ func (l Link) CallEncoded(ctx context.Context, method string, request []byte) (r
 }
 
 func (s *slot[Req, Resp]) callEncoded(ctx context.Context, l Link, request []byte) ([]byte, error) {
-	req, err := s.decodeRequest(l.d, request)
+	req, err := s.decodeRequest(request)
 	if err != nil {
 		return nil, err
 	}
@@ -147,7 +141,7 @@ func (s *slot[Req, Resp]) callEncoded(ctx context.Context, l Link, request []byt
 		return nil, err
 	}
 	var reply bytes.Buffer
-	if err := l.d.codec.encode(s.respForm, &resp, &reply); err != nil {
+	if err := encodeBody(s.respForm, &resp, &reply); err != nil {
 		return nil, fmt.Errorf("encode the reply of %s: %w", s.info.Name, err)
 	}
 	return reply.Bytes(), nil
