@@ -47,9 +47,6 @@ func New[K, V comparable](p Params[K, V]) *Checker[K, V] {
 	if p.Probe == nil {
 		p.Probe = newProber(p.Control, p.Roots).probe
 	}
-	if p.Mine == nil {
-		p.Mine = func(K) bool { return true }
-	}
 	return &Checker[K, V]{params: p, targets: make(map[K]*watchedTarget[K, V]), wakeup: make(chan struct{}, 1), slots: make(chan struct{}, maxConcurrentProbes)}
 }
 
@@ -107,17 +104,14 @@ func (c *Checker[K, V]) Stop() {
 
 // run starts each probe when it is due and a slot is free.
 func (c *Checker[K, V]) run(ctx context.Context) {
-	timer := time.NewTimer(0)
-	defer timer.Stop()
 	for {
 		t, delay := c.nextDue()
 		if t == nil {
-			timer.Reset(delay)
 			select {
 			case <-ctx.Done():
 				return
 			case <-c.wakeup:
-			case <-timer.C:
+			case <-time.After(delay):
 			}
 			continue
 		}
@@ -152,7 +146,7 @@ func (c *Checker[K, V]) nextDue() (*watchedTarget[K, V], time.Duration) {
 // probe probes a target if this node is responsible for it, and queues the target for its next probe.
 func (c *Checker[K, V]) probe(ctx context.Context, t *watchedTarget[K, V]) {
 	var err error
-	mine := c.params.Mine(t.key)
+	mine := c.params.Mine == nil || c.params.Mine(t.key)
 	if mine {
 		err = c.params.Probe(ctx, t.Target)
 	}

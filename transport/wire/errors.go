@@ -128,11 +128,6 @@ func (e *notBegunError) Unwrap() error { return e.error }
 // retry any method on another node.
 func NotBegun(err error) error { return &notBegunError{err} }
 
-func isNotBegun(err error) bool {
-	_, ok := errors.AsType[*notBegunError](err)
-	return ok
-}
-
 // refusalReason returns the metric's label for the error that ended a connection, or "" for a normal end.
 func refusalReason(err error) string {
 	if r, ok := errors.AsType[*refusalError](err); ok {

@@ -131,7 +131,8 @@ func (t *task) respond(err error) {
 	}
 	switch {
 	case err != nil:
-		t.sendFrame(kindError, appendError(nil, status.WithoutCause(err), isNotBegun(err)))
+		_, notBegun := errors.AsType[*notBegunError](err)
+		t.sendFrame(kindError, appendError(nil, status.WithoutCause(err), notBegun))
 	case t.reply.Len() > maxFramePayload:
 		t.sendLargeReply()
 	default:

@@ -3,6 +3,7 @@ package wire
 import (
 	"encoding/binary"
 	"maps"
+	"math/bits"
 	"slices"
 	"strings"
 
@@ -11,9 +12,23 @@ import (
 
 // appendField appends a field whose value is a string. The package comment describes the format.
 func appendField(b []byte, tag byte, value string) []byte {
-	b = append(b, tag)
-	b = binary.AppendUvarint(b, uint64(len(value)))
-	return append(b, value...)
+	return appendText(append(b, tag), value)
+}
+
+// appendOptional is appendField for a field that is left out if its value is empty.
+func appendOptional(b []byte, tag byte, value string) []byte {
+	if value == "" {
+		return b
+	}
+	return appendField(b, tag, value)
+}
+
+// appendFlag appends a field without a value if isSet is true.
+func appendFlag(b []byte, tag byte, isSet bool) []byte {
+	if !isSet {
+		return b
+	}
+	return append(b, tag, 0)
 }
 
 // appendNumber appends a field whose value is a varint.
@@ -28,13 +43,8 @@ func appendText(b []byte, text string) []byte {
 	return append(b, text...)
 }
 
-func varintLen(v uint64) int {
-	n := 1
-	for ; v >= 0x80; v >>= 7 {
-		n++
-	}
-	return n
-}
+// varintLen returns the size of v as a varint, which has seven bits in each byte and at least one byte.
+func varintLen(v uint64) int { return max((bits.Len64(v)+6)/7, 1) }
 
 // cutField splits the first field from b, which must not be empty.
 func cutField(b []byte) (tag byte, value, remaining []byte, err error) {
@@ -79,16 +89,12 @@ func appendError(b []byte, e *status.Error, notBegun bool) []byte {
 		e = &status.Error{Code: e.Code, Reason: truncateText(e.Reason, 1<<10), Message: truncateText(e.Message, 8<<10)}
 	}
 	b = appendNumber(b, errorCode, uint64(e.Code))
-	if e.Reason != "" {
-		b = appendField(b, errorReason, e.Reason)
-	}
+	b = appendOptional(b, errorReason, e.Reason)
 	b = appendField(b, errorMessage, e.Message)
 	for _, name := range slices.Sorted(maps.Keys(e.Details)) {
 		b = appendField(b, errorDetail, string(appendText(nil, name))+e.Details[name])
 	}
-	if notBegun {
-		b = append(b, errorNotBegun, 0)
-	}
+	b = appendFlag(b, errorNotBegun, notBegun)
 	return b
 }
 

@@ -64,27 +64,13 @@ const (
 // appendHeader encodes the header of a call.
 func appendHeader(b []byte, r *Request, timeLeft time.Duration) []byte {
 	b = appendField(b, headerMethod, r.Method)
-	if r.Caller != "" {
-		b = appendField(b, headerCaller, r.Caller)
-	}
-	if r.Principal.Subject != "" {
-		b = appendField(b, headerSubject, r.Principal.Subject)
-	}
-	if len(r.Principal.Roles) > 0 {
-		b = appendList(b, headerRoles, r.Principal.Roles)
-	}
-	if len(r.Principal.Scopes) > 0 {
-		b = appendList(b, headerScopes, r.Principal.Scopes)
-	}
-	if r.Principal.Key != "" {
-		b = appendField(b, headerKey, r.Principal.Key)
-	}
-	if r.Word.Text != "" {
-		b = appendField(b, headerSignature, r.Word.Text)
-	}
-	if r.Word.By != "" {
-		b = appendField(b, headerSigner, r.Word.By)
-	}
+	b = appendOptional(b, headerCaller, r.Caller)
+	b = appendOptional(b, headerSubject, r.Principal.Subject)
+	b = appendList(b, headerRoles, r.Principal.Roles)
+	b = appendList(b, headerScopes, r.Principal.Scopes)
+	b = appendOptional(b, headerKey, r.Principal.Key)
+	b = appendOptional(b, headerSignature, r.Word.Text)
+	b = appendOptional(b, headerSigner, r.Word.By)
 	if timeLeft != noDeadline {
 		b = appendNumber(b, headerTimeLeft, uint64(timeLeft/time.Microsecond))
 	}
@@ -98,20 +84,17 @@ func appendHeader(b []byte, r *Request, timeLeft time.Duration) []byte {
 			b = appendField(b, headerTraceState, r.Trace.TraceState().String())
 		}
 	}
-	if r.Idempotent {
-		b = append(b, headerIdempotent, 0)
-	}
-	if r.Measured {
-		b = append(b, headerMeasured, 0)
-	}
-	if r.Brief {
-		b = append(b, headerBrief, 0)
-	}
+	b = appendFlag(b, headerIdempotent, r.Idempotent)
+	b = appendFlag(b, headerMeasured, r.Measured)
+	b = appendFlag(b, headerBrief, r.Brief)
 	return b
 }
 
-// appendList appends a field whose value is a sequence of length-prefixed strings.
+// appendList appends a field whose value is a sequence of length-prefixed strings. It leaves out an empty list.
 func appendList(b []byte, tag byte, list []string) []byte {
+	if len(list) == 0 {
+		return b
+	}
 	size := 0
 	for _, text := range list {
 		size += varintLen(uint64(len(text))) + len(text)

@@ -84,9 +84,7 @@ func appendHello(b []byte, h Hello, v versionRange) []byte {
 	b = appendField(b, helloCluster, h.Cluster)
 	b = appendField(b, helloNode, h.Node)
 	b = appendField(b, helloBoot, h.Boot)
-	if h.Release != "" {
-		b = appendField(b, helloRelease, h.Release)
-	}
+	b = appendOptional(b, helloRelease, h.Release)
 	for _, m := range h.Modules {
 		inner := appendField(nil, moduleName, m.Name)
 		inner = appendNumber(inner, moduleMajor, uint64(m.Major))

@@ -34,7 +34,7 @@ func newLink(nc net.Conn, limits Limits, m *Metrics) *link {
 	l.in = newFrameReader(activityReader{l})
 	l.out = &frameWriter{
 		nc: nc, maxPending: limits.Pending, metrics: m, onError: l.fail, closed: l.closed, epoch: l.epoch,
-		wake: make(chan struct{}, 1), chunkedSlots: make(chan struct{}, maxChunkedMessages),
+		wakeup: make(chan struct{}, 1), chunkedSlots: make(chan struct{}, maxChunkedMessages),
 	}
 	return l
 }

@@ -52,7 +52,8 @@ type Server struct {
 	// renewals counts how often Renew was called.
 	renewals int
 	// drained is closed when the server is draining and the last peer has disconnected.
-	drained chan struct{}
+	drained     chan struct{}
+	drainedOnce sync.Once
 
 	goroutines sync.WaitGroup
 }
@@ -200,13 +201,8 @@ func (s *Server) removePeer(p *serverConn) {
 
 // notifyIfDrained wakes Drain if no peer is left. The caller holds mu.
 func (s *Server) notifyIfDrained() {
-	if !s.draining || len(s.peers) > 0 {
-		return
-	}
-	select {
-	case <-s.drained:
-	default:
-		close(s.drained)
+	if s.draining && len(s.peers) == 0 {
+		s.drainedOnce.Do(func() { close(s.drained) })
 	}
 }
 

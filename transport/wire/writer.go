@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"holon/transport/wake"
 )
 
 const (
@@ -29,9 +31,9 @@ type frameWriter struct {
 	maxPending int
 	metrics    *Metrics
 	onError    func(error)
-	// closed is closed when the connection has ended. wake passes the job of writing to writeLoop.
+	// closed is closed when the connection has ended. wakeup passes the job of writing to writeLoop.
 	closed <-chan struct{}
-	wake   chan struct{}
+	wakeup chan struct{}
 	// chunkedSlots is a semaphore that enforces maxChunkedMessages.
 	chunkedSlots chan struct{}
 	// bytesSinceReceive counts the bytes written since data was last received from the peer.
@@ -44,7 +46,7 @@ type frameWriter struct {
 	mu         sync.Mutex
 	pending    []byte
 	spare      []byte
-	spaceFreed chan struct{}
+	spaceFreed wake.Signal
 	writing    bool
 	ending     bool
 	err        error
@@ -65,10 +67,7 @@ func (w *frameWriter) lockWithSpace(cancel <-chan struct{}, limit int) (ok bool,
 		if len(w.pending) < limit {
 			return true, nil
 		}
-		if w.spaceFreed == nil {
-			w.spaceFreed = make(chan struct{})
-		}
-		free := w.spaceFreed
+		free := w.spaceFreed.Next()
 		w.mu.Unlock()
 		select {
 		case <-free:
@@ -97,7 +96,7 @@ func (w *frameWriter) unlockAndFlush(writeDirectly bool) {
 			return
 		}
 	}
-	w.wake <- struct{}{} // never blocks, because only the goroutine that has set writing gets here
+	w.wakeup <- struct{}{} // never blocks, because only the goroutine that has set writing gets here
 }
 
 // enqueue queues a frame and never blocks, so read loops can call it. It closes the connection if more than twice maxPending bytes are
@@ -121,7 +120,7 @@ func (w *frameWriter) enqueue(k frameKind, id uint64, payload []byte) {
 func (w *frameWriter) writeLoop() {
 	for {
 		select {
-		case <-w.wake:
+		case <-w.wakeup:
 			for !w.flush(maxDirectWrites) {
 			}
 		case <-w.closed:
@@ -155,7 +154,7 @@ func (w *frameWriter) flush(maxWrites int) (done bool) {
 		written = w.pending
 		w.pending, w.spare = w.spare, nil
 		w.startedBytes += uint64(len(written))
-		w.notifySpaceFreed()
+		w.spaceFreed.Send()
 		w.mu.Unlock()
 		if err := w.send(written); err != nil {
 			w.onError(err)
@@ -179,14 +178,6 @@ func (w *frameWriter) currentWriteDuration() time.Duration {
 		return 0
 	}
 	return time.Since(w.epoch) - time.Duration(since)
-}
-
-// notifySpaceFreed wakes the senders that wait in lockWithSpace. The caller holds mu.
-func (w *frameWriter) notifySpaceFreed() {
-	if w.spaceFreed != nil {
-		close(w.spaceFreed)
-		w.spaceFreed = nil
-	}
 }
 
 // closeAfterFlush closes the connection for writing as soon as all pending frames are written.
@@ -219,7 +210,7 @@ func (w *frameWriter) fail(err error) {
 	defer w.mu.Unlock()
 	if w.err == nil {
 		w.err = err
-		w.notifySpaceFreed()
+		w.spaceFreed.Send()
 	}
 }
 
