@@ -35,12 +35,7 @@ func ParseAPIKey(text string) (id string, digest []byte, ok bool) {
 func IsAPIKeyID(text string) bool { return len(text) == APIKeyIDLength && isLowerAlphanumeric(text) }
 
 func isLowerAlphanumeric(s string) bool {
-	for i := range len(s) {
-		if c := s[i]; (c < 'a' || c > 'z') && (c < '0' || c > '9') {
-			return false
-		}
-	}
-	return true
+	return !strings.ContainsFunc(s, func(c rune) bool { return (c < 'a' || c > 'z') && (c < '0' || c > '9') })
 }
 
 // APIKeyText is the whole text of a key. Printing or logging it hides the secret, so that it cannot leak by accident. Encoding it, as

@@ -75,15 +75,10 @@ func (c *Core) runOnce(ctx context.Context, request idempotentRequest, change fu
 	if status.CodeOf(updateErr) == status.DeadlineExceeded {
 		return order.Result{}, updateErr // the change may have committed, and an error of the lookup would wrongly deny that
 	}
-	earlier, found, err := c.findResponse(ctx, request)
-	switch {
-	case err != nil:
-		return order.Result{}, err
-	case found:
-		return order.Result{Order: earlier, Replayed: true}, nil
-	default:
-		return order.Result{}, statusError(updateErr)
+	if earlier, err := c.findResponse(ctx, request); err != nil || earlier.Replayed {
+		return earlier, err
 	}
+	return order.Result{}, statusError(updateErr)
 }
 
 // errDuplicateKey rolls back a change whose key already has a response. A caller sees this error only if that response is gone again
@@ -91,30 +86,31 @@ func (c *Core) runOnce(ctx context.Context, request idempotentRequest, change fu
 var errDuplicateKey = status.New(status.Unavailable, "", "another request with this Idempotency-Key is being rolled back; try again").
 	With(status.DetailRetryAfter, "1")
 
-// findResponse returns the order in the stored response for the request's key. It fails if the key was used for a different request.
-func (c *Core) findResponse(ctx context.Context, request idempotentRequest) (earlier order.Order, found bool, err error) {
+// findResponse returns the stored response for the request's key, with Replayed set, or the zero Result if there is none. It fails if
+// the key was used for a different request.
+func (c *Core) findResponse(ctx context.Context, request idempotentRequest) (order.Result, error) {
 	if request.Key == "" {
-		return order.Order{}, false, nil
+		return order.Result{}, nil
 	}
 	var response StoredResponse
-	err = c.store.ViewDurable(ctx, func(ctx context.Context, rows Rows) (err error) {
+	err := c.store.ViewDurable(ctx, func(ctx context.Context, rows Rows) (err error) {
 		response, err = rows.Response(ctx, request.scope)
 		return err
 	})
 	switch {
 	case errors.Is(err, ErrNotFound), err == nil && c.timestamp().Sub(response.StoredAt) > ResponseTTL:
-		return order.Order{}, false, nil
+		return order.Result{}, nil
 	case err != nil:
-		return order.Order{}, false, err
+		return order.Result{}, err
 	case !bytes.Equal(response.Fingerprint, request.Fingerprint):
-		return order.Order{}, false, status.New(status.Invalid, "idempotency_key_reused",
+		return order.Result{}, status.New(status.Invalid, "idempotency_key_reused",
 			"this Idempotency-Key was used for another request").
 			With(status.DetailHint, "use a new key for a new request")
 	}
 	if err := checkVisible(request.principal, response.Order); err != nil {
-		return order.Order{}, false, err
+		return order.Result{}, err
 	}
-	return response.Order, true, nil
+	return order.Result{Order: response.Order, Replayed: true}, nil
 }
 
 // cleanupBatchSize limits the responses that one transaction removes, so that new orders do not wait long for the writer.

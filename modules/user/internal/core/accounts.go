@@ -82,16 +82,8 @@ type AccountReader interface {
 	ByEmail(ctx context.Context, email string) (Account, error)
 }
 
-// accountLookup finds an account by a key. It is byID or byEmail.
-type accountLookup func(ctx context.Context, accounts AccountReader, key string) (Account, error)
-
-func byID(ctx context.Context, accounts AccountReader, id string) (Account, error) {
-	return accounts.ByID(ctx, id)
-}
-
-func byEmail(ctx context.Context, accounts AccountReader, email string) (Account, error) {
-	return accounts.ByEmail(ctx, email)
-}
+// accountLookup finds an account by a key. It is AccountReader.ByID or AccountReader.ByEmail.
+type accountLookup func(accounts AccountReader, ctx context.Context, key string) (Account, error)
 
 // AccountRows are the operations on the table of accounts.
 type AccountRows interface {
@@ -153,10 +145,7 @@ func (a *Accounts) Register(ctx context.Context, req user.RegisterRequest) (user
 	if errors.Is(err, ErrEmailTaken) {
 		err = cmp.Or(attempt.finish(ctx, false), err)
 	}
-	if err != nil {
-		return user.User{}, StatusError(err)
-	}
-	return account.Profile(), nil
+	return profileOrError(account, err)
 }
 
 // Get returns an account to its owner or to an admin.
@@ -164,28 +153,17 @@ func (a *Accounts) Get(ctx context.Context, req user.GetRequest) (user.User, err
 	if err := requireSelfOrAdmin(ctx, req.ID); err != nil {
 		return user.User{}, err
 	}
-	account, err := readAccount(ctx, a.store.View, byID, req.ID)
-	if err != nil {
-		return user.User{}, StatusError(err)
-	}
-	return account.Profile(), nil
+	return profileOrError(readAccount(ctx, a.store.View, AccountReader.ByID, req.ID))
 }
 
 // Find returns the account with an email address. It checks no principal, because the contract limits who may call it.
 func (a *Accounts) Find(ctx context.Context, req user.FindRequest) (user.User, error) {
-	account, err := readAccount(ctx, a.store.View, byEmail, req.Email)
-	if err != nil {
-		return user.User{}, StatusError(err)
-	}
-	return account.Profile(), nil
+	return profileOrError(readAccount(ctx, a.store.View, AccountReader.ByEmail, req.Email))
 }
 
 // Exists reports to another module whether an account exists.
 func (a *Accounts) Exists(ctx context.Context, req user.ExistsRequest) (user.ExistsReply, error) {
-	err := a.store.View(ctx, func(ctx context.Context, db AccountTables) error {
-		_, err := db.Accounts.ByID(ctx, req.ID)
-		return err
-	})
+	_, err := readAccount(ctx, a.store.View, AccountReader.ByID, req.ID)
 	if errors.Is(err, ErrNotFound) {
 		return user.ExistsReply{}, nil
 	}
@@ -289,10 +267,7 @@ func (a *Accounts) Update(ctx context.Context, req user.UpdateRequest) (user.Use
 	if errors.Is(err, ErrEmailTaken) {
 		err = cmp.Or(attempt.finish(ctx, false), err)
 	}
-	if err != nil {
-		return user.User{}, StatusError(err)
-	}
-	return after.Profile(), nil
+	return profileOrError(after, err)
 }
 
 // Delete removes an account with its sessions, API keys, order totals and queued mails. Its address can then be registered again.
@@ -347,13 +322,21 @@ func readAtVersion(ctx context.Context, accounts AccountReader, id string, ifVer
 	return a, err
 }
 
+// profileOrError returns the reply of a method that has read or changed an account: its profile, or err in the form of the contract.
+func profileOrError(a Account, err error) (user.User, error) {
+	if err != nil {
+		return user.User{}, StatusError(err)
+	}
+	return a.Profile(), nil
+}
+
 // storeMethod is View or Join of the accounts' Store.
 type storeMethod func(context.Context, func(context.Context, AccountTables) error) error
 
 // readAccount reads one account. With Store.View it reads outside of a transaction, and with Store.Join in the transaction of ctx.
 func readAccount(ctx context.Context, run storeMethod, find accountLookup, key string) (a Account, err error) {
 	err = run(ctx, func(ctx context.Context, db AccountTables) (err error) {
-		a, err = find(ctx, db.Accounts, key)
+		a, err = find(db.Accounts, ctx, key)
 		return err
 	})
 	return a, err

@@ -23,7 +23,7 @@ type Addresses struct {
 
 // ByID reads an account in the transaction of ctx.
 func (a *Addresses) ByID(ctx context.Context, id string) (Account, error) {
-	return readAccount(ctx, a.store.Join, byID, id)
+	return readAccount(ctx, a.store.Join, AccountReader.ByID, id)
 }
 
 // ByEmail reads an account in the transaction of ctx.
@@ -31,7 +31,7 @@ func (a *Addresses) ByEmail(ctx context.Context, email string) (Account, error) 
 	if !contract.IsText(email) {
 		return Account{}, ErrNotFound // PostgreSQL would fail the query
 	}
-	return readAccount(ctx, a.store.Join, byEmail, email)
+	return readAccount(ctx, a.store.Join, AccountReader.ByEmail, email)
 }
 
 // Reset stores a new password hash and ends all sessions, in the transaction of ctx. It also marks the address verified, because the

@@ -36,7 +36,7 @@ func (a *authenticator) verify(ctx context.Context, req user.LoginRequest) (Acco
 	if err != nil {
 		return Account{}, err
 	}
-	account, err := readAccount(ctx, a.store.View, byEmail, req.Email)
+	account, err := readAccount(ctx, a.store.View, AccountReader.ByEmail, req.Email)
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return Account{}, err
 	}
@@ -57,7 +57,7 @@ func (a *authenticator) verify(ctx context.Context, req user.LoginRequest) (Acco
 
 // verifyByID is verify for a user who is signed in and repeats the current password.
 func (a *authenticator) verifyByID(ctx context.Context, id, password, client string) (Account, error) {
-	account, err := readAccount(ctx, a.store.View, byID, id)
+	account, err := readAccount(ctx, a.store.View, AccountReader.ByID, id)
 	if err != nil {
 		return Account{}, err
 	}

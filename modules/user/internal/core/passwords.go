@@ -64,7 +64,7 @@ func (p *Passwords) SetPassword(ctx context.Context, req user.SetPasswordRequest
 // AssignPassword replaces the password of the account with an email address. It checks no principal, because the contract limits who
 // may call it.
 func (p *Passwords) AssignPassword(ctx context.Context, req user.AssignPasswordRequest) (user.User, error) {
-	account, err := readAccount(ctx, p.store.View, byEmail, req.Email)
+	account, err := readAccount(ctx, p.store.View, AccountReader.ByEmail, req.Email)
 	if err != nil {
 		return user.User{}, StatusError(err)
 	}

@@ -34,7 +34,7 @@ func (r *Roles) SetRoles(ctx context.Context, req user.SetRolesRequest) (user.Us
 	if err := cmp.Or(requireAdmin(ctx), requireSignedInSelfOrAdmin(ctx, req.ID)); err != nil {
 		return user.User{}, err
 	}
-	return r.changeRoles(ctx, byID, req.ID, func(account *Account) error { return r.setDeclaredRoles(account, req.Roles) })
+	return r.changeRoles(ctx, AccountReader.ByID, req.ID, func(account *Account) error { return r.setDeclaredRoles(account, req.Roles) })
 }
 
 // AssignRoles adds and removes declared roles. Like Promote and Demote, it checks no principal, because the contract limits who may
@@ -44,7 +44,7 @@ func (r *Roles) AssignRoles(ctx context.Context, req user.AssignRolesRequest) (u
 	if slices.Contains(named, contract.RoleAdmin) {
 		return user.User{}, errAdminRole
 	}
-	return r.changeRoles(ctx, byEmail, req.Email, func(account *Account) error {
+	return r.changeRoles(ctx, AccountReader.ByEmail, req.Email, func(account *Account) error {
 		if err := r.validateRoles(*account, named); err != nil { // removing a misspelt role must not seem to succeed
 			return err
 		}
@@ -64,7 +64,7 @@ func (r *Roles) Demote(ctx context.Context, req user.DemoteRequest) (user.User, 
 }
 
 func (r *Roles) setAdmin(ctx context.Context, email string, admin bool) (user.User, error) {
-	return r.changeRoles(ctx, byEmail, email, func(account *Account) error {
+	return r.changeRoles(ctx, AccountReader.ByEmail, email, func(account *Account) error {
 		account.Admin = admin
 		return nil
 	})
@@ -75,7 +75,7 @@ func (r *Roles) setAdmin(ctx context.Context, email string, admin bool) (user.Us
 func (r *Roles) changeRoles(ctx context.Context, find accountLookup, key string, change func(*Account) error) (user.User, error) {
 	var account Account
 	err := r.store.Update(ctx, func(ctx context.Context, db AccountTables) (err error) {
-		if account, err = find(ctx, db.Accounts, key); err != nil {
+		if account, err = find(db.Accounts, ctx, key); err != nil {
 			return err
 		}
 		before := account.allRoles()
@@ -94,10 +94,7 @@ func (r *Roles) changeRoles(ctx context.Context, find accountLookup, key string,
 		}
 		return db.Accounts.Save(ctx, account)
 	})
-	if err != nil {
-		return user.User{}, StatusError(err)
-	}
-	return account.Profile(), nil
+	return profileOrError(account, err)
 }
 
 // setDeclaredRoles replaces the roles of an account, apart from the admin role. The account may keep a role that the program no longer

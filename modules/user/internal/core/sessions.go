@@ -65,19 +65,19 @@ func (s *Sessions) ListSessions(ctx context.Context, req user.ListSessionsReques
 	if err := requireSignedInSelfOrAdmin(ctx, req.ID); err != nil {
 		return user.SessionList{}, err
 	}
-	return s.listSessions(ctx, byID, req.ID)
+	return s.listSessions(ctx, AccountReader.ByID, req.ID)
 }
 
 // FindSessions is ListSessions for operators. It checks no principal, because the contract limits who may call it.
 func (s *Sessions) FindSessions(ctx context.Context, req user.FindRequest) (user.SessionList, error) {
-	return s.listSessions(ctx, byEmail, req.Email)
+	return s.listSessions(ctx, AccountReader.ByEmail, req.Email)
 }
 
 func (s *Sessions) listSessions(ctx context.Context, find accountLookup, key string) (user.SessionList, error) {
 	now := s.now()
 	var open []Session
 	err := s.store.View(ctx, func(ctx context.Context, db AccountTables) error {
-		account, err := find(ctx, db.Accounts, key)
+		account, err := find(db.Accounts, ctx, key)
 		if err == nil {
 			open, err = db.Sessions.ListByUser(ctx, account.ID, now)
 		}
@@ -108,7 +108,7 @@ func (s *Sessions) EndSessions(ctx context.Context, req user.EndSessionsRequest)
 // call it.
 func (s *Sessions) SignOut(ctx context.Context, req user.SignOutRequest) (reply user.EndSessionsReply, err error) {
 	if !req.Everybody {
-		account, err := readAccount(ctx, s.store.View, byEmail, req.Email)
+		account, err := readAccount(ctx, s.store.View, AccountReader.ByEmail, req.Email)
 		if err != nil {
 			return reply, StatusError(err)
 		}

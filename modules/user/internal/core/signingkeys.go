@@ -50,11 +50,7 @@ type SigningKeys struct {
 
 // EnsureKeys creates the current and the next key if they are missing. The module calls it at every start.
 func (k *SigningKeys) EnsureKeys(ctx context.Context) error {
-	return k.store.Update(ctx, func(ctx context.Context, rows SigningKeyRows) error {
-		keys, err := rows.List(ctx)
-		if err != nil {
-			return err
-		}
+	return k.updateKeys(ctx, func(ctx context.Context, rows SigningKeyRows, keys []SigningKey) error {
 		for _, state := range []string{KeyCurrent, KeyNext} {
 			if findKey(keys, state) != nil {
 				continue
@@ -100,11 +96,7 @@ func (k *SigningKeys) RotateKeys(ctx context.Context, _ user.RotateKeysRequest) 
 		return user.KeySet{}, err
 	}
 	var after []SigningKey
-	err := k.store.Update(ctx, func(ctx context.Context, rows SigningKeyRows) error {
-		keys, err := rows.List(ctx)
-		if err != nil {
-			return err
-		}
+	err := k.updateKeys(ctx, func(ctx context.Context, rows SigningKeyRows, keys []SigningKey) (err error) {
 		if after, err = k.rotate(keys, newNext); err != nil {
 			return err
 		}
@@ -131,11 +123,7 @@ func (k *SigningKeys) RotateKeys(ctx context.Context, _ user.RotateKeysRequest) 
 // clampFutureTimes replaces creation and retirement times that lie in the future with the current time. A clock that was ahead can
 // have stored such times, and they would block rotation until then.
 func (k *SigningKeys) clampFutureTimes(ctx context.Context) error {
-	return k.store.Update(ctx, func(ctx context.Context, rows SigningKeyRows) error {
-		keys, err := rows.List(ctx)
-		if err != nil {
-			return err
-		}
+	return k.updateKeys(ctx, func(ctx context.Context, rows SigningKeyRows, keys []SigningKey) error {
 		now := k.now()
 		for _, key := range keys {
 			if !key.CreatedAt.After(now) && !key.RetiredAt.After(now) {
@@ -148,6 +136,17 @@ func (k *SigningKeys) clampFutureTimes(ctx context.Context) error {
 			}
 		}
 		return nil
+	})
+}
+
+// updateKeys runs change in a transaction, with the keys that this transaction has read.
+func (k *SigningKeys) updateKeys(ctx context.Context, change func(context.Context, SigningKeyRows, []SigningKey) error) error {
+	return k.store.Update(ctx, func(ctx context.Context, rows SigningKeyRows) error {
+		keys, err := rows.List(ctx)
+		if err != nil {
+			return err
+		}
+		return change(ctx, rows, keys)
 	})
 }
 
