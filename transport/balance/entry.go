@@ -105,7 +105,7 @@ func (e *Entry) end(o Outcome, spareLast bool) {
 	s := e.set
 	s.mu.Lock()
 	e.inFlight--
-	var ejected time.Duration
+	var ejectionTime time.Duration
 	switch o {
 	case Worked, Erred:
 		e.calls++
@@ -119,16 +119,16 @@ func (e *Entry) end(o Outcome, spareLast bool) {
 		case spared && e.probing: // only a probe ends the ejection: if an older call did, the next ejection would last twice as long
 			e.endEjection()
 		case !spared && (e.probing || e.ejectedUntil.IsZero() && e.consecutiveFailures >= failuresToEject && s.mayEject()):
-			ejected = s.eject(e)
+			ejectionTime = s.eject(e)
 		}
 		e.probing = false
 	case Unknown, Late:
 		e.probing = false
 	}
-	in, gone := e.instance, e.removed
+	in, removed := e.instance, e.removed
 	s.mu.Unlock()
-	if ejected > 0 && !gone && s.params.Ejected != nil {
-		s.params.Ejected(in, ejected)
+	if ejectionTime > 0 && !removed && s.params.Ejected != nil {
+		s.params.Ejected(in, ejectionTime)
 	}
 }
 

@@ -134,16 +134,16 @@ func (b *block) versionCounts(version string) (sum requestCounts) {
 // favor for both versions. Otherwise a version that fails fast would appear worse than one that hangs.
 func (b *block) evidence(suspect, other string) blockEvidence {
 	pair := [2]string{suspect, other}
-	w, known := b.evidenceCache[pair]
+	result, known := b.evidenceCache[pair]
 	if !known {
 		s, o := b.versionCounts(suspect), b.versionCounts(other)
-		w.suspect, w.other = s, o
+		result.suspect, result.other = s, o
 		for i, ratio := range oddsRatios {
-			w.evidence[i] = logRatio(s.begun, s.failed, o.begun, o.begun-o.worked, ratio)
+			result.evidence[i] = logRatio(s.begun, s.failed, o.begun, o.begun-o.worked, ratio)
 		}
-		b.evidenceCache[pair] = w
+		b.evidenceCache[pair] = result
 	}
-	return w
+	return result
 }
 
 // hasEvidence reports whether the block has any evidence that suspect fails more often than other.
@@ -151,8 +151,8 @@ func (b *block) hasEvidence(suspect, other string) bool {
 	if b.failed == 0 {
 		return false
 	}
-	w := b.evidence(suspect, other)
-	return w.suspect.failed > 0 && slices.Max(w.evidence[:]) > 0
+	result := b.evidence(suspect, other)
+	return result.suspect.failed > 0 && slices.Max(result.evidence[:]) > 0
 }
 
 // logRatio returns the log likelihood ratio for x failures in n requests and y failures in m requests, given the total x+y. It

@@ -44,8 +44,8 @@ func (g *Guard) Follow(user any, shares func() []Share) {
 // pickOrder is the order in which Pick considers instances: ready ones, draining ones, those of pulled versions, and finally ejected
 // and unreachable ones.
 var pickOrder = [...]struct {
-	pulled bool
-	ranks  int
+	pulled    bool
+	worstRank int
 }{{false, rankReady}, {false, rankDraining}, {true, rankDraining}, {false, rankUnreachable}, {true, rankUnreachable}}
 
 // Pick draws a version by its weight, chooses one of its instances as Set.Pick does, and begins a call on it.
@@ -53,26 +53,26 @@ func (g *Guard) Pick(shares []Share, repeatable bool, exclude []*Entry) Attempt 
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	var buffer [4]Share
-	for i, p := range pickOrder {
+	for i, step := range pickOrder {
 		candidates := buffer[:0]
 		for _, s := range shares {
-			if s.Weight > 0 && g.pulledLocked(s.Version) == p.pulled && s.canPick(repeatable, exclude, p.ranks) {
+			if s.Weight > 0 && g.pulledLocked(s.Version) == step.pulled && s.canPick(repeatable, exclude, step.worstRank) {
 				candidates = append(candidates, s)
 			}
 		}
 		if len(candidates) == 0 {
 			continue
 		}
-		e, breaks := drawShare(g.random, candidates).pick(repeatable, exclude, p.ranks)
+		e, breaks := drawShare(g.random, candidates).pick(repeatable, exclude, step.worstRank)
 		if e == nil {
 			continue // the set has changed since canPick
 		}
-		t := &guardedCall{guard: g, round: g.round, breaks: breaks, began: time.Now()}
+		call := &guardedCall{guard: g, round: g.round, breaks: breaks, began: time.Now()}
 		if i == 0 && len(candidates) > 1 {
-			t.block = g.blockFor(candidates)
-			t.block.count(e, requestCounts{begun: 1})
+			call.block = g.blockFor(candidates)
+			call.block.count(e, requestCounts{begun: 1})
 		}
-		return Attempt{Entry: e, guarded: t}
+		return Attempt{Entry: e, guarded: call}
 	}
 	return Attempt{}
 }
@@ -125,21 +125,21 @@ func (g *Guard) count(a Attempt, result requestCounts) {
 // record counts a result, and reports whether it changed a block. A failure replaces an earlier success of the same attempt, and is
 // final. The caller holds mu.
 func (g *Guard) record(a Attempt, result requestCounts) bool {
-	t := a.guarded
-	if t.round != g.round || t.result == result || t.result.failed > 0 {
+	call := a.guarded
+	if call.round != g.round || call.result == result || call.result.failed > 0 {
 		return false
 	}
-	v, before := g.versionState(a.version), t.result
-	if t.result = result; before.results() == 0 {
+	v, before := g.versionState(a.version), call.result
+	if call.result = result; before.results() == 0 {
 		v.Requests++
 	}
 	if result.failed > 0 {
 		v.Failures++
 	}
-	if t.block == nil {
+	if call.block == nil {
 		return false
 	}
-	t.block.count(a.Entry, requestCounts{worked: result.worked - before.worked, failed: result.failed})
+	call.block.count(a.Entry, requestCounts{worked: result.worked - before.worked, failed: result.failed})
 	if result.failed > 0 {
 		g.recentFailures.add(time.Now())
 	}

@@ -173,9 +173,9 @@ func (s *Set) pick(key string, repeatable bool, exclude []*Entry, worstRank int)
 // pickLocked is pick for a caller that holds mu.
 func (s *Set) pickLocked(key string, repeatable bool, exclude []*Entry, worstRank int) *Entry {
 	now := time.Now()
-	named := key != "" && slices.ContainsFunc(s.entries, func(e *Entry) bool { return e.instance.ID == key })
+	keyIsID := key != "" && slices.ContainsFunc(s.entries, func(e *Entry) bool { return e.instance.ID == key })
 	for _, e := range s.entries {
-		if e.mayProbe(now, repeatable) && !slices.Contains(exclude, e) && (!named || e.instance.ID == key) {
+		if e.mayProbe(now, repeatable) && !slices.Contains(exclude, e) && (!keyIsID || e.instance.ID == key) {
 			e.probing, e.probeStarted = true, now
 			e.inFlight++
 			return e

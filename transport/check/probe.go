@@ -117,17 +117,17 @@ type forbiddenError struct{ error }
 // change of health.
 func failureReason(err error) error {
 	var timeoutErr interface{ Timeout() bool }
-	_, noName := errors.AsType[*net.DNSError](err)
+	_, isDNSError := errors.AsType[*net.DNSError](err)
 	forbidden, isForbidden := errors.AsType[*forbiddenError](err)
-	insecure := TLSFailureReason(err)
+	tlsReason := TLSFailureReason(err)
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return errors.New("connection refused")
 	case isForbidden:
 		return forbidden.error
-	case insecure != "":
-		return errors.New(insecure)
-	case noName:
+	case tlsReason != "":
+		return errors.New(tlsReason)
+	case isDNSError:
 		return errors.New("its host name cannot be resolved")
 	case errors.As(err, &timeoutErr) && timeoutErr.Timeout():
 		return fmt.Errorf("no answer within %s", probeTimeout)

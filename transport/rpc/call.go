@@ -154,17 +154,17 @@ func (c *boundCall[Req, Resp]) invoke(ctx context.Context, req Req) (resp Resp, 
 		}
 		c.addToJournal(&rec, placeLocal, started, took, err)
 	}()
-	inner := ctx
+	handlerCtx := ctx
 	if c.d.strict {
-		inner = isolate(ctx)
+		handlerCtx = isolate(ctx)
 	}
 	if rec.measured {
-		inner, rec.recorder = calltree.Begin(inner, c.d.epoch.Add(started), rec.origin.Brief)
+		handlerCtx, rec.recorder = calltree.Begin(handlerCtx, c.d.epoch.Add(started), rec.origin.Brief)
 	}
 	if c.d.strict || c.slot.reqForm != nil || c.slot.respForm != nil {
-		return c.invokeWithCopies(inner, req, *handler)
+		return c.invokeWithCopies(handlerCtx, req, *handler)
 	}
-	return (*handler)(c.slot.withCallInfo(inner, c.caller), req)
+	return (*handler)(c.slot.withCallInfo(handlerCtx, c.caller), req)
 }
 
 // withPrincipal gives a local handler the principal that it would get on another node. A grant applies to one call only: the calls

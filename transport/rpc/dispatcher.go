@@ -247,9 +247,9 @@ func (d *Dispatcher) waitForCalls(ctx context.Context, module string) map[string
 // runningCalls counts the calls that are running in a module's handlers, by method. It includes calls from other nodes.
 func (d *Dispatcher) runningCalls(module string) map[string]int64 {
 	calls := make(map[string]int64)
-	for _, t := range d.metrics.stats.snapshot() {
-		if t.place == placeLocal && moduleOf(t.method) == module {
-			calls[t.method] += t.runningCalls()
+	for _, stats := range d.metrics.stats.snapshot() {
+		if stats.place == placeLocal && moduleOf(stats.method) == module {
+			calls[stats.method] += stats.runningCalls()
 		}
 	}
 	d.mu.RLock()
@@ -324,13 +324,13 @@ type Traffic struct {
 // second.
 func (d *Dispatcher) Traffic() []Traffic {
 	var out []Traffic
-	for _, t := range d.metrics.stats.snapshot() {
-		if t.background.Load() {
+	for _, stats := range d.metrics.stats.snapshot() {
+		if stats.background.Load() {
 			continue
 		}
 		entry := Traffic{
-			Caller: t.caller, Module: moduleOf(t.method), Remote: t.place == placeRemote,
-			Calls: t.endedCalls(), Failed: t.serverErrors.Load(), Took: time.Duration(t.sum.Load()), Waiting: int(t.waiting.Load()),
+			Caller: stats.caller, Module: moduleOf(stats.method), Remote: stats.place == placeRemote,
+			Calls: stats.endedCalls(), Failed: stats.serverErrors.Load(), Took: time.Duration(stats.sum.Load()), Waiting: int(stats.waiting.Load()),
 		}
 		if entry.Calls == 0 && entry.Failed == 0 && entry.Waiting == 0 {
 			continue

@@ -106,28 +106,28 @@ type callStats struct {
 	_ [12]byte
 }
 
-func (t *callStats) observe(d time.Duration) {
+func (s *callStats) observe(d time.Duration) {
 	i := 0
 	for i < len(durationBuckets) && d > durationBuckets[i] {
 		i++
 	}
-	t.buckets[i].Add(1)
-	t.sum.Add(int64(d))
+	s.buckets[i].Add(1)
+	s.sum.Add(int64(d))
 }
 
 // endedCalls returns the number of observed calls.
-func (t *callStats) endedCalls() (n uint64) {
-	for i := range t.buckets {
-		n += t.buckets[i].Load()
+func (s *callStats) endedCalls() (n uint64) {
+	for i := range s.buckets {
+		n += s.buckets[i].Load()
 	}
 	return n
 }
 
 // runningCalls returns the number of local calls that have begun and not ended. It derives the ends from the buckets, which saves each
 // call an atomic addition. It reads the buckets first, so that the result is never too low.
-func (t *callStats) runningCalls() int64 {
-	ended := t.endedCalls()
-	return t.begun.Load() - int64(ended)
+func (s *callStats) runningCalls() int64 {
+	ended := s.endedCalls()
+	return s.begun.Load() - int64(ended)
 }
 
 // callStatsCollector holds all callStats of a dispatcher, and exports them as one Prometheus histogram.
@@ -139,43 +139,43 @@ type callStatsCollector struct {
 }
 
 // bind returns the callStats of a caller, method and place, and creates them on first use.
-func (t *callStatsCollector) bind(caller contract.Caller, method, place string) *callStats {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	at := slices.IndexFunc(t.all, func(o *callStats) bool { return o.caller == caller && o.method == method && o.place == place })
+func (c *callStatsCollector) bind(caller contract.Caller, method, place string) *callStats {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	at := slices.IndexFunc(c.all, func(o *callStats) bool { return o.caller == caller && o.method == method && o.place == place })
 	if at >= 0 {
-		return t.all[at]
+		return c.all[at]
 	}
-	entry := &callStats{caller: caller, method: method, place: place}
-	t.all = append(t.all, entry)
-	return entry
+	stats := &callStats{caller: caller, method: method, place: place}
+	c.all = append(c.all, stats)
+	return stats
 }
 
 // Describe implements prometheus.Collector.
-func (t *callStatsCollector) Describe(ch chan<- *prometheus.Desc) { ch <- t.desc }
+func (c *callStatsCollector) Describe(ch chan<- *prometheus.Desc) { ch <- c.desc }
 
 // Collect exports only the series that have had a call. Every caller is bound to every method that it may call, and most of these
 // pairs are never used.
-func (t *callStatsCollector) Collect(ch chan<- prometheus.Metric) {
-	for _, entry := range t.snapshot() {
-		if entry.endedCalls() == 0 {
+func (c *callStatsCollector) Collect(ch chan<- prometheus.Metric) {
+	for _, stats := range c.snapshot() {
+		if stats.endedCalls() == 0 {
 			continue
 		}
 		var n uint64
 		buckets := make(map[float64]uint64, len(durationBuckets))
 		for i, bound := range durationBuckets {
-			n += entry.buckets[i].Load()
+			n += stats.buckets[i].Load()
 			buckets[bound.Seconds()] = n
 		}
-		n += entry.buckets[len(durationBuckets)].Load()
-		ch <- prometheus.MustNewConstHistogram(t.desc, n, time.Duration(entry.sum.Load()).Seconds(), buckets,
-			string(entry.caller), entry.method, entry.place)
+		n += stats.buckets[len(durationBuckets)].Load()
+		ch <- prometheus.MustNewConstHistogram(c.desc, n, time.Duration(stats.sum.Load()).Seconds(), buckets,
+			string(stats.caller), stats.method, stats.place)
 	}
 }
 
 // snapshot returns the callStats bound so far. The slice is only appended to, so it can be read without the lock.
-func (t *callStatsCollector) snapshot() []*callStats {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.all
+func (c *callStatsCollector) snapshot() []*callStats {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.all
 }

@@ -70,8 +70,8 @@ func (r *Remote) call(ctx context.Context, out *outgoingCall) error {
 				return errServedLocally
 			}
 		}
-		e := out.module.pick(out, tried)
-		if e.Entry == nil {
+		attempt := out.module.pick(out, tried)
+		if attempt.Entry == nil {
 			if out.noWait {
 				return wire.NotBegun(unreachableError(out.module.name, lastErr, balance.ErrWaitTimeout))
 			}
@@ -88,45 +88,45 @@ func (r *Remote) call(ctx context.Context, out *outgoingCall) error {
 			tried, incompatible = tried[:0], 0
 			continue
 		}
-		out.instance = e.Instance()
+		out.instance = attempt.Instance()
 		began := time.Now()
-		_, err := e.Endpoint()(ctx, out)
+		_, err := attempt.Endpoint()(ctx, out)
 		if err == nil && out.background {
-			e.MarkHealthy()
-			e.Done(balance.Unknown) // Unknown keeps the call out of the instance's load
+			attempt.MarkHealthy()
+			attempt.Done(balance.Unknown) // Unknown keeps the call out of the instance's load
 			return nil
 		}
 		if err == nil {
-			e.Done(balance.Worked)
+			attempt.Done(balance.Worked)
 			return nil
 		}
 		lostErr, isLost := errors.AsType[*wire.LostError](err)
 		unsent, isUnsent := errors.AsType[*wire.NotSentError](err)
 		switch {
 		case isLost:
-			e.Done(balance.Broken)
+			attempt.Done(balance.Broken)
 			if firstLost != nil || !out.repeatable || !r.retryBudget.Take() {
 				return outcomeUnknownError(out.module.name, lostErr)
 			}
 			firstLost, out.waitDeadline = lostErr, r.waitDeadline(ctx) // a new deadline, because the first attempt may have used up the old one
 			r.metrics.repeats.Inc()
 		case isUnsent && ctx.Err() == nil:
-			e.Done(notSentOutcome(unsent))
+			attempt.Done(notSentOutcome(unsent))
 		case errors.Is(err, ErrUnknownMethod):
 			if !out.instance.Draining { // a draining instance may soon be replaced by a compatible one
 				incompatible++
 			}
-			e.Done(balance.Unknown)
+			attempt.Done(balance.Unknown)
 		case errors.Is(err, errInstanceGone), errors.Is(err, errConnectTimeout), errors.Is(err, errConnClosedEarly):
-			e.Done(balance.Unknown)
+			attempt.Done(balance.Unknown)
 		case isUnsent, errors.Is(err, errCanceledWhileConnecting):
-			e.Done(balance.Unknown)
+			attempt.Done(balance.Unknown)
 			return giveUp(err, ctx.Err())
 		default:
-			e.Done(errorOutcome(err, time.Since(began)))
+			attempt.Done(errorOutcome(err, time.Since(began)))
 			return err
 		}
-		tried, lastErr = append(tried, e.Entry), err
+		tried, lastErr = append(tried, attempt.Entry), err
 	}
 }
 

@@ -262,17 +262,17 @@ func (s *Server) checkPeer(nc net.Conn, h Hello) error {
 // serveCalls serves the calls of a peer until the connection ends and all handlers have returned. renewals is the value that
 // Server.renewals had before the handshake.
 func (s *Server) serveCalls(l *link, hello Hello, renewals int) {
-	p := &serverConn{link: l, exec: s.exec, hello: hello, connectedAt: time.Now(), names: newInterner(), identity: trust.PeerOf(l.nc), calls: make(map[uint64]*task)}
-	p.start()
+	conn := &serverConn{link: l, exec: s.exec, hello: hello, connectedAt: time.Now(), names: newInterner(), identity: trust.PeerOf(l.nc), calls: make(map[uint64]*task)}
+	conn.start()
 	s.params.Metrics.acceptedConns.Add(1)
-	s.addPeer(p, renewals)
-	p.readLoop()
+	s.addPeer(conn, renewals)
+	conn.readLoop()
 	s.params.Metrics.acceptedConns.Add(-1)
-	p.cancelAllCalls()
-	p.tasks.Wait()
-	p.goroutines.Wait()
-	s.removePeer(p)
-	s.params.Metrics.reportRefusal(s.params.Log, hello.String(), p.cause)
+	conn.cancelAllCalls()
+	conn.tasks.Wait()
+	conn.goroutines.Wait()
+	s.removePeer(conn)
+	s.params.Metrics.reportRefusal(s.params.Log, hello.String(), conn.cause)
 }
 
 // rejectHandshake sends the reason for a refusal to the dialer, in the format that every version can read. It returns why unchanged.

@@ -158,11 +158,11 @@ func (c *Conn) send(ctx context.Context, r *Request, call *pendingCall) (id uint
 	// The header follows its own length, which is not known yet. So reserve space for the longest varint, and fill in its end
 	// afterwards.
 	call.header = appendHeader(append(call.header[:0], make([]byte, binary.MaxVarintLen32)...), r, timeLeft)
-	header := len(call.header) - binary.MaxVarintLen32
-	from := binary.MaxVarintLen32 - varintLen(uint64(header))
-	binary.PutUvarint(call.header[from:], uint64(header))
+	headerSize := len(call.header) - binary.MaxVarintLen32
+	from := binary.MaxVarintLen32 - varintLen(uint64(headerSize))
+	binary.PutUvarint(call.header[from:], uint64(headerSize))
 	head := call.header[from:]
-	if header > maxHeaderSize || len(head)+len(r.Body) > MaxMessage {
+	if headerSize > maxHeaderSize || len(head)+len(r.Body) > MaxMessage {
 		return 0, status.New(status.TooLarge, "message_too_large", "a call of %d bytes, at most %d may be sent", len(head)+len(r.Body), MaxMessage)
 	}
 	if len(head)+len(r.Body) > maxFramePayload {
@@ -193,7 +193,7 @@ func (c *Conn) sendLarge(ctx context.Context, head, body []byte, call *pendingCa
 	case <-c.closed:
 		return 0, c.notSentError(WhyDown, c.cause)
 	}
-	var p chunker
+	var chunks chunker
 	for ended := false; !ended; {
 		if err := c.lockWriter(ctx, maxPendingBeforeChunk); err != nil {
 			return c.abortLargeCall(id, err)
@@ -205,7 +205,7 @@ func (c *Conn) sendLarge(ctx context.Context, head, body []byte, call *pendingCa
 				return 0, err
 			}
 			call.streamOffset = math.MaxUint64 // the call cannot run before its last frame is written
-			p = newChunker(id, head, body)
+			chunks = newChunker(id, head, body)
 		case !c.calls.has(id):
 			// The call was completed before it was fully sent, for example by a refusal. The cancel frame ends the partial message.
 			c.out.unlockAndFlush(false)
@@ -213,7 +213,7 @@ func (c *Conn) sendLarge(ctx context.Context, head, body []byte, call *pendingCa
 			return id, nil
 		}
 		position := c.out.position()
-		c.out.pending, ended = p.appendNextFrame(c.out.pending, kindCall)
+		c.out.pending, ended = chunks.appendNextFrame(c.out.pending, kindCall)
 		if ended {
 			call.streamOffset = position
 		}

@@ -170,7 +170,7 @@ func (t *task) sendLargeReply() {
 	case <-out.closed:
 		return
 	}
-	p := newChunker(t.id, nil, t.reply.Bytes())
+	chunks := newChunker(t.id, nil, t.reply.Bytes())
 	for ended := false; !ended; {
 		if t.canceled.Load() {
 			t.sendFrame(kindError, appendError(nil, &status.Error{Code: status.Canceled}, false))
@@ -179,23 +179,23 @@ func (t *task) sendLargeReply() {
 		if ok, _ := out.lockWithSpace(nil, maxPendingBeforeChunk); !ok {
 			return
 		}
-		out.pending, ended = p.appendNextFrame(t.appendReport(out.pending), kindReply)
+		out.pending, ended = chunks.appendNextFrame(t.appendReport(out.pending), kindReply)
 		out.unlockAndFlush(false)
 	}
 }
 
 // finish removes the task from its connection and from all counters, and recycles it.
 func (t *task) finish() {
-	p := t.conn
-	p.inFlight.Add(-1)
-	p.exec.inFlight.Add(-1)
-	p.metrics.incomingCalls.Add(-1)
-	p.exec.heldBytes.Add(-t.heldBytes)
-	p.mu.Lock()
-	delete(p.calls, t.id)
-	p.unlockAndCloseIfDrained()
-	p.exec.recycle(t)
-	p.tasks.Done()
+	conn := t.conn
+	conn.inFlight.Add(-1)
+	conn.exec.inFlight.Add(-1)
+	conn.metrics.incomingCalls.Add(-1)
+	conn.exec.heldBytes.Add(-t.heldBytes)
+	conn.mu.Lock()
+	delete(conn.calls, t.id)
+	conn.unlockAndCloseIfDrained()
+	conn.exec.recycle(t)
+	conn.tasks.Done()
 }
 
 // maxPooledBuffer is the capacity of the largest buffer that is reused for another call.

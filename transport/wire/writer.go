@@ -43,13 +43,13 @@ type frameWriter struct {
 	epoch          time.Time
 
 	// mu guards the fields below, and is never held during a write. The lock of a callTable may be taken while it is held.
-	mu         sync.Mutex
-	pending    []byte
-	spare      []byte
-	spaceFreed wake.Signal
-	writing    bool
-	ending     bool
-	err        error
+	mu             sync.Mutex
+	pending        []byte
+	spare          []byte
+	spaceFreed     wake.Signal
+	writing        bool
+	closeRequested bool
+	err            error
 	// startedBytes counts the bytes that were passed to Write. Bytes after that position have certainly not been sent.
 	startedBytes uint64
 }
@@ -83,7 +83,7 @@ func (w *frameWriter) position() uint64 { return w.startedBytes + uint64(len(w.p
 // unlockAndFlush unlocks mu and makes sure that the pending frames get written. If no write is in progress, the calling goroutine
 // writes them itself, provided that writeDirectly is true and maxDirectWriteBytes allows it. Otherwise writeLoop does.
 func (w *frameWriter) unlockAndFlush(writeDirectly bool) {
-	if w.writing || (len(w.pending) == 0 && !w.ending) {
+	if w.writing || (len(w.pending) == 0 && !w.closeRequested) {
 		w.mu.Unlock()
 		return
 	}
@@ -103,7 +103,7 @@ func (w *frameWriter) unlockAndFlush(writeDirectly bool) {
 // queued, which happens when a peer provokes responses and does not read them.
 func (w *frameWriter) enqueue(k frameKind, id uint64, payload []byte) {
 	w.mu.Lock()
-	if w.err != nil || w.ending {
+	if w.err != nil || w.closeRequested {
 		w.mu.Unlock()
 		return
 	}
@@ -140,7 +140,7 @@ func (w *frameWriter) flush(maxWrites int) (done bool) {
 		}
 		if len(w.pending) == 0 || w.err != nil {
 			w.writing = false
-			closing := w.ending && w.err == nil
+			closing := w.closeRequested && w.err == nil
 			w.mu.Unlock()
 			if closing {
 				w.closeWrite()
@@ -183,11 +183,11 @@ func (w *frameWriter) currentWriteDuration() time.Duration {
 // closeAfterFlush closes the connection for writing as soon as all pending frames are written.
 func (w *frameWriter) closeAfterFlush() {
 	w.mu.Lock()
-	if w.err != nil || w.ending {
+	if w.err != nil || w.closeRequested {
 		w.mu.Unlock()
 		return
 	}
-	w.ending = true
+	w.closeRequested = true
 	w.unlockAndFlush(false)
 }
 

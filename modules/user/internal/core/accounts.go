@@ -60,12 +60,12 @@ func (a Account) checkPasswordUnchanged(current Account) error {
 }
 
 // setEmail sets the address. A new address is neither verified nor confirmed, unless the request included the current password, which
-// confirms it. proven is then the account as it was when that password was checked. Otherwise proven is nil.
-func (a *Account) setEmail(email string, proven *Account) {
+// confirms it. authenticated is then the account as it was when that password was checked. Otherwise it is nil.
+func (a *Account) setEmail(email string, authenticated *Account) {
 	if email != a.Email {
 		a.Email, a.EmailVerified, a.EmailUnconfirmed = email, false, true
 	}
-	if proven != nil && proven.PasswordHash == a.PasswordHash {
+	if authenticated != nil && authenticated.PasswordHash == a.PasswordHash {
 		a.EmailUnconfirmed = false
 	}
 }
@@ -225,13 +225,13 @@ func (a *Accounts) Update(ctx context.Context, req user.UpdateRequest) (user.Use
 			return user.User{}, err
 		}
 	}
-	var proven *Account
+	var authenticated *Account
 	if req.CurrentPassword != "" {
 		account, err := a.auth.verifyByID(ctx, req.ID, req.CurrentPassword, req.Client)
 		if err != nil {
 			return user.User{}, StatusError(err)
 		}
-		proven = &account
+		authenticated = &account
 	}
 	var after Account
 	err := a.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
@@ -244,7 +244,7 @@ func (a *Accounts) Update(ctx context.Context, req user.UpdateRequest) (user.Use
 			after.Name = *req.Name
 		}
 		if req.Email != nil {
-			after.setEmail(*req.Email, proven)
+			after.setEmail(*req.Email, authenticated)
 		}
 		if after.Name == before.Name && after.Email == before.Email {
 			if after.EmailUnconfirmed == before.EmailUnconfirmed {
