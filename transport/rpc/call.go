@@ -229,7 +229,7 @@ func (c *boundCall[Req, Resp]) finish(ctx context.Context, m *callMetrics, span 
 		if m == &c.remoteMetrics && isRemoteError(err) {
 			failure = status.WithoutCause(err) // the other node has already logged it
 		} else {
-			failure = c.d.reduceError(ctx, c.caller, c.method, err)
+			failure = c.d.errorForCaller(ctx, c.caller, c.method, err)
 		}
 	}
 	if span != nil {

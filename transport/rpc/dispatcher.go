@@ -386,9 +386,9 @@ func moduleOf(method string) string {
 // clock returns the time since the dispatcher was created. It reads only the monotonic clock, which costs half as much as time.Now.
 func (d *Dispatcher) clock() time.Duration { return time.Since(d.epoch) }
 
-// reduceError reduces a handler's error to the parts that its caller may see. It logs an Internal error, because the caller does not
+// errorForCaller reduces a handler's error to the parts that its caller may see. It logs an Internal error, because the caller does not
 // get the cause.
-func (d *Dispatcher) reduceError(ctx context.Context, caller contract.Caller, method string, err error) *status.Error {
+func (d *Dispatcher) errorForCaller(ctx context.Context, caller contract.Caller, method string, err error) *status.Error {
 	e := status.WithoutCause(err)
 	if e.Code == status.Internal {
 		d.log.ErrorContext(ctx, "call failed", "method", method, "caller", string(caller), "err", err)

@@ -94,7 +94,7 @@ func (s *slot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher, r *w
 		}
 		var failure *status.Error
 		if err != nil {
-			failure = d.reduceError(ctx, caller, s.info.Name, err)
+			failure = d.errorForCaller(ctx, caller, s.info.Name, err)
 			err = failure
 		}
 		if span != nil {

@@ -160,9 +160,9 @@ func newChunker(id uint64, head, body []byte) chunker {
 
 // appendNextFrame appends a chunk frame. If the remainder fits in one frame, it appends a frame of the kind last instead, and reports
 // that the message has ended.
-func (c *chunker) appendNextFrame(b []byte, last frameKind) (out []byte, ended bool) {
+func (c *chunker) appendNextFrame(b []byte, finalKind frameKind) (out []byte, ended bool) {
 	if len(c.head)+len(c.body) <= maxFramePayload {
-		b = appendHead(b, last, c.id, len(c.head)+len(c.body))
+		b = appendHead(b, finalKind, c.id, len(c.head)+len(c.body))
 		return append(append(b, c.head...), c.body...), true
 	}
 	size := maxFramePayload - chunkPrefixSize

@@ -15,7 +15,8 @@ import (
 // Rate says how many requests each route measures.
 type Rate struct {
 	// A route measures Burst requests in a row, and then one in each Interval.
-	Burst, Interval time.Duration
+	Burst    int64
+	Interval time.Duration
 	// PerCall is the request time that a route must accumulate for each measured call. Measuring a call costs up to 15 µs, which is
 	// under 1 % of 2 ms.
 	PerCall time.Duration
@@ -54,7 +55,7 @@ func (s *Sampler) ShouldMeasure(now time.Time) bool {
 		if oldFullAt == 0 {
 			fullAt = at
 		}
-		if fullAt += int64(Sampling.Interval); fullAt-at > int64(Sampling.Burst*Sampling.Interval) {
+		if fullAt += int64(Sampling.Interval); fullAt-at > Sampling.Burst*int64(Sampling.Interval) {
 			return false
 		}
 		if s.fullAt.CompareAndSwap(oldFullAt, fullAt) {
@@ -66,7 +67,7 @@ func (s *Sampler) ShouldMeasure(now time.Time) bool {
 // Charge accounts for the cost of a measured request. After the route's first burst, it skips enough requests to add up to
 // Rate.PerCall for each call. So a fast route measures few of its requests, and a slow route measures all.
 func (s *Sampler) Charge(began time.Time, took time.Duration, calls int) {
-	if s.measured.Add(1) >= int64(Sampling.Burst) {
+	if s.measured.Add(1) >= Sampling.Burst {
 		s.resumeAt.Store(int64(began.Sub(epoch) + maxSkipDuration))
 		s.toSkip.Store(int64(time.Duration(calls) * Sampling.PerCall / max(took, 1)))
 	}

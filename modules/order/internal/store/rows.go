@@ -110,7 +110,7 @@ func (r rows) Response(ctx context.Context, s core.KeyScope) (core.StoredRespons
 	return response, nil
 }
 
-func (r rows) PutResponse(ctx context.Context, response core.StoredResponse, expired time.Time) (bool, error) {
+func (r rows) PutResponse(ctx context.Context, response core.StoredResponse, cutoff time.Time) (bool, error) {
 	encoded, err := json.Marshal(response.Order)
 	if err != nil {
 		return false, fmt.Errorf("encode the stored response for key %q: %w", response.Key, err)
@@ -118,7 +118,7 @@ func (r rows) PutResponse(ctx context.Context, response core.StoredResponse, exp
 	n, err := r.q.PutResponse(ctx, db.PutResponseParams{
 		Subject: response.Subject, Operation: response.Operation, Key: response.Key, Answer: string(encoded), CreatedAt: response.StoredAt.UnixMicro(),
 		Fingerprint: append([]byte{}, response.Fingerprint...), // never nil, which would be stored as NULL
-		CreatedAt_2: expired.UnixMicro(),
+		CreatedAt_2: cutoff.UnixMicro(),
 	})
 	return n > 0, err
 }
