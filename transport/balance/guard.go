@@ -42,7 +42,7 @@ func (g *Guard) Follow(user any, shares func() []Share) {
 }
 
 // pickOrder is the order in which Pick considers instances: ready ones, draining ones, those of pulled versions, and finally ejected
-// and unreachable ones.
+// and unreachable ones. Each step selects either the pulled versions or the others, and their instances up to worstRank.
 var pickOrder = [...]struct {
 	pulled    bool
 	worstRank int

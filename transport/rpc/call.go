@@ -20,7 +20,7 @@ import (
 //
 // The function behaves the same wherever the module runs. It refuses the call if the caller is not allowed, if ctx has ended, or if a
 // transaction is open; the handler has then not run. Otherwise it records metrics, and a span if the caller's span is recorded. It
-// converts a panic to an Internal error, and reduces every error with status.Reduce.
+// converts a panic to an Internal error, and removes the cause from every error with status.WithoutCause.
 func Bind[Req, Resp any](l Link, m contract.Method[Req, Resp]) func(context.Context, Req) (Resp, error) {
 	c, err := newBoundCall(l, m)
 	switch {
@@ -221,8 +221,8 @@ func isolate(ctx context.Context) context.Context {
 	return out
 }
 
-// finish ends the span, and reduces and counts the error. It returns the zero reply with an error, because the wire would not carry a
-// partial reply either.
+// finish ends the span, counts the error and removes its cause. With an error it returns the zero reply, because the wire would not
+// carry a partial reply either.
 func (c *boundCall[Req, Resp]) finish(ctx context.Context, m *callMetrics, span trace.Span, resp Resp, err error) (Resp, error) {
 	var failure *status.Error
 	if err != nil {

@@ -42,8 +42,8 @@ func releaseBuffer(b *bytes.Buffer) {
 }
 
 // invokeRemote encodes the request and sends it to another node: to node, or to any instance if node is empty. It records metrics,
-// span and journal, and reduces errors, as invoke does. If the module starts on this node while the call waits for an instance, the
-// call begins again in invoke.
+// span and journal, and removes the causes of errors, as invoke does. If the module starts on this node while the call waits for an
+// instance, the call begins again in invoke.
 func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journal *contract.Journal, node string) (resp Resp, err error) {
 	var span trace.Span
 	if parent := trace.SpanFromContext(ctx); parent.IsRecording() {

@@ -386,8 +386,8 @@ func moduleOf(method string) string {
 // clock returns the time since the dispatcher was created. It reads only the monotonic clock, which costs half as much as time.Now.
 func (d *Dispatcher) clock() time.Duration { return time.Since(d.epoch) }
 
-// errorForCaller reduces a handler's error to the parts that its caller may see. It logs an Internal error, because the caller does not
-// get the cause.
+// errorForCaller returns a handler's error without its cause, which the caller must not see. It logs an Internal error, because the
+// cause would otherwise be lost.
 func (d *Dispatcher) errorForCaller(ctx context.Context, caller contract.Caller, method string, err error) *status.Error {
 	e := status.WithoutCause(err)
 	if e.Code == status.Internal {

@@ -13,8 +13,8 @@
 // # A call in the same process
 //
 // That function is boundCall.invoke (call.go). It checks the context, loads the handler from the slot, and runs it on the caller's
-// goroutine, without encoding anything. Afterwards it records the duration, and reduces an error to the parts that could also be
-// sent to another node.
+// goroutine, without encoding anything. Afterwards it records the duration. It removes the cause from an error, because the cause
+// would not be sent to another node either.
 //
 // # A call to another node
 //

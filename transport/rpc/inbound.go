@@ -44,7 +44,7 @@ func (d *Dispatcher) HandleRequest(ctx context.Context, r *wire.Request, reply *
 
 // handleRequest checks the caller and the principal of a call from another node, decodes the request, runs the handler and encodes the
 // reply. It repeats the permission check of the calling node, which it cannot trust. Like a local call, it converts a panic to an
-// error and reduces errors.
+// error, and removes the cause from every error.
 func (s *slot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher, r *wire.Request, reply *bytes.Buffer) (err error) {
 	handler := s.active.Load()
 	if handler == nil {

@@ -50,7 +50,7 @@ func newMetrics(r prometheus.Registerer) (*metrics, error) {
 			Help: "Calls for a user from nodes without a gateway, by whether a gateway has signed for whom (signed, unsigned, refused).",
 		}, []string{"proof"}),
 	}
-	// export each series as 0, so that monitoring notices the first increase
+	// Export each series as 0, so that monitoring notices the first increase.
 	for _, proof := range []string{trust.Signed, trust.Unsigned, proofRefused} {
 		m.principals.WithLabelValues(proof)
 	}

@@ -46,7 +46,8 @@ type Remote struct {
 	metrics     *remoteMetrics
 	peers       *peerPool
 
-	// mu guards stops, the functions that end the service discovery of each module.
+	// stops are the functions that end the service discovery of each module. Start fills the slice without the lock, so it must return
+	// before Stop is called. mu lets only one of several calls of Stop take them.
 	mu    sync.Mutex
 	stops []func()
 }

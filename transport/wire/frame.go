@@ -158,7 +158,7 @@ func newChunker(id uint64, head, body []byte) chunker {
 	return chunker{id: id, total: uint32(len(head) + len(body)), head: head, body: body}
 }
 
-// appendNextFrame appends a chunk frame. If the remainder fits in one frame, it appends a frame of the kind last instead, and reports
+// appendNextFrame appends a chunk frame. If the remainder fits in one frame, it appends a frame of finalKind instead, and reports
 // that the message has ended.
 func (c *chunker) appendNextFrame(b []byte, finalKind frameKind) (out []byte, ended bool) {
 	if len(c.head)+len(c.body) <= maxFramePayload {

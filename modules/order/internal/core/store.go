@@ -44,7 +44,7 @@ type Rows interface {
 
 	Response(ctx context.Context, scope KeyScope) (StoredResponse, error)
 	// PutResponse stores a response and reports whether it did. It replaces an existing response with the same key only if that one
-	// was stored before the time expired.
+	// was stored before cutoff.
 	PutResponse(ctx context.Context, r StoredResponse, cutoff time.Time) (bool, error)
 	// RemoveResponses removes up to limit responses that were stored before a time, and returns their number.
 	RemoveResponses(ctx context.Context, before time.Time, limit int) (int, error)

@@ -23,8 +23,8 @@ type Account struct {
 	UpdatedAt time.Time
 	// Orders are the sums of the account's orders. Only OrderTotals changes them.
 	Orders Sums
-	// EmailVerified is true if a link to the address was opened. EmailUnconfirmed is true if the address was set without the password.
-	// See Addresses.
+	// EmailVerified is true if a link that was sent to the address was used, or if an operator has marked the address verified.
+	// EmailUnconfirmed is true if the address was set without the password, and the owner has not signed in with it since. See Addresses.
 	EmailVerified, EmailUnconfirmed bool
 }
 

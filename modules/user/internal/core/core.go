@@ -45,7 +45,8 @@ type Settings struct {
 	Roles []string
 	// RequireVerified rejects a sign-in while the account's address is not verified.
 	RequireVerified bool
-	MailQueue       MailQueue
+	// MailQueue is required.
+	MailQueue MailQueue
 	// Log may be nil.
 	Log *slog.Logger
 	// HasReplicas is true if other instances of the module may use the same database.

@@ -16,7 +16,7 @@ import (
 	"holon/transport/wake"
 )
 
-// maxQueueLength is the number of waiting mails from which requests for links are rejected.
+// maxQueueLength limits the queue: while this many mails wait, requests for links are rejected.
 const maxQueueLength = 10_000
 
 // Settings select the mails that are sent without a request, and set how long links are valid.

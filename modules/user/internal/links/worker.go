@@ -23,7 +23,7 @@ const (
 	claimTTL    = time.Minute
 	// recordTimeout limits the write of an attempt's result, which stopping the worker does not cancel.
 	recordTimeout = 5 * time.Second
-	// maxRetryAge is the age from which a failed mail is given up. Its row then stays for givenUpRetention.
+	// A mail that fails when it is older than maxRetryAge is given up. Its row then stays for givenUpRetention.
 	maxRetryAge      = 24 * time.Hour
 	givenUpRetention = 7 * 24 * time.Hour
 	// pollInterval is how often an idle worker reads the queue, to find mails that another replica has left behind.
