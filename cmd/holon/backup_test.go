@@ -43,7 +43,7 @@ func TestBackupUnderLoad(t *testing.T) {
 
 	elsewhere := t.TempDir()
 	out := holon(t, "restore", "--from", to, "--data-dir", elsewhere, "-o", "json")
-	var restored backup.Restored
+	var restored backup.RestoreResult
 	require.NoError(t, json.Unmarshal([]byte(out), &restored))
 	other := start(t, elsewhere)
 	load.setGateway(other.URL) // the tokens are good there too: the keys came along

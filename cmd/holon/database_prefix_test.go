@@ -22,7 +22,7 @@ func TestProgramsShareADatabase(t *testing.T) {
 	database := postgrestest.Database(t)
 	config, err := postgres.Parse(database)
 	require.NoError(t, err)
-	db := config.Open(postgres.Role{Name: "test", Loose: true}, 1)
+	db := config.Open(postgres.SessionOptions{Name: "test", Loose: true}, 1)
 	defer func() { require.NoError(t, db.Close()) }()
 	ask := func(statement string) (value string) {
 		t.Helper()

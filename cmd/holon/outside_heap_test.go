@@ -53,7 +53,7 @@ func TestOutsideTheHeap(t *testing.T) {
 	readers.Wait()
 	t.Logf("%d MiB outside of the heap and %d files", one.outsideHeap()>>20, one.files())
 	require.Less(t, one.outsideHeap(), int64(node.OutsideHeap))
-	require.LessOrEqual(t, one.files(), 2*storage.Files)
+	require.LessOrEqual(t, one.files(), 2*storage.MaxOpenFiles)
 }
 
 // OutsideHeap is what is in memory of the process, less what Go counts to its own limit, in bytes.

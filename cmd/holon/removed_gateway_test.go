@@ -43,7 +43,7 @@ func TestRemovedGatewayLosesHandlers(t *testing.T) {
 	answered := func() bool {
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://node/market/items/pen", nil)
 		require.NoError(t, err)
-		adapter.Address(r.Header, "market", market.Node+"~"+market.Boot, "192.0.2.1:1", "example.com")
+		adapter.SetTarget(r.Header, "market", market.Node+"~"+market.Boot, "192.0.2.1:1", "example.com")
 		_ = r.Write(c) // then there is no answer
 		resp, err := http.ReadResponse(bufio.NewReader(c), r)
 		if err != nil {

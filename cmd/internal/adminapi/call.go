@@ -45,7 +45,7 @@ func (h *CallHandler) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	reply, err := h.call(r.Context(), in)
-	failure, attrs := status.Reduce(err), []any{telemetry.AuditKey, "verb", "verb", "call", "order", brief([]byte(in.Method)), "by", by}
+	failure, attrs := status.WithoutCause(err), []any{telemetry.AuditKey, "verb", "verb", "call", "order", brief([]byte(in.Method)), "by", by}
 	if failure != nil {
 		h.Auth.log.Info("operator's command failed", append(attrs, "code", failure.Name())...)
 	} else {

@@ -25,7 +25,7 @@ func localOnly(h http.Handler) http.Handler {
 				With(status.DetailHint, "from another machine: ssh -L 7948:127.0.0.1:7948 HOST, then http://127.0.0.1:7948"+admin.ConsolePath))
 		case site != "" && site != "none" && site != "same-origin" && !opensConsole(r):
 			web.WriteProblem(w, r, status.New(status.PermissionDenied, "foreign_site", "the admin port refuses requests from web pages"))
-		case strings.Contains(strings.Join(r.Header["Via"], ","), adapter.Gateway):
+		case strings.Contains(strings.Join(r.Header["Via"], ","), adapter.ViaMarker):
 			web.WriteProblem(w, r, status.New(status.PermissionDenied, "by_gateway", "the admin port refuses requests that come through a gateway"))
 		default:
 			h.ServeHTTP(w, r)

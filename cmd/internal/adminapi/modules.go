@@ -104,7 +104,7 @@ func (r *ModuleReporter) waiting(ctx context.Context, faults map[string]error) (
 	office := r.Host.Events()
 	for _, err := range faults {
 		if silent(err) {
-			return admin.StatusOf(office.Counted()), ""
+			return admin.StatusOf(office.LastBacklog()), ""
 		}
 	}
 	backlog, err := admin.BacklogOf(ctx, office)

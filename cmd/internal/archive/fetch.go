@@ -41,7 +41,7 @@ func (c *Choice) Fetch(ctx context.Context, dir string, progress Progress) (back
 		if err == nil {
 			return c.describe(ctx, dir)
 		}
-		if _, local := errors.AsType[*backup.RoomError](err); local || ctx.Err() != nil || isBelow(err, dir) {
+		if _, local := errors.AsType[*backup.NoSpaceError](err); local || ctx.Err() != nil || isBelow(err, dir) {
 			return backup.Manifest{}, errors.Join(err, ctx.Err())
 		}
 		if !gone(err) {
@@ -145,7 +145,7 @@ func (c *Choice) measure(ctx context.Context, dir string) (total int64, err erro
 	}
 	free, err := storage.Free(dir)
 	if need += need/64 + spare; err == nil && free < need {
-		err = &backup.RoomError{Dir: dir, Need: need, Free: free}
+		err = &backup.NoSpaceError{Dir: dir, Need: need, Free: free}
 	}
 	return total, err
 }
@@ -157,10 +157,10 @@ func (c *Choice) describe(ctx context.Context, dir string) (backup.Manifest, err
 	for _, module := range c.Modules {
 		s, err := examine(ctx, dir, module)
 		if err == nil && s.StoreID != g.Stores[module] {
-			err = &backup.BadError{Dir: g.Address(), Err: fmt.Errorf("module %s is store %s, but %s says %s", module, s.StoreID, GenerationFile, g.Stores[module])}
+			err = &backup.DamagedError{Dir: g.Address(), Err: fmt.Errorf("module %s is store %s, but %s says %s", module, s.StoreID, GenerationFile, g.Stores[module])}
 		}
 		if errors.Is(err, storage.ErrCorrupt) {
-			err = &backup.BadError{Dir: g.Address(), Err: fmt.Errorf("its files are whole, but give a damaged database at %s: %w", stamp(c.Instant.At), err)}
+			err = &backup.DamagedError{Dir: g.Address(), Err: fmt.Errorf("its files are whole, but give a damaged database at %s: %w", stamp(c.Instant.At), err)}
 		}
 		if err != nil {
 			return backup.Manifest{}, err

@@ -172,5 +172,5 @@ func TestFetchChecksForRoomFirst(t *testing.T) {
 	require.NoError(t, err)
 
 	_, err = choose(t, root.String(), time.Time{}).Fetch(t.Context(), t.TempDir(), func(int64, int64) { t.Error("it has begun to read") })
-	require.ErrorAs(t, err, new(*backup.RoomError))
+	require.ErrorAs(t, err, new(*backup.NoSpaceError))
 }

@@ -173,7 +173,7 @@ func (d *Manager) Stop() {
 func backupRefused(err error) *status.Error {
 	code, reason, hint := status.Internal, "", ""
 	target, badTarget := errors.AsType[*backup.TargetError](err)
-	_, noRoom := errors.AsType[*backup.RoomError](err)
+	_, noRoom := errors.AsType[*backup.NoSpaceError](err)
 	_, locked := errors.AsType[*storage.LockedError](err)
 	switch {
 	case badTarget && target.Err != nil:

@@ -47,7 +47,7 @@ func AdviseMoved(err error, s *settings.Settings) error {
 	if !ok || lost.Server != "" {
 		return err
 	}
-	m, aside := backup.MovedAway(s.Config.Data.Dir, lost.StoreID)
+	m, aside := backup.FindMovedStore(s.Config.Data.Dir, lost.StoreID)
 	if aside == "" {
 		return err
 	}

@@ -22,7 +22,7 @@ import (
 const MoveAdvice = "To move a module without loss, use holon move, or stop its node first and restore a backup taken with: holon backup --move"
 
 // BackUpStopped backs up modules that no node runs, in this process. Its errors say what to type next.
-func BackUpStopped(ctx context.Context, s *settings.Settings, of backup.Stopped, to string, log *slog.Logger) (admin.BackupTaken, error) {
+func BackUpStopped(ctx context.Context, s *settings.Settings, of backup.StoppedModules, to string, log *slog.Logger) (admin.BackupTaken, error) {
 	m, aside, err := backup.TakeStopped(ctx, backup.Params{
 		To: to, Version: s.Program.Version, Reserve: int64(s.Config.Data.MinFree), Summary: eventlog.Summary, Log: log,
 		Topology: topology.Capture(of.DataDir, log),
@@ -38,7 +38,7 @@ func BackUpStopped(ctx context.Context, s *settings.Settings, of backup.Stopped,
 	return admin.BackupTaken{Dir: to, SameDisk: sameDisk(to, of.DataDir), Aside: aside, Manifest: m}, nil
 }
 
-func stoppedRefused(err error, of backup.Stopped) error {
+func stoppedRefused(err error, of backup.StoppedModules) error {
 	locked, isLocked := errors.AsType[*storage.LockedError](err)
 	switch hint := backupRefused(err).Details[status.DetailHint]; {
 	case isLocked && locked.Owner.Node != "":

@@ -79,7 +79,7 @@ func (l *till) module() modules.Module {
 			modules.Methods(func(db *storage.DB, outbox *events.Outbox) []rpc.Handler {
 				return []rpc.Handler{
 					rpc.Handle(look, func(ctx context.Context, none struct{}) (struct{}, error) {
-						contract.JournalOf(ctx).Note(time.Now(), contract.Call{Method: "stock.count"})
+						contract.JournalOf(ctx).AddCall(time.Now(), contract.Call{Method: "stock.count"})
 						err := l.note(look.Name)(ctx, sale{})
 						if l.looked.Swap(true) { // as a delete does, which is idempotent all the same
 							err = status.New(status.NotFound, "", "it is gone")

@@ -124,7 +124,7 @@ func (b *backingUp) ofStopped(c *cobra.Command, e program.Environment) error {
 	if err != nil {
 		return err
 	}
-	taken, err := backups.BackUpStopped(c.Context(), s, backup.Stopped{DataDir: dir, Modules: modules, Move: b.move}, b.to, log)
+	taken, err := backups.BackUpStopped(c.Context(), s, backup.StoppedModules{DataDir: dir, Modules: modules, Move: b.move}, b.to, log)
 	if err != nil {
 		return err
 	}

@@ -67,7 +67,7 @@ func tidily(ctx context.Context, work func(context.Context) error) error {
 	signal.Notify(pipes, syscall.SIGPIPE)
 	defer signal.Stop(pipes)
 	err := work(ctx)
-	if err != nil && ctx.Err() != nil && !isA[*storage.UnfinishedRestoreError](err) && !isA[*backup.FinishedError](err) {
+	if err != nil && ctx.Err() != nil && !isA[*storage.UnfinishedRestoreError](err) && !isA[*backup.PriorRestoreFinishedError](err) {
 		return errInterrupted
 	}
 	return err
@@ -92,7 +92,7 @@ func (b *backupReader) prove(choice *archive.Choice, use func(folder string, m b
 		}
 		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 		m, err := choice.Fetch(ctx, dir, showProgress(b.c.ErrOrStderr()))
-		if isA[*backup.RoomError](err) || errors.Is(err, syscall.ENOSPC) {
+		if isA[*backup.NoSpaceError](err) || errors.Is(err, syscall.ENOSPC) {
 			return exit.Errorf("set TMPDIR to a folder with more room", "%v", err)
 		} else if err != nil {
 			return b.refused(err, choice, nil)
@@ -120,7 +120,7 @@ func (b *backupReader) feed(p *backup.RestoreParams, named bool, review func(fol
 			return nil, b.refused(err, nil, p.Only)
 		}
 		if p.Memo, err = encodeMemo(nil, m, named); err != nil {
-			return nil, b.refused(&backup.BadError{Dir: b.from, Err: err}, nil, p.Only)
+			return nil, b.refused(&backup.DamagedError{Dir: b.from, Err: err}, nil, p.Only)
 		}
 		return nil, review(b.from, m)
 	}
@@ -133,7 +133,7 @@ func (b *backupReader) feed(p *backup.RestoreParams, named bool, review func(fol
 		return m, review(dir, m)
 	}
 	if p.Memo, err = encodeMemo(choice, backup.Manifest{}, named); err != nil {
-		return nil, b.refused(&backup.BadError{Dir: p.From, Err: err}, choice, nil)
+		return nil, b.refused(&backup.DamagedError{Dir: p.From, Err: err}, choice, nil)
 	}
 	return choice, nil
 }
@@ -152,7 +152,7 @@ func (b *backupReader) interrupted(only []string) (left storage.Swap, ok bool) {
 
 // refused adds the command to type next. It returns nil for nil.
 func (b *backupReader) refused(err error, choice *archive.Choice, only []string) error {
-	if finished, ok := errors.AsType[*backup.FinishedError](err); ok {
+	if finished, ok := errors.AsType[*backup.PriorRestoreFinishedError](err); ok {
 		text, code := exit.Explain(b.refused(finished.Err, choice, only))
 		_, next, _ := strings.Cut(text, "\n  → ")
 		return &exit.Error{Code: code, Text: err.Error(), Next: next}
@@ -175,16 +175,16 @@ func (b *backupReader) refused(err error, choice *archive.Choice, only []string)
 	case isUnreadable:
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error() + "; it may be the newest of node " + unreadable.ID.Node(),
 			Next: "name another node or generation with --from; holon backup ls lists them"}
-	case isA[*backup.BadError](e) && choice != nil:
+	case isA[*backup.DamagedError](e) && choice != nil:
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "try an earlier instant with --at; holon backup ls shows the range"}
-	case isA[*backup.BadError](e) && b.lacksManifest():
+	case isA[*backup.DamagedError](e) && b.lacksManifest():
 		return &exit.Error{Code: exit.Corrupt, Text: b.from + " has no backup: there is no manifest.json in it, and no generation of a continuous backup",
 			Next: "check the address, and that its disk is mounted: --from is backup.to, or a folder that holon backup has made"}
-	case isA[*backup.BadError](e):
+	case isA[*backup.DamagedError](e):
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "verify another backup: holon restore --dry-run --from, with its folder"}
 	case isA[*storage.UnfinishedRestoreError](e):
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "repeat the command: it continues where it stopped"}
-	case isA[*backup.RoomError](e), errors.Is(e, syscall.ENOSPC):
+	case isA[*backup.NoSpaceError](e), errors.Is(e, syscall.ENOSPC):
 		return exit.Errorf("free some space there, and repeat the command", "%v", err)
 	case isA[*archive.RangeError](e):
 		return exit.Errorf("give a time in that range with --at, or leave it out for the newest instant; holon backup ls lists other generations", "%v", err)

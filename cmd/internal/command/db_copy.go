@@ -121,7 +121,7 @@ func (p *copying) do(c *cobra.Command, s *settings.Settings) (err error) {
 	if modules, err = withoutMoved(c, p, modules); err != nil {
 		return err
 	}
-	mover, err := move.Begin(move.Params{
+	mover, err := move.NewCopier(move.Params{
 		DataDir: p.dir, Server: p.server.WithConnections(s.Config.DatabaseConnections), Prefix: s.Config.DatabasePrefix,
 		Store: func(module, dataDir string, server *storage.Server) (*storage.DB, error) {
 			return node.Store(s, module, dataDir, server)
@@ -132,9 +132,9 @@ func (p *copying) do(c *cobra.Command, s *settings.Settings) (err error) {
 		return copyRefused(p, err, s, "")
 	}
 	defer func() { err = errors.Join(err, mover.Close()) }()
-	check, one := mover.CheckToServer, mover.ToServer
+	check, one := mover.CheckCopyToPostgres, mover.CopyToPostgres
 	if !p.toServer() {
-		check, one = mover.CheckToFiles, mover.ToFiles
+		check, one = mover.CheckCopyToSQLite, mover.CopyToSQLite
 	}
 	checked, err := p.checkAll(c.Context(), check, modules, s)
 	if err != nil {
@@ -176,9 +176,9 @@ func (p *copying) checkAll(ctx context.Context, check func(context.Context, stri
 		switch r, err := check(ctx, module); {
 		case err == nil:
 			checked = append(checked, r)
-		case isA[*move.UnlikeError](err):
+		case isA[*move.IncompatibleError](err):
 			unlike = append(unlike, err)
-		case p.check || ctx.Err() != nil || postgres.KindOf(err) == postgres.Away:
+		case p.check || ctx.Err() != nil || postgres.KindOf(err) == postgres.Unavailable:
 			return nil, copyRefused(p, err, s, module)
 		}
 	}

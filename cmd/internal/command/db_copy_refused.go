@@ -19,7 +19,7 @@ import (
 func copyRefused(p *copying, err error, s *settings.Settings, module string) error {
 	running, isRunning := errors.AsType[*move.RunningError](err)
 	exists, isThere := errors.AsType[*move.ExistsError](err)
-	differ, isDifferent := errors.AsType[*move.DifferError](err)
+	differ, isDifferent := errors.AsType[*move.MismatchError](err)
 	schema := s.Config.DatabasePrefix + module
 	again := "type the same again: it starts over with module " + module
 	switch {
@@ -40,13 +40,13 @@ func copyRefused(p *copying, err error, s *settings.Settings, module string) err
 		return exit.Errorf("copy with that program, or name this program's schemas with --database-prefix", "%v", err)
 	case isA[*storage.NoSchemaError](err), postgres.KindOf(err) == postgres.Refused:
 		return exit.Errorf("holon db init "+text.Quoted(postgres.Redact(p.url))+settings.PrefixFlag(s)+" --admin postgres://postgres@HOST", "%v", err)
-	case isA[*move.UnlikeError](err):
+	case isA[*move.IncompatibleError](err):
 		return exit.Errorf("mend that, and "+again, "%v", err)
-	case errors.Is(err, move.ErrBehind):
+	case errors.Is(err, move.ErrPendingMigrations):
 		return exit.Errorf("start this release on the data once, or copy without --check, which migrates first", "%v", err)
 	case isA[*storage.LaterSchemaError](err):
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "copy with the release that ran last on this data"}
-	case postgres.KindOf(err) == postgres.Away:
+	case postgres.KindOf(err) == postgres.Unavailable:
 		return exit.Errorf(again, "the database server at %s cannot be reached: %v", p.server.Where(), err)
 	case folder.NoRoom(err):
 		return exit.Errorf("make room there, and "+again, "%v", err)

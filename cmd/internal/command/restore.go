@@ -179,7 +179,7 @@ func (r *restoring) do(c *cobra.Command, s *settings.Settings, reader *backupRea
 	if choice != nil && len(choice.Modules) == 0 {
 		return r.recordsOnly(c, p, choice)
 	}
-	var done backup.Restored
+	var done backup.RestoreResult
 	err = tidily(c.Context(), func(ctx context.Context) (err error) {
 		done, err = backup.Restore(ctx, p)
 		return err
@@ -192,7 +192,7 @@ func (r *restoring) do(c *cobra.Command, s *settings.Settings, reader *backupRea
 	}
 	if r.output == "json" {
 		return text.PrintJSON(c, struct {
-			backup.Restored
+			backup.RestoreResult
 			Ahead      []subscriberAhead `json:"subscribers_ahead,omitempty"`
 			Continuous *chosen           `json:"continuous,omitempty"`
 			Access     string            `json:"access_advice,omitempty"`
@@ -216,7 +216,7 @@ func (r *restoring) recordsOnly(c *cobra.Command, p backup.RestoreParams, choice
 		if err := storage.MkdirAllSynced(p.DataDir); err != nil {
 			return fmt.Errorf("make the data dir: %w", err)
 		}
-		if err := p.Placed(backup.Restored{}, p.Memo); err != nil {
+		if err := p.Placed(backup.RestoreResult{}, p.Memo); err != nil {
 			return err
 		}
 	}
@@ -235,7 +235,7 @@ func isA[E error](err error) bool {
 	return ok
 }
 
-func writeRestored(w io.Writer, done backup.Restored, from string, choice *archive.Choice, asked time.Time, dir string) error {
+func writeRestored(w io.Writer, done backup.RestoreResult, from string, choice *archive.Choice, asked time.Time, dir string) error {
 	at := done.Manifest.TakenAt.Format(time.RFC3339)
 	if done.Finished {
 		fmt.Fprintf(w, "finished the interrupted restore of %s: data dir %s now has the data of %s\n", from, dir, at)

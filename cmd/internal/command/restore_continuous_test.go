@@ -87,10 +87,10 @@ func TestRestoreToAnInstant(t *testing.T) {
 
 	require.Contains(t, r.enter(exit.OK, "restore --at 1m"), "the backup has no change between then and")
 	require.Equal(t, []int{4, 4}, []int{r.rows("user"), r.rows("order")})
-	require.NoDirExists(t, storage.Restoring(r.dir))
+	require.NoDirExists(t, storage.RestoreDir(r.dir))
 	note, err := archive.ReadNote(r.dir, "user")
 	require.NoError(t, err)
-	known, err := storage.Remembered(r.dir, "user")
+	known, err := storage.RecordedStoreID(r.dir, "user")
 	require.NoError(t, err)
 	require.Equal(t, archive.Note{Mark: note.Mark, StoreID: known, Follows: []archive.ID{w.ID}}, note)
 	require.NotEqual(t, w.Stores["user"], known, "restored data is a new store")
@@ -223,8 +223,8 @@ func TestRestoreIsFinishedWithoutTheBackup(t *testing.T) {
 	r := newRestorer(t)
 	obstacle := filepath.Join(r.dir, "user.backup", "file")
 	require.NoError(t, os.MkdirAll(obstacle, 0o700))
-	require.NoError(t, os.MkdirAll(storage.Restoring(r.dir), 0o700))
-	require.NoError(t, os.WriteFile(filepath.Join(storage.Restoring(r.dir), "user.db.tmp"), []byte("left by kill -9"), 0o600))
+	require.NoError(t, os.MkdirAll(storage.RestoreDir(r.dir), 0o700))
+	require.NoError(t, os.WriteFile(filepath.Join(storage.RestoreDir(r.dir), "user.db.tmp"), []byte("left by kill -9"), 0o600))
 	command := "restore --at 1m --from " + root.String()
 	require.Contains(t, r.enter(exit.Corrupt, command), "repeat the command")
 	_, err := backup.Restore(t.Context(), backup.RestoreParams{From: "other", DataDir: r.dir, Only: []string{"user"}, Placed: updateRecords(r.dir, ""),
@@ -257,7 +257,7 @@ func TestCtrlCLeavesNoCopy(t *testing.T) {
 			return err
 		})
 		require.ErrorIs(t, err, errInterrupted)
-		require.NoDirExists(t, storage.Restoring(dir))
+		require.NoDirExists(t, storage.RestoreDir(dir))
 	}
 }
 

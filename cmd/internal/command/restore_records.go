@@ -67,8 +67,8 @@ func encodeMemo(c *archive.Choice, m backup.Manifest, named bool) (json.RawMessa
 
 // updateRecords returns the last step of a restore of either kind. The node's next generation then follows those of the restored
 // and of the replaced data, and its old flags run the right modules.
-func updateRecords(dataDir, release string) func(backup.Restored, json.RawMessage) error {
-	return func(done backup.Restored, raw json.RawMessage) error {
+func updateRecords(dataDir, release string) func(backup.RestoreResult, json.RawMessage) error {
+	return func(done backup.RestoreResult, raw json.RawMessage) error {
 		var memo restoreMemo
 		if len(raw) > 0 {
 			if err := json.Unmarshal(raw, &memo); err != nil {

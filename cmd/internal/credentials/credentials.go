@@ -206,7 +206,7 @@ func (l *Loader) fits(source trust.Source, node string) error {
 			return l.needsToken(node, ": the one that it has is for %s", listed(b.Modules))
 		}
 	}
-	if c := l.Settings.Config; !b.Seals() && !text.Loopback(c.Gossip.Addr) && !c.InsecureNetwork {
+	if c := l.Settings.Config; !b.HasGossipKey() && !text.Loopback(c.Gossip.Addr) && !c.InsecureNetwork {
 		return &exit.Error{Code: exit.Config, Text: "the bundle has no gossip key, so nodes on other machines ignore the gossip of this node",
 			Next: "put the output of holon cluster secret into a file, the same on all nodes, and name it with --gossip-key-file"}
 	}

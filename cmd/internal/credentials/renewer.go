@@ -75,7 +75,7 @@ func (r *Renewer) Run() {
 		if err != nil || time.Since(tried) < renewalAgain {
 			continue
 		}
-		due := r.Outdated() || time.Now().After(b.Until) || b.Aged(time.Now()) && time.Since(tried) > renewalPause
+		due := r.Outdated() || time.Now().After(b.Until) || b.NeedsRenewal(time.Now()) && time.Since(tried) > renewalPause
 		if due && (r.Credentials.own == "" || len(r.others()) > 0) { // one that has just started knows of none
 			tried = time.Now()
 			if r.renewed(ctx, b); r.hasNewAuthority(b) {

@@ -58,7 +58,7 @@ func (s *socket) refuse(why string) error {
 		With(status.DetailHint, "the output of the dev command says why; it starts the program again at the next change")
 	s.substitute = web.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { web.WriteProblem(w, r, problem) }),
 		web.DefaultLimits(), slog.New(slog.DiscardHandler))
-	s.substitute.Lame()
+	s.substitute.StartDrain()
 	s.substitute.Start(ln, func(error) {})
 	return nil
 }

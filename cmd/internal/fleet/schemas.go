@@ -74,7 +74,7 @@ func (s *schemas) drop() error {
 func (s *schemas) use(ctx context.Context, do func(context.Context, *sql.DB) error) error {
 	ctx, cancel := context.WithTimeout(ctx, serverWithin)
 	defer cancel()
-	db := s.database.Open(postgres.Role{Name: s.program.Name + " chaos", Patient: true}, 1)
+	db := s.database.Open(postgres.SessionOptions{Name: s.program.Name + " chaos", Patient: true}, 1)
 	defer func() { _ = db.Close() }() // the statement has committed
 	return do(ctx, db)
 }

@@ -63,7 +63,7 @@ func storeIDOf(p *Params, module string) (string, error) {
 	case db.StoreID() != "" || db.Shared():
 		return db.StoreID(), nil
 	default:
-		return storage.Remembered(p.Node.DataDir, module)
+		return storage.RecordedStoreID(p.Node.DataDir, module)
 	}
 }
 
@@ -150,8 +150,8 @@ func storeOnServer(ctx context.Context, p *Params, module string) (string, error
 	if err != nil {
 		return "", err
 	}
-	pool := server.Database.Open(postgres.Role{Schema: schema, Name: "holon move", Loose: true}, 1)
-	standing, err := server.StandingOf(ctx, pool, module)
+	pool := server.Database.Open(postgres.SessionOptions{Schema: schema, Name: "holon move", Loose: true}, 1)
+	standing, err := server.SchemaStateOf(ctx, pool, module)
 	if err = errors.Join(err, pool.Close()); err != nil {
 		return "", refuse("check --database on node "+p.Node.Name, "node %s cannot use the database at %s: %v", p.Node.Name, server.Database.Where(), err)
 	}

@@ -90,7 +90,7 @@ func (l *Local) Start(ctx context.Context, module string) error {
 	if err := l.Cluster.Place(l.Announcement(module)); err != nil {
 		return err
 	}
-	defer l.Cluster.Spread(ctx)
+	defer l.Cluster.PushState(ctx)
 	return l.Runs.Start(ctx, module)
 }
 
@@ -99,7 +99,7 @@ func (l *Local) Hold(ctx context.Context, module string) (time.Time, error) {
 		db := l.Host.Store(module)
 		// Freeing, because a full disk is a reason to move.
 		err := l.Cluster.MarkGiven(ctx, module, func(ctx context.Context, h cluster.Home) error {
-			return db.Settle(storage.Freeing(ctx), h.Settled, h.Mark)
+			return db.RecordHome(storage.Freeing(ctx), h.Settled, h.Mark)
 		})
 		if err != nil {
 			return time.Time{}, err
@@ -125,7 +125,7 @@ func (l *Local) Remove(ctx context.Context, module string) {
 
 func (l *Local) Withdraw(ctx context.Context, module string) {
 	l.Cluster.Unplace(module)
-	l.Cluster.Spread(ctx)
+	l.Cluster.PushState(ctx)
 }
 
 func (l *Local) Elsewhere(module string) (node string, serves bool) {

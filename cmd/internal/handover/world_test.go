@@ -205,7 +205,7 @@ func reduced(err error) error {
 	if err == nil {
 		return nil
 	}
-	return status.Reduce(err)
+	return status.WithoutCause(err)
 }
 
 // expect does what the node of a command does, up to the target's plan.

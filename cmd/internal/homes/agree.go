@@ -16,7 +16,7 @@ import (
 // server where it has a file, or in another database. It refuses another program's data unless a node of the cluster has that too.
 func (c *Claims) agreeOnServer(ctx context.Context, d *storage.DB) error {
 	if d.Shared() {
-		if err := c.Cluster.Meet(ctx); err != nil {
+		if err := c.Cluster.AwaitMembers(ctx); err != nil {
 			return err
 		}
 	}

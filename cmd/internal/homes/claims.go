@@ -53,14 +53,14 @@ func (c *Claims) Settle(ctx context.Context) error {
 			return err
 		}
 		was := d.Tenure()
-		_, err := c.Cluster.Settle(ctx, cluster.Claim{
+		_, err := c.Cluster.ClaimHome(ctx, cluster.Claim{
 			Module: d.Module(), StoreID: d.StoreID(), Settled: was.Since, Marks: was.Marks, NewStore: d.Placed(),
 			Replaces: c.Restored.replaces(d),
-			Keep:     func(ctx context.Context, h cluster.Home) error { return d.Settle(ctx, h.Settled, h.Mark) },
+			Keep:     func(ctx context.Context, h cluster.Home) error { return d.RecordHome(ctx, h.Settled, h.Mark) },
 		})
 		if err == nil {
 			topology.RemoveOrigin(c.Restored.DataDir, d.Module())
-			d.Confirm(func(context.Context) error { return c.Cluster.Holds(d.Module()) })
+			d.SetOwnershipCheck(func(context.Context) error { return c.Cluster.CheckHome(d.Module()) })
 			if c.Settled != nil {
 				c.Settled(ctx, d)
 			}
@@ -77,7 +77,7 @@ func (c *Claims) Unsettle(ctx context.Context) error {
 		if at < 0 {
 			return errors.New("the node no longer has that store") // the cluster must not hear of a mark that nobody has kept
 		}
-		return stores[at].Settle(ctx, h.Settled, h.Mark)
+		return stores[at].RecordHome(ctx, h.Settled, h.Mark)
 	})
 	if err != nil {
 		c.Log.Info("could not mark the data as closed: a copy of it may be taken for the original", "err", err)

@@ -167,7 +167,7 @@ func TestOverruled(t *testing.T) {
 		t.Parallel()
 		_, b, _ := moved(t)
 		_, _, err := backup.TakeStopped(t.Context(), backup.Params{To: filepath.Join(t.TempDir(), "backup"), Log: quiet},
-			backup.Stopped{DataDir: b.dir.path, Modules: []string{"order"}, Move: true})
+			backup.StoppedModules{DataDir: b.dir.path, Modules: []string{"order"}, Move: true})
 		require.NoError(t, err)
 		require.Empty(t, start(t, b).Placed)
 	})

@@ -35,7 +35,7 @@ func TestCrashWhileGiving(t *testing.T) {
 	t.Parallel()
 	a, move := source(t)
 	require.NoError(t, os.WriteFile(a.dir.live("order")+"-wal", nil, 0o600))
-	require.NoError(t, os.Remove(a.dir.path+"/"+storage.NoteOf("order")), "as after a full disk")
+	require.NoError(t, os.Remove(a.dir.path+"/"+storage.RecordFileOf("order")), "as after a full disk")
 	afterEachCrash(t, a, func() {
 		require.NoError(t, a.Give(move))
 		require.NoError(t, a.Confirm(move.ID))

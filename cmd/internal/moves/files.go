@@ -49,7 +49,7 @@ func (d dataDir) resolve(stored Records) Records {
 	all := append(Records(nil), stored...)
 	for _, r := range stored {
 		if r.State == forcing && exists(d.live(r.Module)) { // first, because it takes the place of the module's other records
-			r.StoreID, _ = storage.Remembered(d.path, r.Module) // the store reports a note that cannot be read
+			r.StoreID, _ = storage.RecordedStoreID(d.path, r.Module) // the store reports a note that cannot be read
 			all = all.decide(r, Taken)
 		}
 	}
@@ -58,7 +58,7 @@ func (d dataDir) resolve(stored Records) Records {
 			continue
 		}
 		here := exists(d.live(r.Module))
-		noted, _ := storage.Remembered(d.path, r.Module) // likewise
+		noted, _ := storage.RecordedStoreID(d.path, r.Module) // likewise
 		other := here && noted != "" && noted != r.StoreID
 		switch {
 		case r.State == Taken && !here && d.leftByBackup(noted):
@@ -82,7 +82,7 @@ func (d dataDir) resolve(stored Records) Records {
 
 // leftByBackup reports whether holon backup --stopped --move has taken a store out of the data dir.
 func (d dataDir) leftByBackup(storeID string) bool {
-	_, aside := backup.MovedAway(d.path, storeID)
+	_, aside := backup.FindMovedStore(d.path, storeID)
 	return aside != ""
 }
 
@@ -192,7 +192,7 @@ func (d dataDir) moveStore(from, to string) error {
 
 // note has the data dir remember a store that has no more right than any other.
 func (d dataDir) note(module, storeID string) error {
-	return d.done(storage.RememberServer(d.path, module, storeID, ""))
+	return d.done(storage.RecordServerStore(d.path, module, storeID, ""))
 }
 
 // ownData returns a file of a module that is in the data dir, "" for none. A journal alone counts: it would be played into another file.

@@ -92,7 +92,7 @@ func (b *Book) finishForce(ctx context.Context, all Records, move Record) (Recor
 		all = all.drop(move)
 		return all, errors.Join(fmt.Errorf("the copy of %s %w: %w", move.Module, errUnfit, err), b.write(all))
 	}
-	note := func() error { return b.dir.done(storage.Remember(b.dir.path, move.Module, storeID)) }
+	note := func() error { return b.dir.done(storage.RecordStore(b.dir.path, move.Module, storeID)) }
 	if err := b.putInPlace(move.Module, from, note); err != nil {
 		return nil, fmt.Errorf("%w; the node's next start tries again to start %s from the copy", err, move.Module)
 	}
@@ -108,7 +108,7 @@ func (b *Book) renew(ctx context.Context, all Records, module string) (storeID, 
 		return "", "", err
 	}
 	err = storage.Edit(ctx, s.Path, module, func(ctx context.Context, tx storage.DBTX) (err error) {
-		if storeID, err = storage.Renew(ctx, s.Path, module, tx); err == nil {
+		if storeID, err = storage.AssignNewID(ctx, s.Path, module, tx); err == nil {
 			_, err = eventlog.Rearm(ctx, tx, time.Now())
 		}
 		return err

@@ -62,7 +62,7 @@ func (b *Book) prepareGiving(move Record) error {
 	if !exists(d.live(move.Module)) {
 		return fmt.Errorf("give module %s away: %s is missing", move.Module, d.live(move.Module))
 	}
-	noted, err := storage.Remembered(d.path, move.Module)
+	noted, err := storage.RecordedStoreID(d.path, move.Module)
 	switch {
 	case err != nil:
 		return err

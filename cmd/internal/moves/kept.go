@@ -33,7 +33,7 @@ func (d dataDir) clearMoved(module, storeID string) error {
 	if !d.keepsOther(module, storeID) {
 		return d.removeStore(moved)
 	}
-	aside, err := storage.Aside(d.path)
+	aside, err := storage.MakeReplacedDir(d.path)
 	if err != nil {
 		return err
 	}

@@ -100,7 +100,7 @@ func (b *Book) finish(ctx context.Context, all Records, log *slog.Logger) (_ Rec
 			err = d.tidy(all, r.Module)
 		case r.State == Whole && here: // by a restore, or with --new-store
 			var aside string
-			if aside, err = storage.Aside(d.path); err == nil {
+			if aside, err = storage.MakeReplacedDir(d.path); err == nil {
 				to := filepath.Join(d.path, aside, storage.FileOf(r.Module))
 				err = d.rename(d.incoming(r.Module), to)
 				log.Warn("the data dir has other data of a module that was moving here, so its copy was set aside", "module", r.Module, "copy", to)

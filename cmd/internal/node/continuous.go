@@ -23,7 +23,7 @@ func (n *node) newContinuous() (*continuous.Writer, error) {
 		Every: s.Config.Backup.Every, Keep: s.Config.Backup.Keep, MinFree: int64(s.Config.Data.MinFree),
 		Cluster: func() string { return cluster.View().Cluster },
 		Replaced: func() bool {
-			_ = cluster.Holds("") // a node that has stood still asks its peers first
+			_ = cluster.CheckHome("") // a node that has stood still asks its peers first
 			return len(cluster.Lost()) > 0
 		},
 		ClockJumped: func() bool { return host.Events().ClockJump().By != 0 },

@@ -121,7 +121,7 @@ func (m *membership) warnInsecure() {
 		select {
 		case <-tick.C:
 			m.log.Warn("anyone who reaches this node controls it (--insecure-network)", "at", at,
-				"without certificate", m.network.cluster.Unproved())
+				"without certificate", m.network.cluster.UncertifiedNodes())
 		case _, open := <-left:
 			if !open {
 				return

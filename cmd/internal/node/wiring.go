@@ -97,7 +97,7 @@ func (n *node) wire(ctx context.Context) error {
 
 // moduleFiles is how many open files the modules need that the node has now.
 func (n *node) moduleFiles() int {
-	placed, files := n.graph.Host.Placed(), storage.Files*len(n.graph.Host.Stores())
+	placed, files := n.graph.Host.Placed(), storage.MaxOpenFiles*len(n.graph.Host.Stores())
 	if slices.ContainsFunc(n.settings.Program.Modules, func(m modules.Module) bool { return m.HTTP != nil && slices.Contains(placed, m.Name) }) {
 		files += n.graph.Network.gatewayConns
 	}

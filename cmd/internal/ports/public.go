@@ -39,7 +39,7 @@ func (o *Opener) Public(api *web.API, limits web.Limits, secure *tls.Config, res
 	}
 	p.server, p.limits = web.NewServer(api, limits, o.Log), limits
 	if p.secure {
-		p.server.Secure(secure)
+		p.server.EnableTLS(secure)
 	}
 	return p, nil
 }
@@ -112,7 +112,7 @@ func (p *Public) Serve(context.Context) error {
 // Lame makes every response ask its client to use a new connection.
 func (p *Public) Lame() {
 	if p.server != nil {
-		p.server.Lame()
+		p.server.StartDrain()
 	}
 }
 

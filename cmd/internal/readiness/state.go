@@ -124,7 +124,7 @@ func (s *State) Awaited() string {
 		return "its own start"
 	}
 	w := s.Cluster
-	at := prospects{all: s.Settings.Program.Modules, placed: s.Host.Placed(), looking: !w.Joined() && !w.Tried(), joined: w.Joined(), view: w.View()}
+	at := prospects{all: s.Settings.Program.Modules, placed: s.Host.Placed(), looking: !w.Joined() && !w.JoinAttempted(), joined: w.Joined(), view: w.View()}
 	at.patient = time.Since(s.started)-s.took < patienceForPeers
 	if r := s.Routes; r != nil {
 		at.routes, at.keys = r.List(), r.HasKeys()

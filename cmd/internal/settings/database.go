@@ -66,7 +66,7 @@ func WarnOfDatabase(s *Settings, log *slog.Logger) {
 				"hint", "leave it out of --database and set PGPASSWORD, write it to ~/.pgpass, or set HOLON_DATABASE or HOLON_DATABASE_FILE")
 		}
 	}
-	if database, err := postgres.Parse(s.Config.Database); err == nil && database.Unproved() {
+	if database, err := postgres.Parse(s.Config.Database); err == nil && database.HasUnverifiedHost() {
 		log.Warn("the database server is on another machine, and its certificate is not checked: anyone on the network path can read and change all data",
 			"at", database.Where(), "hint", "leave sslmode out of database and unset PGSSLMODE, or use sslmode=verify-full")
 	}
@@ -91,7 +91,7 @@ func AdviseDatabase(err error, s *Settings) error {
 		return &exit.Error{Code: exit.Corrupt, Text: other.Error(), Next: "check --database and --database-prefix, or restore the database\n" +
 			"    To continue with what the database has: the same with --new-store " + other.Module}
 	}
-	if reason := postgres.Refusal(err); reason != "" {
+	if reason := postgres.RefusalReason(err); reason != "" {
 		next := "holon db init " + address
 		if strings.Contains(reason, "parameter") {
 			next = "correct that parameter in --database, or leave it out"

@@ -50,7 +50,7 @@ func Capture(dataDir string, log *slog.Logger, peers ...string) json.RawMessage 
 	r.Peers = slices.Compact(slices.Sorted(slices.Values(peers)))
 	files, err := os.ReadDir(dataDir)
 	for _, f := range files {
-		if module, isNote := strings.CutSuffix(f.Name(), storage.NoteOf("")); isNote && storage.IsModule(module) {
+		if module, isNote := strings.CutSuffix(f.Name(), storage.RecordFileOf("")); isNote && storage.IsModule(module) {
 			id, server, noteErr := storage.RecordedStore(dataDir, module)
 			if err = errors.Join(err, noteErr); id != "" {
 				r.Stores[module] = Store{ID: id, Server: server}
@@ -99,10 +99,10 @@ func (r Record) LeftOut(modules []string) []string {
 // the data dir has something of it. A node then refuses to start that module with an empty store. Calling Restore twice does no harm.
 func (r Record) Restore(dataDir, release string, restored []string) error {
 	for _, module := range r.LeftOut(restored) {
-		if exists(filepath.Join(dataDir, storage.NoteOf(module))) || exists(filepath.Join(dataDir, storage.FileOf(module))) {
+		if exists(filepath.Join(dataDir, storage.RecordFileOf(module))) || exists(filepath.Join(dataDir, storage.FileOf(module))) {
 			continue
 		}
-		if err := storage.RememberServer(dataDir, module, r.Stores[module].ID, r.Stores[module].Server); err != nil {
+		if err := storage.RecordServerStore(dataDir, module, r.Stores[module].ID, r.Stores[module].Server); err != nil {
 			return err
 		}
 	}

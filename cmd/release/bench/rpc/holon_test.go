@@ -93,7 +93,7 @@ func serveNode(ln net.Listener, secure func(net.Conn) (net.Conn, error)) error {
 		return err
 	}
 	s, err := wire.NewServer(wire.ServerParams{
-		Handler: d.Answer, Secure: secure, Limits: wire.DefaultLimits(), Log: quiet, Metrics: m,
+		Handler: d.HandleRequest, Secure: secure, Limits: wire.DefaultLimits(), Log: quiet, Metrics: m,
 		Hello: func() wire.Hello {
 			return wire.Hello{Node: "server", Boot: "boot", Modules: d.Offered([]contract.Contract{users})}
 		},

@@ -30,7 +30,7 @@ func mayReadClosed(principal contract.Principal) bool {
 	if principal.Key == "" {
 		return principal.Admin()
 	}
-	return !slices.Contains(principal.Scopes, contract.ScopeAll) && (principal.Holds(core.Scope) || principal.Covers("module", "registry") ||
+	return !slices.Contains(principal.Scopes, contract.ScopeAll) && (principal.HasScopeKind(core.Scope) || principal.Covers("module", "registry") ||
 		slices.ContainsFunc(readRouteIDs, func(id string) bool { return principal.Covers("route", id) }))
 }
 

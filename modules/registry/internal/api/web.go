@@ -142,7 +142,7 @@ func (r *routes) watch(ctx context.Context, in *watchIn, public bool) (func(*web
 		return nil, err
 	}
 	w.Resume(strings.TrimSpace(in.LastEventID))
-	if principal := contract.PrincipalOf(ctx); principal.Holds(core.Scope) || principal.Admin() {
+	if principal := contract.PrincipalOf(ctx); principal.HasScopeKind(core.Scope) || principal.Admin() {
 		w.ShowReasons(func(service string) bool { return core.MayLease(principal, service) })
 	}
 	return func(s *web.Stream) {

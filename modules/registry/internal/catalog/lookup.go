@@ -167,7 +167,7 @@ func filterByVersion(choice versions.Choice, all []registry.Instance) (chosen []
 	for i := range all {
 		texts[i] = all[i].Version
 	}
-	for _, i := range choice.Of(texts) {
+	for _, i := range choice.Select(texts) {
 		chosen = append(chosen, all[i])
 	}
 	return chosen

@@ -20,7 +20,7 @@ const Scope = "registry"
 // MayLease reports whether a principal may register instances of a service. Admins may, and so may API keys that were issued for that
 // service. A key with the scope * may not, because a registered instance receives the service's traffic.
 func MayLease(who contract.Principal, service string) bool {
-	return who.Holds(Scope) && who.Covers(Scope, service) || who.Key == "" && who.Admin()
+	return who.HasScopeKind(Scope) && who.Covers(Scope, service) || who.Key == "" && who.Admin()
 }
 
 // authorize returns PermissionDenied unless the caller may register instances of the service.
