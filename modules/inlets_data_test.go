@@ -99,9 +99,9 @@ func TestCopyKeepsReceipts(t *testing.T) {
 	t.Parallel()
 	config, err := postgres.Parse(database)
 	require.NoError(t, err)
-	copyData := func(way func(*move.Mover, context.Context, string) (move.Result, error), inbound bool) {
+	copyData := func(way func(*move.Copier, context.Context, string) (move.Result, error), inbound bool) {
 		t.Helper()
-		m, err := move.Begin(move.Params{DataDir: dir, Server: config, Store: func(_, dir string, server *storage.Server) (*storage.DB, error) {
+		m, err := move.NewCopier(move.Params{DataDir: dir, Server: config, Store: func(_, dir string, server *storage.Server) (*storage.DB, error) {
 			db, _, err := newStore(dir, server, inbound)
 			return db, err
 		}})
@@ -119,15 +119,15 @@ func TestCopyKeepsReceipts(t *testing.T) {
 		n.stop(t)
 	}
 	requireRepeats(setup{}, 0)
-	copyData((*move.Mover).ToServer, true)
+	copyData((*move.Copier).CopyToPostgres, true)
 	requireRepeats(setup{database: database}, 2)
-	copyData((*move.Mover).ToFiles, true)
+	copyData((*move.Copier).CopyToSQLite, true)
 	requireRepeats(setup{}, 2)
 
 	// A module that has no Inbound topics any more leaves its receipts behind.
-	copyData((*move.Mover).ToServer, false)
+	copyData((*move.Copier).CopyToPostgres, false)
 	requireRepeats(setup{database: database}, 0)
-	copyData((*move.Mover).ToFiles, false)
+	copyData((*move.Copier).CopyToSQLite, false)
 }
 
 func TestOldReceiptsAreForgotten(t *testing.T) {

@@ -128,7 +128,7 @@ func TestHookThatCannotStore(t *testing.T) {
 	l := new(ledger)
 	l.away.Store(true)
 	n := start(l, func(s *events.Settings) { s.MaxBacklog = 4 })
-	require.Eventually(t, func() bool { return len(n.Events().Counted()) > 0 }, within, look)
+	require.Eventually(t, func() bool { return len(n.Events().LastBacklog()) > 0 }, within, look)
 	for _, id := range []string{"1", "2", "3"} { // the last quarter of the backlog is for the module's own writes
 		require.Equal(t, http.StatusAccepted, n.Do(t, request(id, `{"account":"ada"}`)).Status)
 	}

@@ -184,7 +184,7 @@ func catchUp(t *testing.T, s setup) (n *node, stored <-chan error) {
 	s.change = func(p *modules.Placement) { p.Delivery.MaxBacklog = 100 }
 	n = start(t, s)
 	n.away.Store(true)
-	require.Eventually(t, func() bool { return len(n.host.Events().Counted()) > 0 }, within, look) // the first count replaces the estimate
+	require.Eventually(t, func() bool { return len(n.host.Events().LastBacklog()) > 0 }, within, look) // the first count replaces the estimate
 	var batch []broker.Message
 	for i := 1; i <= 300; i++ {
 		batch = append(batch, plain(fmt.Sprint(i), fmt.Sprint("account", i%10), i))

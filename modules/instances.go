@@ -68,7 +68,7 @@ func (all instances) claimStores(ctx context.Context) error {
 }
 
 func (all instances) openStores(ctx context.Context) error {
-	return all.eachStore(ctx, (*storage.DB).Vet, (*storage.DB).Open)
+	return all.eachStore(ctx, (*storage.DB).Validate, (*storage.DB).Open)
 }
 
 func (all instances) eachStore(ctx context.Context, steps ...func(*storage.DB, context.Context) error) error {
@@ -85,7 +85,7 @@ func (all instances) eachStore(ctx context.Context, steps ...func(*storage.DB, c
 func (all instances) settleStores(ctx context.Context, agree agreement) error {
 	if agree == nil {
 		agree = func(ctx context.Context, d *storage.DB) error {
-			return d.Settle(ctx, time.Now(), "")
+			return d.RecordHome(ctx, time.Now(), "")
 		}
 	}
 	stores := all.stores()
@@ -94,7 +94,7 @@ func (all instances) settleStores(ctx context.Context, agree agreement) error {
 	for i, s := range stores {
 		settling.Go(func() {
 			if errs[i] = agree(ctx, s); errs[i] == nil {
-				s.Accepted()
+				s.ClearPlaced()
 			}
 		})
 	}
