@@ -1,11 +1,9 @@
 package modules
 
 import (
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
@@ -13,9 +11,9 @@ import (
 
 	"holon/modules/internal/outlets"
 	"holon/modules/internal/watching"
+	"holon/modules/internal/wiring"
 	"holon/modules/storage"
 	"holon/modules/storage/eventlog"
-	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/rpc"
 )
@@ -85,53 +83,60 @@ func newIntake(d delivery, w wrapping, subscriptions []events.Subscription, inbo
 	})
 }
 
-// subscribers are the outlets and those of every module of the binary, because events are kept for those that run elsewhere too.
-func (p Placement) subscribers() []contract.Subscriber {
-	out := p.OutletSubscribers()
+// watches is how the two parts of a module that can watch differ.
+type watches struct {
+	watching.Declaration
+
+	// title names the part in errors, and field is where the module declares its topics.
+	title, field string
+}
+
+func offerWatches(m Module) watches {
+	return watches{watching.Declaration{Name: m.Name, Host: m.Name, Topics: m.Watches}, "module " + m.Name, "Module.Watches"}
+}
+
+func surfaceWatches(m Module) watches {
+	w := watches{watching.Declaration{Name: m.Name + ".surface", Host: gateway}, "the Surface of module " + m.Name, "Module.SurfaceWatches"}
+	if m.Surface != nil { // a program may remove a module's routes
+		w.Topics = m.SurfaceWatches
+	}
+	return w
+}
+
+func (w watches) receiver(hub *watching.Hub, watchers []events.Watcher) (*watching.Receiver, error) {
+	return hub.NewReceiver(w.Name, w.title, w.field, watchers)
+}
+
+// newHub knows the watchers of every module of the program, because those on other nodes get events too.
+func newHub(p Placement, d *rpc.Dispatcher, o outside, log *slog.Logger, metrics prometheus.Registerer) (*watching.Hub, error) {
+	params := watching.Params{Dispatcher: d, Remote: o.Remote, Log: log, Metrics: metrics}
 	for _, m := range p.All {
-		out = append(out, m.Subscribers...)
-	}
-	slices.SortFunc(out, func(a, b contract.Subscriber) int { return strings.Compare(a.Name, b.Name) })
-	return out
-}
-
-// checkEvents refuses declarations of topics and subscribers that contradict each other.
-func checkEvents(all []Module) error {
-	errs := []error{checkWatches(all)}
-	seen := make(map[string]bool)
-	for _, m := range all {
-		errs = append(errs, checkPublic(m))
-		for _, t := range m.Contract.Topics {
-			if owner := t.Info().Module(); owner != m.Name {
-				errs = append(errs, fmt.Errorf("module %q declares topic %q of %q", m.Name, t.Info().Name, owner))
+		for _, w := range []watches{offerWatches(m), surfaceWatches(m)} {
+			if len(w.Topics) > 0 {
+				params.Declarations = append(params.Declarations, w.Declaration)
 			}
 		}
-		for _, s := range m.Subscribers {
-			switch {
-			case s.Module() != m.Name:
-				errs = append(errs, fmt.Errorf("module %q declares subscriber %q of %q", m.Name, s.Name, s.Module()))
-			case seen[s.Name]:
-				errs = append(errs, fmt.Errorf("two subscribers are named %q", s.Name))
-			case len(s.Topics) == 0:
-				errs = append(errs, fmt.Errorf("subscriber %q listens to nothing", s.Name))
-			}
-			seen[s.Name] = true
-		}
 	}
-	return errors.Join(errs...)
+	return watching.NewHub(params)
 }
 
-// checkPlaced refuses a placed module that declares topics, subscribers or watches and has nothing to announce or handle them
-// with.
-func checkPlaced(m Module, parts placed) error {
-	if len(m.Contract.Topics) > 0 && !slices.ContainsFunc(parts.Outboxes, func(o *events.Outbox) bool { return o.Module() == m.Name }) {
-		return fmt.Errorf("module %q has topics and no storage to announce them from", m.Name)
+func newReceiver(name partName, p Placement, hub *watching.Hub, watchers []events.Watcher) (*watching.Receiver, error) {
+	m, err := find(p.All, string(name))
+	if err != nil {
+		return nil, err
 	}
-	if len(m.Subscribers) > 0 && !slices.ContainsFunc(parts.Intakes, func(in *events.Consumer) bool { return in.Module() == m.Name }) {
-		return fmt.Errorf("module %q declares subscribers and handles none of them", m.Name)
+	return offerWatches(m).receiver(hub, watchers)
+}
+
+// surfaceWatchers installs the watchers that a module's Surface constructor returns.
+func surfaceWatchers(m Module) fx.Option {
+	w := surfaceWatches(m)
+	switch {
+	case slices.Contains(wiring.Inspect(fx.Provide(m.Surface)).Provides, wiring.KeyOf[[]events.Watcher]()):
+		return receiving(w.receiver)
+	case len(w.Topics) > 0:
+		return fx.Error(fmt.Errorf("%s has no watchers for the topics in %s: let its constructor return (web.Surface, []events.Watcher)", w.title, w.field))
+	default:
+		return fx.Options()
 	}
-	if len(m.Watches) > 0 && !slices.ContainsFunc(parts.Receivers, func(r *watching.Receiver) bool { return r.Name() == m.Name }) {
-		return fmt.Errorf("module %q has topics in Module.Watches and no watchers: add modules.Watches to its Offer", m.Name)
-	}
-	return nil
 }

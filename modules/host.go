@@ -36,6 +36,7 @@ type Host struct {
 	layout  *layout
 	factory *factory
 	runs    *roster
+	health  healthChecker
 	// mesh is nil on a node that knows no others.
 	mesh *mesh.Node
 	// agree is that of SettleStores, for later runs.
@@ -65,7 +66,8 @@ func newHost(
 		return nil, err
 	}
 	h.runs = newRoster(l, in, all)
-	b.watch(h.faults)
+	h.health = healthChecker{services: s, runs: h.runs}
+	b.watch(h.health.faults)
 	l.warn(log)
 	warnOfUnbound(log, l.place.All)
 	return h, nil
@@ -263,4 +265,16 @@ func (h *Host) Schedules(ctx context.Context) ([]schedule.State, error) {
 // RunSchedule has a schedule run now, and reports whether this node has one of that name.
 func (h *Host) RunSchedule(name string) bool {
 	return slices.ContainsFunc(h.runs.books(), func(b *schedule.Scheduler) bool { return b.Run(name) })
+}
+
+// Check tells whether the modules can work: nil, or what keeps them from it by module. It asks only for what is on
+// this node, all of it at once, and no longer than ctx lasts. A disk that is low keeps nobody from serving what it can.
+func (h *Host) Check(ctx context.Context) map[string]error { return h.health.check(ctx) }
+
+// Inlets returns the inlets of this node's modules, sorted by name.
+func (h *Host) Inlets() (states []InletState) {
+	for _, s := range h.runs.inlets.States() {
+		states = append(states, InletState(s))
+	}
+	return states
 }

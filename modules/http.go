@@ -1,10 +1,7 @@
 package modules
 
 import (
-	"fmt"
 	"net/http"
-	"reflect"
-	"strings"
 	"time"
 
 	"github.com/Masterminds/semver/v3"
@@ -73,64 +70,4 @@ func FromHTTP(h HTTP) Module {
 			}, fx.ResultTags(`group:"handlers"`))),
 		),
 	}
-}
-
-// adapted is a module's handler on its way to the adapter.
-type adapted struct {
-	module  string
-	handler http.Handler
-}
-
-// maxMajor is the greatest major version that nodes tell each other of.
-const maxMajor = 255
-
-// check refuses what cannot be.
-func (h *HTTP) check() error {
-	switch {
-	case h.Handler == nil:
-		return fmt.Errorf("module %q has no Handler", h.Name)
-	case strings.ContainsAny(h.Prefix, "{} ?#"):
-		return fmt.Errorf("module %q: Prefix is a plain path, without names in braces, spaces, ? and #, not %q", h.Name, h.Prefix)
-	case !strings.HasPrefix(h.Prefix, "/") || !strings.HasSuffix(h.Prefix, "/"):
-		return fmt.Errorf("module %q: Prefix must begin and end with a slash, such as /%s/, not %q", h.Name, h.Name, h.Prefix)
-	case h.Strip && h.Prefix == "/":
-		return fmt.Errorf("module %q: there is nothing to Strip of /", h.Name)
-	case h.Health != "" && !strings.HasPrefix(h.Health, "/"):
-		return fmt.Errorf("module %q: Health must be a path of its handler, not %q", h.Name, h.Health)
-	case h.Timeout < 0 || h.MaxBody < 0:
-		return fmt.Errorf("module %q: Timeout and MaxBody cannot be less than 0", h.Name)
-	}
-	if err := h.checkHandler(); err != nil {
-		return err
-	}
-	if v, err := semver.StrictNewVersion(h.Version); err != nil || v.Major() > maxMajor {
-		return fmt.Errorf("module %q: Version must be like 1.4.2, not %q", h.Name, h.Version)
-	}
-	return nil
-}
-
-// checkHandler looks at the constructor, of which fx would speak in its own words.
-func (h *HTTP) checkHandler() error {
-	make := reflect.TypeOf(h.Handler)
-	is := reflect.TypeFor[http.Handler]()
-	switch {
-	case make.Kind() != reflect.Func && make.Implements(is):
-		return fmt.Errorf("module %q: Handler must be a constructor, such as func() http.Handler, and no handler: give New, not New()", h.Name)
-	case make.Kind() != reflect.Func || make.NumOut() == 0 || !make.Out(0).Implements(is):
-		return fmt.Errorf("module %q: Handler must be a constructor that returns an http.Handler, not a %s", h.Name, make)
-	}
-	return nil
-}
-
-// takes are the modules whose clients the constructor takes.
-func (h *HTTP) takes(all []Module) (names []string) {
-	make := reflect.TypeOf(h.Handler)
-	for i := range make.NumIn() {
-		for _, m := range all {
-			if m.clients().CanProvide(make.In(i)) {
-				names = append(names, m.Name)
-			}
-		}
-	}
-	return names
 }

@@ -6,10 +6,11 @@ import (
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"go.opentelemetry.io/otel/trace"
+	"go.opentelemetry.io/otel/trace/noop"
 	"go.uber.org/fx"
 
 	"holon/modules/internal/wiring"
-	"holon/transport/contract"
 )
 
 // layout says in which graph each part of a placement is wired: the node's, or one for each run of its module.
@@ -47,51 +48,8 @@ type sharing struct {
 	from, to *part
 }
 
-// layout puts all parts into the node's graph.
-func (p Placement) layout() (*layout, error) {
-	if err := check(p.All); err != nil {
-		return nil, err
-	}
-	if err := p.checkInlets(); err != nil {
-		return nil, err
-	}
-	l := &layout{place: p, absent: new(absent), stops: make(chan StopRequest, 1), hooks: make(map[string]*wiring.Lifecycle)}
-	for _, name := range p.Placed {
-		m, err := find(p.All, name)
-		if err != nil {
-			return nil, err
-		}
-		offer, err := p.offer(m)
-		if err != nil {
-			return nil, err
-		}
-		l.offers = append(l.offers, offer)
-	}
-	for _, m := range p.All {
-		if m.Surface == nil || !slices.Contains(p.Placed, gateway) {
-			continue
-		}
-		options, err := Part(p.All, m.Name+".surface", contract.Gateway, p.surfaceClients(m), surface(m.Surface), surfaceWatchers(m), p.settingsOf(m))
-		if err != nil {
-			return nil, err
-		}
-		l.surfaces = append(l.surfaces, &part{module: m, title: "the Surface of module " + m.Name, owner: gateway, options: options})
-	}
-	hooks, err := p.hookSurfaces()
-	l.surfaces = append(l.surfaces, hooks...)
-	return l, err
-}
-
 // whyOneGraph is why no part has an app of its own unless the layout is isolated.
 const whyOneGraph = "the program wires it with Placement.Options"
-
-func (p Placement) offer(m Module) (*part, error) {
-	options, err := Part(p.All, m.Name, contract.Caller(m.Name), p.clients(m), m.Offer, p.settingsOf(m))
-	if err != nil {
-		return nil, err
-	}
-	return &part{module: m, title: "module " + m.Name, owner: m.Name, options: options, why: whyOneGraph}, nil
-}
 
 // nodeOnly are the values that only a module in the node's graph can use, with the reason.
 var nodeOnly = map[wiring.Key]string{
@@ -162,30 +120,6 @@ func (l *layout) exporters(k wiring.Key) []*part {
 	return slices.DeleteFunc(slices.Concat(l.offers, l.surfaces), func(p *part) bool { return !slices.Contains(p.use.Public, k) })
 }
 
-// scoped gives a part its module's fx.Lifecycle and fx.Shutdowner, which work alike in both graphs. The scope is around the part's own, so
-// that the part may decorate them too.
-func (l *layout) scoped(p *part, hooks *wiring.Lifecycle) fx.Option {
-	if hooks == nil {
-		return p.options
-	}
-	shutdown := wiring.Shutdowner(func(code int) {
-		select {
-		case l.stops <- StopRequest{Module: p.owner, ExitCode: code}:
-		default: // the first request counts
-		}
-	})
-	return fx.Module(p.owner, fx.Decorate(func() (fx.Lifecycle, fx.Shutdowner) { return hooks, shutdown }), p.options)
-}
-
-// wireApp makes the own app of a part from the node's values.
-func (l *layout) wireApp(p *part, values wiring.Values, log *slog.Logger, hooks *wiring.Lifecycle, more ...fx.Option) error {
-	if err := fx.New(wiring.DebugLogger(log), values.Provide(p.use.ExternalKeys()), l.scoped(p, hooks), fx.Options(more...)).Err(); err != nil {
-		log.Debug("wiring failed", "module", p.owner, "err", err)
-		return l.explain([]*part{p}, wiring.RootCause(err))
-	}
-	return nil
-}
-
 // inNode returns the parts of the node's graph.
 func (l *layout) inNode() []*part {
 	return slices.DeleteFunc(slices.Concat(l.offers, l.surfaces), func(p *part) bool { return p.ownApp })
@@ -203,6 +137,39 @@ func (l *layout) nodeParts() fx.Option {
 		}
 	}
 	return fx.Options(append(options, wiring.Collect(wanted))...)
+}
+
+// idleTracing provides a trace.TracerProvider that records nothing, unless the node or a module provides one. So a constructor can take
+// one whether tracing is on or off.
+func (l *layout) idleTracing(node wiring.Usage) fx.Option {
+	if k := wiring.KeyOf[trace.TracerProvider](); slices.Contains(node.Public, k) || len(l.exporters(k)) > 0 {
+		return fx.Options()
+	}
+	return fx.Provide(func() trace.TracerProvider { return noop.NewTracerProvider() })
+}
+
+// wireApp makes the own app of a part from the node's values.
+func (l *layout) wireApp(p *part, values wiring.Values, log *slog.Logger, hooks *wiring.Lifecycle, more ...fx.Option) error {
+	if err := fx.New(wiring.DebugLogger(log), values.Provide(p.use.ExternalKeys()), l.scoped(p, hooks), fx.Options(more...)).Err(); err != nil {
+		log.Debug("wiring failed", "module", p.owner, "err", err)
+		return l.explain([]*part{p}, wiring.RootCause(err))
+	}
+	return nil
+}
+
+// scoped gives a part its module's fx.Lifecycle and fx.Shutdowner, which work alike in both graphs. The scope is around the part's own, so
+// that the part may decorate them too.
+func (l *layout) scoped(p *part, hooks *wiring.Lifecycle) fx.Option {
+	if hooks == nil {
+		return p.options
+	}
+	shutdown := wiring.Shutdowner(func(code int) {
+		select {
+		case l.stops <- StopRequest{Module: p.owner, ExitCode: code}:
+		default: // the first request counts
+		}
+	})
+	return fx.Module(p.owner, fx.Decorate(func() (fx.Lifecycle, fx.Shutdowner) { return hooks, shutdown }), p.options)
 }
 
 // ordered returns runs in the order of a start.
@@ -230,13 +197,4 @@ func (l *layout) sources(module string) (names []string) {
 		}
 	}
 	return names
-}
-
-// warn logs each shared value.
-func (l *layout) warn(log *slog.Logger) {
-	for _, s := range l.shared {
-		log.Warn("two modules share a provider: this fails on separate nodes, and neither can be restarted",
-			"what", fmt.Sprintf("%s takes %v from %s", s.to.title, s.key, s.from.title),
-			"hint", "give each its own with fx.Provide, or call a method of the other's contract")
-	}
 }

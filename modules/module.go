@@ -1,26 +1,18 @@
 package modules
 
 import (
-	"context"
 	"crypto/x509"
 	"fmt"
-	"io/fs"
-	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/fx"
 
-	"holon/modules/internal/inlets"
-	"holon/modules/internal/watching"
+	"holon/modules/internal/clients"
+	"holon/modules/internal/wiring"
 	"holon/modules/storage"
-	"holon/modules/storage/eventlog"
-	"holon/modules/storage/schedule"
 	"holon/transport/contract"
-	"holon/transport/events"
-	"holon/transport/rpc"
-	"holon/transport/web"
 )
 
 // Module declares a module. It has three parts: the Client is installed wherever the module is needed, the Surface on gateway nodes, and
@@ -69,6 +61,33 @@ type Module struct {
 	StopTimeout time.Duration
 }
 
+// Grant names modules that may call a method whose owner did not know them. [Module.Grant] and [Module.Allow] make one.
+type Grant struct {
+	Method contract.Described
+	To     []string
+}
+
+// Grant returns the module with a method that further modules may call with an admin's rights. Use it in a program's list of modules:
+//
+//	orderfx.Module().Grant(order.Confirm, "payment")
+//
+// They call as themselves, not for a user.
+func (m Module) Grant(method contract.Described, to ...string) Module {
+	m.Grants = append(slices.Clone(m.Grants), Grant{method, to})
+	return m
+}
+
+// Allow returns the module with a method that further modules may call for the user of their request:
+//
+//	userfx.Module().Allow(user.Get, "article")
+//
+// The method gets the principal of the caller's context, which may be anonymous, and gives that user the same rights as over HTTP. Use
+// [Module.Grant] for a call that needs an admin's rights.
+func (m Module) Allow(method contract.Described, to ...string) Module {
+	m.Allows = append(slices.Clone(m.Allows), Grant{method, to})
+	return m
+}
+
 // Node describes the process in which a module runs. A constructor can take it.
 type Node struct {
 	Name, Version string
@@ -90,189 +109,49 @@ type Node struct {
 	Roots *x509.CertPool
 }
 
-// Runner is a module's background worker. Start must return within a second, and clean up if it fails. Its context ends when the start is
-// over, so the work needs a context of its own. Stop must return when the work has ended, within the module's StopTimeout.
-type Runner interface {
-	Start(ctx context.Context) error
-	Stop()
+// Names returns the modules' names, sorted.
+func Names(all []Module) []string {
+	names := make([]string, 0, len(all))
+	for _, m := range all {
+		names = append(names, m.Name)
+	}
+	slices.Sort(names)
+	return names
 }
 
-// Group tags stand only in this file: two spellings of a tag are a silently empty group.
-
-// Storage gives the module a database of its own, with these goose migrations. Constructors can then take a *storage.DB, and an
-// *events.Outbox to announce events.
-func Storage(migrations func() (fs.FS, error)) fx.Option {
-	return fx.Options(
-		announcing(),
-		fx.Provide(func(name partName, n Node, place Placement, log *slog.Logger, r prometheus.Registerer) (*storage.DB, error) {
-			files, err := migrations()
-			if err != nil {
-				return nil, fmt.Errorf("find the migrations of module %s: %w", name, err)
-			}
-			p := storage.Params{
-				Module: string(name), Dir: n.DataDir, Migrations: files, Node: n.Name, Log: log, Metrics: r,
-				NewStore: slices.Contains(n.NewStores, string(name)), Release: n.Version, Twice: place.Strict,
-			}
-			if n.Server != nil {
-				p.Server = n.Server(string(name))
-			}
-			return storage.New(p)
-		}, fx.Private),
-		fx.Provide(fx.Annotate(func(db *storage.DB) *storage.DB { return db }, fx.ResultTags(`group:"stores"`))),
-	)
+// Contracts are those of every module of the binary.
+func Contracts(all []Module) []contract.Contract {
+	out := make([]contract.Contract, len(all))
+	for i, m := range all {
+		out[i] = m.Contract
+		out[i].Module = m.Name // a module without methods may leave it out
+	}
+	return out
 }
 
-// Subscriptions gives the module's Subscribers their handlers. The constructor returns []events.Subscription. The module needs [Storage],
-// where it records the events that it has handled.
-func Subscriptions(constructor any) fx.Option {
-	return fx.Options(
-		fx.Provide(constructor, newIntake, fx.Private),
-		fx.Provide(fx.Annotate(func(in *events.Consumer) *events.Consumer { return in }, fx.ResultTags(`group:"intakes"`))),
-	)
+// Fitted returns the modules without needs that this list of them can do without and does not have.
+func Fitted(all []Module) []Module {
+	out, names := slices.Clone(all), Names(all)
+	for i, m := range out {
+		out[i].Needs = slices.DeleteFunc(slices.Clone(m.Needs), func(n string) bool { return slices.Contains(m.Uses, n) && !slices.Contains(names, n) })
+	}
+	return out
 }
 
-// Watches lets every running instance of the module hear the topics in Module.Watches, such as to feed its streams. The constructor
-// returns []events.Watcher, made with [events.Watch]. The module needs no Storage.
-func Watches(constructor any) fx.Option {
-	return fx.Options(fx.Provide(constructor, fx.Private), receiving(newReceiver))
-}
-
-// receiving installs a constructor of a *watching.Receiver.
-func receiving(constructor any) fx.Option {
-	return fx.Provide(fx.Annotate(constructor, fx.ResultTags(`group:"receivers"`)))
-}
-
-// ProvideState corrects subscribers that have handled events which the module's data no longer has. That can happen when either side was
-// restored from a backup. The constructor returns an events.StateProvider. The module needs [Storage].
-func ProvideState(constructor any) fx.Option {
-	return fx.Options(
-		fx.Provide(constructor, fx.Private),
-		fx.Invoke(func(o *events.Outbox, p events.StateProvider) { o.SetStateProvider(p) }),
-	)
-}
-
-// announcing gives a part with a database its event log, its outbox and its inlets.
-func announcing() fx.Option {
-	return fx.Options(
-		fx.Provide(eventlog.New, newOutlets, newOutbox, fx.Private),
-		fx.Provide(fx.Annotate(runOutlets, fx.ResultTags(`group:"runners,flatten"`))),
-		fx.Provide(fx.Annotate(func(o *events.Outbox) *events.Outbox { return o }, fx.ResultTags(`group:"outboxes"`))),
-		fx.Provide(fx.Annotate(newInletRun, fx.ResultTags(`group:"inlets"`))),
-	)
-}
-
-// Methods serves the methods of the module's contract. The constructor returns []rpc.Handler, as the generated function Methods does.
-func Methods(constructor any) fx.Option {
-	return fx.Options(
-		fx.Provide(constructor, fx.Private),
-		fx.Provide(fx.Annotate(func(w wrapping, handlers []rpc.Handler) (offered, error) {
-			handlers, err := w.methods(handlers)
-			return offered{module: string(w.Name), handlers: handlers}, err
-		}, fx.ResultTags(`group:"offers"`))),
-	)
-}
-
-// Run starts a background worker with the module, on every node that runs it. The constructor returns a [Runner]. A module has at most one.
-func Run(constructor any) fx.Option {
-	return fx.Options(
-		fx.Provide(constructor, fx.Private),
-		fx.Provide(fx.Annotate(func(name partName, r Runner) running {
-			return running{module: string(name), Runner: r}
-		}, fx.ResultTags(`group:"runners"`))),
-	)
-}
-
-// Schedules runs work at calendar times, each time on one node only. The constructor returns []schedule.Schedule. The module needs
-// [Storage], where it records the runs.
-func Schedules(constructor any) fx.Option {
-	return fx.Options(
-		fx.Provide(constructor, fx.Private),
-		fx.Provide(func(db *storage.DB, list []schedule.Schedule, c *events.Clock, log *slog.Logger) (*schedule.Scheduler, error) {
-			// A clock that has jumped ahead makes nothing due before it is trusted.
-			return schedule.New(db, list, log, func() time.Time { return time.Now().Add(-max(c.Jump().By, 0)) })
-		}, fx.Private),
-		fx.Provide(fx.Annotate(func(name partName, b *schedule.Scheduler) running {
-			return running{module: string(name), Runner: b}
-		}, fx.ResultTags(`group:"runners"`))),
-	)
-}
-
-// surface installs a constructor of a web.Surface.
-func surface(constructor any) fx.Option {
-	return fx.Options(
-		fx.Provide(constructor, fx.Private),
-		fx.Provide(fx.Annotate(wrapping.surface, fx.ResultTags(`group:"surfaces"`))),
-	)
-}
-
-// Surfaces is how the gateway takes every surface of its node.
-type Surfaces struct {
-	fx.In
-
-	All []web.Surface `group:"surfaces"`
-}
-
-// placed is how the host takes what the modules of its node offer.
-type placed struct {
-	fx.In
-
-	Stores    []*storage.DB        `group:"stores"`
-	Offers    []offered            `group:"offers"`
-	Runners   []running            `group:"runners"`
-	Outboxes  []*events.Outbox     `group:"outboxes"`
-	Intakes   []*events.Consumer   `group:"intakes"`
-	Handlers  []adapted            `group:"handlers"`
-	Receivers []*watching.Receiver `group:"receivers"`
-	Inlets    []*inlets.Run        `group:"inlets"`
-}
-
-// byModule sorts the parts of a graph that several modules share.
-func (p placed) byModule() map[string]*placed {
-	all := make(map[string]*placed)
-	of := func(module string) *placed {
-		if all[module] == nil {
-			all[module] = new(placed)
+func find(all []Module, name string) (Module, error) {
+	for _, m := range all {
+		if m.Name == name {
+			return m, nil
 		}
-		return all[module]
 	}
-	for _, x := range p.Stores {
-		of(x.Module()).Stores = append(of(x.Module()).Stores, x)
-	}
-	for _, x := range p.Offers {
-		of(x.module).Offers = append(of(x.module).Offers, x)
-	}
-	for _, x := range p.Runners {
-		of(x.module).Runners = append(of(x.module).Runners, x)
-	}
-	for _, x := range p.Outboxes {
-		of(x.Module()).Outboxes = append(of(x.Module()).Outboxes, x)
-	}
-	for _, x := range p.Intakes {
-		of(x.Module()).Intakes = append(of(x.Module()).Intakes, x)
-	}
-	for _, x := range p.Handlers {
-		of(x.module).Handlers = append(of(x.module).Handlers, x)
-	}
-	for _, x := range p.Receivers {
-		of(x.Host()).Receivers = append(of(x.Host()).Receivers, x)
-	}
-	for _, x := range p.Inlets {
-		of(x.Module()).Inlets = append(of(x.Module()).Inlets, x)
-	}
-	return all
+	return Module{}, fmt.Errorf("no module %q; the modules are %s", name, strings.Join(Names(all), ", "))
 }
 
-// partName is the module whose part a scope is.
-type partName string
-
-// offered is a module's handlers on their way to the dispatcher.
-type offered struct {
-	module   string
-	handlers []rpc.Handler
+func (m Module) clients() clients.Constructors {
+	return clients.Constructors{Client: m.Client, Base: m.BaseClient}
 }
 
-// running is a module's work on its way to the host.
-type running struct {
-	module string
-	Runner
+// gives reports whether a constructor that takes the key gets the module's client.
+func (m Module) gives(k wiring.Key) bool {
+	return k.Name == "" && k.Type != nil && m.clients().CanProvide(k.Type)
 }

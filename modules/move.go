@@ -11,9 +11,6 @@ import (
 	"holon/transport/status"
 )
 
-// holdTimeout is how long Hold waits for running calls. New calls wait meanwhile, and must have time left for the hand-over.
-const holdTimeout = 1500 * time.Millisecond
-
 // Placed returns the names of the modules that this node has now, running or stopped, sorted.
 func (h *Host) Placed() []string { return h.instances().modules() }
 
@@ -112,56 +109,4 @@ func (h *Host) Remove(module string) {
 	if err := some.down(context.Background()); err != nil {
 		h.node.log.Warn("a module did not stop cleanly", "module", module, "err", err)
 	}
-}
-
-// hold lets the run's work end, and closes it to calls. After an error, resume undoes that.
-//
-// Calls come last, because a handler of an event may call the module, from any node. Such a call would wait for the hand-over, and the
-// hand-over for the handler.
-func (i *instance) hold(ctx context.Context) (since time.Time, err error) {
-	one := instances{i}
-	for _, b := range i.books() {
-		b.Stop()
-	}
-	one.stopInlets()
-	for _, o := range i.Outboxes {
-		if err := o.Hold(ctx); err != nil {
-			return since, err
-		}
-	}
-	one.stopRouters()
-	if err := ctx.Err(); err != nil {
-		return since, err
-	}
-	since = time.Now()
-	wait, cancel := context.WithTimeout(ctx, holdTimeout)
-	defer cancel()
-	// Requests before calls: a handler may call its own module.
-	err = i.adapter.Hold(wait, i.name)
-	if err == nil {
-		err = i.dispatcher.Hold(wait, i.name)
-	}
-	if err == nil || ctx.Err() != nil {
-		return since, ctx.Err()
-	}
-	return since, status.New(status.Conflict, "module_busy", "module %s did not become idle within %s: %v", i.name, holdTimeout, err)
-}
-
-// resume undoes hold, calls first.
-func (i *instance) resume(ctx context.Context) error {
-	i.dispatcher.Serve(i.name)
-	i.adapter.Serve(i.name)
-	one := instances{i}
-	one.stopRouters() // hold may not have come so far
-	err := one.startRouters(ctx)
-	for _, o := range i.Outboxes {
-		o.Resume()
-	}
-	for _, r := range i.Inlets {
-		r.Start()
-	}
-	for _, b := range i.books() {
-		err = errors.Join(err, b.Start(ctx))
-	}
-	return err
 }

@@ -8,15 +8,18 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
+	"go.opentelemetry.io/otel/trace/noop"
 	"go.uber.org/fx"
 
 	"holon/modules/broker"
 	"holon/modules/internal/defaultmetrics"
+	"holon/modules/internal/inlets"
 	"holon/modules/internal/wiring"
 	"holon/transport/adapter"
 	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/rpc"
+	"holon/transport/web"
 )
 
 // gateway is the module whose nodes carry every module's Surface.
@@ -86,21 +89,130 @@ func (p Placement) kernel(l *layout) fx.Option {
 	return fx.Options(fx.Provide(p.newDispatcher, newAdapter, NewStatusTable, newInletHub, newHost), delivering(), fx.Supply(p, l))
 }
 
+// outside is what a node has of others; a node by itself has nothing.
+type outside struct {
+	fx.In
+
+	Remote *rpc.Remote          `optional:"true"`
+	Tracer trace.TracerProvider `optional:"true"`
+}
+
+func (p Placement) newDispatcher(log *slog.Logger, metrics prometheus.Registerer, o outside) (*rpc.Dispatcher, error) {
+	grants, allows := addedCallers(p.All)
+	return rpc.New(rpc.Params{Strict: p.Strict, Log: log, Metrics: metrics, Remote: o.Remote, Tracer: recording(o.Tracer), Grants: grants, Allows: allows})
+}
+
+// addedCallers returns the callers that Grant and Allow have added, by method.
+func addedCallers(all []Module) (grants, allows map[string][]contract.Caller) {
+	grants, allows = make(map[string][]contract.Caller), make(map[string][]contract.Caller)
+	add := func(callers map[string][]contract.Caller, list []Grant) {
+		for _, g := range list {
+			name := g.Method.Info().Name
+			for _, to := range g.To {
+				callers[name] = append(callers[name], contract.Caller(to))
+			}
+		}
+	}
+	for _, m := range all {
+		add(grants, m.Grants)
+		add(allows, m.Allows)
+	}
+	return grants, allows
+}
+
+func newAdapter(log *slog.Logger, o outside) *adapter.Adapter {
+	return adapter.New(adapter.Params{Log: log, Tracer: recording(o.Tracer)})
+}
+
+// recording returns nil for that provider: with nil, calls and events skip the work of making spans.
+func recording(p trace.TracerProvider) trace.TracerProvider {
+	if _, idle := p.(noop.TracerProvider); idle {
+		return nil
+	}
+	return p
+}
+
+// layout puts all parts into the node's graph.
+func (p Placement) layout() (*layout, error) {
+	if err := check(p.All); err != nil {
+		return nil, err
+	}
+	if err := p.checkInlets(); err != nil {
+		return nil, err
+	}
+	l := &layout{place: p, absent: new(absent), stops: make(chan StopRequest, 1), hooks: make(map[string]*wiring.Lifecycle)}
+	for _, name := range p.Placed {
+		m, err := find(p.All, name)
+		if err != nil {
+			return nil, err
+		}
+		offer, err := p.offer(m)
+		if err != nil {
+			return nil, err
+		}
+		l.offers = append(l.offers, offer)
+	}
+	for _, m := range p.All {
+		if m.Surface == nil || !slices.Contains(p.Placed, gateway) {
+			continue
+		}
+		options, err := Part(p.All, m.Name+".surface", contract.Gateway, p.surfaceClients(m), surface(m.Surface), surfaceWatchers(m), p.settingsOf(m))
+		if err != nil {
+			return nil, err
+		}
+		l.surfaces = append(l.surfaces, &part{module: m, title: "the Surface of module " + m.Name, owner: gateway, options: options})
+	}
+	hooks, err := p.hookSurfaces()
+	l.surfaces = append(l.surfaces, hooks...)
+	return l, err
+}
+
+func (p Placement) offer(m Module) (*part, error) {
+	options, err := Part(p.All, m.Name, contract.Caller(m.Name), p.clients(m), m.Offer, p.settingsOf(m))
+	if err != nil {
+		return nil, err
+	}
+	return &part{module: m, title: "module " + m.Name, owner: m.Name, options: options, why: whyOneGraph}, nil
+}
+
+// readOffer returns the part of a module that is not placed. Fx panics at some mistakes in options.
+func (p Placement) readOffer(m Module) (offer *part, err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			err = fmt.Errorf("its options are faulty: %v", r)
+		}
+	}()
+	if offer, err = p.offer(m); err == nil {
+		offer.read()
+	}
+	return offer, err
+}
+
+// hookSurfaces returns the routes of the inlets that get their messages by HTTP, if the gateway is placed.
+func (p Placement) hookSurfaces() (parts []*part, err error) {
+	for _, in := range p.Inlets {
+		if in.Hook == nil || !slices.Contains(p.Placed, gateway) {
+			continue
+		}
+		m, err := find(p.All, in.Module)
+		if err != nil {
+			return nil, err
+		}
+		options, err := Part(p.All, m.Name+".hook."+in.Name, contract.Gateway, nil, surface(func(l rpc.Link) web.Surface { return inlets.HookSurface(l, in) }))
+		if err != nil {
+			return nil, err
+		}
+		parts = append(parts, &part{module: m, title: "the route of inlet " + in.Name, owner: gateway, options: options})
+	}
+	return parts, nil
+}
+
 // settingsOf gives a part of a module the module's settings, as this node has them.
 func (p Placement) settingsOf(m Module) fx.Option {
 	if settings, ok := p.Settings[m.Name]; ok {
 		return fx.Supply(settings, fx.Private)
 	}
 	return fx.Options()
-}
-
-// Fitted returns the modules without needs that this list of them can do without and does not have.
-func Fitted(all []Module) []Module {
-	out, names := slices.Clone(all), Names(all)
-	for i, m := range out {
-		out[i].Needs = slices.DeleteFunc(slices.Clone(m.Needs), func(n string) bool { return slices.Contains(m.Uses, n) && !slices.Contains(names, n) })
-	}
-	return out
 }
 
 // clients are the modules whose clients an Offer gets: those that it needs, and those that it uses and the binary has.
@@ -115,30 +227,27 @@ func (p Placement) clients(m Module) []string {
 	return names
 }
 
-// outside is what a node has of others; a node by itself has nothing.
-type outside struct {
-	fx.In
-
-	Remote *rpc.Remote          `optional:"true"`
-	Tracer trace.TracerProvider `optional:"true"`
-}
-
-func (p Placement) newDispatcher(log *slog.Logger, metrics prometheus.Registerer, o outside) (*rpc.Dispatcher, error) {
-	grants, allows := addedCallers(p.All)
-	return rpc.New(rpc.Params{Strict: p.Strict, Log: log, Metrics: metrics, Remote: o.Remote, Tracer: recording(o.Tracer), Grants: grants, Allows: allows})
-}
-
-func newAdapter(log *slog.Logger, o outside) *adapter.Adapter {
-	return adapter.New(adapter.Params{Log: log, Tracer: recording(o.Tracer)})
-}
-
-// Contracts are those of every module of the binary.
-func Contracts(all []Module) []contract.Contract {
-	out := make([]contract.Contract, len(all))
-	for i, m := range all {
-		out[i] = m.Contract
-		out[i].Module = m.Name // a module without methods may leave it out
+// surfaceClients are the modules whose clients a Surface gets: its own, and those of its module's Needs and Uses that it takes.
+func (p Placement) surfaceClients(m Module) (names []string) {
+	if m.Client != nil {
+		names = []string{m.Name}
 	}
+	taken := slices.DeleteFunc(wiring.Inspect(fx.Provide(m.Surface)).Takes, m.gives)
+	for _, other := range p.All {
+		if slices.Contains(p.clients(m), other.Name) && slices.ContainsFunc(taken, other.gives) {
+			names = append(names, other.Name)
+		}
+	}
+	return names
+}
+
+// subscribers are the outlets and those of every module of the binary, because events are kept for those that run elsewhere too.
+func (p Placement) subscribers() []contract.Subscriber {
+	out := p.OutletSubscribers()
+	for _, m := range p.All {
+		out = append(out, m.Subscribers...)
+	}
+	slices.SortFunc(out, func(a, b contract.Subscriber) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }
 
@@ -166,92 +275,16 @@ func Part(all []Module, name string, caller contract.Caller, needs []string, opt
 	return fx.Module(name, append(scope, interfaces(needed, scope))...), nil
 }
 
-// Names returns the modules' names, sorted.
-func Names(all []Module) []string {
-	names := make([]string, 0, len(all))
-	for _, m := range all {
-		names = append(names, m.Name)
-	}
-	slices.Sort(names)
-	return names
-}
+// partName is the module whose part a scope is.
+type partName string
 
-func find(all []Module, name string) (Module, error) {
-	for _, m := range all {
-		if m.Name == name {
-			return m, nil
+// interfaces provides the further interfaces of the needed contracts that a scope takes.
+func interfaces(needed []Module, scope []fx.Option) fx.Option {
+	var options []fx.Option
+	for _, k := range wiring.Inspect(scope...).ExternalKeys() {
+		if i := slices.IndexFunc(needed, func(m Module) bool { return m.gives(k) }); i >= 0 {
+			options = append(options, needed[i].clients().Provide(k.Type))
 		}
 	}
-	return Module{}, fmt.Errorf("no module %q; the modules are %s", name, strings.Join(Names(all), ", "))
-}
-
-// checkHTTP looks at a module that is a handler, by itself and beside the others.
-func checkHTTP(all []Module, m Module) error {
-	if m.HTTP == nil {
-		return nil
-	}
-	if err := m.HTTP.check(); err != nil {
-		return err
-	}
-	for _, other := range m.HTTP.takes(all) {
-		if !slices.Contains(m.Needs, other) && !slices.Contains(m.Uses, other) {
-			return fmt.Errorf("module %q: Handler takes the client of module %s: say so in Needs", m.Name, other)
-		}
-	}
-	for _, other := range all {
-		if other.HTTP != nil && other.Name != m.Name && other.HTTP.Prefix == m.HTTP.Prefix {
-			return fmt.Errorf("modules %q and %q both have the Prefix %q: give one of them another", m.Name, other.Name, m.HTTP.Prefix)
-		}
-	}
-	return nil
-}
-
-// isForOthers reports whether a contract has more than what a module on one node asks of itself on others.
-func isForOthers(c contract.Contract) bool {
-	return slices.ContainsFunc(c.Infos(), func(i contract.Info) bool {
-		return !slices.Equal(i.Callers, []contract.Caller{contract.Caller(c.Module)})
-	})
-}
-
-// check refuses declarations that contradict each other.
-func check(all []Module) error {
-	seen := make(map[string]bool, len(all))
-	for _, m := range all {
-		switch {
-		case m.Name == "all" || m.Name == string(contract.Node):
-			return fmt.Errorf("no module may be named %q: the word is taken", m.Name)
-		case seen[m.Name]:
-			return fmt.Errorf("two modules are named %q", m.Name)
-		case m.Contract.Module != "" && m.Contract.Module != m.Name:
-			return fmt.Errorf("module %q declares the contract of %q", m.Name, m.Contract.Module)
-		case m.StopTimeout < 0:
-			return fmt.Errorf("module %q: StopTimeout cannot be less than 0", m.Name)
-		case m.Offer == nil:
-			return fmt.Errorf("module %q offers nothing", m.Name)
-		case m.Surface != nil && m.Client == nil && isForOthers(m.Contract):
-			return fmt.Errorf("module %q has a Surface and no Client for it", m.Name)
-		}
-		if !contract.IsModuleName(m.Name) {
-			return fmt.Errorf("a module's name has lower-case letters, digits, dashes and underscores, and begins with a letter, not %q", m.Name)
-		}
-		if err := checkHTTP(all, m); err != nil {
-			return err
-		}
-		seen[m.Name] = true
-		for _, info := range m.Contract.Infos() {
-			if owner := info.Module(); owner != m.Name {
-				return fmt.Errorf("module %q declares method %q of %q", m.Name, info.Name, owner)
-			}
-		}
-		for _, former := range m.Contract.Former {
-			if former.Module != m.Name || former.Major >= m.Contract.Major || len(former.Topics)+len(former.Former) > 0 {
-				return fmt.Errorf("module %q: a former contract is of the same module, has a lower major than %d, and methods only",
-					m.Name, m.Contract.Major)
-			}
-		}
-	}
-	if err := checkGrants(all); err != nil {
-		return err
-	}
-	return checkEvents(all)
+	return fx.Options(options...)
 }

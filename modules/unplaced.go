@@ -68,19 +68,6 @@ func (a *absent) wanted(node, kernel wiring.Usage) (keys []wiring.Key) {
 	return keys
 }
 
-// readOffer returns the part of a module that is not placed. Fx panics at some mistakes in options.
-func (p Placement) readOffer(m Module) (offer *part, err error) {
-	defer func() {
-		if r := recover(); r != nil {
-			err = fmt.Errorf("its options are faulty: %v", r)
-		}
-	}()
-	if offer, err = p.offer(m); err == nil {
-		offer.read()
-	}
-	return offer, err
-}
-
 func copies(parts []*part) (out []*part) {
 	for _, p := range parts {
 		out = append(out, new(*p))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"reflect"
 	"slices"
 	"strings"
@@ -116,6 +117,20 @@ func (l *layout) missing(p *part, k wiring.Key) string {
 	return takes + ", which nothing provides: add its constructor to the Offer with fx.Provide"
 }
 
+// missingClient says why a part does not get a type of another module's contract. It returns "" for any other type.
+func (l *layout) missingClient(p *part, k wiring.Key) string {
+	for _, m := range l.place.All {
+		switch {
+		case m.gives(k):
+			return fmt.Sprintf("%s takes %v: add %q to its Needs", p.title, k, m.Name)
+		case k.Name == "" && m.clients().IsContractInterface(k.Type) && slices.Contains(p.use.Provides, wiring.Key{Type: m.clients().ClientType()}):
+			return fmt.Sprintf("%s takes %v, which the Client of module %s does not implement: run go generate ./..., or add the methods to "+
+				"a hand-written client. If the interface is not for calls, provide it with fx.Provide", p.title, k, m.Name)
+		}
+	}
+	return ""
+}
+
 func (p *part) twice(k wiring.Key) string {
 	switch option, ok := results[k]; {
 	case k == wiring.KeyOf[Runner]():
@@ -149,4 +164,24 @@ func clashes(parts []*part, cause error) (texts []string) {
 		}
 	}
 	return texts
+}
+
+// warn logs each shared value.
+func (l *layout) warn(log *slog.Logger) {
+	for _, s := range l.shared {
+		log.Warn("two modules share a provider: this fails on separate nodes, and neither can be restarted",
+			"what", fmt.Sprintf("%s takes %v from %s", s.to.title, s.key, s.from.title),
+			"hint", "give each its own with fx.Provide, or call a method of the other's contract")
+	}
+}
+
+// warnOfUnbound names the methods of hand-written clients that would fail at a request. The node starts all the same: a program may
+// leave out a method that it never calls, or set its function later.
+func warnOfUnbound(log *slog.Logger, all []Module) {
+	for _, m := range all {
+		if unbound := m.clients().UnboundMethods(); unbound != nil {
+			log.Warn("a module's Client does not bind all of its methods: a call of these will panic", "module", m.Name, "methods", unbound,
+				"hint", "add rpc.Bind to its constructor, or generate it with holon/cmd/generate")
+		}
+	}
 }

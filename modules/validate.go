@@ -1,0 +1,312 @@
+package modules
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/Masterminds/semver/v3"
+
+	"holon/modules/broker"
+	"holon/modules/internal/watching"
+	"holon/transport/contract"
+	"holon/transport/events"
+)
+
+// check refuses declarations that contradict each other.
+func check(all []Module) error {
+	seen := make(map[string]bool, len(all))
+	for _, m := range all {
+		switch {
+		case m.Name == "all" || m.Name == string(contract.Node):
+			return fmt.Errorf("no module may be named %q: the word is taken", m.Name)
+		case seen[m.Name]:
+			return fmt.Errorf("two modules are named %q", m.Name)
+		case m.Contract.Module != "" && m.Contract.Module != m.Name:
+			return fmt.Errorf("module %q declares the contract of %q", m.Name, m.Contract.Module)
+		case m.StopTimeout < 0:
+			return fmt.Errorf("module %q: StopTimeout cannot be less than 0", m.Name)
+		case m.Offer == nil:
+			return fmt.Errorf("module %q offers nothing", m.Name)
+		case m.Surface != nil && m.Client == nil && isForOthers(m.Contract):
+			return fmt.Errorf("module %q has a Surface and no Client for it", m.Name)
+		}
+		if !contract.IsModuleName(m.Name) {
+			return fmt.Errorf("a module's name has lower-case letters, digits, dashes and underscores, and begins with a letter, not %q", m.Name)
+		}
+		if err := checkHTTP(all, m); err != nil {
+			return err
+		}
+		seen[m.Name] = true
+		for _, info := range m.Contract.Infos() {
+			if owner := info.Module(); owner != m.Name {
+				return fmt.Errorf("module %q declares method %q of %q", m.Name, info.Name, owner)
+			}
+		}
+		for _, former := range m.Contract.Former {
+			if former.Module != m.Name || former.Major >= m.Contract.Major || len(former.Topics)+len(former.Former) > 0 {
+				return fmt.Errorf("module %q: a former contract is of the same module, has a lower major than %d, and methods only",
+					m.Name, m.Contract.Major)
+			}
+		}
+	}
+	if err := checkGrants(all); err != nil {
+		return err
+	}
+	return checkEvents(all)
+}
+
+// isForOthers reports whether a contract has more than what a module on one node asks of itself on others.
+func isForOthers(c contract.Contract) bool {
+	return slices.ContainsFunc(c.Infos(), func(i contract.Info) bool {
+		return !slices.Equal(i.Callers, []contract.Caller{contract.Caller(c.Module)})
+	})
+}
+
+// checkHTTP looks at a module that is a handler, by itself and beside the others.
+func checkHTTP(all []Module, m Module) error {
+	if m.HTTP == nil {
+		return nil
+	}
+	if err := m.HTTP.check(); err != nil {
+		return err
+	}
+	for _, other := range m.HTTP.takes(all) {
+		if !slices.Contains(m.Needs, other) && !slices.Contains(m.Uses, other) {
+			return fmt.Errorf("module %q: Handler takes the client of module %s: say so in Needs", m.Name, other)
+		}
+	}
+	for _, other := range all {
+		if other.HTTP != nil && other.Name != m.Name && other.HTTP.Prefix == m.HTTP.Prefix {
+			return fmt.Errorf("modules %q and %q both have the Prefix %q: give one of them another", m.Name, other.Name, m.HTTP.Prefix)
+		}
+	}
+	return nil
+}
+
+// maxMajor is the greatest major version that nodes tell each other of.
+const maxMajor = 255
+
+// check refuses what cannot be.
+func (h *HTTP) check() error {
+	switch {
+	case h.Handler == nil:
+		return fmt.Errorf("module %q has no Handler", h.Name)
+	case strings.ContainsAny(h.Prefix, "{} ?#"):
+		return fmt.Errorf("module %q: Prefix is a plain path, without names in braces, spaces, ? and #, not %q", h.Name, h.Prefix)
+	case !strings.HasPrefix(h.Prefix, "/") || !strings.HasSuffix(h.Prefix, "/"):
+		return fmt.Errorf("module %q: Prefix must begin and end with a slash, such as /%s/, not %q", h.Name, h.Name, h.Prefix)
+	case h.Strip && h.Prefix == "/":
+		return fmt.Errorf("module %q: there is nothing to Strip of /", h.Name)
+	case h.Health != "" && !strings.HasPrefix(h.Health, "/"):
+		return fmt.Errorf("module %q: Health must be a path of its handler, not %q", h.Name, h.Health)
+	case h.Timeout < 0 || h.MaxBody < 0:
+		return fmt.Errorf("module %q: Timeout and MaxBody cannot be less than 0", h.Name)
+	}
+	if err := h.checkHandler(); err != nil {
+		return err
+	}
+	if v, err := semver.StrictNewVersion(h.Version); err != nil || v.Major() > maxMajor {
+		return fmt.Errorf("module %q: Version must be like 1.4.2, not %q", h.Name, h.Version)
+	}
+	return nil
+}
+
+// checkHandler looks at the constructor, of which fx would speak in its own words.
+func (h *HTTP) checkHandler() error {
+	make := reflect.TypeOf(h.Handler)
+	is := reflect.TypeFor[http.Handler]()
+	switch {
+	case make.Kind() != reflect.Func && make.Implements(is):
+		return fmt.Errorf("module %q: Handler must be a constructor, such as func() http.Handler, and no handler: give New, not New()", h.Name)
+	case make.Kind() != reflect.Func || make.NumOut() == 0 || !make.Out(0).Implements(is):
+		return fmt.Errorf("module %q: Handler must be a constructor that returns an http.Handler, not a %s", h.Name, make)
+	}
+	return nil
+}
+
+// takes are the modules whose clients the constructor takes.
+func (h *HTTP) takes(all []Module) (names []string) {
+	make := reflect.TypeOf(h.Handler)
+	for i := range make.NumIn() {
+		for _, m := range all {
+			if m.clients().CanProvide(make.In(i)) {
+				names = append(names, m.Name)
+			}
+		}
+	}
+	return names
+}
+
+// checkGrants refuses a Grant or an Allow that means nothing, such as one with a misspelt name, and two that contradict each other.
+func checkGrants(all []Module) error {
+	for _, m := range all {
+		if err := cmp.Or(checkCallers(all, m, m.Grants, "grant", "granted"), checkCallers(all, m, m.Allows, "allow", "allowed")); err != nil {
+			return err
+		}
+	}
+	grants, allows := addedCallers(all)
+	for _, method := range slices.Sorted(maps.Keys(allows)) {
+		for _, to := range allows[method] {
+			if slices.Contains(grants[method], to) {
+				return fmt.Errorf("%s is both allowed and granted to %q: keep Allow to call for the user of the request, or Grant to call as an admin", method, to)
+			}
+		}
+	}
+	return nil
+}
+
+// checkCallers checks the Grants or the Allows of a module. The verb and its participle are for the error.
+func checkCallers(all []Module, m Module, list []Grant, verb, participle string) error {
+	for _, g := range list {
+		info := g.Method.Info()
+		if !slices.ContainsFunc(m.Contract.Infos(), func(own contract.Info) bool { return own.Name == info.Name }) {
+			return fmt.Errorf("module %q cannot %s %s: it is not a method of it", m.Name, verb, info.Name)
+		}
+		for _, to := range g.To {
+			if !slices.Contains(Names(all), to) {
+				return fmt.Errorf("%s is %s to %q, which is not a module of this program: the modules are %s", info.Name, participle, to, strings.Join(Names(all), ", "))
+			}
+		}
+	}
+	return nil
+}
+
+// checkEvents refuses declarations of topics and subscribers that contradict each other.
+func checkEvents(all []Module) error {
+	errs := []error{checkWatches(all)}
+	seen := make(map[string]bool)
+	for _, m := range all {
+		errs = append(errs, checkPublic(m))
+		for _, t := range m.Contract.Topics {
+			if owner := t.Info().Module(); owner != m.Name {
+				errs = append(errs, fmt.Errorf("module %q declares topic %q of %q", m.Name, t.Info().Name, owner))
+			}
+		}
+		for _, s := range m.Subscribers {
+			switch {
+			case s.Module() != m.Name:
+				errs = append(errs, fmt.Errorf("module %q declares subscriber %q of %q", m.Name, s.Name, s.Module()))
+			case seen[s.Name]:
+				errs = append(errs, fmt.Errorf("two subscribers are named %q", s.Name))
+			case len(s.Topics) == 0:
+				errs = append(errs, fmt.Errorf("subscriber %q listens to nothing", s.Name))
+			}
+			seen[s.Name] = true
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// checkPublic refuses Public and Inbound topics that contradict the module's contract, or each other.
+func checkPublic(m Module) error {
+	var errs []error
+	inContract := func(field string, topics []contract.AnyTopic) {
+		for _, t := range topics {
+			if !slices.ContainsFunc(m.Contract.Topics, func(own contract.AnyTopic) bool { return own.Info() == t.Info() }) {
+				errs = append(errs, fmt.Errorf("module %q has topic %q in %s, and not in the Topics of its contract: list only its own topics there",
+					m.Name, t.Info().Name, field))
+			}
+		}
+	}
+	if len(m.Contract.Topics) > 0 { // a program may put a stand-in without topics in the place of a module with public ones
+		inContract("Public", m.Public)
+	}
+	inContract("Inbound", m.Inbound)
+	for _, t := range m.Public {
+		if hasTopic(m.Inbound, t.Info().Name) {
+			errs = append(errs, fmt.Errorf("module %q has topic %q in both Public and Inbound, so its events could go round for ever: remove it from one",
+				m.Name, t.Info().Name))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// checkWatches refuses a watched topic that its module does not announce. That module may be missing from the program.
+func checkWatches(all []Module) error {
+	for _, m := range all {
+		for _, t := range slices.Concat(m.Watches, m.SurfaceWatches) {
+			info := t.Info()
+			owner, err := find(all, info.Module())
+			if err == nil && !slices.ContainsFunc(owner.Contract.Topics, func(own contract.AnyTopic) bool { return own.Info() == info }) {
+				return fmt.Errorf("module %q watches %q, which module %q does not announce with this type and schema: use the topic of its contract",
+					m.Name, info.Name, owner.Name)
+			}
+		}
+	}
+	return nil
+}
+
+// checkPlaced refuses a placed module that declares topics, subscribers or watches and has nothing to announce or handle them
+// with.
+func checkPlaced(m Module, parts placed) error {
+	if len(m.Contract.Topics) > 0 && !slices.ContainsFunc(parts.Outboxes, func(o *events.Outbox) bool { return o.Module() == m.Name }) {
+		return fmt.Errorf("module %q has topics and no storage to announce them from", m.Name)
+	}
+	if len(m.Subscribers) > 0 && !slices.ContainsFunc(parts.Intakes, func(in *events.Consumer) bool { return in.Module() == m.Name }) {
+		return fmt.Errorf("module %q declares subscribers and handles none of them", m.Name)
+	}
+	if len(m.Watches) > 0 && !slices.ContainsFunc(parts.Receivers, func(r *watching.Receiver) bool { return r.Name() == m.Name }) {
+		return fmt.Errorf("module %q has topics in Module.Watches and no watchers: add modules.Watches to its Offer", m.Name)
+	}
+	return nil
+}
+
+// checkInlets refuses inlets that contradict each other or the declarations of their modules.
+func (p Placement) checkInlets() error {
+	var errs []error
+	for at, in := range p.Inlets {
+		m, err := find(p.All, in.Module)
+		switch {
+		case err != nil:
+			errs = append(errs, fmt.Errorf("inlet %q: %w", in.Name, err))
+		case slices.ContainsFunc(p.Inlets[:at], func(other broker.Inlet) bool { return other.Name == in.Name }):
+			errs = append(errs, fmt.Errorf("two inlets are named %q", in.Name))
+		case (in.Source == nil) == (in.Hook == nil):
+			errs = append(errs, fmt.Errorf("inlet %q needs either a Source or a Hook", in.Name))
+		case len(m.Inbound) == 0:
+			errs = append(errs, fmt.Errorf("inlet %q feeds module %q, which has no topics in Inbound", in.Name, m.Name))
+		default:
+			for _, topic := range append(slices.Sorted(maps.Values(in.Types)), in.Topic) {
+				if topic != "" && !slices.ContainsFunc(m.Inbound, func(t contract.AnyTopic) bool { return t.Info().Name == topic }) {
+					errs = append(errs, fmt.Errorf("inlet %q feeds %q: add that topic to Inbound of module %q", in.Name, topic, m.Name))
+				}
+			}
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// checkOutlets refuses outlets that the modules cannot feed.
+func checkOutlets(p Placement) error {
+	var errs []error
+	seen := make(map[string]bool)
+	for i, s := range p.OutletSubscribers() {
+		o := p.Outlets[i]
+		switch {
+		case !contract.IsModuleName(o.Name):
+			errs = append(errs, fmt.Errorf("an outlet's name has lower-case letters, digits, dashes and underscores, and begins with a letter, not %q", o.Name))
+		case seen[o.Name]:
+			errs = append(errs, fmt.Errorf("two outlets are named %q", o.Name))
+		case slices.Contains(Names(p.All), s.Module()):
+			errs = append(errs, fmt.Errorf("outlet %q would be taken for a subscriber of module %q: a program with that module can have no outlets",
+				o.Name, s.Module()))
+		case o.Target == nil:
+			errs = append(errs, fmt.Errorf("outlet %q has no target", o.Name))
+		case len(o.Topics) == 0:
+			errs = append(errs, fmt.Errorf("outlet %q has no topics", o.Name))
+		}
+		seen[o.Name] = true
+		for _, topic := range o.Topics {
+			if !hasTopic(s.Topics, topic) {
+				errs = append(errs, fmt.Errorf("outlet %q has topic %q, which is not public: add it to Module.Public, or remove it from the outlet", o.Name, topic))
+			}
+		}
+	}
+	return errors.Join(errs...)
+}
