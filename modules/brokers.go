@@ -52,15 +52,11 @@ func hasTopic(topics []contract.AnyTopic, name string) bool {
 }
 
 // newOutlets returns nil for a module that has no topic in an outlet.
-func newOutlets(name partName, n Node, p Placement, store *eventlog.Log, direct *events.Direct, log *slog.Logger) (*outlets.Publisher, error) {
-	owner, err := find(p.All, string(name))
-	if err != nil {
-		return nil, err
-	}
+func newOutlets(owner partModule, n Node, p Placement, store *eventlog.Log, direct *events.Direct, log *slog.Logger) *outlets.Publisher {
 	return outlets.New(outlets.Params{
 		Module: owner.Name, Public: owner.Public, Outlets: p.Outlets, Store: store, Direct: direct,
 		Env: broker.Env{Program: n.Program, Node: n.Name, Log: log, Roots: n.Roots},
-	}), nil
+	})
 }
 
 // runOutlets has the senders opened with the module, and closed with it after its relay.
@@ -89,12 +85,8 @@ func newInletHub(p Placement, metrics prometheus.Registerer) (*inlets.Hub, error
 
 // newInletRun gives the table of receipts only to a module with Inbound topics, so that the data of all others keeps its format.
 func newInletRun(
-	name partName, p Placement, n Node, hub *inlets.Hub, db *storage.DB, store *eventlog.Log, outbox *events.Outbox, log *slog.Logger,
+	m partModule, p Placement, n Node, hub *inlets.Hub, db *storage.DB, store *eventlog.Log, outbox *events.Outbox, log *slog.Logger,
 ) (*inlets.Run, error) {
-	m, err := find(p.All, string(name))
-	if err != nil {
-		return nil, err
-	}
 	params := inlets.RunParams{
 		Topics: m.Inbound, Subscribers: p.subscribers(), Outbox: outbox,
 		Env: broker.Env{Program: n.Program, Node: n.Name, Log: log, Roots: n.Roots},

@@ -38,7 +38,6 @@ func newDirect(l *events.Local, d *rpc.Dispatcher, p Placement, o outside) *even
 type delivery struct {
 	fx.In
 
-	Name    partName
 	Node    Node
 	Place   Placement
 	Local   *events.Local
@@ -51,11 +50,7 @@ type delivery struct {
 	Tracer trace.TracerProvider `optional:"true"`
 }
 
-func newOutbox(d delivery, db *storage.DB, store *eventlog.Log, out *outlets.Publisher) (*events.Outbox, error) {
-	owner, err := find(d.Place.All, string(d.Name))
-	if err != nil {
-		return nil, err
-	}
+func newOutbox(owner partModule, d delivery, db *storage.DB, store *eventlog.Log, out *outlets.Publisher) (*events.Outbox, error) {
 	var publisher events.Publisher = d.Direct
 	if out != nil {
 		publisher = out
@@ -68,11 +63,7 @@ func newOutbox(d delivery, db *storage.DB, store *eventlog.Log, out *outlets.Pub
 	})
 }
 
-func newIntake(d delivery, w wrapping, subscriptions []events.Subscription, inbox *eventlog.Log) (*events.Consumer, error) {
-	owner, err := find(d.Place.All, string(d.Name))
-	if err != nil {
-		return nil, err
-	}
+func newIntake(owner partModule, d delivery, w wrapping, subscriptions []events.Subscription, inbox *eventlog.Log) (*events.Consumer, error) {
 	middleware, err := w.events()
 	if err != nil {
 		return nil, err
@@ -120,12 +111,8 @@ func newHub(p Placement, d *rpc.Dispatcher, o outside, log *slog.Logger, metrics
 	return watching.NewHub(params)
 }
 
-func newReceiver(name partName, p Placement, hub *watching.Hub, watchers []events.Watcher) (*watching.Receiver, error) {
-	m, err := find(p.All, string(name))
-	if err != nil {
-		return nil, err
-	}
-	return offerWatches(m).receiver(hub, watchers)
+func newReceiver(owner partModule, hub *watching.Hub, watchers []events.Watcher) (*watching.Receiver, error) {
+	return offerWatches(Module(owner)).receiver(hub, watchers)
 }
 
 // surfaceWatchers installs the watchers that a module's Surface constructor returns.
@@ -133,7 +120,7 @@ func surfaceWatchers(m Module) fx.Option {
 	w := surfaceWatches(m)
 	switch {
 	case slices.Contains(wiring.Inspect(fx.Provide(m.Surface)).Provides, wiring.KeyOf[[]events.Watcher]()):
-		return receiving(w.receiver)
+		return provideToGroup("receivers", w.receiver)
 	case len(w.Topics) > 0:
 		return fx.Error(fmt.Errorf("%s has no watchers for the topics in %s: let its constructor return (web.Surface, []events.Watcher)", w.title, w.field))
 	default:

@@ -45,9 +45,8 @@ type factory struct {
 
 // first makes the first run of every module. Shared is what the node's graph has of them.
 func (f *factory) first(shared placed) (all instances, err error) {
-	parts := shared.byModule()
 	made := make(map[string]*instance)
-	for name, own := range parts {
+	for name, own := range shared.byModule() {
 		made[name] = &instance{placed: *own, services: f.services, name: name}
 	}
 	for _, p := range f.layout.offers {

@@ -49,12 +49,7 @@ func (h healthChecker) faults(ctx context.Context) map[string]error {
 func (h healthChecker) ask(ctx context.Context) map[string]error {
 	asked := h.runs.instances()
 	probes := gather(asked, func(i *instance) []*probe { return i.probes })
-	answers := make([]error, len(probes))
-	var wg sync.WaitGroup
-	for i, p := range probes {
-		wg.Go(func() { answers[i] = p.ask(ctx) })
-	}
-	wg.Wait()
+	answers := mapConcurrently(probes, func(p *probe) error { return p.ask(ctx) })
 	faults := make(map[string]error)
 	for i, p := range probes {
 		if answers[i] != nil {

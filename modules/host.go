@@ -73,29 +73,27 @@ func newHost(
 	return h, nil
 }
 
-func (h *Host) instances() instances { return h.runs.instances() }
-
 // ClaimStores locks the modules' databases: a node whose data another has learns it at once.
-func (h *Host) ClaimStores(ctx context.Context) error { return h.instances().claimStores(ctx) }
+func (h *Host) ClaimStores(ctx context.Context) error { return h.runs.instances().claimStores(ctx) }
 
 // OpenStores locks, opens and migrates the modules' databases.
-func (h *Host) OpenStores(ctx context.Context) error { return h.instances().openStores(ctx) }
+func (h *Host) OpenStores(ctx context.Context) error { return h.runs.instances().openStores(ctx) }
 
 // SettleStores makes this node the home of its modules: agree settles each with the others. Nil agrees with nobody.
 func (h *Host) SettleStores(ctx context.Context, agree func(context.Context, *storage.DB) error) error {
 	h.agree = agree
-	return h.instances().settleStores(ctx, agree)
+	return h.runs.instances().settleStores(ctx, agree)
 }
 
 // CloseStores finishes what is being written and closes the databases.
-func (h *Host) CloseStores(ctx context.Context) error { return h.instances().closeStores(ctx) }
+func (h *Host) CloseStores(ctx context.Context) error { return h.runs.instances().closeStores(ctx) }
 
 // Start runs each module's OnStart hooks, starts its Runner and opens it to calls, after the modules that it needs.
-func (h *Host) Start(ctx context.Context) error { return h.instances().start(ctx) }
+func (h *Host) Start(ctx context.Context) error { return h.runs.instances().start(ctx) }
 
 // Shutdown undoes Start in reverse order. Each module has its StopTimeout; the error names those that took longer or whose hooks failed.
 func (h *Host) Shutdown(ctx context.Context) error {
-	all := h.instances()
+	all := h.runs.instances()
 	for _, i := range all {
 		h.node.adapter.Withdraw(i.name)
 	}
@@ -117,23 +115,23 @@ func (h *Host) Stop() {
 // StopTimeout is the longest that Shutdown can take with the modules that the node has now.
 func (h *Host) StopTimeout() time.Duration {
 	sum := handlersPatience
-	for _, i := range h.instances() {
+	for _, i := range h.runs.instances() {
 		sum += handlersPatience + i.stopTimeout() + h.node.hub.CloseTimeout(i.name)
 	}
 	return sum
 }
 
 // StartRouters opens the modules to events.
-func (h *Host) StartRouters(ctx context.Context) error { return h.instances().startRouters(ctx) }
+func (h *Host) StartRouters(ctx context.Context) error { return h.runs.instances().startRouters(ctx) }
 
 // StopRouters closes the modules to events and waits for the handlers at work.
-func (h *Host) StopRouters() { h.instances().stopRouters() }
+func (h *Host) StopRouters() { h.runs.instances().stopRouters() }
 
 // StartRelays begins to deliver the modules' events, and to receive from brokers.
-func (h *Host) StartRelays(ctx context.Context) error { return h.instances().startRelays(ctx) }
+func (h *Host) StartRelays(ctx context.Context) error { return h.runs.instances().startRelays(ctx) }
 
 // StopRelays stops receiving from brokers, hands no more events over and waits for the answers to those under way.
-func (h *Host) StopRelays() { h.instances().stopRelays() }
+func (h *Host) StopRelays() { h.runs.instances().stopRelays() }
 
 // PauseRelays hands no more events over and receives nothing from brokers until ResumeRelays. What is under way is finished. Other nodes
 // that share a module's database take over this node's events.
@@ -151,7 +149,7 @@ func (h *Host) Withdraw(module string) {
 // StopModules ends the runs of these modules and closes their databases. Calls to them wait for the next run or go to another node, and
 // their events wait. The modules are stopped also when it returns an error.
 func (h *Host) StopModules(ctx context.Context, names ...string) error {
-	some, err := h.runs.choose(names, false)
+	some, err := h.runs.choose(placedOnly, names...)
 	if err != nil {
 		return err
 	}
@@ -162,7 +160,7 @@ func (h *Host) StopModules(ctx context.Context, names ...string) error {
 // StartModules starts modules that do not run. One that has run before is wired anew. If one fails, all of them are stopped. A prepared
 // module is placed when StartModules returns, also if it has failed.
 func (h *Host) StartModules(ctx context.Context, names ...string) error {
-	some, err := h.runs.choose(names, true)
+	some, err := h.runs.choose(placedOrPrepared, names...)
 	if err != nil {
 		return err
 	}
@@ -198,7 +196,7 @@ func (h *Host) failed(some instances, why error) error {
 
 // CanRestart returns nil if StartModules can follow StopModules for a module, and otherwise why not.
 func (h *Host) CanRestart(module string) error {
-	some, err := h.runs.choose([]string{module}, false)
+	some, err := h.runs.choose(placedOnly, module)
 	if err == nil && !some[0].part.ownApp {
 		return status.New(status.Conflict, "module_not_restartable", "module %s restarts only with its node: %s", module, some[0].part.why)
 	}
@@ -243,7 +241,7 @@ func (h *Host) Opening() (module, progress string) {
 }
 
 // Stores returns the databases of this node, sorted by module. That of a stopped module is closed, and its next run has another.
-func (h *Host) Stores() []*storage.DB { return h.instances().stores() }
+func (h *Host) Stores() []*storage.DB { return h.runs.instances().stores() }
 
 // Events controls the deliveries of this node. There is a new one whenever a module starts again, comes or leaves.
 func (h *Host) Events() *events.Admin { return h.runs.events() }

@@ -64,10 +64,10 @@ func FromHTTP(h HTTP) Module {
 		Name: h.Name, About: h.About, Contract: contract.Contract{Module: h.Name, Major: major}, Needs: h.Needs, HTTP: &h,
 		Offer: fx.Options(
 			fx.Provide(fx.Annotate(h.Handler, fx.As(new(http.Handler))), fx.Private),
-			fx.Provide(fx.Annotate(func(w wrapping, handler http.Handler) (adapted, error) {
+			provideToGroup("handlers", func(w wrapping, handler http.Handler) (adapted, error) {
 				handler, err := w.handler(handler)
 				return adapted{string(w.Name), handler}, err
-			}, fx.ResultTags(`group:"handlers"`))),
+			}),
 		),
 	}
 }

@@ -12,11 +12,11 @@ import (
 )
 
 // Placed returns the names of the modules that this node has now, running or stopped, sorted.
-func (h *Host) Placed() []string { return h.instances().modules() }
+func (h *Host) Placed() []string { return h.runs.instances().modules() }
 
 // Store returns the database of a placed or a prepared module, or nil if there is none. Each run of the module has another.
 func (h *Host) Store(module string) *storage.DB {
-	if some, err := h.runs.choose([]string{module}, true); err == nil && len(some[0].Stores) > 0 {
+	if some, err := h.runs.choose(placedOrPrepared, module); err == nil && len(some[0].Stores) > 0 {
 		return some[0].Stores[0]
 	}
 	return nil
@@ -39,10 +39,10 @@ func (h *Host) Prepare(ctx context.Context, module string) error {
 	if err := cmp.Or(h.CanMove(module), ctx.Err()); err != nil {
 		return err
 	}
-	if h.instances().find(module) != nil {
+	if h.runs.instances().find(module) != nil {
 		return status.New(status.Conflict, "module_here", "this node has module %s already", module)
 	}
-	if _, err := h.runs.choose([]string{module}, true); err == nil {
+	if _, err := h.runs.choose(placedOrPrepared, module); err == nil {
 		return nil
 	}
 	p, _ := h.layout.movable(module)
@@ -69,11 +69,8 @@ func (h *Host) Prepare(ctx context.Context, module string) error {
 // With an error the module serves as before; the reason is "module_busy" if calls did not end. Otherwise it is stopped and its database is
 // closed, and StartModules or Remove should follow: for ten seconds the module does not count as a fault of the node.
 func (h *Host) Hold(ctx context.Context, module string) (since time.Time, err error) {
-	some, err := h.runs.choose([]string{module}, false)
-	if err == nil {
-		err = h.CanMove(module)
-	}
-	if err != nil {
+	some, err := h.runs.choose(placedOnly, module)
+	if err := cmp.Or(err, h.CanMove(module)); err != nil {
 		return since, err
 	}
 	i, steady := some[0], context.WithoutCancel(ctx)
@@ -99,7 +96,7 @@ func (h *Host) Hold(ctx context.Context, module string) (since time.Time, err er
 
 // Remove takes a stopped or a prepared module off this node. Its data stays where it is. Remove does nothing to any other module.
 func (h *Host) Remove(module string) {
-	some, err := h.runs.choose([]string{module}, true)
+	some, err := h.runs.choose(placedOrPrepared, module)
 	if err != nil || some[0].running || !some[0].part.ownApp {
 		return
 	}

@@ -26,10 +26,10 @@ import (
 func Methods(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, fx.Private),
-		fx.Provide(fx.Annotate(func(w wrapping, handlers []rpc.Handler) (offered, error) {
+		provideToGroup("offers", func(w wrapping, handlers []rpc.Handler) (offered, error) {
 			handlers, err := w.methods(handlers)
 			return offered{module: string(w.Name), handlers: handlers}, err
-		}, fx.ResultTags(`group:"offers"`))),
+		}),
 	)
 }
 
@@ -52,7 +52,7 @@ func Storage(migrations func() (fs.FS, error)) fx.Option {
 			}
 			return storage.New(p)
 		}, fx.Private),
-		fx.Provide(fx.Annotate(func(db *storage.DB) *storage.DB { return db }, fx.ResultTags(`group:"stores"`))),
+		provideToGroup("stores", func(db *storage.DB) *storage.DB { return db }),
 	)
 }
 
@@ -61,14 +61,14 @@ func Storage(migrations func() (fs.FS, error)) fx.Option {
 func Subscriptions(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, newIntake, fx.Private),
-		fx.Provide(fx.Annotate(func(in *events.Consumer) *events.Consumer { return in }, fx.ResultTags(`group:"intakes"`))),
+		provideToGroup("consumers", func(in *events.Consumer) *events.Consumer { return in }),
 	)
 }
 
 // Watches lets every running instance of the module hear the topics in Module.Watches, such as to feed its streams. The constructor
 // returns []events.Watcher, made with [events.Watch]. The module needs no Storage.
 func Watches(constructor any) fx.Option {
-	return fx.Options(fx.Provide(constructor, fx.Private), receiving(newReceiver))
+	return fx.Options(fx.Provide(constructor, fx.Private), provideToGroup("receivers", newReceiver))
 }
 
 // ProvideState corrects subscribers that have handled events which the module's data no longer has. That can happen when either side was
@@ -84,9 +84,7 @@ func ProvideState(constructor any) fx.Option {
 func Run(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, fx.Private),
-		fx.Provide(fx.Annotate(func(name partName, r Runner) running {
-			return running{module: string(name), Runner: r}
-		}, fx.ResultTags(`group:"runners"`))),
+		provideToGroup("runners", func(name partName, r Runner) running { return running{module: string(name), Runner: r} }),
 	)
 }
 
@@ -106,9 +104,7 @@ func Schedules(constructor any) fx.Option {
 			// A clock that has jumped ahead makes nothing due before it is trusted.
 			return schedule.New(db, list, log, func() time.Time { return time.Now().Add(-max(c.Jump().By, 0)) })
 		}, fx.Private),
-		fx.Provide(fx.Annotate(func(name partName, b *schedule.Scheduler) running {
-			return running{module: string(name), Runner: b}
-		}, fx.ResultTags(`group:"runners"`))),
+		provideToGroup("runners", func(name partName, b *schedule.Scheduler) running { return running{module: string(name), Runner: b} }),
 	)
 }
 
@@ -116,9 +112,9 @@ func Schedules(constructor any) fx.Option {
 func announcing() fx.Option {
 	return fx.Options(
 		fx.Provide(eventlog.New, newOutlets, newOutbox, fx.Private),
-		fx.Provide(fx.Annotate(runOutlets, fx.ResultTags(`group:"runners,flatten"`))),
-		fx.Provide(fx.Annotate(func(o *events.Outbox) *events.Outbox { return o }, fx.ResultTags(`group:"outboxes"`))),
-		fx.Provide(fx.Annotate(newInletRun, fx.ResultTags(`group:"inlets"`))),
+		provideToGroup("runners,flatten", runOutlets),
+		provideToGroup("outboxes", func(o *events.Outbox) *events.Outbox { return o }),
+		provideToGroup("inlets", newInletRun),
 	)
 }
 
@@ -126,13 +122,13 @@ func announcing() fx.Option {
 func surface(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, fx.Private),
-		fx.Provide(fx.Annotate(wrapping.surface, fx.ResultTags(`group:"surfaces"`))),
+		provideToGroup("surfaces", wrapping.surface),
 	)
 }
 
-// receiving installs a constructor of a *watching.Receiver.
-func receiving(constructor any) fx.Option {
-	return fx.Provide(fx.Annotate(constructor, fx.ResultTags(`group:"receivers"`)))
+// provideToGroup adds the result of a constructor to a value group.
+func provideToGroup(group string, constructor any) fx.Option {
+	return fx.Provide(fx.Annotate(constructor, fx.ResultTags(`group:"`+group+`"`)))
 }
 
 // placed is how the host takes what the modules of its node offer.
@@ -143,7 +139,7 @@ type placed struct {
 	Offers    []offered            `group:"offers"`
 	Runners   []running            `group:"runners"`
 	Outboxes  []*events.Outbox     `group:"outboxes"`
-	Intakes   []*events.Consumer   `group:"intakes"`
+	Intakes   []*events.Consumer   `group:"consumers"`
 	Handlers  []adapted            `group:"handlers"`
 	Receivers []*watching.Receiver `group:"receivers"`
 	Inlets    []*inlets.Run        `group:"inlets"`
@@ -152,37 +148,27 @@ type placed struct {
 // byModule sorts the parts of a graph that several modules share.
 func (p placed) byModule() map[string]*placed {
 	all := make(map[string]*placed)
-	of := func(module string) *placed {
-		if all[module] == nil {
-			all[module] = new(placed)
-		}
-		return all[module]
-	}
-	for _, x := range p.Stores {
-		of(x.Module()).Stores = append(of(x.Module()).Stores, x)
-	}
-	for _, x := range p.Offers {
-		of(x.module).Offers = append(of(x.module).Offers, x)
-	}
-	for _, x := range p.Runners {
-		of(x.module).Runners = append(of(x.module).Runners, x)
-	}
-	for _, x := range p.Outboxes {
-		of(x.Module()).Outboxes = append(of(x.Module()).Outboxes, x)
-	}
-	for _, x := range p.Intakes {
-		of(x.Module()).Intakes = append(of(x.Module()).Intakes, x)
-	}
-	for _, x := range p.Handlers {
-		of(x.module).Handlers = append(of(x.module).Handlers, x)
-	}
-	for _, x := range p.Receivers {
-		of(x.Host()).Receivers = append(of(x.Host()).Receivers, x)
-	}
-	for _, x := range p.Inlets {
-		of(x.Module()).Inlets = append(of(x.Module()).Inlets, x)
-	}
+	splitGroup(all, p.Stores, (*storage.DB).Module, func(p *placed) *[]*storage.DB { return &p.Stores })
+	splitGroup(all, p.Offers, func(o offered) string { return o.module }, func(p *placed) *[]offered { return &p.Offers })
+	splitGroup(all, p.Runners, func(r running) string { return r.module }, func(p *placed) *[]running { return &p.Runners })
+	splitGroup(all, p.Outboxes, (*events.Outbox).Module, func(p *placed) *[]*events.Outbox { return &p.Outboxes })
+	splitGroup(all, p.Intakes, (*events.Consumer).Module, func(p *placed) *[]*events.Consumer { return &p.Intakes })
+	splitGroup(all, p.Handlers, func(a adapted) string { return a.module }, func(p *placed) *[]adapted { return &p.Handlers })
+	splitGroup(all, p.Receivers, (*watching.Receiver).Host, func(p *placed) *[]*watching.Receiver { return &p.Receivers })
+	splitGroup(all, p.Inlets, (*inlets.Run).Module, func(p *placed) *[]*inlets.Run { return &p.Inlets })
 	return all
+}
+
+// splitGroup appends each member of a group to the given field of its module's entry in byModule.
+func splitGroup[T any](byModule map[string]*placed, group []T, moduleOf func(T) string, field func(*placed) *[]T) {
+	for _, member := range group {
+		module := moduleOf(member)
+		if byModule[module] == nil {
+			byModule[module] = new(placed)
+		}
+		list := field(byModule[module])
+		*list = append(*list, member)
+	}
 }
 
 // offered is a module's handlers on their way to the dispatcher.

@@ -1,6 +1,7 @@
 package modules
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -134,10 +135,7 @@ func recording(p trace.TracerProvider) trace.TracerProvider {
 
 // layout puts all parts into the node's graph.
 func (p Placement) layout() (*layout, error) {
-	if err := check(p.All); err != nil {
-		return nil, err
-	}
-	if err := p.checkInlets(); err != nil {
+	if err := cmp.Or(check(p.All), p.checkInlets()); err != nil {
 		return nil, err
 	}
 	l := &layout{place: p, absent: new(absent), stops: make(chan StopRequest, 1), hooks: make(map[string]*wiring.Lifecycle)}
@@ -152,19 +150,10 @@ func (p Placement) layout() (*layout, error) {
 		}
 		l.offers = append(l.offers, offer)
 	}
-	for _, m := range p.All {
-		if m.Surface == nil || !slices.Contains(p.Placed, gateway) {
-			continue
-		}
-		options, err := Part(p.All, m.Name+".surface", contract.Gateway, p.surfaceClients(m), surface(m.Surface), surfaceWatchers(m), p.settingsOf(m))
-		if err != nil {
-			return nil, err
-		}
-		l.surfaces = append(l.surfaces, &part{module: m, title: "the Surface of module " + m.Name, owner: gateway, options: options})
+	if slices.Contains(p.Placed, gateway) {
+		l.surfaces = p.surfaceParts()
 	}
-	hooks, err := p.hookSurfaces()
-	l.surfaces = append(l.surfaces, hooks...)
-	return l, err
+	return l, nil
 }
 
 func (p Placement) offer(m Module) (*part, error) {
@@ -188,23 +177,22 @@ func (p Placement) readOffer(m Module) (offer *part, err error) {
 	return offer, err
 }
 
-// hookSurfaces returns the routes of the inlets that get their messages by HTTP, if the gateway is placed.
-func (p Placement) hookSurfaces() (parts []*part, err error) {
-	for _, in := range p.Inlets {
-		if in.Hook == nil || !slices.Contains(p.Placed, gateway) {
-			continue
+// surfaceParts returns the Surfaces of all modules, and the routes of the inlets that get their messages by HTTP.
+func (p Placement) surfaceParts() (parts []*part) {
+	for _, m := range p.All {
+		if m.Surface != nil {
+			options := newScope(p.All, m.Name+".surface", contract.Gateway, p.surfaceClients(m), surface(m.Surface), surfaceWatchers(m), p.settingsOf(m))
+			parts = append(parts, &part{title: "the Surface of module " + m.Name, owner: gateway, options: options})
 		}
-		m, err := find(p.All, in.Module)
-		if err != nil {
-			return nil, err
-		}
-		options, err := Part(p.All, m.Name+".hook."+in.Name, contract.Gateway, nil, surface(func(l rpc.Link) web.Surface { return inlets.HookSurface(l, in) }))
-		if err != nil {
-			return nil, err
-		}
-		parts = append(parts, &part{module: m, title: "the route of inlet " + in.Name, owner: gateway, options: options})
 	}
-	return parts, nil
+	for _, in := range p.Inlets {
+		if in.Hook != nil {
+			route := surface(func(l rpc.Link) web.Surface { return inlets.HookSurface(l, in) })
+			options := newScope(p.All, in.Module+".hook."+in.Name, contract.Gateway, nil, route)
+			parts = append(parts, &part{title: "the route of inlet " + in.Name, owner: gateway, options: options})
+		}
+	}
+	return parts
 }
 
 // settingsOf gives a part of a module the module's settings, as this node has them.
@@ -228,17 +216,17 @@ func (p Placement) clients(m Module) []string {
 }
 
 // surfaceClients are the modules whose clients a Surface gets: its own, and those of its module's Needs and Uses that it takes.
-func (p Placement) surfaceClients(m Module) (names []string) {
+func (p Placement) surfaceClients(m Module) (needed []Module) {
 	if m.Client != nil {
-		names = []string{m.Name}
+		needed = []Module{m}
 	}
 	taken := slices.DeleteFunc(wiring.Inspect(fx.Provide(m.Surface)).Takes, m.gives)
 	for _, other := range p.All {
 		if slices.Contains(p.clients(m), other.Name) && slices.ContainsFunc(taken, other.gives) {
-			names = append(names, other.Name)
+			needed = append(needed, other)
 		}
 	}
-	return names
+	return needed
 }
 
 // subscribers are the outlets and those of every module of the binary, because events are kept for those that run elsewhere too.
@@ -255,11 +243,6 @@ func (p Placement) subscribers() []contract.Subscriber {
 // kernel makes the modules' parts; the binary makes one for its operator's verbs.
 func Part(all []Module, name string, caller contract.Caller, needs []string, options ...fx.Option) (fx.Option, error) {
 	module, _, _ := strings.Cut(name, ".")
-	scope := []fx.Option{
-		fx.Provide(func(d *rpc.Dispatcher) rpc.Link { return d.For(caller) }, fx.Private),
-		fx.Provide(func() partName { return partName(module) }, fx.Private),
-		fx.Decorate(func(log *slog.Logger) *slog.Logger { return log.With("module", module) }),
-	}
 	var needed []Module
 	for _, need := range needs {
 		m, err := find(all, need)
@@ -269,14 +252,35 @@ func Part(all []Module, name string, caller contract.Caller, needs []string, opt
 		if m.Client == nil {
 			return nil, fmt.Errorf("module %q has %q in its Needs, but that module has no client: remove it there", module, need)
 		}
-		scope, needed = append(scope, fx.Provide(m.Client, fx.Private)), append(needed, m)
+		needed = append(needed, m)
+	}
+	return newScope(all, name, caller, needed, options...), nil
+}
+
+// newScope is Part for needed modules that are known to have clients.
+func newScope(all []Module, name string, caller contract.Caller, needed []Module, options ...fx.Option) fx.Option {
+	module, _, _ := strings.Cut(name, ".")
+	scope := []fx.Option{
+		fx.Provide(func(d *rpc.Dispatcher) rpc.Link { return d.For(caller) }, fx.Private),
+		fx.Provide(func() partName { return partName(module) }, fx.Private),
+		fx.Provide(func() (partModule, error) {
+			m, err := find(all, module)
+			return partModule(m), err
+		}, fx.Private),
+		fx.Decorate(func(log *slog.Logger) *slog.Logger { return log.With("module", module) }),
+	}
+	for _, m := range needed {
+		scope = append(scope, fx.Provide(m.Client, fx.Private))
 	}
 	scope = append(scope, options...)
-	return fx.Module(name, append(scope, interfaces(needed, scope))...), nil
+	return fx.Module(name, append(scope, interfaces(needed, scope))...)
 }
 
 // partName is the module whose part a scope is.
 type partName string
+
+// partModule is the declaration of that module.
+type partModule Module
 
 // interfaces provides the further interfaces of the needed contracts that a scope takes.
 func interfaces(needed []Module, scope []fx.Option) fx.Option {

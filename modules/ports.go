@@ -3,6 +3,7 @@ package modules
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -37,9 +38,7 @@ func (p *Ports) All() map[string]string {
 	}
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	for what, at := range p.at {
-		all[what] = at
-	}
+	maps.Copy(all, p.at)
 	return all
 }
 
@@ -68,13 +67,10 @@ const resolveTimeout = 2 * time.Second
 // Check refuses a host:port that means one of the ports, with an *OwnPortError. A name is looked up only where its port is one of
 // them. What a name stands for may change, so whoever connects has Control look again.
 func (p *Ports) Check(ctx context.Context, address string) error {
-	host, port, err := net.SplitHostPort(address)
-	if err != nil {
-		return nil //nolint:nilerr // whether it is an address at all is for others to say
-	}
+	host, port, splitErr := net.SplitHostPort(address)
 	number, err := strconv.ParseUint(port, 10, 16)
-	if err != nil {
-		return nil //nolint:nilerr // as above
+	if splitErr != nil || err != nil {
+		return nil //nolint:nilerr // the caller validates the form of the address
 	}
 	return p.refuse(address, uint16(number), func() []netip.Addr {
 		if ip, err := netip.ParseAddr(host); err == nil {

@@ -89,10 +89,8 @@ func (i *instance) openBrokers() error {
 	for _, r := range i.Inlets {
 		errs = append(errs, r.Open())
 	}
-	for _, r := range i.Runners {
-		if p, ok := r.Runner.(*outlets.Publisher); ok {
-			errs = append(errs, p.CheckSenders())
-		}
+	for _, p := range runnersOfType[*outlets.Publisher](i) {
+		errs = append(errs, p.CheckSenders())
 	}
 	return errors.Join(errs...)
 }
@@ -203,14 +201,14 @@ func (i *instance) tooSlow(what string) error {
 		i.name, i.stopTimeout(), what)
 }
 
-// books returns the runners that are schedules.
-func (i *instance) books() (books []*schedule.Scheduler) {
+// runnersOfType returns the runners of a run that have the type T.
+func runnersOfType[T Runner](i *instance) (found []T) {
 	for _, r := range i.Runners {
-		if b, ok := r.Runner.(*schedule.Scheduler); ok {
-			books = append(books, b)
+		if runner, ok := r.Runner.(T); ok {
+			found = append(found, runner)
 		}
 	}
-	return books
+	return found
 }
 
 // holdTimeout is how long Hold waits for running calls. New calls wait meanwhile, and must have time left for the hand-over.
@@ -221,17 +219,16 @@ const holdTimeout = 1500 * time.Millisecond
 // Calls come last, because a handler of an event may call the module, from any node. Such a call would wait for the hand-over, and the
 // hand-over for the handler.
 func (i *instance) hold(ctx context.Context) (since time.Time, err error) {
-	one := instances{i}
-	for _, b := range i.books() {
+	for _, b := range runnersOfType[*schedule.Scheduler](i) {
 		b.Stop()
 	}
-	one.stopInlets()
+	stopConcurrently(i.Inlets)
 	for _, o := range i.Outboxes {
 		if err := o.Hold(ctx); err != nil {
 			return since, err
 		}
 	}
-	one.stopRouters()
+	instances{i}.stopRouters()
 	if err := ctx.Err(); err != nil {
 		return since, err
 	}
@@ -262,7 +259,7 @@ func (i *instance) resume(ctx context.Context) error {
 	for _, r := range i.Inlets {
 		r.Start()
 	}
-	for _, b := range i.books() {
+	for _, b := range runnersOfType[*schedule.Scheduler](i) {
 		err = errors.Join(err, b.Start(ctx))
 	}
 	return err

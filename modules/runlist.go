@@ -88,18 +88,14 @@ func (all instances) settleStores(ctx context.Context, agree agreement) error {
 			return d.RecordHome(ctx, time.Now(), "")
 		}
 	}
-	stores := all.stores()
-	errs := make([]error, len(stores))
-	var settling sync.WaitGroup // at once: each may have to wait for a home before it
-	for i, s := range stores {
-		settling.Go(func() {
-			if errs[i] = agree(ctx, s); errs[i] == nil {
-				s.ClearPlaced()
-			}
-		})
-	}
-	settling.Wait()
-	return errors.Join(errs...)
+	// at once: each may have to wait for a home before it
+	return errors.Join(mapConcurrently(all.stores(), func(db *storage.DB) error {
+		err := agree(ctx, db)
+		if err == nil {
+			db.ClearPlaced()
+		}
+		return err
+	})...)
 }
 
 func (all instances) closeStores(ctx context.Context) error {
@@ -157,21 +153,9 @@ func (all instances) startRelays(ctx context.Context) error {
 	return nil
 }
 
-func (all instances) stopInlets() {
-	var receivers sync.WaitGroup
-	for _, r := range all.inlets() {
-		receivers.Go(r.Stop)
-	}
-	receivers.Wait()
-}
-
 func (all instances) stopRelays() {
-	all.stopInlets()
-	var outboxes sync.WaitGroup // at once: each waits for handlers that others keep at work
-	for _, o := range all.outboxes() {
-		outboxes.Go(o.Stop)
-	}
-	outboxes.Wait()
+	stopConcurrently(all.inlets())
+	stopConcurrently(all.outboxes()) // at once: each waits for handlers that others keep at work
 }
 
 // find returns the run of a module, or nil.
@@ -219,4 +203,24 @@ func gather[T any](all instances, of func(*instance) []T) (parts []T) {
 		parts = append(parts, of(i)...)
 	}
 	return parts
+}
+
+// mapConcurrently calls do for all items at the same time, and returns the results in the order of the items.
+func mapConcurrently[T any](items []T, do func(T) error) []error {
+	errs := make([]error, len(items))
+	var wg sync.WaitGroup
+	for i, item := range items {
+		wg.Go(func() { errs[i] = do(item) })
+	}
+	wg.Wait()
+	return errs
+}
+
+// stopConcurrently stops all items at the same time, and returns when they have stopped.
+func stopConcurrently[T interface{ Stop() }](items []T) {
+	var wg sync.WaitGroup
+	for _, item := range items {
+		wg.Go(item.Stop)
+	}
+	wg.Wait()
 }

@@ -1,6 +1,7 @@
 package modules
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -64,8 +65,11 @@ func (r *roster) events() *events.Admin {
 	return r.office
 }
 
+// The values of mayBePrepared.
+const placedOnly, placedOrPrepared = false, true
+
 // choose returns the runs of these modules, in the order of a start. A prepared module counts only if it may.
-func (r *roster) choose(names []string, mayBePrepared bool) (instances, error) {
+func (r *roster) choose(mayBePrepared bool, names ...string) (instances, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	known := r.all
@@ -74,10 +78,7 @@ func (r *roster) choose(names []string, mayBePrepared bool) (instances, error) {
 	}
 	for _, name := range names {
 		if i := known.find(name); i == nil || i.part == nil {
-			runs := strings.Join(r.all.modules(), ", ")
-			if runs == "" {
-				runs = "none"
-			}
+			runs := cmp.Or(strings.Join(r.all.modules(), ", "), "none")
 			return nil, status.New(status.NotFound, "module_not_here", "this node does not run a module %q: it runs %s", name, runs)
 		}
 	}
@@ -185,10 +186,9 @@ func (r *roster) correct(faults map[string]error, asked instances) {
 func (r *roster) books() []*schedule.Scheduler {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return gather(r.all, func(i *instance) []*schedule.Scheduler {
-		if _, stopped := r.stopped[i.name]; stopped {
-			return nil
-		}
-		return i.books()
+	active := slices.DeleteFunc(slices.Clone(r.all), func(i *instance) bool {
+		_, stopped := r.stopped[i.name]
+		return stopped
 	})
+	return gather(active, runnersOfType[*schedule.Scheduler])
 }

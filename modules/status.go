@@ -2,6 +2,7 @@ package modules
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -113,10 +114,7 @@ func (b *StatusTable) watch(faults func(context.Context) map[string]error) {
 func (b *StatusTable) All() []Standing {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	out := make([]Standing, 0, len(b.standing))
-	for _, s := range b.standing {
-		out = append(out, s)
-	}
+	out := slices.AppendSeq([]Standing{}, maps.Values(b.standing))
 	slices.SortFunc(out, func(x, y Standing) int { return strings.Compare(x.Module, y.Module) })
 	return out
 }

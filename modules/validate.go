@@ -35,8 +35,7 @@ func check(all []Module) error {
 			return fmt.Errorf("module %q offers nothing", m.Name)
 		case m.Surface != nil && m.Client == nil && isForOthers(m.Contract):
 			return fmt.Errorf("module %q has a Surface and no Client for it", m.Name)
-		}
-		if !contract.IsModuleName(m.Name) {
+		case !contract.IsModuleName(m.Name):
 			return fmt.Errorf("a module's name has lower-case letters, digits, dashes and underscores, and begins with a letter, not %q", m.Name)
 		}
 		if err := checkHTTP(all, m); err != nil {
@@ -55,10 +54,7 @@ func check(all []Module) error {
 			}
 		}
 	}
-	if err := checkGrants(all); err != nil {
-		return err
-	}
-	return checkEvents(all)
+	return cmp.Or(checkGrants(all), checkEvents(all))
 }
 
 // isForOthers reports whether a contract has more than what a module on one node asks of itself on others.
@@ -76,9 +72,11 @@ func checkHTTP(all []Module, m Module) error {
 	if err := m.HTTP.check(); err != nil {
 		return err
 	}
-	for _, other := range m.HTTP.takes(all) {
-		if !slices.Contains(m.Needs, other) && !slices.Contains(m.Uses, other) {
-			return fmt.Errorf("module %q: Handler takes the client of module %s: say so in Needs", m.Name, other)
+	for param := range reflect.TypeOf(m.HTTP.Handler).Ins() {
+		for _, other := range all {
+			if other.clients().CanProvide(param) && !slices.Contains(m.Needs, other.Name) && !slices.Contains(m.Uses, other.Name) {
+				return fmt.Errorf("module %q: Handler takes the client of module %s: say so in Needs", m.Name, other.Name)
+			}
 		}
 	}
 	for _, other := range all {
@@ -94,6 +92,8 @@ const maxMajor = 255
 
 // check refuses what cannot be.
 func (h *HTTP) check() error {
+	constructor, handlerType := reflect.TypeOf(h.Handler), reflect.TypeFor[http.Handler]()
+	version, versionErr := semver.StrictNewVersion(h.Version)
 	switch {
 	case h.Handler == nil:
 		return fmt.Errorf("module %q has no Handler", h.Name)
@@ -107,40 +107,14 @@ func (h *HTTP) check() error {
 		return fmt.Errorf("module %q: Health must be a path of its handler, not %q", h.Name, h.Health)
 	case h.Timeout < 0 || h.MaxBody < 0:
 		return fmt.Errorf("module %q: Timeout and MaxBody cannot be less than 0", h.Name)
-	}
-	if err := h.checkHandler(); err != nil {
-		return err
-	}
-	if v, err := semver.StrictNewVersion(h.Version); err != nil || v.Major() > maxMajor {
+	case constructor.Kind() != reflect.Func && constructor.Implements(handlerType):
+		return fmt.Errorf("module %q: Handler must be a constructor, such as func() http.Handler, and no handler: give New, not New()", h.Name)
+	case constructor.Kind() != reflect.Func || constructor.NumOut() == 0 || !constructor.Out(0).Implements(handlerType):
+		return fmt.Errorf("module %q: Handler must be a constructor that returns an http.Handler, not a %s", h.Name, constructor)
+	case versionErr != nil || version.Major() > maxMajor:
 		return fmt.Errorf("module %q: Version must be like 1.4.2, not %q", h.Name, h.Version)
 	}
 	return nil
-}
-
-// checkHandler looks at the constructor, of which fx would speak in its own words.
-func (h *HTTP) checkHandler() error {
-	make := reflect.TypeOf(h.Handler)
-	is := reflect.TypeFor[http.Handler]()
-	switch {
-	case make.Kind() != reflect.Func && make.Implements(is):
-		return fmt.Errorf("module %q: Handler must be a constructor, such as func() http.Handler, and no handler: give New, not New()", h.Name)
-	case make.Kind() != reflect.Func || make.NumOut() == 0 || !make.Out(0).Implements(is):
-		return fmt.Errorf("module %q: Handler must be a constructor that returns an http.Handler, not a %s", h.Name, make)
-	}
-	return nil
-}
-
-// takes are the modules whose clients the constructor takes.
-func (h *HTTP) takes(all []Module) (names []string) {
-	make := reflect.TypeOf(h.Handler)
-	for i := range make.NumIn() {
-		for _, m := range all {
-			if m.clients().CanProvide(make.In(i)) {
-				names = append(names, m.Name)
-			}
-		}
-	}
-	return names
 }
 
 // checkGrants refuses a Grant or an Allow that means nothing, such as one with a misspelt name, and two that contradict each other.
