@@ -38,8 +38,8 @@ func (p Placement) OutletSubscribers() []contract.Subscriber {
 // defaultOutletBacklog is the limit of an outlet that has none.
 const defaultOutletBacklog = 1_000_000
 
-// outletLimits returns the MaxBacklog of each outlet, by subscriber.
-func (p Placement) outletLimits() map[string]int {
+// outletBacklogLimits returns the MaxBacklog of each outlet, by subscriber.
+func (p Placement) outletBacklogLimits() map[string]int {
 	limits := make(map[string]int, len(p.Outlets))
 	for _, o := range p.Outlets {
 		limits[o.Subscriber()] = cmp.Or(max(o.MaxBacklog, 0), defaultOutletBacklog)
@@ -51,20 +51,20 @@ func hasTopic(topics []contract.AnyTopic, name string) bool {
 	return slices.ContainsFunc(topics, func(t contract.AnyTopic) bool { return t.Info().Name == name })
 }
 
-// newOutlets returns nil for a module that has no topic in an outlet.
-func newOutlets(owner partModule, n Node, p Placement, store *eventlog.Log, direct *events.Direct, log *slog.Logger) *outlets.Publisher {
+// newOutletPublisher returns nil for a module that has no topic in an outlet.
+func newOutletPublisher(owner partModule, n Node, p Placement, store *eventlog.Log, direct *events.Direct, log *slog.Logger) *outlets.Publisher {
 	return outlets.New(outlets.Params{
 		Module: owner.Name, Public: owner.Public, Outlets: p.Outlets, Store: store, Direct: direct,
 		Env: broker.Env{Program: n.Program, Node: n.Name, Log: log, Roots: n.Roots},
 	})
 }
 
-// runOutlets has the senders opened with the module, and closed with it after its relay.
-func runOutlets(name partName, p *outlets.Publisher) []running {
+// outletRunners has the senders opened with the module, and closed with it after its relay.
+func outletRunners(name partName, p *outlets.Publisher) []moduleRunner {
 	if p == nil {
 		return nil
 	}
-	return []running{{module: string(name), Runner: p}}
+	return []moduleRunner{{module: string(name), Runner: p}}
 }
 
 // InletState describes an inlet on one node. Its counts begin when the node starts.
@@ -98,8 +98,8 @@ func newInletRun(
 	return hub.NewRun(params)
 }
 
-// sourcesOf returns the names of a module's inlets that read from a broker.
-func (p Placement) sourcesOf(module string) (names []string) {
+// brokerInletNames returns the names of a module's inlets that read from a broker.
+func (p Placement) brokerInletNames(module string) (names []string) {
 	for _, in := range p.Inlets {
 		if in.Module == module && in.Source != nil {
 			names = append(names, in.Name)

@@ -76,12 +76,12 @@ func bell(client, base any) modules.Module {
 	}
 }
 
-// needing is a module that needs bell, and runs a function with what it takes.
-func needing(take any) modules.Module {
+// moduleNeedingBell is a module that needs bell, and runs a function with what it takes.
+func moduleNeedingBell(take any) modules.Module {
 	return modules.Module{Name: "a", Needs: []string{"bell"}, Offer: fx.Invoke(take)}
 }
 
-func requireAnswer(t *testing.T, want string, call func(context.Context, ping) (pong, error)) {
+func requireReply(t *testing.T, want string, call func(context.Context, ping) (pong, error)) {
 	t.Helper()
 	reply, err := call(t.Context(), ping{})
 	require.NoError(t, err)
@@ -103,9 +103,9 @@ func TestConstructorsTakeAnyInterfaceOfAContract(t *testing.T) {
 			t.Parallel()
 			var r ringer
 			var m muter
-			started(t, row.bell, needing(func(first ringer, second muter) { r, m = first, second }))
-			requireAnswer(t, row.rings, r.Ring)
-			requireAnswer(t, "bell", m.Mute)
+			startHost(t, row.bell, moduleNeedingBell(func(first ringer, second muter) { r, m = first, second }))
+			requireReply(t, row.rings, r.Ring)
+			requireReply(t, "bell", m.Mute)
 		})
 	}
 }
@@ -116,19 +116,19 @@ func TestInterfaceThatTheClientLacks(t *testing.T) {
 		fx.In
 		Muter muter `optional:"true"`
 	}
-	started(t, bell(newOwnRinger, nil), needing(func(o optional) { require.Nil(t, o.Muter) }))
+	startHost(t, bell(newOwnRinger, nil), moduleNeedingBell(func(o optional) { require.Nil(t, o.Muter) }))
 
 	own := &muteClient{}
-	provides := needing(func(m muter) { require.Same(t, own, m) })
+	provides := moduleNeedingBell(func(m muter) { require.Same(t, own, m) })
 	provides.Offer = fx.Options(provides.Offer, fx.Provide(func() muter { return own }))
-	started(t, bell(newBellClient, nil), provides)
+	startHost(t, bell(newBellClient, nil), provides)
 }
 
 func TestUnboundMethodIsAWarning(t *testing.T) {
 	t.Parallel()
 	warnings := func(client any) string {
 		var log strings.Builder
-		_, _, err := hosted(t, slog.New(slog.NewTextHandler(&log, nil)), bell(client, nil))
+		_, _, err := wireHost(t, slog.New(slog.NewTextHandler(&log, nil)), bell(client, nil))
 		require.NoError(t, err)
 		return log.String()
 	}
@@ -144,14 +144,14 @@ func TestForgottenStepsFailTheStart(t *testing.T) {
 		`"bell.mute" but has no handler for it: pass one`:            {unhandled},
 		`module a takes modules_test.muter: add "bell" to its Needs`: {bell(newBellClient, nil), {Name: "a", Offer: fx.Invoke(func(muter) {})}},
 		"module a takes modules_test.muter, which the Client of module bell does not implement: run go generate": {
-			bell(newOwnRinger, nil), needing(func(muter) {}),
+			bell(newOwnRinger, nil), moduleNeedingBell(func(muter) {}),
 		},
 		"Handler takes the client of module bell: say so in Needs": {
 			bell(newBellClient, nil),
 			modules.FromHTTP(modules.HTTP{Name: "a", Version: "1.0.0", Prefix: "/a/", Handler: func(muter) http.Handler { return nil }}),
 		},
 	} {
-		_, _, err := hosted(t, slog.New(slog.DiscardHandler), all...)
+		_, _, err := wireHost(t, slog.New(slog.DiscardHandler), all...)
 		require.ErrorContains(t, err, want)
 	}
 }
@@ -161,7 +161,7 @@ func TestSurfaceTakesSettingsAndNeededClients(t *testing.T) {
 	type settings struct{ Volume int }
 	var r ringer
 	var m muter
-	a := needing(func() {})
+	a := moduleNeedingBell(func() {})
 	a.Settings = func() any { return &settings{Volume: 11} }
 	a.Surface = func(s *settings, first ringer, second muter) web.Surface {
 		require.Equal(t, 11, s.Volume)
@@ -171,9 +171,9 @@ func TestSurfaceTakesSettingsAndNeededClients(t *testing.T) {
 	gateway := modules.Module{Name: "gateway", Offer: fx.Invoke(func(modules.Surfaces) {})}
 	for _, a := range []modules.Module{a, modulestest.Fake(a)} {
 		n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{gateway, a, bell(newBellClient, nil)})
-		requireAnswer(t, "bell", m.Mute)
+		requireReply(t, "bell", m.Mute)
 		_, err := r.Ring(t.Context(), ping{})
 		require.Equal(t, "caller_not_allowed", status.From(err).Reason, "a route calls as the gateway")
-		requireAnswer(t, "bell", modulestest.Client[muter](n, "bell", "a").Mute)
+		requireReply(t, "bell", modulestest.Client[muter](n, "bell", "a").Mute)
 	}
 }

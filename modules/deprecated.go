@@ -1,6 +1,12 @@
 package modules
 
-import "go.uber.org/fx"
+import (
+	"context"
+
+	"go.uber.org/fx"
+
+	"holon/modules/storage"
+)
 
 // Deprecated: Use [StatusTable].
 //
@@ -16,3 +22,38 @@ func NewBoard() *StatusTable { return NewStatusTable() }
 //
 //go:fix inline
 func Presents(constructor any) fx.Option { return ProvideState(constructor) }
+
+// Deprecated: Use [ErrStorageTimeout].
+var ErrSilent = ErrStorageTimeout
+
+// Deprecated: Use [Host.ClaimHomes].
+//
+//go:fix inline
+func (h *Host) SettleStores(ctx context.Context, claimHome func(context.Context, *storage.DB) error) error {
+	return h.ClaimHomes(ctx, claimHome)
+}
+
+// Deprecated: Use [DropMissingOptionalNeeds].
+//
+//go:fix inline
+func Fitted(all []Module) []Module { return DropMissingOptionalNeeds(all) }
+
+// Deprecated: Use [ModuleStatus].
+//
+//go:fix inline
+type Standing = ModuleStatus
+
+// Deprecated: Use [StatusTable.AllWithFaults].
+//
+//go:fix inline
+func (t *StatusTable) Look(ctx context.Context) []ModuleStatus { return t.AllWithFaults(ctx) }
+
+// Deprecated: Use [StatusTable.SetLeavingFunc].
+//
+//go:fix inline
+func (t *StatusTable) LeavingBy(isLeaving func() bool) { t.SetLeavingFunc(isLeaving) }
+
+// Deprecated: Use [StatusTable.SetAwaitedFunc].
+//
+//go:fix inline
+func (t *StatusTable) AwaitedBy(waitingFor func() string) { t.SetAwaitedFunc(waitingFor) }

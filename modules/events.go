@@ -18,91 +18,91 @@ import (
 	"holon/transport/rpc"
 )
 
-// delivering makes what all outboxes and intakes of a node share.
-func delivering() fx.Option {
-	shared := fx.Provide(events.NewLocal, events.NewClock, newDirect, newHub, func(r prometheus.Registerer) (*events.Metrics, error) {
+// provideEventServices makes what all outboxes and intakes of a node share.
+func provideEventServices() fx.Option {
+	shared := fx.Provide(events.NewLocal, events.NewClock, newDirect, newWatchHub, func(r prometheus.Registerer) (*events.Metrics, error) {
 		m, err := events.NewMetrics(r)
 		if err != nil {
 			return nil, fmt.Errorf("register event metrics: %w", err)
 		}
 		return m, nil
 	})
-	return fx.Options(shared, fx.Invoke(checkOutlets))
+	return fx.Options(shared, fx.Invoke(validateOutlets))
 }
 
-func newDirect(l *events.Local, d *rpc.Dispatcher, p Placement, o outside) *events.Direct {
+func newDirect(l *events.Local, d *rpc.Dispatcher, p Placement, o optionalServices) *events.Direct {
 	return events.NewDirect(l, events.NewTransport(d, o.Remote, p.subscribers()))
 }
 
-// delivery is what an outbox or an intake is made of, beside its own store.
-type delivery struct {
+// eventParams is what an outbox or an intake is made of, beside its own store.
+type eventParams struct {
 	fx.In
 
-	Node    Node
-	Place   Placement
-	Local   *events.Local
-	Direct  *events.Direct
-	Hub     *watching.Hub
-	Clock   *events.Clock
-	Metrics *events.Metrics
-	Log     *slog.Logger
+	Node      Node
+	Placement Placement
+	Local     *events.Local
+	Direct    *events.Direct
+	Hub       *watching.Hub
+	Clock     *events.Clock
+	Metrics   *events.Metrics
+	Log       *slog.Logger
 	// Tracer is there where the node records traces.
 	Tracer trace.TracerProvider `optional:"true"`
 }
 
-func newOutbox(owner partModule, d delivery, db *storage.DB, store *eventlog.Log, out *outlets.Publisher) (*events.Outbox, error) {
+func newOutbox(owner partModule, d eventParams, db *storage.DB, store *eventlog.Log, out *outlets.Publisher) (*events.Outbox, error) {
 	var publisher events.Publisher = d.Direct
 	if out != nil {
 		publisher = out
 	}
 	return events.NewOutbox(events.OutboxParams{
-		Module: owner.Name, Topics: owner.Contract.Topics, Subscribers: d.Place.subscribers(), Store: store, Publisher: publisher,
-		Settings: d.Place.Delivery, Free: db.Free, Reusable: db.Reusable, Log: d.Log, Metrics: d.Metrics, Clock: d.Clock,
-		Release: d.Node.Version, Boot: d.Node.Boot, Watched: d.Hub.CommitHooks(owner.Contract.Topics), Outlets: d.Place.outletLimits(),
-		Inlets: d.Place.sourcesOf(owner.Name),
+		Module: owner.Name, Topics: owner.Contract.Topics, Subscribers: d.Placement.subscribers(), Store: store, Publisher: publisher,
+		Settings: d.Placement.Delivery, Free: db.Free, Reusable: db.Reusable, Log: d.Log, Metrics: d.Metrics, Clock: d.Clock,
+		Release: d.Node.Version, Boot: d.Node.Boot, Watched: d.Hub.CommitHooks(owner.Contract.Topics), Outlets: d.Placement.outletBacklogLimits(),
+		Inlets: d.Placement.brokerInletNames(owner.Name),
 	})
 }
 
-func newIntake(owner partModule, d delivery, w wrapping, subscriptions []events.Subscription, inbox *eventlog.Log) (*events.Consumer, error) {
-	middleware, err := w.events()
+func newConsumer(owner partModule, d eventParams, w partMiddleware, subscriptions []events.Subscription, inbox *eventlog.Log) (*events.Consumer, error) {
+	middleware, err := w.eventMiddleware()
 	if err != nil {
 		return nil, err
 	}
 	return events.NewConsumer(events.ConsumerParams{
 		Module: owner.Name, Declared: owner.Subscribers, Subscriptions: subscriptions, Inbox: inbox, Source: d.Local, Middleware: middleware,
-		Settings: d.Place.Delivery, Log: d.Log, Metrics: d.Metrics, Clock: d.Clock, Tracer: recording(d.Tracer), Release: d.Node.Version,
+		Settings: d.Placement.Delivery, Log: d.Log, Metrics: d.Metrics, Clock: d.Clock, Tracer: tracerOrNil(d.Tracer), Release: d.Node.Version,
 	})
 }
 
-// watches is how the two parts of a module that can watch differ.
-type watches struct {
+// watchDeclaration is how the two parts of a module that can watch differ.
+type watchDeclaration struct {
 	watching.Declaration
 
 	// title names the part in errors, and field is where the module declares its topics.
 	title, field string
 }
 
-func offerWatches(m Module) watches {
-	return watches{watching.Declaration{Name: m.Name, Host: m.Name, Topics: m.Watches}, "module " + m.Name, "Module.Watches"}
+func offerWatches(m Module) watchDeclaration {
+	return watchDeclaration{watching.Declaration{Name: m.Name, Host: m.Name, Topics: m.Watches}, "module " + m.Name, "Module.Watches"}
 }
 
-func surfaceWatches(m Module) watches {
-	w := watches{watching.Declaration{Name: m.Name + ".surface", Host: gateway}, "the Surface of module " + m.Name, "Module.SurfaceWatches"}
+func surfaceWatches(m Module) watchDeclaration {
+	w := watchDeclaration{watching.Declaration{Name: m.Name + ".surface", Host: gatewayModule}, "the Surface of module " + m.Name, "Module.SurfaceWatches"}
 	if m.Surface != nil { // a program may remove a module's routes
 		w.Topics = m.SurfaceWatches
 	}
 	return w
 }
 
-func (w watches) receiver(hub *watching.Hub, watchers []events.Watcher) (*watching.Receiver, error) {
+func (w watchDeclaration) newReceiver(hub *watching.Hub, watchers []events.Watcher) (*watching.Receiver, error) {
 	return hub.NewReceiver(w.Name, w.title, w.field, watchers)
 }
 
-// newHub knows the watchers of every module of the program, because those on other nodes get events too.
-func newHub(p Placement, d *rpc.Dispatcher, o outside, log *slog.Logger, metrics prometheus.Registerer) (*watching.Hub, error) {
+// newWatchHub knows the watchers of every module of the program, because those on other nodes get events too.
+func newWatchHub(p Placement, d *rpc.Dispatcher, o optionalServices, log *slog.Logger, metrics prometheus.Registerer) (*watching.Hub, error) {
 	params := watching.Params{Dispatcher: d, Remote: o.Remote, Log: log, Metrics: metrics}
 	for _, m := range p.All {
-		for _, w := range []watches{offerWatches(m), surfaceWatches(m)} {
+		for _, w := range []watchDeclaration{offerWatches(m), surfaceWatches(m)} {
 			if len(w.Topics) > 0 {
 				params.Declarations = append(params.Declarations, w.Declaration)
 			}
@@ -111,16 +111,16 @@ func newHub(p Placement, d *rpc.Dispatcher, o outside, log *slog.Logger, metrics
 	return watching.NewHub(params)
 }
 
-func newReceiver(owner partModule, hub *watching.Hub, watchers []events.Watcher) (*watching.Receiver, error) {
-	return offerWatches(Module(owner)).receiver(hub, watchers)
+func newOfferReceiver(owner partModule, hub *watching.Hub, watchers []events.Watcher) (*watching.Receiver, error) {
+	return offerWatches(Module(owner)).newReceiver(hub, watchers)
 }
 
-// surfaceWatchers installs the watchers that a module's Surface constructor returns.
-func surfaceWatchers(m Module) fx.Option {
+// provideSurfaceWatchers installs the watchers that a module's Surface constructor returns.
+func provideSurfaceWatchers(m Module) fx.Option {
 	w := surfaceWatches(m)
 	switch {
 	case slices.Contains(wiring.Inspect(fx.Provide(m.Surface)).Provides, wiring.KeyOf[[]events.Watcher]()):
-		return provideToGroup("receivers", w.receiver)
+		return provideToGroup("receivers", w.newReceiver)
 	case len(w.Topics) > 0:
 		return fx.Error(fmt.Errorf("%s has no watchers for the topics in %s: let its constructor return (web.Surface, []events.Watcher)", w.title, w.field))
 	default:

@@ -17,8 +17,8 @@ import (
 	"holon/transport/status"
 )
 
-// TestGrantsThatMeanNothing are refused, with what is wrong with them.
-func TestGrantsThatMeanNothing(t *testing.T) {
+// TestInvalidGrantsAreRejected are refused, with what is wrong with them.
+func TestInvalidGrantsAreRejected(t *testing.T) {
 	t.Parallel()
 	for want, m := range map[string]modules.Module{
 		`order.confirm is granted to "paymnet", which is not a module of this program: the modules are order, user`: orderfx.Module().Grant(order.Confirm, "paymnet"),
@@ -33,8 +33,8 @@ func TestGrantsThatMeanNothing(t *testing.T) {
 	}
 }
 
-// asking is the client of a module whose method returns a principal.
-type asking func(context.Context, ping) (contract.Principal, error)
+// principalClient is the client of a module whose method returns a principal.
+type principalClient func(context.Context, ping) (contract.Principal, error)
 
 // TestAllowKeepsTheUser calls middle, which asks last for whom it is called. Last is allowed to middle; middle is granted to first.
 func TestAllowKeepsTheUser(t *testing.T) {
@@ -45,7 +45,7 @@ func TestAllowKeepsTheUser(t *testing.T) {
 		name := m.Info().Module()
 		return modules.Module{
 			Name: name, Needs: needs, Contract: contract.Contract{Module: name, Major: 1, Methods: []contract.Described{m}},
-			Client: func(l rpc.Link) asking { return rpc.Bind(l, m) }, Offer: modules.Methods(handlers),
+			Client: func(l rpc.Link) principalClient { return rpc.Bind(l, m) }, Offer: modules.Methods(handlers),
 		}
 	}
 	last := module(who, func() []rpc.Handler {
@@ -53,9 +53,9 @@ func TestAllowKeepsTheUser(t *testing.T) {
 			return contract.PrincipalOf(ctx).WithSignature(contract.Signature{}), nil
 		})}
 	})
-	middle := module(pass, func(ask asking) []rpc.Handler { return []rpc.Handler{rpc.Handle(pass, ask)} }, "last")
+	middle := module(pass, func(client principalClient) []rpc.Handler { return []rpc.Handler{rpc.Handle(pass, client)} }, "last")
 	modulestest.Each(t, []modules.Module{last.Allow(who, "middle"), middle.Grant(pass, "first")}, func(t *testing.T, n *modulestest.Node) {
-		byGateway := modulestest.Client[asking](n, "middle", contract.Gateway)
+		byGateway := modulestest.Client[principalClient](n, "middle", contract.Gateway)
 		got, err := byGateway(modulestest.As(t, "ada", "editor"), ping{})
 		require.NoError(t, err)
 		require.Equal(t, contract.Principal{Subject: "ada", Roles: []string{"editor"}}, got)
@@ -64,11 +64,11 @@ func TestAllowKeepsTheUser(t *testing.T) {
 		require.NoError(t, err)
 		require.Zero(t, got)
 
-		got, err = modulestest.Client[asking](n, "middle", "first")(modulestest.As(t, "ada"), ping{})
+		got, err = modulestest.Client[principalClient](n, "middle", "first")(modulestest.As(t, "ada"), ping{})
 		require.NoError(t, err)
 		require.Zero(t, got, "the rights of a grant hold for one call")
 
-		_, err = modulestest.Client[asking](n, "last", "first")(t.Context(), ping{})
+		_, err = modulestest.Client[principalClient](n, "last", "first")(t.Context(), ping{})
 		modulestest.Refused(t, err, status.PermissionDenied, "caller_not_allowed")
 	}, modulestest.Elsewhere(toy("first", nil)))
 }

@@ -9,24 +9,24 @@ import (
 	"holon/modules/storage"
 )
 
-// errLow is what a disk says that is not full, and takes no business writes any more.
-var errLow = errors.New("the disk is low: business writes are refused")
+// errDiskLow is what a disk says that is not full, and takes no business writes any more.
+var errDiskLow = errors.New("the disk is low: business writes are refused")
 
 // errStopped is the fault of a module between two runs.
 var errStopped = errors.New("the module is stopped")
 
-// ErrSilent is the answer of a storage that gives none in time.
-var ErrSilent = errors.New("the storage does not respond in time")
+// ErrStorageTimeout is the answer of a storage that gives none in time.
+var ErrStorageTimeout = errors.New("the storage does not respond in time")
 
 // healthChecker finds the modules of this node that cannot work.
 type healthChecker struct {
-	*services
-	runs *roster
+	*nodeServices
+	runs *runTable
 }
 
 func (h healthChecker) check(ctx context.Context) map[string]error {
-	faults := h.ask(ctx)
-	for _, s := range h.board.All() {
+	faults := h.probeRuns(ctx)
+	for _, s := range h.statuses.All() {
 		if s.State != Ready && faults[s.Module] == nil {
 			faults[s.Module] = fmt.Errorf("module is %s", s.State)
 		}
@@ -34,71 +34,71 @@ func (h healthChecker) check(ctx context.Context) map[string]error {
 	return faults
 }
 
-// faults are for whoever looks: what the stores say, and which disks are low.
-func (h healthChecker) faults(ctx context.Context) map[string]error {
-	faults := h.ask(ctx)
-	for _, d := range h.runs.events().Disks() {
+// faultsWithLowDisks are for whoever looks: what the stores say, and which disks are low.
+func (h healthChecker) faultsWithLowDisks(ctx context.Context) map[string]error {
+	faults := h.probeRuns(ctx)
+	for _, d := range h.runs.eventAdmin().Disks() {
 		if d.Low && faults[d.Module] == nil {
-			faults[d.Module] = errLow
+			faults[d.Module] = errDiskLow
 		}
 	}
 	return faults
 }
 
-// ask has every store write something.
-func (h healthChecker) ask(ctx context.Context) map[string]error {
-	asked := h.runs.instances()
-	probes := gather(asked, func(i *instance) []*probe { return i.probes })
-	answers := mapConcurrently(probes, func(p *probe) error { return p.ask(ctx) })
+// probeRuns has every store write something.
+func (h healthChecker) probeRuns(ctx context.Context) map[string]error {
+	probed := h.runs.placedRuns()
+	probes := collect(probed, func(i *moduleRun) []*storeProbe { return i.probes })
+	errs := mapConcurrently(probes, func(p *storeProbe) error { return p.check(ctx) })
 	faults := make(map[string]error)
 	for i, p := range probes {
-		if answers[i] != nil {
-			faults[p.store.Module()] = answers[i]
+		if errs[i] != nil {
+			faults[p.store.Module()] = errs[i]
 		}
 	}
 	for module, err := range h.adapter.Faults() {
 		faults[module] = errors.Join(faults[module], err)
 	}
-	h.runs.correct(faults, asked)
+	h.runs.adjustFaults(faults, probed)
 	return faults
 }
 
-// probe asks a storage whether it can be written to, once at a time: a disk that hangs must not gather askers. What it
+// storeProbe asks a storage whether it can be written to, once at a time: a disk that hangs must not gather askers. What it
 // starts is waited for by the storage's Close.
-type probe struct {
+type storeProbe struct {
 	store *storage.DB
 
-	mu  sync.Mutex
-	now *probing // nil when nobody asks
+	mu      sync.Mutex
+	current *probeCall // nil when nobody asks
 }
 
-// probing is one question under way.
-type probing struct {
+// probeCall is one question under way.
+type probeCall struct {
 	done chan struct{}
 	err  error // settled when done is closed
 }
 
-// ask waits for the present answer as long as ctx lasts.
-func (p *probe) ask(ctx context.Context) error {
+// check waits for the present answer as long as ctx lasts.
+func (p *storeProbe) check(ctx context.Context) error {
 	p.mu.Lock()
-	if p.now == nil {
-		p.now = &probing{done: make(chan struct{})}
-		go p.run(context.WithoutCancel(ctx), p.now)
+	if p.current == nil {
+		p.current = &probeCall{done: make(chan struct{})}
+		go p.run(context.WithoutCancel(ctx), p.current)
 	}
-	now := p.now
+	call := p.current
 	p.mu.Unlock()
 	select {
-	case <-now.done:
-		return now.err
+	case <-call.done:
+		return call.err
 	case <-ctx.Done():
-		return ErrSilent
+		return ErrStorageTimeout
 	}
 }
 
-func (p *probe) run(ctx context.Context, now *probing) {
-	now.err = p.store.Check(ctx)
+func (p *storeProbe) run(ctx context.Context, call *probeCall) {
+	call.err = p.store.Check(ctx)
 	p.mu.Lock()
-	p.now = nil
+	p.current = nil
 	p.mu.Unlock()
-	close(now.done)
+	close(call.done)
 }

@@ -14,25 +14,25 @@ import (
 	"holon/transport/status"
 )
 
-// diary notes what runners do, in order. A host starts and stops one after the other.
-type diary struct{ lines []string }
+// eventRecorder notes what runners do, in order. A host starts and stops one after the other.
+type eventRecorder struct{ entries []string }
 
 // runner writes a diary, and fails to start if it should.
 type runner struct {
 	name  string
-	d     *diary
+	d     *eventRecorder
 	fault error
 }
 
 func (r *runner) Start(context.Context) error {
-	r.d.lines = append(r.d.lines, "start "+r.name)
+	r.d.entries = append(r.d.entries, "start "+r.name)
 	return r.fault
 }
 
-func (r *runner) Stop() { r.d.lines = append(r.d.lines, "stop "+r.name) }
+func (r *runner) Stop() { r.d.entries = append(r.d.entries, "stop "+r.name) }
 
-// running is a toy with a runner.
-func running(d *diary, name string, fault error) modules.Module {
+// toyWithRunner is a toy with a runner.
+func toyWithRunner(d *eventRecorder, name string, fault error) modules.Module {
 	return toy(name, []contract.Caller{"node"}, modules.Run(func() modules.Runner { return &runner{name, d, fault} }))
 }
 
@@ -47,10 +47,10 @@ func states(b *modules.StatusTable) map[string]modules.State {
 
 func TestHostStartsAndStops(t *testing.T) {
 	t.Parallel()
-	d := &diary{}
+	d := &eventRecorder{}
 	var b *modules.StatusTable
 	var dispatcher *rpc.Dispatcher
-	h := hosting(t, t.TempDir(), []modules.Module{running(d, "c", nil), running(d, "a", nil), toy("b", nil)}, &b, &dispatcher)
+	h := buildHost(t, t.TempDir(), []modules.Module{toyWithRunner(d, "c", nil), toyWithRunner(d, "a", nil), toy("b", nil)}, &b, &dispatcher)
 	ask := rpc.Bind(dispatcher.For("node"), method("a", "node"))
 
 	_, err := ask(t.Context(), ping{})
@@ -58,7 +58,7 @@ func TestHostStartsAndStops(t *testing.T) {
 	require.ErrorContains(t, h.Check(t.Context())["a"], "starting")
 
 	require.NoError(t, h.Start(t.Context()))
-	require.Equal(t, []string{"start a", "start c"}, d.lines, "by name, whatever order they were declared in")
+	require.Equal(t, []string{"start a", "start c"}, d.entries, "by name, whatever order they were declared in")
 	require.Equal(t, map[string]modules.State{"a": modules.Ready, "b": modules.Ready, "c": modules.Ready}, states(b))
 	require.Empty(t, h.Check(t.Context()))
 	_, err = ask(t.Context(), ping{})
@@ -66,7 +66,7 @@ func TestHostStartsAndStops(t *testing.T) {
 
 	h.Stop()
 	h.Stop()
-	require.Equal(t, []string{"start a", "start c", "stop c", "stop a"}, d.lines, "each once, the last first")
+	require.Equal(t, []string{"start a", "start c", "stop c", "stop a"}, d.entries, "each once, the last first")
 	require.Equal(t, map[string]modules.State{"a": modules.Stopping, "b": modules.Stopping, "c": modules.Stopping}, states(b))
 	require.Len(t, h.Check(t.Context()), 3)
 	_, err = ask(t.Context(), ping{})
@@ -75,15 +75,15 @@ func TestHostStartsAndStops(t *testing.T) {
 
 func TestRunnerThatFailsToStart(t *testing.T) {
 	t.Parallel()
-	d, fault := &diary{}, errors.New("no luck")
+	d, fault := &eventRecorder{}, errors.New("no luck")
 	var b *modules.StatusTable
 	var dispatcher *rpc.Dispatcher
-	h := hosting(t, t.TempDir(),
-		[]modules.Module{running(d, "a", nil), running(d, "b", nil), running(d, "c", fault), running(d, "d", nil)}, &b, &dispatcher)
+	h := buildHost(t, t.TempDir(),
+		[]modules.Module{toyWithRunner(d, "a", nil), toyWithRunner(d, "b", nil), toyWithRunner(d, "c", fault), toyWithRunner(d, "d", nil)}, &b, &dispatcher)
 	err := h.Start(t.Context())
 	require.ErrorIs(t, err, fault)
 	require.ErrorContains(t, err, "module c")
-	require.Equal(t, []string{"start a", "start b", "start c", "stop b", "stop a"}, d.lines,
+	require.Equal(t, []string{"start a", "start b", "start c", "stop b", "stop a"}, d.entries,
 		"what was started is stopped; what failed has left nothing behind")
 	require.NotContains(t, states(b), modules.Ready)
 	for _, s := range b.All() {
@@ -92,5 +92,5 @@ func TestRunnerThatFailsToStart(t *testing.T) {
 	_, err = rpc.Bind(dispatcher.For("node"), method("a", "node"))(t.Context(), ping{})
 	modulestest.Refused(t, err, status.Unavailable, "module_unavailable")
 	h.Stop()
-	require.Len(t, d.lines, 5)
+	require.Len(t, d.entries, 5)
 }

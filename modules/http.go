@@ -64,9 +64,9 @@ func FromHTTP(h HTTP) Module {
 		Name: h.Name, About: h.About, Contract: contract.Contract{Module: h.Name, Major: major}, Needs: h.Needs, HTTP: &h,
 		Offer: fx.Options(
 			fx.Provide(fx.Annotate(h.Handler, fx.As(new(http.Handler))), fx.Private),
-			provideToGroup("handlers", func(w wrapping, handler http.Handler) (adapted, error) {
-				handler, err := w.handler(handler)
-				return adapted{string(w.Name), handler}, err
+			provideToGroup("handlers", func(w partMiddleware, handler http.Handler) (moduleHandler, error) {
+				handler, err := w.wrapHandler(handler)
+				return moduleHandler{string(w.Name), handler}, err
 			}),
 		),
 	}

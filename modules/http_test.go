@@ -9,14 +9,14 @@ import (
 	"holon/modules"
 )
 
-// application is one that becomes a module.
-func application(edit func(*modules.HTTP)) modules.Module {
+// httpModule is one that becomes a module.
+func httpModule(edit func(*modules.HTTP)) modules.Module {
 	h := modules.HTTP{Name: "market", About: "sells", Version: "1.4.2", Prefix: "/market/", Handler: http.NewServeMux}
 	edit(&h)
 	return modules.FromHTTP(h)
 }
 
-func TestHTTPRefuses(t *testing.T) {
+func TestInvalidHTTPModulesAreRejected(t *testing.T) {
 	t.Parallel()
 	for says, edit := range map[string]func(*modules.HTTP){
 		"has no Handler":                         func(h *modules.HTTP) { h.Handler = nil },
@@ -30,11 +30,11 @@ func TestHTTPRefuses(t *testing.T) {
 		`Health must be a path`:                  func(h *modules.HTTP) { h.Health = "healthz" },
 		"cannot be less than 0":                  func(h *modules.HTTP) { h.Timeout = -1 },
 	} {
-		_, err := modules.Placement{All: []modules.Module{application(edit)}, Placed: []string{"market"}}.Options()
+		_, err := modules.Placement{All: []modules.Module{httpModule(edit)}, Placed: []string{"market"}}.Options()
 		require.ErrorContains(t, err, says)
 		require.ErrorContains(t, err, `module "market"`)
 	}
-	m := application(func(h *modules.HTTP) { h.Version = "3.1.0-rc.1" })
+	m := httpModule(func(h *modules.HTTP) { h.Version = "3.1.0-rc.1" })
 	require.Equal(t, 3, m.Contract.Major)
 	_, err := modules.Placement{All: []modules.Module{m}, Placed: []string{"market"}}.Options()
 	require.NoError(t, err)

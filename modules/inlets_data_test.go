@@ -40,7 +40,7 @@ func execute(t *testing.T, driver, address, statements string) {
 
 // TestKeptReceipts creates the table as a release has left it, in a store that must not have it yet.
 func TestKeptReceipts(t *testing.T) {
-	onBoth(t, func(t *testing.T, s setup) {
+	onBothEngines(t, func(t *testing.T, s nodeSetup) {
 		s.dir = t.TempDir()
 		before := s
 		before.change = withoutInbound
@@ -55,26 +55,26 @@ func TestKeptReceipts(t *testing.T) {
 		execute(t, driver, address, string(statements))
 
 		n := start(t, s)
-		bad := plain("2", "", 0)
+		bad := plainMessage("2", "", 0)
 		bad.Body = []byte("{")
-		n.store(t, plain("1", "ada", 1), cloud("/bank", "1", "any", `{"account":"ada"}`), plain(strings.Repeat("L", 600), "ada", 3), bad, plain("3", "ada", 4))
+		n.store(t, plainMessage("1", "ada", 1), cloudEvent("/bank", "1", "any", `{"account":"ada"}`), plainMessage(strings.Repeat("L", 600), "ada", 3), bad, plainMessage("3", "ada", 4))
 		require.Equal(t, [4]int64{1, 4, 0, 0}, n.counts())
 		n.stop(t)
-		require.Equal(t, first.logged("level=WARN"), start(t, before).logged("level=WARN"), "going back")
+		require.Equal(t, first.countInLog("level=WARN"), start(t, before).countInLog("level=WARN"), "going back")
 	})
 }
 
 func TestRestoreKeepsReceipts(t *testing.T) {
 	t.Parallel()
-	n, to, dir := start(t, setup{}), t.TempDir(), t.TempDir()
-	n.store(t, plain("1", "ada", 1))
+	n, to, dir := start(t, nodeSetup{}), t.TempDir(), t.TempDir()
+	n.store(t, plainMessage("1", "ada", 1))
 	_, err := backup.Take(t.Context(), backup.Params{Stores: n.host.Stores(), To: to})
 	require.NoError(t, err)
-	n.store(t, plain("2", "ada", 2))
+	n.store(t, plainMessage("2", "ada", 2))
 	_, err = backup.Restore(t.Context(), backup.RestoreParams{From: to, DataDir: dir})
 	require.NoError(t, err)
-	n = start(t, setup{dir: dir})
-	n.store(t, plain("1", "ada", 1), plain("2", "ada", 2))
+	n = start(t, nodeSetup{dir: dir})
+	n.store(t, plainMessage("1", "ada", 1), plainMessage("2", "ada", 2))
 	require.Equal(t, [4]int64{1, 1, 0, 0}, n.counts())
 }
 
@@ -110,28 +110,28 @@ func TestCopyKeepsReceipts(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, m.Close())
 	}
-	requireRepeats := func(s setup, repeats int64) {
+	requireRepeats := func(s nodeSetup, repeats int64) {
 		t.Helper()
 		s.dir, s.shared = dir, true
 		n := start(t, s)
-		n.store(t, plain("1", "ada", 1), plain("\x00", "\xff", 2))
+		n.store(t, plainMessage("1", "ada", 1), plainMessage("\x00", "\xff", 2))
 		require.Equal(t, repeats, n.state().Repeated)
 		n.stop(t)
 	}
-	requireRepeats(setup{}, 0)
+	requireRepeats(nodeSetup{}, 0)
 	copyData((*move.Copier).CopyToPostgres, true)
-	requireRepeats(setup{database: database}, 2)
+	requireRepeats(nodeSetup{database: database}, 2)
 	copyData((*move.Copier).CopyToSQLite, true)
-	requireRepeats(setup{}, 2)
+	requireRepeats(nodeSetup{}, 2)
 
 	// A module that has no Inbound topics any more leaves its receipts behind.
 	copyData((*move.Copier).CopyToPostgres, false)
-	requireRepeats(setup{database: database}, 0)
+	requireRepeats(nodeSetup{database: database}, 0)
 	copyData((*move.Copier).CopyToSQLite, false)
 }
 
-func TestOldReceiptsAreForgotten(t *testing.T) {
-	onBoth(t, func(t *testing.T, s setup) {
+func TestOldReceiptsAreDeleted(t *testing.T) {
+	onBothEngines(t, func(t *testing.T, s nodeSetup) {
 		var server *storage.Server
 		if s.database != "" {
 			config, err := postgres.Parse(s.database)

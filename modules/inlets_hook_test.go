@@ -22,12 +22,12 @@ import (
 	"holon/transport/status"
 )
 
-// signed is a hook whose requests prove their sender by the length of their body.
-type signed struct{}
+// lengthSignedHook is a hook whose requests prove their sender by the length of their body.
+type lengthSignedHook struct{}
 
-func (signed) String() string { return "test signature" }
+func (lengthSignedHook) String() string { return "test signature" }
 
-func (signed) Open(broker.Env) (broker.Verifier, error) {
+func (lengthSignedHook) Open(broker.Env) (broker.Verifier, error) {
 	return func(h http.Header, body []byte) (broker.Message, error) {
 		switch {
 		case h.Get("Id") == "boom":
@@ -41,7 +41,7 @@ func (signed) Open(broker.Env) (broker.Verifier, error) {
 	}, nil
 }
 
-var hookInlet = broker.Inlet{Name: "bank", Module: "pay", Kind: "test", Hook: signed{}, Topic: settled.Name, Types: map[string]string{"ping": ""}}
+var hookInlet = broker.Inlet{Name: "bank", Module: "pay", Kind: "test", Hook: lengthSignedHook{}, Topic: paid.Name, Types: map[string]string{"ping": ""}}
 
 func request(id, body string) modulestest.Request {
 	return modulestest.Request{Method: http.MethodPost, Path: "/hooks/bank?attempt=1", Body: body, Header: map[string]string{
@@ -128,7 +128,7 @@ func TestHookThatCannotStore(t *testing.T) {
 	l := new(ledger)
 	l.away.Store(true)
 	n := start(l, func(s *events.Settings) { s.MaxBacklog = 4 })
-	require.Eventually(t, func() bool { return len(n.Events().LastBacklog()) > 0 }, within, look)
+	require.Eventually(t, func() bool { return len(n.Events().LastBacklog()) > 0 }, waitTimeout, pollInterval)
 	for _, id := range []string{"1", "2", "3"} { // the last quarter of the backlog is for the module's own writes
 		require.Equal(t, http.StatusAccepted, n.Do(t, request(id, `{"account":"ada"}`)).Status)
 	}

@@ -17,13 +17,13 @@ import (
 
 func TestReplicasStoreOverlappingBatches(t *testing.T) {
 	testenv.SkipIfShort(t)
-	s := setup{ledger: new(ledger), shared: true, database: postgrestest.Database(t)} // before Parallel, so that all tests share a server
+	s := nodeSetup{ledger: new(ledger), shared: true, database: postgrestest.Database(t)} // before Parallel, so that all tests share a server
 	t.Parallel()
 	// With this timeout the server ends no deadlock, so storage cannot hide one by a retry.
 	execute(t, "pgx", s.database, `DO $$ BEGIN EXECUTE format('ALTER DATABASE %I SET deadlock_timeout = 3600000', current_database()); END $$`)
 	nodes := []*node{start(t, s), start(t, s), start(t, s)}
 	const total, size = 1500, 500
-	all := numbered(total, total)
+	all := numberedMessages(total, total)
 	for batch := range slices.Chunk(all, size) {
 		var storing sync.WaitGroup
 		errs := make([]error, len(nodes))
@@ -40,16 +40,16 @@ func TestReplicasStoreOverlappingBatches(t *testing.T) {
 	var stored, repeated int64
 	for _, n := range nodes {
 		stored, repeated = stored+n.state().Stored, repeated+n.state().Repeated
-		require.Zero(t, n.logged("cannot store"))
+		require.Zero(t, n.countInLog("cannot store"))
 	}
 	require.Equal(t, [2]int64{total, 2 * total}, [2]int64{stored, repeated})
-	nodes[0].settle(t)
+	nodes[0].awaitDeliveries(t)
 	requireInOrder(t, s.ledger.booked.all(), total)
 }
 
 func TestOneReplicaReceives(t *testing.T) {
 	testenv.SkipIfShort(t)
-	s := setup{database: postgrestest.Database(t)}
+	s := nodeSetup{database: postgrestest.Database(t)}
 	t.Parallel()
 	first, second := start(t, s), start(t, s)
 	require.Eventually(t, func() bool {
@@ -57,23 +57,23 @@ func TestOneReplicaReceives(t *testing.T) {
 			first, second = second, first
 		}
 		return first.state().State == "receiving" && second.state().State == "standby"
-	}, within, look)
+	}, waitTimeout, pollInterval)
 	require.Nil(t, second.source.sink.Load())
 	first.host.PauseRelays()
-	first.await(t, "paused")
-	second.await(t, "receiving")
+	first.awaitState(t, "paused")
+	second.awaitState(t, "receiving")
 }
 
 // Only one of the two can lead, and each has an inlet that the other lacks.
 func TestAReplicaReceivesForThoseThatLackTheInlet(t *testing.T) {
 	testenv.SkipIfShort(t)
-	s := setup{database: postgrestest.Database(t)}
+	s := nodeSetup{database: postgrestest.Database(t)}
 	t.Parallel()
 	first := start(t, s)
-	first.await(t, "receiving")
+	first.awaitState(t, "receiving")
 	s.change = func(p *modules.Placement) { p.Inlets[0].Name = "shop" }
-	start(t, s).await(t, "receiving")
-	require.Never(t, func() bool { return first.state().State != "receiving" }, 1200*time.Millisecond, look, "beyond its next heartbeat")
+	start(t, s).awaitState(t, "receiving")
+	require.Never(t, func() bool { return first.state().State != "receiving" }, 1200*time.Millisecond, pollInterval, "beyond its next heartbeat")
 }
 
 func TestStoreOutlastsTheDatabase(t *testing.T) {
@@ -82,8 +82,8 @@ func TestStoreOutlastsTheDatabase(t *testing.T) {
 	t.Parallel()
 	server := postgrestest.Start(t)
 	link := postgrestest.StartLink(t, server.Database(t), 0)
-	n := start(t, setup{shared: true, database: link.Address})
-	all := numbered(30, 3)
+	n := start(t, nodeSetup{shared: true, database: link.Address})
+	all := numberedMessages(30, 3)
 
 	var lost atomic.Bool
 	link.CutIf(func(response []byte) bool { // the confirmation of ten deliveries
@@ -93,15 +93,15 @@ func TestStoreOutlastsTheDatabase(t *testing.T) {
 	require.True(t, lost.Load())
 	require.Equal(t, [4]int64{10, 0, 0, 0}, n.counts())
 	link.CutIf(nil)
-	n.settle(t)
+	n.awaitDeliveries(t)
 
 	require.NoError(t, server.Kill())
 	sink, stored := n.sink(t), make(chan error, 1)
 	go func() { stored <- sink.Store(t.Context(), all) }()
-	require.Contains(t, n.await(t, "failing").Reason, "database")
+	require.Contains(t, n.awaitState(t, "failing").Reason, "database")
 	require.NoError(t, server.Run())
 	require.NoError(t, <-stored)
-	n.await(t, "receiving")
+	n.awaitState(t, "receiving")
 	require.Equal(t, [4]int64{30, 10, 0, 0}, n.counts())
 }
 
@@ -109,19 +109,19 @@ func TestStoreOutlastsTheDatabase(t *testing.T) {
 func BenchmarkStore(b *testing.B) {
 	for _, engine := range []string{"file", "postgres"} {
 		b.Run(engine, func(b *testing.B) {
-			s := setup{shared: true}
+			s := nodeSetup{shared: true}
 			if engine == "postgres" {
 				s.database = postgrestest.Start(b, "fsync=on").Database(b)
 			}
 			n := start(b, s)
-			all := numbered(b.N, 1000)
+			all := numberedMessages(b.N, 1000)
 			sink := n.sink(b)
 			b.ResetTimer()
 			for batch := range slices.Chunk(all, 500) {
 				require.NoError(b, sink.Store(b.Context(), batch))
 			}
 			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "stored/s")
-			require.Eventually(b, func() bool { return n.booked.len() == b.N }, within, look)
+			require.Eventually(b, func() bool { return n.booked.len() == b.N }, waitTimeout, pollInterval)
 			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "handled/s")
 		})
 	}

@@ -22,27 +22,27 @@ import (
 )
 
 func TestEachMessageHasOneEffect(t *testing.T) {
-	onBoth(t, func(t *testing.T, s setup) {
+	onBothEngines(t, func(t *testing.T, s nodeSetup) {
 		s.change = func(p *modules.Placement) { p.Strict = true } // writes run twice
 		n := start(t, s)
 		const trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
-		traced, mistraced := cloud("/bank", "1", "any", `{"account": "ada", "n": 2, "unknown": true}`), cloud("/other", "1", "any", `{"account":"ada","n":3}`)
+		traced, mistraced := cloudEvent("/bank", "1", "any", `{"account": "ada", "n": 2, "unknown": true}`), cloudEvent("/other", "1", "any", `{"account":"ada","n":3}`)
 		traced.Attributes["traceparent"], mistraced.Attributes["traceparent"] = trace, "00-\x00"
-		keyed := cloud("/bank", "2", "refund", `{"n":4}`)
+		keyed := cloudEvent("/bank", "2", "refund", `{"n":4}`)
 		keyed.Key = "eve"
 		batch := []broker.Message{
-			plain("1", "ada", 1), traced, traced, mistraced, keyed, cloud("/bank", "3", "refund", `{"n":5}`), cloud("/bank", "4", "ping", ""),
+			plainMessage("1", "ada", 1), traced, traced, mistraced, keyed, cloudEvent("/bank", "3", "refund", `{"n":5}`), cloudEvent("/bank", "4", "ping", ""),
 		}
 		n.store(t, batch...)
 		require.Equal(t, [4]int64{5, 1, 0, 1}, n.counts())
-		n.settle(t)
-		require.Eventually(t, func() bool { return len(n.watched.all()) == 3 }, within, look)
+		n.awaitDeliveries(t)
+		require.Eventually(t, func() bool { return len(n.watched.all()) == 3 }, waitTimeout, pollInterval)
 
 		n.stop(t)
-		require.Equal(t, "the module is not running", n.await(t, "paused").Reason)
+		require.Equal(t, "the module is not running", n.awaitState(t, "paused").Reason)
 		require.NoError(t, n.host.StartModules(t.Context(), "pay"))
 		n.store(t, batch...)
-		n.settle(t)
+		n.awaitDeliveries(t)
 		require.Equal(t, map[string]float64{"bank ignored": 2, "bank parked": 0, "bank repeated": 7, "bank stored": 5}, n.metric(t, "holon_inlet_messages_total"))
 		require.ElementsMatch(t, []payment{{"ada", 1}, {"ada", 2}, {"ada", 3}, {"", 4}, {"", 5}}, n.booked.all())
 		require.Equal(t, []payment{{"ada", 1}, {"ada", 2}, {"ada", 3}}, n.watched.all())
@@ -64,13 +64,13 @@ func TestEachMessageHasOneEffect(t *testing.T) {
 }
 
 func TestBadMessagesAreParked(t *testing.T) {
-	onBoth(t, func(t *testing.T, s setup) {
+	onBothEngines(t, func(t *testing.T, s nodeSetup) {
 		s.change = func(p *modules.Placement) {
-			p.Inlets[0].Topic, p.Inlets[0].Types = "", map[string]string{"paid": settled.Name, "audit": audited.Name}
+			p.Inlets[0].Topic, p.Inlets[0].Types = "", map[string]string{"paid": paid.Name, "audit": audited.Name}
 		}
 		n := start(t, s)
 		const good = `{"account":"ada","n":1}`
-		paid := func(id, data string) broker.Message { return cloud("/bank", id, "paid", data) }
+		paid := func(id, data string) broker.Message { return cloudEvent("/bank", id, "paid", data) }
 		const unusable = 8 // the first ones are stored as text
 		bad := []struct {
 			message         broker.Message
@@ -80,10 +80,10 @@ func TestBadMessagesAreParked(t *testing.T) {
 			{paid("2", "\xff\x00\x1b"), "it is not UTF-8", `"\xff\x00\x1b"`},
 			{paid("3", ""), "no data", ""},
 			{paid("4", " null"), "no data", " null"},
-			{cloud("/bank", "5", "new\x00\n", good), `unknown type "new\x00\n": add it to inlets.bank.types`, good},
+			{cloudEvent("/bank", "5", "new\x00\n", good), `unknown type "new\x00\n": add it to inlets.bank.types`, good},
 			{broker.Message{ID: "6", Body: []byte(good)}, "the message has no type", good},
 			{paid("7", good+strings.Repeat(" ", 256<<10)), "an event may have 256 KiB", good + strings.Repeat(" ", 256<<10)},
-			{cloud("", "8", "paid", good), "the CloudEvent has no source", good},
+			{cloudEvent("", "8", "paid", good), "the CloudEvent has no source", good},
 			{paid("9", `{"account":7}`), "does not fit topic pay.settled: json: cannot unmarshal number", `{"account":7}`},
 			{paid("10", `{"n":10}`), "missing or empty", `{"n":10}`},
 			{paid("11", `{"account":"boom","n":11}`), "panic: no such account", `{"account":"boom","n":11}`},
@@ -105,16 +105,16 @@ func TestBadMessagesAreParked(t *testing.T) {
 		}
 		n.store(t, batch[:len(batch)-1]...) // all that have an id
 		require.Equal(t, [4]int64{1, 11, 12, 0}, n.counts())
-		require.Equal(t, 1, n.logged("a bad message is parked"))
-		n.settle(t)
-		require.Eventually(t, func() bool { return len(n.watched.all()) > 0 }, within, look)
+		require.Equal(t, 1, n.countInLog("a bad message is parked"))
+		n.awaitDeliveries(t)
+		require.Eventually(t, func() bool { return len(n.watched.all()) > 0 }, waitTimeout, pollInterval)
 		require.Equal(t, []payment{{"ada", 2}}, n.booked.all())
 		require.Equal(t, []payment{{"ada", 2}}, n.watched.all())
 
 		// A retry reaches the handler only with JSON that decodes.
 		_, err := n.host.Events().Retry(t.Context(), events.Filter{State: events.Parked})
 		require.NoError(t, err)
-		n.settle(t)
+		n.awaitDeliveries(t)
 		require.ElementsMatch(t, []payment{{"ada", 2}, {"", 10}, {"boom", 11}, {"ada", 1}}, n.booked.all())
 		again := n.entries(t, events.Parked)
 		require.Len(t, again, unusable+1)
@@ -129,7 +129,7 @@ func TestBadMessagesAreParked(t *testing.T) {
 }
 
 func TestHostileTextsAndLargeBatches(t *testing.T) {
-	onBoth(t, func(t *testing.T, s setup) {
+	onBothEngines(t, func(t *testing.T, s nodeSetup) {
 		n := start(t, s)
 		var huge, longest string // random, so that PostgreSQL cannot compress them
 		for len(huge) < 100_000 {
@@ -138,7 +138,7 @@ func TestHostileTextsAndLargeBatches(t *testing.T) {
 		longest = huge[:512]
 		var batch []broker.Message
 		for i, text := range []string{"a\x00", "a\x01", "a\xff", "a\xfe", "a?", huge, huge + "x", longest, "\x1b[2J\n", `\u0000'",`} {
-			m := cloud(text, text, "refund", fmt.Sprintf(`{"n":%d,"account":"\u0000\ud800"}`, i))
+			m := cloudEvent(text, text, "refund", fmt.Sprintf(`{"n":%d,"account":"\u0000\ud800"}`, i))
 			m.Key = text
 			account, err := json.Marshal(text)
 			require.NoError(t, err)
@@ -147,24 +147,24 @@ func TestHostileTextsAndLargeBatches(t *testing.T) {
 		n.store(t, batch...)
 		n.store(t, batch...)
 		require.Equal(t, [4]int64{20, 20, 0, 0}, n.counts())
-		n.settle(t)
+		n.awaitDeliveries(t)
 		require.Len(t, n.booked.all(), 20)
 		for _, e := range n.entries(t, "") {
 			require.True(t, utf8.ValidString(e.Event.Key+e.Event.Cause))
 			require.NotContains(t, e.Event.Key+e.Event.Cause, "\x1b")
 		}
 
-		batch = numbered(600, 50)
+		batch = numberedMessages(600, 50)
 		n.store(t, batch...)
-		n.settle(t)
+		n.awaitDeliveries(t)
 		requireInOrder(t, n.booked.all()[20:], len(batch))
 	})
 }
 
-// numbered returns messages whose ids do not sort as they are ordered.
-func numbered(n, accounts int) (batch []broker.Message) {
+// numberedMessages returns messages whose ids do not sort as they are ordered.
+func numberedMessages(n, accounts int) (batch []broker.Message) {
 	for i := 1; i <= n; i++ {
-		batch = append(batch, plain(fmt.Sprint(i*7919%1_000_003), fmt.Sprint("account", i%accounts), i))
+		batch = append(batch, plainMessage(fmt.Sprint(i*7919%1_000_003), fmt.Sprint("account", i%accounts), i))
 	}
 	return batch
 }
@@ -180,14 +180,14 @@ func requireInOrder(t *testing.T, booked []payment, n int) {
 }
 
 // catchUp stores 300 messages in the background while the subscriber is away. The module's backlog may have 100.
-func catchUp(t *testing.T, s setup) (n *node, stored <-chan error) {
+func catchUp(t *testing.T, s nodeSetup) (n *node, stored <-chan error) {
 	s.change = func(p *modules.Placement) { p.Delivery.MaxBacklog = 100 }
 	n = start(t, s)
 	n.away.Store(true)
-	require.Eventually(t, func() bool { return len(n.host.Events().LastBacklog()) > 0 }, within, look) // the first count replaces the estimate
+	require.Eventually(t, func() bool { return len(n.host.Events().LastBacklog()) > 0 }, waitTimeout, pollInterval) // the first count replaces the estimate
 	var batch []broker.Message
 	for i := 1; i <= 300; i++ {
-		batch = append(batch, plain(fmt.Sprint(i), fmt.Sprint("account", i%10), i))
+		batch = append(batch, plainMessage(fmt.Sprint(i), fmt.Sprint("account", i%10), i))
 	}
 	sink, result := n.sink(t), make(chan error, 1)
 	go func() { result <- sink.Store(t.Context(), batch) }()
@@ -197,21 +197,21 @@ func catchUp(t *testing.T, s setup) (n *node, stored <-chan error) {
 func TestAnInletLeavesHalfOfTheBacklogToItsModule(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n, stored := catchUp(t, setup{})
+		n, stored := catchUp(t, nodeSetup{})
 		<-time.After(25 * time.Second)
 		require.EqualValues(t, 50, n.state().Stored)
 		require.Equal(t, "receiving", n.state().State, "a short wait is no failure")
-		require.Contains(t, n.await(t, "failing").Reason, "delivery.max_backlog")
+		require.Contains(t, n.awaitState(t, "failing").Reason, "delivery.max_backlog")
 		require.Equal(t, map[string]float64{"bank": 1}, n.metric(t, "holon_inlet_failing"))
 		require.Empty(t, stored)
 
 		n.away.Store(false)
 		n.host.Events().Wake("pay")
 		require.NoError(t, <-stored)
-		require.Empty(t, n.await(t, "receiving").Reason)
-		n.settle(t)
+		require.Empty(t, n.awaitState(t, "receiving").Reason)
+		n.awaitDeliveries(t)
 		requireInOrder(t, n.booked.all(), 300)
-		require.Equal(t, [2]int{1, 1}, [2]int{n.logged("cannot store messages"), n.logged("stores messages again")})
+		require.Equal(t, [2]int{1, 1}, [2]int{n.countInLog("cannot store messages"), n.countInLog("stores messages again")})
 	})
 }
 
@@ -220,19 +220,19 @@ func TestAnInletStopsBetweenTwoCountsOfTheBacklog(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	n, _ := catchUp(t, setup{shared: true, database: postgrestest.Database(t)})
-	require.Eventually(t, func() bool { return n.state().Stored >= 50 }, within, look)
-	require.Never(t, func() bool { return n.state().Stored > 50 }, 200*time.Millisecond, look)
+	n, _ := catchUp(t, nodeSetup{shared: true, database: postgrestest.Database(t)})
+	require.Eventually(t, func() bool { return n.state().Stored >= 50 }, waitTimeout, pollInterval)
+	require.Never(t, func() bool { return n.state().Stored > 50 }, 200*time.Millisecond, pollInterval)
 }
 
 func TestStopEndsAStoreThatWaits(t *testing.T) {
 	t.Parallel()
-	n := start(t, setup{change: func(p *modules.Placement) { p.Delivery.MinFree = 1 << 61 }})
+	n := start(t, nodeSetup{change: func(p *modules.Placement) { p.Delivery.MinFree = 1 << 61 }})
 	sink, stored := n.sink(t), make(chan error, 1)
 	go func() {
-		stored <- sink.Store(context.WithoutCancel(t.Context()), []broker.Message{plain("1", "ada", 1)})
+		stored <- sink.Store(context.WithoutCancel(t.Context()), []broker.Message{plainMessage("1", "ada", 1)})
 	}()
-	require.Contains(t, n.await(t, "failing").Reason, "data.min_free")
+	require.Contains(t, n.awaitState(t, "failing").Reason, "data.min_free")
 	n.stop(t)
 	require.ErrorIs(t, <-stored, context.Canceled)
 	require.Zero(t, n.counts())
@@ -240,7 +240,7 @@ func TestStopEndsAStoreThatWaits(t *testing.T) {
 
 func TestReceiverFollowsItsModule(t *testing.T) {
 	t.Parallel()
-	n, err := wire(t, setup{})
+	n, err := wire(t, nodeSetup{})
 	require.NoError(t, err)
 	require.Zero(t, n.source.opened.Load(), "commands wire a node without its secrets")
 	n.source.broken.Store(&errBroken)
@@ -249,17 +249,17 @@ func TestReceiverFollowsItsModule(t *testing.T) {
 	n.source.broken.Store(nil)
 	require.NoError(t, n.host.StartModules(t.Context(), "pay"))
 	defer n.stop(t)
-	s := n.await(t, "receiving")
+	s := n.awaitState(t, "receiving")
 	require.Equal(t, modules.InletState{Name: "bank", Module: "pay", Kind: "test", From: "queue payments", State: "receiving", Since: s.Since}, s)
 
 	n.host.PauseRelays()
-	require.Contains(t, n.await(t, "paused").Reason, "draining")
+	require.Contains(t, n.awaitState(t, "paused").Reason, "draining")
 	require.Nil(t, n.source.sink.Load())
 	n.stop(t)
 	require.NoError(t, n.host.StartModules(t.Context(), "pay"))
-	require.Eventually(t, func() bool { return strings.Contains(n.state().Reason, "draining") }, within, look)
+	require.Eventually(t, func() bool { return strings.Contains(n.state().Reason, "draining") }, waitTimeout, pollInterval)
 	n.host.ResumeRelays()
-	n.await(t, "receiving")
+	n.awaitState(t, "receiving")
 	require.EqualValues(t, 3, n.source.opened.Load())
 }
 
@@ -272,7 +272,7 @@ func TestWiringRefusesBadInlets(t *testing.T) {
 		`which has no topics in Inbound`:              func(p *modules.Placement) { p.All[0].Inbound = nil },
 		`"pay.refunded": add that topic to Inbound o`: func(p *modules.Placement) { p.All[0].Inbound = p.All[0].Inbound[:2] },
 	} {
-		_, err := wire(t, setup{change: change})
+		_, err := wire(t, nodeSetup{change: change})
 		require.ErrorContains(t, err, want)
 	}
 }
@@ -281,12 +281,12 @@ func TestFeed(t *testing.T) {
 	t.Parallel()
 	l := new(ledger)
 	n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{l.module()})
-	n.Feed(t, settled, "1", payment{"ada", 1})
+	n.Feed(t, paid, "1", payment{"ada", 1})
 	n.AwaitEvents(t)
 	n.Restart(t, "pay")
-	n.Feed(t, settled, "1", payment{"ada", 1})
-	n.Feed(t, settled, "2", []byte("{"))
-	n.Feed(t, settled, "3", payment{"ada", 3})
+	n.Feed(t, paid, "1", payment{"ada", 1})
+	n.Feed(t, paid, "2", []byte("{"))
+	n.Feed(t, paid, "3", payment{"ada", 3})
 	n.AwaitEvents(t)
 	require.Equal(t, []payment{{"ada", 1}, {"ada", 3}}, l.booked.all())
 }

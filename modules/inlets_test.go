@@ -30,8 +30,8 @@ import (
 )
 
 const (
-	within = 30 * time.Second
-	look   = 5 * time.Millisecond
+	waitTimeout  = 30 * time.Second
+	pollInterval = 5 * time.Millisecond
 )
 
 type payment struct {
@@ -40,7 +40,7 @@ type payment struct {
 }
 
 var (
-	settled = contract.Topic[payment]{Name: "pay.settled", Schema: 1, Version: func(p payment) int64 { return p.N }, Key: func(p payment) string {
+	paid = contract.Topic[payment]{Name: "pay.settled", Schema: 1, Version: func(p payment) int64 { return p.N }, Key: func(p payment) string {
 		if p.Account == "boom" {
 			panic("no such account")
 		}
@@ -48,29 +48,29 @@ var (
 	}}
 	refunded = contract.Topic[payment]{Name: "pay.refunded", Schema: 1}
 	// audited has no subscriber.
-	audited = contract.Topic[payment]{Name: "pay.audited", Schema: 1}
-	book    = contract.Subscriber{Name: "pay.book", Topics: []contract.AnyTopic{settled, refunded}, Replayable: true}
+	audited          = contract.Topic[payment]{Name: "pay.audited", Schema: 1}
+	ledgerSubscriber = contract.Subscriber{Name: "pay.book", Topics: []contract.AnyTopic{paid, refunded}, Replayable: true}
 )
 
-// list is safe for concurrent use.
-type list[T any] struct {
+// syncList is safe for concurrent use.
+type syncList[T any] struct {
 	mu    sync.Mutex
 	items []T
 }
 
-func (l *list[T]) add(item T) {
+func (l *syncList[T]) add(item T) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.items = append(l.items, item)
 }
 
-func (l *list[T]) len() int {
+func (l *syncList[T]) len() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.items)
 }
 
-func (l *list[T]) all() []T {
+func (l *syncList[T]) all() []T {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.items)
@@ -78,7 +78,7 @@ func (l *list[T]) all() []T {
 
 // ledger has what the module pay has done, on all of its nodes.
 type ledger struct {
-	booked, watched list[payment]
+	booked, watched syncList[payment]
 	// away makes the subscriber postpone its events.
 	away atomic.Bool
 }
@@ -90,24 +90,24 @@ func (l *ledger) module() modules.Module {
 		}
 		return storage.AfterCommit(ctx, func() { l.booked.add(p) })
 	}
-	topics := []contract.AnyTopic{audited, settled, refunded}
+	topics := []contract.AnyTopic{audited, paid, refunded}
 	return modules.Module{
 		Name: "pay", Contract: contract.Contract{Topics: topics}, Inbound: topics,
-		Subscribers: []contract.Subscriber{book}, Watches: []contract.AnyTopic{settled},
+		Subscribers: []contract.Subscriber{ledgerSubscriber}, Watches: []contract.AnyTopic{paid},
 		Offer: fx.Options(
 			modules.Storage(func() (fs.FS, error) { return fstest.MapFS{}, nil }),
 			modules.Subscriptions(func() []events.Subscription {
-				return []events.Subscription{events.Subscribe(book, events.On(settled, handle), events.On(refunded, handle))}
+				return []events.Subscription{events.Subscribe(ledgerSubscriber, events.On(paid, handle), events.On(refunded, handle))}
 			}),
 			modules.Watches(func() []events.Watcher {
-				return []events.Watcher{events.Watch(settled, func(_ context.Context, p payment) { l.watched.add(p) })}
+				return []events.Watcher{events.Watch(paid, func(_ context.Context, p payment) { l.watched.add(p) })}
 			}),
 		),
 	}
 }
 
-// source is a broker whose messages the test stores itself.
-type source struct {
+// fakeSource is a broker whose messages the test stores itself.
+type fakeSource struct {
 	shared bool
 	opened atomic.Int64
 	// broken is the error of Open.
@@ -115,10 +115,10 @@ type source struct {
 	sink   atomic.Pointer[broker.Sink]
 }
 
-func (*source) String() string { return "queue payments" }
-func (s *source) Shared() bool { return s.shared }
+func (*fakeSource) String() string { return "queue payments" }
+func (s *fakeSource) Shared() bool { return s.shared }
 
-func (s *source) Open(broker.Env) (broker.Receiver, error) {
+func (s *fakeSource) Open(broker.Env) (broker.Receiver, error) {
 	s.opened.Add(1)
 	if err := s.broken.Load(); err != nil {
 		return nil, *err
@@ -126,7 +126,7 @@ func (s *source) Open(broker.Env) (broker.Receiver, error) {
 	return s, nil
 }
 
-func (s *source) Receive(ctx context.Context, sink broker.Sink) error {
+func (s *fakeSource) Receive(ctx context.Context, sink broker.Sink) error {
 	s.sink.Store(&sink)
 	defer s.sink.Store(nil)
 	sink.Connected()
@@ -134,8 +134,8 @@ func (s *source) Receive(ctx context.Context, sink broker.Sink) error {
 	return ctx.Err()
 }
 
-// setup says how to start a node of the module pay.
-type setup struct {
+// nodeSetup says how to start a node of the module pay.
+type nodeSetup struct {
 	ledger *ledger
 	// dir is the data dir, and database the address of a server; both may be empty.
 	dir, database string
@@ -146,30 +146,32 @@ type setup struct {
 // node runs the module pay with the inlet bank.
 type node struct {
 	*ledger
-	host    *modules.Host
-	source  *source
-	metrics *prometheus.Registry
-	lines   list[string]
+	host     *modules.Host
+	source   *fakeSource
+	metrics  *prometheus.Registry
+	logLines syncList[string]
 }
 
 // Write takes a line of the node's log.
 func (n *node) Write(line []byte) (int, error) {
-	n.lines.add(string(line))
+	n.logLines.add(string(line))
 	return len(line), nil
 }
 
-func (n *node) logged(text string) int { return strings.Count(strings.Join(n.lines.all(), ""), text) }
+func (n *node) countInLog(text string) int {
+	return strings.Count(strings.Join(n.logLines.all(), ""), text)
+}
 
 var boots atomic.Int64
 
-func wire(t testing.TB, s setup) (*node, error) {
+func wire(t testing.TB, s nodeSetup) (*node, error) {
 	t.Helper()
-	n := &node{ledger: s.ledger, source: &source{shared: s.shared}}
+	n := &node{ledger: s.ledger, source: &fakeSource{shared: s.shared}}
 	if n.ledger == nil {
 		n.ledger = new(ledger)
 	}
 	p := modules.Placement{All: []modules.Module{n.module()}, Placed: []string{"pay"}, Delivery: events.DefaultSettings(), Inlets: []broker.Inlet{{
-		Name: "bank", Module: "pay", Kind: "test", Source: n.source, Topic: settled.Name,
+		Name: "bank", Module: "pay", Kind: "test", Source: n.source, Topic: paid.Name,
 		Types: map[string]string{"refund": refunded.Name, "ping": ""},
 	}}}
 	if p.Delivery.MinFree = 0; s.change != nil {
@@ -191,7 +193,7 @@ func wire(t testing.TB, s setup) (*node, error) {
 	}))
 }
 
-func start(t testing.TB, s setup) *node {
+func start(t testing.TB, s nodeSetup) *node {
 	t.Helper()
 	n, err := wire(t, s)
 	require.NoError(t, err)
@@ -205,19 +207,19 @@ func (n *node) stop(t testing.TB) {
 	require.NoError(t, n.host.StopModules(context.WithoutCancel(t.Context()), "pay"))
 }
 
-// onBoth runs a test on a file and on PostgreSQL.
-func onBoth(t *testing.T, test func(t *testing.T, s setup)) {
+// onBothEngines runs a test on a file and on PostgreSQL.
+func onBothEngines(t *testing.T, test func(t *testing.T, s nodeSetup)) {
 	t.Helper()
 	t.Parallel()
 	t.Run("file", func(t *testing.T) {
 		t.Parallel()
-		test(t, setup{shared: true})
+		test(t, nodeSetup{shared: true})
 	})
 	t.Run("postgres", func(t *testing.T) {
 		testenv.SkipIfShort(t)
 		testenv.SkipIfRace(t)
 		t.Parallel()
-		test(t, setup{shared: true, database: postgrestest.Database(t)})
+		test(t, nodeSetup{shared: true, database: postgrestest.Database(t)})
 	})
 }
 
@@ -249,32 +251,32 @@ func (n *node) metric(t *testing.T, name string) map[string]float64 {
 	return values
 }
 
-func (n *node) await(t testing.TB, state string) modules.InletState {
+func (n *node) awaitState(t testing.TB, state string) modules.InletState {
 	t.Helper()
-	require.Eventually(t, func() bool { return n.state().State == state }, within, look, "the inlet is not %s", state)
+	require.Eventually(t, func() bool { return n.state().State == state }, waitTimeout, pollInterval, "the inlet is not %s", state)
 	return n.state()
 }
 
 func (n *node) sink(t testing.TB) broker.Sink {
 	t.Helper()
-	require.Eventually(t, func() bool { return n.source.sink.Load() != nil }, within, look)
+	require.Eventually(t, func() bool { return n.source.sink.Load() != nil }, waitTimeout, pollInterval)
 	return *n.source.sink.Load()
 }
 
 func (n *node) store(t testing.TB, batch ...broker.Message) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), within)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	require.NoError(t, n.sink(t).Store(ctx, batch), n.state().Reason)
 }
 
-// settle waits until no delivery is open.
-func (n *node) settle(t testing.TB) {
+// awaitDeliveries waits until no delivery is open.
+func (n *node) awaitDeliveries(t testing.TB) {
 	t.Helper()
 	require.Eventually(t, func() bool {
 		backlog, err := n.host.Events().Backlog(t.Context())
 		return err == nil && !slices.ContainsFunc(backlog, func(b events.ModuleBacklog) bool { return b.Open > 0 })
-	}, within, look)
+	}, waitTimeout, pollInterval)
 }
 
 // entries returns the deliveries, the oldest first.
@@ -293,13 +295,13 @@ func (n *node) payload(t testing.TB, e events.Entry) string {
 	return string(event.Data)
 }
 
-// plain is a message in plain JSON.
-func plain(id, account string, n int) broker.Message {
+// plainMessage is a message in plain JSON.
+func plainMessage(id, account string, n int) broker.Message {
 	return broker.Message{ID: id, Body: fmt.Appendf(nil, `{"account": %q, "n": %d}`, account, n)}
 }
 
-// cloud is a CloudEvent in binary mode.
-func cloud(source, id, typ, data string) broker.Message {
+// cloudEvent is a CloudEvent in binary mode.
+func cloudEvent(source, id, typ, data string) broker.Message {
 	return broker.Message{Body: []byte(data), Attributes: map[string]string{"specversion": "1.0", "source": source, "id": id, "type": typ}}
 }
 

@@ -76,7 +76,7 @@ func TestSharedProvidersKeepWorkingWithAWarning(t *testing.T) {
 				})
 			}
 			client := fx.Supply(new(http.Client))
-			h, _, err := hosted(t, slog.New(slog.NewTextHandler(&log, nil)),
+			h, _, err := wireHost(t, slog.New(slog.NewTextHandler(&log, nil)),
 				toy("a", nil, fx.Invoke(row.take(&got)), fx.Invoke(func(l fx.Lifecycle) { l.Append(fx.StartHook(func() { order = append(order, "a") })) })),
 				toy("z", nil, row.provide, withNotebook(), hooks("z")), toy("c", nil, client), toy("d", nil, client))
 			require.NoError(t, err)
@@ -103,7 +103,7 @@ func TestModuleTakesWhatTheNodeHas(t *testing.T) {
 		Node       modules.Node
 		Absent     *cache `optional:"true"`
 	}
-	h, _ := started(t, toy("a", nil, fx.Populate(&got)))
+	h, _ := startHost(t, toy("a", nil, fx.Populate(&got)))
 	require.Equal(t, "n1", got.Node.Name)
 	require.Len(t, got.Board.All(), 1)
 	require.NoError(t, h.CanRestart("a"))
@@ -149,7 +149,7 @@ func TestWiringErrorsNameModuleAndRemedy(t *testing.T) {
 	} {
 		t.Run(want, func(t *testing.T) {
 			t.Parallel()
-			_, _, err := hosted(t, slog.New(slog.DiscardHandler), all...)
+			_, _, err := wireHost(t, slog.New(slog.DiscardHandler), all...)
 			require.ErrorContains(t, err, want)
 			require.NotContains(t, err.Error(), "func", "no constructor of the kernel is named")
 		})

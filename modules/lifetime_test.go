@@ -31,7 +31,7 @@ type notebook struct {
 
 // withNotebook gives a toy a database and its *notebook.
 func withNotebook() fx.Option {
-	return fx.Options(modules.Storage(func() (fs.FS, error) { return notes, nil }), fx.Provide(func(db *storage.DB) *notebook {
+	return fx.Options(modules.Storage(func() (fs.FS, error) { return noteMigrations, nil }), fx.Provide(func(db *storage.DB) *notebook {
 		return &notebook{storage.Bind(db, func(_ context.Context, on storage.DBTX) (storage.DBTX, error) { return on, nil })}
 	}))
 }
@@ -57,8 +57,8 @@ type stopper func()
 func (stopper) Start(context.Context) error { return nil }
 func (s stopper) Stop()                     { s() }
 
-// hosted wires a node of the modules as the binary does, and stops it when the test ends.
-func hosted(t *testing.T, log *slog.Logger, all ...modules.Module) (*modules.Host, *prometheus.Registry, error) {
+// wireHost wires a node of the modules as the binary does, and stops it when the test ends.
+func wireHost(t *testing.T, log *slog.Logger, all ...modules.Module) (*modules.Host, *prometheus.Registry, error) {
 	t.Helper()
 	var h *modules.Host
 	dir, registry := t.TempDir(), prometheus.NewRegistry()
@@ -70,10 +70,10 @@ func hosted(t *testing.T, log *slog.Logger, all ...modules.Module) (*modules.Hos
 	return h, registry, err
 }
 
-// started is hosted, with all modules running.
-func started(t *testing.T, all ...modules.Module) (*modules.Host, *prometheus.Registry) {
+// startHost is hosted, with all modules running.
+func startHost(t *testing.T, all ...modules.Module) (*modules.Host, *prometheus.Registry) {
 	t.Helper()
-	h, registry, err := hosted(t, slog.New(slog.DiscardHandler), all...)
+	h, registry, err := wireHost(t, slog.New(slog.DiscardHandler), all...)
 	require.NoError(t, err)
 	require.NoError(t, h.StartModules(t.Context(), modules.Names(all)...))
 	return h, registry
@@ -128,7 +128,7 @@ func TestSlowStopNamesTheModuleAndSparesTheOthers(t *testing.T) {
 	runner.StopTimeout, hook.StopTimeout = 20*time.Millisecond, 30*time.Millisecond
 	failing := toy("d", nil, fx.Invoke(func(l fx.Lifecycle) { l.Append(fx.StopHook(func() error { return errors.New("no flush") })) }))
 	last := errors.New("the hook of a has not run")
-	h, _ := started(t, runner, hook, failing, toy("a", nil, withNotebook(), fx.Invoke(func(l fx.Lifecycle, b *notebook) {
+	h, _ := startHost(t, runner, hook, failing, toy("a", nil, withNotebook(), fx.Invoke(func(l fx.Lifecycle, b *notebook) {
 		l.Append(fx.StopHook(func(ctx context.Context) { last = b.write(ctx, "stop") }))
 	})))
 
@@ -157,7 +157,7 @@ func TestFailedRestartCanBeRepeated(t *testing.T) {
 			t.Parallel()
 			runs := 0
 			var link rpc.Link
-			h, registry := started(t, toy("b", nil, fx.Populate(&link)), toy("a", []contract.Caller{"b"}, withNotebook(),
+			h, registry := startHost(t, toy("b", nil, fx.Populate(&link)), toy("a", []contract.Caller{"b"}, withNotebook(),
 				fx.Invoke(func(l fx.Lifecycle, _ *notebook) error {
 					if runs++; runs == 2 {
 						return fail(l)
@@ -189,7 +189,7 @@ func TestFailedRestartCanBeRepeated(t *testing.T) {
 func TestRegistererGathersTheNodesMetrics(t *testing.T) {
 	t.Parallel()
 	var r prometheus.Registerer
-	_, registry := started(t, toy("a", nil, fx.Populate(&r)))
+	_, registry := startHost(t, toy("a", nil, fx.Populate(&r)))
 	registry.MustRegister(prometheus.NewGauge(prometheus.GaugeOpts{Name: "a_first"}))
 	require.Implements(t, (*prometheus.Gatherer)(nil), r)
 	families, err := r.(prometheus.Gatherer).Gather()
@@ -212,7 +212,7 @@ func TestMetricsEndWithTheRun(t *testing.T) {
 			common.WithLabelValues(name).Inc()
 		}))
 	}
-	h, registry := started(t, counting("a"), counting("b"))
+	h, registry := startHost(t, counting("a"), counting("b"))
 	series := func(names ...string) (n int) {
 		families, err := registry.Gather()
 		require.NoError(t, err)
@@ -237,7 +237,7 @@ func TestCancelledStartUndoesEarlierHooks(t *testing.T) {
 	const starts = 200
 	var cancel context.CancelFunc
 	var undone atomic.Int64
-	h, _, err := hosted(t, slog.New(slog.DiscardHandler), toy("a", nil, fx.Invoke(func(l fx.Lifecycle) {
+	h, _, err := wireHost(t, slog.New(slog.DiscardHandler), toy("a", nil, fx.Invoke(func(l fx.Lifecycle) {
 		l.Append(fx.StopHook(func() { undone.Add(1) }))
 		l.Append(fx.StartHook(func() error { cancel(); return context.Canceled }))
 	})))
@@ -258,7 +258,7 @@ func TestSchedulesBesideAStoppedModule(t *testing.T) {
 			return []schedule.Schedule{{Name: name + ".tick", Cron: "@daily", Run: func(context.Context) error { return nil }}}
 		}))
 	}
-	h, _ := started(t, scheduled("a"), scheduled("b"))
+	h, _ := startHost(t, scheduled("a"), scheduled("b"))
 	require.NoError(t, h.StopModules(t.Context(), "a"))
 	all, err := h.Schedules(t.Context())
 	require.NoError(t, err)
@@ -282,7 +282,7 @@ func TestCancelledStartGivesUpARunnerThatHangs(t *testing.T) {
 	defer cancel()
 	a := toy("a", nil, modules.Run(func() modules.Runner { return starter(func() { cancel(); <-release }) }))
 	a.StopTimeout = 20 * time.Millisecond
-	h, _, err := hosted(t, slog.New(slog.DiscardHandler), a)
+	h, _, err := wireHost(t, slog.New(slog.DiscardHandler), a)
 	require.NoError(t, err)
 	require.ErrorContains(t, h.StartModules(ctx, "a"), "start module a: its Runner has not returned from Start")
 }

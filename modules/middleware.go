@@ -31,11 +31,11 @@ type Middleware struct {
 func (w Middleware) Wrap(all ...Module) []Module {
 	out := slices.Clone(all)
 	for i, m := range out {
-		if m.Name != gateway && m.Name != "registry" {
-			out[i].around = Middleware{
-				Calls:  slices.Concat(w.Calls, m.around.Calls),
-				Events: slices.Concat(w.Events, m.around.Events),
-				Routes: slices.Concat(w.Routes, m.around.Routes),
+		if m.Name != gatewayModule && m.Name != "registry" {
+			out[i].programMiddleware = Middleware{
+				Calls:  slices.Concat(w.Calls, m.programMiddleware.Calls),
+				Events: slices.Concat(w.Events, m.programMiddleware.Events),
+				Routes: slices.Concat(w.Routes, m.programMiddleware.Routes),
 			}
 		}
 	}
@@ -67,23 +67,23 @@ func provideMiddleware[M any](option string, constructor any) fx.Option {
 	)
 }
 
-// wrapping is the middleware of one part: the program's and the module's own.
-type wrapping struct {
+// partMiddleware is the middleware of one part: the program's and the module's own.
+type partMiddleware struct {
 	fx.In
 
-	Name   partName
-	Place  Placement
-	Calls  []endpoint.Middleware       `name:"middleware" optional:"true"`
-	Events []message.HandlerMiddleware `name:"middleware" optional:"true"`
+	Name      partName
+	Placement Placement
+	Calls     []endpoint.Middleware       `name:"middleware" optional:"true"`
+	Events    []message.HandlerMiddleware `name:"middleware" optional:"true"`
 }
 
-func (w wrapping) program() Middleware {
-	m, _ := find(w.Place.All, string(w.Name)) // a part that is not a module's has none
-	return m.around
+func (pm partMiddleware) programMiddleware() Middleware {
+	m, _ := findModule(pm.Placement.All, string(pm.Name)) // a part that is not a module's has none
+	return m.programMiddleware
 }
 
-func (w wrapping) methods(handlers []rpc.Handler) ([]rpc.Handler, error) {
-	all, err := joinMiddleware(w.Name, w.program().Calls, w.Calls)
+func (pm partMiddleware) wrapMethods(handlers []rpc.Handler) ([]rpc.Handler, error) {
+	all, err := joinMiddleware(pm.Name, pm.programMiddleware().Calls, pm.Calls)
 	out := make([]rpc.Handler, len(handlers))
 	for i, h := range handlers {
 		out[i] = h.Wrap(all...)
@@ -91,17 +91,17 @@ func (w wrapping) methods(handlers []rpc.Handler) ([]rpc.Handler, error) {
 	return out, err
 }
 
-func (w wrapping) events() ([]message.HandlerMiddleware, error) {
-	return joinMiddleware(w.Name, w.program().Events, w.Events)
+func (pm partMiddleware) eventMiddleware() ([]message.HandlerMiddleware, error) {
+	return joinMiddleware(pm.Name, pm.programMiddleware().Events, pm.Events)
 }
 
-func (w wrapping) surface(s web.Surface) (_ web.Surface, err error) {
-	s.Middleware, err = joinMiddleware(w.Name, w.program().Routes, s.Middleware)
+func (pm partMiddleware) wrapSurface(s web.Surface) (_ web.Surface, err error) {
+	s.Middleware, err = joinMiddleware(pm.Name, pm.programMiddleware().Routes, s.Middleware)
 	return s, err
 }
 
-func (w wrapping) handler(h http.Handler) (http.Handler, error) {
-	all, err := joinMiddleware(w.Name, w.program().Routes, nil)
+func (pm partMiddleware) wrapHandler(h http.Handler) (http.Handler, error) {
+	all, err := joinMiddleware(pm.Name, pm.programMiddleware().Routes, nil)
 	return adapter.Wrap(h, all...), err
 }
 

@@ -23,20 +23,20 @@ import (
 
 type httpMiddleware = func(http.Handler) http.Handler
 
-// opaque hides Flush, Hijack and Unwrap, as many wrappers that count bytes do.
-type opaque struct{ http.ResponseWriter }
+// opaqueWriter hides Flush, Hijack and Unwrap, as many wrappers that count bytes do.
+type opaqueWriter struct{ http.ResponseWriter }
 
-// marking adds its name to a header and to the context, and wraps the writer.
-func marking(name string) httpMiddleware {
+// markingMiddleware adds its name to a header and to the context, and wraps the writer.
+func markingMiddleware(name string) httpMiddleware {
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Add("Through", name)
-			next.ServeHTTP(opaque{w}, r.Clone(context.WithValue(r.Context(), tenantKey{}, name)))
+			next.ServeHTTP(opaqueWriter{w}, r.Clone(context.WithValue(r.Context(), tenantKey{}, name)))
 		})
 	}
 }
 
-type said struct {
+type echoOutput struct {
 	Body struct {
 		Text string `json:"text"`
 	}
@@ -45,7 +45,7 @@ type said struct {
 func typedRoutes(own ...httpMiddleware) modules.Module {
 	return modules.Module{Name: "typed", Offer: fx.Options(), Surface: func() web.Surface {
 		return web.Surface{Module: "typed", Middleware: own, Routes: func(a *web.API) {
-			web.Add(a, web.Route{Method: http.MethodPost, Path: "/typed/echo", ID: "echo", Access: web.Public}, func(ctx context.Context, in *said) (*said, error) {
+			web.Add(a, web.Route{Method: http.MethodPost, Path: "/typed/echo", ID: "echo", Access: web.Public}, func(ctx context.Context, in *echoOutput) (*echoOutput, error) {
 				in.Body.Text += " " + ctx.Value(tenantKey{}).(string)
 				return in, nil
 			})
@@ -93,10 +93,10 @@ func plainRoutes() modules.Module {
 func TestMiddlewareAroundRoutes(t *testing.T) {
 	t.Parallel()
 	program := modules.Middleware{Routes: []httpMiddleware{
-		marking("p1"), marking("p2"), http.NewCrossOriginProtection().Handler,
+		markingMiddleware("p1"), markingMiddleware("p2"), http.NewCrossOriginProtection().Handler,
 		func(next http.Handler) http.Handler { return http.MaxBytesHandler(next, 20) },
 	}}
-	all := program.Wrap(modules.Fitted([]modules.Module{gatewayfx.Module(), typedRoutes(marking("own")), plainRoutes()})...)
+	all := program.Wrap(modules.DropMissingOptionalNeeds([]modules.Module{gatewayfx.Module(), typedRoutes(markingMiddleware("own")), plainRoutes()})...)
 	modulestest.Each(t, all, func(t *testing.T, n *modulestest.Node) {
 		for module, through := range map[string][]string{"typed": {"p1", "p2", "own"}, "plain": {"p1", "p2"}} {
 			post := func(text, origin string) modulestest.Reply {

@@ -33,24 +33,24 @@ import (
 	"holon/transport/status"
 )
 
-// sightings is what middleware and handlers have seen, in order. It is a log too.
-type sightings struct {
+// callRecorder is what middleware and handlers have seen, in order. It is a log too.
+type callRecorder struct {
 	mu  sync.Mutex
 	all []string
 }
 
-func (n *sightings) add(words ...string) {
+func (n *callRecorder) add(words ...string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.all = append(n.all, strings.Join(words, " "))
 }
 
-func (n *sightings) Write(p []byte) (int, error) {
+func (n *callRecorder) Write(p []byte) (int, error) {
 	n.add(string(p))
 	return len(p), nil
 }
 
-func (n *sightings) take() []string {
+func (n *callRecorder) take() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	all := n.all
@@ -58,7 +58,7 @@ func (n *sightings) take() []string {
 	return all
 }
 
-func (n *sightings) errors() modulestest.Option {
+func (n *callRecorder) errors() modulestest.Option {
 	return modulestest.Log(slog.New(slog.NewTextHandler(n, &slog.HandlerOptions{Level: slog.LevelError})))
 }
 
@@ -80,8 +80,8 @@ func pingerOf(n *modulestest.Node, module string) *pinger {
 	return modulestest.Client[*pinger](n, module, contract.Gateway)
 }
 
-// signing adds its name and the call to the request's way in and the reply's way out.
-func signing(name string) endpoint.Middleware {
+// tracingMiddleware adds its name and the call to the request's way in and the reply's way out.
+func tracingMiddleware(name string) endpoint.Middleware {
 	return func(next endpoint.Endpoint) endpoint.Endpoint {
 		return func(ctx context.Context, request any) (any, error) {
 			call := rpc.CallOf(ctx)
@@ -91,26 +91,26 @@ func signing(name string) endpoint.Middleware {
 	}
 }
 
-// served is a toy module with this handler.
-func served(name string, h rpc.Handler, offers ...fx.Option) modules.Module {
+// toyWithHandler is a toy module with this handler.
+func toyWithHandler(name string, h rpc.Handler, offers ...fx.Option) modules.Module {
 	m := toy(name, fromGateway)
 	m.Offer = fx.Options(append(offers, modules.Methods(func() []rpc.Handler { return []rpc.Handler{h} }))...)
 	return m
 }
 
-func echoing(name string) rpc.Handler {
+func echoHandler(name string) rpc.Handler {
 	return rpc.Handle(method(name, contract.Gateway), func(_ context.Context, p ping) (pong, error) { return pong{From: p.Text + " |"}, nil })
 }
 
 func TestCallMiddlewareRunsOnceAndInOrder(t *testing.T) {
 	t.Parallel()
 	type settings struct{ Name string }
-	a := served("a", echoing("a"), modules.CallMiddleware(func(s *settings) []endpoint.Middleware {
-		return []endpoint.Middleware{signing(s.Name), signing("own2")}
+	a := toyWithHandler("a", echoHandler("a"), modules.CallMiddleware(func(s *settings) []endpoint.Middleware {
+		return []endpoint.Middleware{tracingMiddleware(s.Name), tracingMiddleware("own2")}
 	}))
 	a.Settings = func() any { return &settings{Name: "own1"} }
-	program := modules.Middleware{Calls: []endpoint.Middleware{signing("p1"), signing("p2")}}
-	all := program.Wrap(a, served("b", echoing("b")), served("c", echoing("c").WithoutMiddleware()), served("registry", echoing("registry")))
+	program := modules.Middleware{Calls: []endpoint.Middleware{tracingMiddleware("p1"), tracingMiddleware("p2")}}
+	all := program.Wrap(a, toyWithHandler("b", echoHandler("b")), toyWithHandler("c", echoHandler("c").WithoutMiddleware()), toyWithHandler("registry", echoHandler("registry")))
 	modulestest.Each(t, all, func(t *testing.T, n *modulestest.Node) {
 		for module, want := range map[string]string{
 			"a":        "in p1 p2 own1 own2 | own2(a.ping,gateway) own1(a.ping,gateway) p2(a.ping,gateway) p1(a.ping,gateway)",
@@ -127,7 +127,7 @@ func TestCallMiddlewareRunsOnceAndInOrder(t *testing.T) {
 
 func TestLimiterOfGoKit(t *testing.T) {
 	eachMode(t, func(t *testing.T, mode modulestest.Mode) {
-		var log sightings
+		var log callRecorder
 		limited := func(m endpoint.Middleware) fx.Option {
 			return modules.CallMiddleware(func() []endpoint.Middleware { return []endpoint.Middleware{m} })
 		}
@@ -207,11 +207,11 @@ func TestResultsOfEndpointsAndMiddleware(t *testing.T) {
 		}
 		return kitResponse{V: text + " " + rpc.CallOf(ctx).Method}, nil
 	}
-	kit := served("kit", rpc.HandleEndpoint(method("kit", contract.Gateway),
+	kit := toyWithHandler("kit", rpc.HandleEndpoint(method("kit", contract.Gateway),
 		func(ctx context.Context, request any) (any, error) { return answer(ctx, request.(string)) },
 		func(p ping) string { return p.Text }, func(r kitResponse) pong { return pong{From: r.V} }))
 	own := rpc.Handle(method("mid", contract.Gateway), func(context.Context, ping) (pong, error) { return pong{}, gobreaker.ErrOpenState })
-	mid := served("mid", own, modules.CallMiddleware(func() []endpoint.Middleware {
+	mid := toyWithHandler("mid", own, modules.CallMiddleware(func() []endpoint.Middleware {
 		return []endpoint.Middleware{func(next endpoint.Endpoint) endpoint.Endpoint {
 			return func(ctx context.Context, request any) (any, error) {
 				switch text := request.(ping).Text; text {
@@ -226,7 +226,7 @@ func TestResultsOfEndpointsAndMiddleware(t *testing.T) {
 		}}
 	}))
 	eachMode(t, func(t *testing.T, mode modulestest.Mode) {
-		var log sightings
+		var log callRecorder
 		n := modulestest.Start(t, mode, []modules.Module{kit, mid}, log.errors())
 		fails := func(module, text string, code status.Code, logged string) {
 			_, err := pingerOf(n, module).ping(t.Context(), ping{Text: text})
@@ -259,7 +259,7 @@ type tenantKey struct{}
 
 func TestEventMiddlewareSeesEachEvent(t *testing.T) {
 	eachMode(t, func(t *testing.T, mode modulestest.Mode) {
-		var seen sightings
+		var seen callRecorder
 		noting := func(name string) message.HandlerMiddleware {
 			return func(next message.HandlerFunc) message.HandlerFunc {
 				return func(m *message.Message) ([]*message.Message, error) {
@@ -307,7 +307,7 @@ func TestMiddlewareThatCannotBeWired(t *testing.T) {
 	t.Parallel()
 	type missing struct{}
 	for says, option := range map[string]fx.Option{
-		"modules.CallMiddleware takes a constructor such as func() []endpoint.Middleware": modules.CallMiddleware(signing("a")),
+		"modules.CallMiddleware takes a constructor such as func() []endpoint.Middleware": modules.CallMiddleware(tracingMiddleware("a")),
 		"modules.EventMiddleware takes a constructor":                                     modules.EventMiddleware(nil),
 		"modules_test.missing": modules.CallMiddleware(func(missing) []endpoint.Middleware { return nil }),
 		"is nil: leave it out": modules.CallMiddleware(func() []endpoint.Middleware { return []endpoint.Middleware{nil} }),

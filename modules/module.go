@@ -51,8 +51,8 @@ type Module struct {
 	// Surface is a constructor of a web.Surface. It may take the module's settings as the gateway's node has them, its client, and the
 	// clients of its Needs and Uses. All of these clients call as the gateway. Nil for a module without routes.
 	Surface any
-	// around is the program's middleware, see Middleware.Wrap.
-	around Middleware
+	// programMiddleware is the program's middleware, see Middleware.Wrap.
+	programMiddleware Middleware
 	// HTTP describes the module's plain handler. [FromHTTP] sets it; it is nil for other modules.
 	HTTP *HTTP
 	// Offer holds everything else: storage, rules and handlers. It consists of fx options, such as fx.Provide, [Storage] and [Methods].
@@ -129,8 +129,8 @@ func Contracts(all []Module) []contract.Contract {
 	return out
 }
 
-// Fitted returns the modules without needs that this list of them can do without and does not have.
-func Fitted(all []Module) []Module {
+// DropMissingOptionalNeeds returns the modules without needs that this list of them can do without and does not have.
+func DropMissingOptionalNeeds(all []Module) []Module {
 	out, names := slices.Clone(all), Names(all)
 	for i, m := range out {
 		out[i].Needs = slices.DeleteFunc(slices.Clone(m.Needs), func(n string) bool { return slices.Contains(m.Uses, n) && !slices.Contains(names, n) })
@@ -138,7 +138,7 @@ func Fitted(all []Module) []Module {
 	return out
 }
 
-func find(all []Module, name string) (Module, error) {
+func findModule(all []Module, name string) (Module, error) {
 	for _, m := range all {
 		if m.Name == name {
 			return m, nil
@@ -147,11 +147,11 @@ func find(all []Module, name string) (Module, error) {
 	return Module{}, fmt.Errorf("no module %q; the modules are %s", name, strings.Join(Names(all), ", "))
 }
 
-func (m Module) clients() clients.Constructors {
+func (m Module) clientConstructors() clients.Constructors {
 	return clients.Constructors{Client: m.Client, Base: m.BaseClient}
 }
 
-// gives reports whether a constructor that takes the key gets the module's client.
-func (m Module) gives(k wiring.Key) bool {
-	return k.Name == "" && k.Type != nil && m.clients().CanProvide(k.Type)
+// clientProvides reports whether a constructor that takes the key gets the module's client.
+func (m Module) clientProvides(k wiring.Key) bool {
+	return k.Name == "" && k.Type != nil && m.clientConstructors().CanProvide(k.Type)
 }

@@ -32,32 +32,32 @@ func ringTopic(name string) contract.Topic[ring] {
 }
 
 var (
-	sell     = contract.Method[ring, pong]{Name: "shop.sell", Callers: []contract.Caller{"z"}}
-	shopPing = method("shop", "books")
-	sold     = ringTopic("shop.sold")
-	booked   = ringTopic("books.booked")
-	booking  = contract.Subscriber{Name: "books.sales", Topics: []contract.AnyTopic{sold}}
-	settling = contract.Subscriber{Name: "shop.settle", Topics: []contract.AnyTopic{booked}}
+	sell            = contract.Method[ring, pong]{Name: "shop.sell", Callers: []contract.Caller{"z"}}
+	shopPing        = method("shop", "books")
+	sold            = ringTopic("shop.sold")
+	booked          = ringTopic("books.booked")
+	booksSubscriber = contract.Subscriber{Name: "books.sales", Topics: []contract.AnyTopic{sold}}
+	shopSubscriber  = contract.Subscriber{Name: "shop.settle", Topics: []contract.AnyTopic{booked}}
 )
 
 // trade is two modules whose events go both ways. The books call the shop back for each of its events.
 type trade struct {
 	mu sync.Mutex
-	// settled has what has come back to the shop and was committed, by key.
-	settled map[string][]int64
+	// committed has what has come back to the shop and was committed, by key.
+	committed map[string][]int64
 	// failedBack counts the calls back that failed.
 	failedBack atomic.Int64
 }
 
-func (tr *trade) of(key string) []int64 {
+func (tr *trade) committedFor(key string) []int64 {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
-	return slices.Clone(tr.settled[key])
+	return slices.Clone(tr.committed[key])
 }
 
 func (tr *trade) shop() modules.Module {
 	return modules.Module{
-		Name: "shop", Subscribers: []contract.Subscriber{settling},
+		Name: "shop", Subscribers: []contract.Subscriber{shopSubscriber},
 		Contract: contract.Contract{Module: "shop", Major: 1, Methods: []contract.Described{sell, shopPing}, Topics: []contract.AnyTopic{sold}},
 		Offer: fx.Options(withNotebook(), modules.Methods(func(b *notebook, o *events.Outbox) []rpc.Handler {
 			return []rpc.Handler{
@@ -67,11 +67,11 @@ func (tr *trade) shop() modules.Module {
 				}),
 			}
 		}), modules.Subscriptions(func() []events.Subscription {
-			return []events.Subscription{events.Subscribe(settling, events.On(booked, func(ctx context.Context, r ring) error {
+			return []events.Subscription{events.Subscribe(shopSubscriber, events.On(booked, func(ctx context.Context, r ring) error {
 				return storage.AfterCommit(ctx, func() {
 					tr.mu.Lock()
 					defer tr.mu.Unlock()
-					tr.settled[r.Bell] = append(tr.settled[r.Bell], r.N)
+					tr.committed[r.Bell] = append(tr.committed[r.Bell], r.N)
 				})
 			}))}
 		})),
@@ -80,11 +80,11 @@ func (tr *trade) shop() modules.Module {
 
 func (tr *trade) books() modules.Module {
 	return modules.Module{
-		Name: "books", Subscribers: []contract.Subscriber{booking},
+		Name: "books", Subscribers: []contract.Subscriber{booksSubscriber},
 		Contract: contract.Contract{Module: "books", Major: 1, Topics: []contract.AnyTopic{booked}},
 		Offer: fx.Options(withNotebook(), modules.Subscriptions(func(l rpc.Link, o *events.Outbox) []events.Subscription {
 			back := rpc.Bind(l, shopPing)
-			return []events.Subscription{events.Subscribe(booking, events.OnPrepared(sold, func(ctx context.Context, _ ring) error {
+			return []events.Subscription{events.Subscribe(booksSubscriber, events.OnPrepared(sold, func(ctx context.Context, _ ring) error {
 				_, err := back(ctx, ping{})
 				if err != nil {
 					tr.failedBack.Add(1)
@@ -118,8 +118,8 @@ func (l *load) add(step func(round int64) error) *atomic.Int64 {
 	return rounds
 }
 
-// flows waits until every step has made more rounds.
-func (l *load) flows() {
+// awaitProgress waits until every step has made more rounds.
+func (l *load) awaitProgress() {
 	for _, rounds := range l.rounds {
 		before := rounds.Load()
 		require.Eventually(l.t, func() bool { return rounds.Load() > before+2 }, 30*time.Second, time.Millisecond)
@@ -134,12 +134,12 @@ func (l *load) stop() {
 func TestMoveUnderCallsAndEvents(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	tr := &trade{settled: make(map[string][]int64)}
-	s := newSite(t, tr.shop(), tr.books(), toy("z", []contract.Caller{"z"}))
+	tr := &trade{committed: make(map[string][]int64)}
+	s := newTestCluster(t, tr.shop(), tr.books(), toy("z", []contract.Caller{"z"}))
 	a, b, c := s.start("a", "books", "shop"), s.start("b", "z"), s.start("c")
 	l, sales := &load{t: t}, make(map[string]*atomic.Int64)
 	defer l.stop()
-	for key, n := range map[string]*siteNode{"source": a, "target": b, "third": c} {
+	for key, n := range map[string]*clusterNode{"source": a, "target": b, "third": c} {
 		link := n.calls.For("z")
 		sells, named := rpc.Bind(link, sell), rpc.BindAt(link, method("z", "z"))
 		sales[key] = l.add(func(round int64) error {
@@ -154,11 +154,11 @@ func TestMoveUnderCallsAndEvents(t *testing.T) {
 			return err
 		})
 	}
-	for _, way := range [][2]*siteNode{{a, b}, {b, a}, {a, c}, {c, b}} {
-		l.flows()
+	for _, way := range [][2]*clusterNode{{a, b}, {b, a}, {a, c}, {c, b}} {
+		l.awaitProgress()
 		s.move("shop", way[0], way[1])
 	}
-	l.flows()
+	l.awaitProgress()
 	l.stop()
 
 	require.Equal(t, [][]string{{"books"}, {"shop", "z"}, nil}, [][]string{a.Placed(), b.Placed(), c.Placed()})
@@ -167,15 +167,15 @@ func TestMoveUnderCallsAndEvents(t *testing.T) {
 		for round := range n.Load() {
 			want = append(want, round+1)
 		}
-		require.Eventually(t, func() bool { return len(tr.of(key)) >= len(want) }, 30*time.Second, time.Millisecond)
-		require.Equal(t, want, tr.of(key), "each once, in order")
+		require.Eventually(t, func() bool { return len(tr.committedFor(key)) >= len(want) }, 30*time.Second, time.Millisecond)
+		require.Equal(t, want, tr.committedFor(key), "each once, in order")
 	}
 	require.Zero(t, tr.failedBack.Load())
 }
 
 func TestHandlerMovesBehindAGateway(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, gatewayfx.Module(), userfx.Module(), modules.FromHTTP(modules.HTTP{
+	s := newTestCluster(t, gatewayfx.Module(), userfx.Module(), modules.FromHTTP(modules.HTTP{
 		Name: "market", Version: "1.0.0", Prefix: "/market/", Access: web.Public,
 		Handler: func(n modules.Node) http.Handler {
 			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -199,10 +199,10 @@ func TestHandlerMovesBehindAGateway(t *testing.T) {
 		return nil
 	})
 	for range 2 {
-		l.flows()
+		l.awaitProgress()
 		s.move("market", a, b)
 		require.Equal(t, "on b", ask().Body.String())
-		l.flows()
+		l.awaitProgress()
 		s.move("market", b, a)
 		require.Equal(t, "on a", ask().Body.String())
 	}

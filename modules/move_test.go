@@ -27,8 +27,8 @@ import (
 	"holon/transport/status"
 )
 
-// lone starts a node that knows no others, and stops it when the test ends.
-func lone(t *testing.T, p modules.Placement, node ...fx.Option) (h *modules.Host) {
+// startSingleNode starts a node that knows no others, and stops it when the test ends.
+func startSingleNode(t *testing.T, p modules.Placement, node ...fx.Option) (h *modules.Host) {
 	t.Helper()
 	dir := t.TempDir()
 	p.Delivery = events.DefaultSettings()
@@ -51,19 +51,19 @@ type secretHook struct{ missing *error }
 func (secretHook) String() string                             { return "test" }
 func (h secretHook) Open(broker.Env) (broker.Verifier, error) { return nil, *h.missing }
 
-func TestOnlyAPlacedModuleShows(t *testing.T) {
+func TestPreparedModuleIsHiddenUntilStarted(t *testing.T) {
 	t.Parallel()
 	type nodeValue struct{ text string }
 	var got *nodeValue
-	var board *modules.StatusTable
+	var statuses *modules.StatusTable
 	a, missing := toy("a", nil, withNotebook(), fx.Invoke(func(v *nodeValue, _ trace.TracerProvider) { got = v })), errors.New("no secret")
 	a.Contract.Topics = []contract.AnyTopic{ringTopic("a.came")}
 	a.Inbound = a.Contract.Topics
-	h := lone(t, modules.Placement{All: []modules.Module{a}, Inlets: []broker.Inlet{{Name: "bank", Module: "a", Hook: secretHook{&missing}, Topic: "a.came"}}},
-		fx.Populate(&board, new(*nodeValue)), fx.Provide(func() *nodeValue { return &nodeValue{"of the node"} }))
+	h := startSingleNode(t, modules.Placement{All: []modules.Module{a}, Inlets: []broker.Inlet{{Name: "bank", Module: "a", Hook: secretHook{&missing}, Topic: "a.came"}}},
+		fx.Populate(&statuses, new(*nodeValue)), fx.Provide(func() *nodeValue { return &nodeValue{"of the node"} }))
 	shows := func(n int) {
 		t.Helper()
-		require.Equal(t, []int{n, n, n, n, n}, []int{len(h.Placed()), len(h.Stores()), len(board.All()), len(h.Inlets()), len(h.Events().Disks())})
+		require.Equal(t, []int{n, n, n, n, n}, []int{len(h.Placed()), len(h.Stores()), len(statuses.All()), len(h.Inlets()), len(h.Events().Disks())})
 		require.Empty(t, h.Check(t.Context()))
 	}
 	shows(0)
@@ -93,13 +93,13 @@ func TestOnlyAPlacedModuleShows(t *testing.T) {
 	}
 }
 
-func TestModulesThatCannotComeLeaveTheStartAlone(t *testing.T) {
+func TestImmovableModulesDoNotAffectTheStart(t *testing.T) {
 	t.Parallel()
 	type shared struct{}
 	type unused struct{}
 	needy := toy("needy", nil)
 	needy.Needs = []string{"nobody"}
-	h := lone(t, modules.Placement{Placed: []string{"giver"}, Settings: map[string]any{"unset": nil}, All: []modules.Module{
+	h := startSingleNode(t, modules.Placement{Placed: []string{"giver"}, Settings: map[string]any{"unset": nil}, All: []modules.Module{
 		toy("gateway", nil), needy, toy("unset", nil), toy("panics", nil, fx.Invoke(func() { panic("no luck") })),
 		toy("giver", nil, fx.Provide(func() *shared { panic("nobody here takes it") })), toy("taker", nil, fx.Invoke(func(*shared) {})),
 		toy("nosy", nil, fx.Invoke(func(*modules.Host) {})), toy("costly", nil, fx.Invoke(func(*unused) {})),
@@ -118,7 +118,7 @@ func TestModulesThatCannotComeLeaveTheStartAlone(t *testing.T) {
 	require.Empty(t, h.Check(t.Context()))
 }
 
-func TestModuleThatHasComeStopsInOrder(t *testing.T) {
+func TestAddedModuleStopsInOrder(t *testing.T) {
 	t.Parallel()
 	var stopped []string
 	noting := func(name string, needs ...string) modules.Module {
@@ -126,7 +126,7 @@ func TestModuleThatHasComeStopsInOrder(t *testing.T) {
 		m.Needs, m.StopTimeout = needs, time.Minute
 		return m
 	}
-	h := lone(t, modules.Placement{Placed: []string{"a"}, All: []modules.Module{noting("a", "z"), noting("z")}})
+	h := startSingleNode(t, modules.Placement{Placed: []string{"a"}, All: []modules.Module{noting("a", "z"), noting("z")}})
 	require.Less(t, h.StopTimeout(), 2*time.Minute)
 	require.NoError(t, h.Prepare(t.Context(), "z"))
 	require.NoError(t, h.StartModules(t.Context(), "z"))
@@ -137,7 +137,7 @@ func TestModuleThatHasComeStopsInOrder(t *testing.T) {
 
 func TestModuleThatFailsOnArrivalCanLeaveAgain(t *testing.T) {
 	t.Parallel()
-	h := lone(t, modules.Placement{All: []modules.Module{toy("a", nil, withNotebook(), fx.Invoke(func(l fx.Lifecycle) {
+	h := startSingleNode(t, modules.Placement{All: []modules.Module{toy("a", nil, withNotebook(), fx.Invoke(func(l fx.Lifecycle) {
 		l.Append(fx.StartHook(func() error { return errors.New("no luck") }))
 	}))}})
 	require.NoError(t, h.Prepare(t.Context(), "a"))
@@ -174,7 +174,7 @@ func TestHoldWaitsBrieflyForRunningCalls(t *testing.T) {
 				return pong{}, nil
 			})}
 		}))
-		h := lone(t, modules.Placement{All: []modules.Module{a}, Placed: []string{"a"}}, fx.Populate(&calls, &handlers))
+		h := startSingleNode(t, modules.Placement{All: []modules.Module{a}, Placed: []string{"a"}}, fx.Populate(&calls, &handlers))
 		call := func(text string) {
 			if _, err := rpc.Bind(calls.For("z"), slow)(t.Context(), ping{text}); err != nil {
 				t.Error(err)
@@ -183,9 +183,9 @@ func TestHoldWaitsBrieflyForRunningCalls(t *testing.T) {
 		request := func(streams bool) {
 			r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", nil)
 			if streams {
-				adapter.Streams(r.Header)
+				adapter.SetStreaming(r.Header)
 			}
-			if !handlers.ServeHere(httptest.NewRecorder(), r, "a") {
+			if !handlers.ServeLocal(httptest.NewRecorder(), r, "a") {
 				t.Error("the request was refused")
 			}
 		}
@@ -214,7 +214,7 @@ func TestHoldWaitsBrieflyForRunningCalls(t *testing.T) {
 func TestWorkGoesOnAfterAHoldIsGivenUp(t *testing.T) {
 	t.Parallel()
 	var calls *rpc.Dispatcher
-	tr := &trade{settled: make(map[string][]int64)}
+	tr := &trade{committed: make(map[string][]int64)}
 	shop, inside := tr.shop(), make(chan struct{})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -235,7 +235,7 @@ func TestWorkGoesOnAfterAHoldIsGivenUp(t *testing.T) {
 			}
 		}}
 	}))
-	h := lone(t, modules.Placement{All: []modules.Module{shop, tr.books()}, Placed: []string{"books", "shop"}}, fx.Populate(&calls))
+	h := startSingleNode(t, modules.Placement{All: []modules.Module{shop, tr.books()}, Placed: []string{"books", "shop"}}, fx.Populate(&calls))
 	sells, first := rpc.Bind(calls.For("z"), sell), make(chan error)
 	go func() {
 		_, err := sells(t.Context(), ring{Bell: "k", N: 1})
@@ -247,7 +247,7 @@ func TestWorkGoesOnAfterAHoldIsGivenUp(t *testing.T) {
 	require.NoError(t, <-first)
 	_, err := sells(t.Context(), ring{Bell: "k", N: 2})
 	require.NoError(t, err)
-	require.Eventually(t, func() bool { return len(tr.of("k")) == 2 }, 30*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return len(tr.committedFor("k")) == 2 }, 30*time.Second, time.Millisecond)
 	require.True(t, h.RunSchedule("shop.tick"))
 	<-ticked
 }

@@ -23,17 +23,17 @@ import (
 	"holon/transport/web"
 )
 
-// site is nodes with real sockets and one data dir. The test tells them where modules run, in place of gossip.
-type site struct {
+// testCluster is nodes with real sockets and one data dir. The test tells them where modules run, in place of gossip.
+type testCluster struct {
 	t         *testing.T
 	all       []modules.Module
 	dir       string
 	authority *trust.Authority
-	places    map[string]*place
-	nodes     []*siteNode
+	places    map[string]*fakeInstancer
+	nodes     []*clusterNode
 }
 
-type siteNode struct {
+type clusterNode struct {
 	*modules.Host
 	instance string
 	calls    *rpc.Dispatcher
@@ -42,29 +42,29 @@ type siteNode struct {
 	api      *web.API
 }
 
-// place is the sd.Instancer of one module.
-type place struct {
+// fakeInstancer is the sd.Instancer of one module.
+type fakeInstancer struct {
 	mu        sync.Mutex
 	now       []string
 	followers []chan<- sd.Event
 }
 
-func (p *place) Register(ch chan<- sd.Event) {
+func (p *fakeInstancer) Register(ch chan<- sd.Event) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.followers = append(p.followers, ch)
 	ch <- sd.Event{Instances: p.now}
 }
 
-func (p *place) Deregister(ch chan<- sd.Event) {
+func (p *fakeInstancer) Deregister(ch chan<- sd.Event) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.followers = slices.DeleteFunc(p.followers, func(other chan<- sd.Event) bool { return other == ch })
 }
 
-func (*place) Stop() {}
+func (*fakeInstancer) Stop() {}
 
-func (p *place) set(instance string) {
+func (p *fakeInstancer) set(instance string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.now = []string{instance}
@@ -73,24 +73,24 @@ func (p *place) set(instance string) {
 	}
 }
 
-func newSite(t *testing.T, all ...modules.Module) *site {
+func newTestCluster(t *testing.T, all ...modules.Module) *testCluster {
 	t.Helper()
 	authority, err := trust.NewAuthority("test")
 	require.NoError(t, err)
-	s := &site{t: t, all: all, dir: t.TempDir(), authority: authority, places: make(map[string]*place)}
+	s := &testCluster{t: t, all: all, dir: t.TempDir(), authority: authority, places: make(map[string]*fakeInstancer)}
 	for _, m := range all {
-		s.places[m.Name] = new(place)
+		s.places[m.Name] = new(fakeInstancer)
 	}
 	return s
 }
 
 // start runs a node until the test ends.
-func (s *site) start(name string, placed ...string) *siteNode {
+func (s *testCluster) start(name string, placed ...string) *clusterNode {
 	t, log := s.t, slog.New(slog.DiscardHandler)
 	t.Helper()
 	door, err := trust.NewPeerAuth(trust.Issued(s.authority, trust.Subject{Node: name, Modules: modules.Names(s.all)}), false)
 	require.NoError(t, err)
-	metrics, n := prometheus.NewRegistry(), new(siteNode)
+	metrics, n := prometheus.NewRegistry(), new(clusterNode)
 	n.mesh, err = mesh.New(mesh.Params{
 		Name: name, Boot: "boot", Contracts: modules.Contracts(s.all), Trust: door, Log: log, Metrics: metrics, Cluster: func() string { return "test" },
 		Instancer: func(module string) sd.Instancer { return s.places[module] }, Version: func(string, balance.Instance) string { return "1.0.0" },
@@ -127,13 +127,13 @@ func (s *site) start(name string, placed ...string) *siteNode {
 	require.NoError(t, n.StartModules(t.Context(), placed...))
 	for _, at := range s.nodes { // to the new node too
 		for _, module := range at.Placed() {
-			s.announce(module, at)
+			s.setInstance(module, at)
 		}
 	}
 	return n
 }
 
-func (s *site) announce(module string, at *siteNode) {
+func (s *testCluster) setInstance(module string, at *clusterNode) {
 	s.places[module].set(at.instance)
 	for _, n := range s.nodes {
 		n.Events().Wake(module)
@@ -141,12 +141,12 @@ func (s *site) announce(module string, at *siteNode) {
 }
 
 // move takes the steps of a move in which the lock of the data changes hands.
-func (s *site) move(module string, from, to *siteNode) {
+func (s *testCluster) move(module string, from, to *clusterNode) {
 	t := s.t
 	t.Helper()
 	require.NoError(t, to.Prepare(t.Context(), module))
 	require.NoError(t, hold(t.Context(), from.Host, module))
 	from.Remove(module)
 	require.NoError(t, to.StartModules(t.Context(), module))
-	s.announce(module, to)
+	s.setInstance(module, to)
 }

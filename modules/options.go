@@ -26,9 +26,9 @@ import (
 func Methods(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, fx.Private),
-		provideToGroup("offers", func(w wrapping, handlers []rpc.Handler) (offered, error) {
-			handlers, err := w.methods(handlers)
-			return offered{module: string(w.Name), handlers: handlers}, err
+		provideToGroup("offers", func(w partMiddleware, handlers []rpc.Handler) (moduleMethods, error) {
+			handlers, err := w.wrapMethods(handlers)
+			return moduleMethods{module: string(w.Name), handlers: handlers}, err
 		}),
 	)
 }
@@ -37,7 +37,7 @@ func Methods(constructor any) fx.Option {
 // *events.Outbox to announce events.
 func Storage(migrations func() (fs.FS, error)) fx.Option {
 	return fx.Options(
-		announcing(),
+		provideOutboxAndInlets(),
 		fx.Provide(func(name partName, n Node, place Placement, log *slog.Logger, r prometheus.Registerer) (*storage.DB, error) {
 			files, err := migrations()
 			if err != nil {
@@ -60,15 +60,15 @@ func Storage(migrations func() (fs.FS, error)) fx.Option {
 // where it records the events that it has handled.
 func Subscriptions(constructor any) fx.Option {
 	return fx.Options(
-		fx.Provide(constructor, newIntake, fx.Private),
+		fx.Provide(constructor, newConsumer, fx.Private),
 		provideToGroup("consumers", func(in *events.Consumer) *events.Consumer { return in }),
 	)
 }
 
 // Watches lets every running instance of the module hear the topics in Module.Watches, such as to feed its streams. The constructor
-// returns []events.Watcher, made with [events.Watch]. The module needs no Storage.
+// returns []events.Watcher, made with [eventAdmin.Watch]. The module needs no Storage.
 func Watches(constructor any) fx.Option {
-	return fx.Options(fx.Provide(constructor, fx.Private), provideToGroup("receivers", newReceiver))
+	return fx.Options(fx.Provide(constructor, fx.Private), provideToGroup("receivers", newOfferReceiver))
 }
 
 // ProvideState corrects subscribers that have handled events which the module's data no longer has. That can happen when either side was
@@ -84,7 +84,7 @@ func ProvideState(constructor any) fx.Option {
 func Run(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, fx.Private),
-		provideToGroup("runners", func(name partName, r Runner) running { return running{module: string(name), Runner: r} }),
+		provideToGroup("runners", func(name partName, r Runner) moduleRunner { return moduleRunner{module: string(name), Runner: r} }),
 	)
 }
 
@@ -104,25 +104,27 @@ func Schedules(constructor any) fx.Option {
 			// A clock that has jumped ahead makes nothing due before it is trusted.
 			return schedule.New(db, list, log, func() time.Time { return time.Now().Add(-max(c.Jump().By, 0)) })
 		}, fx.Private),
-		provideToGroup("runners", func(name partName, b *schedule.Scheduler) running { return running{module: string(name), Runner: b} }),
+		provideToGroup("runners", func(name partName, b *schedule.Scheduler) moduleRunner {
+			return moduleRunner{module: string(name), Runner: b}
+		}),
 	)
 }
 
-// announcing gives a part with a database its event log, its outbox and its inlets.
-func announcing() fx.Option {
+// provideOutboxAndInlets gives a part with a database its event log, its outbox and its inlets.
+func provideOutboxAndInlets() fx.Option {
 	return fx.Options(
-		fx.Provide(eventlog.New, newOutlets, newOutbox, fx.Private),
-		provideToGroup("runners,flatten", runOutlets),
+		fx.Provide(eventlog.New, newOutletPublisher, newOutbox, fx.Private),
+		provideToGroup("runners,flatten", outletRunners),
 		provideToGroup("outboxes", func(o *events.Outbox) *events.Outbox { return o }),
 		provideToGroup("inlets", newInletRun),
 	)
 }
 
-// surface installs a constructor of a web.Surface.
-func surface(constructor any) fx.Option {
+// provideSurface installs a constructor of a web.Surface.
+func provideSurface(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, fx.Private),
-		provideToGroup("surfaces", wrapping.surface),
+		provideToGroup("surfaces", partMiddleware.wrapSurface),
 	)
 }
 
@@ -131,60 +133,60 @@ func provideToGroup(group string, constructor any) fx.Option {
 	return fx.Provide(fx.Annotate(constructor, fx.ResultTags(`group:"`+group+`"`)))
 }
 
-// placed is how the host takes what the modules of its node offer.
-type placed struct {
+// components is how the host takes what the modules of its node offer.
+type components struct {
 	fx.In
 
-	Stores    []*storage.DB        `group:"stores"`
-	Offers    []offered            `group:"offers"`
-	Runners   []running            `group:"runners"`
-	Outboxes  []*events.Outbox     `group:"outboxes"`
-	Intakes   []*events.Consumer   `group:"consumers"`
-	Handlers  []adapted            `group:"handlers"`
-	Receivers []*watching.Receiver `group:"receivers"`
-	Inlets    []*inlets.Run        `group:"inlets"`
+	Stores       []*storage.DB        `group:"stores"`
+	Methods      []moduleMethods      `group:"offers"`
+	Runners      []moduleRunner       `group:"runners"`
+	Outboxes     []*events.Outbox     `group:"outboxes"`
+	Consumers    []*events.Consumer   `group:"consumers"`
+	HTTPHandlers []moduleHandler      `group:"handlers"`
+	Receivers    []*watching.Receiver `group:"receivers"`
+	Inlets       []*inlets.Run        `group:"inlets"`
 }
 
 // byModule sorts the parts of a graph that several modules share.
-func (p placed) byModule() map[string]*placed {
-	all := make(map[string]*placed)
-	splitGroup(all, p.Stores, (*storage.DB).Module, func(p *placed) *[]*storage.DB { return &p.Stores })
-	splitGroup(all, p.Offers, func(o offered) string { return o.module }, func(p *placed) *[]offered { return &p.Offers })
-	splitGroup(all, p.Runners, func(r running) string { return r.module }, func(p *placed) *[]running { return &p.Runners })
-	splitGroup(all, p.Outboxes, (*events.Outbox).Module, func(p *placed) *[]*events.Outbox { return &p.Outboxes })
-	splitGroup(all, p.Intakes, (*events.Consumer).Module, func(p *placed) *[]*events.Consumer { return &p.Intakes })
-	splitGroup(all, p.Handlers, func(a adapted) string { return a.module }, func(p *placed) *[]adapted { return &p.Handlers })
-	splitGroup(all, p.Receivers, (*watching.Receiver).Host, func(p *placed) *[]*watching.Receiver { return &p.Receivers })
-	splitGroup(all, p.Inlets, (*inlets.Run).Module, func(p *placed) *[]*inlets.Run { return &p.Inlets })
+func (c components) byModule() map[string]*components {
+	all := make(map[string]*components)
+	splitGroup(all, c.Stores, (*storage.DB).Module, func(p *components) *[]*storage.DB { return &p.Stores })
+	splitGroup(all, c.Methods, func(o moduleMethods) string { return o.module }, func(p *components) *[]moduleMethods { return &p.Methods })
+	splitGroup(all, c.Runners, func(r moduleRunner) string { return r.module }, func(p *components) *[]moduleRunner { return &p.Runners })
+	splitGroup(all, c.Outboxes, (*events.Outbox).Module, func(p *components) *[]*events.Outbox { return &p.Outboxes })
+	splitGroup(all, c.Consumers, (*events.Consumer).Module, func(p *components) *[]*events.Consumer { return &p.Consumers })
+	splitGroup(all, c.HTTPHandlers, func(a moduleHandler) string { return a.module }, func(p *components) *[]moduleHandler { return &p.HTTPHandlers })
+	splitGroup(all, c.Receivers, (*watching.Receiver).Host, func(p *components) *[]*watching.Receiver { return &p.Receivers })
+	splitGroup(all, c.Inlets, (*inlets.Run).Module, func(p *components) *[]*inlets.Run { return &p.Inlets })
 	return all
 }
 
 // splitGroup appends each member of a group to the given field of its module's entry in byModule.
-func splitGroup[T any](byModule map[string]*placed, group []T, moduleOf func(T) string, field func(*placed) *[]T) {
+func splitGroup[T any](byModule map[string]*components, group []T, moduleOf func(T) string, field func(*components) *[]T) {
 	for _, member := range group {
 		module := moduleOf(member)
 		if byModule[module] == nil {
-			byModule[module] = new(placed)
+			byModule[module] = new(components)
 		}
 		list := field(byModule[module])
 		*list = append(*list, member)
 	}
 }
 
-// offered is a module's handlers on their way to the dispatcher.
-type offered struct {
+// moduleMethods is a module's handlers on their way to the dispatcher.
+type moduleMethods struct {
 	module   string
 	handlers []rpc.Handler
 }
 
-// adapted is a module's handler on its way to the adapter.
-type adapted struct {
+// moduleHandler is a module's handler on its way to the adapter.
+type moduleHandler struct {
 	module  string
 	handler http.Handler
 }
 
-// running is a module's work on its way to the host.
-type running struct {
+// moduleRunner is a module's work on its way to the host.
+type moduleRunner struct {
 	module string
 	Runner
 }

@@ -23,7 +23,7 @@ func TestClientsAreBoundToTheirCaller(t *testing.T) {
 		m.Needs = []string{"owner"}
 		return m
 	}
-	h := hosting(t, t.TempDir(), []modules.Module{toy("owner", []contract.Caller{"friend"}), takes("friend"), takes("stranger")})
+	h := buildHost(t, t.TempDir(), []modules.Module{toy("owner", []contract.Caller{"friend"}), takes("friend"), takes("stranger")})
 	require.NoError(t, h.Start(t.Context()))
 	defer h.Stop()
 
@@ -35,7 +35,7 @@ func TestClientsAreBoundToTheirCaller(t *testing.T) {
 	require.Contains(t, e.Message, "stranger")
 }
 
-func TestPartsKeepToThemselves(t *testing.T) {
+func TestPrivateValuesStayInTheirPart(t *testing.T) {
 	t.Parallel()
 	type secret struct{}
 	holder := toy("a", nil, fx.Provide(func() *secret { return &secret{} }, fx.Private))

@@ -23,8 +23,8 @@ import (
 	"holon/transport/web"
 )
 
-// gateway is the module whose nodes carry every module's Surface.
-const gateway = string(contract.Gateway)
+// gatewayModule is the module whose nodes carry every module's Surface.
+const gatewayModule = string(contract.Gateway)
 
 // Placement says what runs on a node.
 type Placement struct {
@@ -52,20 +52,20 @@ func (p Placement) Wire(log *slog.Logger, node ...fx.Option) error {
 }
 
 func (p Placement) wire(log *slog.Logger, node []fx.Option) error {
-	l, err := p.layout()
+	l, err := p.newLayout()
 	if err != nil {
 		return err
 	}
-	own := fx.Options(p.kernel(l), fx.Supply(log), fx.Options(node...))
-	use := wiring.Inspect(own)
-	l.isolate(use)
+	nodeOptions := fx.Options(p.kernelOptions(l), fx.Supply(log), fx.Options(node...))
+	nodeUsage := wiring.Inspect(nodeOptions)
+	l.assignApps(nodeUsage)
 	var values wiring.Values
-	if err := fx.New(wiring.DebugLogger(log), l.nodeParts(), own, l.idleTracing(use), fx.Populate(&values), l.readAbsent(use)).Err(); err != nil {
+	if err := fx.New(wiring.DebugLogger(log), l.nodeGraphOptions(), nodeOptions, l.defaultTracerProvider(nodeUsage), fx.Populate(&values), l.inspectUnplaced(nodeUsage)).Err(); err != nil {
 		log.Debug("wiring failed", "err", err)
-		return l.explain(l.inNode(), wiring.RootCause(err))
+		return l.explainError(l.nodeGraphParts(), wiring.RootCause(err))
 	}
 	for _, p := range l.offers {
-		if p.ownApp && !l.hosted {
+		if p.hasOwnApp && !l.hostCreated {
 			if err := l.wireApp(p, values, log, new(wiring.Lifecycle)); err != nil {
 				return err
 			}
@@ -78,29 +78,29 @@ func (p Placement) wire(log *slog.Logger, node []fx.Option) error {
 // among them, every Surface. It expects a Node, a *slog.Logger and a prometheus.Registerer from outside. All modules share that app and its
 // hooks, and none can be restarted.
 func (p Placement) Options() (fx.Option, error) {
-	l, err := p.layout()
+	l, err := p.newLayout()
 	if err != nil {
 		return nil, err
 	}
-	return fx.Options(p.kernel(l), l.nodeParts()), nil
+	return fx.Options(p.kernelOptions(l), l.nodeGraphOptions()), nil
 }
 
-// kernel is what all modules of a node share.
-func (p Placement) kernel(l *layout) fx.Option {
-	return fx.Options(fx.Provide(p.newDispatcher, newAdapter, NewStatusTable, newInletHub, newHost), delivering(), fx.Supply(p, l))
+// kernelOptions is what all modules of a node share.
+func (p Placement) kernelOptions(l *layout) fx.Option {
+	return fx.Options(fx.Provide(p.newDispatcher, newAdapter, NewStatusTable, newInletHub, newHost), provideEventServices(), fx.Supply(p, l))
 }
 
-// outside is what a node has of others; a node by itself has nothing.
-type outside struct {
+// optionalServices is what a node has of others; a node by itself has nothing.
+type optionalServices struct {
 	fx.In
 
 	Remote *rpc.Remote          `optional:"true"`
 	Tracer trace.TracerProvider `optional:"true"`
 }
 
-func (p Placement) newDispatcher(log *slog.Logger, metrics prometheus.Registerer, o outside) (*rpc.Dispatcher, error) {
+func (p Placement) newDispatcher(log *slog.Logger, metrics prometheus.Registerer, o optionalServices) (*rpc.Dispatcher, error) {
 	grants, allows := addedCallers(p.All)
-	return rpc.New(rpc.Params{Strict: p.Strict, Log: log, Metrics: metrics, Remote: o.Remote, Tracer: recording(o.Tracer), Grants: grants, Allows: allows})
+	return rpc.New(rpc.Params{Strict: p.Strict, Log: log, Metrics: metrics, Remote: o.Remote, Tracer: tracerOrNil(o.Tracer), Grants: grants, Allows: allows})
 }
 
 // addedCallers returns the callers that Grant and Allow have added, by method.
@@ -121,58 +121,58 @@ func addedCallers(all []Module) (grants, allows map[string][]contract.Caller) {
 	return grants, allows
 }
 
-func newAdapter(log *slog.Logger, o outside) *adapter.Adapter {
-	return adapter.New(adapter.Params{Log: log, Tracer: recording(o.Tracer)})
+func newAdapter(log *slog.Logger, o optionalServices) *adapter.Adapter {
+	return adapter.New(adapter.Params{Log: log, Tracer: tracerOrNil(o.Tracer)})
 }
 
-// recording returns nil for that provider: with nil, calls and events skip the work of making spans.
-func recording(p trace.TracerProvider) trace.TracerProvider {
-	if _, idle := p.(noop.TracerProvider); idle {
+// tracerOrNil returns nil for that provider: with nil, calls and events skip the work of making spans.
+func tracerOrNil(p trace.TracerProvider) trace.TracerProvider {
+	if _, isNoop := p.(noop.TracerProvider); isNoop {
 		return nil
 	}
 	return p
 }
 
-// layout puts all parts into the node's graph.
-func (p Placement) layout() (*layout, error) {
-	if err := cmp.Or(check(p.All), p.checkInlets()); err != nil {
+// newLayout puts all parts into the node's graph.
+func (p Placement) newLayout() (*layout, error) {
+	if err := cmp.Or(validateModules(p.All), p.validateInlets()); err != nil {
 		return nil, err
 	}
-	l := &layout{place: p, absent: new(absent), stops: make(chan StopRequest, 1), hooks: make(map[string]*wiring.Lifecycle)}
+	l := &layout{placement: p, unplaced: new(unplacedModules), stopRequests: make(chan StopRequest, 1), hooks: make(map[string]*wiring.Lifecycle)}
 	for _, name := range p.Placed {
-		m, err := find(p.All, name)
+		m, err := findModule(p.All, name)
 		if err != nil {
 			return nil, err
 		}
-		offer, err := p.offer(m)
+		offer, err := p.offerPart(m)
 		if err != nil {
 			return nil, err
 		}
 		l.offers = append(l.offers, offer)
 	}
-	if slices.Contains(p.Placed, gateway) {
+	if slices.Contains(p.Placed, gatewayModule) {
 		l.surfaces = p.surfaceParts()
 	}
 	return l, nil
 }
 
-func (p Placement) offer(m Module) (*part, error) {
-	options, err := Part(p.All, m.Name, contract.Caller(m.Name), p.clients(m), m.Offer, p.settingsOf(m))
+func (p Placement) offerPart(m Module) (*part, error) {
+	options, err := Part(p.All, m.Name, contract.Caller(m.Name), p.offerDependencies(m), m.Offer, p.supplySettings(m))
 	if err != nil {
 		return nil, err
 	}
-	return &part{module: m, title: "module " + m.Name, owner: m.Name, options: options, why: whyOneGraph}, nil
+	return &part{module: m, title: "module " + m.Name, owner: m.Name, options: options, pinReason: singleGraphReason}, nil
 }
 
-// readOffer returns the part of a module that is not placed. Fx panics at some mistakes in options.
-func (p Placement) readOffer(m Module) (offer *part, err error) {
+// inspectOffer returns the part of a module that is not placed. Fx panics at some mistakes in options.
+func (p Placement) inspectOffer(m Module) (offer *part, err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("its options are faulty: %v", r)
 		}
 	}()
-	if offer, err = p.offer(m); err == nil {
-		offer.read()
+	if offer, err = p.offerPart(m); err == nil {
+		offer.inspect()
 	}
 	return offer, err
 }
@@ -181,30 +181,30 @@ func (p Placement) readOffer(m Module) (offer *part, err error) {
 func (p Placement) surfaceParts() (parts []*part) {
 	for _, m := range p.All {
 		if m.Surface != nil {
-			options := newScope(p.All, m.Name+".surface", contract.Gateway, p.surfaceClients(m), surface(m.Surface), surfaceWatchers(m), p.settingsOf(m))
-			parts = append(parts, &part{title: "the Surface of module " + m.Name, owner: gateway, options: options})
+			options := newScope(p.All, m.Name+".surface", contract.Gateway, p.surfaceDependencies(m), provideSurface(m.Surface), provideSurfaceWatchers(m), p.supplySettings(m))
+			parts = append(parts, &part{title: "the Surface of module " + m.Name, owner: gatewayModule, options: options})
 		}
 	}
 	for _, in := range p.Inlets {
 		if in.Hook != nil {
-			route := surface(func(l rpc.Link) web.Surface { return inlets.HookSurface(l, in) })
+			route := provideSurface(func(l rpc.Link) web.Surface { return inlets.HookSurface(l, in) })
 			options := newScope(p.All, in.Module+".hook."+in.Name, contract.Gateway, nil, route)
-			parts = append(parts, &part{title: "the route of inlet " + in.Name, owner: gateway, options: options})
+			parts = append(parts, &part{title: "the route of inlet " + in.Name, owner: gatewayModule, options: options})
 		}
 	}
 	return parts
 }
 
-// settingsOf gives a part of a module the module's settings, as this node has them.
-func (p Placement) settingsOf(m Module) fx.Option {
+// supplySettings gives a part of a module the module's settings, as this node has them.
+func (p Placement) supplySettings(m Module) fx.Option {
 	if settings, ok := p.Settings[m.Name]; ok {
 		return fx.Supply(settings, fx.Private)
 	}
 	return fx.Options()
 }
 
-// clients are the modules whose clients an Offer gets: those that it needs, and those that it uses and the binary has.
-func (p Placement) clients(m Module) []string {
+// offerDependencies are the modules whose clients an Offer gets: those that it needs, and those that it uses and the binary has.
+func (p Placement) offerDependencies(m Module) []string {
 	names := slices.Clone(m.Needs)
 	for _, name := range m.Uses {
 		names = slices.DeleteFunc(names, func(n string) bool { return n == name })
@@ -215,14 +215,14 @@ func (p Placement) clients(m Module) []string {
 	return names
 }
 
-// surfaceClients are the modules whose clients a Surface gets: its own, and those of its module's Needs and Uses that it takes.
-func (p Placement) surfaceClients(m Module) (needed []Module) {
+// surfaceDependencies are the modules whose clients a Surface gets: its own, and those of its module's Needs and Uses that it takes.
+func (p Placement) surfaceDependencies(m Module) (needed []Module) {
 	if m.Client != nil {
 		needed = []Module{m}
 	}
-	taken := slices.DeleteFunc(wiring.Inspect(fx.Provide(m.Surface)).Takes, m.gives)
+	taken := slices.DeleteFunc(wiring.Inspect(fx.Provide(m.Surface)).Takes, m.clientProvides)
 	for _, other := range p.All {
-		if slices.Contains(p.clients(m), other.Name) && slices.ContainsFunc(taken, other.gives) {
+		if slices.Contains(p.offerDependencies(m), other.Name) && slices.ContainsFunc(taken, other.clientProvides) {
 			needed = append(needed, other)
 		}
 	}
@@ -245,7 +245,7 @@ func Part(all []Module, name string, caller contract.Caller, needs []string, opt
 	module, _, _ := strings.Cut(name, ".")
 	var needed []Module
 	for _, need := range needs {
-		m, err := find(all, need)
+		m, err := findModule(all, need)
 		if err != nil {
 			return nil, fmt.Errorf("module %q has %q in its Needs: %w", module, need, err)
 		}
@@ -264,7 +264,7 @@ func newScope(all []Module, name string, caller contract.Caller, needed []Module
 		fx.Provide(func(d *rpc.Dispatcher) rpc.Link { return d.For(caller) }, fx.Private),
 		fx.Provide(func() partName { return partName(module) }, fx.Private),
 		fx.Provide(func() (partModule, error) {
-			m, err := find(all, module)
+			m, err := findModule(all, module)
 			return partModule(m), err
 		}, fx.Private),
 		fx.Decorate(func(log *slog.Logger) *slog.Logger { return log.With("module", module) }),
@@ -273,7 +273,7 @@ func newScope(all []Module, name string, caller contract.Caller, needed []Module
 		scope = append(scope, fx.Provide(m.Client, fx.Private))
 	}
 	scope = append(scope, options...)
-	return fx.Module(name, append(scope, interfaces(needed, scope))...)
+	return fx.Module(name, append(scope, provideContractInterfaces(needed, scope))...)
 }
 
 // partName is the module whose part a scope is.
@@ -282,12 +282,12 @@ type partName string
 // partModule is the declaration of that module.
 type partModule Module
 
-// interfaces provides the further interfaces of the needed contracts that a scope takes.
-func interfaces(needed []Module, scope []fx.Option) fx.Option {
+// provideContractInterfaces provides the further interfaces of the needed contracts that a scope takes.
+func provideContractInterfaces(needed []Module, scope []fx.Option) fx.Option {
 	var options []fx.Option
 	for _, k := range wiring.Inspect(scope...).ExternalKeys() {
-		if i := slices.IndexFunc(needed, func(m Module) bool { return m.gives(k) }); i >= 0 {
-			options = append(options, needed[i].clients().Provide(k.Type))
+		if i := slices.IndexFunc(needed, func(m Module) bool { return m.clientProvides(k) }); i >= 0 {
+			options = append(options, needed[i].clientConstructors().Provide(k.Type))
 		}
 	}
 	return fx.Options(options...)

@@ -10,7 +10,7 @@ import (
 	"holon/transport/contract"
 )
 
-func TestPlacementRefuses(t *testing.T) {
+func TestInvalidPlacementsAreRejected(t *testing.T) {
 	t.Parallel()
 	needing := func(m modules.Module, needs ...string) modules.Module { m.Needs = needs; return m }
 	offerless, clientless, borrowed, strayed := toy("a", nil), toy("b", nil), toy("a", nil), toy("a", nil)
@@ -46,7 +46,7 @@ func TestPlacementRefuses(t *testing.T) {
 }
 
 // What Options cannot see, because it is in the constructors, is seen when the graph is made: before any file or port.
-func TestGraphRefuses(t *testing.T) {
+func TestInvalidGraphsAreRejected(t *testing.T) {
 	t.Parallel()
 	unhandled := toy("a", nil)
 	unhandled.Contract.Methods = append(unhandled.Contract.Methods,

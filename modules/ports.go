@@ -16,18 +16,18 @@ import (
 // Ports are where a process listens. What connects to addresses that others have named asks them first: nobody outside is to reach
 // the admin port through a module. They are safe for concurrent use, and a nil *Ports has none.
 type Ports struct {
-	mu sync.RWMutex
-	at map[string]string
+	mu    sync.RWMutex
+	addrs map[string]string
 }
 
 // Set notes where the process listens for something, such as "admin".
-func (p *Ports) Set(what string, at net.Addr) {
+func (p *Ports) Set(purpose string, addr net.Addr) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.at == nil {
-		p.at = make(map[string]string)
+	if p.addrs == nil {
+		p.addrs = make(map[string]string)
 	}
-	p.at[what] = at.String()
+	p.addrs[purpose] = addr.String()
 }
 
 // All are the addresses by what for.
@@ -38,7 +38,7 @@ func (p *Ports) All() map[string]string {
 	}
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	maps.Copy(all, p.at)
+	maps.Copy(all, p.addrs)
 	return all
 }
 
@@ -58,7 +58,7 @@ func (p *Ports) Control(_, address string, _ syscall.RawConn) error {
 	if err != nil {
 		return err
 	}
-	return p.refuse(address, to.Port(), func() []netip.Addr { return []netip.Addr{to.Addr()} })
+	return p.checkNotOwn(address, to.Port(), func() []netip.Addr { return []netip.Addr{to.Addr()} })
 }
 
 // resolveTimeout bounds how long a name is looked up.
@@ -72,7 +72,7 @@ func (p *Ports) Check(ctx context.Context, address string) error {
 	if splitErr != nil || err != nil {
 		return nil //nolint:nilerr // the caller validates the form of the address
 	}
-	return p.refuse(address, uint16(number), func() []netip.Addr {
+	return p.checkNotOwn(address, uint16(number), func() []netip.Addr {
 		if ip, err := netip.ParseAddr(host); err == nil {
 			return []netip.Addr{ip}
 		}
@@ -86,27 +86,27 @@ func (p *Ports) Check(ctx context.Context, address string) error {
 	})
 }
 
-// refuse asks for addresses only where the number is one of ours.
-func (p *Ports) refuse(address string, port uint16, to func() []netip.Addr) error {
+// checkNotOwn asks for addresses only where the number is one of ours.
+func (p *Ports) checkNotOwn(address string, port uint16, resolve func() []netip.Addr) error {
 	var all []netip.Addr
-	for what, text := range p.All() {
+	for purpose, text := range p.All() {
 		own, err := netip.ParseAddrPort(text)
 		if err != nil || own.Port() != port || port == 0 {
 			continue
 		}
 		if all == nil {
-			all = to()
+			all = resolve()
 		}
-		if slices.ContainsFunc(all, func(ip netip.Addr) bool { return hears(own.Addr(), ip) }) {
-			return &OwnPortError{Address: address, Port: what}
+		if slices.ContainsFunc(all, func(ip netip.Addr) bool { return acceptsConnectionsTo(own.Addr(), ip) }) {
+			return &OwnPortError{Address: address, Port: purpose}
 		}
 	}
 	return nil
 }
 
-// hears reports whether a socket that is bound to one address takes connections to another. A service may well have the same port
+// acceptsConnectionsTo reports whether a socket that is bound to one address takes connections to another. A service may well have the same port
 // on another address of this machine.
-func hears(bound, to netip.Addr) bool {
+func acceptsConnectionsTo(bound, to netip.Addr) bool {
 	bound, to = bound.Unmap().WithZone(""), to.Unmap().WithZone("")
 	switch {
 	case to.IsUnspecified(): // the kernel connects to loopback
@@ -114,12 +114,12 @@ func hears(bound, to netip.Addr) bool {
 	case !bound.IsUnspecified():
 		return bound == to
 	default:
-		return (bound.Is6() || to.Is4()) && isHere(to) // :: hears IPv4 too
+		return (bound.Is6() || to.Is4()) && isLocalAddr(to) // :: hears IPv4 too
 	}
 }
 
-// isHere reports whether an address is one of this machine.
-func isHere(ip netip.Addr) bool {
+// isLocalAddr reports whether an address is one of this machine.
+func isLocalAddr(ip netip.Addr) bool {
 	if ip.IsLoopback() {
 		return true
 	}

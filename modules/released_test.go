@@ -50,8 +50,8 @@ func TestOffersWorkAsInOneGraph(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			hosting(t, t.TempDir(), all)
-			started(t, all...)
+			buildHost(t, t.TempDir(), all)
+			startHost(t, all...)
 		})
 	}
 }
@@ -60,7 +60,7 @@ func TestOffersWorkAsInOneGraph(t *testing.T) {
 func TestGroupsOfOtherTypesAreNotShared(t *testing.T) {
 	t.Parallel()
 	var log bytes.Buffer
-	h, _, err := hosted(t, slog.New(slog.NewTextHandler(&log, nil)),
+	h, _, err := wireHost(t, slog.New(slog.NewTextHandler(&log, nil)),
 		toy("a", nil, fx.Supply(fx.Annotated{Group: "handlers", Target: new(cache)}), fx.Invoke(fx.Annotate(func([]*cache) {}, fx.ParamTags(`group:"handlers"`)))),
 		modules.FromHTTP(modules.HTTP{Name: "b", Version: "1.0.0", Prefix: "/b/", Handler: http.NotFoundHandler}))
 	require.NoError(t, err)
@@ -77,7 +77,7 @@ func TestProviderStartsFirstAlthoughItCallsTheTaker(t *testing.T) {
 	}))
 	between := toy("m", nil)
 	provider.Needs, between.Needs = []string{"m"}, []string{"z"}
-	started(t, provider, between, toy("z", nil, fx.Invoke(func(l fx.Lifecycle, _ *cache) {
+	startHost(t, provider, between, toy("z", nil, fx.Invoke(func(l fx.Lifecycle, _ *cache) {
 		l.Append(fx.StartHook(func() { order = append(order, "use") }))
 	})))
 	require.Equal(t, []string{"connect", "use"}, order)

@@ -13,18 +13,18 @@ import (
 	"holon/transport/events"
 )
 
-// instances are runs that start and stop together, each after those that it depends on. A step that fails undoes its half-work.
-type instances []*instance
+// runList are runs that start and stop together, each after those that it depends on. A step that fails undoes its half-work.
+type runList []*moduleRun
 
-// agreement makes a node the home of a store.
-type agreement func(context.Context, *storage.DB) error
+// claimHomeFunc makes a node the home of a store.
+type claimHomeFunc func(context.Context, *storage.DB) error
 
-// up takes all steps of a start. A node takes the same ones, with its ports opened in between.
-func (all instances) up(ctx context.Context, agree agreement) error {
-	settle := func(ctx context.Context) error { return all.settleStores(ctx, agree) }
-	for _, step := range []func(context.Context) error{all.claimStores, all.openStores, settle, all.start, all.startRouters, all.startRelays} {
+// startAll takes all steps of a start. A node takes the same ones, with its ports opened in between.
+func (runs runList) startAll(ctx context.Context, claimHome claimHomeFunc) error {
+	claimHomes := func(ctx context.Context) error { return runs.claimHomes(ctx, claimHome) }
+	for _, step := range []func(context.Context) error{runs.claimStores, runs.openStores, claimHomes, runs.startModules, runs.startRouters, runs.startRelays} {
 		if err := step(ctx); err != nil {
-			return errors.Join(err, all.down(context.WithoutCancel(ctx)))
+			return errors.Join(err, runs.stopAndClose(context.WithoutCancel(ctx)))
 		}
 	}
 	return nil
@@ -33,64 +33,64 @@ func (all instances) up(ctx context.Context, agree agreement) error {
 // How long a module that stops waits for its running calls, and for its store to close. When the whole node stops, it has waited for the
 // requests before, and only handlers whose clients have gone are left.
 const (
-	callsTimeout     = 10 * time.Second
-	handlersPatience = 500 * time.Millisecond
-	closeTimeout     = 6 * time.Second
+	runningCallsTimeout      = 10 * time.Second
+	abandonedHandlersTimeout = 500 * time.Millisecond
+	storeCloseTimeout        = 6 * time.Second
 )
 
-// down undoes up. Calls are served until events have stopped, so that callers wait as briefly as possible.
-func (all instances) down(ctx context.Context) error {
-	return errors.Join(all.end(ctx), all.close(ctx))
+// stopAndClose undoes up. Calls are served until events have stopped, so that callers wait as briefly as possible.
+func (runs runList) stopAndClose(ctx context.Context) error {
+	return errors.Join(runs.stopWork(ctx), runs.close(ctx))
 }
 
-// end stops all work.
-func (all instances) end(ctx context.Context) error {
-	all.stopRelays()
-	all.stopRouters()
-	return all.stop(ctx, callsTimeout)
+// stopWork stops all work.
+func (runs runList) stopWork(ctx context.Context) error {
+	runs.stopRelays()
+	runs.stopRouters()
+	return runs.stopModules(ctx, runningCallsTimeout)
 }
 
 // close follows end.
-func (all instances) close(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
+func (runs runList) close(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, storeCloseTimeout)
 	defer cancel()
-	err := all.closeStores(ctx)
-	for _, i := range all {
-		if i.metrics != nil {
-			i.metrics.End()
+	err := runs.closeStores(ctx)
+	for _, run := range runs {
+		if run.metrics != nil {
+			run.metrics.End()
 		}
 	}
 	return err
 }
 
-func (all instances) claimStores(ctx context.Context) error {
-	return all.eachStore(ctx, (*storage.DB).Claim)
+func (runs runList) claimStores(ctx context.Context) error {
+	return runs.eachStore(ctx, (*storage.DB).Claim)
 }
 
-func (all instances) openStores(ctx context.Context) error {
-	return all.eachStore(ctx, (*storage.DB).Validate, (*storage.DB).Open)
+func (runs runList) openStores(ctx context.Context) error {
+	return runs.eachStore(ctx, (*storage.DB).Validate, (*storage.DB).Open)
 }
 
-func (all instances) eachStore(ctx context.Context, steps ...func(*storage.DB, context.Context) error) error {
+func (runs runList) eachStore(ctx context.Context, steps ...func(*storage.DB, context.Context) error) error {
 	for _, step := range steps {
-		for _, s := range all.stores() {
+		for _, s := range runs.stores() {
 			if err := step(s, ctx); err != nil {
-				return errors.Join(err, all.closeStores(context.WithoutCancel(ctx)))
+				return errors.Join(err, runs.closeStores(context.WithoutCancel(ctx)))
 			}
 		}
 	}
 	return nil
 }
 
-func (all instances) settleStores(ctx context.Context, agree agreement) error {
-	if agree == nil {
-		agree = func(ctx context.Context, d *storage.DB) error {
+func (runs runList) claimHomes(ctx context.Context, claimHome claimHomeFunc) error {
+	if claimHome == nil {
+		claimHome = func(ctx context.Context, d *storage.DB) error {
 			return d.RecordHome(ctx, time.Now(), "")
 		}
 	}
 	// at once: each may have to wait for a home before it
-	return errors.Join(mapConcurrently(all.stores(), func(db *storage.DB) error {
-		err := agree(ctx, db)
+	return errors.Join(mapConcurrently(runs.stores(), func(db *storage.DB) error {
+		err := claimHome(ctx, db)
 		if err == nil {
 			db.ClearPlaced()
 		}
@@ -98,109 +98,109 @@ func (all instances) settleStores(ctx context.Context, agree agreement) error {
 	})...)
 }
 
-func (all instances) closeStores(ctx context.Context) error {
+func (runs runList) closeStores(ctx context.Context) error {
 	var errs []error
-	for _, s := range slices.Backward(all.stores()) {
+	for _, s := range slices.Backward(runs.stores()) {
 		errs = append(errs, s.Close(ctx))
 	}
 	return errors.Join(errs...)
 }
 
-func (all instances) start(ctx context.Context) error {
-	for _, i := range all {
-		if err := i.start(ctx); err != nil {
-			return errors.Join(err, all.stop(context.WithoutCancel(ctx), handlersPatience))
+func (runs runList) startModules(ctx context.Context) error {
+	for _, run := range runs {
+		if err := run.start(ctx); err != nil {
+			return errors.Join(err, runs.stopModules(context.WithoutCancel(ctx), abandonedHandlersTimeout))
 		}
 	}
 	return nil
 }
 
-// stop goes backwards, so that a module can still call those that it needs.
-func (all instances) stop(ctx context.Context, wait time.Duration) error {
+// stopModules goes backwards, so that a module can still call those that it needs.
+func (runs runList) stopModules(ctx context.Context, wait time.Duration) error {
 	var errs []error
-	for _, i := range slices.Backward(all) {
-		errs = append(errs, i.stop(ctx, wait))
+	for _, run := range slices.Backward(runs) {
+		errs = append(errs, run.stop(ctx, wait))
 	}
 	return errors.Join(errs...)
 }
 
-func (all instances) startRouters(ctx context.Context) error {
-	for _, in := range all.intakes() {
-		if err := in.Start(ctx); err != nil {
-			all.stopRouters()
+func (runs runList) startRouters(ctx context.Context) error {
+	for _, consumer := range runs.consumers() {
+		if err := consumer.Start(ctx); err != nil {
+			runs.stopRouters()
 			return err
 		}
 	}
 	return nil
 }
 
-func (all instances) stopRouters() {
-	for _, in := range all.intakes() {
-		in.Stop()
+func (runs runList) stopRouters() {
+	for _, consumer := range runs.consumers() {
+		consumer.Stop()
 	}
 }
 
-func (all instances) startRelays(ctx context.Context) error {
-	for _, o := range all.outboxes() {
+func (runs runList) startRelays(ctx context.Context) error {
+	for _, o := range runs.outboxes() {
 		if err := o.Start(ctx); err != nil {
-			all.stopRelays()
+			runs.stopRelays()
 			return err
 		}
 	}
-	for _, r := range all.inlets() {
+	for _, r := range runs.inlets() {
 		r.Start()
 	}
 	return nil
 }
 
-func (all instances) stopRelays() {
-	stopConcurrently(all.inlets())
-	stopConcurrently(all.outboxes()) // at once: each waits for handlers that others keep at work
+func (runs runList) stopRelays() {
+	stopConcurrently(runs.inlets())
+	stopConcurrently(runs.outboxes()) // at once: each waits for handlers that others keep at work
 }
 
 // find returns the run of a module, or nil.
-func (all instances) find(name string) *instance {
-	if at := slices.IndexFunc(all, func(i *instance) bool { return i.name == name }); at >= 0 {
-		return all[at]
+func (runs runList) find(name string) *moduleRun {
+	if at := slices.IndexFunc(runs, func(run *moduleRun) bool { return run.name == name }); at >= 0 {
+		return runs[at]
 	}
 	return nil
 }
 
 // without returns a copy that lacks the run of a module.
-func (all instances) without(name string) instances {
-	return slices.DeleteFunc(slices.Clone(all), func(i *instance) bool { return i.name == name })
+func (runs runList) without(name string) runList {
+	return slices.DeleteFunc(slices.Clone(runs), func(run *moduleRun) bool { return run.name == name })
 }
 
-// modules returns the names of the runs that are of modules, sorted.
-func (all instances) modules() []string {
-	return gather(all, func(i *instance) []string {
-		if i.part == nil {
+// moduleNames returns the names of the runs that are of modules, sorted.
+func (runs runList) moduleNames() []string {
+	return collect(runs, func(run *moduleRun) []string {
+		if run.part == nil {
 			return nil
 		}
-		return []string{i.name}
+		return []string{run.name}
 	})
 }
 
-func (all instances) stores() []*storage.DB {
-	return gather(all, func(i *instance) []*storage.DB { return i.Stores })
+func (runs runList) stores() []*storage.DB {
+	return collect(runs, func(run *moduleRun) []*storage.DB { return run.Stores })
 }
 
-func (all instances) outboxes() []*events.Outbox {
-	return gather(all, func(i *instance) []*events.Outbox { return i.Outboxes })
+func (runs runList) outboxes() []*events.Outbox {
+	return collect(runs, func(run *moduleRun) []*events.Outbox { return run.Outboxes })
 }
 
-func (all instances) inlets() []*inlets.Run {
-	return gather(all, func(i *instance) []*inlets.Run { return i.Inlets })
+func (runs runList) inlets() []*inlets.Run {
+	return collect(runs, func(run *moduleRun) []*inlets.Run { return run.Inlets })
 }
 
-func (all instances) intakes() []*events.Consumer {
-	return gather(all, func(i *instance) []*events.Consumer { return i.Intakes })
+func (runs runList) consumers() []*events.Consumer {
+	return collect(runs, func(run *moduleRun) []*events.Consumer { return run.Consumers })
 }
 
-// gather returns one kind of part of all instances, sorted by module.
-func gather[T any](all instances, of func(*instance) []T) (parts []T) {
-	for _, i := range slices.SortedFunc(slices.Values(all), func(x, y *instance) int { return strings.Compare(x.name, y.name) }) {
-		parts = append(parts, of(i)...)
+// collect returns one kind of part of all instances, sorted by module.
+func collect[T any](runs runList, get func(*moduleRun) []T) (parts []T) {
+	for _, run := range slices.SortedFunc(slices.Values(runs), func(x, y *moduleRun) int { return strings.Compare(x.name, y.name) }) {
+		parts = append(parts, get(run)...)
 	}
 	return parts
 }

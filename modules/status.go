@@ -19,8 +19,8 @@ const (
 	Stopping State = "stopping"
 )
 
-// Standing is a module's state on this node and since when.
-type Standing struct {
+// ModuleStatus is a module's state on this node and since when.
+type ModuleStatus struct {
 	Module string
 	State  State
 	Since  time.Time
@@ -31,97 +31,97 @@ type Standing struct {
 // StatusTable knows where the modules of this node stand.
 type StatusTable struct {
 	mu       sync.Mutex
-	standing map[string]Standing
-	// faults asks the modules' stores; it is nil where there are none to ask.
-	faults func(context.Context) map[string]error
-	// leaving asks the node; it is nil where there is none to ask.
-	leaving func() bool
-	// awaited asks the node too.
-	awaited func() string
+	statuses map[string]ModuleStatus
+	// findFaults asks the modules' stores; it is nil where there are none to ask.
+	findFaults func(context.Context) map[string]error
+	// isLeaving asks the node; it is nil where there is none to ask.
+	isLeaving func() bool
+	// waitingFor asks the node too.
+	waitingFor func() string
 }
 
 // NewStatusTable returns an empty board.
-func NewStatusTable() *StatusTable { return &StatusTable{standing: make(map[string]Standing)} }
+func NewStatusTable() *StatusTable { return &StatusTable{statuses: make(map[string]ModuleStatus)} }
 
 // Set records that a module reached a state now; one that it is in already goes on.
-func (b *StatusTable) Set(module string, s State) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.standing[module].State == s {
+func (t *StatusTable) Set(module string, s State) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.statuses[module].State == s {
 		return
 	}
-	b.standing[module] = Standing{Module: module, State: s, Since: time.Now().UTC().Truncate(time.Microsecond)}
+	t.statuses[module] = ModuleStatus{Module: module, State: s, Since: time.Now().UTC().Truncate(time.Microsecond)}
 }
 
-// LeavingBy has the board ask whether the node sends its clients elsewhere, because it drains or stops, though its modules work.
-func (b *StatusTable) LeavingBy(ask func() bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.leaving = ask
+// SetLeavingFunc has the board ask whether the node sends its clients elsewhere, because it drains or stops, though its modules work.
+func (t *StatusTable) SetLeavingFunc(isLeaving func() bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.isLeaving = isLeaving
 }
 
 // Leaving reports whether the node sends its clients elsewhere; one that nobody can ask does not.
-func (b *StatusTable) Leaving() bool {
-	b.mu.Lock()
-	ask := b.leaving
-	b.mu.Unlock()
-	return ask != nil && ask()
+func (t *StatusTable) Leaving() bool {
+	t.mu.Lock()
+	isLeaving := t.isLeaving
+	t.mu.Unlock()
+	return isLeaving != nil && isLeaving()
 }
 
-// AwaitedBy has the board ask what the node still needs of other nodes before it can serve.
-func (b *StatusTable) AwaitedBy(ask func() string) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.awaited = ask
+// SetAwaitedFunc has the board ask what the node still needs of other nodes before it can serve.
+func (t *StatusTable) SetAwaitedFunc(waitingFor func() string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.waitingFor = waitingFor
 }
 
 // Awaited says what the node still needs of other nodes, in words that any client may see. It is empty for nothing.
-func (b *StatusTable) Awaited() string {
-	b.mu.Lock()
-	ask := b.awaited
-	b.mu.Unlock()
-	if ask == nil {
+func (t *StatusTable) Awaited() string {
+	t.mu.Lock()
+	waitingFor := t.waitingFor
+	t.mu.Unlock()
+	if waitingFor == nil {
 		return ""
 	}
-	return ask()
+	return waitingFor()
 }
 
-// Look returns the standings, sorted by module, with what their stores say when they are asked now, for no longer than
+// AllWithFaults returns the standings, sorted by module, with what their stores say when they are asked now, for no longer than
 // ctx lasts.
-func (b *StatusTable) Look(ctx context.Context) []Standing {
-	out := b.All()
-	b.mu.Lock()
-	ask := b.faults
-	b.mu.Unlock()
-	if ask == nil {
+func (t *StatusTable) AllWithFaults(ctx context.Context) []ModuleStatus {
+	out := t.All()
+	t.mu.Lock()
+	findFaults := t.findFaults
+	t.mu.Unlock()
+	if findFaults == nil {
 		return out
 	}
-	faults := ask(ctx)
+	faults := findFaults(ctx)
 	for i := range out {
 		out[i].Fault = faults[out[i].Module]
 	}
 	return out
 }
 
-// watch has the board ask for faults.
-func (b *StatusTable) watch(faults func(context.Context) map[string]error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.faults = faults
+// setFaultsFunc has the board ask for faults.
+func (t *StatusTable) setFaultsFunc(faults func(context.Context) map[string]error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.findFaults = faults
 }
 
 // All returns the standings, sorted by module.
-func (b *StatusTable) All() []Standing {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	out := slices.AppendSeq([]Standing{}, maps.Values(b.standing))
-	slices.SortFunc(out, func(x, y Standing) int { return strings.Compare(x.Module, y.Module) })
+func (t *StatusTable) All() []ModuleStatus {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	out := slices.AppendSeq([]ModuleStatus{}, maps.Values(t.statuses))
+	slices.SortFunc(out, func(x, y ModuleStatus) int { return strings.Compare(x.Module, y.Module) })
 	return out
 }
 
 // remove forgets a module that has left the node.
-func (b *StatusTable) remove(module string) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	delete(b.standing, module)
+func (t *StatusTable) remove(module string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.statuses, module)
 }

@@ -12,18 +12,18 @@ import (
 	"holon/modules"
 )
 
-func TestBoard(t *testing.T) {
+func TestStatusTable(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := modules.NewStatusTable()
-		require.Equal(t, []modules.Standing{}, b.All(), "nothing is a list too")
+		require.Equal(t, []modules.ModuleStatus{}, b.All(), "nothing is a list too")
 		began := time.Now().UTC()
 		for _, name := range []string{"user", "gateway", "order"} {
 			b.Set(name, modules.Starting)
 		}
 		<-time.After(time.Second) // in a bubble that takes none
 		b.Set("order", modules.Ready)
-		require.Equal(t, []modules.Standing{
+		require.Equal(t, []modules.ModuleStatus{
 			{Module: "gateway", State: modules.Starting, Since: began},
 			{Module: "order", State: modules.Ready, Since: began.Add(time.Second)},
 			{Module: "user", State: modules.Starting, Since: began},
@@ -31,7 +31,7 @@ func TestBoard(t *testing.T) {
 	})
 }
 
-func TestBoardUsedAtOnce(t *testing.T) {
+func TestStatusTableIsSafeForConcurrentUse(t *testing.T) {
 	t.Parallel()
 	b := modules.NewStatusTable()
 	var all sync.WaitGroup

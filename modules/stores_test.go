@@ -15,27 +15,27 @@ import (
 	"holon/modules/storage"
 )
 
-// notes are the migrations of every toy.
-var notes = fstest.MapFS{"00001_notes.sql": &fstest.MapFile{Data: []byte("-- +goose Up\nCREATE TABLE notes (id text);\n")}}
+// noteMigrations are the migrations of every toy.
+var noteMigrations = fstest.MapFS{"00001_notes.sql": &fstest.MapFile{Data: []byte("-- +goose Up\nCREATE TABLE notes (id text);\n")}}
 
-// storing is a toy with a database.
-func storing(name string, migrations fs.FS) modules.Module {
+// toyWithStorage is a toy with a database.
+func toyWithStorage(name string, migrations fs.FS) modules.Module {
 	return toy(name, nil, modules.Storage(func() (fs.FS, error) { return migrations, nil }))
 }
 
-// hurried ends a context as soon as the migrations are read.
-type hurried struct {
+// cancellingFS ends a context as soon as the migrations are read.
+type cancellingFS struct {
 	fs.FS
 	end context.CancelFunc
 }
 
-func (h hurried) Open(name string) (fs.File, error) {
+func (h cancellingFS) Open(name string) (fs.File, error) {
 	h.end()
 	return h.FS.Open(name)
 }
 
-// free requires a module's lock to be nobody's.
-func free(t *testing.T, dir, module string) {
+// requireUnlocked requires a module's lock to be nobody's.
+func requireUnlocked(t *testing.T, dir, module string) {
 	t.Helper()
 	lock, err := storage.Acquire(filepath.Join(dir, module+".lock"), storage.ThisProcess("test"))
 	require.NoError(t, err)
@@ -45,9 +45,9 @@ func free(t *testing.T, dir, module string) {
 func TestStoresOpenAndClose(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	h := hosting(t, dir, []modules.Module{storing("b", notes), storing("a", notes), toy("c", nil)})
+	h := buildHost(t, dir, []modules.Module{toyWithStorage("b", noteMigrations), toyWithStorage("a", noteMigrations), toy("c", nil)})
 	require.NoError(t, h.OpenStores(t.Context()))
-	require.NoError(t, h.SettleStores(t.Context(), nil))
+	require.NoError(t, h.ClaimHomes(t.Context(), nil))
 	require.NoError(t, h.Start(t.Context()))
 	var names []string
 	for _, s := range h.Stores() {
@@ -66,8 +66,8 @@ func TestStoresOpenAndClose(t *testing.T) {
 	h.Stop()
 	require.NoError(t, h.CloseStores(t.Context()))
 	require.NoError(t, h.CloseStores(t.Context()), "closing twice does nothing")
-	free(t, dir, "a")
-	free(t, dir, "b")
+	requireUnlocked(t, dir, "a")
+	requireUnlocked(t, dir, "b")
 }
 
 // hostFaults asks until the stores look at their files again: a good answer holds for a second.
@@ -97,9 +97,9 @@ func TestStoreThatFailsToOpen(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
 			spoil(t, dir)
-			h := hosting(t, dir, []modules.Module{storing("a", notes), storing("b", notes), storing("c", notes)})
+			h := buildHost(t, dir, []modules.Module{toyWithStorage("a", noteMigrations), toyWithStorage("b", noteMigrations), toyWithStorage("c", noteMigrations)})
 			require.ErrorContains(t, h.OpenStores(t.Context()), "storage of b")
-			free(t, dir, "a")
+			requireUnlocked(t, dir, "a")
 			require.NoFileExists(t, filepath.Join(dir, "c.db"), "nor was a later one begun")
 			require.NoError(t, h.CloseStores(context.WithoutCancel(t.Context())))
 		})
@@ -111,10 +111,10 @@ func TestStoresWhenTheStartRunsOutOfTime(t *testing.T) {
 	t.Parallel()
 	ctx, end := context.WithCancel(t.Context())
 	dir := t.TempDir()
-	h := hosting(t, dir, []modules.Module{storing("a", notes), storing("b", hurried{notes, end})})
+	h := buildHost(t, dir, []modules.Module{toyWithStorage("a", noteMigrations), toyWithStorage("b", cancellingFS{noteMigrations, end})})
 	err := h.OpenStores(ctx)
 	require.ErrorIs(t, err, context.Canceled)
 	require.ErrorContains(t, err, "storage of b")
-	free(t, dir, "a")
-	free(t, dir, "b")
+	requireUnlocked(t, dir, "a")
+	requireUnlocked(t, dir, "b")
 }

@@ -28,14 +28,14 @@ func TestManyTimers(t *testing.T) {
 	dir := t.TempDir()
 	before := &tower{}
 	n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{before.module()}, modulestest.Dir(dir))
-	before.wait(t, waiting)
+	before.setDistantTimers(t, waiting)
 	n.Stop()
 
 	w := &tower{}
-	empty, began := heap(), time.Now()
+	empty, began := heapBytes(), time.Now()
 	n = modulestest.Start(t, modulestest.Modes()[0], []modules.Module{w.module()}, modulestest.Dir(dir))
 	if took := time.Since(began); testenv.Proving() { // other tests use memory too
-		more := heap() - empty
+		more := heapBytes() - empty
 		t.Logf("the module starts with %d waiting timers in %s, and has %d KiB more in memory", waiting, took.Round(time.Millisecond), more>>10)
 		require.Less(t, more, int64(waiting)*10, "they are in memory")
 	}
@@ -77,8 +77,8 @@ func TestManyTimers(t *testing.T) {
 		due, within, late.Round(time.Millisecond), lags[len(lags)/2].Round(time.Millisecond), lags[len(lags)*99/100].Round(time.Millisecond), lags[len(lags)-1].Round(time.Millisecond))
 }
 
-// wait sets timers for next year.
-func (w *tower) wait(t *testing.T, n int) {
+// setDistantTimers sets timers for next year.
+func (w *tower) setDistantTimers(t *testing.T, n int) {
 	t.Helper()
 	require.NoError(t, w.sql.Write(t.Context(), func(ctx context.Context, q storage.DBTX) error {
 		_, err := q.ExecContext(ctx, `WITH RECURSIVE numbers (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM numbers WHERE i < $1)
@@ -91,7 +91,7 @@ func (w *tower) wait(t *testing.T, n int) {
 func (w *tower) count() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return len(w.heard)
+	return len(w.received)
 }
 
 func upTo(n int) []int64 {
@@ -102,8 +102,8 @@ func upTo(n int) []int64 {
 	return out
 }
 
-// heap is how many bytes are in use.
-func heap() int64 {
+// heapBytes is how many bytes are in use.
+func heapBytes() int64 {
 	runtime.GC()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)

@@ -26,9 +26,9 @@ type ring struct {
 }
 
 var (
-	rang  = contract.Topic[ring]{Name: "bell.rang", Schema: 1, Key: func(r ring) string { return r.Bell }, Version: func(r ring) int64 { return r.N }}
-	faded = contract.Topic[ring]{Name: "bell.faded", Schema: 1, Key: func(r ring) string { return r.Bell }, Version: func(r ring) int64 { return r.N }}
-	hears = contract.Subscriber{Name: "bell.ears", Topics: []contract.AnyTopic{rang, faded}}
+	rang           = contract.Topic[ring]{Name: "bell.rang", Schema: 1, Key: func(r ring) string { return r.Bell }, Version: func(r ring) int64 { return r.N }}
+	faded          = contract.Topic[ring]{Name: "bell.faded", Schema: 1, Key: func(r ring) string { return r.Bell }, Version: func(r ring) int64 { return r.N }}
+	ringSubscriber = contract.Subscriber{Name: "bell.ears", Topics: []contract.AnyTopic{rang, faded}}
 )
 
 // tower is a module that rings bells at their time, and remembers what it has heard.
@@ -36,21 +36,21 @@ type tower struct {
 	sql    *storage.Queries[storage.DBTX]
 	outbox *events.Outbox
 
-	mu    sync.Mutex
-	heard []ring
-	at    []time.Time
+	mu       sync.Mutex
+	received []ring
+	at       []time.Time
 }
 
 func (w *tower) module() modules.Module {
 	return modules.Module{
 		Name: "bell", About: "bells", Contract: contract.Contract{Module: "bell", Major: 1, Topics: []contract.AnyTopic{rang, faded}},
-		Subscribers: []contract.Subscriber{hears},
+		Subscribers: []contract.Subscriber{ringSubscriber},
 		Offer: fx.Options(
 			modules.Storage(func() (fs.FS, error) {
 				return fstest.MapFS{"00001_bell.sql": {Data: []byte("-- +goose Up\nCREATE TABLE bells (id text PRIMARY KEY);\n")}}, nil
 			}),
 			modules.Subscriptions(func() []events.Subscription {
-				return []events.Subscription{events.Subscribe(hears, events.On(rang, w.hear), events.On(faded, w.hear))}
+				return []events.Subscription{events.Subscribe(ringSubscriber, events.On(rang, w.receive), events.On(faded, w.receive))}
 			}),
 			fx.Invoke(func(d *storage.DB, o *events.Outbox) {
 				w.outbox = o
@@ -60,10 +60,10 @@ func (w *tower) module() modules.Module {
 	}
 }
 
-func (w *tower) hear(_ context.Context, r ring) error {
+func (w *tower) receive(_ context.Context, r ring) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.heard = append(w.heard, r)
+	w.received = append(w.received, r)
 	w.at = append(w.at, time.Now())
 	return nil
 }
@@ -71,7 +71,7 @@ func (w *tower) hear(_ context.Context, r ring) error {
 func (w *tower) all() []ring {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return append([]ring{}, w.heard...)
+	return append([]ring{}, w.received...)
 }
 
 // write runs fn in a transaction of the module.
@@ -80,33 +80,33 @@ func (w *tower) write(t *testing.T, fn func(context.Context) error) error {
 	return w.sql.Write(t.Context(), func(ctx context.Context, _ storage.DBTX) error { return fn(ctx) })
 }
 
-func (w *tower) later(t *testing.T, in time.Duration, r ring) {
+func (w *tower) publishAfter(t *testing.T, in time.Duration, r ring) {
 	t.Helper()
 	require.NoError(t, w.write(t, func(ctx context.Context) error { return w.outbox.PublishAt(ctx, time.Now().Add(in), rang.Fact(r)) }))
 }
 
-// hears waits until so much has been heard, and returns it.
-func (w *tower) hears(t *testing.T, n int) []ring {
+// awaitReceived waits until so much has been heard, and returns it.
+func (w *tower) awaitReceived(t *testing.T, n int) []ring {
 	t.Helper()
 	require.Eventually(t, func() bool { return len(w.all()) >= n }, 20*time.Second, time.Millisecond)
 	return w.all()
 }
 
-func TestLater(t *testing.T) {
+func TestTimers(t *testing.T) {
 	t.Parallel()
 	w := &tower{}
 	n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{w.module()})
 
-	w.later(t, time.Hour, ring{"big", 1})
-	w.later(t, -time.Hour, ring{"late", 2})
-	require.Equal(t, []ring{{"late", 2}}, w.hears(t, 1), "what is past is at once")
-	w.later(t, 40*time.Millisecond, ring{"small", 3})
-	require.Equal(t, ring{"small", 3}, w.hears(t, 2)[1])
+	w.publishAfter(t, time.Hour, ring{"big", 1})
+	w.publishAfter(t, -time.Hour, ring{"late", 2})
+	require.Equal(t, []ring{{"late", 2}}, w.awaitReceived(t, 1), "what is past is at once")
+	w.publishAfter(t, 40*time.Millisecond, ring{"small", 3})
+	require.Equal(t, ring{"small", 3}, w.awaitReceived(t, 2)[1])
 
-	w.later(t, time.Millisecond, ring{"big", 4}) // moved
-	require.Equal(t, ring{"big", 4}, w.hears(t, 3)[2])
+	w.publishAfter(t, time.Millisecond, ring{"big", 4}) // moved
+	require.Equal(t, ring{"big", 4}, w.awaitReceived(t, 3)[2])
 
-	w.later(t, time.Hour, ring{"never", 5})
+	w.publishAfter(t, time.Hour, ring{"never", 5})
 	cancel := func(want bool) {
 		require.NoError(t, w.write(t, func(ctx context.Context) error {
 			was, err := w.outbox.Cancel(ctx, rang, "never")
@@ -121,25 +121,25 @@ func TestLater(t *testing.T) {
 		require.NoError(t, w.outbox.PublishAt(ctx, time.Now(), rang.Fact(ring{"undone", 6})))
 		return undone
 	}), undone)
-	w.later(t, 0, ring{"last", 7})
-	require.Equal(t, ring{"last", 7}, w.hears(t, 4)[3])
+	w.publishAfter(t, 0, ring{"last", 7})
+	require.Equal(t, ring{"last", 7}, w.awaitReceived(t, 4)[3])
 	n.AwaitEvents(t)
 	require.Len(t, w.all(), 4, "each once, and nothing of what was undone or cancelled")
 
 	require.ErrorContains(t, w.outbox.PublishAt(t.Context(), time.Now(), rang.Fact(ring{"x", 1})), "not inside a transaction")
 }
 
-// TestLaterAcrossRestarts sets timers, one of which is due while nothing runs.
-func TestLaterAcrossRestarts(t *testing.T) {
+// TestTimersSurviveRestarts sets timers, one of which is due while nothing runs.
+func TestTimersSurviveRestarts(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	before := &tower{}
 	n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{before.module()}, modulestest.Dir(dir))
-	before.later(t, 300*time.Millisecond, ring{"a", 1})
-	before.later(t, 350*time.Millisecond, ring{"b", 1})
+	before.publishAfter(t, 300*time.Millisecond, ring{"a", 1})
+	before.publishAfter(t, 350*time.Millisecond, ring{"b", 1})
 	n.Stop()
-	heard := len(before.all())
+	received := len(before.all())
 	after := &tower{}
 	modulestest.Start(t, modulestest.Modes()[0], []modules.Module{after.module()}, modulestest.Dir(dir))
-	after.hears(t, 2-heard)
+	after.awaitReceived(t, 2-received)
 }

@@ -58,8 +58,8 @@ func build(t *testing.T, p modules.Placement, dir string, targets ...any) error 
 			fx.Annotate(prometheus.NewRegistry(), fx.As(new(prometheus.Registerer))))).Err()
 }
 
-// hosting builds a placement of all the modules that it is made of.
-func hosting(t *testing.T, dir string, all []modules.Module, targets ...any) *modules.Host {
+// buildHost builds a placement of all the modules that it is made of.
+func buildHost(t *testing.T, dir string, all []modules.Module, targets ...any) *modules.Host {
 	t.Helper()
 	var h *modules.Host
 	p := modules.Placement{All: all, Placed: modules.Names(all)}

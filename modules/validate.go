@@ -18,8 +18,8 @@ import (
 	"holon/transport/events"
 )
 
-// check refuses declarations that contradict each other.
-func check(all []Module) error {
+// validateModules refuses declarations that contradict each other.
+func validateModules(all []Module) error {
 	seen := make(map[string]bool, len(all))
 	for _, m := range all {
 		switch {
@@ -33,12 +33,12 @@ func check(all []Module) error {
 			return fmt.Errorf("module %q: StopTimeout cannot be less than 0", m.Name)
 		case m.Offer == nil:
 			return fmt.Errorf("module %q offers nothing", m.Name)
-		case m.Surface != nil && m.Client == nil && isForOthers(m.Contract):
+		case m.Surface != nil && m.Client == nil && hasExternalCallers(m.Contract):
 			return fmt.Errorf("module %q has a Surface and no Client for it", m.Name)
 		case !contract.IsModuleName(m.Name):
 			return fmt.Errorf("a module's name has lower-case letters, digits, dashes and underscores, and begins with a letter, not %q", m.Name)
 		}
-		if err := checkHTTP(all, m); err != nil {
+		if err := validateHTTPModule(all, m); err != nil {
 			return err
 		}
 		seen[m.Name] = true
@@ -54,27 +54,27 @@ func check(all []Module) error {
 			}
 		}
 	}
-	return cmp.Or(checkGrants(all), checkEvents(all))
+	return cmp.Or(validateGrants(all), validateEvents(all))
 }
 
-// isForOthers reports whether a contract has more than what a module on one node asks of itself on others.
-func isForOthers(c contract.Contract) bool {
+// hasExternalCallers reports whether a contract has more than what a module on one node asks of itself on others.
+func hasExternalCallers(c contract.Contract) bool {
 	return slices.ContainsFunc(c.Infos(), func(i contract.Info) bool {
 		return !slices.Equal(i.Callers, []contract.Caller{contract.Caller(c.Module)})
 	})
 }
 
-// checkHTTP looks at a module that is a handler, by itself and beside the others.
-func checkHTTP(all []Module, m Module) error {
+// validateHTTPModule looks at a module that is a handler, by itself and beside the others.
+func validateHTTPModule(all []Module, m Module) error {
 	if m.HTTP == nil {
 		return nil
 	}
-	if err := m.HTTP.check(); err != nil {
+	if err := m.HTTP.validate(); err != nil {
 		return err
 	}
 	for param := range reflect.TypeOf(m.HTTP.Handler).Ins() {
 		for _, other := range all {
-			if other.clients().CanProvide(param) && !slices.Contains(m.Needs, other.Name) && !slices.Contains(m.Uses, other.Name) {
+			if other.clientConstructors().CanProvide(param) && !slices.Contains(m.Needs, other.Name) && !slices.Contains(m.Uses, other.Name) {
 				return fmt.Errorf("module %q: Handler takes the client of module %s: say so in Needs", m.Name, other.Name)
 			}
 		}
@@ -87,11 +87,11 @@ func checkHTTP(all []Module, m Module) error {
 	return nil
 }
 
-// maxMajor is the greatest major version that nodes tell each other of.
-const maxMajor = 255
+// maxMajorVersion is the greatest major version that nodes tell each other of.
+const maxMajorVersion = 255
 
-// check refuses what cannot be.
-func (h *HTTP) check() error {
+// validate refuses what cannot be.
+func (h *HTTP) validate() error {
 	constructor, handlerType := reflect.TypeOf(h.Handler), reflect.TypeFor[http.Handler]()
 	version, versionErr := semver.StrictNewVersion(h.Version)
 	switch {
@@ -111,16 +111,16 @@ func (h *HTTP) check() error {
 		return fmt.Errorf("module %q: Handler must be a constructor, such as func() http.Handler, and no handler: give New, not New()", h.Name)
 	case constructor.Kind() != reflect.Func || constructor.NumOut() == 0 || !constructor.Out(0).Implements(handlerType):
 		return fmt.Errorf("module %q: Handler must be a constructor that returns an http.Handler, not a %s", h.Name, constructor)
-	case versionErr != nil || version.Major() > maxMajor:
+	case versionErr != nil || version.Major() > maxMajorVersion:
 		return fmt.Errorf("module %q: Version must be like 1.4.2, not %q", h.Name, h.Version)
 	}
 	return nil
 }
 
-// checkGrants refuses a Grant or an Allow that means nothing, such as one with a misspelt name, and two that contradict each other.
-func checkGrants(all []Module) error {
+// validateGrants refuses a Grant or an Allow that means nothing, such as one with a misspelt name, and two that contradict each other.
+func validateGrants(all []Module) error {
 	for _, m := range all {
-		if err := cmp.Or(checkCallers(all, m, m.Grants, "grant", "granted"), checkCallers(all, m, m.Allows, "allow", "allowed")); err != nil {
+		if err := cmp.Or(validateCallers(all, m, m.Grants, "grant", "granted"), validateCallers(all, m, m.Allows, "allow", "allowed")); err != nil {
 			return err
 		}
 	}
@@ -135,8 +135,8 @@ func checkGrants(all []Module) error {
 	return nil
 }
 
-// checkCallers checks the Grants or the Allows of a module. The verb and its participle are for the error.
-func checkCallers(all []Module, m Module, list []Grant, verb, participle string) error {
+// validateCallers checks the Grants or the Allows of a module. The verb and its participle are for the error.
+func validateCallers(all []Module, m Module, list []Grant, verb, participle string) error {
 	for _, g := range list {
 		info := g.Method.Info()
 		if !slices.ContainsFunc(m.Contract.Infos(), func(own contract.Info) bool { return own.Name == info.Name }) {
@@ -151,12 +151,12 @@ func checkCallers(all []Module, m Module, list []Grant, verb, participle string)
 	return nil
 }
 
-// checkEvents refuses declarations of topics and subscribers that contradict each other.
-func checkEvents(all []Module) error {
-	errs := []error{checkWatches(all)}
+// validateEvents refuses declarations of topics and subscribers that contradict each other.
+func validateEvents(all []Module) error {
+	errs := []error{validateWatches(all)}
 	seen := make(map[string]bool)
 	for _, m := range all {
-		errs = append(errs, checkPublic(m))
+		errs = append(errs, validatePublicAndInbound(m))
 		for _, t := range m.Contract.Topics {
 			if owner := t.Info().Module(); owner != m.Name {
 				errs = append(errs, fmt.Errorf("module %q declares topic %q of %q", m.Name, t.Info().Name, owner))
@@ -177,8 +177,8 @@ func checkEvents(all []Module) error {
 	return errors.Join(errs...)
 }
 
-// checkPublic refuses Public and Inbound topics that contradict the module's contract, or each other.
-func checkPublic(m Module) error {
+// validatePublicAndInbound refuses Public and Inbound topics that contradict the module's contract, or each other.
+func validatePublicAndInbound(m Module) error {
 	var errs []error
 	inContract := func(field string, topics []contract.AnyTopic) {
 		for _, t := range topics {
@@ -201,12 +201,12 @@ func checkPublic(m Module) error {
 	return errors.Join(errs...)
 }
 
-// checkWatches refuses a watched topic that its module does not announce. That module may be missing from the program.
-func checkWatches(all []Module) error {
+// validateWatches refuses a watched topic that its module does not announce. That module may be missing from the program.
+func validateWatches(all []Module) error {
 	for _, m := range all {
 		for _, t := range slices.Concat(m.Watches, m.SurfaceWatches) {
 			info := t.Info()
-			owner, err := find(all, info.Module())
+			owner, err := findModule(all, info.Module())
 			if err == nil && !slices.ContainsFunc(owner.Contract.Topics, func(own contract.AnyTopic) bool { return own.Info() == info }) {
 				return fmt.Errorf("module %q watches %q, which module %q does not announce with this type and schema: use the topic of its contract",
 					m.Name, info.Name, owner.Name)
@@ -216,26 +216,26 @@ func checkWatches(all []Module) error {
 	return nil
 }
 
-// checkPlaced refuses a placed module that declares topics, subscribers or watches and has nothing to announce or handle them
+// validateEventComponents refuses a placed module that declares topics, subscribers or watches and has nothing to announce or handle them
 // with.
-func checkPlaced(m Module, parts placed) error {
-	if len(m.Contract.Topics) > 0 && !slices.ContainsFunc(parts.Outboxes, func(o *events.Outbox) bool { return o.Module() == m.Name }) {
+func validateEventComponents(m Module, c components) error {
+	if len(m.Contract.Topics) > 0 && !slices.ContainsFunc(c.Outboxes, func(o *events.Outbox) bool { return o.Module() == m.Name }) {
 		return fmt.Errorf("module %q has topics and no storage to announce them from", m.Name)
 	}
-	if len(m.Subscribers) > 0 && !slices.ContainsFunc(parts.Intakes, func(in *events.Consumer) bool { return in.Module() == m.Name }) {
+	if len(m.Subscribers) > 0 && !slices.ContainsFunc(c.Consumers, func(in *events.Consumer) bool { return in.Module() == m.Name }) {
 		return fmt.Errorf("module %q declares subscribers and handles none of them", m.Name)
 	}
-	if len(m.Watches) > 0 && !slices.ContainsFunc(parts.Receivers, func(r *watching.Receiver) bool { return r.Name() == m.Name }) {
+	if len(m.Watches) > 0 && !slices.ContainsFunc(c.Receivers, func(r *watching.Receiver) bool { return r.Name() == m.Name }) {
 		return fmt.Errorf("module %q has topics in Module.Watches and no watchers: add modules.Watches to its Offer", m.Name)
 	}
 	return nil
 }
 
-// checkInlets refuses inlets that contradict each other or the declarations of their modules.
-func (p Placement) checkInlets() error {
+// validateInlets refuses inlets that contradict each other or the declarations of their modules.
+func (p Placement) validateInlets() error {
 	var errs []error
 	for at, in := range p.Inlets {
-		m, err := find(p.All, in.Module)
+		m, err := findModule(p.All, in.Module)
 		switch {
 		case err != nil:
 			errs = append(errs, fmt.Errorf("inlet %q: %w", in.Name, err))
@@ -256,8 +256,8 @@ func (p Placement) checkInlets() error {
 	return errors.Join(errs...)
 }
 
-// checkOutlets refuses outlets that the modules cannot feed.
-func checkOutlets(p Placement) error {
+// validateOutlets refuses outlets that the modules cannot feed.
+func validateOutlets(p Placement) error {
 	var errs []error
 	seen := make(map[string]bool)
 	for i, s := range p.OutletSubscribers() {

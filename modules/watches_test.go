@@ -69,7 +69,7 @@ func (s *sky) write(t *testing.T, fn func(context.Context) error) error {
 	return s.sql.Write(t.Context(), func(ctx context.Context, _ storage.DBTX) error { return fn(ctx) })
 }
 
-func (s *sky) announce(t *testing.T, e sighting) {
+func (s *sky) publish(t *testing.T, e sighting) {
 	t.Helper()
 	require.NoError(t, s.write(t, func(ctx context.Context) error { return s.outbox.Publish(ctx, sighted.Fact(e)) }))
 }
@@ -89,14 +89,14 @@ func inEachMode(t *testing.T, test func(*testing.T, modulestest.Mode)) {
 	}
 }
 
-func TestWatchersHearWhatIsCommitted(t *testing.T) {
+func TestWatchersReceiveOnlyCommittedEvents(t *testing.T) {
 	t.Parallel()
 	inEachMode(t, func(t *testing.T, mode modulestest.Mode) {
 		var s sky
-		heard, missed, release := make(chan sighting, 100), make(chan struct{}, 100), make(chan struct{})
+		received, missed, release := make(chan sighting, 100), make(chan struct{}, 100), make(chan struct{})
 		n := modulestest.Start(t, mode, []modules.Module{
 			s.module(),
-			watcherOf("eye", events.Watch(sighted, func(_ context.Context, e sighting) { heard <- e })),
+			watcherOf("eye", events.Watch(sighted, func(_ context.Context, e sighting) { received <- e })),
 			watcherOf("clumsy", events.Watch(sighted, func(context.Context, sighting) { panic("ouch") }),
 				events.Missed(func(context.Context) { missed <- struct{}{} })),
 			watcherOf("slow", events.Watch(sighted, func(ctx context.Context, _ sighting) {
@@ -107,8 +107,8 @@ func TestWatchersHearWhatIsCommitted(t *testing.T) {
 			})),
 		})
 		first := sighting{N: 1, Share: big.NewRat(1, 3), Seen: map[netip.Addr]struct{}{netip.MustParseAddr("::1"): {}}}
-		s.announce(t, first)
-		require.Equal(t, first, <-heard)
+		s.publish(t, first)
+		require.Equal(t, first, <-received)
 
 		undone := errors.New("undone")
 		require.ErrorIs(t, s.write(t, func(ctx context.Context) error {
@@ -120,20 +120,20 @@ func TestWatchersHearWhatIsCommitted(t *testing.T) {
 		require.NoError(t, s.write(t, func(ctx context.Context) error {
 			return errors.Join(s.outbox.Publish(ctx, unwatched.Fact(sighting{N: -3})), s.outbox.PublishAt(ctx, time.Now(), sighted.Fact(sighting{N: 2})))
 		}))
-		require.Equal(t, sighting{N: 2}, <-heard, "the event of the timer, and none of the others")
+		require.Equal(t, sighting{N: 2}, <-received, "the event of the timer, and none of the others")
 
 		close(release)
 		n.AwaitEvents(t)
 		n.Restart(t, "eye")
-		s.announce(t, sighting{N: 3})
+		s.publish(t, sighting{N: 3})
 		n.Restart(t, "sky") // which sends what waits before it stops
 		for i := range int64(10) {
-			s.announce(t, sighting{N: 4 + i})
+			s.publish(t, sighting{N: 4 + i})
 		}
 		n.AwaitEvents(t)
-		require.Len(t, heard, 11)
+		require.Len(t, received, 11)
 		for i := range int64(11) {
-			require.Equal(t, sighting{N: 3 + i}, <-heard)
+			require.Equal(t, sighting{N: 3 + i}, <-received)
 		}
 		require.Len(t, missed, 13, "one for each panic")
 	})
@@ -182,7 +182,7 @@ func TestStreamsGetWatchedEvents(t *testing.T) {
 			streams = append(streams, bufio.NewScanner(resp.Body))
 		}
 		for i := range int64(3) {
-			s.announce(t, sighting{N: 1 + i})
+			s.publish(t, sighting{N: 1 + i})
 		}
 		for _, lines := range streams {
 			var got []string

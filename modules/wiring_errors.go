@@ -22,8 +22,8 @@ import (
 	"holon/transport/status"
 )
 
-// results are the types that the constructors of the kernel's options return, with the option.
-var results = map[wiring.Key]string{
+// optionByResultKey are the types that the constructors of the kernel's options return, with the option.
+var optionByResultKey = map[wiring.Key]string{
 	wiring.KeyOf[Runner]():                "modules.Run",
 	wiring.KeyOf[[]rpc.Handler]():         "modules.Methods",
 	wiring.KeyOf[[]events.Subscription](): "modules.Subscriptions",
@@ -35,33 +35,33 @@ var results = map[wiring.Key]string{
 	{Type: reflect.TypeFor[[]message.HandlerMiddleware](), Name: "middleware"}: "modules.EventMiddleware",
 }
 
-// stored are the values that Storage provides.
-var stored = []wiring.Key{wiring.KeyOf[*storage.DB](), wiring.KeyOf[*eventlog.Log](), wiring.KeyOf[*events.Outbox]()}
+// storageKeys are the values that Storage provides.
+var storageKeys = []wiring.Key{wiring.KeyOf[*storage.DB](), wiring.KeyOf[*eventlog.Log](), wiring.KeyOf[*events.Outbox]()}
 
-// explain turns what fx found wrong in the graph of some parts into errors that name the module and the remedy.
-func (l *layout) explain(parts []*part, cause error) error {
+// explainError turns what fx found wrong in the graph of some parts into errors that name the module and the remedy.
+func (l *layout) explainError(parts []*part, cause error) error {
 	var texts []string
 	for _, p := range parts {
-		for _, k := range p.use.MissingKeys(cause) {
-			texts = append(texts, l.missing(p, k))
+		for _, k := range p.usage.MissingKeys(cause) {
+			texts = append(texts, l.explainMissing(p, k))
 		}
-		for _, k := range p.use.DuplicateKeys(cause) {
-			texts = append(texts, p.twice(k))
+		for _, k := range p.usage.DuplicateKeys(cause) {
+			texts = append(texts, p.explainDuplicate(k))
 		}
-		if t := p.use.NonConstructorType(cause); t != nil {
-			texts = append(texts, p.notConstructor(t))
+		if t := p.usage.NonConstructorType(cause); t != nil {
+			texts = append(texts, p.explainNonConstructor(t))
 		}
-		if p.use.InCycle(cause) {
+		if p.usage.InCycle(cause) {
 			texts = append(texts, fmt.Sprintf("%s has a cycle of constructors: remove one of these arguments\n\t%v", p.title, cause))
 		}
 	}
 	if texts == nil {
-		texts = clashes(parts, cause)
+		texts = explainConflicts(parts, cause)
 	}
 	switch {
 	case texts != nil:
 		return errors.New(strings.Join(slices.Compact(texts), "\n"))
-	case len(parts) != 1 || !parts[0].ownApp:
+	case len(parts) != 1 || !parts[0].hasOwnApp:
 		return cause
 	case status.From(cause).Reason == "storage_closed":
 		return fmt.Errorf("%s uses its database in a constructor, before it is open: move that into the OnStart of an fx.Hook", parts[0].title)
@@ -70,31 +70,31 @@ func (l *layout) explain(parts []*part, cause error) error {
 	}
 }
 
-func (l *layout) missing(p *part, k wiring.Key) string {
+func (l *layout) explainMissing(p *part, k wiring.Key) string {
 	takes := fmt.Sprintf("%s takes %v", p.title, k)
-	for _, m := range l.place.All {
+	for _, m := range l.placement.All {
 		client := wiring.Inspect(fx.Provide(m.Client))
-		if len(client.Provides) > 0 && slices.Contains(p.use.Provides, client.Provides[0]) && slices.Contains(client.Takes, k) {
+		if len(client.Provides) > 0 && slices.Contains(p.usage.Provides, client.Provides[0]) && slices.Contains(client.Takes, k) {
 			return fmt.Sprintf("the Client of module %s takes %v, which its callers do not have: a Client takes only an rpc.Link", m.Name, k)
 		}
 	}
-	if text := l.missingClient(p, k); text != "" {
+	if text := l.explainMissingClient(p, k); text != "" {
 		return text
 	}
 	if slices.Contains(l.surfaces, p) {
 		return takes + ", which a gateway does not have: a Surface takes its module's Client and Settings and the clients of its Needs, and calls a method for anything else"
 	}
-	if option, ok := results[k]; ok {
+	if option, ok := optionByResultKey[k]; ok {
 		return fmt.Sprintf("%s gives %s a constructor that does not return %v: change its result type", p.title, option, k)
 	}
-	if slices.Contains(stored, k) {
+	if slices.Contains(storageKeys, k) {
 		return p.title + " uses a database or events but has no storage: add modules.Storage to its Offer"
 	}
 	if k == wiring.KeyOf[context.Context]() {
 		return takes + ", which constructors do not get: move the work that needs one into an fx.Hook"
 	}
 	var owners []string
-	for _, m := range l.place.All {
+	for _, m := range l.placement.All {
 		switch {
 		case m.Settings != nil && reflect.TypeOf(m.Settings()) == k.Type:
 			return fmt.Sprintf("%s, the settings of module %s: declare settings of its own in Module.Settings", takes, m.Name)
@@ -106,7 +106,7 @@ func (l *layout) missing(p *part, k wiring.Key) string {
 		return fmt.Sprintf("%s, which belongs to module %s: provide one in its own Offer, or call a method of the owner's contract",
 			takes, strings.Join(owners, " and module "))
 	}
-	for _, own := range p.use.Provides {
+	for _, own := range p.usage.Provides {
 		if own.Type != nil && k.Type.Kind() == reflect.Interface && own.Type.Implements(k.Type) {
 			return fmt.Sprintf("%s but provides %v: return the interface, or use fx.Annotate with fx.As", takes, own)
 		}
@@ -117,13 +117,13 @@ func (l *layout) missing(p *part, k wiring.Key) string {
 	return takes + ", which nothing provides: add its constructor to the Offer with fx.Provide"
 }
 
-// missingClient says why a part does not get a type of another module's contract. It returns "" for any other type.
-func (l *layout) missingClient(p *part, k wiring.Key) string {
-	for _, m := range l.place.All {
+// explainMissingClient says why a part does not get a type of another module's contract. It returns "" for any other type.
+func (l *layout) explainMissingClient(p *part, k wiring.Key) string {
+	for _, m := range l.placement.All {
 		switch {
-		case m.gives(k):
+		case m.clientProvides(k):
 			return fmt.Sprintf("%s takes %v: add %q to its Needs", p.title, k, m.Name)
-		case k.Name == "" && m.clients().IsContractInterface(k.Type) && slices.Contains(p.use.Provides, wiring.Key{Type: m.clients().ClientType()}):
+		case k.Name == "" && m.clientConstructors().IsContractInterface(k.Type) && slices.Contains(p.usage.Provides, wiring.Key{Type: m.clientConstructors().ClientType()}):
 			return fmt.Sprintf("%s takes %v, which the Client of module %s does not implement: run go generate ./..., or add the methods to "+
 				"a hand-written client. If the interface is not for calls, provide it with fx.Provide", p.title, k, m.Name)
 		}
@@ -131,55 +131,55 @@ func (l *layout) missingClient(p *part, k wiring.Key) string {
 	return ""
 }
 
-func (p *part) twice(k wiring.Key) string {
-	switch option, ok := results[k]; {
+func (p *part) explainDuplicate(k wiring.Key) string {
+	switch option, ok := optionByResultKey[k]; {
 	case k == wiring.KeyOf[Runner]():
 		return p.title + " has modules.Run twice: keep one, and start the other work from it or from an fx.Hook"
 	case ok:
 		return fmt.Sprintf("%s has %s twice: merge them into one", p.title, option)
-	case slices.Contains(stored, k):
+	case slices.Contains(storageKeys, k):
 		return p.title + " has modules.Storage twice: a module has one database"
 	default:
 		return fmt.Sprintf("%s provides %v twice: remove one constructor, or name the values with fx.ResultTags", p.title, k)
 	}
 }
 
-func (p *part) notConstructor(t reflect.Type) string {
-	for _, k := range p.use.ExternalKeys() {
-		if option, ok := results[k]; ok && k.Name == "" { // middleware is open wherever a module has none
+func (p *part) explainNonConstructor(t reflect.Type) string {
+	for _, k := range p.usage.ExternalKeys() {
+		if option, ok := optionByResultKey[k]; ok && k.Name == "" { // middleware is open wherever a module has none
 			return fmt.Sprintf("%s gives %s a value of type %v: give it a constructor that returns %v", p.title, option, t, k)
 		}
 	}
 	return fmt.Sprintf("%s has a value of type %v where a constructor must be: give a function that returns the value (New, not New())", p.title, t)
 }
 
-// clashes names the types that two parts of the node's graph both provide, if that is the cause.
-func clashes(parts []*part, cause error) (texts []string) {
+// explainConflicts names the types that two parts of the node's graph both provide, if that is the cause.
+func explainConflicts(parts []*part, cause error) (texts []string) {
 	for i, p := range parts {
 		for _, other := range parts[:i] {
-			for _, k := range (wiring.Usage{Provides: slices.Concat(other.use.Public, p.use.Public)}).DuplicateKeys(cause) {
+			for _, k := range (wiring.Usage{Provides: slices.Concat(other.usage.Public, p.usage.Public)}).DuplicateKeys(cause) {
 				texts = append(texts, fmt.Sprintf("%s and %s both provide %v, and both are wired into the node's graph (%s: %s; %s: %s): add fx.Private",
-					other.title, p.title, k, other.owner, other.why, p.owner, p.why))
+					other.title, p.title, k, other.owner, other.pinReason, p.owner, p.pinReason))
 			}
 		}
 	}
 	return texts
 }
 
-// warn logs each shared value.
-func (l *layout) warn(log *slog.Logger) {
-	for _, s := range l.shared {
+// warnAboutSharedValues logs each shared value.
+func (l *layout) warnAboutSharedValues(log *slog.Logger) {
+	for _, s := range l.sharedValues {
 		log.Warn("two modules share a provider: this fails on separate nodes, and neither can be restarted",
-			"what", fmt.Sprintf("%s takes %v from %s", s.to.title, s.key, s.from.title),
+			"what", fmt.Sprintf("%s takes %v from %s", s.consumer.title, s.key, s.provider.title),
 			"hint", "give each its own with fx.Provide, or call a method of the other's contract")
 	}
 }
 
-// warnOfUnbound names the methods of hand-written clients that would fail at a request. The node starts all the same: a program may
+// warnAboutUnboundMethods names the methods of hand-written clients that would fail at a request. The node starts all the same: a program may
 // leave out a method that it never calls, or set its function later.
-func warnOfUnbound(log *slog.Logger, all []Module) {
+func warnAboutUnboundMethods(log *slog.Logger, all []Module) {
 	for _, m := range all {
-		if unbound := m.clients().UnboundMethods(); unbound != nil {
+		if unbound := m.clientConstructors().UnboundMethods(); unbound != nil {
 			log.Warn("a module's Client does not bind all of its methods: a call of these will panic", "module", m.Name, "methods", unbound,
 				"hint", "add rpc.Bind to its constructor, or generate it with holon/cmd/generate")
 		}

@@ -15,7 +15,7 @@ import (
 // Stores is what claims need of the modules.
 type Stores interface {
 	Stores() []*storage.DB
-	SettleStores(ctx context.Context, agree func(context.Context, *storage.DB) error) error
+	ClaimHomes(ctx context.Context, agree func(context.Context, *storage.DB) error) error
 }
 
 // Claims makes a node the home of its modules' data, if the cluster agrees.
@@ -48,7 +48,7 @@ func (c *Claims) Settle(ctx context.Context) error {
 	if err := c.Restored.awaitPeers(ctx, c.Cluster); err != nil {
 		return err
 	}
-	return c.refused.advise(c.Host.SettleStores(ctx, func(ctx context.Context, d *storage.DB) error {
+	return c.refused.advise(c.Host.ClaimHomes(ctx, func(ctx context.Context, d *storage.DB) error {
 		if err := c.agreeOnServer(ctx, d); err != nil || d.Shared() {
 			return err
 		}

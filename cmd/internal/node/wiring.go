@@ -54,8 +54,8 @@ func (n *node) wire(ctx context.Context) error {
 		Node: n.identity.Name, Settings: s, Cluster: w.cluster, Host: g.Host, Handlers: g.Handlers, Routes: g.Routes, OnStopping: n.public.Lame, Log: n.log,
 	}
 	n.runs = runs.NewControl(n.identity.Name, g.Host, n.state)
-	g.Board.LeavingBy(n.state.SendsAway)
-	g.Board.AwaitedBy(n.state.Awaited)
+	g.Board.SetLeavingFunc(n.state.SendsAway)
+	g.Board.SetAwaitedFunc(n.state.Awaited)
 	n.boot = &boot{state: n.state, signals: n.signals, faults: n.fault, stopTimeout: n.stopTimeout, log: n.log}
 	renewer := &credentials.Renewer{
 		Credentials: n.credentials, Settings: s, Folder: n.folder, Cluster: w.cluster, Outdated: w.door.Outdated, Review: w.review, Log: n.log,

@@ -60,7 +60,7 @@ func (h *healthHandler) get(ctx context.Context, in *healthIn) (*healthOut, erro
 	b := &out.Body
 	b.Status, b.Service, b.Version, b.Node = "healthy", "holon", h.node.Version, h.node.Name
 	b.Modules = make(map[string]moduleHealth)
-	for _, s := range h.statuses.Look(ctx) {
+	for _, s := range h.statuses.AllWithFaults(ctx) {
 		m := moduleHealth{Status: string(s.State), Since: s.Since}
 		switch {
 		case s.State == modules.Ready && s.Fault == nil:

@@ -84,7 +84,7 @@ func TestHealthFollowsModuleStatus(t *testing.T) {
 	}
 	board.Set("order", modules.Ready)
 	for _, leaving := range []bool{true, false} {
-		board.LeavingBy(func() bool { return leaving })
+		board.SetLeavingFunc(func() bool { return leaving })
 		require.Equal(t, !leaving, ready(t, a))
 	}
 }

@@ -19,8 +19,8 @@ import (
 	"holon/transport/web"
 )
 
-// cycle has two constructors that take each other's result.
-func cycle() fx.Option {
+// cyclicConstructors has two constructors that take each other's result.
+func cyclicConstructors() fx.Option {
 	return fx.Provide(func(*http.Client) *cache { return nil }, func(*cache) *http.Client { return nil })
 }
 
@@ -37,8 +37,8 @@ func TestErrorsOfConstructorsNameModuleAndRemedy(t *testing.T) {
 		return q.Read(t.Context(), func(context.Context, storage.DBTX) error { return nil })
 	})
 	for want, all := range map[string][]modules.Module{
-		"module a has a cycle of constructors: remove one of these arguments":       {toy("a", nil, cycle())},
-		"module gateway has a cycle of constructors":                                {toy("a", nil), {Name: "gateway", Offer: cycle()}},
+		"module a has a cycle of constructors: remove one of these arguments":       {toy("a", nil, cyclicConstructors())},
+		"module gateway has a cycle of constructors":                                {toy("a", nil), {Name: "gateway", Offer: cyclicConstructors()}},
 		"module a has a value of type *modules_test.cache where a constructor must": {toy("a", nil, fx.Provide(new(cache), fx.Private))},
 		"the Surface of module a has a value of type web.Surface where":             {surfaced, gateway},
 		"module a gives modules.Run a value of type func(context.Context) error: give it a constructor that returns modules.Runner": {
@@ -54,7 +54,7 @@ func TestErrorsOfConstructorsNameModuleAndRemedy(t *testing.T) {
 	} {
 		t.Run(want, func(t *testing.T) {
 			t.Parallel()
-			_, _, err := hosted(t, slog.New(slog.DiscardHandler), all...)
+			_, _, err := wireHost(t, slog.New(slog.DiscardHandler), all...)
 			require.ErrorContains(t, err, want)
 		})
 	}
@@ -68,7 +68,7 @@ func TestCycleWritesNothingToStderr(t *testing.T) {
 	os.Stderr = file
 	defer func() { os.Stderr = stderr }()
 
-	_, _, err = hosted(t, slog.New(slog.DiscardHandler), toy("a", nil, cycle()))
+	_, _, err = wireHost(t, slog.New(slog.DiscardHandler), toy("a", nil, cyclicConstructors()))
 	require.Error(t, err)
 	require.NoError(t, file.Close())
 	written, err := os.ReadFile(path)
