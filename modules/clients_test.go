@@ -146,7 +146,7 @@ func TestForgottenStepsFailTheStart(t *testing.T) {
 		"module a takes modules_test.muter, which the Client of module bell does not implement: run go generate": {
 			bell(newOwnRinger, nil), moduleNeedingBell(func(muter) {}),
 		},
-		"Handler takes the client of module bell: say so in Needs": {
+		"Handler takes the client of module bell: add that module to Needs": {
 			bell(newBellClient, nil),
 			modules.FromHTTP(modules.HTTP{Name: "a", Version: "1.0.0", Prefix: "/a/", Handler: func(muter) http.Handler { return nil }}),
 		},

@@ -22,9 +22,9 @@ func TestInvalidGrantsAreRejected(t *testing.T) {
 	t.Parallel()
 	for want, m := range map[string]modules.Module{
 		`order.confirm is granted to "paymnet", which is not a module of this program: the modules are order, user`: orderfx.Module().Grant(order.Confirm, "paymnet"),
-		`module "order" cannot grant user.get: it is not a method of it`:                                            orderfx.Module().Grant(user.Get, "user"),
+		`module "order" cannot grant user.get: the method is not in its contract`:                                   orderfx.Module().Grant(user.Get, "user"),
 		`order.confirm is allowed to "paymnet", which is not a module of this program: the modules are order, user`: orderfx.Module().Allow(order.Confirm, "paymnet"),
-		`module "order" cannot allow user.get: it is not a method of it`:                                            orderfx.Module().Allow(user.Get, "user"),
+		`module "order" cannot allow user.get: the method is not in its contract`:                                   orderfx.Module().Allow(user.Get, "user"),
 		`order.confirm is both allowed and granted to "user": keep Allow to call for the user of the request, or Grant to call as an admin`: orderfx.Module().
 			Allow(order.Confirm, "user").Grant(order.Confirm, "user"),
 	} {

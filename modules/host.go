@@ -166,7 +166,7 @@ func (h *Host) StartModules(ctx context.Context, names ...string) error {
 	}
 	for _, run := range runs {
 		if run.running {
-			return status.New(status.Conflict, "module_running", "module %s runs already", run.name)
+			return status.New(status.Conflict, "module_running", "module %s is already running", run.name)
 		}
 	}
 	for index, run := range runs {

@@ -26,7 +26,7 @@ func TestInvalidHTTPModulesAreRejected(t *testing.T) {
 		`without names in braces`:                func(h *modules.HTTP) { h.Prefix = "/{x}/" },
 		"give New, not New()":                    func(h *modules.HTTP) { h.Handler = http.NewServeMux() },
 		"not a func() int":                       func(h *modules.HTTP) { h.Handler = func() int { return 1 } },
-		"nothing to Strip":                       func(h *modules.HTTP) { h.Prefix, h.Strip = "/", true },
+		"Strip cannot be set":                    func(h *modules.HTTP) { h.Prefix, h.Strip = "/", true },
 		`Health must be a path`:                  func(h *modules.HTTP) { h.Health = "healthz" },
 		"cannot be less than 0":                  func(h *modules.HTTP) { h.Timeout = -1 },
 	} {

@@ -197,7 +197,7 @@ func (run *moduleRun) stopRunnersAndHooks(ctx context.Context) error {
 }
 
 func (run *moduleRun) stopTimeoutError(what string) error {
-	return fmt.Errorf("module %s did not stop within %s: %s has not returned; have it end sooner, or raise the module's StopTimeout",
+	return fmt.Errorf("module %s did not stop within %s: %s has not returned; make it return sooner, or raise the module's StopTimeout",
 		run.name, run.stopTimeout(), what)
 }
 

@@ -24,19 +24,19 @@ func validateModules(all []Module) error {
 	for _, m := range all {
 		switch {
 		case m.Name == "all" || m.Name == string(contract.Node):
-			return fmt.Errorf("no module may be named %q: the word is taken", m.Name)
+			return fmt.Errorf("the module name %q is reserved: choose another name", m.Name)
 		case seen[m.Name]:
 			return fmt.Errorf("two modules are named %q", m.Name)
 		case m.Contract.Module != "" && m.Contract.Module != m.Name:
-			return fmt.Errorf("module %q declares the contract of %q", m.Name, m.Contract.Module)
+			return fmt.Errorf("module %q declares the contract of module %q", m.Name, m.Contract.Module)
 		case m.StopTimeout < 0:
 			return fmt.Errorf("module %q: StopTimeout cannot be less than 0", m.Name)
 		case m.Offer == nil:
-			return fmt.Errorf("module %q offers nothing", m.Name)
+			return fmt.Errorf("module %q has no Offer: set it, to fx.Options() if the module only has routes", m.Name)
 		case m.Surface != nil && m.Client == nil && hasExternalCallers(m.Contract):
-			return fmt.Errorf("module %q has a Surface and no Client for it", m.Name)
+			return fmt.Errorf("module %q has a Surface but no Client: set Client, through which the Surface calls the module", m.Name)
 		case !contract.IsModuleName(m.Name):
-			return fmt.Errorf("a module's name has lower-case letters, digits, dashes and underscores, and begins with a letter, not %q", m.Name)
+			return fmt.Errorf("invalid module name %q: use up to 40 lower-case letters, digits, dashes and underscores, and begin with a letter", m.Name)
 		}
 		if err := validateHTTPModule(all, m); err != nil {
 			return err
@@ -44,12 +44,12 @@ func validateModules(all []Module) error {
 		seen[m.Name] = true
 		for _, info := range m.Contract.Infos() {
 			if owner := info.Module(); owner != m.Name {
-				return fmt.Errorf("module %q declares method %q of %q", m.Name, info.Name, owner)
+				return fmt.Errorf("module %q declares method %q, which belongs to module %q", m.Name, info.Name, owner)
 			}
 		}
 		for _, former := range m.Contract.Former {
 			if former.Module != m.Name || former.Major >= m.Contract.Major || len(former.Topics)+len(former.Former) > 0 {
-				return fmt.Errorf("module %q: a former contract is of the same module, has a lower major than %d, and methods only",
+				return fmt.Errorf("module %q: a former contract must belong to the same module, have a lower major than %d, and contain only methods",
 					m.Name, m.Contract.Major)
 			}
 		}
@@ -75,13 +75,13 @@ func validateHTTPModule(all []Module, m Module) error {
 	for param := range reflect.TypeOf(m.HTTP.Handler).Ins() {
 		for _, other := range all {
 			if other.clientConstructors().CanProvide(param) && !slices.Contains(m.Needs, other.Name) && !slices.Contains(m.Uses, other.Name) {
-				return fmt.Errorf("module %q: Handler takes the client of module %s: say so in Needs", m.Name, other.Name)
+				return fmt.Errorf("module %q: Handler takes the client of module %s: add that module to Needs", m.Name, other.Name)
 			}
 		}
 	}
 	for _, other := range all {
 		if other.HTTP != nil && other.Name != m.Name && other.HTTP.Prefix == m.HTTP.Prefix {
-			return fmt.Errorf("modules %q and %q both have the Prefix %q: give one of them another", m.Name, other.Name, m.HTTP.Prefix)
+			return fmt.Errorf("modules %q and %q both have the Prefix %q: change one of them", m.Name, other.Name, m.HTTP.Prefix)
 		}
 	}
 	return nil
@@ -98,17 +98,17 @@ func (h *HTTP) validate() error {
 	case h.Handler == nil:
 		return fmt.Errorf("module %q has no Handler", h.Name)
 	case strings.ContainsAny(h.Prefix, "{} ?#"):
-		return fmt.Errorf("module %q: Prefix is a plain path, without names in braces, spaces, ? and #, not %q", h.Name, h.Prefix)
+		return fmt.Errorf("module %q: Prefix must be a plain path, without names in braces, spaces, ? and #, not %q", h.Name, h.Prefix)
 	case !strings.HasPrefix(h.Prefix, "/") || !strings.HasSuffix(h.Prefix, "/"):
 		return fmt.Errorf("module %q: Prefix must begin and end with a slash, such as /%s/, not %q", h.Name, h.Name, h.Prefix)
 	case h.Strip && h.Prefix == "/":
-		return fmt.Errorf("module %q: there is nothing to Strip of /", h.Name)
+		return fmt.Errorf("module %q: Strip cannot be set with the Prefix /", h.Name)
 	case h.Health != "" && !strings.HasPrefix(h.Health, "/"):
 		return fmt.Errorf("module %q: Health must be a path of its handler, not %q", h.Name, h.Health)
 	case h.Timeout < 0 || h.MaxBody < 0:
 		return fmt.Errorf("module %q: Timeout and MaxBody cannot be less than 0", h.Name)
 	case constructor.Kind() != reflect.Func && constructor.Implements(handlerType):
-		return fmt.Errorf("module %q: Handler must be a constructor, such as func() http.Handler, and no handler: give New, not New()", h.Name)
+		return fmt.Errorf("module %q: Handler must be a constructor, such as func() http.Handler, not a handler: give New, not New()", h.Name)
 	case constructor.Kind() != reflect.Func || constructor.NumOut() == 0 || !constructor.Out(0).Implements(handlerType):
 		return fmt.Errorf("module %q: Handler must be a constructor that returns an http.Handler, not a %s", h.Name, constructor)
 	case versionErr != nil || version.Major() > maxMajorVersion:
@@ -140,7 +140,7 @@ func validateCallers(all []Module, m Module, list []Grant, verb, participle stri
 	for _, g := range list {
 		info := g.Method.Info()
 		if !slices.ContainsFunc(m.Contract.Infos(), func(own contract.Info) bool { return own.Name == info.Name }) {
-			return fmt.Errorf("module %q cannot %s %s: it is not a method of it", m.Name, verb, info.Name)
+			return fmt.Errorf("module %q cannot %s %s: the method is not in its contract", m.Name, verb, info.Name)
 		}
 		for _, to := range g.To {
 			if !slices.Contains(Names(all), to) {
@@ -159,17 +159,17 @@ func validateEvents(all []Module) error {
 		errs = append(errs, validatePublicAndInbound(m))
 		for _, t := range m.Contract.Topics {
 			if owner := t.Info().Module(); owner != m.Name {
-				errs = append(errs, fmt.Errorf("module %q declares topic %q of %q", m.Name, t.Info().Name, owner))
+				errs = append(errs, fmt.Errorf("module %q declares topic %q, which belongs to module %q", m.Name, t.Info().Name, owner))
 			}
 		}
 		for _, s := range m.Subscribers {
 			switch {
 			case s.Module() != m.Name:
-				errs = append(errs, fmt.Errorf("module %q declares subscriber %q of %q", m.Name, s.Name, s.Module()))
+				errs = append(errs, fmt.Errorf("module %q declares subscriber %q, which belongs to module %q", m.Name, s.Name, s.Module()))
 			case seen[s.Name]:
 				errs = append(errs, fmt.Errorf("two subscribers are named %q", s.Name))
 			case len(s.Topics) == 0:
-				errs = append(errs, fmt.Errorf("subscriber %q listens to nothing", s.Name))
+				errs = append(errs, fmt.Errorf("subscriber %q has no topics", s.Name))
 			}
 			seen[s.Name] = true
 		}
@@ -194,7 +194,7 @@ func validatePublicAndInbound(m Module) error {
 	inContract("Inbound", m.Inbound)
 	for _, t := range m.Public {
 		if hasTopic(m.Inbound, t.Info().Name) {
-			errs = append(errs, fmt.Errorf("module %q has topic %q in both Public and Inbound, so its events could go round for ever: remove it from one",
+			errs = append(errs, fmt.Errorf("module %q has topic %q in both Public and Inbound, so its events could loop forever: remove it from one",
 				m.Name, t.Info().Name))
 		}
 	}
@@ -208,7 +208,7 @@ func validateWatches(all []Module) error {
 			info := t.Info()
 			owner, err := findModule(all, info.Module())
 			if err == nil && !slices.ContainsFunc(owner.Contract.Topics, func(own contract.AnyTopic) bool { return own.Info() == info }) {
-				return fmt.Errorf("module %q watches %q, which module %q does not announce with this type and schema: use the topic of its contract",
+				return fmt.Errorf("module %q watches %q, which module %q does not publish with this type and schema: use the topic of its contract",
 					m.Name, info.Name, owner.Name)
 			}
 		}
@@ -220,10 +220,10 @@ func validateWatches(all []Module) error {
 // with.
 func validateEventComponents(m Module, c components) error {
 	if len(m.Contract.Topics) > 0 && !slices.ContainsFunc(c.Outboxes, func(o *events.Outbox) bool { return o.Module() == m.Name }) {
-		return fmt.Errorf("module %q has topics and no storage to announce them from", m.Name)
+		return fmt.Errorf("module %q has topics but no storage to publish them from: add modules.Storage to its Offer", m.Name)
 	}
 	if len(m.Subscribers) > 0 && !slices.ContainsFunc(c.Consumers, func(in *events.Consumer) bool { return in.Module() == m.Name }) {
-		return fmt.Errorf("module %q declares subscribers and handles none of them", m.Name)
+		return fmt.Errorf("module %q declares subscribers but has no handlers for them: add modules.Subscriptions to its Offer", m.Name)
 	}
 	if len(m.Watches) > 0 && !slices.ContainsFunc(c.Receivers, func(r *watching.Receiver) bool { return r.Name() == m.Name }) {
 		return fmt.Errorf("module %q has topics in Module.Watches and no watchers: add modules.Watches to its Offer", m.Name)
@@ -264,11 +264,11 @@ func validateOutlets(p Placement) error {
 		o := p.Outlets[i]
 		switch {
 		case !contract.IsModuleName(o.Name):
-			errs = append(errs, fmt.Errorf("an outlet's name has lower-case letters, digits, dashes and underscores, and begins with a letter, not %q", o.Name))
+			errs = append(errs, fmt.Errorf("invalid outlet name %q: use up to 40 lower-case letters, digits, dashes and underscores, and begin with a letter", o.Name))
 		case seen[o.Name]:
 			errs = append(errs, fmt.Errorf("two outlets are named %q", o.Name))
 		case slices.Contains(Names(p.All), s.Module()):
-			errs = append(errs, fmt.Errorf("outlet %q would be taken for a subscriber of module %q: a program with that module can have no outlets",
+			errs = append(errs, fmt.Errorf("outlet %q would be mistaken for a subscriber of module %q: a program with a module of that name cannot have outlets",
 				o.Name, s.Module()))
 		case o.Target == nil:
 			errs = append(errs, fmt.Errorf("outlet %q has no target", o.Name))

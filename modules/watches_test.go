@@ -211,7 +211,7 @@ func TestWatchesThatContradictTheirDeclaration(t *testing.T) {
 		"module eye watches sky.unwatched without declaring it: add the topic to Module.Watches":     watcherOf("eye", watch(sighted), watch(unwatched)),
 		"module eye has no watcher for sky.sighted: add an events.Watch, or remove the topic":        watcherOf("eye"),
 		`module "eye" has topics in Module.Watches and no watchers: add modules.Watches`:             with(eye, func(m *modules.Module) { m.Offer = fx.Options() }),
-		`module "eye" watches "sky.other", which module "sky" does not announce`: with(eye, func(m *modules.Module) {
+		`module "eye" watches "sky.other", which module "sky" does not publish`: with(eye, func(m *modules.Module) {
 			m.Watches = []contract.AnyTopic{skyTopic("sky.other")}
 		}),
 		"the Surface of module eye has no watchers for the topics in Module.SurfaceWatches": with(eye, func(m *modules.Module) {

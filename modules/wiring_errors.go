@@ -28,7 +28,7 @@ var optionByResultKey = map[wiring.Key]string{
 	wiring.KeyOf[[]rpc.Handler]():         "modules.Methods",
 	wiring.KeyOf[[]events.Subscription](): "modules.Subscriptions",
 	wiring.KeyOf[[]events.Watcher]():      "modules.Watches",
-	wiring.KeyOf[events.StateProvider]():  "modules.Presents",
+	wiring.KeyOf[events.StateProvider]():  "modules.ProvideState",
 	wiring.KeyOf[[]schedule.Schedule]():   "modules.Schedules",
 
 	{Type: reflect.TypeFor[[]endpoint.Middleware](), Name: "middleware"}:       "modules.CallMiddleware",

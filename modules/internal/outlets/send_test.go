@@ -83,7 +83,7 @@ func TestWiringRejectsInvalidOutletsAndTopics(t *testing.T) {
 		`"shop.sold" in both Public and Inbound`:   func(p *modules.Placement) { p.All[0].Inbound = []contract.AnyTopic{sold} },
 		`"shop.audited", which is not public`:      func(p *modules.Placement) { p.Outlets[0].Topics = []string{sold.Name, audited.Name} },
 		`two outlets are named "far"`:              func(p *modules.Placement) { p.Outlets = append(p.Outlets, p.Outlets[0]) },
-		`begins with a letter, not "a,b"`:          func(p *modules.Placement) { p.Outlets[0].Name = "a,b" },
+		`invalid outlet name "a,b"`:                func(p *modules.Placement) { p.Outlets[0].Name = "a,b" },
 		`subscriber of module "outlet"`: func(p *modules.Placement) {
 			p.All = append(p.All, modules.Module{Name: "outlet", Offer: p.All[0].Offer})
 		},
