@@ -17,8 +17,8 @@ import (
 	"holon/transport/events"
 )
 
-// OutletSubscribers returns the outlets as the subscribers that they are to the modules' events, in the order of Outlets. It uses only All
-// and Outlets, and leaves out topics that are not public.
+// OutletSubscribers returns the subscriber that represents each outlet in the delivery of events, in the order of p.Outlets. It omits
+// topics that are not public. It reads only the fields All and Outlets.
 func (p Placement) OutletSubscribers() []contract.Subscriber {
 	var out []contract.Subscriber
 	for _, o := range p.Outlets {
@@ -35,10 +35,10 @@ func (p Placement) OutletSubscribers() []contract.Subscriber {
 	return out
 }
 
-// defaultOutletBacklog is the limit of an outlet that has none.
+// defaultOutletBacklog is the backlog limit of an outlet that sets no MaxBacklog.
 const defaultOutletBacklog = 1_000_000
 
-// outletBacklogLimits returns the MaxBacklog of each outlet, by subscriber.
+// outletBacklogLimits returns the backlog limit of each outlet, by the name of its subscriber.
 func (p Placement) outletBacklogLimits() map[string]int {
 	limits := make(map[string]int, len(p.Outlets))
 	for _, o := range p.Outlets {
@@ -51,7 +51,8 @@ func hasTopic(topics []contract.AnyTopic, name string) bool {
 	return slices.ContainsFunc(topics, func(t contract.AnyTopic) bool { return t.Info().Name == name })
 }
 
-// newOutletPublisher returns nil for a module that has no topic in an outlet.
+// newOutletPublisher returns the publisher that sends a module's events to its outlets. It returns nil if no outlet has a topic of the
+// module.
 func newOutletPublisher(owner partModule, n Node, p Placement, store *eventlog.Log, direct *events.Direct, log *slog.Logger) *outlets.Publisher {
 	return outlets.New(outlets.Params{
 		Module: owner.Name, Public: owner.Public, Outlets: p.Outlets, Store: store, Direct: direct,
@@ -59,7 +60,8 @@ func newOutletPublisher(owner partModule, n Node, p Placement, store *eventlog.L
 	})
 }
 
-// outletRunners has the senders opened with the module, and closed with it after its relay.
+// outletRunners makes the outlet publisher, if there is one, a runner of its module. Its senders then open when the module starts, and
+// close after the module's relay has stopped.
 func outletRunners(name partName, p *outlets.Publisher) []moduleRunner {
 	if p == nil {
 		return nil
@@ -67,15 +69,16 @@ func outletRunners(name partName, p *outlets.Publisher) []moduleRunner {
 	return []moduleRunner{{module: string(name), Runner: p}}
 }
 
-// InletState describes an inlet on one node. Its counts begin when the node starts.
+// InletState describes an inlet on one node.
 type InletState struct {
-	// Kind is the name of the broker's Kind, and From the place that the inlet reads.
+	// Name is the inlet's name, and Module is the module that it feeds. Kind is the name of the broker's Kind, and From describes the
+	// source that the inlet reads.
 	Name, Module, Kind, From string
-	// State is connecting, receiving, standby, paused or failing. It has been so since Since, and Reason says why.
+	// State is connecting, receiving, standby, paused or failing. Since is when the inlet entered that state, and Reason is the cause.
 	State  string
 	Since  time.Time
 	Reason string
-	// Each message counts as one of these.
+	// These fields count the messages since the node started. Each message is counted in exactly one of them.
 	Stored, Repeated, Parked, Ignored int64
 }
 
@@ -83,7 +86,8 @@ func newInletHub(p Placement, metrics prometheus.Registerer) (*inlets.Hub, error
 	return inlets.NewHub(p.Inlets, metrics)
 }
 
-// newInletRun gives the table of receipts only to a module with Inbound topics, so that the data of all others keeps its format.
+// newInletRun creates the inlets of one run of a module. Only a module with Inbound topics gets the table of receipts, so that the
+// data of all other modules keeps its format.
 func newInletRun(
 	m partModule, p Placement, n Node, hub *inlets.Hub, db *storage.DB, store *eventlog.Log, outbox *events.Outbox, log *slog.Logger,
 ) (*inlets.Run, error) {
@@ -98,7 +102,7 @@ func newInletRun(
 	return hub.NewRun(params)
 }
 
-// brokerInletNames returns the names of a module's inlets that read from a broker.
+// brokerInletNames returns the names of a module's inlets that read from a broker, as opposed to receiving webhooks.
 func (p Placement) brokerInletNames(module string) (names []string) {
 	for _, in := range p.Inlets {
 		if in.Module == module && in.Source != nil {

@@ -19,7 +19,7 @@ import (
 	"holon/transport/web"
 )
 
-// The contract of the module bell: it began with ringer, and gained muter.
+// These interfaces are the contract of the module bell. It began with ringer, and muter was added later.
 type (
 	ringer interface {
 		Ring(context.Context, ping) (pong, error)
@@ -34,7 +34,7 @@ var (
 	muteMethod = contract.Method[ping, pong]{Name: "bell.mute", Callers: []contract.Caller{"a", contract.Gateway}}
 )
 
-// bellClient is written by hand, with a part of it embedded.
+// bellClient is a hand-written client with an embedded part.
 type bellClient struct {
 	ring func(context.Context, ping) (pong, error)
 	*muteClient
@@ -51,7 +51,8 @@ func newBellClient(l rpc.Link) ringer {
 	return bellClient{rpc.Bind(l, ringMethod), &muteClient{rpc.Bind(l, muteMethod)}}
 }
 
-// ownRinger is a program's replacement from before muter. It binds late, so its function is nil at first.
+// ownRinger is a program's replacement for the client, written before muter existed. It binds its method late, so its function is nil
+// at first.
 type ownRinger struct {
 	link rpc.Link
 	once sync.Once
@@ -76,7 +77,7 @@ func bell(client, base any) modules.Module {
 	}
 }
 
-// moduleNeedingBell is a module that needs bell, and runs a function with what it takes.
+// moduleNeedingBell returns a module that needs bell, and that passes the function take to fx.Invoke.
 func moduleNeedingBell(take any) modules.Module {
 	return modules.Module{Name: "a", Needs: []string{"bell"}, Offer: fx.Invoke(take)}
 }

@@ -1,8 +1,39 @@
-// Package modules declares modules. To write one, begin with [Module], or with [FromHTTP] if you have an http.Handler. [Methods],
-// [Storage], [Subscriptions], [Watches], [Run] and [Schedules] make up its Offer. docs/recipes.md shows them in use, and docs/reference.md
-// lists the names that an author needs.
+// Package modules lets an author declare a module, and contains the kernel that runs such declarations on a node.
 //
-// The other names are the kernel's. It turns declarations into a dependency graph for the modules placed on a node, and starts and stops
-// them. It imports no module and knows no network. The only module name that it knows is the gateway's, whose node serves the routes of all
-// modules.
+// # For module authors
+//
+// A module is a value of type [Module]. [FromHTTP] makes one from an existing http.Handler. The field Offer combines the module's own
+// fx constructors with these options:
+//   - [Methods] serves the methods of the module's contract.
+//   - [Storage] gives the module a database and an outbox for events.
+//   - [Subscriptions] and [Watches] receive events, and [ProvideState] corrects subscribers after a restore.
+//   - [Run] and [Schedules] do work in the background.
+//   - [CallMiddleware] and [EventMiddleware] wrap the module's handlers.
+//
+// Constructors can take a [Node], which describes the process. A program adjusts the modules in its list with [Module.Grant],
+// [Module.Allow] and [Middleware]. docs/recipes.md has examples, and docs/reference.md lists the names that an author
+// needs.
+//
+// # How a declaration becomes a running module
+//
+// The other exported names are holon's machinery, which package cmd, the gateway and package modulestest use.
+//
+// A [Placement] lists the program's modules, and names the ones that this node runs. [Placement.Wire] validates the declarations
+// (validate.go), and turns each Offer and each Surface into a part. A part is an fx scope that contains the clients of the modules
+// that it needs (placement.go).
+//
+// The layout then decides where each part is wired (layout.go). An Offer normally gets an fx.App of its own, so that its module can
+// restart or move while the node keeps running. The gateway, the Surfaces, and modules that share a value are wired into the node's
+// graph. wiring_errors.go turns the errors of fx into advice for the author.
+//
+// Wiring an Offer calls its constructors, and yields a run: one lifetime of the module, with its own database, handlers, outbox and
+// runners (factory.go, run.go). Nothing has been opened or started at this point.
+//
+// The node then calls the steps of the [Host] in order (host.go). They lock and open the databases, start each module after the
+// modules that it needs, and finally start the delivery of events. A stop undoes the steps in reverse order. A restart discards the
+// module's run and wires a new one, and a move does the same on two nodes (move.go). The [StatusTable] reports the state of each
+// module.
+//
+// The kernel imports no module and opens no port. It treats two module names specially: the gateway's node serves the routes of all
+// modules, and a program's middleware wraps neither the gateway nor the registry.
 package modules

@@ -18,7 +18,7 @@ import (
 	"holon/transport/rpc"
 )
 
-// provideEventServices makes what all outboxes and intakes of a node share.
+// provideEventServices provides the objects that all outboxes, consumers and watchers of a node share, and validates the outlets.
 func provideEventServices() fx.Option {
 	shared := fx.Provide(events.NewLocal, events.NewClock, newDirect, newWatchHub, func(r prometheus.Registerer) (*events.Metrics, error) {
 		m, err := events.NewMetrics(r)
@@ -34,7 +34,7 @@ func newDirect(l *events.Local, d *rpc.Dispatcher, p Placement, o optionalServic
 	return events.NewDirect(l, events.NewTransport(d, o.Remote, p.subscribers()))
 }
 
-// eventParams is what an outbox or an intake is made of, beside its own store.
+// eventParams are the dependencies that an outbox and a consumer take from the node.
 type eventParams struct {
 	fx.In
 
@@ -46,7 +46,7 @@ type eventParams struct {
 	Clock     *events.Clock
 	Metrics   *events.Metrics
 	Log       *slog.Logger
-	// Tracer is there where the node records traces.
+	// Tracer may be missing on a node that records no traces.
 	Tracer trace.TracerProvider `optional:"true"`
 }
 
@@ -74,11 +74,11 @@ func newConsumer(owner partModule, d eventParams, w partMiddleware, subscription
 	})
 }
 
-// watchDeclaration is how the two parts of a module that can watch differ.
+// watchDeclaration describes the topics that one part of a module watches: either its Offer or its Surface.
 type watchDeclaration struct {
 	watching.Declaration
 
-	// title names the part in errors, and field is where the module declares its topics.
+	// title names the part in errors, and field names the field of Module that lists the topics.
 	title, field string
 }
 
@@ -88,7 +88,7 @@ func offerWatches(m Module) watchDeclaration {
 
 func surfaceWatches(m Module) watchDeclaration {
 	w := watchDeclaration{watching.Declaration{Name: m.Name + ".surface", Host: gatewayModule}, "the Surface of module " + m.Name, "Module.SurfaceWatches"}
-	if m.Surface != nil { // a program may remove a module's routes
+	if m.Surface != nil { // a program may set Surface to nil to remove a module's routes
 		w.Topics = m.SurfaceWatches
 	}
 	return w
@@ -98,7 +98,8 @@ func (w watchDeclaration) newReceiver(hub *watching.Hub, watchers []events.Watch
 	return hub.NewReceiver(w.Name, w.title, w.field, watchers)
 }
 
-// newWatchHub knows the watchers of every module of the program, because those on other nodes get events too.
+// newWatchHub creates the node's hub for watched events. The hub gets the declarations of all modules of the program, because it also
+// sends events to the watchers on other nodes.
 func newWatchHub(p Placement, d *rpc.Dispatcher, o optionalServices, log *slog.Logger, metrics prometheus.Registerer) (*watching.Hub, error) {
 	params := watching.Params{Dispatcher: d, Remote: o.Remote, Log: log, Metrics: metrics}
 	for _, m := range p.All {
@@ -115,7 +116,8 @@ func newOfferReceiver(owner partModule, hub *watching.Hub, watchers []events.Wat
 	return offerWatches(Module(owner)).newReceiver(hub, watchers)
 }
 
-// provideSurfaceWatchers installs the watchers that a module's Surface constructor returns.
+// provideSurfaceWatchers creates a receiver for the watchers that a module's Surface constructor returns. It makes the wiring fail if
+// the module declares SurfaceWatches and the constructor returns no watchers.
 func provideSurfaceWatchers(m Module) fx.Option {
 	w := surfaceWatches(m)
 	switch {

@@ -18,10 +18,10 @@ import (
 	"holon/transport/rpc"
 )
 
-// totalPageCache is how many bytes of memory the databases of a node take together to keep pages of their files.
+// totalPageCache is the memory, in bytes, that all SQLite databases of a node share for their page caches.
 const totalPageCache = 56 << 20
 
-// nodeServices are the node's objects that every run works with.
+// nodeServices are the objects of the node that all runs use.
 type nodeServices struct {
 	dispatcher  *rpc.Dispatcher
 	adapter     *adapter.Adapter
@@ -31,19 +31,20 @@ type nodeServices struct {
 	log         *slog.Logger
 }
 
-// runFactory makes the runs of modules.
+// runFactory wires the runs of modules: the first ones when the node is wired, and a new one for each restart or move.
 type runFactory struct {
 	*nodeServices
 	layout *layout
-	// values are what the modules take from the node's graph.
+	// values holds the values of the node's graph that the placed modules take.
 	values  wiring.Values
 	metrics *runmetrics.Node
-	// placedCacheSize is the share of totalPageCache for each store that the node starts with. An open store keeps its share, so one that comes later
-	// gets unplacedCacheSize: its share if the node had all modules.
+	// placedCacheSize is the share of totalPageCache for each module that the node starts with. An open database keeps its share, so a
+	// module that is added later gets unplacedCacheSize: the share that it would have if the node ran all modules.
 	placedCacheSize, unplacedCacheSize int64
 }
 
-// newFirstRuns makes the first run of every module. Shared is what the node's graph has of them.
+// newFirstRuns creates the first run of every placed module, and returns the runs in start order. A module with its own app is wired
+// here. The other modules were wired with the node's graph, and shared holds their components.
 func (f *runFactory) newFirstRuns(shared components) (all runList, err error) {
 	runs := make(map[string]*moduleRun)
 	for name, own := range shared.byModule() {
@@ -77,13 +78,14 @@ func (f *runFactory) newFirstRuns(shared components) (all runList, err error) {
 	return all, nil
 }
 
-// newRun makes a later run, which may be unseen. The node has other modules to serve, so a constructor's panic is an error here.
+// newRun wires a run for a restart or a move. It returns a constructor's panic as an error, because the node must keep serving its
+// other modules. If the result is not nil, the caller must stop it, even after an error. See moduleRun.hidden for hidden.
 func (f *runFactory) newRun(p *part, hidden bool) (run *moduleRun, err error) {
 	values := make(wiring.Values)
 	maps.Copy(values, f.layout.unplaced.values)
 	maps.Copy(values, f.values)
 	if n, ok := wiring.Get[Node](values); ok {
-		n.NewStores = nil // a later run must find the data of the one before
+		n.NewStores = nil // a later run must find the data of the previous run
 		wiring.Set(values, n)
 	}
 	err = defaultmetrics.Construct(func() error {
@@ -97,7 +99,7 @@ func (f *runFactory) newRun(p *part, hidden bool) (run *moduleRun, err error) {
 	return run, f.prepare(run)
 }
 
-// wireRun makes the app of a run. It changes values.
+// wireRun creates a run with an fx.App of its own. It replaces the prometheus.Registerer in values with that of the run.
 func (f *runFactory) wireRun(p *part, values wiring.Values, options ...fx.Option) (*moduleRun, error) {
 	run := &moduleRun{nodeServices: f.nodeServices, name: p.owner, part: p, hooks: new(wiring.Lifecycle), metrics: f.metrics.NewRun()}
 	wiring.Set[prometheus.Registerer](values, run.metrics)
@@ -108,7 +110,7 @@ func (f *runFactory) wireRun(p *part, values wiring.Values, options ...fx.Option
 	return run, nil
 }
 
-// prepare makes a wired run ready to start.
+// prepare limits the page caches of a wired run, creates its probes, and registers its handlers.
 func (f *runFactory) prepare(run *moduleRun) error {
 	cache := f.placedCacheSize
 	if slices.Contains(f.layout.unplaced.offers, run.part) {

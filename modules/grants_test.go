@@ -17,7 +17,7 @@ import (
 	"holon/transport/status"
 )
 
-// TestInvalidGrantsAreRejected are refused, with what is wrong with them.
+// TestInvalidGrantsAreRejected also checks that the error names the mistake.
 func TestInvalidGrantsAreRejected(t *testing.T) {
 	t.Parallel()
 	for want, m := range map[string]modules.Module{
@@ -36,7 +36,8 @@ func TestInvalidGrantsAreRejected(t *testing.T) {
 // principalClient is the client of a module whose method returns a principal.
 type principalClient func(context.Context, ping) (contract.Principal, error)
 
-// TestAllowKeepsTheUser calls middle, which asks last for whom it is called. Last is allowed to middle; middle is granted to first.
+// TestAllowKeepsTheUser calls middle, which calls last to get the principal of the call. The method of last is allowed to middle, and
+// the method of middle is granted to first.
 func TestAllowKeepsTheUser(t *testing.T) {
 	t.Parallel()
 	who := contract.Method[ping, contract.Principal]{Name: "last.who"}

@@ -19,8 +19,8 @@ import (
 	"holon/transport/web"
 )
 
-// Every way to choose among the modules makes a graph that is whole, with the stores of what was chosen and the door
-// where the gateway is. None of them has touched a disk so far.
+// Every subset of the modules gives a complete graph. The graph has the databases of the chosen modules, and the public HTTP server if
+// the gateway is among them. Wiring does not touch the disk.
 func TestEveryPlacement(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()

@@ -9,13 +9,13 @@ import (
 	"holon/modules/storage"
 )
 
-// errDiskLow is what a disk says that is not full, and takes no business writes any more.
+// errDiskLow is the fault of a module whose disk is not yet full, but has too little free space for business writes.
 var errDiskLow = errors.New("the disk is low: business writes are refused")
 
-// errStopped is the fault of a module between two runs.
+// errStopped is the fault of a module that has stopped and has not started again.
 var errStopped = errors.New("the module is stopped")
 
-// ErrStorageTimeout is the answer of a storage that gives none in time.
+// ErrStorageTimeout is the fault of a module whose database does not finish its health check in time.
 var ErrStorageTimeout = errors.New("the storage does not respond in time")
 
 // healthChecker finds the modules of this node that cannot work.
@@ -24,6 +24,7 @@ type healthChecker struct {
 	runs *runTable
 }
 
+// check implements [Host.Check].
 func (h healthChecker) check(ctx context.Context) map[string]error {
 	faults := h.probeRuns(ctx)
 	for _, s := range h.statuses.All() {
@@ -34,7 +35,8 @@ func (h healthChecker) check(ctx context.Context) map[string]error {
 	return faults
 }
 
-// faultsWithLowDisks are for whoever looks: what the stores say, and which disks are low.
+// faultsWithLowDisks returns the faults for status reports, by module. Unlike check, it includes low disks, and it does not count a
+// module that is starting or stopping as a fault.
 func (h healthChecker) faultsWithLowDisks(ctx context.Context) map[string]error {
 	faults := h.probeRuns(ctx)
 	for _, d := range h.runs.eventAdmin().Disks() {
@@ -45,7 +47,8 @@ func (h healthChecker) faultsWithLowDisks(ctx context.Context) map[string]error 
 	return faults
 }
 
-// probeRuns has every store write something.
+// probeRuns checks concurrently that all databases are writable. It returns the faults by module, including the failed health checks
+// of plain handlers and the stopped modules.
 func (h healthChecker) probeRuns(ctx context.Context) map[string]error {
 	probed := h.runs.placedRuns()
 	probes := collect(probed, func(i *moduleRun) []*storeProbe { return i.probes })
@@ -63,22 +66,23 @@ func (h healthChecker) probeRuns(ctx context.Context) map[string]error {
 	return faults
 }
 
-// storeProbe asks a storage whether it can be written to, once at a time: a disk that hangs must not gather askers. What it
-// starts is waited for by the storage's Close.
+// storeProbe checks that a database is writable. Concurrent callers share one check, so that goroutines do not pile up on a disk that
+// hangs. The database's Close waits for a check that is still running.
 type storeProbe struct {
 	store *storage.DB
 
 	mu      sync.Mutex
-	current *probeCall // nil when nobody asks
+	current *probeCall // nil while no check is in flight
 }
 
-// probeCall is one question under way.
+// probeCall is a check in flight.
 type probeCall struct {
 	done chan struct{}
-	err  error // settled when done is closed
+	err  error // valid after done is closed
 }
 
-// check waits for the present answer as long as ctx lasts.
+// check starts a check or joins the one in flight, and returns its result. If ctx ends first, it returns ErrStorageTimeout and the
+// check keeps running.
 func (p *storeProbe) check(ctx context.Context) error {
 	p.mu.Lock()
 	if p.current == nil {

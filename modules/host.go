@@ -25,31 +25,36 @@ import (
 	"holon/transport/status"
 )
 
-// Host starts and stops the modules placed on a node. Its steps are called in order by the node's boot; each undoes
-// its half-work when it fails. StartModules and StopModules take the same steps for some modules while the others run.
-// Prepare and StartModules add a module to a node that runs; Hold and Remove take one away.
+// Host starts and stops the modules that are placed on a node. It is holon's machinery.
 //
-// The caller takes one step at a time for each module, and none while the node starts or stops. The methods that only look may be called at
-// any time.
+// A starting node calls ClaimStores, OpenStores, ClaimHomes, Start, StartRouters and StartRelays, in this order. A step that fails
+// undoes its partial work. A stopping node calls StopRelays, StopRouters, Shutdown and CloseStores.
+//
+// StartModules and StopModules take the same steps for some modules while the others keep running. Prepare and StartModules add a
+// module to a running node, and Hold and Remove take one away.
+//
+// The caller must not run two steps for the same module at once, or any step for single modules while the node starts or stops.
+// Methods that only read may be called at any time.
 type Host struct {
 	node    *nodeServices
 	layout  *layout
 	factory *runFactory
 	runs    *runTable
 	health  healthChecker
-	// mesh is nil on a node that knows no others.
+	// mesh is nil on a node that does not connect to other nodes.
 	mesh *mesh.Node
-	// claimHome is that of ClaimHomes, for later runs.
+	// claimHome is the function that was passed to ClaimHomes. Later runs use it too.
 	claimHome claimHomeFunc
 }
 
-// optionalMesh is a node's end of the connections to others, if it has any.
+// optionalMesh is the fx parameter for the node's connections to other nodes, which a single node lacks.
 type optionalMesh struct {
 	fx.In
 
 	Mesh *mesh.Node `optional:"true"`
 }
 
+// newHost creates the Host, and wires the first run of each placed module.
 func newHost(
 	l *layout, shared components, values wiring.Values, d *rpc.Dispatcher, a *adapter.Adapter, local *events.Local, statuses *StatusTable, log *slog.Logger,
 	registry prometheus.Registerer, hub *watching.Hub, inletHub *inlets.Hub, optional optionalMesh,
@@ -73,25 +78,28 @@ func newHost(
 	return h, nil
 }
 
-// ClaimStores locks the modules' databases: a node whose data another has learns it at once.
+// ClaimStores locks the modules' databases, so that a node fails early if another process uses its data.
 func (h *Host) ClaimStores(ctx context.Context) error { return h.runs.placedRuns().claimStores(ctx) }
 
 // OpenStores locks, opens and migrates the modules' databases.
 func (h *Host) OpenStores(ctx context.Context) error { return h.runs.placedRuns().openStores(ctx) }
 
-// ClaimHomes makes this node the home of its modules: agree settles each with the others. Nil agrees with nobody.
+// ClaimHomes makes this node the home of its modules' data. It calls claimHome for all databases concurrently, to reach agreement with
+// the other nodes. If claimHome is nil, each database records this node as its home without such agreement.
 func (h *Host) ClaimHomes(ctx context.Context, claimHome func(context.Context, *storage.DB) error) error {
 	h.claimHome = claimHome
 	return h.runs.placedRuns().claimHomes(ctx, claimHome)
 }
 
-// CloseStores finishes what is being written and closes the databases.
+// CloseStores waits for the writes in flight, and closes the databases.
 func (h *Host) CloseStores(ctx context.Context) error { return h.runs.placedRuns().closeStores(ctx) }
 
-// Start runs each module's OnStart hooks, starts its Runner and opens it to calls, after the modules that it needs.
+// Start starts each module after the modules that it needs. It runs the module's OnStart hooks, starts its Runner, and then lets it
+// serve calls.
 func (h *Host) Start(ctx context.Context) error { return h.runs.placedRuns().startModules(ctx) }
 
-// Shutdown undoes Start in reverse order. Each module has its StopTimeout; the error names those that took longer or whose hooks failed.
+// Shutdown undoes Start, in reverse order. Each module may take its StopTimeout. The error names the modules that took longer or whose
+// hooks failed.
 func (h *Host) Shutdown(ctx context.Context) error {
 	all := h.runs.placedRuns()
 	for _, run := range all {
@@ -105,14 +113,14 @@ func (h *Host) Shutdown(ctx context.Context) error {
 	return all.stopModules(ctx, abandonedHandlersTimeout)
 }
 
-// Stop is Shutdown for a caller that wants the error logged.
+// Stop calls Shutdown, and logs the error.
 func (h *Host) Stop() {
 	if err := h.Shutdown(context.Background()); err != nil {
 		h.node.log.Error("a module did not stop cleanly", "err", err)
 	}
 }
 
-// StopTimeout is the longest that Shutdown can take with the modules that the node has now.
+// StopTimeout returns the maximum time that Shutdown can take with the modules that are placed now.
 func (h *Host) StopTimeout() time.Duration {
 	sum := abandonedHandlersTimeout
 	for _, run := range h.runs.placedRuns() {
@@ -121,33 +129,35 @@ func (h *Host) StopTimeout() time.Duration {
 	return sum
 }
 
-// StartRouters opens the modules to events.
+// StartRouters starts the modules' consumers, which then accept deliveries of events.
 func (h *Host) StartRouters(ctx context.Context) error { return h.runs.placedRuns().startRouters(ctx) }
 
-// StopRouters closes the modules to events and waits for the handlers at work.
+// StopRouters stops the modules' consumers, and waits for the event handlers that are running.
 func (h *Host) StopRouters() { h.runs.placedRuns().stopRouters() }
 
-// StartRelays begins to deliver the modules' events, and to receive from brokers.
+// StartRelays starts to deliver the modules' events, and to receive messages from brokers.
 func (h *Host) StartRelays(ctx context.Context) error { return h.runs.placedRuns().startRelays(ctx) }
 
-// StopRelays stops receiving from brokers, hands no more events over and waits for the answers to those under way.
+// StopRelays stops receiving from brokers and delivering events. It waits for the responses to the deliveries in flight.
 func (h *Host) StopRelays() { h.runs.placedRuns().stopRelays() }
 
-// PauseRelays hands no more events over and receives nothing from brokers until ResumeRelays. What is under way is finished. Other nodes
-// that share a module's database take over this node's events.
+// PauseRelays stops delivering events and receiving from brokers until ResumeRelays is called. Deliveries in flight are completed.
+// Other nodes that share a module's database take over this node's events.
 func (h *Host) PauseRelays() { h.runs.setDraining(true) }
 
-// ResumeRelays hands over again, at once.
+// ResumeRelays undoes PauseRelays. Deliveries continue immediately.
 func (h *Host) ResumeRelays() { h.runs.setDraining(false) }
 
-// Withdraw closes a module to calls at once, when another node has taken its place.
+// Withdraw immediately stops a module from accepting calls and requests. The node calls it when another node has taken over the
+// module.
 func (h *Host) Withdraw(module string) {
 	h.node.dispatcher.Withdraw(module)
 	h.node.adapter.Withdraw(module)
 }
 
-// StopModules ends the runs of these modules and closes their databases. Calls to them wait for the next run or go to another node, and
-// their events wait. The modules are stopped also when it returns an error.
+// StopModules ends the runs of the named modules and closes their databases. Calls to these modules wait for the next run or go to
+// another node, and their events wait. If a name is not that of a placed module, nothing is stopped. After any other error the modules
+// are stopped nevertheless.
 func (h *Host) StopModules(ctx context.Context, names ...string) error {
 	runs, err := h.runs.lookup(placedOnly, names...)
 	if err != nil {
@@ -157,8 +167,8 @@ func (h *Host) StopModules(ctx context.Context, names ...string) error {
 	return runs.stopAndClose(ctx)
 }
 
-// StartModules starts modules that do not run. One that has run before is wired anew. If one fails, all of them are stopped. A prepared
-// module is placed when StartModules returns, also if it has failed.
+// StartModules starts modules that are stopped or prepared. A module that has run before is wired again. If one module fails to start,
+// all of the named modules are stopped. A prepared module counts as placed afterwards, even if its start has failed.
 func (h *Host) StartModules(ctx context.Context, names ...string) error {
 	runs, err := h.runs.lookup(placedOrPrepared, names...)
 	if err != nil {
@@ -185,7 +195,7 @@ func (h *Host) StartModules(ctx context.Context, names ...string) error {
 	return nil
 }
 
-// recordFailedStart records why modules did not start, and returns that.
+// recordFailedStart marks the runs as stopped because of cause, and returns cause.
 func (h *Host) recordFailedStart(runs runList, cause error) error {
 	h.runs.markStarted(runs, cause)
 	for _, run := range runs {
@@ -194,7 +204,7 @@ func (h *Host) recordFailedStart(runs runList, cause error) error {
 	return cause
 }
 
-// CanRestart returns nil if StartModules can follow StopModules for a module, and otherwise why not.
+// CanRestart returns nil if StartModules can start the module again after StopModules. Otherwise the error gives the reason.
 func (h *Host) CanRestart(module string) error {
 	runs, err := h.runs.lookup(placedOnly, module)
 	if err == nil && !runs[0].part.hasOwnApp {
@@ -203,13 +213,13 @@ func (h *Host) CanRestart(module string) error {
 	return err
 }
 
-// replaceStoppedRun replaces a run that has stopped. It returns the module's latest run, also with an error.
+// replaceStoppedRun wires a new run if old has stopped. It returns the module's latest run, even together with an error.
 func (h *Host) replaceStoppedRun(ctx context.Context, old *moduleRun) (*moduleRun, error) {
 	stopped, held := h.runs.state(old.name)
 	if !stopped {
 		return old, nil
 	}
-	// A store that was busy at the stop is still locked.
+	// Close the old run again, because a database that was busy during the stop is still locked.
 	if err := errors.Join(h.CanRestart(old.name), runList{old}.stopAndClose(ctx)); err != nil {
 		return old, err
 	}
@@ -221,16 +231,17 @@ func (h *Host) replaceStoppedRun(ctx context.Context, old *moduleRun) (*moduleRu
 	return run, err
 }
 
-// StopRequest is a module's call of fx.Shutdowner.
+// StopRequest reports that a module has called fx.Shutdowner to stop its node.
 type StopRequest struct {
 	Module   string
 	ExitCode int
 }
 
-// StopRequests gets a value when a module asks its node to stop.
+// StopRequests returns the channel that receives a value when a module requests that its node stops.
 func (h *Host) StopRequests() <-chan StopRequest { return h.layout.stopRequests }
 
-// Opening says which module's database is being opened and how far that is, both empty for none.
+// Opening returns the module whose database is being opened, and a description of the progress. Both are empty if no database is being
+// opened.
 func (h *Host) Opening() (module, progress string) {
 	for _, s := range h.Stores() {
 		if progress := s.Progress(); progress != "" {
@@ -240,13 +251,15 @@ func (h *Host) Opening() (module, progress string) {
 	return "", ""
 }
 
-// Stores returns the databases of this node, sorted by module. That of a stopped module is closed, and its next run has another.
+// Stores returns the databases of this node's modules, sorted by module. The database of a stopped module is closed, and the module's
+// next run gets a new *storage.DB.
 func (h *Host) Stores() []*storage.DB { return h.runs.placedRuns().stores() }
 
-// Events controls the deliveries of this node. There is a new one whenever a module starts again, comes or leaves.
+// Events returns the Admin that controls this node's deliveries. Do not keep the result: it is replaced whenever a module restarts, is
+// added or is removed.
 func (h *Host) Events() *events.Admin { return h.runs.eventAdmin() }
 
-// Schedules returns those of this node's modules, sorted by name. A stopped module has none.
+// Schedules returns the states of the schedules on this node, sorted by name. It omits those of stopped modules.
 func (h *Host) Schedules(ctx context.Context) ([]schedule.State, error) {
 	all := []schedule.State{}
 	for _, scheduler := range h.runs.schedulers() {
@@ -260,16 +273,17 @@ func (h *Host) Schedules(ctx context.Context) ([]schedule.State, error) {
 	return all, nil
 }
 
-// RunSchedule has a schedule run now, and reports whether this node has one of that name.
+// RunSchedule triggers the named schedule now. It reports whether this node has such a schedule.
 func (h *Host) RunSchedule(name string) bool {
 	return slices.ContainsFunc(h.runs.schedulers(), func(s *schedule.Scheduler) bool { return s.Run(name) })
 }
 
-// Check tells whether the modules can work: nil, or what keeps them from it by module. It asks only for what is on
-// this node, all of it at once, and no longer than ctx lasts. A disk that is low keeps nobody from serving what it can.
+// Check returns the faults that keep this node's modules from working, by module. The map is empty if all modules work. Check probes
+// all of the node's databases concurrently, and returns at the latest when ctx ends. A low disk is not a fault here, because the
+// module can still serve some requests.
 func (h *Host) Check(ctx context.Context) map[string]error { return h.health.check(ctx) }
 
-// Inlets returns the inlets of this node's modules, sorted by name.
+// Inlets returns the states of the inlets of this node's modules, sorted by name.
 func (h *Host) Inlets() (states []InletState) {
 	for _, s := range h.runs.inlets.States() {
 		states = append(states, InletState(s))

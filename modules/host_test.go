@@ -14,10 +14,11 @@ import (
 	"holon/transport/status"
 )
 
-// eventRecorder notes what runners do, in order. A host starts and stops one after the other.
+// eventRecorder records the starts and stops of runners, in order. It needs no lock, because a Host starts and stops them one at a
+// time.
 type eventRecorder struct{ entries []string }
 
-// runner writes a diary, and fails to start if it should.
+// runner records its start and its stop, and can be made to fail at the start.
 type runner struct {
 	name  string
 	d     *eventRecorder
@@ -31,12 +32,12 @@ func (r *runner) Start(context.Context) error {
 
 func (r *runner) Stop() { r.d.entries = append(r.d.entries, "stop "+r.name) }
 
-// toyWithRunner is a toy with a runner.
+// toyWithRunner returns a toy module with a runner.
 func toyWithRunner(d *eventRecorder, name string, fault error) modules.Module {
 	return toy(name, []contract.Caller{"node"}, modules.Run(func() modules.Runner { return &runner{name, d, fault} }))
 }
 
-// states are the board's, by module.
+// states returns the states in the table, by module.
 func states(b *modules.StatusTable) map[string]modules.State {
 	out := make(map[string]modules.State)
 	for _, s := range b.All() {

@@ -9,7 +9,7 @@ import (
 	"holon/modules"
 )
 
-// httpModule is one that becomes a module.
+// httpModule returns a valid FromHTTP module after edit has changed its description.
 func httpModule(edit func(*modules.HTTP)) modules.Module {
 	h := modules.HTTP{Name: "market", About: "sells", Version: "1.4.2", Prefix: "/market/", Handler: http.NewServeMux}
 	edit(&h)

@@ -26,7 +26,7 @@ import (
 	"holon/transport/events"
 )
 
-// withoutInbound makes the module one that knows nothing of receipts.
+// withoutInbound removes the module's Inbound topics and inlets, so that it does not use the table of receipts.
 func withoutInbound(p *modules.Placement) { p.All[0].Inbound, p.Inlets = nil, nil }
 
 func execute(t *testing.T, driver, address, statements string) {
@@ -38,7 +38,7 @@ func execute(t *testing.T, driver, address, statements string) {
 	require.NoError(t, err)
 }
 
-// TestKeptReceipts creates the table as a release has left it, in a store that must not have it yet.
+// TestKeptReceipts creates the table of receipts as an earlier release left it, in a database that must not have the table yet.
 func TestKeptReceipts(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, s nodeSetup) {
 		s.dir = t.TempDir()

@@ -22,7 +22,7 @@ import (
 	"holon/transport/status"
 )
 
-// lengthSignedHook is a hook whose requests prove their sender by the length of their body.
+// lengthSignedHook is a webhook whose signature is the length of the request's body.
 type lengthSignedHook struct{}
 
 func (lengthSignedHook) String() string { return "test signature" }

@@ -19,7 +19,7 @@ func TestReplicasStoreOverlappingBatches(t *testing.T) {
 	testenv.SkipIfShort(t)
 	s := nodeSetup{ledger: new(ledger), shared: true, database: postgrestest.Database(t)} // before Parallel, so that all tests share a server
 	t.Parallel()
-	// With this timeout the server ends no deadlock, so storage cannot hide one by a retry.
+	// With this timeout PostgreSQL never breaks a deadlock, so storage cannot hide one by retrying.
 	execute(t, "pgx", s.database, `DO $$ BEGIN EXECUTE format('ALTER DATABASE %I SET deadlock_timeout = 3600000', current_database()); END $$`)
 	nodes := []*node{start(t, s), start(t, s), start(t, s)}
 	const total, size = 1500, 500
@@ -64,7 +64,7 @@ func TestOneReplicaReceives(t *testing.T) {
 	second.awaitState(t, "receiving")
 }
 
-// Only one of the two can lead, and each has an inlet that the other lacks.
+// Only one of the two replicas can be the leader, and each has an inlet that the other lacks.
 func TestAReplicaReceivesForThoseThatLackTheInlet(t *testing.T) {
 	testenv.SkipIfShort(t)
 	s := nodeSetup{database: postgrestest.Database(t)}
@@ -105,7 +105,7 @@ func TestStoreOutlastsTheDatabase(t *testing.T) {
 	require.Equal(t, [4]int64{30, 10, 0, 0}, n.counts())
 }
 
-// BenchmarkStore counts messages until their effect, in batches of 500.
+// BenchmarkStore measures messages from their arrival to their effect, in batches of 500.
 func BenchmarkStore(b *testing.B) {
 	for _, engine := range []string{"file", "postgres"} {
 		b.Run(engine, func(b *testing.B) {

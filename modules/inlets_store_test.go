@@ -122,7 +122,7 @@ func TestBadMessagesAreParked(t *testing.T) {
 			require.Contains(t, e.Reason, "drop this event, and have its message sent again: "+parked[i].Reason)
 		}
 
-		// A corrected message is taken if the bad one could never have an effect.
+		// A corrected message is accepted if the bad one could never have had an effect.
 		n.store(t, paid("5", `{"account":"eve","n":5}`), paid("10", `{"account":"eve","n":10}`))
 		require.Equal(t, [4]int64{2, 12, 12, 0}, n.counts())
 	})
@@ -161,7 +161,7 @@ func TestHostileTextsAndLargeBatches(t *testing.T) {
 	})
 }
 
-// numberedMessages returns messages whose ids do not sort as they are ordered.
+// numberedMessages returns messages whose IDs do not sort in the order of the messages.
 func numberedMessages(n, accounts int) (batch []broker.Message) {
 	for i := 1; i <= n; i++ {
 		batch = append(batch, plainMessage(fmt.Sprint(i*7919%1_000_003), fmt.Sprint("account", i%accounts), i))
@@ -179,7 +179,7 @@ func requireInOrder(t *testing.T, booked []payment, n int) {
 	}
 }
 
-// catchUp stores 300 messages in the background while the subscriber is away. The module's backlog may have 100.
+// catchUp stores 300 messages in the background while the subscriber postpones its events. The module's backlog is limited to 100.
 func catchUp(t *testing.T, s nodeSetup) (n *node, stored <-chan error) {
 	s.change = func(p *modules.Placement) { p.Delivery.MaxBacklog = 100 }
 	n = start(t, s)
@@ -215,7 +215,7 @@ func TestAnInletLeavesHalfOfTheBacklogToItsModule(t *testing.T) {
 	})
 }
 
-// On a server, the backlog is counted only every few seconds.
+// On PostgreSQL, the backlog is counted only every few seconds.
 func TestAnInletStopsBetweenTwoCountsOfTheBacklog(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

@@ -76,7 +76,7 @@ func (l *syncList[T]) all() []T {
 	return slices.Clone(l.items)
 }
 
-// ledger has what the module pay has done, on all of its nodes.
+// ledger records the work of the module pay on all of its nodes.
 type ledger struct {
 	booked, watched syncList[payment]
 	// away makes the subscriber postpone its events.
@@ -134,7 +134,7 @@ func (s *fakeSource) Receive(ctx context.Context, sink broker.Sink) error {
 	return ctx.Err()
 }
 
-// nodeSetup says how to start a node of the module pay.
+// nodeSetup describes how to start a node of the module pay.
 type nodeSetup struct {
 	ledger *ledger
 	// dir is the data dir, and database the address of a server; both may be empty.
@@ -152,7 +152,7 @@ type node struct {
 	logLines syncList[string]
 }
 
-// Write takes a line of the node's log.
+// Write records a line of the node's log.
 func (n *node) Write(line []byte) (int, error) {
 	n.logLines.add(string(line))
 	return len(line), nil
@@ -207,7 +207,7 @@ func (n *node) stop(t testing.TB) {
 	require.NoError(t, n.host.StopModules(context.WithoutCancel(t.Context()), "pay"))
 }
 
-// onBothEngines runs a test on a file and on PostgreSQL.
+// onBothEngines runs a test on SQLite and on PostgreSQL.
 func onBothEngines(t *testing.T, test func(t *testing.T, s nodeSetup)) {
 	t.Helper()
 	t.Parallel()
@@ -225,7 +225,7 @@ func onBothEngines(t *testing.T, test func(t *testing.T, s nodeSetup)) {
 
 func (n *node) state() modules.InletState { return n.host.Inlets()[0] }
 
-// counts are stored, repeated, parked and ignored.
+// counts returns the numbers of stored, repeated, parked and ignored messages.
 func (n *node) counts() [4]int64 {
 	s := n.state()
 	return [4]int64{s.Stored, s.Repeated, s.Parked, s.Ignored}

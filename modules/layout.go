@@ -13,71 +13,76 @@ import (
 	"holon/modules/internal/wiring"
 )
 
-// layout says in which graph each part of a placement is wired: the node's, or one for each run of its module.
+// layout records the graph in which each part of a placement is wired: either the node's graph, or a separate fx.App for each run of
+// the part's module. It also determines the order in which the modules start. It does not change after the node has been wired.
 type layout struct {
 	placement Placement
-	// offers are those of the placed modules; surfaces are those of all modules where the gateway is placed.
+	// offers are the Offers of the placed modules. surfaces are the Surfaces of all modules, but only if the gateway is placed.
 	offers, surfaces []*part
-	// unplaced has the modules that are not placed.
+	// unplaced describes the modules that the node did not start with.
 	unplaced *unplacedModules
 	// sharedValues are the values that one module takes from another.
 	sharedValues []sharedValue
-	// stopRequests gets what modules ask of fx.Shutdowner.
+	// stopRequests receives the modules' calls of fx.Shutdowner.
 	stopRequests chan StopRequest
-	// hooks are those of the modules in the node's graph, by module. With Placement.Options there are none: the program's app has them.
+	// hooks holds the lifecycles of the modules in the node's graph, by module. It is empty with Placement.Options, where the
+	// program's own app runs the hooks.
 	hooks map[string]*wiring.Lifecycle
-	// hostCreated says that the node has taken the Host, which wires the parts with an app of their own.
+	// hostCreated is true once the node's graph has created the Host, which wires the parts that have their own app.
 	hostCreated bool
 }
 
-// part is an Offer or a Surface, ready to be wired.
+// part is an Offer or a Surface that is ready to be wired.
 type part struct {
+	// module is the declaration of an Offer's module. It is not set for a Surface.
 	module Module
-	// title names the part in errors, and owner is the module that it starts and stops with.
+	// title names the part in errors. owner is the module with which the part starts and stops: the gateway for a Surface.
 	title, owner string
 	options      fx.Option
 	usage        wiring.Usage
-	// hasOwnApp says that each run has an fx.App of its own. If not, why is the reason.
+	// hasOwnApp is true if each run of the part gets an fx.App of its own. Otherwise pinReason explains why the part is in the node's
+	// graph.
 	hasOwnApp bool
 	pinReason string
 }
 
-// sharedValue is a value that a part takes from another module's Offer, which works only while both are on one node.
+// sharedValue is a value that a part takes from the Offer of another module. That works only while both are on the same node.
 type sharedValue struct {
 	key                wiring.Key
 	provider, consumer *part
 }
 
-// singleGraphReason is why no part has an app of its own unless the layout is isolated.
+// singleGraphReason is the initial pinReason of every Offer. It remains only with Placement.Options, which never calls assignApps.
 const singleGraphReason = "the program wires it with Placement.Options"
 
-// nodeOnlyKeys are the values that only a module in the node's graph can use, with the reason.
+// nodeOnlyKeys lists the values that only a module in the node's graph can use, each with the reason.
 var nodeOnlyKeys = map[wiring.Key]string{
 	wiring.KeyOf[*Host]():                "it takes *modules.Host, which is made after the modules with an app of their own",
 	wiring.KeyOf[*prometheus.Registry](): "it takes *prometheus.Registry, where metrics outlive a run: take a prometheus.Registerer instead",
 }
 
-// assignApps gives each module an app of its own, except the gateway and those that share a value with the node or with another module.
+// assignApps gives each module an app of its own, except for the gateway and the modules that share a value with the node or with
+// another module. The argument describes the node's own options.
 func (l *layout) assignApps(node wiring.Usage) {
 	for _, p := range slices.Concat(l.offers, l.surfaces) {
 		p.inspect()
 	}
 	l.pinSharingParts(node)
 	for _, p := range l.nodeGraphParts() {
-		l.hooks[p.owner] = new(wiring.Lifecycle) // those of a Surface are the gateway's
+		l.hooks[p.owner] = new(wiring.Lifecycle) // a Surface shares the gateway's hooks
 	}
 }
 
-// inspect finds out what a part takes and provides, and gives it an app of its own unless it is the gateway's.
+// inspect records which values the part takes and provides. It gives the part its own app, unless the gateway owns the part.
 func (p *part) inspect() {
 	p.usage = wiring.Inspect(p.options)
 	p.hasOwnApp, p.pinReason = p.owner != gatewayModule, "it is part of the node itself"
 }
 
-// pinSharingParts keeps the parts in the node's graph that share a value with the node or with another module.
+// pinSharingParts pins each part that shares a value with the node or with another module, and records the values that modules share.
 func (l *layout) pinSharingParts(node wiring.Usage) {
 	for _, k := range node.ExternalKeys() {
-		if k.Group == "" { // the host takes its groups from each app
+		if k.Group == "" { // groups need no pinning, because the Host collects them from each app
 			for _, provider := range l.providers(k) {
 				provider.pin(fmt.Sprintf("the node itself uses its %v", k))
 			}
@@ -99,14 +104,15 @@ func (l *layout) pinSharingParts(node wiring.Usage) {
 	}
 }
 
-// pin keeps a part in the node's graph.
+// pin keeps a part in the node's graph, so its module can neither restart nor move. The first reason is kept.
 func (p *part) pin(reason string) {
 	if p.hasOwnApp {
 		p.hasOwnApp, p.pinReason = false, reason
 	}
 }
 
-// providers returns the parts that give a key to others. A type that several provide is for each one's own use, unless one is the gateway.
+// providers returns the parts that supply the value k to other parts. If several parts provide the same type, each is assumed to
+// provide it for its own use, and only the gateway counts as a provider.
 func (l *layout) providers(k wiring.Key) []*part {
 	found := l.exporters(k)
 	if k.Group == "" && len(found) > 1 {
@@ -120,12 +126,13 @@ func (l *layout) exporters(k wiring.Key) []*part {
 	return slices.DeleteFunc(slices.Concat(l.offers, l.surfaces), func(p *part) bool { return !slices.Contains(p.usage.Public, k) })
 }
 
-// nodeGraphParts returns the parts of the node's graph.
+// nodeGraphParts returns the parts that are wired into the node's graph.
 func (l *layout) nodeGraphParts() []*part {
 	return slices.DeleteFunc(slices.Concat(l.offers, l.surfaces), func(p *part) bool { return p.hasOwnApp })
 }
 
-// nodeGraphOptions installs them, and collects what the other parts take from the node.
+// nodeGraphOptions returns the options that add those parts to the node's graph. They also provide a wiring.Values with the values
+// that the parts with their own app take from the node.
 func (l *layout) nodeGraphOptions() fx.Option {
 	var options []fx.Option
 	var wanted []wiring.Key
@@ -139,8 +146,8 @@ func (l *layout) nodeGraphOptions() fx.Option {
 	return fx.Options(append(options, wiring.Collect(wanted))...)
 }
 
-// defaultTracerProvider provides a trace.TracerProvider that records nothing, unless the node or a module provides one. So a constructor can take
-// one whether tracing is on or off.
+// defaultTracerProvider provides a trace.TracerProvider that records nothing, unless the node or a module provides its own. A
+// constructor can therefore take a TracerProvider whether tracing is on or off.
 func (l *layout) defaultTracerProvider(node wiring.Usage) fx.Option {
 	if k := wiring.KeyOf[trace.TracerProvider](); slices.Contains(node.Public, k) || len(l.exporters(k)) > 0 {
 		return fx.Options()
@@ -148,7 +155,7 @@ func (l *layout) defaultTracerProvider(node wiring.Usage) fx.Option {
 	return fx.Provide(func() trace.TracerProvider { return noop.NewTracerProvider() })
 }
 
-// wireApp makes the own app of a part from the node's values.
+// wireApp builds a separate fx.App for a part, and supplies it with values from the node's graph.
 func (l *layout) wireApp(p *part, values wiring.Values, log *slog.Logger, hooks *wiring.Lifecycle, more ...fx.Option) error {
 	if err := fx.New(wiring.DebugLogger(log), values.Provide(p.usage.ExternalKeys()), l.withLifecycle(p, hooks), fx.Options(more...)).Err(); err != nil {
 		log.Debug("wiring failed", "module", p.owner, "err", err)
@@ -157,8 +164,8 @@ func (l *layout) wireApp(p *part, values wiring.Values, log *slog.Logger, hooks 
 	return nil
 }
 
-// withLifecycle gives a part its module's fx.Lifecycle and fx.Shutdowner, which work alike in both graphs. The scope is around the part's own, so
-// that the part may decorate them too.
+// withLifecycle returns the part's options with an fx.Lifecycle and an fx.Shutdowner that belong to its module, so that both work the
+// same in either graph. They are replaced in an enclosing scope, so that the part can still decorate them itself.
 func (l *layout) withLifecycle(p *part, hooks *wiring.Lifecycle) fx.Option {
 	if hooks == nil {
 		return p.options
@@ -166,13 +173,13 @@ func (l *layout) withLifecycle(p *part, hooks *wiring.Lifecycle) fx.Option {
 	shutdown := wiring.Shutdowner(func(code int) {
 		select {
 		case l.stopRequests <- StopRequest{Module: p.owner, ExitCode: code}:
-		default: // the first request counts
+		default: // an earlier request is pending, and takes precedence
 		}
 	})
 	return fx.Module(p.owner, fx.Decorate(func() (fx.Lifecycle, fx.Shutdowner) { return hooks, shutdown }), p.options)
 }
 
-// inStartOrder returns runs in the order of a start.
+// inStartOrder returns the runs in the order in which they start.
 func (l *layout) inStartOrder(runs runList) (sorted runList) {
 	names := collect(runs, func(i *moduleRun) []string { return []string{i.name} })
 	for _, name := range wiring.SortByDependencies(names, l.dependencies, l.valueProviders) {
@@ -181,7 +188,8 @@ func (l *layout) inStartOrder(runs runList) (sorted runList) {
 	return sorted
 }
 
-// dependencies are the modules that start before one and stop after it: those that it calls, and those whose values it takes.
+// dependencies returns the modules that start before the given module and stop after it: the modules that it calls, and those whose
+// values it takes.
 func (l *layout) dependencies(module string) (names []string) {
 	if m, err := findModule(l.placement.All, module); err == nil {
 		names = l.placement.offerDependencies(m)
@@ -189,7 +197,8 @@ func (l *layout) dependencies(module string) (names []string) {
 	return append(names, l.valueProviders(module)...)
 }
 
-// valueProviders are the modules whose values one takes. They start first even if they call it: a call can cope with a module that is not there yet.
+// valueProviders returns the modules whose values the given module takes. They start first even if they call that module, because a
+// caller can cope with a module that has not started yet.
 func (l *layout) valueProviders(module string) (names []string) {
 	for _, s := range l.sharedValues {
 		if s.consumer.owner == module {

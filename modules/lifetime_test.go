@@ -70,7 +70,7 @@ func wireHost(t *testing.T, log *slog.Logger, all ...modules.Module) (*modules.H
 	return h, registry, err
 }
 
-// startHost is hosted, with all modules running.
+// startHost is like wireHost, and also starts all modules.
 func startHost(t *testing.T, all ...modules.Module) (*modules.Host, *prometheus.Registry) {
 	t.Helper()
 	h, registry, err := wireHost(t, slog.New(slog.DiscardHandler), all...)
@@ -273,7 +273,7 @@ type starter func()
 func (s starter) Start(context.Context) error { s(); return nil }
 func (starter) Stop()                         {}
 
-// A node that stops waits for a restart, and must still have time for its other modules and its data.
+// A stopping node waits for a restart in progress, and must still have time to stop its other modules and close their databases.
 func TestCancelledStartGivesUpARunnerThatHangs(t *testing.T) {
 	t.Parallel()
 	release := make(chan struct{})

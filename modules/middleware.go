@@ -15,8 +15,8 @@ import (
 	"holon/transport/web"
 )
 
-// Middleware is what a program puts around its modules. In each list the first is the outermost, and all are outside a module's own.
-// docs/middleware.md says where each kind runs.
+// Middleware is the middleware that a program puts around its modules. The first entry of each list is the outermost, and all entries
+// are outside a module's own middleware. docs/middleware.md describes where each kind runs.
 type Middleware struct {
 	// Calls wrap each method, on the node that serves it.
 	Calls []endpoint.Middleware
@@ -26,8 +26,11 @@ type Middleware struct {
 	Routes []func(http.Handler) http.Handler
 }
 
-// Wrap returns the modules inside the middleware. cmd.Program does this with all its modules; call it in tests, or to wrap only some. It
-// leaves the gateway and the registry as they are: health checks, leases and routing must work while a limiter refuses requests.
+// Wrap returns copies of the modules that are wrapped in the middleware. cmd.Program does this for all of its modules. Call Wrap
+// yourself in tests, or to wrap only some modules.
+//
+// Wrap leaves the gateway and the registry unchanged, because health checks, leases and routing must keep working while a limiter
+// rejects requests.
 func (w Middleware) Wrap(all ...Module) []Module {
 	out := slices.Clone(all)
 	for i, m := range out {
@@ -42,18 +45,20 @@ func (w Middleware) Wrap(all ...Module) []Module {
 	return out
 }
 
-// CallMiddleware wraps the module's Methods. The constructor returns []endpoint.Middleware, of which the first is the outermost.
+// CallMiddleware is an option for an Offer that wraps the handlers of the module's [Methods]. The constructor returns
+// []endpoint.Middleware, whose first entry is the outermost.
 func CallMiddleware(constructor any) fx.Option {
 	return provideMiddleware[endpoint.Middleware]("CallMiddleware", constructor)
 }
 
-// EventMiddleware wraps the handlers of the module's Subscriptions. The constructor returns []message.HandlerMiddleware, of which the
-// first is the outermost.
+// EventMiddleware is an option for an Offer that wraps the handlers of the module's [Subscriptions]. The constructor returns
+// []message.HandlerMiddleware, whose first entry is the outermost.
 func EventMiddleware(constructor any) fx.Option {
 	return provideMiddleware[message.HandlerMiddleware]("EventMiddleware", constructor)
 }
 
-// provideMiddleware names the list, so that a list of the same type that the module has for itself is not taken for it.
+// provideMiddleware provides the constructor's list of middleware as a named value. The name distinguishes it from other lists of the
+// same type that the module provides for its own use.
 func provideMiddleware[M any](option string, constructor any) fx.Option {
 	want := reflect.TypeFor[[]M]()
 	if t := reflect.TypeOf(constructor); t == nil || t.Kind() != reflect.Func || t.NumOut() == 0 || t.Out(0) != want {
@@ -62,12 +67,12 @@ func provideMiddleware[M any](option string, constructor any) fx.Option {
 	const tag = `name:"middleware"`
 	return fx.Options(
 		fx.Provide(fx.Annotate(constructor, fx.ResultTags(tag)), fx.Private),
-		// fx would leave an optional value out, without an error, if its constructor lacks an argument.
+		// Require the list, because fx silently omits an optional value whose constructor has a missing dependency.
 		fx.Invoke(fx.Annotate(func([]M) {}, fx.ParamTags(tag))),
 	)
 }
 
-// partMiddleware is the middleware of one part: the program's and the module's own.
+// partMiddleware gives access to all middleware of one part: the program's and the module's own.
 type partMiddleware struct {
 	fx.In
 
@@ -78,7 +83,7 @@ type partMiddleware struct {
 }
 
 func (pm partMiddleware) programMiddleware() Middleware {
-	m, _ := findModule(pm.Placement.All, string(pm.Name)) // a part that is not a module's has none
+	m, _ := findModule(pm.Placement.All, string(pm.Name)) // a part that belongs to no module has no middleware
 	return m.programMiddleware
 }
 
@@ -105,7 +110,7 @@ func (pm partMiddleware) wrapHandler(h http.Handler) (http.Handler, error) {
 	return adapter.Wrap(h, all...), err
 }
 
-// joinMiddleware puts the program's middleware before the module's. It refuses nil.
+// joinMiddleware returns the program's middleware followed by the module's own. It fails if an entry is nil.
 func joinMiddleware[M ~func(H) H, H any](module partName, program, own []M) ([]M, error) {
 	all := slices.Concat(program, own)
 	if slices.ContainsFunc(all, func(m M) bool { return m == nil }) {

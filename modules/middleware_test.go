@@ -33,7 +33,7 @@ import (
 	"holon/transport/status"
 )
 
-// callRecorder is what middleware and handlers have seen, in order. It is a log too.
+// callRecorder records the calls of middleware and handlers, in order. It can also serve as the output of a logger.
 type callRecorder struct {
 	mu  sync.Mutex
 	all []string
@@ -80,7 +80,7 @@ func pingerOf(n *modulestest.Node, module string) *pinger {
 	return modulestest.Client[*pinger](n, module, contract.Gateway)
 }
 
-// tracingMiddleware adds its name and the call to the request's way in and the reply's way out.
+// tracingMiddleware adds its name and the call to both the request and the reply.
 func tracingMiddleware(name string) endpoint.Middleware {
 	return func(next endpoint.Endpoint) endpoint.Endpoint {
 		return func(ctx context.Context, request any) (any, error) {
@@ -149,7 +149,8 @@ func TestLimiterOfGoKit(t *testing.T) {
 	})
 }
 
-// TestMiddlewareAfterARestart builds the module's middleware anew, with its metric, and keeps the state of the program's.
+// TestMiddlewareAfterARestart checks that a restart rebuilds the module's middleware with its metric, and that the program's
+// middleware keeps its state.
 func TestMiddlewareAfterARestart(t *testing.T) {
 	eachMode(t, func(t *testing.T, mode modulestest.Mode) {
 		limit := func(n int) []endpoint.Middleware {
@@ -180,7 +181,7 @@ type kitRefusal struct{}
 func (kitRefusal) Error() string   { return "who are you" }
 func (kitRefusal) StatusCode() int { return http.StatusUnauthorized }
 
-// TestResultsOfEndpointsAndMiddleware has an endpoint and a middleware return what the request names.
+// TestResultsOfEndpointsAndMiddleware makes an endpoint and a middleware return the result that the request names.
 func TestResultsOfEndpointsAndMiddleware(t *testing.T) {
 	cases := map[string]struct {
 		response any

@@ -15,69 +15,88 @@ import (
 	"holon/transport/contract"
 )
 
-// Module declares a module. It has three parts: the Client is installed wherever the module is needed, the Surface on gateway nodes, and
-// the Offer on the nodes that run the module. Each part has a dependency scope of its own, so no other part can reach its private values.
+// Module declares a module: its name, its dependencies, and the constructors of its code. The declaration is only a value. The kernel
+// calls the constructors on the nodes where they are needed.
+//
+// A module has up to three parts, which may be on different nodes:
+//   - The Offer holds the module's storage, rules and handlers. It is wired on the nodes that run the module.
+//   - The Surface adds the module's HTTP routes. It is wired on the nodes that run the gateway.
+//   - The Client lets other code call the module. It is wired into every part that needs the module.
+//
+// Each part has a dependency scope of its own, so no other part can reach its private values. Only Name and Offer are required.
 type Module struct {
-	// Name is unique in the program: up to 40 lower-case letters, digits, dashes and underscores, beginning with a letter.
+	// Name identifies the module, and must be unique in the program. It has up to 40 lower-case letters, digits, dashes and
+	// underscores, and begins with a letter. The names "all" and "node" are reserved.
 	Name string
-	// About says in a sentence what the module is for, without repeating its name.
+	// About describes in one sentence what the module is for, without repeating its name.
 	About string
-	// Contract lists the module's methods and topics.
+	// Contract lists the methods that the module serves and the topics that it publishes.
 	Contract contract.Contract
-	// Needs are the modules that the Offer calls.
+	// Needs names the modules that this module calls. The constructors of the Offer can take their clients. If those modules run on
+	// the same node, they start before this one and stop after it.
 	Needs []string
-	// Uses are modules that the Offer calls if the program has them. Constructors take their clients as optional. A module that is also in
-	// Needs is required only if the program has it.
+	// Uses is like Needs, for modules that the program may lack. Constructors take their clients as optional dependencies. A module
+	// that is listed in both Needs and Uses is required only if the program has it.
 	Uses []string
-	// Grants and Allows are set by [Module.Grant] and [Module.Allow].
+	// Grants and Allows list the additional callers of the module's methods. A program sets them with [Module.Grant] and
+	// [Module.Allow].
 	Grants, Allows []Grant
-	// Subscribers consume topics of other modules or of this one. [Subscriptions] in the Offer gives them their handlers.
+	// Subscribers declares the module's consumers of events, for its own topics or those of other modules. One instance of the module
+	// handles each event. The option [Subscriptions] in the Offer supplies the handlers.
 	Subscribers []contract.Subscriber
-	// Watches are the topics that every instance of the module hears, with the watchers of [Watches] in the Offer. SurfaceWatches are
-	// those that the Surface hears on every gateway: its constructor then returns (web.Surface, []events.Watcher).
+	// Watches lists the topics whose events every instance of the module receives, at most once and without storage. The option
+	// [Watches] in the Offer supplies the watchers. SurfaceWatches lists the topics that the Surface receives in the same way on every
+	// gateway. The Surface constructor must then return (web.Surface, []events.Watcher).
 	Watches, SurfaceWatches []contract.AnyTopic
-	// Public are the topics of the Contract that outlets may send to brokers and webhooks. No other topic leaves the program.
-	// Inbound are those that inlets may feed with messages from outside. A topic cannot be both.
+	// Public lists the topics of the Contract that outlets may send to brokers and webhooks. No other topic leaves the program.
+	// Inbound lists the topics of the Contract on which inlets may publish messages from outside. A topic cannot be in both lists.
 	Public, Inbound []contract.AnyTopic
-	// Settings returns a pointer to a struct with the defaults of the module's section of the configuration. Constructors can take that
-	// pointer, filled in. Package holon/configs describes the struct's tags. Nil for a module without settings.
+	// Settings returns a pointer to a struct that holds the defaults of the module's section of the configuration. The module's
+	// constructors can take that pointer type, and get the struct with the configured values. Package holon/configs describes the
+	// struct's tags. Settings is nil for a module without settings.
 	Settings func() any
-	// Client is a constructor func(rpc.Link) of the contract's service interface, such as the generated NewClient. Callers may take any
-	// interface of the contract's package that its result implements. Nil for a module nobody calls.
+	// Client is a constructor that takes an rpc.Link and returns the contract's service interface, such as the generated NewClient. A
+	// caller's constructors can take any interface of the contract's package that the result implements. Client is nil for a module
+	// that is never called.
 	Client any
-	// BaseClient has the form of Client, and supplies the interfaces that the result of Client lacks. A module sets both if programs may
-	// replace its Client: a replacement then keeps working when the contract gains an interface.
+	// BaseClient is a constructor like Client. It supplies the interfaces of the contract that the result of Client does not
+	// implement. Set both fields if programs may replace the module's Client: a replacement then keeps working when the contract gains
+	// an interface.
 	BaseClient any
-	// Surface is a constructor of a web.Surface. It may take the module's settings as the gateway's node has them, its client, and the
-	// clients of its Needs and Uses. All of these clients call as the gateway. Nil for a module without routes.
+	// Surface is a constructor that returns a web.Surface with the module's HTTP routes. It can take the module's own client, the
+	// clients of its Needs and Uses, and the module's settings as they are configured on the gateway's node. Calls through these
+	// clients have the gateway as their caller. Surface is nil for a module without typed routes.
 	Surface any
-	// programMiddleware is the program's middleware, see Middleware.Wrap.
+	// programMiddleware is the middleware that the program has put around the module with [Middleware.Wrap].
 	programMiddleware Middleware
-	// HTTP describes the module's plain handler. [FromHTTP] sets it; it is nil for other modules.
+	// HTTP describes the http.Handler of a module that was made by [FromHTTP]. It is nil for other modules.
 	HTTP *HTTP
-	// Offer holds everything else: storage, rules and handlers. It consists of fx options, such as fx.Provide, [Storage] and [Methods].
+	// Offer holds the module's implementation: its storage, rules and handlers. It is a list of fx options, such as fx.Provide,
+	// [Storage] and [Methods]. The constructors run again whenever the module restarts, and before its database is open, so they
+	// should only validate and allocate. Other startup work belongs in an fx.Hook or a [Runner].
 	Offer fx.Option
-	// StopTimeout is how long the module's Runner and its OnStop hooks may take together when the module stops; 0 means 10 s.
+	// StopTimeout limits how long the module's watchers, its Runner and its OnStop hooks may take together when the module stops. Zero
+	// means 10 s.
 	StopTimeout time.Duration
 }
 
-// Grant names modules that may call a method whose owner did not know them. [Module.Grant] and [Module.Allow] make one.
+// Grant adds callers to a method, beyond those that its contract lists. To names the calling modules. [Module.Grant] and
+// [Module.Allow] create these values.
 type Grant struct {
 	Method contract.Described
 	To     []string
 }
 
-// Grant returns the module with a method that further modules may call with an admin's rights. Use it in a program's list of modules:
+// Grant returns a copy of m that lets the named modules call one of its methods with an admin's rights. They call as themselves, not
+// on behalf of a user. Use Grant in a program's list of modules:
 //
 //	orderfx.Module().Grant(order.Confirm, "payment")
-//
-// They call as themselves, not for a user.
 func (m Module) Grant(method contract.Described, to ...string) Module {
 	m.Grants = append(slices.Clone(m.Grants), Grant{method, to})
 	return m
 }
 
-// Allow returns the module with a method that further modules may call for the user of their request:
+// Allow returns a copy of m that lets the named modules call one of its methods on behalf of the user of their request:
 //
 //	userfx.Module().Allow(user.Get, "article")
 //
@@ -88,24 +107,27 @@ func (m Module) Allow(method contract.Described, to ...string) Module {
 	return m
 }
 
-// Node describes the process in which a module runs. A constructor can take it.
+// Node describes the process in which a module runs. Any constructor of a module can take it.
 type Node struct {
+	// Name is the name of the node, and Version is the version of its binary.
 	Name, Version string
 	// Program is the name of the binary, such as holon.
 	Program string
-	// Boot is the UUIDv7 of this start.
+	// Boot is a UUIDv7 that identifies this start of the node.
 	Boot string
-	// DataDir holds the modules' databases. Dir is this node's own folder below it.
+	// DataDir is the folder that holds the modules' databases. Dir is this node's own folder below DataDir.
 	DataDir, Dir string
-	// NewStores are modules whose data may be missing from the data dir, or may be another store. They start with what is there.
+	// NewStores names the modules that may start although their database is missing from the data dir, or is not the expected one.
+	// They start with whatever data is there.
 	NewStores []string
-	// Server returns the database server that keeps a module's data, or nil if the module has a file. The function itself may be nil.
+	// Server returns the PostgreSQL server that holds a module's data, or nil if the module uses SQLite. The function itself may be
+	// nil.
 	Server func(module string) *storage.Server
 	// Ports are the addresses on which this process listens.
 	Ports *Ports
-	// HTTPAddr is the setting http.addr, also on a node that runs no gateway and does not listen there.
+	// HTTPAddr is the value of the setting http.addr. It is also set on a node that runs no gateway, and so does not listen there.
 	HTTPAddr string
-	// Roots are the certificate authorities that are trusted for outside services; nil means those of the system.
+	// Roots are the certificate authorities to trust for outside services. If Roots is nil, those of the system are trusted.
 	Roots *x509.CertPool
 }
 
@@ -119,17 +141,18 @@ func Names(all []Module) []string {
 	return names
 }
 
-// Contracts are those of every module of the binary.
+// Contracts returns the contracts of the modules, in the same order. The field Module is set in each of them.
 func Contracts(all []Module) []contract.Contract {
 	out := make([]contract.Contract, len(all))
 	for i, m := range all {
 		out[i] = m.Contract
-		out[i].Module = m.Name // a module without methods may leave it out
+		out[i].Module = m.Name // a module without methods may leave the field empty
 	}
 	return out
 }
 
-// DropMissingOptionalNeeds returns the modules without needs that this list of them can do without and does not have.
+// DropMissingOptionalNeeds returns a copy of the modules with shortened Needs. It removes a name from a module's Needs if the name is
+// also in its Uses and the list has no such module.
 func DropMissingOptionalNeeds(all []Module) []Module {
 	out, names := slices.Clone(all), Names(all)
 	for i, m := range out {
@@ -138,6 +161,7 @@ func DropMissingOptionalNeeds(all []Module) []Module {
 	return out
 }
 
+// findModule returns the module with this name, or an error that lists the existing modules.
 func findModule(all []Module, name string) (Module, error) {
 	for _, m := range all {
 		if m.Name == name {
@@ -151,7 +175,7 @@ func (m Module) clientConstructors() clients.Constructors {
 	return clients.Constructors{Client: m.Client, Base: m.BaseClient}
 }
 
-// clientProvides reports whether a constructor that takes the key gets the module's client.
+// clientProvides reports whether the module's client satisfies a constructor's parameter with the key k.
 func (m Module) clientProvides(k wiring.Key) bool {
 	return k.Name == "" && k.Type != nil && m.clientConstructors().CanProvide(k.Type)
 }

@@ -11,10 +11,10 @@ import (
 	"holon/transport/status"
 )
 
-// Placed returns the names of the modules that this node has now, running or stopped, sorted.
+// Placed returns the sorted names of the modules that are on this node now, whether running or stopped.
 func (h *Host) Placed() []string { return h.runs.placedRuns().moduleNames() }
 
-// Store returns the database of a placed or a prepared module, or nil if there is none. Each run of the module has another.
+// Store returns the database of a placed or prepared module, or nil if there is none. Each run of the module has a new *storage.DB.
 func (h *Host) Store(module string) *storage.DB {
 	if runs, err := h.runs.lookup(placedOrPrepared, module); err == nil && len(runs[0].Stores) > 0 {
 		return runs[0].Stores[0]
@@ -22,7 +22,8 @@ func (h *Host) Store(module string) *storage.DB {
 	return nil
 }
 
-// CanMove returns nil if a module may leave this node or come to it while the node runs, and otherwise why not.
+// CanMove returns nil if the module can be added to this node or removed from it while the node runs. Otherwise the error gives the
+// reason.
 func (h *Host) CanMove(module string) error {
 	if _, err := findModule(h.layout.placement.All, module); err != nil {
 		return status.New(status.NotFound, "no_such_module", "%v", err)
@@ -33,8 +34,9 @@ func (h *Host) CanMove(module string) error {
 	return nil
 }
 
-// Prepare wires a run of a module that is not placed, and tells the nodes that are connected to this one of its methods. It opens no
-// database, and the module shows nowhere until StartModules takes it in. Remove undoes it, and a second Prepare does nothing.
+// Prepare wires a run of a module that is not placed on this node, and makes the connected nodes reconnect so that they receive its
+// methods. It opens no database, and the module is not reported anywhere until StartModules starts it. Remove undoes Prepare. A second
+// Prepare of the same module does nothing.
 func (h *Host) Prepare(ctx context.Context, module string) error {
 	if err := cmp.Or(h.CanMove(module), ctx.Err()); err != nil {
 		return err
@@ -63,11 +65,13 @@ func (h *Host) Prepare(ctx context.Context, module string) error {
 	return nil
 }
 
-// Hold stops a module for a hand-over, with the shortest pause for its callers. First it ends the module's schedules, inlets and events while
-// calls are still served. Then new calls wait, as in a restart, and running ones have 1.5 s to end. It returns the time when calls began to wait.
+// Hold stops a module for a hand-over, with as short a pause for its callers as possible. First it stops the module's schedules,
+// inlets and events, while calls are still served. Then new calls wait, as in a restart, and running calls have 1.5 s to finish. Hold
+// returns the time at which calls began to wait.
 //
-// With an error the module serves as before; the reason is "module_busy" if calls did not end. Otherwise it is stopped and its database is
-// closed, and StartModules or Remove should follow: for ten seconds the module does not count as a fault of the node.
+// After an error the module serves as before. The error's reason is "module_busy" if the running calls did not finish. After a success
+// the module is stopped and its database is closed, and the caller should go on with StartModules or Remove. For ten seconds the
+// stopped module does not count as a fault of the node.
 func (h *Host) Hold(ctx context.Context, module string) (since time.Time, err error) {
 	runs, err := h.runs.lookup(placedOnly, module)
 	if err := cmp.Or(err, h.CanMove(module)); err != nil {
@@ -76,7 +80,7 @@ func (h *Host) Hold(ctx context.Context, module string) (since time.Time, err er
 	run, uncancelled := runs[0], context.WithoutCancel(ctx)
 	if !run.running {
 		h.runs.markStopped(runs)
-		return time.Now(), runs.stopAndClose(uncancelled) // a store that was busy at the stop is still open
+		return time.Now(), runs.stopAndClose(uncancelled) // a database that was busy during the stop is still open
 	}
 	if since, err = run.hold(ctx); err != nil {
 		err = errors.Join(err, run.resume(uncancelled))
@@ -94,7 +98,8 @@ func (h *Host) Hold(ctx context.Context, module string) (since time.Time, err er
 	return since, nil
 }
 
-// Remove takes a stopped or a prepared module off this node. Its data stays where it is. Remove does nothing to any other module.
+// Remove takes a stopped or prepared module off this node, and leaves its data in place. It does nothing if the module is running, is
+// unknown, or is part of the node's graph.
 func (h *Host) Remove(module string) {
 	runs, err := h.runs.lookup(placedOrPrepared, module)
 	if err != nil || runs[0].running || !runs[0].part.hasOwnApp {

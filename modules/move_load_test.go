@@ -40,12 +40,12 @@ var (
 	shopSubscriber  = contract.Subscriber{Name: "shop.settle", Topics: []contract.AnyTopic{booked}}
 )
 
-// trade is two modules whose events go both ways. The books call the shop back for each of its events.
+// trade consists of two modules, shop and books, that subscribe to each other's events. For each event of shop, books also calls shop.
 type trade struct {
 	mu sync.Mutex
-	// committed has what has come back to the shop and was committed, by key.
+	// committed holds the events from books that shop has committed, by key.
 	committed map[string][]int64
-	// failedBack counts the calls back that failed.
+	// failedBack counts the failed calls from books to shop.
 	failedBack atomic.Int64
 }
 
@@ -103,7 +103,7 @@ type load struct {
 	all    sync.WaitGroup
 }
 
-// add gives the step the number of its round, from 1.
+// add runs a step repeatedly, and passes it the number of the round, starting at 1.
 func (l *load) add(step func(round int64) error) *atomic.Int64 {
 	rounds := new(atomic.Int64)
 	l.rounds = append(l.rounds, rounds)
@@ -146,7 +146,7 @@ func TestMoveUnderCallsAndEvents(t *testing.T) {
 			_, err := sells(t.Context(), ring{Bell: key, N: round})
 			return err
 		})
-		l.add(func(int64) error { // on a connection that is older than the module there
+		l.add(func(int64) error { // this connection was opened before the module moved to that node
 			if faults := n.Check(t.Context()); len(faults) > 0 {
 				return fmt.Errorf("the %s is not ready: %v", key, faults)
 			}

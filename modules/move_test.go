@@ -27,7 +27,7 @@ import (
 	"holon/transport/status"
 )
 
-// startSingleNode starts a node that knows no others, and stops it when the test ends.
+// startSingleNode starts a node without a cluster, and stops it when the test ends.
 func startSingleNode(t *testing.T, p modules.Placement, node ...fx.Option) (h *modules.Host) {
 	t.Helper()
 	dir := t.TempDir()

@@ -23,7 +23,7 @@ import (
 	"holon/transport/web"
 )
 
-// testCluster is nodes with real sockets and one data dir. The test tells them where modules run, in place of gossip.
+// testCluster is a set of nodes with real sockets and one data dir. There is no gossip: the test sets where each module runs.
 type testCluster struct {
 	t         *testing.T
 	all       []modules.Module
@@ -68,7 +68,7 @@ func (p *fakeInstancer) set(instance string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.now = []string{instance}
-	for _, ch := range slices.Concat(p.followers, p.followers, p.followers) { // a follower has handled the first when it takes the third
+	for _, ch := range slices.Concat(p.followers, p.followers, p.followers) { // a follower that receives the third copy has handled the first
 		ch <- sd.Event{Instances: p.now}
 	}
 }
@@ -140,7 +140,7 @@ func (s *testCluster) setInstance(module string, at *clusterNode) {
 	}
 }
 
-// move takes the steps of a move in which the lock of the data changes hands.
+// move takes the steps of a move in which the target takes over the lock of the data.
 func (s *testCluster) move(module string, from, to *clusterNode) {
 	t := s.t
 	t.Helper()

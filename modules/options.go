@@ -22,7 +22,8 @@ import (
 	"holon/transport/web"
 )
 
-// Methods serves the methods of the module's contract. The constructor returns []rpc.Handler, as the generated function Methods does.
+// Methods is an option for an Offer that serves the methods of the module's contract. The constructor returns []rpc.Handler, with one
+// handler for each method. The generated function Methods is such a constructor.
 func Methods(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, fx.Private),
@@ -33,8 +34,11 @@ func Methods(constructor any) fx.Option {
 	)
 }
 
-// Storage gives the module a database of its own, with these goose migrations. Constructors can then take a *storage.DB, and an
-// *events.Outbox to announce events.
+// Storage is an option for an Offer that gives the module a database of its own. The function migrations returns the module's goose
+// migrations, which are applied when the database opens.
+//
+// The module's constructors can then take a *storage.DB, and an *events.Outbox to publish events. The database opens after the
+// constructors have run and before the OnStart hooks, so a constructor must not query it.
 func Storage(migrations func() (fs.FS, error)) fx.Option {
 	return fx.Options(
 		provideOutboxAndInlets(),
@@ -56,8 +60,9 @@ func Storage(migrations func() (fs.FS, error)) fx.Option {
 	)
 }
 
-// Subscriptions gives the module's Subscribers their handlers. The constructor returns []events.Subscription. The module needs [Storage],
-// where it records the events that it has handled.
+// Subscriptions is an option for an Offer that supplies the handlers of Module.Subscribers. The constructor returns
+// []events.Subscription, with one subscription for each subscriber. The module also needs [Storage], where it records the events that
+// it has handled.
 func Subscriptions(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, newConsumer, fx.Private),
@@ -65,14 +70,17 @@ func Subscriptions(constructor any) fx.Option {
 	)
 }
 
-// Watches lets every running instance of the module hear the topics in Module.Watches, such as to feed its streams. The constructor
-// returns []events.Watcher, made with [eventAdmin.Watch]. The module needs no Storage.
+// Watches is an option for an Offer that lets every running instance of the module receive the topics in Module.Watches, for example
+// to feed its streams. The constructor returns []events.Watcher, made with [events.Watch]. The module does not need [Storage].
 func Watches(constructor any) fx.Option {
 	return fx.Options(fx.Provide(constructor, fx.Private), provideToGroup("receivers", newOfferReceiver))
 }
 
-// ProvideState corrects subscribers that have handled events which the module's data no longer has. That can happen when either side was
-// restored from a backup. The constructor returns an events.StateProvider. The module needs [Storage].
+// ProvideState is an option for an Offer that lets subscribers be corrected after a restore from a backup. When either side was
+// restored, a subscriber may have handled events that the module's data no longer reflects. The subscriber then receives the current
+// state of the affected keys.
+//
+// The constructor returns the events.StateProvider that reads this state. The module also needs [Storage].
 func ProvideState(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, fx.Private),
@@ -80,7 +88,8 @@ func ProvideState(constructor any) fx.Option {
 	)
 }
 
-// Run starts a background worker with the module, on every node that runs it. The constructor returns a [Runner]. A module has at most one.
+// Run is an option for an Offer that adds a background worker. The worker starts and stops with the module, on every node that runs
+// the module. The constructor returns a [Runner]. A module can use Run only once.
 func Run(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, fx.Private),
@@ -88,20 +97,22 @@ func Run(constructor any) fx.Option {
 	)
 }
 
-// Runner is a module's background worker. Start must return within a second, and clean up if it fails. Its context ends when the start is
-// over, so the work needs a context of its own. Stop must return when the work has ended, within the module's StopTimeout.
+// Runner is a module's background worker; see [Run]. It starts after the module's OnStart hooks, and stops before its OnStop hooks.
+//
+// Start must return within a second, and must clean up if it fails. Its context ends when the start is over, so the background work
+// needs a context of its own. Stop must return when the work has ended, within the module's StopTimeout.
 type Runner interface {
 	Start(ctx context.Context) error
 	Stop()
 }
 
-// Schedules runs work at calendar times, each time on one node only. The constructor returns []schedule.Schedule. The module needs
-// [Storage], where it records the runs.
+// Schedules is an option for an Offer that runs work at calendar times. Each time, the work runs on only one node. The constructor
+// returns []schedule.Schedule. The module also needs [Storage], where it records when each schedule has run.
 func Schedules(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, fx.Private),
 		fx.Provide(func(db *storage.DB, list []schedule.Schedule, c *events.Clock, log *slog.Logger) (*schedule.Scheduler, error) {
-			// A clock that has jumped ahead makes nothing due before it is trusted.
+			// If the clock has jumped ahead, ignore the jump until the new time is trusted, so that no schedule runs early.
 			return schedule.New(db, list, log, func() time.Time { return time.Now().Add(-max(c.Jump().By, 0)) })
 		}, fx.Private),
 		provideToGroup("runners", func(name partName, b *schedule.Scheduler) moduleRunner {
@@ -110,7 +121,7 @@ func Schedules(constructor any) fx.Option {
 	)
 }
 
-// provideOutboxAndInlets gives a part with a database its event log, its outbox and its inlets.
+// provideOutboxAndInlets gives a part that has a database its event log, its outbox, its outlets and its inlets.
 func provideOutboxAndInlets() fx.Option {
 	return fx.Options(
 		fx.Provide(eventlog.New, newOutletPublisher, newOutbox, fx.Private),
@@ -120,7 +131,7 @@ func provideOutboxAndInlets() fx.Option {
 	)
 }
 
-// provideSurface installs a constructor of a web.Surface.
+// provideSurface adds the web.Surface that the constructor returns to the gateway's [Surfaces], wrapped in the program's middleware.
 func provideSurface(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, fx.Private),
@@ -128,12 +139,14 @@ func provideSurface(constructor any) fx.Option {
 	)
 }
 
-// provideToGroup adds the result of a constructor to a value group.
+// provideToGroup adds the result of a constructor to an fx value group. The group must match a tag in components or [Surfaces]: fx
+// reports no error for a misspelled group, which just stays empty.
 func provideToGroup(group string, constructor any) fx.Option {
 	return fx.Provide(fx.Annotate(constructor, fx.ResultTags(`group:"`+group+`"`)))
 }
 
-// components is how the host takes what the modules of its node offer.
+// components are the objects of a module that the kernel starts and stops. The options above add them to these value groups, and the
+// runFactory collects them from the graph.
 type components struct {
 	fx.In
 
@@ -147,7 +160,7 @@ type components struct {
 	Inlets       []*inlets.Run        `group:"inlets"`
 }
 
-// byModule sorts the parts of a graph that several modules share.
+// byModule splits the components of the node's graph, which several modules share, by the name of their module.
 func (c components) byModule() map[string]*components {
 	all := make(map[string]*components)
 	splitGroup(all, c.Stores, (*storage.DB).Module, func(p *components) *[]*storage.DB { return &p.Stores })
@@ -173,25 +186,25 @@ func splitGroup[T any](byModule map[string]*components, group []T, moduleOf func
 	}
 }
 
-// moduleMethods is a module's handlers on their way to the dispatcher.
+// moduleMethods holds the handlers of a module's methods, which its run registers with the dispatcher.
 type moduleMethods struct {
 	module   string
 	handlers []rpc.Handler
 }
 
-// moduleHandler is a module's handler on its way to the adapter.
+// moduleHandler holds the handler of a [FromHTTP] module, which its run registers with the adapter.
 type moduleHandler struct {
 	module  string
 	handler http.Handler
 }
 
-// moduleRunner is a module's work on its way to the host.
+// moduleRunner is a Runner together with the name of its module.
 type moduleRunner struct {
 	module string
 	Runner
 }
 
-// Surfaces is how the gateway takes every surface of its node.
+// Surfaces is the fx parameter through which the gateway takes the Surfaces of all modules.
 type Surfaces struct {
 	fx.In
 

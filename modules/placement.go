@@ -23,30 +23,34 @@ import (
 	"holon/transport/web"
 )
 
-// gatewayModule is the module whose nodes carry every module's Surface.
+// gatewayModule is the name of the gateway. The nodes that run it also get the Surfaces of all modules.
 const gatewayModule = string(contract.Gateway)
 
-// Placement says what runs on a node.
+// Placement describes which modules run on a node, and with which configuration. It is holon's machinery.
 type Placement struct {
-	// All are the modules of the binary, Placed the names of those this node runs.
+	// All lists the modules of the program. Placed names the modules that this node starts with.
 	All    []Module
 	Placed []string
-	// Settings are the pointers that the Settings functions gave, filled in, by module name.
+	// Settings holds the configured settings of the modules, by module name. Each value is the pointer that Module.Settings returned.
 	Settings map[string]any
-	// Strict makes calls inside the process behave like calls over the network, and runs write functions twice, as a database server may.
+	// Strict makes calls inside the process behave like calls over the network. It also runs write functions twice, as can happen on
+	// PostgreSQL.
 	Strict bool
-	// Delivery is how events are delivered.
+	// Delivery configures the delivery of events.
 	Delivery events.Settings
-	// Outlets and Inlets connect events to brokers. Each runs on the nodes of the modules whose topics it has.
+	// Outlets and Inlets connect topics to brokers. Each runs on the nodes of the modules that own its topics.
 	Outlets []broker.Outlet
 	Inlets  []broker.Inlet
 }
 
-// Wire makes the graph of a node, and runs no hook. The options are the node's own: they supply a Node and a prometheus.Registerer, and take
-// the *Host, which gives each run of a module an fx.App of its own. If they do not take it, a module's constructors run only as far as its
-// fx.Invoke needs them. Errors name the module and the remedy.
+// Wire builds the dependency graph of a node. It calls constructors, but runs no hooks. Its errors name the module and the remedy.
 //
-// Wire starts over once if a constructor repeats a metric with promauto, so provide a new Registerer each time rather than supply one.
+// The options in node are the node's own. They must provide a Node and a prometheus.Registerer. They normally take the *Host, which
+// gives each run of a module an fx.App of its own. If they do not take the Host, only those constructors of a module run that its
+// fx.Invoke options need.
+//
+// Wire starts over once if a constructor registers a metric again with promauto. So use fx.Provide to make a new Registerer for each
+// attempt, and not fx.Supply.
 func (p Placement) Wire(log *slog.Logger, node ...fx.Option) error {
 	return defaultmetrics.Construct(func() error { return p.wire(log, node) })
 }
@@ -74,9 +78,9 @@ func (p Placement) wire(log *slog.Logger, node []fx.Option) error {
 	return nil
 }
 
-// Options turns a placement into one graph, for a program that makes its own fx.App: an Offer for every placed module and, with the gateway
-// among them, every Surface. It expects a Node, a *slog.Logger and a prometheus.Registerer from outside. All modules share that app and its
-// hooks, and none can be restarted.
+// Options returns the placement as a single graph, for a program that makes its own fx.App. The graph contains the Offer of every
+// placed module, and all Surfaces if the gateway is placed. The program must provide a Node, a *slog.Logger and a
+// prometheus.Registerer. All modules share that app and its hooks, so none of them can be restarted.
 func (p Placement) Options() (fx.Option, error) {
 	l, err := p.newLayout()
 	if err != nil {
@@ -85,12 +89,12 @@ func (p Placement) Options() (fx.Option, error) {
 	return fx.Options(p.kernelOptions(l), l.nodeGraphOptions()), nil
 }
 
-// kernelOptions is what all modules of a node share.
+// kernelOptions provides the objects that all modules of a node share.
 func (p Placement) kernelOptions(l *layout) fx.Option {
 	return fx.Options(fx.Provide(p.newDispatcher, newAdapter, NewStatusTable, newInletHub, newHost), provideEventServices(), fx.Supply(p, l))
 }
 
-// optionalServices is what a node has of others; a node by itself has nothing.
+// optionalServices are dependencies that a node may lack: Remote on a node without a cluster, and Tracer on a node without tracing.
 type optionalServices struct {
 	fx.In
 
@@ -103,7 +107,7 @@ func (p Placement) newDispatcher(log *slog.Logger, metrics prometheus.Registerer
 	return rpc.New(rpc.Params{Strict: p.Strict, Log: log, Metrics: metrics, Remote: o.Remote, Tracer: tracerOrNil(o.Tracer), Grants: grants, Allows: allows})
 }
 
-// addedCallers returns the callers that Grant and Allow have added, by method.
+// addedCallers returns the callers that Module.Grant and Module.Allow have added, by method name.
 func addedCallers(all []Module) (grants, allows map[string][]contract.Caller) {
 	grants, allows = make(map[string][]contract.Caller), make(map[string][]contract.Caller)
 	add := func(callers map[string][]contract.Caller, list []Grant) {
@@ -125,7 +129,7 @@ func newAdapter(log *slog.Logger, o optionalServices) *adapter.Adapter {
 	return adapter.New(adapter.Params{Log: log, Tracer: tracerOrNil(o.Tracer)})
 }
 
-// tracerOrNil returns nil for that provider: with nil, calls and events skip the work of making spans.
+// tracerOrNil returns p, or nil if p is the no-op provider. With nil, calls and events skip the work of creating spans.
 func tracerOrNil(p trace.TracerProvider) trace.TracerProvider {
 	if _, isNoop := p.(noop.TracerProvider); isNoop {
 		return nil
@@ -133,7 +137,7 @@ func tracerOrNil(p trace.TracerProvider) trace.TracerProvider {
 	return p
 }
 
-// newLayout puts all parts into the node's graph.
+// newLayout validates the declarations and creates the parts. All parts are in the node's graph until layout.assignApps is called.
 func (p Placement) newLayout() (*layout, error) {
 	if err := cmp.Or(validateModules(p.All), p.validateInlets()); err != nil {
 		return nil, err
@@ -164,7 +168,8 @@ func (p Placement) offerPart(m Module) (*part, error) {
 	return &part{module: m, title: "module " + m.Name, owner: m.Name, options: options, pinReason: singleGraphReason}, nil
 }
 
-// inspectOffer returns the part of a module that is not placed. Fx panics at some mistakes in options.
+// inspectOffer creates and inspects the part of a module that is not placed. It recovers from panics, because fx panics on some
+// invalid options.
 func (p Placement) inspectOffer(m Module) (offer *part, err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -177,7 +182,8 @@ func (p Placement) inspectOffer(m Module) (offer *part, err error) {
 	return offer, err
 }
 
-// surfaceParts returns the Surfaces of all modules, and the routes of the inlets that get their messages by HTTP.
+// surfaceParts returns the parts that a gateway node serves: the Surfaces of all modules, and the routes of the inlets that receive
+// webhooks.
 func (p Placement) surfaceParts() (parts []*part) {
 	for _, m := range p.All {
 		if m.Surface != nil {
@@ -195,7 +201,7 @@ func (p Placement) surfaceParts() (parts []*part) {
 	return parts
 }
 
-// supplySettings gives a part of a module the module's settings, as this node has them.
+// supplySettings gives a part the settings of its module, as they are configured on this node.
 func (p Placement) supplySettings(m Module) fx.Option {
 	if settings, ok := p.Settings[m.Name]; ok {
 		return fx.Supply(settings, fx.Private)
@@ -203,7 +209,8 @@ func (p Placement) supplySettings(m Module) fx.Option {
 	return fx.Options()
 }
 
-// offerDependencies are the modules whose clients an Offer gets: those that it needs, and those that it uses and the binary has.
+// offerDependencies returns the modules whose clients the Offer of m gets: its Needs and Uses, except for the Uses that the program
+// lacks.
 func (p Placement) offerDependencies(m Module) []string {
 	names := slices.Clone(m.Needs)
 	for _, name := range m.Uses {
@@ -215,7 +222,8 @@ func (p Placement) offerDependencies(m Module) []string {
 	return names
 }
 
-// surfaceDependencies are the modules whose clients a Surface gets: its own, and those of its module's Needs and Uses that it takes.
+// surfaceDependencies returns the modules whose clients the Surface of m gets: m itself, and those of its Needs and Uses whose clients
+// the Surface constructor takes.
 func (p Placement) surfaceDependencies(m Module) (needed []Module) {
 	if m.Client != nil {
 		needed = []Module{m}
@@ -229,7 +237,8 @@ func (p Placement) surfaceDependencies(m Module) (needed []Module) {
 	return needed
 }
 
-// subscribers are the outlets and those of every module of the binary, because events are kept for those that run elsewhere too.
+// subscribers returns the subscribers of all outlets and all modules, sorted by name. It includes modules that are not placed, because
+// events are also stored for the subscribers on other nodes.
 func (p Placement) subscribers() []contract.Subscriber {
 	out := p.OutletSubscribers()
 	for _, m := range p.All {
@@ -239,8 +248,10 @@ func (p Placement) subscribers() []contract.Subscriber {
 	return out
 }
 
-// Part is a scope of the graph that has the clients of the needed modules, bound to the caller, as every interface of their contracts. The
-// kernel makes the modules' parts; the binary makes one for its operator's verbs.
+// Part returns an fx scope that contains the options and the clients of the modules in needs. Each client is bound to caller, and is
+// available as every interface of its contract. The text of name before the first dot is the module that the scope belongs to.
+//
+// Part is holon's machinery. The kernel uses it for the modules, and a node uses it for the commands of an operator.
 func Part(all []Module, name string, caller contract.Caller, needs []string, options ...fx.Option) (fx.Option, error) {
 	module, _, _ := strings.Cut(name, ".")
 	var needed []Module
@@ -257,7 +268,7 @@ func Part(all []Module, name string, caller contract.Caller, needs []string, opt
 	return newScope(all, name, caller, needed, options...), nil
 }
 
-// newScope is Part for needed modules that are known to have clients.
+// newScope builds the scope that [Part] describes. All needed modules must have a Client.
 func newScope(all []Module, name string, caller contract.Caller, needed []Module, options ...fx.Option) fx.Option {
 	module, _, _ := strings.Cut(name, ".")
 	scope := []fx.Option{
@@ -276,13 +287,13 @@ func newScope(all []Module, name string, caller contract.Caller, needed []Module
 	return fx.Module(name, append(scope, provideContractInterfaces(needed, scope))...)
 }
 
-// partName is the module whose part a scope is.
+// partName is the name of the module that a scope belongs to.
 type partName string
 
-// partModule is the declaration of that module.
+// partModule is the declaration of the module that a scope belongs to. Taking it fails in a scope that belongs to no module.
 type partModule Module
 
-// provideContractInterfaces provides the further interfaces of the needed contracts that a scope takes.
+// provideContractInterfaces provides each interface of a needed contract that the scope takes but does not provide yet.
 func provideContractInterfaces(needed []Module, scope []fx.Option) fx.Option {
 	var options []fx.Option
 	for _, k := range wiring.Inspect(scope...).ExternalKeys() {

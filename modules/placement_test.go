@@ -45,7 +45,7 @@ func TestInvalidPlacementsAreRejected(t *testing.T) {
 	}
 }
 
-// What Options cannot see, because it is in the constructors, is seen when the graph is made: before any file or port.
+// Options cannot detect mistakes inside constructors. They are found when the graph is built, before any file or port is opened.
 func TestInvalidGraphsAreRejected(t *testing.T) {
 	t.Parallel()
 	unhandled := toy("a", nil)

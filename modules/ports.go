@@ -13,14 +13,15 @@ import (
 	"time"
 )
 
-// Ports are where a process listens. What connects to addresses that others have named asks them first: nobody outside is to reach
-// the admin port through a module. They are safe for concurrent use, and a nil *Ports has none.
+// Ports records the addresses on which the process listens. Code that connects to an address from an outside source checks it against
+// Ports first, so that no client can reach the admin port through a module. Ports is safe for concurrent use. A nil *Ports has no
+// addresses.
 type Ports struct {
 	mu    sync.RWMutex
 	addrs map[string]string
 }
 
-// Set notes where the process listens for something, such as "admin".
+// Set records the address on which the process listens for a purpose, such as "admin".
 func (p *Ports) Set(purpose string, addr net.Addr) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -30,7 +31,7 @@ func (p *Ports) Set(purpose string, addr net.Addr) {
 	p.addrs[purpose] = addr.String()
 }
 
-// All are the addresses by what for.
+// All returns a copy of the addresses, by purpose.
 func (p *Ports) All() map[string]string {
 	all := make(map[string]string)
 	if p == nil {
@@ -42,9 +43,9 @@ func (p *Ports) All() map[string]string {
 	return all
 }
 
-// OwnPortError says that an address is one of the process's own ports.
+// OwnPortError reports that an address refers to one of the process's own ports.
 type OwnPortError struct {
-	// Address is as it was given, Port what the port is for.
+	// Address is the address as it was given, and Port is the purpose of the port, such as "admin".
 	Address, Port string
 }
 
@@ -52,7 +53,8 @@ func (e *OwnPortError) Error() string {
 	return fmt.Sprintf("%s is the %s port of this holon node itself", e.Address, e.Port)
 }
 
-// Control is that of a net.Dialer which must not come back to this process. It refuses with an *OwnPortError.
+// Control is a function for net.Dialer.Control. It returns an *OwnPortError if the connection would go to one of the process's own
+// ports.
 func (p *Ports) Control(_, address string, _ syscall.RawConn) error {
 	to, err := netip.ParseAddrPort(address)
 	if err != nil {
@@ -61,11 +63,11 @@ func (p *Ports) Control(_, address string, _ syscall.RawConn) error {
 	return p.checkNotOwn(address, to.Port(), func() []netip.Addr { return []netip.Addr{to.Addr()} })
 }
 
-// resolveTimeout bounds how long a name is looked up.
+// resolveTimeout limits the DNS lookup in Check.
 const resolveTimeout = 2 * time.Second
 
-// Check refuses a host:port that means one of the ports, with an *OwnPortError. A name is looked up only where its port is one of
-// them. What a name stands for may change, so whoever connects has Control look again.
+// Check returns an *OwnPortError if a host:port refers to one of the process's own ports. It resolves a host name only if the port
+// number matches. The name may resolve differently later, so a dialer must also use [Ports.Control].
 func (p *Ports) Check(ctx context.Context, address string) error {
 	host, port, splitErr := net.SplitHostPort(address)
 	number, err := strconv.ParseUint(port, 10, 16)
@@ -81,12 +83,13 @@ func (p *Ports) Check(ctx context.Context, address string) error {
 		}
 		ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 		defer cancel()
-		all, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host) // one that is not known yet is nobody's
+		all, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host) // a name that does not resolve yet is accepted
 		return all
 	})
 }
 
-// checkNotOwn asks for addresses only where the number is one of ours.
+// checkNotOwn returns an *OwnPortError if the port and one of the resolved addresses reach a listener of this process. It calls
+// resolve only if the port number matches.
 func (p *Ports) checkNotOwn(address string, port uint16, resolve func() []netip.Addr) error {
 	var all []netip.Addr
 	for purpose, text := range p.All() {
@@ -104,21 +107,21 @@ func (p *Ports) checkNotOwn(address string, port uint16, resolve func() []netip.
 	return nil
 }
 
-// acceptsConnectionsTo reports whether a socket that is bound to one address takes connections to another. A service may well have the same port
-// on another address of this machine.
+// acceptsConnectionsTo reports whether a socket that is bound to the first address accepts connections to the second. Comparing ports
+// is not enough, because a service may use the same port on another address of this machine.
 func acceptsConnectionsTo(bound, to netip.Addr) bool {
 	bound, to = bound.Unmap().WithZone(""), to.Unmap().WithZone("")
 	switch {
-	case to.IsUnspecified(): // the kernel connects to loopback
+	case to.IsUnspecified(): // the operating system connects to loopback
 		return bound.IsUnspecified() || bound.IsLoopback()
 	case !bound.IsUnspecified():
 		return bound == to
 	default:
-		return (bound.Is6() || to.Is4()) && isLocalAddr(to) // :: hears IPv4 too
+		return (bound.Is6() || to.Is4()) && isLocalAddr(to) // a socket on :: also accepts IPv4
 	}
 }
 
-// isLocalAddr reports whether an address is one of this machine.
+// isLocalAddr reports whether ip is an address of this machine.
 func isLocalAddr(ip netip.Addr) bool {
 	if ip.IsLoopback() {
 		return true

@@ -11,7 +11,7 @@ import (
 	"holon/modules"
 )
 
-// listenAt opens a port for a test and returns where it is.
+// listenAt opens a port for a test and returns its address.
 func listenAt(t *testing.T, addr string) *net.TCPAddr {
 	t.Helper()
 	ln, err := net.Listen("tcp", addr)
@@ -20,8 +20,8 @@ func listenAt(t *testing.T, addr string) *net.TCPAddr {
 	return ln.Addr().(*net.TCPAddr)
 }
 
-// TestOwnPorts holds that a port is known in every spelling, before and while somebody connects, and that the same number on another
-// address is somebody else's.
+// TestOwnPorts checks that an own port is recognized in every spelling, both before and during a dial, and that the same port number
+// on another address is accepted.
 func TestOwnPorts(t *testing.T) {
 	t.Parallel()
 	one, all := listenAt(t, "127.0.0.1:0"), listenAt(t, ":0")

@@ -16,31 +16,34 @@ import (
 	"holon/transport/status"
 )
 
-// defaultStopTimeout is that of a module that sets none.
+// defaultStopTimeout applies to a module that sets no StopTimeout.
 const defaultStopTimeout = 10 * time.Second
 
-// moduleRun is one run of a module: its objects from their wiring until its store is closed. The next run gets new ones.
+// moduleRun is one lifetime of a module on this node, from the wiring of its components until its database is closed. A restart
+// creates a new moduleRun. It has no lock, because the caller of the Host takes only one step at a time for each module.
 type moduleRun struct {
 	components
 	*nodeServices
 
 	name string
-	// part is nil for what a program has added to the graph with Part, which has no contract.
+	// part is the module's Offer. It is nil for a scope that a program has added to the graph with [Part], which has no contract.
 	part *part
-	// hooks are the run's, and metrics what it has registered. Each is nil where it is the node's.
+	// hooks is the run's lifecycle. It is nil if the program's own app runs the hooks. metrics tracks the metrics that the run has
+	// registered. It is nil for a run in the node's graph, whose metrics last as long as the node.
 	hooks   *wiring.Lifecycle
 	metrics *runmetrics.Run
 	probes  []*storeProbe
 
-	// registered says that the dispatcher and the adapter have the handlers, hooked that the OnStart hooks have begun, and running that
-	// the start is complete.
+	// registered is true while the dispatcher and the adapter have the handlers. hooksStarted is true once the OnStart hooks have
+	// begun, and running is true once the start is complete.
 	registered, hooksStarted, running bool
 	startedRunners                    []moduleRunner
-	// hidden keeps the run's start or stop off the board, while its module changes nodes.
+	// hidden keeps the start or the stop of the run out of the StatusTable while the module moves between nodes.
 	hidden bool
 }
 
-// register hands the handlers to the dispatcher and the adapter, which call them only while the module serves.
+// register registers the run's method handlers, watchers and HTTP handler, unless it has already done so. The dispatcher and the
+// adapter call the handlers only while the module serves.
 func (run *moduleRun) register() error {
 	if run.registered || run.part == nil {
 		return nil
@@ -54,7 +57,7 @@ func (run *moduleRun) register() error {
 	for _, r := range run.Inlets {
 		methods, hooks := r.HookMethods()
 		m.Contract.Methods, handlers = slices.Concat(m.Contract.Methods, methods), append(handlers, hooks...)
-		m.Contract.Module = cmp.Or(m.Contract.Module, m.Name) // a module without methods may leave it out
+		m.Contract.Module = cmp.Or(m.Contract.Module, m.Name) // a module without methods may leave the field empty
 	}
 	errs := []error{run.dispatcher.Register(m.Contract, handlers...), run.localEvents.Register(run.dispatcher, m.Subscribers), validateEventComponents(m, run.components)}
 	for _, r := range run.Receivers {
@@ -66,7 +69,8 @@ func (run *moduleRun) register() error {
 	return errors.Join(errs...)
 }
 
-// unregister closes the module to calls and requests, and waits for those that run, at most for the given time.
+// unregister stops accepting calls and requests for the module, and waits at most for the given time until the running ones have
+// finished.
 func (run *moduleRun) unregister(ctx context.Context, wait time.Duration) {
 	if !run.registered {
 		return
@@ -83,7 +87,8 @@ func (run *moduleRun) unregister(ctx context.Context, wait time.Duration) {
 	}
 }
 
-// openBrokers reads the secrets and certificates of the run's inlets and outlets, as its start will. It does not use the network.
+// openBrokers reads the secrets and certificates of the run's inlets and outlets, so that a problem shows before the start. It does
+// not use the network.
 func (run *moduleRun) openBrokers() error {
 	var errs []error
 	for _, r := range run.Inlets {
@@ -95,7 +100,8 @@ func (run *moduleRun) openBrokers() error {
 	return errors.Join(errs...)
 }
 
-// start runs the hooks, starts the runners and opens the module to calls. After a failure, stop undoes what was done.
+// start runs the OnStart hooks, starts the runners and watchers, and lets the module serve calls. After an error, the caller must call
+// stop to undo the partial start.
 func (run *moduleRun) start(ctx context.Context) error {
 	if err := run.register(); err != nil {
 		return err
@@ -130,7 +136,8 @@ func (run *moduleRun) start(ctx context.Context) error {
 	return nil
 }
 
-// startRunner waits for a runner after the start is cancelled, so that one that succeeds is stopped, but only for the module's StopTimeout.
+// startRunner calls r.Start. If ctx is cancelled, it keeps waiting, so that a runner that still starts successfully can be stopped. It
+// gives up when the module's StopTimeout has passed since the cancellation.
 func (run *moduleRun) startRunner(ctx context.Context, r Runner) error {
 	waitCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -149,10 +156,11 @@ func (run *moduleRun) stopTimeout() time.Duration {
 	return defaultStopTimeout
 }
 
-// stop undoes start, after waiting for running calls. It leaves behind a watcher, a runner or a hook that outlasts the module's StopTimeout.
+// stop undoes start, after it has waited for the running calls for at most the given time. If a watcher, a runner or a hook exceeds
+// the module's StopTimeout, stop leaves it running and returns an error.
 func (run *moduleRun) stop(ctx context.Context, wait time.Duration) error {
 	run.unregister(ctx, wait)
-	defer run.watchHub.Close(ctx, run.name) // last, because a runner or a hook may announce
+	defer run.watchHub.Close(ctx, run.name) // closed last, because a runner or a hook may still publish
 	ctx, cancel := context.WithTimeout(ctx, run.stopTimeout())
 	defer cancel()
 	var watcherErr error
@@ -164,7 +172,7 @@ func (run *moduleRun) stop(ctx context.Context, wait time.Duration) error {
 	return cmp.Or(watcherErr, run.stopRunnersAndHooks(ctx))
 }
 
-// stopRunnersAndHooks stops the runners and runs the OnStop hooks.
+// stopRunnersAndHooks stops the runners in reverse order, and then runs the OnStop hooks.
 func (run *moduleRun) stopRunnersAndHooks(ctx context.Context) error {
 	runners, hooksStarted := run.startedRunners, run.hooksStarted
 	run.startedRunners, run.hooksStarted, run.running = nil, false, false
@@ -211,13 +219,15 @@ func runnersOfType[T Runner](run *moduleRun) (found []T) {
 	return found
 }
 
-// holdTimeout is how long Hold waits for running calls. New calls wait meanwhile, and must have time left for the hand-over.
+// holdTimeout is how long Host.Hold waits for running calls. It is short because new calls wait meanwhile, and they must have enough
+// time left to wait for the hand-over too.
 const holdTimeout = 1500 * time.Millisecond
 
-// hold lets the run's work end, and closes it to calls. After an error, resume undoes that.
+// hold stops the run's schedules, inlets and events, and then makes new calls wait. It returns the time at which calls began to wait.
+// After an error, the caller must call resume.
 //
-// Calls come last, because a handler of an event may call the module, from any node. Such a call would wait for the hand-over, and the
-// hand-over for the handler.
+// Calls come last, because an event handler on any node may call the module. Such a call would wait for the hand-over, while the
+// hand-over waits for the handler.
 func (run *moduleRun) hold(ctx context.Context) (since time.Time, err error) {
 	for _, scheduler := range runnersOfType[*schedule.Scheduler](run) {
 		scheduler.Stop()
@@ -235,7 +245,7 @@ func (run *moduleRun) hold(ctx context.Context) (since time.Time, err error) {
 	since = time.Now()
 	wait, cancel := context.WithTimeout(ctx, holdTimeout)
 	defer cancel()
-	// Requests before calls: a handler may call its own module.
+	// Hold HTTP requests before calls, because an HTTP handler may call its own module.
 	err = run.adapter.Hold(wait, run.name)
 	if err == nil {
 		err = run.dispatcher.Hold(wait, run.name)
@@ -246,12 +256,12 @@ func (run *moduleRun) hold(ctx context.Context) (since time.Time, err error) {
 	return since, status.New(status.Conflict, "module_busy", "module %s did not become idle within %s: %v", run.name, holdTimeout, err)
 }
 
-// resume undoes hold, calls first.
+// resume undoes hold. It lets calls through first.
 func (run *moduleRun) resume(ctx context.Context) error {
 	run.dispatcher.Serve(run.name)
 	run.adapter.Serve(run.name)
 	runs := runList{run}
-	runs.stopRouters() // hold may not have come so far
+	runs.stopRouters() // hold may have failed before it stopped the consumers
 	err := runs.startRouters(ctx)
 	for _, o := range run.Outboxes {
 		o.Resume()

@@ -13,13 +13,15 @@ import (
 	"holon/transport/events"
 )
 
-// runList are runs that start and stop together, each after those that it depends on. A step that fails undoes its half-work.
+// runList is a list of runs that start and stop together. Each run comes after the runs that it depends on. A step of the start that
+// fails undoes its partial work.
 type runList []*moduleRun
 
-// claimHomeFunc makes a node the home of a store.
+// claimHomeFunc makes this node the home of a database, in agreement with the other nodes.
 type claimHomeFunc func(context.Context, *storage.DB) error
 
-// startAll takes all steps of a start. A node takes the same ones, with its ports opened in between.
+// startAll takes all steps of a start, and undoes them if one fails. A starting node takes the same steps through the Host, and opens
+// its ports in between.
 func (runs runList) startAll(ctx context.Context, claimHome claimHomeFunc) error {
 	claimHomes := func(ctx context.Context) error { return runs.claimHomes(ctx, claimHome) }
 	for _, step := range []func(context.Context) error{runs.claimStores, runs.openStores, claimHomes, runs.startModules, runs.startRouters, runs.startRelays} {
@@ -30,27 +32,29 @@ func (runs runList) startAll(ctx context.Context, claimHome claimHomeFunc) error
 	return nil
 }
 
-// How long a module that stops waits for its running calls, and for its store to close. When the whole node stops, it has waited for the
-// requests before, and only handlers whose clients have gone are left.
+// These timeouts apply when a module stops. runningCallsTimeout limits the wait for its running calls, and storeCloseTimeout the wait
+// for its database to close. When the whole node stops, the shorter abandonedHandlersTimeout replaces runningCallsTimeout: the node
+// has already waited for its requests, so only handlers whose clients have disconnected are left.
 const (
 	runningCallsTimeout      = 10 * time.Second
 	abandonedHandlersTimeout = 500 * time.Millisecond
 	storeCloseTimeout        = 6 * time.Second
 )
 
-// stopAndClose undoes up. Calls are served until events have stopped, so that callers wait as briefly as possible.
+// stopAndClose undoes startAll.
 func (runs runList) stopAndClose(ctx context.Context) error {
 	return errors.Join(runs.stopWork(ctx), runs.close(ctx))
 }
 
-// stopWork stops all work.
+// stopWork stops the relays, the consumers and then the modules. Calls are served until events have stopped, so that callers wait as
+// briefly as possible.
 func (runs runList) stopWork(ctx context.Context) error {
 	runs.stopRelays()
 	runs.stopRouters()
 	return runs.stopModules(ctx, runningCallsTimeout)
 }
 
-// close follows end.
+// close closes the databases and unregisters the runs' metrics. It must follow stopWork.
 func (runs runList) close(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, storeCloseTimeout)
 	defer cancel()
@@ -71,6 +75,7 @@ func (runs runList) openStores(ctx context.Context) error {
 	return runs.eachStore(ctx, (*storage.DB).Validate, (*storage.DB).Open)
 }
 
+// eachStore applies each step to all databases before it begins the next step. If a step fails, it closes all databases.
 func (runs runList) eachStore(ctx context.Context, steps ...func(*storage.DB, context.Context) error) error {
 	for _, step := range steps {
 		for _, s := range runs.stores() {
@@ -82,13 +87,14 @@ func (runs runList) eachStore(ctx context.Context, steps ...func(*storage.DB, co
 	return nil
 }
 
+// claimHomes implements [Host.ClaimHomes].
 func (runs runList) claimHomes(ctx context.Context, claimHome claimHomeFunc) error {
 	if claimHome == nil {
 		claimHome = func(ctx context.Context, d *storage.DB) error {
 			return d.RecordHome(ctx, time.Now(), "")
 		}
 	}
-	// at once: each may have to wait for a home before it
+	// The claims run concurrently, because each may have to wait for the module's previous home.
 	return errors.Join(mapConcurrently(runs.stores(), func(db *storage.DB) error {
 		err := claimHome(ctx, db)
 		if err == nil {
@@ -115,7 +121,7 @@ func (runs runList) startModules(ctx context.Context) error {
 	return nil
 }
 
-// stopModules goes backwards, so that a module can still call those that it needs.
+// stopModules stops the runs in reverse order, so that a stopping module can still call the modules that it needs.
 func (runs runList) stopModules(ctx context.Context, wait time.Duration) error {
 	var errs []error
 	for _, run := range slices.Backward(runs) {
@@ -155,7 +161,7 @@ func (runs runList) startRelays(ctx context.Context) error {
 
 func (runs runList) stopRelays() {
 	stopConcurrently(runs.inlets())
-	stopConcurrently(runs.outboxes()) // at once: each waits for handlers that others keep at work
+	stopConcurrently(runs.outboxes()) // concurrently, because each outbox waits for handlers that other outboxes keep busy
 }
 
 // find returns the run of a module, or nil.
@@ -166,12 +172,12 @@ func (runs runList) find(name string) *moduleRun {
 	return nil
 }
 
-// without returns a copy that lacks the run of a module.
+// without returns a copy of the list without the run of the named module.
 func (runs runList) without(name string) runList {
 	return slices.DeleteFunc(slices.Clone(runs), func(run *moduleRun) bool { return run.name == name })
 }
 
-// moduleNames returns the names of the runs that are of modules, sorted.
+// moduleNames returns the sorted names of the modules. It skips the runs that have no Offer.
 func (runs runList) moduleNames() []string {
 	return collect(runs, func(run *moduleRun) []string {
 		if run.part == nil {
@@ -197,7 +203,7 @@ func (runs runList) consumers() []*events.Consumer {
 	return collect(runs, func(run *moduleRun) []*events.Consumer { return run.Consumers })
 }
 
-// collect returns one kind of part of all instances, sorted by module.
+// collect concatenates the results of get for all runs, in the order of the module names.
 func collect[T any](runs runList, get func(*moduleRun) []T) (parts []T) {
 	for _, run := range slices.SortedFunc(slices.Values(runs), func(x, y *moduleRun) int { return strings.Compare(x.name, y.name) }) {
 		parts = append(parts, get(run)...)

@@ -15,23 +15,26 @@ import (
 	"holon/transport/status"
 )
 
-// heldGracePeriod is how long a held module does not count as a fault. Its callers have stopped waiting long before.
+// heldGracePeriod is how long a module that was stopped for a hand-over does not count as a fault. Its callers stop waiting long
+// before that.
 const heldGracePeriod = 10 * time.Second
 
-// runTable knows which modules a node has now, and the latest run of each. It is safe for concurrent use.
+// runTable records which modules are on the node now, and the latest run of each. It is safe for concurrent use: mu guards all fields
+// below it.
 type runTable struct {
 	layout *layout
 	inlets *inlets.Hub
 
 	mu sync.Mutex
-	// placed has the latest run of each placed module, also of one that has stopped. A change replaces the slice and the office.
+	// placed holds the latest run of each placed module in start order, even if that run has stopped. admin controls the outboxes of
+	// these runs. A change replaces both values, so callers may use them without the lock.
 	placed runList
 	admin  *events.Admin
-	// prepared are the runs of modules that may come.
+	// prepared holds the runs that Host.Prepare has wired and that have not started yet, by module.
 	prepared map[string]*moduleRun
-	// stopped has the modules whose runs have ended, with the error of a start that failed since.
+	// stopped has an entry for each module whose run has ended. The value is the error of a start that has failed since, or nil.
 	stopped map[string]error
-	// held has the modules that were stopped for a hand-over, and when.
+	// held records when each module was stopped for a hand-over.
 	held     map[string]time.Time
 	draining bool
 }
@@ -42,7 +45,7 @@ func newRunTable(l *layout, in *inlets.Hub, all runList) *runTable {
 	return r
 }
 
-// setPlaced replaces the runs. The caller holds mu.
+// setPlaced replaces the placed runs, and creates a new admin without the outboxes of held modules. The caller holds mu.
 func (t *runTable) setPlaced(all runList) {
 	t.placed = t.layout.inStartOrder(all)
 	working := slices.DeleteFunc(slices.Clone(all), t.isHeld)
@@ -50,7 +53,7 @@ func (t *runTable) setPlaced(all runList) {
 	t.inlets.SetPlacedModules(all.moduleNames())
 }
 
-// isHeld needs mu held.
+// isHeld reports whether the run's module is stopped for a hand-over. The caller holds mu.
 func (t *runTable) isHeld(run *moduleRun) bool { return !t.held[run.name].IsZero() }
 
 func (t *runTable) placedRuns() runList {
@@ -65,10 +68,10 @@ func (t *runTable) eventAdmin() *events.Admin {
 	return t.admin
 }
 
-// The values of mayBePrepared.
+// placedOnly and placedOrPrepared are the values for the parameter includePrepared of lookup.
 const placedOnly, placedOrPrepared = false, true
 
-// lookup returns the runs of these modules, in the order of a start. A prepared module counts only if it may.
+// lookup returns the runs of the named modules in start order. It returns a NotFound error if one of the modules has no run.
 func (t *runTable) lookup(includePrepared bool, names ...string) (runList, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -85,6 +88,7 @@ func (t *runTable) lookup(includePrepared bool, names ...string) (runList, error
 	return slices.DeleteFunc(slices.Clone(candidates), func(run *moduleRun) bool { return !slices.Contains(names, run.name) }), nil
 }
 
+// setDraining pauses or resumes all relays and inlets. The setting also applies to runs that are added later.
 func (t *runTable) setDraining(on bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -95,7 +99,7 @@ func (t *runTable) setDraining(on bool) {
 	}
 }
 
-// put adds a new run: in the place of the module's last one, or as prepared if the module is not placed.
+// put adds a new run. The run replaces the previous run of a placed module, and otherwise counts as prepared.
 func (t *runTable) put(run *moduleRun) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -110,7 +114,8 @@ func (t *runTable) put(run *moduleRun) {
 	t.setPlaced(append(t.placed.without(run.name), run))
 }
 
-// markStarted records the end of a start, which has failed if why is not nil. Either way the modules are placed, and not held.
+// markStarted records the end of a start, which has failed if startErr is not nil. In either case the modules are then placed, and no
+// longer held.
 func (t *runTable) markStarted(runs runList, startErr error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -126,7 +131,7 @@ func (t *runTable) markStarted(runs runList, startErr error) {
 	t.setPlaced(all)
 }
 
-// markStopped records that modules are stopped.
+// markStopped records that the runs have been stopped.
 func (t *runTable) markStopped(runs runList) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -152,7 +157,7 @@ func (t *runTable) state(module string) (stopped, held bool) {
 	return stopped, held
 }
 
-// remove forgets a module.
+// remove deletes all entries of a module.
 func (t *runTable) remove(module string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -162,8 +167,9 @@ func (t *runTable) remove(module string) {
 	t.setPlaced(t.placed.without(module))
 }
 
-// adjustFaults adds the stopped modules to the faults that were found in the given runs. It removes those of a run that has been replaced or
-// removed since, and of a module that is being handed over.
+// adjustFaults updates the faults that were found in the probed runs. It deletes the faults of runs that have been replaced or removed
+// since the probe. It adds a fault for each stopped module, unless the module was stopped for a hand-over less than heldGracePeriod
+// ago.
 func (t *runTable) adjustFaults(faults map[string]error, probed runList) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -182,7 +188,7 @@ func (t *runTable) adjustFaults(faults map[string]error, probed runList) {
 	}
 }
 
-// schedulers returns the schedules of the modules that are not stopped.
+// schedulers returns the schedulers of the modules that are not stopped.
 func (t *runTable) schedulers() []*schedule.Scheduler {
 	t.mu.Lock()
 	defer t.mu.Unlock()

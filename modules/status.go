@@ -9,41 +9,42 @@ import (
 	"time"
 )
 
-// State is where a module stands on this node.
+// State is the stage of a module's lifetime on this node.
 type State string
 
-// The states, in the order a module passes through them.
+// A module passes through these states in this order.
 const (
 	Starting State = "starting"
 	Ready    State = "ready"
 	Stopping State = "stopping"
 )
 
-// ModuleStatus is a module's state on this node and since when.
+// ModuleStatus is the state of a module on this node, with the time at which the module entered it.
 type ModuleStatus struct {
 	Module string
 	State  State
 	Since  time.Time
-	// Fault is what keeps a module from all of its work just now, where the board was asked to look; nil for nothing known.
+	// Fault is the problem that currently keeps the module from doing all of its work, or nil if none is known. Only
+	// [StatusTable.AllWithFaults] sets it.
 	Fault error
 }
 
-// StatusTable knows where the modules of this node stand.
+// StatusTable records the state of each module on this node, for health checks and status reports. It is safe for concurrent use.
 type StatusTable struct {
 	mu       sync.Mutex
 	statuses map[string]ModuleStatus
-	// findFaults asks the modules' stores; it is nil where there are none to ask.
+	// findFaults checks the modules' databases. It is nil if there is no Host.
 	findFaults func(context.Context) map[string]error
-	// isLeaving asks the node; it is nil where there is none to ask.
+	// isLeaving implements Leaving. It is nil until the node sets it.
 	isLeaving func() bool
-	// waitingFor asks the node too.
+	// waitingFor implements Awaited. It is nil until the node sets it.
 	waitingFor func() string
 }
 
-// NewStatusTable returns an empty board.
+// NewStatusTable returns an empty table.
 func NewStatusTable() *StatusTable { return &StatusTable{statuses: make(map[string]ModuleStatus)} }
 
-// Set records that a module reached a state now; one that it is in already goes on.
+// Set records that a module has entered the state s now. If the module is already in that state, Set changes nothing.
 func (t *StatusTable) Set(module string, s State) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -53,14 +54,15 @@ func (t *StatusTable) Set(module string, s State) {
 	t.statuses[module] = ModuleStatus{Module: module, State: s, Since: time.Now().UTC().Truncate(time.Microsecond)}
 }
 
-// SetLeavingFunc has the board ask whether the node sends its clients elsewhere, because it drains or stops, though its modules work.
+// SetLeavingFunc sets the function that [StatusTable.Leaving] calls.
 func (t *StatusTable) SetLeavingFunc(isLeaving func() bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.isLeaving = isLeaving
 }
 
-// Leaving reports whether the node sends its clients elsewhere; one that nobody can ask does not.
+// Leaving reports whether the node sends its clients elsewhere because it drains or stops, although its modules may still work. It
+// returns false if no function has been set with SetLeavingFunc.
 func (t *StatusTable) Leaving() bool {
 	t.mu.Lock()
 	isLeaving := t.isLeaving
@@ -68,14 +70,15 @@ func (t *StatusTable) Leaving() bool {
 	return isLeaving != nil && isLeaving()
 }
 
-// SetAwaitedFunc has the board ask what the node still needs of other nodes before it can serve.
+// SetAwaitedFunc sets the function that [StatusTable.Awaited] calls.
 func (t *StatusTable) SetAwaitedFunc(waitingFor func() string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.waitingFor = waitingFor
 }
 
-// Awaited says what the node still needs of other nodes, in words that any client may see. It is empty for nothing.
+// Awaited describes what the node still needs from other nodes before it can serve. The text may be shown to any client. It is empty
+// if the node is not waiting, or if no function has been set with SetAwaitedFunc.
 func (t *StatusTable) Awaited() string {
 	t.mu.Lock()
 	waitingFor := t.waitingFor
@@ -86,8 +89,7 @@ func (t *StatusTable) Awaited() string {
 	return waitingFor()
 }
 
-// AllWithFaults returns the standings, sorted by module, with what their stores say when they are asked now, for no longer than
-// ctx lasts.
+// AllWithFaults is like All, but also checks the modules' databases and sets Fault. It returns at the latest when ctx ends.
 func (t *StatusTable) AllWithFaults(ctx context.Context) []ModuleStatus {
 	out := t.All()
 	t.mu.Lock()
@@ -103,14 +105,14 @@ func (t *StatusTable) AllWithFaults(ctx context.Context) []ModuleStatus {
 	return out
 }
 
-// setFaultsFunc has the board ask for faults.
+// setFaultsFunc sets the function that AllWithFaults calls.
 func (t *StatusTable) setFaultsFunc(faults func(context.Context) map[string]error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.findFaults = faults
 }
 
-// All returns the standings, sorted by module.
+// All returns the statuses of all modules, sorted by module. The result is never nil.
 func (t *StatusTable) All() []ModuleStatus {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -119,7 +121,7 @@ func (t *StatusTable) All() []ModuleStatus {
 	return out
 }
 
-// remove forgets a module that has left the node.
+// remove deletes the status of a module that has left the node.
 func (t *StatusTable) remove(module string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -21,7 +21,7 @@ func TestStatusTable(t *testing.T) {
 		for _, name := range []string{"user", "gateway", "order"} {
 			b.Set(name, modules.Starting)
 		}
-		<-time.After(time.Second) // in a bubble that takes none
+		<-time.After(time.Second) // takes no real time in a synctest bubble
 		b.Set("order", modules.Ready)
 		require.Equal(t, []modules.ModuleStatus{
 			{Module: "gateway", State: modules.Starting, Since: began},

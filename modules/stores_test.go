@@ -34,7 +34,7 @@ func (h cancellingFS) Open(name string) (fs.File, error) {
 	return h.FS.Open(name)
 }
 
-// requireUnlocked requires a module's lock to be nobody's.
+// requireUnlocked requires that no process holds the module's lock.
 func requireUnlocked(t *testing.T, dir, module string) {
 	t.Helper()
 	lock, err := storage.Acquire(filepath.Join(dir, module+".lock"), storage.ThisProcess("test"))
@@ -70,7 +70,7 @@ func TestStoresOpenAndClose(t *testing.T) {
 	requireUnlocked(t, dir, "b")
 }
 
-// hostFaults asks until the stores look at their files again: a good answer holds for a second.
+// hostFaults polls Host.Check until it reports a fault, because a database caches a successful check for a second.
 func hostFaults(t *testing.T, h *modules.Host) (faults map[string]error) {
 	t.Helper()
 	require.Eventually(t, func() bool {
@@ -106,7 +106,7 @@ func TestStoreThatFailsToOpen(t *testing.T) {
 	}
 }
 
-// A start that runs out of time still gives back what it took: the process may go on to try again.
+// A start that times out still releases its locks, because the process may try again.
 func TestStoresWhenTheStartRunsOutOfTime(t *testing.T) {
 	t.Parallel()
 	ctx, end := context.WithCancel(t.Context())

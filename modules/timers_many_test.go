@@ -16,8 +16,8 @@ import (
 	"holon/modules/storage"
 )
 
-// TestManyTimers has 2,000 timers go off within a second while as many wait for another year; or, in its long form, 100,000 within a minute
-// beside a million. Each goes off once, and those of a key in the order in which they are due.
+// TestManyTimers fires 2,000 timers within a second while as many are set for next year. Its long form fires 100,000 within a minute
+// beside a million others. Each timer fires once, and the timers of a key fire in the order in which they are due.
 func TestManyTimers(t *testing.T) {
 	testenv.Proof(t)
 	t.Parallel()
@@ -102,7 +102,7 @@ func upTo(n int) []int64 {
 	return out
 }
 
-// heapBytes is how many bytes are in use.
+// heapBytes returns the number of heap bytes in use.
 func heapBytes() int64 {
 	runtime.GC()
 	var m runtime.MemStats

@@ -19,7 +19,7 @@ import (
 	"holon/transport/events"
 )
 
-// ring is an event about a bell, which the tests have announced later.
+// ring is an event about a bell, which the tests publish with a timer.
 type ring struct {
 	Bell string `json:"bell"`
 	N    int64  `json:"n"`
@@ -31,7 +31,7 @@ var (
 	ringSubscriber = contract.Subscriber{Name: "bell.ears", Topics: []contract.AnyTopic{rang, faded}}
 )
 
-// tower is a module that rings bells at their time, and remembers what it has heard.
+// tower is a module that rings bells at set times, and records the events that it receives.
 type tower struct {
 	sql    *storage.Queries[storage.DBTX]
 	outbox *events.Outbox
@@ -85,7 +85,7 @@ func (w *tower) publishAfter(t *testing.T, in time.Duration, r ring) {
 	require.NoError(t, w.write(t, func(ctx context.Context) error { return w.outbox.PublishAt(ctx, time.Now().Add(in), rang.Fact(r)) }))
 }
 
-// awaitReceived waits until so much has been heard, and returns it.
+// awaitReceived waits until n events have been received, and returns them.
 func (w *tower) awaitReceived(t *testing.T, n int) []ring {
 	t.Helper()
 	require.Eventually(t, func() bool { return len(w.all()) >= n }, 20*time.Second, time.Millisecond)

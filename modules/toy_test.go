@@ -14,7 +14,7 @@ import (
 	"holon/transport/rpc"
 )
 
-// ping asks a toy module whether it is there; pong says who answered and whom the request was made for.
+// ping is the request of a toy module's method. pong is the reply, which names the module and the user of the request.
 type (
 	ping struct {
 		Text string `json:"text"`
@@ -33,7 +33,7 @@ func method(module string, callers ...contract.Caller) contract.Method[ping, pon
 	return contract.Method[ping, pong]{Name: module + ".ping", Callers: callers}
 }
 
-// toy is a module with one method, for these callers, and whatever else it offers.
+// toy returns a module with one method for these callers, and with the further options in its Offer.
 func toy(name string, callers []contract.Caller, offers ...fx.Option) modules.Module {
 	m := method(name, callers...)
 	answer := func(context.Context, ping) (pong, error) { return pong{From: name}, nil }
@@ -46,7 +46,7 @@ func toy(name string, callers []contract.Caller, offers ...fx.Option) modules.Mo
 	}
 }
 
-// build makes the graph of a placement in a folder, starts nothing, and fills in what targets point to.
+// build wires a placement with dir as its data dir, and populates the targets from the graph. It starts nothing.
 func build(t *testing.T, p modules.Placement, dir string, targets ...any) error {
 	t.Helper()
 	graph, err := p.Options()
@@ -58,7 +58,7 @@ func build(t *testing.T, p modules.Placement, dir string, targets ...any) error 
 			fx.Annotate(prometheus.NewRegistry(), fx.As(new(prometheus.Registerer))))).Err()
 }
 
-// buildHost builds a placement of all the modules that it is made of.
+// buildHost wires a node on which all the given modules are placed.
 func buildHost(t *testing.T, dir string, all []modules.Module, targets ...any) *modules.Host {
 	t.Helper()
 	var h *modules.Host

@@ -11,17 +11,19 @@ import (
 	"holon/modules/storage"
 )
 
-// unplacedModules has what a node needs to add a module later that it did not start with. Making it runs no code of those modules, and a fault of one
-// only keeps that one from coming.
+// unplacedModules holds what a running node needs in order to add a module that it did not start with. Building it calls no
+// constructor of those modules. An invalid Offer only prevents its own module from being added.
 type unplacedModules struct {
 	offers []*part
-	// values are those of the node's own that the offers take.
+	// values holds the values of the node's graph that these Offers take.
 	values wiring.Values
-	// immovable says why a module cannot move, placed or not.
+	// immovable holds the reason for each module that cannot move, whether or not the module is placed.
 	immovable map[string]string
 }
 
-// inspectUnplaced follows isolate. The option that it returns fills in the values, and comes last in the node's graph.
+// inspectUnplaced sets l.unplaced, and must be called after assignApps. It returns an option that collects the values for the unplaced
+// modules, which must come last in the node's graph. If the node does not take the Host, no module can be added, and there is nothing
+// to inspect.
 func (l *layout) inspectUnplaced(node wiring.Usage) fx.Option {
 	unplaced := &unplacedModules{values: make(wiring.Values), immovable: make(map[string]string)}
 	if l.unplaced = unplaced; !slices.Contains(node.Takes, wiring.KeyOf[*Host]()) {
@@ -37,7 +39,7 @@ func (l *layout) inspectUnplaced(node wiring.Usage) fx.Option {
 			unplaced.offers = append(unplaced.offers, p)
 		}
 	}
-	// A module that would share a value if all were here cannot move, whatever is here now.
+	// A module cannot move if it would share a value on a node with all modules, regardless of which modules are placed now.
 	allPlaced := &layout{placement: l.placement, offers: cloneParts(slices.Concat(l.offers, unplaced.offers)), surfaces: cloneParts(l.surfaces)}
 	allPlaced.pinSharingParts(node)
 	for _, p := range allPlaced.offers {
@@ -48,8 +50,9 @@ func (l *layout) inspectUnplaced(node wiring.Usage) fx.Option {
 	return wiring.CollectInto(unplaced.nodeKeysTaken(node, wiring.Inspect(l.placement.kernelOptions(l))), unplaced.values)
 }
 
-// nodeKeysTaken returns the node's values that the offers take. Those are the kernel's, and those that the node takes itself: no other constructor
-// may run, and perhaps fail, for a module that is not here.
+// nodeKeysTaken returns the keys of the node's values that the unplaced Offers take. It includes only values that the kernel provides
+// or that the node takes itself, because no other constructor may run, and perhaps fail, for a module that is not placed. A module
+// that takes another value of the node is marked as immovable.
 func (u *unplacedModules) nodeKeysTaken(node, kernel wiring.Usage) (keys []wiring.Key) {
 	for _, p := range u.offers {
 		for _, k := range p.usage.ExternalKeys() {
@@ -75,7 +78,7 @@ func cloneParts(parts []*part) (out []*part) {
 	return out
 }
 
-// countStores counts the offers that have a database.
+// countStores returns the number of unplaced modules that have a database.
 func (u *unplacedModules) countStores() (n int) {
 	for _, p := range u.offers {
 		if slices.Contains(p.usage.Provides, wiring.KeyOf[*storage.DB]()) {
@@ -85,7 +88,7 @@ func (u *unplacedModules) countStores() (n int) {
 	return n
 }
 
-// movableOffer returns the Offer of a module of the program, or why the module cannot move.
+// movableOffer returns the Offer of a module, whether placed or not. If the module cannot move, it returns the reason instead.
 func (l *layout) movableOffer(module string) (_ *part, reason string) {
 	if reason := l.unplaced.immovable[module]; reason != "" {
 		return nil, reason

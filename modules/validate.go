@@ -18,7 +18,7 @@ import (
 	"holon/transport/events"
 )
 
-// validateModules refuses declarations that contradict each other.
+// validateModules rejects declarations that are invalid or that contradict each other.
 func validateModules(all []Module) error {
 	seen := make(map[string]bool, len(all))
 	for _, m := range all {
@@ -57,14 +57,14 @@ func validateModules(all []Module) error {
 	return cmp.Or(validateGrants(all), validateEvents(all))
 }
 
-// hasExternalCallers reports whether a contract has more than what a module on one node asks of itself on others.
+// hasExternalCallers reports whether a contract has a method that is not reserved for calls between the instances of its own module.
 func hasExternalCallers(c contract.Contract) bool {
 	return slices.ContainsFunc(c.Infos(), func(i contract.Info) bool {
 		return !slices.Equal(i.Callers, []contract.Caller{contract.Caller(c.Module)})
 	})
 }
 
-// validateHTTPModule looks at a module that is a handler, by itself and beside the others.
+// validateHTTPModule validates a [FromHTTP] module, both by itself and against the other modules. It accepts any other module.
 func validateHTTPModule(all []Module, m Module) error {
 	if m.HTTP == nil {
 		return nil
@@ -87,10 +87,10 @@ func validateHTTPModule(all []Module, m Module) error {
 	return nil
 }
 
-// maxMajorVersion is the greatest major version that nodes tell each other of.
+// maxMajorVersion is the highest major version that a node can announce to other nodes.
 const maxMajorVersion = 255
 
-// validate refuses what cannot be.
+// validate rejects invalid fields. It also checks the type of Handler, because the error from fx would be hard to understand.
 func (h *HTTP) validate() error {
 	constructor, handlerType := reflect.TypeOf(h.Handler), reflect.TypeFor[http.Handler]()
 	version, versionErr := semver.StrictNewVersion(h.Version)
@@ -117,7 +117,8 @@ func (h *HTTP) validate() error {
 	return nil
 }
 
-// validateGrants refuses a Grant or an Allow that means nothing, such as one with a misspelt name, and two that contradict each other.
+// validateGrants rejects a Grant or an Allow that can have no effect, such as one with a misspelled name. It also rejects a method
+// that is both granted and allowed to the same caller.
 func validateGrants(all []Module) error {
 	for _, m := range all {
 		if err := cmp.Or(validateCallers(all, m, m.Grants, "grant", "granted"), validateCallers(all, m, m.Allows, "allow", "allowed")); err != nil {
@@ -135,7 +136,7 @@ func validateGrants(all []Module) error {
 	return nil
 }
 
-// validateCallers checks the Grants or the Allows of a module. The verb and its participle are for the error.
+// validateCallers validates either the Grants or the Allows of m. The verb and its participle are used in the error.
 func validateCallers(all []Module, m Module, list []Grant, verb, participle string) error {
 	for _, g := range list {
 		info := g.Method.Info()
@@ -151,7 +152,7 @@ func validateCallers(all []Module, m Module, list []Grant, verb, participle stri
 	return nil
 }
 
-// validateEvents refuses declarations of topics and subscribers that contradict each other.
+// validateEvents rejects declarations of topics, subscribers and watches that contradict each other.
 func validateEvents(all []Module) error {
 	errs := []error{validateWatches(all)}
 	seen := make(map[string]bool)
@@ -177,7 +178,7 @@ func validateEvents(all []Module) error {
 	return errors.Join(errs...)
 }
 
-// validatePublicAndInbound refuses Public and Inbound topics that contradict the module's contract, or each other.
+// validatePublicAndInbound rejects Public and Inbound topics that are not in the module's contract, or that are in both lists.
 func validatePublicAndInbound(m Module) error {
 	var errs []error
 	inContract := func(field string, topics []contract.AnyTopic) {
@@ -188,7 +189,7 @@ func validatePublicAndInbound(m Module) error {
 			}
 		}
 	}
-	if len(m.Contract.Topics) > 0 { // a program may put a stand-in without topics in the place of a module with public ones
+	if len(m.Contract.Topics) > 0 { // a program may replace a module that has public topics with a stand-in that has no topics
 		inContract("Public", m.Public)
 	}
 	inContract("Inbound", m.Inbound)
@@ -201,7 +202,7 @@ func validatePublicAndInbound(m Module) error {
 	return errors.Join(errs...)
 }
 
-// validateWatches refuses a watched topic that its module does not announce. That module may be missing from the program.
+// validateWatches rejects a watched topic that its owner does not publish. It accepts a topic whose owner is not in the program.
 func validateWatches(all []Module) error {
 	for _, m := range all {
 		for _, t := range slices.Concat(m.Watches, m.SurfaceWatches) {
@@ -216,8 +217,8 @@ func validateWatches(all []Module) error {
 	return nil
 }
 
-// validateEventComponents refuses a placed module that declares topics, subscribers or watches and has nothing to announce or handle them
-// with.
+// validateEventComponents rejects a wired module that declares topics, subscribers or watches, but whose Offer lacks the option that
+// publishes or handles them.
 func validateEventComponents(m Module, c components) error {
 	if len(m.Contract.Topics) > 0 && !slices.ContainsFunc(c.Outboxes, func(o *events.Outbox) bool { return o.Module() == m.Name }) {
 		return fmt.Errorf("module %q has topics but no storage to publish them from: add modules.Storage to its Offer", m.Name)
@@ -231,7 +232,7 @@ func validateEventComponents(m Module, c components) error {
 	return nil
 }
 
-// validateInlets refuses inlets that contradict each other or the declarations of their modules.
+// validateInlets rejects inlets that contradict each other or the declarations of their modules.
 func (p Placement) validateInlets() error {
 	var errs []error
 	for at, in := range p.Inlets {
@@ -256,7 +257,8 @@ func (p Placement) validateInlets() error {
 	return errors.Join(errs...)
 }
 
-// validateOutlets refuses outlets that the modules cannot feed.
+// validateOutlets rejects outlets that are incomplete, that have an invalid or duplicate name, or that list a topic which is not
+// public.
 func validateOutlets(p Placement) error {
 	var errs []error
 	seen := make(map[string]bool)

@@ -44,7 +44,7 @@ func skyTopic(name string) contract.Topic[sighting] {
 
 var sighted, unwatched = skyTopic("sky.sighted"), skyTopic("sky.unwatched")
 
-// sky is a module that announces sightings.
+// sky is a module that publishes sightings.
 type sky struct {
 	sql    *storage.Queries[storage.DBTX]
 	outbox *events.Outbox
@@ -126,7 +126,7 @@ func TestWatchersReceiveOnlyCommittedEvents(t *testing.T) {
 		n.AwaitEvents(t)
 		n.Restart(t, "eye")
 		s.publish(t, sighting{N: 3})
-		n.Restart(t, "sky") // which sends what waits before it stops
+		n.Restart(t, "sky") // the stop sends the queued events first
 		for i := range int64(10) {
 			s.publish(t, sighting{N: 4 + i})
 		}

@@ -22,7 +22,7 @@ import (
 	"holon/transport/status"
 )
 
-// optionByResultKey are the types that the constructors of the kernel's options return, with the option.
+// optionByResultKey maps each type that a constructor must return for one of the kernel's options to the name of that option.
 var optionByResultKey = map[wiring.Key]string{
 	wiring.KeyOf[Runner]():                "modules.Run",
 	wiring.KeyOf[[]rpc.Handler]():         "modules.Methods",
@@ -38,7 +38,7 @@ var optionByResultKey = map[wiring.Key]string{
 // storageKeys are the values that Storage provides.
 var storageKeys = []wiring.Key{wiring.KeyOf[*storage.DB](), wiring.KeyOf[*eventlog.Log](), wiring.KeyOf[*events.Outbox]()}
 
-// explainError turns what fx found wrong in the graph of some parts into errors that name the module and the remedy.
+// explainError turns an error that fx found in the graph of these parts into an error that names the module and the remedy.
 func (l *layout) explainError(parts []*part, cause error) error {
 	var texts []string
 	for _, p := range parts {
@@ -70,6 +70,7 @@ func (l *layout) explainError(parts []*part, cause error) error {
 	}
 }
 
+// explainMissing returns advice for a part that takes the value k, which nothing provides. It tries the most specific causes first.
 func (l *layout) explainMissing(p *part, k wiring.Key) string {
 	takes := fmt.Sprintf("%s takes %v", p.title, k)
 	for _, m := range l.placement.All {
@@ -117,7 +118,7 @@ func (l *layout) explainMissing(p *part, k wiring.Key) string {
 	return takes + ", which nothing provides: add its constructor to the Offer with fx.Provide"
 }
 
-// explainMissingClient says why a part does not get a type of another module's contract. It returns "" for any other type.
+// explainMissingClient explains why a part does not get a type from the contract of another module. It returns "" for any other type.
 func (l *layout) explainMissingClient(p *part, k wiring.Key) string {
 	for _, m := range l.placement.All {
 		switch {
@@ -131,6 +132,7 @@ func (l *layout) explainMissingClient(p *part, k wiring.Key) string {
 	return ""
 }
 
+// explainDuplicate returns advice for a part that provides the value k twice.
 func (p *part) explainDuplicate(k wiring.Key) string {
 	switch option, ok := optionByResultKey[k]; {
 	case k == wiring.KeyOf[Runner]():
@@ -144,16 +146,18 @@ func (p *part) explainDuplicate(k wiring.Key) string {
 	}
 }
 
+// explainNonConstructor returns advice for a part that passes a value of type t where fx expects a constructor.
 func (p *part) explainNonConstructor(t reflect.Type) string {
 	for _, k := range p.usage.ExternalKeys() {
-		if option, ok := optionByResultKey[k]; ok && k.Name == "" { // middleware is open wherever a module has none
+		// skip middleware, whose optional named keys are external in every module that has none
+		if option, ok := optionByResultKey[k]; ok && k.Name == "" {
 			return fmt.Sprintf("%s gives %s a value of type %v: give it a constructor that returns %v", p.title, option, t, k)
 		}
 	}
 	return fmt.Sprintf("%s has a value of type %v where a constructor must be: give a function that returns the value (New, not New())", p.title, t)
 }
 
-// explainConflicts names the types that two parts of the node's graph both provide, if that is the cause.
+// explainConflicts returns advice for each type that two parts of the node's graph both provide, if that is the cause of the error.
 func explainConflicts(parts []*part, cause error) (texts []string) {
 	for i, p := range parts {
 		for _, other := range parts[:i] {
@@ -166,7 +170,7 @@ func explainConflicts(parts []*part, cause error) (texts []string) {
 	return texts
 }
 
-// warnAboutSharedValues logs each shared value.
+// warnAboutSharedValues logs a warning for each value that two modules share.
 func (l *layout) warnAboutSharedValues(log *slog.Logger) {
 	for _, s := range l.sharedValues {
 		log.Warn("two modules share a provider: this fails on separate nodes, and neither can be restarted",
@@ -175,8 +179,8 @@ func (l *layout) warnAboutSharedValues(log *slog.Logger) {
 	}
 }
 
-// warnAboutUnboundMethods names the methods of hand-written clients that would fail at a request. The node starts all the same: a program may
-// leave out a method that it never calls, or set its function later.
+// warnAboutUnboundMethods logs the methods of hand-written clients that would panic when called. This is not an error, because a
+// program may omit a method that it never calls, or set its function later.
 func warnAboutUnboundMethods(log *slog.Logger, all []Module) {
 	for _, m := range all {
 		if unbound := m.clientConstructors().UnboundMethods(); unbound != nil {
