@@ -163,7 +163,7 @@ func (h *Host) StopModules(ctx context.Context, names ...string) error {
 	if err != nil {
 		return err
 	}
-	h.runs.markStopped(runs)
+	h.runs.recordStopped(runs)
 	return runs.stopAndClose(ctx)
 }
 
@@ -188,7 +188,7 @@ func (h *Host) StartModules(ctx context.Context, names ...string) error {
 	if err := runs.startAll(ctx, h.claimHome); err != nil {
 		return h.recordFailedStart(runs, err)
 	}
-	h.runs.markStarted(runs, nil)
+	h.runs.recordStarted(runs, nil)
 	for _, run := range runs {
 		h.Events().Wake(run.name)
 	}
@@ -197,7 +197,7 @@ func (h *Host) StartModules(ctx context.Context, names ...string) error {
 
 // recordFailedStart marks the runs as stopped because of cause, and returns cause.
 func (h *Host) recordFailedStart(runs runList, cause error) error {
-	h.runs.markStarted(runs, cause)
+	h.runs.recordStarted(runs, cause)
 	for _, run := range runs {
 		h.node.statuses.Set(run.name, Stopping)
 	}

@@ -14,14 +14,14 @@ import (
 	"holon/transport/status"
 )
 
-// eventRecorder records the starts and stops of runners, in order. It needs no lock, because a Host starts and stops them one at a
+// runnerLog records the starts and stops of runners, in order. It needs no lock, because a Host starts and stops them one at a
 // time.
-type eventRecorder struct{ entries []string }
+type runnerLog struct{ entries []string }
 
 // runner records its start and its stop, and can be made to fail at the start.
 type runner struct {
 	name  string
-	d     *eventRecorder
+	d     *runnerLog
 	fault error
 }
 
@@ -33,7 +33,7 @@ func (r *runner) Start(context.Context) error {
 func (r *runner) Stop() { r.d.entries = append(r.d.entries, "stop "+r.name) }
 
 // toyWithRunner returns a toy module with a runner.
-func toyWithRunner(d *eventRecorder, name string, fault error) modules.Module {
+func toyWithRunner(d *runnerLog, name string, fault error) modules.Module {
 	return toy(name, []contract.Caller{"node"}, modules.Run(func() modules.Runner { return &runner{name, d, fault} }))
 }
 
@@ -48,7 +48,7 @@ func states(b *modules.StatusTable) map[string]modules.State {
 
 func TestHostStartsAndStops(t *testing.T) {
 	t.Parallel()
-	d := &eventRecorder{}
+	d := &runnerLog{}
 	var b *modules.StatusTable
 	var dispatcher *rpc.Dispatcher
 	h := buildHost(t, t.TempDir(), []modules.Module{toyWithRunner(d, "c", nil), toyWithRunner(d, "a", nil), toy("b", nil)}, &b, &dispatcher)
@@ -76,7 +76,7 @@ func TestHostStartsAndStops(t *testing.T) {
 
 func TestRunnerThatFailsToStart(t *testing.T) {
 	t.Parallel()
-	d, fault := &eventRecorder{}, errors.New("no luck")
+	d, fault := &runnerLog{}, errors.New("no luck")
 	var b *modules.StatusTable
 	var dispatcher *rpc.Dispatcher
 	h := buildHost(t, t.TempDir(),

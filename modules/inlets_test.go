@@ -146,20 +146,20 @@ type nodeSetup struct {
 // node runs the module pay with the inlet bank.
 type node struct {
 	*ledger
-	host     *modules.Host
-	source   *fakeSource
-	metrics  *prometheus.Registry
-	logLines syncList[string]
+	host       *modules.Host
+	source     *fakeSource
+	metrics    *prometheus.Registry
+	logEntries syncList[string]
 }
 
 // Write records a line of the node's log.
 func (n *node) Write(line []byte) (int, error) {
-	n.logLines.add(string(line))
+	n.logEntries.add(string(line))
 	return len(line), nil
 }
 
 func (n *node) countInLog(text string) int {
-	return strings.Count(strings.Join(n.logLines.all(), ""), text)
+	return strings.Count(strings.Join(n.logEntries.all(), ""), text)
 }
 
 var boots atomic.Int64

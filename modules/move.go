@@ -79,7 +79,7 @@ func (h *Host) Hold(ctx context.Context, module string) (since time.Time, err er
 	}
 	run, uncancelled := runs[0], context.WithoutCancel(ctx)
 	if !run.running {
-		h.runs.markStopped(runs)
+		h.runs.recordStopped(runs)
 		return time.Now(), runs.stopAndClose(uncancelled) // a database that was busy during the stop is still open
 	}
 	if since, err = run.hold(ctx); err != nil {
@@ -88,7 +88,7 @@ func (h *Host) Hold(ctx context.Context, module string) (since time.Time, err er
 		return since, err
 	}
 	run.hidden = true
-	h.runs.markHeld(module)
+	h.runs.recordHeld(module)
 	if err := runs.stopWork(uncancelled); err != nil {
 		h.node.log.Warn("a module did not stop cleanly", "module", module, "err", err)
 	}

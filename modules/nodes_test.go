@@ -38,7 +38,7 @@ type clusterNode struct {
 	instance string
 	calls    *rpc.Dispatcher
 	mesh     *mesh.Node
-	board    *modules.StatusTable
+	statuses *modules.StatusTable
 	api      *web.API
 }
 
@@ -109,7 +109,7 @@ func (s *testCluster) start(name string, placed ...string) *clusterNode {
 		API      *web.API `optional:"true"`
 		Handlers *adapter.Adapter
 	}
-	require.NoError(t, p.Wire(log, fx.Populate(&out, &n.Host, &n.calls, &n.board), fx.Supply(door, n.mesh, n.mesh.Remote()),
+	require.NoError(t, p.Wire(log, fx.Populate(&out, &n.Host, &n.calls, &n.statuses), fx.Supply(door, n.mesh, n.mesh.Remote()),
 		fx.Supply(modules.Node{Name: name, Boot: "boot", DataDir: s.dir, Dir: t.TempDir()}, fx.Annotate(metrics, fx.As(new(prometheus.Registerer))))))
 	n.api = out.API
 	require.NoError(t, n.mesh.Attach(n.calls, out.Handlers, 64))

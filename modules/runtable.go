@@ -114,9 +114,9 @@ func (t *runTable) put(run *moduleRun) {
 	t.setPlaced(append(t.placed.without(run.name), run))
 }
 
-// markStarted records the end of a start, which has failed if startErr is not nil. In either case the modules are then placed, and no
+// recordStarted records the end of a start, which has failed if startErr is not nil. In either case the modules are then placed, and no
 // longer held.
-func (t *runTable) markStarted(runs runList, startErr error) {
+func (t *runTable) recordStarted(runs runList, startErr error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	all := t.placed
@@ -131,8 +131,8 @@ func (t *runTable) markStarted(runs runList, startErr error) {
 	t.setPlaced(all)
 }
 
-// markStopped records that the runs have been stopped.
-func (t *runTable) markStopped(runs runList) {
+// recordStopped records that the runs have been stopped.
+func (t *runTable) recordStopped(runs runList) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, run := range runs {
@@ -140,8 +140,8 @@ func (t *runTable) markStopped(runs runList) {
 	}
 }
 
-// markHeld records that a module is stopped for a hand-over.
-func (t *runTable) markHeld(module string) {
+// recordHeld records that a module is stopped for a hand-over.
+func (t *runTable) recordHeld(module string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.stopped[module], t.held[module] = nil, time.Now()
