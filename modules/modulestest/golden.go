@@ -118,7 +118,7 @@ func renderFields(path string, t reflect.Type) []string {
 	switch {
 	case t == reflect.TypeFor[time.Time]():
 		return []string{path + ": time"}
-	case contract.CrossesAsText(t):
+	case contract.EncodesAsText(t):
 		return []string{path + ": text"}
 	case t.Kind() == reflect.Struct:
 		var out []string
