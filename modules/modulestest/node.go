@@ -62,10 +62,7 @@ func Start(t *testing.T, mode Mode, placed []modules.Module, options ...Option) 
 	n := &Node{t: t, placed: placed, Dir: c.dir, Database: c.database, feeds: c.addFeeds(placed)}
 	t.Cleanup(n.Stop)
 	if mode.separateNodes {
-		n.peers = newPeers(t, c, placed)
-		for _, p := range n.peers {
-			n.units = append(n.units, p.unit)
-		}
+		n.addPeers(c)
 	} else {
 		n.units = []*unit{newUnit(t, c, placed, modules.Names(placed), mode.strict)}
 		n.Metrics = n.units[0].metrics

@@ -41,9 +41,12 @@ const (
 	maxGatewayConns = 4096
 )
 
-// newPeers wires a peer and its unit for each module. It adds a last peer that runs no module, from which the test makes its calls.
-func newPeers(t *testing.T, c *config, placed []modules.Module) (peers []*peer) {
+// addPeers wires a peer and its unit for each module, and a last peer that runs no module, from which the test makes its calls. It adds
+// each peer to the node as soon as the peer is wired, so that Stop closes it even if the wiring of a later peer fails the test.
+func (n *Node) addPeers(c *config) {
+	t, placed := n.t, n.placed
 	t.Helper()
+	var peers []*peer
 	instances := make(map[string][]string)
 	authority, err := trust.NewAuthority("test")
 	require.NoError(t, err)
@@ -69,8 +72,8 @@ func newPeers(t *testing.T, c *config, placed []modules.Module) (peers []*peer) 
 		}
 		p.unit = newUnit(t, c, placed, unitModules, false, p.meshOption(c, slices.Concat(placed, c.elsewhere)))
 		require.NoError(t, p.mesh.Attach(p.unit.dispatcher, p.unit.adapter, maxGatewayConns))
+		n.peers, n.units = append(n.peers, p), append(n.units, p.unit)
 	}
-	return peers
 }
 
 // callerNames returns every caller that a test may pass to Client: the gateway, the modules, and the callers that they permit.

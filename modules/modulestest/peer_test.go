@@ -1,0 +1,38 @@
+package modulestest
+
+import (
+	"os"
+	"os/exec"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
+
+	"holon/modules"
+	"holon/transport/events"
+)
+
+// TestPeersRemainAfterFailedWiring checks that Stop finds the peers that were wired before a failure. The wiring fails the test, so
+// the test runs itself in another process.
+func TestPeersRemainAfterFailedWiring(t *testing.T) {
+	t.Parallel()
+	const inChild = "FAIL_WIRING"
+	if os.Getenv(inChild) != "" {
+		n := &Node{t: t, placed: []modules.Module{{Name: "shop", Offer: fx.Options()}}}
+		t.Cleanup(func() {
+			n.Stop()
+			t.Logf("peers closed: %d", len(n.peers))
+		})
+		units := 0
+		n.addPeers(newConfig(t.TempDir(), Delivery(func(*events.Settings) { // runs while each unit is wired
+			units++
+			require.Less(t, units, 2, "the wiring of the second unit fails")
+		})))
+		return
+	}
+	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
+	child.Env = append(os.Environ(), inChild+"=1")
+	out, err := child.CombinedOutput()
+	require.Error(t, err, "%s", out)
+	require.Contains(t, string(out), "peers closed: 1\n")
+}
