@@ -50,7 +50,7 @@ func hashFile(ctx context.Context, path string, w io.Writer) (sum string, bytes 
 	}
 	defer func() { _ = f.Close() }() // the file was only read
 	h := sha256.New()
-	bytes, err = io.CopyBuffer(io.MultiWriter(h, w), struct{ io.Reader }{contextReader{ctx, f}}, make([]byte, 1<<20))
+	bytes, err = io.CopyBuffer(io.MultiWriter(h, w), contextReader{ctx, f}, make([]byte, 1<<20))
 	if err != nil {
 		return "", 0, fmt.Errorf("read %s: %w", path, err)
 	}
@@ -177,9 +177,5 @@ func inodeNumber(path string) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	s, ok := info.Sys().(*syscall.Stat_t)
-	if !ok {
-		return 0, fmt.Errorf("%s has no inode number", path)
-	}
-	return s.Ino, nil
+	return info.Sys().(*syscall.Stat_t).Ino, nil
 }

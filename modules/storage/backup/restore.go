@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"holon/modules/storage"
+	"holon/modules/storage/internal/disk"
 	"holon/transport/formats"
 )
 
@@ -259,11 +260,8 @@ func (r *restorer) existingFiles() (files []string, err error) {
 // stage copies the stores into the staging folder, where no module opens them, and prepares them. It returns the plan for the swap.
 func (r *restorer) stage(ctx context.Context) (*swapPlan, error) {
 	dir := storage.RestoreDir(r.DataDir)
-	if err := os.Mkdir(dir, 0o700); err != nil {
+	if err := disk.MkdirForOwner(dir); err != nil {
 		return nil, fmt.Errorf("create the staging folder: %w", err)
-	}
-	if err := r.owner.GiveDir(dir); err != nil {
-		return nil, err
 	}
 	if err := storage.SpillTo(ctx, dir); err != nil {
 		return nil, err

@@ -59,7 +59,7 @@ func Take(ctx context.Context, p Params) (m Manifest, err error) {
 	if err := p.checkJournalSpace(); err != nil {
 		return Manifest{}, fmt.Errorf("take a backup: %w", err)
 	}
-	t, err := createTarget(p.To, p)
+	t, err := createTarget(p)
 	if err != nil {
 		return Manifest{}, fmt.Errorf("take a backup: %w", err)
 	}

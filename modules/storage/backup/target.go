@@ -29,8 +29,8 @@ const (
 )
 
 // createTarget creates and locks the partial folder, and removes the files that a crashed backup has left in it.
-func createTarget(to string, p Params) (_ *targetDir, err error) {
-	dir, err := filepath.Abs(to)
+func createTarget(p Params) (_ *targetDir, err error) {
+	dir, err := filepath.Abs(p.To)
 	if err != nil {
 		return nil, fmt.Errorf("find the folder for the backup: %w", err)
 	}

@@ -74,10 +74,9 @@ func compareContents(contents storage.Contents, s Store) error {
 // diffCounts describes each name whose count differs between the file and the manifest. countFormat formats a name and its count in
 // the file, and missingFormat formats a name that the file lacks.
 func diffCounts(inFile, inManifest map[string]int64, countFormat, missingFormat string) (differences []string) {
-	all := map[string]int64{}
-	maps.Copy(all, inFile)
-	maps.Copy(all, inManifest)
-	for _, name := range slices.Sorted(maps.Keys(all)) {
+	names := slices.AppendSeq(slices.Collect(maps.Keys(inFile)), maps.Keys(inManifest))
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
 		n, isInFile := inFile[name]
 		want, isInManifest := inManifest[name]
 		if isInFile == isInManifest && n == want {

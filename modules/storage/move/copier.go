@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"holon/modules/storage"
+	"holon/modules/storage/internal/disk"
 	"holon/modules/storage/internal/presence"
 	"holon/modules/storage/postgres"
 )
@@ -212,16 +213,10 @@ func (c *moduleCopy) migrateInStagingDir(ctx context.Context, server *storage.Se
 	if err := removeStagingDir(c.DataDir); err != nil {
 		return err
 	}
-	owner, err := storage.FileOwnerOf(c.DataDir)
-	if err == nil {
-		err = os.Mkdir(c.stagingDir(), 0o700)
+	if err := disk.MkdirForOwner(c.stagingDir()); err != nil {
+		return err
 	}
-	if err == nil {
-		err = owner.GiveDir(c.stagingDir())
-	}
-	if err == nil {
-		_, err = c.migrate(ctx, c.stagingDir(), server)
-	}
+	_, err := c.migrate(ctx, c.stagingDir(), server)
 	return err
 }
 
