@@ -7,22 +7,27 @@ import (
 	"os"
 	"os/exec"
 	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // nobodyID is the user and group ID under which PostgreSQL's programs run if the test runs as root, because they refuse to run as
 // root.
 const nobodyID = 65534
 
-// TempDir creates a temporary folder to which a program started by Command can write.
-func TempDir() (string, error) {
+// TempDir creates a temporary folder to which a program started by Command can write. The caller must remove it, because the shared
+// server outlives the test that starts it.
+func TempDir(t testing.TB) string {
+	t.Helper()
 	dir, err := os.MkdirTemp("", "holon-postgres-")
-	if err != nil || os.Geteuid() != 0 {
-		return dir, err
+	require.NoError(t, err)
+	if os.Geteuid() == 0 {
+		if err := os.Chown(dir, nobodyID, nobodyID); err != nil {
+			t.Fatal(errors.Join(err, os.Remove(dir)))
+		}
 	}
-	if err := os.Chown(dir, nobodyID, nobodyID); err != nil {
-		return "", errors.Join(err, os.Remove(dir))
-	}
-	return dir, nil
+	return dir
 }
 
 // Command returns a command that runs in dir. If the test runs as root, the command runs as the user nobody.

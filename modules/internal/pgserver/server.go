@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/require"
 
 	"holon/transport/wake"
 )
@@ -83,11 +84,7 @@ func Shared(t testing.TB, binDir string) *Server {
 	shared.mu.Lock()
 	defer shared.mu.Unlock()
 	if shared.users == 0 {
-		s, err := start(binDir, initSharedData)
-		if err != nil {
-			t.Fatal(err)
-		}
-		shared.Server = s
+		shared.Server = start(t, binDir, initSharedData)
 	}
 	shared.users++
 	s := shared.Server
@@ -95,9 +92,7 @@ func Shared(t testing.TB, binDir string) *Server {
 		shared.mu.Lock()
 		defer shared.mu.Unlock()
 		if shared.users--; shared.users == 0 {
-			if err := s.Close(); err != nil {
-				t.Error(err)
-			}
+			require.NoError(t, s.Close())
 		}
 	})
 	return s
@@ -110,15 +105,8 @@ func Start(t testing.TB, binDir string, initCommand []string, settings ...string
 	if initCommand == nil {
 		initCommand = initdbCommand
 	}
-	s, err := start(binDir, func(s *Server) error { return s.initData(initCommand) }, settings...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := s.Close(); err != nil {
-			t.Error(err)
-		}
-	})
+	s := start(t, binDir, func(s *Server) error { return s.initData(initCommand) }, settings...)
+	t.Cleanup(func() { require.NoError(t, s.Close()) })
 	return s
 }
 
@@ -126,9 +114,7 @@ func Start(t testing.TB, binDir string, initCommand []string, settings ...string
 func (s *Server) Database(t testing.TB) string {
 	t.Helper()
 	name := NewDatabaseName()
-	if err := s.Exec("CREATE DATABASE " + name); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Exec("CREATE DATABASE "+name))
 	return s.URL(name)
 }
 
@@ -165,23 +151,20 @@ func SkipMissingProgram(t testing.TB, program, advice string) {
 var initdbCommand = []string{"initdb", "-U", "holon", "-A", "trust", "-E", "UTF8", "--locale=C"}
 
 // start creates a temporary folder, calls initData to create the data in it, and starts a server on a free port.
-func start(binDir string, initData func(*Server) error, settings ...string) (_ *Server, err error) {
-	s := &Server{BinDir: binDir, settings: settings}
-	if s.dir, err = TempDir(); err != nil {
-		return nil, err
+func start(t testing.TB, binDir string, initData func(*Server) error, settings ...string) *Server {
+	t.Helper()
+	s := &Server{BinDir: binDir, settings: settings, dir: TempDir(t)}
+	err := initData(s)
+	if err == nil {
+		s.Port, err = FreePort()
 	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, os.RemoveAll(s.dir))
-		}
-	}()
-	if err := initData(s); err != nil {
-		return nil, err
+	if err == nil {
+		err = s.Run()
 	}
-	if s.Port, err = FreePort(); err != nil {
-		return nil, err
+	if err != nil {
+		t.Fatal(errors.Join(err, os.RemoveAll(s.dir)))
 	}
-	return s, s.Run()
+	return s
 }
 
 func (s *Server) command(name string, args ...string) *exec.Cmd {

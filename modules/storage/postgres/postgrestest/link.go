@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"holon/modules/internal/pgserver"
 )
 
@@ -38,9 +40,7 @@ func StartLink(t testing.TB, address string, delay time.Duration) *Link {
 	t.Helper()
 	u := parseAddress(t, address)
 	listener, err := pgserver.Listen()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	l := &Link{serverAddr: u.Host, delay: delay}
 	l.connCtx, l.cancelConns = context.WithCancel(context.Background())
 	u.Host = listener.Addr().String()

@@ -2,7 +2,6 @@ package postgrestest
 
 import (
 	"bufio"
-	"errors"
 	"fmt"
 	"io"
 	"net/url"
@@ -12,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 
 	"holon/modules/internal/pgserver"
 )
@@ -28,19 +29,10 @@ func Pooler(t testing.TB, address, mode string, settings ...string) string {
 		}
 	}
 	u := parseAddress(t, address)
-	dir, err := pgserver.TempDir()
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := os.RemoveAll(dir); err != nil {
-			t.Error(err)
-		}
-	})
+	dir := pgserver.TempDir(t)
+	t.Cleanup(func() { require.NoError(t, os.RemoveAll(dir)) })
 	port, err := pgserver.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	// The file lists only the user of the address. PgBouncer connects as that user to look up all other users on the server.
 	password, _ := u.User.Password()
 	users := fmt.Sprintf("\"%s\" \"%s\"\n", u.User.Username(), strings.ReplaceAll(password, `"`, `""`))
@@ -57,26 +49,19 @@ pool_mode = %s
 %s
 `, u.Hostname(), u.Port(), port, u.User.Username(), mode, strings.Join(settings, "\n"))
 	for name, text := range map[string]string{"users": users, "pgbouncer.ini": ini} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644))
 	}
-	if err := runPooler(t, pgserver.Command(dir, bin, "pgbouncer.ini")); err != nil {
-		t.Fatal(err)
-	}
+	runPooler(t, pgserver.Command(dir, bin, "pgbouncer.ini"))
 	u.Host = fmt.Sprintf("127.0.0.1:%d", port)
 	return u.String()
 }
 
 // runPooler starts PgBouncer, waits until it accepts connections, and kills it when the test ends.
-func runPooler(t testing.TB, cmd *exec.Cmd) error {
+func runPooler(t testing.TB, cmd *exec.Cmd) {
+	t.Helper()
 	log, err := cmd.StderrPipe()
-	if err != nil {
-		return err
-	}
-	if err := cmd.Start(); err != nil {
-		return err
-	}
+	require.NoError(t, err)
+	require.NoError(t, cmd.Start())
 	var reading sync.WaitGroup
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill() // the process may have exited already
@@ -87,11 +72,11 @@ func runPooler(t testing.TB, cmd *exec.Cmd) error {
 	for scanner := bufio.NewScanner(log); scanner.Scan(); {
 		if strings.Contains(scanner.Text(), "process up") {
 			reading.Go(func() { _, _ = io.Copy(io.Discard, log) }) // drain the log until the process exits
-			return nil
+			return
 		}
 		output += "\n" + scanner.Text()
 	}
-	return errors.New("PgBouncer did not start:" + output)
+	t.Fatal("PgBouncer did not start:" + output)
 }
 
 // parseAddress parses a URL, and fails the test unless the URL has exactly one host and a port.

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"holon/modules/internal/pgserver"
 	"holon/transport/wake"
 )
@@ -51,14 +53,9 @@ func (p *Pair) CancelWaits(t testing.TB) (stop func()) {
 // FailOver crashes the primary and promotes the standby. If the standby was killed, FailOver restarts it after the crash.
 func (p *Pair) FailOver(t testing.TB) {
 	t.Helper()
-	err := p.Primary.Kill()
-	if err == nil && !p.Standby.process.Running() {
-		err = p.Standby.Run()
+	require.NoError(t, p.Primary.Kill())
+	if !p.Standby.process.Running() {
+		require.NoError(t, p.Standby.Run())
 	}
-	if err == nil {
-		err = p.Standby.process.Exec(`SELECT pg_promote()`)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, p.Standby.process.Exec(`SELECT pg_promote()`))
 }
