@@ -62,7 +62,7 @@ func newUnit(t *testing.T, c *config, all []modules.Module, placed []string, str
 	require.NoError(t, p.Wire(c.log, fx.Options(extra...), fx.Populate(&out, &u.dispatcher, &u.adapter, &u.host, &u.watchHub),
 		fx.Supply(modules.Node{Name: "test", Version: "test", Boot: "boot", DataDir: c.dir, Dir: c.dir, Server: storageServer(t, c.database)}),
 		fx.Provide(func() prometheus.Registerer {
-			u.metrics = prometheus.NewRegistry()
+			u.metrics = prometheus.NewRegistry() // Wire may run the constructors twice, and each attempt needs an empty registry
 			return u.metrics
 		})))
 	u.api = out.API

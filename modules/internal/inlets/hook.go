@@ -70,14 +70,14 @@ func (h *hook) handle(ctx context.Context, req hookRequest) (none struct{}, err 
 	m, err := h.verify(header, req.Body)
 	if status.CodeOf(err) == status.Unavailable {
 		if h.markBlocked("requests cannot be verified: " + err.Error()) {
-			h.log.WarnContext(ctx, "the inlet cannot verify requests, so it rejects all of them", "err", err)
+			h.env.Log.WarnContext(ctx, "the inlet cannot verify requests, so it rejects all of them", "err", err)
 		}
 		return none, errTryAgain(h.Name)
 	}
 	if err != nil {
 		total := h.unverified.Add(1)
 		h.unverifiedLog.Do(func() {
-			h.log.WarnContext(ctx, "the inlet refused a request that it could not verify", "err", err, "refused_so_far", total)
+			h.env.Log.WarnContext(ctx, "the inlet refused a request that it could not verify", "err", err, "refused_so_far", total)
 		})
 		return none, status.New(status.Unauthenticated, "hook_unverified", "%s", err)
 	}

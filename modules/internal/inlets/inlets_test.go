@@ -74,7 +74,7 @@ func TestReceiveIsCalledAgain(t *testing.T) {
 			}
 			return errors.New("refused\nby the broker")
 		}
-		r := &receiver{writer: &writer{inlet: in, log: slog.New(slog.NewTextHandler(&log, nil))}, hub: new(Hub), client: client}
+		r := &receiver{writer: &writer{inlet: in, env: broker.Env{Log: slog.New(slog.NewTextHandler(&log, nil))}}, hub: new(Hub), client: client}
 		var running sync.WaitGroup
 		running.Go(func() { r.run(ctx) })
 		running.Wait()

@@ -97,7 +97,7 @@ func (r *receiver) startReceiving(ctx context.Context, receiveLoop *sync.WaitGro
 			r.setState(stateFailing, err.Error())
 			if r.failures == 0 {
 				r.failingSince = time.Now()
-				r.log.Warn("the inlet cannot receive, and keeps trying", "from", r.describeSource(), "err", err)
+				r.env.Log.Warn("the inlet cannot receive, and keeps trying", "from", r.describeSource(), "err", err)
 			}
 			r.failures++
 			_ = wake.Sleep(ctx, reconnectBackoff.Delay(r.failures-1)) // the loop's condition checks ctx
@@ -128,7 +128,7 @@ func (r *receiver) runConnection(ctx context.Context) error {
 			}
 		case <-stable:
 			if r.failures > 0 {
-				r.log.Info("the inlet receives again", "after", (time.Since(r.failingSince) - stableConnectionAge).Round(time.Millisecond))
+				r.env.Log.Info("the inlet receives again", "after", (time.Since(r.failingSince) - stableConnectionAge).Round(time.Millisecond))
 			}
 			r.failures = 0
 		}
@@ -140,7 +140,7 @@ func (r *receiver) callReceive(ctx context.Context, s *sink) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			if err = fmt.Errorf("the broker's client panicked: %v", p); r.failures == 0 {
-				r.log.Error("the client of a broker panicked", "err", err, "stack", string(debug.Stack()))
+				r.env.Log.Error("the client of a broker panicked", "err", err, "stack", string(debug.Stack()))
 			}
 		}
 	}()

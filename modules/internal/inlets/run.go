@@ -53,7 +53,7 @@ func (h *Hub) NewRun(p RunParams) (*Run, error) {
 		}
 		env := p.Env
 		env.Name, env.Log = in.Name, env.Log.With("inlet", in.Name)
-		w := &writer{inlet: in, converter: conv, outbox: p.Outbox, store: p.Store, env: env, log: env.Log, parkedLog: rate.Sometimes{Interval: time.Minute}}
+		w := &writer{inlet: in, converter: conv, outbox: p.Outbox, store: p.Store, env: env, parkedLog: rate.Sometimes{Interval: time.Minute}}
 		if in.Hook != nil {
 			r.hooks = append(r.hooks, &hook{writer: w, unverifiedLog: rate.Sometimes{Interval: time.Minute}, writeLock: make(chan struct{}, 1)})
 		} else {

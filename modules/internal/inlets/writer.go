@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -39,9 +38,8 @@ type writer struct {
 	converter *converter
 	outbox    *events.Outbox
 	store     events.ArrivalLog
-	// env is passed to the Open method of the inlet's Source or Hook.
+	// env is passed to the Open method of the inlet's Source or Hook. The writer logs to env.Log too.
 	env broker.Env
-	log *slog.Logger
 	// parkedLog limits the warnings about parked messages to one per minute.
 	parkedLog rate.Sometimes
 }
@@ -72,12 +70,12 @@ func (w *writer) write(ctx context.Context, arrivals []*events.Arrival) (remaini
 		}
 		if err != nil {
 			if ctx.Err() == nil && w.markBlocked("messages cannot be stored: "+err.Error()) {
-				w.log.Warn("the inlet cannot store messages, so it does not acknowledge them", "err", err)
+				w.env.Log.Warn("the inlet cannot store messages, so it does not acknowledge them", "err", err)
 			}
 			return arrivals, err
 		}
 		if since := w.clearBlocked(); !since.IsZero() {
-			w.log.Info("the inlet stores messages again", "after", time.Since(since).Round(time.Millisecond))
+			w.env.Log.Info("the inlet stores messages again", "after", time.Since(since).Round(time.Millisecond))
 		}
 		w.countResults(arrivals[:n])
 		arrivals = arrivals[n:]
@@ -122,7 +120,7 @@ func (w *writer) countResults(arrivals []*events.Arrival) {
 		default:
 			total := w.parked.Add(1)
 			w.parkedLog.Do(func() {
-				w.log.Warn("a bad message is parked", "event", a.Event.ID, "reason", a.Reason, "parked_so_far", total,
+				w.env.Log.Warn("a bad message is parked", "event", a.Event.ID, "reason", a.Reason, "parked_so_far", total,
 					"hint", "holon events show "+a.Event.ID)
 			})
 		}
