@@ -3,6 +3,8 @@ package postgres
 import (
 	"context"
 	"database/sql"
+
+	"holon/modules/storage/internal/pgdriver"
 )
 
 // Forget clears the error that has been recorded for ctx.
@@ -90,3 +92,43 @@ type Last = CommitStatement
 
 // Deprecated: Use [ErrRolledBack].
 var ErrUndone = ErrRolledBack
+
+// Begin starts a transaction, but sends nothing before its first statement. With loose, the transaction is READ COMMITTED, and is not
+// serialized with others.
+//
+// Deprecated: Use the transactions of database/sql.
+func (s Session) Begin(loose bool) error {
+	return pgdriver.WithSession(s.Conn, func(s *pgdriver.Session) error {
+		s.Begin(loose, false)
+		return nil
+	})
+}
+
+// Commit sends the last statements and the commit in one message. It returns an error if the server turns the commit into a rollback,
+// although the server reports that as a success. It also returns an error, of kind Unavailable, if the wait for the standby was
+// cancelled. A failover may or may not lose such a commit.
+//
+// Deprecated: Use the transactions of database/sql.
+func (s Session) Commit(ctx context.Context, last []CommitStatement) error {
+	all := make([]pgdriver.CommitStatement, len(last))
+	for i, l := range last {
+		all[i] = pgdriver.CommitStatement(l)
+	}
+	return pgdriver.WithSession(s.Conn, func(s *pgdriver.Session) error {
+		_, err := s.Commit(ctx, all, false)
+		if err == nil {
+			s.End()
+		}
+		return err
+	})
+}
+
+// Rollback rolls the transaction back.
+//
+// Deprecated: Use the transactions of database/sql.
+func (s Session) Rollback(ctx context.Context) error {
+	return pgdriver.WithSession(s.Conn, func(s *pgdriver.Session) error {
+		defer s.End()
+		return s.Rollback(ctx)
+	})
+}

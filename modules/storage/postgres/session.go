@@ -9,8 +9,7 @@ import (
 	"holon/modules/storage/internal/pgdriver"
 )
 
-// Session runs transactions on one connection. A transaction needs no round trips of its own: BEGIN is sent with its first statement,
-// and COMMIT with its last statements.
+// Session gives access to the state of the driver's session behind a connection.
 type Session struct {
 	*sql.Conn
 }
@@ -30,42 +29,8 @@ type CommitStatement struct {
 // ErrRolledBack reports that the server turned a commit into a rollback, because an earlier statement had failed.
 var ErrRolledBack = pgdriver.ErrRolledBack
 
-// Begin starts a transaction, but sends nothing before its first statement. With loose, the transaction is READ COMMITTED, and is not
-// serialized with others.
-func (s Session) Begin(loose bool) error {
-	return pgdriver.WithSession(s.Conn, func(s *pgdriver.Session) error {
-		s.Begin(loose, false)
-		return nil
-	})
-}
-
-// Commit sends the last statements and the commit in one message. It returns an error if the server turns the commit into a rollback,
-// although the server reports that as a success. It also returns an error, of kind Unavailable, if the wait for the standby was
-// cancelled. A failover may or may not lose such a commit.
-func (s Session) Commit(ctx context.Context, last []CommitStatement) error {
-	all := make([]pgdriver.CommitStatement, len(last))
-	for i, l := range last {
-		all[i] = pgdriver.CommitStatement(l)
-	}
-	return pgdriver.WithSession(s.Conn, func(s *pgdriver.Session) error {
-		_, err := s.Commit(ctx, all, false)
-		if err == nil {
-			s.End()
-		}
-		return err
-	})
-}
-
-// Rollback rolls the transaction back.
-func (s Session) Rollback(ctx context.Context) error {
-	return pgdriver.WithSession(s.Conn, func(s *pgdriver.Session) error {
-		defer s.End()
-		return s.Rollback(ctx)
-	})
-}
-
 // Confirm rolls back any open transaction, and waits until the synchronous standby, if there is one, has all data that the session has
-// read. It costs nothing after a Commit with changes, or if the transaction had no statement. The session's schema must be a module's.
+// read. It costs nothing after a commit with changes, or if the transaction had no statement. The session's schema must be a module's.
 // After an error, the caller must close the connection.
 func (s Session) Confirm(ctx context.Context) error {
 	return pgdriver.WithSession(s.Conn, func(s *pgdriver.Session) error {

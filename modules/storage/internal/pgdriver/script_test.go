@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/postgres"
 )
 
@@ -30,7 +31,11 @@ func TestTransactionControlStatements(t *testing.T) {
 		conn, err := run(autoCommit, "BEGIN; DELETE FROM t", "ROLLBACK", "RESET search_path", "VACUUM t", "BEGIN",
 			"INSERT INTO t VALUES (current_setting('transaction_isolation'))")
 		require.NoError(t, err)
-		require.NoError(t, postgres.Session{Conn: conn}.Commit(t.Context(), nil))
+		require.NoError(t, pgdriver.WithSession(conn, func(s *pgdriver.Session) error {
+			defer s.End()
+			_, err := s.Commit(t.Context(), nil, false)
+			return err
+		}))
 		require.Equal(t, "a serializable", queryString(t, d.pgxDB, "SELECT string_agg(name, ' ' ORDER BY name) FROM a.t"))
 
 		_, err = run(postgres.SessionOptions{Schema: "a", Reads: true}, "BEGIN", "DELETE FROM t")
