@@ -84,7 +84,7 @@ func (r *Receiver) receive(_ context.Context, req *wire.Request, _ *bytes.Buffer
 			"a node may send watcher %s only the events of a module that its certificate names", r.watcher.Name)
 	case queue == nil:
 		return wire.NotBegun(status.New(status.Unavailable, "module_unavailable", "watcher %s is not running", r.watcher.Name))
-	case missed && slices.ContainsFunc(r.watcher.hub.routes[req.Caller], func(module *route) bool { return module.watcher == r.watcher }):
+	case missed && slices.ContainsFunc(r.watcher.hub.routes[req.Caller], func(rt *route) bool { return rt.watcher == r.watcher }):
 		queue.drop(0, dropUnreachable)
 	}
 	for _, e := range list {

@@ -299,14 +299,14 @@ func checkMigrated(ctx context.Context, db *storage.DB, data storage.DBTX) error
 
 // checkTables reads and converts all tables, and adds them to the result. It continues after a table with invalid values, so that the
 // error names every such column.
-func (r *Result) checkTables(ctx context.Context, db storage.DBTX, tables []*table, selectExpr func(column) string, convert converter) (refused error) {
+func (r *Result) checkTables(ctx context.Context, db storage.DBTX, tables []*table, selectExpr func(column) string, convert converter) (incompatible error) {
 	for _, t := range tables {
 		s, err := checksumTable(ctx, db, t, selectExpr, convert)
-		if _, incompatible := errors.AsType[*IncompatibleError](err); err != nil && !incompatible {
+		if _, ok := errors.AsType[*IncompatibleError](err); err != nil && !ok {
 			return err
 		}
-		refused = errors.Join(refused, err)
+		incompatible = errors.Join(incompatible, err)
 		r.Tables = append(r.Tables, Table{t.name, s.rows, s.String()})
 	}
-	return refused
+	return incompatible
 }
