@@ -40,7 +40,8 @@ type RestoreParams struct {
 	// Placed, if not nil, is called when all files are in place and before a node can open them. After an error or a crash, the next
 	// restore calls its own Placed with the Memo of the interrupted restore.
 	Placed func(r RestoreResult, memo json.RawMessage) error
-	Memo   json.RawMessage
+	// Memo is saved with the plan of the swap, and passed to Placed.
+	Memo json.RawMessage
 	// Log may be nil.
 	Log *slog.Logger
 
@@ -184,8 +185,8 @@ func (r *restorer) finishInterrupted() (_ RestoreResult, same bool, err error) {
 	return result, same, nil
 }
 
-// isSameRequest reports whether plan came from the same request as this restore. If the backup cannot be read now, it is assumed to be
-// the same backup.
+// isSameRequest reports whether plan came from the same request as this restore. If the path and the modules match but the manifest
+// cannot be read now, the backup is assumed to be the same.
 func (r *restorer) isSameRequest(plan *swapPlan) bool {
 	wanted := slices.Sorted(slices.Values(r.Only))
 	if len(wanted) == 0 {

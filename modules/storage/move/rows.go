@@ -27,7 +27,8 @@ type tableReader struct {
 	// row holds the normalized values of the current row, and scanTargets points to its elements.
 	row         []any
 	scanTargets []any
-	keyIndex    int
+	// keyIndex is the position of the column "key" in row. It is set only for a copy to a table with a shard column.
+	keyIndex int
 	// convert is convertForPostgres or convertForSQLite. It is nil if only the checksum is needed.
 	convert converter
 	// converted holds the values of the current row, converted for the destination.
@@ -56,7 +57,7 @@ func newTableReader(ctx context.Context, db storage.DBTX, t *table, selectExpr f
 	for i, c := range t.columns {
 		columns[i], r.scanTargets[i] = selectExpr(c), &r.row[i]
 	}
-	rows, err := db.QueryContext(ctx, "SELECT "+strings.Join(columns, ", ")+" FROM "+quoteName(t.name)) //nolint:rowserrcheck // Err does
+	rows, err := db.QueryContext(ctx, "SELECT "+strings.Join(columns, ", ")+" FROM "+quoteName(t.name)) //nolint:rowserrcheck // tableReader.Err checks it
 	if err != nil {
 		return nil, fmt.Errorf("read table %s: %w", t.name, err)
 	}

@@ -100,7 +100,7 @@ func (t *table) quotedColumns() []string {
 	return names
 }
 
-// forEachRow runs a query. For each row of the result, it scans the row into dest and then calls visit.
+// forEachRow runs a query. For each row of the result, it scans the row into dest and then calls handleRow.
 func forEachRow(ctx context.Context, db storage.DBTX, query string, dest []any, handleRow func()) error {
 	rows, err := db.QueryContext(ctx, query)
 	if err != nil {

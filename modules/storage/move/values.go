@@ -148,7 +148,7 @@ func convertForPostgres(c column, v any) (any, error) {
 			return nil, errors.New("holds NULL, which the server refuses there; correct the row")
 		}
 	case int64:
-		if c.typeName == "int2" && v != int64(int16(v)) || c.typeName == "int4" && v != int64(int32(v)) { //nolint:gosec // it looks for the overflow
+		if c.typeName == "int2" && v != int64(int16(v)) || c.typeName == "int4" && v != int64(int32(v)) { //nolint:gosec // the conversion detects the overflow
 			return nil, fmt.Errorf("holds %d, which is too large for its type on the server; change the column to bigint in a migration", v)
 		}
 	case float64:

@@ -86,7 +86,7 @@ var parameterNamePattern = regexp.MustCompile(`^[\w.$-]+$`)
 func (s settings) driverConfig(hosts []host) (*pgx.ConnConfig, error) {
 	s, hosts = maps.Clone(s), slices.Clone(hosts)
 	if s["load_balance_hosts"] == "random" {
-		rand.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] }) //nolint:gosec // it spreads load
+		rand.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] }) //nolint:gosec // the order only spreads the load
 	}
 	var dialHosts, ports []string
 	for _, h := range hosts {

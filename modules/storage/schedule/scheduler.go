@@ -72,6 +72,7 @@ type Scheduler struct {
 // entry is a parsed schedule.
 type entry struct {
 	Schedule
+	// nextTime returns the first scheduled time after the given one, or the zero time if there is none.
 	nextTime func(time.Time) time.Time
 	// runRequests receives a notification when an immediate run is requested.
 	runRequests chan struct{}

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"time"
-	_ "time/tzdata" // images and small machines have no zones of their own
+	_ "time/tzdata" // container images and small machines may have no time zone database
 
 	"holon/configs"
 )
