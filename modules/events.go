@@ -56,7 +56,7 @@ func newOutbox(owner partModule, d eventParams, db *storage.DB, store *eventlog.
 		publisher = out
 	}
 	return events.NewOutbox(events.OutboxParams{
-		Module: owner.Name, Topics: owner.Contract.Topics, Subscribers: d.Placement.subscribers(), Store: store, Publisher: publisher,
+		Module: owner.Name, Topics: owner.Contract.Topics, Subscribers: d.Placement.subscribers(), Ports: store.Ports(), Publisher: publisher,
 		Settings: d.Placement.Delivery, Free: db.Free, Reusable: db.Reusable, Log: d.Log, Metrics: d.Metrics, Clock: d.Clock,
 		Release: d.Node.Version, Boot: d.Node.Boot, Watched: d.Hub.CommitHooks(owner.Contract.Topics), Outlets: d.Placement.outletBacklogLimits(),
 		Inlets: d.Placement.brokerInletNames(owner.Name),
@@ -69,7 +69,7 @@ func newConsumer(owner partModule, d eventParams, w partMiddleware, subscription
 		return nil, err
 	}
 	return events.NewConsumer(events.ConsumerParams{
-		Module: owner.Name, Declared: owner.Subscribers, Subscriptions: subscriptions, Inbox: inbox, Source: d.Local, Middleware: middleware,
+		Module: owner.Name, Declared: owner.Subscribers, Subscriptions: subscriptions, Ports: inbox.Ports(), Source: d.Local, Middleware: middleware,
 		Settings: d.Placement.Delivery, Log: d.Log, Metrics: d.Metrics, Clock: d.Clock, Tracer: tracerOrNil(d.Tracer), Release: d.Node.Version,
 	})
 }

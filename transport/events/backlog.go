@@ -24,7 +24,7 @@ const (
 // backlogCounter keeps track of how many deliveries of a module are waiting, for admission and for the metrics.
 type backlogCounter struct {
 	module string
-	store  model.FullStore
+	store  model.LogPort
 	relay  *relay.Relay
 	log    *slog.Logger
 	// open is the number that admission uses: the unfinished deliveries, without replays and without those of outlets. Between two counts

@@ -21,7 +21,8 @@ type ConsumerParams struct {
 	// Declared are the module's subscribers as its contract declares them. Subscriptions must have exactly one for each.
 	Declared      []contract.Subscriber
 	Subscriptions []Subscription
-	// Inbox should implement the interface [Store].
+	// Ports is the module's database. If it is nil, Inbox is used, which should implement the interface [Store].
+	Ports *Ports
 	Inbox Inbox
 	// Middleware wraps the handling of each event. The first one is the outermost.
 	Middleware []message.HandlerMiddleware
@@ -47,7 +48,7 @@ func NewConsumer(p ConsumerParams) (*Consumer, error) {
 		subscriptions[i] = consumer.Subscription{Subscriber: s.Subscriber, Handlers: s.handlers}
 	}
 	return consumer.New(consumer.Config{
-		Module: p.Module, Inbox: inbox, Middleware: p.Middleware, Source: p.Source, Attach: attach, Settings: p.Settings, Log: p.Log,
+		Module: p.Module, Store: inbox, Middleware: p.Middleware, Source: p.Source, Attach: attach, Settings: p.Settings, Log: p.Log,
 		Release: p.Release, Tracer: p.Tracer, Now: cmp.Or(p.Clock, NewClock(p.Log)).now, Metrics: consumerMetrics{p.Metrics},
 	}, p.Declared, subscriptions)
 }

@@ -264,7 +264,7 @@ const (
 )
 
 // adaptOutboxParams completes the store and the publisher of an outbox, and logs which features are missing.
-func adaptOutboxParams(p OutboxParams) (model.FullStore, Publisher) {
+func adaptOutboxParams(p OutboxParams) (*Ports, Publisher) {
 	var missing missingFeatures
 	defer missing.warn(p.Log, p.Module, "give NewOutbox an events.Store and an events.Publisher")
 	publisher := partialPublisher{
@@ -272,8 +272,11 @@ func adaptOutboxParams(p OutboxParams) (model.FullStore, Publisher) {
 		Asked:     optional[Asked](p.Publisher, stub{}, &missing, featureCatchUp),
 		Inquired:  optional[Inquired](p.Publisher, stub{}, &missing, featureReconcile),
 	}
+	if p.Ports != nil {
+		return p.Ports, publisher
+	}
 	if full, ok := p.Store.(model.FullStore); ok {
-		return full, publisher
+		return model.PortsOf(full), publisher
 	}
 	s := &partialStore{
 		Log:          p.Store,
@@ -292,19 +295,22 @@ func adaptOutboxParams(p OutboxParams) (model.FullStore, Publisher) {
 	if shared, ok := p.Store.(SharedLog); ok && shared.Shared() {
 		s.shared, s.PolledLog = true, optional[PolledLog](shared, &pagedLog{SharedLog: shared, epoch: s.Epoch}, nil)
 	}
-	return s, publisher
+	return model.PortsOf(s), publisher
 }
 
 // adaptConsumerParams completes the inbox and the source of a consumer, and logs which features are missing.
-func adaptConsumerParams(p ConsumerParams) (model.FullStore, model.AttachFunc) {
+func adaptConsumerParams(p ConsumerParams) (*Ports, model.AttachFunc) {
 	var missing missingFeatures
 	defer missing.warn(p.Log, p.Module, "give NewConsumer an events.Store as its Inbox and an *events.Local as its Source")
 	attach := bus.AttachFuncOf(p.Source)
 	if attach == nil {
 		missing.add(p.Source, featureCatchUp, featureReconcile)
 	}
+	if p.Ports != nil {
+		return p.Ports, attach
+	}
 	if full, ok := p.Inbox.(model.FullStore); ok {
-		return full, attach
+		return model.PortsOf(full), attach
 	}
 	checkpoints, canList := p.Inbox.(Checkpointed)
 	s := &partialStore{
@@ -322,9 +328,9 @@ func adaptConsumerParams(p ConsumerParams) (model.FullStore, model.AttachFunc) {
 		s.ComparedInbox, s.Checkpointed = stub{}, stub{}
 	}
 	if attach == nil || s.Listener == nil {
-		return s, nil
+		return model.PortsOf(s), nil
 	}
-	return s, func(subscriber string, since map[string]time.Time, respond model.RespondFunc) func() {
+	return model.PortsOf(s), func(subscriber string, since map[string]time.Time, respond model.RespondFunc) func() {
 		return attach(subscriber, since, func(ctx context.Context, req ReconcileRequest) (ReconcileResponse, error) {
 			if !canCompare {
 				return ReconcileResponse{}, nil

@@ -13,8 +13,8 @@
 //   - internal/consumer ([Consumer]) runs the subscribers' handlers, so that each event has its effect once.
 //   - internal/reconcile repairs differences between a log and a subscriber, after an upgrade or a restore.
 //   - [Admin] (admin.go) serves an operator's commands for all outboxes of a node.
-//   - internal/model has the data types and the two ports, which ports.go exports. [Store] is what the package needs of a database, and
-//     modules/storage/eventlog implements it. [Publisher] is what the relay needs to reach a subscriber.
+//   - internal/model has the data types and the ports, which ports.go exports. [Ports] is what the package needs of a database, and
+//     modules/storage/eventlog implements it. [Store] is the same as one interface. [Publisher] is what the relay needs to reach a subscriber.
 //
 // # From Publish to the subscriber's commit
 //

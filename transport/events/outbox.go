@@ -28,7 +28,7 @@ import (
 // are holon's machinery.
 type Outbox struct {
 	module   string
-	store    model.FullStore
+	store    *model.Ports
 	settings Settings
 	log      *slog.Logger
 	metrics  *Metrics
@@ -58,7 +58,8 @@ type OutboxParams struct {
 	// Topics are those of the module's contract. Subscribers are those of every module of the program, wherever it runs.
 	Topics      []contract.AnyTopic
 	Subscribers []contract.Subscriber
-	// Store should implement the interface [Store].
+	// Ports is the module's database. If it is nil, Store is used, which should implement the interface [Store].
+	Ports *Ports
 	Store Log
 	// Publisher sends messages to a subscriber, with the subscriber's name as the topic. It should implement the interface [Publisher].
 	Publisher message.Publisher
@@ -112,14 +113,14 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 	store, publisher := adaptOutboxParams(p)
 	o := &Outbox{
 		module: p.Module, store: store, settings: p.Settings, log: p.Log, metrics: p.Metrics, clock: cmp.Or(p.Clock, NewClock(p.Log)),
-		topics: make(map[string]*topic), appendEvent: store.Append, refusedTotal: p.Metrics.refusedTotal.WithLabelValues(p.Module),
-		backlog: &backlogCounter{module: p.Module, store: store, log: p.Log},
+		topics: make(map[string]*topic), appendEvent: store.Log.Append, refusedTotal: p.Metrics.refusedTotal.WithLabelValues(p.Module),
+		backlog: &backlogCounter{module: p.Module, store: store.Log, log: p.Log},
 	}
-	if store.Shared() {
-		o.appendEvent = store.AppendLast
+	if store.Shared {
+		o.appendEvent = store.Log.AppendLast
 	}
 	o.disk = newDiskMonitor(p, o.clock)
-	o.timers = &timerRunner{store: store, clock: o.clock, log: p.Log, changed: make(chan struct{}, 1), isLeader: o.IsLeader, admit: o.checkCapacity, fire: o.publishTimer}
+	o.timers = &timerRunner{store: store.Timers, clock: o.clock, log: p.Log, changed: make(chan struct{}, 1), isLeader: o.IsLeader, admit: o.checkCapacity, fire: o.publishTimer}
 	cfg := relay.Config{
 		Module: p.Module, Release: p.Release, Boot: p.Boot, Outlets: p.Outlets, Inlets: p.Inlets, Topics: make(map[string][]string),
 		Store: store, Publisher: publisher, Instances: bus.InstanceLister(p.Publisher), Settings: p.Settings, Log: p.Log,
@@ -217,7 +218,7 @@ func (o *Outbox) PublishAt(ctx context.Context, at time.Time, f contract.Fact) e
 		return err
 	}
 	t := Timer{Topic: f.Topic, Key: f.Key, Due: o.clock.dueTime(at).UTC().Truncate(time.Microsecond), Version: f.Version, Schema: f.Schema, Data: data}
-	return o.store.SetTimer(ctx, t, func() { o.timers.wakeIfEarlier(t.Due) })
+	return o.store.Timers.SetTimer(ctx, t, func() { o.timers.wakeIfEarlier(t.Due) })
 }
 
 // Cancel removes the timer that PublishAt has set for a topic and key, in the transaction that ctx belongs to. It reports whether the timer
@@ -226,7 +227,7 @@ func (o *Outbox) Cancel(ctx context.Context, topic contract.AnyTopic, key string
 	if !contract.InTransaction(ctx) {
 		return false, fmt.Errorf("cancel %s: not inside a transaction: use the context that the write function was given", topic.Info().Name)
 	}
-	return o.store.DropTimer(ctx, topic.Info().Name, key)
+	return o.store.Timers.DropTimer(ctx, topic.Info().Name, key)
 }
 
 // publishTimer publishes the event of a due timer. A timer whose topic this release does not know is postponed for one that does.
@@ -235,10 +236,10 @@ func (o *Outbox) publishTimer(ctx context.Context, timer Timer) error {
 	if t == nil {
 		o.log.WarnContext(ctx, "a due timer has a topic that this release does not know, and is postponed by an hour", "topic", timer.Topic, "key", timer.Key)
 		timer.Due = timer.Due.Add(max(time.Since(timer.Due), 0) + time.Hour)
-		return o.store.SetTimer(ctx, timer, func() {})
+		return o.store.Timers.SetTimer(ctx, timer, func() {})
 	}
 	e := &Event{Topic: timer.Topic, Key: timer.Key, Version: timer.Version, Schema: timer.Schema, Time: eventTime(), Timer: timer.ID, Data: timer.Data}
-	return o.store.Append(ctx, e, t.subscribers, t.afterCommit(e))
+	return o.store.Log.Append(ctx, e, t.subscribers, t.afterCommit(e))
 }
 
 // eventTime returns the current time with the precision that the log stores.
@@ -334,7 +335,7 @@ func (o *Outbox) Stop() {
 }
 
 func (o *Outbox) cleanUpEvents(ctx context.Context) {
-	o.cleanUpAsLeader(ctx, "events", o.settings.Keep, o.store.Forget)
+	o.cleanUpAsLeader(ctx, "events", o.settings.Keep, o.store.Log.Forget)
 }
 
 // cleanUpAsLeader runs model.CleanUp until ctx ends, but removes rows only while this node is the leader.
@@ -373,7 +374,7 @@ func (o *Outbox) Backlog(ctx context.Context) ([]Backlog, error) { return o.back
 // Disk returns the result of the last check of the disk that holds the module's store. It never blocks.
 func (o *Outbox) Disk() DiskState {
 	s := o.disk.state()
-	s.Elsewhere = o.store.Shared()
+	s.Elsewhere = o.store.Shared
 	return s
 }
 
@@ -388,14 +389,14 @@ func (o *Outbox) RelayStates() []RelayState {
 
 // Retry makes the matching retrying and parked deliveries due at once, resets their attempts, and returns their number.
 func (o *Outbox) Retry(ctx context.Context, f Filter) (int, error) {
-	deliveries, err := o.store.Retry(ctx, f)
+	deliveries, err := o.store.Admin.Retry(ctx, f)
 	o.relay.OnRetry(f.Subscriber, deliveries)
 	return len(deliveries), o.recountAfter(ctx, "retry", err)
 }
 
 // Drop permanently removes the matching unfinished deliveries, and returns their number.
 func (o *Outbox) Drop(ctx context.Context, f Filter) (int, error) {
-	ids, err := o.store.Drop(ctx, f)
+	ids, err := o.store.Admin.Drop(ctx, f)
 	o.relay.OnDrop(ids)
 	return len(ids), o.recountAfter(ctx, "drop", err)
 }
@@ -418,7 +419,7 @@ func (o *Outbox) Replay(ctx context.Context, subscriber, replay string, f Filter
 	if err := admit(); err != nil {
 		return 0, err
 	}
-	n, err := o.store.Replay(ctx, subscriber, replay, topics, f, o.relay.Enqueue)
+	n, err := o.store.Admin.Replay(ctx, subscriber, replay, topics, f, o.relay.Enqueue)
 	return n, o.recountAfter(ctx, "replay", err)
 }
 

@@ -22,6 +22,8 @@ type (
 	// Settings are the settings of deliveries that an operator may change.
 	Settings = model.Settings
 
+	// Ports are the parts of a module's database that an Outbox and a Consumer work with.
+	Ports = model.Ports
 	// Store is everything that an Outbox and a Consumer need of a module's database.
 	Store = model.Store
 	// Log is the part of a Store that every Outbox needs.

@@ -23,7 +23,7 @@ const (
 
 // timerRunner fires a module's timers when they are due.
 type timerRunner struct {
-	store model.FullStore
+	store model.TimerStore
 	clock *Clock
 	log   *slog.Logger
 	// Timers fire only while isLeader returns true and admit returns nil.

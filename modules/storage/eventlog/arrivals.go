@@ -42,8 +42,11 @@ const (
 
 // Arrivals keeps the receipts of a module's inlets, and writes their events into its Log. It is for the kernel.
 type Arrivals struct {
-	log     *Log
-	queries *storage.Queries[*arrivalStatements]
+	db         *database
+	ids        *eventIDs
+	deliveries *deliveryWriter
+	events     *eventStore
+	queries    *storage.Queries[*arrivalStatements]
 }
 
 type arrivalStatements struct{ insert, delete, selectPositions, upsertPositions *sql.Stmt }
@@ -57,10 +60,10 @@ func NewArrivals(db *storage.DB, log *Log) *Arrivals {
 	}
 	db.Attach("holon_inlet", migrations)
 	insert := insertArrival
-	if log.shared {
+	if log.db.shared {
 		insert = insertArrivals
 	}
-	return &Arrivals{log: log, queries: storage.BindLoose(db, func(ctx context.Context, db storage.DBTX) (q *arrivalStatements, err error) {
+	return &Arrivals{db: log.db, ids: log.ids, deliveries: log.deliveries, events: log.events, queries: storage.BindLoose(db, func(ctx context.Context, db storage.DBTX) (q *arrivalStatements, err error) {
 		q = new(arrivalStatements)
 		for text, into := range map[string]**sql.Stmt{
 			insert: &q.insert, deleteArrivals: &q.delete, selectPositions: &q.selectPositions, upsertCaughtUp: &q.upsertPositions,
@@ -76,7 +79,7 @@ func NewArrivals(db *storage.DB, log *Log) *Arrivals {
 // Receive is that of [events.ArrivalLog]. On a server it takes two round trips.
 func (s *Arrivals) Receive(ctx context.Context, batch []*events.Arrival, committed func(*events.Arrival, []events.Delivery)) error {
 	addReceipts, appendEvents := s.addReceipts, s.appendEvents
-	if s.log.shared {
+	if s.db.shared {
 		addReceipts, appendEvents = s.addSharedReceipts, s.appendSharedEvents
 	}
 	return s.queries.Write(ctx, func(ctx context.Context, q *arrivalStatements) error {
@@ -92,7 +95,7 @@ func (s *Arrivals) Receive(ctx context.Context, batch []*events.Arrival, committ
 }
 
 func (s *Arrivals) addReceipts(ctx context.Context, q *arrivalStatements, batch []*events.Arrival) error {
-	now := s.log.now().UnixMicro()
+	now := s.db.now().UnixMicro()
 	for _, a := range batch {
 		if a.New = a.ID == ""; a.New {
 			continue
@@ -118,7 +121,7 @@ func (s *Arrivals) addSharedReceipts(ctx context.Context, q *arrivalStatements, 
 			first[receipt], inlets, sources, ids = a, append(inlets, a.Inlet), append(sources, a.Source), append(ids, a.ID)
 		}
 	}
-	added, err := all(ctx, q.insert, scanReceipt, inlets, sources, ids, s.log.now().UnixMicro())
+	added, err := all(ctx, q.insert, scanReceipt, inlets, sources, ids, s.db.now().UnixMicro())
 	for _, receipt := range added {
 		first[receipt].New = true
 	}
@@ -126,20 +129,20 @@ func (s *Arrivals) addSharedReceipts(ctx context.Context, q *arrivalStatements, 
 }
 
 func (s *Arrivals) appendEvents(ctx context.Context, fresh []*events.Arrival, committed func(*events.Arrival, []events.Delivery)) error {
-	q, err := s.log.queries.Within(ctx)
+	q, err := s.db.Within(ctx)
 	if err != nil {
 		return err
 	}
 	for _, a := range fresh {
-		before := s.log.last
-		err := s.log.Append(ctx, &a.Event, a.Subscribers, func(deliveries []events.Delivery) {
+		before := s.deliveries.last
+		err := s.events.Append(ctx, &a.Event, a.Subscribers, func(deliveries []events.Delivery) {
 			if a.Reason != "" {
 				deliveries = nil
 			}
 			committed(a, deliveries)
 		})
-		for id := before + 1; err == nil && a.Reason != "" && id <= s.log.last; id++ {
-			err = s.log.markRefused(ctx, q, &events.Outcome{ID: id, State: events.Parked, Reason: a.Reason})
+		for id := before + 1; err == nil && a.Reason != "" && id <= s.deliveries.last; id++ {
+			err = s.events.markRefused(ctx, q, &events.Outcome{ID: id, State: events.Parked, Reason: a.Reason})
 		}
 		if err != nil {
 			return err
@@ -150,7 +153,7 @@ func (s *Arrivals) appendEvents(ctx context.Context, fresh []*events.Arrival, co
 
 func (s *Arrivals) appendSharedEvents(ctx context.Context, fresh []*events.Arrival, committed func(*events.Arrival, []events.Delivery)) error {
 	for _, a := range fresh {
-		a.Event.ID = s.log.nextEvent()
+		a.Event.ID = s.ids.nextEvent()
 	}
 	type arrival = *events.Arrival
 	err := storage.WithCommit(ctx, postgres.Last{SQL: appendArrivals, Proof: proveEvent, Proven: []any{fresh[0].Event.ID}, Args: []any{

@@ -15,6 +15,12 @@ import (
 	"holon/transport/events"
 )
 
+// catchUpStore creates the deliveries that a subscriber lacks because the publishing release did not know it yet.
+type catchUpStore struct {
+	db         *database
+	deliveries *deliveryWriter
+}
+
 const (
 	insertListening = `INSERT INTO listening (subscriber, topic, since) VALUES ($1, $2, $3)
 		ON CONFLICT (subscriber, topic) DO UPDATE SET since = listening.since RETURNING since`
@@ -43,9 +49,9 @@ const (
 )
 
 // Listen returns since when a subscriber of the module listens to a topic: now, when that is heard of for the first time.
-func (l *Log) Listen(ctx context.Context, subscriber, topic string) (since time.Time, err error) {
+func (l *catchUpStore) Listen(ctx context.Context, subscriber, topic string) (since time.Time, err error) {
 	var us int64
-	err = l.queries.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q *statements) error {
+	err = l.db.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q *statements) error {
 		return q.insertListening.QueryRowContext(ctx, subscriber, topic, time.Now().UnixMicro()).Scan(&us)
 	})
 	if err != nil {
@@ -56,11 +62,11 @@ func (l *Log) Listen(ctx context.Context, subscriber, topic string) (since time.
 
 // Rejoin is Listen for an outlet, which may have been taken out and put back. If it lacks an event of the topic that is older than absence,
 // it listens from now on, and missed is the time of the first event that it does not get.
-func (l *Log) Rejoin(ctx context.Context, subscriber, topic string, absence time.Duration) (since, missed time.Time, err error) {
+func (l *catchUpStore) Rejoin(ctx context.Context, subscriber, topic string, absence time.Duration) (since, missed time.Time, err error) {
 	if since, err = l.Listen(ctx, subscriber, topic); err != nil {
 		return since, missed, err
 	}
-	err = l.queries.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q *statements) error {
+	err = l.db.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q *statements) error {
 		_, err := q.insertCaughtUp.ExecContext(ctx, noteOf(subscriber, topic), bound(since))
 		return err
 	})
@@ -68,20 +74,20 @@ func (l *Log) Rejoin(ctx context.Context, subscriber, topic string, absence time
 		return time.Time{}, time.Time{}, fmt.Errorf("note that %s gets %s: %w", subscriber, topic, err)
 	}
 	var first []events.Event
-	err = l.queries.Read(ctx, func(ctx context.Context, q *statements) error {
+	err = l.db.Read(ctx, func(ctx context.Context, q *statements) error {
 		p, err := l.progressOf(ctx, q, subscriber, topic)
 		if err != nil {
 			return err
 		}
 		some, err := all(ctx, q.selectLacking, scanLacked, max(p.upTo, bound(since)), between(topic), between(subscriber), 1)
-		if err == nil && len(some) > 0 && some[0].id < bound(l.now().Add(-absence)) {
+		if err == nil && len(some) > 0 && some[0].id < bound(l.db.now().Add(-absence)) {
 			first, err = all(ctx, q.selectEvents, scanEvent, list([]string{some[0].id}))
 		}
 		return err
 	})
 	if err == nil && len(first) > 0 {
-		since, missed = fromMicros(l.now().UnixMicro()), first[0].Time
-		err = l.queries.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q *statements) error {
+		since, missed = fromMicros(l.db.now().UnixMicro()), first[0].Time
+		err = l.db.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q *statements) error {
 			_, err := q.updateListening.ExecContext(ctx, subscriber, topic, since.UnixMicro())
 			return err
 		})
@@ -107,7 +113,7 @@ type progress struct {
 // noteOf names the row of caught_up for one topic of an outlet.
 func noteOf(subscriber, topic string) string { return subscriber + "," + topic }
 
-func (l *Log) progressOf(ctx context.Context, q *statements, subscriber string, topics ...string) (p progress, err error) {
+func (l *catchUpStore) progressOf(ctx context.Context, q *statements, subscriber string, topics ...string) (p progress, err error) {
 	names := []string{subscriber}
 	for _, topic := range topics {
 		names = append(names, noteOf(subscriber, topic))
@@ -132,8 +138,8 @@ func (l *Log) progressOf(ctx context.Context, q *statements, subscriber string, 
 	if err := q.selectLastEvent.QueryRowContext(ctx).Scan(&p.newest); err != nil {
 		return p, err
 	}
-	if l.shared {
-		p.newest = max(p.upTo, min(p.newest, bound(l.now().Add(-lateEvents))))
+	if l.db.shared {
+		p.newest = max(p.upTo, min(p.newest, bound(l.db.now().Add(-lateEvents))))
 	}
 	return p, nil
 }
@@ -158,9 +164,9 @@ func scanLacked(r row) (e lacked, err error) {
 
 // Lacks reports whether there are events of the topics without a delivery for a subscriber, because the release that announced them
 // did not know it. It reads what was announced since it found none last.
-func (l *Log) Lacks(ctx context.Context, subscriber string, topics []string) (lacks bool, err error) {
+func (l *catchUpStore) Lacks(ctx context.Context, subscriber string, topics []string) (lacks bool, err error) {
 	var p progress
-	err = l.queries.Read(ctx, func(ctx context.Context, q *statements) (err error) {
+	err = l.db.Read(ctx, func(ctx context.Context, q *statements) (err error) {
 		if p, err = l.progressOf(ctx, q, subscriber, topics...); err != nil {
 			return err
 		}
@@ -169,7 +175,7 @@ func (l *Log) Lacks(ctx context.Context, subscriber string, topics []string) (la
 		return err
 	})
 	if err == nil && !lacks && p.upTo != p.newest {
-		err = l.queries.Write(writeflag.Upkeep.Set(ctx), p.advance)
+		err = l.db.Write(writeflag.Upkeep.Set(ctx), p.advance)
 	}
 	if err != nil {
 		return false, fmt.Errorf("look for events that %s lacks: %w", subscriber, err)
@@ -180,18 +186,18 @@ func (l *Log) Lacks(ctx context.Context, subscriber string, topics []string) (la
 // CatchUp makes the deliveries that Lacks has found missing, of events since the time for their topic, and returns how many. The
 // subscriber's open deliveries of later events get new ids behind them, so that all are in the order of their events. It is one
 // transaction. Nothing of the subscriber may be in flight, except in a shared log: what is in flight there may be delivered again.
-func (l *Log) CatchUp(ctx context.Context, subscriber string, since map[string]time.Time) (n int, err error) {
+func (l *catchUpStore) CatchUp(ctx context.Context, subscriber string, since map[string]time.Time) (n int, err error) {
 	topics, first := make([]string, 0, len(since)), ""
 	for topic, from := range since {
 		if topics = append(topics, topic); first == "" || bound(from) < first {
 			first = bound(from)
 		}
 	}
-	l.keeping.Lock()
-	defer l.keeping.Unlock()
+	l.deliveries.keeping.Lock()
+	defer l.deliveries.keeping.Unlock()
 	var oldest string
 	var p progress
-	err = l.queries.Write(ctx, func(ctx context.Context, q *statements) (err error) {
+	err = l.db.Write(ctx, func(ctx context.Context, q *statements) (err error) {
 		n = 0
 		if p, err = l.progressOf(ctx, q, subscriber, topics...); err != nil {
 			return err
@@ -203,7 +209,7 @@ func (l *Log) CatchUp(ctx context.Context, subscriber string, since map[string]t
 		lacking = slices.DeleteFunc(lacking, func(e lacked) bool { return e.id < bound(since[e.topic]) })
 		if n = len(lacking); n > 0 {
 			oldest = lacking[0].id
-			if err := errors.Join(l.insertLate(ctx, q, subscriber, lacking), l.tellChange(ctx, q)); err != nil {
+			if err := errors.Join(l.insertLate(ctx, q, subscriber, lacking), l.deliveries.tellChange(ctx, q)); err != nil {
 				return err
 			}
 		}
@@ -212,7 +218,7 @@ func (l *Log) CatchUp(ctx context.Context, subscriber string, since map[string]t
 	if err != nil {
 		return 0, fmt.Errorf("make the deliveries that %s lacks: %w", subscriber, err)
 	}
-	if l.shared && p.outlet && n > 0 { // other subscribers have not waited for the replicas that lacked them
+	if l.db.shared && p.outlet && n > 0 { // other subscribers have not waited for the replicas that lacked them
 		if err := l.restoreOrder(ctx, subscriber, oldest); err != nil {
 			return n, fmt.Errorf("put the deliveries of %s in order: %w", subscriber, err)
 		}
@@ -226,9 +232,9 @@ const orderTries = 60
 // restoreOrder moves deliveries behind those of earlier events of their keys, from one event on. In a shared log, what is announced during a
 // catch-up gets its id before some that the catch-up gives. Announcements wait for this one statement, or the same could happen again. They
 // also wait while it waits for its lock, so it soon gives up and comes back.
-func (l *Log) restoreOrder(ctx context.Context, subscriber, from string) error {
+func (l *catchUpStore) restoreOrder(ctx context.Context, subscriber, from string) error {
 	for try := 1; ; try++ {
-		err := l.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q *statements) error { // to see all that commits before the lock
+		err := l.db.Write(storage.Freeing(ctx), func(ctx context.Context, q *statements) error { // to see all that commits before the lock
 			for _, lock := range []*sql.Stmt{q.limitLockWait, q.lockDeliveries} {
 				if _, err := lock.ExecContext(ctx); err != nil {
 					return err
@@ -237,7 +243,7 @@ func (l *Log) restoreOrder(ctx context.Context, subscriber, from string) error {
 			if _, err := q.updateOrder.ExecContext(ctx, subscriber, from); err != nil {
 				return err
 			}
-			return l.tellChange(ctx, q)
+			return l.deliveries.tellChange(ctx, q)
 		})
 		if err == nil || try == orderTries {
 			return err
@@ -251,19 +257,19 @@ func (l *Log) restoreOrder(ctx context.Context, subscriber, from string) error {
 }
 
 // insertLate gives each event a delivery, and open ones of later events their place behind it.
-func (l *Log) insertLate(ctx context.Context, q *statements, subscriber string, lacking []lacked) error {
+func (l *catchUpStore) insertLate(ctx context.Context, q *statements, subscriber string, lacking []lacked) error {
 	open, err := all(ctx, q.selectOpenAfter, scanOpenAfter, subscriber, lacking[0].id)
 	if err != nil {
 		return err
 	}
 	for _, e := range lacking {
 		for len(open) > 0 && open[0].EventID < e.id {
-			if err := l.moveBehind(ctx, q, open[0].ID); err != nil {
+			if err := l.deliveries.moveBehind(ctx, q, open[0].ID); err != nil {
 				return err
 			}
 			open = open[1:]
 		}
-		if err := l.addDelivery(ctx, q, &events.Delivery{EventID: e.id, Subscriber: subscriber, Key: e.key}); err != nil {
+		if err := l.deliveries.addDelivery(ctx, q, &events.Delivery{EventID: e.id, Subscriber: subscriber, Key: e.key}); err != nil {
 			return err
 		}
 		if _, err := q.updateSubscribers.ExecContext(ctx, subscriber, e.id); err != nil {
@@ -271,20 +277,11 @@ func (l *Log) insertLate(ctx context.Context, q *statements, subscriber string, 
 		}
 	}
 	for _, d := range open {
-		if err := l.moveBehind(ctx, q, d.ID); err != nil {
+		if err := l.deliveries.moveBehind(ctx, q, d.ID); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// moveBehind gives a delivery the next id.
-func (l *Log) moveBehind(ctx context.Context, q *statements, id int64) error {
-	next, err := l.nextDelivery(ctx, q)
-	if err == nil {
-		_, err = q.updateDeliveryID.ExecContext(ctx, next, id)
-	}
-	return err
 }
 
 func scanOpenAfter(r row) (d events.Delivery, err error) {

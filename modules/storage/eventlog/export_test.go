@@ -15,7 +15,7 @@ func (s *Sequence) After(id string) error { return s.s.after(id) }
 func Bound(t time.Time) string { return bound(t) }
 
 // SetClock gives a log another clock.
-func SetClock(l *Log, now func() time.Time) { l.now = now }
+func SetClock(l *Log, now func() time.Time) { l.db.now = now }
 
 // Chunk is how much is changed in one transaction.
 const Chunk = chunk

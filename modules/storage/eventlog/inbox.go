@@ -4,11 +4,16 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
+	"holon/modules/storage"
 	"holon/modules/storage/internal/writeflag"
 	"holon/transport/contract"
 	"holon/transport/events"
 )
+
+// inbox stores a receipt for each event that the module has handled, so that a repeated delivery has no second effect.
+type inbox struct{ db *database }
 
 const (
 	insertReceipt = `INSERT INTO inbox (event, subscriber, replay, handled_at, key) VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`
@@ -21,8 +26,8 @@ const (
 )
 
 // Has reports whether a receipt is there, or that of its timer.
-func (l *Log) Has(ctx context.Context, r events.Receipt) (has bool, err error) {
-	err = l.queries.Read(ctx, func(ctx context.Context, q *statements) error {
+func (l *inbox) Has(ctx context.Context, r events.Receipt) (has bool, err error) {
+	err = l.db.Read(ctx, func(ctx context.Context, q *statements) error {
 		return q.selectReceipt.QueryRowContext(ctx, r.Event, r.Timer, r.Subscriber, r.Replay, ofTimer+r.Replay).Scan(&has)
 	})
 	if err != nil {
@@ -34,8 +39,8 @@ func (l *Log) Has(ctx context.Context, r events.Receipt) (has bool, err error) {
 // Once runs fn in one transaction with the receipt, unless the receipt is there already. It reports whether fn ran.
 // What fn wrote stays when fn and Once return nil, and never otherwise. fn's errors are returned as they are; the
 // others are those of storage's Write.
-func (l *Log) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (ran bool, err error) {
-	err = l.queries.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q *statements) error {
+func (l *inbox) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (ran bool, err error) {
+	err = l.db.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q *statements) error {
 		e := &events.Effect{Receipt: r}
 		err := l.receive(ctx, q, []*events.Effect{e})
 		if ran = e.Ran; !ran || err != nil {
@@ -48,8 +53,8 @@ func (l *Log) Once(ctx context.Context, r events.Receipt, fn func(context.Contex
 
 // OnceEach runs the effects one after the other in one transaction, each unless its receipt is there already. The
 // first error undoes all of them and is returned as it is.
-func (l *Log) OnceEach(ctx context.Context, effects []*events.Effect) error {
-	return l.queries.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q *statements) error {
+func (l *inbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
+	return l.db.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q *statements) error {
 		if err := l.receive(ctx, q, effects); err != nil {
 			return err
 		}
@@ -67,9 +72,9 @@ func (l *Log) OnceEach(ctx context.Context, effects []*events.Effect) error {
 }
 
 // receive adds the receipts of effects, and sets Ran where one is new, and that of its timer too. The caller is inside a write function.
-func (l *Log) receive(ctx context.Context, q *statements, effects []*events.Effect) error {
+func (l *inbox) receive(ctx context.Context, q *statements, effects []*events.Effect) error {
 	add := l.addReceipts
-	if l.shared {
+	if l.db.shared {
 		add = l.addSharedReceipts
 	}
 	if err := add(ctx, q, effects); err != nil {
@@ -92,10 +97,10 @@ func (l *Log) receive(ctx context.Context, q *statements, effects []*events.Effe
 	return err
 }
 
-func (l *Log) addReceipts(ctx context.Context, q *statements, effects []*events.Effect) error {
+func (l *inbox) addReceipts(ctx context.Context, q *statements, effects []*events.Effect) error {
 	for _, e := range effects {
 		e.Ran = false
-		result, err := q.insertReceipt.ExecContext(ctx, e.Event, e.Subscriber, e.Replay, l.now().UnixMicro(), e.Key)
+		result, err := q.insertReceipt.ExecContext(ctx, e.Event, e.Subscriber, e.Replay, l.db.now().UnixMicro(), e.Key)
 		if err != nil {
 			return err
 		}
@@ -107,7 +112,7 @@ func (l *Log) addReceipts(ctx context.Context, q *statements, effects []*events.
 	return nil
 }
 
-func (l *Log) addSharedReceipts(ctx context.Context, q *statements, effects []*events.Effect) error {
+func (l *inbox) addSharedReceipts(ctx context.Context, q *statements, effects []*events.Effect) error {
 	var ids, subscribers, replays, keys []string
 	first := make(map[events.Receipt]*events.Effect, len(effects)) // an event may come twice in a batch
 	for _, e := range slices.Backward(effects) {
@@ -119,9 +124,75 @@ func (l *Log) addSharedReceipts(ctx context.Context, q *statements, effects []*e
 	added, err := all(ctx, q.insertReceipts, func(rows row) (r events.Receipt, err error) {
 		err = rows.Scan(&r.Event, &r.Subscriber, &r.Replay)
 		return r, err
-	}, ids, subscribers, replays, keys, l.now().UnixMicro())
+	}, ids, subscribers, replays, keys, l.db.now().UnixMicro())
 	for _, r := range added {
 		first[r].Ran = true
 	}
 	return err
+}
+
+const (
+	upsertClaim = `INSERT INTO holon_claims AS c (event, subscriber, replay, holder, until)
+		VALUES ($1, $2, $3, $4, now() + $5 * interval '1 microsecond') ON CONFLICT (event, subscriber, replay)
+		DO UPDATE SET holder = excluded.holder, until = excluded.until WHERE c.holder = excluded.holder OR c.until < now()`
+	// deleteClaim also removes the claims that nobody came back for.
+	deleteClaim = `DELETE FROM holon_claims WHERE (event, subscriber, replay, holder) = ($1, $2, $3, $4) OR until < now() - interval '1 day'`
+)
+
+// Claim reserves the job of a receipt for a holder, for some time from now on, and reports false while another holder has it. No time
+// gives it back. It is for a shared log only.
+func (l *inbox) Claim(ctx context.Context, r events.Receipt, holder string, during time.Duration) (mine bool, err error) {
+	err = l.db.Write(storage.Freeing(ctx), func(ctx context.Context, q *statements) error {
+		if during == 0 {
+			_, err := q.deleteClaim.ExecContext(ctx, r.Event, r.Subscriber, r.Replay, holder)
+			return err
+		}
+		result, err := q.upsertClaim.ExecContext(ctx, r.Event, r.Subscriber, r.Replay, holder, during.Microseconds())
+		if err != nil {
+			return err
+		}
+		n, err := result.RowsAffected()
+		mine = n > 0
+		return err
+	})
+	if err != nil {
+		return false, fmt.Errorf("claim event %s for %s: %w", r.Event, r.Subscriber, err)
+	}
+	return mine, nil
+}
+
+// ForgetReceipts removes up to limit receipts that are older than before, and returns how many. One that was written while the
+// clock was ahead stays for as much longer.
+func (l *inbox) ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error) {
+	var keys [][3]string
+	err := l.db.Read(ctx, func(ctx context.Context, q *statements) (err error) {
+		keys, err = all(ctx, q.selectOldReceipts, scanReceipt, bound(before), before.UnixMicro(), limit)
+		if err != nil || len(keys) == limit {
+			return err
+		}
+		ahead, err := l.oldReceiptsAhead(ctx, q, before, limit-len(keys))
+		keys = append(keys, ahead...)
+		return err
+	})
+	if err == nil && len(keys) > 0 {
+		err = l.db.Write(storage.Freeing(ctx), func(ctx context.Context, q *statements) error {
+			_, err := q.deleteReceipts.ExecContext(ctx, list(keys))
+			return err
+		})
+	}
+	if err != nil {
+		return 0, fmt.Errorf("forget receipts: %w", err)
+	}
+	return len(keys), nil
+}
+
+// oldReceiptsAhead returns the old receipts of events whose ids are ahead.
+func (l *inbox) oldReceiptsAhead(ctx context.Context, q *statements, before time.Time, limit int) ([][3]string, error) {
+	future := l.db.future(before)
+	return all(ctx, q.selectAheadReceipts, scanReceipt, bound(future), future.UnixMicro(), limit, before.UnixMicro())
+}
+
+func scanReceipt(r row) (key [3]string, err error) {
+	err = r.Scan(&key[0], &key[1], &key[2])
+	return key, err
 }

@@ -2,10 +2,11 @@ package eventlog
 
 import (
 	"context"
+	"database/sql"
 	"embed"
 	"fmt"
 	"io/fs"
-	"sync"
+	"maps"
 	"time"
 
 	"holon/modules/storage"
@@ -15,36 +16,20 @@ import (
 //go:embed migrations
 var embedded embed.FS
 
-// Log is the event log and the inbox of one module. It is safe for concurrent use while its database is open.
+// Log is the event log, the inbox and the timers of one module. It creates and connects the parts that do the work, and [Log.Ports]
+// returns them. A Log is safe for concurrent use while its database is open.
 type Log struct {
-	queries *storage.Queries[*statements]
+	db         *database
+	ids        *eventIDs
+	deliveries *deliveryWriter
 
-	// shared says that other nodes write to the log too, because a server keeps it. store tells which one it is.
-	shared bool
-	store  func() string
-
-	// Those up to the next comment are touched by prepare, while the database opens, and then inside write functions only. Of those
-	// one runs at a time, but where the log is shared: there counting guards ids, and the server counts deliveries.
-	counting sync.Mutex
-	ids      sequence
-	last     int64 // id of a delivery
-
-	// Of a shared log: its horizon as of the last heartbeat, and where a count begins.
-	horizon horizon
-	counted countFloor
-
-	// checkpoints are those that this node has set last, by name, each as its event and epoch.
-	checkpoints sync.Map
-
-	// opened is the last event that the file had when it was opened.
-	opened string
-
-	// keeping is held by whoever forgets events and by whoever makes new deliveries of old ones, from choosing them on
-	// a reader until that is written. It is taken before the write and never inside one.
-	keeping sync.Mutex
-
-	// now is the wall clock; only tests have another.
-	now func() time.Time
+	events    *eventStore
+	admin     *admin
+	poller    *poller
+	catchUp   *catchUpStore
+	reconcile *reconcileStore
+	inbox     *inbox
+	timers    *timerStore
 }
 
 // New returns the log of the module whose database db is. It must be called before db is opened.
@@ -54,9 +39,125 @@ func New(db *storage.DB) *Log {
 		panic(err) // only for a path that is not valid, and this one is
 	}
 	db.Attach("eventlog", migrations)
-	l := &Log{now: time.Now, shared: db.Shared(), store: db.StoreID}
-	l.queries = storage.BindLoose(db, l.prepare).MayRepeat()
+	d := &database{shared: db.Shared(), now: time.Now}
+	ids, deliveries, horizon := &eventIDs{db: d}, &deliveryWriter{db: d}, &horizon{}
+	l := &Log{
+		db: d, ids: ids, deliveries: deliveries,
+		events:    &eventStore{db: d, ids: ids, deliveries: deliveries, counter: &backlogCounter{horizon: horizon}},
+		admin:     &admin{db: d, deliveries: deliveries},
+		poller:    &poller{db: d, horizon: horizon},
+		catchUp:   &catchUpStore{db: d, deliveries: deliveries},
+		reconcile: &reconcileStore{db: d, deliveries: deliveries, store: db.StoreID},
+		inbox:     &inbox{db: d},
+		timers:    &timerStore{db: d, ids: ids},
+	}
+	d.Queries = storage.BindLoose(db, l.prepare).MayRepeat()
 	return l
+}
+
+// Ports returns the parts of the log, for an outbox and a consumer of package events.
+func (l *Log) Ports() *events.Ports {
+	return &events.Ports{
+		Shared: l.db.shared, Log: l.events, Admin: l.admin, Poller: l.poller, CatchUp: l.catchUp, Reconcile: l.reconcile,
+		Inbox: l.inbox, Timers: l.timers,
+	}
+}
+
+// Rejoin returns since when an outlet has listened to a topic. An outlet may have been removed from the settings and added again. If it
+// lacks an event of the topic that is older than absence, it listens only from now on, and missed is the time of the first event that it
+// does not get.
+func (l *Log) Rejoin(ctx context.Context, subscriber, topic string, absence time.Duration) (since, missed time.Time, err error) {
+	return l.catchUp.Rejoin(ctx, subscriber, topic, absence)
+}
+
+// prepare prepares the statements on db and has the log go on from what it holds.
+func (l *Log) prepare(ctx context.Context, db storage.DBTX) (*statements, error) {
+	q := &statements{}
+	texts := map[string]**sql.Stmt{
+		selectLast:          &q.selectLast,
+		insertEvent:         &q.insertEvent,
+		insertDelivery:      &q.insertDelivery,
+		deleteDone:          &q.deleteDone,
+		updateRefused:       &q.updateRefused,
+		insertReceipt:       &q.insertReceipt,
+		selectReceipt:       &q.selectReceipt,
+		selectOpen:          &q.selectOpen,
+		selectSkipped:       &q.selectSkipped,
+		selectEvents:        &q.selectEvents,
+		selectBacklog:       &q.selectBacklog,
+		selectEntries:       &q.selectEntries,
+		selectPage:          &q.selectPage,
+		selectDropped:       &q.selectDropped,
+		selectOfPage:        &q.selectOfPage,
+		selectTail:          &q.selectTail,
+		selectNewest:        &q.selectNewest,
+		selectLastDelivery:  &q.selectLastDelivery,
+		selectTaken:         &q.selectTaken,
+		updateRevived:       &q.updateRevived,
+		deleteDropped:       &q.deleteDropped,
+		selectOldest:        &q.selectOldest,
+		selectLastEvent:     &q.selectLastEvent,
+		deleteReplayed:      &q.deleteReplayed,
+		selectReplayed:      &q.selectReplayed,
+		insertListening:     &q.insertListening,
+		updateListening:     &q.updateListening,
+		selectCaughtUp:      &q.selectCaughtUp,
+		insertCaughtUp:      &q.insertCaughtUp,
+		upsertCaughtUp:      &q.upsertCaughtUp,
+		selectOpenAfter:     &q.selectOpenAfter,
+		updateDeliveryID:    &q.updateDeliveryID,
+		selectLacking:       &q.selectLacking,
+		updateSubscribers:   &q.updateSubscribers,
+		insertDropped:       &q.insertDropped,
+		forgetDropped:       &q.forgetDropped,
+		insertResumed:       &q.insertResumed,
+		deleteResumed:       &q.deleteResumed,
+		selectGaps:          &q.selectGaps,
+		selectDelivered:     &q.selectDelivered,
+		selectLatest:        &q.selectLatest,
+		selectHeard:         &q.selectHeard,
+		deleteHeard:         &q.deleteHeard,
+		selectMissed:        &q.selectMissed,
+		selectCheckpoint:    &q.selectCheckpoint,
+		upsertCheckpoint:    &q.upsertCheckpoint,
+		rewindCheckpoint:    &q.rewindCheckpoint,
+		voidReceipts:        &q.voidReceipts,
+		selectUnknown:       &q.selectUnknown,
+		selectHandled:       &q.selectHandled,
+		selectOldEvents:     &q.selectOldEvents,
+		deleteEvents:        &q.deleteEvents,
+		deleteDroppedOf:     &q.deleteDroppedOf,
+		updateForgotten:     &q.updateForgotten,
+		selectOldReceipts:   &q.selectOldReceipts,
+		deleteReceipts:      &q.deleteReceipts,
+		selectAheadEvents:   &q.selectAheadEvents,
+		selectAheadReceipts: &q.selectAheadReceipts,
+		upsertTimer:         &q.upsertTimer,
+		deleteTimer:         &q.deleteTimer,
+		deleteDueTimer:      &q.deleteDueTimer,
+		selectTimers:        &q.selectTimers,
+		selectNextDue:       &q.selectNextDue,
+		selectSetTimers:     &q.selectSetTimers,
+		countTimers:         &q.countTimers,
+		selectTimer:         &q.selectTimer,
+		updateTimer:         &q.updateTimer,
+	}
+	if l.db.shared {
+		maps.Copy(texts, sharedStatements(q))
+	}
+	for text, stmt := range texts {
+		if l.db.shared {
+			text = onServer(text)
+		}
+		var err error
+		if *stmt, err = db.PrepareContext(ctx, text); err != nil {
+			return nil, fmt.Errorf("prepare %s: %w", text, err)
+		}
+	}
+	if l.db.shared {
+		return q, nil
+	}
+	return q, l.count(ctx, q)
 }
 
 // selectLast asks for the highest ids so far. Those of deliveries that are done are gone and may come again after a
@@ -70,17 +171,15 @@ const selectLast = `SELECT
 // theirs for one that it has seen.
 func (l *Log) count(ctx context.Context, q *statements) error {
 	var event string
-	if err := q.selectLast.QueryRowContext(ctx).Scan(&event, &l.last); err != nil {
+	if err := q.selectLast.QueryRowContext(ctx).Scan(&event, &l.deliveries.last); err != nil {
 		return fmt.Errorf("read the last ids of the event log: %w", err)
 	}
-	l.ids, l.opened = sequence{}, event
+	l.ids.ids, l.reconcile.opened = sequence{}, event
 	if event == "" {
 		return nil
 	}
-	if err := l.ids.after(event); err != nil {
+	if err := l.ids.ids.after(event); err != nil {
 		return fmt.Errorf("read the last ids of the event log: %w", err)
 	}
 	return nil
 }
-
-var _ events.Store = (*Log)(nil)

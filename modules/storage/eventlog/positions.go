@@ -59,7 +59,7 @@ func (s *Positions) Floor(ctx context.Context, partition string) (offset int64, 
 
 // Save is that of broker.Positions.
 func (s *Positions) Save(ctx context.Context, offsets map[string]int64, beginning bool) error {
-	now := s.log.now().UTC()
+	now := s.db.now().UTC()
 	return s.queries.Write(ctx, func(ctx context.Context, q *arrivalStatements) error {
 		for partition, offset := range offsets {
 			list, _, err := readPositions(ctx, q, partition)

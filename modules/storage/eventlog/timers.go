@@ -11,6 +11,12 @@ import (
 	"holon/transport/events"
 )
 
+// timerStore stores the events that are to be published at a later time.
+type timerStore struct {
+	db  *database
+	ids *eventIDs
+}
+
 const (
 	timerColumns = `id, topic, key, due, version, schema, data`
 
@@ -29,13 +35,13 @@ const (
 
 // SetTimer writes a timer in the transaction that ctx belongs to, in the place of the one with its topic and key. committed is called
 // when it is on disk.
-func (l *Log) SetTimer(ctx context.Context, t events.Timer, committed func()) error {
-	q, err := l.queries.Within(ctx)
+func (l *timerStore) SetTimer(ctx context.Context, t events.Timer, committed func()) error {
+	q, err := l.db.Within(ctx)
 	if err != nil {
 		return err
 	}
 	if t.ID == "" {
-		t.ID = l.nextEvent() // subscribers keep it among the ids of events
+		t.ID = l.ids.nextEvent() // subscribers keep it among the ids of events
 	}
 	if _, err := q.upsertTimer.ExecContext(ctx, t.ID, t.Topic, t.Key, t.Due.UnixMicro(), t.Version, t.Schema, t.Data); err != nil {
 		return fmt.Errorf("set timer: %w", err)
@@ -44,8 +50,8 @@ func (l *Log) SetTimer(ctx context.Context, t events.Timer, committed func()) er
 }
 
 // DropTimer removes a timer in the transaction that ctx belongs to, and reports whether it was there.
-func (l *Log) DropTimer(ctx context.Context, topic, key string) (bool, error) {
-	q, err := l.queries.Within(ctx)
+func (l *timerStore) DropTimer(ctx context.Context, topic, key string) (bool, error) {
+	q, err := l.db.Within(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -64,8 +70,8 @@ func changed(ctx context.Context, stmt *sql.Stmt, args ...any) (bool, error) {
 
 // DueTimers returns up to limit timers that are due by a time, in the order in which they are, and when the first one after that time
 // is due, the zero time for none.
-func (l *Log) DueTimers(ctx context.Context, by time.Time, limit int) (due []events.Timer, next time.Time, err error) {
-	err = l.queries.Read(ctx, func(ctx context.Context, q *statements) error {
+func (l *timerStore) DueTimers(ctx context.Context, by time.Time, limit int) (due []events.Timer, next time.Time, err error) {
+	err = l.db.Read(ctx, func(ctx context.Context, q *statements) error {
 		if due, err = all(ctx, q.selectTimers, scanTimer, by.UnixMicro(), limit); err != nil {
 			return err
 		}
@@ -92,8 +98,8 @@ func scanTimer(r row) (t events.Timer, err error) {
 }
 
 // Timers returns up to limit timers, the first due first, of all topics or keys where none is given.
-func (l *Log) Timers(ctx context.Context, topic, key string, limit int) (set []events.Timer, err error) {
-	err = l.queries.Read(ctx, func(ctx context.Context, q *statements) error {
+func (l *timerStore) Timers(ctx context.Context, topic, key string, limit int) (set []events.Timer, err error) {
+	err = l.db.Read(ctx, func(ctx context.Context, q *statements) error {
 		if topic != "" && key != "" { // there is at most one, and a million others need not be read for it
 			set, err = all(ctx, q.selectTimer, scanTimer, topic, key)
 		} else {
@@ -108,9 +114,9 @@ func (l *Log) Timers(ctx context.Context, topic, key string, limit int) (set []e
 }
 
 // CountTimers returns how many timers there are, most at the highest, and when the next is due.
-func (l *Log) CountTimers(ctx context.Context, most int) (n int, next time.Time, err error) {
+func (l *timerStore) CountTimers(ctx context.Context, most int) (n int, next time.Time, err error) {
 	var due int64
-	err = l.queries.Read(ctx, func(ctx context.Context, q *statements) error {
+	err = l.db.Read(ctx, func(ctx context.Context, q *statements) error {
 		return q.countTimers.QueryRowContext(ctx, most).Scan(&n, &due)
 	})
 	if err != nil {
@@ -123,8 +129,8 @@ func (l *Log) CountTimers(ctx context.Context, most int) (n int, next time.Time,
 }
 
 // MoveTimer gives a timer another time, or removes it where that is the zero time. It reports whether the timer was there.
-func (l *Log) MoveTimer(ctx context.Context, topic, key string, due time.Time) (was bool, err error) {
-	err = l.queries.Write(ctx, func(ctx context.Context, q *statements) error {
+func (l *timerStore) MoveTimer(ctx context.Context, topic, key string, due time.Time) (was bool, err error) {
+	err = l.db.Write(ctx, func(ctx context.Context, q *statements) error {
 		if due.IsZero() {
 			was, err = changed(ctx, q.deleteTimer, topic, key)
 		} else {
@@ -137,8 +143,8 @@ func (l *Log) MoveTimer(ctx context.Context, topic, key string, due time.Time) (
 
 // Fire removes timers and runs fn for each, all in one transaction. One that was moved or dropped since it was read is passed over, and
 // one that was set again for the same time goes off with its new payload.
-func (l *Log) Fire(ctx context.Context, due []events.Timer, fn func(context.Context, events.Timer) error) error {
-	return l.queries.Write(ctx, func(ctx context.Context, q *statements) error {
+func (l *timerStore) Fire(ctx context.Context, due []events.Timer, fn func(context.Context, events.Timer) error) error {
+	return l.db.Write(ctx, func(ctx context.Context, q *statements) error {
 		for _, t := range due {
 			removed, err := scanTimer(q.deleteDueTimer.QueryRowContext(ctx, t.Topic, t.Key, t.Due.UnixMicro()))
 			if errors.Is(err, sql.ErrNoRows) {

@@ -30,7 +30,7 @@ import (
 type Config struct {
 	// The fields of events.ConsumerParams with the same names describe these.
 	Module, Release string
-	Inbox           model.FullStore
+	Store           *model.Ports
 	Middleware      []message.HandlerMiddleware
 	Source          message.Subscriber
 	Settings        model.Settings
@@ -153,7 +153,7 @@ func (c *Consumer) Start(ctx context.Context) error {
 	routerErr := make(chan error, 1)
 	running.Go(func() { routerErr <- router.Run(runCtx) })
 	running.Go(func() {
-		model.CleanUp(runCtx, c.cfg.Now, c.cfg.Log, "receipts", c.cfg.Settings.Keep+model.ReceiptGrace, c.cfg.Inbox.ForgetReceipts)
+		model.CleanUp(runCtx, c.cfg.Now, c.cfg.Log, "receipts", c.cfg.Settings.Keep+model.ReceiptGrace, c.cfg.Store.Inbox.ForgetReceipts)
 	})
 	select {
 	case <-router.Running():

@@ -176,7 +176,7 @@ func (jr *jobRunner) run(ctx context.Context, j *job, r model.Receipt, e *model.
 			return
 		}
 		defer func() { <-jr.slots }()
-		if jr.cfg.Inbox.Shared() {
+		if jr.cfg.Store.Shared {
 			var release func()
 			if release, j.err = jr.claim(ctx, j, r, cancel); j.err != nil {
 				return
@@ -196,7 +196,7 @@ func (jr *jobRunner) finishedMeanwhile(ctx context.Context, r model.Receipt) boo
 	if !jr.slotsFull() {
 		return false
 	}
-	has, err := jr.cfg.Inbox.Has(ctx, r)
+	has, err := jr.cfg.Store.Inbox.Has(ctx, r)
 	return has && err == nil // after an error, process checks again and returns it
 }
 
@@ -234,7 +234,7 @@ func (jr *jobRunner) acquireSlot(ctx context.Context, j *job) error {
 // take the claim over, and onLost is called.
 func (jr *jobRunner) claim(ctx context.Context, j *job, r model.Receipt, onLost context.CancelCauseFunc) (release func(), err error) {
 	holder := jr.claimHolder
-	if claimed, err := jr.cfg.Inbox.Claim(ctx, r, holder, claimDuration); err != nil {
+	if claimed, err := jr.cfg.Store.Inbox.Claim(ctx, r, holder, claimDuration); err != nil {
 		return nil, err
 	} else if !claimed {
 		return nil, errJobRunning
@@ -244,7 +244,7 @@ func (jr *jobRunner) claim(ctx context.Context, j *job, r model.Receipt, onLost 
 	var renewer sync.WaitGroup
 	renewer.Go(func() {
 		wake.Every(renewing, claimRenewInterval, func(ctx context.Context) {
-			if claimed, err := jr.cfg.Inbox.Claim(ctx, r, holder, claimDuration); err == nil && !claimed {
+			if claimed, err := jr.cfg.Store.Inbox.Claim(ctx, r, holder, claimDuration); err == nil && !claimed {
 				onLost(errJobRunning)
 			}
 		})
@@ -257,14 +257,14 @@ func (jr *jobRunner) claim(ctx context.Context, j *job, r model.Receipt, onLost 
 		}
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		_, _ = jr.cfg.Inbox.Claim(ctx, r, holder, 0) // releases the claim; after an error it expires
+		_, _ = jr.cfg.Store.Inbox.Claim(ctx, r, holder, 0) // releases the claim; after an error it expires
 	}, nil
 }
 
 // process prepares the event and writes its effect, unless the inbox has its receipt.
 func (jr *jobRunner) process(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler, handled bool) (ran bool, err error) {
 	if !handled {
-		if handled, err = jr.cfg.Inbox.Has(ctx, r); err != nil {
+		if handled, err = jr.cfg.Store.Inbox.Has(ctx, r); err != nil {
 			return false, err
 		}
 	}

@@ -55,7 +55,7 @@ type pendingEffect struct {
 
 func newEffectWriter(cfg *Config) *effectWriter {
 	return &effectWriter{
-		inbox: cfg.Inbox, sizer: newBatchSizer(cfg.Inbox.Shared()),
+		inbox: cfg.Store.Inbox, sizer: newBatchSizer(cfg.Store.Shared),
 		watchdog: watchdog{timeout: cfg.Settings.Timeout, log: cfg.Log, stuck: make(map[model.Receipt]bool)},
 	}
 }

@@ -1,7 +1,7 @@
 // Package model has the data types, ports and small helpers that the parts of package events share. It is holon's machinery.
 //
 //   - event.go has [Event] and [Delivery], and converts an event to and from a watermill message.
-//   - store.go has [Store], the port to a module's database, with its arguments and results.
+//   - store.go has [Ports], the interfaces of a module's database, with their arguments and results.
 //   - publisher.go has [Publisher], the port to subscribers, and [Verdict], which says what a failure means for a delivery.
 //   - settings.go has [Settings], and the limits on which the relay and the consumer must agree.
 //   - upkeep.go has [Outage], which logs repeated failures, and [CleanUp], which removes expired rows.

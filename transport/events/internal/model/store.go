@@ -5,17 +5,61 @@ import (
 	"time"
 )
 
-// FullStore is the store that holon's machinery works with. It has three methods more than the released interface Store, which cannot
-// grow. eventlog.Log implements it, and package events adapts a store that lacks some of the methods.
-type FullStore interface {
-	Store
+// Ports are the parts of a module's database, as holon's machinery uses them. eventlog.Log has one type for each. Package events converts a
+// Store to Ports.
+type Ports struct {
+	// Shared is true if several nodes use the database at once, as on PostgreSQL.
+	Shared    bool
+	Log       LogPort
+	Admin     AdminPort
+	Poller    PollStore
+	CatchUp   CatchUpStore
+	Reconcile ReconcilePort
+	Inbox     InboxPort
+	Timers    TimerStore
+}
+
+// LogPort has the events and their deliveries.
+type LogPort interface {
+	DeliveryLog
+	// AppendLast is like Append, but assigns the event's id as late as the commit.
+	AppendLast(ctx context.Context, e *Event, subscribers []string, committed func([]Delivery)) error
 	// Skip returns an id up to which the subscriber has no open delivery above after. It lets a reader jump over the backlog of others.
 	Skip(ctx context.Context, subscriber string, after int64) (upTo int64, err error)
+}
+
+// AdminPort lists and changes deliveries.
+type AdminPort interface {
+	LogAdmin
 	// DropOldest drops and returns up to limit of an outlet's oldest unfinished deliveries above an id. It leaves replays alone.
 	DropOldest(ctx context.Context, subscriber string, after int64, limit int) ([]Delivery, error)
+}
+
+// ReconcilePort compares and corrects a log and an inbox.
+type ReconcilePort interface {
+	ReconcileStore
 	// Rewind marks the receipts of some keys in the gaps with a replay id, so that their events count as missed. It moves the checkpoint
 	// back to the last receipt before them.
 	Rewind(ctx context.Context, subscriber, checkpoint, replay string, gaps []Gap, keys []string) error
+}
+
+// InboxPort has the receipts of events and the claims of jobs.
+type InboxPort interface {
+	Inbox
+	JobStore
+}
+
+// FullStore has the methods of all Ports in one value. Those are three more than the released interface Store has, which cannot grow.
+type FullStore interface {
+	Store
+	LogPort
+	AdminPort
+	ReconcilePort
+}
+
+// PortsOf returns Ports that all lead to one store.
+func PortsOf(s FullStore) *Ports {
+	return &Ports{Shared: s.Shared(), Log: s, Admin: s, Poller: s, CatchUp: s, Reconcile: s, Inbox: s, Timers: s}
 }
 
 // Store is everything that an outbox and a consumer need of a module's database. They also accept a plain Log or Inbox, and log a warning
@@ -23,11 +67,22 @@ type FullStore interface {
 type Store interface {
 	Log
 	Inbox
+	JobStore
+	TimerStore
+	CatchUpStore
+	ReconcileStore
+	PollStore
 	// Shared reports whether several nodes use the database at once, as on PostgreSQL.
 	Shared() bool
 
-	// Timers:
+	// AppendLast is like Append, but assigns the event's id as late as the commit.
+	AppendLast(ctx context.Context, e *Event, subscribers []string, committed func([]Delivery)) error
+	// Mine returns a page of the open deliveries to a subscriber in some shards. It is used only for a store without Poll.
+	Mine(ctx context.Context, subscriber string, shards []int64, after int64, limit int) (Page, error)
+}
 
+// TimerStore has the timers of one module.
+type TimerStore interface {
 	// SetTimer writes a timer in the transaction that ctx belongs to, and replaces a timer with the same topic and key. committed is called
 	// after the commit, and must not block.
 	SetTimer(ctx context.Context, t Timer, committed func()) error
@@ -43,17 +98,19 @@ type Store interface {
 	CountTimers(ctx context.Context, limit int) (int, time.Time, error)
 	// MoveTimer changes a timer's due time, or removes the timer if due is zero. It reports whether the timer existed.
 	MoveTimer(ctx context.Context, topic, key string, due time.Time) (bool, error)
+}
 
-	// Running a job only once:
-
+// JobStore ensures that a job runs only once.
+type JobStore interface {
 	// Has reports whether the inbox has a receipt.
 	Has(ctx context.Context, r Receipt) (bool, error)
 	// Claim reserves the job of a receipt for a holder, for a duration from now. It returns false while another holder has the claim. A
 	// duration of 0 releases it. Claim may be called only if the store is shared.
 	Claim(ctx context.Context, r Receipt, holder string, during time.Duration) (bool, error)
+}
 
-	// Catching up a new subscriber:
-
+// CatchUpStore creates the deliveries that a new subscriber has missed.
+type CatchUpStore interface {
 	// Listen returns since when a subscriber has listened to a topic. The first call stores the current time in the inbox.
 	Listen(ctx context.Context, subscriber, topic string) (since time.Time, err error)
 	// Lacks reports whether the log has events of the topics without a delivery for the subscriber.
@@ -61,8 +118,11 @@ type Store interface {
 	// CatchUp creates deliveries for such events, from the given time of each topic on, and returns their number. It orders them by event
 	// together with the open ones. Unless the store is shared, none of the subscriber's deliveries is in flight meanwhile.
 	CatchUp(ctx context.Context, subscriber string, since map[string]time.Time) (int, error)
+}
 
-	// Reconciliation after a restore, in the log:
+// ReconcileStore serves the reconciliation after a restore.
+type ReconcileStore interface {
+	// In the log:
 
 	// Resume records the last event of the log. It is called at each start, before any delivery.
 	Resume(ctx context.Context) error
@@ -75,7 +135,7 @@ type Store interface {
 	// Again creates new deliveries of the same events, under a replay id. It calls committed as Append does.
 	Again(ctx context.Context, subscriber, replay string, of []Delivery, committed func([]Delivery)) error
 
-	// Reconciliation after a restore, in the inbox:
+	// In the inbox:
 
 	// Store returns the identity of a shared database, so that a log is compared with it once and not with each node in turn. It is empty
 	// for the database of a single node, which may have been replaced at each start.
@@ -91,7 +151,7 @@ type Store interface {
 	// Unhear removes a subscriber's receipts for the events of some keys in the gaps.
 	Unhear(ctx context.Context, subscriber string, gaps []Gap, keys []string) error
 
-	// Reconciliation after a restore, on both sides. These methods and Unknown are called only if the store is shared or has Rewind:
+	// On both sides. These methods and Unknown are called only if the store is shared or has Rewind:
 
 	// Epoch returns a value that changes whenever the data may have been restored.
 	Epoch(ctx context.Context) (string, error)
@@ -100,12 +160,11 @@ type Store interface {
 	Checkpoint(ctx context.Context, name string) (after string, err error)
 	// SetCheckpoint moves a checkpoint to an event, unless the epoch has changed. With an empty epoch it only creates a missing checkpoint.
 	SetCheckpoint(ctx context.Context, name, event, epoch string) error
+}
 
-	// Delivering from a shared log. Each node delivers some of the shards. If two nodes claim the same shard, as after one has joined or was
-	// frozen, that only costs duplicate work: each sends a key's events in order, and receipts prevent a second effect.
-
-	// AppendLast is like Append, but assigns the event's id as late as the commit.
-	AppendLast(ctx context.Context, e *Event, subscribers []string, committed func([]Delivery)) error
+// PollStore serves the relays of a shared log. Each node delivers some of the shards. If two nodes claim the same shard, as after one has
+// joined or was frozen, that only costs duplicate work: each sends a key's events in order, and receipts prevent a second effect.
+type PollStore interface {
 	// Enlist renews a node's lease for a duration from now, or ends it if that is 0. It returns all nodes with a lease, sorted, and how
 	// often an operator has changed deliveries.
 	Enlist(ctx context.Context, node string, during time.Duration) (nodes []string, changes int64, err error)
@@ -117,12 +176,16 @@ type Store interface {
 	Poll(ctx context.Context, p Poll) ([]Delivery, Revision, error)
 	// Next returns the first open deliveries of some keys to a subscriber.
 	Next(ctx context.Context, subscriber string, keys []string) (Page, error)
-	// Mine returns a page of the open deliveries to a subscriber in some shards. It is used only for a store without Poll.
-	Mine(ctx context.Context, subscriber string, shards []int64, after int64, limit int) (Page, error)
 }
 
 // Log is the event log of one module. It has the published events and their unfinished deliveries.
 type Log interface {
+	DeliveryLog
+	LogAdmin
+}
+
+// DeliveryLog is the part of a Log that publishing and delivering need.
+type DeliveryLog interface {
 	// Append adds an event, and a delivery for each subscriber, to the transaction that ctx belongs to. It sets the event's ID. It
 	// calls committed with the deliveries after the commit, in the order of commits, and never after a rollback. committed must not
 	// block.
@@ -142,8 +205,6 @@ type Log interface {
 
 	// Forget removes up to limit events that are older than before and have no delivery left, and returns their number.
 	Forget(ctx context.Context, before time.Time, limit int) (int, error)
-
-	LogAdmin
 }
 
 // Outcome is the result of a delivery, as the log saves it.

@@ -23,7 +23,7 @@ const requestTimeout = time.Minute
 // Peer is a subscriber as the publishing node sees it, with the log from which it gets its events.
 type Peer struct {
 	Subscriber string
-	Store      model.FullStore
+	Store      *model.Ports
 	Publisher  model.Publisher
 	Log        *slog.Logger
 }
@@ -42,7 +42,7 @@ type CatchUp struct {
 
 // Needed reports whether the log has events of the topics without a delivery for the subscriber.
 func (c *CatchUp) Needed(ctx context.Context) (bool, error) {
-	return c.Store.Lacks(ctx, c.Subscriber, c.Topics)
+	return c.Store.CatchUp.Lacks(ctx, c.Subscriber, c.Topics)
 }
 
 // Run creates the missing deliveries.
@@ -62,7 +62,7 @@ func (c *CatchUp) Run(ctx context.Context) error {
 			from[topic] = at
 		}
 	}
-	n, err := c.Store.CatchUp(ctx, c.Subscriber, from)
+	n, err := c.Store.CatchUp.CatchUp(ctx, c.Subscriber, from)
 	if n > 0 {
 		c.OnCreated(n)
 		c.Log.InfoContext(ctx, "a new subscriber gets earlier events", "subscriber", c.Subscriber, "events", n)

@@ -76,8 +76,8 @@ func (r *Reconciler) Run(ctx context.Context) {
 		return // the subscriber is unavailable, or cannot be compared
 	}
 	var epoch string
-	if r.Store.Shared() {
-		epoch, err = r.Store.Epoch(ctx)
+	if r.Store.Shared {
+		epoch, err = r.Store.Reconcile.Epoch(ctx)
 	}
 	if err == nil && (inbox.Run != r.comparedRun || epoch != r.comparedEpoch) {
 		err = r.correct(ctx, inbox)
@@ -95,10 +95,10 @@ func (r *Reconciler) Run(ctx context.Context) {
 // SetCheckpoint records in a shared log that the log has every event that the subscriber has handled so far. epoch is as for
 // model.Store.SetCheckpoint.
 func (r *Reconciler) SetCheckpoint(ctx context.Context, epoch string) error {
-	if !r.Store.Shared() || !r.Forgets {
+	if !r.Store.Shared || !r.Forgets {
 		return nil
 	}
-	last, err := r.Store.Tail(ctx, "", 1)
+	last, err := r.Store.Admin.Tail(ctx, "", 1)
 	if err != nil {
 		return err
 	}
@@ -106,12 +106,12 @@ func (r *Reconciler) SetCheckpoint(ctx context.Context, epoch string) error {
 	if len(last) > 0 {
 		event = last[0].ID
 	}
-	return r.Store.SetCheckpoint(ctx, logCheckpoint(r.Subscriber), event, epoch)
+	return r.Store.Reconcile.SetCheckpoint(ctx, logCheckpoint(r.Subscriber), event, epoch)
 }
 
 // correct undoes the effects of events that the log has lost, and then redelivers the events that the subscriber has lost.
 func (r *Reconciler) correct(ctx context.Context, inbox model.ReconcileResponse) error {
-	gaps, err := r.Store.Gaps(ctx)
+	gaps, err := r.Store.Reconcile.Gaps(ctx)
 	if err != nil {
 		return err
 	}
@@ -120,8 +120,8 @@ func (r *Reconciler) correct(ctx context.Context, inbox model.ReconcileResponse)
 		return err
 	}
 	from := inbox.Known
-	if r.Store.Shared() && inbox.Lists {
-		checkpoint, err := r.Store.Checkpoint(ctx, logCheckpoint(r.Subscriber))
+	if r.Store.Shared && inbox.Lists {
+		checkpoint, err := r.Store.Reconcile.Checkpoint(ctx, logCheckpoint(r.Subscriber))
 		if err != nil {
 			return err
 		}
@@ -160,7 +160,7 @@ func (r *Reconciler) undoUnknown(ctx context.Context, after string) (keys int, e
 		case len(resp.Handled) == 0:
 			return keys, nil
 		}
-		unknown, err := r.Store.Unknown(ctx, resp.Handled)
+		unknown, err := r.Store.Reconcile.Unknown(ctx, resp.Handled)
 		if err != nil {
 			return keys, err
 		}
@@ -256,7 +256,7 @@ func (r *Reconciler) redeliver(ctx context.Context, from string) error {
 			return err
 		}
 		if len(page) > 0 {
-			if err := r.Store.Again(ctx, r.Subscriber, replay, page, r.Enqueue); err != nil {
+			if err := r.Store.Reconcile.Again(ctx, r.Subscriber, replay, page, r.Enqueue); err != nil {
 				return err
 			}
 		}
@@ -272,7 +272,7 @@ func (r *Reconciler) redeliver(ctx context.Context, from string) error {
 func (r *Reconciler) findMissed(ctx context.Context, after string) (missed []model.Delivery, last string, err error) {
 	since := time.Now().Add(-r.Keep) // the receipts of older events may have been removed
 	for len(missed) == 0 {
-		delivered, err := r.Store.Delivered(ctx, r.Subscriber, after, since, readSize)
+		delivered, err := r.Store.Reconcile.Delivered(ctx, r.Subscriber, after, since, readSize)
 		if err != nil || len(delivered) == 0 {
 			return nil, "", err
 		}

@@ -11,15 +11,15 @@ import (
 // Responder answers the requests of Reconcilers for one subscriber, from the subscriber's inbox.
 type Responder struct {
 	subscriber string
-	inbox      model.FullStore
+	inbox      *model.Ports
 	forget     func(ctx context.Context, keys []string) error
 	// runPrefix begins ReconcileResponse.Run. It names the database on PostgreSQL, and this start of the module on SQLite.
 	runPrefix string
 }
 
 // NewResponder returns the responder of a subscriber with an events.Forget handler. Call it before the subscriber handles any event.
-func NewResponder(ctx context.Context, subscriber string, inbox model.FullStore, forget func(context.Context, []string) error) (*Responder, error) {
-	r := &Responder{subscriber: subscriber, inbox: inbox, forget: forget, runPrefix: cmp.Or(inbox.Store(), model.NewID())}
+func NewResponder(ctx context.Context, subscriber string, inbox *model.Ports, forget func(context.Context, []string) error) (*Responder, error) {
+	r := &Responder{subscriber: subscriber, inbox: inbox, forget: forget, runPrefix: cmp.Or(inbox.Reconcile.Store(), model.NewID())}
 	return r, r.advanceCheckpoint(ctx, "")
 }
 
@@ -30,7 +30,7 @@ func (r *Responder) Respond(ctx context.Context, req model.ReconcileRequest) (mo
 		return resp, err
 	}
 	if req.HandledAfter != nil {
-		if resp.Handled, err = r.inbox.Handled(ctx, r.subscriber, *req.HandledAfter, pageSize); err != nil {
+		if resp.Handled, err = r.inbox.Reconcile.Handled(ctx, r.subscriber, *req.HandledAfter, pageSize); err != nil {
 			return resp, err
 		}
 	}
@@ -40,55 +40,55 @@ func (r *Responder) Respond(ctx context.Context, req model.ReconcileRequest) (mo
 		}
 	}
 	if len(req.Unhear) > 0 {
-		return resp, r.inbox.Unhear(ctx, r.subscriber, req.Gaps, req.Unhear)
+		return resp, r.inbox.Reconcile.Unhear(ctx, r.subscriber, req.Gaps, req.Unhear)
 	}
 	if len(req.Gaps) > 0 {
-		if resp.Keys, err = r.inbox.Heard(ctx, r.subscriber, req.Gaps, pageSize); err != nil {
+		if resp.Keys, err = r.inbox.Reconcile.Heard(ctx, r.subscriber, req.Gaps, pageSize); err != nil {
 			return resp, err
 		}
 	}
 	if len(req.Events) > 0 {
-		resp.Missed, err = r.inbox.Missed(ctx, r.subscriber, req.Events)
+		resp.Missed, err = r.inbox.Reconcile.Missed(ctx, r.subscriber, req.Events)
 	}
 	return resp, err
 }
 
 // describeInbox returns the fields that every response has. If the log has been compared with the current run, it advances the checkpoint.
 func (r *Responder) describeInbox(ctx context.Context, comparedRun string) (resp model.ReconcileResponse, epoch string, err error) {
-	if epoch, err = r.inbox.Epoch(ctx); err != nil {
+	if epoch, err = r.inbox.Reconcile.Epoch(ctx); err != nil {
 		return resp, "", err
 	}
-	corrected, err := r.inbox.Checkpoint(ctx, correctionCheckpoint(r.subscriber))
+	corrected, err := r.inbox.Reconcile.Checkpoint(ctx, correctionCheckpoint(r.subscriber))
 	if err != nil {
 		return resp, "", err
 	}
-	resp = model.ReconcileResponse{Run: r.runPrefix + "/" + epoch + "/" + corrected, Shared: r.inbox.Shared(), Lists: true}
+	resp = model.ReconcileResponse{Run: r.runPrefix + "/" + epoch + "/" + corrected, Shared: r.inbox.Shared, Lists: true}
 	if comparedRun == resp.Run {
 		if err := r.advanceCheckpoint(ctx, epoch); err != nil {
 			return resp, "", err
 		}
 	}
-	resp.Known, err = r.inbox.Checkpoint(ctx, inboxCheckpoint(r.subscriber))
+	resp.Known, err = r.inbox.Reconcile.Checkpoint(ctx, inboxCheckpoint(r.subscriber))
 	return resp, epoch, err
 }
 
 // advanceCheckpoint moves the inbox's checkpoint to the newest handled event. epoch is as for model.Store.SetCheckpoint.
 func (r *Responder) advanceCheckpoint(ctx context.Context, epoch string) error {
-	latest, err := r.inbox.Latest(ctx, r.subscriber)
+	latest, err := r.inbox.Reconcile.Latest(ctx, r.subscriber)
 	if err != nil {
 		return err
 	}
-	return r.inbox.SetCheckpoint(ctx, inboxCheckpoint(r.subscriber), latest, epoch)
+	return r.inbox.Reconcile.SetCheckpoint(ctx, inboxCheckpoint(r.subscriber), latest, epoch)
 }
 
 // forgetKeys calls the subscriber's Forget handler. It first records the correction, because the requesting log may stop at any step, and
 // another branch of it may take its place. That also changes the run, so that a log which runs elsewhere compares again.
 func (r *Responder) forgetKeys(ctx context.Context, req model.ReconcileRequest, epoch string) error {
 	id := model.NewID()
-	if err := r.inbox.SetCheckpoint(ctx, correctionCheckpoint(r.subscriber), id, epoch); err != nil {
+	if err := r.inbox.Reconcile.SetCheckpoint(ctx, correctionCheckpoint(r.subscriber), id, epoch); err != nil {
 		return err
 	}
-	if err := r.inbox.Rewind(ctx, r.subscriber, inboxCheckpoint(r.subscriber), CurrentStatePrefix+id, req.Gaps, req.Forget); err != nil {
+	if err := r.inbox.Reconcile.Rewind(ctx, r.subscriber, inboxCheckpoint(r.subscriber), CurrentStatePrefix+id, req.Gaps, req.Forget); err != nil {
 		return err
 	}
 	return r.forget(ctx, req.Forget)

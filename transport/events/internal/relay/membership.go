@@ -91,7 +91,7 @@ func (m *membership) run(ctx context.Context) {
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), HeartbeatInterval)
 		defer cancel()
-		_, _, _ = m.cfg.Store.Enlist(ctx, m.node, 0) // ends the lease; after an error it expires a little later
+		_, _, _ = m.cfg.Store.Poller.Enlist(ctx, m.node, 0) // ends the lease; after an error it expires a little later
 	}()
 	tick := time.NewTicker(HeartbeatInterval)
 	defer tick.Stop()
@@ -102,7 +102,7 @@ func (m *membership) run(ctx context.Context) {
 			lease = 0
 		}
 		var halfway <-chan time.Time
-		if h, err := m.cfg.Store.Heartbeat(ctx, m.node, lease); err == nil && joining && len(h.Nodes) > 1 {
+		if h, err := m.cfg.Store.Poller.Heartbeat(ctx, m.node, lease); err == nil && joining && len(h.Nodes) > 1 {
 			joining = false // the other nodes deliver this node's shards until they notice it
 		} else {
 			outage.Report(ctx, "the event log cannot be reached: events wait", err)
@@ -148,7 +148,7 @@ func (m *membership) applyHeartbeat(h model.Heartbeat) (hasShards bool) {
 func (m *membership) checkLastID(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, HeartbeatInterval) // the next heartbeat waits for this
 	defer cancel()
-	id, err := m.cfg.Store.LastID(ctx)
+	id, err := m.cfg.Store.Poller.LastID(ctx)
 	if err != nil {
 		return // the next heartbeat logs the failure
 	}

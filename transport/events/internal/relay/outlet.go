@@ -44,7 +44,7 @@ type outlet struct {
 
 func newOutlet(cfg *Config, name string, maxBacklog int, q *queue, reader reader, rec *recorder) *outlet {
 	return &outlet{
-		cfg: cfg, name: name, maxBacklog: maxBacklog, queue: q, reader: reader, recorder: rec, mustCatchUp: cfg.Store.Shared(),
+		cfg: cfg, name: name, maxBacklog: maxBacklog, queue: q, reader: reader, recorder: rec, mustCatchUp: cfg.Store.Shared,
 		droppedTotal: cfg.DroppedCounter(strings.TrimPrefix(name, outletPrefix)),
 		replicasLog:  model.NewOutage(cfg.Log, "all replicas have an outlet now", "subscriber", name),
 		overflowLog:  new(model.Outage), trimLog: new(model.Outage), rateLog: new(model.Outage),
@@ -190,7 +190,7 @@ func (o *outlet) dropOldest(ctx context.Context, n int) error {
 		}
 	}()
 	for after := int64(0); len(ids) < n; {
-		oldest, err := o.cfg.Store.DropOldest(ctx, o.name, after, min(n-len(ids), model.CleanupBatchSize))
+		oldest, err := o.cfg.Store.Admin.DropOldest(ctx, o.name, after, min(n-len(ids), model.CleanupBatchSize))
 		if err != nil || len(oldest) == 0 {
 			return err
 		}

@@ -104,7 +104,7 @@ func (r *pollReader) poll(ctx context.Context) bool {
 	generation, horizon := r.generation, r.horizon // a horizon is valid only for snapshots that are taken after it
 	q.mu.Unlock()
 
-	open, revision, err := r.cfg.Store.Poll(ctx, query)
+	open, revision, err := r.cfg.Store.Poller.Poll(ctx, query)
 	r.recordRead(ctx, err)
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -155,7 +155,7 @@ func (r *pollReader) readSeparateKeys(ctx context.Context) {
 	if len(keys) == 0 {
 		return
 	}
-	page, err := r.cfg.Store.Next(ctx, r.subscriber, keys)
+	page, err := r.cfg.Store.Poller.Next(ctx, r.subscriber, keys)
 	r.recordRead(ctx, err)
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -130,9 +130,9 @@ func (r *cursorReader) read(ctx context.Context) (next time.Time) {
 // readPage reads open deliveries of all subscribers above an id. A full page without any for this subscriber is the start of another
 // subscriber's backlog, and skipTo is then the id at which that backlog ends.
 func (r *cursorReader) readPage(ctx context.Context, after int64) (open []model.Delivery, skipTo int64, err error) {
-	open, err = r.cfg.Store.Open(ctx, after, ReadBatchSize)
+	open, err = r.cfg.Store.Log.Open(ctx, after, ReadBatchSize)
 	if err == nil && len(open) == ReadBatchSize && !slices.ContainsFunc(open, func(d model.Delivery) bool { return d.Subscriber == r.subscriber }) {
-		skipTo, err = r.cfg.Store.Skip(ctx, r.subscriber, open[len(open)-1].ID)
+		skipTo, err = r.cfg.Store.Log.Skip(ctx, r.subscriber, open[len(open)-1].ID)
 	}
 	return open, skipTo, err
 }

@@ -46,7 +46,7 @@ type Config struct {
 	Subscribers []contract.Subscriber
 	Topics      map[string][]string
 
-	Store     model.FullStore
+	Store     *model.Ports
 	Publisher model.Publisher
 	// Instances lists the instances of a subscriber's module that accept new jobs.
 	Instances func(subscriber string) []string
@@ -82,7 +82,7 @@ type Relay struct {
 func New(cfg Config) *Relay {
 	r := &Relay{cfg: &cfg, subscribers: make(map[string]*subscriberRelay), outlets: make(map[string]*outlet), coordinator: singleNode{}}
 	engine := sqliteLimits
-	if cfg.Store.Shared() {
+	if cfg.Store.Shared {
 		engine, r.coordinator = postgresLimits, newMembership(r.cfg, &r.draining)
 	}
 	r.results = newResultWriter(r.cfg, engine)
@@ -99,7 +99,7 @@ func (r *Relay) addSubscriber(s contract.Subscriber, lim limits) {
 	reader := r.coordinator.newReader(newReaderBase(cfg, s.Name, q))
 	rec := &recorder{
 		cfg: cfg, subscriber: s.Name, queue: q, reader: reader, results: r.results, metrics: cfg.Metrics(s.Name),
-		estimatesBacklog: !isOutlet && !cfg.Store.Shared(),
+		estimatesBacklog: !isOutlet && !cfg.Store.Shared,
 	}
 	var dest destination = plainDestination{}
 	if isOutlet {
@@ -122,7 +122,7 @@ func (r *Relay) SetStateProvider(p model.StateProvider) {
 
 // Prepare records in the log that a new run begins, which the reconciliation after a restore relies on. Call it before Run.
 func (r *Relay) Prepare(ctx context.Context) error {
-	if err := r.cfg.Store.Resume(ctx); err != nil {
+	if err := r.cfg.Store.Reconcile.Resume(ctx); err != nil {
 		return err
 	}
 	for _, s := range r.subscribers {

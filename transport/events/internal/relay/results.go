@@ -146,7 +146,7 @@ type result struct {
 // resultWriter collects the results of all subscribers, and saves them in the log in batches. If a crash loses a result, the event is sent
 // once more, and the subscriber's receipt prevents a second effect.
 type resultWriter struct {
-	store     model.FullStore
+	store     *model.Ports
 	interval  time.Duration
 	batchSize int
 	outage    *model.Outage
@@ -208,7 +208,7 @@ func (w *resultWriter) flush(ctx context.Context) time.Duration {
 	for i, r := range batch {
 		outcomes[i] = r.Outcome
 	}
-	err := w.store.Settle(ctx, outcomes)
+	err := w.store.Log.Settle(ctx, outcomes)
 	w.outage.Report(ctx, "could not save the results of deliveries; the events are sent again unless a later try succeeds", err)
 	if err != nil {
 		return FlushRetryDelay

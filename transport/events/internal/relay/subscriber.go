@@ -217,7 +217,7 @@ func (r *subscriberRelay) stayCaughtUp(ctx context.Context) {
 	checkCtx, cancel := context.WithTimeout(ctx, RecheckInterval) // the loop is blocked meanwhile, and a handler may hold the store
 	defer cancel()
 	lacks, err := r.catchUp.Needed(checkCtx)
-	if lacks && r.cfg.Store.Shared() && (r.reader.isLeader() || r.dest.catchesUpOnEveryNode()) {
+	if lacks && r.cfg.Store.Shared && (r.reader.isLeader() || r.dest.catchesUpOnEveryNode()) {
 		err = r.catchUp.Run(ctx)
 	}
 	if err != nil && ctx.Err() == nil {
@@ -282,7 +282,7 @@ func (r *subscriberRelay) traffic(counted model.Backlog) Traffic {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	t.Resting = q.sendBackoff.active() || q.readBackoff.active()
-	if !q.behind && !r.cfg.Store.Shared() { // the queue has all open deliveries, and is newer than the count
+	if !q.behind && !r.cfg.Store.Shared { // the queue has all open deliveries, and is newer than the count
 		if t.Open = q.keys.size; t.Open == 0 {
 			t.Oldest = time.Time{}
 		}

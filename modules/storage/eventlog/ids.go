@@ -1,13 +1,49 @@
 package eventlog
 
 import (
+	"database/sql/driver"
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
+
+	"holon/transport/events"
 )
+
+// eventIDs assigns the ids of events and timers.
+type eventIDs struct {
+	db *database
+	// counting guards ids on PostgreSQL. SQLite needs no lock, because ids is used only while the database opens and inside write functions,
+	// which run one at a time.
+	counting sync.Mutex
+	ids      sequence
+}
+
+// nextEvent returns the id of a new event.
+func (l *eventIDs) nextEvent() string {
+	if l.db.shared {
+		l.counting.Lock()
+		defer l.counting.Unlock()
+	}
+	return l.ids.next(l.db.now())
+}
+
+// lateID is the id of an event as the argument of a statement. It is made when the statement is sent.
+type lateID struct {
+	ids   *eventIDs
+	event *events.Event
+}
+
+// Value returns the same id each time.
+func (id lateID) Value() (driver.Value, error) {
+	if id.event.ID == "" {
+		id.event.ID = id.ids.nextEvent()
+	}
+	return id.event.ID, nil
+}
 
 // sequence makes UUIDv7s (RFC 9562, section 5.7), each greater than the one before as bytes and as text. Within a
 // millisecond, and while the clock is behind the last id, it counts the random part up by random steps: method 2 of

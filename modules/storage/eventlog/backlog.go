@@ -31,8 +31,10 @@ const (
 	recountEvery = time.Minute
 )
 
-// countFloor is where a count of a shared log begins.
-type countFloor struct {
+// backlogCounter is where a count of a shared log begins.
+type backlogCounter struct {
+	horizon *horizon
+
 	mu sync.Mutex
 	// Of the deliveries up to id, only those in below can still be there in the epoch. since is when id was 0.
 	epoch string
@@ -42,15 +44,14 @@ type countFloor struct {
 }
 
 // countShared counts the backlog of a shared log.
-func (l *Log) countShared(ctx context.Context, q *statements) ([]events.Backlog, error) {
-	f := &l.counted
+func (l *backlogCounter) countShared(ctx context.Context, q *statements) ([]events.Backlog, error) {
 	horizon, epoch := l.horizon.now()
-	f.mu.Lock()
-	if epoch != f.epoch || time.Since(f.since) >= recountEvery {
-		f.epoch, f.id, f.below, f.since = epoch, 0, nil, time.Now()
+	l.mu.Lock()
+	if epoch != l.epoch || time.Since(l.since) >= recountEvery {
+		l.epoch, l.id, l.below, l.since = epoch, 0, nil, time.Now()
 	}
-	floor, below := f.id, f.below
-	f.mu.Unlock()
+	floor, below := l.id, l.below
+	l.mu.Unlock()
 	if horizon > floor {
 		first, err := all(ctx, q.selectFirstCounted, scanOne[int64], floor, list(below), epoch, maxBelow)
 		if err != nil {
@@ -61,11 +62,11 @@ func (l *Log) countShared(ctx context.Context, q *statements) ([]events.Backlog,
 		}
 		n, _ := slices.BinarySearch(first, floor+1)
 		below = first[:n]
-		f.mu.Lock()
-		if epoch == f.epoch {
-			f.id, f.below = floor, below
+		l.mu.Lock()
+		if epoch == l.epoch {
+			l.id, l.below = floor, below
 		}
-		f.mu.Unlock()
+		l.mu.Unlock()
 	}
 	return all(ctx, q.countShared, scanBacklog, floor, list(below), epoch, math.MaxInt64)
 }

@@ -1,0 +1,83 @@
+package eventlog
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"holon/modules/storage"
+	"holon/transport/events"
+)
+
+// deliveryWriter adds single rows to the table of deliveries, and assigns their ids.
+type deliveryWriter struct {
+	db *database
+	// last is the highest id of a delivery on SQLite. It needs no lock, because it is used only while the database opens and inside write
+	// functions, which run one at a time. PostgreSQL uses the sequence delivery_ids instead.
+	last int64
+	// keeping prevents the removal of an old event while it gets a new delivery. Both operations hold it from the read that selects the events
+	// until the end of their write. It must be locked before the write, and never inside a write function.
+	keeping sync.Mutex
+}
+
+// addDelivery writes a new delivery and gives it its id. The caller is inside a write function.
+func (l *deliveryWriter) addDelivery(ctx context.Context, q *statements, d *events.Delivery) (err error) {
+	if d.ID, err = l.nextDelivery(ctx, q); err != nil {
+		return err
+	}
+	args := []any{d.ID, d.EventID, d.Subscriber, d.Key, d.Replay}
+	if l.db.shared {
+		args = append(args, events.ShardOf(d.Key))
+	}
+	if _, err := q.insertDelivery.ExecContext(ctx, args...); err != nil {
+		return fmt.Errorf("append delivery: %w", err)
+	}
+	return nil
+}
+
+// deliverAgain adds deliveries to a subscriber, which come with their events' ids and keys. The caller holds keeping.
+func (l *deliveryWriter) deliverAgain(ctx context.Context, subscriber, replay string, made []events.Delivery, committed func([]events.Delivery)) error {
+	return l.db.Write(ctx, func(ctx context.Context, q *statements) error {
+		ids := make([]string, len(made))
+		for i := range made {
+			d := &made[i]
+			d.Subscriber, d.Replay, ids[i] = subscriber, replay, d.EventID
+			if err := l.addDelivery(ctx, q, d); err != nil {
+				return err
+			}
+		}
+		if _, err := q.deleteReplayed.ExecContext(ctx, list(ids), subscriber); err != nil {
+			return err
+		}
+		return storage.AfterCommit(ctx, func() { committed(made) })
+	})
+}
+
+// nextDelivery returns the id of a new delivery. The caller is inside a write function.
+func (l *deliveryWriter) nextDelivery(ctx context.Context, q *statements) (int64, error) {
+	if !l.db.shared {
+		l.last++
+		return l.last, nil
+	}
+	var id int64 // declared here, as it is allocated: a log in a file needs none
+	err := q.selectNextDelivery.QueryRowContext(ctx).Scan(&id)
+	return id, err
+}
+
+// moveBehind gives a delivery the next id.
+func (l *deliveryWriter) moveBehind(ctx context.Context, q *statements, id int64) error {
+	next, err := l.nextDelivery(ctx, q)
+	if err == nil {
+		_, err = q.updateDeliveryID.ExecContext(ctx, next, id)
+	}
+	return err
+}
+
+// tellChange has all nodes read anew what they have in memory. The caller is inside the write function that changed deliveries.
+func (l *deliveryWriter) tellChange(ctx context.Context, q *statements) error {
+	if !l.db.shared {
+		return nil
+	}
+	_, err := q.updateChanges.ExecContext(ctx)
+	return err
+}

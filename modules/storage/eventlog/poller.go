@@ -1,0 +1,233 @@
+package eventlog
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"holon/modules/storage"
+	"holon/transport/events"
+)
+
+// poller serves the relays of a log on PostgreSQL: it renews their leases, and reads the open deliveries of their shards.
+type poller struct {
+	db      *database
+	horizon *horizon
+}
+
+const (
+	selectLastID = `SELECT CASE WHEN is_called THEN last_value ELSE last_value - 1 END AS id FROM delivery_ids`
+	// selectWriters reads the last id, and after it the transactions that have taken one and not ended: nextval locks the sequence until
+	// then. The reference to last.id is what puts the two in this order.
+	selectWriters = `SELECT json_build_object('LastID', last.id, 'Writers', ARRAY(SELECT virtualtransaction FROM pg_locks
+			WHERE last.id IS NOT NULL AND relation = 'delivery_ids'::regclass AND mode = 'RowExclusiveLock'
+				AND database = (SELECT oid FROM pg_database WHERE datname = current_database())))
+		FROM (` + selectLastID + ` OFFSET 0) AS last`
+	enlist = `INSERT INTO relays (node, until) VALUES ($1, now() + $2 * interval '1 microsecond')
+		ON CONFLICT (node) DO UPDATE SET until = excluded.until
+		RETURNING to_json(ARRAY(SELECT node FROM relays WHERE until > now() AND node <> $1))::text, ` + revisionNow + `,
+			(SELECT coalesce(min(due), 0) FROM timers), (` + selectWriters + `)::text`
+
+	revisionNow   = `(` + selectEpoch + `), (SELECT n FROM desk_changes WHERE one = 1)`
+	updateChanges = `UPDATE desk_changes SET n = n + 1`
+)
+
+// Enlist says that a node delivers for some time from now on, and returns those that do, sorted, and how often an operator has changed
+// deliveries. No time takes the node off the list.
+func (l *poller) Enlist(ctx context.Context, node string, during time.Duration) (relays []string, changes int64, err error) {
+	h, err := l.Heartbeat(ctx, node, during)
+	return h.Nodes, h.Changes, err
+}
+
+// Heartbeat is Enlist, and returns all that a relay checks every second. It takes one statement.
+func (l *poller) Heartbeat(ctx context.Context, node string, during time.Duration) (h events.Heartbeat, err error) {
+	l.horizon.sampling.Lock()
+	defer l.horizon.sampling.Unlock()
+	var others, writers []byte
+	var due int64
+	err = l.db.Write(storage.Freeing(ctx), func(ctx context.Context, q *statements) error {
+		return q.enlist.QueryRowContext(ctx, node, during.Microseconds()).Scan(&others, &h.Epoch, &h.Changes, &due, &writers)
+	})
+	var s sample
+	if err == nil {
+		err = errors.Join(json.Unmarshal(others, &h.Nodes), json.Unmarshal(writers, &s))
+	}
+	if err != nil {
+		return events.Heartbeat{}, fmt.Errorf("say that this node delivers: %w", err)
+	}
+	if during > 0 {
+		h.Nodes = append(h.Nodes, node)
+	}
+	slices.Sort(h.Nodes)
+	h.LastID, h.Horizon, h.NextTimer = s.LastID, l.horizon.advance(h.Epoch, s), orZero(due)
+	return h, nil
+}
+
+// LastID returns the highest id that was given to a delivery, committed or not. It is for a shared log only.
+func (l *poller) LastID(ctx context.Context) (id int64, err error) {
+	err = l.db.Read(ctx, func(ctx context.Context, q *statements) error {
+		return q.selectLastID.QueryRowContext(ctx).Scan(&id)
+	})
+	if err != nil {
+		return 0, fmt.Errorf("read the last id of a delivery: %w", err)
+	}
+	return id, nil
+}
+
+// The server's statistics of a queue are wrong most of the time: it is empty when they are taken, and long in a burst. So the statements
+// on deliveries leave the planner one good way. Each asks for an order that only the right index has, with a LIMIT that makes a sort the
+// worse plan. Parameters stand in subqueries and filters in a CASE, where the planner can neither estimate them nor use another index.
+
+const (
+	// hasID takes the delivery with the id value. With = the planner may read all of the index of keys, which has the id too.
+	hasID = `id BETWEEN value::bigint AND value::bigint ORDER BY id LIMIT 1`
+
+	// selectPoll returns the revision in each row, and in a row of its own when there is no delivery. $3 has a bit for each shard. An
+	// event comes along if its payload has at most $7 bytes.
+	selectPoll = `SELECT ` + revisionNow + `, coalesce(d.id, 0), coalesce(d.event, ''), coalesce(d.key, ''), coalesce(d.replay, ''),
+			coalesce(d.attempts, 0), coalesce(d.due, 0), coalesce(e.topic, ''), coalesce(e.version, 0), coalesce(e.schema, 0),
+			coalesce(e.time, 0), coalesce(e.trace, ''), coalesce(e.cause, ''), e.data, coalesce(e.timer, '')
+		FROM (SELECT) AS one LEFT JOIN (
+			SELECT id, event, key, replay, attempts, due FROM deliveries WHERE id > (SELECT $2::bigint) AND CASE
+				WHEN subscriber <> $1 OR parked <> 0 OR ($3::bigint >> shard::int) & 1 = 0 THEN false
+				ELSE id NOT IN (SELECT value::bigint FROM json_array_elements_text($4::json) AS value)
+					AND key NOT IN (SELECT value FROM json_array_elements_text($5::json) AS value) END
+			ORDER BY id LIMIT (SELECT $6::bigint)
+		) AS d ON true LEFT JOIN LATERAL (
+			SELECT topic, version, schema, time, trace, cause, data, timer FROM events
+			WHERE id = d.event AND $7::int >= 0 AND octet_length(data) <= $7 LIMIT 1
+		) AS e ON true`
+
+	// polledData is the largest payload that comes with its delivery, in bytes. A relay keeps thousands of them in memory.
+	polledData = 4096
+)
+
+// Poll returns the first open deliveries that p takes, by id, and the log's revision, both from one snapshot. It is for a shared log only.
+func (l *poller) Poll(ctx context.Context, p events.Poll) (open []events.Delivery, revision events.Revision, err error) {
+	var shards int64
+	for _, shard := range p.Shards {
+		shards |= 1 << shard
+	}
+	largest := -1
+	if p.Events {
+		largest = polledData
+	}
+	scan := func(r row) (d events.Delivery, err error) {
+		var e events.Event
+		var due, at int64
+		err = r.Scan(&revision.Epoch, &revision.Changes, &d.ID, &d.EventID, &d.Key, &d.Replay, &d.Attempts, &due,
+			&e.Topic, &e.Version, &e.Schema, &at, &e.Trace, &e.Cause, &e.Data, &e.Timer)
+		d.Subscriber, d.Due = p.Subscriber, orZero(due)
+		if e.Topic != "" {
+			e.ID, e.Key, e.Time, d.Event = d.EventID, d.Key, fromMicros(at), &e
+		}
+		return d, err
+	}
+	err = l.db.Read(ctx, func(ctx context.Context, q *statements) (err error) {
+		open, err = all(ctx, q.selectPoll, scan, p.Subscriber, p.After, shards, list(p.SkipIDs), list(p.SkipKeys), p.Limit, largest)
+		return err
+	})
+	if err != nil {
+		return nil, events.Revision{}, fmt.Errorf("read open deliveries: %w", err)
+	}
+	open = slices.DeleteFunc(open, func(d events.Delivery) bool { return d.ID == 0 })
+	slices.SortFunc(open, func(a, b events.Delivery) int { return cmp.Compare(a.ID, b.ID) })
+	return open, revision, nil
+}
+
+// ofKey is how many open deliveries of one key are read at once.
+const ofKey = 256
+
+// Mine returns open deliveries to a subscriber with keys of some shards: up to limit with ids above after, and of each of their keys the
+// first ones that are open. last is the highest id that it has looked at, and more says that there are further ones. Deep are keys of
+// which there may be more than was returned.
+func (l *poller) Mine(ctx context.Context, subscriber string, parts []int64, after int64, limit int) (page events.Page, err error) {
+	return l.page(ctx, after, limit, func(q *statements) (*sql.Rows, error) {
+		return q.selectMine.QueryContext(ctx, subscriber, after, limit, list(parts), ofKey)
+	})
+}
+
+// Next returns the first open deliveries to a subscriber of some keys.
+func (l *poller) Next(ctx context.Context, subscriber string, keys []string) (events.Page, error) {
+	return l.page(ctx, 0, 0, func(q *statements) (*sql.Rows, error) {
+		return q.selectNext.QueryContext(ctx, subscriber, list(keys), ofKey)
+	})
+}
+
+// page reads what one of the two gives.
+func (l *poller) page(ctx context.Context, after int64, limit int, read func(*statements) (*sql.Rows, error)) (page events.Page, err error) {
+	err = l.db.Read(ctx, func(_ context.Context, q *statements) error {
+		page = events.Page{Last: after}
+		rows, err := read(q)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = rows.Close() }() // rows.Err has told
+		ofKeys := make(map[string]int)
+		for rows.Next() {
+			var d events.Delivery
+			var due int64
+			var n int
+			if err := rows.Scan(&d.ID, &d.EventID, &d.Subscriber, &d.Key, &d.Replay, &d.Attempts, &due, &page.Last, &n); err != nil {
+				return err
+			}
+			d.Due, page.More = orZero(due), n > 0 && n == limit
+			if ofKeys[d.Key]++; ofKeys[d.Key] == ofKey {
+				page.Deep = append(page.Deep, d.Key)
+			}
+			page.Open = append(page.Open, d)
+		}
+		return rows.Err()
+	})
+	if err != nil {
+		return events.Page{}, fmt.Errorf("read open deliveries: %w", err)
+	}
+	return page, nil
+}
+
+// sample is the last id that was given out at some time, and the transactions that could still commit one of those.
+type sample struct {
+	LastID  int64
+	Writers []string
+}
+
+// horizon is the id up to which every delivery is committed, or never will be. It moves to a sample's last id when the sample's writers
+// have ended. Other transactions do not hold it back, however old they are.
+type horizon struct {
+	// sampling keeps the samples in the order in which they were taken.
+	sampling sync.Mutex
+
+	mu      sync.Mutex
+	epoch   string
+	id      int64
+	pending sample
+}
+
+// advance takes the next sample, and returns the horizon.
+func (h *horizon) advance(epoch string, s sample) int64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if epoch != h.epoch {
+		h.epoch, h.id, h.pending = epoch, 0, sample{}
+	}
+	if !slices.ContainsFunc(h.pending.Writers, func(w string) bool { return slices.Contains(s.Writers, w) }) {
+		h.id, h.pending = h.pending.LastID, s
+		if len(s.Writers) == 0 {
+			h.id = s.LastID
+		}
+	}
+	return h.id
+}
+
+// now returns the horizon, and the epoch in which it holds.
+func (h *horizon) now() (id int64, epoch string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.id, h.epoch
+}

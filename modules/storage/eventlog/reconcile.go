@@ -1,0 +1,301 @@
+package eventlog
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"holon/modules/storage"
+	"holon/modules/storage/internal/writeflag"
+	"holon/transport/events"
+)
+
+// reconcileStore has the queries with which a log and an inbox are compared and corrected after a restore. A module is on both sides: as a
+// publisher with its log, and as a subscriber with its inbox.
+type reconcileStore struct {
+	db         *database
+	deliveries *deliveryWriter
+	// store returns the identity of the database.
+	store func() string
+	// opened is the id of the last event that the log had when it was opened. It is set only on SQLite.
+	opened string
+	// checkpoints maps the name of a checkpoint to the event and the epoch that this node has saved last.
+	checkpoints sync.Map
+}
+
+const (
+	insertResumed = `INSERT INTO resumed (after) VALUES ($1) ON CONFLICT DO NOTHING`
+	// Of what followed an older start the first may be forgotten by now, and nobody can tell it from what never was.
+	deleteResumed = `DELETE FROM resumed WHERE after < (SELECT last FROM forgotten)`
+	selectGaps    = `SELECT after, coalesce((SELECT min(id) FROM events WHERE id > after), '` + noEnd + `') FROM resumed
+		WHERE after >= coalesce((SELECT last FROM forgotten), '') ORDER BY after DESC LIMIT $1`
+	forgetDropped = `DELETE FROM dropped WHERE event <= (SELECT last FROM forgotten) AND event NOT IN (SELECT id FROM events)`
+	// $2 is the subscriber between commas.
+	selectDelivered = `SELECT id, key FROM events WHERE id > $1 AND instr(',' || subscribers || ',', $2)
+		AND id NOT IN (SELECT event FROM deliveries WHERE subscriber = $3)
+		AND id NOT IN (SELECT event FROM dropped WHERE subscriber = $3) ORDER BY id LIMIT $4`
+
+	// wasHandled leaves out the receipts of a correction. They have the id of an event whose effect the subscriber may lack.
+	wasHandled   = `replay NOT LIKE 'as-is-%'`
+	selectLatest = `SELECT coalesce((SELECT event FROM inbox WHERE subscriber = $1 AND ` + wasHandled + ` ORDER BY event DESC LIMIT 1), '')`
+	selectHeard  = `SELECT DISTINCT key FROM inbox WHERE event > $1 AND event < $2 AND subscriber = $3 AND key <> '' LIMIT $4`
+	deleteHeard  = `DELETE FROM inbox WHERE event > $1 AND event < $2 AND subscriber = $3 AND key IN (SELECT value FROM json_each($4))`
+	selectMissed = `SELECT value FROM json_each($1) WHERE value NOT IN (
+		SELECT event FROM inbox WHERE event IN (SELECT value FROM json_each($1)) AND subscriber = $2 AND ` + wasHandled + `)`
+)
+
+// maxGaps is how many gaps are told: the newest ones.
+const maxGaps = 64
+
+// Resume notes after which event the log goes on.
+func (l *reconcileStore) Resume(ctx context.Context) error {
+	if l.db.shared {
+		return nil // it has no start of its own, but checkpoints
+	}
+	err := l.db.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q *statements) error {
+		for _, old := range []*sql.Stmt{q.deleteResumed, q.forgetDropped} {
+			if _, err := old.ExecContext(ctx); err != nil {
+				return err
+			}
+		}
+		_, err := q.insertResumed.ExecContext(ctx, l.opened)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("note where the event log goes on: %w", err)
+	}
+	return nil
+}
+
+// Gaps returns the ranges between the last event before a start and the first after it.
+func (l *reconcileStore) Gaps(ctx context.Context) (gaps []events.Gap, err error) {
+	err = l.db.Read(ctx, func(ctx context.Context, q *statements) (err error) {
+		gaps, err = all(ctx, q.selectGaps, func(r row) (g events.Gap, err error) {
+			err = r.Scan(&g.After, &g.Before)
+			return g, err
+		}, maxGaps)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read where the event log went on: %w", err)
+	}
+	if l.db.shared { // db copy has brought the starts along. Other nodes may be filling the last gap, and the checkpoint covers it.
+		gaps = slices.DeleteFunc(gaps, func(g events.Gap) bool { return g.Before == noEnd })
+	}
+	return gaps, nil
+}
+
+// Delivered returns deliveries that a subscriber has taken, of events after one and since a time, oldest first.
+func (l *reconcileStore) Delivered(ctx context.Context, subscriber, after string, since time.Time, limit int) (done []events.Delivery, err error) {
+	after = max(after, bound(since))
+	err = l.db.Read(ctx, func(ctx context.Context, q *statements) (err error) {
+		done, err = all(ctx, q.selectDelivered, scanReplayed, after, between(subscriber), subscriber, limit)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read what %s has taken: %w", subscriber, err)
+	}
+	return done, nil
+}
+
+// Again delivers events anew, under a replay id. committed is called as by Append.
+func (l *reconcileStore) Again(ctx context.Context, subscriber, replay string, of []events.Delivery, committed func([]events.Delivery)) error {
+	l.deliveries.keeping.Lock()
+	defer l.deliveries.keeping.Unlock()
+	if err := l.deliveries.deliverAgain(ctx, subscriber, replay, of, committed); err != nil {
+		return fmt.Errorf("deliver events to %s again: %w", subscriber, err)
+	}
+	return nil
+}
+
+// Store names a log that several nodes have at once, "" for another.
+func (l *reconcileStore) Store() string {
+	if !l.db.shared {
+		return ""
+	}
+	return l.store()
+}
+
+// Latest returns the newest event that a subscriber of the module has handled, "" for none.
+func (l *reconcileStore) Latest(ctx context.Context, subscriber string) (event string, err error) {
+	err = l.db.Read(ctx, func(ctx context.Context, q *statements) error {
+		return q.selectLatest.QueryRowContext(ctx, subscriber).Scan(&event)
+	})
+	if err != nil {
+		return "", fmt.Errorf("read what %s handled last: %w", subscriber, err)
+	}
+	return event, nil
+}
+
+// Heard returns up to limit keys of events that a subscriber of the module has handled and that lie in the gaps.
+func (l *reconcileStore) Heard(ctx context.Context, subscriber string, gaps []events.Gap, limit int) (keys []string, err error) {
+	err = l.db.Read(ctx, func(ctx context.Context, q *statements) error {
+		keys = nil
+		for _, g := range gaps {
+			some, err := all(ctx, q.selectHeard, scanOne[string], g.After, g.Before, subscriber, limit-len(keys))
+			if err != nil {
+				return err
+			}
+			if keys = append(keys, some...); len(keys) == limit {
+				return nil
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read what %s handled in gaps: %w", subscriber, err)
+	}
+	return keys, nil
+}
+
+// Unhear removes the receipts of those events.
+func (l *reconcileStore) Unhear(ctx context.Context, subscriber string, gaps []events.Gap, keys []string) error {
+	err := l.db.Write(ctx, func(ctx context.Context, q *statements) error {
+		for _, g := range gaps {
+			if _, err := q.deleteHeard.ExecContext(ctx, g.After, g.Before, subscriber, list(keys)); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("remove receipts of %s: %w", subscriber, err)
+	}
+	return nil
+}
+
+// Missed returns those of the events that a subscriber of the module has not handled.
+func (l *reconcileStore) Missed(ctx context.Context, subscriber string, ids []string) (missed []string, err error) {
+	err = l.db.Read(ctx, func(ctx context.Context, q *statements) (err error) {
+		missed, err = all(ctx, q.selectMissed, scanOne[string], list(ids), subscriber)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read what %s has not handled: %w", subscriber, err)
+	}
+	return missed, nil
+}
+
+const (
+	// epochNow changes when the server starts or another one takes over, when the database is replaced by a copy, and when the tables are
+	// made or filled anew. pg_restore makes the index after it has loaded all rows, so a log that is half loaded has no epoch.
+	epochNow = `extract(epoch FROM pg_postmaster_start_time())::text || '/' ||
+		(SELECT oid FROM pg_database WHERE datname = current_database()) || '/' || pg_relation_filenode('events_pkey')`
+	selectEpoch = `SELECT ` + epochNow
+
+	// A file keeps its checkpoints in caught_up, which every release has. Their names have a space, so no subscriber has such a name.
+	selectCheckpoint = `SELECT coalesce((SELECT event FROM caught_up WHERE subscriber = $1), '')`
+	upsertCheckpoint = upsertCaughtUp + ` WHERE $3 <> '' AND caught_up.event <> excluded.event`
+	// rewindCheckpoint moves checkpoint $4 to the last receipt before a gap, if the gap has receipts.
+	rewindCheckpoint = `UPDATE caught_up
+		SET event = coalesce((SELECT event FROM inbox WHERE event <= $1 AND subscriber = $3 AND key <> '' ORDER BY event DESC LIMIT 1), '')
+		WHERE subscriber = $4 AND event > $1 AND EXISTS (SELECT 1 FROM inbox WHERE event > $1 AND event < $2 AND subscriber = $3 AND key <> '')`
+	voidReceipts = `UPDATE inbox SET replay = $5 || replay WHERE event > $1 AND event < $2 AND subscriber = $3 AND key IN (SELECT value FROM json_each($4))`
+
+	selectSharedCheckpoint = `SELECT coalesce((SELECT event FROM holon_checkpoints WHERE name = $1), '')`
+	upsertSharedCheckpoint = `INSERT INTO holon_checkpoints (name, event) SELECT $1::text, $2::text WHERE $3 IN ('', ` + epochNow + `)
+		ON CONFLICT (name) DO UPDATE SET event = excluded.event WHERE $3 <> '' AND holon_checkpoints.event <> excluded.event`
+
+	selectHandled = `SELECT DISTINCT event FROM inbox WHERE event > $1 AND subscriber = $2 AND key <> '' ORDER BY event LIMIT $3`
+	selectUnknown = `SELECT value FROM json_each($1)
+		WHERE value > coalesce((SELECT last FROM forgotten), '') AND NOT EXISTS (SELECT 1 FROM events WHERE id = value)`
+)
+
+// fileOverlap is how far before a checkpoint the comparison begins in a file. Its events are handled almost in the order of their ids.
+const fileOverlap = 10 * time.Second
+
+// Epoch names the time during which the data has not gone back. A file cannot go back while it is open.
+func (l *reconcileStore) Epoch(ctx context.Context) (epoch string, err error) {
+	if !l.db.shared {
+		return "file", nil
+	}
+	err = l.db.Read(ctx, func(ctx context.Context, q *statements) error {
+		return q.selectEpoch.QueryRowContext(ctx).Scan(&epoch)
+	})
+	if err != nil {
+		return "", fmt.Errorf("read since when the database server runs: %w", err)
+	}
+	return epoch, nil
+}
+
+// Checkpoint returns an id below those of all events that were committed after a checkpoint was set, or of all events where there is none.
+func (l *reconcileStore) Checkpoint(ctx context.Context, name string) (after string, err error) {
+	err = l.db.Read(ctx, func(ctx context.Context, q *statements) error {
+		return q.selectCheckpoint.QueryRowContext(ctx, name).Scan(&after)
+	})
+	if err != nil {
+		return "", fmt.Errorf("read the checkpoint of %s: %w", name, err)
+	}
+	var at sequence
+	_ = at.after(after) // without an event it stays at the beginning of time
+	if !l.db.shared {
+		return bound(time.UnixMilli(at.ms).Add(-fileOverlap)), nil
+	}
+	return bound(time.UnixMilli(at.ms).Add(-lateEvents)), nil
+}
+
+// SetCheckpoint moves a checkpoint to an event, unless the epoch is over. With the epoch "" it only sets one that is not there yet.
+func (l *reconcileStore) SetCheckpoint(ctx context.Context, name, event, epoch string) error {
+	event = min(event, bound(l.db.now())) // the clock of the event's node may be ahead of the others'
+	mark := [2]string{event, epoch}
+	if last, _ := l.checkpoints.Load(name); epoch != "" && last == mark {
+		return nil // nothing has happened since
+	}
+	err := l.db.Write(storage.Freeing(ctx), func(ctx context.Context, q *statements) error {
+		_, err := q.upsertCheckpoint.ExecContext(ctx, name, event, epoch)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("set the checkpoint of %s: %w", name, err)
+	}
+	l.checkpoints.Store(name, mark)
+	return nil
+}
+
+// Rewind is called before a subscriber forgets keys. It marks their receipts in the gaps with a replay id that Missed does not count, and
+// moves the checkpoint back to the last receipt before them.
+func (l *reconcileStore) Rewind(ctx context.Context, subscriber, checkpoint, replay string, gaps []events.Gap, keys []string) error {
+	defer l.checkpoints.Delete(checkpoint)
+	err := l.db.Write(ctx, func(ctx context.Context, q *statements) error {
+		for _, g := range gaps {
+			if _, err := q.rewindCheckpoint.ExecContext(ctx, g.After, g.Before, subscriber, checkpoint); err != nil {
+				return err
+			}
+			if _, err := q.voidReceipts.ExecContext(ctx, g.After, g.Before, subscriber, list(keys), replay); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("mark the receipts of keys that %s forgets: %w", subscriber, err)
+	}
+	return nil
+}
+
+// Handled returns up to limit events after one that a subscriber of the module has handled and can forget, oldest first.
+func (l *reconcileStore) Handled(ctx context.Context, subscriber, after string, limit int) (ids []string, err error) {
+	err = l.db.Read(ctx, func(ctx context.Context, q *statements) (err error) {
+		ids, err = all(ctx, q.selectHandled, scanOne[string], after, subscriber, limit)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read what %s has handled: %w", subscriber, err)
+	}
+	return ids, nil
+}
+
+// Unknown returns those of the events that the log does not have, and has not removed for their age either.
+func (l *reconcileStore) Unknown(ctx context.Context, ids []string) (unknown []string, err error) {
+	err = l.db.Read(ctx, func(ctx context.Context, q *statements) (err error) {
+		unknown, err = all(ctx, q.selectUnknown, scanOne[string], list(ids))
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("look for events in the log: %w", err)
+	}
+	return unknown, nil
+}
