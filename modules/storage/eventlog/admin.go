@@ -33,12 +33,12 @@ func (l *admin) List(ctx context.Context, f events.Filter) (entries []events.Ent
 	if f.Limit <= 0 {
 		f.Limit = math.MaxInt
 	}
-	err = l.db.Read(ctx, func(ctx context.Context, q *statements) error {
+	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
 		switch f.State {
 		case "", events.Delivered:
 			entries, err = walk(ctx, q, f)
 		default:
-			entries, err = all(ctx, q.selectEntries, scanEntry, filterArgs(f, f.Limit-1)...)
+			entries, err = all(ctx, q[selectEntries], scanEntry, filterArgs(f, f.Limit-1)...)
 		}
 		return err
 	})
@@ -50,13 +50,21 @@ func (l *admin) List(ctx context.Context, f events.Filter) (entries []events.Ent
 
 // selectEntries starts from the deliveries, which are few even where events are millions. It is used for the states
 // that need one. The inner query finds the event that the entry number $9 + 1 belongs to.
-const selectEntries = `SELECT d.event, coalesce(e.topic, ''), d.key, coalesce(e.version, 0), coalesce(e.schema, 0),
+var selectEntries = logSQL.perEngine(
+	`SELECT d.event, coalesce(e.topic, ''), d.key, coalesce(e.version, 0), coalesce(e.schema, 0),
 		coalesce(e.time, 0), coalesce(e.trace, ''), coalesce(e.cause, ''),
-		d.subscriber, d.replay, ` + stateOf + `, d.attempts, d.due, d.reason
+		d.subscriber, d.replay, `+stateOf+`, d.attempts, d.due, d.reason
 	FROM deliveries d LEFT JOIN events e ON e.id = d.event
-	WHERE ` + takesDelivery + ` AND d.event >= coalesce(
-		(SELECT d.event FROM deliveries d WHERE ` + takesDelivery + ` ORDER BY d.event DESC LIMIT 1 OFFSET $9), '')
-	ORDER BY d.event DESC, d.id`
+	WHERE `+takesDeliverySQLite+` AND d.event >= coalesce(
+		(SELECT d.event FROM deliveries d WHERE `+takesDeliverySQLite+` ORDER BY d.event DESC LIMIT 1 OFFSET $9), '')
+	ORDER BY d.event DESC, d.id`,
+	`SELECT d.event, coalesce(e.topic, ''), d.key, coalesce(e.version, 0), coalesce(e.schema, 0),
+		coalesce(e.time, 0), coalesce(e.trace, ''), coalesce(e.cause, ''),
+		d.subscriber, d.replay, `+stateOf+`, d.attempts, d.due, d.reason
+	FROM deliveries d LEFT JOIN events e ON e.id = d.event
+	WHERE `+takesDeliveryPostgres+` AND d.event >= coalesce(
+		(SELECT d.event FROM deliveries d WHERE `+takesDeliveryPostgres+` ORDER BY d.event DESC LIMIT 1 OFFSET $9), '')
+	ORDER BY d.event DESC, d.id`)
 
 func scanEntry(r row) (e events.Entry, err error) {
 	var at, due int64
@@ -74,19 +82,33 @@ const (
 	lastPage  = 4096
 )
 
-const (
+var (
 	// A subscriber is asked for among those that were there when the event was announced and among the replays. Of
 	// those who have got it are left out the events that still have a delivery for each one who is asked for: a long
 	// backlog would have the walk go through pages that come to nothing.
-	selectPage = `SELECT id, topic, key, version, schema, time, trace, cause, subscribers FROM events
-		WHERE ` + takesEvent + ` AND ($7 = '' OR instr(',' || subscribers || ',', ',' || $7 || ',')
-			OR id IN (SELECT event FROM deliveries WHERE subscriber = $7 AND replay <> ''))
-		AND ($8 = '' OR ` + hasDone + `) ORDER BY id DESC LIMIT $9`
+	// On PostgreSQL the walk leaves those out by itself.
+	selectPage = logSQL.perEngine(
+		`SELECT id, topic, key, version, schema, time, trace, cause, subscribers FROM events
+			WHERE `+takesEventSQLite+` AND ($7 = '' OR instr(',' || subscribers || ',', ',' || $7 || ',')
+				OR id IN (SELECT event FROM deliveries WHERE subscriber = $7 AND replay <> ''))
+			AND ($8 = '' OR `+hasDone+`) ORDER BY id DESC LIMIT $9`,
+		`SELECT id, topic, key, version, schema, time, trace, cause, subscribers FROM events
+			WHERE `+takesEventPostgres+` AND ($7 = '' OR 0 < strpos(',' || subscribers || ',', ',' || $7 || ',')
+				OR id IN (SELECT event FROM deliveries WHERE subscriber = $7 AND replay <> ''))
+			AND ($8 = '' OR true) ORDER BY id DESC LIMIT $9`)
+	selectOfPage = logSQL.perEngine(
+		`SELECT d.event, d.subscriber, d.replay, `+stateOf+`, d.attempts, d.due, d.reason
+			FROM deliveries d WHERE d.event IN (SELECT value FROM json_each($1)) ORDER BY d.id`,
+		`SELECT d.event, d.subscriber, d.replay, `+stateOf+`, d.attempts, d.due, d.reason
+			FROM deliveries d WHERE d.event IN (SELECT value FROM json_array_elements_text($1::json) AS value) ORDER BY d.id`)
+	selectDropped = logSQL.perEngine(
+		`SELECT event, subscriber FROM dropped WHERE event IN (SELECT value FROM json_each($1)) AND `+ofOutlet,
+		`SELECT event, subscriber FROM dropped WHERE event IN (SELECT value FROM json_array_elements_text($1::json) AS value) AND `+ofOutlet)
+)
+
+const (
 	hasDone = `(id, CASE $7 WHEN '' THEN 1 + length(subscribers) - length(replace(subscribers, ',', '')) ELSE 1 END)
 			NOT IN (SELECT event, count(*) FROM deliveries WHERE replay = '' AND $7 IN ('', subscriber) GROUP BY event)`
-	selectOfPage = `SELECT d.event, d.subscriber, d.replay, ` + stateOf + `, d.attempts, d.due, d.reason
-		FROM deliveries d WHERE d.event IN (SELECT value FROM json_each($1)) ORDER BY d.id`
-	selectDropped = `SELECT event, subscriber FROM dropped WHERE event IN (SELECT value FROM json_each($1)) AND ` + ofOutlet
 	// ofOutlet takes the rows of outlets. What was dropped for another subscriber is listed as delivered, as in earlier releases.
 	ofOutlet = `subscriber LIKE 'outlet.%'`
 )
@@ -98,9 +120,9 @@ type announced struct {
 }
 
 // walk lists entries of whatever state.
-func walk(ctx context.Context, q *statements, f events.Filter) (entries []events.Entry, err error) {
+func walk(ctx context.Context, q statements, f events.Filter) (entries []events.Entry, err error) {
 	for size := firstPage; ; size = min(2*size, lastPage) {
-		page, err := all(ctx, q.selectPage, scanPage, filterArgs(f, size)...)
+		page, err := all(ctx, q[selectPage], scanPage, filterArgs(f, size)...)
 		if err != nil || len(page) == 0 {
 			return entries, err
 		}
@@ -108,11 +130,11 @@ func walk(ctx context.Context, q *statements, f events.Filter) (entries []events
 		for i := range page {
 			ids[i] = page[i].ID
 		}
-		open, err := all(ctx, q.selectOfPage, scanOpenEntry, list(ids))
+		open, err := all(ctx, q[selectOfPage], scanOpenEntry, list(ids))
 		if err != nil {
 			return nil, err
 		}
-		dropped, err := all(ctx, q.selectDropped, scanDropped, list(ids))
+		dropped, err := all(ctx, q[selectDropped], scanDropped, list(ids))
 		if err != nil {
 			return nil, err
 		}
@@ -185,20 +207,20 @@ func scanOpenEntry(r row) (e events.Entry, err error) {
 	return e, err
 }
 
-const (
-	selectTail = `SELECT id, topic, key, version, schema, time, trace, cause, data, timer
-		FROM events WHERE id > $1 ORDER BY id LIMIT $2`
-	selectNewest = `SELECT id, topic, key, version, schema, time, trace, cause, data, timer FROM events ORDER BY id DESC LIMIT 1`
+var (
+	selectTail = logSQL.both(`SELECT id, topic, key, version, schema, time, trace, cause, data, timer
+		FROM events WHERE id > $1 ORDER BY id LIMIT $2`)
+	selectNewest = logSQL.both(`SELECT id, topic, key, version, schema, time, trace, cause, data, timer FROM events ORDER BY id DESC LIMIT 1`)
 )
 
 // Tail returns events with ids above after, with their payload, oldest first, at most limit. With after "" it returns
 // none but the last.
 func (l *admin) Tail(ctx context.Context, after string, limit int) (tail []events.Event, err error) {
-	err = l.db.Read(ctx, func(ctx context.Context, q *statements) error {
+	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
 		if after == "" {
-			tail, err = all(ctx, q.selectNewest, scanEvent)
+			tail, err = all(ctx, q[selectNewest], scanEvent)
 		} else {
-			tail, err = all(ctx, q.selectTail, scanEvent, after, limit)
+			tail, err = all(ctx, q[selectTail], scanEvent, after, limit)
 		}
 		return err
 	})
@@ -211,8 +233,8 @@ func (l *admin) Tail(ctx context.Context, after string, limit int) (tail []event
 // Event returns an event with its payload; nil when the log has none with this id.
 func (l *admin) Event(ctx context.Context, id string) (*events.Event, error) {
 	var found []events.Event
-	err := l.db.Read(ctx, func(ctx context.Context, q *statements) (err error) {
-		found, err = all(ctx, q.selectEvents, scanEvent, list([]string{id}))
+	err := l.db.Read(ctx, func(ctx context.Context, q statements) (err error) {
+		found, err = all(ctx, q[selectEvents], scanEvent, list([]string{id}))
 		return err
 	})
 	if err != nil {
@@ -234,25 +256,41 @@ const changeWait = 45 * time.Second
 var errBlocked = status.New(status.Unavailable, "storage_busy", "the module's database has taken no write for %s", changeWait).
 	With(status.DetailHint, "if the node's log names an event handler that holds its transaction, restart the node with HOLON_DELIVERY_PARK=EVENT_ID and try again")
 
-const (
-	isListed = `id IN (SELECT CAST(value AS bigint) FROM json_each($1))`
-
-	selectLastDelivery = `SELECT coalesce(max(id), 0) FROM deliveries`
+var (
+	selectLastDelivery = logSQL.both(`SELECT coalesce(max(id), 0) FROM deliveries`)
 	// $9 and $10 bound the ids, $11 is a state that is left out.
-	selectTaken = `SELECT d.id FROM deliveries d WHERE d.id > $9 AND d.id <= $10 AND ` + takesDelivery + `
-		AND ` + stateOf + ` <> $11 ORDER BY d.id LIMIT $12`
+	selectTaken = logSQL.perEngine(
+		`SELECT d.id FROM deliveries d WHERE d.id > $9 AND d.id <= $10 AND `+takesDeliverySQLite+`
+			AND `+stateOf+` <> $11 ORDER BY d.id LIMIT $12`,
+		`SELECT d.id FROM deliveries d WHERE d.id > $9 AND d.id <= $10 AND `+takesDeliveryPostgres+`
+			AND `+stateOf+` <> $11 ORDER BY d.id LIMIT $12`)
 	// Both look at the state again: it may have changed since the ids were chosen.
-	updateRevived = `UPDATE deliveries AS d SET attempts = 0, due = 0, parked = 0, reason = ''
-		WHERE ` + isListed + ` AND ($2 = '' OR ` + stateOf + ` = $2) AND ` + stateOf + ` <> 'waiting'
-		RETURNING id, event, subscriber, key, replay, attempts, due`
-	insertDropped = `INSERT INTO dropped (event, subscriber) SELECT event, subscriber FROM deliveries AS d
-		WHERE ` + isListed + ` AND ($2 = '' OR ` + stateOf + ` = $2) ON CONFLICT DO NOTHING`
+	updateRevived = logSQL.perEngine(
+		`UPDATE deliveries AS d SET attempts = 0, due = 0, parked = 0, reason = ''
+			WHERE `+isListedSQLite+` AND ($2 = '' OR `+stateOf+` = $2) AND `+stateOf+` <> 'waiting'
+			RETURNING id, event, subscriber, key, replay, attempts, due`,
+		`UPDATE deliveries AS d SET attempts = 0, due = 0, parked = 0, reason = ''
+			WHERE `+isListedPostgres+` AND ($2 = '' OR `+stateOf+` = $2) AND `+stateOf+` <> 'waiting'
+			RETURNING id, event, subscriber, key, replay, attempts, due`)
+	insertDropped = logSQL.perEngine(
+		`INSERT INTO dropped (event, subscriber) SELECT event, subscriber FROM deliveries AS d
+			WHERE `+isListedSQLite+` AND ($2 = '' OR `+stateOf+` = $2) ON CONFLICT DO NOTHING`,
+		`INSERT INTO dropped (event, subscriber) SELECT event, subscriber FROM deliveries AS d
+			WHERE `+isListedPostgres+` AND ($2 = '' OR `+stateOf+` = $2) ON CONFLICT DO NOTHING`)
 	// selectOldest has its conditions in the form that poll.go explains.
-	selectOldest = `SELECT d.id, d.event, coalesce((SELECT time FROM events WHERE id = d.event), 0) FROM deliveries d
+	selectOldest = logSQL.both(`SELECT d.id, d.event, coalesce((SELECT time FROM events WHERE id = d.event), 0) FROM deliveries d
 		WHERE d.id > (SELECT CAST($2 AS bigint)) AND CASE WHEN d.subscriber = $1 THEN d.replay = '' OR d.parked <> 0 ELSE false END
-		ORDER BY d.id LIMIT (SELECT CAST($3 AS bigint))`
-	deleteDropped = `DELETE FROM deliveries AS d
-		WHERE ` + isListed + ` AND ($2 = '' OR ` + stateOf + ` = $2) RETURNING id`
+		ORDER BY d.id LIMIT (SELECT CAST($3 AS bigint))`)
+	deleteDropped = logSQL.perEngine(
+		`DELETE FROM deliveries AS d
+			WHERE `+isListedSQLite+` AND ($2 = '' OR `+stateOf+` = $2) RETURNING id`,
+		`DELETE FROM deliveries AS d
+			WHERE `+isListedPostgres+` AND ($2 = '' OR `+stateOf+` = $2) RETURNING id`)
+)
+
+const (
+	isListedSQLite   = `id IN (SELECT CAST(value AS bigint) FROM json_each($1))`
+	isListedPostgres = `id IN (SELECT value::bigint FROM json_array_elements_text($1::json) AS value)`
 )
 
 // Retry makes retrying and parked deliveries that the filter takes due at once, as if they had never been refused, and
@@ -260,8 +298,8 @@ const (
 func (l *admin) Retry(ctx context.Context, f events.Filter) (revived []events.Delivery, err error) {
 	err = l.change(ctx, f, events.Waiting, func(ctx context.Context, ids string) error {
 		var some []events.Delivery
-		err := l.db.Write(ctx, func(ctx context.Context, q *statements) (err error) {
-			some, err = all(ctx, q.updateRevived, scanDelivery, ids, string(f.State))
+		err := l.db.Write(ctx, func(ctx context.Context, q statements) (err error) {
+			some, err = all(ctx, q[updateRevived], scanDelivery, ids, string(f.State))
 			return errors.Join(err, l.deliveries.tellChange(ctx, q))
 		})
 		if err == nil {
@@ -284,7 +322,7 @@ func (l *admin) Retry(ctx context.Context, f events.Filter) (revived []events.De
 func (l *admin) Drop(ctx context.Context, f events.Filter) (dropped []int64, err error) {
 	err = l.change(ctx, f, "", func(ctx context.Context, ids string) error {
 		var some []int64
-		err := l.db.Write(storage.Freeing(ctx), func(ctx context.Context, q *statements) (err error) {
+		err := l.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) (err error) {
 			if some, err = drop(ctx, q, ids, f.State); err != nil {
 				return err
 			}
@@ -302,11 +340,11 @@ func (l *admin) Drop(ctx context.Context, f events.Filter) (dropped []int64, err
 }
 
 // drop removes the listed deliveries that are in a state, or in any for "". It notes that they were not delivered, and returns their ids, sorted.
-func drop(ctx context.Context, q *statements, ids string, state events.State) ([]int64, error) {
-	if _, err := q.insertDropped.ExecContext(ctx, ids, string(state)); err != nil {
+func drop(ctx context.Context, q statements, ids string, state events.State) ([]int64, error) {
+	if _, err := q[insertDropped].ExecContext(ctx, ids, string(state)); err != nil {
 		return nil, err
 	}
-	dropped, err := all(ctx, q.deleteDropped, scanOne[int64], ids, string(state))
+	dropped, err := all(ctx, q[deleteDropped], scanOne[int64], ids, string(state))
 	slices.Sort(dropped)
 	return dropped, err
 }
@@ -320,8 +358,8 @@ func (l *admin) DropOldest(ctx context.Context, subscriber string, after int64, 
 		d.Subscriber, d.Event = subscriber, &events.Event{ID: d.EventID, Time: orZero(at)}
 		return d, err
 	}
-	err = l.db.Read(ctx, func(ctx context.Context, q *statements) error {
-		oldest, err = all(ctx, q.selectOldest, scan, subscriber, after, limit)
+	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
+		oldest, err = all(ctx, q[selectOldest], scan, subscriber, after, limit)
 		return err
 	})
 	var ids, dropped []int64
@@ -330,7 +368,7 @@ func (l *admin) DropOldest(ctx context.Context, subscriber string, after int64, 
 	}
 	if err == nil && len(ids) > 0 {
 		// ctx does not end the write: the caller must learn what was dropped.
-		err = l.db.Write(storage.Freeing(context.WithoutCancel(ctx)), func(ctx context.Context, q *statements) (err error) {
+		err = l.db.Write(storage.Freeing(context.WithoutCancel(ctx)), func(ctx context.Context, q statements) (err error) {
 			dropped, err = drop(ctx, q, list(ids), "")
 			return err
 		})
@@ -348,13 +386,13 @@ func (l *admin) change(ctx context.Context, f events.Filter, except events.State
 	var after, last int64
 	for {
 		var ids []int64
-		err := l.db.Read(ctx, func(ctx context.Context, q *statements) (err error) {
+		err := l.db.Read(ctx, func(ctx context.Context, q statements) (err error) {
 			if after == 0 {
-				if err := q.selectLastDelivery.QueryRowContext(ctx).Scan(&last); err != nil {
+				if err := q[selectLastDelivery].QueryRowContext(ctx).Scan(&last); err != nil {
 					return err
 				}
 			}
-			ids, err = all(ctx, q.selectTaken, scanOne[int64], filterArgs(f, after, last, string(except), chunk)...)
+			ids, err = all(ctx, q[selectTaken], scanOne[int64], filterArgs(f, after, last, string(except), chunk)...)
 			return err
 		})
 		if err != nil || len(ids) == 0 {
@@ -373,11 +411,14 @@ func (l *admin) change(ctx context.Context, f events.Filter, except events.State
 	}
 }
 
-const (
-	selectLastEvent = `SELECT coalesce(max(id), '') FROM events`
+var (
+	selectLastEvent = logSQL.both(`SELECT coalesce(max(id), '') FROM events`)
 	// $9 are the topics between commas.
-	selectReplayed = `SELECT id, key FROM events WHERE ` + takesEvent + ` AND instr($9, ',' || topic || ',') ORDER BY id LIMIT $10`
-	deleteReplayed = `DELETE FROM dropped WHERE event IN (SELECT value FROM json_each($1)) AND subscriber = $2 AND ` + ofOutlet
+	// PostgreSQL needs a type for $7 and $8, which the statement does not use otherwise.
+	selectReplayed = logSQL.perEngine(
+		`SELECT id, key FROM events WHERE `+takesEventSQLite+` AND instr($9, ',' || topic || ',') ORDER BY id LIMIT $10`,
+		`SELECT id, key FROM events WHERE `+takesEventPostgres+` AND 0 < strpos($9, ',' || topic || ',')
+			AND $7::text || $8::text IS NOT NULL ORDER BY id LIMIT $10`)
 )
 
 // Replay makes a new delivery to one subscriber out of every event of the topics that the filter takes, oldest first,
@@ -390,8 +431,8 @@ func (l *admin) Replay(
 	ctx context.Context, subscriber, replay string, topics []string, f events.Filter, committed func([]events.Delivery),
 ) (n int, err error) {
 	var last string
-	err = l.db.Read(ctx, func(ctx context.Context, q *statements) error {
-		return q.selectLastEvent.QueryRowContext(ctx).Scan(&last)
+	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
+		return q[selectLastEvent].QueryRowContext(ctx).Scan(&last)
 	})
 	if err != nil {
 		return 0, fmt.Errorf("replay events: %w", err)
@@ -420,8 +461,8 @@ func (l *admin) replayChunk(
 ) (made []events.Delivery, err error) {
 	l.deliveries.keeping.Lock()
 	defer l.deliveries.keeping.Unlock()
-	err = l.db.Read(ctx, func(ctx context.Context, q *statements) error {
-		made, err = all(ctx, q.selectReplayed, scanReplayed, args...)
+	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
+		made, err = all(ctx, q[selectReplayed], scanReplayed, args...)
 		return err
 	})
 	if err != nil || len(made) == 0 {

@@ -2,7 +2,6 @@ package eventlog
 
 import (
 	"context"
-	"database/sql"
 	"embed"
 	"fmt"
 	"io/fs"
@@ -18,27 +17,28 @@ import (
 //go:embed arrivals
 var arrivalMigrations embed.FS
 
-const (
-	insertArrival = `INSERT INTO holon_inlet_receipts (inlet, source, id, stored_at) VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING`
-	// insertArrivals is for a server. It takes its locks in one order, so that two nodes with overlapping batches cannot deadlock.
-	insertArrivals = `INSERT INTO holon_inlet_receipts (inlet, source, id, stored_at)
-		SELECT inlet, source, id, $4::bigint FROM unnest($1::text[], $2::text[], $3::text[]) AS r (inlet, source, id)
-		ORDER BY inlet COLLATE "C", source COLLATE "C", id COLLATE "C" ON CONFLICT DO NOTHING RETURNING inlet, source, id`
-	deleteArrivals = `DELETE FROM holon_inlet_receipts WHERE (inlet, source, id) IN
-		(SELECT inlet, source, id FROM holon_inlet_receipts WHERE stored_at < $1 ORDER BY stored_at LIMIT $2)`
-
-	// appendArrivals is appendShared for many events. The server calls nextval after it has sorted.
-	appendArrivals = `WITH batch AS (
-			SELECT * FROM unnest($1::text[], $2::text[], $3::text[], $4::bigint[], $5::bigint[], $6::bigint[], $7::text[], $8::text[], $9::text[],
-				$10::bytea[], $11::bigint[], $12::text[])
-			WITH ORDINALITY AS b (id, topic, key, version, schema, time, trace, cause, subscribers, data, shard, reason, place)
-		), event AS (
-			INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data, timer)
-			SELECT id, topic, key, version, schema, time, trace, cause, subscribers, coalesce(data, ''::bytea), '' FROM batch)
-		INSERT INTO deliveries (id, event, subscriber, key, shard, replay, attempts, due, parked, reason)
-		SELECT nextval('delivery_ids'), id, name, key, shard, '', 0, 0, (reason <> '')::int, reason
-		FROM batch, unnest(string_to_array(subscribers, ',')) AS name ORDER BY place`
+var (
+	// On PostgreSQL it takes its locks in one order, so that two nodes with overlapping batches cannot deadlock.
+	insertArrival = inletSQL.perEngine(
+		`INSERT INTO holon_inlet_receipts (inlet, source, id, stored_at) VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING`,
+		`INSERT INTO holon_inlet_receipts (inlet, source, id, stored_at)
+			SELECT inlet, source, id, $4::bigint FROM unnest($1::text[], $2::text[], $3::text[]) AS r (inlet, source, id)
+			ORDER BY inlet COLLATE "C", source COLLATE "C", id COLLATE "C" ON CONFLICT DO NOTHING RETURNING inlet, source, id`)
+	deleteArrivals = inletSQL.both(`DELETE FROM holon_inlet_receipts WHERE (inlet, source, id) IN
+		(SELECT inlet, source, id FROM holon_inlet_receipts WHERE stored_at < $1 ORDER BY stored_at LIMIT $2)`)
 )
+
+// appendArrivals is appendShared for many events. The server calls nextval after it has sorted.
+const appendArrivals = `WITH batch AS (
+		SELECT * FROM unnest($1::text[], $2::text[], $3::text[], $4::bigint[], $5::bigint[], $6::bigint[], $7::text[], $8::text[], $9::text[],
+			$10::bytea[], $11::bigint[], $12::text[])
+		WITH ORDINALITY AS b (id, topic, key, version, schema, time, trace, cause, subscribers, data, shard, reason, place)
+	), event AS (
+		INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data, timer)
+		SELECT id, topic, key, version, schema, time, trace, cause, subscribers, coalesce(data, ''::bytea), '' FROM batch)
+	INSERT INTO deliveries (id, event, subscriber, key, shard, replay, attempts, due, parked, reason)
+	SELECT nextval('delivery_ids'), id, name, key, shard, '', 0, 0, (reason <> '')::int, reason
+	FROM batch, unnest(string_to_array(subscribers, ',')) AS name ORDER BY place`
 
 // Arrivals keeps the receipts of a module's inlets, and writes their events into its Log. It is for the kernel.
 type Arrivals struct {
@@ -46,10 +46,8 @@ type Arrivals struct {
 	ids        *eventIDs
 	deliveries *deliveryWriter
 	events     *eventStore
-	queries    *storage.Queries[*arrivalStatements]
+	queries    *storage.Queries[statements]
 }
-
-type arrivalStatements struct{ insert, delete, selectPositions, upsertPositions *sql.Stmt }
 
 // NewArrivals adds the table of receipts to the database of a log. It must be called before db is opened. The table has migrations of its
 // own, so a release that does not know it ignores it.
@@ -59,21 +57,10 @@ func NewArrivals(db *storage.DB, log *Log) *Arrivals {
 		panic(err) // only for a path that is not valid, and this one is
 	}
 	db.Attach("holon_inlet", migrations)
-	insert := insertArrival
-	if log.db.shared {
-		insert = insertArrivals
-	}
-	return &Arrivals{db: log.db, ids: log.ids, deliveries: log.deliveries, events: log.events, queries: storage.BindLoose(db, func(ctx context.Context, db storage.DBTX) (q *arrivalStatements, err error) {
-		q = new(arrivalStatements)
-		for text, into := range map[string]**sql.Stmt{
-			insert: &q.insert, deleteArrivals: &q.delete, selectPositions: &q.selectPositions, upsertCaughtUp: &q.upsertPositions,
-		} {
-			if *into, err = db.PrepareContext(ctx, text); err != nil {
-				return nil, err
-			}
-		}
-		return q, nil
-	})}
+	queries := storage.BindLoose(db, func(ctx context.Context, db storage.DBTX) (statements, error) {
+		return inletSQL.prepare(ctx, db, log.db.shared)
+	})
+	return &Arrivals{db: log.db, ids: log.ids, deliveries: log.deliveries, events: log.events, queries: queries}
 }
 
 // Receive is that of [events.ArrivalLog]. On a server it takes two round trips.
@@ -82,7 +69,7 @@ func (s *Arrivals) Receive(ctx context.Context, batch []*events.Arrival, committ
 	if s.db.shared {
 		addReceipts, appendEvents = s.addSharedReceipts, s.appendSharedEvents
 	}
-	return s.queries.Write(ctx, func(ctx context.Context, q *arrivalStatements) error {
+	return s.queries.Write(ctx, func(ctx context.Context, q statements) error {
 		if err := addReceipts(ctx, q, batch); err != nil {
 			return fmt.Errorf("write the receipts of an inlet: %w", err)
 		}
@@ -94,13 +81,13 @@ func (s *Arrivals) Receive(ctx context.Context, batch []*events.Arrival, committ
 	})
 }
 
-func (s *Arrivals) addReceipts(ctx context.Context, q *arrivalStatements, batch []*events.Arrival) error {
+func (s *Arrivals) addReceipts(ctx context.Context, q statements, batch []*events.Arrival) error {
 	now := s.db.now().UnixMicro()
 	for _, a := range batch {
 		if a.New = a.ID == ""; a.New {
 			continue
 		}
-		result, err := q.insert.ExecContext(ctx, a.Inlet, a.Source, a.ID, now)
+		result, err := q[insertArrival].ExecContext(ctx, a.Inlet, a.Source, a.ID, now)
 		if err != nil {
 			return err
 		}
@@ -112,7 +99,7 @@ func (s *Arrivals) addReceipts(ctx context.Context, q *arrivalStatements, batch 
 	return nil
 }
 
-func (s *Arrivals) addSharedReceipts(ctx context.Context, q *arrivalStatements, batch []*events.Arrival) error {
+func (s *Arrivals) addSharedReceipts(ctx context.Context, q statements, batch []*events.Arrival) error {
 	var inlets, sources, ids []string
 	first := make(map[[3]string]*events.Arrival, len(batch)) // a message may come twice in a batch
 	for _, a := range batch {
@@ -121,7 +108,7 @@ func (s *Arrivals) addSharedReceipts(ctx context.Context, q *arrivalStatements, 
 			first[receipt], inlets, sources, ids = a, append(inlets, a.Inlet), append(sources, a.Source), append(ids, a.ID)
 		}
 	}
-	added, err := all(ctx, q.insert, scanReceipt, inlets, sources, ids, s.db.now().UnixMicro())
+	added, err := all(ctx, q[insertArrival], scanReceipt, inlets, sources, ids, s.db.now().UnixMicro())
 	for _, receipt := range added {
 		first[receipt].New = true
 	}
@@ -196,8 +183,8 @@ func column[T any](batch []*events.Arrival, field func(*events.Arrival) T) []T {
 // ForgetReceipts removes up to limit receipts that are older than before, and returns how many.
 func (s *Arrivals) ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error) {
 	var n int64
-	err := s.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q *arrivalStatements) error {
-		result, err := q.delete.ExecContext(ctx, before.UnixMicro(), limit)
+	err := s.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
+		result, err := q[deleteArrivals].ExecContext(ctx, before.UnixMicro(), limit)
 		if err == nil {
 			n, err = result.RowsAffected()
 		}

@@ -2,6 +2,7 @@ package eventlog
 
 import (
 	"context"
+	"database/sql"
 	"math"
 	"slices"
 	"sync"
@@ -13,23 +14,31 @@ import (
 // A server keeps deleted rows for as long as any older transaction is open, and a count from the start would read them all. No delivery
 // can appear below the horizon. So a count reads what lies above a floor, and looks up by id the few that were still there below it.
 
+var (
+	selectBacklog = logSQL.sqlite(`SELECT b.subscriber, b.open, b.replays, b.parked, e.time
+		FROM (` + backlogColumns + ` FROM deliveries GROUP BY subscriber) b LEFT JOIN events e ON e.id = b.oldest ORDER BY b.subscriber`)
+	selectFirstCounted = logSQL.postgres(`SELECT id FROM ` + countedRows + ` ORDER BY id LIMIT $4`)
+	countShared        = logSQL.postgres(`SELECT b.subscriber, b.open, b.replays, b.parked, (SELECT time FROM events WHERE id = b.oldest)
+		FROM (` + backlogColumns + ` FROM ` + countedRows + ` GROUP BY subscriber) AS b ORDER BY b.subscriber`)
+)
+
 const (
 	// countedRows are the deliveries with the ids $2, and those above $1. If the epoch $3 is over they are all deliveries.
 	countedRows = `(SELECT d.* FROM json_array_elements_text($2::json) AS value, LATERAL (
 				SELECT id, event, subscriber, replay, parked FROM deliveries WHERE ` + hasID + `
-			) AS d WHERE $3 = (` + selectEpoch + `)
+			) AS d WHERE $3 = (SELECT ` + epochNow + `)
 		UNION ALL (SELECT id, event, subscriber, replay, parked FROM deliveries
 			WHERE id > (SELECT CASE WHEN $3 = ` + epochNow + ` THEN $1::bigint ELSE 0 END) ORDER BY id LIMIT (SELECT $4::bigint))
 		) AS deliveries`
-	selectFirstCounted = `SELECT id FROM ` + countedRows + ` ORDER BY id LIMIT $4`
-	countShared        = `SELECT b.subscriber, b.open, b.replays, b.parked, (SELECT time FROM events WHERE id = b.oldest)
-		FROM (` + backlogColumns + ` FROM ` + countedRows + ` GROUP BY subscriber) AS b ORDER BY b.subscriber`
-
 	// maxBelow is how many deliveries a count looks up by id. More of them hold the floor back.
 	maxBelow = 1000
 	// recountEvery is how often a count reads from the start all the same, for rows that somebody has loaded with SQL.
 	recountEvery = time.Minute
 )
+
+const backlogColumns = `SELECT subscriber, count(*) FILTER (WHERE parked = 0) AS open,
+	count(*) FILTER (WHERE parked = 0 AND replay <> '') AS replays, count(*) FILTER (WHERE parked <> 0) AS parked,
+	min(CASE WHEN parked = 0 AND replay = '' THEN event END) AS oldest`
 
 // backlogCounter is where a count of a shared log begins.
 type backlogCounter struct {
@@ -44,7 +53,7 @@ type backlogCounter struct {
 }
 
 // countShared counts the backlog of a shared log.
-func (l *backlogCounter) countShared(ctx context.Context, q *statements) ([]events.Backlog, error) {
+func (l *backlogCounter) countShared(ctx context.Context, q statements) ([]events.Backlog, error) {
 	horizon, epoch := l.horizon.now()
 	l.mu.Lock()
 	if epoch != l.epoch || time.Since(l.since) >= recountEvery {
@@ -53,7 +62,7 @@ func (l *backlogCounter) countShared(ctx context.Context, q *statements) ([]even
 	floor, below := l.id, l.below
 	l.mu.Unlock()
 	if horizon > floor {
-		first, err := all(ctx, q.selectFirstCounted, scanOne[int64], floor, list(below), epoch, maxBelow)
+		first, err := all(ctx, q[selectFirstCounted], scanOne[int64], floor, list(below), epoch, maxBelow)
 		if err != nil {
 			return nil, err
 		}
@@ -68,5 +77,14 @@ func (l *backlogCounter) countShared(ctx context.Context, q *statements) ([]even
 		}
 		l.mu.Unlock()
 	}
-	return all(ctx, q.countShared, scanBacklog, floor, list(below), epoch, math.MaxInt64)
+	return all(ctx, q[countShared], scanBacklog, floor, list(below), epoch, math.MaxInt64)
+}
+
+func scanBacklog(r row) (b events.Backlog, err error) {
+	var oldest sql.NullInt64
+	err = r.Scan(&b.Subscriber, &b.Open, &b.Replays, &b.Parked, &oldest)
+	if oldest.Valid {
+		b.Oldest = fromMicros(oldest.Int64)
+	}
+	return b, err
 }

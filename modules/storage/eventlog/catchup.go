@@ -21,38 +21,44 @@ type catchUpStore struct {
 	deliveries *deliveryWriter
 }
 
-const (
-	insertListening = `INSERT INTO listening (subscriber, topic, since) VALUES ($1, $2, $3)
-		ON CONFLICT (subscriber, topic) DO UPDATE SET since = listening.since RETURNING since`
-	updateListening = `UPDATE listening SET since = $3 WHERE subscriber = $1 AND topic = $2`
-	selectCaughtUp  = `SELECT subscriber, event FROM caught_up WHERE subscriber IN (SELECT value FROM json_each($1))`
-	insertCaughtUp  = `INSERT INTO caught_up (subscriber, event) VALUES ($1, $2) ON CONFLICT DO NOTHING`
-	upsertCaughtUp  = `INSERT INTO caught_up (subscriber, event) VALUES ($1, $2) ON CONFLICT (subscriber) DO UPDATE SET event = excluded.event`
+var (
+	insertListening = logSQL.both(`INSERT INTO listening (subscriber, topic, since) VALUES ($1, $2, $3)
+		ON CONFLICT (subscriber, topic) DO UPDATE SET since = listening.since RETURNING since`)
+	updateListening = logSQL.both(`UPDATE listening SET since = $3 WHERE subscriber = $1 AND topic = $2`)
+	selectCaughtUp  = logSQL.perEngine(
+		`SELECT subscriber, event FROM caught_up WHERE subscriber IN (SELECT value FROM json_each($1))`,
+		`SELECT subscriber, event FROM caught_up WHERE subscriber IN (SELECT value FROM json_array_elements_text($1::json) AS value)`)
+	insertCaughtUp = logSQL.both(`INSERT INTO caught_up (subscriber, event) VALUES ($1, $2) ON CONFLICT DO NOTHING`)
+	upsertCaughtUp = logSQL.both(upsertCaughtUpText)
 	// $2 are topics and $3 the subscriber, both between commas.
-	selectLacking = `SELECT id, key, topic FROM events WHERE id > $1 AND instr($2, ',' || topic || ',') AND
-		NOT instr(',' || subscribers || ',', $3) ORDER BY id LIMIT $4`
-	selectOpenAfter   = `SELECT id, event FROM deliveries WHERE subscriber = $1 AND event > $2 AND replay = '' AND parked = 0 ORDER BY event`
-	updateDeliveryID  = `UPDATE deliveries SET id = ? WHERE id = ?`
-	updateSubscribers = `UPDATE events SET subscribers = CASE subscribers WHEN '' THEN $1 ELSE subscribers || ',' || $1 END WHERE id = $2`
+	selectLacking = logSQL.perEngine(
+		`SELECT id, key, topic FROM events WHERE id > $1 AND instr($2, ',' || topic || ',') AND
+			NOT instr(',' || subscribers || ',', $3) ORDER BY id LIMIT $4`,
+		`SELECT id, key, topic FROM events WHERE id > $1 AND 0 < strpos($2, ',' || topic || ',') AND
+			0 = strpos(',' || subscribers || ',', $3) ORDER BY id LIMIT $4`)
+	selectOpenAfter = logSQL.both(`SELECT id, event FROM deliveries WHERE subscriber = $1 AND event > $2 AND replay = '' AND parked = 0 ORDER BY event`)
 
-	limitLockWait  = `SET LOCAL lock_timeout = '250ms'`
-	lockDeliveries = `LOCK TABLE deliveries IN SHARE ROW EXCLUSIVE MODE`
+	updateSubscribers = logSQL.both(`UPDATE events SET subscribers = CASE subscribers WHEN '' THEN $1 ELSE subscribers || ',' || $1 END WHERE id = $2`)
+	limitLockWait     = logSQL.postgres(`SET LOCAL lock_timeout = '250ms'`)
+	lockDeliveries    = logSQL.postgres(`LOCK TABLE deliveries IN SHARE ROW EXCLUSIVE MODE`)
 	// updateOrder gives new ids to the deliveries of each key, from the first that has a lower id than one of an earlier event.
-	updateOrder = `WITH open AS (
+	updateOrder = logSQL.postgres(`WITH open AS (
 			SELECT id, key, event, id < max(id) OVER (PARTITION BY key ORDER BY event) AS early FROM deliveries
 			WHERE subscriber = $1 AND event >= $2 AND replay = '' AND parked = 0
 		), marked AS (
 			SELECT id, event, bool_or(early) OVER (PARTITION BY key ORDER BY event) AS moves FROM open
 		), moved AS (
 			SELECT id, nextval('delivery_ids') AS next FROM (SELECT id FROM marked WHERE moves ORDER BY event) AS in_order
-		) UPDATE deliveries AS d SET id = moved.next FROM moved WHERE d.id = moved.id`
+		) UPDATE deliveries AS d SET id = moved.next FROM moved WHERE d.id = moved.id`)
 )
+
+const upsertCaughtUpText = `INSERT INTO caught_up (subscriber, event) VALUES ($1, $2) ON CONFLICT (subscriber) DO UPDATE SET event = excluded.event`
 
 // Listen returns since when a subscriber of the module listens to a topic: now, when that is heard of for the first time.
 func (l *catchUpStore) Listen(ctx context.Context, subscriber, topic string) (since time.Time, err error) {
 	var us int64
-	err = l.db.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q *statements) error {
-		return q.insertListening.QueryRowContext(ctx, subscriber, topic, time.Now().UnixMicro()).Scan(&us)
+	err = l.db.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q statements) error {
+		return q[insertListening].QueryRowContext(ctx, subscriber, topic, time.Now().UnixMicro()).Scan(&us)
 	})
 	if err != nil {
 		return time.Time{}, fmt.Errorf("note since when %s listens to %s: %w", subscriber, topic, err)
@@ -66,29 +72,29 @@ func (l *catchUpStore) Rejoin(ctx context.Context, subscriber, topic string, abs
 	if since, err = l.Listen(ctx, subscriber, topic); err != nil {
 		return since, missed, err
 	}
-	err = l.db.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q *statements) error {
-		_, err := q.insertCaughtUp.ExecContext(ctx, noteOf(subscriber, topic), bound(since))
+	err = l.db.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q statements) error {
+		_, err := q[insertCaughtUp].ExecContext(ctx, noteOf(subscriber, topic), bound(since))
 		return err
 	})
 	if err != nil {
 		return time.Time{}, time.Time{}, fmt.Errorf("note that %s gets %s: %w", subscriber, topic, err)
 	}
 	var first []events.Event
-	err = l.db.Read(ctx, func(ctx context.Context, q *statements) error {
+	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
 		p, err := l.progressOf(ctx, q, subscriber, topic)
 		if err != nil {
 			return err
 		}
-		some, err := all(ctx, q.selectLacking, scanLacked, max(p.upTo, bound(since)), between(topic), between(subscriber), 1)
+		some, err := all(ctx, q[selectLacking], scanLacked, max(p.upTo, bound(since)), between(topic), between(subscriber), 1)
 		if err == nil && len(some) > 0 && some[0].id < bound(l.db.now().Add(-absence)) {
-			first, err = all(ctx, q.selectEvents, scanEvent, list([]string{some[0].id}))
+			first, err = all(ctx, q[selectEvents], scanEvent, list([]string{some[0].id}))
 		}
 		return err
 	})
 	if err == nil && len(first) > 0 {
 		since, missed = fromMicros(l.db.now().UnixMicro()), first[0].Time
-		err = l.db.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q *statements) error {
-			_, err := q.updateListening.ExecContext(ctx, subscriber, topic, since.UnixMicro())
+		err = l.db.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q statements) error {
+			_, err := q[updateListening].ExecContext(ctx, subscriber, topic, since.UnixMicro())
 			return err
 		})
 	}
@@ -113,13 +119,13 @@ type progress struct {
 // noteOf names the row of caught_up for one topic of an outlet.
 func noteOf(subscriber, topic string) string { return subscriber + "," + topic }
 
-func (l *catchUpStore) progressOf(ctx context.Context, q *statements, subscriber string, topics ...string) (p progress, err error) {
+func (l *catchUpStore) progressOf(ctx context.Context, q statements, subscriber string, topics ...string) (p progress, err error) {
 	names := []string{subscriber}
 	for _, topic := range topics {
 		names = append(names, noteOf(subscriber, topic))
 	}
 	type note struct{ name, event string }
-	notes, err := all(ctx, q.selectCaughtUp, func(r row) (n note, err error) {
+	notes, err := all(ctx, q[selectCaughtUp], func(r row) (n note, err error) {
 		err = r.Scan(&n.name, &n.event)
 		return n, err
 	}, list(names))
@@ -135,7 +141,7 @@ func (l *catchUpStore) progressOf(ctx context.Context, q *statements, subscriber
 	for _, n := range notes {
 		p.upTo, p.notes = min(p.upTo, n.event), append(p.notes, n.name)
 	}
-	if err := q.selectLastEvent.QueryRowContext(ctx).Scan(&p.newest); err != nil {
+	if err := q[selectLastEvent].QueryRowContext(ctx).Scan(&p.newest); err != nil {
 		return p, err
 	}
 	if l.db.shared {
@@ -145,9 +151,9 @@ func (l *catchUpStore) progressOf(ctx context.Context, q *statements, subscriber
 }
 
 // advance notes that nothing is lacking up to the newest event.
-func (p progress) advance(ctx context.Context, q *statements) error {
+func (p progress) advance(ctx context.Context, q statements) error {
 	for _, name := range p.notes {
-		if _, err := q.upsertCaughtUp.ExecContext(ctx, name, p.newest); err != nil {
+		if _, err := q[upsertCaughtUp].ExecContext(ctx, name, p.newest); err != nil {
 			return err
 		}
 	}
@@ -166,11 +172,11 @@ func scanLacked(r row) (e lacked, err error) {
 // did not know it. It reads what was announced since it found none last.
 func (l *catchUpStore) Lacks(ctx context.Context, subscriber string, topics []string) (lacks bool, err error) {
 	var p progress
-	err = l.db.Read(ctx, func(ctx context.Context, q *statements) (err error) {
+	err = l.db.Read(ctx, func(ctx context.Context, q statements) (err error) {
 		if p, err = l.progressOf(ctx, q, subscriber, topics...); err != nil {
 			return err
 		}
-		some, err := all(ctx, q.selectLacking, scanLacked, p.upTo, between(topics...), between(subscriber), 1)
+		some, err := all(ctx, q[selectLacking], scanLacked, p.upTo, between(topics...), between(subscriber), 1)
 		lacks = len(some) > 0
 		return err
 	})
@@ -197,12 +203,12 @@ func (l *catchUpStore) CatchUp(ctx context.Context, subscriber string, since map
 	defer l.deliveries.keeping.Unlock()
 	var oldest string
 	var p progress
-	err = l.db.Write(ctx, func(ctx context.Context, q *statements) (err error) {
+	err = l.db.Write(ctx, func(ctx context.Context, q statements) (err error) {
 		n = 0
 		if p, err = l.progressOf(ctx, q, subscriber, topics...); err != nil {
 			return err
 		}
-		lacking, err := all(ctx, q.selectLacking, scanLacked, max(p.upTo, first), between(topics...), between(subscriber), math.MaxInt64)
+		lacking, err := all(ctx, q[selectLacking], scanLacked, max(p.upTo, first), between(topics...), between(subscriber), math.MaxInt64)
 		if err != nil {
 			return err
 		}
@@ -234,13 +240,13 @@ const orderTries = 60
 // also wait while it waits for its lock, so it soon gives up and comes back.
 func (l *catchUpStore) restoreOrder(ctx context.Context, subscriber, from string) error {
 	for try := 1; ; try++ {
-		err := l.db.Write(storage.Freeing(ctx), func(ctx context.Context, q *statements) error { // to see all that commits before the lock
-			for _, lock := range []*sql.Stmt{q.limitLockWait, q.lockDeliveries} {
+		err := l.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error { // to see all that commits before the lock
+			for _, lock := range []*sql.Stmt{q[limitLockWait], q[lockDeliveries]} {
 				if _, err := lock.ExecContext(ctx); err != nil {
 					return err
 				}
 			}
-			if _, err := q.updateOrder.ExecContext(ctx, subscriber, from); err != nil {
+			if _, err := q[updateOrder].ExecContext(ctx, subscriber, from); err != nil {
 				return err
 			}
 			return l.deliveries.tellChange(ctx, q)
@@ -257,8 +263,8 @@ func (l *catchUpStore) restoreOrder(ctx context.Context, subscriber, from string
 }
 
 // insertLate gives each event a delivery, and open ones of later events their place behind it.
-func (l *catchUpStore) insertLate(ctx context.Context, q *statements, subscriber string, lacking []lacked) error {
-	open, err := all(ctx, q.selectOpenAfter, scanOpenAfter, subscriber, lacking[0].id)
+func (l *catchUpStore) insertLate(ctx context.Context, q statements, subscriber string, lacking []lacked) error {
+	open, err := all(ctx, q[selectOpenAfter], scanOpenAfter, subscriber, lacking[0].id)
 	if err != nil {
 		return err
 	}
@@ -272,7 +278,7 @@ func (l *catchUpStore) insertLate(ctx context.Context, q *statements, subscriber
 		if err := l.deliveries.addDelivery(ctx, q, &events.Delivery{EventID: e.id, Subscriber: subscriber, Key: e.key}); err != nil {
 			return err
 		}
-		if _, err := q.updateSubscribers.ExecContext(ctx, subscriber, e.id); err != nil {
+		if _, err := q[updateSubscribers].ExecContext(ctx, subscriber, e.id); err != nil {
 			return err
 		}
 	}

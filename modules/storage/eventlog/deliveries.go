@@ -20,8 +20,22 @@ type deliveryWriter struct {
 	keeping sync.Mutex
 }
 
+var (
+	insertDelivery = logSQL.perEngine(
+		`INSERT INTO deliveries (id, event, subscriber, key, replay, attempts, due, parked, reason)
+			VALUES (?, ?, ?, ?, ?, 0, 0, 0, '')`,
+		`INSERT INTO deliveries (id, event, subscriber, key, replay, shard, attempts, due, parked, reason)
+			VALUES ($1, $2, $3, $4, $5, $6, 0, 0, 0, '')`)
+	selectNextDelivery = logSQL.postgres(`SELECT nextval('delivery_ids')`)
+	updateChanges      = logSQL.postgres(`UPDATE desk_changes SET n = n + 1`)
+	updateDeliveryID   = logSQL.both(`UPDATE deliveries SET id = ? WHERE id = ?`)
+	deleteReplayed     = logSQL.perEngine(
+		`DELETE FROM dropped WHERE event IN (SELECT value FROM json_each($1)) AND subscriber = $2 AND `+ofOutlet,
+		`DELETE FROM dropped WHERE event IN (SELECT value FROM json_array_elements_text($1::json) AS value) AND subscriber = $2 AND `+ofOutlet)
+)
+
 // addDelivery writes a new delivery and gives it its id. The caller is inside a write function.
-func (l *deliveryWriter) addDelivery(ctx context.Context, q *statements, d *events.Delivery) (err error) {
+func (l *deliveryWriter) addDelivery(ctx context.Context, q statements, d *events.Delivery) (err error) {
 	if d.ID, err = l.nextDelivery(ctx, q); err != nil {
 		return err
 	}
@@ -29,7 +43,7 @@ func (l *deliveryWriter) addDelivery(ctx context.Context, q *statements, d *even
 	if l.db.shared {
 		args = append(args, events.ShardOf(d.Key))
 	}
-	if _, err := q.insertDelivery.ExecContext(ctx, args...); err != nil {
+	if _, err := q[insertDelivery].ExecContext(ctx, args...); err != nil {
 		return fmt.Errorf("append delivery: %w", err)
 	}
 	return nil
@@ -37,7 +51,7 @@ func (l *deliveryWriter) addDelivery(ctx context.Context, q *statements, d *even
 
 // deliverAgain adds deliveries to a subscriber, which come with their events' ids and keys. The caller holds keeping.
 func (l *deliveryWriter) deliverAgain(ctx context.Context, subscriber, replay string, made []events.Delivery, committed func([]events.Delivery)) error {
-	return l.db.Write(ctx, func(ctx context.Context, q *statements) error {
+	return l.db.Write(ctx, func(ctx context.Context, q statements) error {
 		ids := make([]string, len(made))
 		for i := range made {
 			d := &made[i]
@@ -46,7 +60,7 @@ func (l *deliveryWriter) deliverAgain(ctx context.Context, subscriber, replay st
 				return err
 			}
 		}
-		if _, err := q.deleteReplayed.ExecContext(ctx, list(ids), subscriber); err != nil {
+		if _, err := q[deleteReplayed].ExecContext(ctx, list(ids), subscriber); err != nil {
 			return err
 		}
 		return storage.AfterCommit(ctx, func() { committed(made) })
@@ -54,30 +68,30 @@ func (l *deliveryWriter) deliverAgain(ctx context.Context, subscriber, replay st
 }
 
 // nextDelivery returns the id of a new delivery. The caller is inside a write function.
-func (l *deliveryWriter) nextDelivery(ctx context.Context, q *statements) (int64, error) {
+func (l *deliveryWriter) nextDelivery(ctx context.Context, q statements) (int64, error) {
 	if !l.db.shared {
 		l.last++
 		return l.last, nil
 	}
 	var id int64 // declared here, as it is allocated: a log in a file needs none
-	err := q.selectNextDelivery.QueryRowContext(ctx).Scan(&id)
+	err := q[selectNextDelivery].QueryRowContext(ctx).Scan(&id)
 	return id, err
 }
 
 // moveBehind gives a delivery the next id.
-func (l *deliveryWriter) moveBehind(ctx context.Context, q *statements, id int64) error {
+func (l *deliveryWriter) moveBehind(ctx context.Context, q statements, id int64) error {
 	next, err := l.nextDelivery(ctx, q)
 	if err == nil {
-		_, err = q.updateDeliveryID.ExecContext(ctx, next, id)
+		_, err = q[updateDeliveryID].ExecContext(ctx, next, id)
 	}
 	return err
 }
 
 // tellChange has all nodes read anew what they have in memory. The caller is inside the write function that changed deliveries.
-func (l *deliveryWriter) tellChange(ctx context.Context, q *statements) error {
+func (l *deliveryWriter) tellChange(ctx context.Context, q statements) error {
 	if !l.db.shared {
 		return nil
 	}
-	_, err := q.updateChanges.ExecContext(ctx)
+	_, err := q[updateChanges].ExecContext(ctx)
 	return err
 }

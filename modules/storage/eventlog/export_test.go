@@ -21,7 +21,7 @@ func SetClock(l *Log, now func() time.Time) { l.db.now = now }
 const Chunk = chunk
 
 // Texts are those of statements that must not read more than they have to.
-var Texts = map[string]string{
+var Texts = map[string]*statement{
 	"last": selectLast, "done": deleteDone, "refused": updateRefused, "open": selectOpen, "events": selectEvents,
 	"backlog": selectBacklog, "entries": selectEntries, "page": selectPage, "of page": selectOfPage, "tail": selectTail,
 	"newest": selectNewest, "taken": selectTaken, "revived": updateRevived, "dropped": deleteDropped,
@@ -31,5 +31,8 @@ var Texts = map[string]string{
 	"dropped of page": selectDropped, "replayed dropped": deleteReplayed, "forget dropped": forgetDropped,
 }
 
-// OnServer returns a statement as a server gets it.
-func OnServer(text string) string { return onServer(text) }
+// SQLite returns the statement's text for SQLite.
+func (s *statement) SQLite() string { return s.sqlite }
+
+// Postgres returns the statement's text for PostgreSQL.
+func (s *statement) Postgres() string { return s.postgres }

@@ -10,14 +10,21 @@ import (
 // event's id, $3 and $4 its time, $5 is the topic, $6 the key, $7 the subscriber and $8 the state. The bounds of the id
 // are always there, so that the primary key is walked in its range only.
 const (
-	takesEvent = `id >= $1 AND id < $2 AND ($6 = '' OR key = $6) AND ` + takesRest
-	takesRest  = `($3 IS NULL OR time >= $3) AND ($4 IS NULL OR time < $4) AND ($5 = '' OR topic = $5)`
+	takesEventSQLite   = takesIDAndKey + ` AND ` + takesRestSQLite
+	takesEventPostgres = takesIDAndKey + ` AND ` + takesRestPostgres
+	takesIDAndKey      = `id >= $1 AND id < $2 AND ($6 = '' OR key = $6)`
+	takesRestSQLite    = `($3 IS NULL OR time >= $3) AND ($4 IS NULL OR time < $4) AND ($5 = '' OR topic = $5)`
+	// PostgreSQL needs the casts, because it infers the type of a parameter from its first use.
+	takesRestPostgres = `($3::bigint IS NULL OR time >= $3) AND ($4::bigint IS NULL OR time < $4) AND ($5 = '' OR topic = $5)`
 
 	// takesDelivery is about deliveries d. It looks at their events only for what they alone can tell, so one whose
 	// event is gone is found by everything else: an operator must be able to get rid of it.
-	takesDelivery = `d.event >= $1 AND d.event < $2 AND ($6 = '' OR d.key = $6) AND ($7 = '' OR d.subscriber = $7)
-		AND ($8 = '' OR ` + stateOf + ` = $8)
-		AND ($3 IS NULL AND $4 IS NULL AND $5 = '' OR EXISTS (SELECT 1 FROM events WHERE id = d.event AND ` + takesRest + `))`
+	takesDeliverySQLite = takesDeliveryColumns + ` AND ($3 IS NULL AND $4 IS NULL AND $5 = ''
+		OR EXISTS (SELECT 1 FROM events WHERE id = d.event AND ` + takesRestSQLite + `))`
+	takesDeliveryPostgres = takesDeliveryColumns + ` AND ($3::bigint IS NULL AND $4::bigint IS NULL AND $5 = ''
+		OR EXISTS (SELECT 1 FROM events WHERE id = d.event AND ` + takesRestPostgres + `))`
+	takesDeliveryColumns = `d.event >= $1 AND d.event < $2 AND ($6 = '' OR d.key = $6) AND ($7 = '' OR d.subscriber = $7)
+		AND ($8 = '' OR ` + stateOf + ` = $8)`
 
 	// stateOf tells a delivery's events.State. One that has a time to wait for is retrying, too,
 	// whether or not it counts as refused.

@@ -15,20 +15,21 @@ import (
 // inbox stores a receipt for each event that the module has handled, so that a repeated delivery has no second effect.
 type inbox struct{ db *database }
 
-const (
-	insertReceipt = `INSERT INTO inbox (event, subscriber, replay, handled_at, key) VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`
+var (
+	insertReceipt = logSQL.sqlite(`INSERT INTO inbox (event, subscriber, replay, handled_at, key) VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`)
 	// insertReceipts is for a server, where each statement whose result is needed costs a round trip.
-	insertReceipts = `INSERT INTO inbox (event, subscriber, replay, key, handled_at)
-		SELECT *, $5::bigint FROM unnest($1::text[], $2::text[], $3::text[], $4::text[]) ON CONFLICT DO NOTHING RETURNING event, subscriber, replay`
-	selectReceipt = `SELECT EXISTS (SELECT 1 FROM inbox WHERE event IN (?, ?) AND subscriber = ? AND replay IN (?, ?))`
-	// ofTimer begins the replay id in the receipt of a timer, which tells it from those of events.
-	ofTimer = "timer"
+	insertReceipts = logSQL.postgres(`INSERT INTO inbox (event, subscriber, replay, key, handled_at)
+		SELECT *, $5::bigint FROM unnest($1::text[], $2::text[], $3::text[], $4::text[]) ON CONFLICT DO NOTHING RETURNING event, subscriber, replay`)
+	selectReceipt = logSQL.both(`SELECT EXISTS (SELECT 1 FROM inbox WHERE event IN (?, ?) AND subscriber = ? AND replay IN (?, ?))`)
 )
+
+// ofTimer begins the replay id in the receipt of a timer, which tells it from those of events.
+const ofTimer = "timer"
 
 // Has reports whether a receipt is there, or that of its timer.
 func (l *inbox) Has(ctx context.Context, r events.Receipt) (has bool, err error) {
-	err = l.db.Read(ctx, func(ctx context.Context, q *statements) error {
-		return q.selectReceipt.QueryRowContext(ctx, r.Event, r.Timer, r.Subscriber, r.Replay, ofTimer+r.Replay).Scan(&has)
+	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
+		return q[selectReceipt].QueryRowContext(ctx, r.Event, r.Timer, r.Subscriber, r.Replay, ofTimer+r.Replay).Scan(&has)
 	})
 	if err != nil {
 		return false, fmt.Errorf("look into the inbox: %w", err)
@@ -40,7 +41,7 @@ func (l *inbox) Has(ctx context.Context, r events.Receipt) (has bool, err error)
 // What fn wrote stays when fn and Once return nil, and never otherwise. fn's errors are returned as they are; the
 // others are those of storage's Write.
 func (l *inbox) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (ran bool, err error) {
-	err = l.db.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q *statements) error {
+	err = l.db.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q statements) error {
 		e := &events.Effect{Receipt: r}
 		err := l.receive(ctx, q, []*events.Effect{e})
 		if ran = e.Ran; !ran || err != nil {
@@ -54,7 +55,7 @@ func (l *inbox) Once(ctx context.Context, r events.Receipt, fn func(context.Cont
 // OnceEach runs the effects one after the other in one transaction, each unless its receipt is there already. The
 // first error undoes all of them and is returned as it is.
 func (l *inbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
-	return l.db.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q *statements) error {
+	return l.db.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q statements) error {
 		if err := l.receive(ctx, q, effects); err != nil {
 			return err
 		}
@@ -72,7 +73,7 @@ func (l *inbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
 }
 
 // receive adds the receipts of effects, and sets Ran where one is new, and that of its timer too. The caller is inside a write function.
-func (l *inbox) receive(ctx context.Context, q *statements, effects []*events.Effect) error {
+func (l *inbox) receive(ctx context.Context, q statements, effects []*events.Effect) error {
 	add := l.addReceipts
 	if l.db.shared {
 		add = l.addSharedReceipts
@@ -97,10 +98,10 @@ func (l *inbox) receive(ctx context.Context, q *statements, effects []*events.Ef
 	return err
 }
 
-func (l *inbox) addReceipts(ctx context.Context, q *statements, effects []*events.Effect) error {
+func (l *inbox) addReceipts(ctx context.Context, q statements, effects []*events.Effect) error {
 	for _, e := range effects {
 		e.Ran = false
-		result, err := q.insertReceipt.ExecContext(ctx, e.Event, e.Subscriber, e.Replay, l.db.now().UnixMicro(), e.Key)
+		result, err := q[insertReceipt].ExecContext(ctx, e.Event, e.Subscriber, e.Replay, l.db.now().UnixMicro(), e.Key)
 		if err != nil {
 			return err
 		}
@@ -112,7 +113,7 @@ func (l *inbox) addReceipts(ctx context.Context, q *statements, effects []*event
 	return nil
 }
 
-func (l *inbox) addSharedReceipts(ctx context.Context, q *statements, effects []*events.Effect) error {
+func (l *inbox) addSharedReceipts(ctx context.Context, q statements, effects []*events.Effect) error {
 	var ids, subscribers, replays, keys []string
 	first := make(map[events.Receipt]*events.Effect, len(effects)) // an event may come twice in a batch
 	for _, e := range slices.Backward(effects) {
@@ -121,7 +122,7 @@ func (l *inbox) addSharedReceipts(ctx context.Context, q *statements, effects []
 	for _, e := range effects {
 		ids, subscribers, replays, keys = append(ids, e.Event), append(subscribers, e.Subscriber), append(replays, e.Replay), append(keys, e.Key)
 	}
-	added, err := all(ctx, q.insertReceipts, func(rows row) (r events.Receipt, err error) {
+	added, err := all(ctx, q[insertReceipts], func(rows row) (r events.Receipt, err error) {
 		err = rows.Scan(&r.Event, &r.Subscriber, &r.Replay)
 		return r, err
 	}, ids, subscribers, replays, keys, l.db.now().UnixMicro())
@@ -131,23 +132,23 @@ func (l *inbox) addSharedReceipts(ctx context.Context, q *statements, effects []
 	return err
 }
 
-const (
-	upsertClaim = `INSERT INTO holon_claims AS c (event, subscriber, replay, holder, until)
+var (
+	upsertClaim = logSQL.postgres(`INSERT INTO holon_claims AS c (event, subscriber, replay, holder, until)
 		VALUES ($1, $2, $3, $4, now() + $5 * interval '1 microsecond') ON CONFLICT (event, subscriber, replay)
-		DO UPDATE SET holder = excluded.holder, until = excluded.until WHERE c.holder = excluded.holder OR c.until < now()`
+		DO UPDATE SET holder = excluded.holder, until = excluded.until WHERE c.holder = excluded.holder OR c.until < now()`)
 	// deleteClaim also removes the claims that nobody came back for.
-	deleteClaim = `DELETE FROM holon_claims WHERE (event, subscriber, replay, holder) = ($1, $2, $3, $4) OR until < now() - interval '1 day'`
+	deleteClaim = logSQL.postgres(`DELETE FROM holon_claims WHERE (event, subscriber, replay, holder) = ($1, $2, $3, $4) OR until < now() - interval '1 day'`)
 )
 
 // Claim reserves the job of a receipt for a holder, for some time from now on, and reports false while another holder has it. No time
 // gives it back. It is for a shared log only.
 func (l *inbox) Claim(ctx context.Context, r events.Receipt, holder string, during time.Duration) (mine bool, err error) {
-	err = l.db.Write(storage.Freeing(ctx), func(ctx context.Context, q *statements) error {
+	err = l.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
 		if during == 0 {
-			_, err := q.deleteClaim.ExecContext(ctx, r.Event, r.Subscriber, r.Replay, holder)
+			_, err := q[deleteClaim].ExecContext(ctx, r.Event, r.Subscriber, r.Replay, holder)
 			return err
 		}
-		result, err := q.upsertClaim.ExecContext(ctx, r.Event, r.Subscriber, r.Replay, holder, during.Microseconds())
+		result, err := q[upsertClaim].ExecContext(ctx, r.Event, r.Subscriber, r.Replay, holder, during.Microseconds())
 		if err != nil {
 			return err
 		}
@@ -161,12 +162,27 @@ func (l *inbox) Claim(ctx context.Context, r events.Receipt, holder string, duri
 	return mine, nil
 }
 
+var (
+	// A receipt is younger than its event, so the old ones are among the old events'.
+	selectOldReceipts = logSQL.both(`SELECT event, subscriber, replay FROM inbox WHERE event < $1 AND handled_at < $2
+		ORDER BY event, subscriber, replay LIMIT $3`)
+	deleteReceipts = logSQL.perEngine(
+		`DELETE FROM inbox WHERE (event, subscriber, replay) IN
+			(SELECT value ->> 0, value ->> 1, value ->> 2 FROM json_each($1))`,
+		`DELETE FROM inbox WHERE (event, subscriber, replay) IN
+			(SELECT value ->> 0, value ->> 1, value ->> 2 FROM json_array_elements($1::json) AS value)`)
+	selectAheadReceipts = logSQL.both(`SELECT event, subscriber, replay FROM (
+			SELECT event, subscriber, replay, handled_at FROM inbox WHERE event >= $1 AND handled_at <= $2
+			ORDER BY event, subscriber, replay LIMIT $3
+		) AS ahead WHERE handled_at < $4`)
+)
+
 // ForgetReceipts removes up to limit receipts that are older than before, and returns how many. One that was written while the
 // clock was ahead stays for as much longer.
 func (l *inbox) ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error) {
 	var keys [][3]string
-	err := l.db.Read(ctx, func(ctx context.Context, q *statements) (err error) {
-		keys, err = all(ctx, q.selectOldReceipts, scanReceipt, bound(before), before.UnixMicro(), limit)
+	err := l.db.Read(ctx, func(ctx context.Context, q statements) (err error) {
+		keys, err = all(ctx, q[selectOldReceipts], scanReceipt, bound(before), before.UnixMicro(), limit)
 		if err != nil || len(keys) == limit {
 			return err
 		}
@@ -175,8 +191,8 @@ func (l *inbox) ForgetReceipts(ctx context.Context, before time.Time, limit int)
 		return err
 	})
 	if err == nil && len(keys) > 0 {
-		err = l.db.Write(storage.Freeing(ctx), func(ctx context.Context, q *statements) error {
-			_, err := q.deleteReceipts.ExecContext(ctx, list(keys))
+		err = l.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
+			_, err := q[deleteReceipts].ExecContext(ctx, list(keys))
 			return err
 		})
 	}
@@ -187,9 +203,9 @@ func (l *inbox) ForgetReceipts(ctx context.Context, before time.Time, limit int)
 }
 
 // oldReceiptsAhead returns the old receipts of events whose ids are ahead.
-func (l *inbox) oldReceiptsAhead(ctx context.Context, q *statements, before time.Time, limit int) ([][3]string, error) {
+func (l *inbox) oldReceiptsAhead(ctx context.Context, q statements, before time.Time, limit int) ([][3]string, error) {
 	future := l.db.future(before)
-	return all(ctx, q.selectAheadReceipts, scanReceipt, bound(future), future.UnixMicro(), limit, before.UnixMicro())
+	return all(ctx, q[selectAheadReceipts], scanReceipt, bound(future), future.UnixMicro(), limit, before.UnixMicro())
 }
 
 func scanReceipt(r row) (key [3]string, err error) {

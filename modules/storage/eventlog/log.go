@@ -2,11 +2,9 @@ package eventlog
 
 import (
 	"context"
-	"database/sql"
 	"embed"
 	"fmt"
 	"io/fs"
-	"maps"
 	"time"
 
 	"holon/modules/storage"
@@ -71,107 +69,26 @@ func (l *Log) Rejoin(ctx context.Context, subscriber, topic string, absence time
 }
 
 // prepare prepares the statements on db and has the log go on from what it holds.
-func (l *Log) prepare(ctx context.Context, db storage.DBTX) (*statements, error) {
-	q := &statements{}
-	texts := map[string]**sql.Stmt{
-		selectLast:          &q.selectLast,
-		insertEvent:         &q.insertEvent,
-		insertDelivery:      &q.insertDelivery,
-		deleteDone:          &q.deleteDone,
-		updateRefused:       &q.updateRefused,
-		insertReceipt:       &q.insertReceipt,
-		selectReceipt:       &q.selectReceipt,
-		selectOpen:          &q.selectOpen,
-		selectSkipped:       &q.selectSkipped,
-		selectEvents:        &q.selectEvents,
-		selectBacklog:       &q.selectBacklog,
-		selectEntries:       &q.selectEntries,
-		selectPage:          &q.selectPage,
-		selectDropped:       &q.selectDropped,
-		selectOfPage:        &q.selectOfPage,
-		selectTail:          &q.selectTail,
-		selectNewest:        &q.selectNewest,
-		selectLastDelivery:  &q.selectLastDelivery,
-		selectTaken:         &q.selectTaken,
-		updateRevived:       &q.updateRevived,
-		deleteDropped:       &q.deleteDropped,
-		selectOldest:        &q.selectOldest,
-		selectLastEvent:     &q.selectLastEvent,
-		deleteReplayed:      &q.deleteReplayed,
-		selectReplayed:      &q.selectReplayed,
-		insertListening:     &q.insertListening,
-		updateListening:     &q.updateListening,
-		selectCaughtUp:      &q.selectCaughtUp,
-		insertCaughtUp:      &q.insertCaughtUp,
-		upsertCaughtUp:      &q.upsertCaughtUp,
-		selectOpenAfter:     &q.selectOpenAfter,
-		updateDeliveryID:    &q.updateDeliveryID,
-		selectLacking:       &q.selectLacking,
-		updateSubscribers:   &q.updateSubscribers,
-		insertDropped:       &q.insertDropped,
-		forgetDropped:       &q.forgetDropped,
-		insertResumed:       &q.insertResumed,
-		deleteResumed:       &q.deleteResumed,
-		selectGaps:          &q.selectGaps,
-		selectDelivered:     &q.selectDelivered,
-		selectLatest:        &q.selectLatest,
-		selectHeard:         &q.selectHeard,
-		deleteHeard:         &q.deleteHeard,
-		selectMissed:        &q.selectMissed,
-		selectCheckpoint:    &q.selectCheckpoint,
-		upsertCheckpoint:    &q.upsertCheckpoint,
-		rewindCheckpoint:    &q.rewindCheckpoint,
-		voidReceipts:        &q.voidReceipts,
-		selectUnknown:       &q.selectUnknown,
-		selectHandled:       &q.selectHandled,
-		selectOldEvents:     &q.selectOldEvents,
-		deleteEvents:        &q.deleteEvents,
-		deleteDroppedOf:     &q.deleteDroppedOf,
-		updateForgotten:     &q.updateForgotten,
-		selectOldReceipts:   &q.selectOldReceipts,
-		deleteReceipts:      &q.deleteReceipts,
-		selectAheadEvents:   &q.selectAheadEvents,
-		selectAheadReceipts: &q.selectAheadReceipts,
-		upsertTimer:         &q.upsertTimer,
-		deleteTimer:         &q.deleteTimer,
-		deleteDueTimer:      &q.deleteDueTimer,
-		selectTimers:        &q.selectTimers,
-		selectNextDue:       &q.selectNextDue,
-		selectSetTimers:     &q.selectSetTimers,
-		countTimers:         &q.countTimers,
-		selectTimer:         &q.selectTimer,
-		updateTimer:         &q.updateTimer,
-	}
-	if l.db.shared {
-		maps.Copy(texts, sharedStatements(q))
-	}
-	for text, stmt := range texts {
-		if l.db.shared {
-			text = onServer(text)
-		}
-		var err error
-		if *stmt, err = db.PrepareContext(ctx, text); err != nil {
-			return nil, fmt.Errorf("prepare %s: %w", text, err)
-		}
-	}
-	if l.db.shared {
-		return q, nil
+func (l *Log) prepare(ctx context.Context, db storage.DBTX) (statements, error) {
+	q, err := logSQL.prepare(ctx, db, l.db.shared)
+	if err != nil || l.db.shared {
+		return q, err
 	}
 	return q, l.count(ctx, q)
 }
 
 // selectLast asks for the highest ids so far. Those of deliveries that are done are gone and may come again after a
 // restart.
-const selectLast = `SELECT
-	max(coalesce((SELECT max(id) FROM events), ''), coalesce((SELECT last FROM forgotten), '')),
-	coalesce((SELECT max(id) FROM deliveries), 0)`
+var selectLast = logSQL.sqlite(`SELECT
+max(coalesce((SELECT max(id) FROM events), ''), coalesce((SELECT last FROM forgotten), '')),
+coalesce((SELECT max(id) FROM deliveries), 0)`)
 
 // count has the counters go on from what the file holds. It is done while the database opens and not by the first
 // Append: until then the relay may have read deliveries and settled them all, and would take one with a lower id than
 // theirs for one that it has seen.
-func (l *Log) count(ctx context.Context, q *statements) error {
+func (l *Log) count(ctx context.Context, q statements) error {
 	var event string
-	if err := q.selectLast.QueryRowContext(ctx).Scan(&event, &l.deliveries.last); err != nil {
+	if err := q[selectLast].QueryRowContext(ctx).Scan(&event, &l.deliveries.last); err != nil {
 		return fmt.Errorf("read the last ids of the event log: %w", err)
 	}
 	l.ids.ids, l.reconcile.opened = sequence{}, event

@@ -18,10 +18,10 @@ func TestPlans(t *testing.T) {
 	t.Parallel()
 	m := openModule(t, t.TempDir())
 	readDeliveries := []string{"backlog", "entries", "page", "of page", "old events", "events ahead"}
-	for name, text := range eventlog.Texts {
+	for name, statement := range eventlog.Texts {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			plan := m.plan(t, text)
+			plan := m.plan(t, statement.SQLite())
 			t.Log(strings.Join(plan, "\n"))
 			for _, step := range plan {
 				require.NotEqual(t, "SCAN inbox", step)
@@ -56,7 +56,7 @@ func TestPlansBesideALongBacklog(t *testing.T) {
 			}
 			for name, args := range map[string][]any{"old events": {"~", 500}, "page": {"", "~", nil, nil, "", "", "outlet.far", "delivered", 128}} {
 				var plan string
-				require.NoError(t, db.QueryRowContext(ctx, "EXPLAIN (FORMAT JSON) "+eventlog.OnServer(eventlog.Texts[name]), args...).Scan(&plan))
+				require.NoError(t, db.QueryRowContext(ctx, "EXPLAIN (FORMAT JSON) "+eventlog.Texts[name].Postgres(), args...).Scan(&plan))
 				require.NotContains(t, plan, `"Materialize"`, name)
 				require.NotContains(t, plan, `"Nested Loop"`, name)
 			}

@@ -15,27 +15,33 @@ import (
 	"holon/transport/events"
 )
 
+// On a server several nodes announce and deliver at once. Ids of deliveries still ascend for each key, because who announces something of
+// a key has changed a row that the one before had changed; but over all keys they are not committed in their order, and a cursor would pass
+// by what is committed late. So nodes read from the table what is open, above a horizon below which nothing can come any more.
+
 // poller serves the relays of a log on PostgreSQL: it renews their leases, and reads the open deliveries of their shards.
 type poller struct {
 	db      *database
 	horizon *horizon
 }
 
+var (
+	selectLastID = logSQL.postgres(lastIDQuery)
+	enlist       = logSQL.postgres(`INSERT INTO relays (node, until) VALUES ($1, now() + $2 * interval '1 microsecond')
+		ON CONFLICT (node) DO UPDATE SET until = excluded.until
+		RETURNING to_json(ARRAY(SELECT node FROM relays WHERE until > now() AND node <> $1))::text, ` + revisionNow + `,
+			(SELECT coalesce(min(due), 0) FROM timers), (` + selectWriters + `)::text`)
+)
+
 const (
-	selectLastID = `SELECT CASE WHEN is_called THEN last_value ELSE last_value - 1 END AS id FROM delivery_ids`
+	lastIDQuery = `SELECT CASE WHEN is_called THEN last_value ELSE last_value - 1 END AS id FROM delivery_ids`
 	// selectWriters reads the last id, and after it the transactions that have taken one and not ended: nextval locks the sequence until
 	// then. The reference to last.id is what puts the two in this order.
 	selectWriters = `SELECT json_build_object('LastID', last.id, 'Writers', ARRAY(SELECT virtualtransaction FROM pg_locks
 			WHERE last.id IS NOT NULL AND relation = 'delivery_ids'::regclass AND mode = 'RowExclusiveLock'
 				AND database = (SELECT oid FROM pg_database WHERE datname = current_database())))
-		FROM (` + selectLastID + ` OFFSET 0) AS last`
-	enlist = `INSERT INTO relays (node, until) VALUES ($1, now() + $2 * interval '1 microsecond')
-		ON CONFLICT (node) DO UPDATE SET until = excluded.until
-		RETURNING to_json(ARRAY(SELECT node FROM relays WHERE until > now() AND node <> $1))::text, ` + revisionNow + `,
-			(SELECT coalesce(min(due), 0) FROM timers), (` + selectWriters + `)::text`
-
-	revisionNow   = `(` + selectEpoch + `), (SELECT n FROM desk_changes WHERE one = 1)`
-	updateChanges = `UPDATE desk_changes SET n = n + 1`
+		FROM (` + lastIDQuery + ` OFFSET 0) AS last`
+	revisionNow = `(SELECT ` + epochNow + `), (SELECT n FROM desk_changes WHERE one = 1)`
 )
 
 // Enlist says that a node delivers for some time from now on, and returns those that do, sorted, and how often an operator has changed
@@ -51,8 +57,8 @@ func (l *poller) Heartbeat(ctx context.Context, node string, during time.Duratio
 	defer l.horizon.sampling.Unlock()
 	var others, writers []byte
 	var due int64
-	err = l.db.Write(storage.Freeing(ctx), func(ctx context.Context, q *statements) error {
-		return q.enlist.QueryRowContext(ctx, node, during.Microseconds()).Scan(&others, &h.Epoch, &h.Changes, &due, &writers)
+	err = l.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
+		return q[enlist].QueryRowContext(ctx, node, during.Microseconds()).Scan(&others, &h.Epoch, &h.Changes, &due, &writers)
 	})
 	var s sample
 	if err == nil {
@@ -71,8 +77,8 @@ func (l *poller) Heartbeat(ctx context.Context, node string, during time.Duratio
 
 // LastID returns the highest id that was given to a delivery, committed or not. It is for a shared log only.
 func (l *poller) LastID(ctx context.Context) (id int64, err error) {
-	err = l.db.Read(ctx, func(ctx context.Context, q *statements) error {
-		return q.selectLastID.QueryRowContext(ctx).Scan(&id)
+	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
+		return q[selectLastID].QueryRowContext(ctx).Scan(&id)
 	})
 	if err != nil {
 		return 0, fmt.Errorf("read the last id of a delivery: %w", err)
@@ -84,26 +90,25 @@ func (l *poller) LastID(ctx context.Context) (id int64, err error) {
 // on deliveries leave the planner one good way. Each asks for an order that only the right index has, with a LIMIT that makes a sort the
 // worse plan. Parameters stand in subqueries and filters in a CASE, where the planner can neither estimate them nor use another index.
 
+// selectPoll returns the revision in each row, and in a row of its own when there is no delivery. $3 has a bit for each shard. An
+// event comes along if its payload has at most $7 bytes.
+var selectPoll = logSQL.postgres(`SELECT ` + revisionNow + `, coalesce(d.id, 0), coalesce(d.event, ''), coalesce(d.key, ''), coalesce(d.replay, ''),
+		coalesce(d.attempts, 0), coalesce(d.due, 0), coalesce(e.topic, ''), coalesce(e.version, 0), coalesce(e.schema, 0),
+		coalesce(e.time, 0), coalesce(e.trace, ''), coalesce(e.cause, ''), e.data, coalesce(e.timer, '')
+	FROM (SELECT) AS one LEFT JOIN (
+		SELECT id, event, key, replay, attempts, due FROM deliveries WHERE id > (SELECT $2::bigint) AND CASE
+			WHEN subscriber <> $1 OR parked <> 0 OR ($3::bigint >> shard::int) & 1 = 0 THEN false
+			ELSE id NOT IN (SELECT value::bigint FROM json_array_elements_text($4::json) AS value)
+				AND key NOT IN (SELECT value FROM json_array_elements_text($5::json) AS value) END
+		ORDER BY id LIMIT (SELECT $6::bigint)
+	) AS d ON true LEFT JOIN LATERAL (
+		SELECT topic, version, schema, time, trace, cause, data, timer FROM events
+		WHERE id = d.event AND $7::int >= 0 AND octet_length(data) <= $7 LIMIT 1
+	) AS e ON true`)
+
 const (
 	// hasID takes the delivery with the id value. With = the planner may read all of the index of keys, which has the id too.
 	hasID = `id BETWEEN value::bigint AND value::bigint ORDER BY id LIMIT 1`
-
-	// selectPoll returns the revision in each row, and in a row of its own when there is no delivery. $3 has a bit for each shard. An
-	// event comes along if its payload has at most $7 bytes.
-	selectPoll = `SELECT ` + revisionNow + `, coalesce(d.id, 0), coalesce(d.event, ''), coalesce(d.key, ''), coalesce(d.replay, ''),
-			coalesce(d.attempts, 0), coalesce(d.due, 0), coalesce(e.topic, ''), coalesce(e.version, 0), coalesce(e.schema, 0),
-			coalesce(e.time, 0), coalesce(e.trace, ''), coalesce(e.cause, ''), e.data, coalesce(e.timer, '')
-		FROM (SELECT) AS one LEFT JOIN (
-			SELECT id, event, key, replay, attempts, due FROM deliveries WHERE id > (SELECT $2::bigint) AND CASE
-				WHEN subscriber <> $1 OR parked <> 0 OR ($3::bigint >> shard::int) & 1 = 0 THEN false
-				ELSE id NOT IN (SELECT value::bigint FROM json_array_elements_text($4::json) AS value)
-					AND key NOT IN (SELECT value FROM json_array_elements_text($5::json) AS value) END
-			ORDER BY id LIMIT (SELECT $6::bigint)
-		) AS d ON true LEFT JOIN LATERAL (
-			SELECT topic, version, schema, time, trace, cause, data, timer FROM events
-			WHERE id = d.event AND $7::int >= 0 AND octet_length(data) <= $7 LIMIT 1
-		) AS e ON true`
-
 	// polledData is the largest payload that comes with its delivery, in bytes. A relay keeps thousands of them in memory.
 	polledData = 4096
 )
@@ -129,8 +134,8 @@ func (l *poller) Poll(ctx context.Context, p events.Poll) (open []events.Deliver
 		}
 		return d, err
 	}
-	err = l.db.Read(ctx, func(ctx context.Context, q *statements) (err error) {
-		open, err = all(ctx, q.selectPoll, scan, p.Subscriber, p.After, shards, list(p.SkipIDs), list(p.SkipKeys), p.Limit, largest)
+	err = l.db.Read(ctx, func(ctx context.Context, q statements) (err error) {
+		open, err = all(ctx, q[selectPoll], scan, p.Subscriber, p.After, shards, list(p.SkipIDs), list(p.SkipKeys), p.Limit, largest)
 		return err
 	})
 	if err != nil {
@@ -141,6 +146,27 @@ func (l *poller) Poll(ctx context.Context, p events.Poll) (open []events.Deliver
 	return open, revision, nil
 }
 
+var (
+	// selectMine finds open deliveries of some shards, and in the same snapshot the first ones that are open of the same keys: whoever sees
+	// a delivery sees those before it. $4 are the shards.
+	selectMine = logSQL.postgres(`WITH found AS (
+			SELECT id, key FROM deliveries WHERE subscriber = $1 AND id > $2 AND parked = 0
+				AND shard IN (SELECT value::bigint FROM json_array_elements_text($4::json) AS value) ORDER BY id LIMIT $3
+		), page AS (SELECT max(id) AS last, count(*) AS n FROM found)
+		SELECT d.id, d.event, d.subscriber, d.key, d.replay, d.attempts, d.due, page.last, page.n
+		FROM page, (SELECT DISTINCT key FROM found) AS k CROSS JOIN LATERAL (
+			` + openOfKey + ` LIMIT $5
+		) AS d ORDER BY d.id`)
+	// selectNext finds the first open deliveries of keys.
+	selectNext = logSQL.postgres(`SELECT d.id, d.event, d.subscriber, d.key, d.replay, d.attempts, d.due, 0, 0
+		FROM (SELECT value AS key FROM json_array_elements_text($2::json) AS value) AS k CROSS JOIN LATERAL (
+			` + openOfKey + ` LIMIT $3
+		) AS d ORDER BY d.id`)
+)
+
+// openOfKey are the open deliveries of the key k.key. Only the index of keys has this order: see poll.go.
+const openOfKey = `SELECT * FROM deliveries WHERE subscriber = $1 AND key BETWEEN k.key AND k.key AND parked = 0 ORDER BY key, id`
+
 // ofKey is how many open deliveries of one key are read at once.
 const ofKey = 256
 
@@ -148,21 +174,21 @@ const ofKey = 256
 // first ones that are open. last is the highest id that it has looked at, and more says that there are further ones. Deep are keys of
 // which there may be more than was returned.
 func (l *poller) Mine(ctx context.Context, subscriber string, parts []int64, after int64, limit int) (page events.Page, err error) {
-	return l.page(ctx, after, limit, func(q *statements) (*sql.Rows, error) {
-		return q.selectMine.QueryContext(ctx, subscriber, after, limit, list(parts), ofKey)
+	return l.page(ctx, after, limit, func(q statements) (*sql.Rows, error) {
+		return q[selectMine].QueryContext(ctx, subscriber, after, limit, list(parts), ofKey)
 	})
 }
 
 // Next returns the first open deliveries to a subscriber of some keys.
 func (l *poller) Next(ctx context.Context, subscriber string, keys []string) (events.Page, error) {
-	return l.page(ctx, 0, 0, func(q *statements) (*sql.Rows, error) {
-		return q.selectNext.QueryContext(ctx, subscriber, list(keys), ofKey)
+	return l.page(ctx, 0, 0, func(q statements) (*sql.Rows, error) {
+		return q[selectNext].QueryContext(ctx, subscriber, list(keys), ofKey)
 	})
 }
 
 // page reads what one of the two gives.
-func (l *poller) page(ctx context.Context, after int64, limit int, read func(*statements) (*sql.Rows, error)) (page events.Page, err error) {
-	err = l.db.Read(ctx, func(_ context.Context, q *statements) error {
+func (l *poller) page(ctx context.Context, after int64, limit int, read func(statements) (*sql.Rows, error)) (page events.Page, err error) {
+	err = l.db.Read(ctx, func(_ context.Context, q statements) error {
 		page = events.Page{Last: after}
 		rows, err := read(q)
 		if err != nil {

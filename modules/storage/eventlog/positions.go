@@ -7,11 +7,14 @@ import (
 	"time"
 )
 
+var upsertPositions = inletSQL.both(upsertCaughtUpText)
+
+var selectPositions = inletSQL.both(`SELECT coalesce((SELECT event FROM caught_up WHERE subscriber = $1), '[]'), (SELECT min(stored_at) FROM holon_inlet_receipts)`)
+
 const (
 	// positionPrefix begins the rows of caught_up that have the positions of a partition. No subscriber begins with it, so releases that
 	// keep no positions ignore the rows.
-	positionPrefix  = "#position "
-	selectPositions = `SELECT coalesce((SELECT event FROM caught_up WHERE subscriber = $1), '[]'), (SELECT min(stored_at) FROM holon_inlet_receipts)`
+	positionPrefix = "#position "
 	// positionPeriod is how long one position is updated before the next begins. It is well below the day by which receipts outlive events.
 	positionPeriod = 6 * time.Hour
 )
@@ -30,10 +33,10 @@ type Positions Arrivals
 
 // readPositions returns a partition's positions, oldest first, and whether receipts of the first may have been removed. Receipts are
 // removed in the order of their age, so that is so unless an older receipt is left. Positions before that first one are of no more use.
-func readPositions(ctx context.Context, q *arrivalStatements, partition string) (list []position, firstExpired bool, err error) {
+func readPositions(ctx context.Context, q statements, partition string) (list []position, firstExpired bool, err error) {
 	var text []byte
 	var oldestReceipt sql.NullInt64
-	if err = q.selectPositions.QueryRowContext(ctx, positionPrefix+partition).Scan(&text, &oldestReceipt); err == nil {
+	if err = q[selectPositions].QueryRowContext(ctx, positionPrefix+partition).Scan(&text, &oldestReceipt); err == nil {
 		err = json.Unmarshal(text, &list)
 	}
 	expired := func(i int) bool {
@@ -47,7 +50,7 @@ func readPositions(ctx context.Context, q *arrivalStatements, partition string) 
 
 // Floor is that of broker.Positions.
 func (s *Positions) Floor(ctx context.Context, partition string) (offset int64, at time.Time, err error) {
-	err = s.queries.Read(ctx, func(ctx context.Context, q *arrivalStatements) error {
+	err = s.queries.Read(ctx, func(ctx context.Context, q statements) error {
 		list, expired, err := readPositions(ctx, q, partition)
 		if expired {
 			offset, at = list[0].Offset, list[0].Last
@@ -60,7 +63,7 @@ func (s *Positions) Floor(ctx context.Context, partition string) (offset int64, 
 // Save is that of broker.Positions.
 func (s *Positions) Save(ctx context.Context, offsets map[string]int64, beginning bool) error {
 	now := s.db.now().UTC()
-	return s.queries.Write(ctx, func(ctx context.Context, q *arrivalStatements) error {
+	return s.queries.Write(ctx, func(ctx context.Context, q statements) error {
 		for partition, offset := range offsets {
 			list, _, err := readPositions(ctx, q, partition)
 			switch last := len(list) - 1; {
@@ -76,7 +79,7 @@ func (s *Positions) Save(ctx context.Context, offsets map[string]int64, beginnin
 				list = append(list, position{Offset: offset, First: now, Last: now})
 			}
 			text, _ := json.Marshal(list) // numbers and times of this era always encode
-			if _, err := q.upsertPositions.ExecContext(ctx, positionPrefix+partition, string(text)); err != nil {
+			if _, err := q[upsertPositions].ExecContext(ctx, positionPrefix+partition, string(text)); err != nil {
 				return err
 			}
 		}

@@ -26,26 +26,36 @@ type reconcileStore struct {
 	checkpoints sync.Map
 }
 
-const (
-	insertResumed = `INSERT INTO resumed (after) VALUES ($1) ON CONFLICT DO NOTHING`
+var (
+	insertResumed = logSQL.both(`INSERT INTO resumed (after) VALUES ($1) ON CONFLICT DO NOTHING`)
 	// Of what followed an older start the first may be forgotten by now, and nobody can tell it from what never was.
-	deleteResumed = `DELETE FROM resumed WHERE after < (SELECT last FROM forgotten)`
-	selectGaps    = `SELECT after, coalesce((SELECT min(id) FROM events WHERE id > after), '` + noEnd + `') FROM resumed
-		WHERE after >= coalesce((SELECT last FROM forgotten), '') ORDER BY after DESC LIMIT $1`
-	forgetDropped = `DELETE FROM dropped WHERE event <= (SELECT last FROM forgotten) AND event NOT IN (SELECT id FROM events)`
+	deleteResumed = logSQL.both(`DELETE FROM resumed WHERE after < (SELECT last FROM forgotten)`)
+	selectGaps    = logSQL.both(`SELECT after, coalesce((SELECT min(id) FROM events WHERE id > after), '` + noEnd + `') FROM resumed
+		WHERE after >= coalesce((SELECT last FROM forgotten), '') ORDER BY after DESC LIMIT $1`)
+	forgetDropped = logSQL.both(`DELETE FROM dropped WHERE event <= (SELECT last FROM forgotten) AND event NOT IN (SELECT id FROM events)`)
 	// $2 is the subscriber between commas.
-	selectDelivered = `SELECT id, key FROM events WHERE id > $1 AND instr(',' || subscribers || ',', $2)
-		AND id NOT IN (SELECT event FROM deliveries WHERE subscriber = $3)
-		AND id NOT IN (SELECT event FROM dropped WHERE subscriber = $3) ORDER BY id LIMIT $4`
-
-	// wasHandled leaves out the receipts of a correction. They have the id of an event whose effect the subscriber may lack.
-	wasHandled   = `replay NOT LIKE 'as-is-%'`
-	selectLatest = `SELECT coalesce((SELECT event FROM inbox WHERE subscriber = $1 AND ` + wasHandled + ` ORDER BY event DESC LIMIT 1), '')`
-	selectHeard  = `SELECT DISTINCT key FROM inbox WHERE event > $1 AND event < $2 AND subscriber = $3 AND key <> '' LIMIT $4`
-	deleteHeard  = `DELETE FROM inbox WHERE event > $1 AND event < $2 AND subscriber = $3 AND key IN (SELECT value FROM json_each($4))`
-	selectMissed = `SELECT value FROM json_each($1) WHERE value NOT IN (
-		SELECT event FROM inbox WHERE event IN (SELECT value FROM json_each($1)) AND subscriber = $2 AND ` + wasHandled + `)`
+	// On PostgreSQL, NOT IN would read all deliveries again for each event once they outgrow work_mem.
+	selectDelivered = logSQL.perEngine(
+		`SELECT id, key FROM events WHERE id > $1 AND instr(',' || subscribers || ',', $2)
+			AND id NOT IN (SELECT event FROM deliveries WHERE subscriber = $3)
+			AND id NOT IN (SELECT event FROM dropped WHERE subscriber = $3) ORDER BY id LIMIT $4`,
+		`SELECT id, key FROM events AS e WHERE id > $1 AND 0 < strpos(',' || subscribers || ',', $2)
+			AND NOT EXISTS (SELECT FROM deliveries WHERE subscriber = $3 AND key = e.key AND event = e.id)
+			AND NOT EXISTS (SELECT FROM dropped WHERE subscriber = $3 AND event = e.id) ORDER BY id LIMIT $4`)
+	selectLatest = logSQL.both(`SELECT coalesce((SELECT event FROM inbox WHERE subscriber = $1 AND ` + wasHandled + ` ORDER BY event DESC LIMIT 1), '')`)
+	selectHeard  = logSQL.both(`SELECT DISTINCT key FROM inbox WHERE event > $1 AND event < $2 AND subscriber = $3 AND key <> '' LIMIT $4`)
+	deleteHeard  = logSQL.perEngine(
+		`DELETE FROM inbox WHERE event > $1 AND event < $2 AND subscriber = $3 AND key IN (SELECT value FROM json_each($4))`,
+		`DELETE FROM inbox WHERE event > $1 AND event < $2 AND subscriber = $3 AND key IN (SELECT value FROM json_array_elements_text($4::json) AS value)`)
+	selectMissed = logSQL.perEngine(
+		`SELECT value FROM json_each($1) WHERE value NOT IN (
+			SELECT event FROM inbox WHERE event IN (SELECT value FROM json_each($1)) AND subscriber = $2 AND `+wasHandled+`)`,
+		`SELECT value FROM json_array_elements_text($1::json) AS value WHERE value NOT IN (
+			SELECT event FROM inbox WHERE event IN (SELECT value FROM json_array_elements_text($1::json) AS value) AND subscriber = $2 AND `+wasHandled+`)`)
 )
+
+// wasHandled leaves out the receipts of a correction. They have the id of an event whose effect the subscriber may lack.
+const wasHandled = `replay NOT LIKE 'as-is-%'`
 
 // maxGaps is how many gaps are told: the newest ones.
 const maxGaps = 64
@@ -55,13 +65,13 @@ func (l *reconcileStore) Resume(ctx context.Context) error {
 	if l.db.shared {
 		return nil // it has no start of its own, but checkpoints
 	}
-	err := l.db.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q *statements) error {
-		for _, old := range []*sql.Stmt{q.deleteResumed, q.forgetDropped} {
+	err := l.db.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q statements) error {
+		for _, old := range []*sql.Stmt{q[deleteResumed], q[forgetDropped]} {
 			if _, err := old.ExecContext(ctx); err != nil {
 				return err
 			}
 		}
-		_, err := q.insertResumed.ExecContext(ctx, l.opened)
+		_, err := q[insertResumed].ExecContext(ctx, l.opened)
 		return err
 	})
 	if err != nil {
@@ -72,8 +82,8 @@ func (l *reconcileStore) Resume(ctx context.Context) error {
 
 // Gaps returns the ranges between the last event before a start and the first after it.
 func (l *reconcileStore) Gaps(ctx context.Context) (gaps []events.Gap, err error) {
-	err = l.db.Read(ctx, func(ctx context.Context, q *statements) (err error) {
-		gaps, err = all(ctx, q.selectGaps, func(r row) (g events.Gap, err error) {
+	err = l.db.Read(ctx, func(ctx context.Context, q statements) (err error) {
+		gaps, err = all(ctx, q[selectGaps], func(r row) (g events.Gap, err error) {
 			err = r.Scan(&g.After, &g.Before)
 			return g, err
 		}, maxGaps)
@@ -91,8 +101,8 @@ func (l *reconcileStore) Gaps(ctx context.Context) (gaps []events.Gap, err error
 // Delivered returns deliveries that a subscriber has taken, of events after one and since a time, oldest first.
 func (l *reconcileStore) Delivered(ctx context.Context, subscriber, after string, since time.Time, limit int) (done []events.Delivery, err error) {
 	after = max(after, bound(since))
-	err = l.db.Read(ctx, func(ctx context.Context, q *statements) (err error) {
-		done, err = all(ctx, q.selectDelivered, scanReplayed, after, between(subscriber), subscriber, limit)
+	err = l.db.Read(ctx, func(ctx context.Context, q statements) (err error) {
+		done, err = all(ctx, q[selectDelivered], scanReplayed, after, between(subscriber), subscriber, limit)
 		return err
 	})
 	if err != nil {
@@ -121,8 +131,8 @@ func (l *reconcileStore) Store() string {
 
 // Latest returns the newest event that a subscriber of the module has handled, "" for none.
 func (l *reconcileStore) Latest(ctx context.Context, subscriber string) (event string, err error) {
-	err = l.db.Read(ctx, func(ctx context.Context, q *statements) error {
-		return q.selectLatest.QueryRowContext(ctx, subscriber).Scan(&event)
+	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
+		return q[selectLatest].QueryRowContext(ctx, subscriber).Scan(&event)
 	})
 	if err != nil {
 		return "", fmt.Errorf("read what %s handled last: %w", subscriber, err)
@@ -132,10 +142,10 @@ func (l *reconcileStore) Latest(ctx context.Context, subscriber string) (event s
 
 // Heard returns up to limit keys of events that a subscriber of the module has handled and that lie in the gaps.
 func (l *reconcileStore) Heard(ctx context.Context, subscriber string, gaps []events.Gap, limit int) (keys []string, err error) {
-	err = l.db.Read(ctx, func(ctx context.Context, q *statements) error {
+	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
 		keys = nil
 		for _, g := range gaps {
-			some, err := all(ctx, q.selectHeard, scanOne[string], g.After, g.Before, subscriber, limit-len(keys))
+			some, err := all(ctx, q[selectHeard], scanOne[string], g.After, g.Before, subscriber, limit-len(keys))
 			if err != nil {
 				return err
 			}
@@ -153,9 +163,9 @@ func (l *reconcileStore) Heard(ctx context.Context, subscriber string, gaps []ev
 
 // Unhear removes the receipts of those events.
 func (l *reconcileStore) Unhear(ctx context.Context, subscriber string, gaps []events.Gap, keys []string) error {
-	err := l.db.Write(ctx, func(ctx context.Context, q *statements) error {
+	err := l.db.Write(ctx, func(ctx context.Context, q statements) error {
 		for _, g := range gaps {
-			if _, err := q.deleteHeard.ExecContext(ctx, g.After, g.Before, subscriber, list(keys)); err != nil {
+			if _, err := q[deleteHeard].ExecContext(ctx, g.After, g.Before, subscriber, list(keys)); err != nil {
 				return err
 			}
 		}
@@ -169,8 +179,8 @@ func (l *reconcileStore) Unhear(ctx context.Context, subscriber string, gaps []e
 
 // Missed returns those of the events that a subscriber of the module has not handled.
 func (l *reconcileStore) Missed(ctx context.Context, subscriber string, ids []string) (missed []string, err error) {
-	err = l.db.Read(ctx, func(ctx context.Context, q *statements) (err error) {
-		missed, err = all(ctx, q.selectMissed, scanOne[string], list(ids), subscriber)
+	err = l.db.Read(ctx, func(ctx context.Context, q statements) (err error) {
+		missed, err = all(ctx, q[selectMissed], scanOne[string], list(ids), subscriber)
 		return err
 	})
 	if err != nil {
@@ -179,30 +189,39 @@ func (l *reconcileStore) Missed(ctx context.Context, subscriber string, ids []st
 	return missed, nil
 }
 
-const (
-	// epochNow changes when the server starts or another one takes over, when the database is replaced by a copy, and when the tables are
-	// made or filled anew. pg_restore makes the index after it has loaded all rows, so a log that is half loaded has no epoch.
-	epochNow = `extract(epoch FROM pg_postmaster_start_time())::text || '/' ||
-		(SELECT oid FROM pg_database WHERE datname = current_database()) || '/' || pg_relation_filenode('events_pkey')`
-	selectEpoch = `SELECT ` + epochNow
-
+var (
+	selectEpoch = logSQL.postgres(`SELECT ` + epochNow)
 	// A file keeps its checkpoints in caught_up, which every release has. Their names have a space, so no subscriber has such a name.
-	selectCheckpoint = `SELECT coalesce((SELECT event FROM caught_up WHERE subscriber = $1), '')`
-	upsertCheckpoint = upsertCaughtUp + ` WHERE $3 <> '' AND caught_up.event <> excluded.event`
+	selectCheckpoint = logSQL.perEngine(
+		`SELECT coalesce((SELECT event FROM caught_up WHERE subscriber = $1), '')`,
+		`SELECT coalesce((SELECT event FROM holon_checkpoints WHERE name = $1), '')`)
+	upsertCheckpoint = logSQL.perEngine(
+		upsertCaughtUpText+` WHERE $3 <> '' AND caught_up.event <> excluded.event`,
+		`INSERT INTO holon_checkpoints (name, event) SELECT $1::text, $2::text WHERE $3 IN ('', `+epochNow+`)
+			ON CONFLICT (name) DO UPDATE SET event = excluded.event WHERE $3 <> '' AND holon_checkpoints.event <> excluded.event`)
 	// rewindCheckpoint moves checkpoint $4 to the last receipt before a gap, if the gap has receipts.
-	rewindCheckpoint = `UPDATE caught_up
-		SET event = coalesce((SELECT event FROM inbox WHERE event <= $1 AND subscriber = $3 AND key <> '' ORDER BY event DESC LIMIT 1), '')
-		WHERE subscriber = $4 AND event > $1 AND EXISTS (SELECT 1 FROM inbox WHERE event > $1 AND event < $2 AND subscriber = $3 AND key <> '')`
-	voidReceipts = `UPDATE inbox SET replay = $5 || replay WHERE event > $1 AND event < $2 AND subscriber = $3 AND key IN (SELECT value FROM json_each($4))`
-
-	selectSharedCheckpoint = `SELECT coalesce((SELECT event FROM holon_checkpoints WHERE name = $1), '')`
-	upsertSharedCheckpoint = `INSERT INTO holon_checkpoints (name, event) SELECT $1::text, $2::text WHERE $3 IN ('', ` + epochNow + `)
-		ON CONFLICT (name) DO UPDATE SET event = excluded.event WHERE $3 <> '' AND holon_checkpoints.event <> excluded.event`
-
-	selectHandled = `SELECT DISTINCT event FROM inbox WHERE event > $1 AND subscriber = $2 AND key <> '' ORDER BY event LIMIT $3`
-	selectUnknown = `SELECT value FROM json_each($1)
-		WHERE value > coalesce((SELECT last FROM forgotten), '') AND NOT EXISTS (SELECT 1 FROM events WHERE id = value)`
+	rewindCheckpoint = logSQL.perEngine(
+		`UPDATE caught_up
+			SET event = coalesce((SELECT event FROM inbox WHERE event <= $1 AND subscriber = $3 AND key <> '' ORDER BY event DESC LIMIT 1), '')
+			WHERE subscriber = $4 AND event > $1 AND EXISTS (SELECT 1 FROM inbox WHERE event > $1 AND event < $2 AND subscriber = $3 AND key <> '')`,
+		`UPDATE holon_checkpoints
+			SET event = coalesce((SELECT event FROM inbox WHERE event <= $1 AND subscriber = $3 AND key <> '' ORDER BY event DESC LIMIT 1), '')
+			WHERE name = $4 AND event > $1 AND EXISTS (SELECT 1 FROM inbox WHERE event > $1 AND event < $2 AND subscriber = $3 AND key <> '')`)
+	voidReceipts = logSQL.perEngine(
+		`UPDATE inbox SET replay = $5 || replay WHERE event > $1 AND event < $2 AND subscriber = $3 AND key IN (SELECT value FROM json_each($4))`,
+		`UPDATE inbox SET replay = $5 || replay WHERE event > $1 AND event < $2 AND subscriber = $3 AND key IN (SELECT value FROM json_array_elements_text($4::json) AS value)`)
+	selectHandled = logSQL.both(`SELECT DISTINCT event FROM inbox WHERE event > $1 AND subscriber = $2 AND key <> '' ORDER BY event LIMIT $3`)
+	selectUnknown = logSQL.perEngine(
+		`SELECT value FROM json_each($1)
+			WHERE value > coalesce((SELECT last FROM forgotten), '') AND NOT EXISTS (SELECT 1 FROM events WHERE id = value)`,
+		`SELECT value FROM json_array_elements_text($1::json) AS value
+			WHERE value > coalesce((SELECT last FROM forgotten), '') AND NOT EXISTS (SELECT 1 FROM events WHERE id = value)`)
 )
+
+// epochNow changes when the server starts or another one takes over, when the database is replaced by a copy, and when the tables are
+// made or filled anew. pg_restore makes the index after it has loaded all rows, so a log that is half loaded has no epoch.
+const epochNow = `extract(epoch FROM pg_postmaster_start_time())::text || '/' ||
+	(SELECT oid FROM pg_database WHERE datname = current_database()) || '/' || pg_relation_filenode('events_pkey')`
 
 // fileOverlap is how far before a checkpoint the comparison begins in a file. Its events are handled almost in the order of their ids.
 const fileOverlap = 10 * time.Second
@@ -212,8 +231,8 @@ func (l *reconcileStore) Epoch(ctx context.Context) (epoch string, err error) {
 	if !l.db.shared {
 		return "file", nil
 	}
-	err = l.db.Read(ctx, func(ctx context.Context, q *statements) error {
-		return q.selectEpoch.QueryRowContext(ctx).Scan(&epoch)
+	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
+		return q[selectEpoch].QueryRowContext(ctx).Scan(&epoch)
 	})
 	if err != nil {
 		return "", fmt.Errorf("read since when the database server runs: %w", err)
@@ -223,8 +242,8 @@ func (l *reconcileStore) Epoch(ctx context.Context) (epoch string, err error) {
 
 // Checkpoint returns an id below those of all events that were committed after a checkpoint was set, or of all events where there is none.
 func (l *reconcileStore) Checkpoint(ctx context.Context, name string) (after string, err error) {
-	err = l.db.Read(ctx, func(ctx context.Context, q *statements) error {
-		return q.selectCheckpoint.QueryRowContext(ctx, name).Scan(&after)
+	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
+		return q[selectCheckpoint].QueryRowContext(ctx, name).Scan(&after)
 	})
 	if err != nil {
 		return "", fmt.Errorf("read the checkpoint of %s: %w", name, err)
@@ -244,8 +263,8 @@ func (l *reconcileStore) SetCheckpoint(ctx context.Context, name, event, epoch s
 	if last, _ := l.checkpoints.Load(name); epoch != "" && last == mark {
 		return nil // nothing has happened since
 	}
-	err := l.db.Write(storage.Freeing(ctx), func(ctx context.Context, q *statements) error {
-		_, err := q.upsertCheckpoint.ExecContext(ctx, name, event, epoch)
+	err := l.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
+		_, err := q[upsertCheckpoint].ExecContext(ctx, name, event, epoch)
 		return err
 	})
 	if err != nil {
@@ -259,12 +278,12 @@ func (l *reconcileStore) SetCheckpoint(ctx context.Context, name, event, epoch s
 // moves the checkpoint back to the last receipt before them.
 func (l *reconcileStore) Rewind(ctx context.Context, subscriber, checkpoint, replay string, gaps []events.Gap, keys []string) error {
 	defer l.checkpoints.Delete(checkpoint)
-	err := l.db.Write(ctx, func(ctx context.Context, q *statements) error {
+	err := l.db.Write(ctx, func(ctx context.Context, q statements) error {
 		for _, g := range gaps {
-			if _, err := q.rewindCheckpoint.ExecContext(ctx, g.After, g.Before, subscriber, checkpoint); err != nil {
+			if _, err := q[rewindCheckpoint].ExecContext(ctx, g.After, g.Before, subscriber, checkpoint); err != nil {
 				return err
 			}
-			if _, err := q.voidReceipts.ExecContext(ctx, g.After, g.Before, subscriber, list(keys), replay); err != nil {
+			if _, err := q[voidReceipts].ExecContext(ctx, g.After, g.Before, subscriber, list(keys), replay); err != nil {
 				return err
 			}
 		}
@@ -278,8 +297,8 @@ func (l *reconcileStore) Rewind(ctx context.Context, subscriber, checkpoint, rep
 
 // Handled returns up to limit events after one that a subscriber of the module has handled and can forget, oldest first.
 func (l *reconcileStore) Handled(ctx context.Context, subscriber, after string, limit int) (ids []string, err error) {
-	err = l.db.Read(ctx, func(ctx context.Context, q *statements) (err error) {
-		ids, err = all(ctx, q.selectHandled, scanOne[string], after, subscriber, limit)
+	err = l.db.Read(ctx, func(ctx context.Context, q statements) (err error) {
+		ids, err = all(ctx, q[selectHandled], scanOne[string], after, subscriber, limit)
 		return err
 	})
 	if err != nil {
@@ -290,8 +309,8 @@ func (l *reconcileStore) Handled(ctx context.Context, subscriber, after string, 
 
 // Unknown returns those of the events that the log does not have, and has not removed for their age either.
 func (l *reconcileStore) Unknown(ctx context.Context, ids []string) (unknown []string, err error) {
-	err = l.db.Read(ctx, func(ctx context.Context, q *statements) (err error) {
-		unknown, err = all(ctx, q.selectUnknown, scanOne[string], list(ids))
+	err = l.db.Read(ctx, func(ctx context.Context, q statements) (err error) {
+		unknown, err = all(ctx, q[selectUnknown], scanOne[string], list(ids))
 		return err
 	})
 	if err != nil {

@@ -17,21 +17,26 @@ type timerStore struct {
 	ids *eventIDs
 }
 
-const (
-	timerColumns = `id, topic, key, due, version, schema, data`
-
-	upsertTimer = `INSERT INTO timers (` + timerColumns + `) VALUES (?, ?, ?, ?, ?, ?, ?) ON CONFLICT (topic, key)
-		DO UPDATE SET id = excluded.id, due = excluded.due, version = excluded.version, schema = excluded.schema, data = excluded.data`
-	deleteTimer     = `DELETE FROM timers WHERE topic = ? AND key = ?`
-	deleteDueTimer  = `DELETE FROM timers WHERE topic = ? AND key = ? AND due = ? RETURNING ` + timerColumns
-	selectTimers    = `SELECT ` + timerColumns + ` FROM timers WHERE due <= $1 ORDER BY due, rowid LIMIT $2`
-	selectSetTimers = `SELECT ` + timerColumns + ` FROM timers WHERE ($1 = '' OR topic = $1) AND ($2 = '' OR key = $2)
-		ORDER BY due, rowid LIMIT $3`
-	selectTimer   = `SELECT ` + timerColumns + ` FROM timers WHERE topic = ? AND key = ?`
-	updateTimer   = `UPDATE timers SET due = ? WHERE topic = ? AND key = ?`
-	countTimers   = `SELECT count(*), coalesce(min(due), 0) FROM (SELECT due FROM timers ORDER BY due LIMIT $1) AS first`
-	selectNextDue = `SELECT min(due) FROM timers WHERE due > $1`
+var (
+	upsertTimer = logSQL.both(`INSERT INTO timers (` + timerColumns + `) VALUES (?, ?, ?, ?, ?, ?, ?) ON CONFLICT (topic, key)
+		DO UPDATE SET id = excluded.id, due = excluded.due, version = excluded.version, schema = excluded.schema, data = excluded.data`)
+	deleteTimer    = logSQL.both(`DELETE FROM timers WHERE topic = ? AND key = ?`)
+	deleteDueTimer = logSQL.both(`DELETE FROM timers WHERE topic = ? AND key = ? AND due = ? RETURNING ` + timerColumns)
+	selectTimers   = logSQL.perEngine(
+		`SELECT `+timerColumns+` FROM timers WHERE due <= $1 ORDER BY due, rowid LIMIT $2`,
+		`SELECT `+timerColumns+` FROM timers WHERE due <= $1 ORDER BY due, topic, key LIMIT $2`)
+	selectSetTimers = logSQL.perEngine(
+		`SELECT `+timerColumns+` FROM timers WHERE ($1 = '' OR topic = $1) AND ($2 = '' OR key = $2)
+			ORDER BY due, rowid LIMIT $3`,
+		`SELECT `+timerColumns+` FROM timers WHERE ($1 = '' OR topic = $1) AND ($2 = '' OR key = $2)
+			ORDER BY due, topic, key LIMIT $3`)
+	selectTimer   = logSQL.both(`SELECT ` + timerColumns + ` FROM timers WHERE topic = ? AND key = ?`)
+	updateTimer   = logSQL.both(`UPDATE timers SET due = ? WHERE topic = ? AND key = ?`)
+	countTimers   = logSQL.both(`SELECT count(*), coalesce(min(due), 0) FROM (SELECT due FROM timers ORDER BY due LIMIT $1) AS first`)
+	selectNextDue = logSQL.both(`SELECT min(due) FROM timers WHERE due > $1`)
 )
+
+const timerColumns = `id, topic, key, due, version, schema, data`
 
 // SetTimer writes a timer in the transaction that ctx belongs to, in the place of the one with its topic and key. committed is called
 // when it is on disk.
@@ -43,7 +48,7 @@ func (l *timerStore) SetTimer(ctx context.Context, t events.Timer, committed fun
 	if t.ID == "" {
 		t.ID = l.ids.nextEvent() // subscribers keep it among the ids of events
 	}
-	if _, err := q.upsertTimer.ExecContext(ctx, t.ID, t.Topic, t.Key, t.Due.UnixMicro(), t.Version, t.Schema, t.Data); err != nil {
+	if _, err := q[upsertTimer].ExecContext(ctx, t.ID, t.Topic, t.Key, t.Due.UnixMicro(), t.Version, t.Schema, t.Data); err != nil {
 		return fmt.Errorf("set timer: %w", err)
 	}
 	return storage.AfterCommit(ctx, committed)
@@ -55,7 +60,7 @@ func (l *timerStore) DropTimer(ctx context.Context, topic, key string) (bool, er
 	if err != nil {
 		return false, err
 	}
-	return changed(ctx, q.deleteTimer, topic, key)
+	return changed(ctx, q[deleteTimer], topic, key)
 }
 
 // changed reports whether a statement has changed a timer.
@@ -71,12 +76,12 @@ func changed(ctx context.Context, stmt *sql.Stmt, args ...any) (bool, error) {
 // DueTimers returns up to limit timers that are due by a time, in the order in which they are, and when the first one after that time
 // is due, the zero time for none.
 func (l *timerStore) DueTimers(ctx context.Context, by time.Time, limit int) (due []events.Timer, next time.Time, err error) {
-	err = l.db.Read(ctx, func(ctx context.Context, q *statements) error {
-		if due, err = all(ctx, q.selectTimers, scanTimer, by.UnixMicro(), limit); err != nil {
+	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
+		if due, err = all(ctx, q[selectTimers], scanTimer, by.UnixMicro(), limit); err != nil {
 			return err
 		}
 		var first sql.NullInt64
-		if err := q.selectNextDue.QueryRowContext(ctx, by.UnixMicro()).Scan(&first); err != nil && !errors.Is(err, sql.ErrNoRows) {
+		if err := q[selectNextDue].QueryRowContext(ctx, by.UnixMicro()).Scan(&first); err != nil && !errors.Is(err, sql.ErrNoRows) {
 			return err
 		}
 		if first.Valid {
@@ -99,11 +104,11 @@ func scanTimer(r row) (t events.Timer, err error) {
 
 // Timers returns up to limit timers, the first due first, of all topics or keys where none is given.
 func (l *timerStore) Timers(ctx context.Context, topic, key string, limit int) (set []events.Timer, err error) {
-	err = l.db.Read(ctx, func(ctx context.Context, q *statements) error {
+	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
 		if topic != "" && key != "" { // there is at most one, and a million others need not be read for it
-			set, err = all(ctx, q.selectTimer, scanTimer, topic, key)
+			set, err = all(ctx, q[selectTimer], scanTimer, topic, key)
 		} else {
-			set, err = all(ctx, q.selectSetTimers, scanTimer, topic, key, limit)
+			set, err = all(ctx, q[selectSetTimers], scanTimer, topic, key, limit)
 		}
 		return err
 	})
@@ -116,8 +121,8 @@ func (l *timerStore) Timers(ctx context.Context, topic, key string, limit int) (
 // CountTimers returns how many timers there are, most at the highest, and when the next is due.
 func (l *timerStore) CountTimers(ctx context.Context, most int) (n int, next time.Time, err error) {
 	var due int64
-	err = l.db.Read(ctx, func(ctx context.Context, q *statements) error {
-		return q.countTimers.QueryRowContext(ctx, most).Scan(&n, &due)
+	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
+		return q[countTimers].QueryRowContext(ctx, most).Scan(&n, &due)
 	})
 	if err != nil {
 		return 0, time.Time{}, fmt.Errorf("count timers: %w", err)
@@ -130,11 +135,11 @@ func (l *timerStore) CountTimers(ctx context.Context, most int) (n int, next tim
 
 // MoveTimer gives a timer another time, or removes it where that is the zero time. It reports whether the timer was there.
 func (l *timerStore) MoveTimer(ctx context.Context, topic, key string, due time.Time) (was bool, err error) {
-	err = l.db.Write(ctx, func(ctx context.Context, q *statements) error {
+	err = l.db.Write(ctx, func(ctx context.Context, q statements) error {
 		if due.IsZero() {
-			was, err = changed(ctx, q.deleteTimer, topic, key)
+			was, err = changed(ctx, q[deleteTimer], topic, key)
 		} else {
-			was, err = changed(ctx, q.updateTimer, due.UnixMicro(), topic, key)
+			was, err = changed(ctx, q[updateTimer], due.UnixMicro(), topic, key)
 		}
 		return err
 	})
@@ -144,9 +149,9 @@ func (l *timerStore) MoveTimer(ctx context.Context, topic, key string, due time.
 // Fire removes timers and runs fn for each, all in one transaction. One that was moved or dropped since it was read is passed over, and
 // one that was set again for the same time goes off with its new payload.
 func (l *timerStore) Fire(ctx context.Context, due []events.Timer, fn func(context.Context, events.Timer) error) error {
-	return l.db.Write(ctx, func(ctx context.Context, q *statements) error {
+	return l.db.Write(ctx, func(ctx context.Context, q statements) error {
 		for _, t := range due {
-			removed, err := scanTimer(q.deleteDueTimer.QueryRowContext(ctx, t.Topic, t.Key, t.Due.UnixMicro()))
+			removed, err := scanTimer(q[deleteDueTimer].QueryRowContext(ctx, t.Topic, t.Key, t.Due.UnixMicro()))
 			if errors.Is(err, sql.ErrNoRows) {
 				continue
 			}

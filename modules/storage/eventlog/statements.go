@@ -1,0 +1,55 @@
+package eventlog
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+
+	"holon/modules/storage"
+)
+
+// logSQL has the statements of a Log, and inletSQL those of Arrivals. Each statement is declared in the file that uses it.
+var logSQL, inletSQL statementSet
+
+// statement is the text of an SQL statement for each engine. The text is empty for an engine that does not use the statement.
+type statement struct{ sqlite, postgres string }
+
+// statementSet lists statements that are prepared together. It changes only while the package is initialized.
+type statementSet []*statement
+
+// perEngine declares a statement whose text differs between the engines.
+func (set *statementSet) perEngine(sqlite, postgres string) *statement {
+	s := &statement{sqlite: sqlite, postgres: postgres}
+	*set = append(*set, s)
+	return s
+}
+
+// both declares a statement with the same text on both engines.
+func (set *statementSet) both(text string) *statement { return set.perEngine(text, text) }
+
+// sqlite declares a statement that only SQLite uses.
+func (set *statementSet) sqlite(text string) *statement { return set.perEngine(text, "") }
+
+// postgres declares a statement that only PostgreSQL uses.
+func (set *statementSet) postgres(text string) *statement { return set.perEngine("", text) }
+
+// prepare prepares the statements of one engine on db.
+func (set *statementSet) prepare(ctx context.Context, db storage.DBTX, onPostgres bool) (q statements, err error) {
+	q = make(statements, len(*set))
+	for _, s := range *set {
+		text := s.sqlite
+		if onPostgres {
+			text = s.postgres
+		}
+		if text == "" {
+			continue
+		}
+		if q[s], err = db.PrepareContext(ctx, text); err != nil {
+			return nil, fmt.Errorf("prepare %s: %w", text, err)
+		}
+	}
+	return q, nil
+}
+
+// statements has the prepared statements of a set, for one connection that writes or for the pool of readers.
+type statements map[*statement]*sql.Stmt
