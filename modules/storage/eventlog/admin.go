@@ -33,19 +33,13 @@ func (l *admin) List(ctx context.Context, f events.Filter) (entries []events.Ent
 	if f.Limit <= 0 {
 		f.Limit = math.MaxInt
 	}
-	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
-		switch f.State {
-		case "", events.Delivered:
-			entries, err = walk(ctx, q, f)
-		default:
-			entries, err = all(ctx, q[selectEntries], scanEntry, filterArgs(f, f.Limit-1)...)
+	entries, err = read(ctx, l.db, func(ctx context.Context, q statements) ([]events.Entry, error) {
+		if f.State == "" || f.State == events.Delivered {
+			return walk(ctx, q, f)
 		}
-		return err
+		return all(ctx, q[selectEntries], scanEntry, filterArgs(f, f.Limit-1)...)
 	})
-	if err != nil {
-		return nil, fmt.Errorf("list events: %w", err)
-	}
-	return entries, nil
+	return entries, wrap(err, "list events")
 }
 
 // selectEntries starts from the deliveries, which are few even where events are millions. It is used for the states
@@ -66,13 +60,13 @@ var selectEntries = logSQL.perEngine(
 		(SELECT d.event FROM deliveries d WHERE `+takesDeliveryPostgres+` ORDER BY d.event DESC LIMIT 1 OFFSET $9), '')
 	ORDER BY d.event DESC, d.id`)
 
-func scanEntry(r row) (e events.Entry, err error) {
+func scanEntry(r row, e *events.Entry) error {
 	var at, due int64
 	v := &e.Event
-	err = r.Scan(&v.ID, &v.Topic, &v.Key, &v.Version, &v.Schema, &at, &v.Trace, &v.Cause,
+	err := r.Scan(&v.ID, &v.Topic, &v.Key, &v.Version, &v.Schema, &at, &v.Trace, &v.Cause,
 		&e.Subscriber, &e.Replay, &e.State, &e.Attempts, &due, &e.Reason)
 	v.Time, e.Due = fromMicros(at), orZero(due)
-	return e, err
+	return err
 }
 
 // A walk reads events in pages, newest first. Each page asks once for the deliveries of its events, which reads the
@@ -126,15 +120,12 @@ func walk(ctx context.Context, q statements, f events.Filter) (entries []events.
 		if err != nil || len(page) == 0 {
 			return entries, err
 		}
-		ids := make([]string, len(page))
-		for i := range page {
-			ids[i] = page[i].ID
-		}
-		open, err := all(ctx, q[selectOfPage], scanOpenEntry, list(ids))
+		ids := list(column(page, func(e announced) string { return e.ID }))
+		open, err := all(ctx, q[selectOfPage], scanOpenEntry, ids)
 		if err != nil {
 			return nil, err
 		}
-		dropped, err := all(ctx, q[selectDropped], scanDropped, list(ids))
+		dropped, err := all(ctx, q[selectDropped], scanDropped, ids)
 		if err != nil {
 			return nil, err
 		}
@@ -186,25 +177,22 @@ func entriesOf(p *announced, open []events.Entry) []events.Entry {
 	return entries
 }
 
-func scanPage(r row) (p announced, err error) {
+func scanPage(r row, p *announced) error {
 	var at int64
-	err = r.Scan(&p.ID, &p.Topic, &p.Key, &p.Version, &p.Schema, &at, &p.Trace, &p.Cause, &p.subscribers)
+	err := r.Scan(&p.ID, &p.Topic, &p.Key, &p.Version, &p.Schema, &at, &p.Trace, &p.Cause, &p.subscribers)
 	p.Time = fromMicros(at)
-	return p, err
+	return err
 }
 
 // scanDropped reads an event's id and a subscriber.
-func scanDropped(r row) (d [2]string, err error) {
-	err = r.Scan(&d[0], &d[1])
-	return d, err
-}
+func scanDropped(r row, d *[2]string) error { return r.Scan(&d[0], &d[1]) }
 
 // scanOpenEntry reads an entry of an event of which only the id is known.
-func scanOpenEntry(r row) (e events.Entry, err error) {
+func scanOpenEntry(r row, e *events.Entry) error {
 	var due int64
-	err = r.Scan(&e.Event.ID, &e.Subscriber, &e.Replay, &e.State, &e.Attempts, &due, &e.Reason)
+	err := r.Scan(&e.Event.ID, &e.Subscriber, &e.Replay, &e.State, &e.Attempts, &due, &e.Reason)
 	e.Due = orZero(due)
-	return e, err
+	return err
 }
 
 var (
@@ -216,32 +204,19 @@ var (
 // Tail returns events with ids above after, with their payload, oldest first, at most limit. With after "" it returns
 // none but the last.
 func (l *admin) Tail(ctx context.Context, after string, limit int) (tail []events.Event, err error) {
-	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
-		if after == "" {
-			tail, err = all(ctx, q[selectNewest], scanEvent)
-		} else {
-			tail, err = all(ctx, q[selectTail], scanEvent, after, limit)
-		}
-		return err
-	})
-	if err != nil {
-		return nil, fmt.Errorf("read the end of the event log: %w", err)
+	if after == "" {
+		tail, err = readAll(ctx, l.db, selectNewest, scanEvent)
+	} else {
+		tail, err = readAll(ctx, l.db, selectTail, scanEvent, after, limit)
 	}
-	return tail, nil
+	return tail, wrap(err, "read the end of the event log")
 }
 
 // Event returns an event with its payload; nil when the log has none with this id.
 func (l *admin) Event(ctx context.Context, id string) (*events.Event, error) {
-	var found []events.Event
-	err := l.db.Read(ctx, func(ctx context.Context, q statements) (err error) {
-		found, err = all(ctx, q[selectEvents], scanEvent, list([]string{id}))
-		return err
-	})
-	if err != nil {
-		return nil, fmt.Errorf("read event: %w", err)
-	}
+	found, err := readAll(ctx, l.db, selectEvents, scanEvent, list([]string{id}))
 	if len(found) == 0 {
-		return nil, nil
+		return nil, wrap(err, "read event")
 	}
 	return &found[0], nil
 }
@@ -311,10 +286,7 @@ func (l *admin) Retry(ctx context.Context, f events.Filter) (revived []events.De
 	if err == nil && len(revived) == 0 && l.db.shared { // the node that delivers must end its pause all the same
 		err = l.db.Write(ctx, l.deliveries.tellChange)
 	}
-	if err != nil {
-		return revived, fmt.Errorf("retry deliveries: %w", err)
-	}
-	return revived, nil
+	return revived, wrap(err, "retry deliveries")
 }
 
 // Drop removes waiting, retrying and parked deliveries that the filter takes, for good, and returns their ids. On an
@@ -333,15 +305,12 @@ func (l *admin) Drop(ctx context.Context, f events.Filter) (dropped []int64, err
 		}
 		return err
 	})
-	if err != nil {
-		return dropped, fmt.Errorf("drop deliveries: %w", err)
-	}
-	return dropped, nil
+	return dropped, wrap(err, "drop deliveries")
 }
 
 // drop removes the listed deliveries that are in a state, or in any for "". It notes that they were not delivered, and returns their ids, sorted.
 func drop(ctx context.Context, q statements, ids string, state events.State) ([]int64, error) {
-	if _, err := q[insertDropped].ExecContext(ctx, ids, string(state)); err != nil {
+	if err := q.exec(ctx, insertDropped, ids, string(state)); err != nil {
 		return nil, err
 	}
 	dropped, err := all(ctx, q[deleteDropped], scanOne[int64], ids, string(state))
@@ -352,20 +321,15 @@ func drop(ctx context.Context, q statements, ids string, state events.State) ([]
 // DropOldest drops and returns a subscriber's first deliveries with ids above after, also parked ones, but no open replays. Of their events they
 // have only the id, and the time if the log still has it. Unlike Drop, it makes no other node read the log again.
 func (l *admin) DropOldest(ctx context.Context, subscriber string, after int64, limit int) (oldest []events.Delivery, err error) {
-	scan := func(r row) (d events.Delivery, err error) {
+	scan := func(r row, d *events.Delivery) error {
 		var at int64
-		err = r.Scan(&d.ID, &d.EventID, &at)
+		err := r.Scan(&d.ID, &d.EventID, &at)
 		d.Subscriber, d.Event = subscriber, &events.Event{ID: d.EventID, Time: orZero(at)}
-		return d, err
-	}
-	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
-		oldest, err = all(ctx, q[selectOldest], scan, subscriber, after, limit)
 		return err
-	})
-	var ids, dropped []int64
-	for _, d := range oldest {
-		ids = append(ids, d.ID)
 	}
+	oldest, err = readAll(ctx, l.db, selectOldest, scan, subscriber, after, limit)
+	ids := column(oldest, func(d events.Delivery) int64 { return d.ID })
+	var dropped []int64
 	if err == nil && len(ids) > 0 {
 		// ctx does not end the write: the caller must learn what was dropped.
 		err = l.db.Write(storage.Freeing(context.WithoutCancel(ctx)), func(ctx context.Context, q statements) (err error) {
@@ -383,18 +347,13 @@ func (l *admin) DropOldest(ctx context.Context, subscriber string, after int64, 
 // the last delivery there is when it begins, so that it comes to an end however fast new ones arrive.
 func (l *admin) change(ctx context.Context, f events.Filter, except events.State, fn func(ctx context.Context, ids string) error) error {
 	f.Before = ""
-	var after, last int64
+	last, err := readValue[int64](ctx, l.db, selectLastDelivery)
+	if err != nil {
+		return err
+	}
+	var after int64
 	for {
-		var ids []int64
-		err := l.db.Read(ctx, func(ctx context.Context, q statements) (err error) {
-			if after == 0 {
-				if err := q[selectLastDelivery].QueryRowContext(ctx).Scan(&last); err != nil {
-					return err
-				}
-			}
-			ids, err = all(ctx, q[selectTaken], scanOne[int64], filterArgs(f, after, last, string(except), chunk)...)
-			return err
-		})
+		ids, err := readAll(ctx, l.db, selectTaken, scanOne[int64], filterArgs(f, after, last, string(except), chunk)...)
 		if err != nil || len(ids) == 0 {
 			return err
 		}
@@ -430,10 +389,7 @@ var (
 func (l *admin) Replay(
 	ctx context.Context, subscriber, replay string, topics []string, f events.Filter, committed func([]events.Delivery),
 ) (n int, err error) {
-	var last string
-	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
-		return q[selectLastEvent].QueryRowContext(ctx).Scan(&last)
-	})
+	last, err := readValue[string](ctx, l.db, selectLastEvent)
 	if err != nil {
 		return 0, fmt.Errorf("replay events: %w", err)
 	}
@@ -444,11 +400,8 @@ func (l *admin) Replay(
 	for {
 		made, err := l.replayChunk(ctx, subscriber, replay, args, committed)
 		n += len(made)
-		switch {
-		case err != nil:
-			return n, fmt.Errorf("replay events: %w", err)
-		case len(made) < chunk:
-			return n, nil
+		if len(made) < chunk {
+			return n, wrap(err, "replay events")
 		}
 		args[0] = made[len(made)-1].EventID + justAbove
 	}
@@ -461,10 +414,7 @@ func (l *admin) replayChunk(
 ) (made []events.Delivery, err error) {
 	l.deliveries.keeping.Lock()
 	defer l.deliveries.keeping.Unlock()
-	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
-		made, err = all(ctx, q[selectReplayed], scanReplayed, args...)
-		return err
-	})
+	made, err = readAll(ctx, l.db, selectReplayed, scanReplayed, args...)
 	if err != nil || len(made) == 0 {
 		return nil, err
 	}
@@ -474,7 +424,4 @@ func (l *admin) replayChunk(
 	return made, nil
 }
 
-func scanReplayed(r row) (d events.Delivery, err error) {
-	err = r.Scan(&d.EventID, &d.Key)
-	return d, err
-}
+func scanReplayed(r row, d *events.Delivery) error { return r.Scan(&d.EventID, &d.Key) }

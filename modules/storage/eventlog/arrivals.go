@@ -2,9 +2,7 @@ package eventlog
 
 import (
 	"context"
-	"embed"
 	"fmt"
-	"io/fs"
 	"slices"
 	"strings"
 	"time"
@@ -13,9 +11,6 @@ import (
 	"holon/modules/storage/postgres"
 	"holon/transport/events"
 )
-
-//go:embed arrivals
-var arrivalMigrations embed.FS
 
 var (
 	// On PostgreSQL it takes its locks in one order, so that two nodes with overlapping batches cannot deadlock.
@@ -52,11 +47,7 @@ type Arrivals struct {
 // NewArrivals adds the table of receipts to the database of a log. It must be called before db is opened. The table has migrations of its
 // own, so a release that does not know it ignores it.
 func NewArrivals(db *storage.DB, log *Log) *Arrivals {
-	migrations, err := fs.Sub(arrivalMigrations, "arrivals")
-	if err != nil {
-		panic(err) // only for a path that is not valid, and this one is
-	}
-	db.Attach("holon_inlet", migrations)
+	attach(db, "holon_inlet", "arrivals")
 	queries := storage.BindLoose(db, func(ctx context.Context, db storage.DBTX) (statements, error) {
 		return inletSQL.prepare(ctx, db, log.db.shared)
 	})
@@ -87,11 +78,7 @@ func (s *Arrivals) addReceipts(ctx context.Context, q statements, batch []*event
 		if a.New = a.ID == ""; a.New {
 			continue
 		}
-		result, err := q[insertArrival].ExecContext(ctx, a.Inlet, a.Source, a.ID, now)
-		if err != nil {
-			return err
-		}
-		n, err := result.RowsAffected()
+		n, err := q.execCount(ctx, insertArrival, a.Inlet, a.Source, a.ID, now)
 		if a.New = n > 0; err != nil {
 			return err
 		}
@@ -171,23 +158,11 @@ func (s *Arrivals) appendSharedEvents(ctx context.Context, fresh []*events.Arriv
 	})
 }
 
-// column returns one field of all arrivals, as an array for the server.
-func column[T any](batch []*events.Arrival, field func(*events.Arrival) T) []T {
-	values := make([]T, len(batch))
-	for i, a := range batch {
-		values[i] = field(a)
-	}
-	return values
-}
-
 // ForgetReceipts removes up to limit receipts that are older than before, and returns how many.
 func (s *Arrivals) ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error) {
 	var n int64
-	err := s.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
-		result, err := q[deleteArrivals].ExecContext(ctx, before.UnixMicro(), limit)
-		if err == nil {
-			n, err = result.RowsAffected()
-		}
+	err := s.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) (err error) {
+		n, err = q.execCount(ctx, deleteArrivals, before.UnixMicro(), limit)
 		return err
 	})
 	if err != nil {

@@ -80,11 +80,11 @@ func (l *backlogCounter) countShared(ctx context.Context, q statements) ([]event
 	return all(ctx, q[countShared], scanBacklog, floor, list(below), epoch, math.MaxInt64)
 }
 
-func scanBacklog(r row) (b events.Backlog, err error) {
+func scanBacklog(r row, b *events.Backlog) error {
 	var oldest sql.NullInt64
-	err = r.Scan(&b.Subscriber, &b.Open, &b.Replays, &b.Parked, &oldest)
+	err := r.Scan(&b.Subscriber, &b.Open, &b.Replays, &b.Parked, &oldest)
 	if oldest.Valid {
 		b.Oldest = fromMicros(oldest.Int64)
 	}
-	return b, err
+	return err
 }

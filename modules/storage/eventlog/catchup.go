@@ -2,7 +2,6 @@ package eventlog
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"math"
@@ -13,6 +12,7 @@ import (
 	"holon/modules/storage"
 	"holon/modules/storage/internal/writeflag"
 	"holon/transport/events"
+	"holon/transport/wake"
 )
 
 // catchUpStore creates the deliveries that a subscriber lacks because the publishing release did not know it yet.
@@ -72,31 +72,24 @@ func (l *catchUpStore) Rejoin(ctx context.Context, subscriber, topic string, abs
 	if since, err = l.Listen(ctx, subscriber, topic); err != nil {
 		return since, missed, err
 	}
-	err = l.db.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q statements) error {
-		_, err := q[insertCaughtUp].ExecContext(ctx, noteOf(subscriber, topic), bound(since))
-		return err
-	})
+	err = l.db.exec(writeflag.Upkeep.Set(ctx), insertCaughtUp, noteOf(subscriber, topic), bound(since))
 	if err != nil {
 		return time.Time{}, time.Time{}, fmt.Errorf("note that %s gets %s: %w", subscriber, topic, err)
 	}
-	var first []events.Event
-	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
+	first, err := read(ctx, l.db, func(ctx context.Context, q statements) ([]events.Event, error) {
 		p, err := l.progressOf(ctx, q, subscriber, topic)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		some, err := all(ctx, q[selectLacking], scanLacked, max(p.upTo, bound(since)), between(topic), between(subscriber), 1)
-		if err == nil && len(some) > 0 && some[0].id < bound(l.db.now().Add(-absence)) {
-			first, err = all(ctx, q[selectEvents], scanEvent, list([]string{some[0].id}))
+		if err != nil || len(some) == 0 || some[0].id >= bound(l.db.now().Add(-absence)) {
+			return nil, err
 		}
-		return err
+		return all(ctx, q[selectEvents], scanEvent, list([]string{some[0].id}))
 	})
 	if err == nil && len(first) > 0 {
 		since, missed = fromMicros(l.db.now().UnixMicro()), first[0].Time
-		err = l.db.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q statements) error {
-			_, err := q[updateListening].ExecContext(ctx, subscriber, topic, since.UnixMicro())
-			return err
-		})
+		err = l.db.exec(writeflag.Upkeep.Set(ctx), updateListening, subscriber, topic, since.UnixMicro())
 	}
 	if err != nil {
 		return time.Time{}, time.Time{}, fmt.Errorf("find out for how long %s has missed %s: %w", subscriber, topic, err)
@@ -125,10 +118,7 @@ func (l *catchUpStore) progressOf(ctx context.Context, q statements, subscriber 
 		names = append(names, noteOf(subscriber, topic))
 	}
 	type note struct{ name, event string }
-	notes, err := all(ctx, q[selectCaughtUp], func(r row) (n note, err error) {
-		err = r.Scan(&n.name, &n.event)
-		return n, err
-	}, list(names))
+	notes, err := all(ctx, q[selectCaughtUp], func(r row, n *note) error { return r.Scan(&n.name, &n.event) }, list(names))
 	if err != nil {
 		return p, err
 	}
@@ -153,7 +143,7 @@ func (l *catchUpStore) progressOf(ctx context.Context, q statements, subscriber 
 // advance notes that nothing is lacking up to the newest event.
 func (p progress) advance(ctx context.Context, q statements) error {
 	for _, name := range p.notes {
-		if _, err := q[upsertCaughtUp].ExecContext(ctx, name, p.newest); err != nil {
+		if err := q.exec(ctx, upsertCaughtUp, name, p.newest); err != nil {
 			return err
 		}
 	}
@@ -163,30 +153,23 @@ func (p progress) advance(ctx context.Context, q statements) error {
 // lacked is an event without a delivery for a subscriber.
 type lacked struct{ id, key, topic string }
 
-func scanLacked(r row) (e lacked, err error) {
-	err = r.Scan(&e.id, &e.key, &e.topic)
-	return e, err
-}
+func scanLacked(r row, e *lacked) error { return r.Scan(&e.id, &e.key, &e.topic) }
 
 // Lacks reports whether there are events of the topics without a delivery for a subscriber, because the release that announced them
 // did not know it. It reads what was announced since it found none last.
 func (l *catchUpStore) Lacks(ctx context.Context, subscriber string, topics []string) (lacks bool, err error) {
 	var p progress
-	err = l.db.Read(ctx, func(ctx context.Context, q statements) (err error) {
+	lacks, err = read(ctx, l.db, func(ctx context.Context, q statements) (_ bool, err error) {
 		if p, err = l.progressOf(ctx, q, subscriber, topics...); err != nil {
-			return err
+			return false, err
 		}
 		some, err := all(ctx, q[selectLacking], scanLacked, p.upTo, between(topics...), between(subscriber), 1)
-		lacks = len(some) > 0
-		return err
+		return len(some) > 0, err
 	})
 	if err == nil && !lacks && p.upTo != p.newest {
 		err = l.db.Write(writeflag.Upkeep.Set(ctx), p.advance)
 	}
-	if err != nil {
-		return false, fmt.Errorf("look for events that %s lacks: %w", subscriber, err)
-	}
-	return lacks, nil
+	return lacks, wrap(err, "look for events that %s lacks", subscriber)
 }
 
 // CatchUp makes the deliveries that Lacks has found missing, of events since the time for their topic, and returns how many. The
@@ -225,11 +208,9 @@ func (l *catchUpStore) CatchUp(ctx context.Context, subscriber string, since map
 		return 0, fmt.Errorf("make the deliveries that %s lacks: %w", subscriber, err)
 	}
 	if l.db.shared && p.outlet && n > 0 { // other subscribers have not waited for the replicas that lacked them
-		if err := l.restoreOrder(ctx, subscriber, oldest); err != nil {
-			return n, fmt.Errorf("put the deliveries of %s in order: %w", subscriber, err)
-		}
+		err = l.restoreOrder(ctx, subscriber, oldest)
 	}
-	return n, nil
+	return n, wrap(err, "put the deliveries of %s in order", subscriber)
 }
 
 // orderTries is how often restoreOrder asks for its lock, a second apart.
@@ -241,23 +222,18 @@ const orderTries = 60
 func (l *catchUpStore) restoreOrder(ctx context.Context, subscriber, from string) error {
 	for try := 1; ; try++ {
 		err := l.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error { // to see all that commits before the lock
-			for _, lock := range []*sql.Stmt{q[limitLockWait], q[lockDeliveries]} {
-				if _, err := lock.ExecContext(ctx); err != nil {
+			for _, lock := range []*statement{limitLockWait, lockDeliveries} {
+				if err := q.exec(ctx, lock); err != nil {
 					return err
 				}
 			}
-			if _, err := q[updateOrder].ExecContext(ctx, subscriber, from); err != nil {
+			if err := q.exec(ctx, updateOrder, subscriber, from); err != nil {
 				return err
 			}
 			return l.deliveries.tellChange(ctx, q)
 		})
-		if err == nil || try == orderTries {
+		if err == nil || try == orderTries || wake.Sleep(ctx, time.Second) != nil {
 			return err
-		}
-		select {
-		case <-ctx.Done():
-			return err
-		case <-time.After(time.Second):
 		}
 	}
 }
@@ -278,7 +254,7 @@ func (l *catchUpStore) insertLate(ctx context.Context, q statements, subscriber 
 		if err := l.deliveries.addDelivery(ctx, q, &events.Delivery{EventID: e.id, Subscriber: subscriber, Key: e.key}); err != nil {
 			return err
 		}
-		if _, err := q[updateSubscribers].ExecContext(ctx, subscriber, e.id); err != nil {
+		if err := q.exec(ctx, updateSubscribers, subscriber, e.id); err != nil {
 			return err
 		}
 	}
@@ -290,10 +266,7 @@ func (l *catchUpStore) insertLate(ctx context.Context, q statements, subscriber 
 	return nil
 }
 
-func scanOpenAfter(r row) (d events.Delivery, err error) {
-	err = r.Scan(&d.ID, &d.EventID)
-	return d, err
-}
+func scanOpenAfter(r row, d *events.Delivery) error { return r.Scan(&d.ID, &d.EventID) }
 
 // between puts names between commas, as statements look for one among several.
 func between(names ...string) string { return "," + strings.Join(names, ",") + "," }

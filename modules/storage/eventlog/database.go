@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
+	"fmt"
 	"time"
 
 	"holon/modules/storage"
@@ -19,47 +20,92 @@ type database struct {
 	now func() time.Time
 }
 
+// exec runs one statement in a transaction of its own.
+func (db *database) exec(ctx context.Context, s *statement, args ...any) error {
+	return db.Write(ctx, func(ctx context.Context, q statements) error { return q.exec(ctx, s, args...) })
+}
+
 // row is a *sql.Row or a *sql.Rows.
 type row interface{ Scan(into ...any) error }
 
+// read calls fn with the statements of the readers. After an error it returns the zero value, even if fn has succeeded.
+func read[T any](ctx context.Context, db *database, fn func(context.Context, statements) (T, error)) (T, error) {
+	var result, zero T
+	err := db.Read(ctx, func(ctx context.Context, q statements) (err error) {
+		result, err = fn(ctx, q)
+		return err
+	})
+	if err != nil {
+		return zero, err
+	}
+	return result, nil
+}
+
+// readAll runs a statement on a reader, and returns its rows.
+func readAll[T any](ctx context.Context, db *database, s *statement, scan func(row, *T) error, args ...any) ([]T, error) {
+	return read(ctx, db, func(ctx context.Context, q statements) ([]T, error) { return all(ctx, q[s], scan, args...) })
+}
+
+// readValue runs a statement on a reader, and returns the only column of its only row.
+func readValue[T any](ctx context.Context, db *database, s *statement, args ...any) (T, error) {
+	return read(ctx, db, func(ctx context.Context, q statements) (value T, err error) {
+		err = q[s].QueryRowContext(ctx, args...).Scan(&value)
+		return value, err
+	})
+}
+
 // all returns what stmt gives for args.
-func all[T any](ctx context.Context, stmt *sql.Stmt, scan func(row) (T, error), args ...any) (out []T, err error) {
+func all[T any](ctx context.Context, stmt *sql.Stmt, scan func(row, *T) error, args ...any) (out []T, err error) {
 	rows, err := stmt.QueryContext(ctx, args...)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = rows.Close() }() // rows.Err has told
 	for rows.Next() {
-		t, err := scan(rows)
-		if err != nil {
+		var zero T
+		out = append(out, zero)
+		if err := scan(rows, &out[len(out)-1]); err != nil {
 			return nil, err
 		}
-		out = append(out, t)
 	}
 	return out, rows.Err()
 }
 
+// wrap prefixes an error with the operation that failed. It returns nil for nil.
+func wrap(err error, format string, args ...any) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), err)
+}
+
+// column returns one field of each item.
+func column[S, T any](items []S, field func(S) T) []T {
+	values := make([]T, len(items))
+	for i, item := range items {
+		values[i] = field(item)
+	}
+	return values
+}
+
 // scanEvent takes id, topic, key, version, schema, time, trace, cause, data, timer.
-func scanEvent(r row) (e events.Event, err error) {
+func scanEvent(r row, e *events.Event) error {
 	var at int64
-	err = r.Scan(&e.ID, &e.Topic, &e.Key, &e.Version, &e.Schema, &at, &e.Trace, &e.Cause, &e.Data, &e.Timer)
+	err := r.Scan(&e.ID, &e.Topic, &e.Key, &e.Version, &e.Schema, &at, &e.Trace, &e.Cause, &e.Data, &e.Timer)
 	e.Time = fromMicros(at)
-	return e, err
+	return err
 }
 
 // scanDelivery takes id, event, subscriber, key, replay, attempts, due.
-func scanDelivery(r row) (d events.Delivery, err error) {
+func scanDelivery(r row, d *events.Delivery) error {
 	var due int64
-	err = r.Scan(&d.ID, &d.EventID, &d.Subscriber, &d.Key, &d.Replay, &d.Attempts, &due)
+	err := r.Scan(&d.ID, &d.EventID, &d.Subscriber, &d.Key, &d.Replay, &d.Attempts, &due)
 	d.Due = orZero(due)
-	return d, err
+	return err
 }
 
 // scanOne takes a single column.
-func scanOne[T any](r row) (t T, err error) {
-	err = r.Scan(&t)
-	return t, err
-}
+func scanOne[T any](r row, t *T) error { return r.Scan(t) }
 
 // list is ids as the JSON that a statement takes a list in.
 func list[T string | int64 | [3]string](ids []T) string {

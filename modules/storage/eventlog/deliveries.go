@@ -2,7 +2,6 @@ package eventlog
 
 import (
 	"context"
-	"fmt"
 	"sync"
 
 	"holon/modules/storage"
@@ -43,10 +42,7 @@ func (l *deliveryWriter) addDelivery(ctx context.Context, q statements, d *event
 	if l.db.shared {
 		args = append(args, events.ShardOf(d.Key))
 	}
-	if _, err := q[insertDelivery].ExecContext(ctx, args...); err != nil {
-		return fmt.Errorf("append delivery: %w", err)
-	}
-	return nil
+	return wrap(q.exec(ctx, insertDelivery, args...), "append delivery")
 }
 
 // deliverAgain adds deliveries to a subscriber, which come with their events' ids and keys. The caller holds keeping.
@@ -60,7 +56,7 @@ func (l *deliveryWriter) deliverAgain(ctx context.Context, subscriber, replay st
 				return err
 			}
 		}
-		if _, err := q[deleteReplayed].ExecContext(ctx, list(ids), subscriber); err != nil {
+		if err := q.exec(ctx, deleteReplayed, list(ids), subscriber); err != nil {
 			return err
 		}
 		return storage.AfterCommit(ctx, func() { committed(made) })
@@ -82,7 +78,7 @@ func (l *deliveryWriter) nextDelivery(ctx context.Context, q statements) (int64,
 func (l *deliveryWriter) moveBehind(ctx context.Context, q statements, id int64) error {
 	next, err := l.nextDelivery(ctx, q)
 	if err == nil {
-		_, err = q[updateDeliveryID].ExecContext(ctx, next, id)
+		err = q.exec(ctx, updateDeliveryID, next, id)
 	}
 	return err
 }
@@ -92,6 +88,5 @@ func (l *deliveryWriter) tellChange(ctx context.Context, q statements) error {
 	if !l.db.shared {
 		return nil
 	}
-	_, err := q[updateChanges].ExecContext(ctx)
-	return err
+	return q.exec(ctx, updateChanges)
 }

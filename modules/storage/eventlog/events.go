@@ -52,7 +52,7 @@ func (l *eventStore) Append(ctx context.Context, e *events.Event, subscribers []
 	if l.db.shared {
 		return l.appendShared(ctx, kept, e.ID, subscribers, committed)
 	}
-	_, err = q[insertEvent].ExecContext(ctx, e.ID, e.Topic, e.Key, e.Version, e.Schema, e.Time.UnixMicro(), e.Trace, e.Cause,
+	err = q.exec(ctx, insertEvent, e.ID, e.Topic, e.Key, e.Version, e.Schema, e.Time.UnixMicro(), e.Trace, e.Cause,
 		strings.Join(subscribers, ","), kept.Data, e.Timer)
 	if err != nil {
 		return fmt.Errorf("append event: %w", err)
@@ -125,22 +125,14 @@ var (
 
 // Open returns deliveries that are neither done nor parked, with ids above after, ascending, at most limit, without
 // their events.
-func (l *eventStore) Open(ctx context.Context, after int64, limit int) (open []events.Delivery, err error) {
-	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
-		open, err = all(ctx, q[selectOpen], scanDelivery, after, limit)
-		return err
-	})
-	if err != nil {
-		return nil, fmt.Errorf("read open deliveries: %w", err)
-	}
-	return open, nil
+func (l *eventStore) Open(ctx context.Context, after int64, limit int) ([]events.Delivery, error) {
+	open, err := readAll(ctx, l.db, selectOpen, scanDelivery, after, limit)
+	return open, wrap(err, "read open deliveries")
 }
 
 // Skip returns the id up to which none of the deliveries above after is open for a subscriber. It is for a log in a file.
 func (l *eventStore) Skip(ctx context.Context, subscriber string, after int64) (upTo int64, err error) {
-	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
-		return q[selectSkipped].QueryRowContext(ctx, subscriber, after).Scan(&upTo)
-	})
+	upTo, err = readValue[int64](ctx, l.db, selectSkipped, subscriber, after)
 	if err != nil {
 		return 0, fmt.Errorf("find the next delivery of %s: %w", subscriber, err)
 	}
@@ -185,19 +177,14 @@ func (l *eventStore) Load(ctx context.Context, deliveries []*events.Delivery) er
 }
 
 // Backlog counts what is not done, by subscriber, in the order of their names. It reads every delivery, or on a server those above a floor.
-func (l *eventStore) Backlog(ctx context.Context) (backlog []events.Backlog, err error) {
-	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
+func (l *eventStore) Backlog(ctx context.Context) ([]events.Backlog, error) {
+	backlog, err := read(ctx, l.db, func(ctx context.Context, q statements) ([]events.Backlog, error) {
 		if l.db.shared {
-			backlog, err = l.counter.countShared(ctx, q)
-		} else {
-			backlog, err = all(ctx, q[selectBacklog], scanBacklog)
+			return l.counter.countShared(ctx, q)
 		}
-		return err
+		return all(ctx, q[selectBacklog], scanBacklog)
 	})
-	if err != nil {
-		return nil, fmt.Errorf("count deliveries: %w", err)
-	}
-	return backlog, nil
+	return backlog, wrap(err, "count deliveries")
 }
 
 var (
@@ -248,8 +235,7 @@ func (l *eventStore) markRefused(ctx context.Context, q statements, o *events.Ou
 	if l.db.shared {
 		return storage.WithCommit(ctx, postgres.Last{SQL: updateMarked, Args: []any{list([]int64{o.ID}), o.Epoch, attempts, due, parked, o.Reason}})
 	}
-	_, err := q[updateRefused].ExecContext(ctx, attempts, due, parked, o.Reason, o.ID)
-	return err
+	return q.exec(ctx, updateRefused, attempts, due, parked, o.Reason, o.ID)
 }
 
 // markDone deletes deliveries that were read in an epoch.
@@ -258,7 +244,18 @@ func (l *eventStore) markDone(ctx context.Context, q statements, ids []int64, ep
 	if l.db.shared {
 		return storage.WithCommit(ctx, postgres.Last{SQL: deleteMarked, Args: []any{list(ids), epoch}})
 	}
-	return deleteRuns(ctx, q, ids)
+	// Consecutive ids are deleted in one statement. Such a range has no other delivery, because every integer in it is one of the ids.
+	for len(ids) > 0 {
+		n := 1
+		for n < len(ids) && ids[n]-ids[n-1] <= 1 {
+			n++
+		}
+		if err := q.exec(ctx, deleteDone, ids[0], ids[n-1]); err != nil {
+			return err
+		}
+		ids = ids[n:]
+	}
+	return nil
 }
 
 // bit is how a table keeps whether something is so.
@@ -267,22 +264,6 @@ func bit(is bool) int64 {
 		return 1
 	}
 	return 0
-}
-
-// deleteRuns deletes the deliveries with the given ascending ids, those that follow each other without a gap in one
-// statement. Such a range holds no other's delivery, because every integer in it was given.
-func deleteRuns(ctx context.Context, q statements, ids []int64) error {
-	for len(ids) > 0 {
-		n := 1
-		for n < len(ids) && ids[n]-ids[n-1] <= 1 {
-			n++
-		}
-		if _, err := q[deleteDone].ExecContext(ctx, ids[0], ids[n-1]); err != nil {
-			return err
-		}
-		ids = ids[n:]
-	}
-	return nil
 }
 
 // What is to go is chosen on a reader, so that the writer has only to remove it.
@@ -316,24 +297,19 @@ func (l *eventStore) Forget(ctx context.Context, before time.Time, limit int) (i
 	l.deliveries.keeping.Lock() // or a replay might make a delivery of an event that is chosen already
 	defer l.deliveries.keeping.Unlock()
 	var ids []string
-	err := l.db.Read(ctx, func(ctx context.Context, q statements) error {
-		upTo, err := l.oldUpTo(ctx, q, before, limit)
-		if err != nil {
-			return err
-		}
-		ids, err = all(ctx, q[selectOldEvents], scanOne[string], upTo, limit)
-		return err
-	})
+	upTo, err := l.oldUpTo(ctx, before, limit)
+	if err == nil {
+		ids, err = readAll(ctx, l.db, selectOldEvents, scanOne[string], upTo, limit)
+	}
 	if err == nil && len(ids) > 0 {
 		err = l.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
-			if _, err := q[deleteEvents].ExecContext(ctx, list(ids)); err != nil {
+			if err := q.exec(ctx, deleteEvents, list(ids)); err != nil {
 				return err
 			}
-			if _, err := q[deleteDroppedOf].ExecContext(ctx, list(ids)); err != nil {
+			if err := q.exec(ctx, deleteDroppedOf, list(ids)); err != nil {
 				return err
 			}
-			_, err := q[updateForgotten].ExecContext(ctx, ids[len(ids)-1])
-			return err
+			return q.exec(ctx, updateForgotten, ids[len(ids)-1])
 		})
 	}
 	if err != nil {
@@ -343,9 +319,9 @@ func (l *eventStore) Forget(ctx context.Context, before time.Time, limit int) (i
 }
 
 // oldUpTo returns what the ids of events from before a time are less than.
-func (l *eventStore) oldUpTo(ctx context.Context, q statements, before time.Time, limit int) (string, error) {
+func (l *eventStore) oldUpTo(ctx context.Context, before time.Time, limit int) (string, error) {
 	future, up := l.db.future(before), bound(before)
-	ahead, err := all(ctx, q[selectAheadEvents], scanDated, bound(future), future.UnixMicro(), limit)
+	ahead, err := readAll(ctx, l.db, selectAheadEvents, scanDated, bound(future), future.UnixMicro(), limit)
 	for _, e := range ahead {
 		if e.us >= before.UnixMicro() {
 			break
@@ -360,7 +336,4 @@ type dated struct {
 	us int64
 }
 
-func scanDated(r row) (d dated, err error) {
-	err = r.Scan(&d.id, &d.us)
-	return d, err
-}
+func scanDated(r row, d *dated) error { return r.Scan(&d.id, &d.us) }

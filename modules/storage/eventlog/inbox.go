@@ -27,14 +27,9 @@ var (
 const ofTimer = "timer"
 
 // Has reports whether a receipt is there, or that of its timer.
-func (l *inbox) Has(ctx context.Context, r events.Receipt) (has bool, err error) {
-	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
-		return q[selectReceipt].QueryRowContext(ctx, r.Event, r.Timer, r.Subscriber, r.Replay, ofTimer+r.Replay).Scan(&has)
-	})
-	if err != nil {
-		return false, fmt.Errorf("look into the inbox: %w", err)
-	}
-	return has, nil
+func (l *inbox) Has(ctx context.Context, r events.Receipt) (bool, error) {
+	has, err := readValue[bool](ctx, l.db, selectReceipt, r.Event, r.Timer, r.Subscriber, r.Replay, ofTimer+r.Replay)
+	return has, wrap(err, "look into the inbox")
 }
 
 // Once runs fn in one transaction with the receipt, unless the receipt is there already. It reports whether fn ran.
@@ -100,12 +95,7 @@ func (l *inbox) receive(ctx context.Context, q statements, effects []*events.Eff
 
 func (l *inbox) addReceipts(ctx context.Context, q statements, effects []*events.Effect) error {
 	for _, e := range effects {
-		e.Ran = false
-		result, err := q[insertReceipt].ExecContext(ctx, e.Event, e.Subscriber, e.Replay, l.db.now().UnixMicro(), e.Key)
-		if err != nil {
-			return err
-		}
-		n, err := result.RowsAffected()
+		n, err := q.execCount(ctx, insertReceipt, e.Event, e.Subscriber, e.Replay, l.db.now().UnixMicro(), e.Key)
 		if e.Ran = n > 0; err != nil {
 			return err
 		}
@@ -122,10 +112,8 @@ func (l *inbox) addSharedReceipts(ctx context.Context, q statements, effects []*
 	for _, e := range effects {
 		ids, subscribers, replays, keys = append(ids, e.Event), append(subscribers, e.Subscriber), append(replays, e.Replay), append(keys, e.Key)
 	}
-	added, err := all(ctx, q[insertReceipts], func(rows row) (r events.Receipt, err error) {
-		err = rows.Scan(&r.Event, &r.Subscriber, &r.Replay)
-		return r, err
-	}, ids, subscribers, replays, keys, l.db.now().UnixMicro())
+	scan := func(rows row, r *events.Receipt) error { return rows.Scan(&r.Event, &r.Subscriber, &r.Replay) }
+	added, err := all(ctx, q[insertReceipts], scan, ids, subscribers, replays, keys, l.db.now().UnixMicro())
 	for _, r := range added {
 		first[r].Ran = true
 	}
@@ -145,21 +133,13 @@ var (
 func (l *inbox) Claim(ctx context.Context, r events.Receipt, holder string, during time.Duration) (mine bool, err error) {
 	err = l.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
 		if during == 0 {
-			_, err := q[deleteClaim].ExecContext(ctx, r.Event, r.Subscriber, r.Replay, holder)
-			return err
+			return q.exec(ctx, deleteClaim, r.Event, r.Subscriber, r.Replay, holder)
 		}
-		result, err := q[upsertClaim].ExecContext(ctx, r.Event, r.Subscriber, r.Replay, holder, during.Microseconds())
-		if err != nil {
-			return err
-		}
-		n, err := result.RowsAffected()
+		n, err := q.execCount(ctx, upsertClaim, r.Event, r.Subscriber, r.Replay, holder, during.Microseconds())
 		mine = n > 0
 		return err
 	})
-	if err != nil {
-		return false, fmt.Errorf("claim event %s for %s: %w", r.Event, r.Subscriber, err)
-	}
-	return mine, nil
+	return mine && err == nil, wrap(err, "claim event %s for %s", r.Event, r.Subscriber)
 }
 
 var (
@@ -180,21 +160,15 @@ var (
 // ForgetReceipts removes up to limit receipts that are older than before, and returns how many. One that was written while the
 // clock was ahead stays for as much longer.
 func (l *inbox) ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error) {
-	var keys [][3]string
-	err := l.db.Read(ctx, func(ctx context.Context, q statements) (err error) {
-		keys, err = all(ctx, q[selectOldReceipts], scanReceipt, bound(before), before.UnixMicro(), limit)
-		if err != nil || len(keys) == limit {
-			return err
-		}
-		ahead, err := l.oldReceiptsAhead(ctx, q, before, limit-len(keys))
+	keys, err := readAll(ctx, l.db, selectOldReceipts, scanReceipt, bound(before), before.UnixMicro(), limit)
+	if err == nil && len(keys) != limit {
+		var ahead [][3]string
+		future := l.db.future(before)
+		ahead, err = readAll(ctx, l.db, selectAheadReceipts, scanReceipt, bound(future), future.UnixMicro(), limit-len(keys), before.UnixMicro())
 		keys = append(keys, ahead...)
-		return err
-	})
+	}
 	if err == nil && len(keys) > 0 {
-		err = l.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
-			_, err := q[deleteReceipts].ExecContext(ctx, list(keys))
-			return err
-		})
+		err = l.db.exec(storage.Freeing(ctx), deleteReceipts, list(keys))
 	}
 	if err != nil {
 		return 0, fmt.Errorf("forget receipts: %w", err)
@@ -202,13 +176,4 @@ func (l *inbox) ForgetReceipts(ctx context.Context, before time.Time, limit int)
 	return len(keys), nil
 }
 
-// oldReceiptsAhead returns the old receipts of events whose ids are ahead.
-func (l *inbox) oldReceiptsAhead(ctx context.Context, q statements, before time.Time, limit int) ([][3]string, error) {
-	future := l.db.future(before)
-	return all(ctx, q[selectAheadReceipts], scanReceipt, bound(future), future.UnixMicro(), limit, before.UnixMicro())
-}
-
-func scanReceipt(r row) (key [3]string, err error) {
-	err = r.Scan(&key[0], &key[1], &key[2])
-	return key, err
-}
+func scanReceipt(r row, key *[3]string) error { return r.Scan(&key[0], &key[1], &key[2]) }

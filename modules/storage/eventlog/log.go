@@ -11,7 +11,7 @@ import (
 	"holon/transport/events"
 )
 
-//go:embed migrations
+//go:embed migrations arrivals
 var embedded embed.FS
 
 // Log is the event log, the inbox and the timers of one module. It creates and connects the parts that do the work, and [Log.Ports]
@@ -32,11 +32,7 @@ type Log struct {
 
 // New returns the log of the module whose database db is. It must be called before db is opened.
 func New(db *storage.DB) *Log {
-	migrations, err := fs.Sub(embedded, "migrations")
-	if err != nil {
-		panic(err) // only for a path that is not valid, and this one is
-	}
-	db.Attach("eventlog", migrations)
+	attach(db, "eventlog", "migrations")
 	d := &database{shared: db.Shared(), now: time.Now}
 	ids, deliveries, horizon := &eventIDs{db: d}, &deliveryWriter{db: d}, &horizon{}
 	l := &Log{
@@ -51,6 +47,15 @@ func New(db *storage.DB) *Log {
 	}
 	d.Queries = storage.BindLoose(db, l.prepare).MayRepeat()
 	return l
+}
+
+// attach adds the migrations in an embedded folder to db, as a part with the given name.
+func attach(db *storage.DB, part, dir string) {
+	migrations, err := fs.Sub(embedded, dir)
+	if err != nil {
+		panic(err) // only for a path that is not valid, and this one is
+	}
+	db.Attach(part, migrations)
 }
 
 // Ports returns the parts of the log, for an outbox and a consumer of package events.
@@ -95,8 +100,5 @@ func (l *Log) count(ctx context.Context, q statements) error {
 	if event == "" {
 		return nil
 	}
-	if err := l.ids.ids.after(event); err != nil {
-		return fmt.Errorf("read the last ids of the event log: %w", err)
-	}
-	return nil
+	return wrap(l.ids.ids.after(event), "read the last ids of the event log")
 }

@@ -61,10 +61,10 @@ func Rearm(ctx context.Context, db storage.DBTX, now time.Time) (map[string]int6
 	delete(counts, "events")
 	delete(counts, oldestOpen)
 	rearmed, err := db.ExecContext(ctx, updateRearmed)
-	if err != nil {
-		return nil, fmt.Errorf("have deliveries tried at once: %w", err)
+	if err == nil {
+		counts["retrying"], err = rearmed.RowsAffected()
 	}
-	if counts["retrying"], err = rearmed.RowsAffected(); err != nil {
+	if err != nil {
 		return nil, fmt.Errorf("have deliveries tried at once: %w", err)
 	}
 	if _, err := db.ExecContext(ctx, updateKept, now.UnixMicro(), now.UnixMicro()); err != nil {
@@ -77,10 +77,7 @@ func hasLog(ctx context.Context, db storage.DBTX) (bool, error) {
 	var tables int
 	err := db.QueryRowContext(ctx,
 		`SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name IN ('events', 'deliveries', 'inbox')`).Scan(&tables)
-	if err != nil {
-		return false, fmt.Errorf("look for the event log: %w", err)
-	}
-	return tables == 3, nil
+	return tables == 3, wrap(err, "look for the event log")
 }
 
 const (
@@ -95,10 +92,8 @@ func End(ctx context.Context, db storage.DBTX) (event string, err error) {
 	if there, err := hasLog(ctx, db); err != nil || !there {
 		return "", err
 	}
-	if err := db.QueryRowContext(ctx, selectEnd).Scan(&event); err != nil {
-		return "", fmt.Errorf("read the last event: %w", err)
-	}
-	return event, nil
+	err = db.QueryRowContext(ctx, selectEnd).Scan(&event)
+	return event, wrap(err, "read the last event")
 }
 
 // HandledAfter counts the events of other modules that a subscriber has handled and that are newer than the given one. db is the file
@@ -107,10 +102,8 @@ func HandledAfter(ctx context.Context, db storage.DBTX, subscriber, event string
 	if there, err := hasLog(ctx, db); err != nil || !there {
 		return 0, err
 	}
-	if err := db.QueryRowContext(ctx, countHandledAfter, event, subscriber).Scan(&n); err != nil {
-		return 0, fmt.Errorf("count what %s has handled: %w", subscriber, err)
-	}
-	return n, nil
+	err = db.QueryRowContext(ctx, countHandledAfter, event, subscriber).Scan(&n)
+	return n, wrap(err, "count what %s has handled", subscriber)
 }
 
 // selectSince also reads files from before events named their timers.
@@ -127,7 +120,8 @@ func Since(ctx context.Context, db storage.DBTX, from time.Time, fn func(events.
 	}
 	defer func() { _ = rows.Close() }() // rows.Err has told
 	for rows.Next() {
-		e, err := scanEvent(rows)
+		var e events.Event
+		err := scanEvent(rows, &e)
 		if err == nil {
 			err = fn(e)
 		}

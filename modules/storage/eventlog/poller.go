@@ -3,7 +3,6 @@ package eventlog
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -76,14 +75,9 @@ func (l *poller) Heartbeat(ctx context.Context, node string, during time.Duratio
 }
 
 // LastID returns the highest id that was given to a delivery, committed or not. It is for a shared log only.
-func (l *poller) LastID(ctx context.Context) (id int64, err error) {
-	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
-		return q[selectLastID].QueryRowContext(ctx).Scan(&id)
-	})
-	if err != nil {
-		return 0, fmt.Errorf("read the last id of a delivery: %w", err)
-	}
-	return id, nil
+func (l *poller) LastID(ctx context.Context) (int64, error) {
+	id, err := readValue[int64](ctx, l.db, selectLastID)
+	return id, wrap(err, "read the last id of a delivery")
 }
 
 // The server's statistics of a queue are wrong most of the time: it is empty when they are taken, and long in a burst. So the statements
@@ -123,21 +117,18 @@ func (l *poller) Poll(ctx context.Context, p events.Poll) (open []events.Deliver
 	if p.Events {
 		largest = polledData
 	}
-	scan := func(r row) (d events.Delivery, err error) {
+	scan := func(r row, d *events.Delivery) error {
 		var e events.Event
 		var due, at int64
-		err = r.Scan(&revision.Epoch, &revision.Changes, &d.ID, &d.EventID, &d.Key, &d.Replay, &d.Attempts, &due,
+		err := r.Scan(&revision.Epoch, &revision.Changes, &d.ID, &d.EventID, &d.Key, &d.Replay, &d.Attempts, &due,
 			&e.Topic, &e.Version, &e.Schema, &at, &e.Trace, &e.Cause, &e.Data, &e.Timer)
 		d.Subscriber, d.Due = p.Subscriber, orZero(due)
 		if e.Topic != "" {
 			e.ID, e.Key, e.Time, d.Event = d.EventID, d.Key, fromMicros(at), &e
 		}
-		return d, err
-	}
-	err = l.db.Read(ctx, func(ctx context.Context, q statements) (err error) {
-		open, err = all(ctx, q[selectPoll], scan, p.Subscriber, p.After, shards, list(p.SkipIDs), list(p.SkipKeys), p.Limit, largest)
 		return err
-	})
+	}
+	open, err = readAll(ctx, l.db, selectPoll, scan, p.Subscriber, p.After, shards, list(p.SkipIDs), list(p.SkipKeys), p.Limit, largest)
 	if err != nil {
 		return nil, events.Revision{}, fmt.Errorf("read open deliveries: %w", err)
 	}
@@ -174,45 +165,35 @@ const ofKey = 256
 // first ones that are open. last is the highest id that it has looked at, and more says that there are further ones. Deep are keys of
 // which there may be more than was returned.
 func (l *poller) Mine(ctx context.Context, subscriber string, parts []int64, after int64, limit int) (page events.Page, err error) {
-	return l.page(ctx, after, limit, func(q statements) (*sql.Rows, error) {
-		return q[selectMine].QueryContext(ctx, subscriber, after, limit, list(parts), ofKey)
-	})
+	return l.page(ctx, after, limit, selectMine, subscriber, after, limit, list(parts), ofKey)
 }
 
 // Next returns the first open deliveries to a subscriber of some keys.
 func (l *poller) Next(ctx context.Context, subscriber string, keys []string) (events.Page, error) {
-	return l.page(ctx, 0, 0, func(q statements) (*sql.Rows, error) {
-		return q[selectNext].QueryContext(ctx, subscriber, list(keys), ofKey)
-	})
+	return l.page(ctx, 0, 0, selectNext, subscriber, list(keys), ofKey)
 }
 
 // page reads what one of the two gives.
-func (l *poller) page(ctx context.Context, after int64, limit int, read func(statements) (*sql.Rows, error)) (page events.Page, err error) {
-	err = l.db.Read(ctx, func(_ context.Context, q statements) error {
-		page = events.Page{Last: after}
-		rows, err := read(q)
-		if err != nil {
-			return err
-		}
-		defer func() { _ = rows.Close() }() // rows.Err has told
-		ofKeys := make(map[string]int)
-		for rows.Next() {
-			var d events.Delivery
-			var due int64
-			var n int
-			if err := rows.Scan(&d.ID, &d.EventID, &d.Subscriber, &d.Key, &d.Replay, &d.Attempts, &due, &page.Last, &n); err != nil {
-				return err
-			}
-			d.Due, page.More = orZero(due), n > 0 && n == limit
-			if ofKeys[d.Key]++; ofKeys[d.Key] == ofKey {
-				page.Deep = append(page.Deep, d.Key)
-			}
-			page.Open = append(page.Open, d)
-		}
-		return rows.Err()
-	})
+func (l *poller) page(ctx context.Context, after int64, limit int, s *statement, args ...any) (page events.Page, err error) {
+	var found int
+	page.Open, err = readAll(ctx, l.db, s, func(r row, d *events.Delivery) error {
+		var due int64
+		err := r.Scan(&d.ID, &d.EventID, &d.Subscriber, &d.Key, &d.Replay, &d.Attempts, &due, &page.Last, &found)
+		d.Due = orZero(due)
+		return err
+	}, args...)
 	if err != nil {
 		return events.Page{}, fmt.Errorf("read open deliveries: %w", err)
+	}
+	if len(page.Open) == 0 {
+		return events.Page{Last: after}, nil
+	}
+	page.More = found > 0 && found == limit
+	ofKeys := make(map[string]int)
+	for _, d := range page.Open {
+		if ofKeys[d.Key]++; ofKeys[d.Key] == ofKey {
+			page.Deep = append(page.Deep, d.Key)
+		}
 	}
 	return page, nil
 }

@@ -79,7 +79,7 @@ func (s *Positions) Save(ctx context.Context, offsets map[string]int64, beginnin
 				list = append(list, position{Offset: offset, First: now, Last: now})
 			}
 			text, _ := json.Marshal(list) // numbers and times of this era always encode
-			if _, err := q[upsertPositions].ExecContext(ctx, positionPrefix+partition, string(text)); err != nil {
+			if err := q.exec(ctx, upsertPositions, positionPrefix+partition, string(text)); err != nil {
 				return err
 			}
 		}

@@ -2,7 +2,6 @@ package eventlog
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 	"slices"
 	"sync"
@@ -66,59 +65,36 @@ func (l *reconcileStore) Resume(ctx context.Context) error {
 		return nil // it has no start of its own, but checkpoints
 	}
 	err := l.db.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q statements) error {
-		for _, old := range []*sql.Stmt{q[deleteResumed], q[forgetDropped]} {
-			if _, err := old.ExecContext(ctx); err != nil {
+		for _, old := range []*statement{deleteResumed, forgetDropped} {
+			if err := q.exec(ctx, old); err != nil {
 				return err
 			}
 		}
-		_, err := q[insertResumed].ExecContext(ctx, l.opened)
-		return err
+		return q.exec(ctx, insertResumed, l.opened)
 	})
-	if err != nil {
-		return fmt.Errorf("note where the event log goes on: %w", err)
-	}
-	return nil
+	return wrap(err, "note where the event log goes on")
 }
 
 // Gaps returns the ranges between the last event before a start and the first after it.
-func (l *reconcileStore) Gaps(ctx context.Context) (gaps []events.Gap, err error) {
-	err = l.db.Read(ctx, func(ctx context.Context, q statements) (err error) {
-		gaps, err = all(ctx, q[selectGaps], func(r row) (g events.Gap, err error) {
-			err = r.Scan(&g.After, &g.Before)
-			return g, err
-		}, maxGaps)
-		return err
-	})
-	if err != nil {
-		return nil, fmt.Errorf("read where the event log went on: %w", err)
-	}
+func (l *reconcileStore) Gaps(ctx context.Context) ([]events.Gap, error) {
+	gaps, err := readAll(ctx, l.db, selectGaps, func(r row, g *events.Gap) error { return r.Scan(&g.After, &g.Before) }, maxGaps)
 	if l.db.shared { // db copy has brought the starts along. Other nodes may be filling the last gap, and the checkpoint covers it.
 		gaps = slices.DeleteFunc(gaps, func(g events.Gap) bool { return g.Before == noEnd })
 	}
-	return gaps, nil
+	return gaps, wrap(err, "read where the event log went on")
 }
 
 // Delivered returns deliveries that a subscriber has taken, of events after one and since a time, oldest first.
-func (l *reconcileStore) Delivered(ctx context.Context, subscriber, after string, since time.Time, limit int) (done []events.Delivery, err error) {
-	after = max(after, bound(since))
-	err = l.db.Read(ctx, func(ctx context.Context, q statements) (err error) {
-		done, err = all(ctx, q[selectDelivered], scanReplayed, after, between(subscriber), subscriber, limit)
-		return err
-	})
-	if err != nil {
-		return nil, fmt.Errorf("read what %s has taken: %w", subscriber, err)
-	}
-	return done, nil
+func (l *reconcileStore) Delivered(ctx context.Context, subscriber, after string, since time.Time, limit int) ([]events.Delivery, error) {
+	done, err := readAll(ctx, l.db, selectDelivered, scanReplayed, max(after, bound(since)), between(subscriber), subscriber, limit)
+	return done, wrap(err, "read what %s has taken", subscriber)
 }
 
 // Again delivers events anew, under a replay id. committed is called as by Append.
 func (l *reconcileStore) Again(ctx context.Context, subscriber, replay string, of []events.Delivery, committed func([]events.Delivery)) error {
 	l.deliveries.keeping.Lock()
 	defer l.deliveries.keeping.Unlock()
-	if err := l.deliveries.deliverAgain(ctx, subscriber, replay, of, committed); err != nil {
-		return fmt.Errorf("deliver events to %s again: %w", subscriber, err)
-	}
-	return nil
+	return wrap(l.deliveries.deliverAgain(ctx, subscriber, replay, of, committed), "deliver events to %s again", subscriber)
 }
 
 // Store names a log that several nodes have at once, "" for another.
@@ -130,63 +106,42 @@ func (l *reconcileStore) Store() string {
 }
 
 // Latest returns the newest event that a subscriber of the module has handled, "" for none.
-func (l *reconcileStore) Latest(ctx context.Context, subscriber string) (event string, err error) {
-	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
-		return q[selectLatest].QueryRowContext(ctx, subscriber).Scan(&event)
-	})
-	if err != nil {
-		return "", fmt.Errorf("read what %s handled last: %w", subscriber, err)
-	}
-	return event, nil
+func (l *reconcileStore) Latest(ctx context.Context, subscriber string) (string, error) {
+	event, err := readValue[string](ctx, l.db, selectLatest, subscriber)
+	return event, wrap(err, "read what %s handled last", subscriber)
 }
 
 // Heard returns up to limit keys of events that a subscriber of the module has handled and that lie in the gaps.
-func (l *reconcileStore) Heard(ctx context.Context, subscriber string, gaps []events.Gap, limit int) (keys []string, err error) {
-	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
-		keys = nil
+func (l *reconcileStore) Heard(ctx context.Context, subscriber string, gaps []events.Gap, limit int) ([]string, error) {
+	keys, err := read(ctx, l.db, func(ctx context.Context, q statements) (keys []string, err error) {
 		for _, g := range gaps {
 			some, err := all(ctx, q[selectHeard], scanOne[string], g.After, g.Before, subscriber, limit-len(keys))
-			if err != nil {
-				return err
-			}
-			if keys = append(keys, some...); len(keys) == limit {
-				return nil
+			if keys = append(keys, some...); err != nil || len(keys) == limit {
+				return keys, err
 			}
 		}
-		return nil
+		return keys, nil
 	})
-	if err != nil {
-		return nil, fmt.Errorf("read what %s handled in gaps: %w", subscriber, err)
-	}
-	return keys, nil
+	return keys, wrap(err, "read what %s handled in gaps", subscriber)
 }
 
 // Unhear removes the receipts of those events.
 func (l *reconcileStore) Unhear(ctx context.Context, subscriber string, gaps []events.Gap, keys []string) error {
 	err := l.db.Write(ctx, func(ctx context.Context, q statements) error {
 		for _, g := range gaps {
-			if _, err := q[deleteHeard].ExecContext(ctx, g.After, g.Before, subscriber, list(keys)); err != nil {
+			if err := q.exec(ctx, deleteHeard, g.After, g.Before, subscriber, list(keys)); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
-	if err != nil {
-		return fmt.Errorf("remove receipts of %s: %w", subscriber, err)
-	}
-	return nil
+	return wrap(err, "remove receipts of %s", subscriber)
 }
 
 // Missed returns those of the events that a subscriber of the module has not handled.
-func (l *reconcileStore) Missed(ctx context.Context, subscriber string, ids []string) (missed []string, err error) {
-	err = l.db.Read(ctx, func(ctx context.Context, q statements) (err error) {
-		missed, err = all(ctx, q[selectMissed], scanOne[string], list(ids), subscriber)
-		return err
-	})
-	if err != nil {
-		return nil, fmt.Errorf("read what %s has not handled: %w", subscriber, err)
-	}
-	return missed, nil
+func (l *reconcileStore) Missed(ctx context.Context, subscriber string, ids []string) ([]string, error) {
+	missed, err := readAll(ctx, l.db, selectMissed, scanOne[string], list(ids), subscriber)
+	return missed, wrap(err, "read what %s has not handled", subscriber)
 }
 
 var (
@@ -227,24 +182,17 @@ const epochNow = `extract(epoch FROM pg_postmaster_start_time())::text || '/' ||
 const fileOverlap = 10 * time.Second
 
 // Epoch names the time during which the data has not gone back. A file cannot go back while it is open.
-func (l *reconcileStore) Epoch(ctx context.Context) (epoch string, err error) {
+func (l *reconcileStore) Epoch(ctx context.Context) (string, error) {
 	if !l.db.shared {
 		return "file", nil
 	}
-	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
-		return q[selectEpoch].QueryRowContext(ctx).Scan(&epoch)
-	})
-	if err != nil {
-		return "", fmt.Errorf("read since when the database server runs: %w", err)
-	}
-	return epoch, nil
+	epoch, err := readValue[string](ctx, l.db, selectEpoch)
+	return epoch, wrap(err, "read since when the database server runs")
 }
 
 // Checkpoint returns an id below those of all events that were committed after a checkpoint was set, or of all events where there is none.
 func (l *reconcileStore) Checkpoint(ctx context.Context, name string) (after string, err error) {
-	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
-		return q[selectCheckpoint].QueryRowContext(ctx, name).Scan(&after)
-	})
+	after, err = readValue[string](ctx, l.db, selectCheckpoint, name)
 	if err != nil {
 		return "", fmt.Errorf("read the checkpoint of %s: %w", name, err)
 	}
@@ -263,11 +211,7 @@ func (l *reconcileStore) SetCheckpoint(ctx context.Context, name, event, epoch s
 	if last, _ := l.checkpoints.Load(name); epoch != "" && last == mark {
 		return nil // nothing has happened since
 	}
-	err := l.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
-		_, err := q[upsertCheckpoint].ExecContext(ctx, name, event, epoch)
-		return err
-	})
-	if err != nil {
+	if err := l.db.exec(storage.Freeing(ctx), upsertCheckpoint, name, event, epoch); err != nil {
 		return fmt.Errorf("set the checkpoint of %s: %w", name, err)
 	}
 	l.checkpoints.Store(name, mark)
@@ -280,41 +224,26 @@ func (l *reconcileStore) Rewind(ctx context.Context, subscriber, checkpoint, rep
 	defer l.checkpoints.Delete(checkpoint)
 	err := l.db.Write(ctx, func(ctx context.Context, q statements) error {
 		for _, g := range gaps {
-			if _, err := q[rewindCheckpoint].ExecContext(ctx, g.After, g.Before, subscriber, checkpoint); err != nil {
+			if err := q.exec(ctx, rewindCheckpoint, g.After, g.Before, subscriber, checkpoint); err != nil {
 				return err
 			}
-			if _, err := q[voidReceipts].ExecContext(ctx, g.After, g.Before, subscriber, list(keys), replay); err != nil {
+			if err := q.exec(ctx, voidReceipts, g.After, g.Before, subscriber, list(keys), replay); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
-	if err != nil {
-		return fmt.Errorf("mark the receipts of keys that %s forgets: %w", subscriber, err)
-	}
-	return nil
+	return wrap(err, "mark the receipts of keys that %s forgets", subscriber)
 }
 
 // Handled returns up to limit events after one that a subscriber of the module has handled and can forget, oldest first.
-func (l *reconcileStore) Handled(ctx context.Context, subscriber, after string, limit int) (ids []string, err error) {
-	err = l.db.Read(ctx, func(ctx context.Context, q statements) (err error) {
-		ids, err = all(ctx, q[selectHandled], scanOne[string], after, subscriber, limit)
-		return err
-	})
-	if err != nil {
-		return nil, fmt.Errorf("read what %s has handled: %w", subscriber, err)
-	}
-	return ids, nil
+func (l *reconcileStore) Handled(ctx context.Context, subscriber, after string, limit int) ([]string, error) {
+	ids, err := readAll(ctx, l.db, selectHandled, scanOne[string], after, subscriber, limit)
+	return ids, wrap(err, "read what %s has handled", subscriber)
 }
 
 // Unknown returns those of the events that the log does not have, and has not removed for their age either.
-func (l *reconcileStore) Unknown(ctx context.Context, ids []string) (unknown []string, err error) {
-	err = l.db.Read(ctx, func(ctx context.Context, q statements) (err error) {
-		unknown, err = all(ctx, q[selectUnknown], scanOne[string], list(ids))
-		return err
-	})
-	if err != nil {
-		return nil, fmt.Errorf("look for events in the log: %w", err)
-	}
-	return unknown, nil
+func (l *reconcileStore) Unknown(ctx context.Context, ids []string) ([]string, error) {
+	unknown, err := readAll(ctx, l.db, selectUnknown, scanOne[string], list(ids))
+	return unknown, wrap(err, "look for events in the log")
 }

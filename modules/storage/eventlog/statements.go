@@ -53,3 +53,18 @@ func (set *statementSet) prepare(ctx context.Context, db storage.DBTX, onPostgre
 
 // statements has the prepared statements of a set, for one connection that writes or for the pool of readers.
 type statements map[*statement]*sql.Stmt
+
+// exec runs a statement whose result is not needed.
+func (q statements) exec(ctx context.Context, s *statement, args ...any) error {
+	_, err := q[s].ExecContext(ctx, args...)
+	return err
+}
+
+// execCount runs a statement, and returns the number of rows that it has changed.
+func (q statements) execCount(ctx context.Context, s *statement, args ...any) (int64, error) {
+	result, err := q[s].ExecContext(ctx, args...)
+	if err != nil {
+		return 0, err
+	}
+	return result.RowsAffected()
+}

@@ -48,7 +48,7 @@ func (l *timerStore) SetTimer(ctx context.Context, t events.Timer, committed fun
 	if t.ID == "" {
 		t.ID = l.ids.nextEvent() // subscribers keep it among the ids of events
 	}
-	if _, err := q[upsertTimer].ExecContext(ctx, t.ID, t.Topic, t.Key, t.Due.UnixMicro(), t.Version, t.Schema, t.Data); err != nil {
+	if err := q.exec(ctx, upsertTimer, t.ID, t.Topic, t.Key, t.Due.UnixMicro(), t.Version, t.Schema, t.Data); err != nil {
 		return fmt.Errorf("set timer: %w", err)
 	}
 	return storage.AfterCommit(ctx, committed)
@@ -60,62 +60,41 @@ func (l *timerStore) DropTimer(ctx context.Context, topic, key string) (bool, er
 	if err != nil {
 		return false, err
 	}
-	return changed(ctx, q[deleteTimer], topic, key)
-}
-
-// changed reports whether a statement has changed a timer.
-func changed(ctx context.Context, stmt *sql.Stmt, args ...any) (bool, error) {
-	result, err := stmt.ExecContext(ctx, args...)
-	if err != nil {
-		return false, fmt.Errorf("change timer: %w", err)
-	}
-	n, err := result.RowsAffected()
-	return n > 0, err
+	n, err := q.execCount(ctx, deleteTimer, topic, key)
+	return n > 0, wrap(err, "change timer")
 }
 
 // DueTimers returns up to limit timers that are due by a time, in the order in which they are, and when the first one after that time
 // is due, the zero time for none.
 func (l *timerStore) DueTimers(ctx context.Context, by time.Time, limit int) (due []events.Timer, next time.Time, err error) {
-	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
-		if due, err = all(ctx, q[selectTimers], scanTimer, by.UnixMicro(), limit); err != nil {
-			return err
-		}
-		var first sql.NullInt64
-		if err := q[selectNextDue].QueryRowContext(ctx, by.UnixMicro()).Scan(&first); err != nil && !errors.Is(err, sql.ErrNoRows) {
-			return err
-		}
-		if first.Valid {
-			next = fromMicros(first.Int64)
-		}
-		return nil
-	})
+	var first sql.NullInt64
+	if due, err = readAll(ctx, l.db, selectTimers, scanTimer, by.UnixMicro(), limit); err == nil {
+		first, err = readValue[sql.NullInt64](ctx, l.db, selectNextDue, by.UnixMicro())
+	}
 	if err != nil {
 		return nil, time.Time{}, fmt.Errorf("read timers: %w", err)
+	}
+	if first.Valid {
+		next = fromMicros(first.Int64)
 	}
 	return due, next, nil
 }
 
-func scanTimer(r row) (t events.Timer, err error) {
+func scanTimer(r row, t *events.Timer) error {
 	var due int64
-	err = r.Scan(&t.ID, &t.Topic, &t.Key, &due, &t.Version, &t.Schema, &t.Data)
+	err := r.Scan(&t.ID, &t.Topic, &t.Key, &due, &t.Version, &t.Schema, &t.Data)
 	t.Due = fromMicros(due)
-	return t, err
+	return err
 }
 
 // Timers returns up to limit timers, the first due first, of all topics or keys where none is given.
 func (l *timerStore) Timers(ctx context.Context, topic, key string, limit int) (set []events.Timer, err error) {
-	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
-		if topic != "" && key != "" { // there is at most one, and a million others need not be read for it
-			set, err = all(ctx, q[selectTimer], scanTimer, topic, key)
-		} else {
-			set, err = all(ctx, q[selectSetTimers], scanTimer, topic, key, limit)
-		}
-		return err
-	})
-	if err != nil {
-		return nil, fmt.Errorf("read timers: %w", err)
+	if topic != "" && key != "" { // there is at most one, and a million others need not be read for it
+		set, err = readAll(ctx, l.db, selectTimer, scanTimer, topic, key)
+	} else {
+		set, err = readAll(ctx, l.db, selectSetTimers, scanTimer, topic, key, limit)
 	}
-	return set, nil
+	return set, wrap(err, "read timers")
 }
 
 // CountTimers returns how many timers there are, most at the highest, and when the next is due.
@@ -124,26 +103,24 @@ func (l *timerStore) CountTimers(ctx context.Context, most int) (n int, next tim
 	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
 		return q[countTimers].QueryRowContext(ctx, most).Scan(&n, &due)
 	})
-	if err != nil {
-		return 0, time.Time{}, fmt.Errorf("count timers: %w", err)
+	if err != nil || n == 0 {
+		return 0, time.Time{}, wrap(err, "count timers")
 	}
-	if n > 0 {
-		next = fromMicros(due)
-	}
-	return n, next, nil
+	return n, fromMicros(due), nil
 }
 
 // MoveTimer gives a timer another time, or removes it where that is the zero time. It reports whether the timer was there.
 func (l *timerStore) MoveTimer(ctx context.Context, topic, key string, due time.Time) (was bool, err error) {
-	err = l.db.Write(ctx, func(ctx context.Context, q statements) error {
+	var n int64
+	err = l.db.Write(ctx, func(ctx context.Context, q statements) (err error) {
 		if due.IsZero() {
-			was, err = changed(ctx, q[deleteTimer], topic, key)
+			n, err = q.execCount(ctx, deleteTimer, topic, key)
 		} else {
-			was, err = changed(ctx, q[updateTimer], due.UnixMicro(), topic, key)
+			n, err = q.execCount(ctx, updateTimer, due.UnixMicro(), topic, key)
 		}
-		return err
+		return wrap(err, "change timer")
 	})
-	return was, err
+	return n > 0, err
 }
 
 // Fire removes timers and runs fn for each, all in one transaction. One that was moved or dropped since it was read is passed over, and
@@ -151,7 +128,8 @@ func (l *timerStore) MoveTimer(ctx context.Context, topic, key string, due time.
 func (l *timerStore) Fire(ctx context.Context, due []events.Timer, fn func(context.Context, events.Timer) error) error {
 	return l.db.Write(ctx, func(ctx context.Context, q statements) error {
 		for _, t := range due {
-			removed, err := scanTimer(q[deleteDueTimer].QueryRowContext(ctx, t.Topic, t.Key, t.Due.UnixMicro()))
+			var removed events.Timer
+			err := scanTimer(q[deleteDueTimer].QueryRowContext(ctx, t.Topic, t.Key, t.Due.UnixMicro()), &removed)
 			if errors.Is(err, sql.ErrNoRows) {
 				continue
 			}
