@@ -11,7 +11,7 @@ import (
 
 // TestIDsAscendAsCommits although the write that announces first is committed last: its statements were held back.
 func TestIDsAscendAsCommits(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
+	onBothEngines(t, func(t *testing.T, m module) {
 		var ids []string
 		announce := func(ctx context.Context) error {
 			return m.AppendLast(ctx, order(created, 1), []string{mailer}, func(ds []events.Delivery) { ids = append(ids, ds[0].EventID) })
@@ -32,7 +32,7 @@ func TestIDsAscendAsCommits(t *testing.T) {
 
 // TestEventTwiceInABatch has one effect, and so have two events of one timer.
 func TestEventTwiceInABatch(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
+	onBothEngines(t, func(t *testing.T, m module) {
 		var effects []*events.Effect
 		var ran []int
 		for i, r := range []events.Receipt{{Event: "a"}, {Event: "b", Timer: "t"}, {Event: "a"}, {Event: "c", Timer: "t"}, {Event: "a", Replay: "r"}} {

@@ -14,37 +14,37 @@ import (
 )
 
 func TestAppend(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
+	onBothEngines(t, func(t *testing.T, m module) {
 		e := order(created, 1)
 		e.Cause = "the cause"
-		told := m.announce(t, t.Context(), e, counter, mailer)
-		require.Len(t, told, 2)
-		require.Equal(t, events.Delivery{ID: 1, EventID: e.ID, Key: e.Key, Subscriber: counter, Event: told[0].Event}, told[0])
-		require.Equal(t, events.Delivery{ID: 2, EventID: e.ID, Key: e.Key, Subscriber: mailer, Event: told[0].Event}, told[1])
-		require.Same(t, told[0].Event, told[1].Event)
+		committed := m.publish(t, t.Context(), e, counter, mailer)
+		require.Len(t, committed, 2)
+		require.Equal(t, events.Delivery{ID: 1, EventID: e.ID, Key: e.Key, Subscriber: counter, Event: committed[0].Event}, committed[0])
+		require.Equal(t, events.Delivery{ID: 2, EventID: e.ID, Key: e.Key, Subscriber: mailer, Event: committed[0].Event}, committed[1])
+		require.Same(t, committed[0].Event, committed[1].Event)
 
 		kept, err := m.Event(t.Context(), e.ID)
 		require.NoError(t, err)
-		require.Equal(t, told[0].Event, kept, "what is told is what will be read")
+		require.Equal(t, committed[0].Event, kept, "what is told is what will be read")
 		want := *e
 		want.Time = e.Time.UTC().Truncate(time.Microsecond)
 		require.Equal(t, &want, kept)
 	})
 }
 
-func TestAppendLeavesTheEventToItsOwner(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
+func TestAppendCopiesTheEvent(t *testing.T) {
+	onBothEngines(t, func(t *testing.T, m module) {
 		e := order(created, 1)
-		told := m.announce(t, t.Context(), e, mailer)
-		require.NotSame(t, e, told[0].Event)
+		committed := m.publish(t, t.Context(), e, mailer)
+		require.NotSame(t, e, committed[0].Event)
 		e.Key, e.Data[0] = "another", 'x'
-		require.Equal(t, "order-1", told[0].Event.Key)
-		require.JSONEq(t, `{"n":1}`, string(told[0].Event.Data))
+		require.Equal(t, "order-1", committed[0].Event.Key)
+		require.JSONEq(t, `{"n":1}`, string(committed[0].Event.Data))
 	})
 }
 
 func TestAppendWithoutSubscribers(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
+	onBothEngines(t, func(t *testing.T, m module) {
 		e, calls := order(created, 1), 0
 		e.Data = nil
 		require.NoError(t, m.write(t.Context(), func(ctx context.Context) error {
@@ -62,16 +62,16 @@ func TestAppendWithoutSubscribers(t *testing.T) {
 }
 
 func TestUndoneTransactionLeavesNothing(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
-		m.announce(t, t.Context(), order(created, 1), mailer)
+	onBothEngines(t, func(t *testing.T, m module) {
+		m.publish(t, t.Context(), order(created, 1), mailer)
 		var undone events.Event
 		err := m.write(t.Context(), func(ctx context.Context) error {
 			e := order(created, 2)
 			require.NoError(t, m.Append(ctx, e, []string{mailer, counter}, func([]events.Delivery) { t.Error("told of what was undone") }))
 			undone = *e
-			return errOwn
+			return errModule
 		})
-		require.ErrorIs(t, err, errOwn)
+		require.ErrorIs(t, err, errModule)
 		require.Len(t, m.open(t, t.Context()), 1)
 		require.Len(t, m.list(t, t.Context(), events.Filter{}), 1)
 		gone, err := m.Event(t.Context(), undone.ID)
@@ -79,9 +79,9 @@ func TestUndoneTransactionLeavesNothing(t *testing.T) {
 		require.Nil(t, gone)
 
 		next := order(created, 3)
-		told := m.announce(t, t.Context(), next, mailer)
+		committed := m.publish(t, t.Context(), next, mailer)
 		require.Greater(t, next.ID, undone.ID, "an id that was handed out does not come again")
-		require.Greater(t, told[0].ID, int64(1))
+		require.Greater(t, committed[0].ID, int64(1))
 	})
 }
 
@@ -90,8 +90,8 @@ func TestAppendOutsideATransaction(t *testing.T) {
 	m, other := openModule(t, t.TempDir()), newModule(t, "user", t.TempDir())
 	require.NoError(t, other.db.Open(t.Context()))
 	defer other.db.Close(t.Context())
-	require.ErrorContains(t, m.Append(t.Context(), order(created, 1), nil, ignore), "not inside a transaction of this database")
-	err := other.write(t.Context(), func(ctx context.Context) error { return m.Append(ctx, order(created, 1), nil, ignore) })
+	require.ErrorContains(t, m.Append(t.Context(), order(created, 1), nil, ignoreDeliveries), "not inside a transaction of this database")
+	err := other.write(t.Context(), func(ctx context.Context) error { return m.Append(ctx, order(created, 1), nil, ignoreDeliveries) })
 	require.ErrorContains(t, err, "join a write to the storage of order")
 }
 
@@ -102,7 +102,7 @@ func TestLogsOfTwoModulesAreApart(t *testing.T) {
 	require.NoError(t, users.db.Open(t.Context()))
 	defer users.db.Close(t.Context())
 	e := order(created, 1)
-	orders.announce(t, t.Context(), e, mailer)
+	orders.publish(t, t.Context(), e, mailer)
 	require.Empty(t, users.open(t, t.Context()))
 	require.Empty(t, users.list(t, t.Context(), events.Filter{}))
 	receipt := events.Receipt{Subscriber: mailer, Event: e.ID}
@@ -111,7 +111,7 @@ func TestLogsOfTwoModulesAreApart(t *testing.T) {
 		require.NoError(t, err)
 		require.True(t, ran)
 	}
-	users.settle(t, t.Context(), events.Delivered, 1)
+	users.saveOutcomes(t, t.Context(), events.Delivered, 1)
 	require.Len(t, orders.open(t, t.Context()), 1)
 }
 
@@ -120,15 +120,15 @@ func TestLogsOfTwoModulesAreApart(t *testing.T) {
 func TestCommittedInOrder(t *testing.T) {
 	t.Parallel()
 	m := openModule(t, t.TempDir())
-	var told []events.Delivery // on the writer's goroutine only
+	var committed []events.Delivery // on the writer's goroutine only
 	var wg sync.WaitGroup
 	for caller := range 16 {
 		wg.Go(func() {
 			for n := range 25 {
 				err := m.write(t.Context(), func(ctx context.Context) error {
-					err := m.Append(ctx, order(created, caller), []string{mailer, counter}, func(ds []events.Delivery) { told = append(told, ds...) })
+					err := m.Append(ctx, order(created, caller), []string{mailer, counter}, func(ds []events.Delivery) { committed = append(committed, ds...) })
 					if n%5 == 4 {
-						return errOwn
+						return errModule
 					}
 					return err
 				})
@@ -142,18 +142,18 @@ func TestCommittedInOrder(t *testing.T) {
 	require.NoError(t, m.write(t.Context(), func(context.Context) error { return nil }))
 	open := m.open(t, t.Context())
 	require.Len(t, open, 16*20*2)
-	require.Len(t, told, len(open))
-	for i := range told {
-		require.Equal(t, open[i].ID, told[i].ID)
-		require.Equal(t, open[i].EventID, told[i].EventID)
-		require.Equal(t, told[i].EventID, told[i].Event.ID)
+	require.Len(t, committed, len(open))
+	for i := range committed {
+		require.Equal(t, open[i].ID, committed[i].ID)
+		require.Equal(t, open[i].EventID, committed[i].EventID)
+		require.Equal(t, committed[i].EventID, committed[i].Event.ID)
 		if i > 0 {
-			require.GreaterOrEqual(t, told[i].EventID, told[i-1].EventID)
+			require.GreaterOrEqual(t, committed[i].EventID, committed[i-1].EventID)
 		}
 	}
 }
 
-func TestReopenedLogGoesOn(t *testing.T) {
+func TestReopenedLogContinuesIDs(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	var lastEvent string
@@ -165,28 +165,28 @@ func TestReopenedLogGoesOn(t *testing.T) {
 		require.Equal(t, want, append([]events.Delivery{}, m.open(t, t.Context())...))
 		for n := range 10 {
 			e := order(created, n)
-			told := m.announce(t, t.Context(), e, mailer)
+			committed := m.publish(t, t.Context(), e, mailer)
 			require.Greater(t, e.ID, lastEvent)
-			require.Greater(t, told[0].ID, lastDelivery)
-			lastEvent, lastDelivery = e.ID, told[0].ID
-			told[0].Event = nil
-			want = append(want, told...)
+			require.Greater(t, committed[0].ID, lastDelivery)
+			lastEvent, lastDelivery = e.ID, committed[0].ID
+			committed[0].Event = nil
+			want = append(want, committed...)
 		}
 		require.Len(t, m.list(t, t.Context(), events.Filter{}), 10*(round+1))
 		require.NoError(t, m.db.Close(t.Context()))
 	}
 }
 
-func TestReopenedEmptyLogGoesOn(t *testing.T) {
+func TestReopenedEmptyLogContinuesIDs(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	m := newModule(t, "order", dir)
 	require.NoError(t, m.db.Open(t.Context()))
-	told := m.fill(t, t.Context(), 3, mailer)
-	m.settle(t, t.Context(), events.Delivered, 1, 2, 3)
-	more := m.announce(t, t.Context(), order(created, 4), mailer)
+	committed := m.fill(t, t.Context(), 3, mailer)
+	m.saveOutcomes(t, t.Context(), events.Delivered, 1, 2, 3)
+	more := m.publish(t, t.Context(), order(created, 4), mailer)
 	require.Equal(t, int64(4), more[0].ID, "an id of this process does not come again, though no row is left")
-	m.settle(t, t.Context(), events.Delivered, 4)
+	m.saveOutcomes(t, t.Context(), events.Delivered, 4)
 	n, err := m.Forget(t.Context(), time.Now().Add(time.Hour), 100)
 	require.NoError(t, err)
 	require.Equal(t, 4, n)
@@ -199,27 +199,27 @@ func TestReopenedEmptyLogGoesOn(t *testing.T) {
 	require.NoError(t, m.db.Close(t.Context()))
 	m = openModule(t, dir)
 	e := order(created, 5)
-	m.announce(t, t.Context(), e, mailer)
-	require.Greater(t, e.ID, told[2].EventID)
+	m.publish(t, t.Context(), e, mailer)
+	require.Greater(t, e.ID, committed[2].EventID)
 	require.Equal(t, "f", e.ID[:1], "ids go on beyond those of events that are gone")
 }
 
-func TestCountersGoOnFromWhatWasThereAtOpen(t *testing.T) {
+func TestIDsAreLoadedAtOpen(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	m := newModule(t, "order", dir)
 	require.NoError(t, m.db.Open(t.Context()))
-	told := m.fill(t, t.Context(), 3, mailer)
+	committed := m.fill(t, t.Context(), 3, mailer)
 	require.NoError(t, m.db.Close(t.Context()))
 
 	m = openModule(t, dir)
 	require.Len(t, m.open(t, t.Context()), 3)
-	m.settle(t, t.Context(), events.Delivered, ids(told)...)
+	m.saveOutcomes(t, t.Context(), events.Delivered, ids(committed)...)
 	_, err := m.Forget(t.Context(), time.Now().Add(time.Hour), 100)
 	require.NoError(t, err)
 	e := order(created, 4)
-	require.Equal(t, int64(4), m.announce(t, t.Context(), e, mailer)[0].ID, "the relay has read up to 3")
-	require.Greater(t, e.ID, told[2].EventID)
+	require.Equal(t, int64(4), m.publish(t, t.Context(), e, mailer)[0].ID, "the relay has read up to 3")
+	require.Greater(t, e.ID, committed[2].EventID)
 }
 
 func TestCountersThatCannotBeRead(t *testing.T) {
@@ -239,7 +239,9 @@ func TestAppendThatTheDatabaseRefuses(t *testing.T) {
 		m := openModule(t, t.TempDir())
 		require.NoError(t, m.exec(t.Context(), fmt.Sprintf(
 			`CREATE TRIGGER no BEFORE INSERT ON %s BEGIN SELECT raise(ABORT, 'no'); END`, table)))
-		err := m.write(t.Context(), func(ctx context.Context) error { return m.Append(ctx, order(created, 1), []string{mailer}, ignore) })
+		err := m.write(t.Context(), func(ctx context.Context) error {
+			return m.Append(ctx, order(created, 1), []string{mailer}, ignoreDeliveries)
+		})
 		require.ErrorContains(t, err, text)
 		require.Empty(t, m.list(t, t.Context(), events.Filter{}))
 	}
@@ -263,7 +265,7 @@ func TestClosedDatabase(t *testing.T) {
 	require.ErrorContains(t, err, "retry deliveries: ")
 	_, err = m.Drop(ctx, events.Filter{})
 	require.ErrorContains(t, err, "drop deliveries: ")
-	_, err = m.Replay(ctx, mailer, "r", nil, events.Filter{}, ignore)
+	_, err = m.Replay(ctx, mailer, "r", nil, events.Filter{}, ignoreDeliveries)
 	require.ErrorContains(t, err, "replay events: ")
 	_, err = m.Forget(ctx, time.Now(), 1)
 	require.ErrorContains(t, err, "forget events: ")
@@ -276,7 +278,7 @@ func TestClosedDatabase(t *testing.T) {
 }
 
 func TestReadsInsideATransactionAreRefused(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
+	onBothEngines(t, func(t *testing.T, m module) {
 		err := m.write(t.Context(), func(ctx context.Context) error {
 			_, err := m.List(ctx, events.Filter{})
 			return err

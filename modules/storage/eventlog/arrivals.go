@@ -14,17 +14,17 @@ import (
 
 var (
 	// On PostgreSQL it takes its locks in one order, so that two nodes with overlapping batches cannot deadlock.
-	insertArrival = inletSQL.perEngine(
+	insertInletReceipts = inletSQL.perEngine(
 		`INSERT INTO holon_inlet_receipts (inlet, source, id, stored_at) VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING`,
 		`INSERT INTO holon_inlet_receipts (inlet, source, id, stored_at)
 			SELECT inlet, source, id, $4::bigint FROM unnest($1::text[], $2::text[], $3::text[]) AS r (inlet, source, id)
 			ORDER BY inlet COLLATE "C", source COLLATE "C", id COLLATE "C" ON CONFLICT DO NOTHING RETURNING inlet, source, id`)
-	deleteArrivals = inletSQL.both(`DELETE FROM holon_inlet_receipts WHERE (inlet, source, id) IN
+	deleteInletReceipts = inletSQL.both(`DELETE FROM holon_inlet_receipts WHERE (inlet, source, id) IN
 		(SELECT inlet, source, id FROM holon_inlet_receipts WHERE stored_at < $1 ORDER BY stored_at LIMIT $2)`)
 )
 
-// appendArrivals is appendShared for many events. The server calls nextval after it has sorted.
-const appendArrivals = `WITH batch AS (
+// insertArrivalEvents is appendWithCommit for many events. The server calls nextval after it has sorted.
+const insertArrivalEvents = `WITH batch AS (
 		SELECT * FROM unnest($1::text[], $2::text[], $3::text[], $4::bigint[], $5::bigint[], $6::bigint[], $7::text[], $8::text[], $9::text[],
 			$10::bytea[], $11::bigint[], $12::text[])
 		WITH ORDINALITY AS b (id, topic, key, version, schema, time, trace, cause, subscribers, data, shard, reason, place)
@@ -38,7 +38,7 @@ const appendArrivals = `WITH batch AS (
 // Arrivals keeps the receipts of a module's inlets, and writes their events into its Log. It is for the kernel.
 type Arrivals struct {
 	db         *database
-	ids        *eventIDs
+	ids        *eventIDGenerator
 	deliveries *deliveryWriter
 	events     *eventStore
 	queries    *storage.Queries[statements]
@@ -47,7 +47,7 @@ type Arrivals struct {
 // NewArrivals adds the table of receipts to the database of a log. It must be called before db is opened. The table has migrations of its
 // own, so a release that does not know it ignores it.
 func NewArrivals(db *storage.DB, log *Log) *Arrivals {
-	attach(db, "holon_inlet", "arrivals")
+	attachMigrations(db, "holon_inlet", "arrivals")
 	queries := storage.BindLoose(db, func(ctx context.Context, db storage.DBTX) (statements, error) {
 		return inletSQL.prepare(ctx, db, log.db.shared)
 	})
@@ -56,29 +56,29 @@ func NewArrivals(db *storage.DB, log *Log) *Arrivals {
 
 // Receive is that of [events.ArrivalLog]. On a server it takes two round trips.
 func (s *Arrivals) Receive(ctx context.Context, batch []*events.Arrival, committed func(*events.Arrival, []events.Delivery)) error {
-	addReceipts, appendEvents := s.addReceipts, s.appendEvents
+	addReceipts, appendEvents := s.addReceiptsSQLite, s.appendEventsSQLite
 	if s.db.shared {
-		addReceipts, appendEvents = s.addSharedReceipts, s.appendSharedEvents
+		addReceipts, appendEvents = s.addReceiptsPostgres, s.appendEventsPostgres
 	}
 	return s.queries.Write(ctx, func(ctx context.Context, q statements) error {
 		if err := addReceipts(ctx, q, batch); err != nil {
 			return fmt.Errorf("write the receipts of an inlet: %w", err)
 		}
-		fresh := slices.DeleteFunc(slices.Clone(batch), func(a *events.Arrival) bool { return !a.New })
-		if len(fresh) == 0 {
+		newArrivals := slices.DeleteFunc(slices.Clone(batch), func(a *events.Arrival) bool { return !a.New })
+		if len(newArrivals) == 0 {
 			return nil
 		}
-		return appendEvents(ctx, fresh, committed)
+		return appendEvents(ctx, newArrivals, committed)
 	})
 }
 
-func (s *Arrivals) addReceipts(ctx context.Context, q statements, batch []*events.Arrival) error {
+func (s *Arrivals) addReceiptsSQLite(ctx context.Context, q statements, batch []*events.Arrival) error {
 	now := s.db.now().UnixMicro()
 	for _, a := range batch {
 		if a.New = a.ID == ""; a.New {
 			continue
 		}
-		n, err := q.execCount(ctx, insertArrival, a.Inlet, a.Source, a.ID, now)
+		n, err := q.execCount(ctx, insertInletReceipts, a.Inlet, a.Source, a.ID, now)
 		if a.New = n > 0; err != nil {
 			return err
 		}
@@ -86,7 +86,7 @@ func (s *Arrivals) addReceipts(ctx context.Context, q statements, batch []*event
 	return nil
 }
 
-func (s *Arrivals) addSharedReceipts(ctx context.Context, q statements, batch []*events.Arrival) error {
+func (s *Arrivals) addReceiptsPostgres(ctx context.Context, q statements, batch []*events.Arrival) error {
 	var inlets, sources, ids []string
 	first := make(map[[3]string]*events.Arrival, len(batch)) // a message may come twice in a batch
 	for _, a := range batch {
@@ -95,28 +95,28 @@ func (s *Arrivals) addSharedReceipts(ctx context.Context, q statements, batch []
 			first[receipt], inlets, sources, ids = a, append(inlets, a.Inlet), append(sources, a.Source), append(ids, a.ID)
 		}
 	}
-	added, err := all(ctx, q[insertArrival], scanReceipt, inlets, sources, ids, s.db.now().UnixMicro())
+	added, err := queryAll(ctx, q[insertInletReceipts], scanReceiptKey, inlets, sources, ids, s.db.now().UnixMicro())
 	for _, receipt := range added {
 		first[receipt].New = true
 	}
 	return err
 }
 
-func (s *Arrivals) appendEvents(ctx context.Context, fresh []*events.Arrival, committed func(*events.Arrival, []events.Delivery)) error {
+func (s *Arrivals) appendEventsSQLite(ctx context.Context, batch []*events.Arrival, committed func(*events.Arrival, []events.Delivery)) error {
 	q, err := s.db.Within(ctx)
 	if err != nil {
 		return err
 	}
-	for _, a := range fresh {
-		before := s.deliveries.last
+	for _, a := range batch {
+		previousID := s.deliveries.lastID
 		err := s.events.Append(ctx, &a.Event, a.Subscribers, func(deliveries []events.Delivery) {
 			if a.Reason != "" {
 				deliveries = nil
 			}
 			committed(a, deliveries)
 		})
-		for id := before + 1; err == nil && a.Reason != "" && id <= s.deliveries.last; id++ {
-			err = s.events.markRefused(ctx, q, &events.Outcome{ID: id, State: events.Parked, Reason: a.Reason})
+		for id := previousID + 1; err == nil && a.Reason != "" && id <= s.deliveries.lastID; id++ {
+			err = s.events.saveFailure(ctx, q, &events.Outcome{ID: id, State: events.Parked, Reason: a.Reason})
 		}
 		if err != nil {
 			return err
@@ -125,30 +125,30 @@ func (s *Arrivals) appendEvents(ctx context.Context, fresh []*events.Arrival, co
 	return nil
 }
 
-func (s *Arrivals) appendSharedEvents(ctx context.Context, fresh []*events.Arrival, committed func(*events.Arrival, []events.Delivery)) error {
-	for _, a := range fresh {
-		a.Event.ID = s.ids.nextEvent()
+func (s *Arrivals) appendEventsPostgres(ctx context.Context, batch []*events.Arrival, committed func(*events.Arrival, []events.Delivery)) error {
+	for _, a := range batch {
+		a.Event.ID = s.ids.next()
 	}
 	type arrival = *events.Arrival
-	err := storage.WithCommit(ctx, postgres.Last{SQL: appendArrivals, Proof: proveEvent, Proven: []any{fresh[0].Event.ID}, Args: []any{
-		column(fresh, func(a arrival) string { return a.Event.ID }),
-		column(fresh, func(a arrival) string { return a.Event.Topic }),
-		column(fresh, func(a arrival) string { return a.Event.Key }),
-		column(fresh, func(a arrival) int64 { return a.Event.Version }),
-		column(fresh, func(a arrival) int64 { return int64(a.Event.Schema) }),
-		column(fresh, func(a arrival) int64 { return a.Event.Time.UnixMicro() }),
-		column(fresh, func(a arrival) string { return a.Event.Trace }),
-		column(fresh, func(a arrival) string { return a.Event.Cause }),
-		column(fresh, func(a arrival) string { return strings.Join(a.Subscribers, ",") }),
-		column(fresh, func(a arrival) []byte { return a.Event.Data }),
-		column(fresh, func(a arrival) int64 { return events.ShardOf(a.Event.Key) }),
-		column(fresh, func(a arrival) string { return a.Reason }),
+	err := storage.WithCommit(ctx, postgres.Last{SQL: insertArrivalEvents, Proof: probeEvent, Proven: []any{batch[0].Event.ID}, Args: []any{
+		column(batch, func(a arrival) string { return a.Event.ID }),
+		column(batch, func(a arrival) string { return a.Event.Topic }),
+		column(batch, func(a arrival) string { return a.Event.Key }),
+		column(batch, func(a arrival) int64 { return a.Event.Version }),
+		column(batch, func(a arrival) int64 { return int64(a.Event.Schema) }),
+		column(batch, func(a arrival) int64 { return a.Event.Time.UnixMicro() }),
+		column(batch, func(a arrival) string { return a.Event.Trace }),
+		column(batch, func(a arrival) string { return a.Event.Cause }),
+		column(batch, func(a arrival) string { return strings.Join(a.Subscribers, ",") }),
+		column(batch, func(a arrival) []byte { return a.Event.Data }),
+		column(batch, func(a arrival) int64 { return events.ShardOf(a.Event.Key) }),
+		column(batch, func(a arrival) string { return a.Reason }),
 	}})
 	if err != nil {
 		return err
 	}
 	return storage.AfterCommit(ctx, func() {
-		for _, a := range fresh {
+		for _, a := range batch {
 			var deliveries []events.Delivery
 			for i := 0; a.Reason == "" && i < len(a.Subscribers); i++ {
 				deliveries = append(deliveries, events.Delivery{EventID: a.Event.ID, Key: a.Event.Key, Subscriber: a.Subscribers[i]})
@@ -162,7 +162,7 @@ func (s *Arrivals) appendSharedEvents(ctx context.Context, fresh []*events.Arriv
 func (s *Arrivals) ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error) {
 	var n int64
 	err := s.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) (err error) {
-		n, err = q.execCount(ctx, deleteArrivals, before.UnixMicro(), limit)
+		n, err = q.execCount(ctx, deleteInletReceipts, before.UnixMicro(), limit)
 		return err
 	})
 	if err != nil {

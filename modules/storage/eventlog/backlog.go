@@ -17,23 +17,23 @@ import (
 var (
 	selectBacklog = logSQL.sqlite(`SELECT b.subscriber, b.open, b.replays, b.parked, e.time
 		FROM (` + backlogColumns + ` FROM deliveries GROUP BY subscriber) b LEFT JOIN events e ON e.id = b.oldest ORDER BY b.subscriber`)
-	selectFirstCounted = logSQL.postgres(`SELECT id FROM ` + countedRows + ` ORDER BY id LIMIT $4`)
-	countShared        = logSQL.postgres(`SELECT b.subscriber, b.open, b.replays, b.parked, (SELECT time FROM events WHERE id = b.oldest)
+	selectFirstCountedIDs   = logSQL.postgres(`SELECT id FROM ` + countedRows + ` ORDER BY id LIMIT $4`)
+	selectBacklogAboveFloor = logSQL.postgres(`SELECT b.subscriber, b.open, b.replays, b.parked, (SELECT time FROM events WHERE id = b.oldest)
 		FROM (` + backlogColumns + ` FROM ` + countedRows + ` GROUP BY subscriber) AS b ORDER BY b.subscriber`)
 )
 
 const (
 	// countedRows are the deliveries with the ids $2, and those above $1. If the epoch $3 is over they are all deliveries.
 	countedRows = `(SELECT d.* FROM json_array_elements_text($2::json) AS value, LATERAL (
-				SELECT id, event, subscriber, replay, parked FROM deliveries WHERE ` + hasID + `
-			) AS d WHERE $3 = (SELECT ` + epochNow + `)
+				SELECT id, event, subscriber, replay, parked FROM deliveries WHERE ` + idEqualsValue + `
+			) AS d WHERE $3 = (SELECT ` + currentEpoch + `)
 		UNION ALL (SELECT id, event, subscriber, replay, parked FROM deliveries
-			WHERE id > (SELECT CASE WHEN $3 = ` + epochNow + ` THEN $1::bigint ELSE 0 END) ORDER BY id LIMIT (SELECT $4::bigint))
+			WHERE id > (SELECT CASE WHEN $3 = ` + currentEpoch + ` THEN $1::bigint ELSE 0 END) ORDER BY id LIMIT (SELECT $4::bigint))
 		) AS deliveries`
-	// maxBelow is how many deliveries a count looks up by id. More of them hold the floor back.
-	maxBelow = 1000
-	// recountEvery is how often a count reads from the start all the same, for rows that somebody has loaded with SQL.
-	recountEvery = time.Minute
+	// maxIDsBelowFloor is how many deliveries a count looks up by id. More of them hold the floor back.
+	maxIDsBelowFloor = 1000
+	// fullCountInterval is how often a count reads from the start all the same, for rows that somebody has loaded with SQL.
+	fullCountInterval = time.Minute
 )
 
 const backlogColumns = `SELECT subscriber, count(*) FILTER (WHERE parked = 0) AS open,
@@ -46,38 +46,38 @@ type backlogCounter struct {
 
 	mu sync.Mutex
 	// Of the deliveries up to id, only those in below can still be there in the epoch. since is when id was 0.
-	epoch string
-	id    int64
-	below []int64
-	since time.Time
+	epoch         string
+	floor         int64
+	idsBelowFloor []int64
+	resetAt       time.Time
 }
 
-// countShared counts the backlog of a shared log.
-func (l *backlogCounter) countShared(ctx context.Context, q statements) ([]events.Backlog, error) {
-	horizon, epoch := l.horizon.now()
-	l.mu.Lock()
-	if epoch != l.epoch || time.Since(l.since) >= recountEvery {
-		l.epoch, l.id, l.below, l.since = epoch, 0, nil, time.Now()
+// count counts the backlog of a shared log.
+func (c *backlogCounter) count(ctx context.Context, q statements) ([]events.Backlog, error) {
+	horizon, epoch := c.horizon.current()
+	c.mu.Lock()
+	if epoch != c.epoch || time.Since(c.resetAt) >= fullCountInterval {
+		c.epoch, c.floor, c.idsBelowFloor, c.resetAt = epoch, 0, nil, time.Now()
 	}
-	floor, below := l.id, l.below
-	l.mu.Unlock()
+	floor, below := c.floor, c.idsBelowFloor
+	c.mu.Unlock()
 	if horizon > floor {
-		first, err := all(ctx, q[selectFirstCounted], scanOne[int64], floor, list(below), epoch, maxBelow)
+		first, err := queryAll(ctx, q[selectFirstCountedIDs], scanValue[int64], floor, jsonArray(below), epoch, maxIDsBelowFloor)
 		if err != nil {
 			return nil, err
 		}
-		if floor = horizon; len(first) == maxBelow {
-			floor = min(floor, first[maxBelow-1])
+		if floor = horizon; len(first) == maxIDsBelowFloor {
+			floor = min(floor, first[maxIDsBelowFloor-1])
 		}
 		n, _ := slices.BinarySearch(first, floor+1)
 		below = first[:n]
-		l.mu.Lock()
-		if epoch == l.epoch {
-			l.id, l.below = floor, below
+		c.mu.Lock()
+		if epoch == c.epoch {
+			c.floor, c.idsBelowFloor = floor, below
 		}
-		l.mu.Unlock()
+		c.mu.Unlock()
 	}
-	return all(ctx, q[countShared], scanBacklog, floor, list(below), epoch, math.MaxInt64)
+	return queryAll(ctx, q[selectBacklogAboveFloor], scanBacklog, floor, jsonArray(below), epoch, math.MaxInt64)
 }
 
 func scanBacklog(r row, b *events.Backlog) error {

@@ -24,7 +24,7 @@ func BenchmarkAppend(b *testing.B) {
 			b.ReportAllocs()
 			together(b, func(ctx context.Context, n int64) error {
 				e := order(created, int(n))
-				return m.write(ctx, func(ctx context.Context) error { return m.Append(ctx, e, subscribers, ignore) })
+				return m.write(ctx, func(ctx context.Context) error { return m.Append(ctx, e, subscribers, ignoreDeliveries) })
 			})
 		})
 	}

@@ -28,12 +28,12 @@ func newHistory(t *testing.T) *history {
 }
 
 // open opens the two stores, and starts billing.
-func (h *history) open(order, billing string) *firm {
+func (h *history) open(order, billing string) *modulePair {
 	h.t.Helper()
 	h.now = h.now.Add(10 * time.Minute)
 	f, now := openStores(h.t, order, billing), h.now
 	eventlog.SetClock(f.order.Log, func() time.Time { return now })
-	f.listen(h.t)
+	f.startConsumer(h.t)
 	return f
 }
 
@@ -41,7 +41,7 @@ func (h *history) open(order, billing string) *firm {
 func (h *history) run(order, billing string, version int64, keys ...string) {
 	h.t.Helper()
 	f := h.open(order, billing)
-	f.deliver(h.t, f.local)
+	f.startOutbox(h.t, f.local)
 	// The relay compares before it delivers, so the comparison is over once this change has arrived.
 	f.change(h.t, version, keys...)
 	reply, err := f.local.Ask(h.t.Context(), bills.Name, events.ReconcileRequest{})
@@ -97,11 +97,11 @@ func TestBranchesAtTheSameTime(t *testing.T) {
 	order, billing := t.TempDir(), t.TempDir()
 	h.run(order, billing, 1, "a")
 	f, between := h.open(order, h.backup(billing)), h.now
-	f.deliver(t, mute{f.local})
+	f.startOutbox(t, publishOnly{f.local})
 	f.change(t, 1, "before")
 	f.box.Stop() // to set the clock; the file stays open, so the log notes no gap here
 	eventlog.SetClock(f.order.Log, func() time.Time { return between.Add(time.Hour) })
-	f.deliver(t, mute{f.local})
+	f.startOutbox(t, publishOnly{f.local})
 	f.change(t, 1, "after")
 	f.close(t)
 
@@ -134,7 +134,7 @@ func TestInterruptedCorrection(t *testing.T) {
 	h.run(order, billing, 1, "b")
 	f := h.open(t.TempDir(), billing)
 	stop := stopAfterForget{f.local, make(chan struct{})}
-	f.deliver(t, stop)
+	f.startOutbox(t, stop)
 	<-stop.forgot
 	require.Empty(t, f.billing.parts(t))
 	f.close(t)
@@ -150,8 +150,8 @@ func TestRestartBeforeComparison(t *testing.T) {
 	restored := h.backup(billing)
 	h.run(order, billing, 1, "missed")
 	f := h.open(order, restored)
-	f.deliver(t, mute{f.local})
-	f.announce(t, 1, "new")
+	f.startOutbox(t, publishOnly{f.local})
+	f.publish(t, 1, "new")
 	require.Eventually(t, func() bool { return f.billing.parts(t)["new"] == 1 }, 10*time.Second, 5*time.Millisecond)
 	f.close(t)
 	h.run(order, restored, 1, "last")
@@ -166,10 +166,10 @@ func TestCorrectionByAnotherLog(t *testing.T) {
 	f.change(t, 1, "a", "b")
 
 	empty := openStores(t, t.TempDir(), t.TempDir())
-	empty.listen(t)
-	empty.deliver(t, f.local)
-	empty.announce(t, 1, "of the empty store")
+	empty.startConsumer(t)
+	empty.startOutbox(t, f.local)
+	empty.publish(t, 1, "of the empty store")
 	require.Eventually(t, func() bool { return f.billing.parts(t)["of the empty store"] == 1 }, 10*time.Second, 5*time.Millisecond)
 	empty.close(t)
-	f.agree(t)
+	f.awaitAgreement(t)
 }

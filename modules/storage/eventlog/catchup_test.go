@@ -13,7 +13,7 @@ import (
 
 // TestSubscriberOfALaterRelease gets what was announced by releases that did not know it, in its order with what is open.
 func TestSubscriberOfALaterRelease(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
+	onBothEngines(t, func(t *testing.T, m module) {
 		ctx := t.Context()
 		topics, since := []string{created}, map[string]time.Time{created: time.Now().Add(-time.Minute)}
 		lacks := func() bool {
@@ -23,8 +23,8 @@ func TestSubscriberOfALaterRelease(t *testing.T) {
 		}
 		require.False(t, lacks())
 		first, second := order(created, 1), order(created, 1)
-		m.announce(t, ctx, first, mailer)
-		m.announce(t, ctx, second, counter)
+		m.publish(t, ctx, first, mailer)
+		m.publish(t, ctx, second, counter)
 		require.True(t, lacks())
 		n, err := m.CatchUp(ctx, counter, since)
 		require.NoError(t, err)
@@ -44,7 +44,7 @@ func TestSubscriberOfALaterRelease(t *testing.T) {
 func TestEventThatIsLateForALaterSubscriber(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	p := onServer(t, "order")
+	p := postgresParams(t, "order")
 	p.Dir = t.TempDir()
 	m := moduleWith(t, p)
 	ctx := t.Context()
@@ -56,8 +56,8 @@ func TestEventThatIsLateForALaterSubscriber(t *testing.T) {
 		return lacks
 	}
 	require.NoError(t, m.write(ctx, func(within context.Context) error {
-		err := m.Append(within, order(created, 1), []string{mailer}, ignore)
-		m.announce(t, ctx, order(created, 2), counter)
+		err := m.Append(within, order(created, 1), []string{mailer}, ignoreDeliveries)
+		m.publish(t, ctx, order(created, 2), counter)
 		require.False(t, lacks())
 		return err
 	}))
@@ -65,14 +65,14 @@ func TestEventThatIsLateForALaterSubscriber(t *testing.T) {
 }
 
 func TestRejoinAfterALongAbsence(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
+	onBothEngines(t, func(t *testing.T, m module) {
 		ctx := t.Context()
 		began, missed, err := m.Rejoin(ctx, counter, created, time.Hour)
 		require.NoError(t, err)
 		require.Zero(t, missed)
-		m.announce(t, ctx, order(created, 1), counter)
+		m.publish(t, ctx, order(created, 1), counter)
 		lacked := order(created, 2)
-		m.announce(t, ctx, lacked, mailer)
+		m.publish(t, ctx, lacked, mailer)
 
 		rejoin := func(after time.Duration) (since, missed time.Time) {
 			eventlog.SetClock(m.Log, func() time.Time { return began.Add(after) })
@@ -94,7 +94,7 @@ func TestRejoinAfterALongAbsence(t *testing.T) {
 
 // TestATopicThatOnlySomeReplicasHave holds that the other replicas do not move the note past its events.
 func TestATopicThatOnlySomeReplicasHave(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
+	onBothEngines(t, func(t *testing.T, m module) {
 		const added = "order.added"
 		ctx, since := t.Context(), make(map[string]time.Time)
 		for _, topic := range []string{created, added} {
@@ -102,7 +102,7 @@ func TestATopicThatOnlySomeReplicasHave(t *testing.T) {
 			require.NoError(t, err)
 			since[topic] = from
 		}
-		m.announce(t, ctx, order(added, 1), mailer)
+		m.publish(t, ctx, order(added, 1), mailer)
 		eventlog.SetClock(m.Log, func() time.Time { return time.Now().Add(5 * time.Minute) })
 		lacks := func(topics ...string) bool {
 			lacks, err := m.Lacks(ctx, counter, topics)
@@ -120,14 +120,14 @@ func TestATopicThatOnlySomeReplicasHave(t *testing.T) {
 
 // TestCatchUpLetsWritersPass holds that a catch-up which cannot get its lock keeps no announcement waiting behind it.
 func TestCatchUpLetsWritersPass(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
+	onBothEngines(t, func(t *testing.T, m module) {
 		if !m.Shared() {
 			t.Skip("a file has one writer")
 		}
 		ctx := t.Context()
 		_, _, err := m.Rejoin(ctx, counter, created, time.Hour)
 		require.NoError(t, err)
-		m.announce(t, ctx, order(created, 1), mailer)
+		m.publish(t, ctx, order(created, 1), mailer)
 		since := map[string]time.Time{created: time.Now().Add(-time.Minute)}
 		caughtUp := make(chan error, 1)
 		require.NoError(t, m.write(ctx, func(holding context.Context) error {
@@ -146,7 +146,7 @@ func TestCatchUpLetsWritersPass(t *testing.T) {
 				return m.count(t, ctx, `SELECT count(*) FROM pg_locks WHERE NOT granted AND relation = 'deliveries'::regclass
 					AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`) > 0
 			}, time.Minute, 5*time.Millisecond)
-			m.announce(t, ctx, order(created, 2), counter)
+			m.publish(t, ctx, order(created, 2), counter)
 			require.Empty(t, caughtUp)
 			return nil
 		}))

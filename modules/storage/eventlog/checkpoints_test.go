@@ -16,14 +16,14 @@ import (
 	"holon/transport/events"
 )
 
-// openOnServer opens a firm with the named modules on a server, and the other one in a file.
-func openOnServer(t *testing.T, names ...string) *firm {
+// openOnPostgres opens a firm with the named modules on a server, and the other one in a file.
+func openOnPostgres(t *testing.T, names ...string) *modulePair {
 	t.Helper()
 	place := func(name string) module {
 		if !slices.Contains(names, name) {
 			return newModule(t, name, t.TempDir())
 		}
-		p := onServer(t, name)
+		p := postgresParams(t, name)
 		p.Dir = t.TempDir()
 		return moduleWith(t, p)
 	}
@@ -57,8 +57,8 @@ func (m module) snapshot(t *testing.T) (restore func()) {
 	}
 }
 
-// TestServerGoesBack takes one module's data back while both run, and has new events come before anybody has noticed.
-func TestServerGoesBack(t *testing.T) {
+// TestPostgresIsRestored takes one module's data back while both run, and has new events come before anybody has noticed.
+func TestPostgresIsRestored(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
@@ -73,10 +73,10 @@ func TestServerGoesBack(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := openOnServer(t, c.onServer...)
+			f := openOnPostgres(t, c.onServer...)
 			defer f.close(t)
-			f.listen(t)
-			f.deliver(t, f.local)
+			f.startConsumer(t)
+			f.startOutbox(t, f.local)
 			f.change(t, 1, "a", "b")
 			restore := map[string]module{"order": f.order, "billing": f.billing}[c.back].snapshot(t)
 			many := make([]string, 600) // more than are compared at once
@@ -95,45 +95,45 @@ func TestServerGoesBack(t *testing.T) {
 func TestLostEventWithEarlierID(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	f := openOnServer(t, "order")
+	f := openOnPostgres(t, "order")
 	defer f.close(t)
 	eventlog.SetClock(f.order.Log, func() time.Time { return time.Now().Add(-20 * time.Second) })
-	f.listen(t)
-	f.deliver(t, f.local)
+	f.startConsumer(t)
+	f.startOutbox(t, f.local)
 	require.NoError(t, f.order.exec(t.Context(), `INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data)
-		VALUES ($1, 'order.other', '', 0, 0, 0, '', '', '', '')`, eventlog.Bound(time.Now())))
+		VALUES ($1, 'order.other', '', 0, 0, 0, '', '', '', '')`, eventlog.MinIDAt(time.Now())))
 	restore := f.order.snapshot(t)
 	f.change(t, 1, "lost")
 	restore()
-	f.agree(t)
+	f.awaitAgreement(t)
 	require.Empty(t, f.billing.parts(t))
 }
 
-// TestDeliveryIDsComeAgain has the server go back while a delivery is in flight. What became of that one says nothing of the delivery
+// TestDeliveryIDsAreReused has the server go back while a delivery is in flight. What became of that one says nothing of the delivery
 // that gets its id, nor of itself, if it is open again: its effect may have gone back too.
-func TestDeliveryIDsComeAgain(t *testing.T) {
+func TestDeliveryIDsAreReused(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	f := openOnServer(t, "order")
+	f := openOnPostgres(t, "order")
 	defer f.close(t)
-	f.listen(t)
+	f.startConsumer(t)
 	arrived, release := make(chan string, 100), make(chan struct{})
 	answer := sync.OnceFunc(func() { close(release) })
 	defer answer()
-	f.deliver(t, publishing(func(messages ...*message.Message) error {
+	f.startOutbox(t, publisherFunc(func(messages ...*message.Message) error {
 		for _, m := range messages {
 			arrived <- m.Metadata["subject"]
 		}
 		<-release
 		return nil
 	}))
-	f.announce(t, 1, "kept")
+	f.publish(t, 1, "kept")
 	require.Equal(t, "kept", <-arrived)
 	restore := f.order.snapshot(t)
-	f.announce(t, 1, "lost")
+	f.publish(t, 1, "lost")
 	require.Equal(t, "lost", <-arrived)
 	restore()
-	f.announce(t, 1, "new")
+	f.publish(t, 1, "new")
 	answer()
 	require.Eventually(t, func() bool { return len(f.order.open(t, t.Context())) == 0 }, 20*time.Second, 10*time.Millisecond)
 	require.Empty(t, f.order.list(t, t.Context(), events.Filter{State: events.Parked}))
@@ -148,7 +148,7 @@ func TestDeliveryIDsComeAgain(t *testing.T) {
 func TestHalfLoadedLogHasNoEpoch(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	r := startRelay(t, onServer(t, "order"), newSide())
+	r := startRelay(t, postgresParams(t, "order"), newSubscriberSide())
 	before, err := r.Epoch(t.Context())
 	require.NoError(t, err)
 	require.NoError(t, r.exec(t.Context(), "ALTER TABLE events DROP CONSTRAINT events_pkey"))

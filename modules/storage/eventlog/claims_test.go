@@ -53,9 +53,9 @@ func TestJobRunsOnOneNode(t *testing.T) {
 		}
 		return ctx.Err()
 	}, func(context.Context, counted) error { effects.Add(1); return nil })
-	p := onServer(t, "stats")
+	p := postgresParams(t, "stats")
 	first, second := startReplica(t, p, s, handler), startReplica(t, p, s, handler)
-	r := startRelay(t, onServer(t, "order"), publishing(func(messages ...*message.Message) error {
+	r := startRelay(t, postgresParams(t, "order"), publisherFunc(func(messages ...*message.Message) error {
 		defer answers.Add(1)
 		if runs.Load() > 0 {
 			return second.Publish(counter, messages...)
@@ -74,11 +74,11 @@ func TestJobRunsOnOneNode(t *testing.T) {
 	require.Equal(t, []int64{1, 1}, []int64{runs.Load(), effects.Load()})
 }
 
-// TestClaimRunsOut lets another holder have a job whose holder has not come back, and only then.
-func TestClaimRunsOut(t *testing.T) {
+// TestClaimExpires lets another holder have a job whose holder has not come back, and only then.
+func TestClaimExpires(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	m := startRelay(t, onServer(t, "order"), newSide())
+	m := startRelay(t, postgresParams(t, "order"), newSubscriberSide())
 	claim := func(holder string, during time.Duration) bool {
 		mine, err := m.Claim(t.Context(), events.Receipt{Subscriber: counter, Event: "e"}, holder, during)
 		require.NoError(t, err)
@@ -95,24 +95,24 @@ func TestClaimRunsOut(t *testing.T) {
 	require.Zero(t, m.module.count(t, t.Context(), "SELECT count(*) FROM holon_claims"))
 }
 
-// TestStuckHandlerOnAServer keeps one connection and no other event.
-func TestStuckHandlerOnAServer(t *testing.T) {
+// TestStuckHandlerOnPostgres keeps one connection and no other event.
+func TestStuckHandlerOnPostgres(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	stuck, release := make(chan struct{}, 10), make(chan struct{})
 	defer close(release)
 	var handled atomic.Int64
-	local := startReplica(t, onServer(t, "stats"), contract.Subscriber{Name: counter, Topics: []contract.AnyTopic{wasCounted}},
+	local := startReplica(t, postgresParams(t, "stats"), contract.Subscriber{Name: counter, Topics: []contract.AnyTopic{wasCounted}},
 		events.On(wasCounted, func(_ context.Context, c counted) error {
 			if c.Key == "bad" {
 				stuck <- struct{}{}
 				<-release
-				return errOwn
+				return errModule
 			}
 			handled.Add(1)
 			return nil
 		}))
-	r := startRelay(t, onServer(t, "order"), local)
+	r := startRelay(t, postgresParams(t, "order"), local)
 	require.NoError(t, r.exec(t.Context(), counters))
 	require.NoError(t, r.count(t.Context(), "bad", 0))
 	<-stuck

@@ -43,7 +43,7 @@ func read[T any](ctx context.Context, db *database, fn func(context.Context, sta
 
 // readAll runs a statement on a reader, and returns its rows.
 func readAll[T any](ctx context.Context, db *database, s *statement, scan func(row, *T) error, args ...any) ([]T, error) {
-	return read(ctx, db, func(ctx context.Context, q statements) ([]T, error) { return all(ctx, q[s], scan, args...) })
+	return read(ctx, db, func(ctx context.Context, q statements) ([]T, error) { return queryAll(ctx, q[s], scan, args...) })
 }
 
 // readValue runs a statement on a reader, and returns the only column of its only row.
@@ -54,8 +54,8 @@ func readValue[T any](ctx context.Context, db *database, s *statement, args ...a
 	})
 }
 
-// all returns what stmt gives for args.
-func all[T any](ctx context.Context, stmt *sql.Stmt, scan func(row, *T) error, args ...any) (out []T, err error) {
+// queryAll returns what stmt gives for args.
+func queryAll[T any](ctx context.Context, stmt *sql.Stmt, scan func(row, *T) error, args ...any) (out []T, err error) {
 	rows, err := stmt.QueryContext(ctx, args...)
 	if err != nil {
 		return nil, err
@@ -71,8 +71,8 @@ func all[T any](ctx context.Context, stmt *sql.Stmt, scan func(row, *T) error, a
 	return out, rows.Err()
 }
 
-// wrap prefixes an error with the operation that failed. It returns nil for nil.
-func wrap(err error, format string, args ...any) error {
+// wrapError prefixes an error with the operation that failed. It returns nil for nil.
+func wrapError(err error, format string, args ...any) error {
 	if err == nil {
 		return nil
 	}
@@ -100,15 +100,15 @@ func scanEvent(r row, e *events.Event) error {
 func scanDelivery(r row, d *events.Delivery) error {
 	var due int64
 	err := r.Scan(&d.ID, &d.EventID, &d.Subscriber, &d.Key, &d.Replay, &d.Attempts, &due)
-	d.Due = orZero(due)
+	d.Due = fromMicrosOrZero(due)
 	return err
 }
 
-// scanOne takes a single column.
-func scanOne[T any](r row, t *T) error { return r.Scan(t) }
+// scanValue takes a single column.
+func scanValue[T any](r row, t *T) error { return r.Scan(t) }
 
-// list is ids as the JSON that a statement takes a list in.
-func list[T string | int64 | [3]string](ids []T) string {
+// jsonArray is ids as the JSON that a statement takes a list in.
+func jsonArray[T string | int64 | [3]string](ids []T) string {
 	if len(ids) == 0 {
 		return "[]"
 	}
@@ -116,16 +116,16 @@ func list[T string | int64 | [3]string](ids []T) string {
 	return string(text)
 }
 
-// micros is how a time that may be none is stored: microseconds since 1970, 0 for none.
-func micros(t time.Time) int64 {
+// toMicrosOrZero is how a time that may be none is stored: microseconds since 1970, 0 for none.
+func toMicrosOrZero(t time.Time) int64 {
 	if t.IsZero() {
 		return 0
 	}
 	return t.UnixMicro()
 }
 
-// orZero reverses micros.
-func orZero(us int64) time.Time {
+// fromMicrosOrZero reverses micros.
+func fromMicrosOrZero(us int64) time.Time {
 	if us == 0 {
 		return time.Time{}
 	}
@@ -134,13 +134,13 @@ func orZero(us int64) time.Time {
 
 func fromMicros(us int64) time.Time { return time.UnixMicro(us).UTC() }
 
-// aheadLeast is how far in the future something is that a clock which was ahead has left.
-const aheadLeast = time.Hour
+// futureMargin is how far in the future something is that a clock which was ahead has left.
+const futureMargin = time.Hour
 
-func (l *database) future(before time.Time) time.Time {
-	now := l.now()
+func (db *database) futureThreshold(before time.Time) time.Time {
+	now := db.now()
 	if before.After(now) {
 		now = before
 	}
-	return now.Add(aheadLeast)
+	return now.Add(futureMargin)
 }

@@ -19,14 +19,14 @@ import (
 	"holon/transport/events"
 )
 
-// arrivals counts for each subscriber how many events each node has handed over.
-type arrivals struct {
+// deliveryCounts counts for each subscriber how many events each node has handed over.
+type deliveryCounts struct {
 	mu sync.Mutex
 	by map[string]map[string]int
 }
 
 // of returns a subscriber's counts by node, and their sum.
-func (a *arrivals) of(subscriber string) (byNode map[string]int, sum int) {
+func (a *deliveryCounts) of(subscriber string) (byNode map[string]int, sum int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	byNode = make(map[string]int)
@@ -37,20 +37,20 @@ func (a *arrivals) of(subscriber string) (byNode map[string]int, sum int) {
 }
 
 // await returns a subscriber's counts by node when it has got n events.
-func (a *arrivals) await(t *testing.T, subscriber string, n int) map[string]int {
+func (a *deliveryCounts) await(t *testing.T, subscriber string, n int) map[string]int {
 	t.Helper()
 	require.Eventually(t, func() bool { _, sum := a.of(subscriber); return sum >= n }, time.Minute, 5*time.Millisecond, "%s waits", subscriber)
 	byNode, _ := a.of(subscriber)
 	return byNode
 }
 
-// arrivalsFrom is the publisher of one node.
-type arrivalsFrom struct {
-	*arrivals
+// countingPublisher is the publisher of one node.
+type countingPublisher struct {
+	*deliveryCounts
 	node string
 }
 
-func (a arrivalsFrom) Publish(subscriber string, messages ...*message.Message) error {
+func (a countingPublisher) Publish(subscriber string, messages ...*message.Message) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.by == nil {
@@ -63,7 +63,7 @@ func (a arrivalsFrom) Publish(subscriber string, messages ...*message.Message) e
 	return nil
 }
 
-func (arrivalsFrom) Close() error { return nil }
+func (countingPublisher) Close() error { return nil }
 
 // openShared opens the module on one more node, which does not deliver.
 func openShared(t *testing.T, p storage.Params) module {
@@ -116,10 +116,10 @@ func TestOneDeliverer(t *testing.T) {
 		names = append(names, fmt.Sprint("stats.of_", i))
 		subscribers = append(subscribers, contract.Subscriber{Name: names[i+1]})
 	}
-	p, got := onServer(t, "order"), new(arrivals)
+	p, got := postgresParams(t, "order"), new(deliveryCounts)
 	writer := openShared(t, p)
 	for _, node := range []string{"a", "b", "c"} {
-		startOutbox(t, openShared(t, p).Log, arrivalsFrom{got, node}, subscribers...)
+		startOutbox(t, openShared(t, p).Log, countingPublisher{got, node}, subscribers...)
 	}
 	writer.awaitHeartbeats(t, 3)
 	writer.fill(t, t.Context(), n, names...)
@@ -147,13 +147,13 @@ func TestDelivererBesideEarlierRelease(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	const n = 500
-	p, got := onServer(t, "order"), new(arrivals)
+	p, got := postgresParams(t, "order"), new(deliveryCounts)
 	writer := openShared(t, p)
 	for _, node := range []string{"a", "b", "c"} {
-		startOutbox(t, openShared(t, p).Log, arrivalsFrom{got, node}, contract.Subscriber{Name: counter})
+		startOutbox(t, openShared(t, p).Log, countingPublisher{got, node}, contract.Subscriber{Name: counter})
 	}
 	old := openShared(t, p).Log
-	startOutbox(t, earlierLog{old, old}, arrivalsFrom{got, "old"}, contract.Subscriber{Name: counter, Concurrency: 64})
+	startOutbox(t, earlierLog{old, old}, countingPublisher{got, "old"}, contract.Subscriber{Name: counter, Concurrency: 64})
 	writer.awaitHeartbeats(t, 4)
 	writer.fill(t, t.Context(), n, counter)
 	got.await(t, counter, n)
@@ -169,13 +169,13 @@ func TestRoundTripsOfDelivery(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	const n = 3000
-	address, got := postgrestest.Database(t), new(arrivals)
-	writer := openShared(t, onDatabase(t, "order", address))
+	address, got := postgrestest.Database(t), new(deliveryCounts)
+	writer := openShared(t, databaseParams(t, "order", address))
 	writer.fill(t, t.Context(), n, counter, mailer)
 	link := postgrestest.StartLink(t, address, 0)
-	log := openShared(t, onDatabase(t, "order", link.Address)).Log
+	log := openShared(t, databaseParams(t, "order", link.Address)).Log
 	before := link.RoundTrips()
-	startOutbox(t, log, arrivalsFrom{got, "a"}, contract.Subscriber{Name: counter})
+	startOutbox(t, log, countingPublisher{got, "a"}, contract.Subscriber{Name: counter})
 	got.await(t, counter, n)
 	require.Eventually(t, func() bool { return len(writer.open(t, t.Context())) == n }, time.Minute, 10*time.Millisecond)
 	trips := link.RoundTrips() - before

@@ -11,12 +11,12 @@ import (
 // deliveryWriter adds single rows to the table of deliveries, and assigns their ids.
 type deliveryWriter struct {
 	db *database
-	// last is the highest id of a delivery on SQLite. It needs no lock, because it is used only while the database opens and inside write
+	// lastID is the highest id of a delivery on SQLite. It needs no lock, because it is used only while the database opens and inside write
 	// functions, which run one at a time. PostgreSQL uses the sequence delivery_ids instead.
-	last int64
-	// keeping prevents the removal of an old event while it gets a new delivery. Both operations hold it from the read that selects the events
+	lastID int64
+	// retentionMu prevents the removal of an old event while it gets a new delivery. Both operations hold it from the read that selects the events
 	// until the end of their write. It must be locked before the write, and never inside a write function.
-	keeping sync.Mutex
+	retentionMu sync.Mutex
 }
 
 var (
@@ -25,68 +25,68 @@ var (
 			VALUES (?, ?, ?, ?, ?, 0, 0, 0, '')`,
 		`INSERT INTO deliveries (id, event, subscriber, key, replay, shard, attempts, due, parked, reason)
 			VALUES ($1, $2, $3, $4, $5, $6, 0, 0, 0, '')`)
-	selectNextDelivery = logSQL.postgres(`SELECT nextval('delivery_ids')`)
-	updateChanges      = logSQL.postgres(`UPDATE desk_changes SET n = n + 1`)
-	updateDeliveryID   = logSQL.both(`UPDATE deliveries SET id = ? WHERE id = ?`)
-	deleteReplayed     = logSQL.perEngine(
-		`DELETE FROM dropped WHERE event IN (SELECT value FROM json_each($1)) AND subscriber = $2 AND `+ofOutlet,
-		`DELETE FROM dropped WHERE event IN (SELECT value FROM json_array_elements_text($1::json) AS value) AND subscriber = $2 AND `+ofOutlet)
+	selectNextDelivery  = logSQL.postgres(`SELECT nextval('delivery_ids')`)
+	incrementChanges    = logSQL.postgres(`UPDATE desk_changes SET n = n + 1`)
+	updateDeliveryID    = logSQL.both(`UPDATE deliveries SET id = ? WHERE id = ?`)
+	deleteReplayedDrops = logSQL.perEngine(
+		`DELETE FROM dropped WHERE event IN (SELECT value FROM json_each($1)) AND subscriber = $2 AND `+isOutlet,
+		`DELETE FROM dropped WHERE event IN (SELECT value FROM json_array_elements_text($1::json) AS value) AND subscriber = $2 AND `+isOutlet)
 )
 
-// addDelivery writes a new delivery and gives it its id. The caller is inside a write function.
-func (l *deliveryWriter) addDelivery(ctx context.Context, q statements, d *events.Delivery) (err error) {
-	if d.ID, err = l.nextDelivery(ctx, q); err != nil {
+// add writes a new delivery and gives it its id. The caller is inside a write function.
+func (w *deliveryWriter) add(ctx context.Context, q statements, d *events.Delivery) (err error) {
+	if d.ID, err = w.nextID(ctx, q); err != nil {
 		return err
 	}
 	args := []any{d.ID, d.EventID, d.Subscriber, d.Key, d.Replay}
-	if l.db.shared {
+	if w.db.shared {
 		args = append(args, events.ShardOf(d.Key))
 	}
-	return wrap(q.exec(ctx, insertDelivery, args...), "append delivery")
+	return wrapError(q.exec(ctx, insertDelivery, args...), "append delivery")
 }
 
-// deliverAgain adds deliveries to a subscriber, which come with their events' ids and keys. The caller holds keeping.
-func (l *deliveryWriter) deliverAgain(ctx context.Context, subscriber, replay string, made []events.Delivery, committed func([]events.Delivery)) error {
-	return l.db.Write(ctx, func(ctx context.Context, q statements) error {
-		ids := make([]string, len(made))
-		for i := range made {
-			d := &made[i]
+// addReplays adds deliveries to a subscriber, which come with their events' ids and keys. The caller holds keeping.
+func (w *deliveryWriter) addReplays(ctx context.Context, subscriber, replay string, deliveries []events.Delivery, committed func([]events.Delivery)) error {
+	return w.db.Write(ctx, func(ctx context.Context, q statements) error {
+		ids := make([]string, len(deliveries))
+		for i := range deliveries {
+			d := &deliveries[i]
 			d.Subscriber, d.Replay, ids[i] = subscriber, replay, d.EventID
-			if err := l.addDelivery(ctx, q, d); err != nil {
+			if err := w.add(ctx, q, d); err != nil {
 				return err
 			}
 		}
-		if err := q.exec(ctx, deleteReplayed, list(ids), subscriber); err != nil {
+		if err := q.exec(ctx, deleteReplayedDrops, jsonArray(ids), subscriber); err != nil {
 			return err
 		}
-		return storage.AfterCommit(ctx, func() { committed(made) })
+		return storage.AfterCommit(ctx, func() { committed(deliveries) })
 	})
 }
 
-// nextDelivery returns the id of a new delivery. The caller is inside a write function.
-func (l *deliveryWriter) nextDelivery(ctx context.Context, q statements) (int64, error) {
-	if !l.db.shared {
-		l.last++
-		return l.last, nil
+// nextID returns the id of a new delivery. The caller is inside a write function.
+func (w *deliveryWriter) nextID(ctx context.Context, q statements) (int64, error) {
+	if !w.db.shared {
+		w.lastID++
+		return w.lastID, nil
 	}
 	var id int64 // declared here, as it is allocated: a log in a file needs none
 	err := q[selectNextDelivery].QueryRowContext(ctx).Scan(&id)
 	return id, err
 }
 
-// moveBehind gives a delivery the next id.
-func (l *deliveryWriter) moveBehind(ctx context.Context, q statements, id int64) error {
-	next, err := l.nextDelivery(ctx, q)
+// moveToEnd gives a delivery the next id.
+func (w *deliveryWriter) moveToEnd(ctx context.Context, q statements, id int64) error {
+	next, err := w.nextID(ctx, q)
 	if err == nil {
 		err = q.exec(ctx, updateDeliveryID, next, id)
 	}
 	return err
 }
 
-// tellChange has all nodes read anew what they have in memory. The caller is inside the write function that changed deliveries.
-func (l *deliveryWriter) tellChange(ctx context.Context, q statements) error {
-	if !l.db.shared {
+// incrementRevision has all nodes read anew what they have in memory. The caller is inside the write function that changed deliveries.
+func (w *deliveryWriter) incrementRevision(ctx context.Context, q statements) error {
+	if !w.db.shared {
 		return nil
 	}
-	return q.exec(ctx, updateChanges)
+	return q.exec(ctx, incrementChanges)
 }

@@ -17,7 +17,7 @@ import (
 // eventStore appends events with their deliveries, reads the open deliveries, saves their results, and removes expired events.
 type eventStore struct {
 	db         *database
-	ids        *eventIDs
+	ids        *eventIDGenerator
 	deliveries *deliveryWriter
 	counter    *backlogCounter
 }
@@ -26,41 +26,41 @@ type eventStore struct {
 var (
 	insertEvent = logSQL.sqlite(`INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data, timer)
 		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, coalesce(?, x''), ?)`)
-	// appendShared writes an event and its deliveries in one message. $9 are the subscribers between commas, $11 is the shard.
-	appendShared = logSQL.postgres(`WITH event AS (
+	// appendWithCommit writes an event and its deliveries in one message. $9 are the subscribers between commas, $11 is the shard.
+	insertEventWithDeliveries = logSQL.postgres(`WITH event AS (
 			INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data, timer)
 			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, coalesce($10, ''::bytea), $12))
 		INSERT INTO deliveries (id, event, subscriber, key, shard, replay, attempts, due, parked, reason)
 		SELECT nextval('delivery_ids'), $1, name, $3, $11, '', 0, 0, 0, '' FROM unnest(string_to_array($9, ',')) AS name RETURNING id, subscriber`)
 )
 
-// proveEvent fails when there is such an event, and is undone otherwise.
-const proveEvent = `INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data)
+// probeEvent fails when there is such an event, and is undone otherwise.
+const probeEvent = `INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data)
 		VALUES ($1, '', '', 0, 0, 0, '', '', '', '')`
 
 // Append adds an event and a delivery for each subscriber to the transaction that ctx belongs to, and sets e.ID; an
 // error outside one, or inside that of another database. The deliveries that committed gets share one copy of the
 // event, and there are none of an event without subscribers: whoever follows the log wants to know of it all the same.
 // The names of subscribers hold no comma.
-func (l *eventStore) Append(ctx context.Context, e *events.Event, subscribers []string, committed func([]events.Delivery)) error {
-	q, err := l.db.Within(ctx)
+func (s *eventStore) Append(ctx context.Context, e *events.Event, subscribers []string, committed func([]events.Delivery)) error {
+	q, err := s.db.Within(ctx)
 	if err != nil {
 		return err
 	}
-	e.ID = l.ids.nextEvent()
-	kept := copyOf(e)
-	if l.db.shared {
-		return l.appendShared(ctx, kept, e.ID, subscribers, committed)
+	e.ID = s.ids.next()
+	stored := cloneEvent(e)
+	if s.db.shared {
+		return s.appendWithCommit(ctx, stored, e.ID, subscribers, committed)
 	}
 	err = q.exec(ctx, insertEvent, e.ID, e.Topic, e.Key, e.Version, e.Schema, e.Time.UnixMicro(), e.Trace, e.Cause,
-		strings.Join(subscribers, ","), kept.Data, e.Timer)
+		strings.Join(subscribers, ","), stored.Data, e.Timer)
 	if err != nil {
 		return fmt.Errorf("append event: %w", err)
 	}
 	deliveries := make([]events.Delivery, len(subscribers))
-	for i, s := range subscribers {
-		deliveries[i] = events.Delivery{EventID: e.ID, Key: e.Key, Subscriber: s, Event: kept}
-		if err := l.deliveries.addDelivery(ctx, q, &deliveries[i]); err != nil {
+	for i, subscriber := range subscribers {
+		deliveries[i] = events.Delivery{EventID: e.ID, Key: e.Key, Subscriber: subscriber, Event: stored}
+		if err := s.deliveries.add(ctx, q, &deliveries[i]); err != nil {
 			return err
 		}
 	}
@@ -69,24 +69,24 @@ func (l *eventStore) Append(ctx context.Context, e *events.Event, subscribers []
 
 // AppendLast is Append for a caller that needs no e.ID. On a server the event gets its id with the commit. Statements that were held back
 // have taken their locks by then, so the ids of a key's events ascend as their commits do.
-func (l *eventStore) AppendLast(ctx context.Context, e *events.Event, subscribers []string, committed func([]events.Delivery)) error {
-	if !l.db.shared {
-		return l.Append(ctx, e, subscribers, committed)
+func (s *eventStore) AppendLast(ctx context.Context, e *events.Event, subscribers []string, committed func([]events.Delivery)) error {
+	if !s.db.shared {
+		return s.Append(ctx, e, subscribers, committed)
 	}
-	if _, err := l.db.Within(ctx); err != nil {
+	if _, err := s.db.Within(ctx); err != nil {
 		return err
 	}
-	kept := copyOf(e)
-	kept.ID = ""
-	return l.appendShared(ctx, kept, lateID{l.ids, kept}, subscribers, committed)
+	stored := cloneEvent(e)
+	stored.ID = ""
+	return s.appendWithCommit(ctx, stored, lazyEventID{s.ids, stored}, subscribers, committed)
 }
 
-// appendShared writes an event with its deliveries, in one message with the commit. So its ids are given a moment before that, however long
+// appendWithCommit writes an event with its deliveries, in one message with the commit. So its ids are given a moment before that, however long
 // the transaction was, and few are committed after others with higher ones. Who delivers finds them in the table.
-func (l *eventStore) appendShared(ctx context.Context, e *events.Event, id any, subscribers []string, committed func([]events.Delivery)) error {
+func (s *eventStore) appendWithCommit(ctx context.Context, e *events.Event, id any, subscribers []string, committed func([]events.Delivery)) error {
 	var deliveries []events.Delivery
 	err := storage.WithCommit(writeflag.AnyOrder.Set(ctx), postgres.Last{
-		SQL: appendShared.postgres,
+		SQL: insertEventWithDeliveries.postgres,
 		Args: []any{id, e.Topic, e.Key, e.Version, e.Schema, e.Time.UnixMicro(), e.Trace, e.Cause, strings.Join(subscribers, ","), e.Data,
 			events.ShardOf(e.Key), e.Timer},
 		Row: func(scan func(into ...any) error) error {
@@ -95,7 +95,7 @@ func (l *eventStore) appendShared(ctx context.Context, e *events.Event, id any, 
 			deliveries = append(deliveries, d)
 			return err
 		},
-		Proof: proveEvent, Proven: []any{id},
+		Proof: probeEvent, Proven: []any{id},
 	})
 	if err != nil {
 		return err
@@ -103,17 +103,17 @@ func (l *eventStore) appendShared(ctx context.Context, e *events.Event, id any, 
 	return storage.AfterCommit(ctx, func() { committed(deliveries) })
 }
 
-// copyOf returns an event as the log keeps it. The caller may go on to change his.
-func copyOf(e *events.Event) *events.Event {
-	kept := *e
-	kept.Time, kept.Data = fromMicros(e.Time.UnixMicro()), bytes.Clone(e.Data)
-	return &kept
+// cloneEvent returns an event as the log keeps it. The caller may go on to change his.
+func cloneEvent(e *events.Event) *events.Event {
+	clone := *e
+	clone.Time, clone.Data = fromMicros(e.Time.UnixMicro()), bytes.Clone(e.Data)
+	return &clone
 }
 
 var (
 	selectOpen = logSQL.both(`SELECT id, event, subscriber, key, replay, attempts, due
 		FROM deliveries WHERE id > $1 AND parked = 0 ORDER BY id LIMIT $2`)
-	selectSkipped = logSQL.both(`SELECT coalesce((SELECT id - 1 FROM deliveries WHERE id > $2 AND subscriber = $1 AND parked = 0 ORDER BY id LIMIT 1),
+	selectSkipTarget = logSQL.both(`SELECT coalesce((SELECT id - 1 FROM deliveries WHERE id > $2 AND subscriber = $1 AND parked = 0 ORDER BY id LIMIT 1),
 		(SELECT max(id) FROM deliveries), 0)`)
 	// On PostgreSQL a plain join could read all events to find a few.
 	selectEvents = logSQL.perEngine(
@@ -125,26 +125,26 @@ var (
 
 // Open returns deliveries that are neither done nor parked, with ids above after, ascending, at most limit, without
 // their events.
-func (l *eventStore) Open(ctx context.Context, after int64, limit int) ([]events.Delivery, error) {
-	open, err := readAll(ctx, l.db, selectOpen, scanDelivery, after, limit)
-	return open, wrap(err, "read open deliveries")
+func (s *eventStore) Open(ctx context.Context, after int64, limit int) ([]events.Delivery, error) {
+	open, err := readAll(ctx, s.db, selectOpen, scanDelivery, after, limit)
+	return open, wrapError(err, "read open deliveries")
 }
 
 // Skip returns the id up to which none of the deliveries above after is open for a subscriber. It is for a log in a file.
-func (l *eventStore) Skip(ctx context.Context, subscriber string, after int64) (upTo int64, err error) {
-	upTo, err = readValue[int64](ctx, l.db, selectSkipped, subscriber, after)
+func (s *eventStore) Skip(ctx context.Context, subscriber string, after int64) (upTo int64, err error) {
+	upTo, err = readValue[int64](ctx, s.db, selectSkipTarget, subscriber, after)
 	if err != nil {
 		return 0, fmt.Errorf("find the next delivery of %s: %w", subscriber, err)
 	}
 	return max(upTo, after), nil
 }
 
-// loadChunk is how many events one statement of Load reads at most.
-const loadChunk = 512
+// loadBatchSize is how many events one statement of Load reads at most.
+const loadBatchSize = 512
 
 // Load fills in the events of deliveries that have none yet. One whose event is not there keeps a nil Event; those of
 // one event share it.
-func (l *eventStore) Load(ctx context.Context, deliveries []*events.Delivery) error {
+func (s *eventStore) Load(ctx context.Context, deliveries []*events.Delivery) error {
 	found := make(map[string]*events.Event, len(deliveries))
 	ids := make([]string, 0, len(deliveries))
 	for _, d := range deliveries {
@@ -153,9 +153,9 @@ func (l *eventStore) Load(ctx context.Context, deliveries []*events.Delivery) er
 			ids = append(ids, d.EventID)
 		}
 	}
-	err := l.db.Read(ctx, func(ctx context.Context, q statements) error {
-		for some := range slices.Chunk(ids, loadChunk) {
-			loaded, err := all(ctx, q[selectEvents], scanEvent, list(some))
+	err := s.db.Read(ctx, func(ctx context.Context, q statements) error {
+		for batch := range slices.Chunk(ids, loadBatchSize) {
+			loaded, err := queryAll(ctx, q[selectEvents], scanEvent, jsonArray(batch))
 			if err != nil {
 				return err
 			}
@@ -177,43 +177,43 @@ func (l *eventStore) Load(ctx context.Context, deliveries []*events.Delivery) er
 }
 
 // Backlog counts what is not done, by subscriber, in the order of their names. It reads every delivery, or on a server those above a floor.
-func (l *eventStore) Backlog(ctx context.Context) ([]events.Backlog, error) {
-	backlog, err := read(ctx, l.db, func(ctx context.Context, q statements) ([]events.Backlog, error) {
-		if l.db.shared {
-			return l.counter.countShared(ctx, q)
+func (s *eventStore) Backlog(ctx context.Context) ([]events.Backlog, error) {
+	backlog, err := read(ctx, s.db, func(ctx context.Context, q statements) ([]events.Backlog, error) {
+		if s.db.shared {
+			return s.counter.count(ctx, q)
 		}
-		return all(ctx, q[selectBacklog], scanBacklog)
+		return queryAll(ctx, q[selectBacklog], scanBacklog)
 	})
-	return backlog, wrap(err, "count deliveries")
+	return backlog, wrapError(err, "count deliveries")
 }
 
 var (
-	deleteDone    = logSQL.sqlite(`DELETE FROM deliveries WHERE id BETWEEN ? AND ?`)
-	updateRefused = logSQL.sqlite(`UPDATE deliveries SET attempts = ?, due = ?, parked = ?, reason = ? WHERE id = ?`)
+	deleteDeliveryRange = logSQL.sqlite(`DELETE FROM deliveries WHERE id BETWEEN ? AND ?`)
+	updateFailedSQLite  = logSQL.sqlite(`UPDATE deliveries SET attempts = ?, due = ?, parked = ?, reason = ? WHERE id = ?`)
 )
 
 const (
-	// isMarked takes the deliveries with the ids $1, if the epoch $2 is not over.
-	isMarked = `$2 IN ('', (SELECT ` + epochNow + `))
-		AND ctid = ANY (ARRAY(SELECT (SELECT ctid FROM deliveries WHERE ` + hasID + `) FROM json_array_elements_text($1::json) AS value))`
-	deleteMarked = `DELETE FROM deliveries WHERE ` + isMarked
-	updateMarked = `UPDATE deliveries SET attempts = $3, due = $4, parked = $5, reason = $6 WHERE ` + isMarked
+	// idInListAndEpoch takes the deliveries with the ids $1, if the epoch $2 is not over.
+	idInListAndEpoch = `$2 IN ('', (SELECT ` + currentEpoch + `))
+		AND ctid = ANY (ARRAY(SELECT (SELECT ctid FROM deliveries WHERE ` + idEqualsValue + `) FROM json_array_elements_text($1::json) AS value))`
+	deleteDeliveredPostgres = `DELETE FROM deliveries WHERE ` + idInListAndEpoch
+	updateFailedPostgres    = `UPDATE deliveries SET attempts = $3, due = $4, parked = $5, reason = $6 WHERE ` + idInListAndEpoch
 )
 
 // Settle writes down, in one transaction, what became of deliveries. Those that are no longer there are passed over, and so are those of an
 // epoch that is over: the server may have given their ids out again, or have lost their effects.
-func (l *eventStore) Settle(ctx context.Context, outcomes []events.Outcome) error {
+func (s *eventStore) Settle(ctx context.Context, outcomes []events.Outcome) error {
 	if len(outcomes) == 0 {
 		return nil
 	}
-	return l.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
+	return s.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
 		done := make(map[string][]int64, 1) // by epoch
 		for i := range outcomes {
 			switch o := &outcomes[i]; o.State {
 			case events.Delivered:
 				done[o.Epoch] = append(done[o.Epoch], o.ID)
 			case events.Retrying, events.Parked:
-				if err := l.markRefused(ctx, q, o); err != nil {
+				if err := s.saveFailure(ctx, q, o); err != nil {
 					return fmt.Errorf("settle refused delivery: %w", err)
 				}
 			default:
@@ -221,7 +221,7 @@ func (l *eventStore) Settle(ctx context.Context, outcomes []events.Outcome) erro
 			}
 		}
 		for epoch, ids := range done {
-			if err := l.markDone(ctx, q, ids, epoch); err != nil {
+			if err := s.deleteDelivered(ctx, q, ids, epoch); err != nil {
 				return fmt.Errorf("settle delivered deliveries: %w", err)
 			}
 		}
@@ -229,20 +229,20 @@ func (l *eventStore) Settle(ctx context.Context, outcomes []events.Outcome) erro
 	})
 }
 
-// markRefused writes down an attempt that failed.
-func (l *eventStore) markRefused(ctx context.Context, q statements, o *events.Outcome) error {
-	attempts, due, parked := o.Attempts, micros(o.Due), bit(o.State == events.Parked)
-	if l.db.shared {
-		return storage.WithCommit(ctx, postgres.Last{SQL: updateMarked, Args: []any{list([]int64{o.ID}), o.Epoch, attempts, due, parked, o.Reason}})
+// saveFailure writes down an attempt that failed.
+func (s *eventStore) saveFailure(ctx context.Context, q statements, o *events.Outcome) error {
+	attempts, due, parked := o.Attempts, toMicrosOrZero(o.Due), boolToInt(o.State == events.Parked)
+	if s.db.shared {
+		return storage.WithCommit(ctx, postgres.Last{SQL: updateFailedPostgres, Args: []any{jsonArray([]int64{o.ID}), o.Epoch, attempts, due, parked, o.Reason}})
 	}
-	return q.exec(ctx, updateRefused, attempts, due, parked, o.Reason, o.ID)
+	return q.exec(ctx, updateFailedSQLite, attempts, due, parked, o.Reason, o.ID)
 }
 
-// markDone deletes deliveries that were read in an epoch.
-func (l *eventStore) markDone(ctx context.Context, q statements, ids []int64, epoch string) error {
+// deleteDelivered deletes deliveries that were read in an epoch.
+func (s *eventStore) deleteDelivered(ctx context.Context, q statements, ids []int64, epoch string) error {
 	slices.Sort(ids)
-	if l.db.shared {
-		return storage.WithCommit(ctx, postgres.Last{SQL: deleteMarked, Args: []any{list(ids), epoch}})
+	if s.db.shared {
+		return storage.WithCommit(ctx, postgres.Last{SQL: deleteDeliveredPostgres, Args: []any{jsonArray(ids), epoch}})
 	}
 	// Consecutive ids are deleted in one statement. Such a range has no other delivery, because every integer in it is one of the ids.
 	for len(ids) > 0 {
@@ -250,7 +250,7 @@ func (l *eventStore) markDone(ctx context.Context, q statements, ids []int64, ep
 		for n < len(ids) && ids[n]-ids[n-1] <= 1 {
 			n++
 		}
-		if err := q.exec(ctx, deleteDone, ids[0], ids[n-1]); err != nil {
+		if err := q.exec(ctx, deleteDeliveryRange, ids[0], ids[n-1]); err != nil {
 			return err
 		}
 		ids = ids[n:]
@@ -258,9 +258,9 @@ func (l *eventStore) markDone(ctx context.Context, q statements, ids []int64, ep
 	return nil
 }
 
-// bit is how a table keeps whether something is so.
-func bit(is bool) int64 {
-	if is {
+// boolToInt is how a table keeps whether something is so.
+func boolToInt(b bool) int64 {
+	if b {
 		return 1
 	}
 	return 0
@@ -277,7 +277,7 @@ var (
 	deleteEvents = logSQL.perEngine(
 		`DELETE FROM events WHERE id IN (SELECT value FROM json_each($1))`,
 		`DELETE FROM events WHERE id IN (SELECT value FROM json_array_elements_text($1::json) AS value)`)
-	deleteDroppedOf = logSQL.perEngine(
+	deleteEventDrops = logSQL.perEngine(
 		`DELETE FROM dropped WHERE event IN (SELECT value FROM json_each($1))`,
 		`DELETE FROM dropped WHERE event IN (SELECT value FROM json_array_elements_text($1::json) AS value)`)
 	updateForgotten = logSQL.both(`INSERT INTO forgotten (one, last) VALUES (1, $1)
@@ -288,25 +288,25 @@ var (
 // are ahead as well, until the time has come that the clock once showed. What is old among those is told by the times that were
 // written beside the ids, and what was announced before something old is old too, whatever its own time says.
 var (
-	selectAheadEvents = logSQL.both(`SELECT id, time FROM events WHERE id >= $1 AND time <= $2 AND
+	selectFutureEvents = logSQL.both(`SELECT id, time FROM events WHERE id >= $1 AND time <= $2 AND
 		id NOT IN (SELECT event FROM deliveries WHERE event >= $1) ORDER BY id LIMIT $3`)
 )
 
 // Forget removes up to limit events that were announced before before and have no delivery left; it returns how many.
-func (l *eventStore) Forget(ctx context.Context, before time.Time, limit int) (int, error) {
-	l.deliveries.keeping.Lock() // or a replay might make a delivery of an event that is chosen already
-	defer l.deliveries.keeping.Unlock()
+func (s *eventStore) Forget(ctx context.Context, before time.Time, limit int) (int, error) {
+	s.deliveries.retentionMu.Lock() // or a replay might make a delivery of an event that is chosen already
+	defer s.deliveries.retentionMu.Unlock()
 	var ids []string
-	upTo, err := l.oldUpTo(ctx, before, limit)
+	upTo, err := s.expiryLimit(ctx, before, limit)
 	if err == nil {
-		ids, err = readAll(ctx, l.db, selectOldEvents, scanOne[string], upTo, limit)
+		ids, err = readAll(ctx, s.db, selectOldEvents, scanValue[string], upTo, limit)
 	}
 	if err == nil && len(ids) > 0 {
-		err = l.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
-			if err := q.exec(ctx, deleteEvents, list(ids)); err != nil {
+		err = s.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
+			if err := q.exec(ctx, deleteEvents, jsonArray(ids)); err != nil {
 				return err
 			}
-			if err := q.exec(ctx, deleteDroppedOf, list(ids)); err != nil {
+			if err := q.exec(ctx, deleteEventDrops, jsonArray(ids)); err != nil {
 				return err
 			}
 			return q.exec(ctx, updateForgotten, ids[len(ids)-1])
@@ -318,22 +318,22 @@ func (l *eventStore) Forget(ctx context.Context, before time.Time, limit int) (i
 	return len(ids), nil
 }
 
-// oldUpTo returns what the ids of events from before a time are less than.
-func (l *eventStore) oldUpTo(ctx context.Context, before time.Time, limit int) (string, error) {
-	future, up := l.db.future(before), bound(before)
-	ahead, err := readAll(ctx, l.db, selectAheadEvents, scanDated, bound(future), future.UnixMicro(), limit)
+// expiryLimit returns what the ids of events from before a time are less than.
+func (s *eventStore) expiryLimit(ctx context.Context, before time.Time, limit int) (string, error) {
+	future, limitID := s.db.futureThreshold(before), minIDAt(before)
+	ahead, err := readAll(ctx, s.db, selectFutureEvents, scanEventTime, minIDAt(future), future.UnixMicro(), limit)
 	for _, e := range ahead {
-		if e.us >= before.UnixMicro() {
+		if e.micros >= before.UnixMicro() {
 			break
 		}
-		up = e.id + "+" // which comes before the next id
+		limitID = e.id + "+" // which comes before the next id
 	}
-	return up, err
+	return limitID, err
 }
 
-type dated struct {
-	id string
-	us int64
+type eventTime struct {
+	id     string
+	micros int64
 }
 
-func scanDated(r row, d *dated) error { return r.Scan(&d.id, &d.us) }
+func scanEventTime(r row, d *eventTime) error { return r.Scan(&d.id, &d.micros) }

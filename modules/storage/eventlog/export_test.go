@@ -3,32 +3,32 @@ package eventlog
 import "time"
 
 // Sequence gives ids as a log does.
-type Sequence struct{ s sequence }
+type Sequence struct{ s uuidSequence }
 
 // Next returns the next id.
 func (s *Sequence) Next(now time.Time) string { return s.s.next(now) }
 
 // After has the ids go on after id.
-func (s *Sequence) After(id string) error { return s.s.after(id) }
+func (s *Sequence) After(id string) error { return s.s.continueAfter(id) }
 
-// Bound returns the least id of a time.
-func Bound(t time.Time) string { return bound(t) }
+// MinIDAt returns the least id of a time.
+func MinIDAt(t time.Time) string { return minIDAt(t) }
 
 // SetClock gives a log another clock.
 func SetClock(l *Log, now func() time.Time) { l.db.now = now }
 
-// Chunk is how much is changed in one transaction.
-const Chunk = chunk
+// ChangeBatchSize is how much is changed in one transaction.
+const ChangeBatchSize = changeBatchSize
 
-// Texts are those of statements that must not read more than they have to.
-var Texts = map[string]*statement{
-	"last": selectLast, "done": deleteDone, "refused": updateRefused, "open": selectOpen, "events": selectEvents,
-	"backlog": selectBacklog, "entries": selectEntries, "page": selectPage, "of page": selectOfPage, "tail": selectTail,
-	"newest": selectNewest, "taken": selectTaken, "revived": updateRevived, "dropped": deleteDropped,
-	"replayed": selectReplayed, "old events": selectOldEvents, "delete events": deleteEvents,
-	"events ahead": selectAheadEvents, "receipts ahead": selectAheadReceipts,
-	"old receipts": selectOldReceipts, "delete receipts": deleteReceipts, "oldest": selectOldest,
-	"dropped of page": selectDropped, "replayed dropped": deleteReplayed, "forget dropped": forgetDropped,
+// Statements are those of statements that must not read more than they have to.
+var Statements = map[string]*statement{
+	"last": selectLastIDs, "done": deleteDeliveryRange, "refused": updateFailedSQLite, "open": selectOpen, "events": selectEvents,
+	"backlog": selectBacklog, "entries": selectEntries, "page": selectEventPage, "of page": selectPageDeliveries, "tail": selectTail,
+	"newest": selectNewestEvent, "taken": selectMatchingIDs, "revived": resetAttempts, "dropped": deleteDropped,
+	"replayed": selectEventsToReplay, "old events": selectOldEvents, "delete events": deleteEvents,
+	"events ahead": selectFutureEvents, "receipts ahead": selectFutureReceipts,
+	"old receipts": selectOldReceipts, "delete receipts": deleteReceipts, "oldest": selectOldestDeliveries,
+	"dropped of page": selectPageDrops, "replayed dropped": deleteReplayedDrops, "forget dropped": deleteExpiredDrops,
 }
 
 // SQLite returns the statement's text for SQLite.

@@ -23,22 +23,22 @@ var (
 	selectReceipt = logSQL.both(`SELECT EXISTS (SELECT 1 FROM inbox WHERE event IN (?, ?) AND subscriber = ? AND replay IN (?, ?))`)
 )
 
-// ofTimer begins the replay id in the receipt of a timer, which tells it from those of events.
-const ofTimer = "timer"
+// timerReplayPrefix begins the replay id in the receipt of a timer, which tells it from those of events.
+const timerReplayPrefix = "timer"
 
 // Has reports whether a receipt is there, or that of its timer.
-func (l *inbox) Has(ctx context.Context, r events.Receipt) (bool, error) {
-	has, err := readValue[bool](ctx, l.db, selectReceipt, r.Event, r.Timer, r.Subscriber, r.Replay, ofTimer+r.Replay)
-	return has, wrap(err, "look into the inbox")
+func (in *inbox) Has(ctx context.Context, r events.Receipt) (bool, error) {
+	has, err := readValue[bool](ctx, in.db, selectReceipt, r.Event, r.Timer, r.Subscriber, r.Replay, timerReplayPrefix+r.Replay)
+	return has, wrapError(err, "look into the inbox")
 }
 
 // Once runs fn in one transaction with the receipt, unless the receipt is there already. It reports whether fn ran.
 // What fn wrote stays when fn and Once return nil, and never otherwise. fn's errors are returned as they are; the
 // others are those of storage's Write.
-func (l *inbox) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (ran bool, err error) {
-	err = l.db.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q statements) error {
+func (in *inbox) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (ran bool, err error) {
+	err = in.db.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q statements) error {
 		e := &events.Effect{Receipt: r}
-		err := l.receive(ctx, q, []*events.Effect{e})
+		err := in.addReceipts(ctx, q, []*events.Effect{e})
 		if ran = e.Ran; !ran || err != nil {
 			return err
 		}
@@ -49,9 +49,9 @@ func (l *inbox) Once(ctx context.Context, r events.Receipt, fn func(context.Cont
 
 // OnceEach runs the effects one after the other in one transaction, each unless its receipt is there already. The
 // first error undoes all of them and is returned as it is.
-func (l *inbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
-	return l.db.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q statements) error {
-		if err := l.receive(ctx, q, effects); err != nil {
+func (in *inbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
+	return in.db.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q statements) error {
+		if err := in.addReceipts(ctx, q, effects); err != nil {
 			return err
 		}
 		tx := contract.TransactionOf(ctx)
@@ -67,11 +67,11 @@ func (l *inbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
 	})
 }
 
-// receive adds the receipts of effects, and sets Ran where one is new, and that of its timer too. The caller is inside a write function.
-func (l *inbox) receive(ctx context.Context, q statements, effects []*events.Effect) error {
-	add := l.addReceipts
-	if l.db.shared {
-		add = l.addSharedReceipts
+// addReceipts adds the receipts of effects, and sets Ran where one is new, and that of its timer too. The caller is inside a write function.
+func (in *inbox) addReceipts(ctx context.Context, q statements, effects []*events.Effect) error {
+	add := in.insertReceiptsSQLite
+	if in.db.shared {
+		add = in.insertReceiptsPostgres
 	}
 	if err := add(ctx, q, effects); err != nil {
 		return fmt.Errorf("add to the inbox: %w", err)
@@ -80,22 +80,22 @@ func (l *inbox) receive(ctx context.Context, q statements, effects []*events.Eff
 	for _, e := range effects {
 		if e.Ran && e.Timer != "" {
 			timed = append(timed, e)
-			timers = append(timers, &events.Effect{Receipt: events.Receipt{Subscriber: e.Subscriber, Event: e.Timer, Replay: ofTimer + e.Replay}})
+			timers = append(timers, &events.Effect{Receipt: events.Receipt{Subscriber: e.Subscriber, Event: e.Timer, Replay: timerReplayPrefix + e.Replay}})
 		}
 	}
 	if len(timers) == 0 {
 		return nil
 	}
-	err := l.receive(ctx, q, timers)
+	err := in.addReceipts(ctx, q, timers)
 	for i, e := range timed {
 		e.Ran = timers[i].Ran
 	}
 	return err
 }
 
-func (l *inbox) addReceipts(ctx context.Context, q statements, effects []*events.Effect) error {
+func (in *inbox) insertReceiptsSQLite(ctx context.Context, q statements, effects []*events.Effect) error {
 	for _, e := range effects {
-		n, err := q.execCount(ctx, insertReceipt, e.Event, e.Subscriber, e.Replay, l.db.now().UnixMicro(), e.Key)
+		n, err := q.execCount(ctx, insertReceipt, e.Event, e.Subscriber, e.Replay, in.db.now().UnixMicro(), e.Key)
 		if e.Ran = n > 0; err != nil {
 			return err
 		}
@@ -103,7 +103,7 @@ func (l *inbox) addReceipts(ctx context.Context, q statements, effects []*events
 	return nil
 }
 
-func (l *inbox) addSharedReceipts(ctx context.Context, q statements, effects []*events.Effect) error {
+func (in *inbox) insertReceiptsPostgres(ctx context.Context, q statements, effects []*events.Effect) error {
 	var ids, subscribers, replays, keys []string
 	first := make(map[events.Receipt]*events.Effect, len(effects)) // an event may come twice in a batch
 	for _, e := range slices.Backward(effects) {
@@ -113,7 +113,7 @@ func (l *inbox) addSharedReceipts(ctx context.Context, q statements, effects []*
 		ids, subscribers, replays, keys = append(ids, e.Event), append(subscribers, e.Subscriber), append(replays, e.Replay), append(keys, e.Key)
 	}
 	scan := func(rows row, r *events.Receipt) error { return rows.Scan(&r.Event, &r.Subscriber, &r.Replay) }
-	added, err := all(ctx, q[insertReceipts], scan, ids, subscribers, replays, keys, l.db.now().UnixMicro())
+	added, err := queryAll(ctx, q[insertReceipts], scan, ids, subscribers, replays, keys, in.db.now().UnixMicro())
 	for _, r := range added {
 		first[r].Ran = true
 	}
@@ -130,16 +130,16 @@ var (
 
 // Claim reserves the job of a receipt for a holder, for some time from now on, and reports false while another holder has it. No time
 // gives it back. It is for a shared log only.
-func (l *inbox) Claim(ctx context.Context, r events.Receipt, holder string, during time.Duration) (mine bool, err error) {
-	err = l.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
-		if during == 0 {
+func (in *inbox) Claim(ctx context.Context, r events.Receipt, holder string, duration time.Duration) (claimed bool, err error) {
+	err = in.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
+		if duration == 0 {
 			return q.exec(ctx, deleteClaim, r.Event, r.Subscriber, r.Replay, holder)
 		}
-		n, err := q.execCount(ctx, upsertClaim, r.Event, r.Subscriber, r.Replay, holder, during.Microseconds())
-		mine = n > 0
+		n, err := q.execCount(ctx, upsertClaim, r.Event, r.Subscriber, r.Replay, holder, duration.Microseconds())
+		claimed = n > 0
 		return err
 	})
-	return mine && err == nil, wrap(err, "claim event %s for %s", r.Event, r.Subscriber)
+	return claimed && err == nil, wrapError(err, "claim event %s for %s", r.Event, r.Subscriber)
 }
 
 var (
@@ -151,7 +151,7 @@ var (
 			(SELECT value ->> 0, value ->> 1, value ->> 2 FROM json_each($1))`,
 		`DELETE FROM inbox WHERE (event, subscriber, replay) IN
 			(SELECT value ->> 0, value ->> 1, value ->> 2 FROM json_array_elements($1::json) AS value)`)
-	selectAheadReceipts = logSQL.both(`SELECT event, subscriber, replay FROM (
+	selectFutureReceipts = logSQL.both(`SELECT event, subscriber, replay FROM (
 			SELECT event, subscriber, replay, handled_at FROM inbox WHERE event >= $1 AND handled_at <= $2
 			ORDER BY event, subscriber, replay LIMIT $3
 		) AS ahead WHERE handled_at < $4`)
@@ -159,16 +159,16 @@ var (
 
 // ForgetReceipts removes up to limit receipts that are older than before, and returns how many. One that was written while the
 // clock was ahead stays for as much longer.
-func (l *inbox) ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error) {
-	keys, err := readAll(ctx, l.db, selectOldReceipts, scanReceipt, bound(before), before.UnixMicro(), limit)
+func (in *inbox) ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error) {
+	keys, err := readAll(ctx, in.db, selectOldReceipts, scanReceiptKey, minIDAt(before), before.UnixMicro(), limit)
 	if err == nil && len(keys) != limit {
 		var ahead [][3]string
-		future := l.db.future(before)
-		ahead, err = readAll(ctx, l.db, selectAheadReceipts, scanReceipt, bound(future), future.UnixMicro(), limit-len(keys), before.UnixMicro())
+		future := in.db.futureThreshold(before)
+		ahead, err = readAll(ctx, in.db, selectFutureReceipts, scanReceiptKey, minIDAt(future), future.UnixMicro(), limit-len(keys), before.UnixMicro())
 		keys = append(keys, ahead...)
 	}
 	if err == nil && len(keys) > 0 {
-		err = l.db.exec(storage.Freeing(ctx), deleteReceipts, list(keys))
+		err = in.db.exec(storage.Freeing(ctx), deleteReceipts, jsonArray(keys))
 	}
 	if err != nil {
 		return 0, fmt.Errorf("forget receipts: %w", err)
@@ -176,4 +176,4 @@ func (l *inbox) ForgetReceipts(ctx context.Context, before time.Time, limit int)
 	return len(keys), nil
 }
 
-func scanReceipt(r row, key *[3]string) error { return r.Scan(&key[0], &key[1], &key[2]) }
+func scanReceiptKey(r row, key *[3]string) error { return r.Scan(&key[0], &key[1], &key[2]) }

@@ -23,10 +23,10 @@ func (m module) handle(ctx context.Context, r events.Receipt, id string, end err
 }
 
 func TestOnce(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
+	onBothEngines(t, func(t *testing.T, m module) {
 		r := events.Receipt{Subscriber: mailer, Event: "e"}
-		ran, err := m.handle(t.Context(), r, "a", errOwn)
-		require.ErrorIs(t, err, errOwn)
+		ran, err := m.handle(t.Context(), r, "a", errModule)
+		require.ErrorIs(t, err, errModule)
 		require.True(t, ran)
 		require.Zero(t, m.count(t, t.Context(), `SELECT count(*) FROM orders`), "no effect")
 		require.Zero(t, m.count(t, t.Context(), `SELECT count(*) FROM inbox`), "no receipt")
@@ -53,7 +53,7 @@ func TestOnce(t *testing.T) {
 }
 
 func TestOnceByManyAtOnce(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
+	onBothEngines(t, func(t *testing.T, m module) {
 		var wg sync.WaitGroup
 		for range 32 {
 			wg.Go(func() {
@@ -68,7 +68,7 @@ func TestOnceByManyAtOnce(t *testing.T) {
 }
 
 func TestOncePanic(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
+	onBothEngines(t, func(t *testing.T, m module) {
 		r := events.Receipt{Subscriber: mailer, Event: "e"}
 		ran, err := m.Once(t.Context(), r, func(context.Context) error { panic("a handler's") })
 		require.ErrorContains(t, err, "a handler's")
@@ -80,7 +80,7 @@ func TestOncePanic(t *testing.T) {
 }
 
 func TestOnceThatIsNotBegun(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
+	onBothEngines(t, func(t *testing.T, m module) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		ran, err := m.handle(ctx, events.Receipt{Subscriber: mailer, Event: "e"}, "a", nil)
@@ -98,11 +98,11 @@ func TestOnceThatTheDatabaseRefuses(t *testing.T) {
 	require.False(t, ran)
 }
 
-func TestHandlerAnnounces(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
-		for _, end := range []error{errOwn, nil} {
+func TestHandlerPublishes(t *testing.T) {
+	onBothEngines(t, func(t *testing.T, m module) {
+		for _, end := range []error{errModule, nil} {
 			_, err := m.Once(t.Context(), events.Receipt{Subscriber: mailer, Event: "e"}, func(ctx context.Context) error {
-				require.NoError(t, m.Append(ctx, order(paid, 1), []string{counter}, ignore))
+				require.NoError(t, m.Append(ctx, order(paid, 1), []string{counter}, ignoreDeliveries))
 				return end
 			})
 			require.ErrorIs(t, err, end)
@@ -114,7 +114,7 @@ func TestHandlerAnnounces(t *testing.T) {
 func TestForgetReceipts(t *testing.T) {
 	t.Parallel()
 	m := openModule(t, t.TempDir())
-	old, young := eventlog.Bound(time.Now().Add(-48*time.Hour)), eventlog.Bound(time.Now().Add(-time.Hour))
+	old, young := eventlog.MinIDAt(time.Now().Add(-48*time.Hour)), eventlog.MinIDAt(time.Now().Add(-time.Hour))
 	for _, event := range []string{old, young} {
 		for _, replay := range []string{"", "r"} {
 			for _, s := range []string{mailer, counter} {

@@ -10,8 +10,8 @@ import (
 	"holon/transport/events"
 )
 
-// brief is what the tests look at of entries: "<key> <subscriber> <state>", with the replay if there is one.
-func brief(entries []events.Entry) (out []string) {
+// summarizeEntries is what the tests look at of entries: "<key> <subscriber> <state>", with the replay if there is one.
+func summarizeEntries(entries []events.Entry) (out []string) {
 	for _, e := range entries {
 		line := fmt.Sprintf("%s %s %s", e.Event.Key, e.Subscriber, e.State)
 		if e.Replay != "" {
@@ -22,8 +22,8 @@ func brief(entries []events.Entry) (out []string) {
 	return out
 }
 
-// listed is a log with something of everything. It returns the events' ids.
-func listed(t *testing.T) (module, []string) {
+// logWithAllStates is a log with something of everything. It returns the events' ids.
+func logWithAllStates(t *testing.T) (module, []string) {
 	m := openModule(t, t.TempDir())
 	var all []string
 	for n, subscribers := range [][]string{{mailer, counter}, {counter}, nil, {mailer, counter}} {
@@ -31,20 +31,20 @@ func listed(t *testing.T) (module, []string) {
 		if n == 1 {
 			e.Topic = paid
 		}
-		e.Time = noonOf(t, n)
-		m.announce(t, t.Context(), e, subscribers...)
+		e.Time = timeAfterStart(t, n)
+		m.publish(t, t.Context(), e, subscribers...)
 		all = append(all, e.ID)
 	}
-	m.settle(t, t.Context(), events.Delivered, 1, 3)
-	m.settle(t, t.Context(), events.Parked, 2)
-	m.settle(t, t.Context(), events.Retrying, 4)
-	_, err := m.Replay(t.Context(), "stats.days", "r1", []string{created}, events.Filter{ID: all[0]}, ignore)
+	m.saveOutcomes(t, t.Context(), events.Delivered, 1, 3)
+	m.saveOutcomes(t, t.Context(), events.Parked, 2)
+	m.saveOutcomes(t, t.Context(), events.Retrying, 4)
+	_, err := m.Replay(t.Context(), "stats.days", "r1", []string{created}, events.Filter{ID: all[0]}, ignoreDeliveries)
 	require.NoError(t, err)
 	return m, all
 }
 
-// noonOf is n seconds and a bit after a moment close to now: ids are of the time they are given.
-func noonOf(t *testing.T, n int) time.Time {
+// timeAfterStart is n seconds and a bit after a moment close to now: ids are of the time they are given.
+func timeAfterStart(t *testing.T, n int) time.Time {
 	t.Helper()
 	return start.Add(time.Duration(n)*time.Second + 500*time.Nanosecond)
 }
@@ -53,7 +53,7 @@ var start = time.Now().UTC().Truncate(time.Second)
 
 func TestListFilters(t *testing.T) {
 	t.Parallel()
-	m, all := listed(t)
+	m, all := logWithAllStates(t)
 	at := func(n int) time.Time { return start.Add(time.Duration(n) * time.Second) }
 	everything := []string{
 		"order-3 mail.confirmations retrying", "order-3 stats.orders waiting",
@@ -103,14 +103,14 @@ func TestListFilters(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			require.Equal(t, row.want, brief(m.list(t, t.Context(), row.filter)))
+			require.Equal(t, row.want, summarizeEntries(m.list(t, t.Context(), row.filter)))
 		})
 	}
 }
 
 func TestEntries(t *testing.T) {
 	t.Parallel()
-	m, all := listed(t)
+	m, all := logWithAllStates(t)
 	for _, state := range []events.State{"", events.Retrying} { // by either way
 		entries := m.list(t, t.Context(), events.Filter{ID: all[3], Subscriber: mailer, State: state})
 		require.Len(t, entries, 1)
@@ -124,13 +124,13 @@ func TestEntries(t *testing.T) {
 }
 
 func TestListOfManyPages(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
-		told := m.fill(t, t.Context(), 2000, mailer)
-		m.settle(t, t.Context(), events.Delivered, told[3].ID, told[1700].ID)
+	onBothEngines(t, func(t *testing.T, m module) {
+		committed := m.fill(t, t.Context(), 2000, mailer)
+		m.saveOutcomes(t, t.Context(), events.Delivered, committed[3].ID, committed[1700].ID)
 		for _, f := range []events.Filter{{State: events.Delivered}, {State: events.Delivered, Subscriber: mailer}} {
 			require.Equal(t, []string{
 				"order-1700 mail.confirmations delivered", "order-3 mail.confirmations delivered",
-			}, brief(m.list(t, t.Context(), f)))
+			}, summarizeEntries(m.list(t, t.Context(), f)))
 		}
 		require.Len(t, m.list(t, t.Context(), events.Filter{}), 2000)
 		require.Len(t, m.list(t, t.Context(), events.Filter{Limit: 700}), 700)
@@ -140,12 +140,12 @@ func TestListOfManyPages(t *testing.T) {
 
 // TestOrphans is about deliveries whose event is gone, by whatever accident: they are shown and can be dropped.
 func TestOrphans(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
-		told := m.fill(t, t.Context(), 1, mailer)
+	onBothEngines(t, func(t *testing.T, m module) {
+		committed := m.fill(t, t.Context(), 1, mailer)
 		require.NoError(t, m.exec(t.Context(), `DELETE FROM events`))
 		entries := m.list(t, t.Context(), events.Filter{State: events.Waiting})
-		require.Equal(t, []string{"order-0 mail.confirmations waiting"}, brief(entries))
-		require.Equal(t, told[0].EventID, entries[0].Event.ID)
+		require.Equal(t, []string{"order-0 mail.confirmations waiting"}, summarizeEntries(entries))
+		require.Equal(t, committed[0].EventID, entries[0].Event.ID)
 		require.Empty(t, m.list(t, t.Context(), events.Filter{State: events.Waiting, Topic: created}))
 		dropped, err := m.Drop(t.Context(), events.Filter{Subscriber: mailer})
 		require.NoError(t, err)

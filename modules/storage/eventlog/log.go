@@ -12,13 +12,13 @@ import (
 )
 
 //go:embed migrations arrivals
-var embedded embed.FS
+var migrationFiles embed.FS
 
 // Log is the event log, the inbox and the timers of one module. It creates and connects the parts that do the work, and [Log.Ports]
 // returns them. A Log is safe for concurrent use while its database is open.
 type Log struct {
 	db         *database
-	ids        *eventIDs
+	ids        *eventIDGenerator
 	deliveries *deliveryWriter
 
 	events    *eventStore
@@ -32,16 +32,16 @@ type Log struct {
 
 // New returns the log of the module whose database db is. It must be called before db is opened.
 func New(db *storage.DB) *Log {
-	attach(db, "eventlog", "migrations")
+	attachMigrations(db, "eventlog", "migrations")
 	d := &database{shared: db.Shared(), now: time.Now}
-	ids, deliveries, horizon := &eventIDs{db: d}, &deliveryWriter{db: d}, &horizon{}
+	ids, deliveries, horizon := &eventIDGenerator{db: d}, &deliveryWriter{db: d}, &horizon{}
 	l := &Log{
 		db: d, ids: ids, deliveries: deliveries,
 		events:    &eventStore{db: d, ids: ids, deliveries: deliveries, counter: &backlogCounter{horizon: horizon}},
 		admin:     &admin{db: d, deliveries: deliveries},
 		poller:    &poller{db: d, horizon: horizon},
 		catchUp:   &catchUpStore{db: d, deliveries: deliveries},
-		reconcile: &reconcileStore{db: d, deliveries: deliveries, store: db.StoreID},
+		reconcile: &reconcileStore{db: d, deliveries: deliveries, storeID: db.StoreID},
 		inbox:     &inbox{db: d},
 		timers:    &timerStore{db: d, ids: ids},
 	}
@@ -49,9 +49,9 @@ func New(db *storage.DB) *Log {
 	return l
 }
 
-// attach adds the migrations in an embedded folder to db, as a part with the given name.
-func attach(db *storage.DB, part, dir string) {
-	migrations, err := fs.Sub(embedded, dir)
+// attachMigrations adds the migrations in an embedded folder to db, as a part with the given name.
+func attachMigrations(db *storage.DB, part, dir string) {
+	migrations, err := fs.Sub(migrationFiles, dir)
 	if err != nil {
 		panic(err) // only for a path that is not valid, and this one is
 	}
@@ -79,26 +79,26 @@ func (l *Log) prepare(ctx context.Context, db storage.DBTX) (statements, error) 
 	if err != nil || l.db.shared {
 		return q, err
 	}
-	return q, l.count(ctx, q)
+	return q, l.loadLastIDs(ctx, q)
 }
 
-// selectLast asks for the highest ids so far. Those of deliveries that are done are gone and may come again after a
+// selectLastIDs asks for the highest ids so far. Those of deliveries that are done are gone and may come again after a
 // restart.
-var selectLast = logSQL.sqlite(`SELECT
+var selectLastIDs = logSQL.sqlite(`SELECT
 max(coalesce((SELECT max(id) FROM events), ''), coalesce((SELECT last FROM forgotten), '')),
 coalesce((SELECT max(id) FROM deliveries), 0)`)
 
-// count has the counters go on from what the file holds. It is done while the database opens and not by the first
+// loadLastIDs has the counters go on from what the file holds. It is done while the database opens and not by the first
 // Append: until then the relay may have read deliveries and settled them all, and would take one with a lower id than
 // theirs for one that it has seen.
-func (l *Log) count(ctx context.Context, q statements) error {
+func (l *Log) loadLastIDs(ctx context.Context, q statements) error {
 	var event string
-	if err := q[selectLast].QueryRowContext(ctx).Scan(&event, &l.deliveries.last); err != nil {
+	if err := q[selectLastIDs].QueryRowContext(ctx).Scan(&event, &l.deliveries.lastID); err != nil {
 		return fmt.Errorf("read the last ids of the event log: %w", err)
 	}
-	l.ids.ids, l.reconcile.opened = sequence{}, event
+	l.ids.sequence, l.reconcile.lastEventAtOpen = uuidSequence{}, event
 	if event == "" {
 		return nil
 	}
-	return wrap(l.ids.ids.after(event), "read the last ids of the event log")
+	return wrapError(l.ids.sequence.continueAfter(event), "read the last ids of the event log")
 }

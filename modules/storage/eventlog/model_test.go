@@ -20,13 +20,13 @@ import (
 
 // model is what a log should hold, in the plainest form.
 type model struct {
-	events     []known // ascending by id
+	events     []modelEvent // ascending by id
 	deliveries []events.Entry
 	ids        []int64 // of the deliveries
 	last       int64
 }
 
-type known struct {
+type modelEvent struct {
 	events.Event
 	subscribers []string
 }
@@ -45,7 +45,7 @@ func TestLogAgainstModel(t *testing.T) {
 		m := empty(r, ctx, log)
 		r.Repeat(map[string]func(*rapid.T){
 			"append": func(r *rapid.T) { m.append(r, ctx, log) },
-			"settle": func(r *rapid.T) { m.settle(r, ctx, log) },
+			"settle": func(r *rapid.T) { m.saveOutcomes(r, ctx, log) },
 			"retry":  func(r *rapid.T) { m.retry(r, ctx, log) },
 			"drop":   func(r *rapid.T) { m.drop(r, ctx, log) },
 			"replay": func(r *rapid.T) { m.replay(r, ctx, log) },
@@ -70,34 +70,34 @@ func TestLogAgainstModel(t *testing.T) {
 // empty removes all that an earlier run left, because opening a database for each takes long, and returns the model of
 // that.
 func empty(r *rapid.T, ctx context.Context, log module) *model {
-	told := log.announce(r, ctx, order(created, 1), mailer)
+	committed := log.publish(r, ctx, order(created, 1), mailer)
 	require.NoError(r, log.exec(ctx, `DELETE FROM deliveries`))
 	require.NoError(r, log.exec(ctx, `DELETE FROM events`))
-	return &model{last: told[0].ID}
+	return &model{last: committed[0].ID}
 }
 
 func (m *model) append(r *rapid.T, ctx context.Context, log module) {
 	undone := rapid.IntRange(0, 3).Draw(r, "undone") == 0
-	var made []known
-	var told []events.Delivery
+	var made []modelEvent
+	var committed []events.Delivery
 	err := log.write(ctx, func(ctx context.Context) error {
 		for range rapid.IntRange(1, 3).Draw(r, "events") {
 			e := order(rapid.SampledFrom([]string{created, paid}).Draw(r, "topic"), rapid.IntRange(0, 2).Draw(r, "key"))
 			e.Time = start.Add(time.Duration(rapid.IntRange(0, 9).Draw(r, "time")) * time.Second)
 			to := slices.Sorted(maps.Keys(rapid.MapOfN(rapid.SampledFrom(names), rapid.Just(true), 0, 3).Draw(r, "subscribers")))
-			if err := log.Append(ctx, e, to, func(ds []events.Delivery) { told = append(told, ds...) }); err != nil {
+			if err := log.Append(ctx, e, to, func(ds []events.Delivery) { committed = append(committed, ds...) }); err != nil {
 				return err
 			}
-			made = append(made, known{*e, to})
+			made = append(made, modelEvent{*e, to})
 		}
 		if undone {
-			return errOwn
+			return errModule
 		}
 		return nil
 	})
 	if undone {
-		require.ErrorIs(r, err, errOwn)
-		require.Empty(r, told)
+		require.ErrorIs(r, err, errModule)
+		require.Empty(r, committed)
 	} else {
 		require.NoError(r, err)
 	}
@@ -117,7 +117,7 @@ func (m *model) append(r *rapid.T, ctx context.Context, log module) {
 			}
 		}
 	}
-	require.Equal(r, want, ids(told))
+	require.Equal(r, want, ids(committed))
 }
 
 // add adds a delivery with the id last.
@@ -136,7 +136,7 @@ func (m *model) remove(ids ...int64) {
 	}
 }
 
-func (m *model) settle(r *rapid.T, ctx context.Context, log module) {
+func (m *model) saveOutcomes(r *rapid.T, ctx context.Context, log module) {
 	states := []events.State{events.Delivered, events.Delivered, events.Retrying, events.Parked}
 	chosen := rapid.SliceOfNDistinct(rapid.Int64Range(max(0, m.last-30), m.last+2), 0, 8, rapid.ID[int64]).Draw(r, "ids")
 	var outcomes []events.Outcome
@@ -164,7 +164,7 @@ func (m *model) retry(r *rapid.T, ctx context.Context, log module) {
 	f := m.filter(r)
 	var want []int64
 	for i := range m.deliveries {
-		if d := &m.deliveries[i]; d.State != events.Waiting && takes(f, *d) {
+		if d := &m.deliveries[i]; d.State != events.Waiting && matchesFilter(f, *d) {
 			d.State, d.Attempts, d.Due, d.Reason = events.Waiting, 0, time.Time{}, ""
 			want = append(want, m.ids[i])
 		}
@@ -178,7 +178,7 @@ func (m *model) drop(r *rapid.T, ctx context.Context, log module) {
 	f := m.filter(r)
 	var want []int64
 	for i, d := range m.deliveries {
-		if takes(f, d) {
+		if matchesFilter(f, d) {
 			want = append(want, m.ids[i])
 		}
 	}
@@ -196,17 +196,17 @@ func (m *model) replay(r *rapid.T, ctx context.Context, log module) {
 	for _, e := range m.events {
 		only := f
 		only.Subscriber, only.State = "", ""
-		if slices.Contains(topics, e.Topic) && takes(only, events.Entry{Event: e.Event}) {
+		if slices.Contains(topics, e.Topic) && matchesFilter(only, events.Entry{Event: e.Event}) {
 			m.last++
 			want = append(want, m.last)
 			m.add(e.Event, subscriber, "r")
 		}
 	}
-	var told []events.Delivery
-	n, err := log.Replay(ctx, subscriber, "r", topics, f, func(ds []events.Delivery) { told = append(told, ds...) })
+	var committed []events.Delivery
+	n, err := log.Replay(ctx, subscriber, "r", topics, f, func(ds []events.Delivery) { committed = append(committed, ds...) })
 	require.NoError(r, err)
 	require.Len(r, want, n)
-	require.Equal(r, want, ids(told))
+	require.Equal(r, want, ids(committed))
 }
 
 func (m *model) forget(r *rapid.T, ctx context.Context, log module) {
@@ -215,14 +215,14 @@ func (m *model) forget(r *rapid.T, ctx context.Context, log module) {
 	var gone []string
 	for _, e := range m.events {
 		held := slices.ContainsFunc(m.deliveries, func(d events.Entry) bool { return d.Event.ID == e.ID })
-		if e.ID < eventlog.Bound(before) && !held && len(gone) < limit {
+		if e.ID < eventlog.MinIDAt(before) && !held && len(gone) < limit {
 			gone = append(gone, e.ID)
 		}
 	}
 	n, err := log.Forget(ctx, before, limit)
 	require.NoError(r, err)
 	require.Len(r, gone, n)
-	m.events = slices.DeleteFunc(m.events, func(e known) bool { return slices.Contains(gone, e.ID) })
+	m.events = slices.DeleteFunc(m.events, func(e modelEvent) bool { return slices.Contains(gone, e.ID) })
 }
 
 // filter draws one that often takes something.
@@ -253,8 +253,8 @@ func (m *model) filter(r *rapid.T) (f events.Filter) {
 	return f
 }
 
-// takes is what a filter means.
-func takes(f events.Filter, e events.Entry) bool {
+// matchesFilter is what a filter means.
+func matchesFilter(f events.Filter, e events.Entry) bool {
 	v := e.Event
 	return (f.ID == "" || f.ID == v.ID) && (f.Topic == "" || f.Topic == v.Topic) && (f.Key == "" || f.Key == v.Key) &&
 		(f.Subscriber == "" || f.Subscriber == e.Subscriber) && (f.State == "" || f.State == e.State) &&
@@ -292,9 +292,9 @@ func (m *model) entries() (all []events.Entry) {
 func (m *model) compare(r *rapid.T, ctx context.Context, log module) {
 	m.compareOpen(r, ctx, log)
 	f := m.filter(r)
-	want := slices.DeleteFunc(m.entries(), func(e events.Entry) bool { return !takes(f, e) })
+	want := slices.DeleteFunc(m.entries(), func(e events.Entry) bool { return !matchesFilter(f, e) })
 	got := log.list(r, ctx, f)
-	require.Equal(r, brief(want), brief(got), "%+v", f)
+	require.Equal(r, summarizeEntries(want), summarizeEntries(got), "%+v", f)
 	require.Equal(r, append([]events.Entry{}, want...), append([]events.Entry{}, got...))
 
 	var paged []events.Entry
@@ -309,7 +309,7 @@ func (m *model) compare(r *rapid.T, ctx context.Context, log module) {
 		}
 		paged = append(paged, page...)
 	}
-	require.Equal(r, brief(want), brief(paged))
+	require.Equal(r, summarizeEntries(want), summarizeEntries(paged))
 }
 
 func (m *model) compareOpen(r *rapid.T, ctx context.Context, log module) {

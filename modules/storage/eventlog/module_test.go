@@ -25,7 +25,7 @@ const (
 	counter = "stats.orders"
 )
 
-var errOwn = errors.New("the module's own error")
+var errModule = errors.New("the module's own error")
 
 var schema = fstest.MapFS{"00001_orders.sql": {Data: []byte("-- +goose Up\nCREATE TABLE orders (id text PRIMARY KEY);\n")}}
 
@@ -48,8 +48,8 @@ func moduleWith(t require.TestingT, p storage.Params) module {
 	return module{Log: eventlog.New(db), db: db, sql: storage.Bind(db, raw)}
 }
 
-// onBoth runs a test with a log in a file and with one on a server.
-func onBoth(t *testing.T, test func(*testing.T, module)) {
+// onBothEngines runs a test with a log in a file and with one on a server.
+func onBothEngines(t *testing.T, test func(*testing.T, module)) {
 	t.Helper()
 	t.Parallel()
 	t.Run("file", func(t *testing.T) {
@@ -59,7 +59,7 @@ func onBoth(t *testing.T, test func(*testing.T, module)) {
 	t.Run("server", func(t *testing.T) {
 		testenv.SkipIfShort(t)
 		t.Parallel()
-		p := onServer(t, "order")
+		p := postgresParams(t, "order")
 		p.Dir = t.TempDir()
 		m := moduleWith(t, p)
 		require.NoError(t, m.db.Open(t.Context()))
@@ -110,12 +110,12 @@ func order(topic string, n int) *events.Event {
 	}
 }
 
-// announce appends an event in a transaction of its own and returns its deliveries.
-func (m module) announce(t require.TestingT, ctx context.Context, e *events.Event, subscribers ...string) (told []events.Delivery) {
+// publish appends an event in a transaction of its own and returns its deliveries.
+func (m module) publish(t require.TestingT, ctx context.Context, e *events.Event, subscribers ...string) (committed []events.Delivery) {
 	require.NoError(t, m.write(ctx, func(ctx context.Context) error {
-		return m.Append(ctx, e, subscribers, func(ds []events.Delivery) { told = ds })
+		return m.Append(ctx, e, subscribers, func(ds []events.Delivery) { committed = ds })
 	}))
-	return told
+	return committed
 }
 
 // fill announces n orders to the subscribers.
@@ -132,8 +132,8 @@ func (m module) fill(t require.TestingT, ctx context.Context, n int, subscribers
 	return all
 }
 
-// settle ends deliveries in the given state; refused ones with a reason and a time.
-func (m module) settle(t require.TestingT, ctx context.Context, state events.State, ids ...int64) {
+// saveOutcomes ends deliveries in the given state; refused ones with a reason and a time.
+func (m module) saveOutcomes(t require.TestingT, ctx context.Context, state events.State, ids ...int64) {
 	var out []events.Outcome
 	for _, id := range ids {
 		o := events.Outcome{ID: id, State: state}
@@ -163,5 +163,5 @@ func (m module) list(t require.TestingT, ctx context.Context, f events.Filter) [
 	return entries
 }
 
-// ignore is for those who do not care what was committed.
-func ignore([]events.Delivery) {}
+// ignoreDeliveries is for those who do not care what was committed.
+func ignoreDeliveries([]events.Delivery) {}

@@ -17,18 +17,18 @@ const (
 		(SELECT count(*) FROM deliveries WHERE parked <> 0),
 		(SELECT count(*) FROM inbox),
 		(SELECT min(time) FROM events WHERE id IN (SELECT event FROM deliveries))`
-	updateRearmed = `UPDATE deliveries SET attempts = 0, due = 0, reason = '' WHERE parked = 0 AND (attempts > 0 OR due > 0)`
-	updateKept    = `UPDATE inbox SET handled_at = ? WHERE handled_at < ?`
+	resetRetries  = `UPDATE deliveries SET attempts = 0, due = 0, reason = '' WHERE parked = 0 AND (attempts > 0 OR due > 0)`
+	renewReceipts = `UPDATE inbox SET handled_at = ? WHERE handled_at < ?`
 )
 
-// oldestOpen is the key of what Summary tells of a time.
-const oldestOpen = "oldest_open_us"
+// oldestOpenKey is the key of what Summary tells of a time.
+const oldestOpenKey = "oldest_open_us"
 
 // Summary returns how many "events", "open" and "parked" deliveries and "receipts" the module's file holds, nil for a
 // file from before there was an event log. "oldest_open_us" is the time of the oldest event with a delivery that is open
 // or parked, in microseconds since 1970; it is not there when there is no such event.
 func Summary(ctx context.Context, db storage.DBTX) (map[string]int64, error) {
-	if there, err := hasLog(ctx, db); err != nil || !there {
+	if exists, err := hasLog(ctx, db); err != nil || !exists {
 		return nil, err
 	}
 	var events, open, parked, receipts int64
@@ -38,7 +38,7 @@ func Summary(ctx context.Context, db storage.DBTX) (map[string]int64, error) {
 	}
 	counts := map[string]int64{"events": events, "open": open, "parked": parked, "receipts": receipts}
 	if oldest.Valid {
-		counts[oldestOpen] = oldest.Int64
+		counts[oldestOpenKey] = oldest.Int64
 	}
 	return counts, nil
 }
@@ -59,15 +59,15 @@ func Rearm(ctx context.Context, db storage.DBTX, now time.Time) (map[string]int6
 		return nil, err
 	}
 	delete(counts, "events")
-	delete(counts, oldestOpen)
-	rearmed, err := db.ExecContext(ctx, updateRearmed)
+	delete(counts, oldestOpenKey)
+	rearmed, err := db.ExecContext(ctx, resetRetries)
 	if err == nil {
 		counts["retrying"], err = rearmed.RowsAffected()
 	}
 	if err != nil {
 		return nil, fmt.Errorf("have deliveries tried at once: %w", err)
 	}
-	if _, err := db.ExecContext(ctx, updateKept, now.UnixMicro(), now.UnixMicro()); err != nil {
+	if _, err := db.ExecContext(ctx, renewReceipts, now.UnixMicro(), now.UnixMicro()); err != nil {
 		return nil, fmt.Errorf("keep receipts: %w", err)
 	}
 	return counts, nil
@@ -77,33 +77,33 @@ func hasLog(ctx context.Context, db storage.DBTX) (bool, error) {
 	var tables int
 	err := db.QueryRowContext(ctx,
 		`SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name IN ('events', 'deliveries', 'inbox')`).Scan(&tables)
-	return tables == 3, wrap(err, "look for the event log")
+	return tables == 3, wrapError(err, "look for the event log")
 }
 
 const (
-	selectEnd = `SELECT coalesce((SELECT max(id) FROM events), (SELECT last FROM forgotten), '')`
+	selectLastEventEver = `SELECT coalesce((SELECT max(id) FROM events), (SELECT last FROM forgotten), '')`
 	// A subscriber may listen to its own module too.
-	countHandledAfter = `SELECT count(DISTINCT event) FROM inbox WHERE event > $1 AND subscriber = $2 AND replay NOT LIKE '` + ofTimer + `%'
+	countHandledAfter = `SELECT count(DISTINCT event) FROM inbox WHERE event > $1 AND subscriber = $2 AND replay NOT LIKE '` + timerReplayPrefix + `%'
 		AND event NOT IN (SELECT id FROM events)`
 )
 
 // End returns the id of the last event that a module's file has had, "" for none.
 func End(ctx context.Context, db storage.DBTX) (event string, err error) {
-	if there, err := hasLog(ctx, db); err != nil || !there {
+	if exists, err := hasLog(ctx, db); err != nil || !exists {
 		return "", err
 	}
-	err = db.QueryRowContext(ctx, selectEnd).Scan(&event)
-	return event, wrap(err, "read the last event")
+	err = db.QueryRowContext(ctx, selectLastEventEver).Scan(&event)
+	return event, wrapError(err, "read the last event")
 }
 
 // HandledAfter counts the events of other modules that a subscriber has handled and that are newer than the given one. db is the file
 // of the subscriber's module.
 func HandledAfter(ctx context.Context, db storage.DBTX, subscriber, event string) (n int, err error) {
-	if there, err := hasLog(ctx, db); err != nil || !there {
+	if exists, err := hasLog(ctx, db); err != nil || !exists {
 		return 0, err
 	}
 	err = db.QueryRowContext(ctx, countHandledAfter, event, subscriber).Scan(&n)
-	return n, wrap(err, "count what %s has handled", subscriber)
+	return n, wrapError(err, "count what %s has handled", subscriber)
 }
 
 // selectSince also reads files from before events named their timers.
@@ -111,10 +111,10 @@ const selectSince = `SELECT id, topic, key, version, schema, time, trace, cause,
 
 // Since calls fn for each event that a module's file has from a time on, oldest first. It is for a file that nobody has open.
 func Since(ctx context.Context, db storage.DBTX, from time.Time, fn func(events.Event) error) error {
-	if there, err := hasLog(ctx, db); err != nil || !there {
+	if exists, err := hasLog(ctx, db); err != nil || !exists {
 		return err
 	}
-	rows, err := db.QueryContext(ctx, selectSince, bound(from))
+	rows, err := db.QueryContext(ctx, selectSince, minIDAt(from))
 	if err != nil {
 		return fmt.Errorf("read events: %w", err)
 	}

@@ -10,10 +10,10 @@ import (
 )
 
 func TestOpenInPages(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
+	onBothEngines(t, func(t *testing.T, m module) {
 		m.fill(t, t.Context(), 5, mailer, counter)
-		m.settle(t, t.Context(), events.Delivered, 2)
-		m.settle(t, t.Context(), events.Parked, 5)
+		m.saveOutcomes(t, t.Context(), events.Delivered, 2)
+		m.saveOutcomes(t, t.Context(), events.Parked, 5)
 		var got []int64
 		for after := int64(0); ; {
 			page, err := m.Open(t.Context(), after, 3)
@@ -29,8 +29,8 @@ func TestOpenInPages(t *testing.T) {
 }
 
 func TestLoad(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
-		told := m.fill(t, t.Context(), 600, mailer, counter) // more than one statement's
+	onBothEngines(t, func(t *testing.T, m module) {
+		committed := m.fill(t, t.Context(), 600, mailer, counter) // more than one statement's
 		open := m.open(t, t.Context())
 		load := []*events.Delivery{{EventID: "unknown"}}
 		for i := range open {
@@ -44,7 +44,7 @@ func TestLoad(t *testing.T) {
 		require.Same(t, kept, open[7].Event, "one that is there stays")
 		for i := range open {
 			if i != 7 {
-				require.Equal(t, told[i], open[i])
+				require.Equal(t, committed[i], open[i])
 			}
 		}
 		require.Same(t, open[0].Event, open[1].Event)
@@ -53,19 +53,19 @@ func TestLoad(t *testing.T) {
 }
 
 func TestBacklog(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
+	onBothEngines(t, func(t *testing.T, m module) {
 		backlog, err := m.Backlog(t.Context())
 		require.NoError(t, err)
 		require.Empty(t, backlog)
 
-		told := m.fill(t, t.Context(), 4, mailer, counter)
-		m.settle(t, t.Context(), events.Delivered, 1, 2) // the first event is done
-		m.settle(t, t.Context(), events.Retrying, 3)
-		m.settle(t, t.Context(), events.Parked, 4, 6, 8)
+		committed := m.fill(t, t.Context(), 4, mailer, counter)
+		m.saveOutcomes(t, t.Context(), events.Delivered, 1, 2) // the first event is done
+		m.saveOutcomes(t, t.Context(), events.Retrying, 3)
+		m.saveOutcomes(t, t.Context(), events.Parked, 4, 6, 8)
 		backlog, err = m.Backlog(t.Context())
 		require.NoError(t, err)
 		require.Equal(t, []events.Backlog{
-			{Subscriber: mailer, Open: 3, Oldest: told[2].Event.Time},
+			{Subscriber: mailer, Open: 3, Oldest: committed[2].Event.Time},
 			{Subscriber: counter, Parked: 3},
 		}, backlog)
 
@@ -77,28 +77,28 @@ func TestBacklog(t *testing.T) {
 }
 
 func TestTail(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
+	onBothEngines(t, func(t *testing.T, m module) {
 		tail, err := m.Tail(t.Context(), "", 10)
 		require.NoError(t, err)
 		require.Empty(t, tail)
 
-		told := m.fill(t, t.Context(), 5, mailer)
+		committed := m.fill(t, t.Context(), 5, mailer)
 		tail, err = m.Tail(t.Context(), "", 10)
 		require.NoError(t, err)
-		require.Equal(t, []events.Event{*told[4].Event}, tail)
+		require.Equal(t, []events.Event{*committed[4].Event}, tail)
 
-		tail, err = m.Tail(t.Context(), told[1].EventID, 2)
+		tail, err = m.Tail(t.Context(), committed[1].EventID, 2)
 		require.NoError(t, err)
-		require.Equal(t, []events.Event{*told[2].Event, *told[3].Event}, tail)
+		require.Equal(t, []events.Event{*committed[2].Event, *committed[3].Event}, tail)
 
-		tail, err = m.Tail(t.Context(), told[4].EventID, 2)
+		tail, err = m.Tail(t.Context(), committed[4].EventID, 2)
 		require.NoError(t, err)
 		require.Empty(t, tail)
 	})
 }
 
-func TestReadersCanGiveUp(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
+func TestReadsHonorCancellation(t *testing.T) {
+	onBothEngines(t, func(t *testing.T, m module) {
 		m.fill(t, t.Context(), 5, mailer)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()

@@ -18,7 +18,7 @@ func TestPlans(t *testing.T) {
 	t.Parallel()
 	m := openModule(t, t.TempDir())
 	readDeliveries := []string{"backlog", "entries", "page", "of page", "old events", "events ahead"}
-	for name, statement := range eventlog.Texts {
+	for name, statement := range eventlog.Statements {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			plan := m.plan(t, statement.SQLite())
@@ -41,7 +41,7 @@ func TestPlans(t *testing.T) {
 
 // TestPlansBesideALongBacklog holds that a server does not read all deliveries again for each event once they outgrow its memory.
 func TestPlansBesideALongBacklog(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
+	onBothEngines(t, func(t *testing.T, m module) {
 		if !m.Shared() {
 			t.Skip("a file has no such plan")
 		}
@@ -56,7 +56,7 @@ func TestPlansBesideALongBacklog(t *testing.T) {
 			}
 			for name, args := range map[string][]any{"old events": {"~", 500}, "page": {"", "~", nil, nil, "", "", "outlet.far", "delivered", 128}} {
 				var plan string
-				require.NoError(t, db.QueryRowContext(ctx, "EXPLAIN (FORMAT JSON) "+eventlog.Texts[name].Postgres(), args...).Scan(&plan))
+				require.NoError(t, db.QueryRowContext(ctx, "EXPLAIN (FORMAT JSON) "+eventlog.Statements[name].Postgres(), args...).Scan(&plan))
 				require.NotContains(t, plan, `"Materialize"`, name)
 				require.NotContains(t, plan, `"Nested Loop"`, name)
 			}

@@ -40,8 +40,8 @@ func (p psql) exec(statements ...string) {
 	}
 }
 
-// announce writes n events with a delivery each. key is an expression of their number i.
-func (p psql) announce(prefix string, n int, key string) {
+// publish writes n events with a delivery each. key is an expression of their number i.
+func (p psql) publish(prefix string, n int, key string) {
 	p.t.Helper()
 	p.exec(fmt.Sprintf(`WITH made AS (INSERT INTO "order".events (id, topic, key, version, schema, time, trace, cause, subscribers, data)
 			SELECT '%s' || lpad(i::text, 8, '0'), 'order.counted', %s, i, 1, 0, '', '', '%[3]s', '{}' FROM generate_series(1, %[4]d) AS i RETURNING id, key)
@@ -63,15 +63,15 @@ func TestPollsCostByWhatTheyReturn(t *testing.T) {
 	testenv.Proof(t)
 	t.Parallel()
 	server := postgrestest.Start(t, "shared_preload_libraries=pg_stat_statements", "autovacuum=off")
-	begin := func(t *testing.T) (address string, db psql, m module, got *arrivals, oneByOne func(n int)) {
+	begin := func(t *testing.T) (address string, db psql, m module, got *deliveryCounts, oneByOne func(n int)) {
 		t.Helper()
-		address, got = server.Database(t), new(arrivals)
-		m, db = openShared(t, onDatabase(t, "order", address)), connect(t, address)
+		address, got = server.Database(t), new(deliveryCounts)
+		m, db = openShared(t, databaseParams(t, "order", address)), connect(t, address)
 		db.exec("CREATE EXTENSION pg_stat_statements")
 		return address, db, m, got, func(n int) {
 			for range n {
 				_, sum := got.of(counter)
-				db.announce(fmt.Sprint("one-", sum, "-"), 1, "'one'")
+				db.publish(fmt.Sprint("one-", sum, "-"), 1, "'one'")
 				got.await(t, counter, sum+1)
 			}
 		}
@@ -91,7 +91,7 @@ func TestPollsCostByWhatTheyReturn(t *testing.T) {
 		const plans, burst = 8, 5000 // the server keeps a plan from the sixth time on
 		_, db, m, got, oneByOne := begin(t)
 		db.exec(`VACUUM ANALYZE "order".deliveries, "order".events`)
-		out := startOutbox(t, m.Log, arrivalsFrom{got, "a"}, contract.Subscriber{Name: counter})
+		out := startOutbox(t, m.Log, countingPublisher{got, "a"}, contract.Subscriber{Name: counter})
 		load := func(id string) { require.NoError(t, m.Load(t.Context(), []*events.Delivery{{EventID: id}})) }
 		for range plans {
 			oneByOne(1)
@@ -99,7 +99,7 @@ func TestPollsCostByWhatTheyReturn(t *testing.T) {
 			count(t, m)
 		}
 		pages := db.pages(func() {
-			db.announce("burst-", burst, "'key-' || i")
+			db.publish("burst-", burst, "'key-' || i")
 			got.await(t, counter, plans+burst)
 			require.Eventually(t, func() bool { open, _ := count(t, m); return open == 0 }, time.Minute, 200*time.Millisecond)
 		})
@@ -107,9 +107,9 @@ func TestPollsCostByWhatTheyReturn(t *testing.T) {
 		require.Less(t, pages, 12*burst)
 
 		out.Stop()
-		db.announce("waiting-", burst, "'key-' || i")
+		db.publish("waiting-", burst, "'key-' || i")
 		require.Less(t, db.pages(func() { load("burst-00000001") }), 10)
-		require.Less(t, db.pages(func() { m.settle(t, t.Context(), events.Delivered, plans+burst+1) }), 25)
+		require.Less(t, db.pages(func() { m.saveOutcomes(t, t.Context(), events.Delivered, plans+burst+1) }), 25)
 	})
 
 	t.Run("beside dead rows", func(t *testing.T) {
@@ -119,12 +119,12 @@ func TestPollsCostByWhatTheyReturn(t *testing.T) {
 			dead = 500_000
 		}
 		address, db, m, got, oneByOne := begin(t)
-		db.announce("parked-", 1, "'parked'")
+		db.publish("parked-", 1, "'parked'")
 		db.exec(`UPDATE "order".deliveries SET parked = 1`)
 		connect(t, address).exec("BEGIN ISOLATION LEVEL REPEATABLE READ", "SELECT pg_current_xact_id()")
 		db.exec(fmt.Sprintf(`INSERT INTO "order".deliveries SELECT nextval('"order".delivery_ids'), md5(i::text), '%s', 'one', 0, '', 0, 0, 0, ''
 			FROM generate_series(1, %d) AS i`, counter, dead), `DELETE FROM "order".deliveries WHERE parked = 0`)
-		startOutbox(t, m.Log, arrivalsFrom{got, "a"}, contract.Subscriber{Name: counter})
+		startOutbox(t, m.Log, countingPublisher{got, "a"}, contract.Subscriber{Name: counter})
 		oneByOne(1)
 		count(t, m)
 		pages := db.pages(func() {
@@ -142,11 +142,11 @@ func TestPollsCostByWhatTheyReturn(t *testing.T) {
 func TestLateCommit(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	address, got := postgrestest.Database(t), new(arrivals)
-	m, late := openShared(t, onDatabase(t, "order", address)), connect(t, address)
-	startOutbox(t, m.Log, arrivalsFrom{got, "a"}, contract.Subscriber{Name: counter})
+	address, got := postgrestest.Database(t), new(deliveryCounts)
+	m, late := openShared(t, databaseParams(t, "order", address)), connect(t, address)
+	startOutbox(t, m.Log, countingPublisher{got, "a"}, contract.Subscriber{Name: counter})
 	late.exec("BEGIN")
-	late.announce("late-", 2, "'late'")
+	late.publish("late-", 2, "'late'")
 	late.exec(`UPDATE "order".deliveries SET parked = 1 WHERE id = 1`)
 	m.fill(t, t.Context(), 1, counter)
 	got.await(t, counter, 1)
@@ -168,17 +168,17 @@ func TestLateCommit(t *testing.T) {
 func TestRetryOnAnotherNode(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	address, side := postgrestest.Database(t), newSide()
-	p := onDatabase(t, "order", address)
+	address, side := postgrestest.Database(t), newSubscriberSide()
+	p := databaseParams(t, "order", address)
 	m, db := openShared(t, p), connect(t, address)
-	db.announce("parked-", 1, "'order-2'")
+	db.publish("parked-", 1, "'order-2'")
 	db.exec(`UPDATE "order".deliveries SET parked = 1`)
 	startOutbox(t, openShared(t, p).Log, side, contract.Subscriber{Name: counter})
-	m.announce(t, t.Context(), order(created, 1), counter)
+	m.publish(t, t.Context(), order(created, 1), counter)
 	require.Eventually(t, func() bool { return side.count() == 1 }, 15*time.Second, 5*time.Millisecond)
 	_, err := m.Retry(t.Context(), events.Filter{State: events.Parked})
 	require.NoError(t, err)
-	m.announce(t, t.Context(), order(created, 2), counter)
+	m.publish(t, t.Context(), order(created, 2), counter)
 	require.Eventually(t, func() bool { return side.count() == 3 }, 15*time.Second, 5*time.Millisecond)
 	require.Empty(t, side.wrong)
 }
@@ -189,14 +189,14 @@ func TestLongQueueOfOneKey(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	const n = 1100
-	address, side, passed := postgrestest.Database(t), newSide(), make(chan struct{})
-	m := openShared(t, onDatabase(t, "order", address))
-	connect(t, address).announce("long-", n, "'long'")
+	address, side, passed := postgrestest.Database(t), newSubscriberSide(), make(chan struct{})
+	m := openShared(t, databaseParams(t, "order", address))
+	connect(t, address).publish("long-", n, "'long'")
 	large := order(created, 1)
 	large.Data = []byte(`"` + strings.Repeat("x", 100_000) + `"`)
-	m.announce(t, t.Context(), large, counter)
+	m.publish(t, t.Context(), large, counter)
 	var size atomic.Int64
-	startOutbox(t, m.Log, publishing(func(messages ...*message.Message) error {
+	startOutbox(t, m.Log, publisherFunc(func(messages ...*message.Message) error {
 		errs := make([]error, len(messages))
 		for i, one := range messages {
 			if one.UUID == large.ID && size.Swap(int64(len(one.Payload))) == 0 {
@@ -206,7 +206,7 @@ func TestLongQueueOfOneKey(t *testing.T) {
 			case <-passed:
 				errs[i] = side.Publish("", one)
 			default:
-				errs[i] = errOwn
+				errs[i] = errModule
 			}
 		}
 		return &events.PartialError{Errs: errs}
@@ -221,9 +221,9 @@ func TestLongQueueOfOneKey(t *testing.T) {
 func TestTimerOfAnotherNode(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	p, got := onServer(t, "order"), new(arrivals)
+	p, got := postgresParams(t, "order"), new(deliveryCounts)
 	m := openShared(t, p)
-	out := startOutbox(t, openShared(t, p).Log, arrivalsFrom{got, "a"}, contract.Subscriber{Name: counter})
+	out := startOutbox(t, openShared(t, p).Log, countingPublisher{got, "a"}, contract.Subscriber{Name: counter})
 	require.Eventually(t, out.Leads, 15*time.Second, 5*time.Millisecond)
 	require.NoError(t, m.write(t.Context(), func(ctx context.Context) error {
 		return m.SetTimer(ctx, events.Timer{Topic: wasCounted.Name, Key: "a", Due: time.Now(), Schema: 1, Data: []byte("{}")}, func() {})

@@ -25,59 +25,59 @@ type poller struct {
 }
 
 var (
-	selectLastID = logSQL.postgres(lastIDQuery)
-	enlist       = logSQL.postgres(`INSERT INTO relays (node, until) VALUES ($1, now() + $2 * interval '1 microsecond')
+	selectLastID    = logSQL.postgres(lastIDQuery)
+	upsertHeartbeat = logSQL.postgres(`INSERT INTO relays (node, until) VALUES ($1, now() + $2 * interval '1 microsecond')
 		ON CONFLICT (node) DO UPDATE SET until = excluded.until
-		RETURNING to_json(ARRAY(SELECT node FROM relays WHERE until > now() AND node <> $1))::text, ` + revisionNow + `,
-			(SELECT coalesce(min(due), 0) FROM timers), (` + selectWriters + `)::text`)
+		RETURNING to_json(ARRAY(SELECT node FROM relays WHERE until > now() AND node <> $1))::text, ` + revisionColumns + `,
+			(SELECT coalesce(min(due), 0) FROM timers), (` + writersQuery + `)::text`)
 )
 
 const (
 	lastIDQuery = `SELECT CASE WHEN is_called THEN last_value ELSE last_value - 1 END AS id FROM delivery_ids`
-	// selectWriters reads the last id, and after it the transactions that have taken one and not ended: nextval locks the sequence until
+	// writersQuery reads the last id, and after it the transactions that have taken one and not ended: nextval locks the sequence until
 	// then. The reference to last.id is what puts the two in this order.
-	selectWriters = `SELECT json_build_object('LastID', last.id, 'Writers', ARRAY(SELECT virtualtransaction FROM pg_locks
+	writersQuery = `SELECT json_build_object('LastID', last.id, 'Writers', ARRAY(SELECT virtualtransaction FROM pg_locks
 			WHERE last.id IS NOT NULL AND relation = 'delivery_ids'::regclass AND mode = 'RowExclusiveLock'
 				AND database = (SELECT oid FROM pg_database WHERE datname = current_database())))
 		FROM (` + lastIDQuery + ` OFFSET 0) AS last`
-	revisionNow = `(SELECT ` + epochNow + `), (SELECT n FROM desk_changes WHERE one = 1)`
+	revisionColumns = `(SELECT ` + currentEpoch + `), (SELECT n FROM desk_changes WHERE one = 1)`
 )
 
 // Enlist says that a node delivers for some time from now on, and returns those that do, sorted, and how often an operator has changed
 // deliveries. No time takes the node off the list.
-func (l *poller) Enlist(ctx context.Context, node string, during time.Duration) (relays []string, changes int64, err error) {
-	h, err := l.Heartbeat(ctx, node, during)
+func (p *poller) Enlist(ctx context.Context, node string, lease time.Duration) (relays []string, changes int64, err error) {
+	h, err := p.Heartbeat(ctx, node, lease)
 	return h.Nodes, h.Changes, err
 }
 
 // Heartbeat is Enlist, and returns all that a relay checks every second. It takes one statement.
-func (l *poller) Heartbeat(ctx context.Context, node string, during time.Duration) (h events.Heartbeat, err error) {
-	l.horizon.sampling.Lock()
-	defer l.horizon.sampling.Unlock()
+func (p *poller) Heartbeat(ctx context.Context, node string, lease time.Duration) (h events.Heartbeat, err error) {
+	p.horizon.samplingMu.Lock()
+	defer p.horizon.samplingMu.Unlock()
 	var others, writers []byte
 	var due int64
-	err = l.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
-		return q[enlist].QueryRowContext(ctx, node, during.Microseconds()).Scan(&others, &h.Epoch, &h.Changes, &due, &writers)
+	err = p.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
+		return q[upsertHeartbeat].QueryRowContext(ctx, node, lease.Microseconds()).Scan(&others, &h.Epoch, &h.Changes, &due, &writers)
 	})
-	var s sample
+	var s writerSample
 	if err == nil {
 		err = errors.Join(json.Unmarshal(others, &h.Nodes), json.Unmarshal(writers, &s))
 	}
 	if err != nil {
 		return events.Heartbeat{}, fmt.Errorf("say that this node delivers: %w", err)
 	}
-	if during > 0 {
+	if lease > 0 {
 		h.Nodes = append(h.Nodes, node)
 	}
 	slices.Sort(h.Nodes)
-	h.LastID, h.Horizon, h.NextTimer = s.LastID, l.horizon.advance(h.Epoch, s), orZero(due)
+	h.LastID, h.Horizon, h.NextTimer = s.LastID, p.horizon.advance(h.Epoch, s), fromMicrosOrZero(due)
 	return h, nil
 }
 
 // LastID returns the highest id that was given to a delivery, committed or not. It is for a shared log only.
-func (l *poller) LastID(ctx context.Context) (int64, error) {
-	id, err := readValue[int64](ctx, l.db, selectLastID)
-	return id, wrap(err, "read the last id of a delivery")
+func (p *poller) LastID(ctx context.Context) (int64, error) {
+	id, err := readValue[int64](ctx, p.db, selectLastID)
+	return id, wrapError(err, "read the last id of a delivery")
 }
 
 // The server's statistics of a queue are wrong most of the time: it is empty when they are taken, and long in a burst. So the statements
@@ -86,7 +86,7 @@ func (l *poller) LastID(ctx context.Context) (int64, error) {
 
 // selectPoll returns the revision in each row, and in a row of its own when there is no delivery. $3 has a bit for each shard. An
 // event comes along if its payload has at most $7 bytes.
-var selectPoll = logSQL.postgres(`SELECT ` + revisionNow + `, coalesce(d.id, 0), coalesce(d.event, ''), coalesce(d.key, ''), coalesce(d.replay, ''),
+var selectPoll = logSQL.postgres(`SELECT ` + revisionColumns + `, coalesce(d.id, 0), coalesce(d.event, ''), coalesce(d.key, ''), coalesce(d.replay, ''),
 		coalesce(d.attempts, 0), coalesce(d.due, 0), coalesce(e.topic, ''), coalesce(e.version, 0), coalesce(e.schema, 0),
 		coalesce(e.time, 0), coalesce(e.trace, ''), coalesce(e.cause, ''), e.data, coalesce(e.timer, '')
 	FROM (SELECT) AS one LEFT JOIN (
@@ -101,34 +101,34 @@ var selectPoll = logSQL.postgres(`SELECT ` + revisionNow + `, coalesce(d.id, 0),
 	) AS e ON true`)
 
 const (
-	// hasID takes the delivery with the id value. With = the planner may read all of the index of keys, which has the id too.
-	hasID = `id BETWEEN value::bigint AND value::bigint ORDER BY id LIMIT 1`
-	// polledData is the largest payload that comes with its delivery, in bytes. A relay keeps thousands of them in memory.
-	polledData = 4096
+	// idEqualsValue takes the delivery with the id value. With = the planner may read all of the index of keys, which has the id too.
+	idEqualsValue = `id BETWEEN value::bigint AND value::bigint ORDER BY id LIMIT 1`
+	// maxPolledPayload is the largest payload that comes with its delivery, in bytes. A relay keeps thousands of them in memory.
+	maxPolledPayload = 4096
 )
 
 // Poll returns the first open deliveries that p takes, by id, and the log's revision, both from one snapshot. It is for a shared log only.
-func (l *poller) Poll(ctx context.Context, p events.Poll) (open []events.Delivery, revision events.Revision, err error) {
+func (p *poller) Poll(ctx context.Context, query events.Poll) (open []events.Delivery, revision events.Revision, err error) {
 	var shards int64
-	for _, shard := range p.Shards {
+	for _, shard := range query.Shards {
 		shards |= 1 << shard
 	}
-	largest := -1
-	if p.Events {
-		largest = polledData
+	maxPayload := -1
+	if query.Events {
+		maxPayload = maxPolledPayload
 	}
 	scan := func(r row, d *events.Delivery) error {
 		var e events.Event
 		var due, at int64
 		err := r.Scan(&revision.Epoch, &revision.Changes, &d.ID, &d.EventID, &d.Key, &d.Replay, &d.Attempts, &due,
 			&e.Topic, &e.Version, &e.Schema, &at, &e.Trace, &e.Cause, &e.Data, &e.Timer)
-		d.Subscriber, d.Due = p.Subscriber, orZero(due)
+		d.Subscriber, d.Due = query.Subscriber, fromMicrosOrZero(due)
 		if e.Topic != "" {
 			e.ID, e.Key, e.Time, d.Event = d.EventID, d.Key, fromMicros(at), &e
 		}
 		return err
 	}
-	open, err = readAll(ctx, l.db, selectPoll, scan, p.Subscriber, p.After, shards, list(p.SkipIDs), list(p.SkipKeys), p.Limit, largest)
+	open, err = readAll(ctx, p.db, selectPoll, scan, query.Subscriber, query.After, shards, jsonArray(query.SkipIDs), jsonArray(query.SkipKeys), query.Limit, maxPayload)
 	if err != nil {
 		return nil, events.Revision{}, fmt.Errorf("read open deliveries: %w", err)
 	}
@@ -138,48 +138,48 @@ func (l *poller) Poll(ctx context.Context, p events.Poll) (open []events.Deliver
 }
 
 var (
-	// selectMine finds open deliveries of some shards, and in the same snapshot the first ones that are open of the same keys: whoever sees
+	// selectOpenInShards finds open deliveries of some shards, and in the same snapshot the first ones that are open of the same keys: whoever sees
 	// a delivery sees those before it. $4 are the shards.
-	selectMine = logSQL.postgres(`WITH found AS (
+	selectOpenInShards = logSQL.postgres(`WITH found AS (
 			SELECT id, key FROM deliveries WHERE subscriber = $1 AND id > $2 AND parked = 0
 				AND shard IN (SELECT value::bigint FROM json_array_elements_text($4::json) AS value) ORDER BY id LIMIT $3
 		), page AS (SELECT max(id) AS last, count(*) AS n FROM found)
 		SELECT d.id, d.event, d.subscriber, d.key, d.replay, d.attempts, d.due, page.last, page.n
 		FROM page, (SELECT DISTINCT key FROM found) AS k CROSS JOIN LATERAL (
-			` + openOfKey + ` LIMIT $5
+			` + openOfKeyQuery + ` LIMIT $5
 		) AS d ORDER BY d.id`)
-	// selectNext finds the first open deliveries of keys.
-	selectNext = logSQL.postgres(`SELECT d.id, d.event, d.subscriber, d.key, d.replay, d.attempts, d.due, 0, 0
+	// selectOpenOfKeys finds the first open deliveries of keys.
+	selectOpenOfKeys = logSQL.postgres(`SELECT d.id, d.event, d.subscriber, d.key, d.replay, d.attempts, d.due, 0, 0
 		FROM (SELECT value AS key FROM json_array_elements_text($2::json) AS value) AS k CROSS JOIN LATERAL (
-			` + openOfKey + ` LIMIT $3
+			` + openOfKeyQuery + ` LIMIT $3
 		) AS d ORDER BY d.id`)
 )
 
-// openOfKey are the open deliveries of the key k.key. Only the index of keys has this order: see poll.go.
-const openOfKey = `SELECT * FROM deliveries WHERE subscriber = $1 AND key BETWEEN k.key AND k.key AND parked = 0 ORDER BY key, id`
+// openOfKeyQuery are the open deliveries of the key k.key. Only the index of keys has this order: see poll.go.
+const openOfKeyQuery = `SELECT * FROM deliveries WHERE subscriber = $1 AND key BETWEEN k.key AND k.key AND parked = 0 ORDER BY key, id`
 
-// ofKey is how many open deliveries of one key are read at once.
-const ofKey = 256
+// maxDeliveriesPerKey is how many open deliveries of one key are read at once.
+const maxDeliveriesPerKey = 256
 
 // Mine returns open deliveries to a subscriber with keys of some shards: up to limit with ids above after, and of each of their keys the
 // first ones that are open. last is the highest id that it has looked at, and more says that there are further ones. Deep are keys of
 // which there may be more than was returned.
-func (l *poller) Mine(ctx context.Context, subscriber string, parts []int64, after int64, limit int) (page events.Page, err error) {
-	return l.page(ctx, after, limit, selectMine, subscriber, after, limit, list(parts), ofKey)
+func (p *poller) Mine(ctx context.Context, subscriber string, shards []int64, after int64, limit int) (page events.Page, err error) {
+	return p.readPage(ctx, after, limit, selectOpenInShards, subscriber, after, limit, jsonArray(shards), maxDeliveriesPerKey)
 }
 
 // Next returns the first open deliveries to a subscriber of some keys.
-func (l *poller) Next(ctx context.Context, subscriber string, keys []string) (events.Page, error) {
-	return l.page(ctx, 0, 0, selectNext, subscriber, list(keys), ofKey)
+func (p *poller) Next(ctx context.Context, subscriber string, keys []string) (events.Page, error) {
+	return p.readPage(ctx, 0, 0, selectOpenOfKeys, subscriber, jsonArray(keys), maxDeliveriesPerKey)
 }
 
-// page reads what one of the two gives.
-func (l *poller) page(ctx context.Context, after int64, limit int, s *statement, args ...any) (page events.Page, err error) {
+// readPage reads what one of the two gives.
+func (p *poller) readPage(ctx context.Context, after int64, limit int, s *statement, args ...any) (page events.Page, err error) {
 	var found int
-	page.Open, err = readAll(ctx, l.db, s, func(r row, d *events.Delivery) error {
+	page.Open, err = readAll(ctx, p.db, s, func(r row, d *events.Delivery) error {
 		var due int64
 		err := r.Scan(&d.ID, &d.EventID, &d.Subscriber, &d.Key, &d.Replay, &d.Attempts, &due, &page.Last, &found)
-		d.Due = orZero(due)
+		d.Due = fromMicrosOrZero(due)
 		return err
 	}, args...)
 	if err != nil {
@@ -189,17 +189,17 @@ func (l *poller) page(ctx context.Context, after int64, limit int, s *statement,
 		return events.Page{Last: after}, nil
 	}
 	page.More = found > 0 && found == limit
-	ofKeys := make(map[string]int)
+	countByKey := make(map[string]int)
 	for _, d := range page.Open {
-		if ofKeys[d.Key]++; ofKeys[d.Key] == ofKey {
+		if countByKey[d.Key]++; countByKey[d.Key] == maxDeliveriesPerKey {
 			page.Deep = append(page.Deep, d.Key)
 		}
 	}
 	return page, nil
 }
 
-// sample is the last id that was given out at some time, and the transactions that could still commit one of those.
-type sample struct {
+// writerSample is the last id that was given out at some time, and the transactions that could still commit one of those.
+type writerSample struct {
 	LastID  int64
 	Writers []string
 }
@@ -207,21 +207,21 @@ type sample struct {
 // horizon is the id up to which every delivery is committed, or never will be. It moves to a sample's last id when the sample's writers
 // have ended. Other transactions do not hold it back, however old they are.
 type horizon struct {
-	// sampling keeps the samples in the order in which they were taken.
-	sampling sync.Mutex
+	// samplingMu keeps the samples in the order in which they were taken.
+	samplingMu sync.Mutex
 
 	mu      sync.Mutex
 	epoch   string
 	id      int64
-	pending sample
+	pending writerSample
 }
 
 // advance takes the next sample, and returns the horizon.
-func (h *horizon) advance(epoch string, s sample) int64 {
+func (h *horizon) advance(epoch string, s writerSample) int64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if epoch != h.epoch {
-		h.epoch, h.id, h.pending = epoch, 0, sample{}
+		h.epoch, h.id, h.pending = epoch, 0, writerSample{}
 	}
 	if !slices.ContainsFunc(h.pending.Writers, func(w string) bool { return slices.Contains(s.Writers, w) }) {
 		h.id, h.pending = h.pending.LastID, s
@@ -232,8 +232,8 @@ func (h *horizon) advance(epoch string, s sample) int64 {
 	return h.id
 }
 
-// now returns the horizon, and the epoch in which it holds.
-func (h *horizon) now() (id int64, epoch string) {
+// current returns the horizon, and the epoch in which it holds.
+func (h *horizon) current() (id int64, epoch string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.id, h.epoch

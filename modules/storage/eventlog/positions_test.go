@@ -22,7 +22,7 @@ func TestTheFloorFollowsTheReceipts(t *testing.T) {
 	})
 	t.Run("server", func(t *testing.T) {
 		testenv.SkipIfShort(t)
-		testFloor(t, onServer(t, "order"))
+		testFloor(t, postgresParams(t, "order"))
 	})
 }
 

@@ -22,22 +22,22 @@ import (
 	"holon/transport/events"
 )
 
-// watched is a log that shows a test what each poll has found, and writes no marks while it is told so.
-type watched struct {
+// observedLog is a log that shows a test what each poll has found, and writes no marks while it is told so.
+type observedLog struct {
 	*eventlog.Log
-	polled  func([]events.Delivery)
-	noMarks *atomic.Bool
+	polled     func([]events.Delivery)
+	failSettle *atomic.Bool
 }
 
-func (w watched) Poll(ctx context.Context, p events.Poll) ([]events.Delivery, events.Revision, error) {
+func (w observedLog) Poll(ctx context.Context, p events.Poll) ([]events.Delivery, events.Revision, error) {
 	open, revision, err := w.Log.Poll(ctx, p)
 	w.polled(open)
 	return open, revision, err
 }
 
-func (w watched) Settle(ctx context.Context, outcomes []events.Outcome) error {
-	if w.noMarks != nil && w.noMarks.Load() {
-		return errOwn
+func (w observedLog) Settle(ctx context.Context, outcomes []events.Outcome) error {
+	if w.failSettle != nil && w.failSettle.Load() {
+		return errModule
 	}
 	return w.Log.Settle(ctx, outcomes)
 }
@@ -46,19 +46,19 @@ func (w watched) Settle(ctx context.Context, outcomes []events.Outcome) error {
 func TestSlowPolls(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	address, got := postgrestest.Database(t), new(arrivals)
-	m, db := openShared(t, onDatabase(t, "order", address)), connect(t, address)
+	address, got := postgrestest.Database(t), new(deliveryCounts)
+	m, db := openShared(t, databaseParams(t, "order", address)), connect(t, address)
 	const polls = 40
 	n, delivered := 0, make(chan int, 1)
-	startOutbox(t, watched{Log: m.Log, polled: func([]events.Delivery) {
+	startOutbox(t, observedLog{Log: m.Log, polled: func([]events.Delivery) {
 		if n++; n < polls {
-			db.announce(fmt.Sprint("e-", n, "-"), 1, fmt.Sprintf("'key-%d'", n))
+			db.publish(fmt.Sprint("e-", n, "-"), 1, fmt.Sprintf("'key-%d'", n))
 			db.exec("SELECT pg_sleep(0.025)")
 		} else if n == polls {
 			_, sum := got.of(counter)
 			delivered <- sum
 		}
-	}}, arrivalsFrom{got, "a"}, contract.Subscriber{Name: counter})
+	}}, countingPublisher{got, "a"}, contract.Subscriber{Name: counter})
 	require.Greater(t, <-delivered, polls/2)
 }
 
@@ -66,7 +66,7 @@ func TestSlowPolls(t *testing.T) {
 func TestAdmissionOnANodeThatDoesNotDeliver(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	m := openShared(t, onServer(t, "order"))
+	m := openShared(t, postgresParams(t, "order"))
 	metrics, err := events.NewMetrics(prometheus.NewRegistry())
 	require.NoError(t, err)
 	settings := events.DefaultSettings()
@@ -83,12 +83,12 @@ func TestAdmissionOnANodeThatDoesNotDeliver(t *testing.T) {
 	}
 }
 
-// TestOrderAfterTheServerWentBack between an effect and its mark: the event comes again before the next one of its key.
-func TestOrderAfterTheServerWentBack(t *testing.T) {
+// TestOrderAfterPostgresIsRestored between an effect and its mark: the event comes again before the next one of its key.
+func TestOrderAfterPostgresIsRestored(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
-	m, db := openShared(t, onDatabase(t, "order", address)), connect(t, address)
+	m, db := openShared(t, databaseParams(t, "order", address)), connect(t, address)
 	var noMarks atomic.Bool
 	noMarks.Store(true)
 	var mu sync.Mutex
@@ -99,7 +99,7 @@ func TestOrderAfterTheServerWentBack(t *testing.T) {
 			noMarks.Store(false)
 		}
 	}
-	startOutbox(t, watched{m.Log, bothFound, &noMarks}, publishing(func(messages ...*message.Message) error {
+	startOutbox(t, observedLog{m.Log, bothFound, &noMarks}, publisherFunc(func(messages ...*message.Message) error {
 		mu.Lock()
 		defer mu.Unlock()
 		for _, m := range messages {
@@ -107,11 +107,11 @@ func TestOrderAfterTheServerWentBack(t *testing.T) {
 		}
 		return nil
 	}), contract.Subscriber{Name: counter})
-	db.announce("1-", 1, "'k'")
+	db.publish("1-", 1, "'k'")
 	require.Eventually(t, func() bool { return seen() == "1" }, time.Minute, 5*time.Millisecond)
 	db.exec("BEGIN")
 	db.exec(`REINDEX INDEX "order".events_pkey`) // a new epoch, in which the effect of 1 may be lost
-	db.announce("2-", 1, "'k'")
+	db.publish("2-", 1, "'k'")
 	db.exec("COMMIT")
 	require.Eventually(t, func() bool { return len(m.open(t, t.Context())) == 0 }, time.Minute, 5*time.Millisecond)
 	require.Equal(t, "112", seen())

@@ -37,10 +37,10 @@ type relayJob struct {
 	Database, Dir, To string
 }
 
-func relayAlone(text string) (err error) {
+func runRelayProcess(text string) (err error) {
 	defer func() {
-		if told := recover(); told != nil {
-			err = fmt.Errorf("%v", told)
+		if committed := recover(); committed != nil {
+			err = fmt.Errorf("%v", committed)
 		}
 	}()
 	var job relayJob
@@ -51,8 +51,8 @@ func relayAlone(text string) (err error) {
 	if err != nil {
 		return err
 	}
-	r := openRelay(context.Background(), panicking{}, storage.Params{Module: "order", Dir: job.Dir, Migrations: schema, Log: slog.New(slog.DiscardHandler),
-		Server: &storage.Server{Database: database}}, byHTTP(job.To))
+	r := openRelay(context.Background(), panicT{}, storage.Params{Module: "order", Dir: job.Dir, Migrations: schema, Log: slog.New(slog.DiscardHandler),
+		Server: &storage.Server{Database: database}}, httpPublisher(job.To))
 	if _, err := io.Copy(io.Discard, os.Stdin); err != nil {
 		return err
 	}
@@ -60,25 +60,25 @@ func relayAlone(text string) (err error) {
 	return r.db.Close(context.Background())
 }
 
-// panicking is a test's end where there is no test.
-type panicking struct{}
+// panicT is a test's end where there is no test.
+type panicT struct{}
 
-func (panicking) Errorf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }
-func (panicking) FailNow()                          { panic("failed") }
+func (panicT) Errorf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }
+func (panicT) FailNow()                          { panic("failed") }
 
-// carried is an event on its way from a process to the test.
-type carried struct {
+// forwardedEvent is an event on its way from a process to the test.
+type forwardedEvent struct {
 	ID       string
 	Metadata message.Metadata
 }
 
-// byHTTP is a publisher that posts.
-type byHTTP string
+// httpPublisher is a publisher that posts.
+type httpPublisher string
 
-func (to byHTTP) Publish(_ string, messages ...*message.Message) error {
-	batch := make([]carried, len(messages))
+func (to httpPublisher) Publish(_ string, messages ...*message.Message) error {
+	batch := make([]forwardedEvent, len(messages))
 	for i, m := range messages {
-		batch[i] = carried{m.UUID, m.Metadata}
+		batch[i] = forwardedEvent{m.UUID, m.Metadata}
 	}
 	body, err := json.Marshal(batch)
 	if err != nil {
@@ -98,11 +98,11 @@ func (to byHTTP) Publish(_ string, messages ...*message.Message) error {
 	return errors.Join(err, resp.Body.Close())
 }
 
-func (byHTTP) Close() error { return nil }
+func (httpPublisher) Close() error { return nil }
 
 // ServeHTTP takes what processes bring.
 func (s *subscriberSide) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	var batch []carried
+	var batch []forwardedEvent
 	if err := json.NewDecoder(r.Body).Decode(&batch); err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
@@ -115,18 +115,18 @@ func (s *subscriberSide) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = s.Publish("", messages...) // which does not fail
 }
 
-// owner is a process that delivers.
-type owner struct {
+// relayProcess is a process that delivers.
+type relayProcess struct {
 	*exec.Cmd
 	in io.Closer
 }
 
-func startOwner(t *testing.T, job relayJob) owner {
+func startRelayProcess(t *testing.T, job relayJob) relayProcess {
 	t.Helper()
 	job.Dir = t.TempDir()
 	text, err := json.Marshal(job)
 	require.NoError(t, err)
-	o := owner{Cmd: exec.Command(os.Args[0])}
+	o := relayProcess{Cmd: exec.Command(os.Args[0])}
 	o.Env, o.Stderr = append(os.Environ(), relayVariable+"="+string(text)), os.Stderr
 	o.in, err = o.StdinPipe()
 	require.NoError(t, err)
@@ -135,7 +135,7 @@ func startOwner(t *testing.T, job relayJob) owner {
 	return o
 }
 
-func (o owner) kill() {
+func (o relayProcess) kill() {
 	if o.ProcessState == nil {
 		_ = o.Process.Kill()
 		_ = o.Wait() // it did not end well
@@ -154,17 +154,17 @@ func TestKilledAndFrozenRelays(t *testing.T) {
 	}
 	const owners, together, frozen = 4, 10, 4 * time.Second
 	url := postgrestest.Database(t)
-	p := onDatabase(t, "order", url)
-	side := newSide()
+	p := databaseParams(t, "order", url)
+	side := newSubscriberSide()
 	to := httptest.NewServer(side)
 	t.Cleanup(to.Close)
 	writer := startRelay(t, p, side)
 	require.NoError(t, writer.exec(t.Context(), "CREATE TABLE counters (key text PRIMARY KEY, n bigint NOT NULL)"))
 	writer.out.Stop() // it announces still, and delivers nothing
 	job := relayJob{Database: url, To: to.URL}
-	var nodes [owners]owner
+	var nodes [owners]relayProcess
 	for i := range nodes {
-		nodes[i] = startOwner(t, job)
+		nodes[i] = startRelayProcess(t, job)
 	}
 
 	var writing sync.WaitGroup
@@ -194,7 +194,7 @@ func TestKilledAndFrozenRelays(t *testing.T) {
 		}
 		kills++
 		nodes[i].kill()
-		nodes[i] = startOwner(t, job)
+		nodes[i] = startRelayProcess(t, job)
 	}
 	writing.Wait()
 	written := time.Now()

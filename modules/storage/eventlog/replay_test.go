@@ -13,11 +13,11 @@ import (
 )
 
 func TestReplay(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
+	onBothEngines(t, func(t *testing.T, m module) {
 		var all []*events.Event
 		for n, topic := range []string{created, paid, created, "order.cancelled", paid} {
 			e := order(topic, n)
-			m.announce(t, t.Context(), e, mailer)
+			m.publish(t, t.Context(), e, mailer)
 			all = append(all, e)
 		}
 		for name, row := range map[string]struct {
@@ -39,14 +39,14 @@ func TestReplay(t *testing.T) {
 			},
 		} {
 			t.Run(name, func(t *testing.T) {
-				var told []events.Delivery
-				n, err := m.Replay(t.Context(), counter, name, row.topics, row.filter, func(ds []events.Delivery) { told = append(told, ds...) })
+				var committed []events.Delivery
+				n, err := m.Replay(t.Context(), counter, name, row.topics, row.filter, func(ds []events.Delivery) { committed = append(committed, ds...) })
 				require.NoError(t, err)
 				require.Equal(t, len(row.want), n)
-				require.Len(t, told, n)
+				require.Len(t, committed, n)
 				open := m.open(t, t.Context())
-				require.Equal(t, told, append([]events.Delivery(nil), open[len(open)-n:]...))
-				for i, d := range told {
+				require.Equal(t, committed, append([]events.Delivery(nil), open[len(open)-n:]...))
+				for i, d := range committed {
 					require.Equal(t, events.Delivery{
 						ID: d.ID, EventID: all[row.want[i]].ID, Key: all[row.want[i]].Key, Subscriber: counter, Replay: name,
 					}, d)
@@ -56,36 +56,36 @@ func TestReplay(t *testing.T) {
 	})
 }
 
-func TestReplayGoesInPieces(t *testing.T) {
+func TestReplayIsBatched(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	for _, many := range []int{eventlog.Chunk - 1, eventlog.Chunk, 2*eventlog.Chunk + 1} {
+	for _, many := range []int{eventlog.ChangeBatchSize - 1, eventlog.ChangeBatchSize, 2*eventlog.ChangeBatchSize + 1} {
 		m := openModule(t, t.TempDir())
-		m.settle(t, t.Context(), events.Delivered, ids(m.fill(t, t.Context(), many, mailer))...)
-		var told []events.Delivery
+		m.saveOutcomes(t, t.Context(), events.Delivered, ids(m.fill(t, t.Context(), many, mailer))...)
+		var committed []events.Delivery
 		calls := 0
 		n, err := m.Replay(t.Context(), counter, "r", []string{created}, events.Filter{}, func(ds []events.Delivery) {
-			told = append(told, ds...)
+			committed = append(committed, ds...)
 			calls++
 		})
 		require.NoError(t, err)
 		require.Equal(t, many, n)
-		require.Equal(t, (many+eventlog.Chunk-1)/eventlog.Chunk, calls)
-		require.Equal(t, told, m.open(t, t.Context()))
+		require.Equal(t, (many+eventlog.ChangeBatchSize-1)/eventlog.ChangeBatchSize, calls)
+		require.Equal(t, committed, m.open(t, t.Context()))
 	}
 }
 
 func TestReplayThatFailsHalfway(t *testing.T) {
 	t.Parallel()
 	m := openModule(t, t.TempDir())
-	m.settle(t, t.Context(), events.Delivered, ids(m.fill(t, t.Context(), eventlog.Chunk+1, mailer))...)
+	m.saveOutcomes(t, t.Context(), events.Delivered, ids(m.fill(t, t.Context(), eventlog.ChangeBatchSize+1, mailer))...)
 	require.NoError(t, m.exec(t.Context(), `CREATE TRIGGER no BEFORE INSERT ON deliveries WHEN new.key = 'order-500'
 		BEGIN SELECT raise(ABORT, 'no'); END`))
-	told := 0
-	n, err := m.Replay(t.Context(), counter, "r", []string{created}, events.Filter{}, func(ds []events.Delivery) { told += len(ds) })
+	committed := 0
+	n, err := m.Replay(t.Context(), counter, "r", []string{created}, events.Filter{}, func(ds []events.Delivery) { committed += len(ds) })
 	require.ErrorContains(t, err, "replay events: ")
-	require.Equal(t, eventlog.Chunk, n)
-	require.Equal(t, n, told)
+	require.Equal(t, eventlog.ChangeBatchSize, n)
+	require.Equal(t, n, committed)
 	require.Len(t, m.open(t, t.Context()), n)
 }
 
@@ -97,17 +97,17 @@ func TestReplayIsTheFirstToWrite(t *testing.T) {
 	m.fill(t, t.Context(), 3, mailer)
 	require.NoError(t, m.db.Close(t.Context()))
 	m = openModule(t, dir)
-	n, err := m.Replay(t.Context(), mailer, "r", []string{created}, events.Filter{}, ignore)
+	n, err := m.Replay(t.Context(), mailer, "r", []string{created}, events.Filter{}, ignoreDeliveries)
 	require.NoError(t, err)
 	require.Equal(t, 3, n)
 	require.Equal(t, []int64{1, 2, 3, 4, 5, 6}, ids(m.open(t, t.Context())))
 }
 
 func TestReplayAndOnce(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
+	onBothEngines(t, func(t *testing.T, m module) {
 		e := order(created, 1)
-		m.announce(t, t.Context(), e, mailer)
-		_, err := m.Replay(t.Context(), mailer, "r", []string{created}, events.Filter{}, ignore)
+		m.publish(t, t.Context(), e, mailer)
+		_, err := m.Replay(t.Context(), mailer, "r", []string{created}, events.Filter{}, ignoreDeliveries)
 		require.NoError(t, err)
 		ran := 0
 		for range 2 { // everything is handed over twice

@@ -20,8 +20,8 @@ import (
 	"holon/transport/events"
 )
 
-// restarting is a node whose modules order and billing stop and start. Each run has a new store, and a new outbox or intake.
-type restarting struct {
+// restartingNode is a node whose modules order and billing stop and start. Each run has a new store, and a new outbox or intake.
+type restartingNode struct {
 	boot     string
 	registry *prometheus.Registry
 	params   map[string]storage.Params
@@ -38,7 +38,7 @@ type restarting struct {
 	in             *events.Consumer
 }
 
-func (n *restarting) open(t *testing.T, name string) module {
+func (n *restartingNode) open(t *testing.T, name string) module {
 	t.Helper()
 	m := moduleWith(t, n.params[name])
 	require.NoError(t, m.db.Open(t.Context()))
@@ -46,7 +46,7 @@ func (n *restarting) open(t *testing.T, name string) module {
 	return m
 }
 
-func (n *restarting) startOrder(t *testing.T) {
+func (n *restartingNode) startOrder(t *testing.T) {
 	t.Helper()
 	n.order = n.open(t, "order")
 	settings := events.DefaultSettings()
@@ -62,13 +62,13 @@ func (n *restarting) startOrder(t *testing.T) {
 	require.NoError(t, n.box.Start(t.Context()))
 }
 
-func (n *restarting) stopOrder(t *testing.T) {
+func (n *restartingNode) stopOrder(t *testing.T) {
 	t.Helper()
 	n.box.Stop()
 	require.NoError(t, n.order.db.Close(t.Context()))
 }
 
-func (n *restarting) startBilling(t *testing.T) {
+func (n *restartingNode) startBilling(t *testing.T) {
 	t.Helper()
 	billing := n.open(t, "billing")
 	// A version that comes twice or out of order spoils the key for good.
@@ -91,17 +91,17 @@ func (n *restarting) startBilling(t *testing.T) {
 	events.NewAdmin([]*events.Outbox{n.box}, nil).Wake("billing")
 }
 
-func (n *restarting) stopBilling(t *testing.T) {
+func (n *restartingNode) stopBilling(t *testing.T) {
 	t.Helper()
 	n.in.Stop()
 	require.NoError(t, n.billing.db.Close(t.Context()))
 }
 
-func (n *restarting) announce(ctx context.Context, p part) error {
+func (n *restartingNode) publish(ctx context.Context, p part) error {
 	n.calls.RLock()
 	defer n.calls.RUnlock()
 	return n.order.write(ctx, func(ctx context.Context) error {
-		if err := n.order.keep(ctx, p); err != nil {
+		if err := n.order.upsertPart(ctx, p); err != nil {
 			return err
 		}
 		return n.box.Publish(ctx, changed.Fact(p))
@@ -109,7 +109,7 @@ func (n *restarting) announce(ctx context.Context, p part) error {
 }
 
 // handled returns how many events billing has handled.
-func (n *restarting) handled(t *testing.T) int {
+func (n *restartingNode) handled(t *testing.T) int {
 	t.Helper()
 	return n.billing.count(t, t.Context(), `SELECT count(*) FROM inbox`)
 }
@@ -120,17 +120,17 @@ func TestModulesRestartUnderTraffic(t *testing.T) {
 	t.Parallel()
 	t.Run("file", func(t *testing.T) {
 		t.Parallel()
-		newRestarting(t, "a", inFile("order"), inFile("billing")).underTraffic(t, 10)
+		newRestarting(t, "a", sqliteParams("order"), sqliteParams("billing")).underTraffic(t, 10)
 	})
 	t.Run("server", func(t *testing.T) {
 		t.Parallel()
-		newRestarting(t, "a", onServer(t, "order"), onServer(t, "billing")).underTraffic(t, 3)
+		newRestarting(t, "a", postgresParams(t, "order"), postgresParams(t, "billing")).underTraffic(t, 3)
 	})
 	// The hash chooses one of the two nodes to deliver, so each restarts once. A node that joins others waits a second.
 	for _, boots := range [][2]string{{"a", "b"}, {"b", "a"}} {
 		t.Run("node "+boots[0]+" of two", func(t *testing.T) {
 			t.Parallel()
-			order, billing := onServer(t, "order"), inFile("billing")
+			order, billing := postgresParams(t, "order"), sqliteParams("billing")
 			n, other := newRestarting(t, boots[0], order, billing), newRestarting(t, boots[1], order, billing)
 			other.local = n.local
 			other.startOrder(t)
@@ -148,7 +148,7 @@ func TestModuleIsRestoredInARunningNode(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				n := newRestarting(t, "a", inFile("order"), inFile("billing"))
+				n := newRestarting(t, "a", sqliteParams("order"), sqliteParams("billing"))
 				n.startOrder(t)
 				defer n.stopOrder(t)
 				n.startBilling(t)
@@ -158,7 +158,7 @@ func TestModuleIsRestoredInARunningNode(t *testing.T) {
 					stop, start = n.stopBilling, n.startBilling
 				}
 				change := func(key string) {
-					require.NoError(t, n.announce(t.Context(), part{key, 1}))
+					require.NoError(t, n.publish(t.Context(), part{key, 1}))
 					<-time.After(time.Minute)
 					require.Equal(t, n.order.parts(t), n.billing.parts(t))
 				}
@@ -178,14 +178,14 @@ func TestModuleIsRestoredInARunningNode(t *testing.T) {
 	}
 }
 
-func inFile(name string) storage.Params {
+func sqliteParams(name string) storage.Params {
 	return storage.Params{Module: name, Migrations: schema, Log: slog.New(slog.DiscardHandler)}
 }
 
-func newRestarting(t *testing.T, boot string, order, billing storage.Params) *restarting {
+func newRestarting(t *testing.T, boot string, order, billing storage.Params) *restartingNode {
 	t.Helper()
 	order.Dir, billing.Dir = t.TempDir(), t.TempDir()
-	n := &restarting{
+	n := &restartingNode{
 		boot: boot, params: map[string]storage.Params{"order": order, "billing": billing}, local: events.NewLocal(),
 		clock: events.NewClock(slog.New(slog.DiscardHandler)), registry: prometheus.NewPedanticRegistry(),
 	}
@@ -195,7 +195,7 @@ func newRestarting(t *testing.T, boot string, order, billing storage.Params) *re
 	return n
 }
 
-func (n *restarting) underTraffic(t *testing.T, restarts int) {
+func (n *restartingNode) underTraffic(t *testing.T, restarts int) {
 	t.Helper()
 	if testenv.Proving() {
 		restarts *= 10
@@ -224,7 +224,7 @@ func (n *restarting) underTraffic(t *testing.T, restarts int) {
 	const keys = 50 // of each announcer: the events of one key take a transaction each
 	for announcer := range 2 {
 		repeat(func(i int64) error {
-			return n.announce(t.Context(), part{fmt.Sprint(announcer, "/", i%keys), 1 + i/keys})
+			return n.publish(t.Context(), part{fmt.Sprint(announcer, "/", i%keys), 1 + i/keys})
 		})
 	}
 	flow := func() {

@@ -15,13 +15,13 @@ import (
 func TestRearm(t *testing.T) {
 	t.Parallel()
 	m := openModule(t, t.TempDir())
-	told := m.fill(t, t.Context(), 4, mailer)
-	m.settle(t, t.Context(), events.Retrying, told[0].ID)
-	m.settle(t, t.Context(), events.Parked, told[1].ID)
-	m.settle(t, t.Context(), events.Delivered, told[2].ID)
+	committed := m.fill(t, t.Context(), 4, mailer)
+	m.saveOutcomes(t, t.Context(), events.Retrying, committed[0].ID)
+	m.saveOutcomes(t, t.Context(), events.Parked, committed[1].ID)
+	m.saveOutcomes(t, t.Context(), events.Delivered, committed[2].ID)
 	now := time.Now()
 	const receipt = `INSERT INTO inbox (event, subscriber, replay, handled_at) VALUES ($1, $2, '', $3)`
-	old := eventlog.Bound(now.Add(-30 * 24 * time.Hour))
+	old := eventlog.MinIDAt(now.Add(-30 * 24 * time.Hour))
 	require.NoError(t, m.exec(t.Context(), receipt, old, "old", now.Add(-29*24*time.Hour).UnixMicro()))
 	require.NoError(t, m.exec(t.Context(), receipt, old, "fast clock", now.Add(time.Hour).UnixMicro()))
 
@@ -64,10 +64,10 @@ func TestRearmWithoutALog(t *testing.T) {
 	}))
 }
 
-func TestSummaryKnowsTheOldestOpen(t *testing.T) {
+func TestSummaryReportsOldestOpenEvent(t *testing.T) {
 	t.Parallel()
 	m := openModule(t, t.TempDir())
-	told := m.fill(t, t.Context(), 3, mailer)
+	committed := m.fill(t, t.Context(), 3, mailer)
 	summary := func() (counts map[string]int64) {
 		require.NoError(t, m.sql.Read(t.Context(), func(ctx context.Context, db storage.DBTX) (err error) {
 			counts, err = eventlog.Summary(ctx, db)
@@ -75,10 +75,10 @@ func TestSummaryKnowsTheOldestOpen(t *testing.T) {
 		}))
 		return counts
 	}
-	m.settle(t, t.Context(), events.Delivered, told[0].ID)
-	m.settle(t, t.Context(), events.Parked, told[1].ID)
+	m.saveOutcomes(t, t.Context(), events.Delivered, committed[0].ID)
+	m.saveOutcomes(t, t.Context(), events.Parked, committed[1].ID)
 	second := m.count(t, t.Context(), `SELECT time FROM events ORDER BY id LIMIT 1 OFFSET 1`)
 	require.EqualValues(t, second, summary()["oldest_open_us"], "parked, but not done")
-	m.settle(t, t.Context(), events.Delivered, told[1].ID, told[2].ID)
+	m.saveOutcomes(t, t.Context(), events.Delivered, committed[1].ID, committed[2].ID)
 	require.NotContains(t, summary(), "oldest_open_us")
 }

@@ -14,18 +14,18 @@ import (
 	"holon/modules/storage"
 )
 
-// TestSlowTransactionsHoldUpNobody has writers keep their transactions open, and one more that ends only when the events of all others have
+// TestSlowTransactionsDoNotBlockDelivery has writers keep their transactions open, and one more that ends only when the events of all others have
 // come. None is passed by.
-func TestSlowTransactionsHoldUpNobody(t *testing.T) {
+func TestSlowTransactionsDoNotBlockDelivery(t *testing.T) {
 	testenv.Proof(t)
 	t.Parallel()
 	writers, each, open, longest := 12, 5, 200*time.Millisecond, time.Duration(0)
 	if testenv.Proving() {
 		writers, each, open, longest = 50, 30, 2*time.Second, 30*time.Second
 	}
-	p := onServer(t, "order")
+	p := postgresParams(t, "order")
 	p.Server.Writers = writers/3 + 2
-	side := newSide()
+	side := newSubscriberSide()
 	nodes := []relay{startRelay(t, p, side), startRelay(t, p, side), startRelay(t, p, side)}
 	require.NoError(t, nodes[0].exec(t.Context(), "CREATE TABLE counters (key text PRIMARY KEY, n bigint NOT NULL)"))
 

@@ -14,18 +14,18 @@ import (
 // timerStore stores the events that are to be published at a later time.
 type timerStore struct {
 	db  *database
-	ids *eventIDs
+	ids *eventIDGenerator
 }
 
 var (
 	upsertTimer = logSQL.both(`INSERT INTO timers (` + timerColumns + `) VALUES (?, ?, ?, ?, ?, ?, ?) ON CONFLICT (topic, key)
 		DO UPDATE SET id = excluded.id, due = excluded.due, version = excluded.version, schema = excluded.schema, data = excluded.data`)
-	deleteTimer    = logSQL.both(`DELETE FROM timers WHERE topic = ? AND key = ?`)
-	deleteDueTimer = logSQL.both(`DELETE FROM timers WHERE topic = ? AND key = ? AND due = ? RETURNING ` + timerColumns)
-	selectTimers   = logSQL.perEngine(
+	deleteTimer     = logSQL.both(`DELETE FROM timers WHERE topic = ? AND key = ?`)
+	deleteDueTimer  = logSQL.both(`DELETE FROM timers WHERE topic = ? AND key = ? AND due = ? RETURNING ` + timerColumns)
+	selectDueTimers = logSQL.perEngine(
 		`SELECT `+timerColumns+` FROM timers WHERE due <= $1 ORDER BY due, rowid LIMIT $2`,
 		`SELECT `+timerColumns+` FROM timers WHERE due <= $1 ORDER BY due, topic, key LIMIT $2`)
-	selectSetTimers = logSQL.perEngine(
+	selectMatchingTimers = logSQL.perEngine(
 		`SELECT `+timerColumns+` FROM timers WHERE ($1 = '' OR topic = $1) AND ($2 = '' OR key = $2)
 			ORDER BY due, rowid LIMIT $3`,
 		`SELECT `+timerColumns+` FROM timers WHERE ($1 = '' OR topic = $1) AND ($2 = '' OR key = $2)
@@ -40,13 +40,13 @@ const timerColumns = `id, topic, key, due, version, schema, data`
 
 // SetTimer writes a timer in the transaction that ctx belongs to, in the place of the one with its topic and key. committed is called
 // when it is on disk.
-func (l *timerStore) SetTimer(ctx context.Context, t events.Timer, committed func()) error {
-	q, err := l.db.Within(ctx)
+func (s *timerStore) SetTimer(ctx context.Context, t events.Timer, committed func()) error {
+	q, err := s.db.Within(ctx)
 	if err != nil {
 		return err
 	}
 	if t.ID == "" {
-		t.ID = l.ids.nextEvent() // subscribers keep it among the ids of events
+		t.ID = s.ids.next() // subscribers keep it among the ids of events
 	}
 	if err := q.exec(ctx, upsertTimer, t.ID, t.Topic, t.Key, t.Due.UnixMicro(), t.Version, t.Schema, t.Data); err != nil {
 		return fmt.Errorf("set timer: %w", err)
@@ -55,21 +55,21 @@ func (l *timerStore) SetTimer(ctx context.Context, t events.Timer, committed fun
 }
 
 // DropTimer removes a timer in the transaction that ctx belongs to, and reports whether it was there.
-func (l *timerStore) DropTimer(ctx context.Context, topic, key string) (bool, error) {
-	q, err := l.db.Within(ctx)
+func (s *timerStore) DropTimer(ctx context.Context, topic, key string) (bool, error) {
+	q, err := s.db.Within(ctx)
 	if err != nil {
 		return false, err
 	}
 	n, err := q.execCount(ctx, deleteTimer, topic, key)
-	return n > 0, wrap(err, "change timer")
+	return n > 0, wrapError(err, "change timer")
 }
 
 // DueTimers returns up to limit timers that are due by a time, in the order in which they are, and when the first one after that time
 // is due, the zero time for none.
-func (l *timerStore) DueTimers(ctx context.Context, by time.Time, limit int) (due []events.Timer, next time.Time, err error) {
+func (s *timerStore) DueTimers(ctx context.Context, by time.Time, limit int) (due []events.Timer, next time.Time, err error) {
 	var first sql.NullInt64
-	if due, err = readAll(ctx, l.db, selectTimers, scanTimer, by.UnixMicro(), limit); err == nil {
-		first, err = readValue[sql.NullInt64](ctx, l.db, selectNextDue, by.UnixMicro())
+	if due, err = readAll(ctx, s.db, selectDueTimers, scanTimer, by.UnixMicro(), limit); err == nil {
+		first, err = readValue[sql.NullInt64](ctx, s.db, selectNextDue, by.UnixMicro())
 	}
 	if err != nil {
 		return nil, time.Time{}, fmt.Errorf("read timers: %w", err)
@@ -88,45 +88,45 @@ func scanTimer(r row, t *events.Timer) error {
 }
 
 // Timers returns up to limit timers, the first due first, of all topics or keys where none is given.
-func (l *timerStore) Timers(ctx context.Context, topic, key string, limit int) (set []events.Timer, err error) {
+func (s *timerStore) Timers(ctx context.Context, topic, key string, limit int) (timers []events.Timer, err error) {
 	if topic != "" && key != "" { // there is at most one, and a million others need not be read for it
-		set, err = readAll(ctx, l.db, selectTimer, scanTimer, topic, key)
+		timers, err = readAll(ctx, s.db, selectTimer, scanTimer, topic, key)
 	} else {
-		set, err = readAll(ctx, l.db, selectSetTimers, scanTimer, topic, key, limit)
+		timers, err = readAll(ctx, s.db, selectMatchingTimers, scanTimer, topic, key, limit)
 	}
-	return set, wrap(err, "read timers")
+	return timers, wrapError(err, "read timers")
 }
 
 // CountTimers returns how many timers there are, most at the highest, and when the next is due.
-func (l *timerStore) CountTimers(ctx context.Context, most int) (n int, next time.Time, err error) {
+func (s *timerStore) CountTimers(ctx context.Context, limit int) (n int, next time.Time, err error) {
 	var due int64
-	err = l.db.Read(ctx, func(ctx context.Context, q statements) error {
-		return q[countTimers].QueryRowContext(ctx, most).Scan(&n, &due)
+	err = s.db.Read(ctx, func(ctx context.Context, q statements) error {
+		return q[countTimers].QueryRowContext(ctx, limit).Scan(&n, &due)
 	})
 	if err != nil || n == 0 {
-		return 0, time.Time{}, wrap(err, "count timers")
+		return 0, time.Time{}, wrapError(err, "count timers")
 	}
 	return n, fromMicros(due), nil
 }
 
 // MoveTimer gives a timer another time, or removes it where that is the zero time. It reports whether the timer was there.
-func (l *timerStore) MoveTimer(ctx context.Context, topic, key string, due time.Time) (was bool, err error) {
+func (s *timerStore) MoveTimer(ctx context.Context, topic, key string, due time.Time) (existed bool, err error) {
 	var n int64
-	err = l.db.Write(ctx, func(ctx context.Context, q statements) (err error) {
+	err = s.db.Write(ctx, func(ctx context.Context, q statements) (err error) {
 		if due.IsZero() {
 			n, err = q.execCount(ctx, deleteTimer, topic, key)
 		} else {
 			n, err = q.execCount(ctx, updateTimer, due.UnixMicro(), topic, key)
 		}
-		return wrap(err, "change timer")
+		return wrapError(err, "change timer")
 	})
 	return n > 0, err
 }
 
 // Fire removes timers and runs fn for each, all in one transaction. One that was moved or dropped since it was read is passed over, and
 // one that was set again for the same time goes off with its new payload.
-func (l *timerStore) Fire(ctx context.Context, due []events.Timer, fn func(context.Context, events.Timer) error) error {
-	return l.db.Write(ctx, func(ctx context.Context, q statements) error {
+func (s *timerStore) Fire(ctx context.Context, due []events.Timer, fn func(context.Context, events.Timer) error) error {
+	return s.db.Write(ctx, func(ctx context.Context, q statements) error {
 		for _, t := range due {
 			var removed events.Timer
 			err := scanTimer(q[deleteDueTimer].QueryRowContext(ctx, t.Topic, t.Key, t.Due.UnixMicro()), &removed)

@@ -19,7 +19,7 @@ import (
 
 // TestTimerSetAgainAsItFires sets a timer for the same time again after it was read as due. The last payload goes off.
 func TestTimerSetAgainAsItFires(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
+	onBothEngines(t, func(t *testing.T, m module) {
 		at := time.Now().Add(-time.Second).Truncate(time.Microsecond)
 		set := func(version int64) {
 			require.NoError(t, m.write(t.Context(), func(ctx context.Context) error {
@@ -39,21 +39,21 @@ func TestTimerSetAgainAsItFires(t *testing.T) {
 	})
 }
 
-// tallies is a subscriber that counts, and cannot be corrected.
-var tallies = contract.Subscriber{Name: "billing.tallies", Topics: []contract.AnyTopic{changed}}
+// countingSubscriber is a subscriber that counts, and cannot be corrected.
+var countingSubscriber = contract.Subscriber{Name: "billing.tallies", Topics: []contract.AnyTopic{changed}}
 
 // openCounting opens a firm whose billing counts the events of each key.
-func openCounting(t *testing.T, order, billing string) (*firm, *events.Admin) {
+func openCounting(t *testing.T, order, billing string) (*modulePair, *events.Admin) {
 	t.Helper()
 	f := openStores(t, order, billing)
 	count := func(ctx context.Context, p part) error {
 		return f.billing.exec(ctx, `INSERT INTO parts (key, version) VALUES ($1, 1) ON CONFLICT (key) DO UPDATE SET version = version + 1`, p.Key)
 	}
 	var err error
-	subscribers, log := []contract.Subscriber{tallies}, slog.New(slog.DiscardHandler)
+	subscribers, log := []contract.Subscriber{countingSubscriber}, slog.New(slog.DiscardHandler)
 	f.in, err = events.NewConsumer(events.ConsumerParams{
 		Module: "billing", Declared: subscribers, Inbox: f.billing.Log, Source: f.local, Settings: events.DefaultSettings(), Log: log,
-		Metrics: f.metrics, Subscriptions: []events.Subscription{events.Subscribe(tallies, events.On(changed, count))},
+		Metrics: f.metrics, Subscriptions: []events.Subscription{events.Subscribe(countingSubscriber, events.On(changed, count))},
 	})
 	require.NoError(t, err)
 	f.box, err = events.NewOutbox(events.OutboxParams{
@@ -103,7 +103,7 @@ func TestRestoredTimerHasOneEffect(t *testing.T) {
 			f, office = openCounting(t, order, billing)
 			require.EqualValues(t, 1, fire())
 			require.NoError(t, f.billing.sql.Read(t.Context(), func(ctx context.Context, db storage.DBTX) error {
-				n, err := eventlog.HandledAfter(ctx, db, tallies.Name, "")
+				n, err := eventlog.HandledAfter(ctx, db, countingSubscriber.Name, "")
 				require.Equal(t, 1, n, "the receipt of the timer is no event")
 				return err
 			}))

@@ -14,8 +14,8 @@ import (
 	"holon/transport/events"
 )
 
-// yearly is the work of a module in the year that the test goes through.
-type yearly struct {
+// yearSimulation is the work of a module in the year that the test goes through.
+type yearSimulation struct {
 	module
 	orders int         // a day
 	days   []time.Time // when each began
@@ -34,7 +34,7 @@ const (
 func TestYear(t *testing.T) {
 	testenv.Proof(t)
 	dir := t.TempDir()
-	y := yearly{module: newModule(t, "order", dir), orders: 100}
+	y := yearSimulation{module: newModule(t, "order", dir), orders: 100}
 	if testenv.Proving() {
 		y.orders = 500
 	} else if testenv.Race {
@@ -61,16 +61,16 @@ func TestYear(t *testing.T) {
 }
 
 // day goes through one day.
-func (y *yearly) day(t *testing.T, day int) {
+func (y *yearSimulation) day(t *testing.T, day int) {
 	t.Helper()
 	ctx := t.Context()
 	y.days = append(y.days, time.Now())
 	var mu sync.Mutex
 	var done []events.Outcome
 	var working sync.WaitGroup
-	for clerk := range clerks {
+	for clerk := range orderWriters {
 		working.Go(func() {
-			for n := clerk; n < y.orders; n += clerks {
+			for n := clerk; n < y.orders; n += orderWriters {
 				e := order(created, n)
 				e.Data = make([]byte, 500)
 				err := y.write(ctx, func(ctx context.Context) error {
@@ -111,8 +111,8 @@ func (y *yearly) day(t *testing.T, day int) {
 	}
 }
 
-// clerks is how many take orders at once.
-const clerks = 16
+// orderWriters is how many take orders at once.
+const orderWriters = 16
 
 // state is what a module takes at the end of a month.
 type state struct {
@@ -125,7 +125,7 @@ func (s state) String() string {
 }
 
 // restart has a look at the module and starts it anew.
-func (y *yearly) restart(t *testing.T, dir string) state {
+func (y *yearSimulation) restart(t *testing.T, dir string) state {
 	t.Helper()
 	stats := y.db.Stats()
 	s := state{file: stats.File, journal: stats.Journal, memory: resident(t)}

@@ -16,7 +16,7 @@ func ids(ds []events.Delivery) (ids []int64) {
 	return ids
 }
 
-func TestSettleDelivered(t *testing.T) {
+func TestSaveDelivered(t *testing.T) {
 	t.Parallel()
 	for name, row := range map[string]struct{ done, left []int64 }{
 		"one":              {done: []int64{5}, left: []int64{1, 2, 3, 4, 6, 7, 8}},
@@ -34,14 +34,14 @@ func TestSettleDelivered(t *testing.T) {
 			t.Parallel()
 			m := openModule(t, t.TempDir())
 			m.fill(t, t.Context(), 8, mailer)
-			m.settle(t, t.Context(), events.Delivered, row.done...)
+			m.saveOutcomes(t, t.Context(), events.Delivered, row.done...)
 			require.Equal(t, row.left, ids(m.open(t, t.Context())))
 		})
 	}
 }
 
-func TestSettleRefused(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
+func TestSaveFailures(t *testing.T) {
+	onBothEngines(t, func(t *testing.T, m module) {
 		m.fill(t, t.Context(), 5, mailer)
 		require.NoError(t, m.Settle(t.Context(), []events.Outcome{
 			{ID: 1, State: events.Delivered},
@@ -70,12 +70,12 @@ func TestSettleRefused(t *testing.T) {
 		require.Zero(t, entries[2].Due)
 		require.Equal(t, "mail is down", entries[3].Reason)
 
-		m.settle(t, t.Context(), events.Retrying, 3)
+		m.saveOutcomes(t, t.Context(), events.Retrying, 3)
 		require.Equal(t, []int64{2, 3, 4, 5}, ids(m.open(t, t.Context())), "a parked one can be taken up again")
 	})
 }
 
-func TestSettleIsOneTransaction(t *testing.T) {
+func TestOutcomesAreSavedInOneTransaction(t *testing.T) {
 	t.Parallel()
 	m := openModule(t, t.TempDir())
 	m.fill(t, t.Context(), 3, mailer)
@@ -92,7 +92,7 @@ func TestSettleIsOneTransaction(t *testing.T) {
 	}
 }
 
-func TestSettleNothingWritesNothing(t *testing.T) {
+func TestNoOutcomesWriteNothing(t *testing.T) {
 	t.Parallel()
 	m := newModule(t, "order", t.TempDir()) // not open: a write would be refused
 	require.NoError(t, m.Settle(t.Context(), nil))

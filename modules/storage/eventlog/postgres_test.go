@@ -24,13 +24,13 @@ import (
 	"holon/transport/events"
 )
 
-// onServer are the parameters of a module whose data a new database keeps.
-func onServer(t testing.TB, name string) storage.Params {
+// postgresParams are the parameters of a module whose data a new database keeps.
+func postgresParams(t testing.TB, name string) storage.Params {
 	t.Helper()
-	return onDatabase(t, name, postgrestest.Database(t))
+	return databaseParams(t, name, postgrestest.Database(t))
 }
 
-func onDatabase(t testing.TB, name, address string) storage.Params {
+func databaseParams(t testing.TB, name, address string) storage.Params {
 	t.Helper()
 	database, err := postgres.Parse(address)
 	require.NoError(t, err)
@@ -79,7 +79,7 @@ func (s *subscriberSide) Publish(_ string, messages ...*message.Message) error {
 
 func (*subscriberSide) Close() error { return nil }
 
-func newSide() *subscriberSide {
+func newSubscriberSide() *subscriberSide {
 	return &subscriberSide{handled: make(map[string]bool), last: make(map[string]int64), came: make(map[string]time.Time)}
 }
 
@@ -160,8 +160,8 @@ func (r relay) countIn(ctx context.Context, db storage.DBTX, key string) (n int6
 func TestRelaysShareALog(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	p := onServer(t, "order")
-	side := newSide()
+	p := postgresParams(t, "order")
+	side := newSubscriberSide()
 	nodes := []relay{startRelay(t, p, side), startRelay(t, p, side), startRelay(t, p, side)}
 	require.NoError(t, nodes[0].exec(t.Context(), "CREATE TABLE counters (key text PRIMARY KEY, n bigint NOT NULL)"))
 
@@ -199,8 +199,8 @@ func TestRelaysShareALog(t *testing.T) {
 	}, 10*time.Second, 10*time.Millisecond)
 }
 
-// counting passes on connections to a server, and counts how often the client speaks: each time it then waits for the answer.
-type counting struct {
+// countingProxy passes on connections to a server, and counts how often the client speaks: each time it then waits for the answer.
+type countingProxy struct {
 	net.Listener
 	spoken atomic.Int64
 	// breaks is the message with which the connection is lost, 0 for none: before the server has it, or with its answer.
@@ -208,11 +208,11 @@ type counting struct {
 	before bool
 }
 
-func startCounting(t *testing.T, to string) *counting {
+func startCountingProxy(t *testing.T, to string) *countingProxy {
 	t.Helper()
 	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	c := &counting{Listener: ln}
+	c := &countingProxy{Listener: ln}
 	var running sync.WaitGroup
 	running.Go(func() {
 		for {
@@ -270,13 +270,13 @@ func startCounting(t *testing.T, to string) *counting {
 
 // behindProxy opens a module whose one connection that writes goes through a proxy, and returns how to place an order: with an answer and an
 // event, as the module order does.
-func behindProxy(t *testing.T) (m module, proxy *counting, place func(n int)) {
+func behindProxy(t *testing.T) (m module, proxy *countingProxy, place func(n int)) {
 	t.Helper()
 	address, err := url.Parse(postgrestest.Database(t))
 	require.NoError(t, err)
-	proxy = startCounting(t, address.Host)
+	proxy = startCountingProxy(t, address.Host)
 	address.Host = proxy.Addr().String()
-	p := onDatabase(t, "order", address.String())
+	p := databaseParams(t, "order", address.String())
 	p.Dir, p.Server.Writers = t.TempDir(), 1
 	m = moduleWith(t, p)
 	require.NoError(t, m.db.Open(t.Context()))
@@ -293,8 +293,8 @@ func behindProxy(t *testing.T) (m module, proxy *counting, place func(n int)) {
 	}
 }
 
-// TestThreeTrips has an order cost three messages there and back: the begin goes with the first statement, and the event with the commit.
-func TestThreeTrips(t *testing.T) {
+// TestOrderTakesThreeRoundTrips has an order cost three messages there and back: the begin goes with the first statement, and the event with the commit.
+func TestOrderTakesThreeRoundTrips(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	_, proxy, place := behindProxy(t)
@@ -304,21 +304,21 @@ func TestThreeTrips(t *testing.T) {
 	require.Equal(t, int64(3), proxy.spoken.Load()-before)
 }
 
-// TestSharedInboxIsOne asks two nodes that share a subscriber's data, as a log does that compares itself with it: both are one to it.
-func TestSharedInboxIsOne(t *testing.T) {
+// TestSharedInboxHasOneIdentity asks two nodes that share a subscriber's data, as a log does that compares itself with it: both are one to it.
+func TestSharedInboxHasOneIdentity(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	p := onServer(t, "billing")
+	p := postgresParams(t, "billing")
 	var replies [2]events.ReconcileResponse
 	for i := range replies {
 		p.Dir = t.TempDir()
-		f := &firm{billing: moduleWith(t, p), local: events.NewLocal()}
+		f := &modulePair{billing: moduleWith(t, p), local: events.NewLocal()}
 		var err error
 		f.metrics, err = events.NewMetrics(prometheus.NewRegistry())
 		require.NoError(t, err)
 		require.NoError(t, f.billing.db.Open(t.Context()))
 		t.Cleanup(func() { require.NoError(t, f.billing.db.Close(context.WithoutCancel(t.Context()))) })
-		f.listen(t)
+		f.startConsumer(t)
 		t.Cleanup(f.in.Stop)
 		replies[i], err = f.local.Ask(t.Context(), bills.Name, events.ReconcileRequest{})
 		require.NoError(t, err)

@@ -32,7 +32,7 @@ func TestReasonWithNUL(t *testing.T) {
 			m.Nack()
 		}
 	}()
-	r := startRelay(t, onServer(t, "order"), local)
+	r := startRelay(t, postgresParams(t, "order"), local)
 	require.NoError(t, r.exec(t.Context(), counters))
 	require.NoError(t, r.count(t.Context(), "bad", 0))
 	require.NoError(t, r.count(t.Context(), "good", 0))
@@ -42,18 +42,18 @@ func TestReasonWithNUL(t *testing.T) {
 	require.Equal(t, "the bank said: no", parked[0].Reason)
 }
 
-// publishing is a Publisher of one function.
-type publishing func(...*message.Message) error
+// publisherFunc is a Publisher of one function.
+type publisherFunc func(...*message.Message) error
 
-func (p publishing) Publish(_ string, messages ...*message.Message) error { return p(messages...) }
-func (publishing) Close() error                                           { return nil }
+func (p publisherFunc) Publish(_ string, messages ...*message.Message) error { return p(messages...) }
+func (publisherFunc) Close() error                                           { return nil }
 
 // TestDroppedInFlight drops an event while its subscriber works on it. When that fails, the event does not come again.
 func TestDroppedInFlight(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	arrived, fail := make(chan string, 100), make(chan struct{})
-	r := startRelay(t, onServer(t, "order"), publishing(func(messages ...*message.Message) error {
+	r := startRelay(t, postgresParams(t, "order"), publisherFunc(func(messages ...*message.Message) error {
 		version := messages[0].Metadata["keyversion"]
 		if arrived <- version; version == "1" {
 			<-fail

@@ -30,8 +30,8 @@ var (
 	bills = contract.Subscriber{Name: "billing.bills", Topics: []contract.AnyTopic{changed}, Replayable: true, Forgets: true}
 )
 
-// firm is a module that announces and one that keeps a picture of it.
-type firm struct {
+// modulePair is a module that announces and one that keeps a picture of it.
+type modulePair struct {
 	order, billing module
 	box            *events.Outbox
 	in             *events.Consumer
@@ -40,22 +40,22 @@ type firm struct {
 }
 
 // open opens the firm's stores and starts it.
-func open(t *testing.T, order, billing string) *firm {
+func open(t *testing.T, order, billing string) *modulePair {
 	t.Helper()
 	f := openStores(t, order, billing)
-	f.listen(t)
-	f.deliver(t, f.local)
+	f.startConsumer(t)
+	f.startOutbox(t, f.local)
 	return f
 }
 
-func openStores(t *testing.T, order, billing string) *firm {
+func openStores(t *testing.T, order, billing string) *modulePair {
 	t.Helper()
 	return openModules(t, newModule(t, "order", order), newModule(t, "billing", billing))
 }
 
-func openModules(t *testing.T, order, billing module) *firm {
+func openModules(t *testing.T, order, billing module) *modulePair {
 	t.Helper()
-	f := &firm{order: order, billing: billing, local: events.NewLocal()}
+	f := &modulePair{order: order, billing: billing, local: events.NewLocal()}
 	require.NoError(t, f.order.db.Open(t.Context()))
 	require.NoError(t, f.billing.db.Open(t.Context()))
 	require.NoError(t, f.order.exec(t.Context(), `CREATE TABLE IF NOT EXISTS parts (key text PRIMARY KEY, version bigint)`))
@@ -66,8 +66,8 @@ func openModules(t *testing.T, order, billing module) *firm {
 	return f
 }
 
-// deliver starts the order module's side with a publisher.
-func (f *firm) deliver(t *testing.T, p message.Publisher) {
+// startOutbox starts the order module's side with a publisher.
+func (f *modulePair) startOutbox(t *testing.T, p message.Publisher) {
 	t.Helper()
 	var err error
 	f.box, err = events.NewOutbox(events.OutboxParams{
@@ -88,20 +88,20 @@ func (f *firm) deliver(t *testing.T, p message.Publisher) {
 	require.NoError(t, f.box.Start(t.Context()))
 }
 
-// listen starts the billing module's side.
-func (f *firm) listen(t *testing.T) {
+// startConsumer starts the billing module's side.
+func (f *modulePair) startConsumer(t *testing.T) {
 	t.Helper()
 	var err error
 	f.in, err = events.NewConsumer(events.ConsumerParams{
 		Module: "billing", Declared: []contract.Subscriber{bills}, Inbox: f.billing.Log, Source: f.local, Settings: events.DefaultSettings(),
 		Log: slog.New(slog.DiscardHandler), Metrics: f.metrics,
-		Subscriptions: []events.Subscription{events.Subscribe(bills, events.On(changed, f.billing.keep), events.Forget(f.billing.forget))},
+		Subscriptions: []events.Subscription{events.Subscribe(bills, events.On(changed, f.billing.upsertPart), events.Forget(f.billing.forget))},
 	})
 	require.NoError(t, err)
 	require.NoError(t, f.in.Start(t.Context()))
 }
 
-func (f *firm) close(t *testing.T) {
+func (f *modulePair) close(t *testing.T) {
 	t.Helper()
 	f.box.Stop()
 	f.in.Stop()
@@ -110,8 +110,8 @@ func (f *firm) close(t *testing.T) {
 	require.NoError(t, f.billing.db.Close(t.Context()))
 }
 
-// keep keeps the newest version.
-func (m module) keep(ctx context.Context, p part) error {
+// upsertPart keeps the newest version.
+func (m module) upsertPart(ctx context.Context, p part) error {
 	return m.exec(ctx, `INSERT INTO parts (key, version) VALUES ($1, $2) ON CONFLICT (key) DO UPDATE SET version = excluded.version
 		WHERE parts.version < excluded.version`, p.Key, p.Version)
 }
@@ -146,18 +146,18 @@ func (m module) parts(t require.TestingT) map[string]int64 {
 }
 
 // change has the order module bring parts to a version, and waits until billing knows.
-func (f *firm) change(t *testing.T, version int64, keys ...string) {
+func (f *modulePair) change(t *testing.T, version int64, keys ...string) {
 	t.Helper()
-	f.announce(t, version, keys...)
-	f.agree(t)
+	f.publish(t, version, keys...)
+	f.awaitAgreement(t)
 }
 
-// announce has the order module bring parts to a version.
-func (f *firm) announce(t *testing.T, version int64, keys ...string) {
+// publish has the order module bring parts to a version.
+func (f *modulePair) publish(t *testing.T, version int64, keys ...string) {
 	t.Helper()
 	require.NoError(t, f.order.write(t.Context(), func(ctx context.Context) error {
 		for _, key := range keys {
-			if err := f.order.keep(ctx, part{key, version}); err != nil {
+			if err := f.order.upsertPart(ctx, part{key, version}); err != nil {
 				return err
 			}
 			if err := f.box.Publish(ctx, changed.Fact(part{key, version})); err != nil {
@@ -168,8 +168,8 @@ func (f *firm) announce(t *testing.T, version int64, keys ...string) {
 	}))
 }
 
-// agree waits until billing has the picture that is right, and holds that no event waits then.
-func (f *firm) agree(t *testing.T) {
+// awaitAgreement waits until billing has the picture that is right, and holds that no event waits then.
+func (f *modulePair) awaitAgreement(t *testing.T) {
 	t.Helper()
 	require.Eventually(t, func() bool {
 		open, err := f.order.Open(t.Context(), 0, 1)
@@ -177,10 +177,10 @@ func (f *firm) agree(t *testing.T) {
 	}, 20*time.Second, 5*time.Millisecond, "billing has another picture than order")
 }
 
-// mute is a publisher that brings events and no questions.
-type mute struct{ message.Publisher }
+// publishOnly is a publisher that brings events and no questions.
+type publishOnly struct{ message.Publisher }
 
-func (mute) Ask(context.Context, string, events.ReconcileRequest) (events.ReconcileResponse, error) {
+func (publishOnly) Ask(context.Context, string, events.ReconcileRequest) (events.ReconcileResponse, error) {
 	return events.ReconcileResponse{}, events.ErrNobody
 }
 
@@ -198,10 +198,10 @@ func TestNotComparedYet(t *testing.T) {
 	f.close(t)
 
 	f = openStores(t, order, kept)
-	f.listen(t)
-	f.deliver(t, mute{f.local})
+	f.startConsumer(t)
+	f.startOutbox(t, publishOnly{f.local})
 	require.NoError(t, f.order.write(t.Context(), func(ctx context.Context) error {
-		if err := f.order.keep(ctx, part{"new", 1}); err != nil {
+		if err := f.order.upsertPart(ctx, part{"new", 1}); err != nil {
 			return err
 		}
 		return f.box.Publish(ctx, changed.Fact(part{"new", 1}))
@@ -209,14 +209,14 @@ func TestNotComparedYet(t *testing.T) {
 	require.Eventually(t, func() bool { return f.billing.parts(t)["new"] == 1 }, 10*time.Second, 5*time.Millisecond)
 	require.NotContains(t, f.billing.parts(t), "missed")
 	f.box.Stop()
-	f.deliver(t, f.local)
-	f.agree(t)
+	f.startOutbox(t, f.local)
+	f.awaitAgreement(t)
 	f.close(t)
 }
 
 // TestDroppedStaysDropped holds that what an operator has dropped is not made up for.
 func TestDroppedStaysDropped(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
+	onBothEngines(t, func(t *testing.T, m module) {
 		var all []events.Delivery
 		for n := range 2 {
 			require.NoError(t, m.write(t.Context(), func(ctx context.Context) error {
@@ -268,7 +268,7 @@ func TestBackupsOfTwoTimes(t *testing.T) {
 			dirs[older] = kept
 			for range 3 {
 				f = open(t, dirs["order"], dirs["billing"])
-				f.agree(t) // billing's picture is not read again: a correction that the last stop cut short may be under way
+				f.awaitAgreement(t) // billing's picture is not read again: a correction that the last stop cut short may be under way
 				if older == "order" {
 					require.Equal(t, map[string]int64{"a": 1, "b": 1, "c": 1}, f.order.parts(t))
 				} else {

@@ -13,11 +13,11 @@ import (
 )
 
 func TestForget(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
-		told := m.fill(t, t.Context(), 6, mailer)
-		m.settle(t, t.Context(), events.Delivered, 1, 2, 3, 4)
-		m.settle(t, t.Context(), events.Parked, 5)
-		_, err := m.Replay(t.Context(), counter, "r", []string{created}, events.Filter{Key: "order-1"}, ignore)
+	onBothEngines(t, func(t *testing.T, m module) {
+		committed := m.fill(t, t.Context(), 6, mailer)
+		m.saveOutcomes(t, t.Context(), events.Delivered, 1, 2, 3, 4)
+		m.saveOutcomes(t, t.Context(), events.Parked, 5)
+		_, err := m.Replay(t.Context(), counter, "r", []string{created}, events.Filter{Key: "order-1"}, ignoreDeliveries)
 		require.NoError(t, err)
 		forget := func(before time.Time, limit, want int) {
 			t.Helper()
@@ -25,7 +25,7 @@ func TestForget(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, want, n)
 		}
-		forget(told[0].Event.Time.Add(-time.Second), 100, 0)
+		forget(committed[0].Event.Time.Add(-time.Second), 100, 0)
 		soon := time.Now().Add(time.Minute)
 		forget(soon, 2, 2)
 		forget(soon, 100, 1)
@@ -59,16 +59,16 @@ func TestForgetThatTheDatabaseRefuses(t *testing.T) {
 // TestForgetAndReplayAtOnce expects that no delivery of a replay loses its event.
 func TestForgetAndReplayAtOnce(t *testing.T) {
 	testenv.SkipIfShort(t)
-	onBoth(t, func(t *testing.T, m module) {
+	onBothEngines(t, func(t *testing.T, m module) {
 		for range 5 {
-			m.fill(t, t.Context(), 2*eventlog.Chunk)
+			m.fill(t, t.Context(), 2*eventlog.ChangeBatchSize)
 			soon := time.Now().Add(time.Minute)
 			forgotten := make(chan error)
 			go func() {
-				_, err := m.Forget(context.WithoutCancel(t.Context()), soon, eventlog.Chunk)
+				_, err := m.Forget(context.WithoutCancel(t.Context()), soon, eventlog.ChangeBatchSize)
 				forgotten <- err
 			}()
-			n, err := m.Replay(t.Context(), counter, "r", []string{created}, events.Filter{}, ignore)
+			n, err := m.Replay(t.Context(), counter, "r", []string{created}, events.Filter{}, ignoreDeliveries)
 			require.NoError(t, err)
 			require.NoError(t, <-forgotten)
 			open := m.open(t, t.Context())
@@ -90,7 +90,7 @@ func TestForgetAndReplayAtOnce(t *testing.T) {
 }
 
 func TestForgetRemovesWhatWasDropped(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
+	onBothEngines(t, func(t *testing.T, m module) {
 		ctx := t.Context()
 		m.fill(t, ctx, 3, mailer)
 		_, err := m.Drop(ctx, events.Filter{})

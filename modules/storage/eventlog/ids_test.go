@@ -77,7 +77,7 @@ func TestIdsCarryOver(t *testing.T) {
 	}
 }
 
-func TestSequenceGoesOnAfterAnId(t *testing.T) {
+func TestSequenceContinuesAfterID(t *testing.T) {
 	t.Parallel()
 	var before eventlog.Sequence
 	for range 1000 {
@@ -91,15 +91,15 @@ func TestSequenceGoesOnAfterAnId(t *testing.T) {
 	require.ErrorContains(t, s.After(uuid.NewString()), "is not a UUIDv7")
 }
 
-func TestBound(t *testing.T) {
+func TestMinIDAt(t *testing.T) {
 	t.Parallel()
 	for range 1000 {
 		var s eventlog.Sequence
 		id := s.Next(noon)
-		require.LessOrEqual(t, eventlog.Bound(noon), id)
-		require.Greater(t, eventlog.Bound(noon.Add(time.Millisecond)), id)
+		require.LessOrEqual(t, eventlog.MinIDAt(noon), id)
+		require.Greater(t, eventlog.MinIDAt(noon.Add(time.Millisecond)), id)
 	}
-	require.Equal(t, "00000000-0000-7000-8000-000000000000", eventlog.Bound(time.Time{}))
+	require.Equal(t, "00000000-0000-7000-8000-000000000000", eventlog.MinIDAt(time.Time{}))
 }
 
 func timeOf(t *testing.T, id string) time.Time {

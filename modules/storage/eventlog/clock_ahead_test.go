@@ -25,7 +25,7 @@ func TestClockThatWasAhead(t *testing.T) {
 		for range n {
 			e := order(created, n)
 			e.Time = now
-			m.announce(t, t.Context(), e)
+			m.publish(t, t.Context(), e)
 			_, err := m.Once(t.Context(), events.Receipt{Subscriber: mailer, Event: e.ID}, func(context.Context) error { return nil })
 			require.NoError(t, err)
 		}

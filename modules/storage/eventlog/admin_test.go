@@ -11,13 +11,13 @@ import (
 	"holon/transport/events"
 )
 
-// stuck is a log with deliveries 1 to 8 for two subscribers in turn: 3 and 4 retry, 5 and 6 are parked.
-func stuck(t *testing.T) module {
+// logWithFailures is a log with deliveries 1 to 8 for two subscribers in turn: 3 and 4 retry, 5 and 6 are parked.
+func logWithFailures(t *testing.T) module {
 	t.Helper()
 	m := openModule(t, t.TempDir())
 	m.fill(t, t.Context(), 4, mailer, counter)
-	m.settle(t, t.Context(), events.Retrying, 3, 4)
-	m.settle(t, t.Context(), events.Parked, 5, 6)
+	m.saveOutcomes(t, t.Context(), events.Retrying, 3, 4)
+	m.saveOutcomes(t, t.Context(), events.Parked, 5, 6)
 	return m
 }
 
@@ -39,7 +39,7 @@ func TestRetry(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			m := stuck(t)
+			m := logWithFailures(t)
 			revived, err := m.Retry(t.Context(), row.filter)
 			require.NoError(t, err)
 			require.Equal(t, row.want, ids(revived))
@@ -77,7 +77,7 @@ func TestDrop(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			m := stuck(t)
+			m := logWithFailures(t)
 			dropped, err := m.Drop(t.Context(), row.filter)
 			require.NoError(t, err)
 			require.Equal(t, row.want, dropped)
@@ -88,50 +88,50 @@ func TestDrop(t *testing.T) {
 	}
 }
 
-func TestChangesGoInPieces(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
-		const many = 2*eventlog.Chunk + 7
-		told := m.fill(t, t.Context(), many, mailer)
-		m.settle(t, t.Context(), events.Parked, ids(told)...)
+func TestChangesAreBatched(t *testing.T) {
+	onBothEngines(t, func(t *testing.T, m module) {
+		const many = 2*eventlog.ChangeBatchSize + 7
+		committed := m.fill(t, t.Context(), many, mailer)
+		m.saveOutcomes(t, t.Context(), events.Parked, ids(committed)...)
 		revived, err := m.Retry(t.Context(), events.Filter{})
 		require.NoError(t, err)
-		require.Equal(t, ids(told), ids(revived))
+		require.Equal(t, ids(committed), ids(revived))
 		dropped, err := m.Drop(t.Context(), events.Filter{})
 		require.NoError(t, err)
-		require.Equal(t, ids(told), dropped)
+		require.Equal(t, ids(committed), dropped)
 	})
 }
 
 func TestChangeThatFailsHalfway(t *testing.T) {
 	t.Parallel()
 	m := openModule(t, t.TempDir())
-	told := m.fill(t, t.Context(), eventlog.Chunk+1, mailer)
-	m.settle(t, t.Context(), events.Parked, ids(told)...)
+	committed := m.fill(t, t.Context(), eventlog.ChangeBatchSize+1, mailer)
+	m.saveOutcomes(t, t.Context(), events.Parked, ids(committed)...)
 	for _, event := range []string{"DELETE", "UPDATE"} {
 		require.NoError(t, m.exec(t.Context(), `CREATE TRIGGER no`+event+` BEFORE `+event+` ON deliveries WHEN old.id = 501
 			BEGIN SELECT raise(ABORT, 'no'); END`))
 	}
 	revived, err := m.Retry(t.Context(), events.Filter{})
 	require.ErrorContains(t, err, "retry deliveries: ")
-	require.Len(t, revived, eventlog.Chunk, "the relay must know of those")
-	require.Len(t, m.open(t, t.Context()), eventlog.Chunk)
+	require.Len(t, revived, eventlog.ChangeBatchSize, "the relay must know of those")
+	require.Len(t, m.open(t, t.Context()), eventlog.ChangeBatchSize)
 	dropped, err := m.Drop(t.Context(), events.Filter{})
 	require.ErrorContains(t, err, "drop deliveries: ")
-	require.Len(t, dropped, eventlog.Chunk)
+	require.Len(t, dropped, eventlog.ChangeBatchSize)
 	require.Equal(t, 1, m.count(t, t.Context(), `SELECT count(*) FROM deliveries`))
 }
 
 // TestDropEndsWhileEventsArrive expects no hunt for those that come while it drops.
 func TestDropEndsWhileEventsArrive(t *testing.T) {
-	onBoth(t, func(t *testing.T, m module) {
-		m.fill(t, t.Context(), eventlog.Chunk, mailer)
+	onBothEngines(t, func(t *testing.T, m module) {
+		m.fill(t, t.Context(), eventlog.ChangeBatchSize, mailer)
 		stop, done := context.WithCancel(t.Context())
 		ended := make(chan error)
 		go func() {
 			var err error
 			for err == nil && stop.Err() == nil {
 				err = m.write(t.Context(), func(ctx context.Context) error {
-					return m.Append(ctx, order(created, 1), []string{mailer}, ignore)
+					return m.Append(ctx, order(created, 1), []string{mailer}, ignoreDeliveries)
 				})
 			}
 			ended <- err
@@ -140,6 +140,6 @@ func TestDropEndsWhileEventsArrive(t *testing.T) {
 		done()
 		require.NoError(t, <-ended)
 		require.NoError(t, err)
-		require.GreaterOrEqual(t, len(dropped), eventlog.Chunk)
+		require.GreaterOrEqual(t, len(dropped), eventlog.ChangeBatchSize)
 	})
 }
