@@ -48,7 +48,7 @@ type Arrivals struct {
 // own, so a release that does not know it ignores it.
 func NewArrivals(db *storage.DB, log *Log) *Arrivals {
 	attachMigrations(db, "holon_inlet", "arrivals")
-	queries := storage.BindLoose(db, func(ctx context.Context, db storage.DBTX) (statements, error) {
+	queries := storage.BindReadCommitted(db, func(ctx context.Context, db storage.DBTX) (statements, error) {
 		return inletSQL.prepare(ctx, db, log.db.shared)
 	})
 	return &Arrivals{db: log.db, ids: log.ids, deliveries: log.deliveries, events: log.events, queries: queries}
@@ -130,7 +130,7 @@ func (s *Arrivals) appendEventsPostgres(ctx context.Context, batch []*events.Arr
 		a.Event.ID = s.ids.next()
 	}
 	type arrival = *events.Arrival
-	err := storage.WithCommit(ctx, postgres.Last{SQL: insertArrivalEvents, Proof: probeEvent, Proven: []any{batch[0].Event.ID}, Args: []any{
+	err := storage.WithCommit(ctx, postgres.CommitStatement{SQL: insertArrivalEvents, Proof: probeEvent, Proven: []any{batch[0].Event.ID}, Args: []any{
 		column(batch, func(a arrival) string { return a.Event.ID }),
 		column(batch, func(a arrival) string { return a.Event.Topic }),
 		column(batch, func(a arrival) string { return a.Event.Key }),

@@ -85,7 +85,7 @@ func (s *eventStore) AppendLast(ctx context.Context, e *events.Event, subscriber
 // the transaction was, and few are committed after others with higher ones. Who delivers finds them in the table.
 func (s *eventStore) appendWithCommit(ctx context.Context, e *events.Event, id any, subscribers []string, committed func([]events.Delivery)) error {
 	var deliveries []events.Delivery
-	err := storage.WithCommit(writeflag.AnyOrder.Set(ctx), postgres.Last{
+	err := storage.WithCommit(writeflag.AnyOrder.Set(ctx), postgres.CommitStatement{
 		SQL: insertEventWithDeliveries.postgres,
 		Args: []any{id, e.Topic, e.Key, e.Version, e.Schema, e.Time.UnixMicro(), e.Trace, e.Cause, strings.Join(subscribers, ","), e.Data,
 			events.ShardOf(e.Key), e.Timer},
@@ -233,7 +233,7 @@ func (s *eventStore) Settle(ctx context.Context, outcomes []events.Outcome) erro
 func (s *eventStore) saveFailure(ctx context.Context, q statements, o *events.Outcome) error {
 	attempts, due, parked := o.Attempts, toMicrosOrZero(o.Due), boolToInt(o.State == events.Parked)
 	if s.db.shared {
-		return storage.WithCommit(ctx, postgres.Last{SQL: updateFailedPostgres, Args: []any{jsonArray([]int64{o.ID}), o.Epoch, attempts, due, parked, o.Reason}})
+		return storage.WithCommit(ctx, postgres.CommitStatement{SQL: updateFailedPostgres, Args: []any{jsonArray([]int64{o.ID}), o.Epoch, attempts, due, parked, o.Reason}})
 	}
 	return q.exec(ctx, updateFailedSQLite, attempts, due, parked, o.Reason, o.ID)
 }
@@ -242,7 +242,7 @@ func (s *eventStore) saveFailure(ctx context.Context, q statements, o *events.Ou
 func (s *eventStore) deleteDelivered(ctx context.Context, q statements, ids []int64, epoch string) error {
 	slices.Sort(ids)
 	if s.db.shared {
-		return storage.WithCommit(ctx, postgres.Last{SQL: deleteDeliveredPostgres, Args: []any{jsonArray(ids), epoch}})
+		return storage.WithCommit(ctx, postgres.CommitStatement{SQL: deleteDeliveredPostgres, Args: []any{jsonArray(ids), epoch}})
 	}
 	// Consecutive ids are deleted in one statement. Such a range has no other delivery, because every integer in it is one of the ids.
 	for len(ids) > 0 {

@@ -45,7 +45,7 @@ func New(db *storage.DB) *Log {
 		inbox:     &inbox{db: d},
 		timers:    &timerStore{db: d, ids: ids},
 	}
-	d.Queries = storage.BindLoose(db, l.prepare).MayRepeat()
+	d.Queries = storage.BindReadCommitted(db, l.prepare).MayRepeat()
 	return l
 }
 
