@@ -166,7 +166,7 @@ func (s *Arrivals) ForgetReceipts(ctx context.Context, before time.Time, limit i
 		return err
 	})
 	if err != nil {
-		return 0, fmt.Errorf("forget the receipts of inlets: %w", err)
+		return 0, fmt.Errorf("remove expired receipts of inlets: %w", err)
 	}
 	return int(n), nil
 }

@@ -61,7 +61,7 @@ func (c *catchUpStore) Listen(ctx context.Context, subscriber, topic string) (si
 		return q[insertListening].QueryRowContext(ctx, subscriber, topic, time.Now().UnixMicro()).Scan(&micros)
 	})
 	if err != nil {
-		return time.Time{}, fmt.Errorf("note since when %s listens to %s: %w", subscriber, topic, err)
+		return time.Time{}, fmt.Errorf("record since when %s listens to %s: %w", subscriber, topic, err)
 	}
 	return fromMicros(micros), nil
 }
@@ -74,7 +74,7 @@ func (c *catchUpStore) Rejoin(ctx context.Context, subscriber, topic string, abs
 	}
 	err = c.db.exec(writeflag.Upkeep.Set(ctx), insertCaughtUp, outletRowName(subscriber, topic), minIDAt(since))
 	if err != nil {
-		return time.Time{}, time.Time{}, fmt.Errorf("note that %s gets %s: %w", subscriber, topic, err)
+		return time.Time{}, time.Time{}, fmt.Errorf("record that %s subscribes to %s: %w", subscriber, topic, err)
 	}
 	first, err := read(ctx, c.db, func(ctx context.Context, q statements) ([]events.Event, error) {
 		p, err := c.readProgress(ctx, q, subscriber, topic)
@@ -169,7 +169,7 @@ func (c *catchUpStore) Lacks(ctx context.Context, subscriber string, topics []st
 	if err == nil && !lacks && p.upTo != p.newest {
 		err = c.db.Write(writeflag.Upkeep.Set(ctx), p.save)
 	}
-	return lacks, wrapError(err, "look for events that %s lacks", subscriber)
+	return lacks, wrapError(err, "check whether %s has missed events", subscriber)
 }
 
 // CatchUp makes the deliveries that Lacks has found missing, of events since the time for their topic, and returns how many. The
@@ -205,7 +205,7 @@ func (c *catchUpStore) CatchUp(ctx context.Context, subscriber string, since map
 		return p.save(ctx, q)
 	})
 	if err != nil {
-		return 0, fmt.Errorf("make the deliveries that %s lacks: %w", subscriber, err)
+		return 0, fmt.Errorf("create the deliveries that %s has missed: %w", subscriber, err)
 	}
 	if c.db.shared && p.isOutlet && n > 0 { // other subscribers have not waited for the replicas that lacked them
 		err = c.restoreOrder(ctx, subscriber, oldest)

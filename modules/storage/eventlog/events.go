@@ -214,15 +214,15 @@ func (s *eventStore) Settle(ctx context.Context, outcomes []events.Outcome) erro
 				done[o.Epoch] = append(done[o.Epoch], o.ID)
 			case events.Retrying, events.Parked:
 				if err := s.saveFailure(ctx, q, o); err != nil {
-					return fmt.Errorf("settle refused delivery: %w", err)
+					return fmt.Errorf("save the outcome of a failed delivery: %w", err)
 				}
 			default:
-				return fmt.Errorf("settle delivery %d: nothing is done about state %q", o.ID, o.State)
+				return fmt.Errorf("save the outcome of delivery %d: unexpected state %q", o.ID, o.State)
 			}
 		}
 		for epoch, ids := range done {
 			if err := s.deleteDelivered(ctx, q, ids, epoch); err != nil {
-				return fmt.Errorf("settle delivered deliveries: %w", err)
+				return fmt.Errorf("save the outcomes of finished deliveries: %w", err)
 			}
 		}
 		return nil
@@ -313,7 +313,7 @@ func (s *eventStore) Forget(ctx context.Context, before time.Time, limit int) (i
 		})
 	}
 	if err != nil {
-		return 0, fmt.Errorf("forget events: %w", err)
+		return 0, fmt.Errorf("remove expired events: %w", err)
 	}
 	return len(ids), nil
 }

@@ -29,7 +29,7 @@ const timerReplayPrefix = "timer"
 // Has reports whether a receipt is there, or that of its timer.
 func (in *inbox) Has(ctx context.Context, r events.Receipt) (bool, error) {
 	has, err := readValue[bool](ctx, in.db, selectReceipt, r.Event, r.Timer, r.Subscriber, r.Replay, timerReplayPrefix+r.Replay)
-	return has, wrapError(err, "look into the inbox")
+	return has, wrapError(err, "check the inbox for a receipt")
 }
 
 // Once runs fn in one transaction with the receipt, unless the receipt is there already. It reports whether fn ran.
@@ -171,7 +171,7 @@ func (in *inbox) ForgetReceipts(ctx context.Context, before time.Time, limit int
 		err = in.db.exec(storage.Freeing(ctx), deleteReceipts, jsonArray(keys))
 	}
 	if err != nil {
-		return 0, fmt.Errorf("forget receipts: %w", err)
+		return 0, fmt.Errorf("remove expired receipts: %w", err)
 	}
 	return len(keys), nil
 }

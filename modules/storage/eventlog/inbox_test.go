@@ -144,6 +144,6 @@ func TestForgetReceipts(t *testing.T) {
 	require.NoError(t, m.exec(t.Context(), `CREATE TRIGGER no BEFORE DELETE ON inbox BEGIN SELECT raise(ABORT, 'no'); END`))
 	require.NoError(t, m.exec(t.Context(), `UPDATE inbox SET handled_at = 0`))
 	n, err := m.ForgetReceipts(t.Context(), dayAgo, 100)
-	require.ErrorContains(t, err, "forget receipts: ")
+	require.ErrorContains(t, err, "remove expired receipts: ")
 	require.Zero(t, n)
 }

@@ -65,10 +65,10 @@ func Rearm(ctx context.Context, db storage.DBTX, now time.Time) (map[string]int6
 		counts["retrying"], err = rearmed.RowsAffected()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("have deliveries tried at once: %w", err)
+		return nil, fmt.Errorf("reset the retries of deliveries: %w", err)
 	}
 	if _, err := db.ExecContext(ctx, renewReceipts, now.UnixMicro(), now.UnixMicro()); err != nil {
-		return nil, fmt.Errorf("keep receipts: %w", err)
+		return nil, fmt.Errorf("renew the times of receipts: %w", err)
 	}
 	return counts, nil
 }
@@ -77,7 +77,7 @@ func hasLog(ctx context.Context, db storage.DBTX) (bool, error) {
 	var tables int
 	err := db.QueryRowContext(ctx,
 		`SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name IN ('events', 'deliveries', 'inbox')`).Scan(&tables)
-	return tables == 3, wrapError(err, "look for the event log")
+	return tables == 3, wrapError(err, "check whether the file has an event log")
 }
 
 const (
@@ -103,7 +103,7 @@ func HandledAfter(ctx context.Context, db storage.DBTX, subscriber, event string
 		return 0, err
 	}
 	err = db.QueryRowContext(ctx, countHandledAfter, event, subscriber).Scan(&n)
-	return n, wrapError(err, "count what %s has handled", subscriber)
+	return n, wrapError(err, "count the events that %s has handled", subscriber)
 }
 
 // selectSince also reads files from before events named their timers.

@@ -82,13 +82,13 @@ func TestOutcomesAreSavedInOneTransaction(t *testing.T) {
 	err := m.Settle(t.Context(), []events.Outcome{
 		{ID: 1, State: events.Delivered}, {ID: 2, State: events.Parked}, {ID: 3, State: events.Waiting},
 	})
-	require.ErrorContains(t, err, `settle delivery 3: nothing is done about state "waiting"`)
+	require.ErrorContains(t, err, `save the outcome of delivery 3: unexpected state "waiting"`)
 	require.Len(t, m.open(t, t.Context()), 3)
 	for event, out := range map[string]events.Outcome{
 		"DELETE": {ID: 1, State: events.Delivered}, "UPDATE": {ID: 1, State: events.Retrying},
 	} {
 		require.NoError(t, m.exec(t.Context(), `CREATE TRIGGER no`+event+` BEFORE `+event+` ON deliveries BEGIN SELECT raise(ABORT, 'no'); END`))
-		require.ErrorContains(t, m.Settle(t.Context(), []events.Outcome{out}), "settle ")
+		require.ErrorContains(t, m.Settle(t.Context(), []events.Outcome{out}), "save the outcome")
 	}
 }
 

@@ -64,7 +64,7 @@ func (p *poller) Heartbeat(ctx context.Context, node string, lease time.Duration
 		err = errors.Join(json.Unmarshal(others, &h.Nodes), json.Unmarshal(writers, &s))
 	}
 	if err != nil {
-		return events.Heartbeat{}, fmt.Errorf("say that this node delivers: %w", err)
+		return events.Heartbeat{}, fmt.Errorf("renew the lease of this node's relay: %w", err)
 	}
 	if lease > 0 {
 		h.Nodes = append(h.Nodes, node)

@@ -72,7 +72,7 @@ func (s *reconcileStore) Resume(ctx context.Context) error {
 		}
 		return q.exec(ctx, insertResumed, s.lastEventAtOpen)
 	})
-	return wrapError(err, "note where the event log goes on")
+	return wrapError(err, "record the last event of the log at the start")
 }
 
 // Gaps returns the ranges between the last event before a start and the first after it.
@@ -81,13 +81,13 @@ func (s *reconcileStore) Gaps(ctx context.Context) ([]events.Gap, error) {
 	if s.db.shared { // db copy has brought the starts along. Other nodes may be filling the last gap, and the checkpoint covers it.
 		gaps = slices.DeleteFunc(gaps, func(g events.Gap) bool { return g.Before == aboveAllIDs })
 	}
-	return gaps, wrapError(err, "read where the event log went on")
+	return gaps, wrapError(err, "read the gaps of the event log")
 }
 
 // Delivered returns deliveries that a subscriber has taken, of events after one and since a time, oldest first.
 func (s *reconcileStore) Delivered(ctx context.Context, subscriber, after string, since time.Time, limit int) ([]events.Delivery, error) {
 	done, err := readAll(ctx, s.db, selectDelivered, scanEventIDAndKey, max(after, minIDAt(since)), commaDelimited(subscriber), subscriber, limit)
-	return done, wrapError(err, "read what %s has taken", subscriber)
+	return done, wrapError(err, "list the events that were delivered to %s", subscriber)
 }
 
 // Again delivers events anew, under a replay id. committed is called as by Append.
@@ -108,7 +108,7 @@ func (s *reconcileStore) Store() string {
 // Latest returns the newest event that a subscriber of the module has handled, "" for none.
 func (s *reconcileStore) Latest(ctx context.Context, subscriber string) (string, error) {
 	event, err := readValue[string](ctx, s.db, selectLatestHandled, subscriber)
-	return event, wrapError(err, "read what %s handled last", subscriber)
+	return event, wrapError(err, "read the last event that %s has handled", subscriber)
 }
 
 // Heard returns up to limit keys of events that a subscriber of the module has handled and that lie in the gaps.
@@ -122,7 +122,7 @@ func (s *reconcileStore) Heard(ctx context.Context, subscriber string, gaps []ev
 		}
 		return keys, nil
 	})
-	return keys, wrapError(err, "read what %s handled in gaps", subscriber)
+	return keys, wrapError(err, "list the keys that %s has handled in the gaps of the log", subscriber)
 }
 
 // Unhear removes the receipts of those events.
@@ -141,7 +141,7 @@ func (s *reconcileStore) Unhear(ctx context.Context, subscriber string, gaps []e
 // Missed returns those of the events that a subscriber of the module has not handled.
 func (s *reconcileStore) Missed(ctx context.Context, subscriber string, ids []string) ([]string, error) {
 	missed, err := readAll(ctx, s.db, selectMissed, scanValue[string], jsonArray(ids), subscriber)
-	return missed, wrapError(err, "read what %s has not handled", subscriber)
+	return missed, wrapError(err, "list the events that %s has not handled", subscriber)
 }
 
 var (
@@ -187,7 +187,7 @@ func (s *reconcileStore) Epoch(ctx context.Context) (string, error) {
 		return "file", nil
 	}
 	epoch, err := readValue[string](ctx, s.db, selectEpoch)
-	return epoch, wrapError(err, "read since when the database server runs")
+	return epoch, wrapError(err, "read the epoch of the database")
 }
 
 // Checkpoint returns an id below those of all events that were committed after a checkpoint was set, or of all events where there is none.
@@ -239,11 +239,11 @@ func (s *reconcileStore) Rewind(ctx context.Context, subscriber, checkpoint, rep
 // Handled returns up to limit events after one that a subscriber of the module has handled and can forget, oldest first.
 func (s *reconcileStore) Handled(ctx context.Context, subscriber, after string, limit int) ([]string, error) {
 	ids, err := readAll(ctx, s.db, selectHandled, scanValue[string], after, subscriber, limit)
-	return ids, wrapError(err, "read what %s has handled", subscriber)
+	return ids, wrapError(err, "list the events that %s has handled", subscriber)
 }
 
 // Unknown returns those of the events that the log does not have, and has not removed for their age either.
 func (s *reconcileStore) Unknown(ctx context.Context, ids []string) ([]string, error) {
 	unknown, err := readAll(ctx, s.db, selectUnknown, scanValue[string], jsonArray(ids))
-	return unknown, wrapError(err, "look for events in the log")
+	return unknown, wrapError(err, "check which events the log has")
 }

@@ -50,7 +50,7 @@ func TestForgetThatTheDatabaseRefuses(t *testing.T) {
 		m.fill(t, t.Context(), 3)
 		require.NoError(t, m.exec(t.Context(), `CREATE TRIGGER no BEFORE `+what+` BEGIN SELECT raise(ABORT, 'no'); END`))
 		n, err := m.Forget(t.Context(), time.Now().Add(time.Minute), 100)
-		require.ErrorContains(t, err, "forget events: ")
+		require.ErrorContains(t, err, "remove expired events: ")
 		require.Zero(t, n)
 		require.Len(t, m.list(t, t.Context(), events.Filter{}), 3)
 	}
