@@ -21,14 +21,15 @@ type admin struct {
 	deliveries *deliveryWriter
 }
 
-// List returns entries that the filter takes, newest event first. Those of one event stay together: first its
-// subscribers as they were when it was announced, then its replays that are not done. The last event's entries are
-// always complete, so there may be more than Limit, by less than the event has; the next page is what is Before it.
+// List returns the entries that match the filter, newest event first. The entries of one event stay together: first those of its
+// subscribers at the time of publishing, then its unfinished replays. The last event's entries are always complete, so the result may
+// exceed f.Limit. To get the next page, set f.Before to that event's id.
 //
-// A subscriber has got an event, or an operator has dropped its delivery, when no delivery is left: both are Delivered.
-// Only for an outlet is the latter Dropped, until the event is replayed.
-// Replays that are done leave no trace. A filter by time finds events whose id is within an hour of their time, which
-// is all of them unless the clock was set back by more.
+// An entry is Delivered if its delivery no longer exists, even if an operator has dropped it. Only an outlet's entry is Dropped in
+// that case, until the event is replayed. Finished replays are not listed.
+//
+// A filter by time finds only events whose id is within an hour of their time. That holds for all events, unless the clock was set
+// back by more.
 func (a *admin) List(ctx context.Context, f events.Filter) (entries []events.Entry, err error) {
 	if f.Limit <= 0 {
 		f.Limit = math.MaxInt
@@ -42,8 +43,8 @@ func (a *admin) List(ctx context.Context, f events.Filter) (entries []events.Ent
 	return entries, wrapError(err, "list events")
 }
 
-// selectEntries starts from the deliveries, which are few even where events are millions. It is used for the states
-// that need one. The inner query finds the event that the entry number $9 + 1 belongs to.
+// selectEntries lists the entries in a state that only an existing delivery can have. It starts from the deliveries, which are few
+// even if there are millions of events. The inner query finds the event of entry number $9 + 1, where the result ends.
 var selectEntries = logSQL.perEngine(
 	`SELECT d.event, coalesce(e.topic, ''), d.key, coalesce(e.version, 0), coalesce(e.schema, 0),
 		coalesce(e.time, 0), coalesce(e.trace, ''), coalesce(e.cause, ''),
@@ -60,6 +61,7 @@ var selectEntries = logSQL.perEngine(
 		(SELECT d.event FROM deliveries d WHERE `+deliveryFilterPostgres+` ORDER BY d.event DESC LIMIT 1 OFFSET $9), '')
 	ORDER BY d.event DESC, d.id`)
 
+// scanEntry scans a row of selectEntries.
 func scanEntry(r row, e *events.Entry) error {
 	var at, due int64
 	v := &e.Event
@@ -69,18 +71,19 @@ func scanEntry(r row, e *events.Entry) error {
 	return err
 }
 
-// A walk reads events in pages, newest first. Each page asks once for the deliveries of its events, which reads the
-// table of deliveries from end to end, so pages grow when the filter lets little of them through.
+// These bound the number of events in a page of listByEvent. Each page scans the whole table of deliveries once, so the page size
+// doubles as long as too few entries match the filter.
 const (
 	minPageSize = 128
 	maxPageSize = 4096
 )
 
 var (
-	// A subscriber is asked for among those that were there when the event was announced and among the replays. Of
-	// those who have got it are left out the events that still have a delivery for each one who is asked for: a long
-	// backlog would have the walk go through pages that come to nothing.
-	// On PostgreSQL the walk leaves those out by itself.
+	// selectEventPage reads a page of events, newest first. The filter's subscriber matches an original subscriber of the event, or
+	// one with an unfinished replay of it.
+	//
+	// If the filter selects Delivered, SQLite skips the events without a finished delivery, because a long backlog would produce many
+	// pages without a match. On PostgreSQL, listByEvent discards those events itself.
 	selectEventPage = logSQL.perEngine(
 		`SELECT id, topic, key, version, schema, time, trace, cause, subscribers FROM events
 			WHERE `+eventFilterSQLite+` AND ($7 = '' OR instr(',' || subscribers || ',', ',' || $7 || ',')
@@ -101,19 +104,21 @@ var (
 )
 
 const (
+	// hasFinishedDelivery matches an event if at least one of the filter's subscribers no longer has its original delivery.
 	hasFinishedDelivery = `(id, CASE $7 WHEN '' THEN 1 + length(subscribers) - length(replace(subscribers, ',', '')) ELSE 1 END)
 			NOT IN (SELECT event, count(*) FROM deliveries WHERE replay = '' AND $7 IN ('', subscriber) GROUP BY event)`
-	// isOutlet takes the rows of outlets. What was dropped for another subscriber is listed as delivered, as in earlier releases.
+	// isOutlet matches the rows of outlets. A dropped delivery of any other subscriber is listed as delivered, as in earlier releases.
 	isOutlet = `subscriber LIKE 'outlet.%'`
 )
 
-// eventWithSubscribers is an event of the log and the names of its subscribers.
+// eventWithSubscribers is an event with the comma-separated names of its subscribers.
 type eventWithSubscribers struct {
 	events.Event
 	subscribers string
 }
 
-// listByEvent lists entries of whatever state.
+// listByEvent lists entries in any state. A finished delivery has no row, so the function reads the events page by page, newest first,
+// and adds their remaining deliveries.
 func listByEvent(ctx context.Context, q statements, f events.Filter) (entries []events.Entry, err error) {
 	for size := minPageSize; ; size = min(2*size, maxPageSize) {
 		page, err := queryAll(ctx, q[selectEventPage], scanEventWithSubscribers, filterArgs(f, size)...)
@@ -157,11 +162,12 @@ func listByEvent(ctx context.Context, q statements, f events.Filter) (entries []
 	}
 }
 
-// entriesForEvent puts together what is known of an event. open are its deliveries that are not done, replays last.
+// entriesForEvent returns one entry for each subscriber of an event, followed by its replays. open has the event's unfinished
+// deliveries, and is modified.
 func entriesForEvent(event *eventWithSubscribers, open []events.Entry) []events.Entry {
 	var entries []events.Entry
 	for name := range strings.SplitSeq(event.subscribers, ",") {
-		// Mostly the first: only what was caught up with stands elsewhere.
+		// The match is usually the first element. Only a delivery that a catch-up has created or moved comes later.
 		i := slices.IndexFunc(open, func(e events.Entry) bool { return e.Subscriber == name && e.Replay == "" })
 		if i >= 0 {
 			entries = append(entries, open[i])
@@ -177,6 +183,7 @@ func entriesForEvent(event *eventWithSubscribers, open []events.Entry) []events.
 	return entries
 }
 
+// scanEventWithSubscribers scans a row of selectEventPage.
 func scanEventWithSubscribers(r row, p *eventWithSubscribers) error {
 	var at int64
 	err := r.Scan(&p.ID, &p.Topic, &p.Key, &p.Version, &p.Schema, &at, &p.Trace, &p.Cause, &p.subscribers)
@@ -184,10 +191,10 @@ func scanEventWithSubscribers(r row, p *eventWithSubscribers) error {
 	return err
 }
 
-// scanDropped reads an event's id and a subscriber.
+// scanDropped scans an event id and a subscriber.
 func scanDropped(r row, d *[2]string) error { return r.Scan(&d[0], &d[1]) }
 
-// scanDeliveryEntry reads an entry of an event of which only the id is known.
+// scanDeliveryEntry scans a row of selectPageDeliveries. It sets only the id of the entry's event.
 func scanDeliveryEntry(r row, e *events.Entry) error {
 	var due int64
 	err := r.Scan(&e.Event.ID, &e.Subscriber, &e.Replay, &e.State, &e.Attempts, &due, &e.Reason)
@@ -201,8 +208,8 @@ var (
 	selectNewestEvent = logSQL.both(`SELECT id, topic, key, version, schema, time, trace, cause, data, timer FROM events ORDER BY id DESC LIMIT 1`)
 )
 
-// Tail returns events with ids above after, with their payload, oldest first, at most limit. With after "" it returns
-// none but the last.
+// Tail returns up to limit events with ids above after, oldest first and with their payloads. If after is empty, it returns only the
+// newest event.
 func (a *admin) Tail(ctx context.Context, after string, limit int) (tail []events.Event, err error) {
 	if after == "" {
 		tail, err = readAll(ctx, a.db, selectNewestEvent, scanEvent)
@@ -212,7 +219,7 @@ func (a *admin) Tail(ctx context.Context, after string, limit int) (tail []event
 	return tail, wrapError(err, "read the end of the event log")
 }
 
-// Event returns an event with its payload; nil when the log has none with this id.
+// Event returns an event with its payload, or nil if the log has no event with this id.
 func (a *admin) Event(ctx context.Context, id string) (*events.Event, error) {
 	found, err := readAll(ctx, a.db, selectEvents, scanEvent, jsonArray([]string{id}))
 	if len(found) == 0 {
@@ -221,25 +228,27 @@ func (a *admin) Event(ctx context.Context, id string) (*events.Event, error) {
 	return &found[0], nil
 }
 
-// changeBatchSize is how many deliveries or events are changed in one transaction: a write function holds up every other writer
-// of the module, so what an operator asks for goes in pieces, a few milliseconds each.
+// changeBatchSize limits the deliveries that an operator's command changes in one transaction. A write function blocks the module's
+// other writers, so a command works in batches of a few milliseconds each.
 const changeBatchSize = 500
 
-// changeTimeout is how long a piece waits for its turn: longer than a handler may hold its transaction by default.
+// changeTimeout is how long a batch waits for the database. It is longer than a handler may hold its transaction by default.
 const changeTimeout = 45 * time.Second
 
+// errWritesBlocked is the error of a command whose batch has exceeded changeTimeout.
 var errWritesBlocked = status.New(status.Unavailable, "storage_busy", "the module's database has taken no write for %s", changeTimeout).
 	With(status.DetailHint, "if the node's log names an event handler that holds its transaction, restart the node with HOLON_DELIVERY_PARK=EVENT_ID and try again")
 
 var (
 	selectLastDelivery = logSQL.both(`SELECT coalesce(max(id), 0) FROM deliveries`)
-	// $9 and $10 bound the ids, $11 is a state that is left out.
+	// selectMatchingIDs selects the matching deliveries with ids above $9 and up to $10, except those in the state $11.
 	selectMatchingIDs = logSQL.perEngine(
 		`SELECT d.id FROM deliveries d WHERE d.id > $9 AND d.id <= $10 AND `+deliveryFilterSQLite+`
 			AND `+deliveryState+` <> $11 ORDER BY d.id LIMIT $12`,
 		`SELECT d.id FROM deliveries d WHERE d.id > $9 AND d.id <= $10 AND `+deliveryFilterPostgres+`
 			AND `+deliveryState+` <> $11 ORDER BY d.id LIMIT $12`)
-	// Both look at the state again: it may have changed since the ids were chosen.
+	// resetAttempts, insertDropped and deleteDropped check the state $2 again, because it may have changed since the ids were
+	// selected.
 	resetAttempts = logSQL.perEngine(
 		`UPDATE deliveries AS d SET attempts = 0, due = 0, parked = 0, reason = ''
 			WHERE `+idInListSQLite+` AND ($2 = '' OR `+deliveryState+` = $2) AND `+deliveryState+` <> 'waiting'
@@ -252,7 +261,7 @@ var (
 			WHERE `+idInListSQLite+` AND ($2 = '' OR `+deliveryState+` = $2) ON CONFLICT DO NOTHING`,
 		`INSERT INTO dropped (event, subscriber) SELECT event, subscriber FROM deliveries AS d
 			WHERE `+idInListPostgres+` AND ($2 = '' OR `+deliveryState+` = $2) ON CONFLICT DO NOTHING`)
-	// selectOldestDeliveries has its conditions in the form that poll.go explains.
+	// selectOldestDeliveries hides its conditions from PostgreSQL's planner. The comment above selectPoll explains why.
 	selectOldestDeliveries = logSQL.both(`SELECT d.id, d.event, coalesce((SELECT time FROM events WHERE id = d.event), 0) FROM deliveries d
 		WHERE d.id > (SELECT CAST($2 AS bigint)) AND CASE WHEN d.subscriber = $1 THEN d.replay = '' OR d.parked <> 0 ELSE false END
 		ORDER BY d.id LIMIT (SELECT CAST($3 AS bigint))`)
@@ -263,13 +272,14 @@ var (
 			WHERE `+idInListPostgres+` AND ($2 = '' OR `+deliveryState+` = $2) RETURNING id`)
 )
 
+// These conditions match a row whose id is in the JSON array $1.
 const (
 	idInListSQLite   = `id IN (SELECT CAST(value AS bigint) FROM json_each($1))`
 	idInListPostgres = `id IN (SELECT value::bigint FROM json_array_elements_text($1::json) AS value)`
 )
 
-// Retry makes retrying and parked deliveries that the filter takes due at once, as if they had never been refused, and
-// returns them without their events. On an error it returns those for which it was done before.
+// Retry makes the matching retrying and parked deliveries due at once, resets their attempts, and returns them without their events.
+// After an error it returns the deliveries of the batches that were already committed.
 func (a *admin) Retry(ctx context.Context, f events.Filter) (retried []events.Delivery, err error) {
 	err = a.forEachBatch(ctx, f, events.Waiting, func(ctx context.Context, ids string) error {
 		var batch []events.Delivery
@@ -283,14 +293,14 @@ func (a *admin) Retry(ctx context.Context, f events.Filter) (retried []events.De
 		}
 		return err
 	})
-	if err == nil && len(retried) == 0 && a.db.shared { // the node that delivers must end its pause all the same
+	if err == nil && len(retried) == 0 && a.db.shared { // the delivering node must still end a pause of its relay
 		err = a.db.Write(ctx, a.deliveries.incrementRevision)
 	}
 	return retried, wrapError(err, "retry deliveries")
 }
 
-// Drop removes waiting, retrying and parked deliveries that the filter takes, for good, and returns their ids. On an
-// error it returns those that were removed before.
+// Drop permanently removes the matching waiting, retrying and parked deliveries, and returns their ids. After an error it returns the
+// ids of the batches that were already committed.
 func (a *admin) Drop(ctx context.Context, f events.Filter) (dropped []int64, err error) {
 	err = a.forEachBatch(ctx, f, "", func(ctx context.Context, ids string) error {
 		var batch []int64
@@ -308,7 +318,8 @@ func (a *admin) Drop(ctx context.Context, f events.Filter) (dropped []int64, err
 	return dropped, wrapError(err, "drop deliveries")
 }
 
-// dropDeliveries removes the listed deliveries that are in a state, or in any for "". It notes that they were not delivered, and returns their ids, sorted.
+// dropDeliveries removes the deliveries in the JSON array ids, records them in the table dropped, and returns their sorted ids. If
+// state is not empty, it removes only deliveries in that state.
 func dropDeliveries(ctx context.Context, q statements, ids string, state events.State) ([]int64, error) {
 	if err := q.exec(ctx, insertDropped, ids, string(state)); err != nil {
 		return nil, err
@@ -318,8 +329,9 @@ func dropDeliveries(ctx context.Context, q statements, ids string, state events.
 	return dropped, err
 }
 
-// DropOldest drops and returns a subscriber's first deliveries with ids above after, also parked ones, but no open replays. Of their events they
-// have only the id, and the time if the log still has it. Unlike Drop, it makes no other node read the log again.
+// DropOldest drops and returns up to limit of a subscriber's oldest deliveries with ids above after. It includes parked deliveries,
+// but not open replays. Their events have only an id, and a time if the log still has the event. Unlike Drop, it does not make other
+// nodes reload their deliveries.
 func (a *admin) DropOldest(ctx context.Context, subscriber string, after int64, limit int) (oldest []events.Delivery, err error) {
 	scan := func(r row, d *events.Delivery) error {
 		var at int64
@@ -331,7 +343,7 @@ func (a *admin) DropOldest(ctx context.Context, subscriber string, after int64, 
 	ids := column(oldest, func(d events.Delivery) int64 { return d.ID })
 	var dropped []int64
 	if err == nil && len(ids) > 0 {
-		// ctx does not end the write: the caller must learn what was dropped.
+		// The write ignores the cancellation of ctx, because the caller must learn which deliveries were dropped.
 		err = a.db.Write(storage.Freeing(context.WithoutCancel(ctx)), func(ctx context.Context, q statements) (err error) {
 			dropped, err = dropDeliveries(ctx, q, jsonArray(ids), "")
 			return err
@@ -343,8 +355,8 @@ func (a *admin) DropOldest(ctx context.Context, subscriber string, after int64, 
 	return slices.DeleteFunc(oldest, func(d events.Delivery) bool { return !slices.Contains(dropped, d.ID) }), nil
 }
 
-// forEachBatch calls fn with lists of deliveries that f takes, but for those in the state except. It goes no further than
-// the last delivery there is when it begins, so that it comes to an end however fast new ones arrive.
+// forEachBatch calls fn for each batch of deliveries that match f and are not in the state except. fn gets their ids as a JSON array.
+// Deliveries that are added after the start are ignored, so the loop ends however fast they arrive.
 func (a *admin) forEachBatch(ctx context.Context, f events.Filter, except events.State, fn func(ctx context.Context, ids string) error) error {
 	f.Before = ""
 	last, err := readValue[int64](ctx, a.db, selectLastDelivery)
@@ -372,20 +384,19 @@ func (a *admin) forEachBatch(ctx context.Context, f events.Filter, except events
 
 var (
 	selectLastEvent = logSQL.both(`SELECT coalesce(max(id), '') FROM events`)
-	// $9 are the topics between commas.
-	// PostgreSQL needs a type for $7 and $8, which the statement does not use otherwise.
+	// selectEventsToReplay selects the matching events of the comma-delimited topics $9. The PostgreSQL text mentions $7 and $8 only
+	// to give these unused parameters a type.
 	selectEventsToReplay = logSQL.perEngine(
 		`SELECT id, key FROM events WHERE `+eventFilterSQLite+` AND instr($9, ',' || topic || ',') ORDER BY id LIMIT $10`,
 		`SELECT id, key FROM events WHERE `+eventFilterPostgres+` AND 0 < strpos($9, ',' || topic || ',')
 			AND $7::text || $8::text IS NOT NULL ORDER BY id LIMIT $10`)
 )
 
-// Replay makes a new delivery to one subscriber out of every event of the topics that the filter takes, oldest first,
-// under the given replay id, and returns how many. The filter's Subscriber and State are ignored. Deliveries are
-// committed some hundreds at a time, and committed is called as often; they come without their events, which may be
-// more than should be in memory at once. On an error those that were counted stay.
+// Replay creates a new delivery to one subscriber for each matching event of the topics, oldest first and under the given replay id.
+// It returns their number. It ignores the filter's Subscriber and State, and events that are published after it has begun.
 //
-// It goes no further than the last event there is when it begins.
+// Replay commits the deliveries in batches, and calls committed after each. The deliveries have no events, which could take too much
+// memory. After an error, the deliveries that were counted remain.
 func (a *admin) Replay(
 	ctx context.Context, subscriber, replay string, topics []string, f events.Filter, committed func([]events.Delivery),
 ) (n int, err error) {
@@ -407,8 +418,7 @@ func (a *admin) Replay(
 	}
 }
 
-// replayBatch makes deliveries of the events that selectEventsToReplay gives for args, and returns them when they are on
-// disk.
+// replayBatch creates deliveries for the events that selectEventsToReplay selects with args, and returns them after the commit.
 func (a *admin) replayBatch(
 	ctx context.Context, subscriber, replay string, args []any, committed func([]events.Delivery),
 ) (batch []events.Delivery, err error) {

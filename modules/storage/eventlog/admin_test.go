@@ -11,7 +11,8 @@ import (
 	"holon/transport/events"
 )
 
-// logWithFailures is a log with deliveries 1 to 8 for two subscribers in turn: 3 and 4 retry, 5 and 6 are parked.
+// logWithFailures returns a log with the deliveries 1 to 8, alternating between two subscribers. 3 and 4 are retrying, and 5 and 6 are
+// parked.
 func logWithFailures(t *testing.T) module {
 	t.Helper()
 	m := openModule(t, t.TempDir())
@@ -121,7 +122,7 @@ func TestChangeThatFailsHalfway(t *testing.T) {
 	require.Equal(t, 1, m.count(t, t.Context(), `SELECT count(*) FROM deliveries`))
 }
 
-// TestDropEndsWhileEventsArrive expects no hunt for those that come while it drops.
+// TestDropEndsWhileEventsArrive checks that Drop ignores the deliveries that are added while it runs.
 func TestDropEndsWhileEventsArrive(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
 		m.fill(t, t.Context(), eventlog.ChangeBatchSize, mailer)

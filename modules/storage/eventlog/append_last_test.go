@@ -9,7 +9,8 @@ import (
 	"holon/transport/events"
 )
 
-// TestIDsAscendAsCommits although the write that announces first is committed last: its statements were held back.
+// TestIDsAscendAsCommits checks the order of ids when the write that publishes first commits last, because its statements were
+// deferred.
 func TestIDsAscendAsCommits(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
 		var ids []string
@@ -30,7 +31,7 @@ func TestIDsAscendAsCommits(t *testing.T) {
 	})
 }
 
-// TestEventTwiceInABatch has one effect, and so have two events of one timer.
+// TestEventTwiceInABatch checks that an event which a batch contains twice has one effect. The same holds for two events of one timer.
 func TestEventTwiceInABatch(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
 		var effects []*events.Effect

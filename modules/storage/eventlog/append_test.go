@@ -115,8 +115,8 @@ func TestLogsOfTwoModulesAreApart(t *testing.T) {
 	require.Len(t, orders.open(t, t.Context()), 1)
 }
 
-// TestCommittedInOrder has many announce at once, some in vain, and expects to be told of all others in the order of
-// their ids, by whoever was told first.
+// TestCommittedInOrder publishes concurrently, and rolls back some of the writes. The callbacks of all others must run in the order of
+// their ids.
 func TestCommittedInOrder(t *testing.T) {
 	t.Parallel()
 	m := openModule(t, t.TempDir())

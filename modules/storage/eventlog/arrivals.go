@@ -13,7 +13,8 @@ import (
 )
 
 var (
-	// On PostgreSQL it takes its locks in one order, so that two nodes with overlapping batches cannot deadlock.
+	// insertInletReceipts inserts one receipt on SQLite, and a whole batch on PostgreSQL. It sorts the batch, so that two nodes with
+	// overlapping batches take their locks in the same order and cannot deadlock.
 	insertInletReceipts = inletSQL.perEngine(
 		`INSERT INTO holon_inlet_receipts (inlet, source, id, stored_at) VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING`,
 		`INSERT INTO holon_inlet_receipts (inlet, source, id, stored_at)
@@ -23,7 +24,8 @@ var (
 		(SELECT inlet, source, id FROM holon_inlet_receipts WHERE stored_at < $1 ORDER BY stored_at LIMIT $2)`)
 )
 
-// insertArrivalEvents is appendWithCommit for many events. The server calls nextval after it has sorted.
+// insertArrivalEvents is like insertEventWithDeliveries, for many events. PostgreSQL calls nextval after it has sorted the rows, so
+// the delivery ids follow the order of the batch.
 const insertArrivalEvents = `WITH batch AS (
 		SELECT * FROM unnest($1::text[], $2::text[], $3::text[], $4::bigint[], $5::bigint[], $6::bigint[], $7::text[], $8::text[], $9::text[],
 			$10::bytea[], $11::bigint[], $12::text[])
@@ -35,7 +37,8 @@ const insertArrivalEvents = `WITH batch AS (
 	SELECT nextval('delivery_ids'), id, name, key, shard, '', 0, 0, (reason <> '')::int, reason
 	FROM batch, unnest(string_to_array(subscribers, ',')) AS name ORDER BY place`
 
-// Arrivals keeps the receipts of a module's inlets, and writes their events into its Log. It is for the kernel.
+// Arrivals writes the messages that a module's inlets receive into its Log as events. It stores a receipt for each message that has an
+// id, to recognize duplicates. It is holon's machinery.
 type Arrivals struct {
 	db         *database
 	ids        *eventIDGenerator
@@ -44,8 +47,8 @@ type Arrivals struct {
 	queries    *storage.Queries[statements]
 }
 
-// NewArrivals adds the table of receipts to the database of a log. It must be called before db is opened. The table has migrations of its
-// own, so a release that does not know it ignores it.
+// NewArrivals adds the table of inlet receipts to the database of a log. It must be called before db is opened. The table has its own
+// migrations, so that a release without inlets can ignore it.
 func NewArrivals(db *storage.DB, log *Log) *Arrivals {
 	attachMigrations(db, "holon_inlet", "arrivals")
 	queries := storage.BindReadCommitted(db, func(ctx context.Context, db storage.DBTX) (statements, error) {
@@ -54,7 +57,8 @@ func NewArrivals(db *storage.DB, log *Log) *Arrivals {
 	return &Arrivals{db: log.db, ids: log.ids, deliveries: log.deliveries, events: log.events, queries: queries}
 }
 
-// Receive is that of [events.ArrivalLog]. On a server it takes two round trips.
+// Receive implements [events.ArrivalLog]. In one transaction it adds the receipts of a batch, sets New of each arrival, and appends
+// the events of the new ones. On PostgreSQL that takes two round trips.
 func (s *Arrivals) Receive(ctx context.Context, batch []*events.Arrival, committed func(*events.Arrival, []events.Delivery)) error {
 	addReceipts, appendEvents := s.addReceiptsSQLite, s.appendEventsSQLite
 	if s.db.shared {
@@ -72,6 +76,7 @@ func (s *Arrivals) Receive(ctx context.Context, batch []*events.Arrival, committ
 	})
 }
 
+// addReceiptsSQLite inserts the receipts one by one, and sets New of each arrival. A message without an id is always new.
 func (s *Arrivals) addReceiptsSQLite(ctx context.Context, q statements, batch []*events.Arrival) error {
 	now := s.db.now().UnixMicro()
 	for _, a := range batch {
@@ -86,9 +91,10 @@ func (s *Arrivals) addReceiptsSQLite(ctx context.Context, q statements, batch []
 	return nil
 }
 
+// addReceiptsPostgres is like addReceiptsSQLite, but uses one statement for the batch.
 func (s *Arrivals) addReceiptsPostgres(ctx context.Context, q statements, batch []*events.Arrival) error {
 	var inlets, sources, ids []string
-	first := make(map[[3]string]*events.Arrival, len(batch)) // a message may come twice in a batch
+	first := make(map[[3]string]*events.Arrival, len(batch)) // a batch may contain a message twice
 	for _, a := range batch {
 		receipt := [3]string{a.Inlet, a.Source, a.ID}
 		if a.New = a.ID == ""; !a.New && first[receipt] == nil {
@@ -102,6 +108,8 @@ func (s *Arrivals) addReceiptsPostgres(ctx context.Context, q statements, batch 
 	return err
 }
 
+// appendEventsSQLite appends the events one by one. It parks the deliveries of an arrival that has a Reason, and does not pass them to
+// committed.
 func (s *Arrivals) appendEventsSQLite(ctx context.Context, batch []*events.Arrival, committed func(*events.Arrival, []events.Delivery)) error {
 	q, err := s.db.Within(ctx)
 	if err != nil {
@@ -125,6 +133,8 @@ func (s *Arrivals) appendEventsSQLite(ctx context.Context, batch []*events.Arriv
 	return nil
 }
 
+// appendEventsPostgres is like appendEventsSQLite, but uses one statement that is sent with the commit. The deliveries that it passes
+// to committed have no ids.
 func (s *Arrivals) appendEventsPostgres(ctx context.Context, batch []*events.Arrival, committed func(*events.Arrival, []events.Delivery)) error {
 	for _, a := range batch {
 		a.Event.ID = s.ids.next()
@@ -158,7 +168,7 @@ func (s *Arrivals) appendEventsPostgres(ctx context.Context, batch []*events.Arr
 	})
 }
 
-// ForgetReceipts removes up to limit receipts that are older than before, and returns how many.
+// ForgetReceipts removes up to limit receipts that are older than before, and returns their number.
 func (s *Arrivals) ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error) {
 	var n int64
 	err := s.queries.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) (err error) {

@@ -11,9 +11,6 @@ import (
 	"holon/transport/events"
 )
 
-// A server keeps deleted rows for as long as any older transaction is open, and a count from the start would read them all. No delivery
-// can appear below the horizon. So a count reads what lies above a floor, and looks up by id the few that were still there below it.
-
 var (
 	selectBacklog = logSQL.sqlite(`SELECT b.subscriber, b.open, b.replays, b.parked, e.time
 		FROM (` + backlogColumns + ` FROM deliveries GROUP BY subscriber) b LEFT JOIN events e ON e.id = b.oldest ORDER BY b.subscriber`)
@@ -23,36 +20,43 @@ var (
 )
 
 const (
-	// countedRows are the deliveries with the ids $2, and those above $1. If the epoch $3 is over they are all deliveries.
+	// countedRows is a subquery for the deliveries with the ids in $2, and up to $4 of those above the floor $1. If the epoch is no
+	// longer $3, it ignores both and starts at the first delivery.
 	countedRows = `(SELECT d.* FROM json_array_elements_text($2::json) AS value, LATERAL (
 				SELECT id, event, subscriber, replay, parked FROM deliveries WHERE ` + idEqualsValue + `
 			) AS d WHERE $3 = (SELECT ` + currentEpoch + `)
 		UNION ALL (SELECT id, event, subscriber, replay, parked FROM deliveries
 			WHERE id > (SELECT CASE WHEN $3 = ` + currentEpoch + ` THEN $1::bigint ELSE 0 END) ORDER BY id LIMIT (SELECT $4::bigint))
 		) AS deliveries`
-	// maxIDsBelowFloor is how many deliveries a count looks up by id. More of them hold the floor back.
+	// maxIDsBelowFloor limits the deliveries that a count reads by id. If there are more, the floor stays below the others.
 	maxIDsBelowFloor = 1000
-	// fullCountInterval is how often a count reads from the start all the same, for rows that somebody has loaded with SQL.
+	// fullCountInterval is how often the floor is reset to 0, so that rows which an operator has inserted with SQL are counted too.
 	fullCountInterval = time.Minute
 )
 
+// backlogColumns computes the backlog of one subscriber. The statement that uses it adds FROM and GROUP BY.
 const backlogColumns = `SELECT subscriber, count(*) FILTER (WHERE parked = 0) AS open,
 	count(*) FILTER (WHERE parked = 0 AND replay <> '') AS replays, count(*) FILTER (WHERE parked <> 0) AS parked,
 	min(CASE WHEN parked = 0 AND replay = '' THEN event END) AS oldest`
 
-// backlogCounter is where a count of a shared log begins.
+// backlogCounter counts the backlog on PostgreSQL without scanning the table of deliveries from its start.
+//
+// PostgreSQL keeps deleted rows while any older transaction is open, and such a scan would read them all. No new delivery can appear
+// below the horizon. So the counter scans only the ids above a floor, which follows the horizon, and reads the few remaining
+// deliveries below the floor by id.
 type backlogCounter struct {
 	horizon *horizon
 
 	mu sync.Mutex
-	// Of the deliveries up to id, only those in below can still be there in the epoch. since is when id was 0.
+	// During epoch, the only deliveries up to floor that can still exist are those in idsBelowFloor. resetAt is when floor was last
+	// set to 0. mu guards these four fields.
 	epoch         string
 	floor         int64
 	idsBelowFloor []int64
 	resetAt       time.Time
 }
 
-// count counts the backlog of a shared log.
+// count raises the floor towards the horizon, and returns the backlog of each subscriber.
 func (c *backlogCounter) count(ctx context.Context, q statements) ([]events.Backlog, error) {
 	horizon, epoch := c.horizon.current()
 	c.mu.Lock()

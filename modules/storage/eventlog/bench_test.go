@@ -13,7 +13,7 @@ import (
 	"holon/transport/events"
 )
 
-// callers is how many write at once in the benchmarks.
+// callers is the number of concurrent writers in the benchmarks.
 const callers = 64
 
 // BenchmarkAppend measures an event in a durable transaction that does nothing else.
@@ -44,7 +44,7 @@ func BenchmarkOnce(b *testing.B) {
 	})
 }
 
-// BenchmarkSettle measures a batch of 128 marks, all done and one after the other or every other one refused.
+// BenchmarkSettle measures saving 128 outcomes. Either all are delivered and have consecutive ids, or every second one has failed.
 func BenchmarkSettle(b *testing.B) {
 	for _, mixed := range []bool{false, true} {
 		b.Run(map[bool]string{true: "refused=half", false: "refused=none"}[mixed], func(b *testing.B) {
@@ -86,7 +86,7 @@ func BenchmarkLoad(b *testing.B) {
 	}
 }
 
-// together runs fn b.N times by all callers.
+// together runs fn b.N times in total, divided among the callers.
 func together(b *testing.B, fn func(ctx context.Context, n int64) error) {
 	var next atomic.Int64
 	var wg sync.WaitGroup

@@ -14,8 +14,8 @@ import (
 	"holon/transport/events"
 )
 
-// history runs order and billing on files, again and again. Each run is ten minutes after the last one by the clock of order's log, so a
-// comparison that begins at the wrong event cannot succeed by its overlap.
+// history runs the modules order and billing on SQLite repeatedly. The clock of order's log advances ten minutes between runs, so that
+// the overlap cannot rescue a comparison that begins at the wrong event.
 type history struct {
 	t   *testing.T
 	now time.Time
@@ -59,7 +59,7 @@ func (h *history) backup(dir string) string {
 	return copied
 }
 
-// TestSecondRestore takes order back, and then forward to the data that it had before.
+// TestSecondRestore restores order to an earlier state, and then to the data that it had before that restore.
 func TestSecondRestore(t *testing.T) {
 	h := newHistory(t)
 	order, billing := t.TempDir(), t.TempDir()
@@ -99,7 +99,7 @@ func TestBranchesAtTheSameTime(t *testing.T) {
 	f, between := h.open(order, h.backup(billing)), h.now
 	f.startOutbox(t, publishOnly{f.local})
 	f.change(t, 1, "before")
-	f.box.Stop() // to set the clock; the file stays open, so the log notes no gap here
+	f.box.Stop() // to set the clock; the file stays open, so the log records no gap here
 	eventlog.SetClock(f.order.Log, func() time.Time { return between.Add(time.Hour) })
 	f.startOutbox(t, publishOnly{f.local})
 	f.change(t, 1, "after")
@@ -159,7 +159,7 @@ func TestRestartBeforeComparison(t *testing.T) {
 
 // TestCorrectionByAnotherLog has an empty store correct billing, while billing and the real order module keep running.
 func TestCorrectionByAnotherLog(t *testing.T) {
-	testenv.SkipIfShort(t) // the running module looks every 5 s
+	testenv.SkipIfShort(t) // the running module checks every 5 s
 	t.Parallel()
 	f := open(t, t.TempDir(), t.TempDir())
 	defer f.close(t)

@@ -30,7 +30,8 @@ var (
 		`SELECT subscriber, event FROM caught_up WHERE subscriber IN (SELECT value FROM json_array_elements_text($1::json) AS value)`)
 	insertCaughtUp = logSQL.both(`INSERT INTO caught_up (subscriber, event) VALUES ($1, $2) ON CONFLICT DO NOTHING`)
 	upsertCaughtUp = logSQL.both(upsertCaughtUpText)
-	// $2 are topics and $3 the subscriber, both between commas.
+	// selectMissingEvents selects the events above the id $1 that have one of the topics $2, but not the subscriber $3. $2 and $3 come
+	// from commaDelimited.
 	selectMissingEvents = logSQL.perEngine(
 		`SELECT id, key, topic FROM events WHERE id > $1 AND instr($2, ',' || topic || ',') AND
 			NOT instr(',' || subscribers || ',', $3) ORDER BY id LIMIT $4`,
@@ -41,7 +42,8 @@ var (
 	updateSubscribers = logSQL.both(`UPDATE events SET subscribers = CASE subscribers WHEN '' THEN $1 ELSE subscribers || ',' || $1 END WHERE id = $2`)
 	setLockTimeout    = logSQL.postgres(`SET LOCAL lock_timeout = '250ms'`)
 	lockDeliveries    = logSQL.postgres(`LOCK TABLE deliveries IN SHARE ROW EXCLUSIVE MODE`)
-	// reorderDeliveries gives new ids to the deliveries of each key, from the first that has a lower id than one of an earlier event.
+	// reorderDeliveries assigns new ids to a key's open deliveries, in the order of their events. It begins at the first delivery
+	// whose id is lower than that of an earlier event's delivery.
 	reorderDeliveries = logSQL.postgres(`WITH open AS (
 			SELECT id, key, event, id < max(id) OVER (PARTITION BY key ORDER BY event) AS early FROM deliveries
 			WHERE subscriber = $1 AND event >= $2 AND replay = '' AND parked = 0
@@ -52,9 +54,11 @@ var (
 		) UPDATE deliveries AS d SET id = moved.next FROM moved WHERE d.id = moved.id`)
 )
 
+// upsertCaughtUpText sets a row of caught_up. Besides the progress of catch-ups, that table holds the positions of inlets and SQLite's
+// checkpoints.
 const upsertCaughtUpText = `INSERT INTO caught_up (subscriber, event) VALUES ($1, $2) ON CONFLICT (subscriber) DO UPDATE SET event = excluded.event`
 
-// Listen returns since when a subscriber of the module listens to a topic: now, when that is heard of for the first time.
+// Listen returns since when a subscriber of the module has listened to a topic. The first call stores and returns the current time.
 func (c *catchUpStore) Listen(ctx context.Context, subscriber, topic string) (since time.Time, err error) {
 	var micros int64
 	err = c.db.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q statements) error {
@@ -66,8 +70,7 @@ func (c *catchUpStore) Listen(ctx context.Context, subscriber, topic string) (si
 	return fromMicros(micros), nil
 }
 
-// Rejoin is Listen for an outlet, which may have been taken out and put back. If it lacks an event of the topic that is older than absence,
-// it listens from now on, and missed is the time of the first event that it does not get.
+// Rejoin implements [Log.Rejoin].
 func (c *catchUpStore) Rejoin(ctx context.Context, subscriber, topic string, absence time.Duration) (since, missed time.Time, err error) {
 	if since, err = c.Listen(ctx, subscriber, topic); err != nil {
 		return since, missed, err
@@ -97,21 +100,24 @@ func (c *catchUpStore) Rejoin(ctx context.Context, subscriber, topic string, abs
 	return since, missed, nil
 }
 
-// maxCommitDelay is how long after its time an event of another node may still come into a shared log: its transaction was long, or the clocks
-// of the two nodes differ.
+// maxCommitDelay is how long after the time in its id another node's event may still appear in a shared log. The causes are long
+// transactions and differences between the nodes' clocks.
 const maxCommitDelay = time.Minute
 
-// catchUpProgress says up to which event a subscriber has everything, and up to which one that can be said once nothing is found after it.
+// catchUpProgress records how far the log has been searched for events that a subscriber has missed. The subscriber has missed none up
+// to the event id upTo. If a search above upTo finds none either, the progress can move to newest.
 type catchUpProgress struct {
 	upTo, newest string
-	// rowNames name the rows of caught_up. Rejoin gives an outlet one for each topic, because a replica that lacks a topic must not move its note.
+	// rowNames are the subscriber's rows in caught_up. Rejoin gives an outlet one row for each topic, because a replica whose release
+	// lacks a topic must not advance the progress of that topic.
 	rowNames []string
 	isOutlet bool
 }
 
-// outletRowName names the row of caught_up for one topic of an outlet.
+// outletRowName returns the name of the row in caught_up for one topic of an outlet.
 func outletRowName(subscriber, topic string) string { return subscriber + "," + topic }
 
+// readProgress reads a subscriber's progress. For an outlet, that is the lowest progress of its topics.
 func (c *catchUpStore) readProgress(ctx context.Context, q statements, subscriber string, topics ...string) (p catchUpProgress, err error) {
 	names := []string{subscriber}
 	for _, topic := range topics {
@@ -140,7 +146,7 @@ func (c *catchUpStore) readProgress(ctx context.Context, q statements, subscribe
 	return p, nil
 }
 
-// save notes that nothing is lacking up to the newest event.
+// save records that the subscriber has missed no event up to p.newest.
 func (p catchUpProgress) save(ctx context.Context, q statements) error {
 	for _, name := range p.rowNames {
 		if err := q.exec(ctx, upsertCaughtUp, name, p.newest); err != nil {
@@ -150,13 +156,13 @@ func (p catchUpProgress) save(ctx context.Context, q statements) error {
 	return nil
 }
 
-// missingEvent is an event without a delivery for a subscriber.
+// missingEvent is an event for which a subscriber has never had a delivery.
 type missingEvent struct{ id, key, topic string }
 
 func scanMissingEvent(r row, e *missingEvent) error { return r.Scan(&e.id, &e.key, &e.topic) }
 
-// Lacks reports whether there are events of the topics without a delivery for a subscriber, because the release that announced them
-// did not know it. It reads what was announced since it found none last.
+// Lacks reports whether a subscriber has missed events of the topics, because the release that published them did not know the
+// subscriber. It reads only the events since the last search that found none.
 func (c *catchUpStore) Lacks(ctx context.Context, subscriber string, topics []string) (lacks bool, err error) {
 	var p catchUpProgress
 	lacks, err = read(ctx, c.db, func(ctx context.Context, q statements) (_ bool, err error) {
@@ -172,9 +178,11 @@ func (c *catchUpStore) Lacks(ctx context.Context, subscriber string, topics []st
 	return lacks, wrapError(err, "check whether %s has missed events", subscriber)
 }
 
-// CatchUp makes the deliveries that Lacks has found missing, of events since the time for their topic, and returns how many. The
-// subscriber's open deliveries of later events get new ids behind them, so that all are in the order of their events. It is one
-// transaction. Nothing of the subscriber may be in flight, except in a shared log: what is in flight there may be delivered again.
+// CatchUp creates the deliveries that Lacks has found missing, and returns their number. since has the time from which the subscriber
+// wants each topic. The subscriber's open deliveries of later events get new ids, so that all its deliveries are in the order of their
+// events. All this happens in one transaction.
+//
+// On SQLite, none of the subscriber's deliveries may be in flight meanwhile. On PostgreSQL they may, and can then be delivered again.
 func (c *catchUpStore) CatchUp(ctx context.Context, subscriber string, since map[string]time.Time) (n int, err error) {
 	topics, earliestID := make([]string, 0, len(since)), ""
 	for topic, from := range since {
@@ -207,21 +215,25 @@ func (c *catchUpStore) CatchUp(ctx context.Context, subscriber string, since map
 	if err != nil {
 		return 0, fmt.Errorf("create the deliveries that %s has missed: %w", subscriber, err)
 	}
-	if c.db.shared && p.isOutlet && n > 0 { // other subscribers have not waited for the replicas that lacked them
+	// Only an outlet needs this. The deliveries to other subscribers have not waited for the replicas that lacked the subscriber.
+	if c.db.shared && p.isOutlet && n > 0 {
 		err = c.restoreOrder(ctx, subscriber, oldest)
 	}
 	return n, wrapError(err, "put the deliveries of %s in order", subscriber)
 }
 
-// maxReorderAttempts is how often restoreOrder asks for its lock, a second apart.
+// maxReorderAttempts is how often restoreOrder tries to get its lock, with a pause of one second.
 const maxReorderAttempts = 60
 
-// restoreOrder moves deliveries behind those of earlier events of their keys, from one event on. In a shared log, what is announced during a
-// catch-up gets its id before some that the catch-up gives. Announcements wait for this one statement, or the same could happen again. They
-// also wait while it waits for its lock, so it soon gives up and comes back.
+// restoreOrder moves a subscriber's deliveries behind those of earlier events with the same key, beginning at the event id from. A
+// shared log needs this because an event that is published during a catch-up can get a lower delivery id than the older events of the
+// catch-up.
+//
+// restoreOrder locks the table, so that the same cannot happen during its own statement. Publishers are also blocked while it waits
+// for the lock, so it uses a short lock timeout and retries.
 func (c *catchUpStore) restoreOrder(ctx context.Context, subscriber, from string) error {
 	for try := 1; ; try++ {
-		err := c.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error { // to see all that commits before the lock
+		err := c.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error { // the update must see every commit before the lock
 			for _, lock := range []*statement{setLockTimeout, lockDeliveries} {
 				if err := q.exec(ctx, lock); err != nil {
 					return err
@@ -238,7 +250,8 @@ func (c *catchUpStore) restoreOrder(ctx context.Context, subscriber, from string
 	}
 }
 
-// addMissingDeliveries gives each event a delivery, and open ones of later events their place behind it.
+// addMissingDeliveries creates a delivery for each missing event. It moves the open deliveries of later events behind the new ones, to
+// keep the order of events.
 func (c *catchUpStore) addMissingDeliveries(ctx context.Context, q statements, subscriber string, missing []missingEvent) error {
 	open, err := queryAll(ctx, q[selectOpenAfter], scanDeliveryAndEventID, subscriber, missing[0].id)
 	if err != nil {
@@ -268,5 +281,5 @@ func (c *catchUpStore) addMissingDeliveries(ctx context.Context, q statements, s
 
 func scanDeliveryAndEventID(r row, d *events.Delivery) error { return r.Scan(&d.ID, &d.EventID) }
 
-// commaDelimited puts names between commas, as statements look for one among several.
+// commaDelimited joins names with commas, and adds a comma at each end. A statement can then search for a whole name as a substring.
 func commaDelimited(names ...string) string { return "," + strings.Join(names, ",") + "," }

@@ -11,7 +11,8 @@ import (
 	"holon/modules/storage/eventlog"
 )
 
-// TestSubscriberOfALaterRelease gets what was announced by releases that did not know it, in its order with what is open.
+// TestSubscriberOfALaterRelease checks that a new subscriber gets the events that earlier releases published, in order with its open
+// deliveries.
 func TestSubscriberOfALaterRelease(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
 		ctx := t.Context()
@@ -40,7 +41,8 @@ func TestSubscriberOfALaterRelease(t *testing.T) {
 	})
 }
 
-// TestEventThatIsLateForALaterSubscriber was given its id before others, and committed after the log had been looked through.
+// TestEventThatIsLateForALaterSubscriber covers an event that got its id before others, but was committed after the search for missed
+// events.
 func TestEventThatIsLateForALaterSubscriber(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -92,7 +94,7 @@ func TestRejoinAfterALongAbsence(t *testing.T) {
 	})
 }
 
-// TestATopicThatOnlySomeReplicasHave holds that the other replicas do not move the note past its events.
+// TestATopicThatOnlySomeReplicasHave checks that replicas without a topic do not advance an outlet's progress past the topic's events.
 func TestATopicThatOnlySomeReplicasHave(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
 		const added = "order.added"
@@ -118,7 +120,7 @@ func TestATopicThatOnlySomeReplicasHave(t *testing.T) {
 	})
 }
 
-// TestCatchUpLetsWritersPass holds that a catch-up which cannot get its lock keeps no announcement waiting behind it.
+// TestCatchUpLetsWritersPass checks that a catch-up which cannot get its lock does not keep publishers blocked.
 func TestCatchUpLetsWritersPass(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
 		if !m.Shared() {

@@ -16,7 +16,7 @@ import (
 	"holon/transport/events"
 )
 
-// openOnPostgres opens a firm with the named modules on a server, and the other one in a file.
+// openOnPostgres opens a modulePair with the named modules on PostgreSQL, and any other on SQLite.
 func openOnPostgres(t *testing.T, names ...string) *modulePair {
 	t.Helper()
 	place := func(name string) module {
@@ -30,7 +30,7 @@ func openOnPostgres(t *testing.T, names ...string) *modulePair {
 	return openModules(t, place("order"), place("billing"))
 }
 
-// snapshot copies a module's tables on a server, and returns how to put them back in one step, under a node that runs.
+// snapshot copies a module's tables on PostgreSQL. It returns a function that restores them atomically, while the node runs.
 func (m module) snapshot(t *testing.T) (restore func()) {
 	t.Helper()
 	tables := []string{"parts", "events", "deliveries", "inbox"}
@@ -57,7 +57,7 @@ func (m module) snapshot(t *testing.T) (restore func()) {
 	}
 }
 
-// TestPostgresIsRestored takes one module's data back while both run, and has new events come before anybody has noticed.
+// TestPostgresIsRestored restores one module's data while both modules run, and publishes new events before the restore is detected.
 func TestPostgresIsRestored(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -109,8 +109,8 @@ func TestLostEventWithEarlierID(t *testing.T) {
 	require.Empty(t, f.billing.parts(t))
 }
 
-// TestDeliveryIDsAreReused has the server go back while a delivery is in flight. What became of that one says nothing of the delivery
-// that gets its id, nor of itself, if it is open again: its effect may have gone back too.
+// TestDeliveryIDsAreReused restores PostgreSQL while a delivery is in flight. Its outcome must not apply to another delivery that gets
+// the same id. It must not apply to the restored delivery either, because the restore may have undone the effect.
 func TestDeliveryIDsAreReused(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -144,7 +144,8 @@ func TestDeliveryIDsAreReused(t *testing.T) {
 	require.Equal(t, map[string]bool{"kept": true, "new": true}, again)
 }
 
-// TestHalfLoadedLogHasNoEpoch has the table of events as pg_restore has it while it loads rows. Compared then, the log would lack everything.
+// TestHalfLoadedLogHasNoEpoch puts the table of events into the state that it has while pg_restore loads rows. A comparison at that
+// time would find all events missing.
 func TestHalfLoadedLogHasNoEpoch(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

@@ -17,7 +17,7 @@ import (
 	"holon/transport/events"
 )
 
-// startReplica starts one node of a subscriber on a server, and returns the way to it.
+// startReplica starts one node of a subscriber on PostgreSQL, and returns its bus.
 func startReplica(t *testing.T, p storage.Params, s contract.Subscriber, h events.Handler) *events.Local {
 	t.Helper()
 	p.Dir = t.TempDir()
@@ -38,7 +38,7 @@ func startReplica(t *testing.T, p storage.Params, s contract.Subscriber, h event
 	return local
 }
 
-// TestJobRunsOnOneNode hands an event to a second node while the first works on it, as when a node joins.
+// TestJobRunsOnOneNode delivers an event to a second node while the first runs its job, as happens when a node joins.
 func TestJobRunsOnOneNode(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -74,7 +74,7 @@ func TestJobRunsOnOneNode(t *testing.T) {
 	require.Equal(t, []int64{1, 1}, []int64{runs.Load(), effects.Load()})
 }
 
-// TestClaimExpires lets another holder have a job whose holder has not come back, and only then.
+// TestClaimExpires checks that another holder can claim a job only after the first claim has expired.
 func TestClaimExpires(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -95,7 +95,7 @@ func TestClaimExpires(t *testing.T) {
 	require.Zero(t, m.module.count(t, t.Context(), "SELECT count(*) FROM holon_claims"))
 }
 
-// TestStuckHandlerOnPostgres keeps one connection and no other event.
+// TestStuckHandlerOnPostgres checks that a stuck handler occupies one connection, and blocks no other event.
 func TestStuckHandlerOnPostgres(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

@@ -11,8 +11,8 @@ import (
 	"holon/transport/events"
 )
 
-// TestClockThatWasAhead has the clock be a year ahead for a moment. All that is announced and handled later is forgotten when it
-// is old all the same, and what was announced in that moment with it.
+// TestClockThatWasAhead sets the clock a year ahead for a moment. Later events and receipts must still expire on time, and the events
+// of that moment expire with them.
 func TestClockThatWasAhead(t *testing.T) {
 	t.Parallel()
 	const day, keep = 24 * time.Hour, 7 * 24 * time.Hour

@@ -54,13 +54,13 @@ func readValue[T any](ctx context.Context, db *database, s *statement, args ...a
 	})
 }
 
-// queryAll returns what stmt gives for args.
+// queryAll runs a prepared statement, and returns its rows. Its caller is inside a read or write function.
 func queryAll[T any](ctx context.Context, stmt *sql.Stmt, scan func(row, *T) error, args ...any) (out []T, err error) {
 	rows, err := stmt.QueryContext(ctx, args...)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = rows.Close() }() // rows.Err has told
+	defer func() { _ = rows.Close() }() // rows.Err reports the error
 	for rows.Next() {
 		var zero T
 		out = append(out, zero)
@@ -88,7 +88,7 @@ func column[S, T any](items []S, field func(S) T) []T {
 	return values
 }
 
-// scanEvent takes id, topic, key, version, schema, time, trace, cause, data, timer.
+// scanEvent scans the columns id, topic, key, version, schema, time, trace, cause, data and timer.
 func scanEvent(r row, e *events.Event) error {
 	var at int64
 	err := r.Scan(&e.ID, &e.Topic, &e.Key, &e.Version, &e.Schema, &at, &e.Trace, &e.Cause, &e.Data, &e.Timer)
@@ -96,7 +96,7 @@ func scanEvent(r row, e *events.Event) error {
 	return err
 }
 
-// scanDelivery takes id, event, subscriber, key, replay, attempts, due.
+// scanDelivery scans the columns id, event, subscriber, key, replay, attempts and due.
 func scanDelivery(r row, d *events.Delivery) error {
 	var due int64
 	err := r.Scan(&d.ID, &d.EventID, &d.Subscriber, &d.Key, &d.Replay, &d.Attempts, &due)
@@ -104,19 +104,19 @@ func scanDelivery(r row, d *events.Delivery) error {
 	return err
 }
 
-// scanValue takes a single column.
+// scanValue scans a single column.
 func scanValue[T any](r row, t *T) error { return r.Scan(t) }
 
-// jsonArray is ids as the JSON that a statement takes a list in.
+// jsonArray encodes a list as a JSON array, which is how statements take a list as one parameter.
 func jsonArray[T string | int64 | [3]string](ids []T) string {
 	if len(ids) == 0 {
 		return "[]"
 	}
-	text, _ := json.Marshal(ids) // strings and integers always can be
+	text, _ := json.Marshal(ids) // strings and integers always encode
 	return string(text)
 }
 
-// toMicrosOrZero is how a time that may be none is stored: microseconds since 1970, 0 for none.
+// toMicrosOrZero converts an optional time to its stored form: microseconds since 1970, or 0 for the zero time.
 func toMicrosOrZero(t time.Time) int64 {
 	if t.IsZero() {
 		return 0
@@ -124,7 +124,7 @@ func toMicrosOrZero(t time.Time) int64 {
 	return t.UnixMicro()
 }
 
-// fromMicrosOrZero reverses micros.
+// fromMicrosOrZero is the inverse of toMicrosOrZero.
 func fromMicrosOrZero(us int64) time.Time {
 	if us == 0 {
 		return time.Time{}
@@ -134,9 +134,11 @@ func fromMicrosOrZero(us int64) time.Time {
 
 func fromMicros(us int64) time.Time { return time.UnixMicro(us).UTC() }
 
-// futureMargin is how far in the future something is that a clock which was ahead has left.
+// futureMargin is how far an id must lie in the future to count as the result of a clock that was ahead.
 const futureMargin = time.Hour
 
+// futureThreshold returns the time from which ids count as lying in the future. That is futureMargin after now, or after before if
+// that is later.
 func (db *database) futureThreshold(before time.Time) time.Time {
 	now := db.now()
 	if before.After(now) {

@@ -19,7 +19,7 @@ import (
 	"holon/transport/events"
 )
 
-// deliveryCounts counts for each subscriber how many events each node has handed over.
+// deliveryCounts counts for each subscriber how many events each node has delivered.
 type deliveryCounts struct {
 	mu sync.Mutex
 	by map[string]map[string]int
@@ -106,7 +106,8 @@ func (m module) awaitHeartbeats(t *testing.T, n int) {
 	}
 }
 
-// TestOneDeliverer has three nodes deliver. Each subscriber gets all from one of them, but for the one whose events are jobs.
+// TestOneDeliverer runs three relays. Each subscriber must get all its events from one node, except the subscriber whose events are
+// jobs.
 func TestOneDeliverer(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

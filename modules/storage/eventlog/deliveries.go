@@ -33,7 +33,7 @@ var (
 		`DELETE FROM dropped WHERE event IN (SELECT value FROM json_array_elements_text($1::json) AS value) AND subscriber = $2 AND `+isOutlet)
 )
 
-// add writes a new delivery and gives it its id. The caller is inside a write function.
+// add assigns an id to a new delivery, and inserts it. The caller is inside a write function.
 func (w *deliveryWriter) add(ctx context.Context, q statements, d *events.Delivery) (err error) {
 	if d.ID, err = w.nextID(ctx, q); err != nil {
 		return err
@@ -45,7 +45,8 @@ func (w *deliveryWriter) add(ctx context.Context, q statements, d *events.Delive
 	return wrapError(q.exec(ctx, insertDelivery, args...), "append delivery")
 }
 
-// addReplays adds deliveries to a subscriber, which come with their events' ids and keys. The caller holds keeping.
+// addReplays inserts deliveries of existing events under a replay id, in one transaction. The caller sets the EventID and Key of each
+// delivery, and holds retentionMu. An outlet's replayed events no longer count as dropped.
 func (w *deliveryWriter) addReplays(ctx context.Context, subscriber, replay string, deliveries []events.Delivery, committed func([]events.Delivery)) error {
 	return w.db.Write(ctx, func(ctx context.Context, q statements) error {
 		ids := make([]string, len(deliveries))
@@ -63,18 +64,18 @@ func (w *deliveryWriter) addReplays(ctx context.Context, subscriber, replay stri
 	})
 }
 
-// nextID returns the id of a new delivery. The caller is inside a write function.
+// nextID returns the id for a new delivery. The caller is inside a write function.
 func (w *deliveryWriter) nextID(ctx context.Context, q statements) (int64, error) {
 	if !w.db.shared {
 		w.lastID++
 		return w.lastID, nil
 	}
-	var id int64 // declared here, as it is allocated: a log in a file needs none
+	var id int64 // escapes to the heap, so it is declared after SQLite's path has returned
 	err := q[selectNextDelivery].QueryRowContext(ctx).Scan(&id)
 	return id, err
 }
 
-// moveToEnd gives a delivery the next id.
+// moveToEnd gives an existing delivery a new id, which is higher than all others.
 func (w *deliveryWriter) moveToEnd(ctx context.Context, q statements, id int64) error {
 	next, err := w.nextID(ctx, q)
 	if err == nil {
@@ -83,7 +84,8 @@ func (w *deliveryWriter) moveToEnd(ctx context.Context, q statements, id int64) 
 	return err
 }
 
-// incrementRevision has all nodes read anew what they have in memory. The caller is inside the write function that changed deliveries.
+// incrementRevision makes the relays of all nodes reload their deliveries. It does nothing on SQLite. The caller is inside the write
+// function that has changed the deliveries.
 func (w *deliveryWriter) incrementRevision(ctx context.Context, q statements) error {
 	if !w.db.shared {
 		return nil

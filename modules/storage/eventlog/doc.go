@@ -1,17 +1,35 @@
-// Package eventlog keeps a module's events, their deliveries and the module's inbox in the module's database. It is
-// what transport/events asks of one, and no more: it hands nothing over and knows nothing of when to try again.
+// Package eventlog stores a module's events, their deliveries, its inbox and its timers in the module's own database, on SQLite or
+// PostgreSQL. It implements the ports of transport/events, which does the delivering and decides on retries. The package is holon's
+// machinery, and module authors do not need it.
 //
-// # Statements by hand
+// # The parts
 //
-// Unlike the modules' stores this one has no generated queries. Its statements are few, and they come in batches, with
-// filters and with lists of ids, which generated code has no words for; it would also allocate for every row on the way
-// of every order. The price is that nobody but the tests checks the columns against the Scans.
+// [New] creates one type for each port, and [Log.Ports] returns them:
 //
-// Lists of ids travel as one JSON parameter, so that one prepared statement serves every length.
+//   - eventStore (events.go) appends events, reads open deliveries, saves their outcomes and removes expired events. On PostgreSQL,
+//     backlogCounter (backlog.go) counts its backlog.
+//   - inbox (inbox.go) has the receipts of handled events, and the claims of jobs.
+//   - timerStore (timers.go) has the events that are to be published later.
+//   - poller (poller.go) has the leases of the relays on PostgreSQL, and reads the deliveries of their shards.
+//   - admin (admin.go, filter.go) serves an operator's commands.
+//   - catchUpStore (catchup.go) creates the deliveries that a new subscriber has missed.
+//   - reconcileStore (reconcile.go) compares and corrects a log and an inbox after a restore.
+//
+// The parts share a database (database.go), an eventIDGenerator (ids.go) and a deliveryWriter (deliveries.go). [Arrivals] and
+// [Positions] serve a module's inlets. The functions in offline.go work on an SQLite file that no module has open, such as a backup.
+//
+// # Statements
+//
+// Each statement is declared once, in the file that uses it, with its text for each engine (see statements.go). A list of ids is
+// passed as one JSON parameter, so that one prepared statement serves lists of every length.
+//
+// Unlike the modules' stores, this package has no generated queries. Generated code cannot express its batches, filters and lists, and
+// would allocate for each row on the path of every event. In return, only the tests check that a statement's columns match its scan
+// function.
 //
 // # Order
 //
-// Events and deliveries get their ids inside the write function that adds them. There is one writer, so ids ascend in
-// the order of commits, and the counters that give them are touched by nobody else and need no lock. A transaction that
-// is undone leaves a gap.
+// On SQLite, events and deliveries get their ids inside the write function that adds them. There is only one writer, so ids ascend in
+// the order of commits, and the counters need no lock. A rollback leaves a gap in the ids. On PostgreSQL, delivery ids ascend in that
+// order only within each key; the comment of poller explains the consequences.
 package eventlog

@@ -22,11 +22,13 @@ type eventStore struct {
 	counter    *backlogCounter
 }
 
-// The parameters of what is done for every event have no numbers: the driver looks numbered ones up by name each time.
+// The SQLite statements that run for every event use ? for their parameters, because the driver looks up numbered parameters by name
+// on each call.
 var (
 	insertEvent = logSQL.sqlite(`INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data, timer)
 		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, coalesce(?, x''), ?)`)
-	// appendWithCommit writes an event and its deliveries in one message. $9 are the subscribers between commas, $11 is the shard.
+	// insertEventWithDeliveries writes an event and its deliveries in one statement. $9 has the comma-separated subscribers, and $11
+	// is the shard.
 	insertEventWithDeliveries = logSQL.postgres(`WITH event AS (
 			INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data, timer)
 			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, coalesce($10, ''::bytea), $12))
@@ -34,14 +36,16 @@ var (
 		SELECT nextval('delivery_ids'), $1, name, $3, $11, '', 0, 0, 0, '' FROM unnest(string_to_array($9, ',')) AS name RETURNING id, subscriber`)
 )
 
-// probeEvent fails when there is such an event, and is undone otherwise.
+// probeEvent finds out whether a commit has succeeded after its connection was lost. The statement fails if the event $1 exists, and
+// is rolled back otherwise.
 const probeEvent = `INSERT INTO events (id, topic, key, version, schema, time, trace, cause, subscribers, data)
 		VALUES ($1, '', '', 0, 0, 0, '', '', '', '')`
 
-// Append adds an event and a delivery for each subscriber to the transaction that ctx belongs to, and sets e.ID; an
-// error outside one, or inside that of another database. The deliveries that committed gets share one copy of the
-// event, and there are none of an event without subscribers: whoever follows the log wants to know of it all the same.
-// The names of subscribers hold no comma.
+// Append adds an event, and a delivery for each subscriber, to the transaction that ctx belongs to. It sets e.ID, and fails if ctx has
+// no transaction of this database. A subscriber's name must not contain a comma.
+//
+// After the commit, Append calls committed with the deliveries, which share one copy of the event. It does so even if there is no
+// subscriber, because a caller that follows the log still needs the notification.
 func (s *eventStore) Append(ctx context.Context, e *events.Event, subscribers []string, committed func([]events.Delivery)) error {
 	q, err := s.db.Within(ctx)
 	if err != nil {
@@ -67,8 +71,8 @@ func (s *eventStore) Append(ctx context.Context, e *events.Event, subscribers []
 	return storage.AfterCommit(ctx, func() { committed(deliveries) })
 }
 
-// AppendLast is Append for a caller that needs no e.ID. On a server the event gets its id with the commit. Statements that were held back
-// have taken their locks by then, so the ids of a key's events ascend as their commits do.
+// AppendLast is like Append, for a caller that does not need e.ID. On PostgreSQL the event gets its id only with the commit. The
+// transaction's deferred statements have taken their locks by then, so the ids of one key's events ascend in the order of commits.
 func (s *eventStore) AppendLast(ctx context.Context, e *events.Event, subscribers []string, committed func([]events.Delivery)) error {
 	if !s.db.shared {
 		return s.Append(ctx, e, subscribers, committed)
@@ -81,8 +85,9 @@ func (s *eventStore) AppendLast(ctx context.Context, e *events.Event, subscriber
 	return s.appendWithCommit(ctx, stored, lazyEventID{s.ids, stored}, subscribers, committed)
 }
 
-// appendWithCommit writes an event with its deliveries, in one message with the commit. So its ids are given a moment before that, however long
-// the transaction was, and few are committed after others with higher ones. Who delivers finds them in the table.
+// appendWithCommit sends the event and its deliveries to PostgreSQL in the same message as the commit. So the deliveries get their ids
+// just before the commit, however long the transaction has run, and are rarely committed out of order. id is a string or a
+// lazyEventID.
 func (s *eventStore) appendWithCommit(ctx context.Context, e *events.Event, id any, subscribers []string, committed func([]events.Delivery)) error {
 	var deliveries []events.Delivery
 	err := storage.WithCommit(writeflag.AnyOrder.Set(ctx), postgres.CommitStatement{
@@ -103,7 +108,7 @@ func (s *eventStore) appendWithCommit(ctx context.Context, e *events.Event, id a
 	return storage.AfterCommit(ctx, func() { committed(deliveries) })
 }
 
-// cloneEvent returns an event as the log keeps it. The caller may go on to change his.
+// cloneEvent returns a copy of an event with the time as the log stores it. The publisher may then change the original.
 func cloneEvent(e *events.Event) *events.Event {
 	clone := *e
 	clone.Time, clone.Data = fromMicros(e.Time.UnixMicro()), bytes.Clone(e.Data)
@@ -115,7 +120,7 @@ var (
 		FROM deliveries WHERE id > $1 AND parked = 0 ORDER BY id LIMIT $2`)
 	selectSkipTarget = logSQL.both(`SELECT coalesce((SELECT id - 1 FROM deliveries WHERE id > $2 AND subscriber = $1 AND parked = 0 ORDER BY id LIMIT 1),
 		(SELECT max(id) FROM deliveries), 0)`)
-	// On PostgreSQL a plain join could read all events to find a few.
+	// On PostgreSQL, selectEvents uses a lateral join, because a plain join could scan all events to find a few.
 	selectEvents = logSQL.perEngine(
 		`SELECT id, topic, key, version, schema, time, trace, cause, data, timer
 			FROM events WHERE id IN (SELECT value FROM json_each($1))`,
@@ -123,14 +128,13 @@ var (
 			SELECT id, topic, key, version, schema, time, trace, cause, data, timer FROM events WHERE id = value LIMIT 1) AS e`)
 )
 
-// Open returns deliveries that are neither done nor parked, with ids above after, ascending, at most limit, without
-// their events.
+// Open returns up to limit waiting or retrying deliveries with ids above after, in ascending order and without their events.
 func (s *eventStore) Open(ctx context.Context, after int64, limit int) ([]events.Delivery, error) {
 	open, err := readAll(ctx, s.db, selectOpen, scanDelivery, after, limit)
 	return open, wrapError(err, "read open deliveries")
 }
 
-// Skip returns the id up to which none of the deliveries above after is open for a subscriber. It is for a log in a file.
+// Skip returns an id up to which the subscriber has no open delivery above after. It is for SQLite only.
 func (s *eventStore) Skip(ctx context.Context, subscriber string, after int64) (upTo int64, err error) {
 	upTo, err = readValue[int64](ctx, s.db, selectSkipTarget, subscriber, after)
 	if err != nil {
@@ -139,11 +143,11 @@ func (s *eventStore) Skip(ctx context.Context, subscriber string, after int64) (
 	return max(upTo, after), nil
 }
 
-// loadBatchSize is how many events one statement of Load reads at most.
+// loadBatchSize limits the events that Load reads with one statement.
 const loadBatchSize = 512
 
-// Load fills in the events of deliveries that have none yet. One whose event is not there keeps a nil Event; those of
-// one event share it.
+// Load sets the Event of each delivery that has none. It stays nil if the log no longer has the event. Deliveries of the same event
+// share one Event.
 func (s *eventStore) Load(ctx context.Context, deliveries []*events.Delivery) error {
 	found := make(map[string]*events.Event, len(deliveries))
 	ids := make([]string, 0, len(deliveries))
@@ -176,7 +180,7 @@ func (s *eventStore) Load(ctx context.Context, deliveries []*events.Delivery) er
 	return nil
 }
 
-// Backlog counts what is not done, by subscriber, in the order of their names. It reads every delivery, or on a server those above a floor.
+// Backlog counts the unfinished deliveries of each subscriber, sorted by name. On SQLite it reads every delivery.
 func (s *eventStore) Backlog(ctx context.Context) ([]events.Backlog, error) {
 	backlog, err := read(ctx, s.db, func(ctx context.Context, q statements) ([]events.Backlog, error) {
 		if s.db.shared {
@@ -192,22 +196,23 @@ var (
 	updateFailedSQLite  = logSQL.sqlite(`UPDATE deliveries SET attempts = ?, due = ?, parked = ?, reason = ? WHERE id = ?`)
 )
 
+// PostgreSQL gets these statements together with the commit, so they are not prepared in advance.
 const (
-	// idInListAndEpoch takes the deliveries with the ids $1, if the epoch $2 is not over.
+	// idInListAndEpoch matches the deliveries whose ids are in $1, if $2 is the current epoch or empty.
 	idInListAndEpoch = `$2 IN ('', (SELECT ` + currentEpoch + `))
 		AND ctid = ANY (ARRAY(SELECT (SELECT ctid FROM deliveries WHERE ` + idEqualsValue + `) FROM json_array_elements_text($1::json) AS value))`
 	deleteDeliveredPostgres = `DELETE FROM deliveries WHERE ` + idInListAndEpoch
 	updateFailedPostgres    = `UPDATE deliveries SET attempts = $3, due = $4, parked = $5, reason = $6 WHERE ` + idInListAndEpoch
 )
 
-// Settle writes down, in one transaction, what became of deliveries. Those that are no longer there are passed over, and so are those of an
-// epoch that is over: the server may have given their ids out again, or have lost their effects.
+// Settle saves the outcomes of deliveries in one transaction. It skips deliveries that no longer exist. It also skips those that were
+// read in an earlier epoch, because PostgreSQL may since have reused their ids or lost their effects.
 func (s *eventStore) Settle(ctx context.Context, outcomes []events.Outcome) error {
 	if len(outcomes) == 0 {
 		return nil
 	}
 	return s.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
-		done := make(map[string][]int64, 1) // by epoch
+		done := make(map[string][]int64, 1) // the ids of finished deliveries, by epoch
 		for i := range outcomes {
 			switch o := &outcomes[i]; o.State {
 			case events.Delivered:
@@ -229,7 +234,7 @@ func (s *eventStore) Settle(ctx context.Context, outcomes []events.Outcome) erro
 	})
 }
 
-// saveFailure writes down an attempt that failed.
+// saveFailure saves the outcome of a delivery that is to be retried or is parked.
 func (s *eventStore) saveFailure(ctx context.Context, q statements, o *events.Outcome) error {
 	attempts, due, parked := o.Attempts, toMicrosOrZero(o.Due), boolToInt(o.State == events.Parked)
 	if s.db.shared {
@@ -238,7 +243,7 @@ func (s *eventStore) saveFailure(ctx context.Context, q statements, o *events.Ou
 	return q.exec(ctx, updateFailedSQLite, attempts, due, parked, o.Reason, o.ID)
 }
 
-// deleteDelivered deletes deliveries that were read in an epoch.
+// deleteDelivered deletes finished deliveries that were read in the given epoch. It sorts ids.
 func (s *eventStore) deleteDelivered(ctx context.Context, q statements, ids []int64, epoch string) error {
 	slices.Sort(ids)
 	if s.db.shared {
@@ -258,7 +263,7 @@ func (s *eventStore) deleteDelivered(ctx context.Context, q statements, ids []in
 	return nil
 }
 
-// boolToInt is how a table keeps whether something is so.
+// boolToInt returns 1 for true and 0 for false, as the column parked stores it.
 func boolToInt(b bool) int64 {
 	if b {
 		return 1
@@ -266,9 +271,9 @@ func boolToInt(b bool) int64 {
 	return 0
 }
 
-// What is to go is chosen on a reader, so that the writer has only to remove it.
+// Forget selects the expired events on a reader, so that the writer is busy only with deleting them.
 var (
-	// On PostgreSQL, NOT IN would read all deliveries again for each event once they outgrow work_mem.
+	// On PostgreSQL, NOT IN would scan all deliveries again for each event once they exceed work_mem.
 	selectOldEvents = logSQL.perEngine(
 		`SELECT id FROM events WHERE id < $1 AND id NOT IN (SELECT event FROM deliveries WHERE event < $1)
 			ORDER BY id LIMIT $2`,
@@ -284,17 +289,16 @@ var (
 		ON CONFLICT (one) DO UPDATE SET last = excluded.last WHERE forgotten.last < excluded.last`)
 )
 
-// A clock that was ahead for a minute leaves more behind than that minute's events: ids only grow, so those of all later events
-// are ahead as well, until the time has come that the clock once showed. What is old among those is told by the times that were
-// written beside the ids, and what was announced before something old is old too, whatever its own time says.
+// selectFutureEvents selects events whose ids lie in the future, although their times do not. Ids never decrease. So if the clock was
+// once far ahead, all later ids are ahead too, until the real time reaches them. Only the column time shows the age of such an event.
 var (
 	selectFutureEvents = logSQL.both(`SELECT id, time FROM events WHERE id >= $1 AND time <= $2 AND
 		id NOT IN (SELECT event FROM deliveries WHERE event >= $1) ORDER BY id LIMIT $3`)
 )
 
-// Forget removes up to limit events that were announced before before and have no delivery left; it returns how many.
+// Forget removes up to limit events that are older than before and have no delivery left, and returns their number.
 func (s *eventStore) Forget(ctx context.Context, before time.Time, limit int) (int, error) {
-	s.deliveries.retentionMu.Lock() // or a replay might make a delivery of an event that is chosen already
+	s.deliveries.retentionMu.Lock() // otherwise a replay could add a delivery for an event that is about to be removed
 	defer s.deliveries.retentionMu.Unlock()
 	var ids []string
 	upTo, err := s.expiryLimit(ctx, before, limit)
@@ -318,7 +322,9 @@ func (s *eventStore) Forget(ctx context.Context, before time.Time, limit int) (i
 	return len(ids), nil
 }
 
-// expiryLimit returns what the ids of events from before a time are less than.
+// expiryLimit returns an id that is above the ids of all expired events. That is normally the lowest id of the time before. If an
+// event with an id in the future has expired, the limit lies just above that id: every event that was published earlier has expired
+// too, whatever its own time is.
 func (s *eventStore) expiryLimit(ctx context.Context, before time.Time, limit int) (string, error) {
 	future, limitID := s.db.futureThreshold(before), minIDAt(before)
 	ahead, err := readAll(ctx, s.db, selectFutureEvents, scanEventTime, minIDAt(future), future.UnixMicro(), limit)
@@ -326,11 +332,12 @@ func (s *eventStore) expiryLimit(ctx context.Context, before time.Time, limit in
 		if e.micros >= before.UnixMicro() {
 			break
 		}
-		limitID = e.id + "+" // which comes before the next id
+		limitID = e.id + "+" // sorts between this id and the next
 	}
 	return limitID, err
 }
 
+// eventTime is an event's id and its stored time.
 type eventTime struct {
 	id     string
 	micros int64

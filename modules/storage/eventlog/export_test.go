@@ -2,25 +2,25 @@ package eventlog
 
 import "time"
 
-// Sequence gives ids as a log does.
+// Sequence exports the generator of event ids.
 type Sequence struct{ s uuidSequence }
 
 // Next returns the next id.
 func (s *Sequence) Next(now time.Time) string { return s.s.next(now) }
 
-// After has the ids go on after id.
+// After makes all further ids greater than id.
 func (s *Sequence) After(id string) error { return s.s.continueAfter(id) }
 
-// MinIDAt returns the least id of a time.
+// MinIDAt returns the lowest possible id for a time.
 func MinIDAt(t time.Time) string { return minIDAt(t) }
 
 // SetClock gives a log another clock.
 func SetClock(l *Log, now func() time.Time) { l.db.now = now }
 
-// ChangeBatchSize is how much is changed in one transaction.
+// ChangeBatchSize limits the deliveries that an operator's command changes in one transaction.
 const ChangeBatchSize = changeBatchSize
 
-// Statements are those of statements that must not read more than they have to.
+// Statements lists the statements whose query plans the tests check.
 var Statements = map[string]*statement{
 	"last": selectLastIDs, "done": deleteDeliveryRange, "refused": updateFailedSQLite, "open": selectOpen, "events": selectEvents,
 	"backlog": selectBacklog, "entries": selectEntries, "page": selectEventPage, "of page": selectPageDeliveries, "tail": selectTail,

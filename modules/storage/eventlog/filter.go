@@ -6,9 +6,9 @@ import (
 	"holon/transport/events"
 )
 
-// Every statement with a filter takes it as its first eight parameters, in the order of filterArgs: $1 and $2 bound the
-// event's id, $3 and $4 its time, $5 is the topic, $6 the key, $7 the subscriber and $8 the state. The bounds of the id
-// are always there, so that the primary key is walked in its range only.
+// These conditions implement events.Filter. A statement takes the filter as its first eight parameters, which filterArgs returns: $1
+// and $2 bound the event's id, $3 and $4 bound its time, $5 is the topic, $6 the key, $7 the subscriber and $8 the state. The bounds
+// of the id are always set, so that only that range of the primary key is scanned.
 const (
 	eventFilterSQLite        = idAndKeyFilter + ` AND ` + timeAndTopicFilterSQLite
 	eventFilterPostgres      = idAndKeyFilter + ` AND ` + timeAndTopicFilterPostgres
@@ -17,8 +17,8 @@ const (
 	// PostgreSQL needs the casts, because it infers the type of a parameter from its first use.
 	timeAndTopicFilterPostgres = `($3::bigint IS NULL OR time >= $3) AND ($4::bigint IS NULL OR time < $4) AND ($5 = '' OR topic = $5)`
 
-	// takesDelivery is about deliveries d. It looks at their events only for what they alone can tell, so one whose
-	// event is gone is found by everything else: an operator must be able to get rid of it.
+	// The delivery filters apply to the table deliveries with the alias d. They read a delivery's event only to filter by time or
+	// topic. So all other filters still find a delivery whose event is gone, and an operator can drop it.
 	deliveryFilterSQLite = deliveryColumnFilter + ` AND ($3 IS NULL AND $4 IS NULL AND $5 = ''
 		OR EXISTS (SELECT 1 FROM events WHERE id = d.event AND ` + timeAndTopicFilterSQLite + `))`
 	deliveryFilterPostgres = deliveryColumnFilter + ` AND ($3::bigint IS NULL AND $4::bigint IS NULL AND $5 = ''
@@ -26,23 +26,23 @@ const (
 	deliveryColumnFilter = `d.event >= $1 AND d.event < $2 AND ($6 = '' OR d.key = $6) AND ($7 = '' OR d.subscriber = $7)
 		AND ($8 = '' OR ` + deliveryState + ` = $8)`
 
-	// deliveryState tells a delivery's events.State. One that has a time to wait for is retrying, too,
-	// whether or not it counts as refused.
+	// deliveryState computes the events.State of the delivery d. A postponed delivery counts as retrying, even if it has no failed
+	// attempt.
 	deliveryState = `CASE WHEN d.parked <> 0 THEN 'parked' WHEN d.attempts > 0 OR d.due > 0 THEN 'retrying' ELSE 'waiting' END`
 )
 
-// maxIDTimeSkew is how far an event's id and its time may be apart for a filter by time to find it. They differ by how long the
-// write waited for its turn, or by how much the clock was set back: ids never go back.
+// maxIDTimeSkew is how far the time in an event's id may differ from the event's time, for a filter by time to find it. They differ if
+// the write had to wait, or if the clock was set back, because ids never decrease.
 const maxIDTimeSkew = time.Hour
 
-// Ids are hexadecimal digits and dashes. All of them are below aboveAllIDs, and nothing but the id itself is from id on and
-// below id + successorSuffix.
+// Ids consist of hexadecimal digits and dashes. aboveAllIDs sorts after every id, and id + successorSuffix sorts between that id and
+// the next.
 const (
 	aboveAllIDs     = "~"
 	successorSuffix = " "
 )
 
-// filterArgs returns the parameters for f and what follows them.
+// filterArgs returns the eight parameters for f, followed by more.
 func filterArgs(f events.Filter, more ...any) []any {
 	from, below := f.ID, aboveAllIDs
 	var since, until any
@@ -63,8 +63,7 @@ func filterArgs(f events.Filter, more ...any) []any {
 	return append([]any{from, below, since, until, f.Topic, f.Key, f.Subscriber, string(f.State)}, more...)
 }
 
-// ceilMicros returns the first whole microsecond that is not before t: what is kept in microseconds is at or after t exactly
-// when it is at or after that.
+// ceilMicros rounds t up to whole microseconds since 1970. A stored time is at or after t exactly if it is at or after the result.
 func ceilMicros(t time.Time) int64 {
 	us := t.UnixMicro()
 	if t.Nanosecond()%1000 != 0 {

@@ -16,13 +16,13 @@ import (
 // eventIDGenerator assigns the ids of events and timers.
 type eventIDGenerator struct {
 	db *database
-	// mu guards ids on PostgreSQL. SQLite needs no lock, because ids is used only while the database opens and inside write functions,
-	// which run one at a time.
+	// mu guards sequence on PostgreSQL. SQLite needs no lock, because sequence is used only while the database opens and inside write
+	// functions, which run one at a time.
 	mu       sync.Mutex
 	sequence uuidSequence
 }
 
-// next returns the id of a new event.
+// next returns the id for a new event or timer.
 func (g *eventIDGenerator) next() string {
 	if g.db.shared {
 		g.mu.Lock()
@@ -31,13 +31,13 @@ func (g *eventIDGenerator) next() string {
 	return g.sequence.next(g.db.now())
 }
 
-// lazyEventID is the id of an event as the argument of a statement. It is made when the statement is sent.
+// lazyEventID is a statement's argument that assigns an event's id only when the driver sends the statement.
 type lazyEventID struct {
 	ids   *eventIDGenerator
 	event *events.Event
 }
 
-// Value returns the same id each time.
+// Value assigns the id at the first call, and returns the same id at each further call.
 func (id lazyEventID) Value() (driver.Value, error) {
 	if id.event.ID == "" {
 		id.event.ID = id.ids.next()
@@ -45,9 +45,9 @@ func (id lazyEventID) Value() (driver.Value, error) {
 	return id.event.ID, nil
 }
 
-// uuidSequence makes UUIDv7s (RFC 9562, section 5.7), each greater than the one before as bytes and as text. Within a
-// millisecond, and while the clock is behind the last id, it counts the random part up by random steps: method 2 of
-// section 6.2. Not safe for concurrent use.
+// uuidSequence generates UUIDv7s (RFC 9562, section 5.7) that ascend both as bytes and as text. Within one millisecond, and while the
+// clock is behind the last id, it increases the random part by random steps (method 2 of section 6.2). It is not safe for concurrent
+// use.
 type uuidSequence struct {
 	unixMilli int64
 	randA     uint16 // 12 bits
@@ -59,10 +59,10 @@ const (
 	maxRandB = 1<<62 - 1
 )
 
-// next returns the next id, of the time now or later.
+// next returns the next id. The time in the id is now, or later if the clock is behind the last id.
 func (s *uuidSequence) next(now time.Time) string {
 	if ms := now.UnixMilli(); ms > s.unixMilli {
-		// The highest bit stays free for counting.
+		// The highest random bit starts as 0, which leaves space for increments.
 		s.unixMilli, s.randA, s.randB = ms, uint16(rand.Uint32N(1<<11)), rand.Uint64N(maxRandB+1)
 	} else {
 		s.increment()
@@ -70,7 +70,7 @@ func (s *uuidSequence) next(now time.Time) string {
 	return s.String()
 }
 
-// increment goes on without a new millisecond. A part that overflows carries over to the one before it.
+// increment adds a random step to the last id. An overflow of randB carries into randA, and one of randA into the time.
 func (s *uuidSequence) increment() {
 	if s.randB += 1 + rand.Uint64N(1<<32); s.randB <= maxRandB {
 		return
@@ -83,7 +83,7 @@ func (s *uuidSequence) increment() {
 	s.unixMilli++
 }
 
-// continueAfter has all that follows be greater than id.
+// continueAfter makes all further ids greater than id.
 func (s *uuidSequence) continueAfter(id string) error {
 	u, err := uuid.Parse(id)
 	if err != nil || u.Version() != 7 || u.Variant() != uuid.RFC4122 {
@@ -94,6 +94,7 @@ func (s *uuidSequence) continueAfter(id string) error {
 	return nil
 }
 
+// String formats the current id.
 func (s *uuidSequence) String() string {
 	const version, variant = 7 << 12, 1 << 63
 	var u uuid.UUID
@@ -102,7 +103,7 @@ func (s *uuidSequence) String() string {
 	return u.String()
 }
 
-// minIDAt returns the least id of the time t.
+// minIDAt returns the lowest possible id for the time t.
 func minIDAt(t time.Time) string {
 	s := uuidSequence{unixMilli: max(t.UnixMilli(), 0)}
 	return s.String()

@@ -22,7 +22,7 @@ func TestIdsAscend(t *testing.T) {
 			now = now.Add(time.Millisecond)
 		}
 		id := s.Next(now)
-		if id <= last { // a million times require is slow
+		if id <= last { // a million calls of require would be slow
 			require.Greater(t, id, last)
 		}
 		last = id

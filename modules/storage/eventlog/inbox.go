@@ -17,24 +17,24 @@ type inbox struct{ db *database }
 
 var (
 	insertReceipt = logSQL.sqlite(`INSERT INTO inbox (event, subscriber, replay, handled_at, key) VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`)
-	// insertReceipts is for a server, where each statement whose result is needed costs a round trip.
+	// insertReceipts inserts a whole batch, because on PostgreSQL each statement whose result is needed costs a round trip.
 	insertReceipts = logSQL.postgres(`INSERT INTO inbox (event, subscriber, replay, key, handled_at)
 		SELECT *, $5::bigint FROM unnest($1::text[], $2::text[], $3::text[], $4::text[]) ON CONFLICT DO NOTHING RETURNING event, subscriber, replay`)
 	selectReceipt = logSQL.both(`SELECT EXISTS (SELECT 1 FROM inbox WHERE event IN (?, ?) AND subscriber = ? AND replay IN (?, ?))`)
 )
 
-// timerReplayPrefix begins the replay id in the receipt of a timer, which tells it from those of events.
+// timerReplayPrefix begins the replay id in a timer's receipt, which distinguishes it from the receipts of events.
 const timerReplayPrefix = "timer"
 
-// Has reports whether a receipt is there, or that of its timer.
+// Has reports whether the inbox has the receipt of an event, or that of the event's timer.
 func (in *inbox) Has(ctx context.Context, r events.Receipt) (bool, error) {
 	has, err := readValue[bool](ctx, in.db, selectReceipt, r.Event, r.Timer, r.Subscriber, r.Replay, timerReplayPrefix+r.Replay)
 	return has, wrapError(err, "check the inbox for a receipt")
 }
 
-// Once runs fn in one transaction with the receipt, unless the receipt is there already. It reports whether fn ran.
-// What fn wrote stays when fn and Once return nil, and never otherwise. fn's errors are returned as they are; the
-// others are those of storage's Write.
+// Once runs fn in one transaction with the receipt, unless the receipt exists already. It reports whether fn ran. The writes of fn are
+// committed only if both fn and Once return nil. Once returns an error of fn unchanged; its other errors are those of
+// storage.Queries.Write.
 func (in *inbox) Once(ctx context.Context, r events.Receipt, fn func(context.Context) error) (ran bool, err error) {
 	err = in.db.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q statements) error {
 		e := &events.Effect{Receipt: r}
@@ -47,8 +47,8 @@ func (in *inbox) Once(ctx context.Context, r events.Receipt, fn func(context.Con
 	return ran, err
 }
 
-// OnceEach runs the effects one after the other in one transaction, each unless its receipt is there already. The
-// first error undoes all of them and is returned as it is.
+// OnceEach runs the effects in order in one transaction, and skips each effect whose receipt exists already. The first error rolls
+// back all effects, and is returned unchanged.
 func (in *inbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
 	return in.db.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q statements) error {
 		if err := in.addReceipts(ctx, q, effects); err != nil {
@@ -67,7 +67,8 @@ func (in *inbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
 	})
 }
 
-// addReceipts adds the receipts of effects, and sets Ran where one is new, and that of its timer too. The caller is inside a write function.
+// addReceipts inserts the receipts of effects, and sets Ran of each effect whose receipt is new. An event of a timer gets a second
+// receipt for the timer, which must be new as well. The caller is inside a write function.
 func (in *inbox) addReceipts(ctx context.Context, q statements, effects []*events.Effect) error {
 	add := in.insertReceiptsSQLite
 	if in.db.shared {
@@ -93,6 +94,7 @@ func (in *inbox) addReceipts(ctx context.Context, q statements, effects []*event
 	return err
 }
 
+// insertReceiptsSQLite inserts the receipts one by one, and sets Ran to whether each was new.
 func (in *inbox) insertReceiptsSQLite(ctx context.Context, q statements, effects []*events.Effect) error {
 	for _, e := range effects {
 		n, err := q.execCount(ctx, insertReceipt, e.Event, e.Subscriber, e.Replay, in.db.now().UnixMicro(), e.Key)
@@ -103,9 +105,10 @@ func (in *inbox) insertReceiptsSQLite(ctx context.Context, q statements, effects
 	return nil
 }
 
+// insertReceiptsPostgres is like insertReceiptsSQLite, but uses one statement for the batch.
 func (in *inbox) insertReceiptsPostgres(ctx context.Context, q statements, effects []*events.Effect) error {
 	var ids, subscribers, replays, keys []string
-	first := make(map[events.Receipt]*events.Effect, len(effects)) // an event may come twice in a batch
+	first := make(map[events.Receipt]*events.Effect, len(effects)) // a batch may contain an event twice
 	for _, e := range slices.Backward(effects) {
 		e.Ran, first[events.Receipt{Subscriber: e.Subscriber, Event: e.Event, Replay: e.Replay}] = false, e
 	}
@@ -124,12 +127,12 @@ var (
 	upsertClaim = logSQL.postgres(`INSERT INTO holon_claims AS c (event, subscriber, replay, holder, until)
 		VALUES ($1, $2, $3, $4, now() + $5 * interval '1 microsecond') ON CONFLICT (event, subscriber, replay)
 		DO UPDATE SET holder = excluded.holder, until = excluded.until WHERE c.holder = excluded.holder OR c.until < now()`)
-	// deleteClaim also removes the claims that nobody came back for.
+	// deleteClaim releases a claim, and also removes all claims that expired more than a day ago.
 	deleteClaim = logSQL.postgres(`DELETE FROM holon_claims WHERE (event, subscriber, replay, holder) = ($1, $2, $3, $4) OR until < now() - interval '1 day'`)
 )
 
-// Claim reserves the job of a receipt for a holder, for some time from now on, and reports false while another holder has it. No time
-// gives it back. It is for a shared log only.
+// Claim reserves the job of a receipt for a holder, for a duration from now. It returns false while another holder has the claim. A
+// duration of 0 releases the claim. Claim is for PostgreSQL only.
 func (in *inbox) Claim(ctx context.Context, r events.Receipt, holder string, duration time.Duration) (claimed bool, err error) {
 	err = in.db.Write(storage.Freeing(ctx), func(ctx context.Context, q statements) error {
 		if duration == 0 {
@@ -143,7 +146,7 @@ func (in *inbox) Claim(ctx context.Context, r events.Receipt, holder string, dur
 }
 
 var (
-	// A receipt is younger than its event, so the old ones are among the old events'.
+	// A receipt is written after its event, so selectOldReceipts needs to scan only the range of old event ids.
 	selectOldReceipts = logSQL.both(`SELECT event, subscriber, replay FROM inbox WHERE event < $1 AND handled_at < $2
 		ORDER BY event, subscriber, replay LIMIT $3`)
 	deleteReceipts = logSQL.perEngine(
@@ -157,8 +160,9 @@ var (
 		) AS ahead WHERE handled_at < $4`)
 )
 
-// ForgetReceipts removes up to limit receipts that are older than before, and returns how many. One that was written while the
-// clock was ahead stays for as much longer.
+// ForgetReceipts removes up to limit receipts that are older than before, and returns their number. That includes the receipts of
+// events whose ids lie in the future (see selectFutureEvents). A receipt that was written while the clock was ahead stays longer by
+// that difference.
 func (in *inbox) ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error) {
 	keys, err := readAll(ctx, in.db, selectOldReceipts, scanReceiptKey, minIDAt(before), before.UnixMicro(), limit)
 	if err == nil && len(keys) != limit {
@@ -176,4 +180,5 @@ func (in *inbox) ForgetReceipts(ctx context.Context, before time.Time, limit int
 	return len(keys), nil
 }
 
+// scanReceiptKey scans the three columns of a receipt's primary key.
 func scanReceiptKey(r row, key *[3]string) error { return r.Scan(&key[0], &key[1], &key[2]) }

@@ -10,7 +10,7 @@ import (
 	"holon/transport/events"
 )
 
-// summarizeEntries is what the tests look at of entries: "<key> <subscriber> <state>", with the replay if there is one.
+// summarizeEntries formats each entry as "<key> <subscriber> <state>", with the replay id if there is one.
 func summarizeEntries(entries []events.Entry) (out []string) {
 	for _, e := range entries {
 		line := fmt.Sprintf("%s %s %s", e.Event.Key, e.Subscriber, e.State)
@@ -22,7 +22,7 @@ func summarizeEntries(entries []events.Entry) (out []string) {
 	return out
 }
 
-// logWithAllStates is a log with something of everything. It returns the events' ids.
+// logWithAllStates returns a log with deliveries in every state, and the ids of its events.
 func logWithAllStates(t *testing.T) (module, []string) {
 	m := openModule(t, t.TempDir())
 	var all []string
@@ -43,7 +43,8 @@ func logWithAllStates(t *testing.T) (module, []string) {
 	return m, all
 }
 
-// timeAfterStart is n seconds and a bit after a moment close to now: ids are of the time they are given.
+// timeAfterStart returns a time slightly more than n seconds after the start of the tests. It must be close to now, because ids
+// contain the real time.
 func timeAfterStart(t *testing.T, n int) time.Time {
 	t.Helper()
 	return start.Add(time.Duration(n)*time.Second + 500*time.Nanosecond)
@@ -111,7 +112,7 @@ func TestListFilters(t *testing.T) {
 func TestEntries(t *testing.T) {
 	t.Parallel()
 	m, all := logWithAllStates(t)
-	for _, state := range []events.State{"", events.Retrying} { // by either way
+	for _, state := range []events.State{"", events.Retrying} { // List uses a different query for each
 		entries := m.list(t, t.Context(), events.Filter{ID: all[3], Subscriber: mailer, State: state})
 		require.Len(t, entries, 1)
 		whole, err := m.Event(t.Context(), all[3])
@@ -138,7 +139,7 @@ func TestListOfManyPages(t *testing.T) {
 	})
 }
 
-// TestOrphans is about deliveries whose event is gone, by whatever accident: they are shown and can be dropped.
+// TestOrphans checks that deliveries whose event is gone are listed, and can be dropped.
 func TestOrphans(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
 		committed := m.fill(t, t.Context(), 1, mailer)

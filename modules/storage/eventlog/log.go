@@ -30,7 +30,7 @@ type Log struct {
 	timers    *timerStore
 }
 
-// New returns the log of the module whose database db is. It must be called before db is opened.
+// New returns the log in a module's database. It must be called before db is opened.
 func New(db *storage.DB) *Log {
 	attachMigrations(db, "eventlog", "migrations")
 	d := &database{shared: db.Shared(), now: time.Now}
@@ -53,7 +53,7 @@ func New(db *storage.DB) *Log {
 func attachMigrations(db *storage.DB, part, dir string) {
 	migrations, err := fs.Sub(migrationFiles, dir)
 	if err != nil {
-		panic(err) // only for a path that is not valid, and this one is
+		panic(err) // fs.Sub fails only for an invalid path, and the callers pass constants
 	}
 	db.Attach(part, migrations)
 }
@@ -73,7 +73,7 @@ func (l *Log) Rejoin(ctx context.Context, subscriber, topic string, absence time
 	return l.catchUp.Rejoin(ctx, subscriber, topic, absence)
 }
 
-// prepare prepares the statements on db and has the log go on from what it holds.
+// prepare prepares the log's statements on db. On SQLite it also loads the last ids.
 func (l *Log) prepare(ctx context.Context, db storage.DBTX) (statements, error) {
 	q, err := logSQL.prepare(ctx, db, l.db.shared)
 	if err != nil || l.db.shared {
@@ -82,15 +82,15 @@ func (l *Log) prepare(ctx context.Context, db storage.DBTX) (statements, error) 
 	return q, l.loadLastIDs(ctx, q)
 }
 
-// selectLastIDs asks for the highest ids so far. Those of deliveries that are done are gone and may come again after a
-// restart.
+// selectLastIDs reads the highest event id so far, and the highest id of an existing delivery. Finished deliveries are deleted, so
+// their ids may be reused after a restart.
 var selectLastIDs = logSQL.sqlite(`SELECT
 max(coalesce((SELECT max(id) FROM events), ''), coalesce((SELECT last FROM forgotten), '')),
 coalesce((SELECT max(id) FROM deliveries), 0)`)
 
-// loadLastIDs has the counters go on from what the file holds. It is done while the database opens and not by the first
-// Append: until then the relay may have read deliveries and settled them all, and would take one with a lower id than
-// theirs for one that it has seen.
+// loadLastIDs makes the ids of events and deliveries continue after those in the database. This must happen while the database opens.
+// By the first Append, the relay may have finished all stored deliveries, and it would ignore a new delivery with a lower id than
+// theirs.
 func (l *Log) loadLastIDs(ctx context.Context, q statements) error {
 	var event string
 	if err := q[selectLastIDs].QueryRowContext(ctx).Scan(&event, &l.deliveries.lastID); err != nil {

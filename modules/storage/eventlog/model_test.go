@@ -18,7 +18,7 @@ import (
 	"holon/transport/events"
 )
 
-// model is what a log should hold, in the plainest form.
+// model is a simple in-memory version of what a log should contain.
 type model struct {
 	events     []modelEvent // ascending by id
 	deliveries []events.Entry
@@ -31,7 +31,7 @@ type modelEvent struct {
 	subscribers []string
 }
 
-// names of subscribers are parts of each other, as badly as they can be.
+// The subscribers' names are substrings of each other, to catch inexact matches.
 var names = []string{"a.b", "a.bc", "za.b", "a.b_a.b"}
 
 func TestLogAgainstModel(t *testing.T) {
@@ -67,8 +67,7 @@ func TestLogAgainstModel(t *testing.T) {
 	})
 }
 
-// empty removes all that an earlier run left, because opening a database for each takes long, and returns the model of
-// that.
+// empty deletes the rows of an earlier run, and returns the model of the empty log. Opening a new database for each run would be slow.
 func empty(r *rapid.T, ctx context.Context, log module) *model {
 	committed := log.publish(r, ctx, order(created, 1), mailer)
 	require.NoError(r, log.exec(ctx, `DELETE FROM deliveries`))
@@ -110,7 +109,7 @@ func (m *model) append(r *rapid.T, ctx context.Context, log module) {
 			m.events = append(m.events, e)
 		}
 		for _, s := range e.subscribers {
-			m.last++ // also of what was undone
+			m.last++ // a rolled-back write also uses an id
 			if !undone {
 				want = append(want, m.last)
 				m.add(e.Event, s, "")
@@ -225,7 +224,7 @@ func (m *model) forget(r *rapid.T, ctx context.Context, log module) {
 	m.events = slices.DeleteFunc(m.events, func(e modelEvent) bool { return slices.Contains(gone, e.ID) })
 }
 
-// filter draws one that often takes something.
+// filter draws a filter that often matches something.
 func (m *model) filter(r *rapid.T) (f events.Filter) {
 	at := func(name string) time.Time {
 		return start.Add(time.Duration(rapid.IntRange(0, 10).Draw(r, name)) * time.Second)
@@ -253,7 +252,7 @@ func (m *model) filter(r *rapid.T) (f events.Filter) {
 	return f
 }
 
-// matchesFilter is what a filter means.
+// matchesFilter reports whether an entry matches a filter.
 func matchesFilter(f events.Filter, e events.Entry) bool {
 	v := e.Event
 	return (f.ID == "" || f.ID == v.ID) && (f.Topic == "" || f.Topic == v.Topic) && (f.Key == "" || f.Key == v.Key) &&
@@ -261,7 +260,7 @@ func matchesFilter(f events.Filter, e events.Entry) bool {
 		(f.Since.IsZero() || !v.Time.Before(f.Since)) && (f.Until.IsZero() || v.Time.Before(f.Until))
 }
 
-// entries are all there are, newest event first.
+// entries returns all entries, newest event first.
 func (m *model) entries() (all []events.Entry) {
 	for _, e := range slices.Backward(m.events) {
 		var first, replays []events.Entry
@@ -335,7 +334,7 @@ func (m *model) compareOpen(r *rapid.T, ctx context.Context, log module) {
 	}
 	require.Equal(r, open, got)
 
-	// The oldest is told by the id, which is not always that with the least time here.
+	// The oldest event is the one with the lowest id, which does not always have the earliest time here.
 	for name, b := range backlog {
 		for _, e := range m.events {
 			if slices.ContainsFunc(m.deliveries, func(d events.Entry) bool {

@@ -48,7 +48,7 @@ func moduleWith(t require.TestingT, p storage.Params) module {
 	return module{Log: eventlog.New(db), db: db, sql: storage.Bind(db, raw)}
 }
 
-// onBothEngines runs a test with a log in a file and with one on a server.
+// onBothEngines runs a test on SQLite and on PostgreSQL.
 func onBothEngines(t *testing.T, test func(*testing.T, module)) {
 	t.Helper()
 	t.Parallel()
@@ -94,7 +94,7 @@ func (m module) exec(ctx context.Context, text string, args ...any) error {
 	return m.sql.Write(ctx, run)
 }
 
-// count returns what a query of a single number gives.
+// count returns the result of a query for a single number.
 func (m module) count(t require.TestingT, ctx context.Context, text string, args ...any) (n int) {
 	require.NoError(t, m.sql.Read(ctx, func(ctx context.Context, db storage.DBTX) error {
 		return db.QueryRowContext(ctx, text, args...).Scan(&n)
@@ -118,7 +118,7 @@ func (m module) publish(t require.TestingT, ctx context.Context, e *events.Event
 	return committed
 }
 
-// fill announces n orders to the subscribers.
+// fill publishes n orders to the subscribers.
 func (m module) fill(t require.TestingT, ctx context.Context, n int, subscribers ...string) (all []events.Delivery) {
 	require.NoError(t, m.write(ctx, func(ctx context.Context) error {
 		for i := range n {
@@ -132,7 +132,7 @@ func (m module) fill(t require.TestingT, ctx context.Context, n int, subscribers
 	return all
 }
 
-// saveOutcomes ends deliveries in the given state; refused ones with a reason and a time.
+// saveOutcomes saves the given state for deliveries. A failed delivery also gets a reason and a due time.
 func (m module) saveOutcomes(t require.TestingT, ctx context.Context, state events.State, ids ...int64) {
 	var out []events.Outcome
 	for _, id := range ids {
@@ -150,7 +150,7 @@ func (m module) saveOutcomes(t require.TestingT, ctx context.Context, state even
 
 var later = time.Now().Add(time.Hour).UTC().Truncate(time.Microsecond)
 
-// open returns all deliveries that are not done nor parked.
+// open returns all waiting and retrying deliveries.
 func (m module) open(t require.TestingT, ctx context.Context) []events.Delivery {
 	open, err := m.Open(ctx, 0, 1<<20)
 	require.NoError(t, err)
@@ -163,5 +163,5 @@ func (m module) list(t require.TestingT, ctx context.Context, f events.Filter) [
 	return entries
 }
 
-// ignoreDeliveries is for those who do not care what was committed.
+// ignoreDeliveries is a commit callback that does nothing.
 func ignoreDeliveries([]events.Delivery) {}

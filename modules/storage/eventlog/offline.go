@@ -21,12 +21,14 @@ const (
 	renewReceipts = `UPDATE inbox SET handled_at = ? WHERE handled_at < ?`
 )
 
-// oldestOpenKey is the key of what Summary tells of a time.
+// oldestOpenKey is the key in the result of Summary whose value is a time, not a count.
 const oldestOpenKey = "oldest_open_us"
 
-// Summary returns how many "events", "open" and "parked" deliveries and "receipts" the module's file holds, nil for a
-// file from before there was an event log. "oldest_open_us" is the time of the oldest event with a delivery that is open
-// or parked, in microseconds since 1970; it is not there when there is no such event.
+// Summary counts the "events", the "open" and "parked" deliveries, and the "receipts" in a module's SQLite file. It returns nil for a
+// file without an event log.
+//
+// The key "oldest_open_us" has the time of the oldest event with an open or parked delivery, in microseconds since 1970. It is absent
+// if there is no such event.
 func Summary(ctx context.Context, db storage.DBTX) (map[string]int64, error) {
 	if exists, err := hasLog(ctx, db); err != nil || !exists {
 		return nil, err
@@ -43,16 +45,16 @@ func Summary(ctx context.Context, db storage.DBTX) (map[string]int64, error) {
 	return counts, nil
 }
 
-// Rearm makes the log of a file that comes from a backup fit to go on from there. now is the time of the restore. It
-// returns how many deliveries are "open", how many of those were "retrying", how many "parked" ones stay so, and how
-// many "receipts" were kept; nil for a file from before there was an event log.
+// Rearm prepares the log in a restored SQLite file for use. now is the time of the restore. The result counts the "open" deliveries,
+// those among them that were "retrying", the "parked" deliveries, and the "receipts". It is nil for a file without an event log.
 //
-// What was to be tried again later is tried at once: what it failed on is long gone, and its subscriber is as much older
-// as the delivery is. What an operator has to look at stays parked. Receipts count as of now: deliveries come again that
-// had been handled, by the age of the backup later than any receipt is kept, and without one they would be handled
-// twice. That holds for modules that are restored together. A publisher that is restored alone hands over again to
-// subscribers that were not restored, whose receipts went with their time; when the backup is older than receipts are
-// kept they handle those events twice, so whoever calls Restore must not allow it.
+// Retrying deliveries become due at once, because the causes of their failures are as old as the backup. Parked deliveries stay parked
+// for an operator.
+//
+// All receipts get the time now. The restored logs repeat deliveries that were already handled, and the receipts of an old backup
+// would otherwise expire too early to prevent a second effect. This protects only modules that are restored together. A publisher that
+// is restored alone repeats deliveries to subscribers whose receipts have expired as usual. So the caller must refuse such a restore
+// if the backup is older than receipts are kept.
 func Rearm(ctx context.Context, db storage.DBTX, now time.Time) (map[string]int64, error) {
 	counts, err := Summary(ctx, db)
 	if err != nil || counts == nil {
@@ -73,6 +75,7 @@ func Rearm(ctx context.Context, db storage.DBTX, now time.Time) (map[string]int6
 	return counts, nil
 }
 
+// hasLog reports whether an SQLite file has the tables of the event log.
 func hasLog(ctx context.Context, db storage.DBTX) (bool, error) {
 	var tables int
 	err := db.QueryRowContext(ctx,
@@ -82,12 +85,13 @@ func hasLog(ctx context.Context, db storage.DBTX) (bool, error) {
 
 const (
 	selectLastEventEver = `SELECT coalesce((SELECT max(id) FROM events), (SELECT last FROM forgotten), '')`
-	// A subscriber may listen to its own module too.
+	// countHandledAfter excludes the events in the file's own log, because a subscriber may listen to its own module too.
 	countHandledAfter = `SELECT count(DISTINCT event) FROM inbox WHERE event > $1 AND subscriber = $2 AND replay NOT LIKE '` + timerReplayPrefix + `%'
 		AND event NOT IN (SELECT id FROM events)`
 )
 
-// End returns the id of the last event that a module's file has had, "" for none.
+// End returns the id of the last event that a module's SQLite file has had, even if the event has expired. It returns "" if there was
+// none.
 func End(ctx context.Context, db storage.DBTX) (event string, err error) {
 	if exists, err := hasLog(ctx, db); err != nil || !exists {
 		return "", err
@@ -96,8 +100,8 @@ func End(ctx context.Context, db storage.DBTX) (event string, err error) {
 	return event, wrapError(err, "read the last event")
 }
 
-// HandledAfter counts the events of other modules that a subscriber has handled and that are newer than the given one. db is the file
-// of the subscriber's module.
+// HandledAfter counts the events of other modules that a subscriber has handled, and that are newer than the given event. db is the
+// SQLite file of the subscriber's module.
 func HandledAfter(ctx context.Context, db storage.DBTX, subscriber, event string) (n int, err error) {
 	if exists, err := hasLog(ctx, db); err != nil || !exists {
 		return 0, err
@@ -106,10 +110,10 @@ func HandledAfter(ctx context.Context, db storage.DBTX, subscriber, event string
 	return n, wrapError(err, "count the events that %s has handled", subscriber)
 }
 
-// selectSince also reads files from before events named their timers.
+// selectSince does not read the column timer, which the files of earlier releases lack.
 const selectSince = `SELECT id, topic, key, version, schema, time, trace, cause, data, '' FROM events WHERE id >= $1 ORDER BY id`
 
-// Since calls fn for each event that a module's file has from a time on, oldest first. It is for a file that nobody has open.
+// Since calls fn for each event in a module's SQLite file from a time on, oldest first. No module may have the file open.
 func Since(ctx context.Context, db storage.DBTX, from time.Time, fn func(events.Event) error) error {
 	if exists, err := hasLog(ctx, db); err != nil || !exists {
 		return err
@@ -118,7 +122,7 @@ func Since(ctx context.Context, db storage.DBTX, from time.Time, fn func(events.
 	if err != nil {
 		return fmt.Errorf("read events: %w", err)
 	}
-	defer func() { _ = rows.Close() }() // rows.Err has told
+	defer func() { _ = rows.Close() }() // rows.Err reports the error
 	for rows.Next() {
 		var e events.Event
 		err := scanEvent(rows, &e)

@@ -47,7 +47,7 @@ func TestSaveFailures(t *testing.T) {
 			{ID: 1, State: events.Delivered},
 			{ID: 2, State: events.Retrying, Attempts: 2, Reason: "mail is down", Due: later},
 			{ID: 3, State: events.Parked, Attempts: 6, Reason: "no such address"},
-			{ID: 4, State: events.Retrying, Due: later}, // put off, but not counted
+			{ID: 4, State: events.Retrying, Due: later}, // postponed, without a failed attempt
 			{ID: 77, State: events.Retrying, Attempts: 1},
 			{ID: 78, State: events.Parked},
 		}))

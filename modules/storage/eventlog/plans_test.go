@@ -12,8 +12,8 @@ import (
 	"holon/modules/storage/eventlog"
 )
 
-// TestPlans holds that the tables that grow to millions of rows are read in ranges of their keys. Deliveries have no
-// index but their id, so some statements read all of them; those of every event and every mark do not.
+// TestPlans checks that the tables which grow to millions of rows are read only in ranges of their keys. Deliveries have no index but
+// their id, so some statements scan them all. The statements that run for every event or outcome must not.
 func TestPlans(t *testing.T) {
 	t.Parallel()
 	m := openModule(t, t.TempDir())
@@ -39,7 +39,7 @@ func TestPlans(t *testing.T) {
 	}
 }
 
-// TestPlansBesideALongBacklog holds that a server does not read all deliveries again for each event once they outgrow its memory.
+// TestPlansBesideALongBacklog checks that PostgreSQL does not scan all deliveries again for each event once they exceed work_mem.
 func TestPlansBesideALongBacklog(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
 		if !m.Shared() {
@@ -65,7 +65,7 @@ func TestPlansBesideALongBacklog(t *testing.T) {
 	})
 }
 
-// plan says how a statement will be executed.
+// plan returns the steps of SQLite's query plan for a statement.
 func (m module) plan(t *testing.T, text string) (plan []string) {
 	require.NoError(t, m.sql.Read(t.Context(), func(ctx context.Context, db storage.DBTX) error {
 		rows, err := db.QueryContext(ctx, "EXPLAIN QUERY PLAN "+text, make([]any, 16)...)

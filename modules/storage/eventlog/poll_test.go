@@ -58,7 +58,7 @@ func (p psql) pages(work func()) (n int) {
 	return n
 }
 
-// TestPollsCostByWhatTheyReturn counts the pages that the server reads for polls, events, marks and counts of the backlog.
+// TestPollsCostByWhatTheyReturn counts the pages that PostgreSQL reads to poll, load events, save outcomes and count the backlog.
 func TestPollsCostByWhatTheyReturn(t *testing.T) {
 	testenv.Proof(t)
 	t.Parallel()
@@ -164,7 +164,7 @@ func TestLateCommit(t *testing.T) {
 	require.Equal(t, 1, backlog[0].Parked)
 }
 
-// TestRetryOnAnotherNode revives a delivery below the deliverer's floor. It comes before the next event of its key.
+// TestRetryOnAnotherNode retries a delivery below the floor of the delivering node. It must arrive before the next event of its key.
 func TestRetryOnAnotherNode(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -183,8 +183,8 @@ func TestRetryOnAnotherNode(t *testing.T) {
 	require.Empty(t, side.wrong)
 }
 
-// TestLongQueueOfOneKey has more events of one key wait than are read at once. They keep their order, and hold up no other key, whose
-// event is too large to come with a poll.
+// TestLongQueueOfOneKey queues more events of one key than are read at once. They must keep their order, and not block another key
+// whose event is too large for a poll.
 func TestLongQueueOfOneKey(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -217,7 +217,7 @@ func TestLongQueueOfOneKey(t *testing.T) {
 	require.EqualValues(t, len(large.Data), size.Load())
 }
 
-// TestTimerOfAnotherNode has a node that does not deliver set a timer.
+// TestTimerOfAnotherNode sets a timer on a node that does not deliver.
 func TestTimerOfAnotherNode(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

@@ -14,11 +14,11 @@ import (
 	"holon/transport/events"
 )
 
-// On a server several nodes announce and deliver at once. Ids of deliveries still ascend for each key, because who announces something of
-// a key has changed a row that the one before had changed; but over all keys they are not committed in their order, and a cursor would pass
-// by what is committed late. So nodes read from the table what is open, above a horizon below which nothing can come any more.
-
 // poller serves the relays of a log on PostgreSQL: it renews their leases, and reads the open deliveries of their shards.
+//
+// Several nodes publish and deliver at once there. The delivery ids of one key still ascend in the order of commits, because the
+// transactions that publish for a key change a common row. Across keys, ids can be committed out of order, and a cursor would skip a
+// late commit. So the relays poll the table for open deliveries above the horizon, below which no new delivery can appear.
 type poller struct {
 	db      *database
 	horizon *horizon
@@ -34,8 +34,8 @@ var (
 
 const (
 	lastIDQuery = `SELECT CASE WHEN is_called THEN last_value ELSE last_value - 1 END AS id FROM delivery_ids`
-	// writersQuery reads the last id, and after it the transactions that have taken one and not ended: nextval locks the sequence until
-	// then. The reference to last.id is what puts the two in this order.
+	// writersQuery reads the last delivery id, and then the running transactions that have taken an id. It finds them by the lock that
+	// nextval holds on the sequence until a transaction ends. The reference to last.id forces this order of the two reads.
 	writersQuery = `SELECT json_build_object('LastID', last.id, 'Writers', ARRAY(SELECT virtualtransaction FROM pg_locks
 			WHERE last.id IS NOT NULL AND relation = 'delivery_ids'::regclass AND mode = 'RowExclusiveLock'
 				AND database = (SELECT oid FROM pg_database WHERE datname = current_database())))
@@ -43,14 +43,14 @@ const (
 	revisionColumns = `(SELECT ` + currentEpoch + `), (SELECT n FROM desk_changes WHERE one = 1)`
 )
 
-// Enlist says that a node delivers for some time from now on, and returns those that do, sorted, and how often an operator has changed
-// deliveries. No time takes the node off the list.
+// Enlist renews a node's lease for a duration from now, or ends it if lease is 0. It returns all nodes with a lease, sorted, and how
+// often an operator has changed deliveries.
 func (p *poller) Enlist(ctx context.Context, node string, lease time.Duration) (relays []string, changes int64, err error) {
 	h, err := p.Heartbeat(ctx, node, lease)
 	return h.Nodes, h.Changes, err
 }
 
-// Heartbeat is Enlist, and returns all that a relay checks every second. It takes one statement.
+// Heartbeat is like Enlist, and returns everything that a relay checks each second. It uses one statement, and advances the horizon.
 func (p *poller) Heartbeat(ctx context.Context, node string, lease time.Duration) (h events.Heartbeat, err error) {
 	p.horizon.samplingMu.Lock()
 	defer p.horizon.samplingMu.Unlock()
@@ -74,18 +74,19 @@ func (p *poller) Heartbeat(ctx context.Context, node string, lease time.Duration
 	return h, nil
 }
 
-// LastID returns the highest id that was given to a delivery, committed or not. It is for a shared log only.
+// LastID returns the highest id that was assigned to a delivery, committed or not.
 func (p *poller) LastID(ctx context.Context) (int64, error) {
 	id, err := readValue[int64](ctx, p.db, selectLastID)
 	return id, wrapError(err, "read the last id of a delivery")
 }
 
-// The server's statistics of a queue are wrong most of the time: it is empty when they are taken, and long in a burst. So the statements
-// on deliveries leave the planner one good way. Each asks for an order that only the right index has, with a LIMIT that makes a sort the
-// worse plan. Parameters stand in subqueries and filters in a CASE, where the planner can neither estimate them nor use another index.
+// PostgreSQL's statistics of a queue are usually wrong: the table is empty when it is analyzed, and long during a burst. So the
+// statements on deliveries leave the planner only one good plan. Each requests an order that only the right index has, with a LIMIT
+// that makes sorting more expensive. Parameters are wrapped in subqueries and filters in a CASE, so that the planner can neither
+// estimate them nor choose another index for them.
 
-// selectPoll returns the revision in each row, and in a row of its own when there is no delivery. $3 has a bit for each shard. An
-// event comes along if its payload has at most $7 bytes.
+// selectPoll returns the log's revision in each row, and one row with the id 0 if there is no delivery. $3 has one bit for each shard.
+// A row includes the event if its payload has at most $7 bytes.
 var selectPoll = logSQL.postgres(`SELECT ` + revisionColumns + `, coalesce(d.id, 0), coalesce(d.event, ''), coalesce(d.key, ''), coalesce(d.replay, ''),
 		coalesce(d.attempts, 0), coalesce(d.due, 0), coalesce(e.topic, ''), coalesce(e.version, 0), coalesce(e.schema, 0),
 		coalesce(e.time, 0), coalesce(e.trace, ''), coalesce(e.cause, ''), e.data, coalesce(e.timer, '')
@@ -101,13 +102,15 @@ var selectPoll = logSQL.postgres(`SELECT ` + revisionColumns + `, coalesce(d.id,
 	) AS e ON true`)
 
 const (
-	// idEqualsValue takes the delivery with the id value. With = the planner may read all of the index of keys, which has the id too.
+	// idEqualsValue matches the delivery whose id is in the column value. With a plain =, the planner might scan the whole index
+	// deliveries_of_key, which also contains the id.
 	idEqualsValue = `id BETWEEN value::bigint AND value::bigint ORDER BY id LIMIT 1`
-	// maxPolledPayload is the largest payload that comes with its delivery, in bytes. A relay keeps thousands of them in memory.
+	// maxPolledPayload limits the payloads that Poll returns with their deliveries, in bytes, because a relay keeps thousands of them
+	// in memory.
 	maxPolledPayload = 4096
 )
 
-// Poll returns the first open deliveries that p takes, by id, and the log's revision, both from one snapshot. It is for a shared log only.
+// Poll returns the first open deliveries that the query selects, ordered by id, and the log's revision, both from one snapshot.
 func (p *poller) Poll(ctx context.Context, query events.Poll) (open []events.Delivery, revision events.Revision, err error) {
 	var shards int64
 	for _, shard := range query.Shards {
@@ -138,8 +141,8 @@ func (p *poller) Poll(ctx context.Context, query events.Poll) (open []events.Del
 }
 
 var (
-	// selectOpenInShards finds open deliveries of some shards, and in the same snapshot the first ones that are open of the same keys: whoever sees
-	// a delivery sees those before it. $4 are the shards.
+	// selectOpenInShards finds open deliveries in the shards $4. From the same snapshot it returns the first open deliveries of each
+	// of their keys, so a relay never sees a delivery without the earlier ones of its key.
 	selectOpenInShards = logSQL.postgres(`WITH found AS (
 			SELECT id, key FROM deliveries WHERE subscriber = $1 AND id > $2 AND parked = 0
 				AND shard IN (SELECT value::bigint FROM json_array_elements_text($4::json) AS value) ORDER BY id LIMIT $3
@@ -148,32 +151,32 @@ var (
 		FROM page, (SELECT DISTINCT key FROM found) AS k CROSS JOIN LATERAL (
 			` + openOfKeyQuery + ` LIMIT $5
 		) AS d ORDER BY d.id`)
-	// selectOpenOfKeys finds the first open deliveries of keys.
+	// selectOpenOfKeys returns the first open deliveries of each key in $2.
 	selectOpenOfKeys = logSQL.postgres(`SELECT d.id, d.event, d.subscriber, d.key, d.replay, d.attempts, d.due, 0, 0
 		FROM (SELECT value AS key FROM json_array_elements_text($2::json) AS value) AS k CROSS JOIN LATERAL (
 			` + openOfKeyQuery + ` LIMIT $3
 		) AS d ORDER BY d.id`)
 )
 
-// openOfKeyQuery are the open deliveries of the key k.key. Only the index of keys has this order: see poll.go.
+// openOfKeyQuery selects the open deliveries of the key k.key. Only the index deliveries_of_key has this order; the comment above
+// selectPoll explains why that matters.
 const openOfKeyQuery = `SELECT * FROM deliveries WHERE subscriber = $1 AND key BETWEEN k.key AND k.key AND parked = 0 ORDER BY key, id`
 
-// maxDeliveriesPerKey is how many open deliveries of one key are read at once.
+// maxDeliveriesPerKey limits the open deliveries of one key in a page.
 const maxDeliveriesPerKey = 256
 
-// Mine returns open deliveries to a subscriber with keys of some shards: up to limit with ids above after, and of each of their keys the
-// first ones that are open. last is the highest id that it has looked at, and more says that there are further ones. Deep are keys of
-// which there may be more than was returned.
+// Mine finds up to limit of a subscriber's open deliveries in some shards, with ids above after. It returns the first open deliveries
+// of each of their keys. Only a relay that got a store without Poll calls it.
 func (p *poller) Mine(ctx context.Context, subscriber string, shards []int64, after int64, limit int) (page events.Page, err error) {
 	return p.readPage(ctx, after, limit, selectOpenInShards, subscriber, after, limit, jsonArray(shards), maxDeliveriesPerKey)
 }
 
-// Next returns the first open deliveries to a subscriber of some keys.
+// Next returns a subscriber's first open deliveries of some keys.
 func (p *poller) Next(ctx context.Context, subscriber string, keys []string) (events.Page, error) {
 	return p.readPage(ctx, 0, 0, selectOpenOfKeys, subscriber, jsonArray(keys), maxDeliveriesPerKey)
 }
 
-// readPage reads what one of the two gives.
+// readPage runs selectOpenInShards or selectOpenOfKeys, and builds a page from the rows.
 func (p *poller) readPage(ctx context.Context, after int64, limit int, s *statement, args ...any) (page events.Page, err error) {
 	var found int
 	page.Open, err = readAll(ctx, p.db, s, func(r row, d *events.Delivery) error {
@@ -198,25 +201,28 @@ func (p *poller) readPage(ctx context.Context, after int64, limit int, s *statem
 	return page, nil
 }
 
-// writerSample is the last id that was given out at some time, and the transactions that could still commit one of those.
+// writerSample is the last delivery id that had been assigned at some moment, and the transactions that could then still commit an id
+// up to it.
 type writerSample struct {
 	LastID  int64
 	Writers []string
 }
 
-// horizon is the id up to which every delivery is committed, or never will be. It moves to a sample's last id when the sample's writers
-// have ended. Other transactions do not hold it back, however old they are.
+// horizon tracks the id up to which every delivery is committed or never will be. It moves to a sample's LastID when all writers of
+// that sample have ended. Transactions that have taken no delivery id do not hold it back, however old they are.
 type horizon struct {
-	// samplingMu keeps the samples in the order in which they were taken.
+	// samplingMu is held during a whole heartbeat, so that advance gets the samples in the order in which they were read. It is locked
+	// before mu.
 	samplingMu sync.Mutex
 
+	// mu guards the fields below. pending is the sample that the horizon moves to next.
 	mu      sync.Mutex
 	epoch   string
 	id      int64
 	pending writerSample
 }
 
-// advance takes the next sample, and returns the horizon.
+// advance processes a new sample, and returns the horizon. A new epoch resets the horizon to 0.
 func (h *horizon) advance(epoch string, s writerSample) int64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -232,7 +238,7 @@ func (h *horizon) advance(epoch string, s writerSample) int64 {
 	return h.id
 }
 
-// current returns the horizon, and the epoch in which it holds.
+// current returns the horizon, and the epoch in which it is valid.
 func (h *horizon) current() (id int64, epoch string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -12,27 +12,29 @@ var upsertPositions = inletSQL.both(upsertCaughtUpText)
 var selectPositions = inletSQL.both(`SELECT coalesce((SELECT event FROM caught_up WHERE subscriber = $1), '[]'), (SELECT min(stored_at) FROM holon_inlet_receipts)`)
 
 const (
-	// positionPrefix begins the rows of caught_up that have the positions of a partition. No subscriber begins with it, so releases that
-	// keep no positions ignore the rows.
+	// positionPrefix begins the name of a row in caught_up that holds a partition's positions. No subscriber's name begins with it, so
+	// earlier releases ignore these rows.
 	positionPrefix = "#position "
-	// positionPeriod is how long one position is updated before the next begins. It is well below the day by which receipts outlive events.
+	// positionPeriod is how long one position is updated before a new one begins. It is well below the day by which receipts outlive
+	// events.
 	positionPeriod = 6 * time.Hour
 )
 
-// position says that an inlet has stored a partition's messages below Offset in the period from First to Last. First is zero for the
-// offset at which the inlet began. The JSON is a stored format.
+// position records that an inlet stored a partition's messages below Offset in the period from First to Last. First is zero for the
+// offset at which the inlet began. The JSON form is stored, so it must not change.
 type position struct {
 	Offset int64     `json:"offset"`
 	First  time.Time `json:"first,omitzero"`
 	Last   time.Time `json:"last"`
 }
 
-// Positions keeps how far the inlets of a module have read their partitions, and when. It is the broker.Positions of the kernel, which
-// converts its *Arrivals to it.
+// Positions records how far a module's inlets have read their partitions, and when. It implements broker.Positions. Package modules
+// gets one by converting its *Arrivals.
 type Positions Arrivals
 
-// readPositions returns a partition's positions, oldest first, and whether receipts of the first may have been removed. Receipts are
-// removed in the order of their age, so that is so unless an older receipt is left. Positions before that first one are of no more use.
+// readPositions returns a partition's positions, oldest first. A position has expired if some of its receipts may have been removed.
+// Receipts are removed oldest first, so that is the case if the position began before the oldest remaining receipt. Of the expired
+// positions only the newest is returned, and firstExpired reports whether there is one.
 func readPositions(ctx context.Context, q statements, partition string) (list []position, firstExpired bool, err error) {
 	var text []byte
 	var oldestReceipt sql.NullInt64
@@ -48,7 +50,8 @@ func readPositions(ctx context.Context, q statements, partition string) (list []
 	return list, expired(0), err
 }
 
-// Floor is that of broker.Positions.
+// Floor returns the offset and the time of a partition's newest expired position, or zero values if none has expired. Messages below
+// that offset may no longer have receipts. See broker.Positions.
 func (s *Positions) Floor(ctx context.Context, partition string) (offset int64, at time.Time, err error) {
 	err = s.queries.Read(ctx, func(ctx context.Context, q statements) error {
 		list, expired, err := readPositions(ctx, q, partition)
@@ -60,7 +63,8 @@ func (s *Positions) Floor(ctx context.Context, partition string) (offset int64, 
 	return offset, at, err
 }
 
-// Save is that of broker.Positions.
+// Save records the current offsets of partitions. If beginning is true, they are the offsets at which the inlet starts, and are saved
+// only for partitions without a position. See broker.Positions.
 func (s *Positions) Save(ctx context.Context, offsets map[string]int64, beginning bool) error {
 	now := s.db.now().UTC()
 	return s.queries.Write(ctx, func(ctx context.Context, q statements) error {
@@ -78,7 +82,7 @@ func (s *Positions) Save(ctx context.Context, offsets map[string]int64, beginnin
 			default:
 				list = append(list, position{Offset: offset, First: now, Last: now})
 			}
-			text, _ := json.Marshal(list) // numbers and times of this era always encode
+			text, _ := json.Marshal(list) // encoding fails only for years after 9999
 			if err := q.exec(ctx, upsertPositions, positionPrefix+partition, string(text)); err != nil {
 				return err
 			}

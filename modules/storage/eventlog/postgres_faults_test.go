@@ -14,7 +14,8 @@ import (
 
 const counters = "CREATE TABLE counters (key text PRIMARY KEY, n bigint NOT NULL)"
 
-// TestReasonWithNUL parks the one event whose handler's error PostgreSQL could not store, and marks those that follow.
+// TestReasonWithNUL uses a handler's error with a NUL byte, which PostgreSQL cannot store. The event must be parked, and the outcomes
+// of later events must be saved.
 func TestReasonWithNUL(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

@@ -24,7 +24,7 @@ import (
 	"holon/transport/events"
 )
 
-// postgresParams are the parameters of a module whose data a new database keeps.
+// postgresParams returns the parameters for a module in a new PostgreSQL database.
 func postgresParams(t testing.TB, name string) storage.Params {
 	t.Helper()
 	return databaseParams(t, name, postgrestest.Database(t))
@@ -45,11 +45,11 @@ type counted struct{ Key string }
 var wasCounted = contract.Topic[counted]{Name: "order.counted", Schema: 1,
 	Key: func(c counted) string { return c.Key }, Version: func(counted) int64 { return 1 }}
 
-// subscriberSide is who gets the events: it handles each once, and remembers the order.
+// subscriberSide receives the events. It handles each once, and records their order.
 type subscriberSide struct {
 	mu      sync.Mutex
 	handled map[string]bool
-	// last is the version of each key that came last, and came when each event did, as "key/version".
+	// last has the latest version of each key, and came has the arrival time of each event by "key/version".
 	last  map[string]int64
 	came  map[string]time.Time
 	twice int
@@ -120,7 +120,7 @@ func openRelay(ctx context.Context, t require.TestingT, p storage.Params, to mes
 	return r
 }
 
-// count announces the next event of a key, in a transaction that stays open for a while.
+// count publishes the next event of a key, in a transaction that stays open for a while.
 func (r relay) count(ctx context.Context, key string, open time.Duration) error {
 	_, err := r.countWhile(ctx, key, func(db storage.DBTX) error {
 		if open == 0 {
@@ -132,7 +132,7 @@ func (r relay) count(ctx context.Context, key string, open time.Duration) error 
 	return err
 }
 
-// countWhile announces the next event of a key, and returns its number. The transaction stays open until hold returns.
+// countWhile publishes the next event of a key, and returns its number. The transaction stays open until hold returns.
 func (r relay) countWhile(ctx context.Context, key string, hold func(storage.DBTX) error) (n int64, err error) {
 	err = r.sql.Write(ctx, func(ctx context.Context, db storage.DBTX) (err error) {
 		if n, err = r.countIn(ctx, db, key); err != nil {
@@ -143,7 +143,7 @@ func (r relay) countWhile(ctx context.Context, key string, hold func(storage.DBT
 	return n, err
 }
 
-// countIn announces the next event of a key in a transaction.
+// countIn publishes the next event of a key in a transaction.
 func (r relay) countIn(ctx context.Context, db storage.DBTX, key string) (n int64, err error) {
 	err = db.QueryRowContext(ctx, `INSERT INTO counters (key, n) VALUES ($1, 1)
 		ON CONFLICT (key) DO UPDATE SET n = counters.n + 1 RETURNING n`, key).Scan(&n)
@@ -155,8 +155,8 @@ func (r relay) countIn(ctx context.Context, db storage.DBTX, key string) (n int6
 	return n, r.out.Publish(ctx, fact)
 }
 
-// TestRelaysShareALog has nodes come and go while all of them announce, some in transactions that stay open for long: each event arrives,
-// those of a key in their order.
+// TestRelaysShareALog starts and stops relays while all nodes publish, some in long transactions. Every event must arrive, in order
+// within its key.
 func TestRelaysShareALog(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -185,7 +185,7 @@ func TestRelaysShareALog(t *testing.T) {
 					t.Error(err)
 				}
 				if w == 0 && i == each/2 {
-					nodes[2].out.Stop() // it announces still, and delivers no more
+					nodes[2].out.Stop() // the node still publishes, but no longer delivers
 				}
 			}
 		})
@@ -199,11 +199,12 @@ func TestRelaysShareALog(t *testing.T) {
 	}, 10*time.Second, 10*time.Millisecond)
 }
 
-// countingProxy passes on connections to a server, and counts how often the client speaks: each time it then waits for the answer.
+// countingProxy forwards connections to PostgreSQL, and counts the client's messages. Each message is one round trip.
 type countingProxy struct {
 	net.Listener
 	spoken atomic.Int64
-	// breaks is the message with which the connection is lost, 0 for none: before the server has it, or with its answer.
+	// breaks is the number of the message at which the connection is cut, or 0. The cut comes before the request or before its
+	// response.
 	breaks atomic.Int64
 	before bool
 }
@@ -232,7 +233,7 @@ func startCountingProxy(t *testing.T, to string) *countingProxy {
 				for {
 					n, err := server.Read(buffer)
 					select {
-					case <-broken: // with the answer to the message that breaks it
+					case <-broken: // the response to this message is lost
 						_ = server.Close()
 						return
 					default:
@@ -268,8 +269,8 @@ func startCountingProxy(t *testing.T, to string) *countingProxy {
 	return c
 }
 
-// behindProxy opens a module whose one connection that writes goes through a proxy, and returns how to place an order: with an answer and an
-// event, as the module order does.
+// behindProxy opens a module whose only writing connection goes through a proxy. It returns a function that places an order with a
+// stored response and an event, as the module order does.
 func behindProxy(t *testing.T) (m module, proxy *countingProxy, place func(n int)) {
 	t.Helper()
 	address, err := url.Parse(postgrestest.Database(t))
@@ -293,18 +294,19 @@ func behindProxy(t *testing.T) (m module, proxy *countingProxy, place func(n int
 	}
 }
 
-// TestOrderTakesThreeRoundTrips has an order cost three messages there and back: the begin goes with the first statement, and the event with the commit.
+// TestOrderTakesThreeRoundTrips checks that BEGIN is sent with the first statement, and the event with the commit.
 func TestOrderTakesThreeRoundTrips(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	_, proxy, place := behindProxy(t)
-	place(1) // the driver gets to know the statements
+	place(1) // the driver prepares the statements
 	before := proxy.spoken.Load()
 	place(2)
 	require.Equal(t, int64(3), proxy.spoken.Load()-before)
 }
 
-// TestSharedInboxHasOneIdentity asks two nodes that share a subscriber's data, as a log does that compares itself with it: both are one to it.
+// TestSharedInboxHasOneIdentity sends a reconciliation request to two nodes that share a subscriber's database. Both must appear as
+// the same inbox.
 func TestSharedInboxHasOneIdentity(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -327,7 +329,8 @@ func TestSharedInboxHasOneIdentity(t *testing.T) {
 	require.Equal(t, replies[0], replies[1])
 }
 
-// TestConnectionLostWithTheCommit has it found out whether the order was made: it is there once, and its caller told so.
+// TestConnectionLostWithTheCommit cuts the connection at the commit. The order must exist exactly once, and its caller must get no
+// error.
 func TestConnectionLostWithTheCommit(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

@@ -27,13 +27,14 @@ type reconcileStore struct {
 
 var (
 	insertResumed = logSQL.both(`INSERT INTO resumed (after) VALUES ($1) ON CONFLICT DO NOTHING`)
-	// Of what followed an older start the first may be forgotten by now, and nobody can tell it from what never was.
+	// deleteResumed removes the starts that are older than the last expired event. Events that followed such a start may have expired,
+	// and would look like a gap.
 	deleteResumed = logSQL.both(`DELETE FROM resumed WHERE after < (SELECT last FROM forgotten)`)
 	selectGaps    = logSQL.both(`SELECT after, coalesce((SELECT min(id) FROM events WHERE id > after), '` + aboveAllIDs + `') FROM resumed
 		WHERE after >= coalesce((SELECT last FROM forgotten), '') ORDER BY after DESC LIMIT $1`)
 	deleteExpiredDrops = logSQL.both(`DELETE FROM dropped WHERE event <= (SELECT last FROM forgotten) AND event NOT IN (SELECT id FROM events)`)
-	// $2 is the subscriber between commas.
-	// On PostgreSQL, NOT IN would read all deliveries again for each event once they outgrow work_mem.
+	// selectDelivered takes the subscriber twice: as $2 from commaDelimited, and as $3. On PostgreSQL, NOT IN would scan all
+	// deliveries again for each event once they exceed work_mem.
 	selectDelivered = logSQL.perEngine(
 		`SELECT id, key FROM events WHERE id > $1 AND instr(',' || subscribers || ',', $2)
 			AND id NOT IN (SELECT event FROM deliveries WHERE subscriber = $3)
@@ -53,16 +54,16 @@ var (
 			SELECT event FROM inbox WHERE event IN (SELECT value FROM json_array_elements_text($1::json) AS value) AND subscriber = $2 AND `+isNotCorrection+`)`)
 )
 
-// isNotCorrection leaves out the receipts of a correction. They have the id of an event whose effect the subscriber may lack.
+// isNotCorrection excludes the receipts of corrections. Such a receipt has the id of an event whose effect the subscriber may lack.
 const isNotCorrection = `replay NOT LIKE 'as-is-%'`
 
-// maxGaps is how many gaps are told: the newest ones.
+// maxGaps limits the result of Gaps to the newest gaps.
 const maxGaps = 64
 
-// Resume notes after which event the log goes on.
+// Resume records the last event that the log had at this start, and removes the records of starts and drops that have expired.
 func (s *reconcileStore) Resume(ctx context.Context) error {
 	if s.db.shared {
-		return nil // it has no start of its own, but checkpoints
+		return nil // a shared log has no single start, and uses checkpoints instead
 	}
 	err := s.db.Write(writeflag.Upkeep.Set(ctx), func(ctx context.Context, q statements) error {
 		for _, old := range []*statement{deleteResumed, deleteExpiredDrops} {
@@ -75,29 +76,30 @@ func (s *reconcileStore) Resume(ctx context.Context) error {
 	return wrapError(err, "record the last event of the log at the start")
 }
 
-// Gaps returns the ranges between the last event before a start and the first after it.
+// Gaps returns the ranges of ids between the last event before each start and the first event after it, newest first.
 func (s *reconcileStore) Gaps(ctx context.Context) ([]events.Gap, error) {
 	gaps, err := readAll(ctx, s.db, selectGaps, func(r row, g *events.Gap) error { return r.Scan(&g.After, &g.Before) }, maxGaps)
-	if s.db.shared { // db copy has brought the starts along. Other nodes may be filling the last gap, and the checkpoint covers it.
+	if s.db.shared { // the starts were copied from SQLite; other nodes may be filling the last gap, which the checkpoint covers
 		gaps = slices.DeleteFunc(gaps, func(g events.Gap) bool { return g.Before == aboveAllIDs })
 	}
 	return gaps, wrapError(err, "read the gaps of the event log")
 }
 
-// Delivered returns deliveries that a subscriber has taken, of events after one and since a time, oldest first.
+// Delivered returns up to limit finished deliveries to a subscriber, of events after an id and since a time, oldest first. It excludes
+// dropped deliveries.
 func (s *reconcileStore) Delivered(ctx context.Context, subscriber, after string, since time.Time, limit int) ([]events.Delivery, error) {
 	done, err := readAll(ctx, s.db, selectDelivered, scanEventIDAndKey, max(after, minIDAt(since)), commaDelimited(subscriber), subscriber, limit)
 	return done, wrapError(err, "list the events that were delivered to %s", subscriber)
 }
 
-// Again delivers events anew, under a replay id. committed is called as by Append.
+// Again creates new deliveries of the same events, under a replay id. It calls committed after the commit.
 func (s *reconcileStore) Again(ctx context.Context, subscriber, replay string, deliveries []events.Delivery, committed func([]events.Delivery)) error {
 	s.deliveries.retentionMu.Lock()
 	defer s.deliveries.retentionMu.Unlock()
 	return wrapError(s.deliveries.addReplays(ctx, subscriber, replay, deliveries, committed), "deliver events to %s again", subscriber)
 }
 
-// Store names a log that several nodes have at once, "" for another.
+// Store returns the identity of a shared database, or "" on SQLite.
 func (s *reconcileStore) Store() string {
 	if !s.db.shared {
 		return ""
@@ -105,13 +107,13 @@ func (s *reconcileStore) Store() string {
 	return s.storeID()
 }
 
-// Latest returns the newest event that a subscriber of the module has handled, "" for none.
+// Latest returns the id of the newest event that a subscriber of the module has handled, or "".
 func (s *reconcileStore) Latest(ctx context.Context, subscriber string) (string, error) {
 	event, err := readValue[string](ctx, s.db, selectLatestHandled, subscriber)
 	return event, wrapError(err, "read the last event that %s has handled", subscriber)
 }
 
-// Heard returns up to limit keys of events that a subscriber of the module has handled and that lie in the gaps.
+// Heard returns up to limit keys of the events in the gaps that a subscriber of the module has handled.
 func (s *reconcileStore) Heard(ctx context.Context, subscriber string, gaps []events.Gap, limit int) ([]string, error) {
 	keys, err := read(ctx, s.db, func(ctx context.Context, q statements) (keys []string, err error) {
 		for _, g := range gaps {
@@ -125,7 +127,7 @@ func (s *reconcileStore) Heard(ctx context.Context, subscriber string, gaps []ev
 	return keys, wrapError(err, "list the keys that %s has handled in the gaps of the log", subscriber)
 }
 
-// Unhear removes the receipts of those events.
+// Unhear removes a subscriber's receipts for the events of some keys in the gaps.
 func (s *reconcileStore) Unhear(ctx context.Context, subscriber string, gaps []events.Gap, keys []string) error {
 	err := s.db.Write(ctx, func(ctx context.Context, q statements) error {
 		for _, g := range gaps {
@@ -138,7 +140,7 @@ func (s *reconcileStore) Unhear(ctx context.Context, subscriber string, gaps []e
 	return wrapError(err, "remove receipts of %s", subscriber)
 }
 
-// Missed returns those of the events that a subscriber of the module has not handled.
+// Missed returns the ids of the given events that a subscriber of the module has not handled.
 func (s *reconcileStore) Missed(ctx context.Context, subscriber string, ids []string) ([]string, error) {
 	missed, err := readAll(ctx, s.db, selectMissed, scanValue[string], jsonArray(ids), subscriber)
 	return missed, wrapError(err, "list the events that %s has not handled", subscriber)
@@ -146,7 +148,8 @@ func (s *reconcileStore) Missed(ctx context.Context, subscriber string, ids []st
 
 var (
 	selectEpoch = logSQL.postgres(`SELECT ` + currentEpoch)
-	// A file keeps its checkpoints in caught_up, which every release has. Their names have a space, so no subscriber has such a name.
+	// SQLite stores its checkpoints in the table caught_up, which every release has. A checkpoint's name contains a space, so it
+	// cannot clash with a subscriber's name.
 	selectCheckpoint = logSQL.perEngine(
 		`SELECT coalesce((SELECT event FROM caught_up WHERE subscriber = $1), '')`,
 		`SELECT coalesce((SELECT event FROM holon_checkpoints WHERE name = $1), '')`)
@@ -154,7 +157,7 @@ var (
 		upsertCaughtUpText+` WHERE $3 <> '' AND caught_up.event <> excluded.event`,
 		`INSERT INTO holon_checkpoints (name, event) SELECT $1::text, $2::text WHERE $3 IN ('', `+currentEpoch+`)
 			ON CONFLICT (name) DO UPDATE SET event = excluded.event WHERE $3 <> '' AND holon_checkpoints.event <> excluded.event`)
-	// rewindCheckpoint moves checkpoint $4 to the last receipt before a gap, if the gap has receipts.
+	// rewindCheckpoint moves the checkpoint $4 back to the subscriber's last receipt before a gap, if the gap has receipts.
 	rewindCheckpoint = logSQL.perEngine(
 		`UPDATE caught_up
 			SET event = coalesce((SELECT event FROM inbox WHERE event <= $1 AND subscriber = $3 AND key <> '' ORDER BY event DESC LIMIT 1), '')
@@ -173,15 +176,18 @@ var (
 			WHERE value > coalesce((SELECT last FROM forgotten), '') AND NOT EXISTS (SELECT 1 FROM events WHERE id = value)`)
 )
 
-// currentEpoch changes when the server starts or another one takes over, when the database is replaced by a copy, and when the tables are
-// made or filled anew. pg_restore makes the index after it has loaded all rows, so a log that is half loaded has no epoch.
+// currentEpoch is an expression whose value changes when PostgreSQL restarts or fails over, when the database is replaced by a copy,
+// and when the tables are created or loaded again. pg_restore creates the index only after it has loaded all rows, so the expression
+// fails for a log that is half loaded.
 const currentEpoch = `extract(epoch FROM pg_postmaster_start_time())::text || '/' ||
 	(SELECT oid FROM pg_database WHERE datname = current_database()) || '/' || pg_relation_filenode('events_pkey')`
 
-// sqliteOverlap is how far before a checkpoint the comparison begins in a file. Its events are handled almost in the order of their ids.
+// sqliteOverlap is how far before a checkpoint a comparison begins on SQLite. It can be short, because events are handled there almost
+// in the order of their ids.
 const sqliteOverlap = 10 * time.Second
 
-// Epoch names the time during which the data has not gone back. A file cannot go back while it is open.
+// Epoch returns a value that changes whenever the data may have been restored. It is constant on SQLite, whose file cannot be restored
+// while it is open.
 func (s *reconcileStore) Epoch(ctx context.Context) (string, error) {
 	if !s.db.shared {
 		return "file", nil
@@ -190,26 +196,28 @@ func (s *reconcileStore) Epoch(ctx context.Context) (string, error) {
 	return epoch, wrapError(err, "read the epoch of the database")
 }
 
-// Checkpoint returns an id below those of all events that were committed after a checkpoint was set, or of all events where there is none.
+// Checkpoint returns an id below those of all events that were committed after the checkpoint was set. If there is no such checkpoint,
+// the id is below those of all events.
 func (s *reconcileStore) Checkpoint(ctx context.Context, name string) (after string, err error) {
 	after, err = readValue[string](ctx, s.db, selectCheckpoint, name)
 	if err != nil {
 		return "", fmt.Errorf("read the checkpoint of %s: %w", name, err)
 	}
 	var position uuidSequence
-	_ = position.continueAfter(after) // without an event it stays at the beginning of time
+	_ = position.continueAfter(after) // a missing checkpoint leaves the time at 0
 	if !s.db.shared {
 		return minIDAt(time.UnixMilli(position.unixMilli).Add(-sqliteOverlap)), nil
 	}
 	return minIDAt(time.UnixMilli(position.unixMilli).Add(-maxCommitDelay)), nil
 }
 
-// SetCheckpoint moves a checkpoint to an event, unless the epoch is over. With the epoch "" it only sets one that is not there yet.
+// SetCheckpoint moves a checkpoint to an event, unless the epoch has changed. With an empty epoch it only creates a missing
+// checkpoint.
 func (s *reconcileStore) SetCheckpoint(ctx context.Context, name, event, epoch string) error {
-	event = min(event, minIDAt(s.db.now())) // the clock of the event's node may be ahead of the others'
+	event = min(event, minIDAt(s.db.now())) // the clock of the publishing node may be ahead of the other clocks
 	checkpoint := [2]string{event, epoch}
 	if last, _ := s.savedCheckpoints.Load(name); epoch != "" && last == checkpoint {
-		return nil // nothing has happened since
+		return nil // the checkpoint is unchanged
 	}
 	if err := s.db.exec(storage.Freeing(ctx), upsertCheckpoint, name, event, epoch); err != nil {
 		return fmt.Errorf("set the checkpoint of %s: %w", name, err)
@@ -218,8 +226,8 @@ func (s *reconcileStore) SetCheckpoint(ctx context.Context, name, event, epoch s
 	return nil
 }
 
-// Rewind is called before a subscriber forgets keys. It marks their receipts in the gaps with a replay id that Missed does not count, and
-// moves the checkpoint back to the last receipt before them.
+// Rewind is called before a subscriber forgets keys. It marks their receipts in the gaps with a replay id that Missed ignores, so that
+// the events count as missed. It also moves the checkpoint back to the last receipt before them.
 func (s *reconcileStore) Rewind(ctx context.Context, subscriber, checkpoint, replay string, gaps []events.Gap, keys []string) error {
 	defer s.savedCheckpoints.Delete(checkpoint)
 	err := s.db.Write(ctx, func(ctx context.Context, q statements) error {
@@ -236,13 +244,13 @@ func (s *reconcileStore) Rewind(ctx context.Context, subscriber, checkpoint, rep
 	return wrapError(err, "mark the receipts of keys that %s forgets", subscriber)
 }
 
-// Handled returns up to limit events after one that a subscriber of the module has handled and can forget, oldest first.
+// Handled returns the ids of up to limit events after an id that a subscriber of the module has handled and can forget, oldest first.
 func (s *reconcileStore) Handled(ctx context.Context, subscriber, after string, limit int) ([]string, error) {
 	ids, err := readAll(ctx, s.db, selectHandled, scanValue[string], after, subscriber, limit)
 	return ids, wrapError(err, "list the events that %s has handled", subscriber)
 }
 
-// Unknown returns those of the events that the log does not have, and has not removed for their age either.
+// Unknown returns the ids of the given events that the log does not have, except those that may have expired.
 func (s *reconcileStore) Unknown(ctx context.Context, ids []string) ([]string, error) {
 	unknown, err := readAll(ctx, s.db, selectUnknown, scanValue[string], jsonArray(ids))
 	return unknown, wrapError(err, "check which events the log has")

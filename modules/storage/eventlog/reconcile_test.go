@@ -18,7 +18,7 @@ import (
 	"holon/transport/events"
 )
 
-// part is what the order module says of a part, and what billing keeps of it.
+// part is the payload of order's events, and the row that billing stores for it.
 type part struct {
 	Key     string
 	Version int64
@@ -30,7 +30,7 @@ var (
 	bills = contract.Subscriber{Name: "billing.bills", Topics: []contract.AnyTopic{changed}, Replayable: true, Forgets: true}
 )
 
-// modulePair is a module that announces and one that keeps a picture of it.
+// modulePair is the module order, which publishes, and the module billing, which keeps a copy of order's data.
 type modulePair struct {
 	order, billing module
 	box            *events.Outbox
@@ -39,7 +39,7 @@ type modulePair struct {
 	metrics        *events.Metrics
 }
 
-// open opens the firm's stores and starts it.
+// open opens both stores, and starts both modules.
 func open(t *testing.T, order, billing string) *modulePair {
 	t.Helper()
 	f := openStores(t, order, billing)
@@ -145,14 +145,14 @@ func (m module) parts(t require.TestingT) map[string]int64 {
 	return out
 }
 
-// change has the order module bring parts to a version, and waits until billing knows.
+// change publishes a new version of some parts, and waits until billing has it.
 func (f *modulePair) change(t *testing.T, version int64, keys ...string) {
 	t.Helper()
 	f.publish(t, version, keys...)
 	f.awaitAgreement(t)
 }
 
-// publish has the order module bring parts to a version.
+// publish publishes a new version of some parts.
 func (f *modulePair) publish(t *testing.T, version int64, keys ...string) {
 	t.Helper()
 	require.NoError(t, f.order.write(t.Context(), func(ctx context.Context) error {
@@ -168,7 +168,7 @@ func (f *modulePair) publish(t *testing.T, version int64, keys ...string) {
 	}))
 }
 
-// awaitAgreement waits until billing has the picture that is right, and holds that no event waits then.
+// awaitAgreement waits until billing's copy is correct, and checks that no delivery is open then.
 func (f *modulePair) awaitAgreement(t *testing.T) {
 	t.Helper()
 	require.Eventually(t, func() bool {
@@ -177,15 +177,15 @@ func (f *modulePair) awaitAgreement(t *testing.T) {
 	}, 20*time.Second, 5*time.Millisecond, "billing has another picture than order")
 }
 
-// publishOnly is a publisher that brings events and no questions.
+// publishOnly is a publisher that delivers events, but no reconciliation requests.
 type publishOnly struct{ message.Publisher }
 
 func (publishOnly) Ask(context.Context, string, events.ReconcileRequest) (events.ReconcileResponse, error) {
 	return events.ReconcileResponse{}, events.ErrNobody
 }
 
-// TestNotComparedYet puts billing back from a backup and has it handle a new event before it could be compared. What it had missed before
-// that comes all the same, from an order module that has started since.
+// TestNotComparedYet restores billing, which handles a new event before it is compared with the log. The events that billing had
+// missed must still arrive, from a later run of order.
 func TestNotComparedYet(t *testing.T) {
 	t.Parallel()
 	order, billing, kept := t.TempDir(), t.TempDir(), t.TempDir()
@@ -214,7 +214,7 @@ func TestNotComparedYet(t *testing.T) {
 	f.close(t)
 }
 
-// TestDroppedStaysDropped holds that what an operator has dropped is not made up for.
+// TestDroppedStaysDropped checks that a reconciliation does not repeat a delivery that an operator has dropped.
 func TestDroppedStaysDropped(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
 		var all []events.Delivery
@@ -244,8 +244,8 @@ func TestDroppedStaysDropped(t *testing.T) {
 	})
 }
 
-// TestBackupsOfTwoTimes puts back one of two stores that were backed up at different times, and then the other: billing's picture is right
-// each time, whichever knows more.
+// TestBackupsOfTwoTimes restores two stores from backups of different times, one after the other. Billing's copy must be correct each
+// time, whichever backup is newer.
 func TestBackupsOfTwoTimes(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -268,7 +268,7 @@ func TestBackupsOfTwoTimes(t *testing.T) {
 			dirs[older] = kept
 			for range 3 {
 				f = open(t, dirs["order"], dirs["billing"])
-				f.awaitAgreement(t) // billing's picture is not read again: a correction that the last stop cut short may be under way
+				f.awaitAgreement(t) // billing's copy is not read again, because a correction that the last stop interrupted may be running
 				if older == "order" {
 					require.Equal(t, map[string]int64{"a": 1, "b": 1, "c": 1}, f.order.parts(t))
 				} else {

@@ -22,7 +22,7 @@ import (
 	"holon/transport/events"
 )
 
-// observedLog is a log that shows a test what each poll has found, and writes no marks while it is told so.
+// observedLog passes the result of each poll to the test, and saves no outcomes while failSettle is set.
 type observedLog struct {
 	*eventlog.Log
 	polled     func([]events.Delivery)
@@ -42,7 +42,7 @@ func (w observedLog) Settle(ctx context.Context, outcomes []events.Outcome) erro
 	return w.Log.Settle(ctx, outcomes)
 }
 
-// TestSlowPolls take longer than their pause, and each finds something. What they find is handed over in between.
+// TestSlowPolls makes each poll find a delivery and take longer than the poll interval. The relay must still deliver between polls.
 func TestSlowPolls(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -62,7 +62,7 @@ func TestSlowPolls(t *testing.T) {
 	require.Greater(t, <-delivered, polls/2)
 }
 
-// TestAdmissionOnANodeThatDoesNotDeliver goes by the backlog, and not by what the node has announced.
+// TestAdmissionOnANodeThatDoesNotDeliver checks that admission depends on the log's backlog, not on how much the node has published.
 func TestAdmissionOnANodeThatDoesNotDeliver(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -83,7 +83,8 @@ func TestAdmissionOnANodeThatDoesNotDeliver(t *testing.T) {
 	}
 }
 
-// TestOrderAfterPostgresIsRestored between an effect and its mark: the event comes again before the next one of its key.
+// TestOrderAfterPostgresIsRestored changes the epoch between an event's effect and the saving of its outcome. The event must be
+// delivered again before the next event of its key.
 func TestOrderAfterPostgresIsRestored(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

@@ -27,11 +27,11 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// relayVariable makes the test binary be a node that delivers from a shared log, until its standard input ends. It is a process of its own,
-// so that it can be killed and frozen.
+// relayVariable names the environment variable that makes the test binary deliver from a shared log until its standard input ends. The
+// relay needs its own process, so that a test can kill and freeze it.
 const relayVariable = "HOLON_TEST_RELAY"
 
-// relayJob is what such a node is to do.
+// relayJob configures a relay process.
 type relayJob struct {
 	// Database has the log, To is where events go by HTTP.
 	Database, Dir, To string
@@ -60,7 +60,7 @@ func runRelayProcess(text string) (err error) {
 	return r.db.Close(context.Background())
 }
 
-// panicT is a test's end where there is no test.
+// panicT is a require.TestingT for a process without a test. It panics on a failure.
 type panicT struct{}
 
 func (panicT) Errorf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }
@@ -100,7 +100,7 @@ func (to httpPublisher) Publish(_ string, messages ...*message.Message) error {
 
 func (httpPublisher) Close() error { return nil }
 
-// ServeHTTP takes what processes bring.
+// ServeHTTP receives the events that relay processes post.
 func (s *subscriberSide) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var batch []forwardedEvent
 	if err := json.NewDecoder(r.Body).Decode(&batch); err != nil {
@@ -138,12 +138,12 @@ func startRelayProcess(t *testing.T, job relayJob) relayProcess {
 func (o relayProcess) kill() {
 	if o.ProcessState == nil {
 		_ = o.Process.Kill()
-		_ = o.Wait() // it did not end well
+		_ = o.Wait() // the process was killed
 	}
 }
 
-// TestKilledAndFrozenRelays kills nodes that deliver, and freezes others for longer than the rest wait for them, while events are announced.
-// Each event arrives, and those of a key in their order.
+// TestKilledAndFrozenRelays kills some relays and freezes others for longer than their lease, while events are published. Every event
+// must arrive, in order within its key.
 func TestKilledAndFrozenRelays(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -160,7 +160,7 @@ func TestKilledAndFrozenRelays(t *testing.T) {
 	t.Cleanup(to.Close)
 	writer := startRelay(t, p, side)
 	require.NoError(t, writer.exec(t.Context(), "CREATE TABLE counters (key text PRIMARY KEY, n bigint NOT NULL)"))
-	writer.out.Stop() // it announces still, and delivers nothing
+	writer.out.Stop() // the node still publishes, but delivers nothing
 	job := relayJob{Database: url, To: to.URL}
 	var nodes [owners]relayProcess
 	for i := range nodes {
@@ -208,7 +208,7 @@ func TestKilledAndFrozenRelays(t *testing.T) {
 	}
 }
 
-// countAll announces the next event of several keys in one transaction.
+// countAll publishes the next event of several keys in one transaction.
 func (r relay) countAll(ctx context.Context, from, to int) error {
 	return r.sql.Write(ctx, func(ctx context.Context, db storage.DBTX) error {
 		for i := from; i < to; i++ {

@@ -110,7 +110,7 @@ func TestReplayAndOnce(t *testing.T) {
 		_, err := m.Replay(t.Context(), mailer, "r", []string{created}, events.Filter{}, ignoreDeliveries)
 		require.NoError(t, err)
 		ran := 0
-		for range 2 { // everything is handed over twice
+		for range 2 { // everything is delivered twice
 			for _, d := range m.open(t, t.Context()) {
 				r := events.Receipt{Subscriber: d.Subscriber, Event: d.EventID, Replay: d.Replay}
 				_, err := m.Once(t.Context(), r, func(context.Context) error { ran++; return nil })

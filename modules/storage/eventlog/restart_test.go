@@ -20,7 +20,7 @@ import (
 	"holon/transport/events"
 )
 
-// restartingNode is a node whose modules order and billing stop and start. Each run has a new store, and a new outbox or intake.
+// restartingNode is a node whose modules order and billing stop and start. Each run has a new store, and a new outbox or consumer.
 type restartingNode struct {
 	boot     string
 	registry *prometheus.Registry
@@ -31,7 +31,7 @@ type restartingNode struct {
 	// forgotten counts corrections, of which none is needed without a restore.
 	forgotten atomic.Int64
 
-	// calls is held for reading by whoever announces, and for writing while order restarts.
+	// calls is read-locked by publishers, and write-locked while order restarts.
 	calls          sync.RWMutex
 	order, billing module
 	box            *events.Outbox
@@ -114,7 +114,8 @@ func (n *restartingNode) handled(t *testing.T) int {
 	return n.billing.count(t, t.Context(), `SELECT count(*) FROM inbox`)
 }
 
-// TestModulesRestartUnderTraffic restarts the announcing and the consuming module in turns, while events are announced and metrics gathered.
+// TestModulesRestartUnderTraffic restarts the publishing and the consuming module in turns, while events are published and metrics
+// gathered.
 func TestModulesRestartUnderTraffic(t *testing.T) {
 	testenv.Proof(t)
 	t.Parallel()
@@ -221,7 +222,7 @@ func (n *restartingNode) underTraffic(t *testing.T, restarts int) {
 		})
 	}
 	repeat(func(int64) error { _, err := n.registry.Gather(); return err })
-	const keys = 50 // of each announcer: the events of one key take a transaction each
+	const keys = 50 // for each publisher: the events of one key take a transaction each
 	for announcer := range 2 {
 		repeat(func(i int64) error {
 			return n.publish(t.Context(), part{fmt.Sprint(announcer, "/", i%keys), 1 + i/keys})

@@ -14,8 +14,8 @@ import (
 	"holon/modules/storage"
 )
 
-// TestSlowTransactionsDoNotBlockDelivery has writers keep their transactions open, and one more that ends only when the events of all others have
-// come. None is passed by.
+// TestSlowTransactionsDoNotBlockDelivery keeps the transactions of several writers open. One more ends only when the events of all
+// others have arrived. No event may be skipped.
 func TestSlowTransactionsDoNotBlockDelivery(t *testing.T) {
 	testenv.Proof(t)
 	t.Parallel()

@@ -38,15 +38,15 @@ var (
 
 const timerColumns = `id, topic, key, due, version, schema, data`
 
-// SetTimer writes a timer in the transaction that ctx belongs to, in the place of the one with its topic and key. committed is called
-// when it is on disk.
+// SetTimer writes a timer in the transaction that ctx belongs to, and replaces a timer with the same topic and key. It calls committed
+// after the commit.
 func (s *timerStore) SetTimer(ctx context.Context, t events.Timer, committed func()) error {
 	q, err := s.db.Within(ctx)
 	if err != nil {
 		return err
 	}
 	if t.ID == "" {
-		t.ID = s.ids.next() // subscribers keep it among the ids of events
+		t.ID = s.ids.next() // an inbox stores this id in the same column as event ids
 	}
 	if err := q.exec(ctx, upsertTimer, t.ID, t.Topic, t.Key, t.Due.UnixMicro(), t.Version, t.Schema, t.Data); err != nil {
 		return fmt.Errorf("set timer: %w", err)
@@ -54,7 +54,7 @@ func (s *timerStore) SetTimer(ctx context.Context, t events.Timer, committed fun
 	return storage.AfterCommit(ctx, committed)
 }
 
-// DropTimer removes a timer in the transaction that ctx belongs to, and reports whether it was there.
+// DropTimer removes a timer in the transaction that ctx belongs to, and reports whether it existed.
 func (s *timerStore) DropTimer(ctx context.Context, topic, key string) (bool, error) {
 	q, err := s.db.Within(ctx)
 	if err != nil {
@@ -64,8 +64,8 @@ func (s *timerStore) DropTimer(ctx context.Context, topic, key string) (bool, er
 	return n > 0, wrapError(err, "change timer")
 }
 
-// DueTimers returns up to limit timers that are due by a time, in the order in which they are, and when the first one after that time
-// is due, the zero time for none.
+// DueTimers returns up to limit timers that are due by a time, earliest first. next is the due time of the first timer after that
+// time, or zero.
 func (s *timerStore) DueTimers(ctx context.Context, by time.Time, limit int) (due []events.Timer, next time.Time, err error) {
 	var first sql.NullInt64
 	if due, err = readAll(ctx, s.db, selectDueTimers, scanTimer, by.UnixMicro(), limit); err == nil {
@@ -80,6 +80,7 @@ func (s *timerStore) DueTimers(ctx context.Context, by time.Time, limit int) (du
 	return due, next, nil
 }
 
+// scanTimer scans timerColumns.
 func scanTimer(r row, t *events.Timer) error {
 	var due int64
 	err := r.Scan(&t.ID, &t.Topic, &t.Key, &due, &t.Version, &t.Schema, &t.Data)
@@ -87,9 +88,9 @@ func scanTimer(r row, t *events.Timer) error {
 	return err
 }
 
-// Timers returns up to limit timers, the first due first, of all topics or keys where none is given.
+// Timers returns up to limit timers, earliest first. An empty topic or key matches all.
 func (s *timerStore) Timers(ctx context.Context, topic, key string, limit int) (timers []events.Timer, err error) {
-	if topic != "" && key != "" { // there is at most one, and a million others need not be read for it
+	if topic != "" && key != "" { // a lookup by primary key avoids a scan of all timers
 		timers, err = readAll(ctx, s.db, selectTimer, scanTimer, topic, key)
 	} else {
 		timers, err = readAll(ctx, s.db, selectMatchingTimers, scanTimer, topic, key, limit)
@@ -97,7 +98,7 @@ func (s *timerStore) Timers(ctx context.Context, topic, key string, limit int) (
 	return timers, wrapError(err, "read timers")
 }
 
-// CountTimers returns how many timers there are, most at the highest, and when the next is due.
+// CountTimers counts the timers up to limit, and returns the due time of the first.
 func (s *timerStore) CountTimers(ctx context.Context, limit int) (n int, next time.Time, err error) {
 	var due int64
 	err = s.db.Read(ctx, func(ctx context.Context, q statements) error {
@@ -109,7 +110,7 @@ func (s *timerStore) CountTimers(ctx context.Context, limit int) (n int, next ti
 	return n, fromMicros(due), nil
 }
 
-// MoveTimer gives a timer another time, or removes it where that is the zero time. It reports whether the timer was there.
+// MoveTimer changes a timer's due time, or removes the timer if due is zero. It reports whether the timer existed.
 func (s *timerStore) MoveTimer(ctx context.Context, topic, key string, due time.Time) (existed bool, err error) {
 	var n int64
 	err = s.db.Write(ctx, func(ctx context.Context, q statements) (err error) {
@@ -123,8 +124,8 @@ func (s *timerStore) MoveTimer(ctx context.Context, topic, key string, due time.
 	return n > 0, err
 }
 
-// Fire removes timers and runs fn for each, all in one transaction. One that was moved or dropped since it was read is passed over, and
-// one that was set again for the same time goes off with its new payload.
+// Fire removes timers and calls fn for each, all in one transaction. It skips a timer that was moved or dropped since it was read. If
+// a timer was set again for the same time, fn gets the new payload.
 func (s *timerStore) Fire(ctx context.Context, due []events.Timer, fn func(context.Context, events.Timer) error) error {
 	return s.db.Write(ctx, func(ctx context.Context, q statements) error {
 		for _, t := range due {

@@ -17,7 +17,7 @@ import (
 	"holon/transport/events"
 )
 
-// TestTimerSetAgainAsItFires sets a timer for the same time again after it was read as due. The last payload goes off.
+// TestTimerSetAgainAsItFires sets a timer for the same time again after it was read as due. The timer must fire with the last payload.
 func TestTimerSetAgainAsItFires(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, m module) {
 		at := time.Now().Add(-time.Second).Truncate(time.Microsecond)
@@ -42,7 +42,7 @@ func TestTimerSetAgainAsItFires(t *testing.T) {
 // countingSubscriber is a subscriber that counts, and cannot be corrected.
 var countingSubscriber = contract.Subscriber{Name: "billing.tallies", Topics: []contract.AnyTopic{changed}}
 
-// openCounting opens a firm whose billing counts the events of each key.
+// openCounting opens a modulePair in which billing counts the events of each key.
 func openCounting(t *testing.T, order, billing string) (*modulePair, *events.Admin) {
 	t.Helper()
 	f := openStores(t, order, billing)
@@ -67,7 +67,7 @@ func openCounting(t *testing.T, order, billing string) (*modulePair, *events.Adm
 	return f, office
 }
 
-// TestRestoredTimerHasOneEffect restores a module without its subscriber, from a backup with a timer that has gone off since.
+// TestRestoredTimerHasOneEffect restores a module without its subscriber, from a backup with a timer that has fired since.
 func TestRestoredTimerHasOneEffect(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

@@ -28,9 +28,9 @@ const (
 	ordersDays = 56 // the module's own rows
 )
 
-// TestYear has a module live for a year: each day it takes orders and announces them, its events are delivered, handled
-// and later forgotten, and old orders are deleted. Every quarter all orders go, and those of the next take their place.
-// What it takes of the disk and of memory after a month is what it takes after a year.
+// TestYear simulates a year of a module. Each day the module takes orders and publishes them, its events are delivered and handled,
+// and expired events and old orders are deleted. Every quarter all orders are replaced. The module must use no more disk and memory at
+// the end than early in the year.
 func TestYear(t *testing.T) {
 	testenv.Proof(t)
 	dir := t.TempDir()
@@ -49,7 +49,7 @@ func TestYear(t *testing.T) {
 		}
 		last = y.restart(t, dir)
 		t.Logf("month %2d: %s", (day+1)/monthDays, last)
-		if day+1 == 3*monthDays { // the first time that all is kept which ever is
+		if day+1 == 3*monthDays { // the first day on which the stored data has its full size
 			first = last
 		}
 	}
@@ -106,15 +106,15 @@ func (y *yearSimulation) day(t *testing.T, day int) {
 		oldest = day
 	}
 	before := fmt.Sprintf("%03d", max(oldest, 0))
-	for y.count(t, ctx, `SELECT EXISTS (SELECT 1 FROM orders WHERE id < $1)`, before) > 0 { // in pieces, as others wait
+	for y.count(t, ctx, `SELECT EXISTS (SELECT 1 FROM orders WHERE id < $1)`, before) > 0 { // in batches, because other writers wait
 		require.NoError(t, y.exec(ctx, `DELETE FROM orders WHERE id IN (SELECT id FROM orders WHERE id < $1 LIMIT 1000)`, before))
 	}
 }
 
-// orderWriters is how many take orders at once.
+// orderWriters is the number of goroutines that take orders.
 const orderWriters = 16
 
-// state is what a module takes at the end of a month.
+// state is a module's resource usage at the end of a month.
 type state struct {
 	file, journal, memory int64
 	start                 time.Duration
@@ -124,7 +124,7 @@ func (s state) String() string {
 	return fmt.Sprintf("file %d MiB, journal %d MiB, memory %d MiB, start in %s", s.file>>20, s.journal>>20, s.memory>>20, s.start)
 }
 
-// restart has a look at the module and starts it anew.
+// restart measures the module's resource usage, and restarts it.
 func (y *yearSimulation) restart(t *testing.T, dir string) state {
 	t.Helper()
 	stats := y.db.Stats()
@@ -137,7 +137,7 @@ func (y *yearSimulation) restart(t *testing.T, dir string) state {
 	return s
 }
 
-// resident is what this process has in memory, the database's own included, 0 where the system does not say.
+// resident returns the memory of this process, including SQLite's own, or 0 if the system does not report it.
 func resident(t *testing.T) int64 {
 	t.Helper()
 	text, err := os.ReadFile("/proc/self/statm")
