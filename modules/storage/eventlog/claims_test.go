@@ -30,7 +30,7 @@ func startReplica(t *testing.T, p storage.Params, s contract.Subscriber, h event
 	settings.Timeout = time.Second
 	in, err := events.NewConsumer(events.ConsumerParams{
 		Module: s.Module(), Declared: []contract.Subscriber{s}, Subscriptions: []events.Subscription{events.Subscribe(s, h)},
-		Inbox: m.Log, Source: local, Settings: settings, Log: slog.New(slog.DiscardHandler), Metrics: metrics,
+		Ports: m.Ports(), Source: local, Settings: settings, Log: slog.New(slog.DiscardHandler), Metrics: metrics,
 	})
 	require.NoError(t, err)
 	require.NoError(t, in.Start(t.Context()))

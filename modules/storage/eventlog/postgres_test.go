@@ -109,7 +109,7 @@ func openRelay(ctx context.Context, t require.TestingT, p storage.Params, to mes
 	metrics, err := events.NewMetrics(prometheus.NewRegistry())
 	require.NoError(t, err)
 	r.out, err = events.NewOutbox(events.OutboxParams{
-		Module: "order", Topics: []contract.AnyTopic{wasCounted}, Store: r.Log, Publisher: to, Metrics: metrics,
+		Module: "order", Topics: []contract.AnyTopic{wasCounted}, Ports: r.Ports(), Publisher: to, Metrics: metrics,
 		Subscribers: []contract.Subscriber{{Name: counter, Topics: []contract.AnyTopic{wasCounted}}},
 		Settings:    events.Settings{Timeout: time.Second, Keep: time.Hour, MaxBacklog: 1_000_000}, Free: r.db.Free,
 		Log: slog.New(slog.DiscardHandler),

@@ -71,7 +71,7 @@ func (f *modulePair) startOutbox(t *testing.T, p message.Publisher) {
 	t.Helper()
 	var err error
 	f.box, err = events.NewOutbox(events.OutboxParams{
-		Module: "order", Topics: []contract.AnyTopic{changed}, Subscribers: []contract.Subscriber{bills}, Store: f.order.Log,
+		Module: "order", Topics: []contract.AnyTopic{changed}, Subscribers: []contract.Subscriber{bills}, Ports: f.order.Ports(),
 		Publisher: p, Settings: events.DefaultSettings(), Free: func() (int64, error) { return 1 << 40, nil },
 		Log: slog.New(slog.DiscardHandler), Metrics: f.metrics,
 	})
@@ -93,7 +93,7 @@ func (f *modulePair) startConsumer(t *testing.T) {
 	t.Helper()
 	var err error
 	f.in, err = events.NewConsumer(events.ConsumerParams{
-		Module: "billing", Declared: []contract.Subscriber{bills}, Inbox: f.billing.Log, Source: f.local, Settings: events.DefaultSettings(),
+		Module: "billing", Declared: []contract.Subscriber{bills}, Ports: f.billing.Ports(), Source: f.local, Settings: events.DefaultSettings(),
 		Log: slog.New(slog.DiscardHandler), Metrics: f.metrics,
 		Subscriptions: []events.Subscription{events.Subscribe(bills, events.On(changed, f.billing.upsertPart), events.Forget(f.billing.forget))},
 	})

@@ -53,7 +53,7 @@ func (n *restartingNode) startOrder(t *testing.T) {
 	settings.Retry = nil // an attempt that counts parks its event
 	var err error
 	n.box, err = events.NewOutbox(events.OutboxParams{
-		Module: "order", Topics: []contract.AnyTopic{changed}, Subscribers: []contract.Subscriber{bills}, Store: n.order.Log,
+		Module: "order", Topics: []contract.AnyTopic{changed}, Subscribers: []contract.Subscriber{bills}, Ports: n.order.Ports(),
 		Publisher: events.NewDirect(n.local, nil), Settings: settings, Free: func() (int64, error) { return 1 << 40, nil },
 		Log: slog.New(slog.DiscardHandler), Metrics: n.metrics, Clock: n.clock, Boot: n.boot,
 	})
@@ -81,7 +81,7 @@ func (n *restartingNode) startBilling(t *testing.T) {
 		return billing.forget(ctx, keys)
 	}
 	in, err := events.NewConsumer(events.ConsumerParams{
-		Module: "billing", Declared: []contract.Subscriber{bills}, Inbox: billing.Log, Source: n.local, Settings: events.DefaultSettings(),
+		Module: "billing", Declared: []contract.Subscriber{bills}, Ports: billing.Ports(), Source: n.local, Settings: events.DefaultSettings(),
 		Log: slog.New(slog.DiscardHandler), Metrics: n.metrics, Clock: n.clock,
 		Subscriptions: []events.Subscription{events.Subscribe(bills, events.On(changed, count), events.Forget(forget))},
 	})

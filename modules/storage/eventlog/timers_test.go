@@ -52,12 +52,12 @@ func openCounting(t *testing.T, order, billing string) (*modulePair, *events.Adm
 	var err error
 	subscribers, log := []contract.Subscriber{countingSubscriber}, slog.New(slog.DiscardHandler)
 	f.in, err = events.NewConsumer(events.ConsumerParams{
-		Module: "billing", Declared: subscribers, Inbox: f.billing.Log, Source: f.local, Settings: events.DefaultSettings(), Log: log,
+		Module: "billing", Declared: subscribers, Ports: f.billing.Ports(), Source: f.local, Settings: events.DefaultSettings(), Log: log,
 		Metrics: f.metrics, Subscriptions: []events.Subscription{events.Subscribe(countingSubscriber, events.On(changed, count))},
 	})
 	require.NoError(t, err)
 	f.box, err = events.NewOutbox(events.OutboxParams{
-		Module: "order", Topics: []contract.AnyTopic{changed}, Subscribers: subscribers, Store: f.order.Log, Publisher: f.local,
+		Module: "order", Topics: []contract.AnyTopic{changed}, Subscribers: subscribers, Ports: f.order.Ports(), Publisher: f.local,
 		Settings: events.DefaultSettings(), Free: f.order.db.Free, Log: log, Metrics: f.metrics,
 	})
 	require.NoError(t, err)
