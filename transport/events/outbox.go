@@ -161,7 +161,7 @@ func validateTopic(module string, info contract.TopicInfo) error {
 	case info.Schema < 1:
 		return fmt.Errorf("topic %q has schema %d, but schemas start at 1", info.Name, info.Schema)
 	}
-	return contract.Plain(info.Name+" event", info.Event)
+	return contract.ValidatePlain(info.Name+" event", info.Event)
 }
 
 // addSubscribers adds the subscribers that listen to this module to its topics, and to the relay's configuration.
