@@ -216,3 +216,41 @@ func TestAnOutletBacksOffFromAReceiverThatTakesNothing(t *testing.T) {
 		require.Zero(t, h.countOpen(t), "the outage has not lowered the rate")
 	})
 }
+
+// slowReceiver is a Publisher that takes a second for each Publish, and records how many messages it has had at once.
+type slowReceiver struct {
+	message.Publisher
+	mu                        sync.Mutex
+	inFlight, peak, delivered int
+}
+
+func (r *slowReceiver) Publish(_ string, messages ...*message.Message) error {
+	r.mu.Lock()
+	r.inFlight += len(messages)
+	r.peak = max(r.peak, r.inFlight)
+	r.mu.Unlock()
+	<-time.After(time.Second)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.inFlight, r.delivered = r.inFlight-len(messages), r.delivered+len(messages)
+	return nil
+}
+
+func TestAnOutletKeepsItsConcurrency(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h, r := newFixture(t), &slowReceiver{}
+		p := h.outboxParams()
+		p.Publisher, p.Outlets = r, map[string]int{"outlet.far": 100}
+		p.Subscribers = []contract.Subscriber{{Name: "outlet.far", Topics: []contract.AnyTopic{sold}, Concurrency: 2}}
+		var err error
+		h.outbox, err = events.NewOutbox(p)
+		require.NoError(t, err)
+		h.sellEach(t, 10, 1, 1)
+		h.startOutbox(t)
+		advance(time.Minute)
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		require.Equal(t, 10, r.delivered)
+		require.Equal(t, 2, r.peak)
+	})
+}

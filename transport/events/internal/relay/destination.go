@@ -12,8 +12,8 @@ import (
 	"holon/transport/events/internal/model"
 )
 
-// destination adapts the delivery loop to a kind of subscriber. plainDestination is an ordinary subscriber. jobSpreader and outlet embed it,
-// and override the methods in which they differ.
+// destination adapts the delivery loop to a kind of subscriber. plainDestination is an ordinary subscriber. jobSpreader embeds it, and
+// overrides the methods in which it differs. An outlet wraps either of the two.
 type destination interface {
 	// allowance returns how many first attempts and retries may be sent now, or for how long nothing may. The caller holds queue.mu.
 	allowance(now time.Time) (maxNew, maxRetries int, pause time.Duration)

@@ -22,7 +22,8 @@ const (
 // outlet is the destination for a subscriber outside the program, such as a broker. It may be unavailable for days, and must not stop the
 // module. So its deliveries do not count towards Settings.MaxBacklog. They have a limit of their own, beyond which the oldest are dropped.
 type outlet struct {
-	plainDestination
+	// destination is a plainDestination, or a jobSpreader if the outlet declares a Timeout or a Concurrency.
+	destination
 	cfg          *Config
 	name         string
 	maxBacklog   int
@@ -42,9 +43,10 @@ type outlet struct {
 	mustCatchUp bool
 }
 
-func newOutlet(cfg *Config, name string, maxBacklog int, q *queue, reader reader, rec *recorder) *outlet {
+func newOutlet(base destination, maxBacklog int, rec *recorder) *outlet {
+	cfg, name := rec.cfg, rec.subscriber
 	return &outlet{
-		cfg: cfg, name: name, maxBacklog: maxBacklog, queue: q, reader: reader, recorder: rec, mustCatchUp: cfg.Store.Shared,
+		destination: base, cfg: cfg, name: name, maxBacklog: maxBacklog, queue: rec.queue, reader: rec.reader, recorder: rec, mustCatchUp: cfg.Store.Shared,
 		droppedTotal: cfg.DroppedCounter(strings.TrimPrefix(name, outletPrefix)),
 		replicasLog:  model.NewOutage(cfg.Log, "all replicas have an outlet now", "subscriber", name),
 		overflowLog:  new(model.Outage), trimLog: new(model.Outage), rateLog: new(model.Outage),
@@ -55,28 +57,35 @@ func (o *outlet) allowance(now time.Time) (maxNew, maxRetries int, pause time.Du
 	if o.mustCatchUp {
 		return 0, 0, RecheckInterval
 	}
-	return o.throttle.allowance(), o.throttle.allowance(), o.throttle.nextAt.Sub(now)
+	maxNew, maxRetries, _ = o.destination.allowance(now)
+	return min(maxNew, o.throttle.allowance()), min(maxRetries, o.throttle.allowance()), o.throttle.nextAt.Sub(now)
 }
 
 func (o *outlet) reserve(now time.Time, batch, retries []*queuedDelivery) {
 	o.throttle.spend(now, len(batch)+len(retries))
+	o.destination.reserve(now, batch, retries)
 }
 
-// sendContext ends outletStopGrace after the relay, so that a broker which hangs cannot block a stop.
-func (*outlet) sendContext(relayCtx context.Context, _ string) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancel(context.WithoutCancel(relayCtx))
+// sendContext ends at most outletStopGrace after the relay, so that a broker which hangs cannot block a stop.
+func (o *outlet) sendContext(relayCtx context.Context, instance string) (context.Context, context.CancelFunc) {
+	ctx, endSend := o.destination.sendContext(relayCtx, instance)
+	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(relayCtx, func() { time.AfterFunc(outletStopGrace, cancel) })
-	return ctx, func() { stop(); cancel() }
+	return ctx, func() { stop(); cancel(); endSend() }
 }
 
-// observe updates the throttle.
+func (o *outlet) observe(relayCtx context.Context, a attempt) nextAction {
+	if a.err == nil {
+		o.adjustRate(relayCtx, a)
+	}
+	return o.destination.observe(relayCtx, a)
+}
+
+// adjustRate updates the throttle with the results of a Publish.
 //
 // Each delivery lowers the rate only once. If it is refused again while others pass, the limit may concern only that event, which then
 // backs off by itself. A receiver that accepts nothing is down rather than slow: the queue backs off, and the rate is kept for later.
-func (o *outlet) observe(ctx context.Context, a attempt) nextAction {
-	if a.err != nil {
-		return recordResults
-	}
+func (o *outlet) adjustRate(ctx context.Context, a attempt) {
 	o.queue.mu.Lock()
 	accepted := len(a.sent)
 	var firstLimited *queuedDelivery
@@ -98,7 +107,6 @@ func (o *outlet) observe(ctx context.Context, a attempt) nextAction {
 	if lowered && o.rateLog.Failed(refusal) {
 		o.cfg.Log.WarnContext(ctx, "an outlet slows down, because its receiver limits the rate", "subscriber", o.name, "err", refusal)
 	}
-	return recordResults
 }
 
 // resetsBackoff is true, because a receiver that accepts events between its refusals is up, and a growing backoff would starve it.

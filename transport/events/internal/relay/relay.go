@@ -102,11 +102,12 @@ func (r *Relay) addSubscriber(s contract.Subscriber, lim limits) {
 		estimatesBacklog: !isOutlet && !cfg.Store.Shared,
 	}
 	var dest destination = plainDestination{}
-	if isOutlet {
-		r.outlets[s.Name] = newOutlet(cfg, s.Name, maxBacklog, q, reader, rec)
-		dest = r.outlets[s.Name]
-	} else if n := model.ConcurrencyOf(s); n > 0 {
+	if n := model.ConcurrencyOf(s); n > 0 {
 		dest, lim = newJobSpreader(q, func() []string { return cfg.Instances(s.Name) }, n), jobLimits(n)
+	}
+	if isOutlet {
+		r.outlets[s.Name] = newOutlet(dest, maxBacklog, rec)
+		dest = r.outlets[s.Name]
 	}
 	r.coordinator.watchReplicas(s.Name, dest)
 	pub := newGuardedPublisher(cfg, s.Name, &r.sends, &r.draining)
