@@ -2,6 +2,7 @@ package events_test
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 
 	"github.com/ThreeDotsLabs/watermill/message"
@@ -114,7 +115,39 @@ func TestPartialInboxResponds(t *testing.T) {
 				}
 				require.NotEmpty(t, resp.Run)
 				require.Equal(t, events.ReconcileResponse{Run: resp.Run, Known: h.sales(t)[0].ID}, resp)
+
+				_, err = h.local.Ask(t.Context(), s.Name, events.ReconcileRequest{Forget: []string{"a"}})
+				require.NoError(t, err)
+				corrected, err := h.local.Ask(t.Context(), s.Name, events.ReconcileRequest{})
+				require.NoError(t, err)
+				require.Equal(t, resp.Run, corrected.Run, "a correction causes no second comparison")
 			})
 		})
 	}
+}
+
+// listingSubscriber is a Publisher whose subscriber can list its handled events. It counts the requests for that list.
+type listingSubscriber struct {
+	events.Publisher
+	requests, listRequests atomic.Int32
+}
+
+func (s *listingSubscriber) Ask(_ context.Context, _ string, req events.ReconcileRequest) (events.ReconcileResponse, error) {
+	s.requests.Add(1)
+	if req.HandledAfter != nil {
+		s.listRequests.Add(1)
+	}
+	return events.ReconcileResponse{Run: "first", Lists: true}, nil
+}
+
+func TestLogWithoutCheckpointsRequestsNoList(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newFixture(t)
+		s := &listingSubscriber{Publisher: h.local}
+		h.log, h.publisher = struct{ events.Store }{h.shop}, s
+		h.run(t)
+		advance(relay.RecheckInterval)
+		require.Positive(t, s.requests.Load())
+		require.Zero(t, s.listRequests.Load())
+	})
 }

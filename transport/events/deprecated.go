@@ -16,6 +16,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/events/internal/bus"
 	"holon/transport/events/internal/model"
+	"holon/transport/events/internal/reconcile"
 	"holon/transport/rpc"
 )
 
@@ -286,8 +287,11 @@ func adaptOutboxParams(p OutboxParams) (*Ports, Publisher) {
 		timerCounter: optional[timerCounter](p.Store, stub{}, nil),
 		skipper:      optional[skipper](p.Store, stub{}, nil),
 		trimmer:      optional[trimmer](p.Store, stub{}, nil),
-		Checkpointed: checkpointsOf(p.Store, stub{}),
+		Checkpointed: checkpointsOf(p.Store, nil),
 		lastAppender: optional[lastAppender](p.Store, earlyAppender{p.Store}, nil),
+	}
+	if s.Checkpointed == nil {
+		s.Checkpointed, publisher.Inquired = stub{}, withoutLists{publisher.Inquired}
 	}
 	if s.ComparedLog == nil {
 		s.ComparedLog, publisher.Inquired = stub{}, stub{} // without a response, the relay never compares
@@ -323,6 +327,9 @@ func adaptConsumerParams(p ConsumerParams) (*Ports, model.AttachFunc) {
 		rewinder:      optional[rewinder](p.Inbox, stub{}, nil),
 	}
 	s.shared = s.JobInbox.Shared() || optional[SharedLog](p.Inbox, stub{}, nil).Shared()
+	if _, rewinds := p.Inbox.(rewinder); !rewinds {
+		s.Checkpointed = withoutCorrections{s.Checkpointed}
+	}
 	canCompare := s.ComparedInbox != nil
 	if !canCompare {
 		s.ComparedInbox, s.Checkpointed = stub{}, stub{}
@@ -466,9 +473,27 @@ func (stub) Epoch(context.Context) (string, error)                              
 func (stub) SetCheckpoint(context.Context, string, string, string) error           { return nil }
 func (stub) Handled(context.Context, string, string, int) ([]string, error)        { return nil, nil }
 func (stub) Unknown(context.Context, []string) ([]string, error)                   { return nil, nil }
+func (stub) Checkpoint(context.Context, string) (string, error)                    { return "", nil }
 
-// Checkpoint returns an id above all others, so that a comparison begins at the inbox's checkpoint.
-func (stub) Checkpoint(context.Context, string) (string, error) { return "~", nil }
+// withoutLists hides that a subscriber can list its handled events, because a log without checkpoints cannot check such a list.
+type withoutLists struct{ Inquired }
+
+func (p withoutLists) Ask(ctx context.Context, subscriber string, req ReconcileRequest) (ReconcileResponse, error) {
+	resp, err := p.Inquired.Ask(ctx, subscriber, req)
+	resp.Lists = false
+	return resp, err
+}
+
+// withoutCorrections records no corrections in an inbox that cannot rewind. A correction then leaves the inbox's run unchanged, and
+// causes no second comparison.
+type withoutCorrections struct{ Checkpointed }
+
+func (c withoutCorrections) SetCheckpoint(ctx context.Context, name, event, epoch string) error {
+	if strings.HasPrefix(name, reconcile.CorrectionPrefix) {
+		return nil
+	}
+	return c.Checkpointed.SetCheckpoint(ctx, name, event, epoch)
+}
 
 // memoryCheckpoints keeps the checkpoints of an inbox that cannot store them. Only Handled goes to the embedded inbox.
 type memoryCheckpoints struct {

@@ -18,6 +18,8 @@ const (
 	// CurrentStatePrefix begins the replay id of a message that carries the current state of a key. Its receipt names no key, because it
 	// would be found in a gap again. The inbox does not take such a receipt as proof that its event was handled.
 	CurrentStatePrefix = "as-is-"
+	// CorrectionPrefix begins the name of a correction checkpoint.
+	CorrectionPrefix = "corrected "
 	// pageSize limits the keys or events in one request or response.
 	pageSize = 500
 	// readSize is how many delivered events are read at once. It is large because each read scans all open deliveries.
@@ -30,7 +32,7 @@ const (
 // correction checkpoint is an id with the time of the subscriber's last correction.
 func logCheckpoint(subscriber string) string        { return "log " + subscriber }
 func inboxCheckpoint(subscriber string) string      { return "inbox " + subscriber }
-func correctionCheckpoint(subscriber string) string { return "corrected " + subscriber }
+func correctionCheckpoint(subscriber string) string { return CorrectionPrefix + subscriber }
 
 // errCannotList occurs if the subscriber's nodes run two releases, and a request reaches the earlier one.
 var errCannotList = errors.New("a node of the subscriber is of an earlier release, and does not list what it has handled")
