@@ -8,6 +8,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/transport/contract"
+	"holon/transport/events/internal/bus"
 	"holon/transport/events/internal/consumer"
 )
 
@@ -42,7 +43,10 @@ type ConsumerParams struct {
 
 // NewConsumer validates the subscriptions against the declared subscribers, and returns their consumer.
 func NewConsumer(p ConsumerParams) (*Consumer, error) {
-	inbox, attach := adaptConsumerParams(p)
+	inbox, attach := p.Ports, bus.AttachFuncOf(p.Source)
+	if inbox == nil || attach == nil {
+		inbox, attach = adaptConsumerParams(p)
+	}
 	subscriptions := make([]consumer.Subscription, len(p.Subscriptions))
 	for i, s := range p.Subscriptions {
 		subscriptions[i] = consumer.Subscription{Subscriber: s.Subscriber, Handlers: s.handlers}

@@ -152,7 +152,8 @@ func (w Watcher) Hear(ctx context.Context, e *Event) error { return w.Call(ctx, 
 func (a *Admin) Counted() []ModuleBacklog { return a.LastBacklog() }
 
 // The rest of this file supports programs whose store, publisher, source or transport implements only some of the methods that holon's own
-// do. The constructors pass their arguments through the adapt functions, which fill in the missing methods. No other code checks for them.
+// do. The constructors pass only such arguments through the adapt functions, which fill in the missing methods. A node of holon runs none
+// of this code.
 
 // Deprecated: Implement all of [Publisher].
 type Asked interface {
@@ -352,11 +353,8 @@ func adaptConsumerParams(p ConsumerParams) (*Ports, model.AttachFunc) {
 	}
 }
 
-// adaptTransport completes a transport. It returns nil for nil.
+// adaptTransport completes a transport.
 func adaptTransport(t Transport) bus.FullTransport {
-	if t == nil {
-		return nil
-	}
 	return struct {
 		Transport
 		InstanceTransport

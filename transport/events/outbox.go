@@ -110,7 +110,11 @@ func (t *topic) afterCommit(e *Event) func([]Delivery) {
 
 // NewOutbox validates the topics against the subscribers, and returns an outbox. It accepts events at once, and delivers them after Start.
 func NewOutbox(p OutboxParams) (*Outbox, error) {
-	store, publisher := adaptOutboxParams(p)
+	store := p.Ports
+	publisher, isFullPublisher := p.Publisher.(Publisher)
+	if store == nil || !isFullPublisher {
+		store, publisher = adaptOutboxParams(p)
+	}
 	o := &Outbox{
 		module: p.Module, store: store, settings: p.Settings, log: p.Log, metrics: p.Metrics, clock: cmp.Or(p.Clock, NewClock(p.Log)),
 		topics: make(map[string]*topic), appendEvent: store.Log.Append, refusedTotal: p.Metrics.refusedTotal.WithLabelValues(p.Module),

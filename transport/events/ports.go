@@ -153,7 +153,13 @@ func NewLocal() *Local { return bus.NewLocal() }
 
 // NewDirect returns a Direct that reaches other nodes through t, or only this process if t is nil. Unless t is an InstanceTransport, jobs are
 // not divided among instances. Unless it is a FirstTransport, events for a node of release 0.1 wait for that node's upgrade.
-func NewDirect(local *Local, t Transport) *Direct { return bus.NewDirect(local, adaptTransport(t)) }
+func NewDirect(local *Local, t Transport) *Direct {
+	full, isFull := t.(bus.FullTransport)
+	if t != nil && !isFull {
+		full = adaptTransport(t)
+	}
+	return bus.NewDirect(local, full)
+}
 
 // NewTransport returns the Transport of a node. remote is nil on a node without a cluster. subscribers are those of every module of the program.
 func NewTransport(d *rpc.Dispatcher, remote *rpc.Remote, subscribers []contract.Subscriber) Transport {
