@@ -18,15 +18,18 @@ import (
 // Admin serves an operator's commands and queries for all outboxes of a node. It is holon's machinery.
 type Admin struct {
 	outboxes    []*Outbox
-	subscribers []contract.Subscriber
+	subscribers map[string]contract.Subscriber
 }
 
 // NewAdmin returns an Admin for these outboxes. They may be running, and may belong to other Admins too. subscribers are those of
 // every module of the program.
 func NewAdmin(outboxes []*Outbox, subscribers []contract.Subscriber) *Admin {
-	outboxes = slices.Clone(outboxes)
-	slices.SortFunc(outboxes, func(a, b *Outbox) int { return strings.Compare(a.module, b.module) })
-	return &Admin{outboxes: outboxes, subscribers: subscribers}
+	a := &Admin{outboxes: slices.Clone(outboxes), subscribers: make(map[string]contract.Subscriber)}
+	slices.SortFunc(a.outboxes, func(x, y *Outbox) int { return strings.Compare(x.module, y.module) })
+	for _, s := range subscribers {
+		a.subscribers[s.Name] = s
+	}
+	return a
 }
 
 // ModuleBacklog is the backlog of one subscriber in one module's log.
@@ -171,20 +174,19 @@ func (a *Admin) Drop(ctx context.Context, f Filter) (int, error) {
 // Replay creates a new delivery to the filter's subscriber for each matching event, and returns their number and the replay's id. It
 // fails with Invalid if the filter names no subscriber, and with Conflict "replay_forbidden" if the subscriber is not Replayable.
 func (a *Admin) Replay(ctx context.Context, f Filter) (n int, replay string, err error) {
-	at := slices.IndexFunc(a.subscribers, func(s contract.Subscriber) bool { return s.Name == f.Subscriber })
+	s, known := a.subscribers[f.Subscriber]
 	switch {
 	case f.Subscriber == "":
 		return 0, "", status.New(status.Invalid, "", "a replay is for one subscriber, and none is named")
-	case at < 0:
+	case !known:
 		return 0, "", a.unknownSubscriberError(f.Subscriber)
-	case !a.subscribers[at].Replayable:
+	case !s.Replayable:
 		return 0, "", status.New(status.Conflict, "replay_forbidden",
 			"subscriber %s forbids replays: its effects would happen again", f.Subscriber)
-	}
-	replay = model.NewID()
-	if f.Topic != "" && !slices.ContainsFunc(a.subscribers[at].Topics, func(t contract.AnyTopic) bool { return t.Info().Name == f.Topic }) {
+	case f.Topic != "" && !slices.ContainsFunc(s.Topics, func(t contract.AnyTopic) bool { return t.Info().Name == f.Topic }):
 		return 0, "", status.New(status.Invalid, "", "subscriber %s does not listen to topic %s", f.Subscriber, f.Topic)
 	}
+	replay = model.NewID()
 	n, err = a.changeEach(ctx, f, func(o *Outbox) (int, error) { return o.Replay(ctx, f.Subscriber, replay, f) })
 	return n, replay, err
 }
@@ -211,7 +213,7 @@ func (a *Admin) validateFilter(ctx context.Context, f Filter) error {
 	if f.State != "" && !slices.Contains(States(), f.State) {
 		return status.New(status.Invalid, "", "state must be waiting, retrying, parked or delivered, not %q", f.State)
 	}
-	if f.Subscriber != "" && !a.hasSubscriber(f.Subscriber) {
+	if _, known := a.subscribers[f.Subscriber]; f.Subscriber != "" && !known {
 		backlog, err := a.Backlog(ctx)
 		if err != nil {
 			return err
@@ -235,16 +237,8 @@ func (a *Admin) validateFilter(ctx context.Context, f Filter) error {
 	return nil
 }
 
-func (a *Admin) hasSubscriber(subscriber string) bool {
-	return slices.ContainsFunc(a.subscribers, func(s contract.Subscriber) bool { return s.Name == subscriber })
-}
-
 func (a *Admin) unknownSubscriberError(name string) error {
-	var names []string
-	for _, s := range a.subscribers {
-		names = append(names, s.Name)
-	}
-	slices.Sort(names)
+	names := slices.Sorted(maps.Keys(a.subscribers))
 	return status.New(status.Invalid, "", "unknown subscriber %q; the subscribers are %s", name, strings.Join(names, ", "))
 }
 

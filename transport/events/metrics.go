@@ -42,41 +42,37 @@ type Metrics struct {
 
 // NewMetrics creates the metrics and registers them with r.
 func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
+	counter := func(name, help string, labels ...string) *prometheus.CounterVec {
+		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
+	}
+	histogram := func(name, help string, buckets []float64) *prometheus.HistogramVec {
+		return prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets}, []string{"subscriber"})
+	}
+	gauge := func(name, help string, labels ...string) *prometheus.Desc {
+		return prometheus.NewDesc(name, help, labels, nil)
+	}
 	m := &Metrics{
 		outboxes: make(map[string]*Outbox), jobSlots: make(map[string]chan struct{}), delivered: make(map[[2]string]*atomic.Uint64),
-		publishedTotal: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "holon_events_announced_total", Help: "Events committed to a module's log, by topic."}, []string{"topic"}),
-		refusedTotal: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "holon_events_refused_total",
-			Help: "Business writes refused because the backlog is full or the disk is low, by module.",
-		}, []string{"module"}),
-		droppedTotal: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "holon_outlet_dropped_total", Help: "Deliveries dropped because an outlet had more than its max_backlog, by outlet and module.",
-		}, []string{"outlet", "module"}),
-		outcomes: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "holon_event_deliveries_total",
-			Help: "Hand-overs of events, by subscriber and outcome (delivered, retried, parked, postponed, unreachable).",
-		}, []string{"subscriber", "outcome"}),
-		lag: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "holon_event_lag_seconds", Help: "Time from announcing an event until its batch was answered, by subscriber; replays apart.", Buckets: lagBuckets,
-		}, []string{"subscriber"}),
-		handlingTime: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "holon_event_handling_seconds", Help: "Time a subscriber took for an event, with its commit, by subscriber.",
-			Buckets: handleBuckets,
-		}, []string{"subscriber"}),
-		backlog: prometheus.NewDesc("holon_event_backlog", "Deliveries that wait or are retried, by module and subscriber.",
-			[]string{"module", "subscriber"}, nil),
-		parked: prometheus.NewDesc("holon_event_parked", "Deliveries that are parked as dead letters, by module and subscriber.",
-			[]string{"module", "subscriber"}, nil),
-		backlogAge: prometheus.NewDesc("holon_event_backlog_age_seconds", "Age of the oldest event that waits or is retried, by module and subscriber.",
-			[]string{"module", "subscriber"}, nil),
+
+		publishedTotal: counter("holon_events_announced_total", "Events committed to a module's log, by topic.", "topic"),
+		refusedTotal:   counter("holon_events_refused_total", "Business writes refused because the backlog is full or the disk is low, by module.", "module"),
+		droppedTotal: counter("holon_outlet_dropped_total",
+			"Deliveries dropped because an outlet had more than its max_backlog, by outlet and module.", "outlet", "module"),
+		outcomes: counter("holon_event_deliveries_total",
+			"Hand-overs of events, by subscriber and outcome (delivered, retried, parked, postponed, unreachable).", "subscriber", "outcome"),
+
+		lag:          histogram("holon_event_lag_seconds", "Time from announcing an event until its batch was answered, by subscriber; replays apart.", lagBuckets),
+		handlingTime: histogram("holon_event_handling_seconds", "Time a subscriber took for an event, with its commit, by subscriber.", handleBuckets),
+
+		backlog: gauge("holon_event_backlog", "Deliveries that wait or are retried, by module and subscriber.", "module", "subscriber"),
+		parked:  gauge("holon_event_parked", "Deliveries that are parked as dead letters, by module and subscriber.", "module", "subscriber"),
+		backlogAge: gauge("holon_event_backlog_age_seconds",
+			"Age of the oldest event that waits or is retried, by module and subscriber.", "module", "subscriber"),
+		paused: gauge("holon_event_line_resting",
+			"1 while events wait because the subscriber's side can take nothing, by module and subscriber.", "module", "subscriber"),
+		diskLow:  gauge("holon_disk_low", "1 while business writes are refused because the disk is low, by module.", "module"),
+		diskFree: gauge("holon_disk_free_bytes", "Free space of the disk below a module's store, as seen last.", "module"),
 	}
-	m.paused = prometheus.NewDesc("holon_event_line_resting",
-		"1 while events wait because the subscriber's side can take nothing, by module and subscriber.", []string{"module", "subscriber"}, nil)
-	m.diskLow = prometheus.NewDesc("holon_disk_low", "1 while business writes are refused because the disk is low, by module.",
-		[]string{"module"}, nil)
-	m.diskFree = prometheus.NewDesc("holon_disk_free_bytes", "Free space of the disk below a module's store, as seen last.",
-		[]string{"module"}, nil)
 	for _, c := range []prometheus.Collector{m.publishedTotal, m.refusedTotal, m.droppedTotal, m.outcomes, m.lag, m.handlingTime, m, capacity.Collector(m.capacityUses)} {
 		if err := r.Register(c); err != nil {
 			return nil, err

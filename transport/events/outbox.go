@@ -383,13 +383,7 @@ func (o *Outbox) Disk() DiskState {
 }
 
 // RelayStates returns the state of the deliveries to each subscriber, sorted by subscriber.
-func (o *Outbox) RelayStates() []RelayState {
-	states := []RelayState{}
-	for _, subscriber := range o.relay.Subscribers() {
-		states = append(states, o.relay.State(subscriber))
-	}
-	return states
-}
+func (o *Outbox) RelayStates() []RelayState { return o.relay.States() }
 
 // Retry makes the matching retrying and parked deliveries due at once, resets their attempts, and returns their number.
 func (o *Outbox) Retry(ctx context.Context, f Filter) (int, error) {

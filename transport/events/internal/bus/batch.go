@@ -72,7 +72,7 @@ type (
 // isLegacyFormat reports whether a batch or a response is an array, which is CBOR's major type 4.
 func isLegacyFormat(raw []byte) bool { return len(raw) > 0 && raw[0]>>5 == 4 }
 
-func encodeBatch(messages []*message.Message) ([]byte, error) {
+func newBatch(messages []*message.Message) batchRequest {
 	b := batchRequest{batchHeader: batchHeader{Format: batchFormatVersion}, Messages: make([]wireMessage, len(messages))}
 	if len(messages) > 0 {
 		b.Release = messages[0].Metadata[model.AttrRelease]
@@ -80,19 +80,15 @@ func encodeBatch(messages []*message.Message) ([]byte, error) {
 	for i, m := range messages {
 		b.Messages[i] = wireMessage{ID: m.UUID, Metadata: m.Metadata, Payload: m.Payload}
 	}
-	return cbor.Marshal(b)
+	return b
 }
 
-func encodeReconcileRequest(req model.ReconcileRequest) ([]byte, error) {
-	return cbor.Marshal(batchRequest{batchHeader: batchHeader{Format: batchFormatVersion}, Messages: []wireMessage{}, Reconcile: &req})
-}
-
-func encodeLegacyBatch(messages []*message.Message) ([]byte, error) {
-	encoded := make([]legacyMessage, len(messages))
+func newLegacyBatch(messages []*message.Message) []legacyMessage {
+	batch := make([]legacyMessage, len(messages))
 	for i, m := range messages {
-		encoded[i] = legacyMessage{ID: m.UUID, Metadata: m.Metadata, Payload: m.Payload}
+		batch[i] = legacyMessage{ID: m.UUID, Metadata: m.Metadata, Payload: m.Payload}
 	}
-	return cbor.Marshal(encoded)
+	return batch
 }
 
 // decodeBatch decodes the messages and the reconcile request of a batch in either format.

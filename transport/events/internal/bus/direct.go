@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/fxamacker/cbor/v2"
 
 	"holon/transport/events/internal/model"
 	"holon/transport/status"
@@ -123,11 +124,7 @@ func batchLength(messages []*message.Message) int {
 
 // sendBatch sends one batch to another node, and returns the result of each message.
 func (d *Direct) sendBatch(topic string, messages []*message.Message) ([]error, error) {
-	raw, err := encodeBatch(messages)
-	if err != nil {
-		return nil, fmt.Errorf("encode a batch for %s: %w", topic, err)
-	}
-	resp, err := roundTrip(messages[0].Context(), topic, raw, d.sendToInstance)
+	resp, err := roundTrip(messages[0].Context(), topic, newBatch(messages), d.sendToInstance)
 	if errors.Is(err, ErrFirstRelease) {
 		return sendLegacyBatch(topic, messages, d.transport)
 	}
@@ -137,10 +134,14 @@ func (d *Direct) sendBatch(topic string, messages []*message.Message) ([]error, 
 	return resultErrors(topic, resp, len(messages))
 }
 
-// roundTrip sends an encoded batch and decodes the response.
-func roundTrip(ctx context.Context, topic string, raw []byte,
+// roundTrip encodes a batch of either format, sends it, and decodes the response.
+func roundTrip(ctx context.Context, topic string, batch any,
 	send func(context.Context, string, []byte, func([]byte) error) error,
 ) (resp batchResponse, err error) {
+	raw, err := cbor.Marshal(batch)
+	if err != nil {
+		return resp, fmt.Errorf("encode a batch for %s: %w", topic, err)
+	}
 	err = send(ctx, topic, raw, func(raw []byte) (err error) {
 		resp, err = decodeResponse(raw)
 		return err
@@ -271,11 +272,7 @@ func sendLegacyBatch(topic string, messages []*message.Message, transport FirstT
 	if len(sent) == 0 {
 		return errs, nil
 	}
-	raw, err := encodeLegacyBatch(sent)
-	if err != nil {
-		return nil, fmt.Errorf("encode a batch for %s: %w", topic, err)
-	}
-	resp, err := roundTrip(sent[0].Context(), topic, raw, transport.CarryFirst)
+	resp, err := roundTrip(sent[0].Context(), topic, newLegacyBatch(sent), transport.CarryFirst)
 	if err != nil {
 		return nil, err
 	}
@@ -293,17 +290,11 @@ func (d *Direct) Since(ctx context.Context, subscriber string) (map[string]time.
 	if d.transport == nil || !errors.Is(err, ErrNobody) {
 		return since, err
 	}
-	raw, err := encodeBatch(nil)
-	if err != nil {
-		return nil, err
-	}
-	resp, err := roundTrip(ctx, subscriber, raw, d.transport.Carry)
+	resp, err := roundTrip(ctx, subscriber, newBatch(nil), d.transport.Carry)
 	if errors.Is(err, ErrFirstRelease) {
 		// Release 0.1 cannot report the times. If the node has the subscriber, every node of that release knew it too, so no delivery
 		// is missing.
-		if raw, err = encodeLegacyBatch(nil); err == nil {
-			_, err = roundTrip(ctx, subscriber, raw, d.transport.CarryFirst)
-		}
+		_, err = roundTrip(ctx, subscriber, newLegacyBatch(nil), d.transport.CarryFirst)
 	}
 	since = make(map[string]time.Time, len(resp.ListeningFor))
 	for topic, us := range resp.ListeningFor {
@@ -319,11 +310,9 @@ func (d *Direct) Ask(ctx context.Context, subscriber string, req model.Reconcile
 	if d.transport == nil || !errors.Is(err, ErrNobody) {
 		return r, err
 	}
-	raw, err := encodeReconcileRequest(req)
-	if err != nil {
-		return model.ReconcileResponse{}, err
-	}
-	resp, err := roundTrip(ctx, subscriber, raw, d.transport.Carry)
+	batch := newBatch(nil)
+	batch.Reconcile = &req
+	resp, err := roundTrip(ctx, subscriber, batch, d.transport.Carry)
 	switch {
 	case errors.Is(err, ErrFirstRelease):
 		return model.ReconcileResponse{}, nil

@@ -184,11 +184,7 @@ func logAttrs(subscriber string, e *model.Event) []any {
 // dispatch runs the handler of the event's topic, in one transaction with the receipt. A panic of the handler counts as a failed
 // attempt.
 func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay string, attrs message.Metadata) (ran bool, err error) {
-	defer func() {
-		if r := recover(); r != nil {
-			err = panicError(r)
-		}
-	}()
+	defer recoverPanic(&err)
 	handler, err := h.handlerFor(e, attrs[model.AttrRelease])
 	if err != nil {
 		return false, err
@@ -333,7 +329,9 @@ func validateForget(s contract.Subscriber, hasForget bool) error {
 	return nil
 }
 
-// panicError converts a recovered panic into an error that counts as an attempt. Call it in the deferred function, so that the stack is right.
-func panicError(value any) error {
-	return status.Wrap(fmt.Errorf("panic: %v\n%s", value, debug.Stack()))
+// recoverPanic converts a panic into an error that counts as an attempt. It must be deferred directly.
+func recoverPanic(err *error) {
+	if value := recover(); value != nil {
+		*err = status.Wrap(fmt.Errorf("panic: %v\n%s", value, debug.Stack()))
+	}
 }

@@ -160,9 +160,6 @@ func (jr *jobRunner) run(ctx context.Context, j *job, r model.Receipt, e *model.
 	defer cancel(nil)
 	defer context.AfterFunc(jr.work.stopping, func() { cancel(errStopping) })()
 	defer func() {
-		if p := recover(); p != nil {
-			j.err = panicError(p)
-		}
 		if j.err != nil && !errors.Is(j.err, errJobRunning) && j.waiters.Load() == 0 {
 			time.AfterFunc(jobErrorRetention, func() { jr.remove(r, j) })
 		} else {
@@ -170,6 +167,7 @@ func (jr *jobRunner) run(ctx context.Context, j *job, r model.Receipt, e *model.
 		}
 		close(j.done)
 	}()
+	defer recoverPanic(&j.err)
 	handled := jr.finishedMeanwhile(ctx, r)
 	if jr.slots != nil && !handled {
 		if j.err = jr.acquireSlot(ctx, j); j.err != nil {

@@ -102,11 +102,7 @@ func (jr *jobRunner) runWithMiddleware(ctx context.Context, j *job, r model.Rece
 
 // runChain runs the middleware and returns its error. It converts a panic into an error.
 func runChain(middleware message.HandlerFunc, m *message.Message) (err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = panicError(p)
-		}
-	}()
+	defer recoverPanic(&err)
 	produced, err := middleware(m)
 	return cmp.Or(err, unsupportedUseError(m, produced))
 }

@@ -56,7 +56,7 @@ type pendingEffect struct {
 func newEffectWriter(cfg *Config) *effectWriter {
 	return &effectWriter{
 		inbox: cfg.Store.Inbox, sizer: newBatchSizer(cfg.Store.Shared),
-		watchdog: watchdog{timeout: cfg.Settings.Timeout, log: cfg.Log, stuck: make(map[model.Receipt]bool)},
+		watchdog: watchdog{timeout: cfg.Settings.Timeout, log: cfg.Log},
 	}
 }
 
@@ -220,9 +220,8 @@ func (w *effectWriter) startBatches() {
 type watchdog struct {
 	timeout time.Duration
 	log     *slog.Logger
-
-	mu    sync.Mutex
-	stuck map[model.Receipt]bool
+	// stuck has the receipts of those handlers as its keys.
+	stuck sync.Map
 }
 
 // run runs a handler with a context that is canceled at the timeout, and reports whether that happened. The context stays valid if the
@@ -230,7 +229,7 @@ type watchdog struct {
 func (w *watchdog) run(ctx context.Context, r model.Receipt, handle func(context.Context) error) (timedOut bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	timer := time.AfterFunc(w.timeout, func() {
-		w.setStuck(r, true)
+		w.stuck.Store(r, true)
 		w.log.ErrorContext(ctx, "an event handler holds its transaction for longer than delivery.timeout, and writes of the module wait for it",
 			"subscriber", r.Subscriber, "event", r.Event, "limit", w.timeout,
 			"hint", "holon events drop "+r.Event+" --subscriber "+r.Subscriber+"; if the handler does not return, restart this node with HOLON_DELIVERY_PARK="+r.Event)
@@ -239,37 +238,23 @@ func (w *watchdog) run(ctx context.Context, r model.Receipt, handle func(context
 	defer func() {
 		if timedOut = !timer.Stop(); timedOut {
 			<-ctx.Done()
-			w.setStuck(r, false)
+			w.stuck.Delete(r)
 		}
 	}()
 	return false, handle(ctx)
 }
 
-func (w *watchdog) setStuck(r model.Receipt, stuck bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if stuck {
-		w.stuck[r] = true
-	} else {
-		delete(w.stuck, r)
-	}
-}
-
 // anyStuck returns the receipt of any handler that is stuck.
 func (w *watchdog) anyStuck() (r model.Receipt, found bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for r := range w.stuck {
-		return r, true
+	for key := range w.stuck.Range {
+		return key.(model.Receipt), true
 	}
 	return r, false
 }
 
 // stuckError returns an error if the handler of this event is stuck, and otherwise nil.
 func (w *watchdog) stuckError(r model.Receipt) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if !w.stuck[r] {
+	if _, stuck := w.stuck.Load(r); !stuck {
 		return nil
 	}
 	return w.timeoutError(errors.New("it ignores its context, and has not returned"))

@@ -32,8 +32,6 @@ type destination interface {
 	// onPostponed reports an attempt that makes the queue back off, and onDelivered reports a success.
 	onPostponed(a attempt)
 	onDelivered(d *queuedDelivery)
-	// setReplicas reports how many of the module's replicas have this subscriber. It returns true if sending waits for the others.
-	setReplicas(having, all int) (waits bool)
 	// needsCatchUp reports whether the loop must create missing deliveries before it sends again.
 	needsCatchUp() bool
 	// catchesUpOnEveryNode reports whether the periodic catch-up runs on this node even if it is not the subscriber's leader.
@@ -74,7 +72,6 @@ func (plainDestination) observe(context.Context, attempt) nextAction { return re
 func (plainDestination) resetsBackoff() bool                         { return false }
 func (plainDestination) onPostponed(attempt)                         {}
 func (plainDestination) onDelivered(*queuedDelivery)                 {}
-func (plainDestination) setReplicas(_, _ int) bool                   { return false }
 func (plainDestination) needsCatchUp() bool                          { return false }
 func (plainDestination) catchesUpOnEveryNode() bool                  { return false }
 func (plainDestination) describe(*RelayState)                        {}

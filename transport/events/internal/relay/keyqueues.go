@@ -145,26 +145,21 @@ func (q *keyQueues) requeue(d *queuedDelivery, due time.Time) {
 // places.
 func (q *keyQueues) resetAttempts(retried map[int64]bool) (ids map[int64]bool) {
 	ids = make(map[int64]bool, q.size)
-	reset := make(map[*queuedDelivery]bool)
 	for _, queue := range q.byKey {
 		for _, d := range queue {
 			ids[d.ID] = true
 			if retried[d.ID] {
-				reset[d] = true
-				d.Attempts = 0
+				d.Attempts, d.Due = 0, time.Time{}
 			}
 		}
 	}
 	q.scheduled = slices.DeleteFunc(q.scheduled, func(d *queuedDelivery) bool {
-		if reset[d] {
+		if retried[d.ID] {
 			q.firstAttempts.regular = append(q.firstAttempts.regular, d)
 		}
-		return reset[d]
+		return retried[d.ID]
 	})
 	heap.Init(&q.scheduled)
-	for d := range reset {
-		d.Due = time.Time{}
-	}
 	return ids
 }
 

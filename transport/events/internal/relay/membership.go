@@ -26,10 +26,8 @@ const (
 
 // coordinator decides which part of a module's work this node does. It is a singleNode or a membership.
 type coordinator interface {
-	// newReader returns the reader for a subscriber, and watchReplicas has its destination notified of the module's replicas. Both are
-	// called before run.
+	// newReader returns the reader for a subscriber. It is called before run.
 	newReader(base readerBase) reader
-	watchReplicas(subscriber string, dest destination)
 	// run keeps this node's part up to date until ctx ends.
 	run(ctx context.Context)
 	// The methods of Relay with the same names describe these.
@@ -46,11 +44,10 @@ func (singleNode) newReader(base readerBase) reader {
 	return &cursorReader{readerBase: base}
 }
 
-func (singleNode) watchReplicas(string, destination) {}
-func (singleNode) run(context.Context)               {}
-func (singleNode) isLeader() bool                    { return true }
-func (singleNode) readsInlet(string) bool            { return true }
-func (singleNode) uncountedWriters() int             { return 0 }
+func (singleNode) run(context.Context)    {}
+func (singleNode) isLeader() bool         { return true }
+func (singleNode) readsInlet(string) bool { return true }
+func (singleNode) uncountedWriters() int  { return 0 }
 
 // membership is the coordinator for PostgreSQL. It keeps this node's lease in the shared log, and computes its shards from all leases.
 //
@@ -62,9 +59,9 @@ type membership struct {
 	draining *atomic.Bool
 	// node names this run of the relay. It consists of an id, subscribers and inlets, separated by commas.
 	node string
-	// readers and destinations are indexed by subscriber.
-	readers      map[string]*pollReader
-	destinations map[string]destination
+	// readers and outlets are indexed by subscriber, and do not change once run has begun.
+	readers map[string]*pollReader
+	outlets map[string]*outlet
 	// revision is that of the last heartbeat, and nil before the first. Only the goroutine of run uses it.
 	revision *model.Revision
 	// leader is true while this node owns the first shard.
@@ -73,17 +70,13 @@ type membership struct {
 	nodes atomic.Pointer[[]string]
 }
 
-func newMembership(cfg *Config, draining *atomic.Bool) *membership {
-	return &membership{cfg: cfg, draining: draining, node: nodeName(cfg), readers: make(map[string]*pollReader), destinations: make(map[string]destination)}
+func newMembership(cfg *Config, draining *atomic.Bool, outlets map[string]*outlet) *membership {
+	return &membership{cfg: cfg, draining: draining, node: nodeName(cfg), readers: make(map[string]*pollReader), outlets: outlets}
 }
 
 func (m *membership) newReader(base readerBase) reader {
 	m.readers[base.subscriber] = &pollReader{readerBase: base, inMemory: make(map[deliveryKey]bool), separateKeys: make(map[string]bool)}
 	return m.readers[base.subscriber]
-}
-
-func (m *membership) watchReplicas(subscriber string, dest destination) {
-	m.destinations[subscriber] = dest
 }
 
 // run sends heartbeats. With each of them, and once between two, it learns whether other nodes have published events.
@@ -130,7 +123,7 @@ func (m *membership) applyHeartbeat(h model.Heartbeat) (hasShards bool) {
 	for subscriber, reader := range m.readers {
 		shards := shardsOf(m.node, subscriber, h.Nodes, owners)
 		having := nodesListing(h.Nodes, subscriber)
-		if nameHasEntry(m.node, subscriber) && m.destinations[subscriber].setReplicas(len(having), len(h.Nodes)) {
+		if o := m.outlets[subscriber]; o != nil && nameHasEntry(m.node, subscriber) && o.setReplicas(len(having), len(h.Nodes)) {
 			shards = shardsOf(m.node, subscriber, having, shardOwners(having)) // one of these nodes must still catch up and trim
 		}
 		reader.applyHeartbeat(h, shards, revised)

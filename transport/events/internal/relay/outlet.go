@@ -134,7 +134,7 @@ func (o *outlet) onDelivered(d *queuedDelivery) {
 }
 
 // setReplicas pauses the outlet while only some replicas have it. The others publish events without a delivery for it, and later events of
-// the same keys must not overtake those.
+// the same keys must not overtake those. having counts the replicas with the outlet. The result is true if the outlet is paused.
 func (o *outlet) setReplicas(having, all int) (waits bool) {
 	o.queue.mu.Lock()
 	if having == all {

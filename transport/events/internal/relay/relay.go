@@ -83,7 +83,7 @@ func New(cfg Config) *Relay {
 	r := &Relay{cfg: &cfg, subscribers: make(map[string]*subscriberRelay), outlets: make(map[string]*outlet), coordinator: singleNode{}}
 	engine := sqliteLimits
 	if cfg.Store.Shared {
-		engine, r.coordinator = postgresLimits, newMembership(r.cfg, &r.draining)
+		engine, r.coordinator = postgresLimits, newMembership(r.cfg, &r.draining, r.outlets)
 	}
 	r.results = newResultWriter(r.cfg, engine)
 	for _, s := range cfg.Subscribers {
@@ -109,7 +109,6 @@ func (r *Relay) addSubscriber(s contract.Subscriber, lim limits) {
 		r.outlets[s.Name] = newOutlet(dest, maxBacklog, rec)
 		dest = r.outlets[s.Name]
 	}
-	r.coordinator.watchReplicas(s.Name, dest)
 	pub := newGuardedPublisher(cfg, s.Name, &r.sends, &r.draining)
 	r.subscribers[s.Name] = newSubscriberRelay(s, lim, newSender(rec, dest, pub), r.Enqueue)
 }
@@ -251,8 +250,14 @@ func (r *Relay) UncountedWriters() int { return r.coordinator.uncountedWriters()
 // Subscribers returns the names of the subscribers, sorted.
 func (r *Relay) Subscribers() []string { return slices.Sorted(maps.Keys(r.subscribers)) }
 
-// State returns whether deliveries to one of the Subscribers are paused, and why.
-func (r *Relay) State(subscriber string) RelayState { return r.subscribers[subscriber].state() }
+// States returns for each of the Subscribers whether its deliveries are paused, and why.
+func (r *Relay) States() []RelayState {
+	states := []RelayState{}
+	for _, name := range r.Subscribers() {
+		states = append(states, r.subscribers[name].state())
+	}
+	return states
+}
 
 // Traffic returns the traffic of one of the Subscribers, given its last counted backlog.
 func (r *Relay) Traffic(counted model.Backlog) Traffic {
