@@ -40,7 +40,7 @@ func (s Setup) blockedSystem(t *testing.T, install func(sys *system, h *barrier)
 	sys.resetOutbox(t)
 	sys.run(t)
 	t.Cleanup(h.release)
-	sys.sell(t, sold, sale{"first", 1})
+	sys.sell(t, sold.Fact(sale{"first", 1}))
 	sys.awaitDelivered(t, waitTimeout)
 	h.armed.Store(true)
 	sys.sellMany(t, edgeKeys, edgeVersions)
@@ -55,7 +55,7 @@ func (sys *system) takeOver(t *testing.T, crashed *system, b *barrier, postings 
 	b.release()
 	crashed.stop()
 	require.Len(t, sys.postings(t), postings)
-	require.Equal(t, edgeSales, sys.countOpen(t))
+	require.Equal(t, edgeSales, sys.backlog(t).Open)
 	sys.runToCompletion(t)
 }
 
@@ -80,7 +80,7 @@ func (s Setup) beforeSend(t *testing.T) {
 	sys := newSystem(t, s)
 	sys.sellMany(t, edgeKeys, edgeVersions)
 	next := sys.crash(t)
-	require.Equal(t, edgeSales, next.countOpen(t))
+	require.Equal(t, edgeSales, next.backlog(t).Open)
 	next.runToCompletion(t)
 }
 
@@ -169,14 +169,13 @@ func (s Setup) whileParked(t *testing.T) {
 	survived := next.entries(t, events.Parked)
 	require.Equal(t, entries, survived)
 	next.run(t)
-	next.sell(t, sold, sale{"late", 1})
+	next.sell(t, sold.Fact(sale{"late", 1}))
 	next.awaitDelivered(t, waitTimeout)
 	require.Len(t, next.postings(t), 1, "what is parked stays so")
 	n, err := next.outboxes[0].Retry(t.Context(), events.Filter{State: events.Parked})
 	require.NoError(t, err)
 	require.Equal(t, edgeSales, n)
-	next.awaitDelivered(t, waitTimeout)
-	next.requireExactlyOnce(t)
+	next.awaitExactlyOnce(t)
 	if s.KeyOrder {
 		next.requireKeyOrder(t)
 	}

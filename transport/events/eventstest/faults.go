@@ -105,8 +105,7 @@ func (p faultyPublisher) Publish(topic string, messages ...*message.Message) err
 		case faultAckLost:
 			lost = append(lost, i)
 		case faultDuplicate:
-			duplicates = append(duplicates, m.Copy())
-			duplicates[len(duplicates)-1].SetContext(m.Context())
+			duplicates = append(duplicates, m.CopyWithContext())
 		default: // no fault, or one of the handler
 		}
 		sent, indexes = append(sent, m), append(indexes, i)

@@ -1,8 +1,6 @@
 package eventstest
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -77,13 +75,13 @@ func (m *machine) discard(sys *system) {
 }
 
 // draw returns random sales for one transaction, and plans their faults.
-func (m *machine) draw(r *rapid.T) (topics []contract.Topic[sale], sales []sale) {
+func (m *machine) draw(r *rapid.T) (facts []contract.Fact, sales []sale) {
 	versions := make(map[string]int64)
 	for range rapid.IntRange(1, 3).Draw(r, "sales") {
 		s := sale{Key: rapid.SampledFrom([]string{"a", "b", "c", "d"}).Draw(r, "key")}
 		versions[s.Key]++
 		s.Version = m.versions[s.Key] + versions[s.Key]
-		topics = append(topics, rapid.SampledFrom([]contract.Topic[sale]{sold, repaid}).Draw(r, "topic"))
+		facts = append(facts, rapid.SampledFrom([]contract.Topic[sale]{sold, repaid}).Draw(r, "topic").Fact(s))
 		sales = append(sales, s)
 		switch rapid.IntRange(0, 5).Draw(r, "luck") {
 		case 0:
@@ -93,24 +91,12 @@ func (m *machine) draw(r *rapid.T) (topics []contract.Topic[sale], sales []sale)
 			m.faults.set(s, rapid.SliceOfN(rapid.SampledFrom(allFaults()), 1, 3).Draw(r, "fates"))
 		}
 	}
-	return topics, sales
-}
-
-// publish publishes sales in one transaction, which ends with the given error.
-func (m *machine) publish(topics []contract.Topic[sale], sales []sale, end error) error {
-	return m.sys.shop.Update(m.t.Context(), func(ctx context.Context) error {
-		for i, s := range sales {
-			if err := m.sys.outboxes[0].Publish(ctx, topics[i].Fact(s)); err != nil {
-				return err
-			}
-		}
-		return end
-	})
+	return facts, sales
 }
 
 func (m *machine) sell(r *rapid.T) {
-	topics, sales := m.draw(r)
-	require.NoError(r, m.publish(topics, sales, nil))
+	facts, sales := m.draw(r)
+	require.NoError(r, m.sys.publish(m.t.Context(), nil, facts...))
 	for _, s := range sales {
 		m.versions[s.Key] = s.Version
 	}
@@ -118,9 +104,8 @@ func (m *machine) sell(r *rapid.T) {
 }
 
 func (m *machine) sellAndRollBack(r *rapid.T) {
-	undone := errors.New("undone")
-	topics, sales := m.draw(r)
-	require.ErrorIs(r, m.publish(topics, sales, undone), undone)
+	facts, _ := m.draw(r)
+	require.ErrorIs(r, m.sys.publish(m.t.Context(), errRollBack, facts...), errRollBack)
 }
 
 func (m *machine) wait(r *rapid.T) {
@@ -185,17 +170,11 @@ func (m *machine) drain(r *rapid.T) {
 		m.sys.startConsumer(m.t)
 	}
 	for pause := time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
-		backlog, err := m.sys.shop.Backlog(m.t.Context())
-		require.NoError(r, err)
-		open, parked := 0, 0
-		for _, b := range backlog {
-			open, parked = open+b.Open, parked+b.Parked
-		}
-		switch {
-		case parked > 0:
+		switch backlog := m.sys.backlog(r); {
+		case backlog.Parked > 0:
 			_, err := m.sys.outboxes[0].Retry(m.t.Context(), events.Filter{State: events.Parked})
 			require.NoError(r, err)
-		case open == 0:
+		case backlog.Open == 0:
 			return
 		}
 		<-time.After(pause)

@@ -35,10 +35,9 @@ func (s Setup) singleEffect(t *testing.T) {
 	t.Parallel()
 	sys := newSystem(t, s)
 	sys.run(t)
-	sys.sell(t, sold, sale{"a", 1}, sale{"b", 1})
-	sys.sell(t, repaid, sale{"a", 2})
-	sys.awaitDelivered(t, waitTimeout)
-	sys.requireExactlyOnce(t)
+	sys.sell(t, sold.Fact(sale{"a", 1}), sold.Fact(sale{"b", 1}))
+	sys.sell(t, repaid.Fact(sale{"a", 2}))
+	sys.awaitExactlyOnce(t)
 	sys.requireKeyOrder(t)
 	for _, p := range sys.postings(t) {
 		require.NotEmpty(t, p.Cause)
@@ -49,10 +48,9 @@ func (s Setup) rolledBack(t *testing.T) {
 	t.Parallel()
 	sys := newSystem(t, s)
 	sys.run(t)
-	sys.sellAndRollBack(t, sale{"a", 1})
-	sys.sell(t, sold, sale{"b", 1})
-	sys.awaitDelivered(t, waitTimeout)
-	sys.requireExactlyOnce(t)
+	require.ErrorIs(t, sys.publish(t.Context(), errRollBack, sold.Fact(sale{"a", 1})), errRollBack)
+	sys.sell(t, sold.Fact(sale{"b", 1}))
+	sys.awaitExactlyOnce(t)
 	require.Len(t, sys.postings(t), 1)
 }
 
@@ -60,17 +58,12 @@ func (s Setup) rolledBack(t *testing.T) {
 type triplePublisher struct{ message.Publisher }
 
 func (p triplePublisher) Publish(topic string, messages ...*message.Message) error {
-	copies := func() []*message.Message {
-		out := make([]*message.Message, len(messages))
-		for i, m := range messages {
-			out[i] = m.Copy()
-			out[i].SetContext(m.Context())
-		}
-		return out
-	}
 	var others sync.WaitGroup
 	for range 2 {
-		again := copies() // copied before the originals are published, because the router changes those
+		var again []*message.Message
+		for _, m := range messages { // copied before the originals are published, because the router changes those
+			again = append(again, m.CopyWithContext())
+		}
 		others.Go(func() { _ = p.Publisher.Publish(topic, again...) })
 	}
 	err := p.Publisher.Publish(topic, messages...)
@@ -86,8 +79,7 @@ func (s Setup) duplicates(t *testing.T) {
 	sys.addOutbox(t)
 	sys.run(t)
 	sys.sellMany(t, 50, 4)
-	sys.awaitDelivered(t, waitTimeout)
-	sys.requireExactlyOnce(t)
+	sys.awaitExactlyOnce(t)
 }
 
 // keyOrder rejects a third of the attempts at random, and requires every key to stay in order.
@@ -107,7 +99,7 @@ func (s Setup) keyOrder(t *testing.T, keys, versions int) {
 	sys.run(t)
 	sys.sellMany(t, keys, versions)
 	sys.awaitDelivered(t, 5*waitTimeout)
-	sys.requireExactlyOnce(t)
+	sys.awaitExactlyOnce(t)
 	if s.KeyOrder {
 		sys.requireKeyOrder(t)
 	}
@@ -128,9 +120,9 @@ func (s Setup) poison(t *testing.T, others int) {
 		return errors.New("this one cannot be handled")
 	}
 	sys.run(t)
-	sys.sell(t, sold, sale{"poison", 1})
+	sys.sell(t, sold.Fact(sale{"poison", 1}))
 	sys.sellMany(t, max(others/10, 1), 10)
-	sys.sell(t, sold, sale{"poison", 2})
+	sys.sell(t, sold.Fact(sale{"poison", 2}))
 	sys.awaitDelivered(t, waitTimeout)
 	sys.logLag(t)
 
@@ -149,8 +141,7 @@ func (s Setup) poison(t *testing.T, others int) {
 	n, err := sys.outboxes[0].Retry(t.Context(), events.Filter{State: events.Parked})
 	require.NoError(t, err)
 	require.Equal(t, 2, n)
-	sys.awaitDelivered(t, waitTimeout)
-	sys.requireExactlyOnce(t)
+	sys.awaitExactlyOnce(t)
 	n, err = sys.outboxes[0].Retry(t.Context(), events.Filter{State: events.Parked})
 	require.NoError(t, err)
 	require.Zero(t, n)
@@ -162,8 +153,7 @@ func (s Setup) lateSubscriber(t *testing.T) {
 	sys.startOutboxes(t)
 	sys.sellMany(t, 20, 3)
 	sys.startConsumer(t)
-	sys.awaitDelivered(t, waitTimeout)
-	sys.requireExactlyOnce(t)
+	sys.awaitExactlyOnce(t)
 	sys.requireKeyOrder(t)
 	require.Empty(t, sys.entries(t, events.Parked), "who is away has refused nothing")
 }
@@ -172,8 +162,8 @@ func (s Setup) replay(t *testing.T) {
 	t.Parallel()
 	sys := newSystem(t, s)
 	sys.run(t)
-	sys.sell(t, sold, sale{"a", 1}, sale{"b", 1})
-	sys.sell(t, repaid, sale{"a", 2})
+	sys.sell(t, sold.Fact(sale{"a", 1}), sold.Fact(sale{"b", 1}))
+	sys.sell(t, repaid.Fact(sale{"a", 2}))
 	sys.awaitDelivered(t, waitTimeout)
 	for round := 1; round <= 2; round++ {
 		n, err := sys.outboxes[0].Replay(t.Context(), ledger.Name, fmt.Sprint("replay-", round), events.Filter{Key: "a"})
@@ -206,19 +196,15 @@ func (s Setup) drop(t *testing.T) {
 		return nil
 	}
 	sys.run(t)
-	sys.sell(t, sold, sale{"a", 1}, sale{"b", 1})
-	sys.sell(t, repaid, sale{"a", 2})
+	sys.sell(t, sold.Fact(sale{"a", 1}), sold.Fact(sale{"b", 1}))
+	sys.sell(t, repaid.Fact(sale{"a", 2}))
 	require.Eventually(t, func() bool { return len(sys.entries(t, events.Retrying)) == 2 }, waitTimeout, time.Millisecond)
 	n, err := sys.outboxes[0].Drop(t.Context(), events.Filter{Key: "a", State: events.Retrying})
 	require.NoError(t, err)
 	require.Equal(t, 1, n)
-	require.Eventually(t, func() bool { return len(sys.postings(t)) == 1 }, waitTimeout, time.Millisecond, "its key goes on")
+	sys.awaitPostings(t, 1) // the key continues
 	require.EqualValues(t, 2, sys.postings(t)[0].Version)
-	require.Eventually(t, func() bool {
-		backlog, err := sys.shop.Backlog(t.Context())
-		require.NoError(t, err)
-		return len(backlog) == 1 && backlog[0].Open == 1 // the finished delivery is saved a little later
-	}, waitTimeout, time.Millisecond)
+	require.Eventually(t, func() bool { return sys.backlog(t).Open == 1 }, waitTimeout, time.Millisecond, "the finished delivery is saved")
 	n, err = sys.outboxes[0].Drop(t.Context(), events.Filter{})
 	require.NoError(t, err)
 	require.Equal(t, 1, n)
@@ -239,8 +225,7 @@ func (s Setup) unavailableSubscriber(t *testing.T) {
 		return nil
 	}
 	sys.run(t)
-	sys.sell(t, sold, sale{"a", 1})
-	sys.awaitDelivered(t, waitTimeout)
-	sys.requireExactlyOnce(t)
+	sys.sell(t, sold.Fact(sale{"a", 1}))
+	sys.awaitExactlyOnce(t)
 	require.Empty(t, sys.entries(t, events.Parked))
 }

@@ -1,6 +1,7 @@
 package eventstest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -170,17 +171,25 @@ func (sys *system) stop() {
 	}
 }
 
-// sell publishes sales in one transaction.
-func (sys *system) sell(t *testing.T, topic contract.Topic[sale], sales ...sale) {
-	t.Helper()
-	require.NoError(t, sys.shop.Update(t.Context(), func(ctx context.Context) error {
-		for _, s := range sales {
-			if err := sys.outboxes[0].Publish(ctx, topic.Fact(s)); err != nil {
+// publish publishes facts in one transaction, which ends with the error end.
+func (sys *system) publish(ctx context.Context, end error, facts ...contract.Fact) error {
+	return sys.shop.Update(ctx, func(ctx context.Context) error {
+		for _, f := range facts {
+			if err := sys.outboxes[0].Publish(ctx, f); err != nil {
 				return err
 			}
 		}
-		return nil
-	}))
+		return end
+	})
+}
+
+// errRollBack makes publish roll its transaction back.
+var errRollBack = errors.New("the test rolls the transaction back")
+
+// sell publishes facts in one transaction, and commits it.
+func (sys *system) sell(t *testing.T, facts ...contract.Fact) {
+	t.Helper()
+	require.NoError(t, sys.publish(t.Context(), nil, facts...))
 }
 
 // sellMany publishes the given number of versions of each key, from several goroutines and on alternating topics.
@@ -196,10 +205,7 @@ func (sys *system) sellMany(t *testing.T, keys, versions int) {
 					if v%2 == 0 {
 						topic = repaid
 					}
-					err := sys.shop.Update(t.Context(), func(ctx context.Context) error {
-						return sys.outboxes[0].Publish(ctx, topic.Fact(sale{Key: key(k), Version: v}))
-					})
-					if err != nil {
+					if err := sys.publish(t.Context(), nil, topic.Fact(sale{Key: key(k), Version: v})); err != nil {
 						t.Error(err)
 						return
 					}
@@ -229,12 +235,16 @@ type tester interface {
 	Context() context.Context
 }
 
-// postings returns till's ledger in the order in which it was written.
-func (sys *system) postings(t tester) []events.Event {
+// postings returns till's ledger, and sales returns shop's log.
+func (sys *system) postings(t tester) []events.Event { return readLog(t, sys.till) }
+func (sys *system) sales(t tester) []events.Event    { return readLog(t, sys.shop) }
+
+// readLog returns the events of a log in the order in which they were written.
+func readLog(t tester, log events.Log) []events.Event {
 	t.Helper()
 	var all []events.Event
 	for after := "0"; ; {
-		page, err := sys.till.Tail(t.Context(), after, 1000)
+		page, err := log.Tail(t.Context(), after, 1000)
 		require.NoError(t, err)
 		if len(page) == 0 {
 			return all
@@ -252,16 +262,10 @@ func (sys *system) entries(t *testing.T, state events.State) []events.Entry {
 	return entries
 }
 
-// sales returns shop's log.
-func (sys *system) sales(t tester) []events.Event {
+// awaitExactlyOnce waits until shop has no open delivery. It then requires exactly one posting for each sale in the log, and no others.
+func (sys *system) awaitExactlyOnce(t *testing.T) {
 	t.Helper()
-	shop := system{till: sys.shop}
-	return shop.postings(t)
-}
-
-// requireExactlyOnce requires exactly one posting for each sale in the log, and no others.
-func (sys *system) requireExactlyOnce(t *testing.T) {
-	t.Helper()
+	sys.awaitDelivered(t, waitTimeout)
 	times := make(map[string]int)
 	for _, p := range sys.postings(t) {
 		times[p.Cause]++
@@ -300,36 +304,23 @@ func (sys *system) logLag(t *testing.T) {
 	}
 }
 
-// sellAndRollBack publishes a sale in a transaction that is rolled back.
-func (sys *system) sellAndRollBack(t *testing.T, s sale) {
-	t.Helper()
-	undone := errors.New("undone")
-	require.ErrorIs(t, sys.shop.Update(t.Context(), func(ctx context.Context) error {
-		require.NoError(t, sys.outboxes[0].Publish(ctx, sold.Fact(s)))
-		return undone
-	}), undone)
-}
-
 // runToCompletion runs the system after a crash, and requires every sale to have its effect.
 func (sys *system) runToCompletion(t *testing.T) {
 	t.Helper()
 	sys.run(t)
-	sys.awaitDelivered(t, waitTimeout)
-	sys.requireExactlyOnce(t)
+	sys.awaitExactlyOnce(t)
 	if sys.setup.KeyOrder {
 		sys.requireKeyOrder(t)
 	}
 }
 
-// countOpen counts shop's open deliveries.
-func (sys *system) countOpen(t *testing.T) (n int) {
+// backlog counts shop's open and parked deliveries to its one subscriber.
+func (sys *system) backlog(t tester) events.Backlog {
 	t.Helper()
 	backlog, err := sys.shop.Backlog(t.Context())
 	require.NoError(t, err)
-	for _, b := range backlog {
-		n += b.Open
-	}
-	return n
+	require.LessOrEqual(t, len(backlog), 1)
+	return cmp.Or(backlog...)
 }
 
 // awaitPostings waits until till has n postings.
