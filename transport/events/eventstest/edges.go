@@ -32,7 +32,8 @@ const (
 	edgeSales    = edgeKeys * edgeVersions
 )
 
-// blockedSystem returns a running system in which one sale is done, and the others are blocked at a barrier. put installs the barrier.
+// blockedSystem returns a running system in which one sale is done, and the others are blocked at a barrier. install puts the barrier in
+// place.
 func (s Setup) blockedSystem(t *testing.T, install func(sys *system, h *barrier)) (sys *system, h *barrier) {
 	t.Helper()
 	sys, h = newSystem(t, s), newBarrier()

@@ -51,7 +51,7 @@ type system struct {
 	writeLock *sync.RWMutex
 	// handlerErr returns the error of till's handler for a sale. It may be nil.
 	handlerErr func(sale) error
-	// These wrap shop's publisher and shop's log. They may be nil.
+	// wrapPublisher and wrapLog wrap shop's publisher and shop's log. They may be nil.
 	wrapPublisher func(message.Publisher) message.Publisher
 	wrapLog       func(events.Log) events.Log
 

@@ -91,9 +91,8 @@ func newLegacyBatch(messages []*message.Message) []legacyMessage {
 	return batch
 }
 
-// decodeBatch decodes the messages and the reconcile request of a batch in either format.
-// A batch of a later version fails with Unavailable, so that the sender repeats it until
-// this node is upgraded.
+// decodeBatch decodes the messages and the reconcile request of a batch in either format. A batch of a later version fails with
+// Unavailable, so that the sender repeats it until this node is upgraded.
 func decodeBatch(raw []byte) (_ []*message.Message, _ *model.ReconcileRequest, err error) {
 	var b batchRequest
 	if isLegacyFormat(raw) {

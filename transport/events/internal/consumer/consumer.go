@@ -28,7 +28,7 @@ import (
 
 // Config is what a Consumer needs. The consumer and its parts only read it.
 type Config struct {
-	// The fields of events.ConsumerParams with the same names describe these.
+	// events.ConsumerParams documents the fields from Module to Tracer. Store is its field Ports.
 	Module, Release string
 	Store           *model.Ports
 	Middleware      []message.HandlerMiddleware
@@ -47,7 +47,8 @@ type Config struct {
 type Metrics interface {
 	// HandlingTime returns a subscriber's histogram, which is created on first use.
 	HandlingTime(subscriber string) func() prometheus.Observer
-	// ShowJobSlots reports the use of a subscriber's job slots until HideJobSlots. With replace it takes the place of an earlier consumer's.
+	// ShowJobSlots reports the use of a subscriber's job slots until HideJobSlots is called. If the slots of an earlier consumer are
+	// still reported, they are replaced only if replace is true.
 	ShowJobSlots(subscriber string, slots chan struct{}, replace bool)
 	HideJobSlots(subscriber string, slots chan struct{})
 }
@@ -119,7 +120,8 @@ func New(cfg Config, declared []contract.Subscriber, subscriptions []Subscriptio
 	return c, errors.Join(errs...)
 }
 
-// SetStopTimeout sets how long Stop waits for handlers. It is for tests, and is not a method because package events exports all methods.
+// SetStopTimeout sets how long Stop waits for handlers. It is for tests. It is not a method, because the alias events.Consumer would make a
+// method public.
 func SetStopTimeout(c *Consumer, d time.Duration) { c.stopTimeout = d }
 
 // Module returns the name of the module.

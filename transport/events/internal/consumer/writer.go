@@ -72,10 +72,11 @@ func (w *effectWriter) runOnce(ctx context.Context, r model.Receipt, handle func
 		p.runs, p.lastDuration = p.runs+1, time.Since(began)
 		return p.handlerErr
 	}}
+	// While a handler is stuck, other effects run alone instead of queuing behind it, because PostgreSQL has further connections for them.
 	err := errRunAlone
 	if _, stuck := w.watchdog.anyStuck(); !stuck {
 		err = w.runInBatch(ctx, p)
-	} else if err := w.watchdog.stuckError(r); err != nil { // other effects bypass the queue of a stuck handler, because PostgreSQL has more connections
+	} else if err := w.watchdog.stuckError(r); err != nil {
 		return false, err
 	}
 	if errors.Is(err, errRunAlone) && (!p.timedOut || p.handlerErr == nil) {

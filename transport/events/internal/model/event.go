@@ -24,7 +24,8 @@ import (
 
 // Event is a fact in its envelope, as it is stored and sent.
 type Event struct {
-	// ID is a UUIDv7. The ids of one log ascend in the order of commits, even if the clock is set back.
+	// ID is a UUIDv7. On SQLite the ids of one log ascend in the order of commits, even if the clock is set back. On PostgreSQL,
+	// concurrent transactions may commit in another order.
 	ID    string `json:"id"`
 	Topic string `json:"topic"`
 	// Key identifies the thing that the event is about, and Version is that thing's version after the event.
@@ -52,7 +53,7 @@ func (e *Event) Module() string {
 
 // Delivery is an event on its way to one subscriber.
 type Delivery struct {
-	// ID ascends within a log, in the order of commits.
+	// ID ascends within a log. Only on SQLite is that also the order of commits.
 	ID         int64
 	EventID    string
 	Key        string

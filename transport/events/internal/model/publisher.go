@@ -31,7 +31,8 @@ type Publisher interface {
 }
 
 // ReconcileRequest is a request from a publishing node to a subscriber, during the reconciliation after a restore. Every field is
-// optional. An empty request returns only the state of the inbox.
+// optional. An empty request returns only the state of the inbox. The subscriber executes Forget before it answers Gaps and Events, and
+// answers neither of them in a request with Unhear.
 type ReconcileRequest struct {
 	// Compared is the run with which the log was last compared. If that is still the current run, the log has every event that the
 	// subscriber has handled so far.

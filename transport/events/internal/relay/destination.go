@@ -15,7 +15,7 @@ import (
 // destination adapts the delivery loop to a kind of subscriber. plainDestination is an ordinary subscriber. jobSpreader embeds it, and
 // overrides the methods in which it differs. An outlet wraps either of the two.
 type destination interface {
-	// allowance returns how many first attempts and retries may be sent now, or for how long nothing may. The caller holds queue.mu.
+	// allowance returns how many first attempts and retries may be sent now. While pause is above 0, nothing may be sent. The caller holds queue.mu.
 	allowance(now time.Time) (maxNew, maxRetries int, pause time.Duration)
 	// reserve accounts for deliveries that are about to be sent, and may set their instance. The caller holds queue.mu.
 	reserve(now time.Time, batch, retries []*queuedDelivery)

@@ -30,7 +30,7 @@ type coordinator interface {
 	newReader(base readerBase) reader
 	// run keeps this node's part up to date until ctx ends.
 	run(ctx context.Context)
-	// The methods of Relay with the same names describe these.
+	// Relay.IsLeader, Relay.ReadsInlet and Relay.UncountedWriters document these three.
 	isLeader() bool
 	readsInlet(inlet string) bool
 	uncountedWriters() int

@@ -36,7 +36,7 @@ type pollReader struct {
 	// shards are those that this node delivers to the subscriber. revision is the log's revision when the queue was filled.
 	shards   []int64
 	revision model.Revision
-	// lastID and horizon are those of model.Heartbeat.
+	// floor is the id up to which every open delivery has been read. lastID and horizon are the latest values of model.Heartbeat.
 	floor, lastID, horizon int64
 	// inMemory has the queued deliveries, and the finished ones whose results are not saved yet. The value is true for a stale delivery,
 	// which was read before the last reset: its id may be another delivery's by now, and its result may be ignored. If a poll finds it again,

@@ -1,13 +1,11 @@
 // Package relay delivers the events of one module's log to their subscribers. It is holon's machinery; events.Outbox owns one [Relay].
 //
-// A Relay has one subscriberRelay for each subscriber (subscriber.go). That is a loop which moves deliveries through these parts:
+// A Relay has one subscriberRelay for each subscriber (subscriber.go). That is a loop which moves deliveries through these parts, in order:
 //
-//		reader → queue → sender → recorder → resultWriter
-//
-//	  - The reader (reader.go) brings open deliveries from the log into the queue: cursorReader on SQLite, pollReader (poll.go) on PostgreSQL.
-//	  - The queue (queue.go) keeps the deliveries of each key in order, and backs off while the subscriber accepts nothing.
-//	  - The sender (sender.go) publishes a batch and interprets the response.
-//	  - The recorder (results.go) decides whether a delivery is done, retried or parked, and the resultWriter saves that in the log.
+//   - The reader (reader.go) brings open deliveries from the log into the queue: cursorReader on SQLite, pollReader (poll.go) on PostgreSQL.
+//   - The queue (queue.go) keeps the deliveries of each key in order, and backs off while the subscriber accepts nothing.
+//   - The sender (sender.go) publishes a batch and interprets the response.
+//   - The recorder (results.go) decides whether a delivery is done, retried or parked, and the resultWriter saves that in the log.
 //
 // The destination (destination.go) adapts the loop to the kind of subscriber: plainDestination, jobSpreader, or outlet (outlet.go). The
 // coordinator (membership.go) decides which part of the log this node delivers: singleNode on SQLite, membership on PostgreSQL.
@@ -16,7 +14,7 @@
 //
 // queue.mu guards a subscriber's queue, its queued deliveries, and the mutable fields of its reader and its destination. It is never held
 // during a call of the store or of Publish. The locks of the resultWriter, of a model.Outage and of Relay.sends may be taken while it is
-// held, never the other way round.
+// held, never the other way round. Config.Instances is also called while it is held.
 package relay
 
 import (
@@ -38,17 +36,17 @@ import (
 
 // Config is what a Relay needs. The relay and its parts only read it.
 type Config struct {
-	// Module, Release, Boot, Outlets and Inlets are those of events.OutboxParams.
+	// events.OutboxParams documents Module, Release, Boot, Outlets and Inlets.
 	Module, Release, Boot string
 	Outlets               map[string]int
 	Inlets                []string
-	// Subscribers are those that listen to the module, and Topics has the module's topics that each of them gets, sorted.
+	// Subscribers lists the subscribers of the module's topics. Topics has the sorted names of those topics for each subscriber.
 	Subscribers []contract.Subscriber
 	Topics      map[string][]string
 
 	Store     *model.Ports
 	Publisher model.Publisher
-	// Instances lists the instances of a subscriber's module that accept new jobs.
+	// Instances lists the instances of a subscriber's module that accept new jobs. It must not block or call the relay.
 	Instances func(subscriber string) []string
 	Settings  model.Settings
 	Log       *slog.Logger
@@ -264,7 +262,7 @@ func (r *Relay) Traffic(counted model.Backlog) Traffic {
 	return r.subscribers[counted.Subscriber].traffic(counted)
 }
 
-// AddUnsavedFailures adds the attempts and reasons to entries that the relay has not saved in the log yet.
+// AddUnsavedFailures updates the attempts and reasons of entries with the failures that the relay has not saved in the log yet.
 func (r *Relay) AddUnsavedFailures(entries []model.Entry) { r.results.addUnsavedFailures(entries) }
 
 // SetQueueLimit sets how many deliveries of each subscriber are kept in memory. It is for tests, which call it before Run.

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// FlushInterval and FlushSize are the limits.flushInterval and limits.flushSize of SQLite.
+	// On SQLite, results are collected for FlushInterval, and at most FlushSize of them are saved in one transaction.
 	FlushInterval = 20 * time.Millisecond
 	FlushSize     = 256
 	// FlushRetryDelay is the pause after results could not be saved.
@@ -28,7 +28,8 @@ var upgradeBackoff = wake.Backoff{Min: minPause, Max: time.Minute}
 
 // Metrics are the metrics of the deliveries from one module to one subscriber.
 type Metrics struct {
-	// Outcomes has the labels subscriber and outcome, and Delivered is its counter for successes. The others are created on first use.
+	// Outcomes counts deliveries by Subscriber and outcome. Delivered is its counter for successes, and the counters of the other outcomes
+	// are created on first use. Lag returns the histogram of the time from an event's creation to its delivery.
 	Subscriber string
 	Outcomes   *prometheus.CounterVec
 	Delivered  prometheus.Counter
@@ -41,7 +42,8 @@ func (m *Metrics) count(outcome string, n int) {
 	m.Outcomes.WithLabelValues(m.Subscriber, outcome).Add(float64(n))
 }
 
-// recorder applies the result of a delivery: it finishes, retries, postpones or parks the delivery, and has that saved.
+// recorder applies the result of a delivery: it finishes, retries, postpones or parks the delivery, and passes the outcome to the
+// resultWriter.
 type recorder struct {
 	cfg        *Config
 	subscriber string
