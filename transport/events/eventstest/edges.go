@@ -16,11 +16,11 @@ import (
 // committed sale must still have its effect, once and in order.
 func Edges(t *testing.T, s Setup) {
 	t.Run("killed before the commit", s.beforeCommit)
-	t.Run("killed before the hand-over", s.beforeSend)
-	t.Run("killed after the hand-over", s.beforeEffect)
+	t.Run("killed before the send", s.beforeSend)
+	t.Run("killed before the effect", s.beforeEffect)
 	t.Run("killed in the middle of the effect", s.amidEffect)
 	t.Run("killed before the acknowledgement", s.beforeAck)
-	t.Run("killed before the mark", s.beforeSave)
+	t.Run("killed before the result is saved", s.beforeSave)
 	t.Run("killed while a retry waits", s.amidRetry)
 	t.Run("killed with events parked", s.whileParked)
 }

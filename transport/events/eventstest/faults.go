@@ -21,12 +21,12 @@ type fault string
 // The first three faults happen in the publisher, and the others in the handler.
 const (
 	faultUnreachable fault = "not reached"
-	faultAckLost     fault = "answer lost"
-	faultDuplicate   fault = "handed over twice"
+	faultAckLost     fault = "acknowledgement lost"
+	faultDuplicate   fault = "delivered twice"
 
 	faultRejected    fault = "refused"
 	faultPanic       fault = "panic"
-	faultUnavailable fault = "not now"
+	faultUnavailable fault = "unavailable"
 )
 
 func allFaults() []fault {
@@ -70,11 +70,11 @@ func (f *faultPlan) next(s sale, here ...fault) fault {
 func (f *faultPlan) handle(s sale) error {
 	switch f.next(s, faultRejected, faultPanic, faultUnavailable) {
 	case faultRejected:
-		return errors.New("refused by fate")
+		return errors.New("injected rejection")
 	case faultPanic:
-		panic("fate")
+		panic("injected panic")
 	case faultUnavailable:
-		return status.New(status.Unavailable, "", "fate has it otherwise")
+		return status.New(status.Unavailable, "", "injected unavailability")
 	default:
 		return nil
 	}
@@ -87,7 +87,7 @@ type faultyPublisher struct {
 	perMessageResults bool
 }
 
-var errInjected = errors.New("not by fate")
+var errInjected = errors.New("injected transport failure")
 
 func (p faultyPublisher) Publish(topic string, messages ...*message.Message) error {
 	errs := make([]error, len(messages))

@@ -88,7 +88,7 @@ func (m *machine) draw(r *rapid.T) (facts []contract.Fact, sales []sale) {
 			m.poisoned[s] = true
 			m.faults.set(s, slices.Repeat([]fault{faultRejected}, len(m.sys.settings.Retry)+1))
 		case 1, 2:
-			m.faults.set(s, rapid.SliceOfN(rapid.SampledFrom(allFaults()), 1, 3).Draw(r, "fates"))
+			m.faults.set(s, rapid.SliceOfN(rapid.SampledFrom(allFaults()), 1, 3).Draw(r, "faults"))
 		}
 	}
 	return facts, sales

@@ -19,12 +19,12 @@ import (
 // Path tests the guarantees of the whole path from a commit to its effect. keys and versions set the size of the largest test.
 func Path(t *testing.T, s Setup, keys, versions int) {
 	t.Run("an event has its effect once", s.singleEffect)
-	t.Run("what is not committed is not delivered", s.rolledBack)
-	t.Run("handed over three times by two relays", s.duplicates)
+	t.Run("a rolled back event is not delivered", s.rolledBack)
+	t.Run("delivered three times by two relays", s.duplicates)
 	t.Run("order of a key", func(t *testing.T) { s.keyOrder(t, keys, versions) })
 	t.Run("a poison event is parked and can be retried", func(t *testing.T) { s.poison(t, keys*versions/10) })
-	t.Run("nobody subscribes yet", s.lateSubscriber)
-	t.Run("not now is no attempt", s.unavailableSubscriber)
+	t.Run("the subscriber starts late", s.lateSubscriber)
+	t.Run("an unavailable subscriber costs no attempt", s.unavailableSubscriber)
 	t.Run("replay", s.replay)
 	t.Run("drop", s.drop)
 }
@@ -133,7 +133,7 @@ func (s Setup) poison(t *testing.T, others int) {
 		require.Contains(t, e.Reason, "this one cannot be handled")
 		require.Equal(t, len(sys.settings.Retry)+1, e.Attempts)
 	}
-	require.GreaterOrEqual(t, tries, 2*(len(sys.settings.Retry)+1), "and once more whenever it spoilt a batch")
+	require.GreaterOrEqual(t, tries, 2*(len(sys.settings.Retry)+1), "each failed batch adds a try")
 
 	mu.Lock()
 	fixed = true
@@ -155,7 +155,7 @@ func (s Setup) lateSubscriber(t *testing.T) {
 	sys.startConsumer(t)
 	sys.awaitExactlyOnce(t)
 	sys.requireKeyOrder(t)
-	require.Empty(t, sys.entries(t, events.Parked), "who is away has refused nothing")
+	require.Empty(t, sys.entries(t, events.Parked), "an absent subscriber costs no attempts")
 }
 
 func (s Setup) replay(t *testing.T) {
@@ -220,7 +220,7 @@ func (s Setup) unavailableSubscriber(t *testing.T) {
 	var tries atomic.Int64
 	sys.handlerErr = func(sale) error {
 		if tries.Add(1) <= 3 {
-			return status.New(status.Unavailable, "", "the one I must ask is away")
+			return status.New(status.Unavailable, "", "a dependency is unavailable")
 		}
 		return nil
 	}

@@ -20,10 +20,10 @@ const topic = "till.ledger"
 // Pubsub tests the behavior of a Publisher and a Subscriber that the relay relies on.
 func Pubsub(t *testing.T, s Setup) {
 	t.Run("acknowledged is nil", s.acknowledged)
-	t.Run("nobody subscribes", s.noSubscriber)
+	t.Run("no subscriber", s.noSubscriber)
 	t.Run("each message has its outcome", s.outcomes)
 	t.Run("the end of a subscription is no acknowledgement", s.endedSubscription)
-	t.Run("an answer that does not come ends with the context", s.missingResponse)
+	t.Run("a missing response ends with the context", s.missingResponse)
 	t.Run("many publishers", s.manyPublishers)
 	t.Run("subscribing again", s.resubscribe)
 }
@@ -74,7 +74,7 @@ func (s Setup) acknowledged(t *testing.T) {
 	defer mu.Unlock()
 	require.Len(t, got, 64, "when Publish returns, all are handled")
 	require.Equal(t, `{"n":7}`, got["key7"])
-	require.NoError(t, pub.Publish(topic), "nothing is nothing")
+	require.NoError(t, pub.Publish(topic), "an empty Publish succeeds")
 }
 
 func (s Setup) noSubscriber(t *testing.T) {
@@ -92,7 +92,7 @@ func (s Setup) noSubscriber(t *testing.T) {
 		<-handled
 		return
 	}
-	require.Error(t, err, "a publish that nobody heard must not look like one that was")
+	require.Error(t, err, "a Publish without a subscriber must fail")
 	serve(t, sub, func(m *message.Message) { m.Ack() })
 	require.NoError(t, pub.Publish(topic, messages(t.Context(), 2)...))
 	require.Error(t, pub.Publish("till.other", messages(t.Context(), 1)...), "another topic has no subscriber")
