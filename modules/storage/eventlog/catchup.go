@@ -215,7 +215,8 @@ func (c *catchUpStore) CatchUp(ctx context.Context, subscriber string, since map
 	if err != nil {
 		return 0, fmt.Errorf("create the deliveries that %s has missed: %w", subscriber, err)
 	}
-	// Only an outlet needs this. The deliveries to other subscribers have not waited for the replicas that lacked the subscriber.
+	// Only an outlet's order is restored. Other subscribers may already have received later events, because their deliveries do not wait
+	// for the replicas that lack the subscriber.
 	if c.db.shared && p.isOutlet && n > 0 {
 		err = c.restoreOrder(ctx, subscriber, oldest)
 	}

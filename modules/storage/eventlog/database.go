@@ -29,6 +29,8 @@ func (db *database) exec(ctx context.Context, s *statement, args ...any) error {
 type row interface{ Scan(into ...any) error }
 
 // read calls fn with the statements of the readers. After an error it returns the zero value, even if fn has succeeded.
+//
+// There is no transaction, so the statements of one call do not share a snapshot. On PostgreSQL, fn may be called again after a failure.
 func read[T any](ctx context.Context, db *database, fn func(context.Context, statements) (T, error)) (T, error) {
 	var result, zero T
 	err := db.Read(ctx, func(ctx context.Context, q statements) (err error) {

@@ -271,7 +271,7 @@ func boolToInt(b bool) int64 {
 	return 0
 }
 
-// Forget selects the expired events on a reader, so that the writer is busy only with deleting them.
+// These are the statements of Forget. It selects the expired events on a reader, so that the writer is busy only with deleting them.
 var (
 	// On PostgreSQL, NOT IN would scan all deliveries again for each event once they exceed work_mem.
 	selectOldEvents = logSQL.perEngine(

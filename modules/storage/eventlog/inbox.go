@@ -146,7 +146,7 @@ func (in *inbox) Claim(ctx context.Context, r events.Receipt, holder string, dur
 }
 
 var (
-	// A receipt is written after its event, so selectOldReceipts needs to scan only the range of old event ids.
+	// selectOldReceipts scans only the range of old event ids, because a receipt is always written after its event.
 	selectOldReceipts = logSQL.both(`SELECT event, subscriber, replay FROM inbox WHERE event < $1 AND handled_at < $2
 		ORDER BY event, subscriber, replay LIMIT $3`)
 	deleteReceipts = logSQL.perEngine(

@@ -66,9 +66,10 @@ func (l *Log) Ports() *events.Ports {
 	}
 }
 
-// Rejoin returns since when an outlet has listened to a topic. An outlet may have been removed from the settings and added again. If it
-// lacks an event of the topic that is older than absence, it listens only from now on, and missed is the time of the first event that it
-// does not get.
+// Rejoin returns the time since which an outlet has listened to a topic. The first call stores the current time.
+//
+// An outlet may have been removed from the settings and added again. If it has missed an event of the topic that is older than absence,
+// Rejoin moves since to the current time, and missed is the time of the first event that the outlet will not get.
 func (l *Log) Rejoin(ctx context.Context, subscriber, topic string, absence time.Duration) (since, missed time.Time, err error) {
 	return l.catchUp.Rejoin(ctx, subscriber, topic, absence)
 }

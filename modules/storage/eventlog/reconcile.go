@@ -27,8 +27,8 @@ type reconcileStore struct {
 
 var (
 	insertResumed = logSQL.both(`INSERT INTO resumed (after) VALUES ($1) ON CONFLICT DO NOTHING`)
-	// deleteResumed removes the starts that are older than the last expired event. Events that followed such a start may have expired,
-	// and would look like a gap.
+	// The table resumed has the id of the log's last event at each start of the module. deleteResumed removes the ids below that of the
+	// last expired event. The events that followed them may have expired, and would look like a gap.
 	deleteResumed = logSQL.both(`DELETE FROM resumed WHERE after < (SELECT last FROM forgotten)`)
 	selectGaps    = logSQL.both(`SELECT after, coalesce((SELECT min(id) FROM events WHERE id > after), '` + aboveAllIDs + `') FROM resumed
 		WHERE after >= coalesce((SELECT last FROM forgotten), '') ORDER BY after DESC LIMIT $1`)
@@ -79,7 +79,9 @@ func (s *reconcileStore) Resume(ctx context.Context) error {
 // Gaps returns the ranges of ids between the last event before each start and the first event after it, newest first.
 func (s *reconcileStore) Gaps(ctx context.Context) ([]events.Gap, error) {
 	gaps, err := readAll(ctx, s.db, selectGaps, func(r row, g *events.Gap) error { return r.Scan(&g.After, &g.Before) }, maxGaps)
-	if s.db.shared { // the starts were copied from SQLite; other nodes may be filling the last gap, which the checkpoint covers
+	if s.db.shared {
+		// The rows of the table resumed were copied from SQLite by db copy. Other nodes may still be adding events to the newest gap, which
+		// has no end. The checkpoint covers that range.
 		gaps = slices.DeleteFunc(gaps, func(g events.Gap) bool { return g.Before == aboveAllIDs })
 	}
 	return gaps, wrapError(err, "read the gaps of the event log")

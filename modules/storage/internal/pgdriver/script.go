@@ -14,7 +14,7 @@ import (
 )
 
 // isScript reports whether SQL without arguments should be sent unprepared. That applies if it may contain several statements, or is
-// not a query, INSERT, UPDATE or DELETE.
+// not a query, INSERT, UPDATE or DELETE and so is not worth preparing.
 func isScript(text string) bool {
 	kind := classify(text)
 	return kind == kindOther || kind == kindBegin || strings.Contains(strings.TrimRight(text, "; \t\r\n"), ";")

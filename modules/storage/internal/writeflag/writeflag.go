@@ -12,7 +12,8 @@ const (
 	// cause the module's histograms to be exported.
 	Upkeep Flag = iota
 	// Interruptible flags a write that runs event handlers, whose context may end in the middle of a statement. SQLite then rolls
-	// back the whole transaction, so its writer runs such a write before the others that share the transaction.
+	// back the whole transaction, so its writer runs such a write before the others that share the transaction. On both engines,
+	// the flag also lets a context cancel the write's statements through storage.SQL.
 	Interruptible
 	// AnyOrder flags a commit statement that reads nothing that other writes change. On PostgreSQL, the statements of other writes
 	// may then run before it, in the same group.
