@@ -2,15 +2,19 @@ package modules_test
 
 import (
 	"bytes"
+	"io/fs"
 	"log/slog"
 	"testing"
+	"testing/fstest"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/fx"
 
 	"holon/modules"
 	"holon/modules/modulestest"
 	"holon/transport/contract"
+	"holon/transport/events"
 	"holon/transport/status"
 )
 
@@ -63,4 +67,20 @@ func TestPartsLogUnderTheirName(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, fx.New(fx.NopLogger, part, fx.Supply(slog.New(slog.NewTextHandler(&out, nil)))).Err())
 	require.Contains(t, out.String(), "msg=hello module=a\n")
+}
+
+// The list that is passed to Part only supplies the needed clients. The declaration of the part's own module comes from the placement.
+func TestPartFindsItsModuleInThePlacement(t *testing.T) {
+	t.Parallel()
+	migrations := func() (fs.FS, error) {
+		return fstest.MapFS{"00001_notes.sql": {Data: []byte("-- +goose Up\nCREATE TABLE notes (id TEXT);\n")}}, nil
+	}
+	var outbox *events.Outbox
+	part, err := modules.Part(nil, "a", "a", nil, modules.Storage(migrations), fx.Populate(&outbox))
+	require.NoError(t, err)
+	placement, dir := modules.Placement{All: []modules.Module{toy("a", nil)}}, t.TempDir()
+	require.NoError(t, placement.Wire(slog.New(slog.DiscardHandler), part,
+		fx.Supply(modules.Node{Name: "n1", Version: "test", Boot: "boot", DataDir: dir, Dir: dir}),
+		fx.Provide(func() prometheus.Registerer { return prometheus.NewRegistry() })))
+	require.Equal(t, "a", outbox.Module())
 }

@@ -187,14 +187,14 @@ func (p Placement) inspectOffer(m Module) (offer *part, err error) {
 func (p Placement) surfaceParts() (parts []*part) {
 	for _, m := range p.All {
 		if m.Surface != nil {
-			options := newScope(p.All, m.Name+".surface", contract.Gateway, p.surfaceDependencies(m), provideSurface(m.Surface), provideSurfaceWatchers(m), p.supplySettings(m))
+			options := newScope(m.Name+".surface", contract.Gateway, p.surfaceDependencies(m), provideSurface(m.Surface), provideSurfaceWatchers(m), p.supplySettings(m))
 			parts = append(parts, &part{title: "the Surface of module " + m.Name, owner: gatewayModule, options: options})
 		}
 	}
 	for _, in := range p.Inlets {
 		if in.Hook != nil {
 			route := provideSurface(func(l rpc.Link) web.Surface { return inlets.HookSurface(l, in) })
-			options := newScope(p.All, in.Module+".hook."+in.Name, contract.Gateway, nil, route)
+			options := newScope(in.Module+".hook."+in.Name, contract.Gateway, nil, route)
 			parts = append(parts, &part{title: "the route of inlet " + in.Name, owner: gatewayModule, options: options})
 		}
 	}
@@ -265,17 +265,17 @@ func Part(all []Module, name string, caller contract.Caller, needs []string, opt
 		}
 		needed = append(needed, m)
 	}
-	return newScope(all, name, caller, needed, options...), nil
+	return newScope(name, caller, needed, options...), nil
 }
 
 // newScope builds the scope that [Part] describes. All needed modules must have a Client.
-func newScope(all []Module, name string, caller contract.Caller, needed []Module, options ...fx.Option) fx.Option {
+func newScope(name string, caller contract.Caller, needed []Module, options ...fx.Option) fx.Option {
 	module, _, _ := strings.Cut(name, ".")
 	scope := []fx.Option{
 		fx.Provide(func(d *rpc.Dispatcher) rpc.Link { return d.For(caller) }, fx.Private),
 		fx.Provide(func() partName { return partName(module) }, fx.Private),
-		fx.Provide(func() (partModule, error) {
-			m, err := findModule(all, module)
+		fx.Provide(func(p Placement) (partModule, error) {
+			m, err := findModule(p.All, module)
 			return partModule(m), err
 		}, fx.Private),
 		fx.Decorate(func(log *slog.Logger) *slog.Logger { return log.With("module", module) }),
