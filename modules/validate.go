@@ -248,7 +248,7 @@ func (p Placement) validateInlets() error {
 			errs = append(errs, fmt.Errorf("inlet %q feeds module %q, which has no topics in Inbound", in.Name, m.Name))
 		default:
 			for _, topic := range append(slices.Sorted(maps.Values(in.Types)), in.Topic) {
-				if topic != "" && !slices.ContainsFunc(m.Inbound, func(t contract.AnyTopic) bool { return t.Info().Name == topic }) {
+				if topic != "" && !hasTopic(m.Inbound, topic) {
 					errs = append(errs, fmt.Errorf("inlet %q feeds %q: add that topic to Inbound of module %q", in.Name, topic, m.Name))
 				}
 			}
