@@ -50,27 +50,27 @@ type eventParams struct {
 	Tracer trace.TracerProvider `optional:"true"`
 }
 
-func newOutbox(owner partModule, d eventParams, db *storage.DB, store *eventlog.Log, out *outlets.Publisher) (*events.Outbox, error) {
-	var publisher events.Publisher = d.Direct
-	if out != nil {
-		publisher = out
+func newOutbox(owner partModule, params eventParams, db *storage.DB, store *eventlog.Log, outletPublisher *outlets.Publisher) (*events.Outbox, error) {
+	var publisher events.Publisher = params.Direct
+	if outletPublisher != nil {
+		publisher = outletPublisher
 	}
 	return events.NewOutbox(events.OutboxParams{
-		Module: owner.Name, Topics: owner.Contract.Topics, Subscribers: d.Placement.subscribers(), Ports: store.Ports(), Publisher: publisher,
-		Settings: d.Placement.Delivery, Free: db.Free, Reusable: db.Reusable, Log: d.Log, Metrics: d.Metrics, Clock: d.Clock,
-		Release: d.Node.Version, Boot: d.Node.Boot, Watched: d.Hub.CommitHooks(owner.Contract.Topics), Outlets: d.Placement.outletBacklogLimits(),
-		Inlets: d.Placement.brokerInletNames(owner.Name),
+		Module: owner.Name, Topics: owner.Contract.Topics, Subscribers: params.Placement.subscribers(), Ports: store.Ports(), Publisher: publisher,
+		Settings: params.Placement.Delivery, Free: db.Free, Reusable: db.Reusable, Log: params.Log, Metrics: params.Metrics, Clock: params.Clock,
+		Release: params.Node.Version, Boot: params.Node.Boot, Watched: params.Hub.CommitHooks(owner.Contract.Topics), Outlets: params.Placement.outletBacklogLimits(),
+		Inlets: params.Placement.brokerInletNames(owner.Name),
 	})
 }
 
-func newConsumer(owner partModule, d eventParams, w partMiddleware, subscriptions []events.Subscription, inbox *eventlog.Log) (*events.Consumer, error) {
-	middleware, err := w.eventMiddleware()
+func newConsumer(owner partModule, params eventParams, pm partMiddleware, subscriptions []events.Subscription, inbox *eventlog.Log) (*events.Consumer, error) {
+	middleware, err := pm.eventMiddleware()
 	if err != nil {
 		return nil, err
 	}
 	return events.NewConsumer(events.ConsumerParams{
-		Module: owner.Name, Declared: owner.Subscribers, Subscriptions: subscriptions, Ports: inbox.Ports(), Source: d.Local, Middleware: middleware,
-		Settings: d.Placement.Delivery, Log: d.Log, Metrics: d.Metrics, Clock: d.Clock, Tracer: tracerOrNil(d.Tracer), Release: d.Node.Version,
+		Module: owner.Name, Declared: owner.Subscribers, Subscriptions: subscriptions, Ports: inbox.Ports(), Source: params.Local, Middleware: middleware,
+		Settings: params.Placement.Delivery, Log: params.Log, Metrics: params.Metrics, Clock: params.Clock, Tracer: tracerOrNil(params.Tracer), Release: params.Node.Version,
 	})
 }
 

@@ -51,7 +51,7 @@ func (h healthChecker) faultsWithLowDisks(ctx context.Context) map[string]error 
 // of plain handlers and the stopped modules.
 func (h healthChecker) probeRuns(ctx context.Context) map[string]error {
 	probed := h.runs.placedRuns()
-	probes := collect(probed, func(i *moduleRun) []*storeProbe { return i.probes })
+	probes := collect(probed, func(run *moduleRun) []*storeProbe { return run.probes })
 	errs := mapConcurrently(probes, func(p *storeProbe) error { return p.check(ctx) })
 	faults := make(map[string]error)
 	for i, p := range probes {

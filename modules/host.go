@@ -263,13 +263,13 @@ func (h *Host) Events() *events.Admin { return h.runs.eventAdmin() }
 func (h *Host) Schedules(ctx context.Context) ([]schedule.State, error) {
 	all := []schedule.State{}
 	for _, scheduler := range h.runs.schedulers() {
-		runs, err := scheduler.States(ctx)
+		states, err := scheduler.States(ctx)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, runs...)
+		all = append(all, states...)
 	}
-	slices.SortFunc(all, func(a, scheduler schedule.State) int { return strings.Compare(a.Name, scheduler.Name) })
+	slices.SortFunc(all, func(a, b schedule.State) int { return strings.Compare(a.Name, b.Name) })
 	return all, nil
 }
 

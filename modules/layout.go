@@ -181,7 +181,7 @@ func (l *layout) withLifecycle(p *part, hooks *wiring.Lifecycle) fx.Option {
 
 // inStartOrder returns the runs in the order in which they start.
 func (l *layout) inStartOrder(runs runList) (sorted runList) {
-	names := collect(runs, func(i *moduleRun) []string { return []string{i.name} })
+	names := collect(runs, func(run *moduleRun) []string { return []string{run.name} })
 	for _, name := range wiring.SortByDependencies(names, l.dependencies, l.valueProviders) {
 		sorted = append(sorted, runs.find(name))
 	}

@@ -27,9 +27,9 @@ import (
 func Methods(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, fx.Private),
-		provideToGroup("offers", func(w partMiddleware, handlers []rpc.Handler) (moduleMethods, error) {
-			handlers, err := w.wrapMethods(handlers)
-			return moduleMethods{module: string(w.Name), handlers: handlers}, err
+		provideToGroup("offers", func(middleware partMiddleware, handlers []rpc.Handler) (moduleMethods, error) {
+			handlers, err := middleware.wrapMethods(handlers)
+			return moduleMethods{module: string(middleware.Name), handlers: handlers}, err
 		}),
 	)
 }
@@ -66,7 +66,7 @@ func Storage(migrations func() (fs.FS, error)) fx.Option {
 func Subscriptions(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, newConsumer, fx.Private),
-		provideToGroup("consumers", func(in *events.Consumer) *events.Consumer { return in }),
+		provideToGroup("consumers", func(consumer *events.Consumer) *events.Consumer { return consumer }),
 	)
 }
 
@@ -115,8 +115,8 @@ func Schedules(constructor any) fx.Option {
 			// If the clock has jumped ahead, ignore the jump until the new time is trusted, so that no schedule runs early.
 			return schedule.New(db, list, log, func() time.Time { return time.Now().Add(-max(c.Jump().By, 0)) })
 		}, fx.Private),
-		provideToGroup("runners", func(name partName, b *schedule.Scheduler) moduleRunner {
-			return moduleRunner{module: string(name), Runner: b}
+		provideToGroup("runners", func(name partName, scheduler *schedule.Scheduler) moduleRunner {
+			return moduleRunner{module: string(name), Runner: scheduler}
 		}),
 	)
 }

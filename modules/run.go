@@ -51,8 +51,8 @@ func (run *moduleRun) register() error {
 	run.registered = true
 	m := run.part.module
 	var handlers []rpc.Handler
-	for _, o := range run.Methods {
-		handlers = append(handlers, o.handlers...)
+	for _, methods := range run.Methods {
+		handlers = append(handlers, methods.handlers...)
 	}
 	for _, r := range run.Inlets {
 		methods, hooks := r.HookMethods()
@@ -63,8 +63,8 @@ func (run *moduleRun) register() error {
 	for _, r := range run.Receivers {
 		errs = append(errs, r.Register())
 	}
-	for _, own := range run.HTTPHandlers {
-		errs = append(errs, run.adapter.Register(own.module, own.handler, m.HTTP.Health))
+	for _, handler := range run.HTTPHandlers {
+		errs = append(errs, run.adapter.Register(handler.module, handler.handler, m.HTTP.Health))
 	}
 	return errors.Join(errs...)
 }

@@ -166,8 +166,8 @@ func (runs runList) stopRelays() {
 
 // find returns the run of a module, or nil.
 func (runs runList) find(name string) *moduleRun {
-	if at := slices.IndexFunc(runs, func(run *moduleRun) bool { return run.name == name }); at >= 0 {
-		return runs[at]
+	if i := slices.IndexFunc(runs, func(run *moduleRun) bool { return run.name == name }); i >= 0 {
+		return runs[i]
 	}
 	return nil
 }

@@ -39,10 +39,10 @@ type runTable struct {
 	draining bool
 }
 
-func newRunTable(l *layout, in *inlets.Hub, all runList) *runTable {
-	r := &runTable{layout: l, inlets: in, prepared: make(map[string]*moduleRun), stopped: make(map[string]error), held: make(map[string]time.Time)}
-	r.setPlaced(all)
-	return r
+func newRunTable(l *layout, inletHub *inlets.Hub, all runList) *runTable {
+	t := &runTable{layout: l, inlets: inletHub, prepared: make(map[string]*moduleRun), stopped: make(map[string]error), held: make(map[string]time.Time)}
+	t.setPlaced(all)
+	return t
 }
 
 // setPlaced replaces the placed runs, and creates a new admin without the outboxes of held modules. The caller holds mu.
@@ -81,8 +81,8 @@ func (t *runTable) lookup(includePrepared bool, names ...string) (runList, error
 	}
 	for _, name := range names {
 		if run := candidates.find(name); run == nil || run.part == nil {
-			runs := cmp.Or(strings.Join(t.placed.moduleNames(), ", "), "none")
-			return nil, status.New(status.NotFound, "module_not_here", "this node does not run a module %q: it runs %s", name, runs)
+			placedNames := cmp.Or(strings.Join(t.placed.moduleNames(), ", "), "none")
+			return nil, status.New(status.NotFound, "module_not_here", "this node does not run a module %q: it runs %s", name, placedNames)
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(candidates), func(run *moduleRun) bool { return !slices.Contains(names, run.name) }), nil

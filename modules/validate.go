@@ -223,7 +223,7 @@ func validateEventComponents(m Module, c components) error {
 	if len(m.Contract.Topics) > 0 && !slices.ContainsFunc(c.Outboxes, func(o *events.Outbox) bool { return o.Module() == m.Name }) {
 		return fmt.Errorf("module %q has topics but no storage to publish them from: add modules.Storage to its Offer", m.Name)
 	}
-	if len(m.Subscribers) > 0 && !slices.ContainsFunc(c.Consumers, func(in *events.Consumer) bool { return in.Module() == m.Name }) {
+	if len(m.Subscribers) > 0 && !slices.ContainsFunc(c.Consumers, func(consumer *events.Consumer) bool { return consumer.Module() == m.Name }) {
 		return fmt.Errorf("module %q declares subscribers but has no handlers for them: add modules.Subscriptions to its Offer", m.Name)
 	}
 	if len(m.Watches) > 0 && !slices.ContainsFunc(c.Receivers, func(r *watching.Receiver) bool { return r.Name() == m.Name }) {
@@ -235,12 +235,12 @@ func validateEventComponents(m Module, c components) error {
 // validateInlets rejects inlets that contradict each other or the declarations of their modules.
 func (p Placement) validateInlets() error {
 	var errs []error
-	for at, in := range p.Inlets {
+	for i, in := range p.Inlets {
 		m, err := findModule(p.All, in.Module)
 		switch {
 		case err != nil:
 			errs = append(errs, fmt.Errorf("inlet %q: %w", in.Name, err))
-		case slices.ContainsFunc(p.Inlets[:at], func(other broker.Inlet) bool { return other.Name == in.Name }):
+		case slices.ContainsFunc(p.Inlets[:i], func(other broker.Inlet) bool { return other.Name == in.Name }):
 			errs = append(errs, fmt.Errorf("two inlets are named %q", in.Name))
 		case (in.Source == nil) == (in.Hook == nil):
 			errs = append(errs, fmt.Errorf("inlet %q needs either a Source or a Hook", in.Name))

@@ -59,24 +59,24 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 		ctx, span = a.tracer.Start(ctx, h.module+" "+r.Method, trace.WithSpanKind(trace.SpanKindServer),
 			trace.WithAttributes(attribute.String("holon.module", h.module), attribute.String("url.path", r.URL.Path)))
 	}
-	in := isolatedRequest(w.startMeasuring(ctx, r.Header), r)
+	handlerRequest := isolatedRequest(w.startMeasuring(ctx, r.Header), r)
 	defer func() {
-		p := recover()
-		if p != nil {
-			p = a.handlePanic(ctx, h, w, r, p)
+		panicValue := recover()
+		if panicValue != nil {
+			panicValue = a.handlePanic(ctx, h, w, r, panicValue)
 		}
 		w.finish()
-		if in.MultipartForm != nil {
-			_ = in.MultipartForm.RemoveAll() // net/http does this only for its own copy of the request
+		if handlerRequest.MultipartForm != nil {
+			_ = handlerRequest.MultipartForm.RemoveAll() // net/http does this only for its own copy of the request
 		}
 		if span != nil {
-			endSpan(span, w.sentStatus(), p != nil)
+			endSpan(span, w.sentStatus(), panicValue != nil)
 		}
-		if p != nil {
-			panic(p)
+		if panicValue != nil {
+			panic(panicValue)
 		}
 	}()
-	h.http.ServeHTTP(w, in)
+	h.http.ServeHTTP(w, handlerRequest)
 }
 
 // errNodeStopping and errModuleStopping are the causes with which the contexts of streaming requests are cancelled.
@@ -107,12 +107,12 @@ func isolatedRequest(ctx context.Context, r *http.Request) *http.Request {
 
 // handlePanic logs a handler's panic, and sends status 500 if the response has not begun. It returns nil in that case. Otherwise it
 // returns http.ErrAbortHandler, with which the caller must panic.
-func (a *Adapter) handlePanic(ctx context.Context, h *moduleHandler, w *responseWriter, r *http.Request, p any) any {
-	if err, ok := p.(error); ok && errors.Is(err, http.ErrAbortHandler) {
+func (a *Adapter) handlePanic(ctx context.Context, h *moduleHandler, w *responseWriter, r *http.Request, panicValue any) any {
+	if err, ok := panicValue.(error); ok && errors.Is(err, http.ErrAbortHandler) {
 		return http.ErrAbortHandler
 	}
 	a.log.ErrorContext(ctx, "handler panicked", "module", h.module, "method", r.Method, "path", r.URL.Path,
-		"err", fmt.Sprint(p), "stack", string(debug.Stack()))
+		"err", fmt.Sprint(panicValue), "stack", string(debug.Stack()))
 	if w.sentStatus() != 0 {
 		return http.ErrAbortHandler // a partial response must not appear to be complete
 	}
