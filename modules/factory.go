@@ -79,7 +79,8 @@ func (f *runFactory) newFirstRuns(shared components) (all runList, err error) {
 }
 
 // newRun wires a run for a restart or a move. It returns a constructor's panic as an error, because the node must keep serving its
-// other modules. If the result is not nil, the caller must stop it, even after an error. See moduleRun.hidden for hidden.
+// other modules. If the result is not nil, the caller must stop it, even after an error. If hidden is true, the run stays out of the
+// StatusTable until it has started.
 func (f *runFactory) newRun(p *part, hidden bool) (run *moduleRun, err error) {
 	values := make(wiring.Values)
 	maps.Copy(values, f.layout.unplaced.values)

@@ -69,9 +69,9 @@ func (h *Host) Prepare(ctx context.Context, module string) error {
 // inlets and events, while calls are still served. Then new calls wait, as in a restart, and running calls have 1.5 s to finish. Hold
 // returns the time at which calls began to wait.
 //
-// After an error the module serves as before. The error's reason is "module_busy" if the running calls did not finish. After a success
-// the module is stopped and its database is closed, and the caller should go on with StartModules or Remove. For ten seconds the
-// stopped module does not count as a fault of the node.
+// After an error the module is resumed or started again. The error's reason is "module_busy" if the running calls did not finish. After
+// a success the module is stopped and its database is closed, and the caller should go on with StartModules or Remove. For ten seconds
+// the stopped module does not count as a fault of the node.
 func (h *Host) Hold(ctx context.Context, module string) (since time.Time, err error) {
 	runs, err := h.runs.lookup(placedOnly, module)
 	if err := cmp.Or(err, h.CanMove(module)); err != nil {

@@ -106,8 +106,9 @@ type Runner interface {
 	Stop()
 }
 
-// Schedules is an option for an Offer that runs work at calendar times. Each time, the work runs on only one node. The constructor
-// returns []schedule.Schedule. The module also needs [Storage], where it records when each schedule has run.
+// Schedules is an option for an Offer that runs work at calendar times. If several nodes run the module, only one of them does the work
+// at each of these times. The constructor returns []schedule.Schedule. The module also needs [Storage], where it records when each
+// schedule has run.
 func Schedules(constructor any) fx.Option {
 	return fx.Options(
 		fx.Provide(constructor, fx.Private),

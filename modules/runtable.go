@@ -88,7 +88,7 @@ func (t *runTable) lookup(includePrepared bool, names ...string) (runList, error
 	return slices.DeleteFunc(slices.Clone(candidates), func(run *moduleRun) bool { return !slices.Contains(names, run.name) }), nil
 }
 
-// setDraining pauses or resumes all relays and inlets. The setting also applies to runs that are added later.
+// setDraining pauses or resumes all relays and inlets. A pause also applies to runs that are added later.
 func (t *runTable) setDraining(on bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

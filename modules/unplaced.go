@@ -22,8 +22,8 @@ type unplacedModules struct {
 }
 
 // inspectUnplaced sets l.unplaced, and must be called after assignApps. It returns an option that collects the values for the unplaced
-// modules, which must come last in the node's graph. If the node does not take the Host, no module can be added, and there is nothing
-// to inspect.
+// modules. That option must come last in the node's graph. If the node does not take the Host, no module can be added, and there is
+// nothing to inspect.
 func (l *layout) inspectUnplaced(node wiring.Usage) fx.Option {
 	unplaced := &unplacedModules{values: make(wiring.Values), immovable: make(map[string]string)}
 	if l.unplaced = unplaced; !slices.Contains(node.Takes, wiring.KeyOf[*Host]()) {

@@ -64,7 +64,8 @@ func hasExternalCallers(c contract.Contract) bool {
 	})
 }
 
-// validateHTTPModule validates a [FromHTTP] module, both by itself and against the other modules. It accepts any other module.
+// validateHTTPModule validates a [FromHTTP] module, both by itself and against the other modules. It returns nil if m is not such a
+// module.
 func validateHTTPModule(all []Module, m Module) error {
 	if m.HTTP == nil {
 		return nil

@@ -149,7 +149,7 @@ func (p *part) explainDuplicate(k wiring.Key) string {
 // explainNonConstructor returns advice for a part that passes a value of type t where fx expects a constructor.
 func (p *part) explainNonConstructor(t reflect.Type) string {
 	for _, k := range p.usage.ExternalKeys() {
-		// skip middleware, whose optional named keys are external in every module that has none
+		// Skip the named keys of middleware. They are optional, so they appear here for every module that has no middleware.
 		if option, ok := optionByResultKey[k]; ok && k.Name == "" {
 			return fmt.Sprintf("%s gives %s a value of type %v: give it a constructor that returns %v", p.title, option, t, k)
 		}

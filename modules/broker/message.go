@@ -61,9 +61,9 @@ func (m Message) Event() (Event, error) {
 
 var byteOrderMark = []byte("\uFEFF")
 
-// unpackStructured replaces the event's data with the attributes and data in it, if it is a CloudEvent in structured mode. Many
-// senders give such a message the content type of plain JSON, or none. A body with a specversion member therefore counts as structured
-// too.
+// unpackStructured checks whether e.Data is a CloudEvent in structured mode. If so, it adds that event's attributes to e, and replaces
+// e.Data with that event's data. Many senders give such a message the content type of plain JSON, or none. A body with a specversion
+// member therefore counts as structured too.
 func (e *Event) unpackStructured(contentType string) error {
 	mediaType, _, _ := mime.ParseMediaType(contentType) // empty if contentType is malformed
 	declaredStructured := mediaType == StructuredType

@@ -28,8 +28,8 @@ type Adapter struct {
 	log    *slog.Logger
 	tracer trace.Tracer
 
-	// lifetime is the parent of every request's context, and Stop cancels it. streamLifetime also ends streaming requests, and
-	// EndStreams cancels it earlier.
+	// lifetime is the parent of every request's context, and Stop cancels it. Streaming requests also end with streamLifetime, a child
+	// of lifetime that EndStreams cancels.
 	lifetime, streamLifetime context.Context
 	cancel                   context.CancelFunc
 	cancelStreams            context.CancelCauseFunc
@@ -37,7 +37,7 @@ type Adapter struct {
 	mu       sync.Mutex
 	handlers map[string]*moduleHandler
 	inFlight int
-	// idle is sent when a request ends and leaves its handler with no requests in flight other than streams.
+	// idle wakes awaitZero when a request ends and leaves its handler with no requests in flight other than streams.
 	idle wake.Signal
 	// checksEnabled is true between StartChecks and StopChecks.
 	checksEnabled  bool
@@ -62,7 +62,7 @@ type moduleHandler struct {
 	healthErr error
 	// inFlight counts the requests that the handler is running.
 	inFlight int
-	// nonStreaming counts those of them that are not streams.
+	// nonStreaming counts the running requests that are not streams.
 	nonStreaming int
 }
 

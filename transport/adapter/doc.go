@@ -12,7 +12,7 @@
 // # What a handler receives
 //
 // The handler receives the client's request without its hop-by-hop headers. The gateway adds X-Holon- headers that identify the user,
-// and X-Forwarded- headers that describe the request's path. RemoteAddr is the client's address.
+// and X-Forwarded- headers that describe how the request reached the gateway. RemoteAddr is the client's address.
 //
 // The context ends when the client disconnects or the route's timeout expires. Its only values are the contract.Principal, the trace,
 // and the journal of a measured request.

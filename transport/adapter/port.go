@@ -87,8 +87,7 @@ type connKey struct{}
 func (p *Port) ServeConn(c net.Conn) { p.listener.add(c) }
 
 // Review makes gateways reconnect if isTrusted rejects their connection: the next response on such a connection has "Connection:
-// close". If the connection is still open and rejected at the next call of Review, it is closed together with its requests and
-// streams.
+// close". If the connection is still open and rejected at the next call of Review, it is closed together with its requests and streams.
 func (p *Port) Review(isTrusted func(net.Conn) bool) {
 	for c := range p.listener.openConns.Range {
 		if c := c.(*portConn); !isTrusted(c) && c.distrusted.Swap(true) {
@@ -211,7 +210,8 @@ func (p *Port) Drain(ctx context.Context) error {
 // shutdownTimeout is how long Close waits for requests that are still running.
 const shutdownTimeout = 500 * time.Millisecond
 
-// Close closes all connections, which cancels the contexts of their requests.
+// Close waits at most shutdownTimeout for running requests. It then closes all connections, which cancels the contexts of their
+// requests.
 func (p *Port) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 	defer cancel()

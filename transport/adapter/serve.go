@@ -49,7 +49,7 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 		defer context.AfterFunc(ctx, w.closeHijacked)()
 	}
 	peer, _ := r.Context().Value(peerKey{}).(*trust.Peer) // nil for a gateway in this process
-	// cannot fail: Port admits only gateways
+	// Admit cannot fail here, because the Port accepts requests only from gateways.
 	if principal, _, _ := peer.Admit(readPrincipal(r.Header), takeSignature(r.Header)); !principal.Anonymous() {
 		ctx = contract.WithPrincipal(ctx, principal)
 	}

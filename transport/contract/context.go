@@ -48,8 +48,8 @@ func CallState(ctx context.Context) (inTransaction, caused bool, journal *Journa
 	return s.tx != nil, s.cause != "", s.journal
 }
 
-// WithPrincipal returns a context in which work is done on behalf of p. Modules on other machines accept only a principal that has
-// arrived with a request, unchanged from [PrincipalOf].
+// WithPrincipal returns a context in which work is done on behalf of p. Modules on other machines accept p only if it arrived with a
+// request, and is exactly as [PrincipalOf] returned it.
 func WithPrincipal(ctx context.Context, p Principal) context.Context {
 	s := &scopeContext{Context: ctx, scope: *scopeOf(ctx)}
 	s.principal = p

@@ -20,8 +20,8 @@ type Topic[E any] struct {
 	// Key may be nil if the topic's events come only from inlets. The key is then that of the broker's message, or else the message's
 	// id.
 	Key func(E) string
-	// Version returns the version of the keyed thing after the change. It must increase with every event for a key, across all topics,
-	// so that a subscriber can distinguish an old event from a new one.
+	// Version returns the version that the entity named by Key has after the change. It must increase with every event for a key,
+	// across all topics, so that a subscriber can distinguish an old event from a new one.
 	//
 	// Version may be nil if the topic's events come only from inlets. The version is then 0.
 	Version func(E) int64

@@ -34,8 +34,8 @@ type offsetCommitter struct {
 // pendingRecord holds the last stored record of a partition. It is nil once that record's offset is committed.
 type pendingRecord = atomic.Pointer[kgo.Record]
 
-// track takes the last polled record of each partition. The caller calls the returned function when the records are stored, which
-// schedules the commit of their offsets. Rebalances must stay blocked from the poll until track returns.
+// track prepares a commit of records, which holds the last polled record of each partition. The caller calls the returned function when
+// the records are stored, which schedules the commit of their offsets. Rebalances must stay blocked from the poll until track returns.
 func (o *offsetCommitter) track(records []*kgo.Record) (markStored func()) {
 	last := map[*pendingRecord]*kgo.Record{}
 	for _, r := range records {

@@ -75,7 +75,8 @@ func verifySignature(keys signingKeys, signed http.Header, body []byte) error {
 func (h *hook) toMessage(id string, header http.Header, body []byte) (broker.Message, error) {
 	attributes, contentType := readAttributes(header), header.Get("Content-Type")
 	switch {
-	case h.TrustHeaders: // except for the message's identity: a copy with another ce-id would have a second effect
+	case h.TrustHeaders:
+		// The identity of the message is never trusted, because a copy with another ce-id would have a second effect.
 		delete(attributes, "specversion")
 		delete(attributes, "id")
 		delete(attributes, "source")
