@@ -7,11 +7,12 @@ import (
 	"holon/modules/broker"
 )
 
-// feedSource is the broker.Source and broker.Receiver behind Node.Feed. While its inlet is running, it offers the inlet's sink on the
-// channel, and Feed stores a message through that sink.
+// feedSource is a fake message broker, through which Node.Feed sends messages to a module. While the module runs, the channel yields
+// the broker.Sink that stores the module's incoming messages.
 type feedSource chan broker.Sink
 
-// addFeeds adds an inlet for each Inbound topic of the modules, named after the topic. It returns the inlets' sources by topic name.
+// addFeeds configures a fake message broker for each topic in the modules' Inbound lists, named after the topic. It returns the fake
+// brokers by topic name.
 func (c *config) addFeeds(placed []modules.Module) map[string]feedSource {
 	feeds := make(map[string]feedSource)
 	for _, m := range placed {
@@ -24,16 +25,16 @@ func (c *config) addFeeds(placed []modules.Module) map[string]feedSource {
 	return feeds
 }
 
-// String implements broker.Source.
+// String describes to operators where the messages come from.
 func (feedSource) String() string { return "the test" }
 
-// Open implements broker.Source.
+// Open returns the fake broker itself as its client, because there is nothing to connect to.
 func (f feedSource) Open(broker.Env) (broker.Receiver, error) { return f, nil }
 
-// Shared implements broker.Receiver.
+// Shared returns true, so that every instance of the module receives messages, and not only one replica.
 func (feedSource) Shared() bool { return true }
 
-// Receive implements broker.Receiver.
+// Receive makes the sink available to Node.Feed until ctx ends.
 func (f feedSource) Receive(ctx context.Context, sink broker.Sink) error {
 	for sink.Connected(); ; {
 		select {

@@ -63,8 +63,9 @@ func Golden(t *testing.T, c contract.Contract) {
 		"the contract of %s has changed: review the difference, then record it with go generate ./... or go test -update", c.Module)
 }
 
-// removedLines returns the lines of before that current lacks, except for the line of a schema that was raised. It returns nil if the
-// first lines differ, which hold the module's name and major version.
+// removedLines returns the lines of the old golden file (before) that the new one (current) lacks. The line of a topic's schema number
+// does not count if the number was raised. It returns nil if the module's name or major version, which the first line holds, has
+// changed.
 func removedLines(before, current []string) (removed []string) {
 	if len(before) == 0 || before[0] != current[0] {
 		return nil

@@ -42,12 +42,13 @@ type Node struct {
 
 	t      *testing.T
 	placed []modules.Module
-	// units holds a single unit that runs all modules. In the mode "wire" it holds one unit per module instead, and a last one from
-	// which the test calls.
+	// units holds the real holon nodes behind this Node. Usually one node runs all modules. In the mode "wire", each module has its
+	// own node, and the test makes its calls from one more node at the end.
 	units []*unit
-	// peers connect the units in the mode "wire". Other modes have no peers.
+	// peers hold the network connections between the nodes in the mode "wire", where each module has its own node. Other modes have no
+	// peers.
 	peers []*peer
-	// feeds holds the sources that Feed uses, keyed by topic name.
+	// feeds holds the fake message brokers through which Feed sends messages, keyed by topic name.
 	feeds map[string]feedSource
 }
 
@@ -103,7 +104,7 @@ func Each(t *testing.T, placed []modules.Module, test func(*testing.T, *Node), o
 	}
 }
 
-// start starts the units in the order of their dependencies, and then connects them to each other.
+// start starts the holon nodes in the order of their modules' dependencies, and then connects the nodes to each other.
 func (n *Node) start() {
 	for _, p := range n.peers {
 		p.listen()
@@ -214,7 +215,7 @@ func (n *Node) Feed(t *testing.T, topic contract.AnyTopic, id string, data any) 
 	}
 }
 
-// unitFor returns the unit that runs a module, or the first unit if none does.
+// unitFor returns the holon node that runs a module, or the first node if none does.
 func (n *Node) unitFor(module string) *unit {
 	for _, u := range n.units {
 		if slices.Contains(u.placed, module) {
@@ -224,7 +225,7 @@ func (n *Node) unitFor(module string) *unit {
 	return n.units[0]
 }
 
-// unitsInStartOrder returns the units that run modules, each after the units that it depends on.
+// unitsInStartOrder returns the holon nodes that run modules. Each node comes after the nodes whose modules it calls.
 func (n *Node) unitsInStartOrder() (units []*unit) {
 	if len(n.units) <= 1 {
 		return n.units
@@ -241,7 +242,7 @@ func (n *Node) dependencies(module string) []string {
 	return slices.Concat(m.Needs, m.Uses)
 }
 
-// placedModule returns the placed module with this name, or fails the test.
+// placedModule returns the module with this name among the modules that the test runs, or fails the test.
 func (n *Node) placedModule(name string) modules.Module {
 	n.t.Helper()
 	i := slices.IndexFunc(n.placed, func(m modules.Module) bool { return m.Name == name })

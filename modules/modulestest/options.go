@@ -100,7 +100,8 @@ func Elsewhere(m ...modules.Module) Option {
 	return func(c *config) { c.elsewhere = append(c.elsewhere, m...) }
 }
 
-// Inlets adds inlets to the node, as the setting "inlets" does. [Node.Feed] works without this option.
+// Inlets configures brokers or webhooks from which the node's modules receive messages, as the setting "inlets" does. [Node.Feed]
+// works without this option.
 func Inlets(inlets ...broker.Inlet) Option {
 	return func(c *config) { c.inlets = append(c.inlets, inlets...) }
 }

@@ -19,7 +19,8 @@ import (
 	"holon/transport/trust"
 )
 
-// peer connects one unit to the other units in the mode "wire". Peers use real sockets and TLS, but fixed addresses instead of gossip.
+// peer connects one test node to the other nodes in the mode "wire", where each module has its own node. Peers use real sockets and
+// TLS, but fixed addresses instead of gossip.
 type peer struct {
 	name     string
 	listener net.Listener
@@ -35,14 +36,16 @@ type peer struct {
 const instanceWaitTimeout = 500 * time.Millisecond
 
 const (
-	// bootID is the boot ID of every peer.
+	// bootID identifies one start of a node's process. Test nodes all use the same value.
 	bootID = "boot"
 	// maxGatewayConns limits the connections from the gateway that a peer accepts.
 	maxGatewayConns = 4096
 )
 
-// addPeers wires a peer and its unit for each module, and a last peer that runs no module, from which the test makes its calls. It adds
-// each peer to the node as soon as the peer is wired, so that Stop closes it even if the wiring of a later peer fails the test.
+// addPeers creates a node with its network connections (a peer) for each module. It also creates a last node without modules, from
+// which the test makes its calls.
+//
+// Each peer is added to n at once, so that Stop closes it even if creating a later peer fails the test.
 func (n *Node) addPeers(c *config) {
 	t, placed := n.t, n.placed
 	t.Helper()
@@ -93,8 +96,8 @@ func callerNames(placed []modules.Module) []string {
 	return names
 }
 
-// meshOption returns the fx option that gives the peer's unit its connections to the other peers. It sets p.mesh when the unit is
-// wired.
+// meshOption returns the fx option that gives this peer's node its connections to the other nodes. It sets p.mesh when fx constructs
+// the node.
 func (p *peer) meshOption(c *config, all []modules.Module) fx.Option {
 	params := mesh.Params{
 		Name: p.name, Boot: bootID, Contracts: modules.Contracts(all), Trust: p.auth, Wait: instanceWaitTimeout, Log: c.log,

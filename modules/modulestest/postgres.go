@@ -88,8 +88,9 @@ func dropDatabase(t *testing.T, admin postgres.Config, name string) {
 	}
 }
 
-// storageServer returns the value of modules.Node.Server for a database address. Each call of the returned function gives a
-// storage.Server with its own connection pool. For an empty address, storageServer returns nil.
+// storageServer returns the function through which each module connects to the PostgreSQL database at address, for the field
+// modules.Node.Server. Each call of that function returns a storage.Server with its own connection pool. For an empty address,
+// storageServer returns nil.
 func storageServer(t *testing.T, address string) func(module string) *storage.Server {
 	t.Helper()
 	if address == "" {

@@ -18,7 +18,8 @@ import (
 	"holon/transport/web"
 )
 
-// unit is one wired holon node that runs some or all of the modules of a test's Node.
+// unit is one real holon node in a test. A [Node] consists of a single unit, or of one unit per module if the modules communicate over
+// sockets.
 type unit struct {
 	placed     []string
 	api        *web.API
@@ -27,12 +28,13 @@ type unit struct {
 	host       *modules.Host
 	watchHub   *watching.Hub
 	metrics    *prometheus.Registry
-	// stop stops the unit's modules and returns the result. If a module has already requested a shutdown, stop only waits for it.
+	// stop stops the node's modules and returns the result. If a module has already requested a shutdown, stop only waits for that
+	// shutdown.
 	stop func() error
 }
 
-// newUnit wires a unit that will run the modules named in placed. The unit gets the settings of all modules, because the gateway
-// serves the routes of all of them.
+// newUnit constructs a holon node that will run the modules named in placed. The node gets the settings of all modules, because the
+// gateway serves the routes of every module.
 func newUnit(t *testing.T, c *config, all []modules.Module, placed []string, strict bool, extra ...fx.Option) *unit {
 	t.Helper()
 	p := modules.Placement{
@@ -69,7 +71,7 @@ func newUnit(t *testing.T, c *config, all []modules.Module, placed []string, str
 	return u
 }
 
-// start starts the unit's modules. They run until u.stop is called, or until a module calls fx.Shutdowner.
+// start starts the node's modules. They run until u.stop is called, or until a module calls fx.Shutdowner.
 func (u *unit) start(ctx context.Context) error {
 	if err := u.host.StartModules(ctx, u.placed...); err != nil {
 		return err

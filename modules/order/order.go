@@ -23,7 +23,7 @@ const (
 	Cancelled Status = "cancelled"
 )
 
-// Item is one position of an order. UnitPrice is in minor units of the order's currency, such as cents.
+// Item is one line of an order: a product and its quantity. UnitPrice is in minor units of the order's currency, such as cents.
 type Item struct {
 	SKU       string `json:"sku"`
 	Quantity  int64  `json:"quantity"`

@@ -2,7 +2,8 @@ package user
 
 import "context"
 
-// Census lets the registry find out which API keys and accounts no longer exist.
+// Census reports which API keys and accounts no longer exist. The registry module calls it, to end the registrations that were made
+// with them.
 type Census interface {
 	// Gone returns those of the given API keys and accounts that no longer exist, so that the registry can end what was registered
 	// with them. Errors: Invalid for more than MaxGone IDs.

@@ -42,7 +42,7 @@ type MailAdmin interface {
 	ListMail(ctx context.Context, r ListMailRequest) (MailQueue, error)
 }
 
-// LinkRequest requests a link by mail.
+// LinkRequest requests a mail with a link that resets the password or verifies the address.
 type LinkRequest struct {
 	Email string `json:"email"`
 	// Client is the client's IP address, or "" if it is not known. Requests are limited for each client.
@@ -56,8 +56,8 @@ type LinkReply struct{}
 type ResetPasswordRequest struct {
 	Token    string `json:"token"`
 	Password string `json:"password"`
-	// Client is the client's IP address, or "" if it is not known. After the reset, this client can sign in however many wrong
-	// passwords other clients send.
+	// Client is the client's IP address, or "" if it is not known. After the reset, this client can sign in even if other clients have
+	// locked the account with wrong passwords.
 	Client string `json:"client,omitempty"`
 }
 

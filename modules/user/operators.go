@@ -26,7 +26,7 @@ type Operators interface {
 	AssignRoles(ctx context.Context, r AssignRolesRequest) (User, error)
 }
 
-// Directory has the method behind holon user ls.
+// Directory lists all accounts for an operator. The command "holon user ls" calls it.
 type Directory interface {
 	// ListAccounts is Service.List for the operator of a node.
 	//holon:idempotent callers=node

@@ -30,6 +30,7 @@ type ChangePasswordRequest struct {
 type SetPasswordRequest struct {
 	ID       string `json:"id"`
 	Password string `json:"password"`
-	// Keep is the ID of one session that does not end, usually SessionID of the user's token. It may be empty.
+	// Keep is the ID of one session that stays open, while the new password ends all others. It is usually the user's current session,
+	// from SessionID. It may be empty.
 	Keep string `json:"keep,omitempty"`
 }

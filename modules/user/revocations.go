@@ -15,12 +15,13 @@ type Revocations interface {
 // Revocation ends access tokens before they expire, or takes a role from them. It applies to the tokens whose claim "rev" is
 // less than Seq.
 type Revocation struct {
-	// Seq grows in the order of the commits. It is at least the time in microseconds since 1970, so "iat" can stand in for "rev"
-	// in the tokens of earlier releases.
+	// Seq is the revocation's sequence number, which grows in the order of the commits. It is never less than the time in microseconds
+	// since 1970. A token of an earlier release lacks the claim "rev", so its time of issue, "iat", is compared with Seq instead.
 	Seq int64 `json:"seq"`
 	// User is the account's ID, or "" for all accounts.
 	User string `json:"user,omitempty"`
-	// Session limits the revocation to one session, and Except spares one. For a revoked API key, Session is APIKeyPrefix and the key's ID.
+	// Session, if set, limits the revocation to the tokens of that session. Except, if set, names a session whose tokens stay valid.
+	// For a revoked API key, Session is APIKeyPrefix followed by the key's ID.
 	Session string `json:"session,omitempty"`
 	Except  string `json:"except,omitempty"`
 	// Role, if set, is the role that the tokens lose. The tokens themselves stay valid.
@@ -40,7 +41,7 @@ type RevocationPage struct {
 	Items []Revocation `json:"items,omitempty"`
 	// More reports that another page follows.
 	More bool `json:"more,omitempty"`
-	// Reset reports that the module does not have the revocation After, for example because its data was restored. The page then
-	// starts the list from the beginning.
+	// Reset is true if the module does not have the revocation that the request's After names, for example because its data was
+	// restored from a backup. The page then starts at the beginning of the list.
 	Reset bool `json:"reset,omitempty"`
 }

@@ -76,8 +76,8 @@ type EndSessionsRequest struct {
 	ID string `json:"id"`
 	// Session is the ID of the session to end. If it is empty, all sessions end.
 	Session string `json:"session,omitempty"`
-	// Current is true if Session comes from a token that the gateway has accepted: see SessionID. The session's tokens then end even
-	// if the module has no record of the session, as after a restore.
+	// Current is true if Session is the caller's own session, taken with SessionID from a token that the gateway has accepted. The
+	// session's tokens are then revoked even if the module has lost the session, as after a restore from a backup.
 	Current bool `json:"current,omitempty"`
 }
 

@@ -153,7 +153,8 @@ type UpdateRequest struct {
 	Name      *string `json:"name,omitempty"`
 	Email     *string `json:"email,omitempty"`
 	IfVersion int64   `json:"if_version,omitempty"`
-	// CurrentPassword is optional. An address that is set without it gets no reset link until the owner has signed in with it.
+	// CurrentPassword is optional. If Email is changed without the password, the new address gets no password reset link until the
+	// owner has signed in with that address.
 	CurrentPassword string `json:"current_password,omitempty"`
 	// Client is the client's IP address, or "" if it is not known. Wrong passwords are limited for each client.
 	Client string `json:"client,omitempty"`

@@ -17,7 +17,8 @@ import (
 	"holon/transport/rpc"
 )
 
-// Constructors holds the fields Client and BaseClient of a modules.Module. Either may be nil.
+// Constructors holds the two functions that can create a client of a module: the fields Client and BaseClient of its modules.Module.
+// Either may be nil.
 type Constructors struct{ Client, Base any }
 
 var linkType = reflect.TypeFor[rpc.Link]()
@@ -39,7 +40,8 @@ func (c Constructors) IsContractInterface(t reflect.Type) bool {
 	return clientType != nil && clientType.PkgPath() == t.PkgPath()
 }
 
-// CanProvide reports whether t is ClientType, or an interface of the contract that the client or the base client implements.
+// CanProvide reports whether a client of type t can be created. t must be the client's own type, or an interface of the module's
+// contract that the result of either constructor implements.
 func (c Constructors) CanProvide(t reflect.Type) bool {
 	if clientType := c.ClientType(); clientType == nil || clientType == t {
 		return clientType != nil
@@ -88,8 +90,8 @@ func construct(constructor any, l rpc.Link) reflect.Value {
 	return reflect.ValueOf(out[0].Interface())
 }
 
-// disconnectedLink returns a link that reaches no handler and records no metrics on the node. A client made with it is only for
-// inspection.
+// disconnectedLink returns an rpc.Link, the connection through which a client makes its calls, that reaches no handler and records no
+// metrics on the node. A client made with it is only for inspection.
 func disconnectedLink() rpc.Link {
 	d, err := rpc.New(rpc.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
 	if err != nil {

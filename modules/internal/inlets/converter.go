@@ -18,17 +18,18 @@ import (
 	"holon/transport/events"
 )
 
-// decoder is the part of contract.Topic[T] that does not depend on T.
+// decoder decodes the payload of a topic's events. Every contract.Topic[T] implements it, whatever T is.
 type decoder interface {
 	Decode(data []byte) (contract.Fact, error)
 }
 
-// converter turns the messages of one inlet into events.Arrival values: it finds each message's topic, key and version, or the reason
-// to park it.
+// converter turns the messages from one broker or webhook into events that are ready to be stored (events.Arrival). It finds each
+// message's topic, key and version. For a bad message, it finds the reason to park it as a dead letter.
 type converter struct {
 	inlet  broker.Inlet
 	topics map[string]decoder
-	// fallbackTopic is the topic under which a message is parked if the inlet's settings map it to no topic.
+	// fallbackTopic is the topic of messages that the settings map to no topic. Such a message is stored as a dead letter, which needs
+	// a topic.
 	fallbackTopic string
 }
 
@@ -43,7 +44,7 @@ func newConverter(in broker.Inlet, inbound []contract.AnyTopic, subscribers []co
 		}
 		c.topics[name], candidates = d, append(candidates, name)
 	}
-	// Only a delivery to a subscriber can be parked, so prefer a topic that has a subscriber.
+	// A dead letter always belongs to a subscriber, so prefer a topic that has a subscriber.
 	c.fallbackTopic = candidates[max(0, slices.IndexFunc(candidates, func(name string) bool {
 		return slices.ContainsFunc(subscribers, func(s contract.Subscriber) bool {
 			return slices.ContainsFunc(s.Topics, func(t contract.AnyTopic) bool { return t.Info().Name == name })
@@ -52,9 +53,10 @@ func newConverter(in broker.Inlet, inbound []contract.AnyTopic, subscribers []co
 	return c, nil
 }
 
-// convert returns the arrival for a message, or nil if the inlet's settings ignore the message's type. A bad message gets an arrival
-// with a Reason, and is parked. Whatever the message contains, the database accepts every text in the arrival, so no message can block
-// the inlet.
+// convert turns a message into an event that is ready to be stored. It returns nil if the settings ignore the message's type. For a
+// bad message it sets Reason, so that the event is parked as a dead letter.
+//
+// Every text in the result is safe for the database, whatever the message contains. So no message can block the messages behind it.
 func (c *converter) convert(m broker.Message) *events.Arrival {
 	e, parseErr := m.Event()
 	topic, isMapped := c.inlet.Types[e.Type()]
@@ -76,8 +78,8 @@ func (c *converter) convert(m broker.Message) *events.Arrival {
 		_, parseErr = m.Event()
 	}
 	if err := cmp.Or(parseErr, c.validate(e, topic)); err != nil {
-		// No handler can ever process this message. Its receipt is stored under a different inlet name, so that a corrected message
-		// with the same ID does not count as a repeat.
+		// No handler can ever process this message. Its ID is recorded under the inlet's name plus "#bad", so that a corrected message
+		// with the same ID does not count as a duplicate.
 		a.Inlet, a.Reason, a.Event.Data = a.Inlet+"#bad", err.Error(), badMessageText(err.Error(), e.Data)
 		return a
 	}
@@ -94,7 +96,7 @@ func (c *converter) convert(m broker.Message) *events.Arrival {
 	return a
 }
 
-// validate returns an error if no handler may ever receive the event, although its message could be parsed.
+// validate rejects a message that could be parsed but that no handler can process: it has no topic, no data or too much data.
 func (c *converter) validate(e broker.Event, topic string) error {
 	switch {
 	case topic == "" && e.Type() == "":

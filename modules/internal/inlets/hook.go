@@ -31,14 +31,15 @@ type headerField struct {
 	Value []byte
 }
 
-// hookMethod returns the RPC method by which a gateway forwards an inlet's requests. The method's name includes the inlet's name, so
-// that a gateway chooses only among the nodes that have the inlet. The "#" keeps it apart from the methods of contracts. The method is
-// idempotent, because a message's receipt makes a repeat harmless.
+// hookMethod returns the RPC method by which a gateway forwards the requests of one webhook to its module. The method's name includes
+// the webhook's name, so that a gateway chooses only among the nodes that have this webhook. The "#" keeps the name apart from the
+// methods of contracts. The method is idempotent, because a message whose ID is already stored is ignored.
 func hookMethod(in broker.Inlet) contract.Method[hookRequest, struct{}] {
 	return contract.Method[hookRequest, struct{}]{Name: in.Module + "." + in.Name + "#hook", Idempotent: true, Callers: []contract.Caller{contract.Gateway}}
 }
 
-// hook verifies and stores the webhook requests of one inlet. It runs on the nodes of the inlet's module, not on the gateway.
+// hook verifies and stores the requests that arrive at one webhook. It runs on the nodes of the module that receives the messages, not
+// on the gateway.
 type hook struct {
 	*writer
 
@@ -46,14 +47,15 @@ type hook struct {
 	// unverifiedLog limits the warnings about unverified requests to one per minute.
 	unverifiedLog rate.Sometimes
 
-	// writeLock holds a value while a group is being written. Requests that arrive meanwhile join nextGroup, which mu guards.
+	// writeLock is a lock that is held while the messages of a group of requests are being stored. Requests that arrive meanwhile join
+	// nextGroup, which mu guards.
 	writeLock chan struct{}
 	mu        sync.Mutex
 	nextGroup *writeGroup
 }
 
-// writeGroup collects the arrivals of concurrent requests, so that they share a transaction. The request that created the group writes
-// it.
+// writeGroup collects the messages of concurrent webhook requests, so that one transaction stores them all. The request that created
+// the group runs that transaction.
 type writeGroup struct {
 	arrivals []*events.Arrival
 	// done is closed when the write has ended. After that, err holds the result.
@@ -61,7 +63,8 @@ type writeGroup struct {
 	err  error
 }
 
-// handle is the handler of hookMethod. It verifies a request, and returns when the message is stored or ignored.
+// handle serves a webhook request that a gateway has forwarded. It verifies the request, and returns when the message is stored or
+// ignored.
 func (h *hook) handle(ctx context.Context, req hookRequest) (none struct{}, err error) {
 	header := make(http.Header, len(req.Header))
 	for _, field := range req.Header {
@@ -98,7 +101,8 @@ func errTryAgain(inlet string) error {
 		With(status.DetailRetryAfter, "5")
 }
 
-// writeInGroup writes arrivals together with the arrivals of concurrent requests, and returns the result of the whole group.
+// writeInGroup stores the messages of one webhook request together with the messages of concurrent requests. It returns the result of
+// the whole group.
 func (h *hook) writeInGroup(ctx context.Context, arrivals []*events.Arrival) error {
 	h.mu.Lock()
 	isLeader := h.nextGroup == nil
@@ -148,8 +152,8 @@ func (in *hookInput) Resolve(ctx huma.Context) []error {
 	return nil
 }
 
-// HookSurface returns the route POST /hooks/NAME of an inlet that has a Hook. The route forwards each request to the inlet's module
-// over link, which must be the gateway's.
+// HookSurface returns the gateway's route for a webhook, POST /hooks/NAME. The route forwards each request to the module that receives
+// the webhook's messages. It makes that call over link, which must be the gateway's rpc.Link.
 func HookSurface(link rpc.Link, in broker.Inlet) web.Surface {
 	call := rpc.Bind(link, hookMethod(in))
 	route := web.Route{

@@ -22,18 +22,20 @@ import (
 	"holon/transport/wake"
 )
 
-// Hub holds the state and the counters of all inlets of a node. It outlives the runs of the modules.
+// Hub holds the state and the counters of all inlets of a node. An inlet is a configured source of messages: a broker or a webhook.
+// The Hub keeps this data when a module restarts.
 type Hub struct {
 	// inlets are sorted by name.
 	inlets   []*inlet
 	draining atomic.Bool
-	// placedModules lists the modules whose inlets appear in States and in the metrics. If it is nil, all inlets appear.
+	// placedModules lists the modules that this node is meant to run. States and the metrics report only on these modules. If the list
+	// is nil, they report on all modules.
 	placedModules atomic.Pointer[[]string]
-	// drainingChanged wakes the receivers when draining changes.
+	// drainingChanged wakes the goroutines that read from brokers when the node starts or stops draining.
 	drainingChanged wake.Signal
 }
 
-// NewHub returns a hub for the configured inlets of all modules, and registers its metrics.
+// NewHub returns a hub for the brokers and webhooks from which the modules receive messages, and registers its metrics.
 func NewHub(configured []broker.Inlet, metrics prometheus.Registerer) (*Hub, error) {
 	h := new(Hub)
 	for _, c := range configured {
@@ -48,7 +50,7 @@ func NewHub(configured []broker.Inlet, metrics prometheus.Registerer) (*Hub, err
 	return h, nil
 }
 
-// SetPlacedModules limits States and the metrics to the inlets of these modules.
+// SetPlacedModules sets which modules this node is meant to run. States and the metrics then report only on these modules.
 func (h *Hub) SetPlacedModules(placed []string) { h.placedModules.Store(&placed) }
 
 func (h *Hub) placedInlets() []*inlet {
@@ -56,13 +58,13 @@ func (h *Hub) placedInlets() []*inlet {
 	return slices.DeleteFunc(slices.Clone(h.inlets), func(in *inlet) bool { return placed != nil && !slices.Contains(*placed, in.Module) })
 }
 
-// SetDraining pauses or resumes the inlets that read from a broker. Webhooks are still accepted, like all requests to a draining node.
+// SetDraining pauses or resumes the reading from brokers. Webhooks are still accepted, like all requests to a draining node.
 func (h *Hub) SetDraining(on bool) {
 	h.draining.Store(on)
 	h.drainingChanged.Send()
 }
 
-// States returns the state of each inlet of the placed modules, sorted by name.
+// States returns the state of each broker or webhook that feeds a module of this node, sorted by name.
 func (h *Hub) States() (states []State) {
 	for _, in := range h.placedInlets() {
 		states = append(states, in.state())
@@ -80,13 +82,13 @@ var (
 // collector exports the states and counters of a hub's inlets as Prometheus metrics.
 type collector struct{ hub *Hub }
 
-// Describe implements prometheus.Collector.
+// Describe sends the descriptors of the metrics about incoming messages to Prometheus.
 func (collector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- messagesDesc
 	ch <- failingDesc
 }
 
-// Collect implements prometheus.Collector.
+// Collect sends the current state and the message counters of each broker or webhook to Prometheus.
 func (c collector) Collect(ch chan<- prometheus.Metric) {
 	for _, in := range c.hub.placedInlets() {
 		s := in.state()

@@ -9,8 +9,8 @@ import (
 	"holon/modules/broker"
 )
 
-// State describes an inlet on this node. It is converted to modules.InletState, which documents the fields, so both must have the same
-// fields.
+// State describes an inlet, a broker or webhook that feeds a module, on this node. It is converted to modules.InletState, which
+// documents the fields, so both must have the same fields.
 type State struct {
 	Name, Module, Kind, From          string
 	State                             string
@@ -19,7 +19,7 @@ type State struct {
 	Stored, Repeated, Parked, Ignored int64
 }
 
-// These are the values of State.State.
+// These are the states of a broker connection or a webhook, as the field State.State reports them.
 const (
 	stateConnecting = "connecting"
 	stateReceiving  = "receiving"
@@ -31,22 +31,23 @@ const (
 const reasonNotRunning = "the module is not running"
 
 const (
-	// blockedStateTTL is how long an inlet is reported as failing after its last failed attempt to store. The state has to expire,
-	// because a hook makes a new attempt only when a request arrives.
+	// blockedStateTTL is how long the state "failing" is reported after the last failed attempt to store messages. The state has to
+	// expire, because a webhook makes a new attempt only when a request arrives.
 	blockedStateTTL = time.Minute
 	// maxReasonBytes limits the length of the reason in an inlet's state, and in the payload of a bad message.
 	maxReasonBytes = 1024
 )
 
-// inlet is a configured inlet together with its state and its message counters. The mutex guards the fields below it.
+// inlet is one configured source of messages, a broker or a webhook, with its state and its message counters. The mutex guards the
+// fields below it.
 type inlet struct {
 	broker.Inlet
 
 	stored, repeated, parked, ignored, unverified atomic.Int64
 
 	mu sync.Mutex
-	// connection is the state of the connection to the broker. blocked is set when messages cannot be stored. Until blockedUntil, it
-	// is reported in place of the states connecting and receiving.
+	// connection is the state of the connection to the broker. blocked is the state "failing", and is set while messages cannot be
+	// stored. Until blockedUntil, operators see blocked instead of the states "connecting" and "receiving".
 	connection, blocked condition
 	blockedUntil        time.Time
 }
@@ -57,7 +58,8 @@ type condition struct {
 	since         time.Time
 }
 
-// set changes the state and the reason, which it shortens to one line of valid UTF-8. If only the reason changes, since stays.
+// set changes the state and the reason. It shortens the reason to one line of valid UTF-8. The time in c.since is reset only if the
+// state changes.
 func (c *condition) set(state, reason string) {
 	if c.state != state {
 		c.since = time.Now()

@@ -15,7 +15,8 @@ import (
 const (
 	// stableConnectionAge is how long a connection must last before reconnectBackoff starts again from its minimum.
 	stableConnectionAge = 5 * time.Second
-	// leaderPollInterval is how often a receiver checks whether this replica should receive, if only one replica may.
+	// leaderPollInterval applies to a broker that only one replica of a module may read. It is how often each replica checks whether
+	// it is the one that should read.
 	leaderPollInterval = 100 * time.Millisecond
 )
 
@@ -26,19 +27,20 @@ var (
 	writeBackoff = wake.Backoff{Min: 50 * time.Millisecond, Max: time.Second}
 )
 
-// receiver keeps the client of a broker connected for as long as this node should read the inlet.
+// receiver keeps a broker's client connected for as long as this node should read messages from that broker.
 type receiver struct {
 	*writer
 
 	hub    *Hub
 	client broker.Receiver
 
-	// failures counts the failed connections since the last stable one. If it is not zero, failingSince is the time of the first.
+	// failures counts the connections that have failed since a connection last stayed up for stableConnectionAge. If failures is not
+	// zero, failingSince is the time of the first of these failures.
 	failures     int
 	failingSince time.Time
 }
 
-// run starts and stops receiving as the node drains or as another replica takes over the inlet. It returns when ctx ends.
+// run reads from the broker until ctx ends. It pauses while the node drains, and while another replica is the only one that may read.
 func (r *receiver) run(ctx context.Context) {
 	var leaderPoll <-chan time.Time
 	if !r.client.Shared() {
@@ -150,7 +152,7 @@ func (r *receiver) callReceive(ctx context.Context, s *sink) (err error) {
 	return errors.New("the connection to the broker has ended")
 }
 
-// sink is the broker.Sink that one call of the client's Receive passes its messages to.
+// sink stores the messages that a broker's client receives. Each call of the client's Receive gets a new sink, as its broker.Sink.
 type sink struct {
 	writer *writer
 	// receiveCtx is the context that was passed to Receive.
@@ -158,7 +160,7 @@ type sink struct {
 	connected  chan struct{}
 }
 
-// Connected implements broker.Sink.
+// Connected is called by the broker's client when its connection is up. It notifies the goroutine that reports the connection's state.
 func (s *sink) Connected() { wake.Notify(s.connected) }
 
 // Store implements broker.Sink. It retries until the batch is stored. It gives up when ctx ends, and also when the context of Receive

@@ -17,19 +17,21 @@ import (
 // stopTimeout is how long Run.Stop waits for the receivers to close their connections.
 const stopTimeout = 5 * time.Second
 
-// RunParams holds the dependencies of a Run.
+// RunParams holds what a Run needs from the module whose incoming messages it stores.
 type RunParams struct {
-	// Topics are the module's Inbound topics. Subscribers are the subscribers of all modules of the program.
+	// Topics are the topics that the module fills from brokers and webhooks (its Inbound list). Subscribers are the subscribers of all
+	// modules of the program.
 	Topics      []contract.AnyTopic
 	Subscribers []contract.Subscriber
 	Outbox      *events.Outbox
-	// Store is nil if Topics is empty.
+	// Store records the IDs of the received messages, so that duplicates are recognised. It is nil if Topics is empty.
 	Store events.ArrivalLog
 	// Env is passed to the brokers' clients. NewRun sets the Name for each inlet.
 	Env broker.Env
 }
 
-// Run operates a module's inlets during one run of the module. Call Open, Start and Stop in this order.
+// Run receives a module's messages from brokers and webhooks, from one start of the module to its stop. Call Open, Start and Stop in
+// this order.
 type Run struct {
 	params    RunParams
 	receivers []*receiver
@@ -40,7 +42,7 @@ type Run struct {
 	running sync.WaitGroup
 }
 
-// NewRun prepares the inlets of the module that owns p.Outbox. It reads no files and does not use the network.
+// NewRun prepares the brokers and webhooks that feed the module that owns p.Outbox. It reads no files and does not use the network.
 func (h *Hub) NewRun(p RunParams) (*Run, error) {
 	r := &Run{params: p}
 	for _, in := range h.inlets {
@@ -63,7 +65,7 @@ func (h *Hub) NewRun(p RunParams) (*Run, error) {
 	return r, nil
 }
 
-// Module returns the name of the module that the inlets belong to.
+// Module returns the name of the module that receives the messages.
 func (r *Run) Module() string { return r.params.Outbox.Module() }
 
 // HookMethods returns the RPC methods by which gateways forward webhook requests, and their handlers. The handlers must not be called
@@ -76,7 +78,7 @@ func (r *Run) HookMethods() (methods []contract.Described, handlers []rpc.Handle
 	return methods, handlers
 }
 
-// Open reads the secrets and certificates of the inlets.
+// Open reads the secrets and certificates that the module's brokers and webhooks need.
 func (r *Run) Open() (err error) {
 	for _, rec := range r.receivers {
 		if rec.client, err = rec.Source.Open(rec.env); err != nil {
@@ -91,7 +93,8 @@ func (r *Run) Open() (err error) {
 	return nil
 }
 
-// Start starts the receivers and the cleanup of old receipts. The outbox must have been started.
+// Start begins to read from the brokers. It also starts the cleanup of the old message IDs that are kept to recognise duplicates. The
+// outbox must have been started.
 func (r *Run) Start() {
 	if r.params.Store == nil {
 		return
@@ -107,8 +110,8 @@ func (r *Run) Start() {
 	}
 }
 
-// Stop stops the receivers. It waits at most stopTimeout, and then leaves a slow receiver running. Hooks stop receiving requests when
-// the module's methods are unregistered.
+// Stop ends the reading from brokers. It waits at most stopTimeout, and then leaves a slow broker client running. Webhooks stop
+// receiving requests only when the module's methods are unregistered.
 func (r *Run) Stop() {
 	if r.stop == nil {
 		return

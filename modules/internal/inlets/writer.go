@@ -22,16 +22,17 @@ const (
 )
 
 const (
-	// An inlet stops storing when the backlog reaches its share of delivery.max_backlog, which leaves the remainder to the module's
-	// own writes. A receiver stops first, because a broker keeps its messages. A hook continues longer, because the sender of a
-	// webhook may give up.
+	// These are the fractions of the setting delivery.max_backlog at which incoming messages are no longer stored. The remainder is
+	// left for the module's own events. Reading from a broker stops first, because a broker keeps its messages. A webhook continues
+	// longer, because its sender may give up.
 	receiverBacklogShare, hookBacklogShare = 0.5, 0.75
-	// capacityTimeout is how long a receiver waits for the backlog to shrink before the inlet is reported as failing. Short waits are
-	// normal while an inlet catches up.
+	// capacityTimeout is how long messages from a broker wait for the module's backlog of undelivered events to shrink. After that,
+	// the state "failing" is reported. Short waits are normal while a module catches up.
 	capacityTimeout = 30 * time.Second
 )
 
-// writer stores the messages of one inlet during one run of its module. It is safe for concurrent use.
+// writer stores the messages from one broker or webhook in a module's outbox. Each start of the module creates a new writer. It is
+// safe for concurrent use.
 type writer struct {
 	*inlet
 
@@ -40,11 +41,12 @@ type writer struct {
 	store     events.ArrivalLog
 	// env is passed to the Open method of the inlet's Source or Hook. The writer logs to env.Log too.
 	env broker.Env
-	// parkedLog limits the warnings about parked messages to one per minute.
+	// parkedLog limits the warnings about bad messages, which are parked as dead letters, to one per minute.
 	parkedLog rate.Sometimes
 }
 
-// convertBatch converts messages to arrivals. It counts and omits the messages that the inlet ignores.
+// convertBatch turns messages into events that are ready to be stored. It counts and omits the messages whose type the settings
+// ignore.
 func (w *writer) convertBatch(batch []broker.Message) []*events.Arrival {
 	arrivals := make([]*events.Arrival, 0, len(batch))
 	for _, m := range batch {
@@ -56,8 +58,8 @@ func (w *writer) convertBatch(batch []broker.Message) []*events.Arrival {
 	return arrivals
 }
 
-// write stores arrivals in order, in as many transactions as the limits require. On an error it returns the arrivals that it has not
-// stored.
+// write stores incoming messages in order, in as many transactions as the limits on size and backlog require. On an error it returns
+// the messages that it has not stored.
 func (w *writer) write(ctx context.Context, arrivals []*events.Arrival) (remaining []*events.Arrival, err error) {
 	for len(arrivals) > 0 {
 		capacity, err := w.awaitCapacity(ctx)
@@ -83,8 +85,8 @@ func (w *writer) write(ctx context.Context, arrivals []*events.Arrival) (remaini
 	return nil, nil
 }
 
-// awaitCapacity returns how many more messages the module's backlog can hold. If the backlog is full, a receiver waits for up to
-// capacityTimeout. A hook fails at once, and the sender has to retry.
+// awaitCapacity returns how many more messages fit into the module's backlog of undelivered events. If the backlog is full, it waits
+// up to capacityTimeout for a broker's messages. For a webhook it fails at once, and the sender has to retry.
 func (w *writer) awaitCapacity(ctx context.Context) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, capacityTimeout)
 	defer cancel()
@@ -98,7 +100,7 @@ func (w *writer) awaitCapacity(ctx context.Context) (int, error) {
 	}
 }
 
-// writeTx stores arrivals in one transaction.
+// writeTx stores incoming messages in one transaction.
 func (w *writer) writeTx(ctx context.Context, arrivals []*events.Arrival) error {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
@@ -109,7 +111,8 @@ func (w *writer) writeTx(ctx context.Context, arrivals []*events.Arrival) error 
 	return err
 }
 
-// countResults adds stored arrivals to the inlet's counters, and warns about the parked ones.
+// countResults counts each written message as stored, as a duplicate, or as parked (a dead letter). It logs a warning about parked
+// messages.
 func (w *writer) countResults(arrivals []*events.Arrival) {
 	for _, a := range arrivals {
 		switch {

@@ -17,20 +17,22 @@ import (
 	"holon/transport/events"
 )
 
-// outlet sends one module's events to one configured outlet. Its Topics are limited to the topics of that module.
+// outlet sends one module's events to one external broker or webhook from the configuration. Its Topics are limited to the topics of
+// that module.
 type outlet struct {
 	broker.Outlet
 
 	env   broker.Env
 	store *eventlog.Log
-	// publicTopics are the names in the module's Public list. source is the value of the CloudEvents attribute "source".
+	// publicTopics are the module's topics that may leave the program (its Public list). source is the value of the CloudEvents
+	// attribute "source".
 	publicTopics []string
 	source       string
-	// session is nil while the outlet is not open.
+	// session holds the open client of the broker. It is nil before open and after close.
 	session atomic.Pointer[session]
 }
 
-// session is the state of an outlet between open and close.
+// session holds the open client of a broker, and the time from which each topic is sent to that broker.
 type session struct {
 	sender broker.Sender
 	// since maps each topic to the time from which the outlet receives its events.
@@ -43,7 +45,7 @@ func newOutlet(o broker.Outlet, public []string, p Params) *outlet {
 	return &outlet{Outlet: o, env: env, store: p.Store, publicTopics: public, source: cmp.Or(o.Source, "holon") + "/" + p.Module}
 }
 
-// open opens the sender, and subscribes the outlet to its topics.
+// open opens the broker's client, and subscribes to the topics that are sent to the broker.
 func (o *outlet) open(ctx context.Context) error {
 	sender, err := o.Target.Open(o.env)
 	if err != nil {
@@ -57,12 +59,12 @@ func (o *outlet) open(ctx context.Context) error {
 	return nil
 }
 
-// maxAbsence is how long an outlet may be missing from the configuration and still receive the events of that period automatically.
-// After a longer absence, an operator has to replay them.
+// maxAbsence is how long a broker may be missing from the configuration without missing events. If it returns within this time, the
+// events of the gap are sent automatically. After a longer absence, an operator has to replay them.
 const maxAbsence = 15 * time.Minute
 
-// subscribe records in the module's event log that the outlet receives its topics from now on, unless an earlier start or another
-// replica has recorded that already. It returns the start time of each topic.
+// subscribe records in the module's event log that the broker receives its topics from now on. An earlier start or another replica may
+// have recorded that already, and the earlier time then stays. subscribe returns the start time of each topic.
 func (o *outlet) subscribe(ctx context.Context) (map[string]time.Time, error) {
 	since := make(map[string]time.Time, len(o.Topics))
 	for _, topic := range o.Topics {
@@ -93,8 +95,8 @@ func (o *outlet) currentSession() (*session, error) {
 	return nil, fmt.Errorf("outlet %s is not open", o.Name)
 }
 
-// publish sends messages to the broker. It fails each message whose topic is not public in this program, so that the delivery keeps
-// waiting. Such a delivery was created by another release, in which the topic is public.
+// publish sends messages to the broker. It fails each message whose topic this release does not allow to leave the program, so that
+// the message stays queued. Such a message was queued by another release, which lists the topic as Public.
 func (o *outlet) publish(messages []*message.Message) error {
 	batch := make([]broker.Event, 0, len(messages))
 	var errs []error
@@ -156,8 +158,8 @@ func toCloudEvent(m *message.Message, source string) broker.Event {
 	return broker.Event{Attributes: attributes, Data: m.Payload}
 }
 
-// splitResults converts the error of a Send of n events to one result per event. If the error concerns the broker and not the events,
-// it is returned as the second result instead.
+// splitResults converts the error from sending a batch to one result per event. If the broker failed as a whole, splitResults returns
+// that failure as its second result instead.
 func splitResults(ctx context.Context, err error, n int) ([]error, error) {
 	if err == nil {
 		return nil, nil
@@ -180,8 +182,8 @@ func splitResults(ctx context.Context, err error, n int) ([]error, error) {
 	}
 }
 
-// sanitizeSendError removes secrets from a sender's error, so that the relay may store and log it. If ctx has ended, it also drops the
-// error's type, so that a timeout or a shutdown never counts against an event.
+// sanitizeSendError removes secrets from an error of the broker's client, so that the relay may store and log it. If ctx has ended,
+// only the error's text is kept. The relay then cannot mistake a timeout or a shutdown for a rejection of the event.
 func sanitizeSendError(ctx context.Context, err error) error {
 	if err == nil || ctx.Err() == nil {
 		return redact(err)

@@ -23,10 +23,12 @@ import (
 
 // Params holds the dependencies of a Publisher.
 type Params struct {
-	// Module is the name of the module that publishes the events. Public lists its topics that outlets may send.
+	// Module is the name of the module that publishes the events. Public lists the module's topics that may be sent to external
+	// brokers and webhooks.
 	Module string
 	Public []contract.AnyTopic
-	// Outlets are all outlets of the node. New ignores an outlet that has no topic of the module.
+	// Outlets are all external brokers and webhooks to which the node sends events. New ignores an entry that has no topic of the
+	// module.
 	Outlets []broker.Outlet
 	// Env is passed to the brokers' clients. New sets the Name for each outlet.
 	Env    broker.Env
@@ -34,16 +36,17 @@ type Params struct {
 	Direct *events.Direct
 }
 
-// Publisher is the events.Publisher of one run of a module. It sends the messages for an outlet to that outlet's broker, and passes
-// the messages for any other subscriber to Direct.
+// Publisher delivers the messages of a module's relay, from the module's start to its stop. It sends a message for an outlet, which is
+// an external broker or webhook, to that destination. It passes the messages for all other subscribers to Direct.
 type Publisher struct {
 	*events.Direct
 
-	// outlets is keyed by the outlet's subscriber name.
+	// outlets holds the external destinations. The relay treats each destination as a subscriber, whose name is the key.
 	outlets map[string]*outlet
 }
 
-// New returns a publisher whose senders are not open yet. It returns nil if no outlet has a topic of the module.
+// New returns a publisher whose broker clients are not open yet. It returns nil if the configuration sends no topic of the module to a
+// broker or webhook.
 func New(p Params) *Publisher {
 	var public []string
 	for _, t := range p.Public {
@@ -62,7 +65,7 @@ func New(p Params) *Publisher {
 	return &Publisher{Direct: p.Direct, outlets: outlets}
 }
 
-// Start opens the senders. Call it after the module's store is open and before the relay starts.
+// Start opens the clients of the brokers and webhooks. Call it after the module's database is open and before the relay starts.
 func (p *Publisher) Start(ctx context.Context) error {
 	for _, name := range slices.Sorted(maps.Keys(p.outlets)) {
 		o := p.outlets[name]
@@ -119,8 +122,9 @@ func (p *Publisher) Since(ctx context.Context, subscriber string) (map[string]ti
 	return p.Direct.Since(ctx, subscriber)
 }
 
-// Ask sends a reconciliation request to a subscriber. For an outlet it returns the empty response, which means that no comparison with
-// the event log is possible: a broker does not report which events it has received.
+// Ask forwards a reconciliation request, which compares what a subscriber has received with the module's event log. For an external
+// broker it returns the empty response, which means that no comparison is possible: a broker does not report which events it has
+// received.
 func (p *Publisher) Ask(ctx context.Context, subscriber string, q events.ReconcileRequest) (events.ReconcileResponse, error) {
 	if p.outlets[subscriber] != nil {
 		return events.ReconcileResponse{}, nil

@@ -48,7 +48,7 @@ var shared struct {
 	emptyData []byte
 }
 
-// initSharedData creates the data folder of the shared server. The caller holds shared.mu.
+// initSharedData creates the data folder of the PostgreSQL server that all tests of this process use. The caller holds shared.mu.
 func initSharedData(s *Server) error {
 	if shared.emptyData != nil {
 		unpack := Command(s.dir, "tar", "-x", "-f", "-")

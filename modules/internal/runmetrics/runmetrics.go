@@ -15,20 +15,22 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// Node tracks the collectors that the runs of all modules have registered in one registry.
+// Node tracks which module has registered which Prometheus collectors in the node's registry, so that they can be removed when the
+// module stops.
 type Node struct {
 	registry prometheus.Registerer
 
 	mu sync.Mutex
-	// refCounts counts the runs that use a collector, keyed by collectorID. Several runs can share a collector by handling
-	// prometheus.AlreadyRegisteredError.
+	// refCounts counts the running modules that use each collector, keyed by collectorID. Several modules can share a collector by
+	// handling prometheus.AlreadyRegisteredError.
 	refCounts map[string]int
-	// unchecked holds each run's unchecked collectors, which is Prometheus's term for collectors whose Describe sends nothing. A
-	// registry cannot unregister these, so the Node collects them itself.
+	// unchecked holds each running module's unchecked collectors, which is Prometheus's term for collectors whose Describe sends
+	// nothing. A registry cannot unregister such collectors, so the Node collects their metrics itself.
 	unchecked map[*Run][]prometheus.Collector
 }
 
-// New returns a Node for the registry. The Node registers itself there, as a stand-in for the unchecked collectors of all runs.
+// New returns a Node for the registry. The Node registers itself there as a collector, to export the metrics of the modules'
+// collectors that the registry could not unregister.
 func New(registry prometheus.Registerer) (*Node, error) {
 	n := &Node{registry: registry, refCounts: make(map[string]int), unchecked: make(map[*Run][]prometheus.Collector)}
 	return n, registry.Register(n)
@@ -37,7 +39,7 @@ func New(registry prometheus.Registerer) (*Node, error) {
 // Describe implements prometheus.Collector. It sends nothing, which makes the Node an unchecked collector.
 func (*Node) Describe(chan<- *prometheus.Desc) {}
 
-// Collect implements prometheus.Collector. It collects the metrics of the runs' unchecked collectors.
+// Collect sends the metrics of the modules' unchecked collectors, whose Describe sends nothing.
 func (n *Node) Collect(ch chan<- prometheus.Metric) {
 	n.mu.Lock()
 	collectors := slices.Concat(slices.Collect(maps.Values(n.unchecked))...)
@@ -47,17 +49,17 @@ func (n *Node) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// Run is the prometheus.Registerer of one run of a module. Node.mu guards its fields.
+// Run is the prometheus.Registerer that a module uses from one start to the next stop. Node.mu guards its fields.
 type Run struct {
 	node    *Node
 	checked map[string]prometheus.Collector
 	ended   bool
 }
 
-// NewRun returns the registerer of a new run.
+// NewRun returns the registerer for a module that is about to start.
 func (n *Node) NewRun() *Run { return &Run{node: n, checked: make(map[string]prometheus.Collector)} }
 
-// Register registers a collector until the run ends. After End it ignores the collector and returns nil.
+// Register registers a collector until End is called, when the module stops. After End it ignores the collector and returns nil.
 func (r *Run) Register(c prometheus.Collector) error {
 	id, n := collectorID(c), r.node
 	n.mu.Lock()
@@ -87,7 +89,8 @@ func (r *Run) MustRegister(collectors ...prometheus.Collector) {
 	}
 }
 
-// Unregister removes a collector, and reports whether this run had registered it. It cannot remove an unchecked collector.
+// Unregister removes a collector, and reports whether it was registered through r. It cannot remove an unchecked collector, whose
+// Describe sends nothing.
 func (r *Run) Unregister(c prometheus.Collector) bool {
 	id := collectorID(c)
 	r.node.mu.Lock()
@@ -103,7 +106,7 @@ func (r *Run) Gather() ([]*dto.MetricFamily, error) {
 	return nil, errors.New("the node's prometheus.Registerer is not a Gatherer")
 }
 
-// End removes all collectors of the run. A second call does nothing.
+// End removes all collectors that were registered through r. Call it when the module stops. A second call does nothing.
 func (r *Run) End() {
 	n := r.node
 	n.mu.Lock()
@@ -115,8 +118,8 @@ func (r *Run) End() {
 	delete(n.unchecked, r)
 }
 
-// release drops the run's reference to a collector, and unregisters the collector if no other run uses it. It returns false if the run
-// has no such collector. The caller holds Node.mu.
+// release drops r's reference to a collector, and unregisters the collector if no other module uses it. It returns false if the
+// collector was not registered through r. The caller holds Node.mu.
 func (r *Run) release(id string) bool {
 	c, n := r.checked[id], r.node
 	if c == nil {

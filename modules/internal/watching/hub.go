@@ -25,10 +25,12 @@ import (
 	"holon/transport/rpc"
 )
 
-// Declaration lists the topics that the Offer or the Surface of a module watches.
+// Declaration lists the topics that a module watches. To watch a topic is to receive its events on every instance, at most once and
+// without storage. A module has separate declarations for its own code (its Offer) and for its HTTP routes on the gateway (its
+// Surface).
 type Declaration struct {
-	// Name is the module's name, followed by ".surface" for a Surface. Host is the module on whose nodes the watchers run: the module
-	// itself, or the gateway for a Surface.
+	// Name is the name of the watching module, followed by ".surface" if the watching code belongs to the module's HTTP routes. Host
+	// is the module on whose nodes that code runs: the module itself, or the gateway for HTTP routes.
 	Name, Host string
 	Topics     []contract.AnyTopic
 }
@@ -42,7 +44,7 @@ func (d Declaration) hasTopic(topic contract.TopicInfo) bool {
 
 // Params holds the dependencies of a Hub.
 type Params struct {
-	// Declarations covers all modules of the program, including the modules that run on other nodes.
+	// Declarations lists which topics each module of the program watches, including the modules that run on other nodes.
 	Declarations []Declaration
 	Dispatcher   *rpc.Dispatcher
 	// Remote is nil if the node is not part of a cluster.
@@ -51,7 +53,8 @@ type Params struct {
 	Metrics prometheus.Registerer
 }
 
-// Hub connects the outboxes of a node to the watchers on all nodes. It outlives the runs of the modules.
+// Hub sends the events that a node's outboxes commit to the watchers on all nodes. A watcher is a function that receives a topic's
+// events on every instance of its module, at most once. The Hub stays in place when a module restarts.
 type Hub struct {
 	Params
 
@@ -64,7 +67,7 @@ type Hub struct {
 	enqueued, finished atomic.Uint64
 }
 
-// watcher is this node's state for one Declaration.
+// watcher is this node's state for one module that watches topics: its Declaration, and the queue of its local instance.
 type watcher struct {
 	Declaration
 
@@ -102,8 +105,8 @@ func NewHub(p Params) (*Hub, error) {
 	return h, nil
 }
 
-// CommitHooks returns the functions that an outbox calls after it has committed an event, keyed by topic name. A topic without
-// watchers has no entry.
+// CommitHooks returns the functions that an outbox calls after it has committed an event, keyed by topic name. Each function queues
+// the event for the modules that watch the topic. A topic that no module watches has no entry.
 func (h *Hub) CommitHooks(topics []contract.AnyTopic) map[string]func(*events.Event) {
 	hooks := make(map[string]func(*events.Event))
 	for _, t := range topics {
@@ -149,6 +152,8 @@ func (h *Hub) CloseTimeout(module string) time.Duration {
 // EnqueuedCount returns how many events have been put into the queues of this node.
 func (h *Hub) EnqueuedCount() uint64 { return h.enqueued.Load() }
 
-// FinishedCount returns how many queued events have been handled, sent or dropped. If its sum over all nodes equals a later sum of
-// EnqueuedCount, no event was in flight between the two readings.
+// FinishedCount returns how many queued events have been handled, sent or dropped.
+//
+// To check that no event is in flight, first add up FinishedCount over all nodes, and then EnqueuedCount. Equal sums mean that no
+// event was in flight between the two readings.
 func (h *Hub) FinishedCount() uint64 { return h.finished.Load() }

@@ -12,21 +12,23 @@ import (
 )
 
 const (
-	// sendTimeout is how long a link waits for the other node to accept a batch.
+	// sendTimeout is how long this node waits for another node to accept a batch of events.
 	sendTimeout = 5 * time.Second
-	// If a node is unreachable, a link retries every retryInterval, and starts dropping events after retryWindow. From then on it
-	// tries every probeInterval, so that the instance learns of the missed events when it is back.
+	// A batch for an unreachable node is retried every retryInterval. After retryWindow, the events for that node are dropped. From
+	// then on the node is tried every probeInterval, so that it is notified of the missed events when it is back.
 	retryWindow   = 3 * time.Second
 	retryInterval = 100 * time.Millisecond
 	probeInterval = time.Second
 )
 
-// link sends the events of a route to one instance on another node, one batch at a time, so that they keep their order.
+// link sends one module's events to one watching instance on another node. It sends one batch at a time, so that the events keep their
+// order.
 type link struct {
 	module   string
 	instance balance.Instance
 	queue    *queue
-	// Closing the closing channel stops the link as soon as its queue is empty or a batch fails. cancel stops the link immediately.
+	// closing is closed to stop the sending gracefully: as soon as the queue is empty or a batch fails. cancel stops the sending
+	// immediately.
 	closing chan struct{}
 	cancel  context.CancelFunc
 
@@ -100,7 +102,7 @@ func (l *link) send(ctx context.Context, list []*events.Event, missed bool) erro
 	return l.queue.watcher.hub.Dispatcher.SendRawAt(ctx, l.instance.Node(), contract.Caller(l.module), l.queue.watcher.methodName(), body)
 }
 
-// sleep waits for d. It returns false if the link is stopped first.
+// sleep waits for the delay. It returns false if the sending is stopped first.
 func (l *link) sleep(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d):
@@ -112,7 +114,8 @@ func (l *link) sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// batch is the JSON body that a link sends. Receivers ignore unknown fields, so a later release can add fields.
+// batch is the JSON body in which events travel to a watching instance on another node. Receivers ignore unknown fields, so a later
+// release can add fields.
 type batch struct {
 	// Missed is true if the sender has dropped events before this batch.
 	Missed bool         `json:"missed,omitempty"`

@@ -15,17 +15,18 @@ const (
 	maxBatchBytes  = 1 << 20
 )
 
-// These are the values of the label "reason" of holon_watch_dropped_total.
+// These are the reasons for dropping an event. They are the values of the label "reason" of the metric holon_watch_dropped_total.
 const (
 	dropFull        = "full"
 	dropUnreachable = "unreachable"
 	dropFailed      = "failed"
 )
 
-// queue holds the events for one instance of a watcher. Adding an event never blocks. Only one goroutine takes events.
+// queue holds the events that wait for one instance of a watching module. Adding an event never blocks. Only one goroutine takes
+// events.
 type queue struct {
 	watcher *watcher
-	// ready wakes the reading goroutine when take may have something to return.
+	// ready wakes the goroutine that reads the queue, when there may be new events or dropped events to report.
 	ready chan struct{}
 
 	mu     sync.Mutex
@@ -68,7 +69,8 @@ func (q *queue) take(n int) (batch []*events.Event, missed bool) {
 // markFinished adds n events that have left the queue to the hub's FinishedCount.
 func (q *queue) markFinished(n int) { q.watcher.hub.finished.Add(uint64(n)) }
 
-// drop counts n taken events as dropped, and makes the next take report missed events. Pass 0 for events that were counted elsewhere.
+// drop records that events were lost after they left the queue. It adds them to the metric of dropped events, and makes the next call
+// of take report missed events. Pass a count of 0 if the events were counted elsewhere.
 func (q *queue) drop(n int, reason string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -76,8 +78,8 @@ func (q *queue) drop(n int, reason string) {
 	wake.Notify(q.ready)
 }
 
-// close discards the queued events, and makes the queue ignore new ones. It returns the number of discarded events, and whether the
-// instance had yet to be notified of missed events.
+// close discards the queued events, and makes the queue ignore new events. It returns how many events it discarded. missed is true if
+// earlier events were dropped and the watching instance has not been notified of that yet.
 func (q *queue) close() (n int, missed bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

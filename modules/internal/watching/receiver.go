@@ -16,10 +16,12 @@ import (
 	"holon/transport/wire"
 )
 
-// Receiver calls the watchers of one run of a module. It uses a single goroutine, so the watchers never run concurrently.
+// Receiver passes events to a module's watchers, the functions that receive a topic on every instance. It lives from the module's
+// start to its stop. It uses a single goroutine, so the watchers never run concurrently.
 type Receiver struct {
 	watcher *watcher
-	// watchersByTopic is keyed by topic name. The watchers made by events.Missed are under the empty name.
+	// watchersByTopic holds the functions to call for each topic name. The empty name holds the functions made by events.Missed, which
+	// are called after events were lost.
 	watchersByTopic map[string][]events.Watcher
 	queue           *queue
 	// failureLog limits the errors about failed watchers to one log line per minute.
@@ -30,9 +32,11 @@ type Receiver struct {
 	stopped chan struct{}
 }
 
-// NewReceiver returns a receiver for the Declaration with the given name. It fails unless the watchers cover exactly the declared
-// topics. title and field appear only in errors: title names the module or its Surface, and field is the field of modules.Module that
-// declares the topics.
+// NewReceiver returns a receiver that calls the given watcher functions. name selects the Declaration that lists the module's watched
+// topics. NewReceiver fails unless the functions cover exactly those topics.
+//
+// title and field are used only in error messages. title describes the module or its HTTP routes, and field says where in
+// modules.Module the topics are declared.
 func (h *Hub) NewReceiver(name, title, field string, watchers []events.Watcher) (*Receiver, error) {
 	r := &Receiver{watcher: h.watchers[name], watchersByTopic: make(map[string][]events.Watcher), failureLog: rate.Sometimes{Interval: time.Minute}}
 	if r.watcher == nil {
@@ -54,14 +58,14 @@ func (h *Hub) NewReceiver(name, title, field string, watchers []events.Watcher) 
 	return r, errors.Join(errs...)
 }
 
-// Name returns the name of the receiver's Declaration.
+// Name returns the name of the watching module, followed by ".surface" if the receiver belongs to the module's HTTP routes.
 func (r *Receiver) Name() string { return r.watcher.Name }
 
 // Host returns the name of the module with which the receiver starts and stops.
 func (r *Receiver) Host() string { return r.watcher.Host }
 
-// Register adds the RPC method that receives batches from other nodes. The method is available while the dispatcher serves the Host
-// module.
+// Register adds the RPC method that receives batches of events from other nodes. The method is available while this node serves the
+// module that Host returns.
 func (r *Receiver) Register() error {
 	return r.watcher.hub.Dispatcher.HandleRaw(r.watcher.methodName(), r.receive)
 }

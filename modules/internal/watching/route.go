@@ -13,23 +13,26 @@ import (
 // missedRetention is how long a route keeps the record that an instance has missed events, after the instance has disappeared.
 const missedRetention = time.Hour
 
-// route distributes the events that one module commits on this node to all instances of one watcher.
+// route distributes the events that one module commits on this node to all instances of one module that watches them.
 type route struct {
 	module  string
 	watcher *watcher
 
 	mu sync.Mutex
-	// links is keyed by node name. It is nil while the route is closed.
+	// links holds one sender for each other node that runs the watching module, keyed by node name. It is nil before open and after
+	// close.
 	links map[string]*link
-	// instancesChanged is closed when the watcher's instances may have changed, so that the links need an update.
+	// instancesChanged is closed when the set of nodes that run the watching module may have changed. The next event then calls
+	// updateLinks.
 	instancesChanged <-chan struct{}
-	// missedSince is keyed by the IDs of instances that have lost their link and may have missed events, for example in a network
-	// partition. An instance is notified when it gets a link again.
+	// missedSince records when this node stopped sending to an instance, for example in a network partition. It is keyed by instance
+	// ID. When the sending resumes, the instance is notified that it may have missed events.
 	missedSince map[string]time.Time
 	running     sync.WaitGroup
 }
 
-// open creates the links to the instances on other nodes. It does nothing if the route is open, or if the node has no cluster.
+// open starts sending events to the watching instances on other nodes. It does nothing if the sending has already started, or if the
+// node has no cluster.
 func (r *route) open() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -57,8 +60,8 @@ func (r *route) publish(e *events.Event) {
 	}
 }
 
-// updateLinks starts a link for each new instance on another node, and stops the links of instances that are gone. The caller holds
-// mu.
+// updateLinks starts sending to each new watching instance on another node, and stops sending to the instances that are gone. The
+// caller holds mu.
 func (r *route) updateLinks() {
 	var instances []balance.Instance
 	instances, r.instancesChanged = r.watcher.hub.Remote.Instances(r.watcher.Host)
@@ -81,7 +84,8 @@ func (r *route) updateLinks() {
 	}
 }
 
-// startLink starts a link to an instance. If the instance has missed events, the first batch reports that. The caller holds mu.
+// startLink starts the goroutine that sends events to one instance. If the instance has missed events, the first batch reports that.
+// The caller holds mu.
 func (r *route) startLink(instance balance.Instance) *link {
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &link{module: r.module, instance: instance, queue: newQueue(r.watcher), cancel: cancel, closing: make(chan struct{})}
@@ -93,7 +97,7 @@ func (r *route) startLink(instance balance.Instance) *link {
 	return l
 }
 
-// close stops the links and waits for them. They may send their queued events until ctx ends.
+// close stops sending to other nodes, and waits for the sending goroutines. They may still send their queued events until ctx ends.
 func (r *route) close(ctx context.Context) {
 	r.mu.Lock()
 	links := r.links

@@ -39,18 +39,18 @@ func (k Key) String() string {
 // the order of the options.
 type Usage struct {
 	Takes, Provides []Key
-	// Public is the part of Provides that is not marked fx.Private.
+	// Public lists the provided values that are not marked fx.Private.
 	Public []Key
 	// nonConstructors holds the type of each argument that was passed as a constructor but provides nothing.
 	nonConstructors []reflect.Type
 
-	// unmetTakes is Takes without the keys that a nested fx.Module provides to itself. visibleProvides is Provides without the keys
-	// that such a module keeps private.
+	// unmetTakes lists the values that the options need, except values that a nested fx.Module provides to itself. visibleProvides
+	// lists the values that the options provide, except values that a nested fx.Module keeps private.
 	unmetTakes, visibleProvides []Key
 }
 
-// ExternalKeys returns the keys that the options take but do not provide. A value group that they take is always included, because
-// other options may add members to it.
+// ExternalKeys returns the values that the fx options need but do not provide themselves. A value group that they need is always
+// included, because other options may add members to it.
 func (u Usage) ExternalKeys() (external []Key) {
 	for _, k := range u.unmetTakes {
 		if (k.Group != "" || !slices.Contains(u.visibleProvides, k)) && !slices.Contains(external, k) {
@@ -71,7 +71,7 @@ func Inspect(options ...fx.Option) Usage {
 	return u
 }
 
-// addOptions adds the keys of a slice of fx.Option.
+// addOptions records which values the options in a slice of fx.Option need and provide.
 func (u *Usage) addOptions(list reflect.Value) {
 	for _, o := range nonNilElements(list) {
 		switch o.Type().Name() {
@@ -94,7 +94,7 @@ func (u *Usage) addOptions(list reflect.Value) {
 	}
 }
 
-// addModule adds the keys of a nested fx.Module, given its options.
+// addModule records which values a nested fx.Module needs and provides, given its options.
 func (u *Usage) addModule(options reflect.Value) {
 	var inner Usage
 	inner.addOptions(options)
@@ -102,14 +102,14 @@ func (u *Usage) addModule(options reflect.Value) {
 	u.unmetTakes, u.visibleProvides, u.nonConstructors = append(u.unmetTakes, inner.ExternalKeys()...), append(u.visibleProvides, inner.Public...), append(u.nonConstructors, inner.nonConstructors...)
 }
 
-// addFunction adds the keys that a function takes, and returns the keys of its results.
+// addFunction records which values a function needs as parameters, and returns the keys of its results.
 func (u *Usage) addFunction(target reflect.Value) []Key {
 	takes, results := signatureKeys(target)
 	u.Takes, u.unmetTakes = append(u.Takes, takes...), append(u.unmetTakes, takes...)
 	return results
 }
 
-// addConstructors adds the keys of the arguments of one fx.Provide or fx.Supply.
+// addConstructors records which values the arguments of one fx.Provide or fx.Supply need and provide.
 func (u *Usage) addConstructors(targets []reflect.Value, private bool) {
 	for _, target := range targets {
 		results := u.addFunction(target)
@@ -161,7 +161,7 @@ type annotations struct {
 	fromTypes             []reflect.Type
 	// asTypes holds the types of each fx.As annotation. A nil type stands for fx.Self.
 	asTypes [][]reflect.Type
-	// hookTakes holds the keys that the functions passed to fx.OnStart and fx.OnStop take.
+	// hookTakes lists the values that the functions passed to fx.OnStart and fx.OnStop need as parameters.
 	hookTakes []Key
 }
 
@@ -274,7 +274,8 @@ func RootCause(err error) error {
 	return cause
 }
 
-// MissingKeys returns the ExternalKeys that cause reports as missing. The cause must come from RootCause.
+// MissingKeys returns the dependencies that an error of fx reports as missing, among the values in ExternalKeys. cause must be a
+// result of RootCause.
 func (u Usage) MissingKeys(cause error) []Key {
 	text, ok := strings.CutPrefix(cause.Error(), "missing type")
 	if !ok {

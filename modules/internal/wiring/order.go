@@ -2,9 +2,10 @@ package wiring
 
 import "slices"
 
-// SortByDependencies returns the names ordered so that each comes after its dependencies, and otherwise alphabetically. In a cycle,
-// the name that is visited first comes last. If the dependencies of several functions form a cycle together, the later function takes
-// precedence.
+// SortByDependencies sorts names so that each name comes after its dependencies, and otherwise alphabetically. Each function in
+// dependencies returns one kind of dependency of a name.
+//
+// In a cycle, the name that is visited first comes last. If two functions require opposite orders, the later function wins.
 func SortByDependencies(names []string, dependencies ...func(name string) []string) []string {
 	sorted := slices.Sorted(slices.Values(names))
 	for _, dependenciesOf := range dependencies {

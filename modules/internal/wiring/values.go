@@ -15,8 +15,8 @@ type Values map[Key]reflect.Value
 // builtInKeys are the values that fx provides to every app. They must not be passed from one app to another.
 var builtInKeys = []Key{KeyOf[fx.Lifecycle](), KeyOf[fx.Shutdowner](), KeyOf[fx.DotGraph]()}
 
-// Collect returns an option that provides a Values with those of the wanted values that the app has. It skips named values, value
-// groups and zero values.
+// Collect returns an fx option that gathers the wanted values of an app into a Values, and provides that Values. It skips values that
+// the app lacks, named values, value groups and zero values.
 func Collect(wanted []Key) fx.Option {
 	params, read := optionalParams(wanted)
 	return fx.Provide(reflect.MakeFunc(reflect.FuncOf(params, []reflect.Type{reflect.TypeFor[Values]()}, false), func(in []reflect.Value) []reflect.Value {
@@ -33,8 +33,8 @@ func CollectInto(wanted []Key, into Values) fx.Option {
 	}).Interface())
 }
 
-// optionalParams returns the parameter list of a function that takes each wanted key as an optional field of an fx.In struct. read
-// converts that struct to Values.
+// optionalParams builds the parameter list of a function that receives the wanted values from fx. The list holds one fx.In struct,
+// with an optional field for each value. read converts that struct to Values.
 func optionalParams(wanted []Key) (params []reflect.Type, read func(reflect.Value) Values) {
 	var requested []Key
 	fields := []reflect.StructField{{Name: "In", Type: reflect.TypeFor[fx.In](), Anonymous: true}}

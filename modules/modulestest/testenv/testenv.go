@@ -32,8 +32,8 @@ func SkipIfRace(t testing.TB) {
 	}
 }
 
-// Proof is like SkipIfShort, but make prove also runs the test. Use it for a test that has a longer form, and call Proving to choose
-// the form.
+// Proof marks a slow test that has a normal form and a longer, more thorough form. Like SkipIfShort, it skips the test under -short.
+// The exception is "make prove", the long test run, which uses -short but runs this test. Call Proving to choose the form.
 func Proof(t testing.TB) {
 	t.Helper()
 	if Proving() {
@@ -42,7 +42,8 @@ func Proof(t testing.TB) {
 	SkipIfShort(t)
 }
 
-// LongProof skips the test except under make prove. Use it for a very slow test whose code other tests also cover.
+// LongProof skips the test except under "make prove", the long test run. Use it for a very slow test whose code other tests also
+// cover.
 func LongProof(t testing.TB) {
 	t.Helper()
 	if !Proving() {
@@ -51,11 +52,11 @@ func LongProof(t testing.TB) {
 	Proof(t)
 }
 
-// Proving reports whether the tests run under make prove, which sets HOLON_TEST_LONG.
+// Proving reports whether the tests run under "make prove", the long test run, which sets HOLON_TEST_LONG.
 func Proving() bool { return os.Getenv("HOLON_TEST_LONG") != "" }
 
-// proofTests holds the names of the tests that have called Proof under make prove. That run uses -short to skip the other slow tests,
-// but a helper that calls SkipIfShort must not skip a proof.
+// proofTests holds the names of the tests that have called Proof under "make prove". That run uses -short to skip all other slow
+// tests. SkipIfShort must not skip the tests in this set, even if one of their helpers calls it.
 var proofTests sync.Map
 
 // topLevelName returns the name of the top-level test that t belongs to.

@@ -17,7 +17,7 @@ import (
 	"holon/transport/events"
 )
 
-// Module returns the order module.
+// Module returns the definition of the order module, for a program's list of modules.
 func Module() modules.Module {
 	return modules.Module{
 		Name:        "order",

@@ -23,7 +23,7 @@ import (
 	"holon/modules/user/internal/mailer"
 )
 
-// mailOffer returns the part of the module's Offer that provides links and starts the mail worker.
+// mailOffer returns the fx options that provide the service for reset and verification links, and that start the mail worker.
 func mailOffer(o Options) fx.Option {
 	var sender any = newSMTP
 	if o.Sender != nil {
@@ -65,8 +65,8 @@ func newLinks(q *links.Queue, c *core.Core) *links.Service {
 	return links.NewService(q, c.Addresses, c.Passwords)
 }
 
-// workerParams has all that decides how a node sends mail. The decision is made at the module's start, when the node's ports are
-// known.
+// workerParams holds the dependencies that determine how a node sends mail. The mail worker is created from them at the module's
+// start, when the node's ports are known.
 type workerParams struct {
 	fx.In
 
@@ -106,8 +106,8 @@ func (p workerParams) newWorker() (*links.Worker, error) {
 	}, sender), nil
 }
 
-// defaultGatewayAddr returns the address for links on a node without a gateway. It assumes a gateway on this machine, at the port of
-// http.addr.
+// defaultGatewayAddr returns the host and port that links in mails point to, if this node runs no gateway. It assumes a gateway on
+// this machine, at the port of the setting http.addr.
 func defaultGatewayAddr(httpAddr string) string {
 	host, port, err := net.SplitHostPort(httpAddr)
 	if err != nil || port == "0" {

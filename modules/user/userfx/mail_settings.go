@@ -29,7 +29,7 @@ type MailSettings struct {
 	VerifyTTL  time.Duration `yaml:"verify_ttl" help:"how long a verification link works; 1m to 168h"`
 }
 
-// The values of MailSettings.Verify, and the default of TLS.
+// These are the allowed values of MailSettings.Verify, and the default value of MailSettings.TLS.
 const (
 	verifyOptional = "optional"
 	verifySend     = "send"
@@ -103,7 +103,7 @@ func (s MailSettings) fromAddress() (*mail.Address, error) {
 	return mail.ParseAddress(s.From)
 }
 
-// hasPages reports whether the settings give a URL for both kinds of link.
+// hasPages reports whether the settings give a URL for both the password reset page and the address verification page.
 func (s MailSettings) hasPages() bool { return s.URL != "" || s.ResetPage != "" && s.VerifyPage != "" }
 
 func (s MailSettings) security() mailer.Security {

@@ -57,7 +57,7 @@ func With(o Options) modules.Module {
 	return m
 }
 
-// methods implements the whole contract by joining the core and the service for links.
+// methods implements all methods of the module's contract, by embedding core.Core and the service that handles the links in mails.
 type methods struct {
 	*core.Core
 	*links.Service

@@ -16,7 +16,7 @@ var CustomersSubscriber = contract.Subscriber{
 	Forgets:    true,
 }
 
-// Subscriptions returns the handlers of the module's subscriber.
+// Subscriptions returns the handlers for the user module's events, which CustomersSubscriber receives.
 func Subscriptions(c *core.Core) []events.Subscription {
 	return []events.Subscription{events.Subscribe(CustomersSubscriber,
 		events.On(user.WasCreated, c.UserChanged),

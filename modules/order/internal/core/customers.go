@@ -17,14 +17,15 @@ type Customer struct {
 	Deleted bool
 }
 
-// errUnknownCustomer rolls back an order whose user has no Customer record. Place then calls the user module.
+// errUnknownCustomer rolls back a new order whose user is not in the table of customers yet. Place then calls the user module to check
+// that the user exists.
 var errUnknownCustomer = errors.New("the user is not in the table of customers")
 
-// insertOrder inserts an order if its user has a Customer record and is not deleted. If userExists is true, it first creates that
-// record.
+// insertOrder inserts an order if the table of customers lists its user as not deleted. If userExists is true, it first adds the user
+// to that table.
 //
-// All of this must happen in one transaction. Of a concurrent order and deletion, one then commits first: either the order is
-// rejected, or the deletion finds and cancels it.
+// All of this must happen in one transaction, because the user may be deleted at the same time. If the deletion commits first, the
+// order is rejected. If the order commits first, the deletion finds and cancels it.
 func insertOrder(ctx context.Context, rows Rows, o order.Order, userExists bool) error {
 	if userExists {
 		if err := rows.MergeCustomer(ctx, Customer{UserID: o.UserID}); err != nil {
@@ -66,8 +67,8 @@ func (c *Core) UserDeleted(ctx context.Context, e user.Changed) error {
 	return c.store.Join(ctx, mergeCustomer(Customer{UserID: e.ID, Version: e.Version, Deleted: true}))
 }
 
-// ForgetCustomers removes the records of users, including those of deleted users. holon calls it after a restore, and then delivers
-// the current state of each user again.
+// ForgetCustomers removes users from the table of customers, even users that are marked as deleted. holon calls it after a restore
+// from a backup, and then delivers the current state of each user again.
 func (c *Core) ForgetCustomers(ctx context.Context, ids []string) error {
 	return c.store.Update(ctx, func(ctx context.Context, rows Rows) error {
 		for _, id := range ids {
@@ -79,12 +80,12 @@ func (c *Core) ForgetCustomers(ctx context.Context, ids []string) error {
 	})
 }
 
-// mergeCustomer returns a function for Store.Join or Store.Update that merges c into the user's record.
+// mergeCustomer returns a function that saves c in the table of customers. Pass the function to Store.Join or Store.Update.
 func mergeCustomer(c Customer) func(context.Context, Rows) error {
 	return func(ctx context.Context, rows Rows) error { return rows.MergeCustomer(ctx, c) }
 }
 
-// cancelBatchSize limits the orders that one transaction cancels, so that new orders do not wait long for the writer.
+// cancelBatchSize limits how many orders of a deleted user one transaction cancels, so that new orders are not delayed for long.
 const cancelBatchSize = 100
 
 // CancelOrders cancels the created orders of a deleted user, and leaves confirmed orders unchanged. It first records the deletion, so
@@ -113,7 +114,8 @@ func (c *Core) CancelOrders(ctx context.Context, e user.Changed) error {
 	}
 }
 
-// cancelCreated reads each order again, and cancels it if its status is still Created.
+// cancelCreated cancels each of the found orders that still has the status Created. It reads each order again, because the search ran
+// outside of this transaction.
 func (c *Core) cancelCreated(ctx context.Context, rows Rows, found []order.Order) error {
 	for _, o := range found {
 		o, err := rows.Order(ctx, o.ID)

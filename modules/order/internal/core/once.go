@@ -14,7 +14,7 @@ import (
 // ResponseTTL is how long a repeated request gets the stored response of the first one.
 const ResponseTTL = 24 * time.Hour
 
-// KeyScope identifies an idempotency key. Each subject has its own keys for each operation.
+// KeyScope identifies an idempotency key. The same Key counts as a different key for another user (Subject) or another operation.
 type KeyScope struct {
 	Subject, Operation, Key string
 }
@@ -43,14 +43,14 @@ func newIdempotentRequest(p contract.Principal, operation string, o contract.Onc
 	return idempotentRequest{Once: o, principal: p, scope: KeyScope{Subject: p.Subject, Operation: operation, Key: o.Key}}, nil
 }
 
-// runOnce runs change in a transaction. If a request with the same key has already succeeded, it returns that request's response
-// instead.
+// runOnce runs change in a transaction, at most once for each idempotency key. If a request with the same key has already succeeded,
+// it returns that request's response instead.
 //
 // The response is stored in the same transaction as the change, so neither exists without the other. A key can have only one response:
 // of two concurrent requests, the second is rolled back and then finds the response of the first.
 //
-// Most keys are new, so runOnce searches for a stored response only after the transaction has failed. It does so after any kind of
-// failure, so that a client that repeats a request gets the first result even if the request would be rejected now.
+// Most keys are new, so runOnce searches for a stored response only after the transaction has failed. It does so after any failure
+// except a timeout. A client that repeats a request thus gets the first result, even if the request would be rejected now.
 func (c *Core) runOnce(ctx context.Context, request idempotentRequest, change func(context.Context, Rows) (order.Order, error)) (order.Result, error) {
 	var result order.Result
 	updateErr := c.store.Update(ctx, func(ctx context.Context, rows Rows) error {
@@ -81,8 +81,8 @@ func (c *Core) runOnce(ctx context.Context, request idempotentRequest, change fu
 	return order.Result{}, statusError(updateErr)
 }
 
-// errDuplicateKey rolls back a change whose key already has a response. A caller sees this error only if that response is gone again
-// when findResponse reads it.
+// errDuplicateKey rolls back a change whose idempotency key already has a stored response. Normally the client then gets that
+// response. It gets this error only if the response has disappeared before findResponse reads it.
 var errDuplicateKey = status.New(status.Unavailable, "", "another request with this Idempotency-Key is being rolled back; try again").
 	With(status.DetailRetryAfter, "1")
 
@@ -113,7 +113,7 @@ func (c *Core) findResponse(ctx context.Context, request idempotentRequest) (ord
 	return order.Result{Order: response.Order, Replayed: true}, nil
 }
 
-// cleanupBatchSize limits the responses that one transaction removes, so that new orders do not wait long for the writer.
+// cleanupBatchSize limits how many expired responses one transaction removes, so that the cleanup does not delay new orders for long.
 const cleanupBatchSize = 500
 
 // RemoveExpiredResponses removes the stored responses that are older than ResponseTTL.

@@ -25,9 +25,10 @@ func New(store Store, users Users, publisher Publisher, now func() time.Time) *C
 	return &Core{store: store, users: users, publisher: publisher, now: now}
 }
 
-// Place creates an order for the principal. For a user with a Customer record, that takes one transaction and no call. For any other
-// user, the transaction is rolled back, because a transaction must not wait for another module. Place then calls the user module and
-// runs the transaction again.
+// Place creates an order for the calling user.
+//
+// Usually the user is already in this module's table of customers, and one transaction is enough. Otherwise Place has to call the user
+// module. A transaction must not wait for another module, so Place rolls back, makes the call, and then runs the transaction again.
 func (c *Core) Place(ctx context.Context, req order.PlaceRequest) (order.Result, error) {
 	p := contract.PrincipalOf(ctx)
 	request, err := newIdempotentRequest(p, order.Place.Name, req.Once)
@@ -42,7 +43,7 @@ func (c *Core) Place(ctx context.Context, req order.PlaceRequest) (order.Result,
 		return order.Result{}, status.New(status.Unauthenticated, "", "an order needs a signed-in user")
 	}
 	draft := order.Order{UserID: p.Subject, Currency: req.Currency, Items: req.Items, Total: total}
-	// Users of external issuers have no account to check, so their valid token is enough.
+	// A user whose token comes from an external identity provider has no account to check, so the valid token is enough.
 	result, err := c.place(ctx, request, draft, p.External())
 	if !errors.Is(err, errUnknownCustomer) {
 		return result, err
@@ -67,7 +68,7 @@ func (c *Core) place(ctx context.Context, request idempotentRequest, o order.Ord
 	})
 }
 
-// listName identifies the list of orders in its cursors.
+// listName is put into the pagination cursors of the list of orders, so that a cursor of another list is rejected.
 const listName = "orders"
 
 // Get returns an order to its owner or to an admin.
@@ -141,7 +142,7 @@ func (c *Core) Cancel(ctx context.Context, req order.ChangeRequest) (order.Resul
 	return c.changeStatus(ctx, order.Cancel.Name, req, order.Cancelled)
 }
 
-// changeStatus gives a created order a final status, at most once for each idempotency key.
+// changeStatus moves an order from the status Created to Confirmed or Cancelled, at most once for each idempotency key.
 func (c *Core) changeStatus(ctx context.Context, operation string, req order.ChangeRequest, to order.Status) (order.Result, error) {
 	p := contract.PrincipalOf(ctx)
 	request, err := newIdempotentRequest(p, operation, req.Once)
@@ -211,7 +212,7 @@ func checkVisible(p contract.Principal, o order.Order) error {
 
 var errOrderNotFound = status.New(status.NotFound, "order_not_found", "no such order")
 
-// statusError turns the store's ErrNotFound into the error that the contract names.
+// statusError turns the store's ErrNotFound into the NotFound error that callers of the module get.
 func statusError(err error) error {
 	if errors.Is(err, ErrNotFound) {
 		return errOrderNotFound

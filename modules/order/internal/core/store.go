@@ -13,12 +13,15 @@ import (
 // ErrNotFound is the error of Rows for a row that does not exist.
 var ErrNotFound = errors.New("not found")
 
-// Store runs functions on the module's database.
+// Store runs functions on the module's database, and passes each function the [Rows] with which it reads and writes the tables.
 //   - View runs a function that only reads.
 //   - ViewDurable is View for a read on which a successful response depends. When it returns nil, no failover can undo what fn has
 //     read.
 //   - Update runs fn in a transaction. The changes are stored only if both fn and Update return nil.
 //   - Join runs fn in the transaction that ctx belongs to. The caller must return any error, so that the transaction rolls back.
+//
+// Package store implements Store by embedding storage.Rows. A call of Update therefore goes to storage.Rows.Update, and from there to
+// storage.Queries.Write, which runs the transaction.
 type Store interface {
 	View(ctx context.Context, fn func(context.Context, Rows) error) error
 	ViewDurable(ctx context.Context, fn func(context.Context, Rows) error) error
@@ -26,25 +29,28 @@ type Store interface {
 	Join(ctx context.Context, fn func(context.Context, Rows) error) error
 }
 
-// Rows are the operations on the module's tables.
+// Rows are the operations on the module's tables. The type rows of package store implements them with SQL.
+//
+// Do not confuse this interface with storage.Rows, the adapter that implements [Store] and passes these Rows to each function.
 type Rows interface {
 	Order(ctx context.Context, id string) (order.Order, error)
 	// OrdersBefore returns up to limit orders whose IDs are less than before, newest first. An empty userID, s or before does not
 	// filter.
 	OrdersBefore(ctx context.Context, userID string, s order.Status, before string, limit int) ([]order.Order, error)
-	// Insert adds an order if its user has a Customer record and is not deleted. It reports whether it added the order.
+	// Insert adds an order only if the table of customers lists the order's user as not deleted. It reports whether it added the
+	// order.
 	Insert(ctx context.Context, o order.Order) (bool, error)
 	// SaveStatus stores the order's Status, Version and UpdatedAt.
 	SaveStatus(ctx context.Context, o order.Order) error
 
 	Customer(ctx context.Context, userID string) (Customer, error)
-	// MergeCustomer inserts or updates a user's record. It never lowers the version and never undoes a deletion.
+	// MergeCustomer inserts or updates this module's copy of a user. It never lowers the version and never undoes a deletion.
 	MergeCustomer(ctx context.Context, c Customer) error
 	RemoveCustomer(ctx context.Context, userID string) error
 
 	Response(ctx context.Context, scope KeyScope) (StoredResponse, error)
-	// PutResponse stores a response and reports whether it did. It replaces an existing response with the same key only if that one
-	// was stored before cutoff.
+	// PutResponse stores the response for an idempotency key, and reports whether it did. If the key already has a response,
+	// PutResponse replaces it only if it was stored before cutoff.
 	PutResponse(ctx context.Context, r StoredResponse, cutoff time.Time) (bool, error)
 	// RemoveResponses removes up to limit responses that were stored before a time, and returns their number.
 	RemoveResponses(ctx context.Context, before time.Time, limit int) (int, error)

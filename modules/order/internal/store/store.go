@@ -23,14 +23,15 @@ func New(d *storage.DB) core.Store {
 	return store{storage.As(storage.Bind(d, prepare).MayRepeat(), func(q *db.Queries) core.Rows { return rows{q} }), d.Shared()}
 }
 
-// store implements core.Store. View, Update and Join come from storage.Rows.
+// store runs the functions of package core on the database, as a core.Store. Its methods View, Update and Join come from the embedded
+// storage.Rows, which calls storage.Queries and passes a core.Rows to each function.
 type store struct {
 	*storage.Rows[*db.Queries, core.Rows]
 	isPostgres bool
 }
 
-// ViewDurable uses a write transaction on PostgreSQL, where a plain read may see a commit that has not reached the standby. On SQLite
-// a plain read sees only durable data, and it also works when the disk is full.
+// ViewDurable runs a read whose result no failover can undo. On PostgreSQL it uses a write transaction, because a plain read may see a
+// commit that has not reached the standby. On SQLite a plain read sees only durable data, and it also works when the disk is full.
 func (s store) ViewDurable(ctx context.Context, fn func(context.Context, core.Rows) error) error {
 	if s.isPostgres {
 		return s.Update(ctx, fn)

@@ -19,8 +19,8 @@ type accessRoutes struct {
 	roles     user.Roles
 }
 
-// add adds the routes to the API. They set Yields, because a program written for an earlier release may have its own routes at these
-// paths.
+// add adds the routes to the API. Each route sets Yields, so it is left out if another module serves the same path. A program written
+// for an earlier release may have its own routes there.
 func (r accessRoutes) add(a *web.API) {
 	const aboutCallers = "For the account itself and admins, but not for API keys. "
 	endCodes := []status.Code{status.PermissionDenied, status.NotFound, status.StorageFull}
@@ -81,8 +81,8 @@ func (r accessRoutes) refreshCookie(ctx context.Context) (*loginOut, error) {
 	return out, err
 }
 
-// AccountQuery selects the account whose sessions a request is about. The default is the caller's own. Like PathID, it is exported for
-// huma.
+// AccountQuery selects the account whose sessions a request is about. The default is the caller's own account. The type is exported
+// because huma ignores embedded structs that are not.
 type AccountQuery struct {
 	UserID string `query:"user_id" maxLength:"64" doc:"For admins: another account than their own."`
 }
@@ -121,8 +121,8 @@ func (r accessRoutes) list(ctx context.Context, in *AccountQuery) (*accountSessi
 
 func (r accessRoutes) signOut(ctx context.Context, _ *struct{}) (*struct{}, error) {
 	_, err := r.sessions.EndSessions(ctx, user.EndSessionsRequest{ID: contract.PrincipalOf(ctx).Subject, Session: user.SessionID(web.TokenOf(ctx)), Current: true})
-	// An earlier release of the user module returns NotFound for an unknown session. The token may then still work, so the response is
-	// not 204.
+	// NotFound means that an earlier release of the user module does not have the session. The cookies are cleared anyway. But the
+	// token may still work, so the client gets the error and not 204.
 	if err == nil || status.CodeOf(err) == status.NotFound {
 		web.ClearTokens(ctx)
 	}

@@ -12,7 +12,7 @@ import (
 var OrdersSubscriber = contract.Subscriber{Name: "user.orders", Replayable: true, Forgets: true,
 	Topics: []contract.AnyTopic{order.WasCreated, order.WasConfirmed, order.WasCancelled}}
 
-// Subscriptions returns the handlers of the module's subscriber.
+// Subscriptions returns the handlers for the order module's events, which OrdersSubscriber receives.
 func Subscriptions(c *core.Core) []events.Subscription {
 	return []events.Subscription{events.Subscribe(OrdersSubscriber,
 		events.On(order.WasCreated, c.OrderTotals.OrderChanged),

@@ -9,13 +9,14 @@ import (
 	"holon/transport/web"
 )
 
-// The paths that links lead to. GET serves a page, which sends the token to the same path with POST.
+// These are the paths of the links in reset and verification mails. GET serves a page, which sends the link's token to the same path
+// with POST.
 const (
 	ResetPath  = "/users/reset-password"
 	VerifyPath = "/users/verify-email"
 )
 
-// addLinkRoutes adds the routes that request links and use them.
+// addLinkRoutes adds the routes for resetting a password and for verifying an email address by a link in a mail.
 func addLinkRoutes(a *web.API, links user.Links) {
 	const aboutReply = "The answer is the same whether or not the address has an account."
 	requestCodes := []status.Code{status.Exhausted, status.StorageFull}

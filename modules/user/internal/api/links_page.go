@@ -49,7 +49,8 @@ func (p linkPage) serve(context.Context, *struct{}) (*htmlOut, error) {
 	}, nil
 }
 
-// cspHashSource returns the Content-Security-Policy source that allows the page's only element with this name.
+// cspHashSource returns the hash with which a Content-Security-Policy allows an inline element, such as "script" or "style". The page
+// must have only one such element.
 func cspHashSource(html []byte, element string) string {
 	_, inner, _ := bytes.Cut(html, []byte("<"+element+">"))
 	inner, _, _ = bytes.Cut(inner, []byte("</"+element+">"))

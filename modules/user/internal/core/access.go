@@ -17,8 +17,8 @@ func requireSelfOrAdmin(ctx context.Context, id string) error {
 	return status.New(status.PermissionDenied, "", "only the account itself or an admin may do this")
 }
 
-// requireSignedInSelfOrAdmin is requireSelfOrAdmin for operations that control access to an account. It also rejects API keys and
-// users of other issuers, whatever their scopes and roles are.
+// requireSignedInSelfOrAdmin protects the operations that control access to an account. It accepts only the account's owner and
+// admins. It rejects API keys and the tokens of external identity providers, whatever their scopes and roles are.
 func requireSignedInSelfOrAdmin(ctx context.Context, id string) error {
 	if p := contract.PrincipalOf(ctx); p.Key != "" || p.External() {
 		return status.New(status.PermissionDenied, "sign_in_required", "an API key or a token of another issuer may not do this").
@@ -27,7 +27,8 @@ func requireSignedInSelfOrAdmin(ctx context.Context, id string) error {
 	return requireSelfOrAdmin(ctx, id)
 }
 
-// requireSelfOrModule accepts the signed-in account itself and granted modules. It rejects admins of other accounts.
+// requireSelfOrModule accepts the account's signed-in owner, and modules that the program has permitted with Module.Grant. It rejects
+// all other users, even admins.
 func requireSelfOrModule(ctx context.Context, id string) error {
 	if p := contract.PrincipalOf(ctx); p.Subject != id && !p.Module() {
 		return status.New(status.PermissionDenied, "", "only the account itself may do this")

@@ -16,12 +16,12 @@ type Account struct {
 	ID, Name, Email string
 	PasswordHash    string
 	Admin           bool
-	// Roles are the roles that the program declares, sorted. The admin role is in Admin.
+	// Roles lists which of the program's own roles the account has, sorted. The admin role is not listed: the field Admin holds it.
 	Roles     []string
 	Version   int64
 	CreatedAt time.Time
 	UpdatedAt time.Time
-	// Orders are the sums of the account's orders. Only OrderTotals changes them.
+	// Orders holds the count and the total of the account's orders in each currency. Only OrderTotals changes it.
 	Orders Sums
 	// EmailVerified is true if a link that was sent to the address was used, or if an operator has marked the address verified.
 	// EmailUnconfirmed is true if the address was set without the password, and the owner has not signed in with it since. See Addresses.
@@ -59,8 +59,10 @@ func (a Account) checkPasswordUnchanged(current Account) error {
 	return nil
 }
 
-// setEmail sets the address. A new address is neither verified nor confirmed, unless the request included the current password, which
-// confirms it. authenticated is then the account as it was when that password was checked. Otherwise it is nil.
+// setEmail sets the account's email address. A new address is not verified. It is also unconfirmed, and so gets no reset link, unless
+// the request included the current password.
+//
+// authenticated is the account as it was when that password was checked, or nil if the request had no password.
 func (a *Account) setEmail(email string, authenticated *Account) {
 	if email != a.Email {
 		a.Email, a.EmailVerified, a.EmailUnconfirmed = email, false, true
@@ -124,8 +126,8 @@ func (a *Accounts) Register(ctx context.Context, req user.RegisterRequest) (user
 	if err != nil {
 		return user.User{}, err
 	}
-	// The limit may have run out during the hash. Check it before the insert, because a rejection afterwards would reveal that the
-	// address is taken.
+	// Other requests may have used up the client's limit of wrong attempts while the password was hashed. Check the limit before the
+	// insert, because a rejection afterwards would reveal that the address is taken.
 	if _, err := a.attempts.begin(ctx, "", req.Client); err != nil {
 		return user.User{}, err
 	}
@@ -178,7 +180,7 @@ func (a *Accounts) List(ctx context.Context, req user.ListRequest) (user.Page, e
 	return a.ListAccounts(ctx, req)
 }
 
-// accountListName identifies this list in its cursors.
+// accountListName is put into the pagination cursors of the list of accounts, so that a cursor of another list is rejected.
 const accountListName = "users"
 
 // ListAccounts is List for operators. It checks no principal, because the contract limits who may call it.
@@ -322,7 +324,8 @@ func readAtVersion(ctx context.Context, accounts AccountReader, id string, ifVer
 	return a, err
 }
 
-// profileOrError returns the reply of a method that has read or changed an account: its profile, or err in the form of the contract.
+// profileOrError builds the result of a method that returns an account. It returns the account's profile, or err converted by
+// StatusError.
 func profileOrError(a Account, err error) (user.User, error) {
 	if err != nil {
 		return user.User{}, StatusError(err)
@@ -330,7 +333,7 @@ func profileOrError(a Account, err error) (user.User, error) {
 	return a.Profile(), nil
 }
 
-// storeMethod is View or Join of the accounts' Store.
+// storeMethod is the type of the methods Store.View and Store.Join, so that a caller can choose whether a read joins a transaction.
 type storeMethod func(context.Context, func(context.Context, AccountTables) error) error
 
 // readAccount reads one account. With Store.View it reads outside of a transaction, and with Store.Join in the transaction of ctx.

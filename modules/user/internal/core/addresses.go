@@ -8,12 +8,15 @@ import (
 	"holon/transport/contract"
 )
 
-// Addresses verifies the email addresses of accounts and resets passwords, on behalf of package links. Its methods join the caller's
-// transaction.
+// Addresses verifies the email addresses of accounts and resets passwords, when package links has accepted a link from a mail. Its
+// methods run in the caller's transaction.
 //
-// An address is verified when a link that was sent to it has been opened. It is confirmed when a user who knows the password has
-// entered it. Only a confirmed address gets a reset link. Otherwise a thief with a stolen token could change the address and take over
-// the account.
+// An address has two separate properties:
+//   - It is verified when a link that was sent to it has been opened.
+//   - It is confirmed when a user who knows the password has entered it.
+//
+// Only a confirmed address gets a reset link. Otherwise a thief with a stolen token could change the address and take over the
+// account.
 type Addresses struct {
 	store     Store[AccountTables]
 	passwords *Passwords

@@ -145,7 +145,7 @@ func (k *APIKeys) CheckAPIKey(ctx context.Context, req user.CheckAPIKeyRequest) 
 	return user.CheckAPIKeyReply{Subject: key.Owner, Scopes: key.Scopes, Key: key.ID, ExpiresAt: key.ExpiresAt}, nil
 }
 
-// apiKeyListName identifies this list in its cursors.
+// apiKeyListName is put into the pagination cursors of the list of API keys, so that a cursor of another list is rejected.
 const apiKeyListName = "api_keys"
 
 // maxKeysScanned limits the keys that are read for one page, so that many expired keys cannot make a page slow.
@@ -228,7 +228,7 @@ func (k *APIKeys) RevokeAPIKey(ctx context.Context, req user.RevokeAPIKeyRequest
 	return key.info(), nil
 }
 
-// Gone returns those of the given API keys and accounts that no longer exist. An expired key counts as gone.
+// Gone returns which of the requested API keys and accounts no longer exist. An expired key counts as gone.
 func (k *APIKeys) Gone(ctx context.Context, req user.GoneRequest) (reply user.GoneReply, err error) {
 	if n := len(req.APIKeys) + len(req.Users); n > user.MaxGone {
 		return reply, status.New(status.Invalid, "", "a request can have at most %d ids, not %d", user.MaxGone, n)
@@ -319,8 +319,9 @@ func isScopeName(name string) bool {
 	})
 }
 
-// suggestScopeKind returns the kind that the user probably meant, or "". It compares the first two letters: they differ between all
-// kinds, and plurals, abbreviations and most typos keep them.
+// suggestScopeKind corrects a misspelt kind of scope, the part before the colon: for "mod" it returns "module". It returns "" if no
+// kind matches. It compares only the first two letters, which differ between all kinds, and which plurals, abbreviations and most
+// typos keep.
 func suggestScopeKind(kind string, kinds []string) string {
 	for _, k := range kinds {
 		if len(kind) >= 2 && strings.EqualFold(kind[:2], k[:2]) {

@@ -15,9 +15,11 @@ import (
 const (
 	// attemptRefillInterval is the time after which an account allows one more wrong password.
 	attemptRefillInterval = time.Minute
-	// clientLimitFactor is how many times larger a client's limit is than an account's, and how many times faster it refills.
+	// clientLimitFactor relates the two limits on wrong passwords. The limit of one client over all accounts is this many times larger
+	// than the limit of one account, and refills this many times faster.
 	clientLimitFactor = 20
-	// knownClientTTL is how long a client stays known after a sign-in. A sign-in extends that at most once per knownClientRenewal.
+	// knownClientTTL is how long the module remembers that an IP address has signed in to an account. Such a known client has its own
+	// limit on wrong passwords. A further sign-in extends the period, at most once per knownClientRenewal.
 	knownClientTTL, knownClientRenewal = 90 * 24 * time.Hour, 24 * time.Hour
 	// attemptWriteTimeout limits the database write that counts an attempt.
 	attemptWriteTimeout = 5 * time.Second
@@ -73,8 +75,9 @@ func (l *attemptLimiter) begin(ctx context.Context, account, client string) (pas
 	return a, a.checkLimits(expiries, l.now())
 }
 
-// reset refills an account's limit, after a new password was set without the old one. If client is not "", it becomes known, so that a
-// stranger who keeps trying passwords cannot lock it out again.
+// reset lets an account be tried again after too many wrong passwords. Call it after a new password was set without the old one. If
+// client is not "", reset also gives that IP address a limit of its own, so that a stranger who keeps guessing cannot lock it out
+// again.
 func (l *attemptLimiter) reset(ctx context.Context, account, client string) {
 	if l.maxPerAccount == 0 {
 		return
@@ -91,33 +94,40 @@ func (l *attemptLimiter) reset(ctx context.Context, account, client string) {
 	})
 }
 
-// attemptLimit is an allowance of wrong attempts, with the key under which expiryStore keeps its state.
+// attemptLimit is one rate limit on wrong passwords. expiryStore keeps the limit's state under key.
 type attemptLimit struct {
 	key string
 	Allowance
 }
 
-// passwordAttempt is one attempt between attemptLimiter.begin and finish, with the limits that apply to it.
+// passwordAttempt is one check of a password, with the rate limits that apply to it. attemptLimiter.begin creates it, and finish
+// records its result.
 type passwordAttempt struct {
 	*attemptLimiter
 	limits []attemptLimit
-	// knownKey is the key whose entry makes this client known at this account. It is "" if the attempt lacks an account or a client.
+	// knownKey is the key under which expiryStore remembers that this client has signed in to this account. It is "" if the attempt
+	// lacks an account or a client.
 	knownKey string
 	// isKnownClient is true if the client has signed in to the account before.
 	isKnownClient bool
 }
 
-// addPasswordLimit also counts the attempt against the account's password, which its hash identifies. Otherwise a thief with a stolen
-// token would get new attempts with each change of the address. begin cannot add this limit: it would have to read the account, and
-// its rejection must not take longer for an address that has one.
+// addPasswordLimit adds a limit on wrong guesses that is keyed by the account's password hash. The other limits are keyed by the email
+// address, so a thief with a stolen token could get new guesses by changing the address.
+//
+// begin cannot add this limit, because it would have to read the account. A rejection would then take longer for an address that has
+// an account.
 func (a *passwordAttempt) addPasswordLimit(passwordHash string) {
 	if a.maxPerAccount > 0 && !a.isKnownClient && passwordHash != "" {
 		a.limits = append(a.limits, attemptLimit{attemptKey("password", passwordHash, ""), Allowance{a.maxPerAccount, attemptRefillInterval}})
 	}
 }
 
-// finish counts a wrong attempt, or marks the client of a correct one as known. It fails with Exhausted if other attempts have used up
-// a limit since begin. The caller must then not reveal whether the password was correct.
+// finish records the result of a password check. A wrong password counts against the limits. After a correct password, the client is
+// remembered as having signed in to the account.
+//
+// finish fails with Exhausted if other attempts have used up a limit since begin. The caller must then not reveal whether the password
+// was correct.
 func (a passwordAttempt) finish(ctx context.Context, succeeded bool) error {
 	if len(a.limits) == 0 {
 		return nil
@@ -155,14 +165,17 @@ func (a passwordAttempt) checkLimits(expiries Expiries, now time.Time) error {
 	return nil
 }
 
-// attemptKeys returns three keys of expiryStore: the one that makes the client known at the account, the one for the limit of that
-// known client, and the one for the account's limit on all other clients.
+// attemptKeys returns the keys of three entries in expiryStore:
+//   - knownKey records that this client has signed in to the account before.
+//   - pairKey limits the wrong passwords of this client at the account, if it has signed in before.
+//   - accountKey limits the wrong passwords of all other clients at the account.
 func attemptKeys(account, client string) (knownKey, pairKey, accountKey string) {
 	from := cmp.Or(ClientKey(client), client)
 	return attemptKey("known", account, from), attemptKey("pair", account, from), attemptKey("account", account, "")
 }
 
-// attemptKey returns a hash as the key, because a user may have typed a password in place of the address.
+// attemptKey returns the key under which the state of a limit is stored. The key is a hash, because a user may have typed a password
+// in place of the email address.
 func attemptKey(kind, account, client string) string {
 	sum := sha256.Sum256([]byte(kind + " " + client + " " + account))
 	return base64.RawURLEncoding.EncodeToString(sum[:18])

@@ -22,10 +22,12 @@ type authenticator struct {
 	attempts *attemptLimiter
 }
 
-// verify returns the account that has this address and password, or errWrongPassword. The call counts as an attempt.
+// verify returns the account that has this email address and password, or errWrongPassword. The limits on wrong passwords apply to the
+// call.
 func (a *authenticator) verify(ctx context.Context, req user.LoginRequest) (Account, error) {
 	if utf8.RuneCountInString(req.Password) > user.MaxPassword || len(req.Email) > user.MaxEmail {
-		// No account has such a password or address, and the cost of a hash grows with the length.
+		// The password or the address is longer than any account can have. Clear both, because the cost of a hash grows with the
+		// length.
 		req.Password, req.Email = "", ""
 	}
 	if !contract.IsText(req.Email) {
@@ -55,7 +57,7 @@ func (a *authenticator) verify(ctx context.Context, req user.LoginRequest) (Acco
 	return account, nil
 }
 
-// verifyByID is verify for a user who is signed in and repeats the current password.
+// verifyByID checks the current password of a user who is already signed in. It is like verify, but finds the account by its ID.
 func (a *authenticator) verifyByID(ctx context.Context, id, password, client string) (Account, error) {
 	account, err := readAccount(ctx, a.store.View, AccountReader.ByID, id)
 	if err != nil {

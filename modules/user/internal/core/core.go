@@ -14,8 +14,8 @@ import (
 	"holon/transport/status"
 )
 
-// Core joins the parts of the module, because the generated handlers need one value with all methods. It has no logic of its own,
-// and no part refers back to it.
+// Core bundles the services of the module, such as Accounts and Sessions, because the generated handlers need one value with all
+// methods. It has no logic of its own, and no service refers back to it.
 type Core struct {
 	*Accounts
 	*Passwords
@@ -24,7 +24,7 @@ type Core struct {
 	*APIKeys
 	*SigningKeys
 	*Revocations
-	// Addresses serves package links, and OrderTotals handles the order module's events.
+	// Addresses verifies email addresses and resets passwords for package links. OrderTotals handles the order module's events.
 	Addresses   *Addresses
 	OrderTotals *OrderTotals
 }
@@ -33,7 +33,7 @@ type Core struct {
 type Settings struct {
 	// TokenTTL is how long an access token is valid.
 	TokenTTL time.Duration
-	// KeyLead is how long a next signing key must have been published before it may sign.
+	// KeyLead is how long a new signing key must have been published before it may sign tokens, so that gateways can fetch it first.
 	KeyLead time.Duration
 	// MaxConcurrentHashes is how many passwords are hashed at once. Each hash takes 19 MiB.
 	MaxConcurrentHashes int
@@ -45,7 +45,7 @@ type Settings struct {
 	Roles []string
 	// RequireVerified rejects a sign-in while the account's address is not verified.
 	RequireVerified bool
-	// MailQueue is required.
+	// MailQueue queues the mails that changes of an account cause. It must not be nil.
 	MailQueue MailQueue
 	// Log may be nil.
 	Log *slog.Logger

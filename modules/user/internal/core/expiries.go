@@ -9,16 +9,18 @@ import (
 	"time"
 )
 
-// Expiries maps the keys of attemptLimiter to times: when a limit is full again, or when a client stops being known. An entry whose
-// time has passed is the same as no entry.
+// Expiries is the state of the limits on wrong passwords, as one time for each key. For a rate limit, the time is when its token
+// bucket is full again. For a client that has signed in, the time is when the module forgets that client. An entry whose time has
+// passed is the same as no entry.
 type Expiries map[string]time.Time
 
-// AttemptRows are the operations on the table in which replicas share their Expiries.
+// AttemptRows are the operations on the table in which replicas share the state of the limits on wrong passwords.
 type AttemptRows interface {
 	// Expiries returns the entries that exist for the keys. It takes at most four keys.
 	Expiries(ctx context.Context, keys []string) (Expiries, error)
 	PutExpiry(ctx context.Context, key string, until time.Time) error
-	// RemoveExpired removes a batch of the entries that expired before a time. A batch is larger than what is added between two calls.
+	// RemoveExpired removes a batch of the entries that expired before a time. A batch holds more entries than are added between two
+	// calls, so the cleanup keeps up.
 	RemoveExpired(ctx context.Context, before time.Time) error
 }
 
@@ -29,11 +31,11 @@ const (
 	updatesPerCleanup = 100
 )
 
-// expiryStore holds the state of attemptLimiter. Replicas share that state in the database. On SQLite the module has only one
-// instance, which keeps the state in memory. A replica also falls back to memory while writes to its database fail.
+// expiryStore holds the state of the limits on wrong passwords. Replicas share that state in the database. On SQLite the module has
+// only one instance, which keeps the state in memory. A replica also falls back to memory while writes to its database fail.
 type expiryStore struct {
 	now func() time.Time
-	// shared is nil on SQLite.
+	// shared is the database table that all replicas use. It is nil on SQLite, where the state stays in memory.
 	shared      Store[AttemptRows]
 	updateCount atomic.Uint64
 
@@ -104,8 +106,8 @@ func (s *expiryStore) mergeLocal(keys []string, stored Expiries) Expiries {
 	return expiries
 }
 
-// removeExpired removes expired entries from the database on every updatesPerCleanup-th call. It ignores errors, because the next
-// cleanup removes what is left.
+// removeExpired removes expired entries from the database. It does so only once in updatesPerCleanup calls. It ignores errors, because
+// the next cleanup removes what is left.
 func (s *expiryStore) removeExpired(ctx context.Context) {
 	if s.updateCount.Add(1)%updatesPerCleanup == 1 {
 		_ = s.shared.Update(ctx, func(ctx context.Context, rows AttemptRows) error { return rows.RemoveExpired(ctx, s.now()) })

@@ -73,7 +73,7 @@ func (h *hasher) matches(ctx context.Context, password, phc string, requester re
 	return ok && phc != "", errors.Join(waitErr, err)
 }
 
-// runLimited runs work while it holds a slot of the semaphore.
+// runLimited runs work, but first waits while the maximum number of hashes is running.
 func (h *hasher) runLimited(ctx context.Context, work func(), requester requester) error {
 	if err := h.semaphore.acquire(ctx, requester); err != nil {
 		return err
@@ -83,7 +83,8 @@ func (h *hasher) runLimited(ctx context.Context, work func(), requester requeste
 	return nil
 }
 
-// encode formats a salt and a sum, with the hasher's parameters, as a PHC string.
+// encode formats a salt and an argon2id digest as a PHC string, the standard text form of a password hash. The string includes the
+// hasher's parameters.
 func (h *hasher) encode(salt, sum []byte) string {
 	return fmt.Sprintf("$argon2id$v=%d$m=%d,t=%d,p=%d$%s$%s", argon2.Version, h.memory, hashPasses, hashThreads,
 		base64.RawStdEncoding.EncodeToString(salt), base64.RawStdEncoding.EncodeToString(sum))
@@ -106,7 +107,8 @@ func comparePassword(password, phc string) (bool, error) {
 		return false, fmt.Errorf("read a stored password hash: %w", err)
 	}
 	if version != argon2.Version || passes < 1 || threads < 1 || len(want) < hashLength/2 {
-		// A damaged row must not match: an empty sum would equal the empty sum computed for any password.
+		// A damaged hash must not match. If its digest were empty, it would equal the empty digest that is then computed for any
+		// password.
 		return false, errors.New("a stored password hash has an unsupported version or invalid parameters")
 	}
 	got := argon2.IDKey([]byte(password), salt, passes, memory, threads, uint32(len(want)))

@@ -10,7 +10,8 @@ import (
 	"holon/modules/order"
 )
 
-// Order is the module's copy of an order. It has enough to recognise an outdated event, and to subtract the order from the sums again.
+// Order is the user module's copy of an order. Its Version reveals outdated events. Its amount is kept so that it can be subtracted
+// from the owner's order totals again.
 type Order struct {
 	UserID, ID string
 	Version    int64
@@ -19,7 +20,7 @@ type Order struct {
 	Total      int64
 }
 
-// contribution returns what the order adds to its owner's sums. A cancelled order adds nothing.
+// contribution returns what the order adds to its owner's order count and total. A cancelled order adds nothing.
 func (o Order) contribution() Sum {
 	if o.Version == 0 || o.Status == order.Cancelled {
 		return Sum{}
@@ -27,7 +28,8 @@ func (o Order) contribution() Sum {
 	return Sum{Currency: o.Currency, Orders: 1, Low: uint64(o.Total)}
 }
 
-// OrderRows are the operations on the module's copies of orders, and on the sums that it stores with each account.
+// OrderRows are the operations on the user module's copies of orders, and on each account's order counts and totals (its Sums). The
+// type orderRows of package store implements them.
 type OrderRows interface {
 	// InsertIfNew inserts an order unless it exists, and reports whether it did.
 	InsertIfNew(ctx context.Context, o Order) (bool, error)
@@ -36,16 +38,17 @@ type OrderRows interface {
 	// ListAfter returns the orders that follow the given one, sorted by account and ID. It fills in only UserID and ID.
 	ListAfter(ctx context.Context, userID, id string, limit int) ([]Order, error)
 	Remove(ctx context.Context, userID, id string) error
-	// AdjustSums applies Sums.Replace to the sums of an account, at the end of the transaction. If the account does not exist then,
-	// its orders are removed instead.
+	// AdjustSums replaces the amount before with the amount after in an account's order totals, but it writes nothing itself. It only
+	// collects the change in memory. At the end of the transaction, applyAdjustments in package store writes the collected changes,
+	// once for each account. If the account does not exist then, applyAdjustments removes the account's orders instead.
 	AdjustSums(ctx context.Context, userID string, before, after Sum) error
 }
 
 // OrderTotals maintains the order count and the totals of each account from the order module's events.
 type OrderTotals struct{ store Store[OrderRows] }
 
-// OrderChanged applies an event of an order to the sums, in the transaction of ctx. Events may arrive late, twice or in any order, so
-// only the highest version counts. Nothing is stored for an account that no longer exists.
+// OrderChanged updates the owner's order count and totals for an event of the order module, in the transaction of ctx. Events may
+// arrive late, twice or in any order, so only the highest version counts. Nothing is stored for an account that no longer exists.
 func (t *OrderTotals) OrderChanged(ctx context.Context, o order.Order) error {
 	return t.store.Join(ctx, func(ctx context.Context, rows OrderRows) error {
 		after := Order{UserID: o.UserID, ID: o.ID, Version: o.Version, Status: o.Status, Currency: o.Currency, Total: o.Total}
@@ -74,8 +77,8 @@ const (
 	orderRemovalBatch = 100
 )
 
-// ForgetOrders removes orders from the sums, as if their events had never arrived. The IDs do not name the accounts, so it scans all
-// orders. The scan runs outside of a transaction, where it delays no writer.
+// ForgetOrders subtracts orders from their owners' totals, as if the orders' events had never arrived. An order's ID does not reveal
+// its owner, so ForgetOrders scans all orders. The scan runs outside of a transaction, so that it delays no write.
 func (t *OrderTotals) ForgetOrders(ctx context.Context, ids []string) error {
 	wanted := make(map[string]bool, len(ids))
 	for _, id := range ids {
@@ -144,7 +147,7 @@ func (s Sum) cappedTotal() int64 {
 // Sums has one Sum for each currency in which a user has orders.
 type Sums []Sum
 
-// Replace subtracts the earlier contribution of an order and adds its new one. Either may be the zero Sum.
+// Replace updates the totals for an order that has changed: it subtracts before and adds after. Either may be the zero Sum.
 func (s *Sums) Replace(before, after Sum) {
 	if before == after {
 		return
@@ -170,7 +173,7 @@ func (s *Sums) add(addend Sum) {
 	sum.High, _ = bits.Add64(sum.High, addend.High, carry)
 }
 
-// subtract undoes an add, and drops a currency that has no orders left.
+// subtract takes orders out of the count and the total of their currency. It drops a currency that has no orders left.
 func (s *Sums) subtract(subtrahend Sum) {
 	i := s.indexOf(subtrahend.Currency)
 	if i < 0 {

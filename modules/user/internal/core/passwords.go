@@ -53,7 +53,8 @@ func (p *Passwords) ChangePassword(ctx context.Context, req user.ChangePasswordR
 	return grant.sign()
 }
 
-// SetPassword replaces the password without the current one, for a granted module or the account itself.
+// SetPassword replaces the password without checking the current one. The caller must be the account's signed-in owner, or a module
+// that the program has permitted with Module.Grant.
 func (p *Passwords) SetPassword(ctx context.Context, req user.SetPasswordRequest) (user.User, error) {
 	if err := requireSelfOrModule(ctx, req.ID); err != nil {
 		return user.User{}, err

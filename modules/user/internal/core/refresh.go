@@ -76,8 +76,10 @@ func (s *Sessions) Refresh(ctx context.Context, req user.RefreshRequest) (user.S
 	return grant.sign()
 }
 
-// rotateRefreshToken returns the successor of a token. For the session's current token, it creates the successor and updates the
-// session. For the token before that, it returns the same successor again within refreshReuseWindow. Otherwise it returns false.
+// rotateRefreshToken returns the refresh token that replaces token.
+//   - If token is the session's current token, it creates the successor and updates the session.
+//   - If token was replaced by the current token less than refreshReuseWindow ago, it returns the current token again.
+//   - Otherwise it returns false.
 func (s *Sessions) rotateRefreshToken(session *Session, token refreshToken, now time.Time, client string) (refreshToken, bool) {
 	if hmac.Equal(session.Secret, hashSecret(token.secret)) {
 		session.Salt = randomBytes(secretSize)
@@ -124,8 +126,9 @@ func (t refreshToken) encode() string {
 	return refreshPrefix + base64.RawURLEncoding.EncodeToString(slices.Concat(t.session[:], t.family, t.secret))
 }
 
-// next derives the token's successor, so that a repeated request can get the same successor although the store has only its hash. The
-// store has the salt and the client has the secret, so neither can compute the successor alone.
+// next derives the refresh token that replaces t. The result depends only on t and salt, so a repeated request can get the same token
+// again, although the database holds only that token's hash. The database has the salt and the client has the secret, so neither can
+// compute the new token alone.
 func (t refreshToken) next(salt []byte) refreshToken {
 	mac := hmac.New(sha256.New, t.secret)
 	mac.Write(salt)

@@ -19,7 +19,7 @@ const (
 
 // RevocationRows are the operations on the table of revocations.
 type RevocationRows interface {
-	// LastSeq returns the highest Seq, or 0 if the table is empty.
+	// LastSeq returns the sequence number of the newest revocation, or 0 if the table is empty.
 	LastSeq(ctx context.Context) (int64, error)
 	// LastForSession returns the last revocation of a session. If session is empty, it returns the last revocation of the whole
 	// account.
@@ -36,11 +36,12 @@ type Revocations struct {
 	now   func() time.Time
 }
 
-// revoke appends a revocation to the list, in the caller's transaction. A zero Until covers every token that was issued so far.
+// revoke appends a revocation to the list that gateways poll, in the caller's transaction. If Until is zero, the revocation is kept
+// until every token issued so far has expired.
 //
-// The list is a logical clock. Transactions are serializable, and each one that appends has read the last Seq, so Seq grows in the
-// order of the commits on any number of replicas. Each token carries the last Seq that its transaction has read. So whether a token is
-// older than a revocation does not depend on a wall clock.
+// Sequence numbers, not wall clocks, decide whether a token is older than a revocation. Each token carries the last Seq that its
+// transaction has read, and each revocation gets a higher Seq than the last one. Transactions are serializable, so Seq grows in the
+// order of the commits on any number of replicas.
 func (r *Revocations) revoke(ctx context.Context, rows RevocationRows, revocation user.Revocation) error {
 	last, err := rows.LastSeq(ctx)
 	if err != nil {

@@ -29,7 +29,8 @@ type Roles struct {
 	declared []string
 }
 
-// SetRoles replaces the declared roles of an account, for a signed-in admin or a granted module.
+// SetRoles replaces all roles of an account except the admin role. The caller must be a signed-in admin, or a module that the program
+// has permitted with Module.Grant.
 func (r *Roles) SetRoles(ctx context.Context, req user.SetRolesRequest) (user.User, error) {
 	if err := cmp.Or(requireAdmin(ctx), requireSignedInSelfOrAdmin(ctx, req.ID)); err != nil {
 		return user.User{}, err

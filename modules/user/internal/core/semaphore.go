@@ -11,8 +11,9 @@ import (
 	"holon/transport/status"
 )
 
-// fairSemaphore limits how many requests run at once. It gives a free slot to known clients first, and then to the waiter that has
-// used the fewest slots recently. A client that sends requests all the time therefore delays only itself.
+// fairSemaphore limits how many requests run at once, and chooses which waiting request runs next. Clients that have signed in to the
+// account before come first. Next comes the client that has run the fewest requests recently. A client that sends requests all the
+// time therefore delays only itself.
 type fairSemaphore struct {
 	now func() time.Time
 
@@ -24,10 +25,10 @@ type fairSemaphore struct {
 	recentUse  map[string]decayingCount
 }
 
-// requester identifies the sender of a request for a slot.
+// requester identifies who is waiting for the semaphore, so that the semaphore can serve clients fairly.
 type requester struct {
-	// names are the keys under which use is counted, such as the account and the client's address. A requester that shares a name with
-	// a busy one has the same low priority.
+	// names identify the requester, for example by its account and by its IP address. The semaphore counts recent requests for each
+	// name. If any of the names has made many requests, the requester gets a low priority.
 	names []string
 	// isKnownClient is true if the client has signed in to the account before. Known clients are served first.
 	isKnownClient bool
@@ -39,7 +40,7 @@ type waiter struct {
 	granted chan bool
 }
 
-// decayingCount counts the slots that a name has used. The count halves with every useHalfLife.
+// decayingCount counts the recent requests of one account or IP address. The count halves with every useHalfLife.
 type decayingCount struct {
 	value     float64
 	updatedAt time.Time
@@ -47,8 +48,8 @@ type decayingCount struct {
 
 const (
 	useHalfLife = 10 * time.Second
-	// maxTrackedNames limits the size of recentUse. Above it, the names with a count below 1 are dropped, or all names if that is not
-	// enough.
+	// maxTrackedNames limits how many accounts and IP addresses have a count of recent requests. Above the limit, the counts below 1
+	// are dropped, or all counts if that is not enough.
 	maxTrackedNames = 10_000
 )
 
@@ -56,7 +57,7 @@ func newFairSemaphore(concurrency, maxWaiters int, now func() time.Time) *fairSe
 	return &fairSemaphore{now: now, capacity: concurrency, freeSlots: concurrency, maxWaiters: maxWaiters, recentUse: make(map[string]decayingCount)}
 }
 
-// usage returns the number of running and waiting requests, and the number of slots.
+// usage returns how many requests are running or waiting, and how many may run at once.
 func (f *fairSemaphore) usage() (used, limit int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -99,7 +100,8 @@ func (f *fairSemaphore) acquire(ctx context.Context, requester requester) error 
 	return ctx.Err()
 }
 
-// release frees a slot, or passes it to the waiter with the lowest score. Among equal scores, the earliest waiter gets it.
+// release ends a request's use of the semaphore. If requests are waiting, the request with the lowest score runs next. Among equal
+// scores, the earliest request wins.
 func (f *fairSemaphore) release() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -119,8 +121,9 @@ func (f *fairSemaphore) release() {
 	w.granted <- true
 }
 
-// evictWaiter frees a place in the queue by rejecting the latest waiter with the highest score. It returns false if no waiter has a
-// higher score than requester. The caller holds mu.
+// evictWaiter makes space in the full queue by rejecting the waiting request with the highest score, which is the lowest priority.
+// Among equal scores, it rejects the latest request. It returns false if no waiting request has a higher score than requester. The
+// caller holds mu.
 func (f *fairSemaphore) evictWaiter(requester requester) bool {
 	ownScore := f.score(requester)
 	last, highest := -1, ownScore
@@ -137,8 +140,8 @@ func (f *fairSemaphore) evictWaiter(requester requester) bool {
 	return true
 }
 
-// score returns the recent use of a requester: the lower, the sooner it is served. A known client scores below all others. The caller
-// holds mu.
+// score ranks a requester by the number of its recent requests: the lower the score, the sooner it is served. A client that has signed
+// in to the account before scores below all others. The caller holds mu.
 func (f *fairSemaphore) score(requester requester) (sum float64) {
 	now := f.now()
 	for _, name := range requester.names {
@@ -150,7 +153,7 @@ func (f *fairSemaphore) score(requester requester) (sum float64) {
 	return sum
 }
 
-// recordUse counts one use of a slot for each name. The caller holds mu.
+// recordUse adds one request to the recent use of each name, such as an account or an IP address. The caller holds mu.
 func (f *fairSemaphore) recordUse(names []string) {
 	now := f.now()
 	if len(f.recentUse) > maxTrackedNames {

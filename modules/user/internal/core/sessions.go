@@ -22,8 +22,8 @@ const (
 // Session is a sign-in as the module stores it.
 type Session struct {
 	ID, UserID string
-	// Family and Secret are the SHA-256 of the two secrets of the current refresh token. Salt was used to derive that token from its
-	// predecessor.
+	// Family and Secret are the SHA-256 hashes of the refresh token's two secrets: Family stays the same for the whole session, and
+	// Secret changes with each refresh. Salt was used to derive the current refresh token from its predecessor.
 	Family, Secret, Salt []byte
 	Client               string
 	CreatedAt, UsedAt    time.Time

@@ -84,8 +84,10 @@ func (s *Sessions) signIn(ctx context.Context, userID, client string, check func
 	return grant.sign()
 }
 
-// newGrant reads everything that an access token for the account needs. It reads the last revocation before the account. Outside of a
-// transaction, a change between the two reads then revokes the token.
+// newGrant reads everything that is needed to sign an access token for the account.
+//
+// It reads the last revocation first and the account second, which matters outside of a transaction. If the account changes between
+// the two reads, that change's revocation is newer than the token, and so applies to it.
 func (s *Sessions) newGrant(ctx context.Context, db AccountTables, userID string) (grant tokenGrant, err error) {
 	if grant.key, err = currentSigningKey(ctx, db.SigningKeys); err != nil {
 		return grant, err
@@ -99,7 +101,7 @@ func (s *Sessions) newGrant(ctx context.Context, db AccountTables, userID string
 	return grant, err
 }
 
-// openSession stores a new session and adds it to the grant.
+// openSession stores a new session. It writes the session's ID and refresh token into grant, from which the reply is built.
 func (s *Sessions) openSession(ctx context.Context, db AccountTables, grant *tokenGrant, client string) error {
 	if err := s.pruneSessions(ctx, db, grant.account.ID, grant.issuedAt); err != nil {
 		return err
@@ -133,7 +135,8 @@ func (s *Sessions) pruneSessions(ctx context.Context, db AccountTables, userID s
 	return nil
 }
 
-// saveSession stores a session and adds it to the grant. It shortens the grant if the access token would outlive the session.
+// saveSession stores a session, and writes its ID and refresh token into grant, from which the reply is built. If the access token
+// would outlive the session, saveSession shortens the token's lifetime.
 func (s *Sessions) saveSession(ctx context.Context, db AccountTables, grant *tokenGrant, session Session, token refreshToken) error {
 	grant.sessionID, grant.refreshToken, grant.expiresAt = session.ID, token.encode(), earlier(grant.expiresAt, s.expiry(session))
 	session.TokenUntil = later(session.TokenUntil, grant.expiresAt)

@@ -44,7 +44,8 @@ type SigningKeyRows interface {
 type SigningKeys struct {
 	store Store[SigningKeyRows]
 	now   func() time.Time
-	// leadTime is how long a next key must have been published before it may sign. tokenTTL is the lifetime of an access token.
+	// leadTime is how long a new key must have been published before it may sign, so that gateways can fetch it first. tokenTTL is the
+	// lifetime of an access token.
 	leadTime, tokenTTL time.Duration
 }
 
@@ -176,7 +177,7 @@ func (k *SigningKeys) rotate(keys []SigningKey, newNext SigningKey) ([]SigningKe
 	return append(after, newNext), nil
 }
 
-// isExpired reports whether key is a previous key whose tokens have all expired.
+// isExpired reports whether key has been retired and all tokens that it signed have expired.
 func (k *SigningKeys) isExpired(key SigningKey, now time.Time) bool {
 	return key.State == KeyPrevious && now.After(key.RetiredAt.Add(k.tokenTTL+retiredKeyMargin))
 }

@@ -15,7 +15,12 @@ var (
 	ErrKeyNameTaken = errors.New("name of an API key taken")
 )
 
-// Store runs functions on the module's database, and gives each an R through which it reaches some of the tables.
+// Store runs functions on the module's database. Each function gets an R, such as AccountTables or OrderRows, with the operations on
+// the tables that it needs.
+//
+// Package store implements Store by embedding storage.Rows. A call of Update therefore goes to storage.Rows.Update, and from there to
+// storage.Queries.Write, which runs the transaction. storage.Rows is only that adapter: the interfaces of this package whose names end
+// in Rows hold the operations on tables, and package store implements them with SQL.
 type Store[R any] interface {
 	// View runs a function that only reads. There is no transaction around its queries.
 	View(ctx context.Context, fn func(context.Context, R) error) error
@@ -46,7 +51,7 @@ type AccountTables struct {
 	SigningKeys SigningKeyRows
 }
 
-// APIKeyTables are the tables that APIKeys uses.
+// APIKeyTables are the tables that are needed to create, check, list and revoke API keys.
 type APIKeyTables struct {
 	Accounts    AccountReader
 	APIKeys     APIKeyRows

@@ -14,7 +14,8 @@ type accessClaims struct {
 	jwt.RegisteredClaims
 	Roles   []string `json:"roles,omitempty"`
 	Session string   `json:"sid,omitempty"`
-	// Revocation is the Seq of the last revocation at that time. Only later revocations apply to the token.
+	// Revocation is the sequence number of the newest revocation at the time when the token was issued. Only later revocations apply
+	// to the token.
 	Revocation int64 `json:"rev"`
 }
 

@@ -12,14 +12,14 @@ import (
 	"holon/modules/user/internal/links/db"
 )
 
-// limit is a named allowance of mails. Its state is in the database, so all replicas share it.
+// limit is one rate limit on mails. Its state is stored in the database under its name, so all replicas share it.
 type limit struct {
 	name string
 	core.Allowance
 }
 
-// requestLimit limits the links that anyone can request for an address. Only requests count against it. If other mails did, the limit
-// would reveal that the address has an account.
+// requestLimit returns the rate limit on requests for a link to one email address. Mails that a change of an account causes do not
+// count against it. If they did, the limit would reveal that the address has an account.
 func requestLimit(kind user.MailKind, address string) limit {
 	return limit{"request " + string(kind) + " " + core.EmailKey(address), core.Allowance{Burst: 3, Interval: 20 * time.Minute}}
 }
@@ -29,7 +29,8 @@ func changeLimit(kind user.MailKind, subject string) limit {
 	return limit{"change " + string(kind) + " " + core.EmailKey(subject), core.Allowance{Burst: 5, Interval: 20 * time.Minute}}
 }
 
-// clientLimits returns the limit of one client over all addresses. It returns no limit for a client that may be a proxy.
+// clientLimits returns the rate limit on the mails that one IP address may cause, whoever receives them. It returns no limit for an IP
+// address that may belong to a proxy.
 func clientLimits(client string) []limit {
 	if client = core.ClientKey(client); client == "" {
 		return nil

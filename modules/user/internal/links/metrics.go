@@ -20,7 +20,8 @@ const (
 
 type metrics struct {
 	mails *prometheus.CounterVec
-	// waiting and givenUp count the queue's rows as this node last read them.
+	// waiting and givenUp count the mails in the queue that wait to be sent, and the mails that have failed for good. They hold the
+	// values that this node read last.
 	waiting, givenUp atomic.Int64
 }
 

@@ -19,7 +19,7 @@ import (
 // maxQueueLength limits the queue: while this many mails wait, requests for links are rejected.
 const maxQueueLength = 10_000
 
-// Settings select the mails that are sent without a request, and set how long links are valid.
+// Settings select which mails the module sends on its own when an account changes, and set how long the links in mails are valid.
 type Settings struct {
 	// Notify sends notices of a changed password or address.
 	Notify bool
@@ -48,7 +48,7 @@ func NewQueue(d *storage.DB, s Settings, log *slog.Logger, r prometheus.Register
 	return &Queue{settings: s, queries: queries, log: log, metrics: m, now: now}, err
 }
 
-// Registered queues a verification link, if Settings.Verify is set.
+// Registered is called for a new account. It queues a mail with a verification link, if Settings.Verify is set.
 func (q *Queue) Registered(ctx context.Context, a core.Account, client string) error {
 	if !q.settings.Verify {
 		return nil
@@ -76,7 +76,7 @@ func (q *Queue) PasswordChanged(ctx context.Context, a core.Account) error {
 	return q.addNotice(ctx, user.MailPasswordChanged, a.ID, a.Email)
 }
 
-// Removed removes the account's links and mails.
+// Removed is called for a deleted account. It removes the account's reset and verification links, and its queued mails.
 func (q *Queue) Removed(ctx context.Context, id string) error {
 	tx, err := q.queries.Within(ctx)
 	if err != nil {

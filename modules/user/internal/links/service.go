@@ -18,7 +18,8 @@ import (
 // maxListedMails limits the mails that ListMail returns.
 const maxListedMails = 200
 
-// Service implements user.Links and user.MailAdmin.
+// Service resets passwords and verifies email addresses by means of links that are sent by mail. It implements user.Links and
+// user.MailAdmin.
 type Service struct {
 	queue       *Queue
 	accounts    *core.Addresses
@@ -84,7 +85,7 @@ func (s *Service) requireWorker(ctx context.Context) error {
 // SetupHint is the advice for the operator of a node that cannot send mail.
 const SetupHint = "set user.mail.smtp, user.mail.from and user.mail.url on the nodes that run user"
 
-// ResetPassword uses up a reset link.
+// ResetPassword sets a new password for a user who has opened the link in a reset mail. The link then stops working.
 func (s *Service) ResetPassword(ctx context.Context, r user.ResetPasswordRequest) (user.User, error) {
 	// Check the link first, so that an invalid one costs no hash. The hash takes too long to run inside the transaction.
 	var link db.LinkRow
@@ -108,7 +109,7 @@ func (s *Service) ResetPassword(ctx context.Context, r user.ResetPasswordRequest
 	return u, err
 }
 
-// VerifyEmail uses up a verification link.
+// VerifyEmail marks an email address verified for a user who has opened the link in a verification mail. The link then stops working.
 func (s *Service) VerifyEmail(ctx context.Context, r user.VerifyEmailRequest) (user.User, error) {
 	return s.useLink(ctx, user.MailVerification, r.Token, s.accounts.Verify)
 }
@@ -120,7 +121,7 @@ func (s *Service) useLink(ctx context.Context, kind user.MailKind, token string,
 		if err != nil {
 			return user.User{}, err
 		}
-		// A node of an earlier release changes and deletes accounts without removing their links.
+		// Check the account again, because a node of an earlier release changes and deletes accounts without removing their links.
 		a, err := s.accounts.ByID(ctx, link.AccountID)
 		if errors.Is(err, core.ErrNotFound) || err == nil && a.Email != link.Address {
 			err = errInvalidLink
@@ -146,7 +147,7 @@ func (s *Service) findLink(ctx context.Context, q *db.Queries, kind user.MailKin
 var errInvalidLink = status.New(status.Invalid, "invalid_link", "the link is unknown, has expired, was used or was replaced by a newer one").
 	With(status.DetailHint, "ask for a new link")
 
-// SendReset queues a reset link for an operator. Unlike RequestReset, it reports why no link can be sent.
+// SendReset queues a mail with a reset link at an operator's request. Unlike RequestReset, it reports why no link can be sent.
 func (s *Service) SendReset(ctx context.Context, r user.AddressRequest) (user.User, error) {
 	if err := s.requireWorker(ctx); err != nil {
 		return user.User{}, err
@@ -165,7 +166,8 @@ func (s *Service) SendReset(ctx context.Context, r user.AddressRequest) (user.Us
 	})
 }
 
-// MarkVerified marks an address verified and confirmed, because an operator has checked that it is the owner's.
+// MarkVerified marks an email address verified without a link, and allows reset links to it. An operator calls it after checking that
+// the address belongs to the account's owner.
 func (s *Service) MarkVerified(ctx context.Context, r user.AddressRequest) (user.User, error) {
 	return s.write(ctx, func(ctx context.Context, _ *db.Queries) (user.User, error) {
 		a, err := s.accounts.ByEmail(ctx, r.Email)

@@ -30,7 +30,8 @@ const (
 	pollInterval = 30 * time.Second
 	// cleanupInterval is how often a busy worker removes expired links and limits.
 	cleanupInterval = time.Minute
-	// claimBatch is how many due rows one transaction reads. Requests for unknown addresses are dropped in batches of this size.
+	// claimBatch is how many due mails one transaction reads from the queue. Mails to addresses without an account are dropped in
+	// batches of this size.
 	claimBatch = 200
 	// maxErrorLength is how many characters of an error are stored and logged.
 	maxErrorLength = 500
@@ -115,15 +116,16 @@ func (w *Worker) removeExpired(ctx context.Context) error {
 	})
 }
 
-// attempt is a claimed row of the queue with its mail, which has no text yet.
+// attempt is one attempt to send a queued mail that this worker has reserved. The mail's subject and text are composed only when it is
+// sent.
 type attempt struct {
 	row   db.MailQueue
 	mail  user.Mail
 	token string
 }
 
-// claimNext claims the first due row whose mail should be sent, and removes the due rows before it. It returns nil if there is no such
-// row.
+// claimNext reserves the next due mail for this worker, so that no other replica sends it. On the way, it removes the due mails that
+// should no longer be sent. It returns nil if it finds no mail to send.
 func (w *Worker) claimNext(ctx context.Context) (claimed *attempt, err error) {
 	err = w.queue.queries.Write(ctx, func(ctx context.Context, q *db.Queries) error {
 		claimed = nil
@@ -171,8 +173,8 @@ func shouldSend(row db.MailQueue, a core.Account) bool {
 	}
 }
 
-// beginAttempt claims the row. If the mail has a link, it creates a token and stores its digest, which replaces the account's earlier
-// link of that kind.
+// beginAttempt reserves a queued mail for this worker, for claimTTL. If the mail needs a link, beginAttempt creates the link's token
+// and stores the token's digest. That invalidates the account's earlier link of the same kind.
 func (w *Worker) beginAttempt(ctx context.Context, q *db.Queries, row db.MailQueue, a core.Account) (*attempt, error) {
 	if row.AccountID == "" {
 		// Use the account's spelling of the address. The request may differ in case, which can be a different mailbox.

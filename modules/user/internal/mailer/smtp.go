@@ -44,7 +44,7 @@ func (s *SMTP) Send(ctx context.Context, m user.Mail) error {
 	if err != nil {
 		return err
 	}
-	// Once the server has the mail, a failed QUIT must not cause a second one.
+	// Once the server has accepted the mail, report success even if QUIT fails. An error would make the worker send the mail again.
 	if err = s.deliver(ctx, msg); err == nil || msg.IsDelivered() {
 		return nil
 	}

@@ -11,7 +11,7 @@ import (
 	"holon/modules/user/internal/store/db"
 )
 
-// apiKeyRows implements core.APIKeyRows.
+// apiKeyRows reads and writes the table of API keys, as a core.APIKeyRows.
 type apiKeyRows struct{ q *db.Queries }
 
 func (r apiKeyRows) ByID(ctx context.Context, id string) (core.APIKey, error) {

@@ -8,7 +8,7 @@ import (
 	"holon/modules/user/internal/store/db"
 )
 
-// attemptRows implements core.AttemptRows.
+// attemptRows reads and writes the table that counts wrong passwords, as a core.AttemptRows.
 type attemptRows struct{ q *db.Queries }
 
 func (r attemptRows) Expiries(ctx context.Context, names []string) (core.Expiries, error) {

@@ -15,10 +15,11 @@ import (
 	"holon/modules/user/internal/store/db"
 )
 
-// orderRows implements core.OrderRows.
+// orderRows reads and writes the user module's copies of orders and each account's order totals, as a core.OrderRows.
 type orderRows struct {
 	q *db.Queries
-	// accountCache is the cache of accountRows. It must be notified when the sums of an account change.
+	// accountCache holds recently read accounts. An account includes its order totals, so the cache must be notified when those totals
+	// change.
 	accountCache *storage.Cache[core.Account]
 	pending      *storage.Tally[pendingAdjustments]
 	// postgres runs the statements that only PostgreSQL understands. It is nil on SQLite.
@@ -56,11 +57,12 @@ func (r *orderRows) Remove(ctx context.Context, userID, id string) error {
 	return r.q.RemoveUserOrder(ctx, db.RemoveUserOrderParams{UserID: userID, OrderID: id})
 }
 
-// pendingAdjustments collects the changes of sums during one transaction, by account ID.
+// pendingAdjustments holds the changes of order totals that a transaction has collected but not written yet, by account ID.
 type pendingAdjustments map[string][]adjustment
 
 type adjustment struct{ before, after core.Sum }
 
+// AdjustSums only collects the change. applyAdjustments writes it at the end of the transaction.
 func (r *orderRows) AdjustSums(ctx context.Context, userID string, before, after core.Sum) error {
 	pending, err := r.pending.Within(ctx)
 	if err == nil {
@@ -69,7 +71,8 @@ func (r *orderRows) AdjustSums(ctx context.Context, userID string, before, after
 	return err
 }
 
-// applyAdjustments runs at the end of a transaction, and writes the sums of each account once.
+// applyAdjustments writes the changes of order totals that AdjustSums has collected. It runs at the end of a transaction, and updates
+// each account once.
 func (r *orderRows) applyAdjustments(ctx context.Context, pending pendingAdjustments) error {
 	// On PostgreSQL, two transactions would deadlock if they changed accounts in different orders.
 	ids := slices.Sorted(maps.Keys(pending))
@@ -90,10 +93,10 @@ func (r *orderRows) applyAdjustments(ctx context.Context, pending pendingAdjustm
 	return nil
 }
 
-// selectSums reads the sums of many accounts at once. It is for PostgreSQL, where each query costs a round trip.
+// selectSums reads the order totals of many accounts at once. It is for PostgreSQL, where each query costs a round trip.
 const selectSums = `SELECT id, order_sums FROM accounts WHERE id = ANY($1)`
 
-// readSums returns the encoded sums by account ID. It leaves out accounts that do not exist.
+// readSums returns the encoded order totals of the given accounts, by account ID. It leaves out accounts that do not exist.
 func (r *orderRows) readSums(ctx context.Context, ids []string) (map[string]string, error) {
 	sums := make(map[string]string, len(ids))
 	if r.postgres == nil {

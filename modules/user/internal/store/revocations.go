@@ -10,7 +10,7 @@ import (
 	"holon/modules/user/internal/store/db"
 )
 
-// revocationRows implements core.RevocationRows.
+// revocationRows reads and writes the table of revoked tokens, as a core.RevocationRows.
 type revocationRows struct{ q *db.Queries }
 
 func (r revocationRows) LastSeq(ctx context.Context) (int64, error) {

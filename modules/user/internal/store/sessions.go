@@ -8,7 +8,7 @@ import (
 	"holon/modules/user/internal/store/db"
 )
 
-// sessionRows implements core.SessionRows.
+// sessionRows reads and writes the table of sessions, as a core.SessionRows.
 type sessionRows struct{ q *db.Queries }
 
 func (r sessionRows) ByID(ctx context.Context, id string) (core.Session, error) {

@@ -8,7 +8,7 @@ import (
 	"holon/modules/user/internal/store/db"
 )
 
-// signingKeyRows implements core.SigningKeyRows.
+// signingKeyRows reads and writes the table of the keys that sign access tokens, as a core.SigningKeyRows.
 type signingKeyRows struct{ q *db.Queries }
 
 func (r signingKeyRows) List(ctx context.Context) ([]core.SigningKey, error) {

@@ -66,39 +66,41 @@ func New(d *storage.DB) core.Stores {
 	}
 }
 
-// tables holds the prepared queries of one connection or pool, and the two row types that need more than these queries.
+// tables gives access to all tables through one database connection or pool. The prepared queries in q are enough for most tables.
+// Accounts and orders also need the cache of accounts, so their types are built in advance.
 type tables struct {
 	q        *db.Queries
 	accounts *accountRows
 	orders   *orderRows
 }
 
-// binding is the link to the database that all stores share.
+// binding holds the prepared queries of the module's database. Every core.Store of the module uses the same binding.
 type binding struct {
-	// joining serves Join, and queries serves all other methods. On SQLite they are the same.
+	// joining runs the queries of Store.Join, and queries runs the queries of all other methods. On SQLite both are the same value.
 	queries, joining *storage.Queries[*tables]
 	isPostgres       bool
 }
 
-// store implements core.Store. View and Update come from storage.Rows.
+// store runs the functions of package core on the database, as a core.Store. Its methods View and Update come from the embedded
+// storage.Rows, which calls storage.Queries.Read and storage.Queries.Write.
 type store[R any] struct {
 	*storage.Rows[*tables, R]
 	joining    *storage.Rows[*tables, R]
 	isPostgres bool
 }
 
-// newStore returns a store whose functions get the tables that pick selects.
+// newStore returns a core.Store for one group of tables. pick selects that group from all tables.
 func newStore[R any](b *binding, pick func(*tables) R) core.Store[R] {
 	return store[R]{storage.As(b.queries, pick), storage.As(b.joining, pick), b.isPostgres}
 }
 
-// Join uses queries that may be repeated, so fn must have no effects outside of the database.
+// Join runs fn in the transaction of ctx. The database may run fn more than once, so fn must have no effects outside of the database.
 func (s store[R]) Join(ctx context.Context, fn func(context.Context, R) error) error {
 	return s.joining.Join(ctx, fn)
 }
 
-// Shrink may use the disk space that SQLite keeps in reserve. On PostgreSQL it is a plain Update, because storage.Freeing would lower
-// the isolation level to READ COMMITTED.
+// Shrink is like Update, but may use the disk space that SQLite keeps in reserve. On PostgreSQL it is a plain Update, because
+// storage.Freeing would lower the isolation level to READ COMMITTED.
 func (s store[R]) Shrink(ctx context.Context, fn func(context.Context, R) error) error {
 	if !s.isPostgres {
 		ctx = storage.Freeing(ctx)

@@ -43,7 +43,7 @@ type Message struct {
 // Server listens until the test ends.
 type Server struct {
 	Addr string
-	// Roots trusts the server's certificate.
+	// Roots is a certificate pool with which a client can verify this server's certificate.
 	Roots *x509.CertPool
 	// Mails has the accepted messages.
 	Mails chan Message
