@@ -20,8 +20,8 @@ import (
 // the calls as coming from caller, such as contract.Gateway. Use [As] to make a call on behalf of a user.
 func Client[S any](n *Node, module string, caller contract.Caller) S {
 	n.t.Helper()
-	m := n.placedModule(module)
-	link := n.units[len(n.units)-1].dispatcher.For(caller) // if there are several units, the last is the test's own
+	m := n.runningModule(module)
+	link := n.realNodes[len(n.realNodes)-1].dispatcher.For(caller) // if there are several units, the last is the test's own
 	client := clients.Constructors{Client: m.Client, Base: m.BaseClient}.NewClient(reflect.TypeFor[S](), link)
 	require.True(n.t, client.IsValid(), "module %s has no client of type %v: use an interface of its contract", module, reflect.TypeFor[S]())
 	return client.Interface().(S)

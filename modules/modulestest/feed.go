@@ -7,18 +7,18 @@ import (
 	"holon/modules/broker"
 )
 
-// feedSource is a fake message broker, through which Node.Feed sends messages to a module. While the module runs, the channel yields
-// the broker.Sink that stores the module's incoming messages.
-type feedSource chan broker.Sink
+// fakeBroker stands in for a message broker. Through it, Node.Feed sends messages to a module. While the module runs, the channel
+// yields the broker.Sink that stores the module's incoming messages.
+type fakeBroker chan broker.Sink
 
-// addFeeds configures a fake message broker for each topic in the modules' Inbound lists, named after the topic. It returns the fake
-// brokers by topic name.
-func (c *config) addFeeds(placed []modules.Module) map[string]feedSource {
-	feeds := make(map[string]feedSource)
+// addFakeBrokers configures a fake message broker for each topic in the modules' Inbound lists, named after the topic. It returns the
+// fake brokers by topic name.
+func (c *config) addFakeBrokers(placed []modules.Module) map[string]fakeBroker {
+	feeds := make(map[string]fakeBroker)
 	for _, m := range placed {
 		for _, t := range m.Inbound {
 			name := t.Info().Name
-			feeds[name] = make(feedSource)
+			feeds[name] = make(fakeBroker)
 			c.inlets = append(c.inlets, broker.Inlet{Name: name, Module: m.Name, Topic: name, Kind: "test", Source: feeds[name]})
 		}
 	}
@@ -26,16 +26,16 @@ func (c *config) addFeeds(placed []modules.Module) map[string]feedSource {
 }
 
 // String describes to operators where the messages come from.
-func (feedSource) String() string { return "the test" }
+func (fakeBroker) String() string { return "the test" }
 
 // Open returns the fake broker itself as its client, because there is nothing to connect to.
-func (f feedSource) Open(broker.Env) (broker.Receiver, error) { return f, nil }
+func (f fakeBroker) Open(broker.Env) (broker.Receiver, error) { return f, nil }
 
 // Shared returns true, so that every instance of the module receives messages, and not only one replica.
-func (feedSource) Shared() bool { return true }
+func (fakeBroker) Shared() bool { return true }
 
 // Receive makes the sink available to Node.Feed until ctx ends.
-func (f feedSource) Receive(ctx context.Context, sink broker.Sink) error {
+func (f fakeBroker) Receive(ctx context.Context, sink broker.Sink) error {
 	for sink.Connected(); ; {
 		select {
 		case f <- sink:

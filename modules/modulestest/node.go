@@ -42,14 +42,14 @@ type Node struct {
 
 	t      *testing.T
 	placed []modules.Module
-	// units holds the real holon nodes behind this Node. Usually one node runs all modules. In the mode "wire", each module has its
-	// own node, and the test makes its calls from one more node at the end.
-	units []*unit
+	// realNodes holds the real holon nodes behind this Node. Usually one node runs all modules. In the mode "wire", each module has
+	// its own node, and the test makes its calls from one more node at the end.
+	realNodes []*realNode
 	// peers hold the network connections between the nodes in the mode "wire", where each module has its own node. Other modes have no
 	// peers.
-	peers []*peer
+	peers []*networkedNode
 	// feeds holds the fake message brokers through which Feed sends messages, keyed by topic name.
-	feeds map[string]feedSource
+	feeds map[string]fakeBroker
 }
 
 // Start starts the given modules, and returns when they are ready. They run until the test ends or [Node.Stop] is called. The mode
@@ -60,19 +60,19 @@ func Start(t *testing.T, mode Mode, placed []modules.Module, options ...Option) 
 	if mode.postgres || allOnPostgres(t) {
 		c.database = databaseForDir(t, c.dir)
 	}
-	n := &Node{t: t, placed: placed, Dir: c.dir, Database: c.database, feeds: c.addFeeds(placed)}
+	n := &Node{t: t, placed: placed, Dir: c.dir, Database: c.database, feeds: c.addFakeBrokers(placed)}
 	t.Cleanup(n.Stop)
 	if mode.separateNodes {
-		n.addPeers(c)
+		n.addNetworkedNodes(c)
 	} else {
-		n.units = []*unit{newUnit(t, c, placed, modules.Names(placed), mode.strict)}
-		n.Metrics = n.units[0].metrics
+		n.realNodes = []*realNode{newRealNode(t, c, placed, modules.Names(placed), mode.strict)}
+		n.Metrics = n.realNodes[0].metrics
 	}
 	for name := range c.settingsChanges {
 		require.True(t, slices.ContainsFunc(placed, func(m modules.Module) bool { return m.Name == name && m.Settings != nil }),
 			"modulestest.Settings names module %s, which the test does not run or which has no settings", name)
 	}
-	for _, u := range n.units {
+	for _, u := range n.realNodes {
 		n.API = cmp.Or(u.api, n.API)
 	}
 	n.start()
@@ -109,7 +109,7 @@ func (n *Node) start() {
 	for _, p := range n.peers {
 		p.listen()
 	}
-	for _, u := range n.unitsInStartOrder() {
+	for _, u := range n.nodesInStartOrder() {
 		require.NoError(n.t, u.start(n.t.Context()))
 	}
 	for _, p := range n.peers {
@@ -125,7 +125,7 @@ func (n *Node) start() {
 // test may also call it earlier, and more than once.
 func (n *Node) Stop() {
 	var errs []error
-	for _, u := range slices.Backward(n.unitsInStartOrder()) {
+	for _, u := range slices.Backward(n.nodesInStartOrder()) {
 		errs = append(errs, u.stop())
 	}
 	for _, p := range n.peers {
@@ -137,7 +137,7 @@ func (n *Node) Stop() {
 // Restart stops a module and starts it again on the same data, as the command holon restart does. The module's constructors run again.
 func (n *Node) Restart(t *testing.T, module string) {
 	t.Helper()
-	host := n.unitFor(module).host
+	host := n.nodeRunning(module).host
 	require.NoError(t, host.CanRestart(module))
 	require.NoError(t, host.StopModules(t.Context(), module))
 	require.NoError(t, host.StartModules(t.Context(), module))
@@ -145,11 +145,11 @@ func (n *Node) Restart(t *testing.T, module string) {
 
 // Withdraw makes a module unavailable to calls and requests, as if no node ran it. The module itself keeps running. [Node.Serve] makes
 // it available again.
-func (n *Node) Withdraw(module string) { n.unitFor(module).host.Withdraw(module) }
+func (n *Node) Withdraw(module string) { n.nodeRunning(module).host.Withdraw(module) }
 
 // Serve makes a module available again after [Node.Withdraw].
 func (n *Node) Serve(module string) {
-	u := n.unitFor(module)
+	u := n.nodeRunning(module)
 	u.dispatcher.Serve(module)
 	u.adapter.Serve(module)
 }
@@ -158,8 +158,8 @@ func (n *Node) Serve(module string) {
 // in the mode "wire", so pass [Together] to [Each].
 func (n *Node) Events() *events.Admin {
 	n.t.Helper()
-	require.Len(n.t, n.units, 1, "Node.Events needs a mode that runs all modules on one node: pass modulestest.Together() to Each")
-	return n.units[0].host.Events()
+	require.Len(n.t, n.realNodes, 1, "Node.Events needs a mode that runs all modules on one node: pass modulestest.Together() to Each")
+	return n.realNodes[0].host.Events()
 }
 
 // AwaitEvents waits until the subscribers and watchers have handled every published event. It does not wait for parked events. It
@@ -168,15 +168,15 @@ func (n *Node) AwaitEvents(t *testing.T) {
 	t.Helper()
 	require.Eventually(t, func() bool {
 		var finished, enqueued uint64
-		for _, u := range n.units {
+		for _, u := range n.realNodes {
 			finished += u.watchHub.FinishedCount()
 		}
-		hasBacklog := slices.ContainsFunc(n.units, func(u *unit) bool {
+		hasBacklog := slices.ContainsFunc(n.realNodes, func(u *realNode) bool {
 			backlog, err := u.host.Events().Backlog(t.Context())
 			require.NoError(t, err)
 			return slices.ContainsFunc(backlog, func(b events.ModuleBacklog) bool { return b.Open > 0 })
 		})
-		for _, u := range n.units {
+		for _, u := range n.realNodes {
 			enqueued += u.watchHub.EnqueuedCount()
 		}
 		return !hasBacklog && finished == enqueued
@@ -215,35 +215,35 @@ func (n *Node) Feed(t *testing.T, topic contract.AnyTopic, id string, data any) 
 	}
 }
 
-// unitFor returns the holon node that runs a module, or the first node if none does.
-func (n *Node) unitFor(module string) *unit {
-	for _, u := range n.units {
+// nodeRunning returns the holon node that runs a module, or the first node if none does.
+func (n *Node) nodeRunning(module string) *realNode {
+	for _, u := range n.realNodes {
 		if slices.Contains(u.placed, module) {
 			return u
 		}
 	}
-	return n.units[0]
+	return n.realNodes[0]
 }
 
-// unitsInStartOrder returns the holon nodes that run modules. Each node comes after the nodes whose modules it calls.
-func (n *Node) unitsInStartOrder() (units []*unit) {
-	if len(n.units) <= 1 {
-		return n.units
+// nodesInStartOrder returns the holon nodes that run modules. Each node comes after the nodes whose modules it calls.
+func (n *Node) nodesInStartOrder() (units []*realNode) {
+	if len(n.realNodes) <= 1 {
+		return n.realNodes
 	}
 	for _, name := range wiring.SortByDependencies(modules.Names(n.placed), n.dependencies) {
-		units = append(units, n.unitFor(name))
+		units = append(units, n.nodeRunning(name))
 	}
 	return units
 }
 
 // dependencies returns the names of the modules that a module may call.
 func (n *Node) dependencies(module string) []string {
-	m := n.placedModule(module)
+	m := n.runningModule(module)
 	return slices.Concat(m.Needs, m.Uses)
 }
 
-// placedModule returns the module with this name among the modules that the test runs, or fails the test.
-func (n *Node) placedModule(name string) modules.Module {
+// runningModule returns the module with this name among the modules that the test runs, or fails the test.
+func (n *Node) runningModule(name string) modules.Module {
 	n.t.Helper()
 	i := slices.IndexFunc(n.placed, func(m modules.Module) bool { return m.Name == name })
 	require.NotEqual(n.t, -1, i, "the test does not run module %s: add it to the modules of Start or Each", name)

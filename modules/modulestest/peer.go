@@ -19,17 +19,17 @@ import (
 	"holon/transport/trust"
 )
 
-// peer connects one test node to the other nodes in the mode "wire", where each module has its own node. Peers use real sockets and
-// TLS, but fixed addresses instead of gossip.
-type peer struct {
+// networkedNode connects one test node to the other nodes in the mode "wire", where each module has its own node. The nodes use real
+// sockets and TLS, but fixed addresses instead of gossip.
+type networkedNode struct {
 	name     string
 	listener net.Listener
-	// instances maps each module to its only instance. All peers share this map.
+	// instances maps each module to its only instance. All nodes share this map.
 	instances map[string][]string
-	// auth holds the certificate that names the peer's module, and verifies the certificates of other peers.
+	// auth holds the certificate that names this node's module, and verifies the certificates of other nodes.
 	auth *trust.PeerAuth
 	mesh *mesh.Node
-	unit *unit
+	unit *realNode
 }
 
 // instanceWaitTimeout is how long a call waits for an unavailable module. It is short, because tests call such modules on purpose.
@@ -38,23 +38,23 @@ const instanceWaitTimeout = 500 * time.Millisecond
 const (
 	// bootID identifies one start of a node's process. Test nodes all use the same value.
 	bootID = "boot"
-	// maxGatewayConns limits the connections from the gateway that a peer accepts.
+	// maxGatewayConns limits the connections from the gateway that a test node accepts.
 	maxGatewayConns = 4096
 )
 
-// addPeers creates a node with its network connections (a peer) for each module. It also creates a last node without modules, from
+// addNetworkedNodes creates a node with its network connections for each module. It also creates a last node without modules, from
 // which the test makes its calls.
 //
-// Each peer is added to n at once, so that Stop closes it even if creating a later peer fails the test.
-func (n *Node) addPeers(c *config) {
+// Each node is added to n at once, so that Stop closes it even if creating a later node fails the test.
+func (n *Node) addNetworkedNodes(c *config) {
 	t, placed := n.t, n.placed
 	t.Helper()
-	var peers []*peer
+	var peers []*networkedNode
 	instances := make(map[string][]string)
 	authority, err := trust.NewAuthority("test")
 	require.NoError(t, err)
-	add := func(subject trust.Subject) *peer {
-		p := &peer{name: subject.Node, instances: instances}
+	add := func(subject trust.Subject) *networkedNode {
+		p := &networkedNode{name: subject.Node, instances: instances}
 		p.listener, err = new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 		require.NoError(t, err)
 		p.auth, err = trust.NewPeerAuth(trust.Issued(authority, subject), false)
@@ -73,9 +73,9 @@ func (n *Node) addPeers(c *config) {
 		if i < len(names) {
 			unitModules = []string{names[i]}
 		}
-		p.unit = newUnit(t, c, placed, unitModules, false, p.meshOption(c, slices.Concat(placed, c.elsewhere)))
+		p.unit = newRealNode(t, c, placed, unitModules, false, p.meshOption(c, slices.Concat(placed, c.elsewhere)))
 		require.NoError(t, p.mesh.Attach(p.unit.dispatcher, p.unit.adapter, maxGatewayConns))
-		n.peers, n.units = append(n.peers, p), append(n.units, p.unit)
+		n.peers, n.realNodes = append(n.peers, p), append(n.realNodes, p.unit)
 	}
 }
 
@@ -96,9 +96,9 @@ func callerNames(placed []modules.Module) []string {
 	return names
 }
 
-// meshOption returns the fx option that gives this peer's node its connections to the other nodes. It sets p.mesh when fx constructs
+// meshOption returns the fx option that gives this node its connections to the other nodes. It sets p.mesh when fx constructs
 // the node.
-func (p *peer) meshOption(c *config, all []modules.Module) fx.Option {
+func (p *networkedNode) meshOption(c *config, all []modules.Module) fx.Option {
 	params := mesh.Params{
 		Name: p.name, Boot: bootID, Contracts: modules.Contracts(all), Trust: p.auth, Wait: instanceWaitTimeout, Log: c.log,
 		Cluster:   func() string { return "test" },
@@ -114,14 +114,14 @@ func (p *peer) meshOption(c *config, all []modules.Module) fx.Option {
 	}))
 }
 
-func (p *peer) listen() {
+func (p *networkedNode) listen() {
 	p.mesh.Listen(p.listener, func(error) {})
 	p.mesh.Remote().Start()
 }
 
 // connect opens the connections to the given modules before the test starts, because on a busy machine a TLS handshake can take longer
 // than instanceWaitTimeout.
-func (p *peer) connect(t *testing.T, callees []string) {
+func (p *networkedNode) connect(t *testing.T, callees []string) {
 	t.Helper()
 	for _, module := range callees {
 		if module == p.name || p.instances[module] == nil {
@@ -134,7 +134,7 @@ func (p *peer) connect(t *testing.T, callees []string) {
 	}
 }
 
-func (p *peer) close() error {
+func (p *networkedNode) close() error {
 	p.mesh.Remote().Stop()
 	return p.mesh.Close()
 }

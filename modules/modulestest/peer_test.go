@@ -24,7 +24,7 @@ func TestPeersRemainAfterFailedWiring(t *testing.T) {
 			t.Logf("peers closed: %d", len(n.peers))
 		})
 		units := 0
-		n.addPeers(newConfig(t.TempDir(), Delivery(func(*events.Settings) { // runs while each unit is wired
+		n.addNetworkedNodes(newConfig(t.TempDir(), Delivery(func(*events.Settings) { // runs while each unit is wired
 			units++
 			require.Less(t, units, 2, "the wiring of the second unit fails")
 		})))

@@ -18,9 +18,9 @@ import (
 	"holon/transport/web"
 )
 
-// unit is one real holon node in a test. A [Node] consists of a single unit, or of one unit per module if the modules communicate over
-// sockets.
-type unit struct {
+// realNode is one real holon node in a test. A [Node] consists of a single realNode, or of one per module if the modules communicate
+// over sockets.
+type realNode struct {
 	placed     []string
 	api        *web.API
 	dispatcher *rpc.Dispatcher
@@ -33,9 +33,9 @@ type unit struct {
 	stop func() error
 }
 
-// newUnit constructs a holon node that will run the modules named in placed. The node gets the settings of all modules, because the
-// gateway serves the routes of every module.
-func newUnit(t *testing.T, c *config, all []modules.Module, placed []string, strict bool, extra ...fx.Option) *unit {
+// newRealNode constructs a holon node that will run the modules named in placed. The node gets the settings of all modules, because
+// the gateway serves the routes of every module.
+func newRealNode(t *testing.T, c *config, all []modules.Module, placed []string, strict bool, extra ...fx.Option) *realNode {
 	t.Helper()
 	p := modules.Placement{
 		All: slices.Concat(all, c.elsewhere), Placed: placed, Settings: make(map[string]any), Strict: strict, Delivery: events.DefaultSettings(),
@@ -55,7 +55,7 @@ func newUnit(t *testing.T, c *config, all []modules.Module, placed []string, str
 		}
 		p.Settings[m.Name] = s
 	}
-	u := &unit{placed: placed, stop: func() error { return nil }}
+	u := &realNode{placed: placed, stop: func() error { return nil }}
 	var out struct {
 		fx.In
 
@@ -72,7 +72,7 @@ func newUnit(t *testing.T, c *config, all []modules.Module, placed []string, str
 }
 
 // start starts the node's modules. They run until u.stop is called, or until a module calls fx.Shutdowner.
-func (u *unit) start(ctx context.Context) error {
+func (u *realNode) start(ctx context.Context) error {
 	if err := u.host.StartModules(ctx, u.placed...); err != nil {
 		return err
 	}

@@ -53,7 +53,7 @@ func (c Constructors) CanProvide(t reflect.Type) bool {
 // assignable to t, it returns the zero reflect.Value.
 func (c Constructors) NewClient(t reflect.Type, l rpc.Link) reflect.Value {
 	for _, constructor := range []any{c.Client, c.Base} {
-		if client := construct(constructor, l); isAssignable(client, t) {
+		if client := callConstructor(constructor, l); isAssignable(client, t) {
 			return client.Convert(t)
 		}
 	}
@@ -68,7 +68,7 @@ func (c Constructors) Provide(t reflect.Type) fx.Option {
 		if client := reflect.ValueOf(in[0].Interface()); isAssignable(client, t) {
 			return []reflect.Value{client.Convert(t)}
 		}
-		return []reflect.Value{construct(c.Base, in[1].Interface().(rpc.Link)).Convert(t)}
+		return []reflect.Value{callConstructor(c.Base, in[1].Interface().(rpc.Link)).Convert(t)}
 	}).Interface())
 }
 
@@ -76,9 +76,9 @@ func isAssignable(v reflect.Value, t reflect.Type) bool {
 	return v.IsValid() && v.Type().AssignableTo(t)
 }
 
-// construct calls a constructor whose only parameter is an rpc.Link. It returns the zero reflect.Value if the constructor has another
-// signature or returns an error.
-func construct(constructor any, l rpc.Link) reflect.Value {
+// callConstructor calls a constructor whose only parameter is an rpc.Link. It returns the zero reflect.Value if the constructor has
+// another signature or returns an error.
+func callConstructor(constructor any, l rpc.Link) reflect.Value {
 	f := reflect.ValueOf(constructor)
 	if f.Kind() != reflect.Func || f.Type().NumIn() != 1 || f.Type().In(0) != linkType || f.Type().NumOut() == 0 {
 		return reflect.Value{}
@@ -107,7 +107,7 @@ func disconnectedLink() rpc.Link {
 // a nil field is called once, with a cancelled context and a disconnected link. No method is called on a client that has no nil
 // function.
 func (c Constructors) UnboundMethods() (methods []string) {
-	client := construct(c.Client, disconnectedLink())
+	client := callConstructor(c.Client, disconnectedLink())
 	nilTypes := nilFunctionTypes(client, maxSearchDepth)
 	if nilTypes == nil {
 		return nil

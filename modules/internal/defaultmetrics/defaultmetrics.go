@@ -16,14 +16,14 @@ var (
 	registererMu sync.RWMutex
 )
 
-// Construct calls wire, a function that runs constructors. If a constructor panics because its collector is already registered,
-// Construct wraps prometheus.DefaultRegisterer and calls wire again. From then on, MustRegister replaces an equal collector instead of
-// panicking.
+// Construct calls runConstructors, a function that runs constructors. If a constructor panics because its collector is already
+// registered, Construct wraps prometheus.DefaultRegisterer and calls runConstructors again. From then on, MustRegister replaces an
+// equal collector instead of panicking.
 //
 // The wrapper is installed only when it is needed, because a program may type-assert the default registerer to *prometheus.Registry.
 // Calls of Construct must not be nested.
-func Construct(wire func() error) error {
-	retry, err := tryWire(wire)
+func Construct(runConstructors func() error) error {
+	retry, err := tryConstruct(runConstructors)
 	if !retry {
 		return err
 	}
@@ -34,16 +34,16 @@ func Construct(wire func() error) error {
 	registererMu.Unlock()
 	registererMu.RLock()
 	defer registererMu.RUnlock()
-	return wire()
+	return runConstructors()
 }
 
-// tryWire calls wire, and reports whether it failed with a duplicate registration that the wrapper may prevent. That failure is a
-// panic, or an error if the app uses fx.RecoverFromPanics.
-func tryWire(wire func() error) (retry bool, err error) {
+// tryConstruct calls runConstructors, and reports whether it failed with a duplicate registration that the wrapper may prevent. That
+// failure is a panic, or an error if the app uses fx.RecoverFromPanics.
+func tryConstruct(runConstructors func() error) (retry bool, err error) {
 	registererMu.RLock()
 	defer registererMu.RUnlock()
 	if prometheus.DefaultRegisterer != originalRegisterer { // already wrapped, or the program has set its own registerer
-		return false, wire()
+		return false, runConstructors()
 	}
 	defer func() {
 		if r := recover(); r != nil {
@@ -52,7 +52,7 @@ func tryWire(wire func() error) (retry bool, err error) {
 			}
 		}
 	}()
-	err = wire()
+	err = runConstructors()
 	recovered, _ := errors.AsType[dig.PanicError](err)
 	return isAlreadyRegistered(recovered.Panic), err
 }

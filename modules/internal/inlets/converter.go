@@ -18,8 +18,8 @@ import (
 	"holon/transport/events"
 )
 
-// decoder decodes the payload of a topic's events. Every contract.Topic[T] implements it, whatever T is.
-type decoder interface {
+// topicDecoder decodes the payload of a topic's events. Every contract.Topic[T] implements it, whatever T is.
+type topicDecoder interface {
 	Decode(data []byte) (contract.Fact, error)
 }
 
@@ -27,18 +27,18 @@ type decoder interface {
 // message's topic, key and version. For a bad message, it finds the reason to park it as a dead letter.
 type converter struct {
 	inlet  broker.Inlet
-	topics map[string]decoder
+	topics map[string]topicDecoder
 	// fallbackTopic is the topic of messages that the settings map to no topic. Such a message is stored as a dead letter, which needs
 	// a topic.
 	fallbackTopic string
 }
 
 func newConverter(in broker.Inlet, inbound []contract.AnyTopic, subscribers []contract.Subscriber) (*converter, error) {
-	c := &converter{inlet: in, topics: make(map[string]decoder)}
+	c := &converter{inlet: in, topics: make(map[string]topicDecoder)}
 	candidates := slices.DeleteFunc(slices.Sorted(maps.Values(in.Types)), func(topic string) bool { return topic == "" })
 	for _, t := range inbound {
 		name := t.Info().Name
-		d, ok := t.(decoder)
+		d, ok := t.(topicDecoder)
 		if !ok {
 			return nil, fmt.Errorf("the Inbound topic %q is a %T: make it a contract.Topic", name, t)
 		}

@@ -18,9 +18,9 @@ import (
 	"holon/transport/web"
 )
 
-// hookRequest is the part of a webhook's HTTP request that a gateway forwards to the module. Nodes of different releases exchange it,
-// so fields may be added but not changed or removed.
-type hookRequest struct {
+// webhookRequest is the part of a webhook's HTTP request that a gateway forwards to the module. Nodes of different releases exchange
+// it, so fields may be added but not changed or removed.
+type webhookRequest struct {
 	Header []headerField
 	Body   []byte
 }
@@ -31,16 +31,16 @@ type headerField struct {
 	Value []byte
 }
 
-// hookMethod returns the RPC method by which a gateway forwards the requests of one webhook to its module. The method's name includes
-// the webhook's name, so that a gateway chooses only among the nodes that have this webhook. The "#" keeps the name apart from the
-// methods of contracts. The method is idempotent, because a message whose ID is already stored is ignored.
-func hookMethod(in broker.Inlet) contract.Method[hookRequest, struct{}] {
-	return contract.Method[hookRequest, struct{}]{Name: in.Module + "." + in.Name + "#hook", Idempotent: true, Callers: []contract.Caller{contract.Gateway}}
+// webhookRPCMethod returns the RPC method by which a gateway forwards the requests of one webhook to its module. The method's name
+// includes the webhook's name, so that a gateway chooses only among the nodes that have this webhook. The "#" keeps the name apart
+// from the methods of contracts. The method is idempotent, because a message whose ID is already stored is ignored.
+func webhookRPCMethod(in broker.Inlet) contract.Method[webhookRequest, struct{}] {
+	return contract.Method[webhookRequest, struct{}]{Name: in.Module + "." + in.Name + "#hook", Idempotent: true, Callers: []contract.Caller{contract.Gateway}}
 }
 
-// hook verifies and stores the requests that arrive at one webhook. It runs on the nodes of the module that receives the messages, not
-// on the gateway.
-type hook struct {
+// webhookHandler verifies and stores the requests that arrive at one webhook. It runs on the nodes of the module that receives the
+// messages, not on the gateway.
+type webhookHandler struct {
 	*writer
 
 	verify broker.Verifier
@@ -51,12 +51,12 @@ type hook struct {
 	// nextGroup, which mu guards.
 	writeLock chan struct{}
 	mu        sync.Mutex
-	nextGroup *writeGroup
+	nextGroup *webhookBatch
 }
 
-// writeGroup collects the messages of concurrent webhook requests, so that one transaction stores them all. The request that created
+// webhookBatch collects the messages of concurrent webhook requests, so that one transaction stores them all. The request that created
 // the group runs that transaction.
-type writeGroup struct {
+type webhookBatch struct {
 	arrivals []*events.Arrival
 	// done is closed when the write has ended. After that, err holds the result.
 	done chan struct{}
@@ -65,14 +65,14 @@ type writeGroup struct {
 
 // handle serves a webhook request that a gateway has forwarded. It verifies the request, and returns when the message is stored or
 // ignored.
-func (h *hook) handle(ctx context.Context, req hookRequest) (none struct{}, err error) {
+func (h *webhookHandler) handle(ctx context.Context, req webhookRequest) (none struct{}, err error) {
 	header := make(http.Header, len(req.Header))
 	for _, field := range req.Header {
 		header.Add(field.Name, string(field.Value))
 	}
 	m, err := h.verify(header, req.Body)
 	if status.CodeOf(err) == status.Unavailable {
-		if h.markBlocked("requests cannot be verified: " + err.Error()) {
+		if h.markStoreFailing("requests cannot be verified: " + err.Error()) {
 			h.env.Log.WarnContext(ctx, "the inlet cannot verify requests, so it rejects all of them", "err", err)
 		}
 		return none, errTryAgain(h.Name)
@@ -88,7 +88,7 @@ func (h *hook) handle(ctx context.Context, req hookRequest) (none struct{}, err 
 	if len(arrivals) == 0 {
 		return none, nil
 	}
-	err = h.writeInGroup(ctx, arrivals)
+	err = h.writeInSharedBatch(ctx, arrivals)
 	if err != nil && status.CodeOf(err) != status.StorageFull && status.CodeOf(err) != status.Unavailable {
 		return none, errTryAgain(h.Name) // the cause is in the log and in the inlet's state
 	}
@@ -101,13 +101,13 @@ func errTryAgain(inlet string) error {
 		With(status.DetailRetryAfter, "5")
 }
 
-// writeInGroup stores the messages of one webhook request together with the messages of concurrent requests. It returns the result of
-// the whole group.
-func (h *hook) writeInGroup(ctx context.Context, arrivals []*events.Arrival) error {
+// writeInSharedBatch stores the messages of one webhook request together with the messages of concurrent requests. It returns the
+// result of the whole group.
+func (h *webhookHandler) writeInSharedBatch(ctx context.Context, arrivals []*events.Arrival) error {
 	h.mu.Lock()
 	isLeader := h.nextGroup == nil
 	if isLeader {
-		h.nextGroup = &writeGroup{done: make(chan struct{})}
+		h.nextGroup = &webhookBatch{done: make(chan struct{})}
 	}
 	g := h.nextGroup
 	g.arrivals = append(g.arrivals, arrivals...)
@@ -136,14 +136,14 @@ const maxHookBodyBytes = 512 << 10
 
 func hookPath(inlet string) string { return "/hooks/" + inlet }
 
-// hookInput is the input of a webhook's route. It keeps the body unparsed, because the signature covers the exact bytes.
-type hookInput struct {
+// webhookInput is the input of a webhook's route. It keeps the body unparsed, because the signature covers the exact bytes.
+type webhookInput struct {
 	RawBody []byte `contentType:"*/*"`
 	header  []headerField
 }
 
 // Resolve implements huma.Resolver. It copies all headers except Cookie, because a browser's session must not reach the module.
-func (in *hookInput) Resolve(ctx huma.Context) []error {
+func (in *webhookInput) Resolve(ctx huma.Context) []error {
 	ctx.EachHeader(func(name, value string) {
 		if !strings.EqualFold(name, "Cookie") {
 			in.header = append(in.header, headerField{name, []byte(value)})
@@ -155,7 +155,7 @@ func (in *hookInput) Resolve(ctx huma.Context) []error {
 // HookSurface returns the gateway's route for a webhook, POST /hooks/NAME. The route forwards each request to the module that receives
 // the webhook's messages. It makes that call over link, which must be the gateway's rpc.Link.
 func HookSurface(link rpc.Link, in broker.Inlet) web.Surface {
-	call := rpc.Bind(link, hookMethod(in))
+	call := rpc.Bind(link, webhookRPCMethod(in))
 	route := web.Route{
 		Method: http.MethodPost, Path: hookPath(in.Name), ID: "hook-" + in.Name, Access: web.Public, Status: http.StatusAccepted,
 		Summary: "Send a message to the inlet " + in.Name,
@@ -164,19 +164,19 @@ func HookSurface(link rpc.Link, in broker.Inlet) web.Surface {
 		Codes: []status.Code{status.Unauthenticated, status.StorageFull}, MaxBody: maxHookBodyBytes, Lenient: true,
 	}
 	return web.Surface{Module: in.Module, Routes: func(a *web.API) {
-		web.Add(a, route, func(ctx context.Context, req *hookInput) (*struct{}, error) {
-			_, err := call(ctx, hookRequest{Header: req.header, Body: bytes.Clone(req.RawBody)}) // huma reuses its buffer
+		web.Add(a, route, func(ctx context.Context, req *webhookInput) (*struct{}, error) {
+			_, err := call(ctx, webhookRequest{Header: req.header, Body: bytes.Clone(req.RawBody)}) // huma reuses its buffer
 			if err != nil {
-				return nil, senderError(in, err)
+				return nil, errorForWebhookSender(in, err)
 			}
 			return nil, nil
 		})
 	}}
 }
 
-// senderError returns the error that the sender of a webhook sees. Unexpected failures become status 503, because senders give up on
-// other statuses and a retry is always safe.
-func senderError(in broker.Inlet, err error) error {
+// errorForWebhookSender returns the error that the sender of a webhook sees. Unexpected failures become status 503, because senders
+// give up on other statuses and a retry is always safe.
+func errorForWebhookSender(in broker.Inlet, err error) error {
 	switch e := status.From(err); {
 	case e.Name() == "module_incompatible":
 		return status.New(status.Unavailable, "inlet_unavailable", "no node of module %s has the inlet %s", in.Module, in.Name).

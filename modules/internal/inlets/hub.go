@@ -3,7 +3,7 @@
 // A node has one [Hub], which keeps the state and the counters of each inlet across restarts of modules. Each run of a module has a
 // [Run], which starts and stops that module's inlets. A message passes through three steps:
 //
-//   - A receiver (receiver.go) reads it from a broker, or a hook (hook.go) receives it from a gateway.
+//   - A brokerReceiver (receiver.go) reads it from a broker, or a webhookHandler (hook.go) receives it from a gateway.
 //   - The converter (converter.go) turns it into an events.Arrival.
 //   - The writer (writer.go) stores the event together with a receipt, by which a repeated message is recognised.
 //
@@ -44,7 +44,7 @@ func NewHub(configured []broker.Inlet, metrics prometheus.Registerer) (*Hub, err
 		h.inlets = append(h.inlets, in)
 	}
 	slices.SortFunc(h.inlets, func(a, b *inlet) int { return strings.Compare(a.Name, b.Name) })
-	if err := metrics.Register(collector{h}); err != nil {
+	if err := metrics.Register(metricsCollector{h}); err != nil {
 		return nil, fmt.Errorf("register the metrics of inlets: %w", err)
 	}
 	return h, nil
@@ -53,20 +53,20 @@ func NewHub(configured []broker.Inlet, metrics prometheus.Registerer) (*Hub, err
 // SetPlacedModules sets which modules this node is meant to run. States and the metrics then report only on these modules.
 func (h *Hub) SetPlacedModules(placed []string) { h.placedModules.Store(&placed) }
 
-func (h *Hub) placedInlets() []*inlet {
+func (h *Hub) inletsOfLocalModules() []*inlet {
 	placed := h.placedModules.Load()
 	return slices.DeleteFunc(slices.Clone(h.inlets), func(in *inlet) bool { return placed != nil && !slices.Contains(*placed, in.Module) })
 }
 
 // SetDraining pauses or resumes the reading from brokers. Webhooks are still accepted, like all requests to a draining node.
-func (h *Hub) SetDraining(on bool) {
-	h.draining.Store(on)
+func (h *Hub) SetDraining(draining bool) {
+	h.draining.Store(draining)
 	h.drainingChanged.Send()
 }
 
 // States returns the state of each broker or webhook that feeds a module of this node, sorted by name.
 func (h *Hub) States() (states []State) {
-	for _, in := range h.placedInlets() {
+	for _, in := range h.inletsOfLocalModules() {
 		states = append(states, in.state())
 	}
 	return states
@@ -79,18 +79,18 @@ var (
 		"1 while an inlet on this node cannot read from its broker or cannot store messages, else 0.", []string{"inlet"}, nil)
 )
 
-// collector exports the states and counters of a hub's inlets as Prometheus metrics.
-type collector struct{ hub *Hub }
+// metricsCollector exports the states and counters of a hub's inlets as Prometheus metrics.
+type metricsCollector struct{ hub *Hub }
 
 // Describe sends the descriptors of the metrics about incoming messages to Prometheus.
-func (collector) Describe(ch chan<- *prometheus.Desc) {
+func (metricsCollector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- messagesDesc
 	ch <- failingDesc
 }
 
 // Collect sends the current state and the message counters of each broker or webhook to Prometheus.
-func (c collector) Collect(ch chan<- prometheus.Metric) {
-	for _, in := range c.hub.placedInlets() {
+func (c metricsCollector) Collect(ch chan<- prometheus.Metric) {
+	for _, in := range c.hub.inletsOfLocalModules() {
 		s := in.state()
 		counts := map[string]int64{"stored": s.Stored, "repeated": s.Repeated, "parked": s.Parked, "ignored": s.Ignored}
 		if in.Hook != nil {

@@ -48,19 +48,19 @@ type inlet struct {
 	mu sync.Mutex
 	// connection is the state of the connection to the broker. blocked is the state "failing", and is set while messages cannot be
 	// stored. Until blockedUntil, operators see blocked instead of the states "connecting" and "receiving".
-	connection, blocked condition
+	connection, blocked timedState
 	blockedUntil        time.Time
 }
 
-// condition is a state, its reason, and the time at which the state began.
-type condition struct {
+// timedState is a state, its reason, and the time at which the state began.
+type timedState struct {
 	state, reason string
 	since         time.Time
 }
 
 // set changes the state and the reason. It shortens the reason to one line of valid UTF-8. The time in c.since is reset only if the
 // state changes.
-func (c *condition) set(state, reason string) {
+func (c *timedState) set(state, reason string) {
 	if c.state != state {
 		c.since = time.Now()
 	}
@@ -74,9 +74,9 @@ func (in *inlet) setState(state, reason string) {
 	in.connection.set(state, reason)
 }
 
-// markBlocked records that messages cannot be stored. It returns true for the first failure in a row, so that the caller logs only
-// once.
-func (in *inlet) markBlocked(reason string) (isNew bool) {
+// markStoreFailing records that messages cannot be stored. It returns true for the first failure in a row, so that the caller logs
+// only once.
+func (in *inlet) markStoreFailing(reason string) (isNew bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	isNew = in.blocked.state == ""
@@ -85,11 +85,12 @@ func (in *inlet) markBlocked(reason string) (isNew bool) {
 	return isNew
 }
 
-// clearBlocked records that messages were stored. It returns when the preceding failures began, or the zero time if there were none.
-func (in *inlet) clearBlocked() (since time.Time) {
+// clearStoreFailure records that messages were stored. It returns when the preceding failures began, or the zero time if there were
+// none.
+func (in *inlet) clearStoreFailure() (since time.Time) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	since, in.blocked, in.blockedUntil = in.blocked.since, condition{}, time.Time{}
+	since, in.blocked, in.blockedUntil = in.blocked.since, timedState{}, time.Time{}
 	return since
 }
 

@@ -74,7 +74,7 @@ func TestReceiveIsCalledAgain(t *testing.T) {
 			}
 			return errors.New("refused\nby the broker")
 		}
-		r := &receiver{writer: &writer{inlet: in, env: broker.Env{Log: slog.New(slog.NewTextHandler(&log, nil))}}, hub: new(Hub), client: client}
+		r := &brokerReceiver{writer: &writer{inlet: in, env: broker.Env{Log: slog.New(slog.NewTextHandler(&log, nil))}}, hub: new(Hub), client: client}
 		var running sync.WaitGroup
 		running.Go(func() { r.run(ctx) })
 		running.Wait()
@@ -158,7 +158,7 @@ func TestRequestsShareATransaction(t *testing.T) {
 		results := make(chan error, 10)
 		for range cap(results) {
 			go func() {
-				_, err := run.hooks[0].handle(t.Context(), hookRequest{Header: []headerField{{"Id", []byte("1")}}, Body: []byte(`{"Name":"ada"}`)})
+				_, err := run.hooks[0].handle(t.Context(), webhookRequest{Header: []headerField{{"Id", []byte("1")}}, Body: []byte(`{"Name":"ada"}`)})
 				results <- err
 			}()
 			synctest.Wait()

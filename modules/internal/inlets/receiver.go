@@ -27,8 +27,8 @@ var (
 	writeBackoff = wake.Backoff{Min: 50 * time.Millisecond, Max: time.Second}
 )
 
-// receiver keeps a broker's client connected for as long as this node should read messages from that broker.
-type receiver struct {
+// brokerReceiver keeps a broker's client connected for as long as this node should read messages from that broker.
+type brokerReceiver struct {
 	*writer
 
 	hub    *Hub
@@ -41,7 +41,7 @@ type receiver struct {
 }
 
 // run reads from the broker until ctx ends. It pauses while the node drains, and while another replica is the only one that may read.
-func (r *receiver) run(ctx context.Context) {
+func (r *brokerReceiver) run(ctx context.Context) {
 	var leaderPoll <-chan time.Time
 	if !r.client.Shared() {
 		leaderPoll = time.Tick(leaderPollInterval)
@@ -76,7 +76,7 @@ func (r *receiver) run(ctx context.Context) {
 }
 
 // idleState returns the state and the reason to report if this node must not receive now. If it may receive, both are empty.
-func (r *receiver) idleState() (state, reason string) {
+func (r *brokerReceiver) idleState() (state, reason string) {
 	switch {
 	case r.hub.draining.Load():
 		return statePaused, "this node is draining (holon undrain)"
@@ -88,7 +88,7 @@ func (r *receiver) idleState() (state, reason string) {
 
 // startReceiving starts a goroutine that connects to the broker, and reconnects with backoff. The goroutine stops when ctx ends or the
 // returned function is called.
-func (r *receiver) startReceiving(ctx context.Context, receiveLoop *sync.WaitGroup) context.CancelFunc {
+func (r *brokerReceiver) startReceiving(ctx context.Context, receiveLoop *sync.WaitGroup) context.CancelFunc {
 	ctx, cancel := context.WithCancel(ctx)
 	receiveLoop.Go(func() {
 		for ctx.Err() == nil {
@@ -110,10 +110,10 @@ func (r *receiver) startReceiving(ctx context.Context, receiveLoop *sync.WaitGro
 
 // runConnection calls the client's Receive once and returns its error. Meanwhile it updates the inlet's state, and resets the backoff
 // when the connection has become stable.
-func (r *receiver) runConnection(ctx context.Context) error {
+func (r *brokerReceiver) runConnection(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	s := &sink{writer: r.writer, receiveCtx: ctx, connected: make(chan struct{}, 1)}
+	s := &brokerSink{writer: r.writer, receiveCtx: ctx, connected: make(chan struct{}, 1)}
 	ended := make(chan error, 1)
 	go func() { ended <- r.callReceive(ctx, s) }()
 	var stable <-chan time.Time
@@ -138,7 +138,7 @@ func (r *receiver) runConnection(ctx context.Context) error {
 }
 
 // callReceive calls the client's Receive. It always returns an error: a panic and a nil result both become one.
-func (r *receiver) callReceive(ctx context.Context, s *sink) (err error) {
+func (r *brokerReceiver) callReceive(ctx context.Context, s *brokerSink) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			if err = fmt.Errorf("the broker's client panicked: %v", p); r.failures == 0 {
@@ -152,8 +152,9 @@ func (r *receiver) callReceive(ctx context.Context, s *sink) (err error) {
 	return errors.New("the connection to the broker has ended")
 }
 
-// sink stores the messages that a broker's client receives. Each call of the client's Receive gets a new sink, as its broker.Sink.
-type sink struct {
+// brokerSink stores the messages that a broker's client receives. Each call of the client's Receive gets a new brokerSink, as its
+// broker.Sink.
+type brokerSink struct {
 	writer *writer
 	// receiveCtx is the context that was passed to Receive.
 	receiveCtx context.Context
@@ -161,11 +162,11 @@ type sink struct {
 }
 
 // Connected is called by the broker's client when its connection is up. It notifies the goroutine that reports the connection's state.
-func (s *sink) Connected() { wake.Notify(s.connected) }
+func (s *brokerSink) Connected() { wake.Notify(s.connected) }
 
 // Store implements broker.Sink. It retries until the batch is stored. It gives up when ctx ends, and also when the context of Receive
 // ends, because the client may pass an unrelated ctx.
-func (s *sink) Store(ctx context.Context, batch []broker.Message) error {
+func (s *brokerSink) Store(ctx context.Context, batch []broker.Message) error {
 	if err := s.receiveCtx.Err(); err != nil {
 		return err
 	}

@@ -34,8 +34,8 @@ type RunParams struct {
 // this order.
 type Run struct {
 	params    RunParams
-	receivers []*receiver
-	hooks     []*hook
+	receivers []*brokerReceiver
+	hooks     []*webhookHandler
 
 	// stop cancels the goroutines that running counts. It is nil before Start and after Stop.
 	stop    context.CancelFunc
@@ -57,9 +57,9 @@ func (h *Hub) NewRun(p RunParams) (*Run, error) {
 		env.Name, env.Log = in.Name, env.Log.With("inlet", in.Name)
 		w := &writer{inlet: in, converter: conv, outbox: p.Outbox, store: p.Store, env: env, parkedLog: rate.Sometimes{Interval: time.Minute}}
 		if in.Hook != nil {
-			r.hooks = append(r.hooks, &hook{writer: w, unverifiedLog: rate.Sometimes{Interval: time.Minute}, writeLock: make(chan struct{}, 1)})
+			r.hooks = append(r.hooks, &webhookHandler{writer: w, unverifiedLog: rate.Sometimes{Interval: time.Minute}, writeLock: make(chan struct{}, 1)})
 		} else {
-			r.receivers = append(r.receivers, &receiver{writer: w, hub: h})
+			r.receivers = append(r.receivers, &brokerReceiver{writer: w, hub: h})
 		}
 	}
 	return r, nil
@@ -72,7 +72,7 @@ func (r *Run) Module() string { return r.params.Outbox.Module() }
 // before Open.
 func (r *Run) HookMethods() (methods []contract.Described, handlers []rpc.Handler) {
 	for _, h := range r.hooks {
-		m := hookMethod(h.Inlet)
+		m := webhookRPCMethod(h.Inlet)
 		methods, handlers = append(methods, m), append(handlers, rpc.Handle(m, h.handle))
 	}
 	return methods, handlers

@@ -62,7 +62,7 @@ func (w *writer) convertBatch(batch []broker.Message) []*events.Arrival {
 // the messages that it has not stored.
 func (w *writer) write(ctx context.Context, arrivals []*events.Arrival) (remaining []*events.Arrival, err error) {
 	for len(arrivals) > 0 {
-		capacity, err := w.awaitCapacity(ctx)
+		capacity, err := w.awaitBacklogCapacity(ctx)
 		n := 0
 		for size := 0; n < min(len(arrivals), maxTxMessages, capacity) && size < maxTxBytes; n++ {
 			size += len(arrivals[n].Event.Data)
@@ -71,12 +71,12 @@ func (w *writer) write(ctx context.Context, arrivals []*events.Arrival) (remaini
 			err = w.writeTx(ctx, arrivals[:n])
 		}
 		if err != nil {
-			if ctx.Err() == nil && w.markBlocked("messages cannot be stored: "+err.Error()) {
+			if ctx.Err() == nil && w.markStoreFailing("messages cannot be stored: "+err.Error()) {
 				w.env.Log.Warn("the inlet cannot store messages, so it does not acknowledge them", "err", err)
 			}
 			return arrivals, err
 		}
-		if since := w.clearBlocked(); !since.IsZero() {
+		if since := w.clearStoreFailure(); !since.IsZero() {
 			w.env.Log.Info("the inlet stores messages again", "after", time.Since(since).Round(time.Millisecond))
 		}
 		w.countResults(arrivals[:n])
@@ -85,9 +85,9 @@ func (w *writer) write(ctx context.Context, arrivals []*events.Arrival) (remaini
 	return nil, nil
 }
 
-// awaitCapacity returns how many more messages fit into the module's backlog of undelivered events. If the backlog is full, it waits
-// up to capacityTimeout for a broker's messages. For a webhook it fails at once, and the sender has to retry.
-func (w *writer) awaitCapacity(ctx context.Context) (int, error) {
+// awaitBacklogCapacity returns how many more messages fit into the module's backlog of undelivered events. If the backlog is full, it
+// waits up to capacityTimeout for a broker's messages. For a webhook it fails at once, and the sender has to retry.
+func (w *writer) awaitBacklogCapacity(ctx context.Context) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, capacityTimeout)
 	defer cancel()
 	if w.Hook != nil {

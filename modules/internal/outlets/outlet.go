@@ -29,11 +29,11 @@ type outlet struct {
 	publicTopics []string
 	source       string
 	// session holds the open client of the broker. It is nil before open and after close.
-	session atomic.Pointer[session]
+	session atomic.Pointer[openSender]
 }
 
-// session holds the open client of a broker, and the time from which each topic is sent to that broker.
-type session struct {
+// openSender holds the open client of a broker, and the time from which each topic is sent to that broker.
+type openSender struct {
 	sender broker.Sender
 	// since maps each topic to the time from which the outlet receives its events.
 	since map[string]time.Time
@@ -55,7 +55,7 @@ func (o *outlet) open(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(err, redact(sender.Close()))
 	}
-	o.session.Store(&session{sender: sender, since: since})
+	o.session.Store(&openSender{sender: sender, since: since})
 	return nil
 }
 
@@ -88,7 +88,7 @@ func (o *outlet) close() {
 	}
 }
 
-func (o *outlet) currentSession() (*session, error) {
+func (o *outlet) currentSession() (*openSender, error) {
 	if s := o.session.Load(); s != nil {
 		return s, nil
 	}
@@ -160,23 +160,23 @@ func toCloudEvent(m *message.Message, source string) broker.Event {
 
 // splitResults converts the error from sending a batch to one result per event. If the broker failed as a whole, splitResults returns
 // that failure as its second result instead.
-func splitResults(ctx context.Context, err error, n int) ([]error, error) {
+func splitResults(ctx context.Context, err error, eventCount int) ([]error, error) {
 	if err == nil {
 		return nil, nil
 	}
 	partial, isPartial := errors.AsType[*events.PartialError](err)
 	_, isRefused := errors.AsType[*events.RefusedError](err)
 	switch {
-	case isPartial && len(partial.Errs) != n:
-		return nil, fmt.Errorf("the broker's client returned %d results for %d events", len(partial.Errs), n)
+	case isPartial && len(partial.Errs) != eventCount:
+		return nil, fmt.Errorf("the broker's client returned %d results for %d events", len(partial.Errs), eventCount)
 	case isPartial:
-		errs := make([]error, n)
+		errs := make([]error, eventCount)
 		for i, err := range partial.Errs {
 			errs[i] = sanitizeSendError(ctx, err)
 		}
 		return errs, nil
 	case isRefused:
-		return slices.Repeat([]error{sanitizeSendError(ctx, err)}, n), nil
+		return slices.Repeat([]error{sanitizeSendError(ctx, err)}, eventCount), nil
 	default:
 		return nil, sanitizeSendError(ctx, err)
 	}

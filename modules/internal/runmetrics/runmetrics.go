@@ -95,7 +95,7 @@ func (r *Run) Unregister(c prometheus.Collector) bool {
 	id := collectorID(c)
 	r.node.mu.Lock()
 	defer r.node.mu.Unlock()
-	return r.release(id)
+	return r.releaseCollector(id)
 }
 
 // Gather gathers the node's whole registry. It exists for modules that type-assert their Registerer to prometheus.Gatherer.
@@ -112,15 +112,15 @@ func (r *Run) End() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for id := range r.checked {
-		r.release(id)
+		r.releaseCollector(id)
 	}
 	r.ended = true
 	delete(n.unchecked, r)
 }
 
-// release drops r's reference to a collector, and unregisters the collector if no other module uses it. It returns false if the
-// collector was not registered through r. The caller holds Node.mu.
-func (r *Run) release(id string) bool {
+// releaseCollector drops r's reference to a collector, and unregisters the collector if no other module uses it. It returns false if
+// the collector was not registered through r. The caller holds Node.mu.
+func (r *Run) releaseCollector(id string) bool {
 	c, n := r.checked[id], r.node
 	if c == nil {
 		return false

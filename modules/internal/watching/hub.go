@@ -1,10 +1,10 @@
 // Package watching delivers committed events to every running instance of the modules that watch them. It stores nothing. It is part
 // of holon's machinery; module authors use events.Watch.
 //
-// A node has one [Hub], with a route (route.go) for each pair of a publishing module and a watcher. After a commit, the route puts the
-// event into one queue (queue.go) for each instance of the watcher. A [Receiver] reads the queue of the instance in this process, and
-// calls the module's watchers. A link (link.go) reads the queue of an instance on another node, and sends batches to the Receiver
-// there.
+// A node has one [Hub], with an eventFanout (route.go) for each pair of a publishing module and a watcher. After a commit, the
+// eventFanout puts the event into one queue (queue.go) for each instance of the watcher. A [Receiver] reads the queue of the instance
+// in this process, and calls the module's watchers. An instanceSender (link.go) reads the queue of an instance on another node, and
+// sends batches to the Receiver there.
 //
 // A full queue drops its oldest events, and the instance is notified through events.Missed. docs/design/events.md explains the design.
 package watching
@@ -59,27 +59,27 @@ type Hub struct {
 	Params
 
 	// watchers is keyed by Declaration.Name, and routes by the name of the publishing module. Neither map changes after NewHub.
-	watchers map[string]*watcher
-	routes   map[string][]*route
+	watchers map[string]*watchingModule
+	routes   map[string][]*eventFanout
 
 	handledEvents, droppedEvents *prometheus.CounterVec
 	// enqueued and finished count the events of all queues. An event is finished when it has been handled, sent or dropped.
 	enqueued, finished atomic.Uint64
 }
 
-// watcher is this node's state for one module that watches topics: its Declaration, and the queue of its local instance.
-type watcher struct {
+// watchingModule is this node's state for one module that watches topics: its Declaration, and the queue of its local instance.
+type watchingModule struct {
 	Declaration
 
 	hub *Hub
 	// localQueue is the queue of the Receiver on this node. It is nil while no Receiver is running.
-	localQueue atomic.Pointer[queue]
+	localQueue atomic.Pointer[eventQueue]
 }
 
 // NewHub returns a hub and registers its metrics. The hub sends a module's events to other nodes only after Open.
 func NewHub(p Params) (*Hub, error) {
 	h := &Hub{
-		Params: p, watchers: make(map[string]*watcher), routes: make(map[string][]*route),
+		Params: p, watchers: make(map[string]*watchingModule), routes: make(map[string][]*eventFanout),
 		handledEvents: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "holon_watch_events_total", Help: "Events that the watchers on this node have handled, by watcher.",
 		}, []string{"watcher"}),
@@ -93,12 +93,12 @@ func NewHub(p Params) (*Hub, error) {
 		}
 	}
 	for _, d := range p.Declarations {
-		w := &watcher{Declaration: d, hub: h}
+		w := &watchingModule{Declaration: d, hub: h}
 		h.watchers[d.Name] = w
 		for _, t := range d.Topics {
 			module := t.Info().Module()
-			if !slices.ContainsFunc(h.routes[module], func(r *route) bool { return r.watcher == w }) {
-				h.routes[module] = append(h.routes[module], &route{module: module, watcher: w, missedSince: make(map[string]time.Time)})
+			if !slices.ContainsFunc(h.routes[module], func(r *eventFanout) bool { return r.watcher == w }) {
+				h.routes[module] = append(h.routes[module], &eventFanout{module: module, watcher: w, missedSince: make(map[string]time.Time)})
 			}
 		}
 	}
@@ -111,7 +111,7 @@ func (h *Hub) CommitHooks(topics []contract.AnyTopic) map[string]func(*events.Ev
 	hooks := make(map[string]func(*events.Event))
 	for _, t := range topics {
 		info := t.Info()
-		routes := slices.DeleteFunc(slices.Clone(h.routes[info.Module()]), func(r *route) bool { return !r.watcher.hasTopic(info) })
+		routes := slices.DeleteFunc(slices.Clone(h.routes[info.Module()]), func(r *eventFanout) bool { return !r.watcher.hasTopic(info) })
 		if len(routes) > 0 {
 			hooks[info.Name] = func(e *events.Event) {
 				for _, r := range routes {

@@ -21,12 +21,12 @@ const (
 	probeInterval = time.Second
 )
 
-// link sends one module's events to one watching instance on another node. It sends one batch at a time, so that the events keep their
-// order.
-type link struct {
+// instanceSender sends one module's events to one watching instance on another node. It sends one batch at a time, so that the events
+// keep their order.
+type instanceSender struct {
 	module   string
 	instance balance.Instance
-	queue    *queue
+	queue    *eventQueue
 	// closing is closed to stop the sending gracefully: as soon as the queue is empty or a batch fails. cancel stops the sending
 	// immediately.
 	closing chan struct{}
@@ -39,7 +39,7 @@ type link struct {
 }
 
 // run sends the queued events until the link is stopped, and then drops the events that remain.
-func (l *link) run(ctx context.Context) {
+func (l *instanceSender) run(ctx context.Context) {
 	defer l.cancel()
 	for closing := false; ; {
 		list, missed := l.queue.take(maxQueueEvents)
@@ -67,7 +67,7 @@ func (l *link) run(ctx context.Context) {
 
 // deliver sends a batch, and drops it if that fails. It retries only if the batch has certainly not arrived, so that no watcher
 // receives an event twice.
-func (l *link) deliver(ctx context.Context, list []*events.Event, missed bool) (arrived bool) {
+func (l *instanceSender) deliver(ctx context.Context, list []*events.Event, missed bool) (arrived bool) {
 	w := l.queue.watcher
 	for {
 		err := l.send(ctx, list, missed)
@@ -92,7 +92,7 @@ func (l *link) deliver(ctx context.Context, list []*events.Event, missed bool) (
 	}
 }
 
-func (l *link) send(ctx context.Context, list []*events.Event, missed bool) error {
+func (l *instanceSender) send(ctx context.Context, list []*events.Event, missed bool) error {
 	body, err := encodeBatch(list, missed)
 	if err != nil {
 		return err
@@ -103,9 +103,9 @@ func (l *link) send(ctx context.Context, list []*events.Event, missed bool) erro
 }
 
 // sleep waits for the delay. It returns false if the sending is stopped first.
-func (l *link) sleep(ctx context.Context, d time.Duration) bool {
+func (l *instanceSender) sleep(ctx context.Context, delay time.Duration) bool {
 	select {
-	case <-time.After(d):
+	case <-time.After(delay):
 		return true
 	case <-l.closing:
 		return false
@@ -114,9 +114,9 @@ func (l *link) sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// batch is the JSON body in which events travel to a watching instance on another node. Receivers ignore unknown fields, so a later
-// release can add fields.
-type batch struct {
+// eventBatch is the JSON body in which events travel to a watching instance on another node. Receivers ignore unknown fields, so a
+// later release can add fields.
+type eventBatch struct {
 	// Missed is true if the sender has dropped events before this batch.
 	Missed bool         `json:"missed,omitempty"`
 	Events []batchEvent `json:"events,omitempty"`
@@ -131,7 +131,7 @@ type batchEvent struct {
 }
 
 func encodeBatch(list []*events.Event, missed bool) ([]byte, error) {
-	b := batch{Missed: missed, Events: make([]batchEvent, len(list))}
+	b := eventBatch{Missed: missed, Events: make([]batchEvent, len(list))}
 	for i, e := range list {
 		b.Events[i] = batchEvent{Topic: e.Topic, Schema: e.Schema, Trace: e.Trace, Data: e.Data}
 	}
@@ -139,7 +139,7 @@ func encodeBatch(list []*events.Event, missed bool) ([]byte, error) {
 }
 
 func decodeBatch(body []byte) (list []*events.Event, missed bool, err error) {
-	var b batch
+	var b eventBatch
 	if err := json.Unmarshal(body, &b); err != nil {
 		return nil, false, err
 	}

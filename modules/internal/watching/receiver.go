@@ -19,11 +19,11 @@ import (
 // Receiver passes events to a module's watchers, the functions that receive a topic on every instance. It lives from the module's
 // start to its stop. It uses a single goroutine, so the watchers never run concurrently.
 type Receiver struct {
-	watcher *watcher
+	watcher *watchingModule
 	// watchersByTopic holds the functions to call for each topic name. The empty name holds the functions made by events.Missed, which
 	// are called after events were lost.
 	watchersByTopic map[string][]events.Watcher
-	queue           *queue
+	queue           *eventQueue
 	// failureLog limits the errors about failed watchers to one log line per minute.
 	failureLog rate.Sometimes
 
@@ -88,7 +88,7 @@ func (r *Receiver) receive(_ context.Context, req *wire.Request, _ *bytes.Buffer
 			"a node may send watcher %s only the events of a module that its certificate names", r.watcher.Name)
 	case queue == nil:
 		return wire.NotBegun(status.New(status.Unavailable, "module_unavailable", "watcher %s is not running", r.watcher.Name))
-	case missed && slices.ContainsFunc(r.watcher.hub.routes[req.Caller], func(rt *route) bool { return rt.watcher == r.watcher }):
+	case missed && slices.ContainsFunc(r.watcher.hub.routes[req.Caller], func(rt *eventFanout) bool { return rt.watcher == r.watcher }):
 		queue.drop(0, dropUnreachable)
 	}
 	for _, e := range list {
@@ -130,7 +130,7 @@ func (r *Receiver) Stop(ctx context.Context) error {
 }
 
 // run calls the watchers for each queued event until ctx ends. An event for which a watcher fails counts as missed.
-func (r *Receiver) run(ctx context.Context, q *queue) {
+func (r *Receiver) run(ctx context.Context, q *eventQueue) {
 	handled := r.watcher.hub.handledEvents.WithLabelValues(r.watcher.Name)
 	for ctx.Err() == nil {
 		list, missed := q.take(1)
@@ -155,17 +155,17 @@ func (r *Receiver) run(ctx context.Context, q *queue) {
 }
 
 // callWatchers calls all watchers of a topic. It returns false if a watcher could not decode the event or panicked.
-func (r *Receiver) callWatchers(ctx context.Context, topic string, e *events.Event) (ok bool) {
-	ok = true
+func (r *Receiver) callWatchers(ctx context.Context, topic string, e *events.Event) (allSucceeded bool) {
+	allSucceeded = true
 	for _, w := range r.watchersByTopic[topic] {
 		if err := callWatcher(ctx, w, e); err != nil {
-			ok = false
+			allSucceeded = false
 			r.failureLog.Do(func() {
 				r.watcher.hub.Log.ErrorContext(ctx, "a watcher failed", "watcher", r.watcher.Name, "topic", topic, "err", err)
 			})
 		}
 	}
-	return ok
+	return allSucceeded
 }
 
 // callWatcher calls one watcher, and converts a panic to an error.

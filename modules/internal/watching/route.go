@@ -13,17 +13,17 @@ import (
 // missedRetention is how long a route keeps the record that an instance has missed events, after the instance has disappeared.
 const missedRetention = time.Hour
 
-// route distributes the events that one module commits on this node to all instances of one module that watches them.
-type route struct {
+// eventFanout distributes the events that one module commits on this node to all instances of one module that watches them.
+type eventFanout struct {
 	module  string
-	watcher *watcher
+	watcher *watchingModule
 
 	mu sync.Mutex
-	// links holds one sender for each other node that runs the watching module, keyed by node name. It is nil before open and after
+	// senders holds one sender for each other node that runs the watching module, keyed by node name. It is nil before open and after
 	// close.
-	links map[string]*link
+	senders map[string]*instanceSender
 	// instancesChanged is closed when the set of nodes that run the watching module may have changed. The next event then calls
-	// updateLinks.
+	// updateSenders.
 	instancesChanged <-chan struct{}
 	// missedSince records when this node stopped sending to an instance, for example in a network partition. It is keyed by instance
 	// ID. When the sending resumes, the instance is notified that it may have missed events.
@@ -33,18 +33,18 @@ type route struct {
 
 // open starts sending events to the watching instances on other nodes. It does nothing if the sending has already started, or if the
 // node has no cluster.
-func (r *route) open() {
+func (r *eventFanout) open() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.links == nil && r.watcher.hub.Remote != nil {
-		r.links = make(map[string]*link)
-		r.updateLinks()
+	if r.senders == nil && r.watcher.hub.Remote != nil {
+		r.senders = make(map[string]*instanceSender)
+		r.updateSenders()
 	}
 }
 
 // publish queues an event for every instance. It runs in the database's writer after a commit, so it never waits for a watcher or for
 // the network.
-func (r *route) publish(e *events.Event) {
+func (r *eventFanout) publish(e *events.Event) {
 	if q := r.watcher.localQueue.Load(); q != nil {
 		q.push(e)
 	}
@@ -52,29 +52,29 @@ func (r *route) publish(e *events.Event) {
 	defer r.mu.Unlock()
 	select {
 	case <-r.instancesChanged:
-		r.updateLinks()
+		r.updateSenders()
 	default:
 	}
-	for _, l := range r.links {
+	for _, l := range r.senders {
 		l.queue.push(e)
 	}
 }
 
-// updateLinks starts sending to each new watching instance on another node, and stops sending to the instances that are gone. The
+// updateSenders starts sending to each new watching instance on another node, and stops sending to the instances that are gone. The
 // caller holds mu.
-func (r *route) updateLinks() {
+func (r *eventFanout) updateSenders() {
 	var instances []balance.Instance
 	instances, r.instancesChanged = r.watcher.hub.Remote.Instances(r.watcher.Host)
-	old := r.links
-	r.links = make(map[string]*link, len(instances))
+	old := r.senders
+	r.senders = make(map[string]*instanceSender, len(instances))
 	for _, instance := range instances {
 		switch node := instance.Node(); {
-		case r.links[node] != nil: // a restarted node can be listed twice; one link is enough, as batches go to the node's name
+		case r.senders[node] != nil: // a restarted node can be listed twice; one link is enough, as batches go to the node's name
 		case old[node] != nil && old[node].instance.ID == instance.ID:
-			r.links[node] = old[node]
+			r.senders[node] = old[node]
 			delete(old, node)
 		default:
-			r.links[node] = r.startLink(instance)
+			r.senders[node] = r.startSender(instance)
 		}
 	}
 	maps.DeleteFunc(r.missedSince, func(_ string, since time.Time) bool { return time.Since(since) > missedRetention })
@@ -84,11 +84,11 @@ func (r *route) updateLinks() {
 	}
 }
 
-// startLink starts the goroutine that sends events to one instance. If the instance has missed events, the first batch reports that.
+// startSender starts the goroutine that sends events to one instance. If the instance has missed events, the first batch reports that.
 // The caller holds mu.
-func (r *route) startLink(instance balance.Instance) *link {
+func (r *eventFanout) startSender(instance balance.Instance) *instanceSender {
 	ctx, cancel := context.WithCancel(context.Background())
-	l := &link{module: r.module, instance: instance, queue: newQueue(r.watcher), cancel: cancel, closing: make(chan struct{})}
+	l := &instanceSender{module: r.module, instance: instance, queue: newQueue(r.watcher), cancel: cancel, closing: make(chan struct{})}
 	if _, missed := r.missedSince[instance.ID]; missed {
 		delete(r.missedSince, instance.ID)
 		l.queue.drop(0, dropUnreachable)
@@ -98,10 +98,10 @@ func (r *route) startLink(instance balance.Instance) *link {
 }
 
 // close stops sending to other nodes, and waits for the sending goroutines. They may still send their queued events until ctx ends.
-func (r *route) close(ctx context.Context) {
+func (r *eventFanout) close(ctx context.Context) {
 	r.mu.Lock()
-	links := r.links
-	r.links, r.instancesChanged = nil, nil
+	links := r.senders
+	r.senders, r.instancesChanged = nil, nil
 	r.mu.Unlock()
 	for _, l := range links {
 		close(l.closing)

@@ -135,7 +135,7 @@ func nonNilElements(list reflect.Value) (elements []reflect.Value) {
 
 // signatureKeys returns the keys of the parameters and the results of a function, an fx.Annotated or a result of fx.Annotate. Any
 // other target has no keys, and fx rejects it.
-func signatureKeys(target reflect.Value) (takes, results []Key) {
+func signatureKeys(target reflect.Value) (params, results []Key) {
 	if !target.IsValid() {
 		return nil, nil
 	}
@@ -143,11 +143,11 @@ func signatureKeys(target reflect.Value) (takes, results []Key) {
 	case t.Kind() == reflect.Func:
 		return annotations{}.signatureKeys(t)
 	case t == reflect.TypeFor[fx.Annotated]():
-		takes, results = signatureKeys(target.FieldByName("Target").Elem())
+		params, results = signatureKeys(target.FieldByName("Target").Elem())
 		for i, k := range results {
 			results[i] = newKey(k.Type, target.FieldByName("Name").String(), target.FieldByName("Group").String(), false)
 		}
-		return takes, results
+		return params, results
 	case t.Name() == "annotated" && target.FieldByName("Target").Elem().Kind() == reflect.Func:
 		return readAnnotations(target).signatureKeys(target.FieldByName("Target").Elem().Type())
 	default:
@@ -195,14 +195,14 @@ func pointeeTypes(list reflect.Value) (types []reflect.Type) {
 }
 
 // signatureKeys returns the keys of a function's parameters and results, with the annotations applied.
-func (a annotations) signatureKeys(fn reflect.Type) (takes, results []Key) {
+func (a annotations) signatureKeys(fn reflect.Type) (params, results []Key) {
 	for i := range fn.NumIn() {
 		t, tag := fn.In(i), tagAt(a.paramTags, i)
 		if i < len(a.fromTypes) {
 			t = a.fromTypes[i]
 		}
 		if variadic := fn.IsVariadic() && i == fn.NumIn()-1; !variadic || tag != "" {
-			takes = append(takes, typeKeys(t, tag, true)...)
+			params = append(params, typeKeys(t, tag, true)...)
 		}
 	}
 	for i := range fn.NumOut() {
@@ -212,7 +212,7 @@ func (a annotations) signatureKeys(fn reflect.Type) (takes, results []Key) {
 			}
 		}
 	}
-	return append(takes, a.hookTakes...), results
+	return append(params, a.hookTakes...), results
 }
 
 // resultTypes returns the types under which the function's result i is provided.

@@ -16,17 +16,17 @@ func DebugLogger(log *slog.Logger) fx.Option {
 		return fx.Options(fallback, fx.NopLogger)
 	}
 	// Errors are logged at debug level too, because Start and Stop return them and the caller reports them.
-	l := &fxevent.SlogLogger{Logger: slog.New(stacklessHandler{log.Handler()})}
+	l := &fxevent.SlogLogger{Logger: slog.New(noStackTraceHandler{log.Handler()})}
 	l.UseLogLevel(slog.LevelDebug)
 	l.UseErrorLevel(slog.LevelDebug)
 	return fx.Options(fallback, fx.WithLogger(func() fxevent.Logger { return l }))
 }
 
-// stacklessHandler removes the stack traces that fx adds to every log record, and prefixes the message with "fx". The source code
+// noStackTraceHandler removes the stack traces that fx adds to every log record, and prefixes the message with "fx". The source code
 // already shows where each option comes from.
-type stacklessHandler struct{ slog.Handler }
+type noStackTraceHandler struct{ slog.Handler }
 
-func (h stacklessHandler) Handle(ctx context.Context, r slog.Record) error {
+func (h noStackTraceHandler) Handle(ctx context.Context, r slog.Record) error {
 	short := slog.NewRecord(r.Time, r.Level, "fx "+r.Message, r.PC)
 	r.Attrs(func(a slog.Attr) bool {
 		if a.Key != "stacktrace" && a.Key != "moduletrace" {

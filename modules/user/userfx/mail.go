@@ -23,8 +23,8 @@ import (
 	"holon/modules/user/internal/mailer"
 )
 
-// mailOffer returns the fx options that provide the service for reset and verification links, and that start the mail worker.
-func mailOffer(o Options) fx.Option {
+// mailProviders returns the fx options that provide the service for reset and verification links, and that start the mail worker.
+func mailProviders(o Options) fx.Option {
 	var sender any = newSMTP
 	if o.Sender != nil {
 		sender = fx.Annotate(o.Sender, fx.As(new(user.Sender)))
@@ -86,7 +86,7 @@ func (p workerParams) newWorker() (*links.Worker, error) {
 	switch local := allOnLoopback(ports); {
 	case p.Options.Sender != nil && s.SMTP != "":
 		return nil, errors.New("user.mail.smtp has no effect, because this program has its own sender: remove the setting")
-	case sender != nil && !local && !s.hasPages():
+	case sender != nil && !local && !s.hasLinkURLs():
 		return nil, errors.New("links in mails need the public address of the gateway: set user.mail.url, such as https://shop.example.com")
 	case sender != nil:
 	case local:
@@ -101,7 +101,7 @@ func (p workerParams) newWorker() (*links.Worker, error) {
 		return nil, nil
 	}
 	base := strings.TrimRight(cmp.Or(s.URL, "http://"+cmp.Or(ports["http"], defaultGatewayAddr(p.Node.HTTPAddr))), "/")
-	return links.NewWorker(p.Queue, p.Core.Addresses, links.Texts{
+	return links.NewWorker(p.Queue, p.Core.Addresses, links.MailComposer{
 		ResetPage: cmp.Or(s.ResetPage, base+api.ResetPath), VerifyPage: cmp.Or(s.VerifyPage, base+api.VerifyPath), Rewrite: p.Options.Texts,
 	}, sender), nil
 }

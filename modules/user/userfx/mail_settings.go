@@ -56,13 +56,13 @@ func (s MailSettings) validate() error {
 }
 
 // validateURL accepts an empty value, or an absolute URL without the forbidden characters.
-func validateURL(key, value, forbidden string) error {
+func validateURL(key, value, forbiddenChars string) error {
 	u, err := url.Parse(value)
 	switch {
 	case value == "":
 	case err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" || u.User != nil || strings.Contains(value, " "):
 		return configs.Invalid(key, "must be a URL such as https://shop.example.com, without a user name or spaces")
-	case strings.ContainsAny(value, forbidden):
+	case strings.ContainsAny(value, forbiddenChars):
 		return configs.Invalid(key, "must have no query and no fragment: set user.mail.reset_page and user.mail.verify_page for your own pages")
 	}
 	return nil
@@ -85,7 +85,7 @@ func (s MailSettings) validateServer() error {
 		return configs.Invalid("mail.smtp", "must be host:port, such as smtp.example.com:587")
 	case s.From == "":
 		return configs.Invalid("mail.smtp", "needs a sender: set user.mail.from, such as shop@example.com")
-	case !s.hasPages():
+	case !s.hasLinkURLs():
 		return configs.Invalid("mail.smtp", "needs an address for links: set user.mail.url, such as https://shop.example.com")
 	case (s.Username == "") != (s.Password == ""):
 		return configs.Invalid("mail.smtp", "needs both user.mail.username and user.mail.password, or neither")
@@ -103,8 +103,10 @@ func (s MailSettings) fromAddress() (*mail.Address, error) {
 	return mail.ParseAddress(s.From)
 }
 
-// hasPages reports whether the settings give a URL for both the password reset page and the address verification page.
-func (s MailSettings) hasPages() bool { return s.URL != "" || s.ResetPage != "" && s.VerifyPage != "" }
+// hasLinkURLs reports whether the settings give a URL for both the password reset page and the address verification page.
+func (s MailSettings) hasLinkURLs() bool {
+	return s.URL != "" || s.ResetPage != "" && s.VerifyPage != ""
+}
 
 func (s MailSettings) security() mailer.Security {
 	switch host, port, _ := net.SplitHostPort(s.SMTP); {

@@ -39,13 +39,13 @@ func With(o Options) modules.Module {
 		BaseClient:  api.NewClient,
 		Offer: fx.Options(
 			modules.Storage(store.Migrations),
-			modules.Methods(api.Methods[methods]),
+			modules.Methods(api.Methods[contractMethods]),
 			modules.Subscriptions(api.Subscriptions),
 			modules.ProvideState(api.StateProvider),
 			modules.Run(newKeyInitializer),
-			mailOffer(o),
+			mailProviders(o),
 			fx.Provide(fx.Private,
-				func(c *core.Core, l *links.Service) methods { return methods{c, l} },
+				func(c *core.Core, l *links.Service) contractMethods { return contractMethods{c, l} },
 				func() Options { return o },
 				store.New,
 				newCore),
@@ -57,8 +57,9 @@ func With(o Options) modules.Module {
 	return m
 }
 
-// methods implements all methods of the module's contract, by embedding core.Core and the service that handles the links in mails.
-type methods struct {
+// contractMethods implements all methods of the module's contract, by embedding core.Core and the service that handles the links in
+// mails.
+type contractMethods struct {
 	*core.Core
 	*links.Service
 }

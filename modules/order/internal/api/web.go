@@ -63,29 +63,29 @@ func toDocument(o order.Order) document {
 		Total: o.Total, CreatedAt: o.CreatedAt, UpdatedAt: o.UpdatedAt}
 }
 
-type placeIn struct {
+type placeOrderInput struct {
 	Body struct {
 		Currency string `json:"currency" pattern:"^[A-Z]{3}$" patternDescription:"an ISO 4217 code" example:"EUR"`
 		Items    []item `json:"items" minItems:"1" maxItems:"100"`
 	}
 }
 
-// changeOut is the response to a request that places, confirms or cancels an order.
-type changeOut struct {
+// changedOrderOutput is the response to a request that places, confirms or cancels an order.
+type changedOrderOutput struct {
 	Location string `header:"Location"`
 	Replayed string `header:"Idempotent-Replayed"`
 	Body     document
 }
 
-func changeResponse(res order.Result, err error) (*changeOut, error) {
-	out := &changeOut{Body: toDocument(res.Order)}
+func changeResponse(res order.Result, err error) (*changedOrderOutput, error) {
+	out := &changedOrderOutput{Body: toDocument(res.Order)}
 	if res.Replayed {
 		out.Replayed = "true"
 	}
 	return out, err
 }
 
-func (r *routes) place(ctx context.Context, in *placeIn) (*changeOut, error) {
+func (r *routes) place(ctx context.Context, in *placeOrderInput) (*changedOrderOutput, error) {
 	items := make([]order.Item, len(in.Body.Items))
 	for i, entry := range in.Body.Items {
 		items[i] = order.Item(entry)
@@ -95,46 +95,46 @@ func (r *routes) place(ctx context.Context, in *placeIn) (*changeOut, error) {
 	return out, err
 }
 
-type idIn struct {
+type orderIDInput struct {
 	ID string `path:"id" maxLength:"64"`
 }
 
-func (r *routes) get(ctx context.Context, in *idIn) (*getOut, error) {
+func (r *routes) get(ctx context.Context, in *orderIDInput) (*orderOutput, error) {
 	o, err := r.service.Get(ctx, order.GetRequest{ID: in.ID})
-	return &getOut{toDocument(o)}, err
+	return &orderOutput{toDocument(o)}, err
 }
 
-type getOut struct{ Body document }
+type orderOutput struct{ Body document }
 
-func (r *routes) confirm(ctx context.Context, in *idIn) (*changeOut, error) {
+func (r *routes) confirm(ctx context.Context, in *orderIDInput) (*changedOrderOutput, error) {
 	return changeResponse(r.service.Confirm(ctx, order.ChangeRequest{ID: in.ID, Once: web.OnceOf(ctx)}))
 }
 
-func (r *routes) cancel(ctx context.Context, in *idIn) (*changeOut, error) {
+func (r *routes) cancel(ctx context.Context, in *orderIDInput) (*changedOrderOutput, error) {
 	return changeResponse(r.service.Cancel(ctx, order.ChangeRequest{ID: in.ID, Once: web.OnceOf(ctx)}))
 }
 
-type listIn struct {
+type listOrdersInput struct {
 	UserID string `query:"user_id" maxLength:"64" doc:"For admins: whose orders."`
 	Status string `query:"status" enum:"created,confirmed,cancelled"`
 	Limit  int    `query:"limit" minimum:"1" maximum:"200" default:"50"`
 	Cursor string `query:"cursor" maxLength:"512" doc:"next_cursor of the page before."`
 }
 
-type listOut struct {
+type orderListOutput struct {
 	Body struct {
 		Items      []document `json:"items"`
 		NextCursor string     `json:"next_cursor" doc:"Empty on the last page."`
 	}
 }
 
-func (r *routes) list(ctx context.Context, in *listIn) (*listOut, error) {
+func (r *routes) list(ctx context.Context, in *listOrdersInput) (*orderListOutput, error) {
 	page, err := r.service.List(ctx, order.ListRequest{
 		UserID: in.UserID, Status: order.Status(in.Status), Limit: in.Limit, Cursor: in.Cursor})
 	if err != nil {
 		return nil, err
 	}
-	out := &listOut{}
+	out := &orderListOutput{}
 	out.Body.NextCursor = page.NextCursor
 	out.Body.Items = make([]document, len(page.Items))
 	for i, o := range page.Items {

@@ -73,7 +73,7 @@ func putResponses(t *testing.T, s core.Store, subject string, n int, at time.Tim
 	t.Helper()
 	require.NoError(t, s.Update(t.Context(), func(ctx context.Context, rows core.Rows) error {
 		for i := range n {
-			if _, err := rows.PutResponse(ctx, core.StoredResponse{KeyScope: scope(subject, i), StoredAt: at}, time.Time{}); err != nil {
+			if _, err := rows.PutResponse(ctx, core.StoredResponse{ScopedIdempotencyKey: scope(subject, i), StoredAt: at}, time.Time{}); err != nil {
 				return err
 			}
 		}
@@ -81,8 +81,8 @@ func putResponses(t *testing.T, s core.Store, subject string, n int, at time.Tim
 	}))
 }
 
-func scope(subject string, i int) core.KeyScope {
-	return core.KeyScope{Subject: subject, Operation: "order.place", Key: fmt.Sprint(i)}
+func scope(subject string, i int) core.ScopedIdempotencyKey {
+	return core.ScopedIdempotencyKey{Subject: subject, Operation: "order.place", Key: fmt.Sprint(i)}
 }
 
 func countResponses(t *testing.T, s core.Store, subject string, among int) (found int) {

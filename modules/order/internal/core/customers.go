@@ -59,12 +59,12 @@ var errUserDeleted = status.New(status.NotFound, "user_not_found", "the account 
 
 // UserChanged records that a user exists, in the transaction of ctx. An outdated event changes nothing.
 func (c *Core) UserChanged(ctx context.Context, e user.Changed) error {
-	return c.store.Join(ctx, mergeCustomer(Customer{UserID: e.ID, Version: e.Version}))
+	return c.store.Join(ctx, mergeCustomerFunc(Customer{UserID: e.ID, Version: e.Version}))
 }
 
 // UserDeleted records that a user was deleted, in the transaction of ctx.
 func (c *Core) UserDeleted(ctx context.Context, e user.Changed) error {
-	return c.store.Join(ctx, mergeCustomer(Customer{UserID: e.ID, Version: e.Version, Deleted: true}))
+	return c.store.Join(ctx, mergeCustomerFunc(Customer{UserID: e.ID, Version: e.Version, Deleted: true}))
 }
 
 // ForgetCustomers removes users from the table of customers, even users that are marked as deleted. holon calls it after a restore
@@ -80,8 +80,8 @@ func (c *Core) ForgetCustomers(ctx context.Context, ids []string) error {
 	})
 }
 
-// mergeCustomer returns a function that saves c in the table of customers. Pass the function to Store.Join or Store.Update.
-func mergeCustomer(c Customer) func(context.Context, Rows) error {
+// mergeCustomerFunc returns a function that saves c in the table of customers. Pass the function to Store.Join or Store.Update.
+func mergeCustomerFunc(c Customer) func(context.Context, Rows) error {
 	return func(ctx context.Context, rows Rows) error { return rows.MergeCustomer(ctx, c) }
 }
 
@@ -94,7 +94,7 @@ const cancelBatchSize = 100
 // It uses several transactions of its own, and stops between them when ctx ends. It is safe to repeat, and keeps its progress after a
 // failure.
 func (c *Core) CancelOrders(ctx context.Context, e user.Changed) error {
-	if err := c.store.Update(ctx, mergeCustomer(Customer{UserID: e.ID, Version: e.Version, Deleted: true})); err != nil {
+	if err := c.store.Update(ctx, mergeCustomerFunc(Customer{UserID: e.ID, Version: e.Version, Deleted: true})); err != nil {
 		return err
 	}
 	for before := ""; ; {
@@ -107,16 +107,16 @@ func (c *Core) CancelOrders(ctx context.Context, e user.Changed) error {
 		if err != nil || len(found) == 0 {
 			return err
 		}
-		if err := c.store.Update(ctx, func(ctx context.Context, rows Rows) error { return c.cancelCreated(ctx, rows, found) }); err != nil {
+		if err := c.store.Update(ctx, func(ctx context.Context, rows Rows) error { return c.cancelIfStillCreated(ctx, rows, found) }); err != nil {
 			return err
 		}
 		before = found[len(found)-1].ID
 	}
 }
 
-// cancelCreated cancels each of the found orders that still has the status Created. It reads each order again, because the search ran
-// outside of this transaction.
-func (c *Core) cancelCreated(ctx context.Context, rows Rows, found []order.Order) error {
+// cancelIfStillCreated cancels each of the found orders that still has the status Created. It reads each order again, because the
+// search ran outside of this transaction.
+func (c *Core) cancelIfStillCreated(ctx context.Context, rows Rows, found []order.Order) error {
 	for _, o := range found {
 		o, err := rows.Order(ctx, o.ID)
 		if err != nil {

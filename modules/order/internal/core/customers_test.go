@@ -165,8 +165,8 @@ func TestReplayNeedsNoUser(t *testing.T) {
 	want.Order.UserID = "bob"
 	require.NoError(t, s.Update(t.Context(), func(ctx context.Context, rows core.Rows) error {
 		_, err := rows.PutResponse(ctx, core.StoredResponse{
-			KeyScope:    core.KeyScope{Subject: "bob", Operation: order.Place.Name, Key: "k"},
-			Fingerprint: penRequest("k").Once.Fingerprint, Order: want.Order, StoredAt: newClock().now()}, time.Time{})
+			ScopedIdempotencyKey: core.ScopedIdempotencyKey{Subject: "bob", Operation: order.Place.Name, Key: "k"},
+			Fingerprint:          penRequest("k").Once.Fingerprint, Order: want.Order, StoredAt: newClock().now()}, time.Time{})
 		return err
 	}))
 	bob := contract.WithPrincipal(t.Context(), contract.Principal{Subject: "bob"})

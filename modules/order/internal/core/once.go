@@ -14,15 +14,16 @@ import (
 // ResponseTTL is how long a repeated request gets the stored response of the first one.
 const ResponseTTL = 24 * time.Hour
 
-// KeyScope identifies an idempotency key. The same Key counts as a different key for another user (Subject) or another operation.
-type KeyScope struct {
+// ScopedIdempotencyKey identifies an idempotency key. The same Key counts as a different key for another user (Subject) or another
+// operation.
+type ScopedIdempotencyKey struct {
 	Subject, Operation, Key string
 }
 
 // StoredResponse is the response to a request with an idempotency key. Only successful responses are stored. A request that failed
 // runs again, because the reason for the failure may be gone.
 type StoredResponse struct {
-	KeyScope
+	ScopedIdempotencyKey
 	Fingerprint []byte
 	Order       order.Order
 	StoredAt    time.Time
@@ -31,7 +32,7 @@ type StoredResponse struct {
 // idempotentRequest has all that is needed to recognise a repeated request. Key is empty if the caller sent none.
 type idempotentRequest struct {
 	contract.Once
-	scope KeyScope
+	scope ScopedIdempotencyKey
 	// principal is the caller. A stored response is returned only if this principal may still see its order.
 	principal contract.Principal
 }
@@ -40,18 +41,19 @@ func newIdempotentRequest(p contract.Principal, operation string, o contract.Onc
 	if len(o.Key) > contract.MaxOnceKey {
 		return idempotentRequest{}, status.New(status.Invalid, "", "the idempotency key is over %d bytes", contract.MaxOnceKey)
 	}
-	return idempotentRequest{Once: o, principal: p, scope: KeyScope{Subject: p.Subject, Operation: operation, Key: o.Key}}, nil
+	return idempotentRequest{Once: o, principal: p, scope: ScopedIdempotencyKey{Subject: p.Subject, Operation: operation, Key: o.Key}}, nil
 }
 
-// runOnce runs change in a transaction, at most once for each idempotency key. If a request with the same key has already succeeded,
-// it returns that request's response instead.
+// runOncePerIdempotencyKey runs change in a transaction, at most once for each idempotency key. If a request with the same key has
+// already succeeded, it returns that request's response instead.
 //
 // The response is stored in the same transaction as the change, so neither exists without the other. A key can have only one response:
 // of two concurrent requests, the second is rolled back and then finds the response of the first.
 //
-// Most keys are new, so runOnce searches for a stored response only after the transaction has failed. It does so after any failure
-// except a timeout. A client that repeats a request thus gets the first result, even if the request would be rejected now.
-func (c *Core) runOnce(ctx context.Context, request idempotentRequest, change func(context.Context, Rows) (order.Order, error)) (order.Result, error) {
+// Most keys are new, so runOncePerIdempotencyKey searches for a stored response only after the transaction has failed. It does so
+// after any failure except a timeout. A client that repeats a request thus gets the first result, even if the request would be
+// rejected now.
+func (c *Core) runOncePerIdempotencyKey(ctx context.Context, request idempotentRequest, change func(context.Context, Rows) (order.Order, error)) (order.Result, error) {
 	var result order.Result
 	updateErr := c.store.Update(ctx, func(ctx context.Context, rows Rows) error {
 		after, err := change(ctx, rows)
@@ -63,7 +65,7 @@ func (c *Core) runOnce(ctx context.Context, request idempotentRequest, change fu
 			return nil
 		}
 		now := c.timestamp()
-		stored, err := rows.PutResponse(ctx, StoredResponse{KeyScope: request.scope, Fingerprint: request.Fingerprint, Order: after, StoredAt: now}, now.Add(-ResponseTTL))
+		stored, err := rows.PutResponse(ctx, StoredResponse{ScopedIdempotencyKey: request.scope, Fingerprint: request.Fingerprint, Order: after, StoredAt: now}, now.Add(-ResponseTTL))
 		if err == nil && !stored {
 			err = errDuplicateKey
 		}
@@ -107,7 +109,7 @@ func (c *Core) findResponse(ctx context.Context, request idempotentRequest) (ord
 			"this Idempotency-Key was used for another request").
 			With(status.DetailHint, "use a new key for a new request")
 	}
-	if err := checkVisible(request.principal, response.Order); err != nil {
+	if err := requireOwnerOrAdmin(request.principal, response.Order); err != nil {
 		return order.Result{}, err
 	}
 	return order.Result{Order: response.Order, Replayed: true}, nil

@@ -44,23 +44,23 @@ func (c *Core) Place(ctx context.Context, req order.PlaceRequest) (order.Result,
 	}
 	draft := order.Order{UserID: p.Subject, Currency: req.Currency, Items: req.Items, Total: total}
 	// A user whose token comes from an external identity provider has no account to check, so the valid token is enough.
-	result, err := c.place(ctx, request, draft, p.External())
+	result, err := c.placeDraft(ctx, request, draft, p.External())
 	if !errors.Is(err, errUnknownCustomer) {
 		return result, err
 	}
 	if err := c.requireUserExists(ctx, p.Subject); err != nil {
 		return order.Result{}, err
 	}
-	return c.place(ctx, request, draft, true)
+	return c.placeDraft(ctx, request, draft, true)
 }
 
-// place completes a draft of an order, stores it and publishes its event. userExists is true if the caller has established that the
-// user exists.
-func (c *Core) place(ctx context.Context, request idempotentRequest, o order.Order, userExists bool) (order.Result, error) {
+// placeDraft completes a draft of an order, stores it and publishes its event. userExists is true if the caller has established that
+// the user exists.
+func (c *Core) placeDraft(ctx context.Context, request idempotentRequest, o order.Order, userExists bool) (order.Result, error) {
 	o.ID, o.Status, o.Version = uuid.Must(uuid.NewV7()).String(), order.Created, 1
 	o.CreatedAt = c.timestamp()
 	o.UpdatedAt = o.CreatedAt
-	return c.runOnce(ctx, request, func(ctx context.Context, rows Rows) (order.Order, error) {
+	return c.runOncePerIdempotencyKey(ctx, request, func(ctx context.Context, rows Rows) (order.Order, error) {
 		if err := insertOrder(ctx, rows, o, userExists); err != nil {
 			return order.Order{}, err
 		}
@@ -79,7 +79,7 @@ func (c *Core) Get(ctx context.Context, req order.GetRequest) (order.Order, erro
 		return err
 	})
 	if err == nil {
-		err = checkVisible(contract.PrincipalOf(ctx), o)
+		err = requireOwnerOrAdmin(contract.PrincipalOf(ctx), o)
 	}
 	if err != nil {
 		return order.Order{}, statusError(err)
@@ -143,37 +143,37 @@ func (c *Core) Cancel(ctx context.Context, req order.ChangeRequest) (order.Resul
 }
 
 // changeStatus moves an order from the status Created to Confirmed or Cancelled, at most once for each idempotency key.
-func (c *Core) changeStatus(ctx context.Context, operation string, req order.ChangeRequest, to order.Status) (order.Result, error) {
+func (c *Core) changeStatus(ctx context.Context, operation string, req order.ChangeRequest, newStatus order.Status) (order.Result, error) {
 	p := contract.PrincipalOf(ctx)
 	request, err := newIdempotentRequest(p, operation, req.Once)
 	if err != nil {
 		return order.Result{}, err
 	}
-	return c.runOnce(ctx, request, func(ctx context.Context, rows Rows) (order.Order, error) {
+	return c.runOncePerIdempotencyKey(ctx, request, func(ctx context.Context, rows Rows) (order.Order, error) {
 		o, err := rows.Order(ctx, req.ID)
 		if err != nil {
 			return order.Order{}, err
 		}
-		if err := checkVisible(p, o); err != nil {
+		if err := requireOwnerOrAdmin(p, o); err != nil {
 			return order.Order{}, err
 		}
 		if o.Status != order.Created {
 			return order.Order{}, status.New(status.Conflict, "wrong_order_status",
-				"the order is %s; only a created one can become %s", o.Status, to).With("status", string(o.Status))
+				"the order is %s; only a created one can become %s", o.Status, newStatus).With("status", string(o.Status))
 		}
-		return c.setStatus(ctx, rows, o, to)
+		return c.setStatus(ctx, rows, o, newStatus)
 	})
 }
 
 // setStatus saves an order with a new status and publishes the change, in the caller's transaction.
-func (c *Core) setStatus(ctx context.Context, rows Rows, o order.Order, to order.Status) (order.Order, error) {
-	o.Status = to
+func (c *Core) setStatus(ctx context.Context, rows Rows, o order.Order, newStatus order.Status) (order.Order, error) {
+	o.Status = newStatus
 	o.Version++
 	o.UpdatedAt = c.timestamp()
 	if err := rows.SaveStatus(ctx, o); err != nil {
 		return order.Order{}, err
 	}
-	return o, c.publisher.Publish(ctx, topicByStatus[to].Fact(o))
+	return o, c.publisher.Publish(ctx, topicByStatus[newStatus].Fact(o))
 }
 
 // topicByStatus maps each status to the topic on which an order is published when it reaches that status.
@@ -202,8 +202,8 @@ func (c *Core) CurrentState(ctx context.Context, ids []string) (facts []contract
 // timestamp returns the current time in the form that is stored and sent: UTC, with microseconds.
 func (c *Core) timestamp() time.Time { return c.now().UTC().Truncate(time.Microsecond) }
 
-// checkVisible accepts the order's owner and admins. All other callers get the same error as for an order that does not exist.
-func checkVisible(p contract.Principal, o order.Order) error {
+// requireOwnerOrAdmin accepts the order's owner and admins. All other callers get the same error as for an order that does not exist.
+func requireOwnerOrAdmin(p contract.Principal, o order.Order) error {
 	if p.Subject != "" && (o.UserID == p.Subject || p.Admin()) {
 		return nil
 	}

@@ -48,7 +48,7 @@ type Rows interface {
 	MergeCustomer(ctx context.Context, c Customer) error
 	RemoveCustomer(ctx context.Context, userID string) error
 
-	Response(ctx context.Context, scope KeyScope) (StoredResponse, error)
+	Response(ctx context.Context, scope ScopedIdempotencyKey) (StoredResponse, error)
 	// PutResponse stores the response for an idempotency key, and reports whether it did. If the key already has a response,
 	// PutResponse replaces it only if it was stored before cutoff.
 	PutResponse(ctx context.Context, r StoredResponse, cutoff time.Time) (bool, error)

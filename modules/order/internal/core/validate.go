@@ -30,7 +30,7 @@ func validateOrder(req order.PlaceRequest) (total int64, err error) {
 			return 0, status.New(status.Invalid, "", "items[%d].unit_price must be 0 or more, not %d", i, item.UnitPrice)
 		}
 		var ok bool
-		if total, ok = addProduct(total, item.Quantity, item.UnitPrice); !ok {
+		if total, ok = checkedMultiplyAdd(total, item.Quantity, item.UnitPrice); !ok {
 			return 0, status.New(status.Invalid, "total_overflow", "the total of items[0] to items[%d] is over %d", i, int64(math.MaxInt64))
 		}
 	}
@@ -42,8 +42,8 @@ func isPrintableText(s string) bool {
 	return contract.IsText(s) && strings.TrimSpace(s) != ""
 }
 
-// addProduct returns sum + a×b, and whether the result fits into an int64. No argument may be negative.
-func addProduct(sum, a, b int64) (int64, bool) {
+// checkedMultiplyAdd returns sum + a×b, and whether the result fits into an int64. No argument may be negative.
+func checkedMultiplyAdd(sum, a, b int64) (int64, bool) {
 	high, low := bits.Mul64(uint64(a), uint64(b))
 	total, overflow := bits.Add64(uint64(sum), low, 0)
 	return int64(total), high == 0 && overflow == 0 && total <= math.MaxInt64

@@ -98,12 +98,12 @@ func (r rows) RemoveCustomer(ctx context.Context, userID string) error {
 	return r.q.RemoveCustomer(ctx, userID)
 }
 
-func (r rows) Response(ctx context.Context, s core.KeyScope) (core.StoredResponse, error) {
+func (r rows) Response(ctx context.Context, s core.ScopedIdempotencyKey) (core.StoredResponse, error) {
 	row, err := r.q.Response(ctx, db.ResponseParams{Subject: s.Subject, Operation: s.Operation, Key: s.Key})
 	if err != nil {
 		return core.StoredResponse{}, mapNotFound(err)
 	}
-	response := core.StoredResponse{KeyScope: s, Fingerprint: row.Fingerprint, StoredAt: time.UnixMicro(row.CreatedAt).UTC()}
+	response := core.StoredResponse{ScopedIdempotencyKey: s, Fingerprint: row.Fingerprint, StoredAt: time.UnixMicro(row.CreatedAt).UTC()}
 	if err := json.Unmarshal([]byte(row.Answer), &response.Order); err != nil {
 		return core.StoredResponse{}, fmt.Errorf("decode the stored response for key %q: %w", s.Key, err)
 	}

@@ -19,9 +19,9 @@ type accessRoutes struct {
 	roles     user.Roles
 }
 
-// add adds the routes to the API. Each route sets Yields, so it is left out if another module serves the same path. A program written
-// for an earlier release may have its own routes there.
-func (r accessRoutes) add(a *web.API) {
+// register adds the routes to the API. Each route sets Yields, so it is left out if another module serves the same path. A program
+// written for an earlier release may have its own routes there.
+func (r accessRoutes) register(a *web.API) {
 	const aboutCallers = "For the account itself and admins, but not for API keys. "
 	endCodes := []status.Code{status.PermissionDenied, status.NotFound, status.StorageFull}
 	web.Add(a, web.Route{Method: http.MethodPost, Path: "/sessions/refresh", ID: "refresh-session", Summary: "Get new tokens",
@@ -31,15 +31,15 @@ func (r accessRoutes) add(a *web.API) {
 		Codes: []status.Code{status.Unauthenticated, status.StorageFull}}, r.refresh)
 	web.Add(a, web.Route{Method: http.MethodGet, Path: "/sessions", ID: "list-sessions", Summary: "List sessions",
 		About: aboutCallers + "The most recently used comes first.", NeedsToken: true, Yields: true,
-		Codes: []status.Code{status.PermissionDenied, status.NotFound}}, r.list)
+		Codes: []status.Code{status.PermissionDenied, status.NotFound}}, r.listSessions)
 	web.Add(a, web.Route{Method: http.MethodDelete, Path: "/sessions/current", ID: "sign-out", Summary: "Sign out",
 		About:  "Ends the session of this request's token. For a token without a session, it ends all sessions of the account.",
 		Status: http.StatusNoContent, NeedsToken: true, Yields: true, Codes: endCodes}, r.signOut)
 	web.Add(a, web.Route{Method: http.MethodDelete, Path: "/sessions/{id}", ID: "end-session", Summary: "End a session",
 		About: aboutCallers + "Its tokens stop working within 5 seconds.", Status: http.StatusNoContent, NeedsToken: true, Yields: true,
-		Codes: endCodes}, r.end)
+		Codes: endCodes}, r.endSession)
 	web.Add(a, web.Route{Method: http.MethodDelete, Path: "/sessions", ID: "end-sessions", Summary: "Sign out everywhere",
-		About: aboutCallers + "All tokens of the account stop working within 5 seconds.", Status: http.StatusNoContent, Yields: true, Codes: endCodes}, r.endAll)
+		About: aboutCallers + "All tokens of the account stop working within 5 seconds.", Status: http.StatusNoContent, Yields: true, Codes: endCodes}, r.endAllSessions)
 	web.Add(a, web.Route{Method: http.MethodPut, Path: "/users/{id}/password", ID: "change-password", Summary: "Change the password",
 		About: "For the account itself, but not for API keys. It ends all sessions and returns a new one.", NeedsClient: true, Yields: true,
 		Codes: []status.Code{status.PermissionDenied, status.NotFound, status.Exhausted, status.StorageFull}}, r.changePassword)
@@ -106,7 +106,7 @@ type accountSessionsOut struct {
 	}
 }
 
-func (r accessRoutes) list(ctx context.Context, in *AccountQuery) (*accountSessionsOut, error) {
+func (r accessRoutes) listSessions(ctx context.Context, in *AccountQuery) (*accountSessionsOut, error) {
 	list, err := r.sessions.ListSessions(ctx, user.ListSessionsRequest{ID: in.accountID(ctx)})
 	current := user.SessionID(web.TokenOf(ctx))
 	out := &accountSessionsOut{}
@@ -134,12 +134,12 @@ type endSessionIn struct {
 	AccountQuery
 }
 
-func (r accessRoutes) end(ctx context.Context, in *endSessionIn) (*struct{}, error) {
+func (r accessRoutes) endSession(ctx context.Context, in *endSessionIn) (*struct{}, error) {
 	_, err := r.sessions.EndSessions(ctx, user.EndSessionsRequest{ID: in.accountID(ctx), Session: in.ID, Current: in.ID == user.SessionID(web.TokenOf(ctx))})
 	return nil, err
 }
 
-func (r accessRoutes) endAll(ctx context.Context, in *AccountQuery) (*struct{}, error) {
+func (r accessRoutes) endAllSessions(ctx context.Context, in *AccountQuery) (*struct{}, error) {
 	_, err := r.sessions.EndSessions(ctx, user.EndSessionsRequest{ID: in.accountID(ctx)})
 	if err == nil && in.accountID(ctx) == contract.PrincipalOf(ctx).Subject {
 		web.ClearTokens(ctx)

@@ -22,22 +22,22 @@ func addLinkRoutes(a *web.API, links user.Links) {
 	requestCodes := []status.Code{status.Exhausted, status.StorageFull}
 	web.Add(a, web.Route{Method: http.MethodPost, Path: "/users/reset-link", ID: "request-reset", Summary: "Ask for a reset link by mail",
 		About: aboutReply, Access: web.Public, Status: http.StatusAccepted, NeedsClient: true, Yields: true, Codes: requestCodes},
-		requestLink(links.RequestReset))
+		linkRequestHandler(links.RequestReset))
 	web.Add(a, web.Route{Method: http.MethodPost, Path: "/users/verification-link", ID: "request-verification", Summary: "Ask for a verification link by mail",
 		About: aboutReply, Access: web.Public, Status: http.StatusAccepted, NeedsClient: true, Yields: true, Codes: requestCodes},
-		requestLink(links.RequestVerification))
+		linkRequestHandler(links.RequestVerification))
 
 	web.Add(a, web.Route{Method: http.MethodPost, Path: ResetPath, ID: "reset-password", Summary: "Set a password with a reset link",
 		About:  "Uses up the link, and ends all sessions of the account.",
 		Access: web.Public, Status: http.StatusNoContent, NeedsClient: true, Yields: true, Codes: []status.Code{status.StorageFull}},
-		func(ctx context.Context, in *resetIn) (*struct{}, error) {
+		func(ctx context.Context, in *resetPasswordInput) (*struct{}, error) {
 			_, err := links.ResetPassword(ctx, user.ResetPasswordRequest{Token: in.Body.Token, Password: in.Body.Password, Client: clientIP(ctx)})
 			return nil, err
 		})
 	web.Add(a, web.Route{Method: http.MethodPost, Path: VerifyPath, ID: "verify-email", Summary: "Verify an address with a verification link",
 		About:  "Uses up the link.",
 		Access: web.Public, Status: http.StatusNoContent, Yields: true, Codes: []status.Code{status.StorageFull}},
-		func(ctx context.Context, in *verifyIn) (*struct{}, error) {
+		func(ctx context.Context, in *verifyEmailInput) (*struct{}, error) {
 			_, err := links.VerifyEmail(ctx, user.VerifyEmailRequest{Token: in.Body.Token})
 			return nil, err
 		})
@@ -51,7 +51,7 @@ func addLinkRoutes(a *web.API, links user.Links) {
 		linkPage{Title: "Verify your address", Button: "Verify", Done: "Your address is verified."}.serve)
 }
 
-type linkIn struct {
+type linkRequestInput struct {
 	Body struct {
 		Email string `json:"email" format:"email" maxLength:"254" example:"ada@example.com"`
 	}
@@ -61,23 +61,23 @@ type accepted struct {
 	Message string `json:"message" doc:"The same sentence for every address."`
 }
 
-type linkOut struct{ Body accepted }
+type linkRequestOutput struct{ Body accepted }
 
-func requestLink(request func(context.Context, user.LinkRequest) (user.LinkReply, error)) func(context.Context, *linkIn) (*linkOut, error) {
-	return func(ctx context.Context, in *linkIn) (*linkOut, error) {
+func linkRequestHandler(request func(context.Context, user.LinkRequest) (user.LinkReply, error)) func(context.Context, *linkRequestInput) (*linkRequestOutput, error) {
+	return func(ctx context.Context, in *linkRequestInput) (*linkRequestOutput, error) {
 		_, err := request(ctx, user.LinkRequest{Email: in.Body.Email, Client: clientIP(ctx)})
-		return &linkOut{accepted{"If this address has an account that can use the link, a mail is on its way."}}, err
+		return &linkRequestOutput{accepted{"If this address has an account that can use the link, a mail is on its way."}}, err
 	}
 }
 
-type resetIn struct {
+type resetPasswordInput struct {
 	Body struct {
 		Token    string `json:"token" maxLength:"128" doc:"What follows token= in the link."`
 		Password string `json:"password" minLength:"8" maxLength:"128" example:"correct horse"`
 	}
 }
 
-type verifyIn struct {
+type verifyEmailInput struct {
 	Body struct {
 		Token string `json:"token" maxLength:"128" doc:"What follows token= in the link."`
 	}

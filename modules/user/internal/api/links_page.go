@@ -25,9 +25,9 @@ type linkPage struct {
 	Password            bool
 }
 
-// Min and Max return the limits of a password's length, for the template.
-func (linkPage) Min() int { return user.MinPassword }
-func (linkPage) Max() int { return user.MaxPassword }
+// MinPasswordLength and MaxPasswordLength return the limits of a password's length, for the template.
+func (linkPage) MinPasswordLength() int { return user.MinPassword }
+func (linkPage) MaxPasswordLength() int { return user.MaxPassword }
 
 type htmlOut struct {
 	ContentType    string `header:"Content-Type"`

@@ -58,9 +58,9 @@ type jwksOut struct {
 	}
 }
 
-// keys serves the public keys. Clients may cache them for 30 seconds, because a new key is published for longer than that before it
-// signs.
-func (r *accountRoutes) keys(ctx context.Context, _ *struct{}) (*jwksOut, error) {
+// publicKeys serves the public keys. Clients may cache them for 30 seconds, because a new key is published for longer than that before
+// it signs.
+func (r *accountRoutes) publicKeys(ctx context.Context, _ *struct{}) (*jwksOut, error) {
 	set, err := r.service.Keys(ctx, user.KeysRequest{})
 	if err != nil {
 		return nil, err

@@ -39,8 +39,8 @@ func NewSurface(s user.Service, sessions user.Sessions, passwords user.Passwords
 			Codes: []status.Code{status.Unauthenticated, status.PermissionDenied, status.Exhausted}}, r.login)
 		web.Add(a, web.Route{Method: http.MethodGet, Path: "/.well-known/jwks.json", ID: "get-keys",
 			Summary: "Read the public keys of access tokens", About: "RFC 7517: current, previous and next.",
-			Access: web.Public, Lenient: true}, r.keys)
-		accessRoutes{sessions, passwords, roles}.add(a)
+			Access: web.Public, Lenient: true}, r.publicKeys)
+		accessRoutes{sessions, passwords, roles}.register(a)
 		addLinkRoutes(a, links)
 	}}
 }
@@ -137,24 +137,24 @@ func (r *accountRoutes) delete(ctx context.Context, in *deleteIn) (*struct{}, er
 	return nil, err
 }
 
-type pageIn struct {
+type listAccountsInput struct {
 	Limit  int    `query:"limit" minimum:"1" maximum:"200" default:"50"`
 	Cursor string `query:"cursor" maxLength:"512" doc:"next_cursor of the page before."`
 }
 
-type pageOut struct {
+type accountListOutput struct {
 	Body struct {
 		Items      []profile `json:"items"`
 		NextCursor string    `json:"next_cursor" doc:"Empty on the last page."`
 	}
 }
 
-func (r *accountRoutes) list(ctx context.Context, in *pageIn) (*pageOut, error) {
+func (r *accountRoutes) list(ctx context.Context, in *listAccountsInput) (*accountListOutput, error) {
 	page, err := r.service.List(ctx, user.ListRequest{Cursor: in.Cursor, Limit: in.Limit})
 	if err != nil {
 		return nil, err
 	}
-	out := &pageOut{}
+	out := &accountListOutput{}
 	out.Body.NextCursor = page.NextCursor
 	out.Body.Items = make([]profile, len(page.Items))
 	for i, u := range page.Items {

@@ -22,9 +22,10 @@ type Account struct {
 	CreatedAt time.Time
 	UpdatedAt time.Time
 	// Orders holds the count and the total of the account's orders in each currency. Only OrderTotals changes it.
-	Orders Sums
+	Orders CurrencyTotals
 	// EmailVerified is true if a link that was sent to the address was used, or if an operator has marked the address verified.
-	// EmailUnconfirmed is true if the address was set without the password, and the owner has not signed in with it since. See Addresses.
+	// EmailUnconfirmed is true if the address was set without the password, and the owner has not signed in with it since. See
+	// AddressVerifier.
 	EmailVerified, EmailUnconfirmed bool
 }
 
@@ -185,7 +186,7 @@ const accountListName = "users"
 
 // ListAccounts is List for operators. It checks no principal, because the contract limits who may call it.
 func (a *Accounts) ListAccounts(ctx context.Context, req user.ListRequest) (user.Page, error) {
-	limit, after, err := parsePage(accountListName, req.Limit, req.Cursor)
+	limit, after, err := parsePageRequest(accountListName, req.Limit, req.Cursor)
 	if err != nil {
 		return user.Page{}, err
 	}
@@ -333,11 +334,11 @@ func profileOrError(a Account, err error) (user.User, error) {
 	return a.Profile(), nil
 }
 
-// storeMethod is the type of the methods Store.View and Store.Join, so that a caller can choose whether a read joins a transaction.
-type storeMethod func(context.Context, func(context.Context, AccountTables) error) error
+// viewOrJoinFunc is the type of the methods Store.View and Store.Join, so that a caller can choose whether a read joins a transaction.
+type viewOrJoinFunc func(context.Context, func(context.Context, AccountTables) error) error
 
 // readAccount reads one account. With Store.View it reads outside of a transaction, and with Store.Join in the transaction of ctx.
-func readAccount(ctx context.Context, run storeMethod, find accountLookup, key string) (a Account, err error) {
+func readAccount(ctx context.Context, run viewOrJoinFunc, find accountLookup, key string) (a Account, err error) {
 	err = run(ctx, func(ctx context.Context, db AccountTables) (err error) {
 		a, err = find(db.Accounts, ctx, key)
 		return err

@@ -8,8 +8,8 @@ import (
 	"holon/transport/contract"
 )
 
-// Addresses verifies the email addresses of accounts and resets passwords, when package links has accepted a link from a mail. Its
-// methods run in the caller's transaction.
+// AddressVerifier verifies the email addresses of accounts and resets passwords, when package links has accepted a link from a mail.
+// Its methods run in the caller's transaction.
 //
 // An address has two separate properties:
 //   - It is verified when a link that was sent to it has been opened.
@@ -17,7 +17,7 @@ import (
 //
 // Only a confirmed address gets a reset link. Otherwise a thief with a stolen token could change the address and take over the
 // account.
-type Addresses struct {
+type AddressVerifier struct {
 	store     Store[AccountTables]
 	passwords *Passwords
 	publisher Publisher
@@ -25,35 +25,35 @@ type Addresses struct {
 }
 
 // ByID reads an account in the transaction of ctx.
-func (a *Addresses) ByID(ctx context.Context, id string) (Account, error) {
+func (a *AddressVerifier) ByID(ctx context.Context, id string) (Account, error) {
 	return readAccount(ctx, a.store.Join, AccountReader.ByID, id)
 }
 
 // ByEmail reads an account in the transaction of ctx.
-func (a *Addresses) ByEmail(ctx context.Context, email string) (Account, error) {
+func (a *AddressVerifier) ByEmail(ctx context.Context, email string) (Account, error) {
 	if !contract.IsText(email) {
 		return Account{}, ErrNotFound // PostgreSQL would fail the query
 	}
 	return readAccount(ctx, a.store.Join, AccountReader.ByEmail, email)
 }
 
-// Reset stores a new password hash and ends all sessions, in the transaction of ctx. It also marks the address verified, because the
-// user has opened a link that was sent there.
-func (a *Addresses) Reset(ctx context.Context, account Account, hash string) (user.User, error) {
+// ResetPassword stores a new password hash and ends all sessions, in the transaction of ctx. It also marks the address verified,
+// because the user has opened a link that was sent there.
+func (a *AddressVerifier) ResetPassword(ctx context.Context, account Account, hash string) (user.User, error) {
 	return a.saveVerified(ctx, account, func(ctx context.Context, db AccountTables, account Account) error {
 		return a.passwords.replacePassword(ctx, db, account, hash, "")
 	})
 }
 
-// Verify saves the account with its address marked verified, in the transaction of ctx.
-func (a *Addresses) Verify(ctx context.Context, account Account) (user.User, error) {
+// MarkVerified saves the account with its address marked verified, in the transaction of ctx.
+func (a *AddressVerifier) MarkVerified(ctx context.Context, account Account) (user.User, error) {
 	return a.saveVerified(ctx, account, func(ctx context.Context, db AccountTables, account Account) error {
 		return db.Accounts.Save(ctx, account)
 	})
 }
 
 // saveVerified marks the address verified, publishes that as a change of the profile, and calls save to store the account.
-func (a *Addresses) saveVerified(ctx context.Context, account Account, save func(context.Context, AccountTables, Account) error) (user.User, error) {
+func (a *AddressVerifier) saveVerified(ctx context.Context, account Account, save func(context.Context, AccountTables, Account) error) (user.User, error) {
 	if !account.EmailVerified {
 		account.EmailVerified, account.Version, account.UpdatedAt = true, account.Version+1, a.now()
 		if err := a.publisher.Publish(ctx, user.WasUpdated.Fact(account.changeEvent())); err != nil {

@@ -5,28 +5,28 @@ import "time"
 // maxClockSkew is the largest difference between the clocks of replicas that the rate limits tolerate.
 const maxClockSkew = time.Minute
 
-// Allowance is a rate limit in the form of a token bucket: it allows Burst uses at once, and then one use per Interval. The module
+// TokenBucket is a rate limit in the form of a token bucket: it allows Burst uses at once, and then one use per Interval. The module
 // uses it to limit wrong passwords and mails.
 //
-// An Allowance holds no state. The caller stores one time, fullAt, at which the bucket is full again, and passes it to each method.
-type Allowance struct {
+// A TokenBucket holds no state. The caller stores one time, fullAt, at which the bucket is full again, and passes it to each method.
+type TokenBucket struct {
 	Burst    int
 	Interval time.Duration
 }
 
-// Wait returns the time until the next use is allowed, or 0 if it is allowed now.
-func (a Allowance) Wait(fullAt, now time.Time) time.Duration {
+// TimeUntilAllowed returns the time until the next use is allowed, or 0 if it is allowed now.
+func (a TokenBucket) TimeUntilAllowed(fullAt, now time.Time) time.Duration {
 	return max(a.timeUntilFull(fullAt, now)-time.Duration(a.Burst-1)*a.Interval, 0)
 }
 
 // Take takes one token from the bucket. It returns the new time at which the bucket is full again, which the caller must store.
-func (a Allowance) Take(fullAt, now time.Time) time.Time {
+func (a TokenBucket) Take(fullAt, now time.Time) time.Time {
 	return now.Add(a.timeUntilFull(fullAt, now) + a.Interval)
 }
 
 // timeUntilFull returns the time until the token bucket is full again. It ignores a fullAt that lies so far ahead that only a wrong
 // clock can have set it.
-func (a Allowance) timeUntilFull(fullAt, now time.Time) time.Duration {
+func (a TokenBucket) timeUntilFull(fullAt, now time.Time) time.Duration {
 	if remaining := fullAt.Sub(now); remaining > 0 && remaining <= time.Duration(a.Burst)*a.Interval+maxClockSkew {
 		return remaining
 	}

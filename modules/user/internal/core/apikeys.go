@@ -35,8 +35,8 @@ func (k APIKey) isExpired(now time.Time) bool {
 	return !k.ExpiresAt.IsZero() && !now.Before(k.ExpiresAt)
 }
 
-// info returns the key in the form of the contract, without the digest.
-func (k APIKey) info() user.APIKey {
+// withoutDigest returns the key in the form of the contract, without the digest.
+func (k APIKey) withoutDigest() user.APIKey {
 	return user.APIKey{
 		ID: k.ID, Owner: k.Owner, OwnerEmail: k.OwnerEmail, Name: k.Name, Scopes: k.Scopes,
 		CreatedAt: k.CreatedAt, ExpiresAt: k.ExpiresAt,
@@ -88,7 +88,7 @@ func (k *APIKeys) CreateAPIKey(ctx context.Context, req user.CreateAPIKeyRequest
 	case err != nil:
 		return user.CreateAPIKeyReply{}, StatusError(err)
 	}
-	return user.CreateAPIKeyReply{APIKey: key.info(), Text: text}, nil
+	return user.CreateAPIKeyReply{APIKey: key.withoutDigest(), Text: text}, nil
 }
 
 // addAPIKey inserts a key unless its owner has too many. It first removes the owner's expired keys, so that they do not count.
@@ -154,7 +154,7 @@ const maxKeysScanned = 500
 // ListAPIKeys returns a page of valid keys, sorted by owner and name. A page may be short or empty although more pages follow. The
 // cursor holds the last owner and name, separated by a slash, which no ID contains.
 func (k *APIKeys) ListAPIKeys(ctx context.Context, req user.ListAPIKeysRequest) (user.APIKeyPage, error) {
-	limit, after, err := parsePage(apiKeyListName, req.Limit, req.Cursor)
+	limit, after, err := parsePageRequest(apiKeyListName, req.Limit, req.Cursor)
 	if err != nil {
 		return user.APIKeyPage{}, err
 	}
@@ -177,12 +177,12 @@ func (k *APIKeys) ListAPIKeys(ctx context.Context, req user.ListAPIKeysRequest) 
 	return page, nil
 }
 
-// readValidKeys returns a page of the unexpired keys that follow the given owner and name. With singleOwner, it stops at the end of
+// readValidKeys returns a page of the unexpired keys that follow owner and afterName. With singleOwner, it stops at the end of
 // that owner's keys.
-func (k *APIKeys) readValidKeys(ctx context.Context, db APIKeyTables, owner, name string, singleOwner bool, limit int) (user.APIKeyPage, error) {
+func (k *APIKeys) readValidKeys(ctx context.Context, db APIKeyTables, owner, afterName string, singleOwner bool, limit int) (user.APIKeyPage, error) {
 	page, now, firstOwner := user.APIKeyPage{Items: []user.APIKey{}}, k.now(), owner
 	for scanned := 0; scanned < maxKeysScanned; scanned += limit + 1 {
-		keys, err := db.APIKeys.ListAfter(ctx, owner, name, limit+1)
+		keys, err := db.APIKeys.ListAfter(ctx, owner, afterName, limit+1)
 		if err != nil {
 			return page, err
 		}
@@ -192,18 +192,18 @@ func (k *APIKeys) readValidKeys(ctx context.Context, db APIKeyTables, owner, nam
 				return page, nil
 			case key.isExpired(now):
 			case len(page.Items) == limit:
-				page.NextCursor = contract.EncodeCursor(apiKeyListName, owner+"/"+name)
+				page.NextCursor = contract.EncodeCursor(apiKeyListName, owner+"/"+afterName)
 				return page, nil
 			default:
-				page.Items = append(page.Items, key.info())
+				page.Items = append(page.Items, key.withoutDigest())
 			}
-			owner, name = key.Owner, key.Name
+			owner, afterName = key.Owner, key.Name
 		}
 		if len(keys) <= limit {
 			return page, nil
 		}
 	}
-	page.NextCursor = contract.EncodeCursor(apiKeyListName, owner+"/"+name)
+	page.NextCursor = contract.EncodeCursor(apiKeyListName, owner+"/"+afterName)
 	return page, nil
 }
 
@@ -225,7 +225,7 @@ func (k *APIKeys) RevokeAPIKey(ctx context.Context, req user.RevokeAPIKeyRequest
 	if err != nil {
 		return user.APIKey{}, err
 	}
-	return key.info(), nil
+	return key.withoutDigest(), nil
 }
 
 // Gone returns which of the requested API keys and accounts no longer exist. An expired key counts as gone.

@@ -36,11 +36,11 @@ type attemptLimiter struct {
 	now func() time.Time
 	// maxPerAccount is how many wrong passwords an account allows at once. 0 turns all limits off.
 	maxPerAccount int
-	expiries      *expiryStore
+	expiries      *attemptStateStore
 }
 
 func newAttemptLimiter(store Store[AttemptRows], s Settings, now func() time.Time) *attemptLimiter {
-	expiries := &expiryStore{now: now, local: Expiries{}}
+	expiries := &attemptStateStore{now: now, local: ExpiryTimes{}}
 	if s.HasReplicas {
 		expiries.shared = store
 	}
@@ -65,12 +65,12 @@ func (l *attemptLimiter) begin(ctx context.Context, account, client string) (pas
 	}
 	switch {
 	case a.isKnownClient:
-		a.limits = append(a.limits, attemptLimit{pairKey, Allowance{l.maxPerAccount, attemptRefillInterval}})
+		a.limits = append(a.limits, wrongPasswordLimit{pairKey, TokenBucket{l.maxPerAccount, attemptRefillInterval}})
 	case account != "":
-		a.limits = append(a.limits, attemptLimit{accountKey, Allowance{l.maxPerAccount, attemptRefillInterval}})
+		a.limits = append(a.limits, wrongPasswordLimit{accountKey, TokenBucket{l.maxPerAccount, attemptRefillInterval}})
 	}
 	if network != "" {
-		a.limits = append(a.limits, attemptLimit{clientKey, Allowance{l.maxPerAccount * clientLimitFactor, attemptRefillInterval / clientLimitFactor}})
+		a.limits = append(a.limits, wrongPasswordLimit{clientKey, TokenBucket{l.maxPerAccount * clientLimitFactor, attemptRefillInterval / clientLimitFactor}})
 	}
 	return a, a.checkLimits(expiries, l.now())
 }
@@ -85,8 +85,8 @@ func (l *attemptLimiter) reset(ctx context.Context, account, client string) {
 	knownKey, pairKey, accountKey := attemptKeys(account, client)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), attemptWriteTimeout)
 	defer cancel()
-	_ = l.expiries.update(ctx, nil, func(Expiries) (Expiries, error) { // update returns only this function's error
-		updates := Expiries{accountKey: l.now()}
+	_ = l.expiries.update(ctx, nil, func(ExpiryTimes) (ExpiryTimes, error) { // update returns only this function's error
+		updates := ExpiryTimes{accountKey: l.now()}
 		if client != "" {
 			updates[pairKey], updates[knownKey] = l.now(), l.now().Add(knownClientTTL)
 		}
@@ -94,19 +94,19 @@ func (l *attemptLimiter) reset(ctx context.Context, account, client string) {
 	})
 }
 
-// attemptLimit is one rate limit on wrong passwords. expiryStore keeps the limit's state under key.
-type attemptLimit struct {
+// wrongPasswordLimit is one rate limit on wrong passwords. attemptStateStore keeps the limit's state under key.
+type wrongPasswordLimit struct {
 	key string
-	Allowance
+	TokenBucket
 }
 
 // passwordAttempt is one check of a password, with the rate limits that apply to it. attemptLimiter.begin creates it, and finish
 // records its result.
 type passwordAttempt struct {
 	*attemptLimiter
-	limits []attemptLimit
-	// knownKey is the key under which expiryStore remembers that this client has signed in to this account. It is "" if the attempt
-	// lacks an account or a client.
+	limits []wrongPasswordLimit
+	// knownKey is the key under which attemptStateStore remembers that this client has signed in to this account. It is "" if the
+	// attempt lacks an account or a client.
 	knownKey string
 	// isKnownClient is true if the client has signed in to the account before.
 	isKnownClient bool
@@ -119,7 +119,7 @@ type passwordAttempt struct {
 // an account.
 func (a *passwordAttempt) addPasswordLimit(passwordHash string) {
 	if a.maxPerAccount > 0 && !a.isKnownClient && passwordHash != "" {
-		a.limits = append(a.limits, attemptLimit{attemptKey("password", passwordHash, ""), Allowance{a.maxPerAccount, attemptRefillInterval}})
+		a.limits = append(a.limits, wrongPasswordLimit{attemptKey("password", passwordHash, ""), TokenBucket{a.maxPerAccount, attemptRefillInterval}})
 	}
 }
 
@@ -138,8 +138,8 @@ func (a passwordAttempt) finish(ctx context.Context, succeeded bool) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), attemptWriteTimeout) // count a client that disconnects too
 	defer cancel()
-	return a.expiries.update(ctx, keys, func(expiries Expiries) (Expiries, error) {
-		now, updates := a.now(), Expiries{}
+	return a.expiries.update(ctx, keys, func(expiries ExpiryTimes) (ExpiryTimes, error) {
+		now, updates := a.now(), ExpiryTimes{}
 		if err := a.checkLimits(expiries, now); err != nil {
 			return nil, err
 		}
@@ -155,9 +155,9 @@ func (a passwordAttempt) finish(ctx context.Context, succeeded bool) error {
 }
 
 // checkLimits fails with Exhausted if one of the attempt's limits is used up.
-func (a passwordAttempt) checkLimits(expiries Expiries, now time.Time) error {
+func (a passwordAttempt) checkLimits(expiries ExpiryTimes, now time.Time) error {
 	for _, l := range a.limits {
-		if wait := l.Wait(expiries[l.key], now); wait > 0 {
+		if wait := l.TimeUntilAllowed(expiries[l.key], now); wait > 0 {
 			return status.New(status.Exhausted, "too_many_attempts", "there were too many wrong attempts").
 				With(status.DetailRetryAfter, strconv.Itoa(int(wait.Round(time.Millisecond)/time.Second)+1))
 		}
@@ -165,7 +165,7 @@ func (a passwordAttempt) checkLimits(expiries Expiries, now time.Time) error {
 	return nil
 }
 
-// attemptKeys returns the keys of three entries in expiryStore:
+// attemptKeys returns the keys of three entries in attemptStateStore:
 //   - knownKey records that this client has signed in to the account before.
 //   - pairKey limits the wrong passwords of this client at the account, if it has signed in before.
 //   - accountKey limits the wrong passwords of all other clients at the account.

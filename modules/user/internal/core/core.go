@@ -25,7 +25,7 @@ type Core struct {
 	*SigningKeys
 	*Revocations
 	// Addresses verifies email addresses and resets passwords for package links. OrderTotals handles the order module's events.
-	Addresses   *Addresses
+	Addresses   *AddressVerifier
 	OrderTotals *OrderTotals
 }
 
@@ -97,7 +97,7 @@ func New(stores Stores, publisher Publisher, s Settings, clock func() time.Time)
 		Roles:       &Roles{store: stores.Accounts, revocations: revocations, declared: s.Roles},
 		APIKeys:     &APIKeys{store: stores.APIKeys, revocations: revocations, now: now},
 		SigningKeys: &SigningKeys{store: stores.SigningKeys, now: now, leadTime: s.KeyLead, tokenTTL: s.TokenTTL},
-		Addresses:   &Addresses{store: stores.Accounts, passwords: passwords, publisher: publisher, now: now},
+		Addresses:   &AddressVerifier{store: stores.Accounts, passwords: passwords, publisher: publisher, now: now},
 		OrderTotals: &OrderTotals{store: stores.Orders},
 	}, nil
 }
@@ -115,8 +115,8 @@ func StatusError(err error) error {
 	}
 }
 
-// parsePage validates the limit and the cursor of a request for a page of the named list.
-func parsePage(list string, requestedLimit int, cursor string) (limit int, after string, err error) {
+// parsePageRequest validates the limit and the cursor of a request for a page of the named list.
+func parsePageRequest(list string, requestedLimit int, cursor string) (limit int, after string, err error) {
 	if limit, err = contract.PageLimit(requestedLimit); err != nil {
 		return 0, "", status.New(status.Invalid, "", "%v", err)
 	}

@@ -9,15 +9,15 @@ import (
 	"time"
 )
 
-// Expiries is the state of the limits on wrong passwords, as one time for each key. For a rate limit, the time is when its token
+// ExpiryTimes is the state of the limits on wrong passwords, as one time for each key. For a rate limit, the time is when its token
 // bucket is full again. For a client that has signed in, the time is when the module forgets that client. An entry whose time has
 // passed is the same as no entry.
-type Expiries map[string]time.Time
+type ExpiryTimes map[string]time.Time
 
 // AttemptRows are the operations on the table in which replicas share the state of the limits on wrong passwords.
 type AttemptRows interface {
 	// Expiries returns the entries that exist for the keys. It takes at most four keys.
-	Expiries(ctx context.Context, keys []string) (Expiries, error)
+	Expiries(ctx context.Context, keys []string) (ExpiryTimes, error)
 	PutExpiry(ctx context.Context, key string, until time.Time) error
 	// RemoveExpired removes a batch of the entries that expired before a time. A batch holds more entries than are added between two
 	// calls, so the cleanup keeps up.
@@ -31,21 +31,21 @@ const (
 	updatesPerCleanup = 100
 )
 
-// expiryStore holds the state of the limits on wrong passwords. Replicas share that state in the database. On SQLite the module has
-// only one instance, which keeps the state in memory. A replica also falls back to memory while writes to its database fail.
-type expiryStore struct {
+// attemptStateStore holds the state of the limits on wrong passwords. Replicas share that state in the database. On SQLite the module
+// has only one instance, which keeps the state in memory. A replica also falls back to memory while writes to its database fail.
+type attemptStateStore struct {
 	now func() time.Time
 	// shared is the database table that all replicas use. It is nil on SQLite, where the state stays in memory.
 	shared      Store[AttemptRows]
 	updateCount atomic.Uint64
 
 	mu    sync.Mutex
-	local Expiries
+	local ExpiryTimes
 }
 
 // read returns the entries for the keys.
-func (s *expiryStore) read(ctx context.Context, keys []string) (Expiries, error) {
-	var stored Expiries
+func (s *attemptStateStore) read(ctx context.Context, keys []string) (ExpiryTimes, error) {
+	var stored ExpiryTimes
 	if s.shared != nil {
 		err := s.shared.View(ctx, func(ctx context.Context, rows AttemptRows) (err error) {
 			stored, err = rows.Expiries(ctx, keys)
@@ -57,13 +57,13 @@ func (s *expiryStore) read(ctx context.Context, keys []string) (Expiries, error)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.mergeLocal(keys, stored), nil
+	return s.mergeWithMemory(keys, stored), nil
 }
 
 // update passes the entries for the keys to fn and stores the entries that fn returns, in one atomic step. fn may run several times.
 // If the database fails, update uses memory instead, so it returns only fn's error.
-func (s *expiryStore) update(ctx context.Context, keys []string, fn func(Expiries) (Expiries, error)) error {
-	var stored Expiries
+func (s *attemptStateStore) update(ctx context.Context, keys []string, fn func(ExpiryTimes) (ExpiryTimes, error)) error {
+	var stored ExpiryTimes
 	if s.shared != nil {
 		var fnErr error
 		err := s.shared.Update(ctx, func(ctx context.Context, rows AttemptRows) (err error) {
@@ -71,9 +71,9 @@ func (s *expiryStore) update(ctx context.Context, keys []string, fn func(Expirie
 				return err
 			}
 			s.mu.Lock()
-			expiries := s.mergeLocal(keys, stored)
+			expiries := s.mergeWithMemory(keys, stored)
 			s.mu.Unlock()
-			var updates Expiries
+			var updates ExpiryTimes
 			updates, fnErr = fn(expiries)
 			for _, key := range slices.Sorted(maps.Keys(updates)) { // replicas would deadlock if they locked rows in different orders
 				if err := rows.PutExpiry(ctx, key, updates[key]); err != nil {
@@ -89,17 +89,17 @@ func (s *expiryStore) update(ctx context.Context, keys []string, fn func(Expirie
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	updates, err := fn(s.mergeLocal(keys, stored))
+	updates, err := fn(s.mergeWithMemory(keys, stored))
 	if len(s.local) >= maxLocalExpiries {
-		s.evictLocal()
+		s.evictFromMemory()
 	}
 	maps.Copy(s.local, updates)
 	return err
 }
 
-// mergeLocal returns for each key the later of its time in the database and its time in memory. The caller holds mu.
-func (s *expiryStore) mergeLocal(keys []string, stored Expiries) Expiries {
-	expiries := make(Expiries, len(keys))
+// mergeWithMemory returns for each key the later of its time in the database and its time in memory. The caller holds mu.
+func (s *attemptStateStore) mergeWithMemory(keys []string, stored ExpiryTimes) ExpiryTimes {
+	expiries := make(ExpiryTimes, len(keys))
 	for _, key := range keys {
 		expiries[key] = later(s.local[key], stored[key])
 	}
@@ -108,15 +108,15 @@ func (s *expiryStore) mergeLocal(keys []string, stored Expiries) Expiries {
 
 // removeExpired removes expired entries from the database. It does so only once in updatesPerCleanup calls. It ignores errors, because
 // the next cleanup removes what is left.
-func (s *expiryStore) removeExpired(ctx context.Context) {
+func (s *attemptStateStore) removeExpired(ctx context.Context) {
 	if s.updateCount.Add(1)%updatesPerCleanup == 1 {
 		_ = s.shared.Update(ctx, func(ctx context.Context, rows AttemptRows) error { return rows.RemoveExpired(ctx, s.now()) })
 	}
 }
 
-// evictLocal removes the expired entries from memory, and then arbitrary ones until a tenth of the capacity is free. The caller holds
-// mu.
-func (s *expiryStore) evictLocal() {
+// evictFromMemory removes the expired entries from memory, and then arbitrary ones until a tenth of the capacity is free. The caller
+// holds mu.
+func (s *attemptStateStore) evictFromMemory() {
 	now := s.now()
 	maps.DeleteFunc(s.local, func(_ string, until time.Time) bool { return !until.After(now) })
 	maps.DeleteFunc(s.local, func(string, time.Time) bool { return len(s.local) > maxLocalExpiries*9/10 })

@@ -24,12 +24,12 @@ func (h *hasher) Matches(ctx context.Context, password, phc string) (bool, error
 }
 
 func (h *hasher) RunLimited(ctx context.Context, work func(), about ...string) error {
-	return h.runLimited(ctx, work, requester{names: about})
+	return h.runWithConcurrencyLimit(ctx, work, requester{names: about})
 }
 
 // RunLimitedAsKnownClient is RunLimited for a client that has signed in before.
 func (h *hasher) RunLimitedAsKnownClient(ctx context.Context, work func(), about ...string) error {
-	return h.runLimited(ctx, work, requester{names: about, isKnownClient: true})
+	return h.runWithConcurrencyLimit(ctx, work, requester{names: about, isKnownClient: true})
 }
 
 // DummyHash returns the hash that is compared for unknown accounts.

@@ -58,23 +58,23 @@ func newHasher(concurrency int, memory uint32, now func() time.Time) (*hasher, e
 }
 
 // hash returns the password's hash in the PHC string format. It waits while too many hashes run.
-func (h *hasher) hash(ctx context.Context, password string, requester requester) (phc string, err error) {
-	err = h.runLimited(ctx, func() {
+func (h *hasher) hash(ctx context.Context, password string, requester requester) (encodedHash string, err error) {
+	err = h.runWithConcurrencyLimit(ctx, func() {
 		salt := randomBytes(saltLength)
-		phc = h.encode(salt, argon2.IDKey([]byte(password), salt, hashPasses, h.memory, hashThreads, hashLength))
+		encodedHash = h.encode(salt, argon2.IDKey([]byte(password), salt, hashPasses, h.memory, hashThreads, hashLength))
 	}, requester)
-	return phc, err
+	return encodedHash, err
 }
 
-// matches reports whether the password has the hash phc. For an account that does not exist, phc is empty: the call then takes as long
-// as any other, and returns false.
-func (h *hasher) matches(ctx context.Context, password, phc string, requester requester) (ok bool, err error) {
-	waitErr := h.runLimited(ctx, func() { ok, err = comparePassword(password, cmp.Or(phc, h.dummyHash)) }, requester)
-	return ok && phc != "", errors.Join(waitErr, err)
+// matches reports whether the password has the hash storedHash. For an account that does not exist, storedHash is empty: the call then
+// takes as long as any other, and returns false.
+func (h *hasher) matches(ctx context.Context, password, storedHash string, requester requester) (isMatch bool, err error) {
+	waitErr := h.runWithConcurrencyLimit(ctx, func() { isMatch, err = comparePassword(password, cmp.Or(storedHash, h.dummyHash)) }, requester)
+	return isMatch && storedHash != "", errors.Join(waitErr, err)
 }
 
-// runLimited runs work, but first waits while the maximum number of hashes is running.
-func (h *hasher) runLimited(ctx context.Context, work func(), requester requester) error {
+// runWithConcurrencyLimit runs work, but first waits while the maximum number of hashes is running.
+func (h *hasher) runWithConcurrencyLimit(ctx context.Context, work func(), requester requester) error {
 	if err := h.semaphore.acquire(ctx, requester); err != nil {
 		return err
 	}
@@ -85,18 +85,18 @@ func (h *hasher) runLimited(ctx context.Context, work func(), requester requeste
 
 // encode formats a salt and an argon2id digest as a PHC string, the standard text form of a password hash. The string includes the
 // hasher's parameters.
-func (h *hasher) encode(salt, sum []byte) string {
+func (h *hasher) encode(salt, digest []byte) string {
 	return fmt.Sprintf("$argon2id$v=%d$m=%d,t=%d,p=%d$%s$%s", argon2.Version, h.memory, hashPasses, hashThreads,
-		base64.RawStdEncoding.EncodeToString(salt), base64.RawStdEncoding.EncodeToString(sum))
+		base64.RawStdEncoding.EncodeToString(salt), base64.RawStdEncoding.EncodeToString(digest))
 }
 
 // comparePassword checks a password against a hash. It reads the parameters from the hash, so that old hashes still work after the
 // cost is raised.
-func comparePassword(password, phc string) (bool, error) {
+func comparePassword(password, storedHash string) (bool, error) {
 	var version int
 	var memory, passes uint32
 	var threads uint8
-	parts := strings.Split(phc, "$")
+	parts := strings.Split(storedHash, "$")
 	if len(parts) != 6 || parts[1] != "argon2id" {
 		return false, errors.New("a stored password hash is not an argon2id hash")
 	}

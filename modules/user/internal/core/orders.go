@@ -20,16 +20,16 @@ type Order struct {
 	Total      int64
 }
 
-// contribution returns what the order adds to its owner's order count and total. A cancelled order adds nothing.
-func (o Order) contribution() Sum {
+// contributionToTotals returns what the order adds to its owner's order count and total. A cancelled order adds nothing.
+func (o Order) contributionToTotals() CurrencyTotal {
 	if o.Version == 0 || o.Status == order.Cancelled {
-		return Sum{}
+		return CurrencyTotal{}
 	}
-	return Sum{Currency: o.Currency, Orders: 1, Low: uint64(o.Total)}
+	return CurrencyTotal{Currency: o.Currency, Orders: 1, Low: uint64(o.Total)}
 }
 
-// OrderRows are the operations on the user module's copies of orders, and on each account's order counts and totals (its Sums). The
-// type orderRows of package store implements them.
+// OrderRows are the operations on the user module's copies of orders, and on each account's order counts and totals (its
+// CurrencyTotals). The type orderRows of package store implements them.
 type OrderRows interface {
 	// InsertIfNew inserts an order unless it exists, and reports whether it did.
 	InsertIfNew(ctx context.Context, o Order) (bool, error)
@@ -41,7 +41,7 @@ type OrderRows interface {
 	// AdjustSums replaces the amount before with the amount after in an account's order totals, but it writes nothing itself. It only
 	// collects the change in memory. At the end of the transaction, applyAdjustments in package store writes the collected changes,
 	// once for each account. If the account does not exist then, applyAdjustments removes the account's orders instead.
-	AdjustSums(ctx context.Context, userID string, before, after Sum) error
+	AdjustSums(ctx context.Context, userID string, before, after CurrencyTotal) error
 }
 
 // OrderTotals maintains the order count and the totals of each account from the order module's events.
@@ -58,7 +58,7 @@ func (t *OrderTotals) OrderChanged(ctx context.Context, o order.Order) error {
 		case err != nil:
 			return err
 		case isNew:
-			return rows.AdjustSums(ctx, o.UserID, Sum{}, after.contribution())
+			return rows.AdjustSums(ctx, o.UserID, CurrencyTotal{}, after.contributionToTotals())
 		}
 		before, err := rows.ByID(ctx, o.UserID, o.ID)
 		if err != nil || o.Version <= before.Version {
@@ -67,7 +67,7 @@ func (t *OrderTotals) OrderChanged(ctx context.Context, o order.Order) error {
 		if err := rows.Save(ctx, after); err != nil {
 			return err
 		}
-		return rows.AdjustSums(ctx, o.UserID, before.contribution(), after.contribution())
+		return rows.AdjustSums(ctx, o.UserID, before.contributionToTotals(), after.contributionToTotals())
 	})
 }
 
@@ -121,34 +121,34 @@ func removeOrders(ctx context.Context, rows OrderRows, orders []Order) error {
 		if err := rows.Remove(ctx, o.UserID, o.ID); err != nil {
 			return err
 		}
-		if err := rows.AdjustSums(ctx, o.UserID, before.contribution(), Sum{}); err != nil {
+		if err := rows.AdjustSums(ctx, o.UserID, before.contributionToTotals(), CurrencyTotal{}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// Sum is the count and the total of some orders in one currency. The total has 128 bits, High times 2^64 plus Low: two orders can
-// already overflow an int64, and subtracting a cancelled order must leave the exact remainder.
-type Sum struct {
+// CurrencyTotal is the count and the total of some orders in one currency. The total has 128 bits, High times 2^64 plus Low: two
+// orders can already overflow an int64, and subtracting a cancelled order must leave the exact remainder.
+type CurrencyTotal struct {
 	Currency  string
 	Orders    int64
 	Low, High uint64
 }
 
 // cappedTotal returns the total, or math.MaxInt64 if the total is larger.
-func (s Sum) cappedTotal() int64 {
+func (s CurrencyTotal) cappedTotal() int64 {
 	if s.High > 0 || s.Low > math.MaxInt64 {
 		return math.MaxInt64
 	}
 	return int64(s.Low)
 }
 
-// Sums has one Sum for each currency in which a user has orders.
-type Sums []Sum
+// CurrencyTotals has one CurrencyTotal for each currency in which a user has orders.
+type CurrencyTotals []CurrencyTotal
 
-// Replace updates the totals for an order that has changed: it subtracts before and adds after. Either may be the zero Sum.
-func (s *Sums) Replace(before, after Sum) {
+// Replace updates the totals for an order that has changed: it subtracts before and adds after. Either may be the zero CurrencyTotal.
+func (s *CurrencyTotals) Replace(before, after CurrencyTotal) {
 	if before == after {
 		return
 	}
@@ -160,7 +160,7 @@ func (s *Sums) Replace(before, after Sum) {
 	}
 }
 
-func (s *Sums) add(addend Sum) {
+func (s *CurrencyTotals) add(addend CurrencyTotal) {
 	i := s.indexOf(addend.Currency)
 	if i < 0 {
 		*s = append(*s, addend)
@@ -174,7 +174,7 @@ func (s *Sums) add(addend Sum) {
 }
 
 // subtract takes orders out of the count and the total of their currency. It drops a currency that has no orders left.
-func (s *Sums) subtract(subtrahend Sum) {
+func (s *CurrencyTotals) subtract(subtrahend CurrencyTotal) {
 	i := s.indexOf(subtrahend.Currency)
 	if i < 0 {
 		return
@@ -190,6 +190,6 @@ func (s *Sums) subtract(subtrahend Sum) {
 }
 
 // indexOf returns the index of a currency, or -1. A user has few currencies, so a linear search is enough.
-func (s *Sums) indexOf(currency string) int {
-	return slices.IndexFunc(*s, func(sum Sum) bool { return sum.Currency == currency })
+func (s *CurrencyTotals) indexOf(currency string) int {
+	return slices.IndexFunc(*s, func(sum CurrencyTotal) bool { return sum.Currency == currency })
 }

@@ -30,7 +30,7 @@ func (p *Passwords) ChangePassword(ctx context.Context, req user.ChangePasswordR
 	if err != nil {
 		return user.Session{}, err
 	}
-	var grant tokenGrant
+	var grant unsignedToken
 	err = p.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
 		account, err := db.Accounts.ByID(ctx, req.ID)
 		if err != nil {
@@ -42,7 +42,7 @@ func (p *Passwords) ChangePassword(ctx context.Context, req user.ChangePasswordR
 		if err := p.replacePassword(ctx, db, account, hash, ""); err != nil {
 			return err
 		}
-		if grant, err = p.sessions.newGrant(ctx, db, account.ID); err != nil {
+		if grant, err = p.sessions.prepareAccessToken(ctx, db, account.ID); err != nil {
 			return err
 		}
 		return p.sessions.openSession(ctx, db, &grant, req.Client)
@@ -87,7 +87,7 @@ func (p *Passwords) setPassword(ctx context.Context, req user.SetPasswordRequest
 	if err != nil {
 		return user.User{}, StatusError(err)
 	}
-	p.ResetAttempts(ctx, account.Email, "")
+	p.ResetWrongPasswordLimit(ctx, account.Email, "")
 	return account.Profile(), nil
 }
 
@@ -99,15 +99,15 @@ func (p *Passwords) HashNewPassword(ctx context.Context, id, password string) (s
 	return p.hasher.hash(ctx, password, requester{names: []string{"id " + id}})
 }
 
-// ResetAttempts lets a client sign in, however many wrong passwords were tried for the address. Call it after the commit of a password
-// that was set without the old one. client may be empty.
-func (p *Passwords) ResetAttempts(ctx context.Context, email, client string) {
+// ResetWrongPasswordLimit lets a client sign in, however many wrong passwords were tried for the address. Call it after the commit of
+// a password that was set without the old one. client may be empty.
+func (p *Passwords) ResetWrongPasswordLimit(ctx context.Context, email, client string) {
 	p.attempts.reset(ctx, EmailKey(email), normalizeIP(client))
 }
 
-// replacePassword saves an account with a new hash, and ends all its sessions except the one with the ID keep, which may be empty. The
-// caller has read the account in the same transaction. API keys stay valid, because only an operator can have created them.
-func (p *Passwords) replacePassword(ctx context.Context, db AccountTables, account Account, hash, keep string) error {
+// replacePassword saves an account with a new hash, and ends all its sessions except the one with the ID keepSessionID, which may be
+// empty. The caller has read the account in the same transaction. API keys stay valid, because only an operator can have created them.
+func (p *Passwords) replacePassword(ctx context.Context, db AccountTables, account Account, hash, keepSessionID string) error {
 	account.PasswordHash = hash
 	if err := db.Accounts.Save(ctx, account); err != nil {
 		return err
@@ -115,7 +115,7 @@ func (p *Passwords) replacePassword(ctx context.Context, db AccountTables, accou
 	if err := p.mails.PasswordChanged(ctx, account); err != nil {
 		return err
 	}
-	return p.sessions.endAllSessions(ctx, db, account.ID, keep)
+	return p.sessions.endAllSessions(ctx, db, account.ID, keepSessionID)
 }
 
 // HasherUsage returns how many hashes are running or waiting, and how many may run at once.

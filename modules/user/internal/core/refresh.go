@@ -35,7 +35,7 @@ func (s *Sessions) Refresh(ctx context.Context, req user.RefreshRequest) (user.S
 		return user.Session{}, errInvalidRefreshToken
 	}
 	var (
-		grant   tokenGrant
+		grant   unsignedToken
 		session Session
 		reused  bool
 	)
@@ -54,7 +54,7 @@ func (s *Sessions) Refresh(ctx context.Context, req user.RefreshRequest) (user.S
 			if err := loadSession(ctx, db); err != nil {
 				return err
 			}
-			if grant, err = s.newGrant(ctx, db, session.UserID); err != nil {
+			if grant, err = s.prepareAccessToken(ctx, db, session.UserID); err != nil {
 				return err
 			}
 			next, ok := s.rotateRefreshToken(&session, token, grant.issuedAt, req.Client)
@@ -85,7 +85,7 @@ func (s *Sessions) rotateRefreshToken(session *Session, token refreshToken, now 
 		session.Salt = randomBytes(secretSize)
 		next := token.next(session.Salt)
 		session.Secret = hashSecret(next.secret)
-		s.recordUse(session, now, client)
+		s.markSessionUsed(session, now, client)
 		return next, true
 	}
 	next := token.next(session.Salt)

@@ -111,7 +111,7 @@ func (f *fairSemaphore) release() {
 	}
 	next, lowest := 0, math.Inf(1)
 	for i, w := range f.waiters {
-		if score := f.score(w.requester); score < lowest {
+		if score := f.recentUseScore(w.requester); score < lowest {
 			next, lowest = i, score
 		}
 	}
@@ -125,10 +125,10 @@ func (f *fairSemaphore) release() {
 // Among equal scores, it rejects the latest request. It returns false if no waiting request has a higher score than requester. The
 // caller holds mu.
 func (f *fairSemaphore) evictWaiter(requester requester) bool {
-	ownScore := f.score(requester)
+	ownScore := f.recentUseScore(requester)
 	last, highest := -1, ownScore
 	for i, w := range f.waiters {
-		if score := f.score(w.requester); score > ownScore && score >= highest {
+		if score := f.recentUseScore(w.requester); score > ownScore && score >= highest {
 			last, highest = i, score
 		}
 	}
@@ -140,9 +140,9 @@ func (f *fairSemaphore) evictWaiter(requester requester) bool {
 	return true
 }
 
-// score ranks a requester by the number of its recent requests: the lower the score, the sooner it is served. A client that has signed
-// in to the account before scores below all others. The caller holds mu.
-func (f *fairSemaphore) score(requester requester) (sum float64) {
+// recentUseScore ranks a requester by the number of its recent requests: the lower the score, the sooner it is served. A client that
+// has signed in to the account before scores below all others. The caller holds mu.
+func (f *fairSemaphore) recentUseScore(requester requester) (sum float64) {
 	now := f.now()
 	for _, name := range requester.names {
 		sum += f.recentUse[name].valueAt(now)

@@ -189,9 +189,9 @@ func (s *Sessions) endSession(ctx context.Context, db AccountTables, session Ses
 }
 
 // endAllSessions removes the sessions of an account and revokes all its tokens, also those without a session. It spares the session
-// with the ID keep, if the account has one.
-func (s *Sessions) endAllSessions(ctx context.Context, db AccountTables, userID, keep string) error {
-	kept, err := readOwnSession(ctx, db.Sessions, userID, keep)
+// with the ID keepSessionID, if the account has one.
+func (s *Sessions) endAllSessions(ctx context.Context, db AccountTables, userID, keepSessionID string) error {
+	kept, err := readOwnSession(ctx, db.Sessions, userID, keepSessionID)
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return err
 	}
@@ -201,8 +201,8 @@ func (s *Sessions) endAllSessions(ctx context.Context, db AccountTables, userID,
 	return s.revocations.revoke(ctx, db.Revocations, user.Revocation{User: userID, Except: kept.ID})
 }
 
-// recordUse records a sign-in or a refresh, which restarts the session's idle time.
-func (s *Sessions) recordUse(session *Session, now time.Time, client string) {
+// markSessionUsed records a sign-in or a refresh, which restarts the session's idle time.
+func (s *Sessions) markSessionUsed(session *Session, now time.Time, client string) {
 	session.UsedAt, session.Client = now, normalizeIP(client)
 	session.ExpiresAt = s.configuredExpiry(*session)
 }

@@ -15,7 +15,7 @@ import (
 func (s *Sessions) Login(ctx context.Context, req user.LoginRequest) (session user.Session, err error) {
 	account, err := s.auth.verify(ctx, req)
 	if err == nil {
-		err = s.checkAddress(ctx, account, req.Email)
+		err = s.confirmAndCheckEmail(ctx, account, req.Email)
 	}
 	if err == nil {
 		session, err = s.signIn(ctx, account.ID, req.Client, account.checkPasswordUnchanged)
@@ -26,9 +26,9 @@ func (s *Sessions) Login(ctx context.Context, req user.LoginRequest) (session us
 	return session, err
 }
 
-// checkAddress runs after a correct password. It confirms the address, because the user has now entered it together with the password.
-// It then rejects an unverified address if the settings require verification.
-func (s *Sessions) checkAddress(ctx context.Context, account Account, typedEmail string) error {
+// confirmAndCheckEmail runs after a correct password. It confirms the address, because the user has now entered it together with the
+// password. It then rejects an unverified address if the settings require verification.
+func (s *Sessions) confirmAndCheckEmail(ctx context.Context, account Account, typedEmail string) error {
 	// Comparing the lengths excludes an address that matches only by Unicode case folding, such as one with the Kelvin sign for k.
 	if account.EmailUnconfirmed && len(typedEmail) == len(account.Email) {
 		err := s.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
@@ -59,15 +59,15 @@ func (s *Sessions) IssueSession(ctx context.Context, req user.IssueSessionReques
 	return session, StatusError(err)
 }
 
-// signIn opens a session if check accepts the account. On a full disk, the user gets an access token without a session, so that users
-// can still read and admins can still free space.
-func (s *Sessions) signIn(ctx context.Context, userID, client string, check func(Account) error) (user.Session, error) {
-	var grant tokenGrant
+// signIn opens a session if checkAccount accepts the account. On a full disk, the user gets an access token without a session, so that
+// users can still read and admins can still free space.
+func (s *Sessions) signIn(ctx context.Context, userID, client string, checkAccount func(Account) error) (user.Session, error) {
+	var grant unsignedToken
 	read := func(ctx context.Context, db AccountTables) (err error) {
-		if grant, err = s.newGrant(ctx, db, userID); err != nil {
+		if grant, err = s.prepareAccessToken(ctx, db, userID); err != nil {
 			return err
 		}
-		return check(grant.account)
+		return checkAccount(grant.account)
 	}
 	err := s.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
 		if err := read(ctx, db); err != nil {
@@ -84,11 +84,11 @@ func (s *Sessions) signIn(ctx context.Context, userID, client string, check func
 	return grant.sign()
 }
 
-// newGrant reads everything that is needed to sign an access token for the account.
+// prepareAccessToken reads everything that is needed to sign an access token for the account.
 //
 // It reads the last revocation first and the account second, which matters outside of a transaction. If the account changes between
 // the two reads, that change's revocation is newer than the token, and so applies to it.
-func (s *Sessions) newGrant(ctx context.Context, db AccountTables, userID string) (grant tokenGrant, err error) {
+func (s *Sessions) prepareAccessToken(ctx context.Context, db AccountTables, userID string) (grant unsignedToken, err error) {
 	if grant.key, err = currentSigningKey(ctx, db.SigningKeys); err != nil {
 		return grant, err
 	}
@@ -102,7 +102,7 @@ func (s *Sessions) newGrant(ctx context.Context, db AccountTables, userID string
 }
 
 // openSession stores a new session. It writes the session's ID and refresh token into grant, from which the reply is built.
-func (s *Sessions) openSession(ctx context.Context, db AccountTables, grant *tokenGrant, client string) error {
+func (s *Sessions) openSession(ctx context.Context, db AccountTables, grant *unsignedToken, client string) error {
 	if err := s.pruneSessions(ctx, db, grant.account.ID, grant.issuedAt); err != nil {
 		return err
 	}
@@ -112,7 +112,7 @@ func (s *Sessions) openSession(ctx context.Context, db AccountTables, grant *tok
 		ID: id.String(), CreatedAt: grant.issuedAt, UserID: grant.account.ID,
 		Family: hashSecret(token.family), Secret: hashSecret(token.secret), Salt: randomBytes(secretSize),
 	}
-	s.recordUse(&session, grant.issuedAt, client)
+	s.markSessionUsed(&session, grant.issuedAt, client)
 	return s.saveSession(ctx, db, grant, session, token)
 }
 
@@ -137,7 +137,7 @@ func (s *Sessions) pruneSessions(ctx context.Context, db AccountTables, userID s
 
 // saveSession stores a session, and writes its ID and refresh token into grant, from which the reply is built. If the access token
 // would outlive the session, saveSession shortens the token's lifetime.
-func (s *Sessions) saveSession(ctx context.Context, db AccountTables, grant *tokenGrant, session Session, token refreshToken) error {
+func (s *Sessions) saveSession(ctx context.Context, db AccountTables, grant *unsignedToken, session Session, token refreshToken) error {
 	grant.sessionID, grant.refreshToken, grant.expiresAt = session.ID, token.encode(), earlier(grant.expiresAt, s.expiry(session))
 	session.TokenUntil = later(session.TokenUntil, grant.expiresAt)
 	return db.Sessions.Put(ctx, session)

@@ -19,8 +19,8 @@ type accessClaims struct {
 	Revocation int64 `json:"rev"`
 }
 
-// tokenGrant holds the contents of an access token, as a transaction has read them. The token is signed after the commit.
-type tokenGrant struct {
+// unsignedToken holds the contents of an access token, as a transaction has read them. The token is signed after the commit.
+type unsignedToken struct {
 	key                 *SigningKey
 	account             Account
 	revocationSeq       int64
@@ -30,7 +30,7 @@ type tokenGrant struct {
 }
 
 // sign signs the access token and returns the reply to the client.
-func (g tokenGrant) sign() (user.Session, error) {
+func (g unsignedToken) sign() (user.Session, error) {
 	token := jwt.NewWithClaims(jwt.SigningMethodEdDSA, accessClaims{
 		RegisteredClaims: jwt.RegisteredClaims{
 			Issuer: user.Issuer, Audience: jwt.ClaimStrings{user.Audience}, Subject: g.account.ID, ID: newID().String(),

@@ -8,5 +8,5 @@ import (
 // Step lets a test drive a worker that was not started.
 func (w *Worker) Step(ctx context.Context) (time.Duration, error) {
 	w.queue.hasWorker.Store(true)
-	return w.step(ctx)
+	return w.sendNextMail(ctx)
 }

@@ -12,42 +12,42 @@ import (
 	"holon/modules/user/internal/links/db"
 )
 
-// limit is one rate limit on mails. Its state is stored in the database under its name, so all replicas share it.
-type limit struct {
+// mailRateLimit is one rate limit on mails. Its state is stored in the database under its name, so all replicas share it.
+type mailRateLimit struct {
 	name string
-	core.Allowance
+	core.TokenBucket
 }
 
-// requestLimit returns the rate limit on requests for a link to one email address. Mails that a change of an account causes do not
+// linkRequestLimit returns the rate limit on requests for a link to one email address. Mails that a change of an account causes do not
 // count against it. If they did, the limit would reveal that the address has an account.
-func requestLimit(kind user.MailKind, address string) limit {
-	return limit{"request " + string(kind) + " " + core.EmailKey(address), core.Allowance{Burst: 3, Interval: 20 * time.Minute}}
+func linkRequestLimit(kind user.MailKind, address string) mailRateLimit {
+	return mailRateLimit{"request " + string(kind) + " " + core.EmailKey(address), core.TokenBucket{Burst: 3, Interval: 20 * time.Minute}}
 }
 
-// changeLimit limits the mails that changes of accounts cause. subject is an address or the ID of an account.
-func changeLimit(kind user.MailKind, subject string) limit {
-	return limit{"change " + string(kind) + " " + core.EmailKey(subject), core.Allowance{Burst: 5, Interval: 20 * time.Minute}}
+// accountChangeMailLimit limits the mails that changes of accounts cause. subject is an address or the ID of an account.
+func accountChangeMailLimit(kind user.MailKind, subject string) mailRateLimit {
+	return mailRateLimit{"change " + string(kind) + " " + core.EmailKey(subject), core.TokenBucket{Burst: 5, Interval: 20 * time.Minute}}
 }
 
-// clientLimits returns the rate limit on the mails that one IP address may cause, whoever receives them. It returns no limit for an IP
-// address that may belong to a proxy.
-func clientLimits(client string) []limit {
+// perClientMailLimits returns the rate limit on the mails that one IP address may cause, whoever receives them. It returns no limit
+// for an IP address that may belong to a proxy.
+func perClientMailLimits(client string) []mailRateLimit {
 	if client = core.ClientKey(client); client == "" {
 		return nil
 	}
-	return []limit{{"client " + client, core.Allowance{Burst: 30, Interval: 2 * time.Minute}}}
+	return []mailRateLimit{{"client " + client, core.TokenBucket{Burst: 30, Interval: 2 * time.Minute}}}
 }
 
 // consumeLimits counts one mail against all limits. If any limit is used up, it counts nothing and returns how long to wait.
-func consumeLimits(ctx context.Context, q *db.Queries, now time.Time, limits []limit) (wait time.Duration, err error) {
+func consumeLimits(ctx context.Context, q *db.Queries, now time.Time, limits []mailRateLimit) (wait time.Duration, err error) {
 	rows := make([]db.PutFullAtParams, len(limits))
 	for i, l := range limits {
-		key := digest(l.name)
+		key := sha256Digest(l.name)
 		fullAt, err := q.FullAt(ctx, key)
 		if err != nil && !errors.Is(err, sql.ErrNoRows) {
 			return 0, err
 		}
-		wait = max(wait, l.Wait(time.UnixMicro(fullAt), now))
+		wait = max(wait, l.TimeUntilAllowed(time.UnixMicro(fullAt), now))
 		rows[i] = db.PutFullAtParams{Digest: key, FullAt: l.Take(time.UnixMicro(fullAt), now).UnixMicro()}
 	}
 	if wait > 0 {
@@ -61,7 +61,7 @@ func consumeLimits(ctx context.Context, q *db.Queries, now time.Time, limits []l
 	return 0, nil
 }
 
-func digest(text string) []byte {
+func sha256Digest(text string) []byte {
 	sum := sha256.Sum256([]byte(text))
 	return sum[:]
 }

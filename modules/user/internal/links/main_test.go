@@ -83,7 +83,7 @@ func (w *testEnv) replica(s links.Settings, server *storage.Server) *replica {
 	r.core, err = core.New(r.store, w, core.Settings{TokenTTL: time.Hour, MaxConcurrentHashes: 4, MaxWrongAttempts: 2, MailQueue: queue}, w.now)
 	require.NoError(t, err)
 	r.Service = links.NewService(queue, r.core.Addresses, r.core.Passwords)
-	r.worker = links.NewWorker(queue, r.core.Addresses, links.Texts{ResetPage: "https://shop.test/r", VerifyPage: "https://shop.test/#/v"}, w)
+	r.worker = links.NewWorker(queue, r.core.Addresses, links.MailComposer{ResetPage: "https://shop.test/r", VerifyPage: "https://shop.test/#/v"}, w)
 	require.NoError(t, db.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
 	require.NoError(t, r.core.EnsureKeys(t.Context()))

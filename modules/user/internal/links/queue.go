@@ -53,7 +53,7 @@ func (q *Queue) Registered(ctx context.Context, a core.Account, client string) e
 	if !q.settings.Verify {
 		return nil
 	}
-	return q.addForChange(ctx, user.MailVerification, a.ID, a.Email, clientLimits(client)...)
+	return q.enqueueOrDropMail(ctx, user.MailVerification, a.ID, a.Email, perClientMailLimits(client)...)
 }
 
 // EmailChanged invalidates the account's links. Depending on the settings, it queues a notice to the former address and a verification
@@ -62,10 +62,10 @@ func (q *Queue) EmailChanged(ctx context.Context, a core.Account, former string)
 	if err := q.invalidateLinks(ctx, a.ID); err != nil {
 		return err
 	}
-	if err := q.addNotice(ctx, user.MailEmailChanged, a.ID, former); err != nil || !q.settings.Verify {
+	if err := q.enqueueNotice(ctx, user.MailEmailChanged, a.ID, former); err != nil || !q.settings.Verify {
 		return err
 	}
-	return q.addForChange(ctx, user.MailVerification, a.ID, a.Email, changeLimit(user.MailVerification, a.ID))
+	return q.enqueueOrDropMail(ctx, user.MailVerification, a.ID, a.Email, accountChangeMailLimit(user.MailVerification, a.ID))
 }
 
 // PasswordChanged invalidates the account's links and queues a notice to its owner.
@@ -73,7 +73,7 @@ func (q *Queue) PasswordChanged(ctx context.Context, a core.Account) error {
 	if err := q.invalidateLinks(ctx, a.ID); err != nil {
 		return err
 	}
-	return q.addNotice(ctx, user.MailPasswordChanged, a.ID, a.Email)
+	return q.enqueueNotice(ctx, user.MailPasswordChanged, a.ID, a.Email)
 }
 
 // Removed is called for a deleted account. It removes the account's reset and verification links, and its queued mails.
@@ -101,25 +101,25 @@ func (q *Queue) invalidateLinks(ctx context.Context, id string) error {
 	return tx.RemoveOtherMails(ctx, db.RemoveOtherMailsParams{AccountID: id, Kind: string(user.MailReset)})
 }
 
-func (q *Queue) addNotice(ctx context.Context, kind user.MailKind, id, address string) error {
+func (q *Queue) enqueueNotice(ctx context.Context, kind user.MailKind, id, address string) error {
 	if !q.settings.Notify {
 		return nil
 	}
-	return q.addForChange(ctx, kind, id, address)
+	return q.enqueueOrDropMail(ctx, kind, id, address)
 }
 
-// addForChange queues a mail that a change of an account has caused. If a limit is used up, the mail is dropped and the change still
-// succeeds.
-func (q *Queue) addForChange(ctx context.Context, kind user.MailKind, id, address string, limits ...limit) error {
-	wait, err := q.add(ctx, kind, id, address, append(limits, changeLimit(kind, address))...)
+// enqueueOrDropMail queues a mail that a change of an account has caused. If a limit is used up, the mail is dropped and the change
+// still succeeds.
+func (q *Queue) enqueueOrDropMail(ctx context.Context, kind user.MailKind, id, address string, limits ...mailRateLimit) error {
+	wait, err := q.enqueueMail(ctx, kind, id, address, append(limits, accountChangeMailLimit(kind, address))...)
 	if err != nil || wait == 0 {
 		return err
 	}
 	return storage.AfterCommit(ctx, func() { q.metrics.count(kind, outcomeLimited) })
 }
 
-// add queues a mail in the transaction of ctx. If a limit is used up, it queues nothing and returns how long to wait.
-func (q *Queue) add(ctx context.Context, kind user.MailKind, id, address string, limits ...limit) (wait time.Duration, err error) {
+// enqueueMail queues a mail in the transaction of ctx. If a limit is used up, it queues nothing and returns how long to wait.
+func (q *Queue) enqueueMail(ctx context.Context, kind user.MailKind, id, address string, limits ...mailRateLimit) (wait time.Duration, err error) {
 	tx, err := q.queries.Within(ctx)
 	if err != nil {
 		return 0, err
@@ -137,8 +137,8 @@ func (q *Queue) add(ctx context.Context, kind user.MailKind, id, address string,
 	return 0, storage.AfterCommit(ctx, q.added.Send)
 }
 
-// readState counts the queue's rows, and updates the metrics with the result.
-func (q *Queue) readState(ctx context.Context) (s db.QueueStateRow, err error) {
+// readQueueCounts counts the queue's rows, and updates the metrics with the result.
+func (q *Queue) readQueueCounts(ctx context.Context) (s db.QueueStateRow, err error) {
 	err = q.queries.Read(ctx, func(ctx context.Context, rows *db.Queries) (err error) {
 		s, err = rows.QueueState(ctx)
 		return err

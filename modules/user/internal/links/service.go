@@ -22,13 +22,13 @@ const maxListedMails = 200
 // user.MailAdmin.
 type Service struct {
 	queue       *Queue
-	accounts    *core.Addresses
+	accounts    *core.AddressVerifier
 	passwords   *core.Passwords
 	noSenderLog rate.Sometimes
 }
 
 // NewService returns a Service. The queue and the accounts must be in the same database.
-func NewService(q *Queue, accounts *core.Addresses, passwords *core.Passwords) *Service {
+func NewService(q *Queue, accounts *core.AddressVerifier, passwords *core.Passwords) *Service {
 	return &Service{queue: q, accounts: accounts, passwords: passwords, noSenderLog: rate.Sometimes{Interval: time.Minute}}
 }
 
@@ -51,7 +51,7 @@ func (s *Service) requestLink(ctx context.Context, kind user.MailKind, r user.Li
 	if err := s.requireWorker(ctx); err != nil {
 		return err
 	}
-	switch state, err := s.queue.readState(ctx); {
+	switch state, err := s.queue.readQueueCounts(ctx); {
 	case err != nil:
 		return err
 	case state.Waiting >= maxQueueLength:
@@ -59,7 +59,7 @@ func (s *Service) requestLink(ctx context.Context, kind user.MailKind, r user.Li
 	}
 	var wait time.Duration
 	err := s.queue.queries.Write(ctx, func(ctx context.Context, _ *db.Queries) (err error) {
-		wait, err = s.queue.add(ctx, kind, "", r.Email, append(clientLimits(r.Client), requestLimit(kind, r.Email))...)
+		wait, err = s.queue.enqueueMail(ctx, kind, "", r.Email, append(perClientMailLimits(r.Client), linkRequestLimit(kind, r.Email))...)
 		return err
 	})
 	if err != nil || wait == 0 {
@@ -101,22 +101,22 @@ func (s *Service) ResetPassword(ctx context.Context, r user.ResetPasswordRequest
 		return user.User{}, err
 	}
 	u, err := s.useLink(ctx, user.MailReset, r.Token, func(ctx context.Context, a core.Account) (user.User, error) {
-		return s.accounts.Reset(ctx, a, hash)
+		return s.accounts.ResetPassword(ctx, a, hash)
 	})
 	if err == nil {
-		s.passwords.ResetAttempts(ctx, u.Email, r.Client)
+		s.passwords.ResetWrongPasswordLimit(ctx, u.Email, r.Client)
 	}
 	return u, err
 }
 
 // VerifyEmail marks an email address verified for a user who has opened the link in a verification mail. The link then stops working.
 func (s *Service) VerifyEmail(ctx context.Context, r user.VerifyEmailRequest) (user.User, error) {
-	return s.useLink(ctx, user.MailVerification, r.Token, s.accounts.Verify)
+	return s.useLink(ctx, user.MailVerification, r.Token, s.accounts.MarkVerified)
 }
 
 // useLink removes a link and changes its account in one transaction, so that only one of several requests with that link succeeds.
 func (s *Service) useLink(ctx context.Context, kind user.MailKind, token string, change func(context.Context, core.Account) (user.User, error)) (user.User, error) {
-	return s.write(ctx, func(ctx context.Context, q *db.Queries) (user.User, error) {
+	return s.runAccountTx(ctx, func(ctx context.Context, q *db.Queries) (user.User, error) {
 		link, err := s.findLink(ctx, q, kind, token)
 		if err != nil {
 			return user.User{}, err
@@ -129,7 +129,7 @@ func (s *Service) useLink(ctx context.Context, kind user.MailKind, token string,
 		if err != nil {
 			return user.User{}, err
 		}
-		if err := q.RemoveLink(ctx, digest(token)); err != nil {
+		if err := q.RemoveLink(ctx, sha256Digest(token)); err != nil {
 			return user.User{}, err
 		}
 		return change(ctx, a)
@@ -137,7 +137,7 @@ func (s *Service) useLink(ctx context.Context, kind user.MailKind, token string,
 }
 
 func (s *Service) findLink(ctx context.Context, q *db.Queries, kind user.MailKind, token string) (db.LinkRow, error) {
-	link, err := q.Link(ctx, db.LinkParams{Digest: digest(token), Kind: string(kind), ExpiresAt: s.queue.now().UnixMicro()})
+	link, err := q.Link(ctx, db.LinkParams{Digest: sha256Digest(token), Kind: string(kind), ExpiresAt: s.queue.now().UnixMicro()})
 	if errors.Is(err, sql.ErrNoRows) {
 		err = errInvalidLink
 	}
@@ -152,7 +152,7 @@ func (s *Service) SendReset(ctx context.Context, r user.AddressRequest) (user.Us
 	if err := s.requireWorker(ctx); err != nil {
 		return user.User{}, err
 	}
-	return s.write(ctx, func(ctx context.Context, _ *db.Queries) (user.User, error) {
+	return s.runAccountTx(ctx, func(ctx context.Context, _ *db.Queries) (user.User, error) {
 		a, err := s.accounts.ByEmail(ctx, r.Email)
 		if err != nil {
 			return user.User{}, err
@@ -161,7 +161,7 @@ func (s *Service) SendReset(ctx context.Context, r user.AddressRequest) (user.Us
 			return user.User{}, status.New(status.Conflict, "email_not_confirmed", "this address was set without the account's password, so it may not be the owner's").
 				With(status.DetailHint, "if you know that it is, run holon user verify EMAIL first")
 		}
-		_, err = s.queue.add(ctx, user.MailReset, a.ID, a.Email)
+		_, err = s.queue.enqueueMail(ctx, user.MailReset, a.ID, a.Email)
 		return a.Profile(), err
 	})
 }
@@ -169,18 +169,18 @@ func (s *Service) SendReset(ctx context.Context, r user.AddressRequest) (user.Us
 // MarkVerified marks an email address verified without a link, and allows reset links to it. An operator calls it after checking that
 // the address belongs to the account's owner.
 func (s *Service) MarkVerified(ctx context.Context, r user.AddressRequest) (user.User, error) {
-	return s.write(ctx, func(ctx context.Context, _ *db.Queries) (user.User, error) {
+	return s.runAccountTx(ctx, func(ctx context.Context, _ *db.Queries) (user.User, error) {
 		a, err := s.accounts.ByEmail(ctx, r.Email)
 		if err != nil {
 			return user.User{}, err
 		}
 		a.EmailUnconfirmed = false
-		return s.accounts.Verify(ctx, a)
+		return s.accounts.MarkVerified(ctx, a)
 	})
 }
 
-// write runs a transaction that returns an account, and converts the store's errors.
-func (s *Service) write(ctx context.Context, fn func(context.Context, *db.Queries) (user.User, error)) (u user.User, err error) {
+// runAccountTx runs a transaction that returns an account, and converts the store's errors.
+func (s *Service) runAccountTx(ctx context.Context, fn func(context.Context, *db.Queries) (user.User, error)) (u user.User, err error) {
 	err = s.queue.queries.Write(ctx, func(ctx context.Context, q *db.Queries) (err error) {
 		u, err = fn(ctx, q)
 		return err
@@ -193,7 +193,7 @@ func (s *Service) write(ctx context.Context, fn func(context.Context, *db.Querie
 
 // ListMail returns the queue's counts and its newest mails.
 func (s *Service) ListMail(ctx context.Context, _ user.ListMailRequest) (user.MailQueue, error) {
-	state, err := s.queue.readState(ctx)
+	state, err := s.queue.readQueueCounts(ctx)
 	if err != nil {
 		return user.MailQueue{}, err
 	}

@@ -9,8 +9,8 @@ import (
 	"holon/modules/user"
 )
 
-// Texts composes the link, the subject and the text of each mail.
-type Texts struct {
+// MailComposer composes the link, the subject and the text of each mail.
+type MailComposer struct {
 	// ResetPage and VerifyPage are the absolute URLs that links lead to.
 	ResetPage, VerifyPage string
 	// Rewrite lets the program change each mail. It may be nil.
@@ -19,7 +19,7 @@ type Texts struct {
 
 // compose fills in the link, the subject and the text. It leaves out the account's name, because an attacker who signs up with another
 // person's address could otherwise choose what that person reads.
-func (t Texts) compose(m user.Mail, token string) user.Mail {
+func (t MailComposer) compose(m user.Mail, token string) user.Mail {
 	site := t.ResetPage
 	if u, err := url.Parse(site); err == nil {
 		site = u.Host
@@ -65,10 +65,10 @@ func linkWithToken(page, token string) string {
 	}
 }
 
-func formatDuration(d time.Duration) string {
-	n, unit := d/time.Minute, "minute"
-	if d%time.Hour == 0 {
-		n, unit = d/time.Hour, "hour"
+func formatDuration(duration time.Duration) string {
+	n, unit := duration/time.Minute, "minute"
+	if duration%time.Hour == 0 {
+		n, unit = duration/time.Hour, "hour"
 	}
 	if n != 1 {
 		unit += "s"

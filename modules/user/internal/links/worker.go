@@ -43,14 +43,14 @@ var retryBackoff = wake.Backoff{Min: 5 * time.Second, Max: 10 * time.Minute}
 // Worker sends the mails of a queue, one at a time. Each replica has one.
 type Worker struct {
 	queue       *Queue
-	accounts    *core.Addresses
-	texts       Texts
+	accounts    *core.AddressVerifier
+	texts       MailComposer
 	sender      user.Sender
 	lastCleanup time.Time
 }
 
 // NewWorker returns a worker that does nothing until Start.
-func NewWorker(q *Queue, accounts *core.Addresses, texts Texts, sender user.Sender) *Worker {
+func NewWorker(q *Queue, accounts *core.AddressVerifier, texts MailComposer, sender user.Sender) *Worker {
 	return &Worker{queue: q, accounts: accounts, texts: texts, sender: sender}
 }
 
@@ -69,7 +69,7 @@ func (w *Worker) Start() (stop func()) {
 func (w *Worker) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		added := w.queue.added.Next()
-		wait, err := w.step(ctx)
+		wait, err := w.sendNextMail(ctx)
 		if err != nil && ctx.Err() == nil {
 			w.queue.log.WarnContext(ctx, "the mail queue cannot be read or written", "err", err, "retry_in", pollInterval.String())
 			wait = pollInterval
@@ -82,9 +82,10 @@ func (w *Worker) run(ctx context.Context) {
 	}
 }
 
-// step tries to send at most one mail, and returns how long the worker may sleep. It writes to the database only if a row is due.
-func (w *Worker) step(ctx context.Context) (wait time.Duration, err error) {
-	state, err := w.queue.readState(ctx)
+// sendNextMail tries to send at most one mail, and returns how long the worker may sleep. It writes to the database only if a row is
+// due.
+func (w *Worker) sendNextMail(ctx context.Context) (wait time.Duration, err error) {
+	state, err := w.queue.readQueueCounts(ctx)
 	if err != nil || state.Waiting+state.GivenUp == 0 {
 		return pollInterval, err
 	}
@@ -94,7 +95,7 @@ func (w *Worker) step(ctx context.Context) (wait time.Duration, err error) {
 	if err := w.removeExpired(ctx); err != nil {
 		return 0, err
 	}
-	a, err := w.claimNext(ctx)
+	a, err := w.claimNextMail(ctx)
 	if err != nil || a == nil {
 		return 0, err
 	}
@@ -116,17 +117,17 @@ func (w *Worker) removeExpired(ctx context.Context) error {
 	})
 }
 
-// attempt is one attempt to send a queued mail that this worker has reserved. The mail's subject and text are composed only when it is
-// sent.
-type attempt struct {
+// sendAttempt is one attempt to send a queued mail that this worker has reserved. The mail's subject and text are composed only when
+// it is sent.
+type sendAttempt struct {
 	row   db.MailQueue
 	mail  user.Mail
 	token string
 }
 
-// claimNext reserves the next due mail for this worker, so that no other replica sends it. On the way, it removes the due mails that
-// should no longer be sent. It returns nil if it finds no mail to send.
-func (w *Worker) claimNext(ctx context.Context) (claimed *attempt, err error) {
+// claimNextMail reserves the next due mail for this worker, so that no other replica sends it. On the way, it removes the due mails
+// that should no longer be sent. It returns nil if it finds no mail to send.
+func (w *Worker) claimNextMail(ctx context.Context) (claimed *sendAttempt, err error) {
 	err = w.queue.queries.Write(ctx, func(ctx context.Context, q *db.Queries) error {
 		claimed = nil
 		due, err := q.DueMails(ctx, db.DueMailsParams{DueAt: w.queue.now().UnixMicro(), Limit: claimBatch})
@@ -175,7 +176,7 @@ func shouldSend(row db.MailQueue, a core.Account) bool {
 
 // beginAttempt reserves a queued mail for this worker, for claimTTL. If the mail needs a link, beginAttempt creates the link's token
 // and stores the token's digest. That invalidates the account's earlier link of the same kind.
-func (w *Worker) beginAttempt(ctx context.Context, q *db.Queries, row db.MailQueue, a core.Account) (*attempt, error) {
+func (w *Worker) beginAttempt(ctx context.Context, q *db.Queries, row db.MailQueue, a core.Account) (*sendAttempt, error) {
 	if row.AccountID == "" {
 		// Use the account's spelling of the address. The request may differ in case, which can be a different mailbox.
 		row.AccountID, row.Address = a.ID, a.Email
@@ -188,7 +189,7 @@ func (w *Worker) beginAttempt(ctx context.Context, q *db.Queries, row db.MailQue
 	if err != nil {
 		return nil, err
 	}
-	next := &attempt{row: row, mail: user.Mail{Kind: user.MailKind(row.Kind), To: row.Address, UserID: a.ID, Name: a.Name}}
+	next := &sendAttempt{row: row, mail: user.Mail{Kind: user.MailKind(row.Kind), To: row.Address, UserID: a.ID, Name: a.Name}}
 	switch next.mail.Kind {
 	case user.MailReset:
 		next.mail.ValidFor = w.queue.settings.ResetTTL
@@ -203,13 +204,13 @@ func (w *Worker) beginAttempt(ctx context.Context, q *db.Queries, row db.MailQue
 	}
 	next.token = rand.Text()
 	return next, q.PutLink(ctx, db.PutLinkParams{
-		AccountID: a.ID, Kind: row.Kind, Digest: digest(next.token), Address: row.Address, ExpiresAt: now.Add(next.mail.ValidFor).UnixMicro(),
+		AccountID: a.ID, Kind: row.Kind, Digest: sha256Digest(next.token), Address: row.Address, ExpiresAt: now.Add(next.mail.ValidFor).UnixMicro(),
 	})
 }
 
-// send passes the mail to the sender. The sender and Texts.Rewrite may be the program's own code, so a panic counts as a failed
+// send passes the mail to the sender. The sender and MailComposer.Rewrite may be the program's own code, so a panic counts as a failed
 // attempt.
-func (w *Worker) send(ctx context.Context, a *attempt) (err error) {
+func (w *Worker) send(ctx context.Context, a *sendAttempt) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("panic: %v", r)
@@ -221,7 +222,7 @@ func (w *Worker) send(ctx context.Context, a *attempt) (err error) {
 }
 
 // recordResult removes the row of a mail that was sent. After a failure, it schedules the next attempt or gives the mail up.
-func (w *Worker) recordResult(ctx context.Context, a *attempt, sendErr error) error {
+func (w *Worker) recordResult(ctx context.Context, a *sendAttempt, sendErr error) error {
 	stopping := ctx.Err() != nil
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
 	defer cancel()
@@ -250,7 +251,7 @@ func (w *Worker) recordResult(ctx context.Context, a *attempt, sendErr error) er
 
 // redactError returns the error as one short line for the log and the database. It removes the token and the recipient, because mail
 // servers quote what they reject.
-func (a *attempt) redactError(err error) string {
+func (a *sendAttempt) redactError(err error) string {
 	text := strings.ReplaceAll(err.Error(), a.mail.To, "RECIPIENT")
 	if a.token != "" {
 		text = strings.ReplaceAll(text, a.token, "***")

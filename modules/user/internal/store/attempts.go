@@ -11,11 +11,11 @@ import (
 // attemptRows reads and writes the table that counts wrong passwords, as a core.AttemptRows.
 type attemptRows struct{ q *db.Queries }
 
-func (r attemptRows) Expiries(ctx context.Context, names []string) (core.Expiries, error) {
+func (r attemptRows) Expiries(ctx context.Context, names []string) (core.ExpiryTimes, error) {
 	var n [4]string
 	copy(n[:], names)
 	list, err := r.q.AttemptExpiries(ctx, db.AttemptExpiriesParams{Name: n[0], Name_2: n[1], Name_3: n[2], Name_4: n[3]})
-	out := make(core.Expiries, len(list))
+	out := make(core.ExpiryTimes, len(list))
 	for _, row := range list {
 		out[row.Name] = fromMicros(row.EndsAt)
 	}

@@ -58,15 +58,15 @@ func (r *orderRows) Remove(ctx context.Context, userID, id string) error {
 }
 
 // pendingAdjustments holds the changes of order totals that a transaction has collected but not written yet, by account ID.
-type pendingAdjustments map[string][]adjustment
+type pendingAdjustments map[string][]orderTotalChange
 
-type adjustment struct{ before, after core.Sum }
+type orderTotalChange struct{ before, after core.CurrencyTotal }
 
 // AdjustSums only collects the change. applyAdjustments writes it at the end of the transaction.
-func (r *orderRows) AdjustSums(ctx context.Context, userID string, before, after core.Sum) error {
+func (r *orderRows) AdjustSums(ctx context.Context, userID string, before, after core.CurrencyTotal) error {
 	pending, err := r.pending.Within(ctx)
 	if err == nil {
-		pending[userID] = append(pending[userID], adjustment{before, after})
+		pending[userID] = append(pending[userID], orderTotalChange{before, after})
 	}
 	return err
 }
@@ -124,7 +124,7 @@ func (r *orderRows) readSums(ctx context.Context, ids []string) (map[string]stri
 	return sums, list.Err()
 }
 
-func (r *orderRows) saveSums(ctx context.Context, userID, encoded string, changes []adjustment) error {
+func (r *orderRows) saveSums(ctx context.Context, userID, encoded string, changes []orderTotalChange) error {
 	sums, err := decodeSums(encoded)
 	if err != nil {
 		return err
@@ -139,7 +139,7 @@ func (r *orderRows) saveSums(ctx context.Context, userID, encoded string, change
 // encodeSums returns the stored form of sums. Each currency has one line: its code, which has only letters, the number of orders, and
 // the low and high half of the total. Every read of an account parses this text, and JSON would take a quarter of the time of that
 // read.
-func encodeSums(sums core.Sums) string {
+func encodeSums(sums core.CurrencyTotals) string {
 	var b []byte
 	for _, s := range sums {
 		b = append(append(b, s.Currency...), ' ')
@@ -150,11 +150,11 @@ func encodeSums(sums core.Sums) string {
 	return string(b)
 }
 
-func decodeSums(text string) (core.Sums, error) {
+func decodeSums(text string) (core.CurrencyTotals, error) {
 	if text == "" {
 		return nil, nil
 	}
-	sums := make(core.Sums, 0, strings.Count(text, "\n"))
+	sums := make(core.CurrencyTotals, 0, strings.Count(text, "\n"))
 	for line := range strings.Lines(text) {
 		currency, remainder, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
 		ordersText, remainder, _ := strings.Cut(remainder, " ")
@@ -165,7 +165,7 @@ func decodeSums(text string) (core.Sums, error) {
 		if err := errors.Join(err1, err2, err3); err != nil {
 			return nil, fmt.Errorf("read the order totals of an account: %w", err)
 		}
-		sums = append(sums, core.Sum{Currency: currency, Orders: orders, Low: low, High: high})
+		sums = append(sums, core.CurrencyTotal{Currency: currency, Orders: orders, Low: low, High: high})
 	}
 	return sums, nil
 }

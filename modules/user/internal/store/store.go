@@ -31,7 +31,7 @@ const accountCacheSize = 10_000
 
 // New returns the stores of a database that is not open yet.
 func New(d *storage.DB) core.Stores {
-	b := &binding{isPostgres: d.Shared()}
+	b := &databaseQueries{isPostgres: d.Shared()}
 	cache := storage.NewCache[core.Account](d, accountCacheSize)
 	tally := storage.NewTally(func() pendingAdjustments { return make(pendingAdjustments) }, func(ctx context.Context, pending pendingAdjustments) error {
 		t, err := b.joining.Within(ctx)
@@ -74,8 +74,8 @@ type tables struct {
 	orders   *orderRows
 }
 
-// binding holds the prepared queries of the module's database. Every core.Store of the module uses the same binding.
-type binding struct {
+// databaseQueries holds the prepared queries of the module's database. Every core.Store of the module uses the same queries.
+type databaseQueries struct {
 	// joining runs the queries of Store.Join, and queries runs the queries of all other methods. On SQLite both are the same value.
 	queries, joining *storage.Queries[*tables]
 	isPostgres       bool
@@ -89,9 +89,9 @@ type store[R any] struct {
 	isPostgres bool
 }
 
-// newStore returns a core.Store for one group of tables. pick selects that group from all tables.
-func newStore[R any](b *binding, pick func(*tables) R) core.Store[R] {
-	return store[R]{storage.As(b.queries, pick), storage.As(b.joining, pick), b.isPostgres}
+// newStore returns a core.Store for one group of tables. selectTables selects that group from all tables.
+func newStore[R any](b *databaseQueries, selectTables func(*tables) R) core.Store[R] {
+	return store[R]{storage.As(b.queries, selectTables), storage.As(b.joining, selectTables), b.isPostgres}
 }
 
 // Join runs fn in the transaction of ctx. The database may run fn more than once, so fn must have no effects outside of the database.
