@@ -8,14 +8,15 @@ type RouteState struct {
 	Hosts   []string `json:"hosts,omitempty"`
 	Methods []string `json:"methods,omitempty"`
 	Path    string   `json:"path"`
-	// Module is set if the route leads to a module's typed routes. Service is set if it leads to a service in the registry, or to a
-	// module that is an http.Handler. Handler is true in the last case.
+	// Module is set if the route leads to routes that a module declares in code. Service is set if it leads to a service in the
+	// registry, or to a module that is an http.Handler. Handler is true in the last case.
 	Module  string `json:"module,omitempty"`
 	Service string `json:"service,omitempty"`
 	Handler bool   `json:"handler,omitempty"`
 	// GRPC is true if the route accepts only gRPC calls.
 	GRPC bool `json:"grpc,omitempty"`
-	// Own is true for the route that the gateway creates for a handler module's prefix. Such a route is not in the configuration.
+	// Own is true if the route is not in the configuration. The gateway generates such a route for each module that is an
+	// http.Handler.
 	Own  bool   `json:"own,omitempty"`
 	Auth string `json:"auth"`
 	// Scope is the scope that an API key needs for the route.
@@ -25,7 +26,9 @@ type RouteState struct {
 	Priority  string   `json:"priority"`
 	Roles     []string `json:"roles,omitempty"`
 	Scopes    []string `json:"scopes,omitempty"`
-	// Retried and Ejected count since the route's upstreams last changed. Limited and Shed count since the gateway started.
+	// Retried counts retried requests, and Ejected counts how often a failing instance was taken out of rotation. Both restart when
+	// the route's upstreams change. Limited and Shed count the requests rejected by a rate limit and because of overload, since the
+	// gateway started.
 	Retried   uint64     `json:"retried"`
 	Ejected   uint64     `json:"ejected"`
 	Limited   uint64     `json:"limited"`
@@ -49,8 +52,8 @@ type Instance struct {
 	// Away is true if the gateway cannot connect to the instance. The gateway keeps trying in the background, and sends requests there
 	// only when no other instance is available.
 	Away bool `json:"away,omitempty"`
-	// Pulled is true if a canary guard has taken the traffic away from the instance's version. It gets requests only when no other
-	// version is reachable.
+	// Pulled is true if the instance's version was taken out of rotation, because it failed clearly more often than another version.
+	// The instance gets requests only when no other version is reachable.
 	Pulled  bool      `json:"pulled,omitempty"`
 	Breaker Breaker   `json:"breaker"`
 	Until   time.Time `json:"open_until,omitzero"`
@@ -61,7 +64,7 @@ type Breaker string
 
 // The states of a breaker.
 const (
-	// Closed means that requests pass.
+	// Closed is the normal state of a circuit breaker, in which the instance receives requests.
 	Closed Breaker = "closed"
 	// Open means that the instance has failed too often, and no requests pass.
 	Open Breaker = "open"
@@ -69,7 +72,7 @@ const (
 	HalfOpen Breaker = "half-open"
 )
 
-// Crowd is the load on one module or service, and its concurrency limit.
+// Crowd reports how many requests are running and waiting for one module or service, and its concurrency limit.
 type Crowd struct {
 	Target string `json:"target"`
 	// Limit is the current limit on requests in flight, which adapts to the target's capacity. Zero means no limit.

@@ -37,7 +37,8 @@ import (
 // and slow requests. It takes a trace.TracerProvider if there is one.
 func Module() modules.Module { return With(Options{}) }
 
-// With is Module for a program that has its own token scheme, cookie, authenticator, error bodies or title.
+// With returns the gateway module, as Module does, but customized by o. A program can set its own token scheme, cookie, authenticator,
+// error bodies or title.
 func With(o Options) modules.Module {
 	return modules.Module{
 		Name:     "gateway",

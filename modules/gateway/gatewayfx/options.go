@@ -24,14 +24,16 @@ type Options struct {
 	Schemes []string
 	// Cookie lets browsers send their token in a cookie.
 	Cookie web.Cookie
-	// Authenticator is an fx constructor that returns a web.Authenticator, which then checks all tokens. Its parameters may include
-	// the clients of the modules in Needs, and a web.Authenticator, which is the built-in one to fall back on.
+	// Authenticator replaces the built-in check of tokens. It is an fx constructor that returns a web.Authenticator. The constructor
+	// may take the clients of the modules in Needs. It may also take a web.Authenticator, and then receives the built-in authenticator
+	// as a fallback.
 	Authenticator any
-	// Needs are the modules whose clients Authenticator takes. They may run on other nodes.
+	// Needs names the modules that the custom Authenticator calls. They may run on other nodes.
 	Needs []string
 	// Errors is the body of error responses, made by web.ErrorsAs. The default is an RFC 9457 problem.
 	Errors web.ErrorFormat
-	// Lenient makes all typed routes ignore unknown query parameters and unknown members of JSON bodies. By default they are rejected.
+	// Lenient makes the routes that modules declare ignore unknown query parameters and unknown members of JSON bodies. By default
+	// such requests are rejected.
 	Lenient bool
 	// Middleware wraps the whole gateway, the first outermost. It runs before routing, CORS, authentication and rate limits.
 	Middleware []func(http.Handler) http.Handler

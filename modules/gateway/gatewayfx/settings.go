@@ -44,10 +44,10 @@ type Settings struct {
 	Routes                   []Route       `yaml:"routes" help:"routes to services that are not modules"`
 }
 
-// Route is one item of gateway.routes.
+// Route is one entry of the setting gateway.routes. It says which requests the gateway forwards to a service or module, and how.
 type Route = routes.Route
 
-// Issuer is one item of gateway.issuers.
+// Issuer is one entry of the setting gateway.issuers: an external identity provider whose tokens the gateway accepts.
 type Issuer = auth.Issuer
 
 // TLS names the files of the public port's certificate.
@@ -159,7 +159,7 @@ func (s *Settings) Warnings() (all []string) {
 	return all
 }
 
-// RateLimit is one item of gateway.rate_limits.
+// RateLimit is one entry of the setting gateway.rate_limits. It limits how many requests each client may make in a period.
 type RateLimit struct {
 	Name     string        `yaml:"name" help:"its name, which routes refer to and clients see"`
 	Requests int           `yaml:"requests" help:"how many requests a client may make in the time, on average"`

@@ -11,7 +11,8 @@ const (
 	// The delay after a failed order starts at minOrderDelay and doubles up to maxOrderDelay. Let's Encrypt allows five failures per
 	// hour.
 	minOrderDelay, maxOrderDelay = 2 * time.Minute, 6 * time.Hour
-	// maxRetryAfter limits how long an issuer can delay an order. The longest rate limit of Let's Encrypt lasts a week.
+	// maxRetryAfter caps the Retry-After with which a certificate authority can delay the next order. The longest rate limit of Let's
+	// Encrypt lasts a week.
 	maxRetryAfter = 7 * 24 * time.Hour
 
 	backoffFormat = 1
@@ -21,7 +22,8 @@ const (
 // limits. The zero value allows an order at once.
 type backoff struct {
 	formats.Mark
-	// Replaces is the serial number of the certificate that the orders should replace. It is empty if the host has none.
+	// Replaces is the serial number of the host's current certificate, or empty if it has none. The saved backoff is ignored once the
+	// host has another certificate.
 	Replaces string `json:"replaces,omitempty"`
 	Failures int    `json:"failures"`
 	// LastError is the reason why the last order failed.
@@ -39,8 +41,8 @@ func delayAfterFailures(failures int) time.Duration {
 	return wake.Backoff{Min: minOrderDelay, Max: maxOrderDelay}.Delay(failures - 1)
 }
 
-// afterStart returns the backoff to save before an order, which applies if the node stops during the order. The first interrupted
-// order causes no delay, because it may be an ordinary restart.
+// afterStart returns the backoff to save just before a certificate order. It counts the order as failed in advance, in case the node
+// stops during the order. The first interrupted order causes no delay, because it may be an ordinary restart.
 func (b backoff) afterStart(now time.Time) backoff {
 	if b.Failures > 0 && b.LastError == "" {
 		b.LastError = "the node stopped during the order"
@@ -58,8 +60,8 @@ func (b backoff) afterFailure(now time.Time, err error) backoff {
 	return b
 }
 
-// backoffAfterSuccess returns the backoff after an order whose certificate expires at until. Without it, a wrong renewal window or a
-// wrong clock could make each new certificate due at once, and cause endless orders.
+// backoffAfterSuccess returns the minimum delay before the next order, after a certificate was obtained that expires at until. Without
+// this delay, a wrong clock or wrong renewal advice from the certificate authority could cause endless orders.
 func backoffAfterSuccess(now, until time.Time) backoff {
 	wait := maxOrderDelay
 	if left := until.Sub(now); left > 0 {
@@ -68,7 +70,7 @@ func backoffAfterSuccess(now, until time.Time) backoff {
 	return backoff{Next: now.Add(wait)}
 }
 
-// cleared returns a backoff that allows the next order as soon as the issuer does.
+// cleared returns b with its delay removed. Only a Retry-After from the certificate authority still delays the next order.
 func (b backoff) cleared(now time.Time) backoff {
 	if b.Next = now; b.RetryAfter.After(now) {
 		b.Next = b.RetryAfter

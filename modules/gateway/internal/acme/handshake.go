@@ -70,7 +70,8 @@ func (m *Manager) getCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, 
 	return &p.Certificate, nil
 }
 
-// currentCertificate returns the certificate of a host, or nil. soon is true if the backoff allows an order within HandshakeWait.
+// currentCertificate returns the certificate of a host, or nil. The second result is true if the host's backoff ends within
+// HandshakeWait, so that a TLS handshake can usefully wait for a new certificate.
 func (m *Manager) currentCertificate(h *hostState) (p *keyPair, soon bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -26,27 +26,28 @@ const LetsEncrypt = acme.LetsEncryptURL
 
 const userAgent = "holon"
 
-// Issuer signs certificates.
+// Issuer is a certificate authority from which the gateway orders its TLS certificates.
 type Issuer interface {
 	// Order obtains a certificate for a host. Before the issuer validates the host, Order passes the challenge certificate to
 	// presentChallenge.
 	Order(ctx context.Context, account crypto.Signer, host string, presentChallenge func(tls.Certificate) error) (tls.Certificate, error)
-	// Window returns the period in which a certificate should be renewed. If there is an error, only RetryAfter may be set in the
-	// result.
+	// Window returns the period in which the certificate authority recommends renewing a certificate. After an error, all fields of
+	// the result except RetryAfter are zero.
 	Window(ctx context.Context, leaf *x509.Certificate) (Window, error)
 }
 
 // Binding links a new ACME account to the operator's existing account at the issuer (RFC 8555, section 7.3.4).
 type Binding = acme.ExternalAccountBinding
 
-// Directory is the Issuer for an ACME server. It uses the tls-alpn-01 challenge, which needs no port besides the public one.
+// Directory is the client for an ACME server, such as Let's Encrypt. It uses the tls-alpn-01 challenge, which needs no port besides
+// the public HTTPS port.
 type Directory struct {
 	address, email string
 	binding        *Binding
 	http           *http.Client
 
 	mu sync.Mutex
-	// client belongs to the account that was registered last. mu guards it.
+	// client is the ACME client for the most recently registered account. mu guards it.
 	client *acme.Client
 }
 
@@ -91,7 +92,8 @@ func retryAfter(h http.Header) time.Duration {
 	return 0
 }
 
-// reachabilityHint explains to the operator how the issuer must reach the public port at the given address.
+// reachabilityHint returns advice for the operator on how the certificate authority must be able to connect to the gateway's public
+// port.
 func reachabilityHint(port string) string {
 	return fmt.Sprintf("the issuer connects to port 443 of each host: that must lead to %s, with nothing in between that ends TLS", port)
 }
@@ -132,7 +134,8 @@ func (d *Directory) register(ctx context.Context, c *acme.Client) error {
 		contact = []string{"mailto:" + d.email}
 	}
 	if d.binding != nil || issuer.ExternalAccountRequired {
-		// An existing account needs no binding, and some issuers accept each binding only once.
+		// Look for an existing account first. It needs no external account binding, and some certificate authorities accept each
+		// binding only once.
 		switch existing, err := c.GetReg(ctx, ""); {
 		case err == nil:
 			c.KID = acme.KeyID(existing.URI)
@@ -176,7 +179,8 @@ func (d *Directory) discardClient(c *acme.Client) {
 	}
 }
 
-// Order implements Issuer.
+// Order obtains a certificate for host from the ACME server. It passes the tls-alpn-01 challenge certificate to presentChallenge
+// before the server validates the host.
 func (d *Directory) Order(ctx context.Context, account crypto.Signer, host string, presentChallenge func(tls.Certificate) error) (none tls.Certificate, err error) {
 	c, err := d.registeredClient(ctx, account)
 	if err != nil {

@@ -48,9 +48,9 @@ func (p *keyPair) serial() string {
 	return p.Leaf.SerialNumber.Text(16)
 }
 
-// newerThan reports whether the certificate is newer than one that is valid from since to until. The start decides, because a newer
-// certificate may expire earlier: issuers shorten lifetimes and revoke certificates. If either certificate has expired, only the end
-// counts.
+// newerThan reports whether p is newer than another certificate, which is valid from since to until. It compares the start of
+// validity, because a newer certificate may have a shorter lifetime and so expire first. If either certificate has expired, it
+// compares the expiry instead.
 func (p *keyPair) newerThan(since, until time.Time) bool {
 	if now := time.Now(); now.After(until) || now.After(p.notAfter()) {
 		return p.notAfter().After(until)

@@ -33,7 +33,7 @@ const (
 type Params struct {
 	// Hosts lists the hosts that need certificates. If it is empty, the manager orders nothing.
 	Hosts []string
-	// Directory is the URL of the issuer. Certificates from another issuer are not used.
+	// Directory is the directory URL of the ACME server. Certificates that were obtained from another ACME server are not used.
 	Directory string
 	Issuer    Issuer
 	// File is the operator's own certificate, which takes precedence for its hosts. It may be nil.
@@ -55,10 +55,10 @@ type Params struct {
 	Log        *slog.Logger
 }
 
-// Manager holds the certificates of the public port, and renews them between Start and Stop.
+// Manager holds the TLS certificates of the public port, and renews them between Start and Stop.
 //
-// mu guards account and the fields of each hostState. The hosts map does not change after New. A goroutine that also needs the lock
-// for polling peers takes that lock first.
+// mu guards account and the fields of each hostState. The hosts map does not change after New. The lock order is peers.pollLock, then
+// mu.
 type Manager struct {
 	params Params
 	store  diskStore
@@ -88,7 +88,7 @@ type hostState struct {
 	ordering  bool
 	challenge *keyPair
 	renewal   renewalPlan
-	// backoff is a copy of the backoff on disk, unless backoffUnsaved is set.
+	// backoff delays the next order for this host. It is also saved to disk; backoffUnsaved is true if that failed.
 	backoff        backoff
 	backoffUnsaved bool
 }
@@ -107,7 +107,8 @@ func (h *hostState) orderDue(now time.Time) bool {
 	return !now.Before(h.backoff.Next) && (h.cert == nil || !now.Before(h.renewal.renewAt(h.cert.Leaf)))
 }
 
-// windowPollDue reports whether it is time to request the renewal window. Clients must not request it for an expired certificate.
+// windowPollDue reports whether it is time to ask the certificate authority again when to renew the certificate. ACME clients must not
+// ask that for an expired certificate.
 func (h *hostState) windowPollDue(now time.Time) bool {
 	return h.cert != nil && now.Before(h.cert.notAfter()) && !now.Before(h.renewal.nextPollAt)
 }
@@ -152,11 +153,12 @@ func (m *Manager) Stop() {
 	m.group.Wait()
 }
 
-// Retry ends the backoff of all hosts, as far as the issuer's Retry-After allows. It does not wait for the orders.
+// Retry makes the manager retry failed certificate orders now, without waiting for the results. A Retry-After from the certificate
+// authority still applies.
 func (m *Manager) Retry() { wake.Notify(m.retryNow) }
 
-// States returns the status of the certificate file, if there is one, and then of each host that the file does not cover, in the order
-// of the settings.
+// States returns the status of each certificate. The operator's certificate file comes first, if there is one. The hosts that the file
+// does not cover follow in the order of the settings.
 func (m *Manager) States() (all []gateway.Certificate) {
 	if m.params.File != nil {
 		leaf := m.params.File.Leaf()
@@ -198,8 +200,8 @@ func (m *Manager) run(ctx context.Context) {
 	}
 }
 
-// reconcile copies certificates from the other gateways, and then orders those that are still due and are this gateway's
-// responsibility. It reports whether work is left.
+// reconcile brings the certificates up to date. It first copies newer certificates from the other gateways. It then orders the
+// certificates that are still due, unless another gateway is responsible for them. It reports whether work is left.
 func (m *Manager) reconcile(ctx context.Context) (workLeft bool) {
 	others, serving := m.params.Peers()
 	if !serving {
@@ -335,7 +337,7 @@ func (m *Manager) accountKey() (crypto.Signer, error) {
 	return m.account.key, nil
 }
 
-// pollRenewalWindow requests the renewal window for a host's certificate from the issuer.
+// pollRenewalWindow asks the certificate authority when a host's certificate should be renewed, and records the reply.
 func (m *Manager) pollRenewalWindow(ctx context.Context, host string) {
 	callCtx, done := context.WithTimeout(ctx, windowTimeout)
 	defer done()
@@ -432,7 +434,7 @@ func (m *Manager) setBackoff(h *hostState, b backoff) {
 	}
 }
 
-// clearBackoffs carries out a call of Retry.
+// clearBackoffs ends the delay before the next order of every host, as far as the certificate authority's Retry-After allows.
 func (m *Manager) clearBackoffs() {
 	m.reloadSharedStore()
 	m.mu.Lock()
@@ -458,8 +460,8 @@ func (m *Manager) save(name string, text []byte) {
 	m.saveLegacyCopy(name, text)
 }
 
-// saveLegacyCopy updates this node's store from an earlier release, if it has one. The node can then be rolled back without a new
-// order.
+// saveLegacyCopy also writes a file to the per-node directory that earlier releases read, if that directory exists. The node can then
+// be rolled back without ordering new certificates.
 func (m *Manager) saveLegacyCopy(name string, text []byte) {
 	old := m.store.legacyStore(m.params.DataDir, m.params.Self)
 	if err := old.updateIfExists(name, text); err != nil {

@@ -12,7 +12,7 @@ import (
 const (
 	// peerCallTimeout limits a call to another gateway.
 	peerCallTimeout = 3 * time.Second
-	// minPeerPollInterval is the minimum time between two polls for a challenge, however many clients request one.
+	// minPeerPollInterval limits how often TLS handshakes can make this gateway ask its peers for an ACME challenge certificate.
 	minPeerPollInterval = 100 * time.Millisecond
 	// unreachablePeerTimeout is how long an order waits for gateways that do not respond. They may already have the certificate, but
 	// they may also run a release without ACME.
@@ -54,12 +54,13 @@ func (s *peerState) challenge(host string) *keyPair {
 type pollResult struct {
 	self    string
 	replies map[string]gateway.CertificatesReply
-	// mayOrder is true if all peers replied, or if unreachablePeerTimeout has passed.
+	// mayOrder is true if this gateway may order certificates: all other gateways replied, or some have been unreachable for
+	// unreachablePeerTimeout.
 	mayOrder bool
 }
 
-// peerOrders reports whether another gateway is responsible for a host. That is a gateway with a running order for the host, or one
-// that serves the host and whose name sorts before this node's.
+// peerOrders reports whether another gateway is responsible for ordering the host's certificate. That is the case if another gateway
+// is ordering it now, or serves the host and has a node name that sorts first.
 func (p pollResult) peerOrders(host string) bool {
 	for node, r := range p.replies {
 		if _, ordering := r.Proofs[host]; ordering || node < p.self && slices.Contains(r.Hosts, host) {

@@ -40,7 +40,7 @@ type Window struct {
 
 // renewalPlan determines when one certificate is renewed.
 type renewalPlan struct {
-	// window is the last window from the issuer, and nextPollAt is when to request it again.
+	// window is the renewal period that the certificate authority last recommended. nextPollAt is when to request it again.
 	window     Window
 	nextPollAt time.Time
 }
@@ -54,16 +54,18 @@ func (r renewalPlan) renewAt(leaf *x509.Certificate) time.Time {
 	case r.window.End.IsZero():
 		return leaf.NotAfter.Add(-life / 3)
 	}
-	// The point in the window is random, but the same for every gateway and after every restart.
+	// Derive the renewal time within the window from a hash of the certificate. It is then the same for every gateway and after every
+	// restart.
 	at := r.window.Start.Add(r.window.End.Sub(r.window.Start) / 256 * time.Duration(sha256.Sum256(leaf.Raw)[0]))
-	// A wrong window must not let the certificate expire.
+	// Renew before the last tenth of the lifetime, even if the certificate authority recommends a later time.
 	if last := leaf.NotAfter.Add(-life / 10); at.After(last) {
 		return last
 	}
 	return at
 }
 
-// update records the issuer's response. If the response has no window, the previous window stays.
+// update stores the renewal period that the certificate authority recommends, and schedules the next request for it. If w has no
+// period, the previous period stays.
 func (r *renewalPlan) update(now time.Time, w Window) {
 	r.nextPollAt = now.Add(min(max(cmp.Or(w.RetryAfter, defaultWindowPollInterval), minWindowPollInterval), maxWindowPollInterval))
 	if !w.End.IsZero() {

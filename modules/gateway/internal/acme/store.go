@@ -29,8 +29,8 @@ type diskStore string
 // accountFile holds the account key, and lockFile is locked during orders. The underscore keeps these names distinct from host names.
 const accountFile, lockFile = "_account", "_lock"
 
-// newDiskStore returns the store for an issuer. Each issuer has its own, so a switch from a staging issuer to the production one
-// causes new orders.
+// newDiskStore returns the directory below dir for the certificates of one ACME server. Each server has its own, so a switch from a
+// staging server to production causes new orders.
 func newDiskStore(dir, directory string) diskStore {
 	_, address, _ := strings.Cut(directory, "://")
 	return diskStore(filepath.Join(dir, "acme", strings.Map(func(r rune) rune {
@@ -41,12 +41,13 @@ func newDiskStore(dir, directory string) diskStore {
 	}, strings.Trim(address, "/"))))
 }
 
-// legacyStore returns the store for the same issuer that earlier releases keep in a node's directory.
+// legacyStore returns the directory in which earlier releases keep one node's certificates from the same ACME server.
 func (s diskStore) legacyStore(dataDir, node string) diskStore {
 	return diskStore(filepath.Join(dataDir, "nodes", node, "acme", filepath.Base(string(s))))
 }
 
-// legacyStores returns the legacy stores of all nodes, starting with that of the node self.
+// legacyStores returns the per-node certificate directories that earlier releases use. The directory of the node named self comes
+// first.
 func (s diskStore) legacyStores(dataDir, self string) (all []diskStore) {
 	nodes, _ := os.ReadDir(filepath.Join(dataDir, "nodes")) // an unreadable directory counts as empty
 	for _, node := range nodes {
@@ -88,8 +89,8 @@ func (s diskStore) backoffPath(host string) string {
 	return filepath.Join(string(s), host+".backoff.json")
 }
 
-// readBackoff returns the saved backoff of a host. It returns the zero value if the file is missing or unreadable, or belongs to a
-// certificate other than current, which may be nil.
+// readBackoff returns the saved delay before the next order for a host. It returns the zero value if the file is missing or
+// unreadable, or was written for a certificate other than current. current may be nil.
 func (s diskStore) readBackoff(host string, current *keyPair) (b backoff) {
 	text, err := os.ReadFile(s.backoffPath(host))
 	if err != nil || formats.Decode(s.backoffPath(host), text, backoffFormat, &b) != nil || b.Replaces != current.serial() {

@@ -12,7 +12,7 @@ import (
 	"holon/transport/web"
 )
 
-// NewSurface returns the gateway's own surface, which has the /health route.
+// NewSurface returns the HTTP routes that the gateway serves itself. Their only path is /health.
 func NewSurface(n modules.Node, b *modules.StatusTable) web.Surface {
 	h := &healthHandler{node: n, statuses: b}
 	return web.Surface{Module: "gateway", Routes: func(a *web.API) {

@@ -23,10 +23,8 @@ type AccountGetter interface {
 }
 
 // AdminChecker checks whether a user whose token has the admin role is still an admin. It calls the user module and caches the reply
-// for replyTTL.
-//
-// Revocations cannot replace this check. A user node of an earlier release demotes and deletes accounts without recording a
-// revocation, even when it runs as a replica beside newer nodes.
+// for replyTTL. The list of revoked tokens is not enough for this: a replica of the user module that runs an earlier release demotes
+// and deletes accounts without adding to that list.
 type AdminChecker struct {
 	accounts AccountGetter
 	now      func() time.Time
@@ -49,8 +47,8 @@ func NewAdminChecker(a AccountGetter, now func() time.Time) *AdminChecker {
 }
 
 // dropStaleAdminRole removes the admin role from a principal whose account was demoted or deleted. While the user module is
-// unreachable, the last result stays valid, or else the token is trusted. That is safe, because no admin can be demoted during the
-// outage either.
+// unreachable, it uses the last result for the account, or trusts the token if there is none. That is safe, because no admin can be
+// demoted during the outage either.
 func (a *AdminChecker) dropStaleAdminRole(ctx context.Context, p contract.Principal) contract.Principal {
 	if a == nil || !p.Admin() || p.External() {
 		return p
@@ -71,8 +69,8 @@ func (a *AdminChecker) isAdmin(ctx context.Context, subject string) bool {
 		return entry.isAdmin
 	}
 	entry.checkedAt = now
-	// The call runs as the account itself, which needs no role. Other requests share the reply, so the call must not end with this
-	// request.
+	// Call the user module as the account itself, since reading one's own account needs no role. Other requests share the reply, so
+	// the call must not be canceled with this request.
 	ctx, cancel := context.WithTimeout(contract.WithPrincipal(context.WithoutCancel(ctx), contract.Principal{Subject: subject}), adminCheckTimeout)
 	defer cancel()
 	switch u, err := a.accounts.Get(ctx, user.GetRequest{ID: subject}); {

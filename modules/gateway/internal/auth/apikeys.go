@@ -57,8 +57,8 @@ type APIKeys struct {
 	validKeys    *cache[*validKey]
 	rejectedKeys *cache[rejectedKey]
 
-	// The workers receive checks from these unbuffered channels. knownKeys is for keys that were valid before. Some workers receive
-	// only from it, so a flood of invented keys cannot delay those keys.
+	// knownKeys and newKeys pass API keys to the workers that check them, without buffering. knownKeys is for keys that were valid
+	// before. Some workers serve only knownKeys, so a flood of invented keys cannot delay real clients.
 	knownKeys, newKeys chan *keyCheck
 	workers            int
 
@@ -76,7 +76,7 @@ type validKey struct {
 	principal contract.Principal
 	expiresAt time.Time // zero if the key never expires
 	checkedAt time.Time
-	// renewAtAge is the age of the entry, as a time.Duration, from which the next request starts a renewal.
+	// renewAtAge is a time.Duration. Once the cache entry is that old, the next request has the key checked again in the background.
 	renewAtAge atomic.Int64
 }
 
@@ -170,7 +170,7 @@ func apiKeysUnavailable(cause error) error {
 		With(status.DetailRetryAfter, "1").WithCause(cause)
 }
 
-// keyCheck is one call to the user module. All requests with its key share it.
+// keyCheck is one call to the user module to verify an API key. All concurrent requests with that key wait for the same call.
 type keyCheck struct {
 	id     string
 	digest digest
@@ -178,12 +178,13 @@ type keyCheck struct {
 	done chan struct{}
 	key  *validKey
 	err  error
-	// calls is the call's entry for the journals of the requests.
+	// calls holds the timing of the call to the user module. Each waiting request copies it to its own record of the calls that it
+	// made.
 	calls contract.Tree
 }
 
-// renew checks a cached key again before its entry expires, so that no request has to wait. It needs an idle worker: a renewal that
-// waited for one would delay the requests behind it. If all workers are busy, the next request with the key tries again.
+// renew checks a cached API key again in the background before its entry expires, so that no request has to wait. It does nothing if
+// all workers are busy, because a queued renewal would delay real requests. The next request with the key then tries again.
 func (a *APIKeys) renew(id string, d digest) {
 	if c, isNew := a.joinCheck(id, d); isNew {
 		select {
@@ -225,7 +226,8 @@ func (a *APIKeys) awaitCheck(ctx context.Context, id string, d digest, wasValid 
 	}
 }
 
-// joinCheck returns the pending check of a key, or a new one. The caller must send a new check to a worker, or else end it.
+// joinCheck returns the verification that is in progress for an API key, or creates it. If isNew is true, the caller must send it to a
+// worker or call endCheck.
 func (a *APIKeys) joinCheck(id string, d digest) (c *keyCheck, isNew bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -235,7 +237,7 @@ func (a *APIKeys) joinCheck(id string, d digest) (c *keyCheck, isNew bool) {
 	return a.pending[d], isNew
 }
 
-// endCheck wakes the requests that wait for a check, and allows the next check of its key.
+// endCheck marks the verification of an API key as finished, and wakes the requests that wait for it.
 func (a *APIKeys) endCheck(c *keyCheck) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -265,8 +267,8 @@ func (a *APIKeys) work(ctx context.Context, newKeys <-chan *keyCheck) {
 	}
 }
 
-// addToJournal adds the call to the journal of a request that has waited for it since began. The meter then shows that the request
-// needed the user module.
+// addToJournal adds the shared call to one request's journal, which records the calls that the request made. The request's metrics
+// then show that it needed the user module. began is when the request started to wait.
 func (c *keyCheck) addToJournal(ctx context.Context, began time.Time) {
 	now := time.Now()
 	for _, call := range c.calls.Calls {

@@ -26,7 +26,8 @@ type verifiedToken struct {
 	keyID      string
 	key        *publicKey
 	validUntil time.Time
-	// origin is nil for tokens of external issuers, which cannot be revoked.
+	// origin says when the token was issued, for comparing it with revocations. It is nil for tokens of external issuers, which cannot
+	// be revoked.
 	origin *tokenOrigin
 }
 
@@ -62,8 +63,8 @@ func (c *cache[V]) get(d digest) (V, bool) {
 	return v, false
 }
 
-// promote copies an entry to the current generation. It reads the entry again under the write lock, because another goroutine may have
-// removed or replaced it.
+// promote copies an entry from the cache's older map to its current map, so that the entry survives when the older map is discarded.
+// It reads the entry again under the write lock, because another goroutine may have removed or replaced it.
 func (c *cache[V]) promote(d digest) (V, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -108,7 +108,8 @@ func (c *claims) items(name string) ([]any, error) {
 	return []any{value}, nil
 }
 
-// roles returns the roles in a claim. The claim is a string, an object whose keys are roles, or a list of those.
+// roles returns the role names in a JWT claim. The claim may be one name, an object whose keys are role names, or a list of names and
+// objects.
 func (c *claims) roles(name string) (roles []string, err error) {
 	items, err := c.items(name)
 	for _, item := range items {
@@ -128,8 +129,8 @@ func (c *claims) roles(name string) (roles []string, err error) {
 	return roles, err
 }
 
-// grantsRole reports whether the value under a role's name grants the role. It does if it is true, or a non-empty collection of the
-// organisations that granted it.
+// grantsRole interprets a role claim of the form {"admin": value}. The user has the role if value is true, or is a non-empty
+// collection of the organisations that granted the role.
 func grantsRole(value any) bool {
 	switch v := value.(type) {
 	case bool:

@@ -209,7 +209,7 @@ type savedIssuerKeys struct {
 	Set       json.RawMessage `json:"set"`
 }
 
-// read validates the saved keys like downloaded ones. They keep their original fetch time.
+// read loads the saved keys, and validates them as if they had just been downloaded. The keys keep their original download time.
 func (f issuerKeyFile) read() (keySet, error) {
 	var saved savedIssuerKeys
 	if err := readJSONFile(f.path, &saved); err != nil || saved.Set == nil {

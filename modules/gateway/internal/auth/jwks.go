@@ -159,7 +159,7 @@ func (j *jwk) rsaKey() (*publicKey, error) {
 	case bits < minModulusBits || bits > maxModulusBits || modulus.Bit(0) == 0:
 		return nil, fmt.Errorf("the modulus has %d bits, but must be odd and have %d to %d", bits, minModulusBits, maxModulusBits)
 	case exponent.Cmp(big.NewInt(3)) < 0 || exponent.Cmp(big.NewInt(maxExponent)) > 0 || exponent.Bit(0) == 0:
-		// with an exponent of 1, anybody can sign
+		// An exponent of 1 would let anybody forge signatures.
 		return nil, fmt.Errorf("the exponent must be odd and from 3 to %d", maxExponent)
 	}
 	return &publicKey{public: &rsa.PublicKey{N: modulus, E: int(exponent.Int64())}, kind: kindRSA}, nil

@@ -22,7 +22,8 @@ const unknownKeyFetchInterval = 30 * time.Second
 // errStopped is returned to requests that wait for a background goroutine which has been stopped.
 var errStopped = errors.New("the gateway is stopping")
 
-// maxSavedTimeLag limits how far the fetch time on disk may lag behind the last fetch. It applies only to keys that expire.
+// maxSavedTimeLag is how old the saved fetch time may get before unchanged keys are written to disk again. It matters only for keys
+// that expire.
 const maxSavedTimeLag = time.Minute
 
 // keySet is the result of one fetch of an issuer's keys.
@@ -36,8 +37,8 @@ type keySet struct {
 	raw []byte
 }
 
-// reuseKeysOf returns a copy of s in which unchanged keys keep their pointers from old, and reports whether all keys are unchanged.
-// Cached tokens compare these pointers, so they stay valid across a refresh.
+// reuseKeysOf returns a copy of s that uses the *publicKey values of old for all unchanged keys. same is true if no key has changed. A
+// cached token refers to its key by pointer, so it stays valid after the keys are fetched again.
 func (s keySet) reuseKeysOf(old *keySet) (next *keySet, same bool) {
 	if old == nil {
 		return &s, false
@@ -57,13 +58,14 @@ func (s keySet) reuseKeysOf(old *keySet) (next *keySet, same bool) {
 
 // keyStore saves the last fetched keys of a keyCache between starts.
 type keyStore interface {
-	// read returns an empty set if nothing was saved.
+	// read returns the saved keys, or an empty set if nothing was saved.
 	read() (keySet, error)
 	// write replaces the saved keys atomically.
 	write(s keySet) error
 }
 
-// fetchPolicy holds the settings in which the caches for the user module and for external issuers differ.
+// fetchPolicy configures how a keyCache fetches its keys and how long they stay valid. The user module and external issuers have
+// different policies.
 type fetchPolicy struct {
 	fetch    func(context.Context) (keySet, error)
 	interval time.Duration // between two successful fetches
@@ -71,7 +73,8 @@ type fetchPolicy struct {
 	timeout  time.Duration // for one fetch
 	// backoff gives the delay after failed fetches, which never exceeds interval.
 	backoff wake.Backoff
-	// alwaysFetchWhenEmpty lifts unknownKeyFetchInterval while the cache has no keys.
+	// alwaysFetchWhenEmpty lets any request start a fetch while the cache has no keys. Otherwise requests start at most one fetch per
+	// unknownKeyFetchInterval.
 	alwaysFetchWhenEmpty bool
 	// maxAge is how long keys stay valid without a successful fetch. Zero means forever.
 	maxAge time.Duration
@@ -98,7 +101,8 @@ type keyCache struct {
 	fetchedOnce chan struct{}
 	// fetchNow wakes the goroutine when a request waits for a fetch.
 	fetchNow chan struct{}
-	// saved is true if the store has the current keys, and savedAt is the fetch time in the store. Only the goroutine uses them.
+	// saved is true if the current keys are on disk, and savedAt is the fetch time that was saved with them. Only the fetching
+	// goroutine uses these fields.
 	saved   bool
 	savedAt time.Time
 
@@ -190,8 +194,9 @@ func (c *keyCache) keyIDsFor(alg string) (ids []string) {
 	return ids
 }
 
-// keyWasReplaced fetches the keys, if the rate limit allows it, and reports whether k is gone. For tokens without a kid header, a
-// wrong signature is the only sign that the issuer has rotated its key.
+// keyWasReplaced reports whether the issuer has withdrawn the signing key k. It fetches the keys again to find out, and returns false
+// if fetches are rate-limited. It is needed for tokens without a kid header, where a wrong signature is the only sign of a key
+// rotation.
 func (c *keyCache) keyWasReplaced(ctx context.Context, id string, k *publicKey) bool {
 	fetched, _ := c.fetchForMissingKey(ctx)
 	return fetched && !c.hasKey(id, k, c.now())
@@ -264,7 +269,7 @@ func (c *keyCache) run(ctx context.Context) {
 	}
 }
 
-// beginFetch marks a fetch as running. It discards a pending wake-up, because this fetch serves that request too.
+// beginFetch marks a fetch as running. It also drains fetchNow, because this fetch serves the requests that signaled it.
 func (c *keyCache) beginFetch() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

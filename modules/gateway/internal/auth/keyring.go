@@ -17,8 +17,8 @@ import (
 	"holon/transport/wake"
 )
 
-// userRetryDelay is the delay after a failed fetch from the user module. It is short, because at a node's start that module is usually
-// only milliseconds late. Until the keys are saved, a crash would leave the gateway without any.
+// userRetryDelay is the delay after a failed fetch of the user module's public keys. It is short, because at startup that module is
+// usually ready within milliseconds. The keys should also be saved early, so that the gateway has them after a crash.
 const userRetryDelay = 250 * time.Millisecond
 
 // userCallTimeout limits one call to the user module.

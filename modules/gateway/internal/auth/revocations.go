@@ -23,7 +23,8 @@ const (
 	maxInitialPolls = 3
 	// startGrace is how long a starting gateway waits for the user module, before it relies on the saved list.
 	startGrace = 2 * time.Second
-	// minCompactionInterval is the minimum number of new revocations between two compactions, unless the list is nearly full.
+	// minCompactionInterval is how many revocations must be added before expired entries are removed and the file is rewritten. That
+	// happens earlier if the list is nearly full.
 	minCompactionInterval = 1024
 )
 
@@ -31,8 +32,8 @@ const (
 type RevocationsParams struct {
 	// List calls the user module. It is nil in a program without one.
 	List func(context.Context, user.ListRevocationsRequest) (user.RevocationPage, error)
-	// Keys shows whether the user module is reachable. List cannot show that, because earlier releases and fakes have keys but no
-	// list.
+	// Keys is used to find out whether the user module is reachable: it is, once its keys have been fetched. Calling List would not
+	// work for that, because earlier releases and fakes do not implement it.
 	Keys *Keyring
 	// Path is the file that saves the list between starts.
 	Path string
@@ -52,13 +53,13 @@ type Revocations struct {
 	mu  sync.RWMutex
 	set *revocationSet
 
-	// addsUntilCompaction counts down the revocations until the next compaction. saved is true if the file has all of set, and
-	// saveFailing if the last rewrite failed. Only the polling goroutine uses these fields.
+	// addsUntilCompaction is how many more revocations may be added before the file is rewritten. saved is true if the file has every
+	// entry of set. saveFailing is true if the last rewrite failed. Only the polling goroutine uses these fields.
 	addsUntilCompaction int
 	saved, saveFailing  bool
 
-	// After the first poll, firstPollDone is closed and ready is set. graceOver is closed if startGrace passes without a reply from
-	// the user module.
+	// Requests wait on these channels at startup. firstPollDone is closed, and ready is set, after the first poll for revocations.
+	// graceOver is closed if the user module has not replied within startGrace.
 	firstPollDone, graceOver chan struct{}
 	ready                    atomic.Bool
 
@@ -178,8 +179,9 @@ func (r *Revocations) run(ctx context.Context) {
 	}
 }
 
-// poll fetches the new revocations. If the user module resets the list, the old list stays in effect until the new one is complete.
-// Revocations that the user module has lost in a restore are kept.
+// poll fetches new revocations from the user module. If the module starts its list again from the beginning, the old list stays in
+// effect until the new list is complete. The gateway keeps revocations that the module no longer has because it was restored from a
+// backup.
 func (r *Revocations) poll(ctx context.Context) error {
 	var reloaded *revocationSet
 	for more := r.params.List != nil; more; {
@@ -222,7 +224,7 @@ func (r *Revocations) add(list []revocation) {
 	}
 }
 
-// compact makes the pruned source the current set, and rewrites the file.
+// compact removes the expired revocations from source, puts the rest into effect, and rewrites the file with them.
 func (r *Revocations) compact(source *revocationSet) {
 	list := r.prune(source)
 	set := newRevocationSet(list)

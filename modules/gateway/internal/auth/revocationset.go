@@ -24,24 +24,26 @@ import (
 // maxRevocations is the default limit for stored revocations, which take about 300 bytes each.
 const maxRevocations = 100_000
 
-// lostRevocationTTL is how long a gateway keeps a revocation that the user module has lost in a restore. The restore also brings back
-// the session, which can be refreshed, so this is the default lifetime of a session.
+// lostRevocationTTL is how long a gateway keeps a revocation that is missing from the user module after a restore from a backup. The
+// restore also revives the revoked session. The value is therefore the default lifetime of a session.
 const lostRevocationTTL = 30 * 24 * time.Hour
 
 var errRevoked = status.New(status.Unauthenticated, "token_revoked", "the token was revoked").
 	With(status.DetailHint, "refresh the session, or sign in again if it has ended")
 
-// tokenOrigin records when a token of the user module was issued, relative to the list of revocations.
+// tokenOrigin holds what is needed to decide whether a token was issued before or after a revocation.
 type tokenOrigin struct {
-	// seq is the Seq of the last revocation before the token was issued.
+	// seq is the sequence number of the latest revocation at the time when the token was issued.
 	seq     int64
 	session string
-	// issuedAt and sessionOpenedAt are in microseconds since 1970. Only lost revocations are compared with them.
+	// issuedAt and sessionOpenedAt are in microseconds since 1970. They replace seq in comparisons after the user module was restored
+	// from a backup, which makes sequence numbers unreliable.
 	issuedAt, sessionOpenedAt int64
 }
 
-// originFromClaims reads the origin from a verified token. Tokens of earlier releases have no rev claim, so their time of issue is
-// used. That time is rounded down, so a revocation in the same second applies to the token.
+// originFromClaims reads from a verified token when it was issued, for comparing it with revocations. Normally the rev claim gives
+// that as a sequence number. Tokens of earlier releases lack the claim, so their iat is used. iat is rounded down, so a revocation in
+// the same second applies to the token.
 func originFromClaims(c *claims) *tokenOrigin {
 	o := &tokenOrigin{}
 	if json.Unmarshal(c.raw["rev"], &o.seq) != nil {
@@ -60,18 +62,19 @@ func originFromClaims(c *claims) *tokenOrigin {
 // revocationTarget identifies the tokens that a revocation applies to. The zero value means all tokens.
 type revocationTarget struct{ user, session, role string }
 
-// revocation is an entry of the user module's list, with the gateway's own flags.
+// revocation is an entry in the user module's list of revoked tokens, together with two flags that only the gateway keeps.
 type revocation struct {
 	user.Revocation
 	// Lost is true if the user module no longer has the entry, because its data was restored from a backup.
 	Lost bool `json:"lost,omitempty"`
-	// Merged is true if the entry replaces the oldest entries of a full list. It revokes access tokens, but does not end sessions.
+	// Merged is true if this entry stands for many old revocations that were combined to save space. It revokes all access tokens
+	// issued before it, but users can still refresh their sessions.
 	Merged bool `json:"merged,omitempty"`
 }
 
-// isAfter reports whether the revocation happened after a token was issued. After a restore, seq is unreliable: new sessions get a low
-// one, and a restored session may get a high one. A lost revocation is therefore compared by time, in a way that refreshing the
-// session cannot evade.
+// isAfter reports whether the revocation happened after a token was issued. Normally it compares sequence numbers. Those are
+// unreliable if the user module lost the revocation in a restore from a backup. It then compares times, in such a way that refreshing
+// the session does not escape the revocation.
 func (v revocation) isAfter(o *tokenOrigin) bool {
 	switch {
 	case !v.Lost:
@@ -82,10 +85,11 @@ func (v revocation) isAfter(o *tokenOrigin) bool {
 	return v.Session != "" || o.sessionOpenedAt < v.Seq
 }
 
-// revocationSet holds the latest revocation for each target.
+// revocationSet holds the latest revocation for each user, session or role, and for all tokens together.
 type revocationSet struct {
 	byTarget map[revocationTarget]revocation
-	// lastSeq is the highest Seq of an entry that is not lost. hasLost is true if any entry is lost.
+	// lastSeq is the highest sequence number among the revocations that the user module still has. hasLost is true if the set also has
+	// revocations that the module lost in a restore from a backup.
 	lastSeq int64
 	hasLost bool
 }
@@ -106,14 +110,16 @@ func (r *revocationSet) add(list []revocation) {
 	}
 }
 
-// keepLost copies the unexpired revocations that only the earlier set has, and marks them as lost.
+// keepLost preserves the revocations that the user module has lost in a restore from a backup. It copies each unexpired entry that
+// earlier has and r lacks, and sets its Lost flag.
 func (r *revocationSet) keepLost(earlier *revocationSet, now time.Time) {
 	for t, v := range earlier.byTarget {
 		if v.Seq <= r.byTarget[t].Seq || now.After(v.Until.Add(clockLeeway)) {
 			continue
 		}
 		if !v.Lost {
-			// Seq is capped at the current time. Otherwise a clock that was ahead would revoke sessions that are opened later.
+			// Seq is a timestamp, so cap it at the current time. A timestamp from a clock that was ahead would also revoke sessions
+			// that are opened later.
 			v.Lost, v.Seq, v.Until = true, min(v.Seq, now.UnixMicro()), now.Add(lostRevocationTTL)
 		}
 		r.add([]revocation{v})
@@ -139,9 +145,11 @@ func (r *revocationSet) apply(p contract.Principal, o *tokenOrigin) (contract.Pr
 	return p, nil
 }
 
-// prune returns the revocations whose tokens may still be valid, and the latest revocation, sorted by Seq. If there are more than
-// maxEntries, it merges the oldest into one entry that revokes all tokens up to that point. Dropping them would make revoked tokens
-// valid again, whereas the other users only have to refresh.
+// prune returns the revocations that are still needed, sorted by Seq. These are the latest revocation, and all whose tokens may not
+// have expired.
+//
+// If more than maxEntries remain, the oldest are merged into one entry that revokes all earlier tokens. Unaffected users then have to
+// refresh their tokens. That is better than dropping entries, which would make revoked tokens valid again.
 func (r *revocationSet) prune(now time.Time, maxEntries int) (list []revocation, merged int) {
 	list = slices.SortedFunc(maps.Values(r.byTarget), func(a, b revocation) int { return cmp.Compare(a.Seq, b.Seq) })
 	list = slices.DeleteFunc(list, func(v revocation) bool { return v.Seq != r.lastSeq && now.After(v.Until.Add(clockLeeway)) })

@@ -135,8 +135,8 @@ func principalFromUserClaims(c *claims, _ time.Time) (contract.Principal, error)
 	return contract.Principal{Subject: c.Subject, Roles: roles}, nil
 }
 
-// The message of such an error gives the client only the kind of problem. Details such as audiences and key IDs go into the cause,
-// which only the operator sees.
+// These errors tell the client only what kind of problem its token has. Details such as audiences and key IDs go into the error's
+// cause, which only the operator sees.
 var (
 	errMalformed     = invalidToken("the token is malformed, was changed, or has a wrong signature")
 	errWrongAudience = invalidToken("the token is not for this service")

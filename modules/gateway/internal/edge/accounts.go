@@ -26,8 +26,8 @@ func NoAccounts() (Accounts, error) {
 	return noAccounts(public), nil
 }
 
-// noAccounts has no accounts and no API keys, so only tokens of external issuers are accepted. It publishes one public key, whose
-// private key was discarded.
+// noAccounts stands in for the user module in a program without it, so that only tokens of external issuers are accepted. It publishes
+// one public key whose private key was discarded, so no token can match it.
 type noAccounts ed25519.PublicKey
 
 func (n noAccounts) Keys(context.Context, user.KeysRequest) (user.KeySet, error) {

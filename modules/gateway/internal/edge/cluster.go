@@ -50,7 +50,7 @@ func PeerGateways(c *cluster.Cluster) func() ([]string, bool) {
 	}
 }
 
-// handlerFollower keeps the router informed about the instances of handler modules on other nodes.
+// handlerFollower watches which other nodes run the modules that are an http.Handler, and passes each change to the router.
 type handlerFollower struct {
 	// mesh is nil on a node without a cluster.
 	mesh      *mesh.Node

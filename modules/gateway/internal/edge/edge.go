@@ -34,7 +34,7 @@ import (
 
 // Params configures New.
 type Params struct {
-	// API has the program's choices and the node's dependencies. New adds the gateway's own parts and the default title and description.
+	// API configures the public HTTP API. New completes it with the gateway's own parts, and with a default title and description.
 	// API.Tracer is nil if tracing is off.
 	API          web.Params
 	Issuers      *auth.Issuers
@@ -42,12 +42,12 @@ type Params struct {
 	Node         modules.Node
 	// Modules lists all modules of the program, including those that run on other nodes.
 	Modules []modules.Module
-	// MaxUpload limits the request body for a handler module that sets no MaxBody.
+	// MaxUpload is the default limit on request bodies for modules that are an http.Handler. A module overrides it with MaxBody.
 	MaxUpload      configs.Bytes
 	TrustedProxies proxy.TrustedProxies
 	// MaxClients is the number of clients that the rate limits can track.
 	MaxClients int
-	// Shed is one of the Shed constants.
+	// Shed selects where requests are rejected under overload: ShedServices, ShedNode, ShedAll or ShedNone.
 	Shed    string
 	Routing Routing
 	// Registry is nil in a program without the registry module. Services then cannot register.
@@ -58,7 +58,8 @@ type Params struct {
 	Handlers *adapter.Adapter
 	// PeerAuth authenticates other nodes. It is nil on a node without a cluster.
 	PeerAuth *trust.PeerAuth
-	// Guards holds the node's canary guards. It may be nil.
+	// Guards holds this node's canary guards, which take traffic away from a version that fails clearly more often than another. It
+	// may be nil.
 	Guards *balance.Guards
 }
 
@@ -119,8 +120,8 @@ func New(p Params) (*web.API, *Routes, error) {
 const defaultDescription = "Any route may answer 414 or 431 to a request whose URL or headers are too large, 429 to a client that is over its " +
 	"rate limit, and 500 to a failure of the server."
 
-// The values of the setting gateway.shed, which selects where the gateway sheds load. ShedNode includes services, and ShedAll adds
-// each module.
+// The values of the setting gateway.shed, which selects what is protected from overload. ShedServices protects proxied services.
+// ShedNode also protects this process's CPU, and ShedAll also each module.
 const (
 	ShedServices = "services"
 	ShedNode     = "node"
@@ -128,13 +129,15 @@ const (
 	ShedNone     = "none"
 )
 
-// newGuard builds the guard. It also returns the probe for the node's own load, which is nil if Shed does not include the node.
+// newGuard builds the admission control, which applies rate limits and rejects requests under overload. It also returns the probe that
+// measures this process's CPU backlog. The probe is nil unless Shed is ShedNode or ShedAll.
 func newGuard(p Params) (*guard.Guard, *runQueueProbe, error) {
 	params := guard.Params{MaxClients: p.MaxClients, Gateways: gatewayCounter(p.Cluster), ClientAddr: p.TrustedProxies.ClientAddr, Metrics: p.API.Metrics}
 	var probe *runQueueProbe
 	if p.Shed != ShedNone {
 		params.Concurrency, params.LimitModules = new(limit.DefaultParams()), p.Shed == ShedAll
-		// The limit starts higher than most targets need. A limit that had to grow first would reject a burst that the target could serve.
+		// Start with a higher concurrency limit than most backends need. A limit that had to grow first would reject a burst that the
+		// backend could serve.
 		params.Concurrency.Start = 256
 	}
 	if p.Shed == ShedNode || p.Shed == ShedAll {

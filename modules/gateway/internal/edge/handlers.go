@@ -34,8 +34,9 @@ func handlerRoutes(all []modules.Module, timeout time.Duration, maxUpload config
 	return implicit
 }
 
-// checkPrefixCollisions returns an error if a module's typed route lies below a handler's prefix, where it would silently take some of
-// the handler's requests. The prefix / is exempt, because such a handler is meant to get only the remaining requests.
+// checkPrefixCollisions returns an error if one module declares a route below the path prefix of a module that is an http.Handler.
+// That route would silently take some of the handler's requests. The prefix / is exempt, because its handler is meant to get only the
+// requests that no other route matches.
 func checkPrefixCollisions(handlers []routes.Route, moduleRoutes []routes.ModuleRoute) error {
 	for _, h := range handlers {
 		prefix := strings.TrimSuffix(h.Path, "{rest...}")

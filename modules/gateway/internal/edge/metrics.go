@@ -25,7 +25,7 @@ var (
 		"When the certificate of a host of the public port ends; 0 for a host that has none yet.", []string{"host"}, nil)
 )
 
-// Describe implements prometheus.Collector.
+// Describe sends the descriptors of the metrics about proxied services and certificates to Prometheus.
 func (c collector) Describe(to chan<- *prometheus.Desc) {
 	to <- retriedDesc
 	to <- ejectedDesc
@@ -33,7 +33,7 @@ func (c collector) Describe(to chan<- *prometheus.Desc) {
 	to <- certificateEndDesc
 }
 
-// Collect implements prometheus.Collector.
+// Collect sends the current state of the proxied services, and the expiry of the certificates, to Prometheus.
 func (c collector) Collect(to chan<- prometheus.Metric) {
 	for _, s := range c.router.Services() {
 		to <- prometheus.MustNewConstMetric(retriedDesc, prometheus.CounterValue, float64(s.Retried), s.Route)

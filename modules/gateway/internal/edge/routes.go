@@ -26,16 +26,17 @@ type Routes struct {
 	api    *web.API
 	router *proxy.Router
 	guard  *guard.Guard
-	// issuers is used only for status reports.
+	// issuers holds the keys of external token issuers. Routes only reports their status.
 	issuers      *auth.Issuers
 	certificates *acme.Manager
 	// ports has this node's ports. It is empty until the node starts.
 	ports           *modules.Ports
 	leaseFollower   *leaseFollower
 	handlerFollower *handlerFollower
-	// probe is nil if the node does not shed its own load.
+	// probe measures this process's CPU backlog. It is nil if the node does not reject requests under CPU overload.
 	probe *runQueueProbe
-	// majorVersions has the major version of each module's contract. handlerRoutes has the implicit routes of the handler modules.
+	// majorVersions has the major version of each module's contract. handlerRoutes has one generated route for each module that is an
+	// http.Handler.
 	majorVersions map[string]int
 	handlerRoutes []routes.Route
 }
@@ -53,7 +54,8 @@ func (r Routing) Validate() error {
 	return err
 }
 
-// buildTable validates the routes and builds their table. program may be nil.
+// buildTable validates the configured routes and builds their routing table. It also checks them against the modules' routes in
+// program, unless that is nil.
 func (r Routing) buildTable(program *routes.ProgramRoutes) (*routes.Table, error) {
 	var policies []string
 	for _, l := range r.Limits {
@@ -106,7 +108,7 @@ func (r *Routes) validateSelectors(limits []guard.Rule, table *routes.Table) err
 	return errors.Join(errs...)
 }
 
-// moduleRoutes returns the typed routes of all modules, and the gateway's routes for the API documentation.
+// moduleRoutes returns the HTTP routes that the modules declare in code, and the gateway's routes for the API documentation.
 func (r *Routes) moduleRoutes() (all []routes.ModuleRoute) {
 	for _, info := range r.api.Routes() {
 		all = append(all, routes.ModuleRoute{Method: info.Method, Path: info.Path, Module: info.Module, Version: strconv.Itoa(r.majorVersions[info.Module]) + ".0.0", Yields: info.Yields})
@@ -115,8 +117,8 @@ func (r *Routes) moduleRoutes() (all []routes.ModuleRoute) {
 		routes.ModuleRoute{Method: http.MethodGet, Path: "/docs", Module: "gateway"}, routes.ModuleRoute{Method: http.MethodGet, Path: "/docs/{rest...}", Module: "gateway"})
 }
 
-// Find returns the status of the route that matches a request. It returns nil if none matches, or if a module's typed route wins. path
-// is escaped, as in a request line.
+// Find returns the status of the proxied route that would serve a request. It returns nil if there is none, or if a route that a
+// module declares in code takes precedence. path is escaped, as in a request line.
 func (r *Routes) Find(method, host, path string) *gateway.RouteState {
 	u, err := url.ParseRequestURI(path)
 	if err != nil {

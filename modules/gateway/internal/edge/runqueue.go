@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// runQueueProbe detects when this process has caught up with its work, which ends a round of limit.Node. It sends a byte to itself
-// through a pipe. Like a request, that byte waits for a core, for other readable connections and for runnable goroutines. Slow disks
-// and services do not delay it.
+// runQueueProbe detects when this process has caught up with its work, so that the CPU limiter can admit more requests. It sends a
+// byte to itself through a pipe. The byte waits for a core and for other ready work, as a request would, but not for slow disks or
+// services.
 //
 // It is safe for concurrent use. Start and Stop do nothing on a nil probe.
 type runQueueProbe struct {
@@ -23,8 +23,8 @@ type runQueueProbe struct {
 	done    chan struct{}
 }
 
-// newRunQueueProbe returns a probe that calls onResult whenever a byte arrives, with the number of goroutines that still wait for a
-// core.
+// newRunQueueProbe returns a probe that measures the scheduler's backlog. After each measurement it calls onResult with the number of
+// goroutines that still wait for a core.
 func newRunQueueProbe(onResult func(runnable int, now time.Time)) *runQueueProbe {
 	return &runQueueProbe{onResult: onResult, done: make(chan struct{})}
 }

@@ -47,10 +47,10 @@ func (r *Routes) List() []gateway.RouteState {
 	return out
 }
 
-// Crowds returns the load on each target that has had a request.
+// Crowds returns the current load and the concurrency limit of each module or service that has had a request.
 func (r *Routes) Crowds() []gateway.Crowd { return r.guard.Crowds() }
 
-// Handled holds the request statistics of one handler module since the gateway started.
+// Handled holds the request statistics of a module that is an http.Handler, since the gateway started.
 type Handled struct {
 	Module           string
 	Requests, Errors uint64
@@ -59,7 +59,7 @@ type Handled struct {
 	Elsewhere map[string]uint64
 }
 
-// Handled returns the statistics of each handler module that has had a request.
+// Handled returns the request statistics of the modules that are an http.Handler. It omits modules that have had no request.
 func (r *Routes) Handled() (out []Handled) {
 	loads := r.router.Loads()
 	if len(loads) == 0 {

@@ -32,11 +32,12 @@ type Params struct {
 	Gateways func() int
 	// ClientAddr returns the address of a request's client.
 	ClientAddr func(*http.Request) netip.Addr
-	// Concurrency configures the limit on requests in flight to each target. Nil disables that limit.
+	// Concurrency configures the limit on requests in flight to each module or service. Nil disables that limit.
 	Concurrency *limit.Params
 	// LimitModules applies the concurrency limit to modules too, and not only to upstreams.
 	LimitModules bool
-	// Node protects this process from CPU overload. If it is nil, Busy and Come must not be called.
+	// Node limits requests while this process's CPU is overloaded. It may be nil, but then Guard.Busy and Guard.Come must not be
+	// called.
 	Node *limit.Node
 	// Now returns the current time. Nil means time.Now.
 	Now     func() time.Time
@@ -50,9 +51,9 @@ type Guard struct {
 	rules  atomic.Pointer[ruleSet]
 	// limiters maps a target, "module:NAME" or "service:NAME", to its *limit.Concurrency.
 	limiters sync.Map
-	// rejections maps the name of a route or of a target to its *rejectionCounts.
+	// rejections holds a *rejectionCounts for each route name, and for each overloaded backend ("module:NAME" or "service:NAME").
 	rejections sync.Map
-	// rateLimited and shed count the same rejections for Prometheus.
+	// rateLimited and shed are the Prometheus counters of requests that were rejected by a rate limit and because of overload.
 	rateLimited, shed *prometheus.CounterVec
 }
 
@@ -83,16 +84,18 @@ func New(p Params) (*Guard, error) {
 // SetRules replaces all rate limits.
 func (g *Guard) SetRules(all []Rule) { g.rules.Store(newRuleSet(all)) }
 
-// Busy implements web.Admission. It admits a request if the node has capacity, and otherwise reports that the request must wait in
-// Come.
+// Busy reports whether a new request has to wait for CPU capacity, by calling Come. If Busy returns false, it has admitted the
+// request. It implements web.Admission.
 func (g *Guard) Busy() bool { return !g.params.Node.TryEnter() }
 
-// Come implements web.Admission. It waits until the node admits or rejects a request, before the request is authenticated.
+// Come waits until the CPU has capacity for a request, and returns false if the request is rejected instead. It runs before
+// authentication, and implements web.Admission.
 func (g *Guard) Come(claim web.AdmissionHints, leaving <-chan struct{}) (at int64, ok bool) {
 	return 0, g.params.Node.Enter(claimedClass(claim), time.Now(), leaving)
 }
 
-// Leave implements web.Admission. It does nothing, because a request holds no slot once it runs.
+// Leave is called when a request ends, as web.Admission requires. It does nothing, because the CPU limiter only controls when requests
+// start.
 func (g *Guard) Leave(int64) {}
 
 // Admit checks the scopes of an API key and the rate limit, for a module's route.
@@ -157,7 +160,8 @@ func (g *Guard) checkRateLimit(h http.Header, r *http.Request, p *destination, p
 		With(status.DetailRetryAfter, limit.RetryAfter(v.RetryAfter))
 }
 
-// acquire takes a slot of the target's concurrency limit. The caller must pass the response's status to the returned function.
+// acquire admits a request under the concurrency limit of a module or service. The caller must call the returned function with the
+// response's HTTP status, which frees the request's slot.
 func (g *Guard) acquire(ctx context.Context, target string, class limit.Class) (func(int), error) {
 	if g.params.Concurrency == nil {
 		return func(int) {}, nil
@@ -175,7 +179,7 @@ func (g *Guard) acquire(ctx context.Context, target string, class limit.Class) (
 	return func(code int) { t.Done(outcomeFromStatus(ctx, code)) }, nil
 }
 
-// limiterFor returns the concurrency limit of a target, and creates it on first use.
+// limiterFor returns the concurrency limiter for "module:NAME" or "service:NAME", and creates it on first use.
 func (g *Guard) limiterFor(target string) *limit.Concurrency {
 	c, ok := g.limiters.Load(target)
 	if !ok {
@@ -202,8 +206,8 @@ var (
 	_ proxy.Admission = (*Guard)(nil)
 )
 
-// RateLimitNames returns the names of the rate limits that apply to a route, separated by commas. There may be several, because the
-// limit can depend on the request's class.
+// RateLimitNames returns the names of the rate limits that apply to a route, separated by commas. There may be several, because
+// writes, reads and anonymous requests can each have their own limit.
 func (g *Guard) RateLimitNames(c *routes.Compiled) (names string) {
 	rules := g.rules.Load()
 	var seen []string

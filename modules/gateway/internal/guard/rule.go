@@ -23,14 +23,16 @@ type Rule struct {
 
 // destination describes where a request goes, for matching it against rules.
 type destination struct {
-	// module and route identify a module's route. service is the name of a proxied route.
+	// module and route are the module's name and the route's ID, for a request that a module serves. service is the route's name, for
+	// a request that is proxied.
 	module, route, service string
-	// policy names the rule that the route is configured with. If it is empty, the first matching rule applies.
+	// policy is the name of the rate limit that the route's settings choose. If it is empty, the first rate limit that matches the
+	// request applies.
 	policy string
 	class  limit.Class
 }
 
-// matches reports whether a selector from Rule.For applies to the destination.
+// matches reports whether a rate limit's selector, such as "module:shop" or "write", covers the request.
 func (p *destination) matches(selector string) bool {
 	kind, pattern, named := strings.Cut(selector, ":")
 	if !named {
@@ -63,7 +65,7 @@ func newRuleSet(all []Rule) *ruleSet {
 	return r
 }
 
-// indexFor returns the index of the rule for a destination, or -1 if no rule applies.
+// indexFor returns the index of the rate limit that applies to a request, or -1 if none does.
 func (r *ruleSet) indexFor(p *destination) int {
 	for i := range r.rules {
 		rule := &r.rules[i]
@@ -108,7 +110,8 @@ func claimedClass(claim web.AdmissionHints) limit.Class {
 	}
 }
 
-// ValidSelector reports whether a selector has a syntax that Rule.For allows.
+// ValidSelector reports whether selector is well-formed for choosing the requests of a rate limit. Examples are "module:shop",
+// "route:ID", "service:api*" and "write".
 func ValidSelector(selector string) bool {
 	kind, name, named := strings.Cut(selector, ":")
 	if !named {
@@ -117,7 +120,7 @@ func ValidSelector(selector string) bool {
 	return slices.Contains([]string{"module", "route", "service"}, kind) && name != ""
 }
 
-// proxyDestination returns the destination of a request to a proxied route.
+// proxyDestination describes a request to a proxied route, in the form that rate limits are matched against.
 func proxyDestination(c *routes.Compiled, class limit.Class) *destination {
 	p := &destination{service: c.Name, policy: c.RateLimit, class: class}
 	if c.ToHandler {
@@ -126,7 +129,8 @@ func proxyDestination(c *routes.Compiled, class limit.Class) *destination {
 	return p
 }
 
-// classByPriority has the class for each priority that a route can configure, except for auto.
+// classByPriority maps the values of a route's priority setting to the limiter's priority classes. "auto" is missing, because its
+// class depends on the request.
 var classByPriority = map[string]limit.Class{
 	routes.PriorityCritical: limit.Critical, routes.PriorityWrite: limit.Write, routes.PriorityRead: limit.Read, routes.PriorityAnonymous: limit.Anonymous,
 }

@@ -24,7 +24,7 @@ func (g *Guard) rejectionsFor(name string) *rejectionCounts {
 // RateLimitedCount returns how many requests to a route a rate limit has rejected.
 func (g *Guard) RateLimitedCount(name string) uint64 { return g.rejectionsFor(name).limited.Load() }
 
-// ShedCount returns how many requests were rejected because a target was overloaded. The target is named as in Crowds.
+// ShedCount returns how many requests were rejected because a backend was overloaded. target is "module:NAME" or "service:NAME".
 func (g *Guard) ShedCount(target string) uint64 { return g.rejectionsFor(target).shed.Load() }
 
 // RemoveService deletes the limiter and the counters of a proxied route that no longer exists.
@@ -34,8 +34,8 @@ func (g *Guard) RemoveService(service string) {
 	g.rejections.Delete(service)
 }
 
-// Crowds returns the load on each target that has had a request, sorted by name. It includes the node if requests wait for it or were
-// shed by it.
+// Crowds returns the current load and the concurrency limit of each module or service that has had a request, sorted by name. It adds
+// an entry "node" if requests are waiting for this process's CPU, or were rejected for lack of it.
 func (g *Guard) Crowds() []gateway.Crowd {
 	out := []gateway.Crowd{}
 	if n := g.params.Node; n != nil {
@@ -52,7 +52,8 @@ func (g *Guard) Crowds() []gateway.Crowd {
 	return out
 }
 
-// Usage returns the use of the request limits, for the node and for each target that has had a request.
+// Usage returns how much of each concurrency limit is in use, for the capacity metrics. It covers this node, and each module or
+// service that has had a request.
 func (g *Guard) Usage() (all []capacity.Use) {
 	if n := g.params.Node; n != nil {
 		waiting, round := n.Usage()

@@ -10,21 +10,24 @@ const (
 	// scheduler alone can add two milliseconds.
 	latencyTolerance = 1.5
 	latencySlack     = float64(2 * time.Millisecond)
-	// Below this fraction of the tolerated latency, no request can be queueing in the target, and the limit grows by half.
+	// fastGrowthThreshold is a fraction of the highest acceptable latency. Below it, no requests are queueing in the backend, so the
+	// concurrency limit grows by half.
 	fastGrowthThreshold = 0.8
-	// Above this multiple of the tolerated latency, the cause is probably a change in the target, and not a few requests too many.
+	// suddenSlowdownRatio is a multiple of the highest acceptable latency. Above it, the backend itself has probably become slower,
+	// because a few requests too many would not add that much.
 	suddenSlowdownRatio = 1.5
-	// These weights smooth the unloaded latency. A faster sample changes it more than a slower one.
+	// The estimate of the latency without load is a moving average. These are the weights of a new sample, which counts more if it is
+	// faster than the estimate.
 	slowerSampleWeight = 0.1
 	fasterSampleWeight = 0.5
 )
 
-// adaptiveLimit computes the concurrency limit of one target from its latencies and drops. The lock of its Concurrency guards it.
-// Latencies are averages in nanoseconds.
+// adaptiveLimit computes how many concurrent requests a module or service can take. Its inputs are response times and overload
+// responses (503 or a timeout). All latencies are averages in nanoseconds. Concurrency.mu guards the fields.
 type adaptiveLimit struct {
 	min, max, limit float64
-	// latency is the average of the last window, and stdErr its standard error. unloadedLatency estimates the latency without load,
-	// and is 0 before the first window ends.
+	// latency is the average response time in the last sampling window, and stdErr is its standard error. unloadedLatency estimates
+	// the response time without load. It is 0 until the first window ends.
 	latency, stdErr, unloadedLatency float64
 
 	window   window
@@ -43,17 +46,19 @@ func newAdaptiveLimit(p Params, now time.Time) adaptiveLimit {
 // intLimit returns the limit as a whole number of requests.
 func (a *adaptiveLimit) intLimit() int { return int(a.limit) }
 
-// startWindow begins the next window, with inFlight requests already running.
+// startWindow begins a new period of latency sampling. inFlight is the number of requests that are already running.
 func (a *adaptiveLimit) startWindow(inFlight int, now time.Time) {
 	a.window = window{number: a.window.number + 1, start: now, peakInFlight: inFlight}
 }
 
-// admit records a new request beside inFlight others, and returns the values for its ticket.
+// admit records the start of a request while inFlight other requests are running. It returns the number of the current sampling
+// window, and whether that window measures the request's latency.
 func (a *adaptiveLimit) admit(inFlight int, now time.Time) (window uint64, sampled bool) {
 	return a.window.number, a.window.begin(inFlight, a.intLimit(), now)
 }
 
-// recordOutcome records the end of a request, which inFlight still includes. It reports whether the limit may have changed.
+// recordOutcome records how a request ended, and reports whether the concurrency limit may have changed. inFlight is the number of
+// running requests, including this request.
 func (a *adaptiveLimit) recordOutcome(t *Ticket, o Outcome, inFlight int, now time.Time) bool {
 	w := &a.window
 	if t.sampled && t.window == w.number {
@@ -78,7 +83,7 @@ func (a *adaptiveLimit) recordOutcome(t *Ticket, o Outcome, inFlight int, now ti
 	return true
 }
 
-// updateLimit adjusts the limit at the end of a window.
+// updateLimit recomputes the concurrency limit from the latency that the last sampling window measured.
 func (a *adaptiveLimit) updateLimit(now time.Time) {
 	a.latency, a.stdErr = a.window.latency(now)
 	if a.unloadedLatency == 0 {
@@ -99,7 +104,8 @@ func (a *adaptiveLimit) updateLimit(now time.Time) {
 	a.limit = min(max(a.limit, a.min), a.max)
 }
 
-// learnWhileIdle updates the unloaded latency from a target that is not busy. No limit could improve the latency of such a target.
+// learnWhileIdle moves the estimate of the latency without load toward the latency just measured. It is called while the backend is
+// not busy, when the measurement includes no queueing.
 func (a *adaptiveLimit) learnWhileIdle() {
 	weight := slowerSampleWeight
 	if a.latency < a.unloadedLatency {
@@ -113,8 +119,8 @@ func (a *adaptiveLimit) toleratedLatency() float64 {
 	return max(a.unloadedLatency*latencyTolerance, a.unloadedLatency+latencySlack)
 }
 
-// adjustUnderLoad adjusts the limit of a busy target. It allows for the standard error in both directions, so that noise neither
-// lowers the unloaded latency nor counts as overload.
+// adjustUnderLoad raises or lowers the concurrency limit of a busy backend, depending on its latency. Differences within the standard
+// error are noise. They neither count as overload nor lower the estimate of the latency without load.
 func (a *adaptiveLimit) adjustUnderLoad(tick, probeTick bool) {
 	a.unloadedLatency = min(a.unloadedLatency, a.latency+a.stdErr)
 	ratio := (a.latency - a.stdErr) / a.toleratedLatency()
@@ -122,7 +128,8 @@ func (a *adaptiveLimit) adjustUnderLoad(tick, probeTick bool) {
 	case ratio > fastGrowthThreshold && probeTick, ratio > suddenSlowdownRatio && tick:
 		a.startProbe()
 	case ratio > suddenSlowdownRatio:
-		// The probe at the next tick shows whether load is the cause. A cut now would starve a target that has only become slower.
+		// Keep the limit until the next latency probe shows whether load is the cause. Lowering it now would starve a backend that has
+		// only become slower.
 	case ratio > 1:
 		a.limit = a.limit/ratio + a.growthStep()
 	case ratio > fastGrowthThreshold:
@@ -132,13 +139,13 @@ func (a *adaptiveLimit) adjustUnderLoad(tick, probeTick bool) {
 	}
 }
 
-// growthStep returns the increase of the limit once requests begin to queue in the target. It grows more slowly than the limit, so
-// among gateways that share a target, the one with the smaller limit catches up.
+// growthStep returns how much to raise the concurrency limit once requests begin to queue in the backend. The step is proportional to
+// the square root of the limit. If gateways share a backend, the gateway with the smaller limit therefore catches up.
 func (a *adaptiveLimit) growthStep() float64 { return math.Sqrt(a.limit) * 2 / 3 }
 
-// recordDrop counts a request that the target dropped, and reports whether it cut the limit. It does not wait for the end of the
-// window, because drops are an immediate signal. If this gateway has few requests in flight, other clients cause the overload, and the
-// limit stays.
+// recordDrop counts a 503 or a timeout from the backend, and reports whether it lowered the concurrency limit. It acts at once,
+// because such responses show overload directly. The limit stays if this gateway has few requests in flight, since other clients then
+// cause the overload.
 func (a *adaptiveLimit) recordDrop(inFlight int, now time.Time) bool {
 	a.window.drops++
 	if !a.window.overloaded() || float64(inFlight) < a.limit/2 {
@@ -155,7 +162,7 @@ func (a *adaptiveLimit) recordDrop(inFlight int, now time.Time) bool {
 	return true
 }
 
-// startProbe begins to measure the unloaded latency.
+// startProbe halves the concurrency limit for a short time, to measure how fast the backend responds without queueing.
 func (a *adaptiveLimit) startProbe() {
 	a.probe = probe{running: true, limitBefore: a.limit, latencyBefore: a.latency - a.stdErr}
 	a.halveLimit()
@@ -166,9 +173,9 @@ func (a *adaptiveLimit) halveLimit() {
 	a.limit = max(a.limit/2, a.min)
 }
 
-// continueProbe takes the next step of a probe. The last step sets the limit to the number of requests that the target can serve
-// within the tolerated latency. By Little's law, the throughput is the old limit divided by the old latency, and the new limit is that
-// throughput times the tolerated latency.
+// continueProbe halves the concurrency limit again if the last halving shortened the latency. Otherwise it ends the experiment, and
+// sets the limit to what the backend can serve with an acceptable latency. By Little's law, that is the throughput (old limit / old
+// latency) times the acceptable latency.
 func (a *adaptiveLimit) continueProbe() {
 	p := &a.probe
 	switch {
@@ -183,31 +190,36 @@ func (a *adaptiveLimit) continueProbe() {
 	}
 }
 
-// probeImprovementRatio is the fraction below which the latency must fall for a probe to halve the limit again.
+// probeImprovementRatio decides when to stop halving the limit during a latency measurement. The halving goes on while each step
+// brings the latency below this fraction of its previous value.
 const probeImprovementRatio = 0.8
 
-// probe measures the unloaded latency of a target that is under load. It halves the limit, which shortens the latency if requests were
-// queueing in the target. It repeats this until the latency stops falling, and the result is the target's own service time. This finds
+// probe measures the unloaded latency of a backend that is under load. It halves the limit, which shortens the latency if requests were
+// queueing in the backend. It repeats this until the latency stops falling, and the result is the backend's own service time. This finds
 // the knee of the curve by experiment (Kleinrock, Power and Deterministic Rules of Thumb, 1979).
 type probe struct {
 	running bool
-	// warmedUp is set after the first window, which is ignored because other gateways may not have begun their probes yet.
+	// warmedUp is false during the first sampling window of the measurement. That window is ignored, because other gateways may not
+	// have lowered their load yet.
 	warmedUp bool
-	// limitBefore and latencyBefore are the values before the probe. previousLatency is the latency before its last step.
+	// limitBefore and latencyBefore are the concurrency limit and the latency before the measurement began. previousLatency is the
+	// latency before the limit was last halved.
 	limitBefore, latencyBefore, previousLatency float64
 }
 
-// dropCeiling records the load at which the target dropped requests, like TCP's ssthresh (RFC 5681). The limit recovers quickly to
-// just below that load, and then grows by one per window.
+// dropCeiling remembers how many requests were in flight when the backend last showed overload (503 or timeouts). The concurrency
+// limit recovers quickly to just below that number, and then grows by one at a time. TCP's ssthresh works the same way (RFC 5681).
 type dropCeiling struct {
-	// inFlight is the load at the last cut, or 0 if there was no recent cut. consecutiveCuts counts the cuts without a healthy window
-	// in between. sinceWindow is the first window after the last cut; drops of older requests are ignored.
+	// inFlight is how many requests were running when overload last lowered the limit, or 0 if that was not recent. consecutiveCuts
+	// counts such reductions since the backend was last healthy. Only requests that began in the sampling window sinceWindow or later
+	// can cause another reduction.
 	inFlight        float64
 	consecutiveCuts int
 	sinceWindow     uint64
 }
 
-// allowedGrowth returns how much of step the limit may grow by.
+// allowedGrowth returns how much the concurrency limit may grow, at most step. It returns less when the limit nears the load at which
+// the backend was last overloaded.
 func (c *dropCeiling) allowedGrowth(limit, step float64) float64 {
 	near := (1 - firstCutRatio) * c.inFlight
 	switch {
@@ -222,20 +234,22 @@ func (c *dropCeiling) allowedGrowth(limit, step float64) float64 {
 }
 
 const (
-	// tickSeconds is the minimum interval between two probes.
+	// tickSeconds is the minimum time between two measurements of a backend's latency without load. They start at multiples of it on
+	// the wall clock.
 	tickSeconds = 5
-	// minLatenciesBetweenProbes spaces out the probes of a slow target, so that they cost it no more capacity than a fast one. A probe
-	// lasts about six latencies.
+	// minLatenciesBetweenProbes is the minimum time between two regular latency measurements, as a multiple of the backend's latency.
+	// A measurement lowers the throughput for about six latencies. With this spacing, a slow backend loses no more capacity than a
+	// fast backend.
 	minLatenciesBetweenProbes = 40
 )
 
-// probeSchedule times probes by the wall clock. Gateways that share a target must reduce their load together, or each would measure
-// the queueing that the others cause. They see about the same latency, so they choose the same ticks if their clocks agree within some
-// tens of milliseconds.
+// probeSchedule makes all gateways measure a backend's latency without load at the same moment. A gateway that lowered its load alone
+// would measure the queueing that the others cause. The schedule depends only on the wall clock and on the latency, which is about the
+// same for all gateways. Their clocks must agree within some tens of milliseconds.
 type probeSchedule struct{ ticks int64 }
 
-// advance reports whether a tick has passed since the last call, and whether a regular probe is due. Depending on the latency, a probe
-// is due at every tick, every second tick, every fourth, and so on.
+// advance moves the schedule to now. The first result is true if a new period of tickSeconds has begun since the last call. The second
+// is true if a regular latency measurement is due. That happens once in 1, 2, 4 or more periods, less often for a slower backend.
 func (c *probeSchedule) advance(latency float64, now time.Time) (tick, probeTick bool) {
 	last := c.ticks
 	c.ticks = now.Unix() / tickSeconds

@@ -9,14 +9,14 @@ type Class uint8
 const (
 	// Critical is for requests that keep the system running and observable, such as health checks and administration.
 	Critical Class = iota
-	// Write is for requests that change data and have an idempotency key.
+	// Write is the priority of authenticated requests that change data and have an idempotency key.
 	Write
-	// Read is for the other requests of authenticated clients.
+	// Read is the priority of authenticated requests that only read, or that have no idempotency key.
 	Read
 	// Anonymous is for requests without credentials.
 	Anonymous
 
-	// Classes is the number of classes.
+	// Classes is the number of priority classes, for sizing arrays.
 	Classes = 4
 )
 
@@ -28,5 +28,5 @@ func (c Class) String() string {
 	return [Classes]string{Critical: "critical", Write: "write", Read: "read", Anonymous: "anonymous"}[c]
 }
 
-// clamped maps an unknown class to Anonymous.
+// clamped returns c, or the lowest priority, Anonymous, if c is out of range.
 func (c Class) clamped() Class { return min(c, Anonymous) }

@@ -9,14 +9,15 @@ import (
 	"time"
 )
 
-// Concurrency limits the requests in flight to one target, which is a module or a service. The limit adapts to the target's capacity,
+// Concurrency limits the requests in flight to one backend, which is a module or a service. The limit adapts to the backend's capacity,
 // as the package comment explains. It is safe for concurrent use and starts no goroutine.
 type Concurrency struct {
 	params Params
 
 	mu       sync.Mutex
 	adaptive adaptiveLimit
-	// classLimits has each class's share of the limit. A request is admitted while inFlight is below the value for its class.
+	// classLimits has the concurrency limit for each priority class. A request is admitted while inFlight is below the value for its
+	// class.
 	classLimits [Classes]int
 	inFlight    int
 	queue       waitQueue
@@ -108,24 +109,25 @@ func (c *Concurrency) admitWaiters(now time.Time) {
 	}
 }
 
-// Outcome is the result of a request, as far as it shows the load on the target.
+// Outcome tells the limiter how a request ended: the backend served it, the backend was overloaded, or the result shows neither.
 type Outcome uint8
 
-// The outcomes. An error response also counts as Served, if the target processed the request.
+// The values of Outcome. An error response also counts as Served, if the backend processed the request.
 const (
-	// Served means that the target responded, with any result.
+	// Served means that the backend processed the request and responded, with success or with an error.
 	Served Outcome = iota
-	// Dropped is a sign of overload: the target responded with 503, or timed out.
+	// Dropped is a sign of overload: the backend responded with 503, or timed out.
 	Dropped
-	// Ignored gives no information about the target: the client disconnected, or the request could not be sent.
+	// Ignored means that the request shows nothing about the backend's load: the client disconnected, or the request could not be
+	// sent.
 	Ignored
 )
 
-// Ticket represents an admitted request. It is not safe for concurrent use. Done has no effect on the zero Ticket or the second time,
-// but must be called on only one of several copies.
+// Ticket represents an admitted request. Call Done when the backend has finished the request. For a stream, call Done at the first
+// byte, because the length of a stream does not show the backend's load.
 //
-// Hold the ticket while the target works on the request. For a stream, call Done at the first byte, because the length of a stream
-// does not show the target's load.
+// A Ticket is not safe for concurrent use. If it was copied, call Done on one copy only. Done has no effect on the zero Ticket, or
+// when it is called again.
 type Ticket struct {
 	limiter *Concurrency
 	began   time.Time
@@ -151,10 +153,10 @@ func (t *Ticket) Done(o Outcome) {
 	c.admitWaiters(now)
 }
 
-// RejectedError is returned for a request that exceeds the limit. The request has not reached the target, so it is always safe to
+// RejectedError is returned for a request that exceeds the limit. The request has not reached the backend, so it is always safe to
 // retry.
 type RejectedError struct {
-	// Class is the class of the request, and Limit the limit at that time.
+	// Class is the priority of the rejected request. Limit is the concurrency limit at the time of the rejection.
 	Class Class
 	Limit int
 	// RetryAfter suggests when to retry. It is at least a second, and longer for less important classes. It is random, so that
@@ -171,7 +173,8 @@ func (r *RejectedError) Error() string {
 type Snapshot struct {
 	// Limit is the current limit, InFlight counts the running requests, and Queued the waiting ones.
 	Limit, InFlight, Queued int
-	// Shed is how many requests a Node has rejected. A Concurrency leaves the counting to its caller.
+	// Shed counts the requests that were rejected because the CPU was overloaded. Only Node.Snapshot sets it; the users of a
+	// Concurrency count its rejections themselves.
 	Shed uint64
 }
 

@@ -1,4 +1,4 @@
-// Package limit has the algorithms that protect a gateway and its targets from overload. It is holon's machinery and has no HTTP
+// Package limit has the algorithms that protect a gateway and its backends from overload. It is holon's machinery and has no HTTP
 // code; package guard applies it to requests.
 //
 //   - [Rates] limits the request rate of each client.
@@ -12,20 +12,22 @@
 //
 // # Concurrency
 //
-// The capacity of a target is unknown and changes, but its latency rises as soon as requests queue in it. The limiter measures the
+// A backend is the module or service that serves a request.
+//
+// The capacity of a backend is unknown and changes, but its latency rises as soon as requests queue in it. The limiter measures the
 // average latency in windows (window.go), which last a tenth of a second or as long as a response takes. After each window it
 // compares that average with the unloaded latency (adaptive.go):
 //
 //   - Below 1.2 times the unloaded latency, no requests queue, and the limit grows by half.
 //   - Up to 1.5 times, the limit grows by 2/3 of its square root. Above that, it is divided by the excess ratio, and the same step
-//     is added. Under sustained load the latency settles at about 1.6 times: the target is always busy, and a request queues for a
+//     is added. Under sustained load the latency settles at about 1.6 times: the backend is always busy, and a request queues for a
 //     little more than half of its service time.
-//   - Above 2.25 times, the limit stays until the next probe. The target may have become slower for another reason, and following
+//   - Above 2.25 times, the limit stays until the next probe. The backend may have become slower for another reason, and following
 //     the latency would drive the limit to its minimum before the probe could show that.
-//   - A target whose load is below half of the limit is not busy. The limit stays, and the measured latency counts as unloaded.
+//   - A backend whose load is below half of the limit is not busy. The limit stays, and the measured latency counts as unloaded.
 //     The limit is thus about twice the highest load so far, which absorbs a sudden rise. The drawback is that a sudden overload
 //     can use that capacity too, for up to five seconds.
-//   - If the target drops a tenth of the requests (503 or a timeout), the limit is cut at once to a tenth below the current load.
+//   - If the backend drops a tenth of the requests (503 or a timeout), the limit is cut at once to a tenth below the current load.
 //     Further cuts are deeper. This follows TCP's slow start and ssthresh (RFC 5681).
 //
 // When the limit is reached, up to 16 requests wait for up to 50 ms, and are then rejected. More important classes go first, and
@@ -41,15 +43,15 @@
 //   - A change within the standard error of the average is ignored. Otherwise the limit would shrink without reason when one
 //     request in ten takes two hundred times as long as the others.
 //
-// The simulations in overload_test.go give these results. Unless stated otherwise, the target has 50 slots of 20 ms and an unbounded
+// The simulations in overload_test.go give these results. Unless stated otherwise, the backend has 50 slots of 20 ms and an unbounded
 // queue. Percentages are of its capacity.
 //
 //	three times the capacity, for a minute      98 % served, 33 ms on average; no rejections one second later
 //	the same, with all classes                  rejected: critical 0, 3 in 100 writes, 82 in 100 reads, nearly all anonymous
 //	exponential latency; one in ten 191 ms      98 %; 96 %
-//	the target responds with 503 when full      95 %; per second, 8 dropped and 2,380 served
+//	the backend responds with 503 when full      95 %; per second, 8 dropped and 2,380 served
 //	ten times slower for 10 s, then normal      98 % of the lower capacity, no timeouts; at half load, no rejections within 2 s
-//	the target hangs for 5 s                    352 of 6,250 requests time out; recovery within 2 s
+//	the backend hangs for 5 s                    352 of 6,250 requests time out; recovery within 2 s
 //	10 requests per second                      no rejections
 //	60 clients at once                          49 rejections in the first second, then none
 //	100 clients, 0.5 s per request              no rejections after 3 s, because the limit grows by half every 0.6 s
@@ -57,7 +59,7 @@
 //
 // The algorithm has costs. A probe loses a few percent of the capacity for three to five latencies. Under overload it runs every 5 s,
 // or less often if responses take over 0.1 s. Gateways whose clocks differ by more than the latency disturb each other's probes, and
-// share the target unevenly. A target that other clients overload looks slow by nature, so it has to respond with 503.
+// share the backend unevenly. A backend that other clients overload looks slow by nature, so it has to respond with 503.
 //
 // # Node
 //

@@ -5,7 +5,8 @@ import (
 	"net/netip"
 )
 
-// Key identifies a client whose requests are counted together. Creating a Key does not allocate. The zero Key is an ordinary key.
+// Key identifies a client for rate limiting: all requests with the same Key share one allowance. Creating a Key does not allocate. The
+// zero Key is valid.
 type Key struct {
 	kind, id string
 	network  netip.Prefix
@@ -14,7 +15,7 @@ type Key struct {
 // NamedKey returns the key of a client with an identifier, for example NamedKey("user", id).
 func NamedKey(kind, id string) Key { return Key{kind: kind, id: id} }
 
-// NetworkKey returns the key of all clients in the ClientNetwork of an address.
+// NetworkKey returns the rate-limit key for a client's IP address. All IPv6 addresses in one /64 get the same key.
 func NetworkKey(a netip.Addr) Key { return Key{kind: "addr", network: ClientNetwork(a)} }
 
 // ClientNetwork returns the network that counts as one client. For IPv4, including IPv4-mapped addresses, that is the single address.

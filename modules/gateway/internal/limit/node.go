@@ -8,15 +8,16 @@ import (
 )
 
 const (
-	// A round admits as many requests as the cores can start within roundDuration, but between minRoundPerCore and maxRoundPerCore for
-	// each core.
+	// Requests are admitted in batches, called rounds. A round has as many requests as the cores can start within roundDuration. Its
+	// size per core stays between minRoundPerCore and maxRoundPerCore.
 	minRoundPerCore = 4
 	maxRoundPerCore = 64
 	roundDuration   = 8 * time.Millisecond
-	// maxRequestCost caps the measured cost of one request. A longer gap between two starts may be due to a password hash or another
-	// program, and smaller rounds would then only leave requests less of the CPU.
+	// maxRequestCost caps the estimate of one request's CPU time, which is the gap between the starts of two requests. A longer gap
+	// may be due to password hashing or another program. Admitting fewer requests would then only give them a smaller share of the
+	// CPU.
 	maxRequestCost = time.Millisecond
-	// One turn in oldestTurnInterval goes to the request that has waited longest.
+	// Every oldestTurnInterval-th admission from the queue goes to the request that has waited longest, whatever its priority.
 	oldestTurnInterval = 8
 	// maxNodeWait is how long a request may wait before it is rejected.
 	maxNodeWait = 2 * time.Second
@@ -28,14 +29,15 @@ const (
 type Node struct {
 	requestNextRound func()
 	cores            int
-	// freeSlots is how many more requests the current round admits. It may be negative, and is never positive while requests wait.
+	// freeSlots is how many more requests the current batch (round) admits. It may be negative, and is never positive while requests
+	// wait.
 	freeSlots atomic.Int64
 
 	mu sync.Mutex
-	// roundSize is the total number of requests that the current round admits.
+	// roundSize is the total number of requests that the current batch (round) admits.
 	roundSize int
-	// started counts the queued requests that have started in this round, startCost sums their cost, and lastStartAt is the time of
-	// the last start.
+	// These fields estimate the CPU time of a request. started counts the queued requests that have begun to run in the current batch.
+	// startCost sums the gaps between their starts, and lastStartAt is the time of the latest start.
 	started     int
 	startCost   time.Duration
 	lastStartAt time.Time
@@ -46,21 +48,23 @@ type Node struct {
 	shed    uint64
 }
 
-// nodeWaiter is a request that waits for a round. It receives true if it is admitted, and false if it is rejected.
+// nodeWaiter is a request that waits because the CPU is busy. Its channel receives true if the request is admitted, and false if it is
+// rejected.
 type nodeWaiter struct {
 	admitted  chan bool
 	arrivedAt time.Time
 }
 
-// NewNode returns the limiter for a process with the given number of cores. The Node calls requestNextRound when the current round
-// should end. That function must not block, and must arrange for a call of NextRound once the process has caught up.
+// NewNode returns the CPU overload limiter for a process with the given number of cores. The limiter admits requests in batches,
+// called rounds, and calls requestNextRound when it needs a new batch. That function must not block. It must arrange for NextRound to
+// be called once the process has run its ready goroutines.
 func NewNode(cores int, requestNextRound func()) *Node {
 	n := &Node{requestNextRound: requestNextRound, cores: max(cores, 1)}
 	n.NextRound(0, time.Time{})
 	return n
 }
 
-// TryEnter admits a request if the current round has a free slot.
+// TryEnter admits a request without waiting. It returns false if the current batch of admitted requests is full.
 func (n *Node) TryEnter() bool {
 	left := n.freeSlots.Add(-1)
 	if left < int64(maxRoundPerCore*n.cores/2) {
@@ -112,8 +116,8 @@ func (n *Node) recordStart(now time.Time) {
 	n.lastStartAt = now
 }
 
-// NextRound begins a round and admits waiting requests. runnable is the number of goroutines that still wait for a core, and the round
-// shrinks by that number.
+// NextRound admits the next batch of requests, starting with those in the queue. The batch is reduced by runnable, the number of
+// goroutines that still wait for a core.
 func (n *Node) NextRound(runnable int, now time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -130,7 +134,7 @@ func (n *Node) NextRound(runnable int, now time.Time) {
 	n.freeSlots.Store(int64(free))
 }
 
-// Snapshot returns the current state. Limit is the size of the round, or 0 while no request waits.
+// Snapshot returns the limiter's current state. Its Limit is how many requests are admitted per batch, or 0 while no request waits.
 func (n *Node) Snapshot() Snapshot {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -141,7 +145,7 @@ func (n *Node) Snapshot() Snapshot {
 	return s
 }
 
-// Usage returns the number of waiting requests and the size of the round.
+// Usage returns how many requests are waiting, and how many are admitted per batch.
 func (n *Node) Usage() (waiting, round int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -159,9 +163,9 @@ func (n *Node) rejectExpired(now time.Time) {
 	}
 }
 
-// admitNext admits one waiting request, from the most important class that has any. While at most two rounds' worth of requests wait,
-// the oldest goes first. Beyond that the newest goes first, so that the served requests stay fast. To keep rejections rare, some turns
-// go to the oldest request of any class. The caller holds mu.
+// admitNext admits one waiting request, from the queue with the highest priority. Normally the oldest request goes first. If more than
+// twice roundSize requests wait, the newest goes first, so that the served requests stay fast. To keep rejections rare, admitNext
+// sometimes takes the oldest request of any priority. The caller holds mu.
 func (n *Node) admitNext() {
 	n.turns++
 	mostImportant := slices.IndexFunc(n.queues[:], func(q []nodeWaiter) bool { return len(q) > 0 })
@@ -179,7 +183,7 @@ func (n *Node) admitNext() {
 	*q = (*q)[1:]
 }
 
-// oldestClass returns the class of the request that has waited longest. At least one request must be waiting.
+// oldestClass returns the priority class of the request that has waited longest. At least one request must be waiting.
 func (n *Node) oldestClass() (class int) {
 	class = -1
 	for c, q := range n.queues {

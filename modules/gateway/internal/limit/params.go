@@ -2,7 +2,8 @@ package limit
 
 import "time"
 
-// Params configures a Concurrency. No setting changes these values, so they are not validated.
+// Params configures an adaptive concurrency limiter. The values are not validated, because they come from code and never from an
+// operator.
 type Params struct {
 	// Min, Start and Max are the lowest, the initial and the highest limit: 1 <= Min <= Start <= Max. Below Min, there would be too
 	// few responses to adapt the limit.
@@ -10,8 +11,9 @@ type Params struct {
 	// Queue is how many requests may wait when the limit is reached, and Wait is how long each may wait. Zero disables waiting.
 	Queue int
 	Wait  time.Duration
-	// Shares has a fraction of the limit for each class. A request is admitted only while the total in flight is below that fraction.
-	// Each share is above 0, at most 1, and no greater than that of a more important class.
+	// Shares reserves capacity for important requests. It gives each priority class the fraction of the limit up to which its requests
+	// are admitted. For example, a class with 0.8 is admitted only while all requests in flight use less than 80 % of the limit. Each
+	// share is above 0, at most 1, and no greater than that of a higher priority.
 	Shares [Classes]float64
 }
 

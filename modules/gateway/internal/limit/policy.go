@@ -27,7 +27,7 @@ type Policy struct {
 	// Name identifies the policy, also to clients. It has 1 to 40 characters from a-z, 0-9 and "-". A policy keeps its buckets when
 	// its numbers change but its name does not.
 	Name string
-	// Requests per Per is the sustained rate. Requests is between 1 and MaxRequests.
+	// The sustained rate is Requests requests in each period of length Per. Requests is between 1 and MaxRequests.
 	Requests int
 	Per      time.Duration
 	// Burst is how many requests may arrive at once. Zero means the value of Requests.
@@ -51,16 +51,18 @@ func (p Policy) Validate() error {
 	return nil
 }
 
-// bucketParams is one gateway's share of a policy. Times are in nanoseconds.
+// bucketParams holds the size and the refill rate of a token bucket, for one gateway's share of a rate limit. Times are in
+// nanoseconds.
 type bucketParams struct {
-	// interval is the time in which the bucket gains one request.
+	// interval is the time in which the token bucket gains one token, which allows one request.
 	interval int64
 	// burst is the number of requests in a full bucket, and fillTime is how long an empty bucket takes to fill.
 	burst, fillTime int64
 }
 
-// bucketParams divides the policy among the gateways. It rounds the interval up, so the rate is never too high. It clamps invalid
-// numbers, because Validate reports them when the settings are read, and they must not make a request panic.
+// bucketParams divides the rate limit evenly among the gateways, and returns the token bucket's parameters for one gateway. It rounds
+// the refill interval up, so the rate is never too high. Invalid numbers are clamped, so that they cannot make a request panic;
+// Validate reports them.
 func (p Policy) bucketParams(gateways int) bucketParams {
 	requests := uint64(min(max(p.Requests, 1), MaxRequests))
 	per := uint64(min(max(p.Per, MinPer), MaxPer))
@@ -87,7 +89,8 @@ type Decision struct {
 	Allowed bool
 	// Limit is this gateway's burst, and Remaining is how many more requests are allowed right now.
 	Limit, Remaining int
-	// Reset is the time until Remaining is back at Limit, and Next the time until it grows by one. Both assume no further requests.
+	// Reset is the time until the client has its full allowance again. Next is the time until it is allowed one more request than now.
+	// Both assume that it sends no further requests.
 	Reset, Next time.Duration
 	// RetryAfter is the exact time until a rejected request would be allowed, if no other request arrives. It is 0 for an allowed
 	// request.
@@ -101,8 +104,9 @@ func (p Policy) Header() string {
 	return fmt.Sprintf(`"%s";q=%d;w=%d`, p.Name, p.Requests, ceilSeconds(p.Per))
 }
 
-// Header formats the decision for the RateLimit header, for example `"default";r=42;t=17`. If no requests remain, t is the time until
-// the next one is allowed, as in Retry-After, because clients wait that long.
+// Header formats the decision for the RateLimit header, for example `"default";r=42;t=17`. r is the number of remaining requests, and
+// t is the seconds until the allowance is full again. If r is 0, t is instead the time until the next request is allowed, because
+// clients wait for t.
 func (v Decision) Header(policy string) string {
 	b := make([]byte, 0, 80)
 	b = append(b, '"')

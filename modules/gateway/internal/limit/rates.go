@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	// DefaultKeys is the default capacity of a Rates, which takes 3.2 MB.
+	// DefaultKeys is how many clients the rate limiter tracks by default. A table of that size takes 3.2 MB.
 	DefaultKeys = 100_000
-	// MinKeys is the smallest capacity of a Rates: one set in every shard.
+	// MinKeys is the smallest number of clients that a rate limiter's table can be sized for.
 	MinKeys = shardCount * slotsPerSet
 )
 
@@ -39,13 +39,13 @@ func NewRates(keys int) *Rates {
 	return r
 }
 
-// Take checks a request of a key against a policy, and counts the request if it is allowed. A change of the policy or of gateways
-// takes effect with the same call.
+// Take checks whether client k is within the rate limit p, and counts the request if it is allowed.
 //
-// gateways is the number of live gateways. Each allows its share of Requests and Burst, and at least one of each. Gateways do not
-// coordinate, so a client that reaches only one of them gets only that share.
+// gateways is the number of live gateways. Each allows an equal share of Requests and Burst, and at least one request. Gateways do not
+// coordinate, so a client that reaches only one of them gets only that share. A change of p or gateways takes effect at once.
 //
-// To apply several policies, apply the strictest first. A request stays counted under one policy when a later one rejects it.
+// To apply several policies, apply the strictest first. A request stays counted under the first policy even if a later policy rejects
+// it.
 func (r *Rates) Take(p Policy, k Key, gateways int, now time.Time) Decision {
 	t := p.bucketParams(gateways)
 	hash := k.hash(r.seed, p.Name)
@@ -58,8 +58,8 @@ func (r *Rates) Take(p Policy, k Key, gateways int, now time.Time) Decision {
 
 const (
 	shardCount = 64
-	// slotsPerSet is the number of slots that a key can occupy. Sixteen slots span eight cache lines and rarely overflow: in a table
-	// that is 60 % full, about one set in fifty does.
+	// slotsPerSet is how many neighbouring slots of the hash table a key may be stored in. Sixteen slots span eight cache lines. They
+	// are rarely all in use: in a table that is 60 % full, that happens to about one such group in fifty.
 	slotsPerSet = 16
 )
 
@@ -74,8 +74,8 @@ type shard struct {
 	_              [64]byte // keeps the lock of the next shard in another cache line
 }
 
-// setFor returns the slots for a hash. The upper six bits have selected the shard, and the others are mapped evenly to its sets
-// (Lemire, Fast Random Integer Generation in an Interval, 2019).
+// setFor returns the group of slots in which a key with this hash may be stored. The upper six bits of the hash have selected the
+// shard. The other bits are mapped evenly to its groups (Lemire, Fast Random Integer Generation in an Interval, 2019).
 func (s *shard) setFor(hash uint64) []bucket {
 	sets := uint64(len(s.slots) / slotsPerSet)
 	at, _ := bits.Mul64(hash<<6, sets)
@@ -101,8 +101,8 @@ func (s *shard) find(hash uint64, now int64) *bucket {
 	return free
 }
 
-// evict returns the fullest bucket of a set, for reuse. A completely full bucket holds no information, and otherwise this choice loses
-// the least. The caller holds mu.
+// evict chooses which of the given token buckets to overwrite for a new client. It returns the bucket with the most tokens, because
+// its client gains the least by starting again with a full bucket. The caller holds mu.
 func (s *shard) evict(set []bucket, now int64) *bucket {
 	victim, least := &set[0], set[0].usedRatio(now)
 	for i := range set[1:] {
@@ -124,7 +124,8 @@ func (s *shard) evict(set []bucket, now int64) *bucket {
 type bucket struct {
 	// hash identifies the key. It is 0 in a free slot.
 	hash uint64
-	// emptyAt is in nanoseconds since the table was created. interval and burst are the bucketParams of the last request.
+	// emptyAt is when the token bucket would have been empty, in nanoseconds since the table was created. interval (nanoseconds per
+	// token) and burst (capacity) are the values that applied to the last request.
 	emptyAt, interval, burst int64
 }
 
@@ -133,9 +134,8 @@ func newBucket(hash uint64, now int64) bucket {
 	return bucket{hash: hash, emptyAt: now - int64(MaxRefill), interval: 1, burst: 1}
 }
 
-// credit returns the content of the bucket as a time, in which each t.interval is worth one request. If the policy has changed, the
-// bucket keeps its number of requests, up to the new burst, so a change affects only the rate. If the clock went back, the bucket is
-// at worst empty.
+// credit returns the tokens in the bucket, expressed as a duration: each t.interval stands for one token. After a change of the rate
+// limit, the bucket keeps its tokens, up to the new capacity. If the clock went back, the bucket is at worst empty.
 func (b *bucket) credit(now int64, t bucketParams) int64 {
 	h := max(now-b.emptyAt, 0)
 	if b.interval != t.interval {
@@ -149,7 +149,7 @@ func (b *bucket) credit(now int64, t bucketParams) int64 {
 	return min(h, t.fillTime)
 }
 
-// take removes one request from the bucket, if it holds one.
+// take spends one token for a request. If the bucket has no token, the returned decision rejects the request.
 func (b *bucket) take(now int64, t bucketParams) Decision {
 	h := b.credit(now, t)
 	v := Decision{Allowed: h >= t.interval, Limit: int(t.burst)}

@@ -10,19 +10,19 @@ const (
 	// meaningful average both at ten and at ten thousand requests per second.
 	minWindowDuration = 100 * time.Millisecond
 	minWindowSamples  = 20
-	// A window can end while stragglerRatio of its samples are pending, or maxWindowWait after its last sample began. A request that
-	// hangs must not stop the limit from adapting.
+	// A sampling window need not wait for all its requests. It ends when at most stragglerRatio of them are unfinished, or
+	// maxWindowWait after the last of them began. Otherwise a request that hangs would stop the limit from adapting.
 	stragglerRatio = 0.05
 	maxWindowWait  = 5 * time.Second
 )
 
 const (
-	// A target counts as overloaded if it drops at least minOverloadDrops requests in a window, and at least overloadDropRatio of all.
-	// Fewer drops have other causes, which a lower limit would not fix.
+	// A backend counts as overloaded if enough requests in a sampling window end with 503 or a timeout: at least minOverloadDrops, and
+	// at least overloadDropRatio of all requests. Fewer failures have other causes, which a lower limit would not fix.
 	minOverloadDrops  = 5
 	overloadDropRatio = 0.1
-	// firstCutRatio is the fraction that the first cut removes from the limit. It doubles with each consecutive cut, up to
-	// maxCutRatio.
+	// firstCutRatio is the fraction by which the concurrency limit is lowered when a backend first shows overload. The fraction
+	// doubles each time the overload continues, up to maxCutRatio.
 	firstCutRatio = 0.1
 	maxCutRatio   = 0.5
 )
@@ -35,21 +35,23 @@ type window struct {
 	// sampled counts the sampled requests, and pending those without a response. lastSampleAt is when the last one began.
 	sampled, pending int
 	lastSampleAt     time.Time
-	// latencySum and latencySquareSum cover the finished samples. pendingOffsetSum adds up the start times of the pending ones,
-	// relative to start.
+	// latencySum and latencySquareSum add up the latencies of the finished requests, and their squares. pendingOffsetSum adds up the
+	// start times of the unfinished requests, relative to start.
 	latencySum, pendingOffsetSum time.Duration
 	latencySquareSum             float64
 	// peakInFlight is the highest number of concurrent requests. served and drops count the outcomes of all requests, sampled or not.
 	peakInFlight, served, drops int
 }
 
-// wantsSamples reports whether the window samples further requests. It takes at least as many samples as there are concurrent
-// requests. Otherwise the first requests after a raise of the limit, which meet less load, would weigh too much.
+// wantsSamples reports whether the latency of further requests should be measured in this window. The window needs at least as many
+// samples as there are concurrent requests. With fewer, the first requests after the limit was raised would dominate, and they meet
+// less load than later requests.
 func (w *window) wantsSamples(limit int, now time.Time) bool {
 	return w.sampled < max(minWindowSamples, min(w.peakInFlight, limit)) || now.Sub(w.start) < minWindowDuration
 }
 
-// begin records a new request beside inFlight others, and reports whether the window samples it.
+// begin records the start of a request while inFlight other requests are running. It reports whether the request's latency will be
+// measured.
 func (w *window) begin(inFlight, limit int, now time.Time) bool {
 	w.peakInFlight = max(w.peakInFlight, inFlight+1)
 	if !w.wantsSamples(limit, now) {
@@ -62,7 +64,7 @@ func (w *window) begin(inFlight, limit int, now time.Time) bool {
 	return true
 }
 
-// end records the end of a sampled request. If counts is false, the sample is discarded.
+// end records the end of a request whose latency was being measured. The latency enters the average only if the last argument is true.
 func (w *window) end(began, now time.Time, counts bool) {
 	w.pending--
 	w.pendingOffsetSum -= began.Sub(w.start)
@@ -94,7 +96,7 @@ func (w *window) latency(now time.Time) (average, stdErr float64) {
 	return average, math.Sqrt(max(variance, 0) / n)
 }
 
-// overloaded reports whether the target drops enough requests to count as overloaded.
+// overloaded reports whether so many requests have ended with 503 or a timeout that the backend counts as overloaded.
 func (w *window) overloaded() bool {
 	return w.drops >= minOverloadDrops && float64(w.drops) >= overloadDropRatio*float64(w.drops+w.served)
 }

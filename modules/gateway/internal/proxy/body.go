@@ -26,15 +26,17 @@ type requestBody struct {
 	source   io.ReadCloser
 	buffer   []byte
 	buffered bool
-	// unread is true if newRequestBody has read nothing, so that the client may still be waiting for 100 Continue.
+	// unread is true if no byte of the body was read for buffering. The client may then still be waiting for 100 Continue before it
+	// sends the body.
 	unread bool
-	// reader is the only attempt that has read from source. readErr is the error that ended the client's body early.
+	// reader identifies the attempt that has begun to read the streamed body; no other attempt may read it afterwards. readErr is the
+	// error that ended the client's body early.
 	reader  atomic.Pointer[streamingBody]
 	readErr atomic.Pointer[clientError]
 	// idleTimer is the upstream's timeout. It is paused while the gateway waits for the client's bytes.
 	idleTimer     *idleTimer
 	bufferedBytes *atomic.Int64
-	// reserved is how many bytes this body has added to bufferedBytes.
+	// reserved is how many bytes this body counts toward the gateway-wide limit on buffered request bodies.
 	reserved int64
 }
 
@@ -77,7 +79,7 @@ func newRequestBody(r *http.Request, bufferedBytes *atomic.Int64, streams bool) 
 	return b, nil
 }
 
-// release returns the body's share of the memory limit. b may be nil.
+// release gives back the memory that the body has reserved under the gateway-wide limit on buffered bodies. b may be nil.
 func (b *requestBody) release() {
 	if b != nil {
 		b.bufferedBytes.Add(-b.reserved)
@@ -108,8 +110,8 @@ func (b *requestBody) allowEarlyResponse(w http.ResponseWriter, r *http.Request)
 	}
 }
 
-// attachTo sets the body of one attempt. The transport closes only a wrapper, so the client's body stays open. For a buffered body,
-// the transport can get a fresh copy if it finds that its connection was closed.
+// attachTo makes b the body of an outgoing request. Closing req.Body does not close the client's body. For a buffered body it also
+// sets GetBody, so that the transport can resend the request on a new connection.
 func (b *requestBody) attachTo(req *http.Request) {
 	if !b.buffered {
 		req.Body = &streamingBody{b}
@@ -150,9 +152,10 @@ type responseBody struct {
 	// ctx ends when the client disconnects or the idle timer expires.
 	ctx       context.Context
 	idleTimer *idleTimer
-	// requestBody is checked at the end: if the client's upload failed, the broken response is not the instance's fault.
+	// requestBody is the client's upload. If the upload failed, Close does not blame the instance for a broken response.
 	requestBody *requestBody
-	// paused is true once Read has paused the idle timer, which stays paused between two reads.
+	// paused is true after the first Read. From then on the upstream's idle timer is paused between reads, while the gateway writes to
+	// the client.
 	paused     bool
 	readFailed bool
 	closed     bool
@@ -211,7 +214,8 @@ type idleTimer struct {
 	// lastActivity is the time of the last restart, in nanoseconds since created. fire compares it with the timeout, so that a chunk
 	// costs one atomic store and no timer reset.
 	lastActivity atomic.Int64
-	// pauses counts the directions in which the gateway waits for the client. The request body and the response may flow at once.
+	// pauses counts the reads from the client and writes to it that are in progress. The timer cannot expire while it is above 0. It
+	// is a counter because the upload and the response may flow at the same time.
 	pauses atomic.Int32
 
 	mu      sync.Mutex
@@ -227,7 +231,8 @@ func newIdleTimer(timeout time.Duration, cancel context.CancelCauseFunc) *idleTi
 	return t
 }
 
-// fire cancels the request if the timeout has passed. Otherwise it sets the timer to the earliest time at which that can happen.
+// fire runs when the underlying timer expires. It cancels the request if the upstream has been silent for the whole timeout. Otherwise
+// it sets the timer for the remaining time.
 func (t *idleTimer) fire() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -28,7 +28,8 @@ type duplexConn struct {
 	stopReading func()
 
 	mu sync.Mutex
-	// held is true while a request body is being written. closeRequested is true once the transport has called Close.
+	// held is true while a request body is being written, which postpones closing the connection. closeRequested is true once the
+	// transport has called Close.
 	held, closeRequested bool
 }
 
@@ -47,8 +48,8 @@ func (c *duplexConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Write holds an error back until the transport has read everything, or for responseGrace. An upstream may reject an upload and close
-// the connection, and its response must still arrive.
+// Write writes to the connection, but delays any error. It returns the error when the transport has finished reading, or after
+// responseGrace. An upstream may reject an upload and close the connection, and its response must still be read.
 func (c *duplexConn) Write(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
 	if err != nil {
@@ -73,7 +74,8 @@ func (c *duplexConn) Close() error {
 	return c.Conn.Close()
 }
 
-// hold defers the effect of Close until ctx ends or the returned function is called.
+// hold keeps the connection open even if Close is called, so that a request body can be written to its end. The connection may close
+// again when ctx ends or the returned function is called.
 func (c *duplexConn) hold(ctx context.Context) (release func(grace time.Duration)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -86,7 +88,8 @@ func (c *duplexConn) hold(ctx context.Context) (release func(grace time.Duration
 	}
 }
 
-// release ends a hold. If the transport has called Close in the meantime, the connection is closed after grace.
+// release allows the connection to close again after a request body was written. If Close was called during that write, the connection
+// is closed after grace.
 func (c *duplexConn) release(grace time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -96,12 +99,13 @@ func (c *duplexConn) release(grace time.Duration) {
 	c.held = false
 }
 
-// roundTripDuplex sends a request whose body may outlast the response. If the upstream responds with 2xx and keeps the connection
-// open, it intends to read the whole body (RFC 9110, section 10.1.1). Such a response therefore ends for the client only after the
-// whole body has been sent.
+// roundTripDuplex sends a request whose upload may continue after the response has begun. An upstream that responds with 2xx and keeps
+// the connection open intends to read the whole body (RFC 9110, section 10.1.1). In that case the response does not end for the client
+// until the upload is complete.
 func roundTripDuplex(transport http.RoundTripper, out *http.Request, body *requestBody) (*http.Response, error) {
 	ctx := out.Context()
-	// Both variables belong to the latest connection. The transport tries a second one only after it has stopped writing to the first.
+	// written and release refer to the connection that the transport currently uses. No lock is needed: the transport tries a second
+	// connection only after it has stopped writing to the first.
 	var written chan struct{}
 	var release func(time.Duration)
 	resp, err := transport.RoundTrip(out.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{

@@ -26,7 +26,8 @@ var errGatewayStopping = errors.New("the gateway is stopping")
 // accessRevokedError ends a running request whose caller is no longer authorized.
 type accessRevokedError struct{ error }
 
-// accessRevoked returns the authorization error if ctx was canceled by an accessRevokedError, and otherwise nil.
+// accessRevoked returns the authorization error if ctx was canceled because the caller lost access during the request. Otherwise it
+// returns nil.
 func accessRevoked(ctx context.Context) error {
 	if d, ok := errors.AsType[*accessRevokedError](context.Cause(ctx)); ok {
 		return d.error
@@ -51,7 +52,7 @@ func (e *noInstanceError) Error() string {
 
 func (e *noInstanceError) Unwrap() error { return e.lastErr }
 
-// errServeLocally makes the forwarder call the handler in this process, because no other instance is left.
+// errServeLocally means that no remote instance is left to try. The forwarder then calls the module's http.Handler in this process.
 var errServeLocally = errors.New("only the handler in this process is left to serve the request")
 
 // refusedError means that an instance refused a request without processing it, so that another instance can safely be tried.
@@ -124,8 +125,8 @@ func (fr *failureReporter) tooLargeError() error {
 	return status.New(status.TooLarge, "", "the request body is over %s", fr.route.MaxBody).With(status.DetailHint, "the limit is "+setting)
 }
 
-// reportTruncated handles a response that is about to be aborted. It records a timeout as the reason, and flushes the part that
-// exists. Without the flush, the client would see a connection that closed before any response, and would send the request again.
+// reportTruncated runs when a response must be aborted halfway. If a timeout was the cause, it records that. It also flushes what has
+// been written so far. Otherwise the client would see a connection that closed before any response, and would send the request again.
 func (fr *failureReporter) reportTruncated(w *statusWriter, r *http.Request) {
 	if errors.Is(context.Cause(r.Context()), errUpstreamTimeout) {
 		web.SetAbortReason(w, "upstream_timeout", fmt.Sprintf("service %s was silent for %s in the middle of its answer (%s)", fr.route.Name, fr.route.Timeout, fr.timeoutSetting()))
@@ -143,8 +144,9 @@ func (fr *failureReporter) timeoutSetting() string {
 	return "timeout of route " + fr.route.Name
 }
 
-// describeBadResponse returns the words that follow "service NAME" in a 502. It never quotes err, which may contain the upstream's
-// address or its bytes. It matches error texts, because net/http has no types for most of these errors.
+// describeBadResponse explains a 502 to the client, with a phrase such as "sent a malformed response header". It never quotes err,
+// which may contain the upstream's address or its bytes. It matches error texts, because net/http has no types for most of these
+// errors.
 func (fr *failureReporter) describeBadResponse(err error) string {
 	text := err.Error()
 	has := func(part string) bool { return strings.Contains(text, part) }

@@ -33,7 +33,7 @@ type forwarder struct {
 	authorizer *authorizer
 	rewriter   *rewriter
 	errors     *failureReporter
-	// proxy serves the requests that cannot take the fast path.
+	// proxy forwards the requests that the lightweight client in package http1 cannot send, such as streams and large uploads.
 	proxy *httputil.ReverseProxy
 }
 
@@ -55,8 +55,8 @@ func (contextTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return requestStateFrom(r.Context()).upstream.RoundTrip(r)
 }
 
-// serve forwards an admitted request and writes its response. It uses the fast path if it can, and otherwise a handler in this process
-// or httputil.ReverseProxy.
+// serve forwards an admitted request and writes its response. Simple requests go through the lightweight client in package http1.
+// Other requests go to a module's http.Handler in this process, or through httputil.ReverseProxy.
 func (f *forwarder) serve(w *statusWriter, r *http.Request, st *requestState, body *requestBody) {
 	st.requestID = w.Header().Get(web.RequestIDHeader)
 	st.upstream = &upstreamRequest{service: f.service, repeatable: isRepeatable(f.route, r), body: body, clientCtx: r.Context(), isStream: isStream(f.route, r), remoteAddr: r.RemoteAddr}
@@ -99,8 +99,9 @@ func isStream(c *routes.Compiled, r *http.Request) bool {
 	return (c.Streams || c.Upgrade && r.Header.Get("Upgrade") != "") && !web.IsPreflight(r)
 }
 
-// isRepeatable reports whether r may be sent again although an instance may have processed it. An Idempotency-Key counts only if the
-// route opts in, because the gateway cannot know whether the instances share the keys that they have seen.
+// isRepeatable reports whether r is safe to retry after an instance may have processed it. The route's settings list the safe methods.
+// They may also allow requests with an Idempotency-Key. That is not the default, because the instances might not share the keys that
+// they have seen.
 func isRepeatable(c *routes.Compiled, r *http.Request) bool {
 	switch retry := c.Retry; {
 	case retry.Off, r.Header.Get("Upgrade") != "":
@@ -134,15 +135,15 @@ func (f *forwarder) withCancellation(r *http.Request, st *requestState) (context
 	}
 }
 
-// canUseFastPath reports whether package http1 can send the request, which is true for most. The body must be small and buffered, the
-// response must be no stream or upgrade, and no instance may need TLS.
+// canUseFastPath reports whether the lightweight client in package http1 can send the request, which is true for most. Any body must
+// be small and buffered. Streams, protocol upgrades and services with a TLS instance are excluded.
 func (f *forwarder) canUseFastPath(r *http.Request, body *requestBody) bool {
 	return http1.Supported && f.service.snapshot.Load().allPlaintext && !f.route.Streams && r.Header["Upgrade"] == nil &&
 		(body == nil || body.buffered && r.ContentLength > 0 && r.ContentLength <= http1.MaxBodySize)
 }
 
-// fitsInHeaders reports whether the principal's fields are valid header values. Tokens of other issuers can contain any character.
-// net/http's transport refuses such a request, but the fast path would silently change the value.
+// fitsInHeaders reports whether the principal's fields are valid header values. Tokens of external issuers can contain any character.
+// net/http's transport refuses an invalid value, but the client in package http1 would silently change it.
 func fitsInHeaders(principal contract.Principal) bool {
 	return httpguts.ValidHeaderFieldValue(principal.Subject) && httpguts.ValidHeaderFieldValue(principal.Key) &&
 		!slices.ContainsFunc(principal.Roles, isInvalidHeaderValue) && !slices.ContainsFunc(principal.Scopes, isInvalidHeaderValue)
@@ -150,7 +151,8 @@ func fitsInHeaders(principal contract.Principal) bool {
 
 func isInvalidHeaderValue(text string) bool { return !httpguts.ValidHeaderFieldValue(text) }
 
-// forwardFast does for the fast path what httputil.ReverseProxy does for other requests, without starting a goroutine.
+// forwardFast forwards a request with the lightweight client in package http1, and copies the response back. It behaves like
+// httputil.ReverseProxy, but starts no goroutine.
 func (f *forwarder) forwardFast(w *statusWriter, r *http.Request, st *requestState) {
 	out := f.rewriter.outgoingRequest(r, r.Header) // no copy: the original headers are not needed again
 	resp, err := st.upstream.RoundTrip(out)
@@ -248,8 +250,8 @@ func (f *forwarder) checkResponse(resp *http.Response) error {
 	return nil
 }
 
-// beginResponse runs just before a response is sent to the client. It frees the concurrency slot, records the call, rewrites
-// redirects, and removes the headers that only the gateway may set.
+// beginResponse runs just before a response is sent to the client. It frees the request's slot in the concurrency limit, and records
+// the call for metrics. It then rewrites redirects, and removes the headers that only the gateway may set.
 func (f *forwarder) beginResponse(st *requestState, code int, header http.Header) {
 	st.stopStreamTimeout()
 	st.releaseSlot(code)
@@ -261,12 +263,12 @@ func (f *forwarder) beginResponse(st *requestState, code int, header http.Header
 	f.rewriter.dropGatewayHeaders(header)
 }
 
-// maxLocalRefusals limits how often a running handler in this process may refuse one request. A handler that was just restarting
-// accepts the next try, but one without free capacity refuses every time.
+// maxLocalRefusals limits how often a request is offered to a module's http.Handler in this process that keeps refusing it. A handler
+// that was restarting accepts the next try, but an overloaded handler refuses every time.
 const maxLocalRefusals = 5
 
-// handleError is the error handler of both httputil.ReverseProxy and the fast path. For errServeLocally it calls the handler in this
-// process, and for any other error it writes an error response.
+// handleError writes the error response for a request that could not be forwarded. The exception is errServeLocally, for which it
+// calls the module's http.Handler in this process instead.
 func (f *forwarder) handleError(w http.ResponseWriter, r *http.Request, err error) {
 	if errors.Is(err, errServeLocally) {
 		st := requestStateFrom(r.Context())
@@ -300,7 +302,8 @@ type requestState struct {
 	// releaseSlot frees the request's slot in the concurrency limit, and reports the status to the limiter. Only its first call
 	// counts.
 	releaseSlot func(httpStatus int)
-	// endCallRecord ends the record of a call to a handler module. It is nil for outside services.
+	// endCallRecord records the duration and the result of a call to a module's http.Handler. It is nil if the request goes to an
+	// external service.
 	endCallRecord func(remote bool, httpStatus int, response http.Header)
 }
 
@@ -311,26 +314,28 @@ func requestStateFrom(ctx context.Context) *requestState {
 	return ctx.Value(requestStateKey{}).(*requestState)
 }
 
-// recordCall records a call to a handler module in the request's journal. response is nil if the handler did not respond.
+// recordCall records the result of a call to a module's http.Handler, for the request's metrics. response is nil if the handler did
+// not respond.
 func (st *requestState) recordCall(httpStatus int, response http.Header) {
 	if st.endCallRecord != nil {
 		st.endCallRecord(st.upstream.target != nil || !st.upstream.service.prefersLocal(), httpStatus, response)
 	}
 }
 
-// stopStreamTimeout stops the timeout of a stream, whose response only has to begin in time.
+// stopStreamTimeout turns the timeout off if the request is a stream. For a stream, the timeout applies only until the response
+// begins.
 func (st *requestState) stopStreamTimeout() {
 	if st.upstream.isStream {
 		st.idleTimer.stop()
 	}
 }
 
-// IdleTimeout implements http1.Options.
+// IdleTimeout returns how long the request's connection may stay idle afterwards. It implements http1.Options.
 func (st *requestState) IdleTimeout() time.Duration {
 	return st.upstream.service.keepAlive.idleTimeout()
 }
 
-// Repeatable implements http1.Options.
+// Repeatable reports whether the request is safe to send again after the upstream may have received it. It implements http1.Options.
 func (st *requestState) Repeatable() bool { return st.upstream.repeatable }
 
 // Interim implements http1.Options. It sends a 1xx response to the client, and then restores the gateway's own headers for the final
@@ -346,9 +351,9 @@ func (st *requestState) Interim(interim *http.Response) {
 	maps.Copy(h, gatewayHeader)
 }
 
-// statusWriter is the client's ResponseWriter. It records the status, and corrects the headers around 1xx responses. It wraps
-// package web's writer, which serves all requests. That writer cannot supply the status, because a writer in between may hold the
-// response back to convert its error format.
+// statusWriter wraps the client's ResponseWriter. It records the response status, and restores the gateway's headers after a 1xx
+// response. Package web's writer also records a status, but may receive it too late: a writer in between can hold the response back to
+// convert its error format.
 type statusWriter struct {
 	http.ResponseWriter
 	status int
@@ -410,7 +415,7 @@ func (w *statusWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 // buffers is the pool of the buffers through which response bodies are copied.
 var buffers = &bufferPool{sync.Pool{New: func() any { return new(make([]byte, copyBufferSize)) }}}
 
-// bufferPool implements httputil.BufferPool.
+// bufferPool reuses the buffers through which httputil.ReverseProxy copies response bodies.
 type bufferPool struct{ pool sync.Pool }
 
 func (b *bufferPool) Get() []byte { return *b.pool.Get().(*[]byte) }

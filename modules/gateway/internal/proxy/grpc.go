@@ -73,9 +73,9 @@ func (g *grpcForwarder) serve(w http.ResponseWriter, r *http.Request, principal 
 // maxUnaryMethods limits how many methods a route remembers as unary.
 const maxUnaryMethods = 1024
 
-// unaryMethods is the set of a route's gRPC methods whose last successful call had one message in each direction. Only calls of these
-// methods hold a slot in the concurrency limit, because a few dozen idle streams would exhaust it. The set has to be learned, since a
-// request does not show whether it is unary.
+// unaryMethods remembers which gRPC methods of a route are unary, meaning that their last successful call had one message in each
+// direction. A request does not show this, so it has to be learned. Only unary calls count toward the concurrency limit, because a few
+// dozen idle streams would exhaust it.
 type unaryMethods struct {
 	mu    sync.RWMutex
 	paths map[string]struct{}
@@ -110,15 +110,15 @@ type grpcCall struct {
 	ctx       context.Context
 	// deadline comes from the client's grpc-timeout. It is zero if the client set none.
 	deadline time.Time
-	// slack is how long before the deadline a cancellation already counts as an expired deadline. The client's timer starts earlier
-	// than the gateway's.
+	// slack is a margin before the deadline. A cancellation within it counts as an expired deadline, because the client's timer
+	// started earlier than the gateway's.
 	slack time.Duration
-	// unary is true if the method was in unaryMethods when the call began.
+	// unary is true if earlier calls have shown that the method takes one request message and returns one response message.
 	unary bool
 	body  *replayBody
 	// headersSent is true once the headers of the current attempt have been written.
 	headersSent atomic.Bool
-	// attempt is the attempt whose response goes to the client.
+	// attempt identifies the instance whose response goes to the client, so that the result can be reported to the load balancer.
 	attempt balance.Attempt
 }
 
@@ -149,12 +149,12 @@ func (c *grpcCall) forward(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// maxGRPCRefusals is how many times a call is sent to the same instance while the instance refuses it unprocessed.
+// maxGRPCRefusals limits how often a call is sent to an instance that keeps refusing it without processing it.
 const maxGRPCRefusals = 3
 
-// send sends the call to the instance in out.URL. If the instance refuses the stream or is closing the connection, send tries the same
-// instance again. sent is true if the call must not be treated as unsent. If the instance is slow to respond, send starts a check of
-// whether it is frozen.
+// send sends the call to the instance in out.URL. It tries again if the instance refuses the stream or is closing the connection. sent
+// is false only if the call can safely go to another instance. If the instance is slow to respond, send starts a background check of
+// whether its process hangs.
 func (c *grpcCall) send(out *http.Request) (resp *http.Response, sent bool, err error) {
 	out = out.WithContext(httptrace.WithClientTrace(c.ctx, &httptrace.ClientTrace{WroteHeaders: func() { c.headersSent.Store(true) }}))
 	target := c.upstream.target
@@ -207,11 +207,12 @@ func (c *grpcCall) metadataError(err error) *gatewayError {
 	return nil
 }
 
-// errRefusedNoReplay means that an instance refused a call unprocessed, but the start of the request is no longer buffered, so the
-// call cannot be sent elsewhere.
+// errRefusedNoReplay means that an instance refused a call, and that the call cannot be sent elsewhere because its first bytes are no
+// longer buffered.
 var errRefusedNoReplay = errors.New("it takes no new calls")
 
-// handleResponse accepts an instance's response, or returns true if the instance has failed and the call is to be retried on another.
+// handleResponse decides whether to pass an instance's response to the client. It returns true if the response is a failure and the
+// call should be retried on another instance.
 func (c *grpcCall) handleResponse(attempt balance.Attempt, resp *http.Response) (retry bool) {
 	if code, _ := parseGRPCStatus(resp.Header); code == codes.Unavailable || isServerFailure(resp.StatusCode) {
 		_ = resp.Body.Close() // the headers hold the result, and closing stops the transport from reading more of the request
@@ -303,7 +304,7 @@ func (c *grpcCall) copyMessages(w http.ResponseWriter, body io.Reader) error {
 	}
 }
 
-// maxDeadlineSlack is the upper limit of grpcCall.slack.
+// maxDeadlineSlack caps the margin before a call's deadline in which a cancellation by the client counts as a timeout.
 const maxDeadlineSlack = 50 * time.Millisecond
 
 // deadlineExpired reports whether the call has reached its deadline, or is so close to it that the client may have canceled for that
@@ -312,8 +313,9 @@ func (c *grpcCall) deadlineExpired() bool {
 	return !c.deadline.IsZero() && time.Until(c.deadline) <= c.slack
 }
 
-// minBlamedWait is how long the gateway must have waited for the first message before a missed deadline counts against the upstream's
-// version. Clients choose their own deadlines, and many streams run until their deadline by design.
+// minBlamedWait decides whether a missed gRPC deadline counts as a failure of the upstream's version. It counts only if the gateway
+// waited at least this long for the first message. Clients may choose very short deadlines, and many streams run until their deadline
+// by design.
 const minBlamedWait = 100 * time.Millisecond
 
 // outcome classifies the end of a call for the balancer. The call ended with err or, if err is nil, with the upstream's code.
@@ -347,8 +349,8 @@ func (c *grpcCall) outcome(code codes.Code, err error) balance.Outcome {
 	}
 }
 
-// statusForLimiter returns the status to report to the concurrency limiter, which lowers its limit after 503 and 504. It returns the
-// neutral 0 if a short client deadline or the gateway's shutdown caused the status.
+// statusForLimiter returns the HTTP status to report to the concurrency limiter, which lowers its limit after 503 and 504. It returns
+// 0, which the limiter ignores, if the real cause was a short client deadline or the gateway's shutdown.
 func (c *grpcCall) statusForLimiter(httpStatus int, err error) int {
 	if httpStatus == http.StatusGatewayTimeout && !c.deadline.IsZero() && c.watcher.firstResponseWait(c.deadline) < c.forwarder.route.Timeout || errors.Is(err, errGatewayStopping) {
 		return 0

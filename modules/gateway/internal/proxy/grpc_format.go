@@ -68,8 +68,8 @@ func parseGRPCStatus(h http.Header) (code codes.Code, found bool) {
 type messageCounter struct {
 	complete int
 	prefix   [5]byte
-	// prefixRead counts the bytes of the current prefix that were seen. payloadLeft counts the bytes of its message that are still to
-	// come.
+	// Each gRPC message starts with a five-byte prefix. prefixRead is how much of the current prefix has arrived, and payloadLeft is
+	// how many bytes of the message are still to come.
 	prefixRead  int
 	payloadLeft int64
 }

@@ -11,12 +11,13 @@ import (
 	"holon/transport/web"
 )
 
-// reviewInterval is how often callWatcher.review runs. Most calls end before the first review.
+// reviewInterval is how often a running gRPC call is checked, to see whether it is a stream or must end for a shutdown. Most calls end
+// before the first check.
 const reviewInterval = time.Second
 
-// callWatcher supervises a gRPC call, which may be a stream that lasts for days. It frees the concurrency slot of a call that turns
-// out to be long. When the call has to stop, the watcher ends it between two messages, because after a partial message clients report
-// an internal error and not the status.
+// callWatcher supervises a gRPC call, which may be a stream that lasts for days. Once a call turns out to be long, it no longer counts
+// toward the concurrency limit. If the call has to stop, the watcher ends it between two messages. After a partial message, clients
+// would report an internal error in place of the real status.
 type callWatcher struct {
 	clientCtx context.Context
 	body      *replayBody
@@ -29,13 +30,14 @@ type callWatcher struct {
 	ended bool
 	// release frees the call's slot in the concurrency limit. It is nil once it has been called.
 	release func(httpStatus int)
-	// attempt is the attempt that has received a response. It is cleared after its instance has been marked healthy.
+	// attempt identifies the instance that is responding. It is cleared once a long stream has shown the instance to be healthy, so
+	// that this is reported only once.
 	attempt   balance.Attempt
 	responses messageCounter
-	// wasStream is true if the call appeared to be a stream at the last review.
+	// wasStream is true if the call appeared to be a stream at the previous periodic check.
 	wasStream bool
-	// drainStarted is when the gateway began to drain, or zero. stopOnDrain unregisters the callback that sets it, and is nil before
-	// the first review.
+	// drainStarted is when the gateway began to shut down gracefully, or zero. stopOnDrain unregisters the callback that sets
+	// drainStarted. It is nil until the call's first periodic check.
 	drainStarted time.Time
 	stopOnDrain  func() bool
 	// stopCause, if not nil, ends the call after the current message.
@@ -49,8 +51,8 @@ func (w *callWatcher) start(client context.Context, body *replayBody, timeout ti
 	w.timer = time.AfterFunc(reviewInterval, w.review)
 }
 
-// review runs periodically during a long call. It frees the slot of a stream, marks the stream's instance healthy, and stops the call
-// if the gateway drains.
+// review runs periodically during a long gRPC call. If the call is a stream, review stops counting it toward the concurrency limit,
+// and marks its instance healthy. It also ends the call if the gateway is shutting down.
 func (w *callWatcher) review() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -77,8 +79,8 @@ func (w *callWatcher) review() {
 		w.attempt.MarkHealthy() // the stream may not end for hours
 		w.attempt = balance.Attempt{}
 	}
-	// During a drain, a unary call gets the route's timeout to finish. It resembles a stream just before its trailers, so a call
-	// counts as a stream only after two reviews in a row.
+	// On shutdown, streams end at once, but a unary call gets the route's timeout to finish. A unary call looks like a stream just
+	// before its trailers, so only a call that looked like a stream twice in a row counts as a stream.
 	if !w.drainStarted.IsZero() && (w.wasStream && streams || time.Since(w.drainStarted) >= w.timeout) {
 		w.stopLocked(errGatewayStopping)
 	}
@@ -86,7 +88,7 @@ func (w *callWatcher) review() {
 	w.timer.Reset(reviewInterval)
 }
 
-// setAttempt records the attempt whose response has begun.
+// setAttempt records which instance has begun to respond to the call.
 func (w *callWatcher) setAttempt(e balance.Attempt) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -112,8 +114,8 @@ func (w *callWatcher) responseCount() int {
 	return w.responses.complete
 }
 
-// firstResponseWait returns how long the gateway has waited for the first response message since the client ended its request, up to
-// the deadline. It returns 0 if the request is still open or a message has arrived.
+// firstResponseWait returns how long the upstream has kept the client waiting for its first message. The time counts from the end of
+// the client's request, up to deadline at most. It is 0 if the client is still sending, or if a message has arrived.
 func (w *callWatcher) firstResponseWait(deadline time.Time) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -124,7 +126,8 @@ func (w *callWatcher) firstResponseWait(deadline time.Time) time.Duration {
 	return min(time.Since(ended), deadline.Sub(ended))
 }
 
-// stop ends the call after the current message, or at the next review if that comes first.
+// stop ends the call after the message that is being forwarded. If that message does not complete, the next periodic check ends the
+// call anyway.
 func (w *callWatcher) stop(cause error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -169,8 +172,8 @@ const initialReplayBuffer = 512
 // replayBody is the request body of a gRPC call. It passes each chunk on as it arrives, and keeps up to maxBufferedBody bytes for a
 // retry.
 //
-// A separate goroutine reads from the client. net/http ends an attempt only after the attempt's Read has returned, and a client may be
-// idle for hours.
+// A separate goroutine reads from the client, so that a Read by net/http can be interrupted. net/http cannot end a failed attempt
+// while its Read is blocked, and a client may be idle for hours.
 type replayBody struct {
 	source  io.ReadCloser
 	filling sync.WaitGroup
@@ -180,7 +183,7 @@ type replayBody struct {
 	// buffer[sent:] holds the bytes that the current attempt has not read yet. Only fill moves or overwrites bytes.
 	buffer []byte
 	sent   int
-	// replayable is true while the buffer starts with the body's first byte and commit has not been called.
+	// replayable is true while the body can be sent again: the buffer still has the first byte, and no response has been accepted.
 	replayable bool
 	// err ends the body, and is io.EOF at its regular end. endedAt is when io.EOF arrived.
 	err      error
@@ -241,8 +244,8 @@ func (b *replayBody) ensureSpace() bool {
 	return true
 }
 
-// newAttempt ends the previous attempt's reader, and returns one that starts at the first byte. It returns nil if the body cannot be
-// replayed.
+// newAttempt returns a reader that starts again at the body's first byte, and closes the previous reader. It returns nil if the body
+// can no longer be sent again.
 func (b *replayBody) newAttempt() io.ReadCloser {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -254,7 +257,7 @@ func (b *replayBody) newAttempt() io.ReadCloser {
 	return b.current
 }
 
-// commit rules out further attempts, so that the buffer can be reused.
+// commit declares that the call will not be retried, so that bytes which have been sent can be overwritten in the buffer.
 func (b *replayBody) commit() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -292,10 +295,11 @@ func (b *replayBody) close(w http.ResponseWriter) {
 	b.filling.Wait()
 }
 
-// replayReader reads a replayBody for one attempt.
+// replayReader reads the buffered request body of a gRPC call, for one attempt to send the call upstream.
 type replayReader struct{ *replayBody }
 
-// Read returns io.EOF together with the last bytes if it can, which saves a frame.
+// Read returns the next bytes of the request. It returns io.EOF together with the last bytes if it can, which saves an empty HTTP/2
+// frame.
 func (r *replayReader) Read(p []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -14,9 +14,9 @@ import (
 	"holon/transport/web"
 )
 
-// Admission applies the gateway's rate limits and concurrency limits to proxied requests. It corresponds to web.Guard, and one
-// guard implements both with the same limits. The proxy cannot call web.Guard, whose RouteInfo lacks a route's priority and the name of
-// its rate limit.
+// Admission applies the gateway's rate limits and concurrency limits to proxied requests. web.Guard does the same for the routes of
+// modules, and one type implements both. The proxy needs its own interface, because web.RouteInfo lacks a route's priority and the
+// name of its rate limit.
 type Admission interface {
 	// AdmitProxied applies the rate limits. The handler calls it after authentication and before it reads the body. It returns a status
 	// error to reject the request, and may set response headers in h.
@@ -69,7 +69,8 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// admit runs web.Admit for the route. The concurrency limit follows later, in receiveAndForward or grpcForwarder.serve.
+// admit authenticates and authorizes the request, and applies the rate limits. It does not apply the concurrency limit, which follows
+// just before the request is forwarded.
 func (h *handler) admit(w http.ResponseWriter, r *http.Request, preflight bool) (contract.Principal, error) {
 	applyLimits := func(p contract.Principal) error { return h.admission.AdmitProxied(w.Header(), r, h.route, p) }
 	if preflight {

@@ -102,12 +102,13 @@ func (p *http2Pool) reserve(ctx context.Context, target *url.URL) (*http.ClientC
 	}
 }
 
-// maxDialsPerCall limits how many new connections one call waits for. Other calls may fill each of them first, or the upstream may
-// close each at once.
+// maxDialsPerCall limits how many new connections one gRPC call waits for before it fails. A call may need several, because other
+// calls can use up a new connection's streams, or the upstream can close it at once.
 const maxDialsPerCall = 64
 
-// dial starts a new connection, or joins the dial in progress. full lists the connections that the caller found full, and dial returns
-// nil if the pool has changed since. The dial is not canceled with the call that starts it, because other calls wait for it too.
+// dial starts to open a connection in the background, or returns the dial that is in progress. full lists the connections on which the
+// caller found no free stream. If the pool's connections have changed since, dial returns nil, and the caller should look again.
+// Canceling ctx does not stop the dial, because other calls wait for it too.
 func (p *http2Pool) dial(ctx context.Context, key origin, address string, full []*http.ClientConn) *pendingDial {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -139,8 +140,8 @@ func (p *http2Pool) dial(ctx context.Context, key origin, address string, full [
 	return d
 }
 
-// open returns a new connection after the upstream has sent its settings. No call is sent before that, so that a call can safely go to
-// another instance if the handshake fails.
+// open dials an upstream, and returns the connection once the upstream's HTTP/2 SETTINGS frame has arrived. No call is sent earlier,
+// so a call can safely go to another instance if the handshake fails.
 func (p *http2Pool) open(ctx context.Context, scheme, address string) (*http.ClientConn, error) {
 	dial := p.dialPlain
 	if scheme == "https" {
@@ -280,7 +281,7 @@ func newBatchedConn(c net.Conn) *batchedConn {
 	return b
 }
 
-// Write queues p for writeLoop. An error belongs to an earlier write.
+// Write queues p to be sent in the background. If it returns an error, an earlier write has failed or the connection is closed.
 func (b *batchedConn) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -326,7 +327,8 @@ func (b *batchedConn) fail(err error) {
 	b.changed.Broadcast()
 }
 
-// Close discards the pending bytes. Their calls have already ended, or end with the connection.
+// Close closes the connection and discards the bytes not yet sent. The gRPC calls that wrote them have ended already, or end with the
+// connection.
 func (b *batchedConn) Close() error {
 	b.fail(net.ErrClosed)
 	err := b.Conn.Close()

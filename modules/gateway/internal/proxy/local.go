@@ -14,9 +14,9 @@ import (
 	"sync/atomic"
 )
 
-// serveLocally calls the handler module in this process. It returns false, without having responded, if the handler does not accept
-// the request. The handler sees the same request as it would on another node. It runs in its own goroutine, so that the client gets a
-// timeout response even if the handler ignores its context.
+// serveLocally serves a request with the module's http.Handler in this process. It returns false, and writes nothing, if the handler
+// does not accept the request. The handler sees the same request as it would on another node. It runs in its own goroutine, so that
+// the client gets a timeout response even if the handler ignores its context.
 func (f *forwarder) serveLocally(w *statusWriter, r *http.Request, st *requestState) bool {
 	out := f.rewriter.outgoingRequest(r, r.Header.Clone())
 	out.RequestURI = out.URL.RequestURI()
@@ -37,7 +37,7 @@ func (f *forwarder) serveLocally(w *statusWriter, r *http.Request, st *requestSt
 	type result struct {
 		served   bool
 		panicked any
-		// late is the cause with which the request's context ended before the handler returned, or nil.
+		// late is not nil if the request's context ended before the handler returned. It holds the context's cause.
 		late error
 	}
 	ended := make(chan result, 1)
@@ -164,8 +164,8 @@ func (w *localWriter) sendPending() {
 	}
 }
 
-// canBuffer reports whether that many further bytes may be buffered. Nothing is buffered if net/http might reject the write, because
-// the handler must receive that error.
+// canBuffer reports whether a write of the given size can be buffered instead of sent to the client. A write that net/http might
+// reject is never buffered, because the handler must receive that error.
 func (w *localWriter) canBuffer(more int) bool {
 	return w.pendingHeader != nil && len(w.pendingBody)+more <= maxPendingBody && w.pendingHeader["Content-Length"] == nil &&
 		w.status != http.StatusNoContent && w.status != http.StatusNotModified
@@ -288,8 +288,9 @@ func (w *localWriter) detach() (sent int) {
 // after the request has ended.
 type localRequestBody struct {
 	source io.Reader
-	// readErr receives the first error from the client's body, so that serveLocally can respond with it. Read calls detachWriter
-	// before it returns the error, so that the handler's response to a truncated body never reaches the client.
+	// readErr receives the first error from reading the client's body, which the gateway then reports to the client. detachWriter
+	// discards the handler's further output. Read calls it on such an error, so that a response to a truncated body never reaches the
+	// client.
 	readErr      chan error
 	detachWriter func()
 	closed       atomic.Bool

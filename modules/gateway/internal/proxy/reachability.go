@@ -20,18 +20,17 @@ const (
 	slowDialThreshold = 250 * time.Millisecond
 	// maxConcurrentProbes limits how many addresses are probed at once. Further probes wait.
 	maxConcurrentProbes = 256
-	// minFreezeCheckInterval is the least time between two freeze checks of an upstream that responds.
+	// minFreezeCheckInterval is the minimum time between two checks of whether an upstream's process hangs, if the first check found
+	// it responsive.
 	minFreezeCheckInterval = 5 * time.Second
 )
 
 // probeBackoff spaces the probes of an address that stays unreachable.
 var probeBackoff = wake.Backoff{Min: time.Second, Max: 10 * time.Second}
 
-// addrMonitor dials upstream addresses, and tracks which of them accept connections. An unreachable address is picked last, and is
-// probed in the background until it recovers, so that clients do not wait for a machine that is gone.
-//
-// Unlike check.Checker, it sends nothing to an address that works. It probes only an address that is new or has failed, with backoff,
-// and the dials of requests count as probes too.
+// addrMonitor dials upstream addresses, and tracks which of them accept connections. The load balancer picks an unreachable address
+// last, so that clients do not wait for a machine that is gone. The monitor dials a new or failed address in the background, with
+// backoff, until it connects. Unlike a health check, it sends nothing to an address that works.
 type addrMonitor struct {
 	dialer *net.Dialer
 	log    *slog.Logger
@@ -58,15 +57,17 @@ type upstreamAddr struct {
 	// lastDialDuration is how long the last successful dial took, in nanoseconds.
 	lastDialDuration atomic.Int64
 
-	// fastTransport sends the requests of the fast path, and keeps their idle connections.
+	// fastTransport is the lightweight HTTP/1.1 client that sends simple requests to this address, and keeps their idle connections.
 	fastTransport *http1.Transport
 
-	// refs counts the snapshots of services that use the address. addrMonitor.mu guards this field and the following ones.
+	// refs is the reference count: how many instance lists contain the address. addrMonitor.mu guards this field and the following
+	// fields.
 	refs int
 	// probeTimer is not nil while a probe is scheduled or running. failedProbes counts the probes that have failed in a row.
 	probeTimer   *time.Timer
 	failedProbes int
-	// checkingFrozen is true while checkFrozen runs, and frozenCheckedAt is when its last check ended.
+	// checkingFrozen is true while the monitor tests whether the upstream's process hangs. frozenCheckedAt is when the last such test
+	// ended.
 	checkingFrozen  bool
 	frozenCheckedAt time.Time
 }
@@ -117,7 +118,8 @@ func (m *addrMonitor) acquire(address string) *upstreamAddr {
 	return addr
 }
 
-// release undoes one acquire. After the last one, it stops probing the address and closes the idle connections of its fast path.
+// release drops one reference to an address. When no reference is left, it stops probing the address and closes the idle connections
+// of its fastTransport.
 func (m *addrMonitor) release(addr *upstreamAddr) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -179,9 +181,9 @@ func (m *addrMonitor) probe(addr *upstreamAddr) {
 	}
 }
 
-// checkFrozen checks in the background whether a slow upstream is frozen. A dial cannot show that, because the kernel of a frozen
-// process still accepts connections and acknowledges data. handshake therefore waits for the upstream to send something on a new
-// connection. While that times out, the check is repeated and the address is picked last.
+// checkFrozen checks in the background whether the process of a slow upstream hangs. A dial cannot show that, because the kernel still
+// accepts connections for it. The handshake function therefore waits for the upstream to send something on a new connection. As long
+// as that times out, the check is repeated and the load balancer picks the address last.
 func (m *addrMonitor) checkFrozen(addr *upstreamAddr, handshake func(context.Context) error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -220,8 +222,8 @@ func (m *addrMonitor) dial(ctx context.Context, network, address string) (net.Co
 // errSlowDial means that a slow dial was abandoned in favor of another instance.
 var errSlowDial = &net.OpError{Op: "dial", Net: "tcp", Err: os.ErrDeadlineExceeded}
 
-// connect dials an address and records the result. If the dial is slow, connect calls giveUp. If that returns false, connect starts a
-// second dial in parallel, because the first SYN packet may have been lost.
+// connect dials an address, and records whether it was reachable. If the dial is slow, giveUp decides what happens. On true, connect
+// fails with errSlowDial. On false, it starts a second dial in parallel, because the first SYN packet may have been lost.
 func (m *addrMonitor) connect(ctx context.Context, network, address string, addr *upstreamAddr, giveUp func() bool) (net.Conn, error) {
 	type dialResult struct {
 		conn net.Conn
@@ -291,7 +293,7 @@ func (m *addrMonitor) recordResult(addr *upstreamAddr, err error) {
 	m.log.Info("upstream can be reached again", "addr", addr.address)
 }
 
-// close stops all probes and waits for them, and closes the idle connections of the fast path.
+// close stops the background dials and waits for them. It also closes the idle connections in each address's fastTransport.
 func (m *addrMonitor) close() {
 	m.mu.Lock()
 	if m.cancel != nil {

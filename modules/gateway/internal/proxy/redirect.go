@@ -93,7 +93,7 @@ func (rr redirectRewriter) isUpstreamHost(scheme, host string) bool {
 			return true
 		}
 	}
-	// An upstream that honors X-Forwarded-Proto puts the client's scheme before its own host.
+	// Ignore the scheme in the comparison. An upstream that honors X-Forwarded-Proto combines the client's scheme with its own host.
 	matches := func(upstream *url.URL) bool {
 		return strings.EqualFold(host, withoutDefaultPort(upstream.Scheme, upstream.Host))
 	}
@@ -113,15 +113,15 @@ func (rr redirectRewriter) hasPublicPrefix(path string) bool {
 		if prefix == "" || !hasPathPrefix(path, prefix) || hasPathPrefix(path, inner) && len(inner) >= len(prefix) {
 			continue
 		}
-		// the upstream's own paths may start with the same prefix
+		// If the upstream's own paths start with the same prefix, the public prefix is present only when it appears twice.
 		return !hasPathPrefix(rr.upstreamPath(), prefix) || hasPathPrefix(path[len(prefix):], prefix)
 	}
 	return false
 }
 
-// isGatewayPath reports whether a path without a host is meant for the gateway, as when an API redirects the browser to a page of
-// another route. A path belongs to the upstream if it is below the requested path, or if the route adds a prefix on the upstream's
-// side.
+// isGatewayPath reports whether a redirect's path is already a path of the gateway, and so must not be rewritten. For example, an API
+// may redirect the browser to a page of another route. The result is false if the path is below the requested path, or if the route
+// adds a prefix on the upstream's side.
 func (rr redirectRewriter) isGatewayPath(path string) bool {
 	if _, inner := rr.prefixes(); inner != "" || strings.HasPrefix(path, rr.upstreamPath()+"/") {
 		return false

@@ -75,9 +75,9 @@ func (rw *rewriter) rewrite(p *httputil.ProxyRequest) {
 	}
 }
 
-// propagateTrace sets the trace headers, so that the upstream joins the request's trace. If this process records no spans, an outside
-// service receives the client's trace headers or none. The gateway's own IDs would mark the trace as not sampled, and the service
-// would drop its spans.
+// propagateTrace sets the trace headers, so that the upstream joins the request's trace. If tracing is off in this process, an
+// external service gets only the trace headers that the client sent. IDs from the gateway would mark the trace as not sampled, and the
+// service would drop its spans.
 func (rw *rewriter) propagateTrace(ctx context.Context, out http.Header) {
 	if !rw.traced && !rw.route.ToHandler && len(out["Traceparent"]) == 1 && trace.SpanContextFromContext(ctx).IsRemote() {
 		return
@@ -105,7 +105,8 @@ func (rw *rewriter) isLoop(r *http.Request) bool {
 	return slices.ContainsFunc(r.Header["Via"], func(line string) bool { return strings.Contains(line, rw.via.receivedBy) })
 }
 
-// viaEntry is a route's entry in the Via header. http1 and http2 are the complete entries for each protocol of the client.
+// viaEntry is the text that a route adds to the Via header. receivedBy names the route and the gateway. http1 and http2 are that name
+// with the client's protocol version before it.
 type viaEntry struct{ receivedBy, http1, http2 string }
 
 // newPseudonym returns a random name for this gateway in the Via header, which must not reveal its address.
@@ -118,7 +119,7 @@ func newViaEntry(route, pseudonym string) viaEntry {
 	return viaEntry{receivedBy: receivedBy, http1: "1.1" + receivedBy, http2: "2" + receivedBy}
 }
 
-// forRequest returns the entry for the protocol of r.
+// forRequest returns the Via header entry for the HTTP version that the client of r uses.
 func (v viaEntry) forRequest(r *http.Request) string {
 	if r.ProtoMajor == 2 {
 		return v.http2

@@ -30,7 +30,7 @@ type Params struct {
 	ServeModule func(w http.ResponseWriter, r *http.Request, module string)
 	// OnRouteRemoved is called for each route that a new table no longer has. It may be nil.
 	OnRouteRemoved func(*web.ProxyRoute)
-	// Handlers runs the handler modules of this node, and may be nil. Versions maps each of those modules to its version.
+	// Handlers runs this node's modules that are an http.Handler, and may be nil. Versions maps each of those modules to its version.
 	Handlers *adapter.Adapter
 	Versions map[string]string
 	// PeerAuth authenticates connections to other nodes. If it is nil, they are not authenticated.
@@ -39,7 +39,8 @@ type Params struct {
 	Control Control
 	// Roots are the certificate authorities that are trusted for upstreams. If it is nil, the system's are used.
 	Roots *x509.CertPool
-	// Guards are the canary guards of this node. If it is nil, the router creates its own.
+	// Guards holds this node's canary guards, which take traffic away from a version that fails clearly more often than another. If it
+	// is nil, the router creates its own.
 	Guards *balance.Guards
 	// Traced is true if this process records spans of requests.
 	Traced bool
@@ -51,12 +52,13 @@ type Router struct {
 	params Params
 	// pseudonym is this gateway's name in the Via header.
 	pseudonym string
-	// staticPool connects to the upstreams in the configuration. leasedPool connects to instances that hold a lease in the registry.
-	// Their addresses come from the services themselves, so that pool checks them more strictly.
+	// staticPool connects to the upstreams in the configuration. leasedPool connects to the instances in the service registry.
+	// Services register those addresses themselves, so leasedPool checks them more strictly.
 	staticPool, leasedPool *connPool
 	leases                 leasedTargets
 	healthChecks           healthChecks
-	// nodePools connect to handler modules on other nodes, and moduleInstances lists those nodes. The key of both maps is the module.
+	// For each module that is an http.Handler, moduleInstances lists the other nodes that run it, and nodePools holds the connections
+	// to those nodes.
 	nodePools       map[string]*connPool
 	moduleInstances map[string][]routes.Target
 	bufferedBytes   atomic.Int64
@@ -65,8 +67,8 @@ type Router struct {
 	state atomic.Pointer[routerState]
 }
 
-// routerState is a route table with the handler and the service of each route, in the table's order. It is immutable once it is
-// published. The service is nil for a route to a module's public routes.
+// routerState holds a route table, and two slices with the handler and the Service of each route in the table. It is immutable once it
+// is published. A route that leads to a module's own HTTP routes has a nil Service.
 type routerState struct {
 	table       *routes.Table
 	proxyRoutes []*web.ProxyRoute
@@ -177,7 +179,8 @@ func sameUpstreams(a, b *routes.Compiled) bool {
 	return a.ToModule == b.ToModule && a.ToHandler == b.ToHandler && reflect.DeepEqual([]any{a.Service, a.Upstreams}, []any{b.Service, b.Upstreams})
 }
 
-// newService returns a service without instances, on the pool for the route's kind of upstream. The caller holds mu.
+// newService creates the Service for a route, without instances. It selects the connection pool for the route's kind of upstream:
+// configured, registered, or a module on other nodes. The caller holds mu.
 func (rt *Router) newService(c *routes.Compiled) *Service {
 	switch {
 	case c.Leased():
@@ -194,7 +197,8 @@ func (rt *Router) newService(c *routes.Compiled) *Service {
 	return s
 }
 
-// newProxyRoute builds the handler of a route. s is nil for a route to a module's public routes.
+// newProxyRoute builds the handler of a route. s holds the route's instances, and is nil if the route leads to a module's own HTTP
+// routes.
 func (rt *Router) newProxyRoute(c *routes.Compiled, s *Service) *web.ProxyRoute {
 	p := &web.ProxyRoute{Name: c.Name, Timeout: c.Timeout, Streams: c.Streams, Upgrades: c.Upgrade, MaxBody: int64(c.MaxBody), Vital: c.Priority == routes.PriorityCritical, CORS: corsPolicy(c),
 		Token: s == nil || c.Auth != routes.AuthNone || c.ForwardToken, Module: c.ToHandler, Owner: c.Service, GRPC: c.GRPC}
@@ -233,7 +237,7 @@ func (rt *Router) targets(c *routes.Compiled) []routes.Target {
 	return rt.healthChecks.staticTargets(c)
 }
 
-// refresh gives the services of the affected routes their current instances. The caller holds mu.
+// refresh updates the list of instances of each route for which affected returns true. The caller holds mu.
 func (rt *Router) refresh(affected func(*routes.Compiled) bool) {
 	current := rt.state.Load()
 	for i, c := range current.table.Routes() {
@@ -243,7 +247,7 @@ func (rt *Router) refresh(affected func(*routes.Compiled) bool) {
 	}
 }
 
-// ApplyLeaseChanges updates the instances of leased services with changes from the registry.
+// ApplyLeaseChanges updates the routes' instances after instances have joined, changed or left in the service registry.
 func (rt *Router) ApplyLeaseChanges(changes []registry.Change) {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
@@ -256,7 +260,7 @@ func (rt *Router) HasLeasedRoutes() bool {
 	return slices.ContainsFunc(rt.Table().Routes(), (*routes.Compiled).Leased)
 }
 
-// SetModuleInstances sets the other nodes on which a handler module runs.
+// SetModuleInstances sets the other nodes that can serve requests for a module that is an http.Handler.
 func (rt *Router) SetModuleInstances(module string, targets []routes.Target) {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
@@ -294,7 +298,7 @@ type ServiceState struct {
 	Retried   uint64             `json:"retried"`
 	Ejected   uint64             `json:"ejected"`
 	Instances []gateway.Instance `json:"instances"`
-	// Why is the reason if Instances is empty.
+	// Why explains why the service has no instance. It is empty if Instances is not.
 	Why string `json:"why,omitempty"`
 }
 
@@ -313,8 +317,8 @@ func (rt *Router) Services() []ServiceState {
 	return out
 }
 
-// Loads returns, for each route to a handler module, how many requests went to each other node. Requests that were served in this
-// process are not counted.
+// Loads returns how many requests each route has sent to each other node. It covers the routes to modules that are an http.Handler.
+// Requests that were served in this process are not counted.
 func (rt *Router) Loads() map[string][]balance.Load {
 	out := make(map[string][]balance.Load)
 	for _, s := range rt.state.Load().services {

@@ -72,8 +72,9 @@ func (s *sanitizer) sanitize(r *http.Request) error {
 	return nil
 }
 
-// classifyHeader is routes.ClassifyHeader with one more rule for requests from a trusted proxy. Such a proxy may set any header, such
-// as Remote-Groups, and pass on a client's look-alike, such as Remote_Groups. The look-alike then counts as a proxy header.
+// classifyHeader returns the kind of a request header, which decides whether it is forwarded. It adds one rule to
+// routes.ClassifyHeader. If a trusted proxy sends Remote-Groups, a look-alike such as Remote_Groups may be a client's forgery. The
+// look-alike then counts as a ProxyHeader.
 func (s *sanitizer) classifyHeader(r *http.Request, name string) routes.HeaderKind {
 	kind := routes.ClassifyHeader(name)
 	if kind == routes.OrdinaryHeader && len(s.trusted) > 0 && r.Header[routes.ResembledHeader(name)] != nil && s.trusted.contains(parseRemoteAddr(r.RemoteAddr)) {
@@ -100,8 +101,8 @@ func (s *sanitizer) filterHeader(r *http.Request, name string, kind routes.Heade
 	return nil
 }
 
-// checkMethodOverride accepts a method override header only if the route passes it, and it replaces POST with a method that the client
-// could have sent to this route directly.
+// checkMethodOverride validates a header such as X-HTTP-Method-Override. The route must list the header in pass_headers, and the
+// request must be a POST. The route must also accept the new method when a client sends it directly.
 func (s *sanitizer) checkMethodOverride(r *http.Request, name string) error {
 	several := len(effectiveMethods(r)) > 2
 	for _, value := range r.Header[name] {
@@ -267,7 +268,8 @@ func ambiguousPathError(part, setting string, c *routes.Compiled) error {
 	return err.With(status.DetailHint, "if the service expects it, set "+setting+": true for route "+c.Name)
 }
 
-// checkRouteBypass rejects a path that the upstream might interpret as a path of another route, if that route would not admit the
+// checkRouteBypass stops a client from reaching a protected route through an ambiguous path. For example, an upstream may read
+// /api/admin%2Fusers as /api/admin/users. The request is rejected if such a reading matches another route that would not admit the
 // caller.
 func (s *sanitizer) checkRouteBypass(r *http.Request, principal contract.Principal) error {
 	path, c := routes.RequestPath(r.URL), s.route

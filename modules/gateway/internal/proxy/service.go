@@ -31,17 +31,19 @@ type Service struct {
 	log       *slog.Logger
 	budget    balance.Budget
 
-	// handlerModule is nil unless the route leads to a handler module.
+	// handlerModule is set if the route leads to a module that is an http.Handler, and is nil otherwise.
 	handlerModule *handlerModule
 
 	retries, ejections atomic.Uint64
 
-	// group makes the limit on ejections apply across all versions, because any version can take the requests of another.
+	// group limits how many failing instances may be taken out of rotation at once. It spans all versions, because any version can
+	// take the requests of another.
 	group balance.Group
 	mu    sync.Mutex // serializes updates, and guards nextAddrs and guard
-	// nextAddrs are the addresses of the snapshot that update is building.
+	// nextAddrs holds the addresses of the new instance list while Service.update builds that list.
 	nextAddrs map[string]*upstreamAddr
-	// guard is the canary guard for the next snapshot. It may be nil.
+	// guard takes traffic away from a version that fails clearly more often than another. It takes effect at the next update, and may
+	// be nil.
 	guard    *balance.Guard
 	snapshot atomic.Pointer[instanceSnapshot]
 }
@@ -68,8 +70,9 @@ func newService(name string, p *connPool, log *slog.Logger) *Service {
 	return s
 }
 
-// pick chooses an instance that is not in tried: first a version by its weight, then the less busy of two instances. If that version
-// has none left, it tries the other versions, and ejected instances last. The URL is nil if there is no instance.
+// pick chooses an instance that is not in tried. It draws a version by weight, and then takes the less busy of two instances of that
+// version. If the version has none left, it tries the other versions. Instances with an open circuit breaker come last. The URL is nil
+// if there is no instance.
 func (s *Service) pick(repeatable bool, tried []*balance.Entry) (balance.Attempt, *url.URL) {
 	m := s.snapshot.Load()
 	if m.guard == nil {
@@ -89,7 +92,8 @@ func (s *Service) pick(repeatable bool, tried []*balance.Entry) (balance.Attempt
 	}
 }
 
-// update replaces the service's instances with the targets that the route selects from all. An instance that stays keeps its state.
+// update replaces the service's instances. Of the given candidates, it uses those whose version the route allows. An instance that
+// stays keeps its load and health state.
 func (s *Service) update(r *routes.Compiled, all []routes.Target) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -142,7 +146,7 @@ func (s *Service) update(r *routes.Compiled, all []routes.Target) {
 	close(before.replaced)
 }
 
-// newSet returns an empty set for the instances of one version.
+// newSet returns an empty load balancer for the instances of one version.
 func (s *Service) newSet(version string) *balance.Set {
 	versionFunc := func(balance.Instance) string { return version }
 	return balance.NewSet(balance.Params{Factory: noEndpoint, Group: &s.group, Away: s.unreachableFlag, Version: versionFunc, Ejected: func(in balance.Instance, duration time.Duration) {
@@ -152,8 +156,8 @@ func (s *Service) newSet(version string) *balance.Set {
 	}})
 }
 
-// unreachableFlag returns the flag that the address monitor keeps for an instance, or nil. The sets call it during update, which holds
-// mu.
+// unreachableFlag returns the flag that is true while an instance does not accept connections, or nil if the instance is not
+// monitored. The load balancers call it during update, which holds mu.
 func (s *Service) unreachableFlag(in balance.Instance) *atomic.Bool {
 	if addr := s.nextAddrs[in.Addr]; addr != nil {
 		return &addr.unreachable
@@ -161,10 +165,12 @@ func (s *Service) unreachableFlag(in balance.Instance) *atomic.Bool {
 	return nil
 }
 
-// noEndpoint is the factory for sets that only pick instances. The proxy opens its own connections.
+// noEndpoint creates nothing. balance.Set requires a factory for endpoints, but the proxy uses the set only to pick instances, and
+// opens its own connections.
 func noEndpoint(string) (endpoint.Endpoint, io.Closer, error) { return nil, nil, nil }
 
-// setGuard replaces the canary guard, which takes effect with the next update. g may be nil.
+// setGuard sets the canary guard, which takes traffic away from a failing version. The change takes effect with the next update. g may
+// be nil.
 func (s *Service) setGuard(g *balance.Guard) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -176,8 +182,8 @@ func (s *Service) setGuard(g *balance.Guard) {
 	}
 }
 
-// acquireAddrs registers the targets with the address monitor, and returns their addresses by host. It returns nil for a handler
-// module, whose nodes are not monitored here.
+// acquireAddrs starts to monitor whether the instances accept connections, and returns the monitored addresses by host. It returns nil
+// for a module on other nodes, because the cluster monitors those.
 func (s *Service) acquireAddrs(targets []routes.Target) map[string]*upstreamAddr {
 	monitor := s.keepAlive.pool.monitor
 	if monitor == nil {
@@ -200,14 +206,15 @@ func dialAddress(target *url.URL) string {
 	return target.Host
 }
 
-// releaseAddrs undoes acquireAddrs for a snapshot.
+// releaseAddrs tells the address monitor that an old list of instances no longer needs its addresses.
 func (s *Service) releaseAddrs(m *instanceSnapshot) {
 	for _, addr := range m.addrs {
 		s.keepAlive.pool.monitor.release(addr)
 	}
 }
 
-// close detaches a service that no route uses any more from its guard and from the address monitor. Requests in flight continue.
+// close releases a service that no route uses any more. It stops the monitoring of its addresses and the comparison of its versions.
+// Requests in flight continue.
 func (s *Service) close() {
 	s.setGuard(nil)
 	s.mu.Lock()
@@ -222,15 +229,16 @@ func (s *Service) scheduleProbe(host string, after time.Duration) {
 	}
 }
 
-// checkFrozen starts a freeze check of a gRPC instance that was slow to respond.
+// checkFrozen starts a background check of whether the process of a gRPC instance hangs. Call it when the instance was slow to
+// respond.
 func (s *Service) checkFrozen(target *url.URL) {
 	if addr, p := s.snapshot.Load().addrs[target.Host], s.keepAlive.pool; addr != nil {
 		p.monitor.checkFrozen(addr, func(ctx context.Context) error { return p.http2.checkHandshake(ctx, target) })
 	}
 }
 
-// prefersLocal reports whether a request should go to the handler in this process. That is so if the handler is running, and either it
-// is healthy or no remote instance is.
+// prefersLocal reports whether a request should go to the module's http.Handler in this process. A running, healthy local handler is
+// always preferred. An unhealthy local handler is used only if no remote instance is healthy.
 func (s *Service) prefersLocal() bool {
 	live, healthy := s.localState()
 	return live && (healthy || !s.hasHealthyRemote())
@@ -294,23 +302,26 @@ type instanceSnapshot struct {
 	versions []balance.Share
 	// replaced is closed when the service has a newer snapshot.
 	replaced chan struct{}
-	// guard picks among the versions. It is nil on a route without a canary guard.
+	// guard chooses the version for each request, and avoids a version that fails clearly more often than another. It is nil on a
+	// route without that protection.
 	guard *balance.Guard
 	// urls maps the ID of each instance to its URL.
 	urls map[string]*url.URL
 	// eligibleCount is the number of instances whose version has a weight above 0.
 	eligibleCount int
-	// includesLocal is true if the route selects the version of the handler in this process.
+	// includesLocal is true if the module also runs in this process, in a version that the route allows.
 	includesLocal bool
-	// addrs maps the host of each instance to its monitored address. It is nil for a handler module.
+	// addrs maps the host of each instance to the state of its reachability. It is nil if the instances are holon nodes.
 	addrs map[string]*upstreamAddr
 	// allPlaintext is true if the instances belong to an outside service and none of them uses TLS.
 	allPlaintext bool
-	// emptyReason explains why the route cannot use any instance. It is "" if there is one, or if an outside service has none at all.
+	// emptyReason is the message for a route whose version settings exclude all instances, or whose module runs nowhere. It is ""
+	// otherwise, also for an external service without any instances.
 	emptyReason string
 }
 
-// pick implements Service.pick for a route without a guard.
+// pick chooses an instance that is not in tried, by the configured weights of the versions. It prefers healthy instances, and returns
+// nil if none is left.
 func (m *instanceSnapshot) pick(repeatable bool, tried []*balance.Entry) (*balance.Entry, *url.URL) {
 	var sum int
 	for _, v := range m.versions {
@@ -329,7 +340,7 @@ func (m *instanceSnapshot) pick(repeatable bool, tried []*balance.Entry) (*balan
 			if v.Weight == 0 {
 				continue
 			}
-			// without a URL, an update has just added or removed the instance
+			// An instance has no URL here if a concurrent update has just added or removed it. Skip such an instance.
 			if e := pick(v.Set, repeatable, tried); e != nil && m.urls[e.Instance().ID] != nil {
 				return e, m.urls[e.Instance().ID]
 			} else if e != nil {
@@ -348,14 +359,15 @@ func (m *instanceSnapshot) address(in balance.Instance) string {
 	return in.Addr
 }
 
-// anyServing reports whether match holds for an instance of a version that is meant to receive requests.
+// anyServing reports whether match returns true for any instance. It skips the versions that get no traffic, because their weight is 0
+// or they failed too often.
 func (m *instanceSnapshot) anyServing(match func(balance.State) bool) bool {
 	return slices.ContainsFunc(m.versions, func(v balance.Share) bool {
 		return v.Weight > 0 && !m.guard.Pulled(v.Version) && slices.ContainsFunc(v.Set.States(), match)
 	})
 }
 
-// versionSet returns the set of a version, or nil.
+// versionSet returns the load balancer for the instances of a version, or nil.
 func (m *instanceSnapshot) versionSet(name string) *balance.Set {
 	for _, v := range m.versions {
 		if v.Version == name {

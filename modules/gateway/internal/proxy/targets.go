@@ -40,8 +40,9 @@ func (l leasedTargets) targets(service string) []routes.Target {
 	return slices.SortedFunc(maps.Values(l[service]), func(a, b routes.Target) int { return strings.Compare(a.ID, b.ID) })
 }
 
-// leaseTarget returns the target for a change, or false if the change describes no live lease with an address. An instance that fails
-// its health check is kept as a last resort, because it may still be better than none.
+// leaseTarget converts a change in the service registry to an instance that the proxy can use. It returns false if the change
+// describes no registered instance with an address. An instance that fails its health check is kept as a last resort, because it may
+// still be better than none.
 func leaseTarget(c registry.Change) (routes.Target, bool) {
 	i := c.Instance
 	if i == nil || i.Kind != registry.KindLease || i.Address == "" {

@@ -33,8 +33,8 @@ const (
 	maxIdleConnsPerHost = 512
 	// maxResponseHeaderBytes limits the response headers of an outside service.
 	maxResponseHeaderBytes = 64 << 10
-	// maxNodeHeaderBytes limits the response headers of a handler module on another node. It is generous, because the same handler has
-	// no limit in this process.
+	// maxNodeHeaderBytes limits the response headers from a module's http.Handler on another node. It is generous, because the same
+	// handler has no limit when it runs in this process.
 	maxNodeHeaderBytes = 1 << 20
 	copyBufferSize     = 32 << 10
 )
@@ -53,8 +53,8 @@ func (c Control) checkStatic(network, address string, raw syscall.RawConn) error
 	return nil
 }
 
-// checkLeased checks an address that a service has registered itself. In addition to checkStatic, it refuses the addresses that the
-// registry forbids.
+// checkLeased validates the address of an instance that registered itself, at each dial. It refuses this node's own ports, and the
+// addresses that the service registry forbids.
 func (c Control) checkLeased(network, address string, raw syscall.RawConn) error {
 	if err := registry.Reachable(network, address, raw); err != nil {
 		return err
@@ -112,8 +112,8 @@ func withDuplex(dial dialFunc) dialFunc {
 	}
 }
 
-// newNodePool returns a pool for a handler module on other nodes. If peerAuth is not nil, each node must prove that it may run the
-// module.
+// newNodePool returns the connection pool for the other nodes that run a module's http.Handler. If peerAuth is not nil, each node must
+// prove that it may run the module.
 func newNodePool(peerAuth *trust.PeerAuth, module string) *connPool {
 	connect := (&net.Dialer{Timeout: nodeDialTimeout, KeepAlive: 15 * time.Second}).DialContext
 	if peerAuth != nil {
@@ -139,9 +139,10 @@ func newTransport(dial dialFunc, idle time.Duration) *http.Transport {
 // connPool holds the connections to one kind of upstream. It has one http.Transport for each idle timeout in use, because a transport
 // applies one timeout to all its connections.
 type connPool struct {
-	// monitor is nil in a pool for nodes, whose reachability the cluster tracks.
+	// monitor tracks which upstream addresses accept connections. It is nil if the pool connects to other holon nodes, because the
+	// cluster tracks those.
 	monitor *addrMonitor
-	// http2 holds the connections of gRPC routes. It is nil in a pool for nodes.
+	// http2 holds the connections of gRPC routes. It is nil if the pool connects to other holon nodes.
 	http2        *http2Pool
 	newTransport func(idle time.Duration) *http.Transport
 	mu           sync.Mutex
@@ -182,8 +183,8 @@ type keepAlivePolicy struct {
 	pool *connPool
 	// transport has the effective idle timeout, which is the lower of routeTimeout and upstreamTimeout.
 	transport atomic.Pointer[http.Transport]
-	// upstreamTimeout is the lowest timeout, in nanoseconds, that was derived from a Keep-Alive header. The lowest one counts, because
-	// several servers may share an address.
+	// upstreamTimeout is the idle timeout, in nanoseconds, that the upstream's Keep-Alive headers allow. The lowest value seen is
+	// kept, because several servers may share an address.
 	upstreamTimeout atomic.Int64
 
 	mu sync.Mutex

@@ -36,17 +36,18 @@ type upstreamRequest struct {
 	clientCtx context.Context
 	// grpcCall is nil unless the request is a gRPC call, which has its own transport, body and outcome.
 	grpcCall *grpcCall
-	// fastPath is true if package http1 may send the request.
+	// fastPath is true if the request is simple enough for the lightweight client in package http1.
 	fastPath bool
 	// isStream is true if the response may last for hours.
 	isStream bool
-	// remoteAddr is the client's address, which a handler module receives.
+	// remoteAddr is the client's address. It is passed on if a module's http.Handler on another node serves the request.
 	remoteAddr string
-	// maxWait is how long the request waits if there is no instance. It is 0 except for handler modules.
+	// maxWait is how long the request waits for an instance to become available. Only requests to a module wait; for external services
+	// it is 0.
 	maxWait time.Duration
 	// repeated is true once the request has used its one retry.
 	repeated bool
-	// localRefusals counts how often the running handler in this process has refused the request.
+	// localRefusals counts how often the module's http.Handler in this process has refused the request although it was running.
 	localRefusals int
 	// hasUntried is true if the service has instances that this request has not tried. A slow dial is then abandoned.
 	hasUntried atomic.Bool
@@ -61,8 +62,8 @@ type upstreamRequest struct {
 // maxUnreachableSearch limits how long a request keeps trying instances that are marked unreachable.
 const maxUnreachableSearch = time.Second
 
-// drainingRetryInterval replaces balance.RetryInterval for a request that has tried a draining instance, because each such attempt
-// opens a new connection.
+// drainingRetryInterval is the pause between attempts once a request has tried an instance that is shutting down. It is used in place
+// of balance.RetryInterval, because each such attempt opens a new connection.
 const drainingRetryInterval = 250 * time.Millisecond
 
 // maxDiscardBytes is how much of a failed response is read before a retry, so that its connection can be reused.
@@ -89,7 +90,8 @@ func (u *upstreamRequest) RoundTrip(req *http.Request) (*http.Response, error) {
 			u.tried = u.tried[:0]
 			continue
 		}
-		// only outside services get here, and their waitDeadline is the start of the request
+		// Stop trying unreachable instances after maxUnreachableSearch. Only external services are ever marked unreachable, and for
+		// them waitDeadline is the start of the request.
 		if attempt.Unreachable() && lastErr != nil && time.Since(waitDeadline) > maxUnreachableSearch {
 			attempt.Done(balance.Unknown)
 			return nil, &noInstanceError{lastErr}
@@ -147,7 +149,8 @@ func (u *upstreamRequest) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 }
 
-// waitForInstance waits until it is worth picking again. It returns false if the deadline has passed or ctx has ended.
+// waitForInstance waits until the list of instances changes, or for a short retry interval. It returns false if the deadline has
+// passed or ctx has ended.
 func (u *upstreamRequest) waitForInstance(ctx context.Context, changed <-chan struct{}, deadline time.Time) bool {
 	retryAfter := balance.RetryInterval
 	if slices.ContainsFunc(u.tried, func(e *balance.Entry) bool { return e.Instance().Draining }) {
@@ -201,8 +204,9 @@ func (u *upstreamRequest) sendTraced(transport http.RoundTripper, out *http.Requ
 	return resp, sent, nil
 }
 
-// instanceName returns the name and the version of an instance, for spans and records. The name is the ID of its lease, or its index
-// in the route's upstreams. For a handler module it is the instance's ID in the cluster, without a version.
+// instanceName returns the name and the version of an instance, for traces and failure reports. The name is the instance's ID in the
+// service registry, or its index in the route's upstreams. For a module on another node, it is the instance's ID in the cluster, and
+// version is empty.
 func (u *upstreamRequest) instanceName(e *balance.Entry) (name, version string) {
 	id := e.Instance().ID
 	if i := strings.LastIndexByte(id, '~'); i >= 0 && u.service.handlerModule == nil {
@@ -211,8 +215,8 @@ func (u *upstreamRequest) instanceName(e *balance.Entry) (name, version string) 
 	return id, ""
 }
 
-// send makes one attempt, with the client that suits the request. With an error, sent is true if the instance may have received the
-// request, even if the error is that of a later dial.
+// send makes one attempt to send the request, with the gRPC client, package http1 or net/http. After an error, sent is true if the
+// instance may have received the request. That can be so even for a dial error, because the client may have dialed again to resend.
 func (u *upstreamRequest) send(transport http.RoundTripper, out *http.Request) (resp *http.Response, sent bool, err error) {
 	if u.grpcCall != nil {
 		return u.grpcCall.send(out)
@@ -233,9 +237,9 @@ var errWouldResend = errors.New("the connection broke after the request was sent
 // maxAtomicBody is the largest body, in bytes, that goes out in one write with its headers. If that write fails, nothing has arrived.
 const maxAtomicBody = 4 << 10
 
-// sendGuarded sends the request with net/http's transport, and keeps the transport from resending a request that is not repeatable.
-// The transport resends some requests by itself when a reused connection turns out to be closed. Only for those requests does sent
-// report whether they were written.
+// sendGuarded sends the request with net/http's transport, and prevents an unsafe automatic retry. The transport resends a request
+// that it considers idempotent when a reused connection turns out to be closed. sendGuarded aborts that unless u.repeatable is true.
+// sent reports whether such a request was written, and is false for all other requests.
 func (u *upstreamRequest) sendGuarded(transport http.RoundTripper, out *http.Request) (resp *http.Response, sent bool, err error) {
 	if !transportMayResend(out) {
 		resp, err = u.sendStandard(transport, out)
@@ -263,8 +267,8 @@ func (u *upstreamRequest) sendGuarded(transport http.RoundTripper, out *http.Req
 	return resp, wrote.Load(), err
 }
 
-// sendStandard passes the request to net/http's transport. Only a large or streamed body needs roundTripDuplex, because any connection
-// accepts a short one at once.
+// sendStandard sends the request with net/http's transport. A large or streamed body goes through roundTripDuplex, because the
+// upstream may respond before the upload ends.
 func (u *upstreamRequest) sendStandard(transport http.RoundTripper, out *http.Request) (*http.Response, error) {
 	if u.body == nil || u.body.buffered && len(u.body.buffer) <= http1.MaxBodySize {
 		return transport.RoundTrip(out)
@@ -281,8 +285,8 @@ func transportMayResend(r *http.Request) bool {
 	return r.Header["Idempotency-Key"] != nil || r.Header["X-Idempotency-Key"] != nil
 }
 
-// handleResponse decides whether a response counts against the instance. It returns true if it has discarded the response, so that the
-// request is retried on another instance.
+// handleResponse reports a response's success or failure to the load balancer. It returns true if it has discarded a failed response,
+// so that the request is retried on another instance.
 func (u *upstreamRequest) handleResponse(attempt balance.Attempt, resp *http.Response) (retry bool) {
 	if u.grpcCall != nil {
 		return u.grpcCall.handleResponse(attempt, resp)
@@ -343,7 +347,8 @@ func (u *upstreamRequest) takeRetry(ctx context.Context) bool {
 	return true
 }
 
-// hasAlternative reports whether an untried instance exists in a version that is meant to receive requests.
+// hasAlternative reports whether the request could be retried on an instance that it has not tried yet. Versions that get no traffic
+// do not count.
 func (u *upstreamRequest) hasAlternative() bool {
 	return u.service.snapshot.Load().anyServing(func(s balance.State) bool {
 		return !slices.ContainsFunc(u.tried, func(e *balance.Entry) bool { return e.Instance().ID == s.Instance.ID })

@@ -16,18 +16,20 @@ import (
 type Compiled struct {
 	Route
 	Index int
-	// ToModule is true if Service names a module with typed routes, and ToHandler if it names a module that is an http.Handler. Any
-	// other Service is resolved through the registry.
+	// ToModule is true if Service names a module that declares its routes in code. ToHandler is true if it names a module that is an
+	// http.Handler. If both are false, Service is looked up in the service registry.
 	ToModule, ToHandler bool
-	// Implicit is true for the route that the gateway creates for a handler module's prefix. Such a route is not in the configuration.
+	// Implicit is true if the route is not in the configuration. The gateway generates such a route for each module that is an
+	// http.Handler.
 	Implicit bool
 	pattern  pattern
 }
 
-// Leased reports whether the route's instances come from leases in the registry.
+// Leased reports whether the route leads to a service whose instances register themselves in the service registry.
 func (c *Compiled) Leased() bool { return c.Service != "" && !c.ToModule && !c.ToHandler }
 
-// Scope returns the scope that an API key needs for the route. The guard also names the route's target by it.
+// Scope returns the scope that an API key needs for the route: "module:NAME" or "service:NAME". The same string identifies the route's
+// concurrency limit.
 func (c *Compiled) Scope() string {
 	if c.ToHandler {
 		return "module:" + c.Service
@@ -40,8 +42,9 @@ func (c *Compiled) UpstreamPath(u *url.URL) string {
 	return c.pattern.rewritePath(RequestPath(u), c.Strip, c.Rewrite)
 }
 
-// Prefixes returns the prefix that the route removes from a request's path, and the prefix that it adds instead. Both are empty for a
-// rewrite that does not end with the rest of the path, because such a rewrite cannot be reversed for other paths.
+// Prefixes returns the path prefix that the route removes from a request (outer), and the prefix that it adds instead (inner). For
+// example, a rewrite of /shop/{rest...} to /v1/{rest...} gives /shop and /v1. Both are empty if the rewrite does not end with the rest
+// of the path, because it then cannot be reversed.
 func (c *Compiled) Prefixes(u *url.URL) (outer, inner string) {
 	last := len(c.pattern.segments) - 1
 	before, same := strings.CutSuffix(c.Rewrite, "/"+c.pattern.segments[last])
@@ -74,13 +77,13 @@ type Target struct {
 	ID      string
 	URL     *url.URL
 	Version string
-	// Check is the target's health check. The zero value means no check.
+	// Check configures the health check of this instance. The zero value means no check.
 	Check Check
 	// LastResort is true if the target gets requests only when no other target is available.
 	LastResort bool
 }
 
-// StaticTargets returns the upstreams in the route's configuration as targets.
+// StaticTargets returns the instances that the route's configuration lists under upstreams.
 func (c *Compiled) StaticTargets() (targets []Target) {
 	for i, u := range c.Upstreams {
 		if at, err := u.parseURL(); err == nil {
@@ -95,8 +98,8 @@ func (c *Compiled) StaticTargets() (targets []Target) {
 	return targets
 }
 
-// ChooseTargets returns the targets whose version the route allows, and one weight for each of those versions. If the route has no
-// weights, a version's weight is its number of targets, not counting last-resort targets unless there are no others.
+// ChooseTargets returns the instances whose version the route allows, and each version's share of the traffic. If the route configures
+// no weights, a version's weight is its number of instances. Instances marked LastResort count only if there are no others.
 func (c *Compiled) ChooseTargets(all []Target) (chosen []Target, shares []Weight) {
 	choice, err := versions.Parse(c.Version)
 	if err != nil {
@@ -147,12 +150,13 @@ func canonicalVersion(version string) string {
 
 type viaKey struct{}
 
-// WithVia records in ctx that a request reaches a module through the named route.
+// WithVia returns a context that carries the name of the configured route which forwarded the request to a module.
 func WithVia(ctx context.Context, route string) context.Context {
 	return context.WithValue(ctx, viaKey{}, route)
 }
 
-// Via returns the route name that WithVia recorded. It is empty if the request matched the module's own route.
+// Via returns the name of the configured route that forwarded the request to a module. It is empty if the client called the module's
+// own route directly.
 func Via(ctx context.Context) string {
 	route, _ := ctx.Value(viaKey{}).(string)
 	return route

@@ -11,7 +11,8 @@ import (
 	"holon/transport/adapter"
 )
 
-// HeaderKind classifies a request header by the meaning that an upstream may give it.
+// HeaderKind classifies a request header by the harm that a forged value could do. The kind decides whether the proxy forwards,
+// removes or rejects the header.
 type HeaderKind uint8
 
 const (
@@ -19,7 +20,7 @@ const (
 	OrdinaryHeader HeaderKind = iota
 	// A ReservedHeader is never forwarded. Either the gateway sets it, or it resembles a header that frames the request.
 	ReservedHeader
-	// A ProxyHeader is one in which a proxy reports the client, or the URL that the client requested.
+	// A ProxyHeader, such as X-Real-IP, is normally set by a proxy to describe the client or the original URL.
 	ProxyHeader
 	// A UserHeader names a user. Both clients and proxies send such headers.
 	UserHeader
@@ -42,8 +43,8 @@ var headerKinds = map[string]HeaderKind{
 	"X-Http-Method-Override": MethodOverrideHeader, "X-Http-Method": MethodOverrideHeader, "X-Method-Override": MethodOverrideHeader,
 }
 
-// lookAlikeKinds has the kind of a header that only resembles one of these names, such as Content_Length. The header with the exact
-// name has a different kind.
+// lookAlikeKinds classifies misspelled forms of these headers, such as Content_Length for Content-Length, which some servers treat as
+// the real header. It does not apply to the correct spelling.
 var lookAlikeKinds = map[string]HeaderKind{
 	"X-Forwarded-For": ReservedHeader, "X-Forwarded-Proto": ReservedHeader, "X-Forwarded-Host": ReservedHeader, "X-Forwarded-Prefix": ReservedHeader,
 	"Content-Length": ReservedHeader, "Transfer-Encoding": ReservedHeader, "Keep-Alive": ReservedHeader, "Proxy-Connection": ReservedHeader,
@@ -79,8 +80,8 @@ func ClassifyHeader(name string) HeaderKind {
 	return headerKinds[name]
 }
 
-// ResembledHeader returns the canonical name that a server may confuse this name with. It returns "" if the name has only letters,
-// digits and dashes.
+// ResembledHeader returns the header that some servers would take name for, such as X-User for X_User. It returns "" if name has only
+// letters, digits and dashes.
 func ResembledHeader(name string) string {
 	if !strings.ContainsFunc(name, isSpecialChar) {
 		return ""

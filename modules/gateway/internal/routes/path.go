@@ -51,7 +51,8 @@ func HasDotSegment(path string) bool {
 	return strings.Contains(path, "/.") && slices.ContainsFunc(strings.Split(path, "/"), func(s string) bool { return s == "." || s == ".." })
 }
 
-// maxInterpretations limits the work for one path. Even a path that has every special character and is encoded twice stays below it.
+// maxInterpretations limits how many normalized forms of one path are generated, and so the work that a client can cause. Even a path
+// that has every special character and is encoded twice stays below it.
 const maxInterpretations = 128
 
 // segmentEscaper escapes a decoded segment so that it stays one segment.
@@ -102,8 +103,9 @@ func decodeAgain(path string) string {
 	return string(out)
 }
 
-// PathInterpretations returns the ways in which servers may interpret an escaped path, starting with the gateway's own. Only % and /
-// are escaped in their segments. complete is false if there are too many to list.
+// PathInterpretations returns every path that a server might turn an escaped path into, for example by decoding %2F or merging
+// slashes. The first is the path as the gateway reads it. Only % and / are escaped in the returned segments. complete is false if
+// there are too many to list.
 func PathInterpretations(path string) (all []string, complete bool) {
 	segments := strings.Split(path, "/")
 	for i, s := range segments {

@@ -44,7 +44,7 @@ func wildcardName(segment string) (name string, wild bool) {
 	return name, open && closed && name != ""
 }
 
-// wildcardNames returns the names that a rewrite may use.
+// wildcardNames returns the names of the pattern's wildcards, which the route's rewrite setting may refer to.
 func (p pattern) wildcardNames() (names []string) {
 	for _, s := range p.segments {
 		if name, wild := wildcardName(s); wild && name != "$" {
@@ -108,7 +108,8 @@ func (p pattern) validateRewrite(strip, rewrite string) error {
 	return nil
 }
 
-// rewritePath applies strip or rewrite to an escaped path.
+// rewritePath returns the path to send upstream. It removes the prefix strip from the escaped path, or fills the template rewrite with
+// the values of the path's wildcards.
 func (p pattern) rewritePath(path, strip, rewrite string) string {
 	switch {
 	case strip != "":

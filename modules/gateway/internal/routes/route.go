@@ -85,8 +85,8 @@ type Weight struct {
 	Weight  int    `yaml:"weight" help:"share, beside the sum of all; 0 gets no requests"`
 }
 
-// Retry configures when the gateway repeats a request on another upstream, although the first may have received it. A request that
-// reached no upstream is always repeated.
+// Retry configures which requests the gateway may send to a second upstream after the first has failed, although the first may have
+// received them. A request that reached no upstream is always sent again.
 type Retry struct {
 	Methods []string `yaml:"methods" help:"methods that may be repeated"`
 	Keys    bool     `yaml:"keys" help:"whether the service handles a request with an Idempotency-Key only once, so that it may be repeated"`
@@ -117,7 +117,7 @@ func (r *Route) Defaults() {
 // Defaults sets the default values, before the configuration is read.
 func (c *CORS) Defaults() { c.MaxAge = 10 * time.Minute }
 
-// Web converts the settings for package web. It returns nil if no origins are allowed.
+// Web converts the CORS settings to the type that package web uses. It returns nil if no origins are allowed.
 func (c CORS) Web() *web.CORS {
 	if len(c.Origins) == 0 {
 		return nil
@@ -140,7 +140,7 @@ const (
 	PriorityAnonymous = "anonymous"
 )
 
-// Passes reports whether a header is listed in pass_headers.
+// Passes reports whether the route's pass_headers setting lets clients send this header to the upstream.
 func (r *Route) Passes(name string) bool {
 	return slices.ContainsFunc(r.PassHeaders, func(own string) bool { return strings.EqualFold(own, name) })
 }
@@ -157,7 +157,8 @@ func (r *Route) grpcWarning() string {
 	return fmt.Sprintf("route %s: no gRPC call has the path %s, which lacks the method: write /%s/{method}", r.Name, r.Path, service)
 }
 
-// guardWarning warns of a canary guard that has fewer than two versions to compare. That is normal at the end of a rollout.
+// guardWarning returns a warning if the route enables guard, which compares the failure rates of versions, but fewer than two versions
+// get traffic. That is normal at the end of a rollout.
 func (r *Route) guardWarning() string {
 	if !r.Guard {
 		return ""

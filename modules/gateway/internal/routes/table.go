@@ -11,10 +11,12 @@ import (
 	"holon/configs"
 )
 
-// ModuleRoute is a typed route of a module, which configured routes must not collide with. Version is the module's version.
+// ModuleRoute is an HTTP route that a module declares in code. Configured routes must not collide with it. Version is the module's
+// version.
 type ModuleRoute struct {
 	Method, Path, Module, Version string
-	// Yields gives a configured route precedence over this one, unless the configured route matches all paths.
+	// Yields is true if a configured route for the same path may replace this module route. A catch-all route, such as /{rest...},
+	// does not replace it.
 	Yields bool
 }
 
@@ -32,7 +34,7 @@ type ProgramRoutes struct {
 	ModuleRoutes []ModuleRoute
 	// Handlers has one route for each module that is an http.Handler. Its Service is the module's name.
 	Handlers []Route
-	// CORS applies to routes to modules that have no CORS settings of their own.
+	// CORS is the default CORS policy for routes that lead to a module. A route's own CORS settings override it.
 	CORS CORS
 }
 
@@ -44,9 +46,9 @@ func (p *ProgramRoutes) isHandler(name string) bool {
 	return slices.ContainsFunc(p.Handlers, func(route Route) bool { return route.Service == name })
 }
 
-// New validates the routes and builds their table. It checks them against each other and against program, which is nil if the
-// program's routes are unknown. policies lists the names of the rate limits. The error joins one configs.Invalid for each problem,
-// with keys below "routes".
+// New validates the configured routes and builds the routing table. It checks them against each other, and against the modules' routes
+// in program, which may be nil. policies lists the rate limits that a route may name. The error joins one configs.Invalid for each
+// problem, with keys below "routes".
 func New(all []Route, policies []string, program *ProgramRoutes) (*Table, error) {
 	t := &Table{hosts: map[string]*tree{"": new(tree)}}
 	if program == nil {
@@ -98,7 +100,8 @@ func New(all []Route, policies []string, program *ProgramRoutes) (*Table, error)
 	return t, nil
 }
 
-// addYieldingRoutes adds the module routes with Yields, unless a configured route other than a catch-all matches their path.
+// addYieldingRoutes adds the module routes that the configuration may override. It skips a module route if a configured route matches
+// its path, unless the configured route is a catch-all.
 func (t *Table) addYieldingRoutes(moduleRoutes []ModuleRoute) {
 	for _, b := range moduleRoutes {
 		if !b.Yields {
@@ -142,7 +145,8 @@ func orAny(list []string) []string {
 	return list
 }
 
-// Routes returns the implicit routes of handler modules, and then the configured routes in their order.
+// Routes returns all routes of the table. The generated routes for modules that are an http.Handler come first, and then the
+// configured routes in their order.
 func (t *Table) Routes() []*Compiled { return t.routes }
 
 // Find returns the route for a request. It returns nil if no route matches, if a module's route wins, or if the path needs a redirect
@@ -196,7 +200,8 @@ func normalizeHost(host string) string {
 	return strings.ToLower(strings.TrimSuffix(host, "."))
 }
 
-// GuardedRoutes returns the names of the routes that have a canary guard.
+// GuardedRoutes returns the names of the routes with the setting guard, which takes traffic away from a version that fails clearly
+// more often than another.
 func (t *Table) GuardedRoutes() (names []string) {
 	for _, c := range t.Routes() {
 		if c.Guard {

@@ -16,11 +16,13 @@ type tree struct {
 	literal map[string]*tree
 	// wildcard is the subtree for a {name} segment.
 	wildcard *tree
-	// end has the patterns that end at this node, slash those that end with /{$} here, and rest those that match all paths below it.
+	// These lists hold the patterns whose segments lead to this node. For the node /a, end has the pattern /a, slash has /a/{$}, and
+	// rest has /a/ and /a/{rest...}.
 	end, slash, rest []*leaf
 }
 
-// leaf is one pattern. It belongs to route, or to moduleRoute if route is nil.
+// leaf is one method and path pattern in the routing tree. It belongs to the configured route in route or, if that is nil, to
+// moduleRoute.
 type leaf struct {
 	method, path string
 	route        *Compiled
@@ -89,7 +91,8 @@ func (t *tree) child(segment string) *tree {
 	return t.literal[key]
 }
 
-// overlapping appends to found all patterns that may match a path which the given segments also match.
+// overlapping collects the patterns that could conflict with a new pattern, because some path may match both. segments is the new
+// pattern. The result is appended to found.
 func (t *tree) overlapping(segments []string, found []*leaf) []*leaf {
 	if t == nil {
 		return found
@@ -149,7 +152,8 @@ func (t *tree) match(method, path string) (l *leaf, exact bool) {
 	return l, exact
 }
 
-// walk is like match, but considers only patterns with exactly this method. Only {rest...} matches an empty segment.
+// walk returns the most specific pattern that matches the path and has exactly this method. exact is true if the pattern has one
+// segment for each segment of the path. Only {rest...} matches an empty segment.
 func (t *tree) walk(method, path string) (l *leaf, exact bool) {
 	switch {
 	case t == nil:

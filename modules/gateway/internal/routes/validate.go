@@ -201,8 +201,8 @@ func (r *Route) validateModuleService(prefix string, program *ProgramRoutes) err
 	return nil
 }
 
-// VersionMatches reports whether a version satisfies the version setting in text. The version is checked on its own, so it also counts
-// as the latest.
+// VersionMatches reports whether version satisfies the constraint in text, such as "^1.2". The constraint "latest" is compared with no
+// other versions, so it matches too.
 func VersionMatches(text, version string) bool {
 	choice, err := versions.Parse(text)
 	return err == nil && len(choice.Select([]string{version})) == 1

@@ -62,9 +62,9 @@ type Transport struct {
 	idle idlePool
 }
 
-// RoundTrip sends the request on an idle connection, or else on a new one. If the server has just closed the idle connection, the
-// request is sent again on a new one, provided that it is repeatable or that nothing of it was written. A request with a body must
-// have GetBody.
+// RoundTrip sends the request on an idle connection, or else dials. A server may close an idle connection just as it is reused.
+// RoundTrip then resends the request on a new connection, but only if the request is repeatable or none of it was written. A request
+// with a body must have GetBody.
 func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	ctx := req.Context()
 	options := t.Options(ctx)
@@ -116,7 +116,8 @@ type conn struct {
 	socket net.Conn
 	// isUsable reports, without blocking, whether the idle connection can take another request.
 	isUsable func() bool
-	// reader and writer go through the conn's own Read and Write.
+	// reader and writer buffer the connection. They call conn.Read and conn.Write, which limit the header size and record whether
+	// anything was written.
 	reader *bufio.Reader
 	writer *bufio.Writer
 	// readLimit is how many more bytes may be read. It limits the response headers.
