@@ -28,7 +28,7 @@ type ACME struct {
 }
 
 // binding returns the external account binding, or nil if none is configured.
-func (a *ACME) binding() (_ *acme.Binding, err error) {
+func (a *ACME) binding() (_ *acme.ExternalAccountBinding, err error) {
 	if len(a.Hosts) == 0 || a.EABKeyID == "" {
 		return nil, nil
 	}
@@ -43,7 +43,7 @@ func (a *ACME) binding() (_ *acme.Binding, err error) {
 	if !ok {
 		return nil, fmt.Errorf("%s %s", setting, invalidHMACKeyMessage)
 	}
-	return &acme.Binding{KID: a.EABKeyID, Key: key}, nil
+	return &acme.ExternalAccountBinding{KID: a.EABKeyID, Key: key}, nil
 }
 
 const invalidHMACKeyMessage = "must have the HMAC key in base64url: copy it as the issuer shows it"

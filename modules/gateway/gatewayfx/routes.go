@@ -22,13 +22,14 @@ func (r *Routes) HasKeys() bool { return r.keys.HasKeys() }
 func (r *Routes) Reload(s *Settings) (Diff, error) {
 	diff, err := r.Routes.Reload(s.routing())
 	if err == nil {
-		r.certificates.Retry()
+		r.certificates.RetryFailedOrders()
 	}
 	return diff, err
 }
 
-// HasCertificate reports whether the public port has a certificate for a host, or requests one. The host is in lower case, without a port.
-func (r *Routes) HasCertificate(host string) bool { return r.certificates.Serves(host) }
+// HasCertificate reports whether the public port has a certificate for a host, or requests one. The host is in lower case, without a
+// port.
+func (r *Routes) HasCertificate(host string) bool { return r.certificates.ServesHost(host) }
 
 // These types describe the status of a gateway to operators.
 type (

@@ -41,9 +41,9 @@ func delayAfterFailures(failures int) time.Duration {
 	return wake.Backoff{Min: minOrderDelay, Max: maxOrderDelay}.Delay(failures - 1)
 }
 
-// afterStart returns the backoff to save just before a certificate order. It counts the order as failed in advance, in case the node
-// stops during the order. The first interrupted order causes no delay, because it may be an ordinary restart.
-func (b backoff) afterStart(now time.Time) backoff {
+// withOrderStarted returns the backoff to save just before a certificate order. It counts the order as failed in advance, in case the
+// node stops during the order. The first interrupted order causes no delay, because it may be an ordinary restart.
+func (b backoff) withOrderStarted(now time.Time) backoff {
 	if b.Failures > 0 && b.LastError == "" {
 		b.LastError = "the node stopped during the order"
 	}
@@ -62,16 +62,16 @@ func (b backoff) afterFailure(now time.Time, err error) backoff {
 
 // backoffAfterSuccess returns the minimum delay before the next order, after a certificate was obtained that expires at until. Without
 // this delay, a wrong clock or wrong renewal advice from the certificate authority could cause endless orders.
-func backoffAfterSuccess(now, until time.Time) backoff {
+func backoffAfterSuccess(now, expiresAt time.Time) backoff {
 	wait := maxOrderDelay
-	if left := until.Sub(now); left > 0 {
+	if left := expiresAt.Sub(now); left > 0 {
 		wait = min(left/4, maxOrderDelay)
 	}
 	return backoff{Next: now.Add(wait)}
 }
 
-// cleared returns b with its delay removed. Only a Retry-After from the certificate authority still delays the next order.
-func (b backoff) cleared(now time.Time) backoff {
+// withoutDelay returns b with its delay removed. Only a Retry-After from the certificate authority still delays the next order.
+func (b backoff) withoutDelay(now time.Time) backoff {
 	if b.Next = now; b.RetryAfter.After(now) {
 		b.Next = b.RetryAfter
 	}

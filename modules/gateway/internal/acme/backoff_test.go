@@ -39,7 +39,7 @@ func TestCrashLoop(t *testing.T) {
 			s.issuer.orderDuration, s.issuer.fault = 0, nil
 			k := s.start("mended", dir, nil)
 			require.NotEmpty(t, k.States()[0].Fault, "the operator is told why there is no certificate")
-			k.Retry()
+			k.RetryFailedOrders()
 			synctest.Wait()
 			require.Equal(t, []gateway.Certificate{{Hosts: []string{host}, Until: servedCertificate(t, k).NotAfter}}, k.States())
 		})
@@ -51,8 +51,8 @@ func TestRestartsWithWrongWindow(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s, dir := newGatewayGroup(t), t.TempDir()
-		s.issuer.window = func(c *x509.Certificate) (acme.Window, error) {
-			return acme.Window{Start: c.NotBefore.Add(-time.Hour), End: c.NotBefore}, nil
+		s.issuer.window = func(c *x509.Certificate) (acme.RenewalWindow, error) {
+			return acme.RenewalWindow{Start: c.NotBefore.Add(-time.Hour), End: c.NotBefore}, nil
 		}
 		for range 3 {
 			s.start("a", dir, nil)
@@ -60,7 +60,7 @@ func TestRestartsWithWrongWindow(t *testing.T) {
 			s.stop("a")
 		}
 		require.Len(t, s.issuer.receivedOrders(), 1)
-		s.start("a", dir, nil).Retry()
+		s.start("a", dir, nil).RetryFailedOrders()
 		advanceTime(time.Minute)
 		require.Len(t, s.issuer.receivedOrders(), 2)
 	})
@@ -76,7 +76,7 @@ func TestRetryAfter(t *testing.T) {
 			s.start("a", dir, nil)
 			advanceTime(time.Second)
 			s.stop("a")
-			s.start("b", dir, nil).Retry()
+			s.start("b", dir, nil).RetryFailedOrders()
 			advanceTime(298 * time.Second)
 			require.Len(t, s.issuer.receivedOrders(), 1)
 			advanceTime(2 * time.Second)

@@ -22,8 +22,10 @@ func (m *Manager) TLSConfig() *tls.Config {
 	}
 }
 
-// Serves reports whether a host is in Params.Hosts, or is covered by the certificate file.
-func (m *Manager) Serves(host string) bool { return m.hosts[host] != nil || m.coveredByFile(host) }
+// ServesHost reports whether a host is in Params.Hosts, or is covered by the certificate file.
+func (m *Manager) ServesHost(host string) bool {
+	return m.hosts[host] != nil || m.coveredByCertificateFile(host)
+}
 
 // challengeConfig returns the configuration for an issuer that validates a tls-alpn-01 challenge. For ordinary clients it returns nil,
 // which keeps the default configuration.
@@ -44,7 +46,7 @@ func (m *Manager) challengeConfig(hello *tls.ClientHelloInfo) (*tls.Config, erro
 // first certificate.
 func (m *Manager) getCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	host := strings.ToLower(hello.ServerName)
-	if m.params.File != nil && (m.hosts[host] == nil || m.coveredByFile(host)) {
+	if m.params.File != nil && (m.hosts[host] == nil || m.coveredByCertificateFile(host)) {
 		return m.params.File.Config().GetCertificate(hello)
 	}
 	if host == "" {
@@ -72,7 +74,7 @@ func (m *Manager) getCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, 
 
 // currentCertificate returns the certificate of a host, or nil. The second result is true if the host's backoff ends within
 // HandshakeWait, so that a TLS handshake can usefully wait for a new certificate.
-func (m *Manager) currentCertificate(h *hostState) (p *keyPair, soon bool) {
+func (m *Manager) currentCertificate(h *hostState) (p *keyPair, orderAllowedSoon bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return h.cert, time.Until(h.backoff.Next) < m.params.HandshakeWait

@@ -31,19 +31,19 @@ type Issuer interface {
 	// Order obtains a certificate for a host. Before the issuer validates the host, Order passes the challenge certificate to
 	// presentChallenge.
 	Order(ctx context.Context, account crypto.Signer, host string, presentChallenge func(tls.Certificate) error) (tls.Certificate, error)
-	// Window returns the period in which the certificate authority recommends renewing a certificate. After an error, all fields of
-	// the result except RetryAfter are zero.
-	Window(ctx context.Context, leaf *x509.Certificate) (Window, error)
+	// RenewalWindow returns the period in which the certificate authority recommends renewing a certificate. After an error, all
+	// fields of the result except RetryAfter are zero.
+	RenewalWindow(ctx context.Context, leaf *x509.Certificate) (RenewalWindow, error)
 }
 
-// Binding links a new ACME account to the operator's existing account at the issuer (RFC 8555, section 7.3.4).
-type Binding = acme.ExternalAccountBinding
+// ExternalAccountBinding links a new ACME account to the operator's existing account at the issuer (RFC 8555, section 7.3.4).
+type ExternalAccountBinding = acme.ExternalAccountBinding
 
 // Directory is the client for an ACME server, such as Let's Encrypt. It uses the tls-alpn-01 challenge, which needs no port besides
 // the public HTTPS port.
 type Directory struct {
 	address, email string
-	binding        *Binding
+	binding        *ExternalAccountBinding
 	http           *http.Client
 
 	mu sync.Mutex
@@ -53,7 +53,7 @@ type Directory struct {
 
 // NewDirectory returns the Issuer for an ACME directory at an https URL. The operator must have accepted its terms of service. binding
 // may be nil, and roots is used as in tls.Config.RootCAs.
-func NewDirectory(address, email string, binding *Binding, roots *x509.CertPool) *Directory {
+func NewDirectory(address, email string, binding *ExternalAccountBinding, roots *x509.CertPool) *Directory {
 	dialer := net.Dialer{Timeout: 10 * time.Second}
 	return &Directory{address: address, email: email, binding: binding, http: &http.Client{
 		Transport: &http.Transport{DialContext: dialer.DialContext, TLSHandshakeTimeout: 10 * time.Second, DisableKeepAlives: true,
@@ -64,12 +64,12 @@ func NewDirectory(address, email string, binding *Binding, roots *x509.CertPool)
 
 // requestRetryDelay returns the delay before a failed request to the issuer is retried, or 0 to give up. If the issuer is
 // rate-limiting, or demands more than a short wait, the order fails and the backoff applies.
-func requestRetryDelay(n int, _ *http.Request, response *http.Response) time.Duration {
+func requestRetryDelay(attempt int, _ *http.Request, response *http.Response) time.Duration {
 	wait := retryAfter(response.Header)
-	if n > 4 || response.StatusCode == http.StatusTooManyRequests || wait > 10*time.Second {
+	if attempt > 4 || response.StatusCode == http.StatusTooManyRequests || wait > 10*time.Second {
 		return 0
 	}
-	return max(250*time.Millisecond<<n, wait)
+	return max(250*time.Millisecond<<attempt, wait)
 }
 
 // retryAfterFromError returns the Retry-After of the response that caused err, or 0.
@@ -196,7 +196,7 @@ func (d *Directory) Order(ctx context.Context, account crypto.Signer, host strin
 		return none, fmt.Errorf("order the certificate: %w", err)
 	}
 	for _, authzURL := range o.AuthzURLs {
-		if err := authorize(ctx, c, authzURL, host, presentChallenge); err != nil {
+		if err := completeChallenge(ctx, c, authzURL, host, presentChallenge); err != nil {
 			return none, fmt.Errorf("complete the tls-alpn-01 challenge: %w", err)
 		}
 	}
@@ -218,8 +218,8 @@ func (d *Directory) Order(ctx context.Context, account crypto.Signer, host strin
 	return tls.Certificate{Certificate: chain, PrivateKey: key}, nil
 }
 
-// authorize completes the tls-alpn-01 challenge of an authorization, unless the authorization is still valid.
-func authorize(ctx context.Context, c *acme.Client, address, host string, presentChallenge func(tls.Certificate) error) error {
+// completeChallenge completes the tls-alpn-01 challenge of an authorization, unless the authorization is still valid.
+func completeChallenge(ctx context.Context, c *acme.Client, address, host string, presentChallenge func(tls.Certificate) error) error {
 	authz, err := c.GetAuthorization(ctx, address)
 	if err != nil || authz.Status == acme.StatusValid {
 		return err

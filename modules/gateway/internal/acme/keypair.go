@@ -51,14 +51,14 @@ func (p *keyPair) serial() string {
 // newerThan reports whether p is newer than another certificate, which is valid from since to until. It compares the start of
 // validity, because a newer certificate may have a shorter lifetime and so expire first. If either certificate has expired, it
 // compares the expiry instead.
-func (p *keyPair) newerThan(since, until time.Time) bool {
-	if now := time.Now(); now.After(until) || now.After(p.notAfter()) {
-		return p.notAfter().After(until)
+func (p *keyPair) newerThan(otherNotBefore, otherNotAfter time.Time) bool {
+	if now := time.Now(); now.After(otherNotAfter) || now.After(p.notAfter()) {
+		return p.notAfter().After(otherNotAfter)
 	}
-	return cmp.Or(p.Leaf.NotBefore.Compare(since), p.notAfter().Compare(until)) > 0
+	return cmp.Or(p.Leaf.NotBefore.Compare(otherNotBefore), p.notAfter().Compare(otherNotAfter)) > 0
 }
 
-// replaces reports whether the certificate is newer than old, which may be nil.
-func (p *keyPair) replaces(old *keyPair) bool {
+// shouldReplace reports whether the certificate is newer than old, which may be nil.
+func (p *keyPair) shouldReplace(old *keyPair) bool {
 	return old == nil || p.newerThan(old.Leaf.NotBefore, old.notAfter())
 }

@@ -59,7 +59,7 @@ type issuer struct {
 	// A new certificate has been valid for age, and stays valid for lifetime.
 	age, lifetime time.Duration
 	// window handles requests for a renewal window, whose times are recorded in polls. Nil means that the issuer has no windows.
-	window func(*x509.Certificate) (acme.Window, error)
+	window func(*x509.Certificate) (acme.RenewalWindow, error)
 	polls  []time.Time
 }
 
@@ -103,12 +103,12 @@ func (i *issuer) Order(ctx context.Context, account crypto.Signer, host string, 
 	return i.sign(host, big.NewInt(time.Now().UnixNano()))
 }
 
-func (i *issuer) Window(_ context.Context, leaf *x509.Certificate) (acme.Window, error) {
+func (i *issuer) RenewalWindow(_ context.Context, leaf *x509.Certificate) (acme.RenewalWindow, error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.polls = append(i.polls, time.Now())
 	if i.window == nil {
-		return acme.Window{}, nil
+		return acme.RenewalWindow{}, nil
 	}
 	return i.window(leaf)
 }

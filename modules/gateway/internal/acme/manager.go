@@ -107,9 +107,9 @@ func (h *hostState) orderDue(now time.Time) bool {
 	return !now.Before(h.backoff.Next) && (h.cert == nil || !now.Before(h.renewal.renewAt(h.cert.Leaf)))
 }
 
-// windowPollDue reports whether it is time to ask the certificate authority again when to renew the certificate. ACME clients must not
-// ask that for an expired certificate.
-func (h *hostState) windowPollDue(now time.Time) bool {
+// renewalWindowPollDue reports whether it is time to ask the certificate authority again when to renew the certificate. ACME clients
+// must not ask that for an expired certificate.
+func (h *hostState) renewalWindowPollDue(now time.Time) bool {
 	return h.cert != nil && now.Before(h.cert.notAfter()) && !now.Before(h.renewal.nextPollAt)
 }
 
@@ -153,9 +153,9 @@ func (m *Manager) Stop() {
 	m.group.Wait()
 }
 
-// Retry makes the manager retry failed certificate orders now, without waiting for the results. A Retry-After from the certificate
-// authority still applies.
-func (m *Manager) Retry() { wake.Notify(m.retryNow) }
+// RetryFailedOrders makes the manager retry failed certificate orders now, without waiting for the results. A Retry-After from the
+// certificate authority still applies.
+func (m *Manager) RetryFailedOrders() { wake.Notify(m.retryNow) }
 
 // States returns the status of each certificate. The operator's certificate file comes first, if there is one. The hosts that the file
 // does not cover follow in the order of the settings.
@@ -168,7 +168,7 @@ func (m *Manager) States() (all []gateway.Certificate) {
 	defer m.mu.Unlock()
 	for _, host := range m.params.Hosts {
 		h := m.hosts[host]
-		if m.coveredByFile(host) {
+		if m.coveredByCertificateFile(host) {
 			continue
 		}
 		s := gateway.Certificate{Hosts: []string{host}}
@@ -219,20 +219,20 @@ func (m *Manager) reconcile(ctx context.Context) (workLeft bool) {
 	if len(m.selectHosts(polled, (*hostState).orderDue)) > 0 {
 		if unlock, ok := m.store.lock(); ok {
 			m.reloadSharedStore() // the previous holder of the lock may have ordered these certificates
-			forEachHost(ctx, m.selectHosts(polled, (*hostState).orderDue), m.order)
+			forEachHost(ctx, m.selectHosts(polled, (*hostState).orderDue), m.orderCertificate)
 			unlock()
 		}
 	}
-	forEachHost(ctx, m.selectHosts(polled, (*hostState).windowPollDue), m.pollRenewalWindow)
+	forEachHost(ctx, m.selectHosts(polled, (*hostState).renewalWindowPollDue), m.pollRenewalWindow)
 	return len(m.selectHosts(polled, (*hostState).orderDue)) > 0
 }
 
 // selectHosts returns the hosts that this gateway is responsible for and for which due returns true, in the order of the settings.
-func (m *Manager) selectHosts(polled pollResult, due func(*hostState, time.Time) bool) (hosts []string) {
+func (m *Manager) selectHosts(polled peerPollResult, due func(*hostState, time.Time) bool) (hosts []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, host := range m.params.Hosts {
-		if due(m.hosts[host], time.Now()) && !m.coveredByFile(host) && !polled.peerOrders(host) {
+		if due(m.hosts[host], time.Now()) && !m.coveredByCertificateFile(host) && !polled.peerIsResponsibleFor(host) {
 			hosts = append(hosts, host)
 		}
 	}
@@ -241,11 +241,11 @@ func (m *Manager) selectHosts(polled pollResult, due func(*hostState, time.Time)
 
 // anyCertificateMissing reports whether a host has no certificate at all.
 func (m *Manager) anyCertificateMissing() bool {
-	return len(m.selectHosts(pollResult{}, func(h *hostState, _ time.Time) bool { return h.cert == nil })) > 0
+	return len(m.selectHosts(peerPollResult{}, func(h *hostState, _ time.Time) bool { return h.cert == nil })) > 0
 }
 
-// coveredByFile reports whether the certificate file is valid for a host.
-func (m *Manager) coveredByFile(host string) bool {
+// coveredByCertificateFile reports whether the certificate file is valid for a host.
+func (m *Manager) coveredByCertificateFile(host string) bool {
 	return m.params.File != nil && m.params.File.Leaf().VerifyHostname(host) == nil
 }
 
@@ -263,15 +263,15 @@ func forEachHost(ctx context.Context, hosts []string, do func(context.Context, s
 	}
 }
 
-// order orders a certificate for a host, and records the result and the backoff.
-func (m *Manager) order(ctx context.Context, host string) {
+// orderCertificate orders a certificate for a host, and records the result and the backoff.
+func (m *Manager) orderCertificate(ctx context.Context, host string) {
 	callCtx, done := context.WithTimeout(ctx, orderTimeout)
 	defer done()
 	h := m.hosts[host]
 	m.mu.Lock()
 	h.ordering = true
 	before := h.backoff
-	m.setBackoff(h, before.afterStart(time.Now()))
+	m.setBackoff(h, before.withOrderStarted(time.Now()))
 	m.mu.Unlock()
 	p, err := m.obtainCertificate(callCtx, host)
 	m.mu.Lock()
@@ -343,7 +343,7 @@ func (m *Manager) pollRenewalWindow(ctx context.Context, host string) {
 	defer done()
 	h := m.hosts[host]
 	p, _ := m.currentCertificate(h)
-	w, err := m.params.Issuer.Window(callCtx, p.Leaf)
+	w, err := m.params.Issuer.RenewalWindow(callCtx, p.Leaf)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if h.cert != p || ctx.Err() != nil {
@@ -398,7 +398,7 @@ func (m *Manager) importLegacyStore(old diskStore) {
 		m.save(accountFile, a.pem)
 	}
 	for host, h := range m.hosts {
-		if p, _ := old.readKeyPair(host); p != nil && p.replaces(h.cert) {
+		if p, _ := old.readKeyPair(host); p != nil && p.shouldReplace(h.cert) {
 			h.setCertificate(p)
 			m.save(host, p.pem)
 		}
@@ -414,7 +414,7 @@ func (m *Manager) reloadSharedStore() {
 	for host, h := range m.hosts {
 		p, _ := m.store.readKeyPair(host)
 		m.mu.Lock()
-		if p != nil && p.replaces(h.cert) {
+		if p != nil && p.shouldReplace(h.cert) {
 			h.setCertificate(p)
 			m.saveLegacyCopy(host, p.pem)
 			m.params.Log.Info("new certificate in use", "audit", "certificate", "host", host, "file", m.store.path(host), "until", p.notAfter())
@@ -444,7 +444,7 @@ func (m *Manager) clearBackoffs() {
 		if !h.backoff.Next.After(now) {
 			continue
 		}
-		m.setBackoff(h, h.backoff.cleared(now))
+		m.setBackoff(h, h.backoff.withoutDelay(now))
 		if h.backoff.LastError != "" {
 			m.params.Log.Info("ordering a certificate again, as soon as the issuer allows", "host", host, "next_try", h.backoff.Next)
 		}

@@ -50,8 +50,8 @@ func (s *peerState) challenge(host string) *keyPair {
 	return s.challenges[host]
 }
 
-// pollResult holds the replies of the other gateways to one poll.
-type pollResult struct {
+// peerPollResult holds the replies of the other gateways to one poll.
+type peerPollResult struct {
 	self    string
 	replies map[string]gateway.CertificatesReply
 	// mayOrder is true if this gateway may order certificates: all other gateways replied, or some have been unreachable for
@@ -59,9 +59,9 @@ type pollResult struct {
 	mayOrder bool
 }
 
-// peerOrders reports whether another gateway is responsible for ordering the host's certificate. That is the case if another gateway
-// is ordering it now, or serves the host and has a node name that sorts first.
-func (p pollResult) peerOrders(host string) bool {
+// peerIsResponsibleFor reports whether another gateway is responsible for ordering the host's certificate. That is the case if another
+// gateway is ordering it now, or serves the host and has a node name that sorts first.
+func (p peerPollResult) peerIsResponsibleFor(host string) bool {
 	for node, r := range p.replies {
 		if _, ordering := r.Proofs[host]; ordering || node < p.self && slices.Contains(r.Hosts, host) {
 			return true
@@ -71,10 +71,10 @@ func (p pollResult) peerOrders(host string) bool {
 }
 
 // pollPeers calls all other gateways, and imports their certificates and challenges. The caller holds the lock from lockPoll.
-func (m *Manager) pollPeers(ctx context.Context, others []string) pollResult {
+func (m *Manager) pollPeers(ctx context.Context, others []string) peerPollResult {
 	began, replies := time.Now(), make([]gateway.CertificatesReply, len(others))
 	errs := make([]error, len(others))
-	request := m.peerRequest()
+	request := m.newCertificatesRequest()
 	callCtx, done := context.WithTimeout(ctx, peerCallTimeout)
 	defer done()
 	var all sync.WaitGroup
@@ -82,7 +82,7 @@ func (m *Manager) pollPeers(ctx context.Context, others []string) pollResult {
 		all.Go(func() { replies[i], errs[i] = m.params.CallPeer(callCtx, node, request) })
 	}
 	all.Wait()
-	result := pollResult{self: m.params.Self, replies: make(map[string]gateway.CertificatesReply), mayOrder: true}
+	result := peerPollResult{self: m.params.Self, replies: make(map[string]gateway.CertificatesReply), mayOrder: true}
 	proofs := make(map[string]*keyPair)
 	for i, node := range others {
 		if errs[i] != nil {
@@ -113,8 +113,8 @@ func (m *Manager) pollPeers(ctx context.Context, others []string) pollResult {
 	return result
 }
 
-// peerRequest builds the request that lists this gateway's certificates.
-func (m *Manager) peerRequest() gateway.CertificatesRequest {
+// newCertificatesRequest builds the request that lists this gateway's certificates.
+func (m *Manager) newCertificatesRequest() gateway.CertificatesRequest {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := gateway.CertificatesRequest{Directory: m.params.Directory, Since: make(map[string]time.Time), Until: make(map[string]time.Time)}
@@ -126,9 +126,9 @@ func (m *Manager) peerRequest() gateway.CertificatesRequest {
 	return r
 }
 
-// peerNeeds reports whether p is newer than the certificate of the requesting gateway. Earlier releases send only the expiry of their
-// certificates.
-func peerNeeds(r gateway.CertificatesRequest, host string, p *keyPair) bool {
+// peerNeedsCertificate reports whether p is newer than the certificate of the requesting gateway. Earlier releases send only the
+// expiry of their certificates.
+func peerNeedsCertificate(r gateway.CertificatesRequest, host string, p *keyPair) bool {
 	if since, known := r.Since[host]; known {
 		return p.newerThan(since, r.Until[host])
 	}
@@ -149,7 +149,7 @@ func (m *Manager) importFromPeer(node string, r gateway.CertificatesReply) {
 	for host, text := range r.Certificates {
 		h := m.hosts[host]
 		p, err := parseKeyPair(text)
-		if h == nil || err != nil || p.Leaf.VerifyHostname(host) != nil || !p.replaces(h.cert) {
+		if h == nil || err != nil || p.Leaf.VerifyHostname(host) != nil || !p.shouldReplace(h.cert) {
 			continue
 		}
 		h.setCertificate(p)
@@ -171,10 +171,10 @@ func (m *Manager) HandlePeerRequest(_ context.Context, r gateway.CertificatesReq
 	}
 	for _, host := range m.params.Hosts {
 		h := m.hosts[host]
-		if !m.coveredByFile(host) {
+		if !m.coveredByCertificateFile(host) {
 			out.Hosts = append(out.Hosts, host)
 		}
-		if h.cert != nil && peerNeeds(r, host, h.cert) {
+		if h.cert != nil && peerNeedsCertificate(r, host, h.cert) {
 			out.Certificates[host] = h.cert.pem
 		}
 		if h.ordering {

@@ -28,9 +28,9 @@ const (
 	maxResponseSize = 64 << 10
 )
 
-// Window is the period in which the issuer recommends renewing a certificate (RFC 9773). It lies in the past for a revoked
+// RenewalWindow is the period in which the issuer recommends renewing a certificate (RFC 9773). It lies in the past for a revoked
 // certificate, and is zero if the issuer provides none.
-type Window struct {
+type RenewalWindow struct {
 	Start, End time.Time
 	// Explanation is the URL of a page that explains the window. It may be empty.
 	Explanation string
@@ -41,7 +41,7 @@ type Window struct {
 // renewalPlan determines when one certificate is renewed.
 type renewalPlan struct {
 	// window is the renewal period that the certificate authority last recommended. nextPollAt is when to request it again.
-	window     Window
+	window     RenewalWindow
 	nextPollAt time.Time
 }
 
@@ -66,21 +66,21 @@ func (r renewalPlan) renewAt(leaf *x509.Certificate) time.Time {
 
 // update stores the renewal period that the certificate authority recommends, and schedules the next request for it. If w has no
 // period, the previous period stays.
-func (r *renewalPlan) update(now time.Time, w Window) {
+func (r *renewalPlan) update(now time.Time, w RenewalWindow) {
 	r.nextPollAt = now.Add(min(max(cmp.Or(w.RetryAfter, defaultWindowPollInterval), minWindowPollInterval), maxWindowPollInterval))
 	if !w.End.IsZero() {
 		r.window = w
 	}
 }
 
-// Window requests a certificate's renewal window from an issuer. golang.org/x/crypto/acme does not support RFC 9773, and does not
-// expose the directory's renewalInfo field.
-func (d *Directory) Window(ctx context.Context, leaf *x509.Certificate) (w Window, err error) {
+// RenewalWindow requests a certificate's renewal window from an issuer. golang.org/x/crypto/acme does not support RFC 9773, and does
+// not expose the directory's renewalInfo field.
+func (d *Directory) RenewalWindow(ctx context.Context, leaf *x509.Certificate) (w RenewalWindow, err error) {
 	var endpoints struct {
 		RenewalInfo string `json:"renewalInfo"`
 	}
 	if wait, err := getJSON(ctx, d.http, d.address, &endpoints); err != nil || endpoints.RenewalInfo == "" {
-		return Window{RetryAfter: wait}, err
+		return RenewalWindow{RetryAfter: wait}, err
 	}
 	id, err := certificateID(leaf)
 	if err != nil {

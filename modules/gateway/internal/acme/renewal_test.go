@@ -20,19 +20,19 @@ import (
 func TestRenewalTime(t *testing.T) {
 	t.Parallel()
 	const day = 24 * time.Hour
-	window := func(start, end time.Duration) func(*x509.Certificate) (acme.Window, error) {
-		return func(c *x509.Certificate) (acme.Window, error) {
-			return acme.Window{Start: c.NotBefore.Add(start * time.Minute), End: c.NotBefore.Add(end * time.Minute)}, nil
+	window := func(start, end time.Duration) func(*x509.Certificate) (acme.RenewalWindow, error) {
+		return func(c *x509.Certificate) (acme.RenewalWindow, error) {
+			return acme.RenewalWindow{Start: c.NotBefore.Add(start * time.Minute), End: c.NotBefore.Add(end * time.Minute)}, nil
 		}
 	}
 	for name, c := range map[string]struct {
 		age, lasts time.Duration
-		window     func(*x509.Certificate) (acme.Window, error)
+		window     func(*x509.Certificate) (acme.RenewalWindow, error)
 		from, to   float64
 	}{
 		"a third of 90 days": {60*day - 7*time.Hour, 30*day + 7*time.Hour, nil, 420, 421},
 		"half of 6 days":     {3*day - 7*time.Hour, 3*day + 7*time.Hour, nil, 420, 421},
-		"no response":        {0, 100 * time.Minute, func(*x509.Certificate) (acme.Window, error) { return acme.Window{}, errors.New("down") }, 50, 51},
+		"no response":        {0, 100 * time.Minute, func(*x509.Certificate) (acme.RenewalWindow, error) { return acme.RenewalWindow{}, errors.New("down") }, 50, 51},
 		"early window":       {0, 100 * time.Minute, window(30, 40), 30, 41},
 		"late window":        {0, 100 * time.Minute, window(70, 80), 70, 81},
 		"window after end":   {0, 100 * time.Minute, window(200, 300), 90, 91},
@@ -76,15 +76,15 @@ func TestWindow(t *testing.T) {
 		AuthorityKeyId: []byte("\x69\x88\x5b\x6b\x87\x46\x40\x41\xe1\xb3\x7b\x84\x7b\xa0\xae\x2c\xde\x01\xc8\xd4")}
 
 	responses <- `{"suggestedWindow": {"start": "2025-01-02T04:00:00Z", "end": "2025-01-03T04:00:00Z"}, "explanationURL": "https://issuer.example/why"}`
-	w, err := issuer.Window(t.Context(), leaf)
+	w, err := issuer.RenewalWindow(t.Context(), leaf)
 	require.NoError(t, err)
 	start := time.Date(2025, 1, 2, 4, 0, 0, 0, time.UTC)
-	require.Equal(t, acme.Window{Start: start, End: start.AddDate(0, 0, 1), Explanation: "https://issuer.example/why", RetryAfter: 2 * time.Hour}, w)
+	require.Equal(t, acme.RenewalWindow{Start: start, End: start.AddDate(0, 0, 1), Explanation: "https://issuer.example/why", RetryAfter: 2 * time.Hour}, w)
 	for _, bad := range []string{"<html>", "{}", `{"suggestedWindow": {"start": "2025-01-02T04:00:00Z", "end": "2025-01-02T04:00:00Z"}}`} {
 		responses <- bad
-		w, err := issuer.Window(t.Context(), leaf)
+		w, err := issuer.RenewalWindow(t.Context(), leaf)
 		require.Error(t, err, bad)
-		require.Equal(t, acme.Window{RetryAfter: 2 * time.Hour}, w, bad)
+		require.Equal(t, acme.RenewalWindow{RetryAfter: 2 * time.Hour}, w, bad)
 	}
 }
 
@@ -102,11 +102,11 @@ func TestRevoked(t *testing.T) {
 		began := time.Now()
 		s.issuer.locked(func() {
 			s.issuer.lifetime, s.issuer.polls = 45*24*time.Hour, nil
-			s.issuer.window = func(c *x509.Certificate) (acme.Window, error) {
+			s.issuer.window = func(c *x509.Certificate) (acme.RenewalWindow, error) {
 				if c.Equal(revoked) && time.Since(began) > 25*time.Minute {
-					return acme.Window{Start: began.Add(-time.Hour), End: began}, nil
+					return acme.RenewalWindow{Start: began.Add(-time.Hour), End: began}, nil
 				}
-				return acme.Window{Start: c.NotAfter.Add(-48 * time.Hour), End: c.NotAfter, RetryAfter: 10 * time.Minute}, nil
+				return acme.RenewalWindow{Start: c.NotAfter.Add(-48 * time.Hour), End: c.NotAfter, RetryAfter: 10 * time.Minute}, nil
 			}
 		})
 		a := s.start("a", dir, nil)

@@ -63,7 +63,7 @@ func (s diskStore) legacyStores(dataDir, self string) (all []diskStore) {
 
 // lock prevents other gateways with the same data dir from ordering. It returns false if one of them holds the lock. If the lock file
 // cannot be created, as on a full disk, it returns true, because a duplicate certificate is better than none.
-func (s diskStore) lock() (unlock func(), ok bool) {
+func (s diskStore) lock() (unlock func(), acquired bool) {
 	_ = os.MkdirAll(string(s), 0o700) // if this fails, OpenFile fails too
 	f, err := os.OpenFile(filepath.Join(string(s), lockFile), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {

@@ -130,7 +130,7 @@ func TestFormat1(t *testing.T) {
 		dir, settings := fixture(t, "format1")
 		k := s.start("a", dir, settings)
 		require.NoError(t, servedCertificate(t, k).VerifyHostname(host))
-		k.Retry()
+		k.RetryFailedOrders()
 		advanceTime(time.Minute)
 		require.Empty(t, s.issuer.receivedOrders())
 		require.Contains(t, k.States()[1].Fault, "rateLimited")

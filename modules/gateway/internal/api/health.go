@@ -12,7 +12,7 @@ import (
 	"holon/transport/web"
 )
 
-// NewSurface returns the HTTP routes that the gateway serves itself. Their only path is /health.
+// NewSurface returns the gateway's own /health route, in the form in which modules declare their HTTP routes.
 func NewSurface(n modules.Node, b *modules.StatusTable) web.Surface {
 	h := &healthHandler{node: n, statuses: b}
 	return web.Surface{Module: "gateway", Routes: func(a *web.API) {

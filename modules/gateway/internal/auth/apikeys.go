@@ -54,25 +54,25 @@ type APIKeys struct {
 	log   *slog.Logger
 	now   func() time.Time
 
-	validKeys    *cache[*validKey]
-	rejectedKeys *cache[rejectedKey]
+	validKeys    *cache[*validAPIKey]
+	rejectedKeys *cache[rejectedAPIKey]
 
 	// knownKeys and newKeys pass API keys to the workers that check them, without buffering. knownKeys is for keys that were valid
 	// before. Some workers serve only knownKeys, so a flood of invented keys cannot delay real clients.
-	knownKeys, newKeys chan *keyCheck
+	knownKeys, newKeys chan *apiKeyCheck
 	workers            int
 
 	// mu guards pending, which has the checks that run or wait for a worker.
 	mu      sync.Mutex
-	pending map[digest]*keyCheck
+	pending map[digest]*apiKeyCheck
 
 	cancel context.CancelFunc
 	// stopped is closed when all workers have ended.
 	stopped chan struct{}
 }
 
-// validKey is the cache entry of a key that the user module accepted.
-type validKey struct {
+// validAPIKey is the cache entry of a key that the user module accepted.
+type validAPIKey struct {
 	principal contract.Principal
 	expiresAt time.Time // zero if the key never expires
 	checkedAt time.Time
@@ -80,8 +80,8 @@ type validKey struct {
 	renewAtAge atomic.Int64
 }
 
-// rejectedKey is the cache entry of a key that the user module rejected.
-type rejectedKey struct {
+// rejectedAPIKey is the cache entry of a key that the user module rejected.
+type rejectedAPIKey struct {
 	err       error
 	checkedAt time.Time
 }
@@ -90,9 +90,9 @@ type rejectedKey struct {
 func NewAPIKeys(p APIKeysParams) *APIKeys {
 	return &APIKeys{
 		users: p.Users, log: p.Log, now: p.Now,
-		validKeys: newCache[*validKey](p.CacheSize), rejectedKeys: newCache[rejectedKey](rejectedKeyCacheSize),
-		knownKeys: make(chan *keyCheck), newKeys: make(chan *keyCheck), workers: max(p.MaxChecks, 2),
-		pending: make(map[digest]*keyCheck), stopped: make(chan struct{}),
+		validKeys: newCache[*validAPIKey](p.CacheSize), rejectedKeys: newCache[rejectedAPIKey](rejectedKeyCacheSize),
+		knownKeys: make(chan *apiKeyCheck), newKeys: make(chan *apiKeyCheck), workers: max(p.MaxChecks, 2),
+		pending: make(map[digest]*apiKeyCheck), stopped: make(chan struct{}),
 	}
 }
 
@@ -105,7 +105,7 @@ func (a *APIKeys) Start(ctx context.Context) error {
 		if i < max(a.workers/4, 1) {
 			newKeys = nil // this worker is reserved for known keys
 		}
-		workers.Go(func() { a.work(ctx, newKeys) })
+		workers.Go(func() { a.runWorker(ctx, newKeys) })
 	}
 	go func() {
 		workers.Wait()
@@ -122,20 +122,20 @@ func (a *APIKeys) Stop() {
 
 // Authenticate returns the principal of an API key. A bad key gets Unauthenticated, with the reason "invalid_api_key" or
 // "api_key_expired". If the user module cannot be reached, the error is Unavailable with "api_keys_unchecked".
-func (a *APIKeys) Authenticate(ctx context.Context, text string) (contract.Principal, error) {
-	d := tokenDigest(text) // the same digest as user.ParseAPIKey returns, so a cached key needs no parsing
+func (a *APIKeys) Authenticate(ctx context.Context, apiKey string) (contract.Principal, error) {
+	keyDigest := tokenDigest(apiKey) // the same digest as user.ParseAPIKey returns, so a cached key needs no parsing
 	now := a.now()
-	k, wasValid := a.validKeys.get(d)
+	k, wasValid := a.validKeys.get(keyDigest)
 	if wasValid && now.Sub(k.checkedAt) < replyTTL {
 		if now.Sub(k.checkedAt) >= time.Duration(k.renewAtAge.Load()) {
-			a.renew(k.principal.Key, d)
+			a.recheckInBackground(k.principal.Key, keyDigest)
 		}
 		return k.principalAt(now)
 	}
-	if r, ok := a.rejectedKeys.get(d); ok && !wasValid && now.Sub(r.checkedAt) < replyTTL {
+	if r, ok := a.rejectedKeys.get(keyDigest); ok && !wasValid && now.Sub(r.checkedAt) < replyTTL {
 		return contract.Principal{}, r.err
 	}
-	id, sum, ok := user.ParseAPIKey(text)
+	id, sum, ok := user.ParseAPIKey(apiKey)
 	if !ok {
 		return contract.Principal{}, errInvalidAPIKey
 	}
@@ -148,7 +148,7 @@ func (a *APIKeys) Authenticate(ctx context.Context, text string) (contract.Princ
 
 // principalAt returns the key's principal, or an error if the key has expired. An expiry takes effect at once, even for a fresh cache
 // entry.
-func (k *validKey) principalAt(now time.Time) (contract.Principal, error) {
+func (k *validAPIKey) principalAt(now time.Time) (contract.Principal, error) {
 	if !k.expiresAt.IsZero() && !now.Before(k.expiresAt) {
 		return contract.Principal{}, errAPIKeyExpired
 	}
@@ -170,23 +170,24 @@ func apiKeysUnavailable(cause error) error {
 		With(status.DetailRetryAfter, "1").WithCause(cause)
 }
 
-// keyCheck is one call to the user module to verify an API key. All concurrent requests with that key wait for the same call.
-type keyCheck struct {
+// apiKeyCheck is one call to the user module to verify an API key. All concurrent requests with that key wait for the same call.
+type apiKeyCheck struct {
 	id     string
 	digest digest
 	// done is closed when the fields below are final. If key and err are both nil, the check was abandoned before a worker took it.
 	done chan struct{}
-	key  *validKey
+	key  *validAPIKey
 	err  error
 	// calls holds the timing of the call to the user module. Each waiting request copies it to its own record of the calls that it
 	// made.
 	calls contract.Tree
 }
 
-// renew checks a cached API key again in the background before its entry expires, so that no request has to wait. It does nothing if
-// all workers are busy, because a queued renewal would delay real requests. The next request with the key then tries again.
-func (a *APIKeys) renew(id string, d digest) {
-	if c, isNew := a.joinCheck(id, d); isNew {
+// recheckInBackground checks a cached API key again in the background before its entry expires, so that no request has to wait. It
+// does nothing if all workers are busy, because a queued renewal would delay real requests. The next request with the key then tries
+// again.
+func (a *APIKeys) recheckInBackground(id string, keyDigest digest) {
+	if c, isNew := a.getOrCreateCheck(id, keyDigest); isNew {
 		select {
 		case a.knownKeys <- c:
 		default:
@@ -196,13 +197,13 @@ func (a *APIKeys) renew(id string, d digest) {
 }
 
 // awaitCheck joins the pending check of a key, or starts one, and waits for the result until ctx ends.
-func (a *APIKeys) awaitCheck(ctx context.Context, id string, d digest, wasValid bool) (*validKey, error) {
+func (a *APIKeys) awaitCheck(ctx context.Context, id string, keyDigest digest, wasValid bool) (*validAPIKey, error) {
 	began, queue := time.Now(), a.newKeys
 	if wasValid {
 		queue = a.knownKeys
 	}
 	for {
-		c, isNew := a.joinCheck(id, d)
+		c, isNew := a.getOrCreateCheck(id, keyDigest)
 		if isNew {
 			select {
 			case queue <- c:
@@ -219,36 +220,36 @@ func (a *APIKeys) awaitCheck(ctx context.Context, id string, d digest, wasValid 
 			return nil, apiKeysUnavailable(ctx.Err())
 		case <-c.done:
 			if c.key != nil || c.err != nil { // otherwise the check was abandoned, and the loop starts a new one
-				c.addToJournal(ctx, began)
+				c.recordCallForRequest(ctx, began)
 				return c.key, c.err
 			}
 		}
 	}
 }
 
-// joinCheck returns the verification that is in progress for an API key, or creates it. If isNew is true, the caller must send it to a
-// worker or call endCheck.
-func (a *APIKeys) joinCheck(id string, d digest) (c *keyCheck, isNew bool) {
+// getOrCreateCheck returns the verification that is in progress for an API key, or creates it. If isNew is true, the caller must send
+// it to a worker or call endCheck.
+func (a *APIKeys) getOrCreateCheck(id string, keyDigest digest) (c *apiKeyCheck, isNew bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if isNew = a.pending[d] == nil; isNew {
-		a.pending[d] = &keyCheck{id: id, digest: d, done: make(chan struct{})}
+	if isNew = a.pending[keyDigest] == nil; isNew {
+		a.pending[keyDigest] = &apiKeyCheck{id: id, digest: keyDigest, done: make(chan struct{})}
 	}
-	return a.pending[d], isNew
+	return a.pending[keyDigest], isNew
 }
 
 // endCheck marks the verification of an API key as finished, and wakes the requests that wait for it.
-func (a *APIKeys) endCheck(c *keyCheck) {
+func (a *APIKeys) endCheck(c *apiKeyCheck) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.pending, c.digest)
 	close(c.done)
 }
 
-// work runs checks until ctx ends. The calls use ctx instead of a request's context, because many requests may share one call.
-func (a *APIKeys) work(ctx context.Context, newKeys <-chan *keyCheck) {
+// runWorker runs checks until ctx ends. The calls use ctx instead of a request's context, because many requests may share one call.
+func (a *APIKeys) runWorker(ctx context.Context, newKeys <-chan *apiKeyCheck) {
 	for {
-		var c *keyCheck
+		var c *apiKeyCheck
 		select {
 		case <-ctx.Done():
 			return
@@ -258,7 +259,7 @@ func (a *APIKeys) work(ctx context.Context, newKeys <-chan *keyCheck) {
 		checkedAt := a.now()
 		measured, journal := contract.WithJournal(ctx, time.Now())
 		journal.Measure()
-		reply, err := callSafely(measured, userCallTimeout, func(ctx context.Context) (user.CheckAPIKeyReply, error) {
+		reply, err := callWithTimeoutAndRecover(measured, userCallTimeout, func(ctx context.Context) (user.CheckAPIKeyReply, error) {
 			return a.users.CheckAPIKey(ctx, user.CheckAPIKeyRequest{ID: c.id, Digest: c.digest[:]})
 		})
 		c.calls = journal.End()
@@ -267,9 +268,9 @@ func (a *APIKeys) work(ctx context.Context, newKeys <-chan *keyCheck) {
 	}
 }
 
-// addToJournal adds the shared call to one request's journal, which records the calls that the request made. The request's metrics
-// then show that it needed the user module. began is when the request started to wait.
-func (c *keyCheck) addToJournal(ctx context.Context, began time.Time) {
+// recordCallForRequest adds the shared call to one request's journal, which records the calls that the request made. The request's
+// metrics then show that it needed the user module. began is when the request started to wait.
+func (c *apiKeyCheck) recordCallForRequest(ctx context.Context, began time.Time) {
 	now := time.Now()
 	for _, call := range c.calls.Calls {
 		call.Took = min(call.Took, now.Sub(began)) // the request may have joined a call that was already running
@@ -280,29 +281,29 @@ func (c *keyCheck) addToJournal(ctx context.Context, began time.Time) {
 
 // cacheReply caches the user module's reply and returns the result for the waiting requests. A reply that is already older than
 // replyTTL counts as a failed call.
-func (a *APIKeys) cacheReply(id string, d digest, checkedAt time.Time, reply user.CheckAPIKeyReply, err error) (*validKey, error) {
+func (a *APIKeys) cacheReply(id string, keyDigest digest, checkedAt time.Time, reply user.CheckAPIKeyReply, err error) (*validAPIKey, error) {
 	late := a.now().Sub(checkedAt) >= replyTTL
 	switch {
 	case status.CodeOf(err) == status.Unauthenticated:
-		a.validKeys.remove(d)
-		a.rejectedKeys.put(d, rejectedKey{err, checkedAt})
+		a.validKeys.remove(keyDigest)
+		a.rejectedKeys.put(keyDigest, rejectedAPIKey{err, checkedAt})
 		return nil, err
 	case err != nil || late || reply.Subject == "" || reply.Key != id:
 		err = cmp.Or(err, errors.New("the user module's reply came too late, or is for another key"))
 		a.log.Debug("API key not checked", "key", id, "err", err)
-		if k, ok := a.validKeys.get(d); ok {
+		if k, ok := a.validKeys.get(keyDigest); ok {
 			k.renewAtAge.Store(int64(a.now().Sub(k.checkedAt) + renewRetryDelay))
 		}
 		return nil, apiKeysUnavailable(err)
 	}
-	k := &validKey{
+	k := &validAPIKey{
 		principal: contract.Principal{Subject: reply.Subject, Scopes: slices.Clone(reply.Scopes), Key: reply.Key},
 		expiresAt: reply.ExpiresAt, checkedAt: checkedAt,
 	}
 	k.renewAtAge.Store(int64(renewAfter))
-	if _, wasCached := a.validKeys.get(d); !wasCached {
+	if _, wasCached := a.validKeys.get(keyDigest); !wasCached {
 		a.log.Info("API key in use", "audit", "api_key", "key", reply.Key, "owner", reply.Subject, "scopes", reply.Scopes)
 	}
-	a.validKeys.put(d, k)
+	a.validKeys.put(keyDigest, k)
 	return k, nil
 }

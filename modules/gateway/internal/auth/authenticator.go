@@ -66,10 +66,10 @@ func (a *Authenticator) Authenticate(ctx context.Context, token string) (contrac
 	}
 	if strings.HasPrefix(token, user.APIKeyPrefix) && a.apiKeys != nil {
 		p, err := a.apiKeys.Authenticate(ctx, token)
-		if err == nil && a.revocations != nil && a.revocations.keyRevoked(p) {
+		if err == nil && a.revocations != nil && a.revocations.isAPIKeyRevoked(p) {
 			p, err = contract.Principal{}, errInvalidAPIKey
 		}
-		return p, withKeyID(err, token)
+		return p, withAPIKeyID(err, token)
 	}
 	digest := tokenDigest(token)
 	now := a.now()
@@ -81,7 +81,7 @@ func (a *Authenticator) Authenticate(ctx context.Context, token string) (contrac
 		}
 		a.cache.put(digest, e)
 	}
-	p, err := a.revocations.apply(ctx, e.principal, e.origin)
+	p, err := a.revocations.checkToken(ctx, e.principal, e.origin)
 	if err != nil {
 		return contract.Principal{}, err
 	}
@@ -102,9 +102,9 @@ func (a *Authenticator) verify(ctx context.Context, token string) (verifiedToken
 	return v.verify(ctx, token)
 }
 
-// callSafely calls another module or an issuer with a timeout. It turns a panic into an error, because the callers are background
-// goroutines, where a panic would end the process.
-func callSafely[T any](ctx context.Context, timeout time.Duration, call func(context.Context) (T, error)) (_ T, err error) {
+// callWithTimeoutAndRecover calls another module or an issuer with a timeout. It turns a panic into an error, because the callers are
+// background goroutines, where a panic would end the process.
+func callWithTimeoutAndRecover[T any](ctx context.Context, timeout time.Duration, call func(context.Context) (T, error)) (_ T, err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			err = fmt.Errorf("panic: %v", v)

@@ -28,7 +28,7 @@ type verifiedToken struct {
 	validUntil time.Time
 	// origin says when the token was issued, for comparing it with revocations. It is nil for tokens of external issuers, which cannot
 	// be revoked.
-	origin *tokenOrigin
+	origin *tokenIssueInfo
 }
 
 // cache is a bounded map for the results of authentication, which costs more than all the gateway's other work on a request. It has
@@ -58,14 +58,14 @@ func (c *cache[V]) get(d digest) (V, bool) {
 	v, inPrevious := c.previous[d]
 	c.mu.RUnlock()
 	if inPrevious {
-		return c.promote(d)
+		return c.copyToCurrentGeneration(d)
 	}
 	return v, false
 }
 
-// promote copies an entry from the cache's older map to its current map, so that the entry survives when the older map is discarded.
-// It reads the entry again under the write lock, because another goroutine may have removed or replaced it.
-func (c *cache[V]) promote(d digest) (V, bool) {
+// copyToCurrentGeneration copies an entry from the cache's older map to its current map, so that the entry survives when the older map
+// is discarded. It reads the entry again under the write lock, because another goroutine may have removed or replaced it.
+func (c *cache[V]) copyToCurrentGeneration(d digest) (V, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if v, inCurrent := c.current[d]; inCurrent {

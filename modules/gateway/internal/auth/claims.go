@@ -77,7 +77,7 @@ func findByPath(object map[string]json.RawMessage, path string, maxDepth int) js
 
 // stringList returns a claim that is a string or a list of strings. It returns nil for a missing claim.
 func (c *claims) stringList(name string) ([]string, error) {
-	items, err := c.items(name)
+	items, err := c.valuesAsList(name)
 	if items == nil {
 		return nil, err
 	}
@@ -92,8 +92,8 @@ func (c *claims) stringList(name string) ([]string, error) {
 	return texts, nil
 }
 
-// items decodes a claim as a list. A single value becomes a list of one, and a missing or null claim becomes nil.
-func (c *claims) items(name string) ([]any, error) {
+// valuesAsList decodes a claim as a list. A single value becomes a list of one, and a missing or null claim becomes nil.
+func (c *claims) valuesAsList(name string) ([]any, error) {
 	raw := c.find(name)
 	if raw == nil {
 		return nil, nil
@@ -111,7 +111,7 @@ func (c *claims) items(name string) ([]any, error) {
 // roles returns the role names in a JWT claim. The claim may be one name, an object whose keys are role names, or a list of names and
 // objects.
 func (c *claims) roles(name string) (roles []string, err error) {
-	items, err := c.items(name)
+	items, err := c.valuesAsList(name)
 	for _, item := range items {
 		switch item := item.(type) {
 		case string:

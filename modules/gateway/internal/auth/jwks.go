@@ -124,7 +124,7 @@ func parseJWK(raw []byte) (id string, k *publicKey, err error) {
 }
 
 func (j *jwk) ed25519Key() (*publicKey, error) {
-	x, err := decodeParameter(j.X, ed25519.PublicKeySize)
+	x, err := decodeJWKParameter(j.X, ed25519.PublicKeySize)
 	if err != nil {
 		return nil, err
 	}
@@ -135,8 +135,8 @@ func (j *jwk) ed25519Key() (*publicKey, error) {
 }
 
 func (j *jwk) ecdsaKey(k keyKind, curve elliptic.Curve, size int) (*publicKey, error) {
-	x, errX := decodeParameter(j.X, size)
-	y, errY := decodeParameter(j.Y, size)
+	x, errX := decodeJWKParameter(j.X, size)
+	y, errY := decodeJWKParameter(j.Y, size)
 	if err := errors.Join(errX, errY); err != nil {
 		return nil, err
 	}
@@ -148,8 +148,8 @@ func (j *jwk) ecdsaKey(k keyKind, curve elliptic.Curve, size int) (*publicKey, e
 }
 
 func (j *jwk) rsaKey() (*publicKey, error) {
-	n, errN := decodeParameter(j.N, 0)
-	e, errE := decodeParameter(j.E, 0)
+	n, errN := decodeJWKParameter(j.N, 0)
+	e, errE := decodeJWKParameter(j.E, 0)
 	if err := errors.Join(errN, errE); err != nil {
 		return nil, err
 	}
@@ -165,8 +165,8 @@ func (j *jwk) rsaKey() (*publicKey, error) {
 	return &publicKey{public: &rsa.PublicKey{N: modulus, E: int(exponent.Int64())}, kind: kindRSA}, nil
 }
 
-// decodeParameter decodes a base64url parameter. If size is not 0, the result must have that many bytes.
-func decodeParameter(text string, size int) ([]byte, error) {
+// decodeJWKParameter decodes a base64url parameter. If size is not 0, the result must have that many bytes.
+func decodeJWKParameter(text string, size int) ([]byte, error) {
 	raw, err := base64.RawURLEncoding.Strict().DecodeString(text)
 	if err != nil {
 		return nil, err
@@ -177,8 +177,8 @@ func decodeParameter(text string, size int) ([]byte, error) {
 	return raw, nil
 }
 
-// validateEd25519Point rejects bytes that are not the canonical encoding of a point on edwards25519. It also rejects points of low order,
-// such as all zeros, because anybody can forge signatures for them. crypto/ed25519 does not check keys in this way.
+// validateEd25519Point rejects bytes that are not the canonical encoding of a point on edwards25519. It also rejects points of low
+// order, such as all zeros, because anybody can forge signatures for them. crypto/ed25519 does not check keys in this way.
 func validateEd25519Point(encoded []byte) error {
 	point, err := new(edwards25519.Point).SetBytes(encoded)
 	switch {

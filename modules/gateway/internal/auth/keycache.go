@@ -37,9 +37,9 @@ type keySet struct {
 	raw []byte
 }
 
-// reuseKeysOf returns a copy of s that uses the *publicKey values of old for all unchanged keys. same is true if no key has changed. A
-// cached token refers to its key by pointer, so it stays valid after the keys are fetched again.
-func (s keySet) reuseKeysOf(old *keySet) (next *keySet, same bool) {
+// withUnchangedKeysFrom returns a copy of s that uses the *publicKey values of old for all unchanged keys. same is true if no key has
+// changed. A cached token refers to its key by pointer, so it stays valid after the keys are fetched again.
+func (s keySet) withUnchangedKeysFrom(old *keySet) (next *keySet, same bool) {
 	if old == nil {
 		return &s, false
 	}
@@ -120,9 +120,9 @@ type keyCache struct {
 }
 
 // newKeyCache returns a cache that is empty until Start is called.
-func newKeyCache(h fetchPolicy, s keyStore, log *slog.Logger, now func() time.Time) *keyCache {
+func newKeyCache(policy fetchPolicy, s keyStore, log *slog.Logger, now func() time.Time) *keyCache {
 	return &keyCache{
-		fetchPolicy: h, store: s, log: log, now: now,
+		fetchPolicy: policy, store: s, log: log, now: now,
 		fetchedOnce: make(chan struct{}), fetchNow: make(chan struct{}, 1), done: make(chan struct{}),
 	}
 }
@@ -170,10 +170,10 @@ func (c *keyCache) keyByID(ctx context.Context, id string) (*publicKey, error) {
 // soleKeyID returns the ID of the only key that allows an algorithm. It is used for tokens without a kid header.
 func (c *keyCache) soleKeyID(ctx context.Context, alg string) (string, error) {
 	var err error
-	ids := c.keyIDsFor(alg)
+	ids := c.keyIDsForAlgorithm(alg)
 	if len(ids) == 0 {
 		_, err = c.fetchForMissingKey(ctx)
-		ids = c.keyIDsFor(alg)
+		ids = c.keyIDsForAlgorithm(alg)
 	}
 	switch {
 	case len(ids) == 1:
@@ -185,7 +185,7 @@ func (c *keyCache) soleKeyID(ctx context.Context, alg string) (string, error) {
 	}
 }
 
-func (c *keyCache) keyIDsFor(alg string) (ids []string) {
+func (c *keyCache) keyIDsForAlgorithm(alg string) (ids []string) {
 	for id, k := range c.currentKeys() {
 		if k.allowsAlgorithm(alg) {
 			ids = append(ids, id)
@@ -221,8 +221,9 @@ func (c *keyCache) expired(s *keySet, now time.Time) bool {
 	return c.maxAge > 0 && now.Sub(s.fetchedAt) > c.maxAge
 }
 
-// fetchForMissingKey waits for the running fetch, or starts one, because a token needs a key that is not cached. It reports whether a fetch
-// has succeeded. Anybody can invent key IDs, so it starts at most one fetch per unknownKeyFetchInterval, and otherwise returns at once.
+// fetchForMissingKey waits for the running fetch, or starts one, because a token needs a key that is not cached. It reports whether a
+// fetch has succeeded. Anybody can invent key IDs, so it starts at most one fetch per unknownKeyFetchInterval, and otherwise returns
+// at once.
 func (c *keyCache) fetchForMissingKey(ctx context.Context) (fetched bool, err error) {
 	unlimited := c.alwaysFetchWhenEmpty && len(c.currentKeys()) == 0
 	c.mu.Lock()
@@ -259,7 +260,7 @@ func (c *keyCache) run(ctx context.Context) {
 		c.beginFetch()
 		err := c.refresh(ctx)
 		c.endFetch(err)
-		failures = c.logResult(ctx, err, failures)
+		failures = c.logFetchResult(ctx, err, failures)
 		select {
 		case <-ctx.Done():
 			return
@@ -283,19 +284,19 @@ func (c *keyCache) beginFetch() {
 // refresh fetches the keys once and puts them into use.
 func (c *keyCache) refresh(ctx context.Context) error {
 	fetchedAt := c.now()
-	s, err := callSafely(ctx, c.timeout, c.fetch)
+	s, err := callWithTimeoutAndRecover(ctx, c.timeout, c.fetch)
 	if err != nil {
 		return err
 	}
 	s.fetchedAt = fetchedAt
-	c.useAndSave(s)
+	c.installAndSaveKeys(s)
 	return nil
 }
 
-// useAndSave puts fetched keys into use and then saves them. If saving fails, the keys stay in use, and the next fetch saves them
-// again.
-func (c *keyCache) useAndSave(s keySet) {
-	next, same := s.reuseKeysOf(c.set.Load())
+// installAndSaveKeys puts fetched keys into use and then saves them. If saving fails, the keys stay in use, and the next fetch saves
+// them again.
+func (c *keyCache) installAndSaveKeys(s keySet) {
+	next, same := s.withUnchangedKeysFrom(c.set.Load())
 	if !same {
 		c.saved = false
 		if c.verbose {
@@ -324,9 +325,9 @@ func (c *keyCache) endFetch(err error) {
 	c.fetched.Send()
 }
 
-// logResult logs the result of a fetch and returns the new number of consecutive failures. Only the start and the end of an outage are
-// logged above the debug level.
-func (c *keyCache) logResult(ctx context.Context, err error, failures int) int {
+// logFetchResult logs the result of a fetch and returns the new number of consecutive failures. Only the start and the end of an
+// outage are logged above the debug level.
+func (c *keyCache) logFetchResult(ctx context.Context, err error, failures int) int {
 	switch {
 	case ctx.Err() != nil:
 	case err != nil && failures == 0 && c.verbose:

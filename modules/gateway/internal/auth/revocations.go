@@ -94,9 +94,9 @@ func (r *Revocations) Stop() {
 	<-r.done
 }
 
-// apply rejects a revoked token, and removes revoked roles from the principal of a valid one. o is nil for tokens of external issuers,
-// which pass unchanged.
-func (r *Revocations) apply(ctx context.Context, p contract.Principal, o *tokenOrigin) (contract.Principal, error) {
+// checkToken rejects a revoked token, and removes revoked roles from the principal of a valid one. o is nil for tokens of external
+// issuers, which pass unchanged.
+func (r *Revocations) checkToken(ctx context.Context, p contract.Principal, o *tokenIssueInfo) (contract.Principal, error) {
 	if r == nil || o == nil {
 		return p, nil
 	}
@@ -108,12 +108,12 @@ func (r *Revocations) apply(ctx context.Context, p contract.Principal, o *tokenO
 	}
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	return r.set.apply(p, o)
+	return r.set.checkToken(p, o)
 }
 
-// keyRevoked reports whether the principal's API key is on the list. After a restore from a backup, the user module may accept such a
-// key again.
-func (r *Revocations) keyRevoked(p contract.Principal) bool {
+// isAPIKeyRevoked reports whether the principal's API key is on the list. After a restore from a backup, the user module may accept
+// such a key again.
+func (r *Revocations) isAPIKeyRevoked(p contract.Principal) bool {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return r.set.byTarget[revocationTarget{user: p.Subject, session: user.APIKeyPrefix + p.Key}].Seq != 0
@@ -185,7 +185,7 @@ func (r *Revocations) run(ctx context.Context) {
 func (r *Revocations) poll(ctx context.Context) error {
 	var reloaded *revocationSet
 	for more := r.params.List != nil; more; {
-		page, err := callSafely(ctx, pollTimeout, func(ctx context.Context) (user.RevocationPage, error) {
+		page, err := callWithTimeoutAndRecover(ctx, pollTimeout, func(ctx context.Context) (user.RevocationPage, error) {
 			return r.params.List(ctx, user.ListRevocationsRequest{After: cmp.Or(reloaded, r.set).lastSeq})
 		})
 		if err != nil {
@@ -208,7 +208,7 @@ func (r *Revocations) poll(ctx context.Context) error {
 		}
 	}
 	if reloaded != nil {
-		reloaded.keepLost(r.set, r.params.Now())
+		reloaded.keepEntriesLostInRestore(r.set, r.params.Now())
 		r.compact(reloaded)
 	}
 	return nil

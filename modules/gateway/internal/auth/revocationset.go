@@ -31,8 +31,8 @@ const lostRevocationTTL = 30 * 24 * time.Hour
 var errRevoked = status.New(status.Unauthenticated, "token_revoked", "the token was revoked").
 	With(status.DetailHint, "refresh the session, or sign in again if it has ended")
 
-// tokenOrigin holds what is needed to decide whether a token was issued before or after a revocation.
-type tokenOrigin struct {
+// tokenIssueInfo holds what is needed to decide whether a token was issued before or after a revocation.
+type tokenIssueInfo struct {
 	// seq is the sequence number of the latest revocation at the time when the token was issued.
 	seq     int64
 	session string
@@ -41,11 +41,11 @@ type tokenOrigin struct {
 	issuedAt, sessionOpenedAt int64
 }
 
-// originFromClaims reads from a verified token when it was issued, for comparing it with revocations. Normally the rev claim gives
+// issueInfoFromClaims reads from a verified token when it was issued, for comparing it with revocations. Normally the rev claim gives
 // that as a sequence number. Tokens of earlier releases lack the claim, so their iat is used. iat is rounded down, so a revocation in
 // the same second applies to the token.
-func originFromClaims(c *claims) *tokenOrigin {
-	o := &tokenOrigin{}
+func issueInfoFromClaims(c *claims) *tokenIssueInfo {
+	o := &tokenIssueInfo{}
 	if json.Unmarshal(c.raw["rev"], &o.seq) != nil {
 		o.seq = c.IssuedAt.UnixMicro()
 	}
@@ -72,10 +72,10 @@ type revocation struct {
 	Merged bool `json:"merged,omitempty"`
 }
 
-// isAfter reports whether the revocation happened after a token was issued. Normally it compares sequence numbers. Those are
+// happenedAfterIssue reports whether the revocation happened after a token was issued. Normally it compares sequence numbers. Those are
 // unreliable if the user module lost the revocation in a restore from a backup. It then compares times, in such a way that refreshing
 // the session does not escape the revocation.
-func (v revocation) isAfter(o *tokenOrigin) bool {
+func (v revocation) happenedAfterIssue(o *tokenIssueInfo) bool {
 	switch {
 	case !v.Lost:
 		return o.seq < v.Seq
@@ -110,9 +110,9 @@ func (r *revocationSet) add(list []revocation) {
 	}
 }
 
-// keepLost preserves the revocations that the user module has lost in a restore from a backup. It copies each unexpired entry that
-// earlier has and r lacks, and sets its Lost flag.
-func (r *revocationSet) keepLost(earlier *revocationSet, now time.Time) {
+// keepEntriesLostInRestore preserves the revocations that the user module has lost in a restore from a backup. It copies each
+// unexpired entry that earlier has and r lacks, and sets its Lost flag.
+func (r *revocationSet) keepEntriesLostInRestore(earlier *revocationSet, now time.Time) {
 	for t, v := range earlier.byTarget {
 		if v.Seq <= r.byTarget[t].Seq || now.After(v.Until.Add(clockLeeway)) {
 			continue
@@ -126,14 +126,14 @@ func (r *revocationSet) keepLost(earlier *revocationSet, now time.Time) {
 	}
 }
 
-// apply rejects a revoked token, and removes revoked roles from the principal of a valid one.
-func (r *revocationSet) apply(p contract.Principal, o *tokenOrigin) (contract.Principal, error) {
+// checkToken rejects a revoked token, and removes revoked roles from the principal of a valid one.
+func (r *revocationSet) checkToken(p contract.Principal, o *tokenIssueInfo) (contract.Principal, error) {
 	if o.seq >= r.lastSeq && !r.hasLost {
 		return p, nil
 	}
 	revokes := func(t revocationTarget) bool {
 		v, ok := r.byTarget[t]
-		return ok && v.isAfter(o) && (v.Except == "" || v.Except != o.session)
+		return ok && v.happenedAfterIssue(o) && (v.Except == "" || v.Except != o.session)
 	}
 	if revokes(revocationTarget{}) || revokes(revocationTarget{user: p.Subject}) || revokes(revocationTarget{user: p.Subject, session: o.session}) {
 		return contract.Principal{}, errRevoked.WithCause(fmt.Errorf("user %s, session %q", p.Subject, o.session))

@@ -88,7 +88,7 @@ func (v *verifier) verify(ctx context.Context, token string) (verifiedToken, err
 		return verifiedToken{}, v.withIssuerName(err)
 	}
 	if v.revocable {
-		e.origin = originFromClaims(&c)
+		e.origin = issueInfoFromClaims(&c)
 	}
 	e.validUntil = c.ExpiresAt.Add(clockLeeway)
 	return e, nil
@@ -199,13 +199,13 @@ func audienceMismatch(claim string, found []string, wanted string) error {
 	return fmt.Errorf("its %s is %.200q, not %q", claim, found, wanted)
 }
 
-// withKeyID adds the ID of a rejected API key to the error's cause.
-func withKeyID(err error, text string) error {
+// withAPIKeyID adds the ID of a rejected API key to the error's cause.
+func withAPIKeyID(err error, apiKey string) error {
 	if status.CodeOf(err) != status.Unauthenticated {
 		return err
 	}
 	e := status.From(err)
-	if id, _, ok := user.ParseAPIKey(text); ok {
+	if id, _, ok := user.ParseAPIKey(apiKey); ok {
 		return e.WithCause(fmt.Errorf("key %s", id))
 	}
 	return e.WithCause(errors.New("the key is incomplete"))

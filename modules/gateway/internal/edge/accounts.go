@@ -23,21 +23,21 @@ func NoAccounts() (Accounts, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make a key: %w", err)
 	}
-	return noAccounts(public), nil
+	return emptyUserModule(public), nil
 }
 
-// noAccounts stands in for the user module in a program without it, so that only tokens of external issuers are accepted. It publishes
-// one public key whose private key was discarded, so no token can match it.
-type noAccounts ed25519.PublicKey
+// emptyUserModule stands in for the user module in a program without it, so that only tokens of external issuers are accepted. It
+// publishes one public key whose private key was discarded, so no token can match it.
+type emptyUserModule ed25519.PublicKey
 
-func (n noAccounts) Keys(context.Context, user.KeysRequest) (user.KeySet, error) {
+func (n emptyUserModule) Keys(context.Context, user.KeysRequest) (user.KeySet, error) {
 	return user.KeySet{Keys: []user.Key{{ID: "none", State: "current", Public: n}}}, nil
 }
 
-func (noAccounts) CheckAPIKey(context.Context, user.CheckAPIKeyRequest) (user.CheckAPIKeyReply, error) {
+func (emptyUserModule) CheckAPIKey(context.Context, user.CheckAPIKeyRequest) (user.CheckAPIKeyReply, error) {
 	return user.CheckAPIKeyReply{}, status.New(status.Unauthenticated, "invalid_api_key", "the API key is not valid: this program has no module user")
 }
 
-func (noAccounts) Get(context.Context, user.GetRequest) (user.User, error) {
+func (emptyUserModule) Get(context.Context, user.GetRequest) (user.User, error) {
 	return user.User{}, status.New(status.NotFound, "", "this program has no accounts")
 }

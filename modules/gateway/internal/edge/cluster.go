@@ -17,18 +17,18 @@ func gatewayCounter(c *cluster.Cluster) func() int {
 	if c == nil {
 		return nil
 	}
-	type counted struct {
+	type cachedCount struct {
 		view *cluster.View
 		n    int
 	}
-	var last atomic.Pointer[counted]
+	var last atomic.Pointer[cachedCount]
 	return func() int {
 		v := c.View()
 		if l := last.Load(); l != nil && l.view == v {
 			return l.n
 		}
 		n := len(v.Instances(gateway.Contract.Module))
-		last.Store(&counted{v, n})
+		last.Store(&cachedCount{v, n})
 		return n
 	}
 }
@@ -50,15 +50,15 @@ func PeerGateways(c *cluster.Cluster) func() ([]string, bool) {
 	}
 }
 
-// handlerFollower watches which other nodes run the modules that are an http.Handler, and passes each change to the router.
-type handlerFollower struct {
+// remoteHandlerWatcher watches which other nodes run the modules that are an http.Handler, and passes each change to the router.
+type remoteHandlerWatcher struct {
 	// mesh is nil on a node without a cluster.
 	mesh      *mesh.Node
 	router    *proxy.Router
 	unfollows []func()
 }
 
-func (f *handlerFollower) start(handlers []routes.Route) {
+func (f *remoteHandlerWatcher) start(handlers []routes.Route) {
 	if f.mesh == nil {
 		return
 	}
@@ -73,7 +73,7 @@ func (f *handlerFollower) start(handlers []routes.Route) {
 	}
 }
 
-func (f *handlerFollower) stop() {
+func (f *remoteHandlerWatcher) stop() {
 	for _, stop := range f.unfollows {
 		stop()
 	}

@@ -2,8 +2,8 @@
 // its dependencies.
 //
 // [New] builds the parts. [Routes] starts and stops them, reloads the configuration (routes.go) and reports their status (status.go).
-// A leaseFollower and a handlerFollower pass changes in the registry and the cluster to the proxy. A runQueueProbe measures the CPU
-// load for the guard.
+// A registryWatcher and a remoteHandlerWatcher pass changes in the registry and the cluster to the proxy. A schedulerBacklogProbe
+// measures the CPU load for the guard.
 package edge
 
 import (
@@ -99,9 +99,9 @@ func New(p Params) (*web.API, *Routes, error) {
 	public.SetProxyRouter(router)
 	r := &Routes{
 		api: public, probe: probe, router: router, guard: g, issuers: p.Issuers, certificates: p.Certificates, ports: p.Node.Ports,
-		leaseFollower:   &leaseFollower{service: p.Registry, router: router, log: a.Log},
-		handlerFollower: &handlerFollower{mesh: p.Mesh, router: router},
-		majorVersions:   make(map[string]int), handlerRoutes: handlerRoutes(p.Modules, a.Limits.RequestTimeout, p.MaxUpload),
+		registryWatcher:      &registryWatcher{service: p.Registry, router: router, log: a.Log},
+		remoteHandlerWatcher: &remoteHandlerWatcher{mesh: p.Mesh, router: router},
+		majorVersions:        make(map[string]int), handlerRoutes: handlerRoutes(p.Modules, a.Limits.RequestTimeout, p.MaxUpload),
 	}
 	for _, c := range modules.Contracts(p.Modules) {
 		r.majorVersions[c.Module] = c.Major
@@ -109,7 +109,7 @@ func New(p Params) (*web.API, *Routes, error) {
 	if err := checkPrefixCollisions(r.handlerRoutes, r.moduleRoutes()); err != nil {
 		return nil, nil, err
 	}
-	if err := errors.Join(a.Metrics.Register(collector{router, p.Certificates}), a.Metrics.Register(capacity.Collector(g.Usage))); err != nil {
+	if err := errors.Join(a.Metrics.Register(metricsCollector{router, p.Certificates}), a.Metrics.Register(capacity.Collector(g.Usage))); err != nil {
 		return nil, nil, fmt.Errorf("register metrics of the gateway: %w", err)
 	}
 	_, err = r.Reload(p.Routing)
@@ -131,9 +131,9 @@ const (
 
 // newGuard builds the admission control, which applies rate limits and rejects requests under overload. It also returns the probe that
 // measures this process's CPU backlog. The probe is nil unless Shed is ShedNode or ShedAll.
-func newGuard(p Params) (*guard.Guard, *runQueueProbe, error) {
+func newGuard(p Params) (*guard.Guard, *schedulerBacklogProbe, error) {
 	params := guard.Params{MaxClients: p.MaxClients, Gateways: gatewayCounter(p.Cluster), ClientAddr: p.TrustedProxies.ClientAddr, Metrics: p.API.Metrics}
-	var probe *runQueueProbe
+	var probe *schedulerBacklogProbe
 	if p.Shed != ShedNone {
 		params.Concurrency, params.LimitModules = new(limit.DefaultParams()), p.Shed == ShedAll
 		// Start with a higher concurrency limit than most backends need. A limit that had to grow first would reject a burst that the
@@ -141,8 +141,8 @@ func newGuard(p Params) (*guard.Guard, *runQueueProbe, error) {
 		params.Concurrency.Start = 256
 	}
 	if p.Shed == ShedNode || p.Shed == ShedAll {
-		params.Node = limit.NewNode(runtime.GOMAXPROCS(0), func() { probe.trigger() })
-		probe = newRunQueueProbe(params.Node.NextRound)
+		params.Node = limit.NewNode(runtime.GOMAXPROCS(0), func() { probe.startMeasurement() })
+		probe = newSchedulerBacklogProbe(params.Node.NextRound)
 	}
 	g, err := guard.New(params)
 	return g, probe, err

@@ -8,8 +8,8 @@ import (
 	"holon/modules/gateway/internal/proxy"
 )
 
-// collector exports the state of the proxied services and the expiry of the certificates to Prometheus.
-type collector struct {
+// metricsCollector exports the state of the proxied services and the expiry of the certificates to Prometheus.
+type metricsCollector struct {
 	router       *proxy.Router
 	certificates *acme.Manager
 }
@@ -26,7 +26,7 @@ var (
 )
 
 // Describe sends the descriptors of the metrics about proxied services and certificates to Prometheus.
-func (c collector) Describe(to chan<- *prometheus.Desc) {
+func (c metricsCollector) Describe(to chan<- *prometheus.Desc) {
 	to <- retriedDesc
 	to <- ejectedDesc
 	to <- instancesDesc
@@ -34,7 +34,7 @@ func (c collector) Describe(to chan<- *prometheus.Desc) {
 }
 
 // Collect sends the current state of the proxied services, and the expiry of the certificates, to Prometheus.
-func (c collector) Collect(to chan<- prometheus.Metric) {
+func (c metricsCollector) Collect(to chan<- prometheus.Metric) {
 	for _, s := range c.router.Services() {
 		to <- prometheus.MustNewConstMetric(retriedDesc, prometheus.CounterValue, float64(s.Retried), s.Route)
 		to <- prometheus.MustNewConstMetric(ejectedDesc, prometheus.CounterValue, float64(s.Ejected), s.Route)

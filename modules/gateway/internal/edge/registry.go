@@ -9,9 +9,9 @@ import (
 	"holon/modules/registry"
 )
 
-// leaseFollower passes changes in the registry to the router. It starts once a route leads to a registered service. While the registry
-// is unreachable, requests go to the last known instances.
-type leaseFollower struct {
+// registryWatcher passes changes in the registry to the router. It starts once a route leads to a registered service. While the
+// registry is unreachable, requests go to the last known instances.
+type registryWatcher struct {
 	service registry.Service
 	router  *proxy.Router
 	log     *slog.Logger
@@ -25,10 +25,10 @@ type leaseFollower struct {
 }
 
 // startIfNeeded starts to follow the registry, if the gateway runs and a route needs it.
-func (f *leaseFollower) startIfNeeded() {
+func (f *registryWatcher) startIfNeeded() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.ctx == nil || f.running || f.service == nil || !f.router.HasLeasedRoutes() {
+	if f.ctx == nil || f.running || f.service == nil || !f.router.HasRegistryRoutes() {
 		return
 	}
 	f.running = true
@@ -40,7 +40,7 @@ func (f *leaseFollower) startIfNeeded() {
 				unreachable = false
 				f.log.Info("the registry responds again")
 			}
-			f.router.ApplyLeaseChanges(changes)
+			f.router.ApplyRegistryChanges(changes)
 		},
 		Failed: func(err error) {
 			if !unreachable {
@@ -53,14 +53,14 @@ func (f *leaseFollower) startIfNeeded() {
 	f.group.Go(func() { follower.Run(ctx) })
 }
 
-func (f *leaseFollower) start(ctx context.Context) {
+func (f *registryWatcher) start(ctx context.Context) {
 	f.mu.Lock()
 	f.ctx, f.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	f.mu.Unlock()
 	f.startIfNeeded()
 }
 
-func (f *leaseFollower) stop() {
+func (f *registryWatcher) stop() {
 	f.mu.Lock()
 	f.cancel()
 	f.ctx = nil

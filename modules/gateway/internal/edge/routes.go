@@ -30,11 +30,11 @@ type Routes struct {
 	issuers      *auth.Issuers
 	certificates *acme.Manager
 	// ports has this node's ports. It is empty until the node starts.
-	ports           *modules.Ports
-	leaseFollower   *leaseFollower
-	handlerFollower *handlerFollower
+	ports                *modules.Ports
+	registryWatcher      *registryWatcher
+	remoteHandlerWatcher *remoteHandlerWatcher
 	// probe measures this process's CPU backlog. It is nil if the node does not reject requests under CPU overload.
-	probe *runQueueProbe
+	probe *schedulerBacklogProbe
 	// majorVersions has the major version of each module's contract. handlerRoutes has one generated route for each module that is an
 	// http.Handler.
 	majorVersions map[string]int
@@ -74,17 +74,17 @@ func (r *Routes) Reload(to Routing) (Diff, error) {
 	if err != nil {
 		return Diff{}, err
 	}
-	if err := errors.Join(r.validateSelectors(to.Limits, table), checkPorts(context.Background(), r.ports, table)); err != nil {
+	if err := errors.Join(r.validateRateLimitSelectors(to.Limits, table), checkPorts(context.Background(), r.ports, table)); err != nil {
 		return Diff{}, err
 	}
 	r.guard.SetRules(to.Limits)
 	r.api.SetCORS(to.CORS.Web())
-	defer r.leaseFollower.startIfNeeded()
+	defer r.registryWatcher.startIfNeeded()
 	return r.router.Load(table), nil
 }
 
-// validateSelectors rejects rate limits that name an unknown module, route or service.
-func (r *Routes) validateSelectors(limits []guard.Rule, table *routes.Table) error {
+// validateRateLimitSelectors rejects rate limits that name an unknown module, route or service.
+func (r *Routes) validateRateLimitSelectors(limits []guard.Rule, table *routes.Table) error {
 	known := map[string][]string{"module": nil, "route": nil, "service": nil}
 	for _, route := range r.handlerRoutes {
 		known["module"] = append(known["module"], route.Service)
@@ -140,15 +140,15 @@ func (r *Routes) Start(ctx context.Context) error {
 		return err
 	}
 	r.router.Start()
-	r.handlerFollower.start(r.handlerRoutes)
-	r.leaseFollower.start(ctx)
+	r.remoteHandlerWatcher.start(r.handlerRoutes)
+	r.registryWatcher.start(ctx)
 	return nil
 }
 
 // Stop ends the background work, and closes idle connections to upstreams.
 func (r *Routes) Stop() {
-	r.leaseFollower.stop()
-	r.handlerFollower.stop()
+	r.registryWatcher.stop()
+	r.remoteHandlerWatcher.stop()
 	r.router.Close()
 	r.probe.Stop()
 }

@@ -9,12 +9,12 @@ import (
 	"time"
 )
 
-// runQueueProbe detects when this process has caught up with its work, so that the CPU limiter can admit more requests. It sends a
-// byte to itself through a pipe. The byte waits for a core and for other ready work, as a request would, but not for slow disks or
-// services.
+// schedulerBacklogProbe detects when this process has caught up with its work, so that the CPU limiter can admit more requests. It
+// sends a byte to itself through a pipe. The byte waits for a core and for other ready work, as a request would, but not for slow
+// disks or services.
 //
 // It is safe for concurrent use. Start and Stop do nothing on a nil probe.
-type runQueueProbe struct {
+type schedulerBacklogProbe struct {
 	onResult func(runnable int, now time.Time)
 	// pipe is the write end of the pipe. It is nil before Start and after Stop.
 	pipe atomic.Pointer[os.File]
@@ -23,14 +23,14 @@ type runQueueProbe struct {
 	done    chan struct{}
 }
 
-// newRunQueueProbe returns a probe that measures the scheduler's backlog. After each measurement it calls onResult with the number of
-// goroutines that still wait for a core.
-func newRunQueueProbe(onResult func(runnable int, now time.Time)) *runQueueProbe {
-	return &runQueueProbe{onResult: onResult, done: make(chan struct{})}
+// newSchedulerBacklogProbe returns a probe that measures the scheduler's backlog. After each measurement it calls onResult with the
+// number of goroutines that still wait for a core.
+func newSchedulerBacklogProbe(onResult func(runnable int, now time.Time)) *schedulerBacklogProbe {
+	return &schedulerBacklogProbe{onResult: onResult, done: make(chan struct{})}
 }
 
 // Start opens the pipe and starts the goroutine that reads it.
-func (p *runQueueProbe) Start() error {
+func (p *schedulerBacklogProbe) Start() error {
 	if p == nil {
 		return nil
 	}
@@ -43,7 +43,7 @@ func (p *runQueueProbe) Start() error {
 	return nil
 }
 
-func (p *runQueueProbe) readLoop(in *os.File) {
+func (p *schedulerBacklogProbe) readLoop(in *os.File) {
 	defer close(p.done)
 	defer func() { _ = in.Close() }()
 	runnable := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
@@ -58,8 +58,8 @@ func (p *runQueueProbe) readLoop(in *os.File) {
 	}
 }
 
-// trigger starts a measurement, unless one is running.
-func (p *runQueueProbe) trigger() {
+// startMeasurement starts a measurement, unless one is running.
+func (p *schedulerBacklogProbe) startMeasurement() {
 	out := p.pipe.Load()
 	if out == nil || p.pending.Load() || p.pending.Swap(true) {
 		return
@@ -68,7 +68,7 @@ func (p *runQueueProbe) trigger() {
 }
 
 // Stop closes the pipe and waits for the goroutine, if the probe was started.
-func (p *runQueueProbe) Stop() {
+func (p *schedulerBacklogProbe) Stop() {
 	if p == nil {
 		return
 	}

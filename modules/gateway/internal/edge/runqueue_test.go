@@ -13,22 +13,22 @@ import (
 func TestRunQueueProbe(t *testing.T) {
 	t.Parallel()
 	told := make(chan int)
-	p := newRunQueueProbe(func(runnable int, _ time.Time) { told <- runnable })
-	p.trigger() // has no effect before Start
+	p := newSchedulerBacklogProbe(func(runnable int, _ time.Time) { told <- runnable })
+	p.startMeasurement() // has no effect before Start
 	require.NoError(t, p.Start())
 	for range 3 {
-		p.trigger()
+		p.startMeasurement()
 		require.GreaterOrEqual(t, <-told, 0)
 	}
 	p.Stop()
-	p.trigger()
+	p.startMeasurement()
 	p.Stop()
 }
 
 // TestRunQueueProbeCountsWhatWaitsForACore has more goroutines compute than there are cores.
 func TestRunQueueProbeCountsWhatWaitsForACore(t *testing.T) {
 	told := make(chan int)
-	p := newRunQueueProbe(func(runnable int, _ time.Time) { told <- runnable })
+	p := newSchedulerBacklogProbe(func(runnable int, _ time.Time) { told <- runnable })
 	require.NoError(t, p.Start())
 	defer p.Stop()
 	var over atomic.Bool
@@ -42,13 +42,13 @@ func TestRunQueueProbeCountsWhatWaitsForACore(t *testing.T) {
 			}
 		})
 	}
-	p.trigger()
+	p.startMeasurement()
 	require.GreaterOrEqual(t, <-told, 25, "the count is approximate")
 }
 
 func TestNoRunQueueProbe(t *testing.T) {
 	t.Parallel()
-	var p *runQueueProbe
+	var p *schedulerBacklogProbe
 	require.NoError(t, p.Start())
 	p.Stop()
 }

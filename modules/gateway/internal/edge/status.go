@@ -40,15 +40,15 @@ func (r *Routes) List() []gateway.RouteState {
 			module, service, access = c.Service, "", "the module's own"
 		}
 		out = append(out, gateway.RouteState{Name: c.Name, Hosts: c.Hosts, Methods: c.Methods, Path: c.Path, Module: module, Service: service,
-			Handler: c.ToHandler, GRPC: c.GRPC, Own: c.Implicit, Auth: access, Scope: c.Scope(),
+			Handler: c.ToHandler, GRPC: c.GRPC, Own: c.Implicit, Auth: access, Scope: c.APIKeyScope(),
 			RateLimit: r.guard.RateLimitNames(c), Priority: c.Priority, Roles: c.Roles, Scopes: c.Scopes,
-			Retried: s.Retried, Ejected: s.Ejected, Limited: r.guard.RateLimitedCount(c.Name), Shed: r.guard.ShedCount(c.Scope()), Instances: s.Instances, Why: s.Why})
+			Retried: s.Retried, Ejected: s.Ejected, Limited: r.guard.RateLimitedCount(c.Name), Shed: r.guard.ShedCount(c.APIKeyScope()), Instances: s.Instances, Why: s.Why})
 	}
 	return out
 }
 
 // Crowds returns the current load and the concurrency limit of each module or service that has had a request.
-func (r *Routes) Crowds() []gateway.Crowd { return r.guard.Crowds() }
+func (r *Routes) Crowds() []gateway.Crowd { return r.guard.ConcurrencyStates() }
 
 // Handled holds the request statistics of a module that is an http.Handler, since the gateway started.
 type Handled struct {
@@ -61,7 +61,7 @@ type Handled struct {
 
 // Handled returns the request statistics of the modules that are an http.Handler. It omits modules that have had no request.
 func (r *Routes) Handled() (out []Handled) {
-	loads := r.router.Loads()
+	loads := r.router.RequestCountsByNode()
 	if len(loads) == 0 {
 		return nil
 	}

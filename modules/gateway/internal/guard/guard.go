@@ -48,7 +48,7 @@ type Params struct {
 type Guard struct {
 	params Params
 	rates  *limit.Rates
-	rules  atomic.Pointer[ruleSet]
+	rules  atomic.Pointer[rateLimitRules]
 	// limiters maps a target, "module:NAME" or "service:NAME", to its *limit.Concurrency.
 	limiters sync.Map
 	// rejections holds a *rejectionCounts for each route name, and for each overloaded backend ("module:NAME" or "service:NAME").
@@ -82,7 +82,7 @@ func New(p Params) (*Guard, error) {
 }
 
 // SetRules replaces all rate limits.
-func (g *Guard) SetRules(all []Rule) { g.rules.Store(newRuleSet(all)) }
+func (g *Guard) SetRules(rules []Rule) { g.rules.Store(newRateLimitRules(rules)) }
 
 // Busy reports whether a new request has to wait for CPU capacity, by calling Come. If Busy returns false, it has admitted the
 // request. It implements web.Admission.
@@ -90,8 +90,8 @@ func (g *Guard) Busy() bool { return !g.params.Node.TryEnter() }
 
 // Come waits until the CPU has capacity for a request, and returns false if the request is rejected instead. It runs before
 // authentication, and implements web.Admission.
-func (g *Guard) Come(claim web.AdmissionHints, leaving <-chan struct{}) (at int64, ok bool) {
-	return 0, g.params.Node.Enter(claimedClass(claim), time.Now(), leaving)
+func (g *Guard) Come(hints web.AdmissionHints, shutdown <-chan struct{}) (at int64, admitted bool) {
+	return 0, g.params.Node.Enter(classFromUnverifiedHeaders(hints), time.Now(), shutdown)
 }
 
 // Leave is called when a request ends, as web.Admission requires. It does nothing, because the CPU limiter only controls when requests
@@ -100,7 +100,7 @@ func (g *Guard) Leave(int64) {}
 
 // Admit checks the scopes of an API key and the rate limit, for a module's route.
 func (g *Guard) Admit(h http.Header, r *http.Request, route *web.RouteInfo, principal contract.Principal) error {
-	via := routes.Via(r.Context())
+	via := routes.ForwardingRoute(r.Context())
 	if !principal.Covers("module", route.Module) && !principal.Covers("route", route.ID) && (via == "" || !principal.Covers("service", via)) &&
 		(route.Scope == "" || !principal.HasScopeKind(route.Scope)) {
 		hint := "it lacks the scope module:" + route.Module + " or route:" + route.ID
@@ -110,7 +110,7 @@ func (g *Guard) Admit(h http.Header, r *http.Request, route *web.RouteInfo, prin
 		return status.New(status.PermissionDenied, "out_of_scope", "the API key is not for this route").
 			With(status.DetailHint, hint).With(status.DetailTokenFault, web.FaultScope)
 	}
-	return g.checkRateLimit(h, r, &destination{module: route.Module, route: route.ID, class: requestClass(r, principal)}, principal)
+	return g.checkRateLimit(h, r, &requestDestination{module: route.Module, route: route.ID, class: requestClass(r, principal)}, principal)
 }
 
 // Enter applies the concurrency limit to a module's route. Routes that call no module are exempt.
@@ -118,7 +118,7 @@ func (g *Guard) Enter(ctx context.Context, r *http.Request, route *web.RouteInfo
 	if route.Alone || !g.params.LimitModules {
 		return func(int) {}, nil
 	}
-	return g.acquire(ctx, "module:"+route.Module, requestClass(r, principal))
+	return g.acquireConcurrencySlot(ctx, "module:"+route.Module, requestClass(r, principal))
 }
 
 // AdmitProxied checks the rate limit for a route to an upstream or to a handler module.
@@ -131,13 +131,13 @@ func (g *Guard) EnterProxied(ctx context.Context, r *http.Request, c *routes.Com
 	if c.ToHandler && !g.params.LimitModules {
 		return func(int) {}, nil
 	}
-	return g.acquire(ctx, c.Scope(), proxyRequestClass(r, c, principal))
+	return g.acquireConcurrencySlot(ctx, c.APIKeyScope(), proxyRequestClass(r, c, principal))
 }
 
 // checkRateLimit counts a request against its client's limit, and sets the RateLimit headers of the response.
-func (g *Guard) checkRateLimit(h http.Header, r *http.Request, p *destination, principal contract.Principal) error {
+func (g *Guard) checkRateLimit(h http.Header, r *http.Request, dest *requestDestination, principal contract.Principal) error {
 	rules := g.rules.Load()
-	i := rules.indexFor(p)
+	i := rules.matchingRuleIndex(dest)
 	if i < 0 {
 		return nil
 	}
@@ -149,7 +149,7 @@ func (g *Guard) checkRateLimit(h http.Header, r *http.Request, p *destination, p
 	if v.Allowed {
 		return nil
 	}
-	route := cmp.Or(p.service, p.route)
+	route := cmp.Or(dest.service, dest.route)
 	g.rateLimited.WithLabelValues(route, rule.Policy.Name).Inc()
 	g.rejectionsFor(route).limited.Add(1)
 	share := ""
@@ -157,12 +157,12 @@ func (g *Guard) checkRateLimit(h http.Header, r *http.Request, p *destination, p
 		share = "this gateway's share (1 of " + strconv.Itoa(gateways) + ") of "
 	}
 	return status.New(status.Exhausted, "rate_limited", "this is over %s%d requests in %s", share, rule.Policy.Requests, rule.Policy.Per).
-		With(status.DetailRetryAfter, limit.RetryAfter(v.RetryAfter))
+		With(status.DetailRetryAfter, limit.FormatRetryAfter(v.RetryAfter))
 }
 
-// acquire admits a request under the concurrency limit of a module or service. The caller must call the returned function with the
-// response's HTTP status, which frees the request's slot.
-func (g *Guard) acquire(ctx context.Context, target string, class limit.Class) (func(int), error) {
+// acquireConcurrencySlot admits a request under the concurrency limit of a module or service. The caller must call the returned
+// function with the response's HTTP status, which frees the request's slot.
+func (g *Guard) acquireConcurrencySlot(ctx context.Context, target string, class limit.Class) (func(int), error) {
 	if g.params.Concurrency == nil {
 		return func(int) {}, nil
 	}
@@ -171,7 +171,7 @@ func (g *Guard) acquire(ctx context.Context, target string, class limit.Class) (
 		g.shed.WithLabelValues(target, class.String()).Inc()
 		g.rejectionsFor(target).shed.Add(1)
 		return nil, status.New(status.Unavailable, "crowded", "this service is overloaded").
-			With(status.DetailRetryAfter, limit.RetryAfter(refused.RetryAfter))
+			With(status.DetailRetryAfter, limit.FormatRetryAfter(refused.RetryAfter))
 	}
 	if err != nil {
 		return nil, status.From(err)
@@ -212,7 +212,7 @@ func (g *Guard) RateLimitNames(c *routes.Compiled) (names string) {
 	rules := g.rules.Load()
 	var seen []string
 	for _, class := range []limit.Class{limit.Write, limit.Read, limit.Anonymous} {
-		if i := rules.indexFor(proxyDestination(c, class)); i >= 0 && !slices.Contains(seen, rules.rules[i].Policy.Name) {
+		if i := rules.matchingRuleIndex(proxyDestination(c, class)); i >= 0 && !slices.Contains(seen, rules.rules[i].Policy.Name) {
 			seen = append(seen, rules.rules[i].Policy.Name)
 		}
 	}

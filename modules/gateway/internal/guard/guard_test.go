@@ -89,7 +89,7 @@ func TestKeyForARouteToAModule(t *testing.T) {
 	b := newGuard(t, nil)
 	principal := contract.Principal{Subject: "ada", Key: "k", Scopes: []string{"service:people-v1"}}
 	for via, want := range map[string]string{"people-v1": "", "people-v2": "out_of_scope", "": "out_of_scope"} {
-		got, _ := b.request(orders, principal, func(r *http.Request) { *r = *r.WithContext(routes.WithVia(r.Context(), via)) })
+		got, _ := b.request(orders, principal, func(r *http.Request) { *r = *r.WithContext(routes.WithForwardingRoute(r.Context(), via)) })
 		require.Equal(t, want, got, via)
 	}
 }
@@ -194,7 +194,7 @@ func TestLoadShedding(t *testing.T) {
 	leave()
 	got, _ = b.request(orders, ada)
 	require.Empty(t, got)
-	require.Equal(t, "module:order", b.Crowds()[0].Target)
+	require.Equal(t, "module:order", b.ConcurrencyStates()[0].Target)
 }
 
 // A client cannot escape a limit by the headers that it sends.

@@ -21,8 +21,8 @@ type Rule struct {
 	ByAddress bool
 }
 
-// destination describes where a request goes, for matching it against rules.
-type destination struct {
+// requestDestination describes where a request goes, for matching it against rules.
+type requestDestination struct {
 	// module and route are the module's name and the route's ID, for a request that a module serves. service is the route's name, for
 	// a request that is proxied.
 	module, route, service string
@@ -33,7 +33,7 @@ type destination struct {
 }
 
 // matches reports whether a rate limit's selector, such as "module:shop" or "write", covers the request.
-func (p *destination) matches(selector string) bool {
+func (p *requestDestination) matches(selector string) bool {
 	kind, pattern, named := strings.Cut(selector, ":")
 	if !named {
 		return selector == "*" || selector == p.class.String()
@@ -51,31 +51,31 @@ func (p *destination) matches(selector string) bool {
 	return name != "" && (name == pattern || wildcard && strings.HasPrefix(name, prefix))
 }
 
-// ruleSet is an immutable list of rules, with the RateLimit-Policy header of each.
-type ruleSet struct {
+// rateLimitRules is an immutable list of rules, with the RateLimit-Policy header of each.
+type rateLimitRules struct {
 	rules   []Rule
 	headers []string
 }
 
-func newRuleSet(all []Rule) *ruleSet {
-	r := &ruleSet{rules: all}
+func newRateLimitRules(all []Rule) *rateLimitRules {
+	r := &rateLimitRules{rules: all}
 	for _, rule := range all {
 		r.headers = append(r.headers, rule.Policy.Header())
 	}
 	return r
 }
 
-// indexFor returns the index of the rate limit that applies to a request, or -1 if none does.
-func (r *ruleSet) indexFor(p *destination) int {
+// matchingRuleIndex returns the index of the rate limit that applies to a request, or -1 if none does.
+func (r *rateLimitRules) matchingRuleIndex(dest *requestDestination) int {
 	for i := range r.rules {
 		rule := &r.rules[i]
-		if p.policy != "" {
-			if rule.Policy.Name == p.policy {
+		if dest.policy != "" {
+			if rule.Policy.Name == dest.policy {
 				return i
 			}
 			continue
 		}
-		if len(rule.For) == 0 || slices.ContainsFunc(rule.For, p.matches) {
+		if len(rule.For) == 0 || slices.ContainsFunc(rule.For, dest.matches) {
 			return i
 		}
 	}
@@ -97,13 +97,13 @@ func requestClass(r *http.Request, principal contract.Principal) limit.Class {
 	}
 }
 
-// claimedClass derives the priority of a request from its unverified headers. Verifying the token would cost more than rejecting the
-// request, and a request with a false token gets no further than authentication.
-func claimedClass(claim web.AdmissionHints) limit.Class {
+// classFromUnverifiedHeaders derives the priority of a request from its unverified headers. Verifying the token would cost more than
+// rejecting the request, and a request with a false token gets no further than authentication.
+func classFromUnverifiedHeaders(hints web.AdmissionHints) limit.Class {
 	switch {
-	case !claim.Known:
+	case !hints.Known:
 		return limit.Anonymous
-	case claim.Keyed:
+	case hints.Keyed:
 		return limit.Write
 	default:
 		return limit.Read
@@ -121,8 +121,8 @@ func ValidSelector(selector string) bool {
 }
 
 // proxyDestination describes a request to a proxied route, in the form that rate limits are matched against.
-func proxyDestination(c *routes.Compiled, class limit.Class) *destination {
-	p := &destination{service: c.Name, policy: c.RateLimit, class: class}
+func proxyDestination(c *routes.Compiled, class limit.Class) *requestDestination {
+	p := &requestDestination{service: c.Name, policy: c.RateLimit, class: class}
 	if c.ToHandler {
 		p.module = c.Service
 	}

@@ -34,9 +34,9 @@ func (g *Guard) RemoveService(service string) {
 	g.rejections.Delete(service)
 }
 
-// Crowds returns the current load and the concurrency limit of each module or service that has had a request, sorted by name. It adds
-// an entry "node" if requests are waiting for this process's CPU, or were rejected for lack of it.
-func (g *Guard) Crowds() []gateway.Crowd {
+// ConcurrencyStates returns the current load and the concurrency limit of each module or service that has had a request, sorted by
+// name. It adds an entry "node" if requests are waiting for this process's CPU, or were rejected for lack of it.
+func (g *Guard) ConcurrencyStates() []gateway.Crowd {
 	out := []gateway.Crowd{}
 	if n := g.params.Node; n != nil {
 		if s := n.Snapshot(); s.Limit > 0 || s.Shed > 0 {

@@ -30,15 +30,15 @@ type adaptiveLimit struct {
 	// the response time without load. It is 0 until the first window ends.
 	latency, stdErr, unloadedLatency float64
 
-	window   window
-	ceiling  dropCeiling
-	schedule probeSchedule
-	probe    probe
+	window   latencyWindow
+	ceiling  overloadThreshold
+	schedule latencyProbeSchedule
+	probe    latencyProbe
 }
 
 func newAdaptiveLimit(p Params, now time.Time) adaptiveLimit {
 	a := adaptiveLimit{min: float64(p.Min), max: float64(p.Max), limit: float64(p.Start)}
-	a.schedule.advance(0, now)
+	a.schedule.checkDue(0, now)
 	a.startWindow(0, now)
 	return a
 }
@@ -48,13 +48,13 @@ func (a *adaptiveLimit) intLimit() int { return int(a.limit) }
 
 // startWindow begins a new period of latency sampling. inFlight is the number of requests that are already running.
 func (a *adaptiveLimit) startWindow(inFlight int, now time.Time) {
-	a.window = window{number: a.window.number + 1, start: now, peakInFlight: inFlight}
+	a.window = latencyWindow{number: a.window.number + 1, start: now, peakInFlight: inFlight}
 }
 
-// admit records the start of a request while inFlight other requests are running. It returns the number of the current sampling
+// recordStart records the start of a request while inFlight other requests are running. It returns the number of the current sampling
 // window, and whether that window measures the request's latency.
-func (a *adaptiveLimit) admit(inFlight int, now time.Time) (window uint64, sampled bool) {
-	return a.window.number, a.window.begin(inFlight, a.intLimit(), now)
+func (a *adaptiveLimit) recordStart(inFlight int, now time.Time) (windowNumber uint64, sampled bool) {
+	return a.window.number, a.window.recordStart(inFlight, a.intLimit(), now)
 }
 
 // recordOutcome records how a request ended, and reports whether the concurrency limit may have changed. inFlight is the number of
@@ -64,18 +64,18 @@ func (a *adaptiveLimit) recordOutcome(t *Ticket, o Outcome, inFlight int, now ti
 	if t.sampled && t.window == w.number {
 		// A request that timed out counts with the time that it waited. A request that was rejected at once gives no latency sample.
 		late := o == Dropped && float64(now.Sub(t.began)) > a.unloadedLatency
-		w.end(t.began, now, o == Served || late)
+		w.recordEnd(t.began, now, o == Served || late)
 	}
 	switch o {
 	case Dropped:
-		if t.window >= a.ceiling.sinceWindow && a.recordDrop(inFlight, now) {
+		if t.window >= a.ceiling.sinceWindow && a.recordOverloadResponse(inFlight, now) {
 			return true
 		}
 	case Served:
 		w.served++
 	case Ignored:
 	}
-	if !w.complete(a.intLimit(), now) {
+	if !w.hasEnoughSamples(a.intLimit(), now) {
 		return false
 	}
 	a.updateLimit(now)
@@ -89,24 +89,24 @@ func (a *adaptiveLimit) updateLimit(now time.Time) {
 	if a.unloadedLatency == 0 {
 		a.unloadedLatency = a.latency
 	}
-	if !a.window.overloaded() {
+	if !a.window.isBackendOverloaded() {
 		a.ceiling.consecutiveCuts = 0
 	}
-	tick, probeTick := a.schedule.advance(a.latency, now)
+	newPeriod, probeDue := a.schedule.checkDue(a.latency, now)
 	switch {
 	case a.probe.running:
-		a.continueProbe()
+		a.continueLatencyProbe()
 	case float64(a.window.peakInFlight) < a.limit/2:
-		a.learnWhileIdle()
+		a.updateUnloadedLatency()
 	default:
-		a.adjustUnderLoad(tick, probeTick)
+		a.adjustLimitUnderLoad(newPeriod, probeDue)
 	}
 	a.limit = min(max(a.limit, a.min), a.max)
 }
 
-// learnWhileIdle moves the estimate of the latency without load toward the latency just measured. It is called while the backend is
-// not busy, when the measurement includes no queueing.
-func (a *adaptiveLimit) learnWhileIdle() {
+// updateUnloadedLatency moves the estimate of the latency without load toward the latency just measured. It is called while the
+// backend is not busy, when the measurement includes no queueing.
+func (a *adaptiveLimit) updateUnloadedLatency() {
 	weight := slowerSampleWeight
 	if a.latency < a.unloadedLatency {
 		weight = fasterSampleWeight
@@ -119,36 +119,36 @@ func (a *adaptiveLimit) toleratedLatency() float64 {
 	return max(a.unloadedLatency*latencyTolerance, a.unloadedLatency+latencySlack)
 }
 
-// adjustUnderLoad raises or lowers the concurrency limit of a busy backend, depending on its latency. Differences within the standard
-// error are noise. They neither count as overload nor lower the estimate of the latency without load.
-func (a *adaptiveLimit) adjustUnderLoad(tick, probeTick bool) {
+// adjustLimitUnderLoad raises or lowers the concurrency limit of a busy backend, depending on its latency. Differences within the
+// standard error are noise. They neither count as overload nor lower the estimate of the latency without load.
+func (a *adaptiveLimit) adjustLimitUnderLoad(newPeriod, probeDue bool) {
 	a.unloadedLatency = min(a.unloadedLatency, a.latency+a.stdErr)
 	ratio := (a.latency - a.stdErr) / a.toleratedLatency()
 	switch {
-	case ratio > fastGrowthThreshold && probeTick, ratio > suddenSlowdownRatio && tick:
-		a.startProbe()
+	case ratio > fastGrowthThreshold && probeDue, ratio > suddenSlowdownRatio && newPeriod:
+		a.startLatencyProbe()
 	case ratio > suddenSlowdownRatio:
 		// Keep the limit until the next latency probe shows whether load is the cause. Lowering it now would starve a backend that has
 		// only become slower.
 	case ratio > 1:
-		a.limit = a.limit/ratio + a.growthStep()
+		a.limit = a.limit/ratio + a.limitGrowthStep()
 	case ratio > fastGrowthThreshold:
-		a.limit += a.ceiling.allowedGrowth(a.limit, a.growthStep())
+		a.limit += a.ceiling.allowedGrowth(a.limit, a.limitGrowthStep())
 	default:
 		a.limit += a.ceiling.allowedGrowth(a.limit, a.limit/2)
 	}
 }
 
-// growthStep returns how much to raise the concurrency limit once requests begin to queue in the backend. The step is proportional to
-// the square root of the limit. If gateways share a backend, the gateway with the smaller limit therefore catches up.
-func (a *adaptiveLimit) growthStep() float64 { return math.Sqrt(a.limit) * 2 / 3 }
+// limitGrowthStep returns how much to raise the concurrency limit once requests begin to queue in the backend. The step is
+// proportional to the square root of the limit. If gateways share a backend, the gateway with the smaller limit therefore catches up.
+func (a *adaptiveLimit) limitGrowthStep() float64 { return math.Sqrt(a.limit) * 2 / 3 }
 
-// recordDrop counts a 503 or a timeout from the backend, and reports whether it lowered the concurrency limit. It acts at once,
-// because such responses show overload directly. The limit stays if this gateway has few requests in flight, since other clients then
-// cause the overload.
-func (a *adaptiveLimit) recordDrop(inFlight int, now time.Time) bool {
+// recordOverloadResponse counts a 503 or a timeout from the backend, and reports whether it lowered the concurrency limit. It acts at
+// once, because such responses show overload directly. The limit stays if this gateway has few requests in flight, since other clients
+// then cause the overload.
+func (a *adaptiveLimit) recordOverloadResponse(inFlight int, now time.Time) bool {
 	a.window.drops++
-	if !a.window.overloaded() || float64(inFlight) < a.limit/2 {
+	if !a.window.isBackendOverloaded() || float64(inFlight) < a.limit/2 {
 		return false
 	}
 	c := &a.ceiling
@@ -162,9 +162,9 @@ func (a *adaptiveLimit) recordDrop(inFlight int, now time.Time) bool {
 	return true
 }
 
-// startProbe halves the concurrency limit for a short time, to measure how fast the backend responds without queueing.
-func (a *adaptiveLimit) startProbe() {
-	a.probe = probe{running: true, limitBefore: a.limit, latencyBefore: a.latency - a.stdErr}
+// startLatencyProbe halves the concurrency limit for a short time, to measure how fast the backend responds without queueing.
+func (a *adaptiveLimit) startLatencyProbe() {
+	a.probe = latencyProbe{running: true, limitBefore: a.limit, latencyBefore: a.latency - a.stdErr}
 	a.halveLimit()
 }
 
@@ -173,10 +173,10 @@ func (a *adaptiveLimit) halveLimit() {
 	a.limit = max(a.limit/2, a.min)
 }
 
-// continueProbe halves the concurrency limit again if the last halving shortened the latency. Otherwise it ends the experiment, and
-// sets the limit to what the backend can serve with an acceptable latency. By Little's law, that is the throughput (old limit / old
-// latency) times the acceptable latency.
-func (a *adaptiveLimit) continueProbe() {
+// continueLatencyProbe halves the concurrency limit again if the last halving shortened the latency. Otherwise it ends the experiment,
+// and sets the limit to what the backend can serve with an acceptable latency. By Little's law, that is the throughput (old limit /
+// old latency) times the acceptable latency.
+func (a *adaptiveLimit) continueLatencyProbe() {
 	p := &a.probe
 	switch {
 	case !p.warmedUp:
@@ -194,10 +194,10 @@ func (a *adaptiveLimit) continueProbe() {
 // brings the latency below this fraction of its previous value.
 const probeImprovementRatio = 0.8
 
-// probe measures the unloaded latency of a backend that is under load. It halves the limit, which shortens the latency if requests were
-// queueing in the backend. It repeats this until the latency stops falling, and the result is the backend's own service time. This finds
-// the knee of the curve by experiment (Kleinrock, Power and Deterministic Rules of Thumb, 1979).
-type probe struct {
+// latencyProbe measures the unloaded latency of a backend that is under load. It halves the limit, which shortens the latency if
+// requests were queueing in the backend. It repeats this until the latency stops falling, and the result is the backend's own service
+// time. This finds the knee of the curve by experiment (Kleinrock, Power and Deterministic Rules of Thumb, 1979).
+type latencyProbe struct {
 	running bool
 	// warmedUp is false during the first sampling window of the measurement. That window is ignored, because other gateways may not
 	// have lowered their load yet.
@@ -207,9 +207,9 @@ type probe struct {
 	limitBefore, latencyBefore, previousLatency float64
 }
 
-// dropCeiling remembers how many requests were in flight when the backend last showed overload (503 or timeouts). The concurrency
+// overloadThreshold remembers how many requests were in flight when the backend last showed overload (503 or timeouts). The concurrency
 // limit recovers quickly to just below that number, and then grows by one at a time. TCP's ssthresh works the same way (RFC 5681).
-type dropCeiling struct {
+type overloadThreshold struct {
 	// inFlight is how many requests were running when overload last lowered the limit, or 0 if that was not recent. consecutiveCuts
 	// counts such reductions since the backend was last healthy. Only requests that began in the sampling window sinceWindow or later
 	// can cause another reduction.
@@ -220,7 +220,7 @@ type dropCeiling struct {
 
 // allowedGrowth returns how much the concurrency limit may grow, at most step. It returns less when the limit nears the load at which
 // the backend was last overloaded.
-func (c *dropCeiling) allowedGrowth(limit, step float64) float64 {
+func (c *overloadThreshold) allowedGrowth(limit, step float64) float64 {
 	near := (1 - firstCutRatio) * c.inFlight
 	switch {
 	case limit > (1+firstCutRatio)*c.inFlight: // the target can now handle more than before
@@ -243,14 +243,14 @@ const (
 	minLatenciesBetweenProbes = 40
 )
 
-// probeSchedule makes all gateways measure a backend's latency without load at the same moment. A gateway that lowered its load alone
-// would measure the queueing that the others cause. The schedule depends only on the wall clock and on the latency, which is about the
-// same for all gateways. Their clocks must agree within some tens of milliseconds.
-type probeSchedule struct{ ticks int64 }
+// latencyProbeSchedule makes all gateways measure a backend's latency without load at the same moment. A gateway that lowered its load
+// alone would measure the queueing that the others cause. The schedule depends only on the wall clock and on the latency, which is
+// about the same for all gateways. Their clocks must agree within some tens of milliseconds.
+type latencyProbeSchedule struct{ ticks int64 }
 
-// advance moves the schedule to now. The first result is true if a new period of tickSeconds has begun since the last call. The second
+// checkDue moves the schedule to now. The first result is true if a new period of tickSeconds has begun since the last call. The second
 // is true if a regular latency measurement is due. That happens once in 1, 2, 4 or more periods, less often for a slower backend.
-func (c *probeSchedule) advance(latency float64, now time.Time) (tick, probeTick bool) {
+func (c *latencyProbeSchedule) checkDue(latency float64, now time.Time) (newPeriod, probeDue bool) {
 	last := c.ticks
 	c.ticks = now.Unix() / tickSeconds
 	ticksPerProbe := int64(1)

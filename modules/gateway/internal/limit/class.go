@@ -28,5 +28,5 @@ func (c Class) String() string {
 	return [Classes]string{Critical: "critical", Write: "write", Read: "read", Anonymous: "anonymous"}[c]
 }
 
-// clamped returns c, or the lowest priority, Anonymous, if c is out of range.
-func (c Class) clamped() Class { return min(c, Anonymous) }
+// validOrLowest returns c, or the lowest priority, Anonymous, if c is out of range.
+func (c Class) validOrLowest() Class { return min(c, Anonymous) }

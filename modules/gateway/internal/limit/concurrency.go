@@ -36,7 +36,7 @@ func NewConcurrency(p Params) *Concurrency {
 // The error is a *RejectedError, or wraps the error of ctx if ctx ends during the wait. A request that need not wait ignores ctx. An
 // unknown class counts as Anonymous.
 func (c *Concurrency) Acquire(ctx context.Context, class Class) (Ticket, error) {
-	class = class.clamped()
+	class = class.validOrLowest()
 	now := time.Now()
 	c.mu.Lock()
 	if c.inFlight < c.classLimits[class] {
@@ -46,18 +46,18 @@ func (c *Concurrency) Acquire(ctx context.Context, class Class) (Ticket, error) 
 	}
 	if c.params.Queue == 0 || c.params.Wait == 0 {
 		defer c.mu.Unlock()
-		return Ticket{}, c.rejection(class)
+		return Ticket{}, c.rejectionError(class)
 	}
-	w := &waiter{class: class, done: make(chan struct{})}
+	w := &queuedRequest{class: class, done: make(chan struct{})}
 	if evicted := c.queue.add(w, c.params.Queue); evicted != nil {
 		close(evicted.done)
 	}
 	c.mu.Unlock()
-	return c.wait(ctx, w)
+	return c.waitInQueue(ctx, w)
 }
 
-// wait blocks until a queued request is admitted, is evicted, or gives up.
-func (c *Concurrency) wait(ctx context.Context, w *waiter) (Ticket, error) {
+// waitInQueue blocks until a queued request is admitted, is evicted, or gives up.
+func (c *Concurrency) waitInQueue(ctx context.Context, w *queuedRequest) (Ticket, error) {
 	timer := time.NewTimer(c.params.Wait)
 	defer timer.Stop()
 	var err error
@@ -76,11 +76,11 @@ func (c *Concurrency) wait(ctx context.Context, w *waiter) (Ticket, error) {
 	if err != nil {
 		return Ticket{}, err
 	}
-	return Ticket{}, c.rejection(w.class)
+	return Ticket{}, c.rejectionError(w.class)
 }
 
-// rejection returns the error for a rejected request. The caller holds mu.
-func (c *Concurrency) rejection(class Class) error {
+// rejectionError returns the error for a rejected request. The caller holds mu.
+func (c *Concurrency) rejectionError(class Class) error {
 	spread := time.Duration(class+1) * time.Second
 	return &RejectedError{Class: class, Limit: c.adaptive.intLimit(), RetryAfter: time.Second + rand.N(spread)}
 }
@@ -88,7 +88,7 @@ func (c *Concurrency) rejection(class Class) error {
 // admit counts a new request in flight and returns its ticket. The caller holds mu.
 func (c *Concurrency) admit(class Class, now time.Time) Ticket {
 	t := Ticket{limiter: c, began: now}
-	t.window, t.sampled = c.adaptive.admit(c.inFlight, now)
+	t.window, t.sampled = c.adaptive.recordStart(c.inFlight, now)
 	c.inFlight++
 	return t
 }
@@ -185,8 +185,9 @@ func (c *Concurrency) Snapshot() Snapshot {
 	return Snapshot{Limit: c.adaptive.intLimit(), InFlight: c.inFlight, Queued: len(c.queue)}
 }
 
-// waiter is a queued request. The lock of its Concurrency guards its fields until done is closed, and they do not change afterwards.
-type waiter struct {
+// queuedRequest is a queued request. The lock of its Concurrency guards its fields until done is closed, and they do not change
+// afterwards.
+type queuedRequest struct {
 	class  Class
 	done   chan struct{}
 	ticket Ticket // zero unless the request was admitted
@@ -195,18 +196,18 @@ type waiter struct {
 // waitQueue holds the waiting requests, sorted so that the last one is admitted next. More important classes go first, and within a
 // class the newest request does. Under sustained load, the response to the oldest request is worth the least (adaptive LIFO; Maurer,
 // Fail at Scale, ACM Queue 2015).
-type waitQueue []*waiter
+type waitQueue []*queuedRequest
 
 // add inserts a request. If the queue already has size entries, add evicts and returns the oldest request of the least important
 // class, which may be w itself.
-func (q *waitQueue) add(w *waiter, size int) (evicted *waiter) {
-	at, _ := slices.BinarySearchFunc(*q, w.class, func(other *waiter, class Class) int {
+func (q *waitQueue) add(w *queuedRequest, maxSize int) (evicted *queuedRequest) {
+	at, _ := slices.BinarySearchFunc(*q, w.class, func(other *queuedRequest, class Class) int {
 		if other.class >= class {
 			return -1
 		}
 		return 1
 	})
-	if *q = slices.Insert(*q, at, w); len(*q) > size {
+	if *q = slices.Insert(*q, at, w); len(*q) > maxSize {
 		evicted = (*q)[0] // w itself, if all queued requests are more important
 		*q = slices.Delete(*q, 0, 1)
 	}
@@ -214,7 +215,7 @@ func (q *waitQueue) add(w *waiter, size int) (evicted *waiter) {
 }
 
 // next returns the request to admit next, or nil if the queue is empty.
-func (q waitQueue) next() *waiter {
+func (q waitQueue) next() *queuedRequest {
 	if len(q) == 0 {
 		return nil
 	}
@@ -222,7 +223,7 @@ func (q waitQueue) next() *waiter {
 }
 
 // remove takes a request out of the queue, if it is there.
-func (q *waitQueue) remove(w *waiter) {
+func (q *waitQueue) remove(w *queuedRequest) {
 	if at := slices.Index(*q, w); at >= 0 {
 		*q = slices.Delete(*q, at, at+1)
 	}

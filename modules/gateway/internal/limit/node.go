@@ -42,15 +42,15 @@ type Node struct {
 	startCost   time.Duration
 	lastStartAt time.Time
 	// queues holds the waiting requests by class, oldest first. waiting is their total number.
-	queues  [Classes][]nodeWaiter
+	queues  [Classes][]cpuWaiter
 	waiting int
 	turns   int
 	shed    uint64
 }
 
-// nodeWaiter is a request that waits because the CPU is busy. Its channel receives true if the request is admitted, and false if it is
+// cpuWaiter is a request that waits because the CPU is busy. Its channel receives true if the request is admitted, and false if it is
 // rejected.
-type nodeWaiter struct {
+type cpuWaiter struct {
 	admitted  chan bool
 	arrivedAt time.Time
 }
@@ -76,7 +76,7 @@ func (n *Node) TryEnter() bool {
 // Enter waits until a request is admitted or rejected, and reports whether it was admitted. Closing shutdown admits all waiting
 // requests.
 func (n *Node) Enter(class Class, now time.Time, shutdown <-chan struct{}) bool {
-	turn := n.enqueue(class.clamped(), now)
+	turn := n.enqueue(class.validOrLowest(), now)
 	if turn == nil {
 		return true
 	}
@@ -100,7 +100,7 @@ func (n *Node) enqueue(class Class, now time.Time) <-chan bool {
 	if n.TryEnter() {
 		return nil
 	}
-	w := nodeWaiter{make(chan bool, 1), now}
+	w := cpuWaiter{make(chan bool, 1), now}
 	n.queues[class] = append(n.queues[class], w)
 	n.waiting++
 	return w.admitted
@@ -168,10 +168,10 @@ func (n *Node) rejectExpired(now time.Time) {
 // sometimes takes the oldest request of any priority. The caller holds mu.
 func (n *Node) admitNext() {
 	n.turns++
-	mostImportant := slices.IndexFunc(n.queues[:], func(q []nodeWaiter) bool { return len(q) > 0 })
+	mostImportant := slices.IndexFunc(n.queues[:], func(q []cpuWaiter) bool { return len(q) > 0 })
 	q, overloaded := &n.queues[mostImportant], n.waiting > 2*n.roundSize
 	if n.turns%oldestTurnInterval == 0 {
-		q, overloaded = &n.queues[n.oldestClass()], false
+		q, overloaded = &n.queues[n.classWithLongestWait()], false
 	}
 	n.waiting--
 	if last := len(*q) - 1; overloaded {
@@ -183,8 +183,8 @@ func (n *Node) admitNext() {
 	*q = (*q)[1:]
 }
 
-// oldestClass returns the priority class of the request that has waited longest. At least one request must be waiting.
-func (n *Node) oldestClass() (class int) {
+// classWithLongestWait returns the priority class of the request that has waited longest. At least one request must be waiting.
+func (n *Node) classWithLongestWait() (class int) {
 	class = -1
 	for c, q := range n.queues {
 		if len(q) > 0 && (class < 0 || q[0].arrivedAt.Before(n.queues[class][0].arrivedAt)) {

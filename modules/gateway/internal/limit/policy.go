@@ -122,9 +122,9 @@ func (v Decision) Header(policy string) string {
 	return string(b)
 }
 
-// RetryAfter formats a delay for the Retry-After header (RFC 9110, section 10.2.3): whole seconds, rounded up, and at least 1.
-func RetryAfter(d time.Duration) string {
-	return strconv.FormatInt(max(ceilSeconds(d), 1), 10)
+// FormatRetryAfter formats a delay for the Retry-After header (RFC 9110, section 10.2.3): whole seconds, rounded up, and at least 1.
+func FormatRetryAfter(delay time.Duration) string {
+	return strconv.FormatInt(max(ceilSeconds(delay), 1), 10)
 }
 
 // ceilSeconds rounds up to whole seconds, so that a client does not retry too early.

@@ -24,15 +24,15 @@ const (
 type Rates struct {
 	seed   maphash.Seed
 	start  time.Time
-	shards [shardCount]shard
+	shards [shardCount]bucketShard
 }
 
 // NewRates allocates a table for the given number of keys. The number is rounded down to a multiple of MinKeys, and is at least
 // MinKeys. A key that is used with two policies counts twice.
-func NewRates(keys int) *Rates {
+func NewRates(maxClients int) *Rates {
 	r := &Rates{seed: maphash.MakeSeed(), start: time.Now()}
-	slotsPerShard := max(keys, MinKeys) / MinKeys * slotsPerSet
-	slots := make([]bucket, shardCount*slotsPerShard) // one allocation, because each separate one would be rounded up
+	slotsPerShard := max(maxClients, MinKeys) / MinKeys * slotsPerSet
+	slots := make([]tokenBucket, shardCount*slotsPerShard) // one allocation, because each separate one would be rounded up
 	for i := range r.shards {
 		r.shards[i].slots = slots[i*slotsPerShard : (i+1)*slotsPerShard : (i+1)*slotsPerShard]
 	}
@@ -53,7 +53,7 @@ func (r *Rates) Take(p Policy, k Key, gateways int, now time.Time) Decision {
 	s := &r.shards[hash>>58]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.find(hash, at).take(at, t)
+	return s.findOrCreateBucket(hash, at).takeToken(at, t)
 }
 
 const (
@@ -63,29 +63,29 @@ const (
 	slotsPerSet = 16
 )
 
-// shard is a part of the table with its own lock. It is set-associative like a CPU cache: a key hashes to one set, and may use any
-// slot in it. The slots are allocated once, never move and have no pointers for the garbage collector to scan. An eviction compares
-// only sixteen neighbours.
-type shard struct {
+// bucketShard is a part of the table with its own lock. It is set-associative like a CPU cache: a key hashes to one set, and may use
+// any slot in it. The slots are allocated once, never move and have no pointers for the garbage collector to scan. An eviction
+// compares only sixteen neighbours.
+type bucketShard struct {
 	mu    sync.Mutex
-	slots []bucket
+	slots []tokenBucket
 	// earlyEvictions counts the keys that were evicted before their bucket had refilled. Tests use it to check the choice of victims.
 	earlyEvictions uint64
 	_              [64]byte // keeps the lock of the next shard in another cache line
 }
 
-// setFor returns the group of slots in which a key with this hash may be stored. The upper six bits of the hash have selected the
+// slotsForHash returns the group of slots in which a key with this hash may be stored. The upper six bits of the hash have selected the
 // shard. The other bits are mapped evenly to its groups (Lemire, Fast Random Integer Generation in an Interval, 2019).
-func (s *shard) setFor(hash uint64) []bucket {
+func (s *bucketShard) slotsForHash(hash uint64) []tokenBucket {
 	sets := uint64(len(s.slots) / slotsPerSet)
 	at, _ := bits.Mul64(hash<<6, sets)
 	return s.slots[at*slotsPerSet : at*slotsPerSet+slotsPerSet : at*slotsPerSet+slotsPerSet]
 }
 
-// find returns the bucket for a hash, and creates a full one for a new key. The caller holds mu.
-func (s *shard) find(hash uint64, now int64) *bucket {
-	set := s.setFor(hash)
-	var free *bucket
+// findOrCreateBucket returns the bucket for a hash, and creates a full one for a new key. The caller holds mu.
+func (s *bucketShard) findOrCreateBucket(hash uint64, now int64) *tokenBucket {
+	set := s.slotsForHash(hash)
+	var free *tokenBucket
 	for i := range set {
 		switch set[i].hash {
 		case hash:
@@ -95,15 +95,15 @@ func (s *shard) find(hash uint64, now int64) *bucket {
 		}
 	}
 	if free == nil {
-		free = s.evict(set, now)
+		free = s.bucketToEvict(set, now)
 	}
-	*free = newBucket(hash, now)
+	*free = newTokenBucket(hash, now)
 	return free
 }
 
-// evict chooses which of the given token buckets to overwrite for a new client. It returns the bucket with the most tokens, because
-// its client gains the least by starting again with a full bucket. The caller holds mu.
-func (s *shard) evict(set []bucket, now int64) *bucket {
+// bucketToEvict chooses which of the given token buckets to overwrite for a new client. It returns the bucket with the most tokens,
+// because its client gains the least by starting again with a full bucket. The caller holds mu.
+func (s *bucketShard) bucketToEvict(set []tokenBucket, now int64) *tokenBucket {
 	victim, least := &set[0], set[0].usedRatio(now)
 	for i := range set[1:] {
 		if u := set[1+i].usedRatio(now); u < least {
@@ -116,12 +116,12 @@ func (s *shard) evict(set []bucket, now int64) *bucket {
 	return victim
 }
 
-// bucket is the state of one key under one policy. It takes 32 bytes and has no pointers.
+// tokenBucket is the state of one key under one policy. It takes 32 bytes and has no pointers.
 //
 // It implements the generic cell rate algorithm (GCRA; ITU-T I.371, annex A, "virtual scheduling"). This is a token bucket that stores
 // only a time, and so never needs refilling. The standard stores the theoretical arrival time; this code stores the time at which the
 // bucket was empty, which is one fill time earlier.
-type bucket struct {
+type tokenBucket struct {
 	// hash identifies the key. It is 0 in a free slot.
 	hash uint64
 	// emptyAt is when the token bucket would have been empty, in nanoseconds since the table was created. interval (nanoseconds per
@@ -129,43 +129,43 @@ type bucket struct {
 	emptyAt, interval, burst int64
 }
 
-// newBucket returns a bucket that is full under any policy.
-func newBucket(hash uint64, now int64) bucket {
-	return bucket{hash: hash, emptyAt: now - int64(MaxRefill), interval: 1, burst: 1}
+// newTokenBucket returns a bucket that is full under any policy.
+func newTokenBucket(hash uint64, now int64) tokenBucket {
+	return tokenBucket{hash: hash, emptyAt: now - int64(MaxRefill), interval: 1, burst: 1}
 }
 
-// credit returns the tokens in the bucket, expressed as a duration: each t.interval stands for one token. After a change of the rate
-// limit, the bucket keeps its tokens, up to the new capacity. If the clock went back, the bucket is at worst empty.
-func (b *bucket) credit(now int64, t bucketParams) int64 {
+// tokensAsDuration returns the tokens in the bucket, expressed as a duration: each t.interval stands for one token. After a change of
+// the rate limit, the bucket keeps its tokens, up to the new capacity. If the clock went back, the bucket is at worst empty.
+func (b *tokenBucket) tokensAsDuration(now int64, params bucketParams) int64 {
 	h := max(now-b.emptyAt, 0)
-	if b.interval != t.interval {
-		if h/b.interval >= t.burst {
-			return t.fillTime
+	if b.interval != params.interval {
+		if h/b.interval >= params.burst {
+			return params.fillTime
 		}
-		hi, lo := bits.Mul64(uint64(h), uint64(t.interval))
+		hi, lo := bits.Mul64(uint64(h), uint64(params.interval))
 		q, _ := bits.Div64(hi, lo, uint64(b.interval)) // cannot overflow, because the quotient is less than t.fillTime
 		h = int64(q)
 	}
-	return min(h, t.fillTime)
+	return min(h, params.fillTime)
 }
 
-// take spends one token for a request. If the bucket has no token, the returned decision rejects the request.
-func (b *bucket) take(now int64, t bucketParams) Decision {
-	h := b.credit(now, t)
-	v := Decision{Allowed: h >= t.interval, Limit: int(t.burst)}
+// takeToken spends one token for a request. If the bucket has no token, the returned decision rejects the request.
+func (b *tokenBucket) takeToken(now int64, params bucketParams) Decision {
+	h := b.tokensAsDuration(now, params)
+	v := Decision{Allowed: h >= params.interval, Limit: int(params.burst)}
 	if v.Allowed {
-		h -= t.interval
+		h -= params.interval
 	} else {
-		v.RetryAfter = time.Duration(t.interval - h)
+		v.RetryAfter = time.Duration(params.interval - h)
 	}
-	b.emptyAt, b.interval, b.burst = now-h, t.interval, t.burst
-	v.Remaining = int(h / t.interval)
-	v.Reset, v.Next = time.Duration(t.fillTime-h), time.Duration(min(t.interval-h%t.interval, t.fillTime-h))
+	b.emptyAt, b.interval, b.burst = now-h, params.interval, params.burst
+	v.Remaining = int(h / params.interval)
+	v.Reset, v.Next = time.Duration(params.fillTime-h), time.Duration(min(params.interval-h%params.interval, params.fillTime-h))
 	return v
 }
 
 // usedRatio returns how much of the burst is used, from 0 to 1.
-func (b *bucket) usedRatio(now int64) float64 {
+func (b *tokenBucket) usedRatio(now int64) float64 {
 	fillTime := b.interval * b.burst
 	return 1 - float64(min(max(now-b.emptyAt, 0), fillTime))/float64(fillTime)
 }

@@ -19,6 +19,6 @@ func TestHeaders(t *testing.T) {
 	for wait, says := range map[time.Duration]string{
 		0: "1", 1: "1", time.Second: "1", time.Second + 1: "2", 90 * time.Second: "90", -time.Second: "1",
 	} {
-		require.Equal(t, says, limit.RetryAfter(wait), "%s", wait)
+		require.Equal(t, says, limit.FormatRetryAfter(wait), "%s", wait)
 	}
 }

@@ -27,9 +27,9 @@ const (
 	maxCutRatio   = 0.5
 )
 
-// window measures the latency of consecutive requests that began under the same limit. It waits for their responses, including the
-// slow ones. Sampling the responses that arrive in a fixed interval would favour fast requests.
-type window struct {
+// latencyWindow measures the latency of consecutive requests that began under the same limit. It waits for their responses, including
+// the slow ones. Sampling the responses that arrive in a fixed interval would favour fast requests.
+type latencyWindow struct {
 	number uint64
 	start  time.Time
 	// sampled counts the sampled requests, and pending those without a response. lastSampleAt is when the last one began.
@@ -46,13 +46,13 @@ type window struct {
 // wantsSamples reports whether the latency of further requests should be measured in this window. The window needs at least as many
 // samples as there are concurrent requests. With fewer, the first requests after the limit was raised would dominate, and they meet
 // less load than later requests.
-func (w *window) wantsSamples(limit int, now time.Time) bool {
+func (w *latencyWindow) wantsSamples(limit int, now time.Time) bool {
 	return w.sampled < max(minWindowSamples, min(w.peakInFlight, limit)) || now.Sub(w.start) < minWindowDuration
 }
 
-// begin records the start of a request while inFlight other requests are running. It reports whether the request's latency will be
-// measured.
-func (w *window) begin(inFlight, limit int, now time.Time) bool {
+// recordStart records the start of a request while inFlight other requests are running. It reports whether the request's latency will
+// be measured.
+func (w *latencyWindow) recordStart(inFlight, limit int, now time.Time) bool {
 	w.peakInFlight = max(w.peakInFlight, inFlight+1)
 	if !w.wantsSamples(limit, now) {
 		return false
@@ -64,11 +64,12 @@ func (w *window) begin(inFlight, limit int, now time.Time) bool {
 	return true
 }
 
-// end records the end of a request whose latency was being measured. The latency enters the average only if the last argument is true.
-func (w *window) end(began, now time.Time, counts bool) {
+// recordEnd records the end of a request whose latency was being measured. The latency enters the average only if the last argument is
+// true.
+func (w *latencyWindow) recordEnd(began, now time.Time, keepSample bool) {
 	w.pending--
 	w.pendingOffsetSum -= began.Sub(w.start)
-	if counts {
+	if keepSample {
 		took := now.Sub(began)
 		w.latencySum += took
 		w.latencySquareSum += float64(took) * float64(took)
@@ -77,8 +78,8 @@ func (w *window) end(began, now time.Time, counts bool) {
 	}
 }
 
-// complete reports whether the window has enough finished samples to update the limit.
-func (w *window) complete(limit int, now time.Time) bool {
+// hasEnoughSamples reports whether the window has enough finished samples to update the limit.
+func (w *latencyWindow) hasEnoughSamples(limit int, now time.Time) bool {
 	if w.sampled == 0 || w.wantsSamples(limit, now) {
 		return false
 	}
@@ -87,7 +88,7 @@ func (w *window) complete(limit int, now time.Time) bool {
 
 // latency returns the average latency and its standard error. A pending request counts with the time that it has taken so far. The
 // average is never 0, because 0 means unknown.
-func (w *window) latency(now time.Time) (average, stdErr float64) {
+func (w *latencyWindow) latency(now time.Time) (average, stdErr float64) {
 	open := time.Duration(w.pending)*now.Sub(w.start) - w.pendingOffsetSum
 	n := float64(w.sampled)
 	average = max(float64(w.latencySum+open)/n, 1)
@@ -96,7 +97,7 @@ func (w *window) latency(now time.Time) (average, stdErr float64) {
 	return average, math.Sqrt(max(variance, 0) / n)
 }
 
-// overloaded reports whether so many requests have ended with 503 or a timeout that the backend counts as overloaded.
-func (w *window) overloaded() bool {
+// isBackendOverloaded reports whether so many requests have ended with 503 or a timeout that the backend counts as overloaded.
+func (w *latencyWindow) isBackendOverloaded() bool {
 	return w.drops >= minOverloadDrops && float64(w.drops) >= overloadDropRatio*float64(w.drops+w.served)
 }

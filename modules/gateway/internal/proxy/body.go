@@ -56,7 +56,7 @@ func newRequestBody(r *http.Request, bufferedBytes *atomic.Int64, streams bool) 
 		b.reserved = maxBufferedBody
 	}
 	if bufferedBytes.Add(b.reserved) > maxBufferedTotal {
-		b.release()
+		b.releaseBufferQuota()
 		return b, nil
 	}
 	b.unread = false
@@ -66,7 +66,7 @@ func newRequestBody(r *http.Request, bufferedBytes *atomic.Int64, streams bool) 
 	}
 	switch _, err := io.Copy(&buffer, io.LimitReader(r.Body, maxBufferedBody+1)); {
 	case err != nil:
-		b.release()
+		b.releaseBufferQuota()
 		return nil, &clientError{err}
 	case buffer.Len() > maxBufferedBody: // too long: stream it, starting with the bytes already read
 		b.source = struct {
@@ -79,8 +79,8 @@ func newRequestBody(r *http.Request, bufferedBytes *atomic.Int64, streams bool) 
 	return b, nil
 }
 
-// release gives back the memory that the body has reserved under the gateway-wide limit on buffered bodies. b may be nil.
-func (b *requestBody) release() {
+// releaseBufferQuota gives back the memory that the body has reserved under the gateway-wide limit on buffered bodies. b may be nil.
+func (b *requestBody) releaseBufferQuota() {
 	if b != nil {
 		b.bufferedBytes.Add(-b.reserved)
 		b.reserved = 0
@@ -211,8 +211,8 @@ type idleTimer struct {
 	timeout time.Duration
 	cancel  context.CancelCauseFunc
 	created time.Time
-	// lastActivity is the time of the last restart, in nanoseconds since created. fire compares it with the timeout, so that a chunk
-	// costs one atomic store and no timer reset.
+	// lastActivity is the time of the last restart, in nanoseconds since created. cancelIfExpired compares it with the timeout, so
+	// that a chunk costs one atomic store and no timer reset.
 	lastActivity atomic.Int64
 	// pauses counts the reads from the client and writes to it that are in progress. The timer cannot expire while it is above 0. It
 	// is a counter because the upload and the response may flow at the same time.
@@ -227,13 +227,13 @@ func newIdleTimer(timeout time.Duration, cancel context.CancelCauseFunc) *idleTi
 	t := &idleTimer{timeout: timeout, cancel: cancel, created: time.Now()}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.timer = time.AfterFunc(timeout, t.fire)
+	t.timer = time.AfterFunc(timeout, t.cancelIfExpired)
 	return t
 }
 
-// fire runs when the underlying timer expires. It cancels the request if the upstream has been silent for the whole timeout. Otherwise
-// it sets the timer for the remaining time.
-func (t *idleTimer) fire() {
+// cancelIfExpired runs when the underlying timer expires. It cancels the request if the upstream has been silent for the whole
+// timeout. Otherwise it sets the timer for the remaining time.
+func (t *idleTimer) cancelIfExpired() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.stopped {

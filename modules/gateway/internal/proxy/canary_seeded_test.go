@@ -40,12 +40,12 @@ func newSimulated(t *testing.T, percent int, fails failing) (_ *balance.Guard, s
 	s := newService("shop", newConnPool(nil, func(time.Duration) *http.Transport { return transport }), slog.New(slog.DiscardHandler))
 	s.keepAlive.setRouteTimeout(0)
 	guard := balance.NewGuards(slog.New(slog.DiscardHandler)).Routes([]string{"shop"})["shop"]
-	s.setGuard(guard)
+	s.setCanaryGuard(guard)
 	c := &routes.Compiled{Route: routes.Route{
 		Upstreams: []routes.Upstream{{URL: "http://127.0.0.1:1", Version: "1.0.0"}, {URL: "http://127.0.0.1:2", Version: "1.0.0"}, {URL: "http://127.0.0.1:3", Version: "2.0.0"}},
 		Weights:   []routes.Weight{{Version: "1.0.0", Weight: 100 - percent}, {Version: "2.0.0", Weight: percent}},
 	}}
-	s.update(c, c.StaticTargets())
+	s.updateInstances(c, c.StaticTargets())
 	ctx := context.WithValue(t.Context(), requestStateKey{}, &requestState{idleTimer: new(idleTimer)})
 	req := httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil)
 	return guard, func() {

@@ -43,7 +43,7 @@ func (c *duplexConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if err != nil {
 		c.stopReading()
-		c.release(0) // the upstream has closed the connection
+		c.allowClose(0) // the upstream has closed the connection
 	}
 	return n, err
 }
@@ -61,7 +61,7 @@ func (c *duplexConn) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Close closes the connection at once, unless a request body is still being written. In that case release closes it.
+// Close closes the connection at once, unless a request body is still being written. In that case allowClose closes it.
 func (c *duplexConn) Close() error {
 	c.stopReading()
 	c.mu.Lock()
@@ -74,23 +74,23 @@ func (c *duplexConn) Close() error {
 	return c.Conn.Close()
 }
 
-// hold keeps the connection open even if Close is called, so that a request body can be written to its end. The connection may close
-// again when ctx ends or the returned function is called.
-func (c *duplexConn) hold(ctx context.Context) (release func(grace time.Duration)) {
+// postponeClose keeps the connection open even if Close is called, so that a request body can be written to its end. The connection
+// may close again when ctx ends or the returned function is called.
+func (c *duplexConn) postponeClose(ctx context.Context) (release func(grace time.Duration)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.held = !c.closeRequested
-	stop := context.AfterFunc(ctx, func() { c.release(0) })
+	stop := context.AfterFunc(ctx, func() { c.allowClose(0) })
 	return func(grace time.Duration) {
 		if stop() {
-			c.release(grace)
+			c.allowClose(grace)
 		}
 	}
 }
 
-// release allows the connection to close again after a request body was written. If Close was called during that write, the connection
-// is closed after grace.
-func (c *duplexConn) release(grace time.Duration) {
+// allowClose allows the connection to close again after a request body was written. If Close was called during that write, the
+// connection is closed after grace.
+func (c *duplexConn) allowClose(grace time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.held && c.closeRequested {
@@ -110,7 +110,7 @@ func roundTripDuplex(transport http.RoundTripper, out *http.Request, body *reque
 	var release func(time.Duration)
 	resp, err := transport.RoundTrip(out.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GotConn: func(got httptrace.GotConnInfo) {
-			written, release = make(chan struct{}), got.Conn.(*duplexConn).hold(ctx)
+			written, release = make(chan struct{}), got.Conn.(*duplexConn).postponeClose(ctx)
 		},
 		WroteRequest: func(info httptrace.WroteRequestInfo) {
 			if info.Err == nil {

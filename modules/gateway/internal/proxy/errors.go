@@ -26,9 +26,9 @@ var errGatewayStopping = errors.New("the gateway is stopping")
 // accessRevokedError ends a running request whose caller is no longer authorized.
 type accessRevokedError struct{ error }
 
-// accessRevoked returns the authorization error if ctx was canceled because the caller lost access during the request. Otherwise it
-// returns nil.
-func accessRevoked(ctx context.Context) error {
+// accessRevokedCause returns the authorization error if ctx was canceled because the caller lost access during the request. Otherwise
+// it returns nil.
+func accessRevokedCause(ctx context.Context) error {
 	if d, ok := errors.AsType[*accessRevokedError](context.Cause(ctx)); ok {
 		return d.error
 	}
@@ -75,9 +75,9 @@ type failureReporter struct {
 func (fr *failureReporter) write(w http.ResponseWriter, r *http.Request, err error) {
 	noInstance, isNoInstance := errors.AsType[*noInstanceError](err)
 	switch cause := context.Cause(r.Context()); {
-	case accessRevoked(r.Context()) != nil:
-		web.WriteProblem(w, r, accessRevoked(r.Context()))
-	case hasType[*http.MaxBytesError](err):
+	case accessRevokedCause(r.Context()) != nil:
+		web.WriteProblem(w, r, accessRevokedCause(r.Context()))
+	case wrapsErrorType[*http.MaxBytesError](err):
 		web.WriteProblem(w, r, fr.tooLargeError())
 	case web.BodyTimedOut(r):
 		web.WriteBodyTimeout(w, r)
@@ -86,9 +86,9 @@ func (fr *failureReporter) write(w http.ResponseWriter, r *http.Request, err err
 			fr.route.Name, fr.route.Timeout, fr.timeoutSetting()))
 	case cause != nil: // the context decides: err may be the cancellation of an earlier request on the same connection
 		web.WriteProblem(w, r, status.New(status.Canceled, "", "the client went away"))
-	case hasType[*clientError](err):
+	case wrapsErrorType[*clientError](err):
 		web.WriteProblem(w, r, status.New(status.Malformed, "", "the request body could not be read"))
-	case isNoInstance && (noInstance.lastErr == nil || isUnreached(noInstance.lastErr)):
+	case isNoInstance && (noInstance.lastErr == nil || provesRequestNotDelivered(noInstance.lastErr)):
 		web.WriteProblem(w, r, fr.unavailableError(noInstance.lastErr))
 	case errors.Is(err, errUnrequestedUpgrade):
 		web.WriteRefusal(w, r, http.StatusBadGateway, "bad_gateway", "service "+fr.route.Name+" changed to another protocol without a request for it")
@@ -104,7 +104,7 @@ func (fr *failureReporter) unavailableError(lastErr error) error {
 	detail := fr.service.noInstanceReason()
 	switch {
 	case lastErr != nil:
-		detail = "none of its instances can be reached: " + unreachedReason(lastErr)
+		detail = "none of its instances can be reached: " + connectFailureReason(lastErr)
 	case fr.route.ToHandler && detail == reasonNoInstance:
 		return status.New(status.Unavailable, "service_unavailable", "no node runs module %s", fr.route.Service).
 			With(status.DetailRetryAfter, "1").
@@ -171,7 +171,7 @@ func (fr *failureReporter) describeBadResponse(err error) string {
 		return "expects TLS (write its address with https)"
 	case has("malformed HTTP"), errors.Is(err, errInvalidStatus):
 		return "sent a response that is not HTTP"
-	case hasType[textproto.ProtocolError](err), has("bad trailer key"):
+	case wrapsErrorType[textproto.ProtocolError](err), has("bad trailer key"):
 		return "sent a malformed response header"
 	case has("remote error: tls: "):
 		return "refused the TLS connection, as services do that require a client certificate"
@@ -181,15 +181,15 @@ func (fr *failureReporter) describeBadResponse(err error) string {
 	return "closed the connection before it answered"
 }
 
-// isUnreached reports whether err proves that the upstream did not process the request: the dial or the TLS handshake failed, or the
-// instance refused the request.
-func isUnreached(err error) bool {
+// provesRequestNotDelivered reports whether err proves that the upstream did not process the request: the dial or the TLS handshake
+// failed, or the instance refused the request.
+func provesRequestNotDelivered(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
-	return hasType[refusedError](err) || ok && op.Op == "dial" || check.TLSFailureReason(err) != ""
+	return wrapsErrorType[refusedError](err) || ok && op.Op == "dial" || check.TLSFailureReason(err) != ""
 }
 
-// unreachedReason describes why an instance was not reached, without revealing its address.
-func unreachedReason(err error) string {
+// connectFailureReason describes why an instance was not reached, without revealing its address.
+func connectFailureReason(err error) string {
 	var timeout interface{ Timeout() bool }
 	refused, isRefused := errors.AsType[refusedError](err)
 	switch {
@@ -205,7 +205,7 @@ func unreachedReason(err error) string {
 		return errOwnPort.Error()
 	case errors.Is(err, errNoHTTP2):
 		return errNoHTTP2.Error()
-	case hasType[*net.DNSError](err):
+	case wrapsErrorType[*net.DNSError](err):
 		return "its host name cannot be resolved"
 	case errors.As(err, &timeout) && timeout.Timeout():
 		return "connection attempt timed out"
@@ -214,8 +214,8 @@ func unreachedReason(err error) string {
 	}
 }
 
-// hasType reports whether err is an E or wraps one.
-func hasType[E error](err error) bool {
+// wrapsErrorType reports whether err is an E or wraps one.
+func wrapsErrorType[E error](err error) bool {
 	_, ok := errors.AsType[E](err)
 	return ok
 }

@@ -77,7 +77,7 @@ func (f *forwarder) serve(w *statusWriter, r *http.Request, st *requestState, bo
 		}
 	}()
 	switch {
-	case f.canUseFastPath(r, body) && fitsInHeaders(st.principal):
+	case f.canUseFastPath(r, body) && principalIsHeaderSafe(st.principal):
 		st.upstream.fastPath = true
 		f.forwardFast(w, r, st)
 	case !f.service.prefersLocal() || !f.serveLocally(w, r, st):
@@ -142,9 +142,9 @@ func (f *forwarder) canUseFastPath(r *http.Request, body *requestBody) bool {
 		(body == nil || body.buffered && r.ContentLength > 0 && r.ContentLength <= http1.MaxBodySize)
 }
 
-// fitsInHeaders reports whether the principal's fields are valid header values. Tokens of external issuers can contain any character.
-// net/http's transport refuses an invalid value, but the client in package http1 would silently change it.
-func fitsInHeaders(principal contract.Principal) bool {
+// principalIsHeaderSafe reports whether the principal's fields are valid header values. Tokens of external issuers can contain any
+// character. net/http's transport refuses an invalid value, but the client in package http1 would silently change it.
+func principalIsHeaderSafe(principal contract.Principal) bool {
 	return httpguts.ValidHeaderFieldValue(principal.Subject) && httpguts.ValidHeaderFieldValue(principal.Key) &&
 		!slices.ContainsFunc(principal.Roles, isInvalidHeaderValue) && !slices.ContainsFunc(principal.Scopes, isInvalidHeaderValue)
 }

@@ -31,7 +31,7 @@ type grpcForwarder struct {
 	authorizer   *authorizer
 	rewriter     *rewriter
 	errors       *failureReporter
-	unaryMethods unaryMethods
+	unaryMethods unaryMethodSet
 }
 
 // serve forwards a call that has passed authentication and the rate limits. It applies the client's deadline and the concurrency
@@ -41,7 +41,7 @@ func (g *grpcForwarder) serve(w http.ResponseWriter, r *http.Request, principal 
 	ctx, cancel := context.WithCancelCause(context.WithValue(r.Context(), requestStateKey{}, &c.state))
 	defer cancel(nil)
 	if given := r.Header[grpcTimeoutHeader]; given != nil {
-		timeout, ok := parseTimeout(given[0])
+		timeout, ok := parseGRPCTimeout(given[0])
 		if !ok {
 			web.WriteProblem(w, r, status.New(status.Malformed, "", "grpc-timeout must be up to 8 digits and one of the units H, M, S, m, u, n, not %.32q", given[0]))
 			return
@@ -59,11 +59,11 @@ func (g *grpcForwarder) serve(w http.ResponseWriter, r *http.Request, principal 
 	c.ctx, c.body = ctx, newReplayBody(r.Body)
 	defer c.body.close(w)
 	c.watcher.start(r.Context(), c.body, g.route.Timeout, cancel, done)
-	defer c.watcher.end()
+	defer c.watcher.close()
 	if !c.unary {
 		c.watcher.releaseSlot(0)
 	}
-	defer g.authorizer.reauthorize(r, c.watcher.stop)()
+	defer g.authorizer.reauthorize(r, c.watcher.cancelAtMessageBoundary)()
 	c.upstream = upstreamRequest{service: g.service, repeatable: isRepeatable(g.route, r), clientCtx: r.Context(), grpcCall: c}
 	c.state = requestState{principal: principal, requestID: w.Header().Get(web.RequestIDHeader), upstream: &c.upstream}
 	g.service.budget.Earn()
@@ -73,22 +73,22 @@ func (g *grpcForwarder) serve(w http.ResponseWriter, r *http.Request, principal 
 // maxUnaryMethods limits how many methods a route remembers as unary.
 const maxUnaryMethods = 1024
 
-// unaryMethods remembers which gRPC methods of a route are unary, meaning that their last successful call had one message in each
+// unaryMethodSet remembers which gRPC methods of a route are unary, meaning that their last successful call had one message in each
 // direction. A request does not show this, so it has to be learned. Only unary calls count toward the concurrency limit, because a few
 // dozen idle streams would exhaust it.
-type unaryMethods struct {
+type unaryMethodSet struct {
 	mu    sync.RWMutex
 	paths map[string]struct{}
 }
 
-func (u *unaryMethods) has(path string) bool {
+func (u *unaryMethodSet) has(path string) bool {
 	u.mu.RLock()
 	defer u.mu.RUnlock()
 	_, ok := u.paths[path]
 	return ok
 }
 
-func (u *unaryMethods) set(path string, unary bool) {
+func (u *unaryMethodSet) set(path string, unary bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	switch {
@@ -106,7 +106,7 @@ type grpcCall struct {
 	forwarder *grpcForwarder
 	state     requestState
 	upstream  upstreamRequest
-	watcher   callWatcher
+	watcher   grpcCallWatcher
 	ctx       context.Context
 	// deadline comes from the client's grpc-timeout. It is zero if the client set none.
 	deadline time.Time
@@ -143,7 +143,7 @@ func (c *grpcCall) forward(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	c.watcher.releaseSlot(c.statusForLimiter(web.SetGRPCStatus(w, uint32(code)), nil))
-	requests, _ := c.body.state()
+	requests, _ := c.body.progress()
 	if unary := requests == 1 && c.watcher.responseCount() == 1; code == codes.OK && unary != c.unary {
 		c.forwarder.unaryMethods.set(r.URL.Path, unary)
 	}
@@ -158,22 +158,22 @@ const maxGRPCRefusals = 3
 func (c *grpcCall) send(out *http.Request) (resp *http.Response, sent bool, err error) {
 	out = out.WithContext(httptrace.WithClientTrace(c.ctx, &httptrace.ClientTrace{WroteHeaders: func() { c.headersSent.Store(true) }}))
 	target := c.upstream.target
-	slow := time.AfterFunc(balance.HangThreshold, func() { c.upstream.service.checkFrozen(target) })
+	slow := time.AfterFunc(balance.HangThreshold, func() { c.upstream.service.checkUnresponsive(target) })
 	defer func() {
 		if slow.Stop() && err != nil && c.ctx.Err() != nil {
-			c.upstream.service.checkFrozen(target)
+			c.upstream.service.checkUnresponsive(target)
 		}
 	}()
 	for range maxGRPCRefusals {
-		if out.Body = c.body.newAttempt(); out.Body == nil {
+		if out.Body = c.body.readerFromStart(); out.Body == nil {
 			break
 		}
-		conn, err := c.upstream.service.keepAlive.pool.http2.reserve(c.ctx, out.URL)
+		conn, err := c.upstream.service.keepAlive.pool.http2.reserveStream(c.ctx, out.URL)
 		if err != nil {
 			return nil, false, err
 		}
 		if !c.deadline.IsZero() {
-			out.Header[grpcTimeoutHeader] = []string{formatTimeout(time.Until(c.deadline))}
+			out.Header[grpcTimeoutHeader] = []string{formatGRPCTimeout(time.Until(c.deadline))}
 		}
 		c.headersSent.Store(false)
 		resp, err = conn.RoundTrip(out)
@@ -181,7 +181,7 @@ func (c *grpcCall) send(out *http.Request) (resp *http.Response, sent bool, err 
 			c.upstream.repeatable = false
 			return nil, true, unsendable
 		}
-		if err == nil || c.ctx.Err() != nil || c.headersSent.Load() && !isUnprocessed(err) {
+		if err == nil || c.ctx.Err() != nil || c.headersSent.Load() && !provesCallNotProcessed(err) {
 			c.upstream.repeatable = c.upstream.repeatable && !c.body.isConsumed()
 			return resp, true, err
 		}
@@ -217,14 +217,14 @@ func (c *grpcCall) handleResponse(attempt balance.Attempt, resp *http.Response) 
 	if code, _ := parseGRPCStatus(resp.Header); code == codes.Unavailable || isServerFailure(resp.StatusCode) {
 		_ = resp.Body.Close() // the headers hold the result, and closing stops the transport from reading more of the request
 		resp.Body = http.NoBody
-		if !c.body.isConsumed() && c.upstream.takeRetry(c.ctx) {
+		if !c.body.isConsumed() && c.upstream.consumeRetryBudget(c.ctx) {
 			attempt.Done(balance.Failed)
 			return true
 		}
 	}
 	c.attempt = attempt
 	attempt.MarkResponding()
-	c.body.commit()
+	c.body.disableReplay()
 	c.watcher.setAttempt(attempt)
 	return false
 }
@@ -289,7 +289,7 @@ func (c *grpcCall) copyMessages(w http.ResponseWriter, body io.Reader) error {
 			return &clientError{err}
 		}
 		read, err := body.Read(*buffer)
-		n, stopped := c.watcher.forwardable((*buffer)[:read])
+		n, stopped := c.watcher.forwardableBytes((*buffer)[:read])
 		if _, err := w.Write((*buffer)[:n]); err != nil {
 			return &clientError{err}
 		}
@@ -322,7 +322,7 @@ const minBlamedWait = 100 * time.Millisecond
 func (c *grpcCall) outcome(code codes.Code, err error) balance.Outcome {
 	gatewayErr, isGatewayErr := errors.AsType[*gatewayError](err)
 	switch {
-	case err != nil && c.ctx.Err() == nil && isUnreached(err):
+	case err != nil && c.ctx.Err() == nil && provesRequestNotDelivered(err):
 		return balance.Unreached
 	case err == nil && code == codes.DeadlineExceeded && !c.deadline.IsZero(), (err != nil || code == codes.Canceled) && c.deadlineExpired():
 		switch waited := c.watcher.firstResponseWait(c.deadline); {
@@ -334,9 +334,9 @@ func (c *grpcCall) outcome(code codes.Code, err error) balance.Outcome {
 		return balance.Unknown
 	case isGatewayErr && !isServerFailure(gatewayErr.httpStatus):
 		return balance.Unknown
-	case hasType[*clientError](err), err != nil && c.ctx.Err() != nil, err == nil && code == codes.Canceled, resetCode(err) == http2.ErrCodeCancel, errors.Is(err, errRefusedNoReplay):
+	case wrapsErrorType[*clientError](err), err != nil && c.ctx.Err() != nil, err == nil && code == codes.Canceled, http2ResetCode(err) == http2.ErrCodeCancel, errors.Is(err, errRefusedNoReplay):
 		return balance.Unknown
-	case isGatewayErr, resetCode(err) != http2.ErrCodeNo:
+	case isGatewayErr, http2ResetCode(err) != http2.ErrCodeNo:
 		return balance.Failed
 	case err != nil:
 		return balance.Broken
@@ -358,8 +358,8 @@ func (c *grpcCall) statusForLimiter(httpStatus int, err error) int {
 	return httpStatus
 }
 
-// resetCode returns the code with which an HTTP/2 stream was reset, or NO_ERROR if err is no reset.
-func resetCode(err error) http2.ErrCode {
+// http2ResetCode returns the code with which an HTTP/2 stream was reset, or NO_ERROR if err is no reset.
+func http2ResetCode(err error) http2.ErrCode {
 	if err == nil { // avoids allocating reset
 		return http2.ErrCodeNo
 	}
@@ -382,8 +382,8 @@ func (c *grpcCall) writeError(w http.ResponseWriter, r *http.Request, err error)
 	gatewayErr, isGatewayErr := errors.AsType[*gatewayError](err)
 	noInstance, isNoInstance := errors.AsType[*noInstanceError](err)
 	switch {
-	case accessRevoked(c.ctx) != nil:
-		return problem(accessRevoked(c.ctx))
+	case accessRevokedCause(c.ctx) != nil:
+		return problem(accessRevokedCause(c.ctx))
 	case errors.Is(context.Cause(c.ctx), errGatewayStopping):
 		return refusal(http.StatusServiceUnavailable, "stopping", "the gateway is stopping: make the call again")
 	case isGatewayErr:
@@ -392,14 +392,14 @@ func (c *grpcCall) writeError(w http.ResponseWriter, r *http.Request, err error)
 		return problem(c.forwarder.errors.unavailableError(noInstance.lastErr))
 	case c.deadlineExpired():
 		return refusal(http.StatusGatewayTimeout, "deadline_exceeded", "service "+name+" did not finish within the deadline of the call (grpc-timeout): the call may have taken effect")
-	case hasType[*clientError](err), c.ctx.Err() != nil:
+	case wrapsErrorType[*clientError](err), c.ctx.Err() != nil:
 		return problem(status.New(status.Canceled, "", "the client went away"))
 	case errors.Is(err, errRefusedNoReplay):
 		return problem(status.New(status.Unavailable, "service_unavailable", "service %s is not available: %v", name, err))
 	case strings.Contains(err.Error(), "header list larger"):
 		return refusal(http.StatusInternalServerError, "bad_gateway", "service "+name+" "+c.forwarder.errors.describeBadResponse(err))
 	}
-	switch code := resetCode(err); code {
+	switch code := http2ResetCode(err); code {
 	case http2.ErrCodeNo:
 		c.forwarder.errors.log.DebugContext(c.ctx, "upstream failed", "route", name, "err", err)
 		return refusal(http.StatusBadGateway, "bad_gateway", "the connection to service "+name+" broke during the call: the call may have taken effect")

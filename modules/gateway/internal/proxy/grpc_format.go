@@ -26,8 +26,8 @@ const (
 	maxTimeoutValue  = 99_999_999
 )
 
-// parseTimeout reads a grpc-timeout, such as 100m.
-func parseTimeout(text string) (time.Duration, bool) {
+// parseGRPCTimeout reads a grpc-timeout, such as 100m.
+func parseGRPCTimeout(text string) (time.Duration, bool) {
 	digits := len(text) - 1
 	if digits < 1 || digits > maxTimeoutDigits {
 		return 0, false
@@ -40,14 +40,14 @@ func parseTimeout(text string) (time.Duration, bool) {
 	return min(time.Duration(n), math.MaxInt64/timeoutUnits[unit]) * timeoutUnits[unit], true
 }
 
-// formatTimeout formats d as a grpc-timeout value, rounding down.
-func formatTimeout(d time.Duration) string {
-	d = max(d, time.Nanosecond)
+// formatGRPCTimeout formats d as a grpc-timeout value, rounding down.
+func formatGRPCTimeout(timeout time.Duration) string {
+	timeout = max(timeout, time.Nanosecond)
 	unit := 0
-	for d/timeoutUnits[unit] > maxTimeoutValue {
+	for timeout/timeoutUnits[unit] > maxTimeoutValue {
 		unit++
 	}
-	return strconv.FormatInt(int64(d/timeoutUnits[unit]), 10) + timeoutLetters[unit:unit+1]
+	return strconv.FormatInt(int64(timeout/timeoutUnits[unit]), 10) + timeoutLetters[unit:unit+1]
 }
 
 // parseGRPCStatus returns the grpc-status in headers or trailers. Like gRPC clients, it treats an invalid value as Unknown.
@@ -77,10 +77,10 @@ type messageCounter struct {
 // atBoundary reports whether the bytes so far end between two messages.
 func (m *messageCounter) atBoundary() bool { return m.prefixRead == 0 }
 
-// advance consumes the next bytes of the body and returns how many it consumed. If finish is true, it stops at the end of the current
-// message.
-func (m *messageCounter) advance(p []byte, finish bool) (n int) {
-	for n < len(p) && (!finish || !m.atBoundary()) {
+// consumeBytes consumes the next bytes of the body and returns how many it consumed. If finish is true, it stops at the end of the
+// current message.
+func (m *messageCounter) consumeBytes(p []byte, stopAtBoundary bool) (n int) {
+	for n < len(p) && (!stopAtBoundary || !m.atBoundary()) {
 		if m.prefixRead < len(m.prefix) {
 			copied := copy(m.prefix[m.prefixRead:], p[n:])
 			n += copied

@@ -11,18 +11,18 @@ import (
 func FuzzGRPCTimeout(f *testing.F) {
 	for text, want := range map[string]time.Duration{"1n": 1, "20u": 20_000, "00000100m": 100 * time.Millisecond, "2S": 2 * time.Second, "3M": 3 * time.Minute,
 		"99999999H": 2562047 * time.Hour, "": 0, "S": 0, "-1S": 0, "+1S": 0, "1s": 0, "1.5S": 0, "123456789n": 0} {
-		got, ok := parseTimeout(text)
+		got, ok := parseGRPCTimeout(text)
 		require.Equal(f, want, got, text)
 		require.Equal(f, want > 0, ok, text)
 		f.Add(text, int64(want/3))
 	}
 	f.Fuzz(func(t *testing.T, text string, spent int64) {
-		given, ok := parseTimeout(text)
+		given, ok := parseGRPCTimeout(text)
 		if !ok || spent < 0 {
 			return
 		}
 		left := max(given-time.Duration(spent), 1)
-		passed, ok := parseTimeout(formatTimeout(left))
+		passed, ok := parseGRPCTimeout(formatGRPCTimeout(left))
 		require.True(t, ok)
 		require.True(t, passed <= left && left-passed <= left/100_000, "%s became %s", left, passed)
 	})
@@ -40,9 +40,9 @@ func FuzzMessageCounter(f *testing.F) {
 		var m messageCounter
 		for len(body) > 0 {
 			piece := body[:min(len(body), int(size)+1)]
-			n := m.advance(piece, true)
+			n := m.consumeBytes(piece, true)
 			require.True(t, n == len(piece) || m.atBoundary())
-			body = body[n+m.advance(piece[n:], false):]
+			body = body[n+m.consumeBytes(piece[n:], false):]
 		}
 		require.Equal(t, want, m.complete)
 		require.Equal(t, len(rest) == 0, m.atBoundary())

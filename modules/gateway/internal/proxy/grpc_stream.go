@@ -11,14 +11,14 @@ import (
 	"holon/transport/web"
 )
 
-// reviewInterval is how often a running gRPC call is checked, to see whether it is a stream or must end for a shutdown. Most calls end
-// before the first check.
-const reviewInterval = time.Second
+// callCheckInterval is how often a running gRPC call is checked, to see whether it is a stream or must end for a shutdown. Most calls
+// end before the first check.
+const callCheckInterval = time.Second
 
-// callWatcher supervises a gRPC call, which may be a stream that lasts for days. Once a call turns out to be long, it no longer counts
-// toward the concurrency limit. If the call has to stop, the watcher ends it between two messages. After a partial message, clients
-// would report an internal error in place of the real status.
-type callWatcher struct {
+// grpcCallWatcher supervises a gRPC call, which may be a stream that lasts for days. Once a call turns out to be long, it no longer
+// counts toward the concurrency limit. If the call has to stop, the watcher ends it between two messages. After a partial message,
+// clients would report an internal error in place of the real status.
+type grpcCallWatcher struct {
 	clientCtx context.Context
 	body      *replayBody
 	// timeout is the route's timeout.
@@ -44,16 +44,16 @@ type callWatcher struct {
 	stopCause error
 }
 
-func (w *callWatcher) start(client context.Context, body *replayBody, timeout time.Duration, cancel context.CancelCauseFunc, done func(int)) {
+func (w *grpcCallWatcher) start(client context.Context, body *replayBody, timeout time.Duration, cancel context.CancelCauseFunc, releaseSlot func(int)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.clientCtx, w.body, w.timeout, w.cancel, w.release = client, body, timeout, cancel, done
-	w.timer = time.AfterFunc(reviewInterval, w.review)
+	w.clientCtx, w.body, w.timeout, w.cancel, w.release = client, body, timeout, cancel, releaseSlot
+	w.timer = time.AfterFunc(callCheckInterval, w.checkLongRunningCall)
 }
 
-// review runs periodically during a long gRPC call. If the call is a stream, review stops counting it toward the concurrency limit,
-// and marks its instance healthy. It also ends the call if the gateway is shutting down.
-func (w *callWatcher) review() {
+// checkLongRunningCall runs periodically during a long gRPC call. If the call is a stream, the watcher stops counting it toward the
+// concurrency limit, and marks its instance healthy. It also ends the call if the gateway is shutting down.
+func (w *grpcCallWatcher) checkLongRunningCall() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.ended {
@@ -70,9 +70,9 @@ func (w *callWatcher) review() {
 			w.drainStarted = time.Now()
 		})
 	}
-	_, ended := w.body.state()
+	_, ended := w.body.progress()
 	streams := ended.IsZero() || w.responses.complete > 0
-	if streams || time.Since(ended) > w.timeout+reviewInterval {
+	if streams || time.Since(ended) > w.timeout+callCheckInterval {
 		w.releaseSlotLocked(0)
 	}
 	if w.wasStream && streams && w.attempt.Entry != nil {
@@ -82,24 +82,25 @@ func (w *callWatcher) review() {
 	// On shutdown, streams end at once, but a unary call gets the route's timeout to finish. A unary call looks like a stream just
 	// before its trailers, so only a call that looked like a stream twice in a row counts as a stream.
 	if !w.drainStarted.IsZero() && (w.wasStream && streams || time.Since(w.drainStarted) >= w.timeout) {
-		w.stopLocked(errGatewayStopping)
+		w.cancelAtMessageBoundaryLocked(errGatewayStopping)
 	}
 	w.wasStream = streams
-	w.timer.Reset(reviewInterval)
+	w.timer.Reset(callCheckInterval)
 }
 
 // setAttempt records which instance has begun to respond to the call.
-func (w *callWatcher) setAttempt(e balance.Attempt) {
+func (w *grpcCallWatcher) setAttempt(attempt balance.Attempt) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.attempt = e
+	w.attempt = attempt
 }
 
-// forwardable returns how many bytes of p may go to the client. If the call has to stop after these bytes, it also returns the cause.
-func (w *callWatcher) forwardable(p []byte) (n int, stopped error) {
+// forwardableBytes returns how many bytes of p may go to the client. If the call has to stop after these bytes, it also returns the
+// cause.
+func (w *grpcCallWatcher) forwardableBytes(p []byte) (n int, stopped error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	n = w.responses.advance(p, w.stopCause != nil)
+	n = w.responses.consumeBytes(p, w.stopCause != nil)
 	if w.stopCause != nil && w.responses.atBoundary() {
 		w.cancel(w.stopCause)
 		return n, w.stopCause
@@ -108,7 +109,7 @@ func (w *callWatcher) forwardable(p []byte) (n int, stopped error) {
 }
 
 // responseCount returns the number of complete messages that the upstream has sent.
-func (w *callWatcher) responseCount() int {
+func (w *grpcCallWatcher) responseCount() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.responses.complete
@@ -116,46 +117,46 @@ func (w *callWatcher) responseCount() int {
 
 // firstResponseWait returns how long the upstream has kept the client waiting for its first message. The time counts from the end of
 // the client's request, up to deadline at most. It is 0 if the client is still sending, or if a message has arrived.
-func (w *callWatcher) firstResponseWait(deadline time.Time) time.Duration {
+func (w *grpcCallWatcher) firstResponseWait(deadline time.Time) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	_, ended := w.body.state()
+	_, ended := w.body.progress()
 	if ended.IsZero() || w.responses.complete > 0 {
 		return 0
 	}
 	return min(time.Since(ended), deadline.Sub(ended))
 }
 
-// stop ends the call after the message that is being forwarded. If that message does not complete, the next periodic check ends the
-// call anyway.
-func (w *callWatcher) stop(cause error) {
+// cancelAtMessageBoundary ends the call after the message that is being forwarded. If that message does not complete, the next
+// periodic check ends the call anyway.
+func (w *grpcCallWatcher) cancelAtMessageBoundary(cause error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.stopLocked(cause)
+	w.cancelAtMessageBoundaryLocked(cause)
 }
 
-func (w *callWatcher) stopLocked(cause error) {
+func (w *grpcCallWatcher) cancelAtMessageBoundaryLocked(cause error) {
 	if w.stopCause = cause; w.responses.atBoundary() {
 		w.cancel(cause)
 	}
 }
 
 // releaseSlot frees the call's slot in the concurrency limit. Status 0 leaves the limit unchanged.
-func (w *callWatcher) releaseSlot(httpStatus int) {
+func (w *grpcCallWatcher) releaseSlot(httpStatus int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.releaseSlotLocked(httpStatus)
 }
 
-func (w *callWatcher) releaseSlotLocked(httpStatus int) {
+func (w *grpcCallWatcher) releaseSlotLocked(httpStatus int) {
 	if w.release != nil {
 		w.release(httpStatus)
 		w.release = nil
 	}
 }
 
-// end stops the watcher when the call is over.
-func (w *callWatcher) end() {
+// close stops the watcher when the call is over.
+func (w *grpcCallWatcher) close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.ended = true
@@ -180,7 +181,7 @@ type replayBody struct {
 
 	mu      sync.Mutex
 	changed sync.Cond
-	// buffer[sent:] holds the bytes that the current attempt has not read yet. Only fill moves or overwrites bytes.
+	// buffer[sent:] holds the bytes that the current attempt has not read yet. Only readFromClient moves or overwrites bytes.
 	buffer []byte
 	sent   int
 	// replayable is true while the body can be sent again: the buffer still has the first byte, and no response has been accepted.
@@ -195,12 +196,12 @@ type replayBody struct {
 func newReplayBody(from io.ReadCloser) *replayBody {
 	b := &replayBody{source: from, replayable: true}
 	b.changed.L = &b.mu
-	b.filling.Go(b.fill)
+	b.filling.Go(b.readFromClient)
 	return b
 }
 
-// fill reads the client's body into the buffer until the body ends or is closed.
-func (b *replayBody) fill() {
+// readFromClient reads the client's body into the buffer until the body ends or is closed.
+func (b *replayBody) readFromClient() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for b.err == nil {
@@ -213,7 +214,7 @@ func (b *replayBody) fill() {
 		n, err := b.source.Read(free)
 		b.mu.Lock()
 		b.buffer = b.buffer[:len(b.buffer)+n]
-		b.messages.advance(free[:n], false)
+		b.messages.consumeBytes(free[:n], false)
 		if err == io.EOF {
 			b.endedAt = time.Now()
 		} else if err != nil {
@@ -244,9 +245,9 @@ func (b *replayBody) ensureSpace() bool {
 	return true
 }
 
-// newAttempt returns a reader that starts again at the body's first byte, and closes the previous reader. It returns nil if the body
-// can no longer be sent again.
-func (b *replayBody) newAttempt() io.ReadCloser {
+// readerFromStart returns a reader that starts again at the body's first byte, and closes the previous reader. It returns nil if the
+// body can no longer be sent again.
+func (b *replayBody) readerFromStart() io.ReadCloser {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.replayable {
@@ -257,8 +258,8 @@ func (b *replayBody) newAttempt() io.ReadCloser {
 	return b.current
 }
 
-// commit declares that the call will not be retried, so that bytes which have been sent can be overwritten in the buffer.
-func (b *replayBody) commit() {
+// disableReplay declares that the call will not be retried, so that bytes which have been sent can be overwritten in the buffer.
+func (b *replayBody) disableReplay() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.replayable = false
@@ -271,8 +272,8 @@ func (b *replayBody) isConsumed() bool {
 	return !b.replayable
 }
 
-// state returns the number of messages that the client has sent, and the time when it ended its request, or zero.
-func (b *replayBody) state() (messages int, ended time.Time) {
+// progress returns the number of messages that the client has sent, and the time when it ended its request, or zero.
+func (b *replayBody) progress() (messages int, endedAt time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.messages.complete, b.endedAt

@@ -104,7 +104,7 @@ func (h *handler) receiveAndForward(w http.ResponseWriter, r *http.Request, prin
 		h.errors.write(w, r, err)
 		return
 	}
-	defer body.release()
+	defer body.releaseBufferQuota()
 	done, err := h.admission.EnterProxied(r.Context(), r, c, principal)
 	if err != nil {
 		web.WriteProblem(w, r, err)
@@ -149,7 +149,7 @@ func (a *authorizer) authorize(ctx context.Context, authorization []string) (con
 func checkPermissions(c *routes.Compiled, principal contract.Principal) error {
 	if !principal.Covers("service", c.Name) && (!c.ToHandler || !principal.Covers("module", c.Service)) {
 		return status.New(status.PermissionDenied, "out_of_scope", "the API key is not for service %s", c.Name).
-			With(status.DetailHint, "it lacks the scope "+c.Scope()).With(status.DetailTokenFault, web.FaultScope)
+			With(status.DetailHint, "it lacks the scope "+c.APIKeyScope()).With(status.DetailTokenFault, web.FaultScope)
 	}
 	if err := web.CheckRoles(principal, c.Roles); err != nil {
 		return err
@@ -199,19 +199,19 @@ func (w preflightWriter) Write(p []byte) (int, error) { return len(p), nil }
 // Unwrap lets http.ResponseController find the connection.
 func (w preflightWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// moduleHandler serves a route that exposes a module's public routes under another path. Those routes do their own authentication.
-type moduleHandler struct {
+// moduleAliasHandler serves a route that exposes a module's public routes under another path. Those routes do their own authentication.
+type moduleAliasHandler struct {
 	route     *routes.Compiled
 	sanitizer *sanitizer
 	serve     func(w http.ResponseWriter, r *http.Request, module string)
 }
 
-func (h *moduleHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (h *moduleAliasHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err := h.sanitizer.sanitize(r); err != nil {
 		web.WriteProblem(w, r, err)
 		return
 	}
-	out := r.Clone(routes.WithVia(r.Context(), h.route.Name))
+	out := r.Clone(routes.WithForwardingRoute(r.Context(), h.route.Name))
 	routes.SetPath(out.URL, h.route.UpstreamPath(r.URL))
 	out.URL.Opaque = "" // Opaque matters only for a request that is sent over the network
 	h.serve(w, out, h.route.Service)

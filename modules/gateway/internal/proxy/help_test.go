@@ -168,7 +168,7 @@ func (f *front) load(all ...routes.Route) routes.Diff {
 
 func (f *front) follow(changes ...registry.Change) {
 	f.t.Helper()
-	f.router.ApplyLeaseChanges(changes)
+	f.router.ApplyRegistryChanges(changes)
 	f.awaitProbes()
 }
 

@@ -63,7 +63,7 @@ func newHTTP2Pool(dial dialFunc, roots *x509.CertPool) *http2Pool {
 	plain := func(ctx context.Context, network, address string) (net.Conn, error) {
 		c, err := dial(ctx, network, address)
 		if err == nil {
-			limitUnacknowledged(c, tcpUserTimeout)
+			setTCPUserTimeout(c, tcpUserTimeout)
 		}
 		return c, err
 	}
@@ -72,8 +72,8 @@ func newHTTP2Pool(dial dialFunc, roots *x509.CertPool) *http2Pool {
 	return p
 }
 
-// reserve returns a connection on which one stream is reserved for the caller's RoundTrip.
-func (p *http2Pool) reserve(ctx context.Context, target *url.URL) (*http.ClientConn, error) {
+// reserveStream returns a connection on which one stream is reserved for the caller's RoundTrip.
+func (p *http2Pool) reserveStream(ctx context.Context, target *url.URL) (*http.ClientConn, error) {
 	key := origin{target.Scheme, target.Host}
 	for waited := 0; ; waited++ {
 		p.mu.Lock()
@@ -109,10 +109,10 @@ const maxDialsPerCall = 64
 // dial starts to open a connection in the background, or returns the dial that is in progress. full lists the connections on which the
 // caller found no free stream. If the pool's connections have changed since, dial returns nil, and the caller should look again.
 // Canceling ctx does not stop the dial, because other calls wait for it too.
-func (p *http2Pool) dial(ctx context.Context, key origin, address string, full []*http.ClientConn) *pendingDial {
+func (p *http2Pool) dial(ctx context.Context, key origin, address string, fullConns []*http.ClientConn) *pendingDial {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !slices.Equal(p.conns[key], full) {
+	if !slices.Equal(p.conns[key], fullConns) {
 		return nil
 	}
 	if d := p.dials[key]; d != nil {
@@ -134,7 +134,7 @@ func (p *http2Pool) dial(ctx context.Context, key origin, address string, full [
 		}
 		p.mu.Unlock()
 		if err == nil {
-			c.SetStateHook(func(c *http.ClientConn) { p.forgetClosed(key, c) })
+			c.SetStateHook(func(c *http.ClientConn) { p.removeIfClosed(key, c) })
 		}
 	})
 	return d
@@ -151,7 +151,7 @@ func (p *http2Pool) open(ctx context.Context, scheme, address string) (*http.Cli
 	if err != nil {
 		return nil, err
 	}
-	conn := &settingsConn{Conn: newBatchedConn(raw), result: make(chan error, 1)}
+	conn := &http2HandshakeConn{Conn: newWriteBatchingConn(raw), result: make(chan error, 1)}
 	t := &http.Transport{
 		DialContext: func(context.Context, string, string) (net.Conn, error) { return conn, nil },
 		Protocols:   new(http.Protocols), IdleConnTimeout: http2IdleTimeout, DisableCompression: true, MaxResponseHeaderBytes: maxResponseHeaderBytes,
@@ -185,8 +185,8 @@ func (p *http2Pool) checkHandshake(ctx context.Context, target *url.URL) error {
 	return err
 }
 
-// forgetClosed removes c from the pool if it is closed. net/http calls it at each change of the connection's state.
-func (p *http2Pool) forgetClosed(key origin, c *http.ClientConn) {
+// removeIfClosed removes c from the pool if it is closed. net/http calls it at each change of the connection's state.
+func (p *http2Pool) removeIfClosed(key origin, c *http.ClientConn) {
 	if c.Err() == nil {
 		return
 	}
@@ -215,9 +215,9 @@ func (p *http2Pool) close() {
 	}
 }
 
-// settingsConn watches for the SETTINGS frame with which every HTTP/2 server begins. It sends nil on result once net/http has applied
-// the frame, or an error if the frame does not come.
-type settingsConn struct {
+// http2HandshakeConn watches for the SETTINGS frame with which every HTTP/2 server begins. It sends nil on result once net/http has
+// applied the frame, or an error if the frame does not come.
+type http2HandshakeConn struct {
 	net.Conn
 	result   chan error
 	reported bool
@@ -229,9 +229,9 @@ type settingsConn struct {
 // frameHeaderSize is the size, in bytes, of an HTTP/2 frame without its payload.
 const frameHeaderSize = 9
 
-func (c *settingsConn) Read(p []byte) (int, error) {
+func (c *http2HandshakeConn) Read(p []byte) (int, error) {
 	if !c.reported && c.bytesRead >= frameHeaderSize+int(binary.BigEndian.Uint32(c.head[:])>>8) {
-		c.report(nil) // net/http reads again only after it has processed the frame
+		c.reportHandshakeResult(nil) // net/http reads again only after it has processed the frame
 	}
 	n, err := c.Conn.Read(p)
 	if c.reported {
@@ -240,31 +240,31 @@ func (c *settingsConn) Read(p []byte) (int, error) {
 	copy(c.head[min(c.bytesRead, len(c.head)):], p[:n])
 	switch c.bytesRead += n; {
 	case err != nil && strings.Contains(err.Error(), "remote error: tls"):
-		c.report(refusedError{"it refuses the TLS connection, as services do that require a client certificate"})
+		c.reportHandshakeResult(refusedError{"it refuses the TLS connection, as services do that require a client certificate"})
 	case err != nil, c.bytesRead >= len(c.head) && http2.FrameType(c.head[3]) != http2.FrameSettings:
-		c.report(errNoHTTP2)
+		c.reportHandshakeResult(errNoHTTP2)
 	}
 	return n, err
 }
 
-func (c *settingsConn) report(err error) {
+func (c *http2HandshakeConn) reportHandshakeResult(err error) {
 	c.reported = true
 	c.result <- err
 }
 
-// isUnprocessed reports whether the upstream has guaranteed that it did not process a call, by REFUSED_STREAM or by a GOAWAY that
-// excludes the stream. net/http does not export the error for the second case.
-func isUnprocessed(err error) bool {
-	return resetCode(err) == http2.ErrCodeRefusedStream ||
+// provesCallNotProcessed reports whether the upstream has guaranteed that it did not process a call, by REFUSED_STREAM or by a GOAWAY
+// that excludes the stream. net/http does not export the error for the second case.
+func provesCallNotProcessed(err error) bool {
+	return http2ResetCode(err) == http2.ErrCodeRefusedStream ||
 		err.Error() == "http2: Transport received Server's graceful shutdown GOAWAY"
 }
 
-// maxBatchSize is how many bytes may be pending before batchedConn.Write blocks.
+// maxBatchSize is how many bytes may be pending before writeBatchingConn.Write blocks.
 const maxBatchSize = 64 << 10
 
-// batchedConn combines the writes of concurrent calls. Without it, net/http's HTTP/2 client makes one system call for each frame, and
-// so does the upstream that reads them.
-type batchedConn struct {
+// writeBatchingConn combines the writes of concurrent calls. Without it, net/http's HTTP/2 client makes one system call for each
+// frame, and so does the upstream that reads them.
+type writeBatchingConn struct {
 	net.Conn
 	writing sync.WaitGroup
 
@@ -274,15 +274,15 @@ type batchedConn struct {
 	err     error
 }
 
-func newBatchedConn(c net.Conn) *batchedConn {
-	b := &batchedConn{Conn: c}
+func newWriteBatchingConn(c net.Conn) *writeBatchingConn {
+	b := &writeBatchingConn{Conn: c}
 	b.changed.L = &b.mu
 	b.writing.Go(b.writeLoop)
 	return b
 }
 
 // Write queues p to be sent in the background. If it returns an error, an earlier write has failed or the connection is closed.
-func (b *batchedConn) Write(p []byte) (int, error) {
+func (b *writeBatchingConn) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for len(b.pending) >= maxBatchSize && b.err == nil {
@@ -296,7 +296,7 @@ func (b *batchedConn) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (b *batchedConn) writeLoop() {
+func (b *writeBatchingConn) writeLoop() {
 	var batch []byte
 	for b.waitForData() {
 		runtime.Gosched() // lets runnable calls add their frames to this batch
@@ -311,7 +311,7 @@ func (b *batchedConn) writeLoop() {
 }
 
 // waitForData blocks until bytes are pending. It returns false once the connection has failed or is closed.
-func (b *batchedConn) waitForData() bool {
+func (b *writeBatchingConn) waitForData() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for len(b.pending) == 0 && b.err == nil {
@@ -320,7 +320,7 @@ func (b *batchedConn) waitForData() bool {
 	return b.err == nil
 }
 
-func (b *batchedConn) fail(err error) {
+func (b *writeBatchingConn) fail(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.err = err
@@ -329,7 +329,7 @@ func (b *batchedConn) fail(err error) {
 
 // Close closes the connection and discards the bytes not yet sent. The gRPC calls that wrote them have ended already, or end with the
 // connection.
-func (b *batchedConn) Close() error {
+func (b *writeBatchingConn) Close() error {
 	b.fail(net.ErrClosed)
 	err := b.Conn.Close()
 	b.writing.Wait()

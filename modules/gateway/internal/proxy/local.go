@@ -27,22 +27,22 @@ func (f *forwarder) serveLocally(w *statusWriter, r *http.Request, st *requestSt
 		out.Header.Del("User-Agent")
 	}
 	writer := &localWriter{forwarder: f, request: st, client: w.ResponseWriter, header: make(http.Header)}
-	localBody := &localRequestBody{readErr: make(chan error, 1), detachWriter: func() { writer.detach() }}
+	localBody := &localRequestBody{readErr: make(chan error, 1), detachWriter: func() { writer.disconnectFromClient() }}
 	defer localBody.closed.Store(true)
 	if body := st.upstream.body; body != nil {
 		body.attachTo(out)
 		localBody.source = out.Body
 		out.Body = localBody
 	}
-	type result struct {
+	type handlerResult struct {
 		served   bool
 		panicked any
 		// late is not nil if the request's context ended before the handler returned. It holds the context's cause.
 		late error
 	}
-	ended := make(chan result, 1)
+	ended := make(chan handlerResult, 1)
 	go func() { // Adapter.Wait waits for the handler
-		var res result
+		var res handlerResult
 		defer func() {
 			res.panicked, res.late = recover(), context.Cause(r.Context())
 			ended <- res
@@ -69,10 +69,10 @@ func (f *forwarder) serveLocally(w *statusWriter, r *http.Request, st *requestSt
 	case <-r.Context().Done():
 		err = context.Cause(r.Context())
 	}
-	if accessRevoked(r.Context()) != nil {
+	if accessRevokedCause(r.Context()) != nil {
 		writer.closeHijacked()
 	}
-	if w.status = writer.detach(); w.status != 0 {
+	if w.status = writer.disconnectFromClient(); w.status != 0 {
 		panic(http.ErrAbortHandler) // a truncated response must not appear complete
 	}
 	f.errors.write(w, r, err)
@@ -103,7 +103,7 @@ type localWriter struct {
 const maxPendingBody = 2 << 10
 
 // isAbandoned reports whether the response is no longer wanted. It checks the context too, because a handler may see its context end
-// before serveLocally has called detach. The caller holds mu.
+// before serveLocally has called disconnectFromClient. The caller holds mu.
 func (w *localWriter) isAbandoned() bool { return w.detached || w.request.in.Context().Err() != nil }
 
 func (w *localWriter) Header() http.Header { return w.header }
@@ -166,8 +166,8 @@ func (w *localWriter) sendPending() {
 
 // canBuffer reports whether a write of the given size can be buffered instead of sent to the client. A write that net/http might
 // reject is never buffered, because the handler must receive that error.
-func (w *localWriter) canBuffer(more int) bool {
-	return w.pendingHeader != nil && len(w.pendingBody)+more <= maxPendingBody && w.pendingHeader["Content-Length"] == nil &&
+func (w *localWriter) canBuffer(size int) bool {
+	return w.pendingHeader != nil && len(w.pendingBody)+size <= maxPendingBody && w.pendingHeader["Content-Length"] == nil &&
 		w.status != http.StatusNoContent && w.status != http.StatusNotModified
 }
 
@@ -272,9 +272,9 @@ func (w *localWriter) closeHijacked() {
 	}
 }
 
-// detach keeps further output of the handler from reaching the client. It returns the status that the client has received, or 0 if
-// none was sent.
-func (w *localWriter) detach() (sent int) {
+// disconnectFromClient keeps further output of the handler from reaching the client. It returns the status that the client has
+// received, or 0 if none was sent.
+func (w *localWriter) disconnectFromClient() (sentStatus int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.detached = true

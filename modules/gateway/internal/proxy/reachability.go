@@ -82,13 +82,13 @@ func (m *addrMonitor) start() {
 	defer m.mu.Unlock()
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	for _, addr := range m.addrs {
-		m.probeNew(addr)
+		m.scheduleFirstProbe(addr)
 	}
 }
 
-// probeNew schedules the first probe of an address, and treats the address as unreachable until the probe succeeds. The caller holds
-// mu.
-func (m *addrMonitor) probeNew(addr *upstreamAddr) {
+// scheduleFirstProbe schedules the first probe of an address, and treats the address as unreachable until the probe succeeds. The
+// caller holds mu.
+func (m *addrMonitor) scheduleFirstProbe(addr *upstreamAddr) {
 	if m.isRunning() {
 		addr.unreachable.Store(true)
 		m.startProbeTimer(addr, 0)
@@ -112,7 +112,7 @@ func (m *addrMonitor) acquire(address string) *upstreamAddr {
 			},
 		}
 		m.addrs[address] = addr
-		m.probeNew(addr)
+		m.scheduleFirstProbe(addr)
 	}
 	addr.refs++
 	return addr
@@ -181,10 +181,10 @@ func (m *addrMonitor) probe(addr *upstreamAddr) {
 	}
 }
 
-// checkFrozen checks in the background whether the process of a slow upstream hangs. A dial cannot show that, because the kernel still
-// accepts connections for it. The handshake function therefore waits for the upstream to send something on a new connection. As long
-// as that times out, the check is repeated and the load balancer picks the address last.
-func (m *addrMonitor) checkFrozen(addr *upstreamAddr, handshake func(context.Context) error) {
+// checkUnresponsive checks in the background whether the process of a slow upstream hangs. A dial cannot show that, because the kernel
+// still accepts connections for it. The handshake function therefore waits for the upstream to send something on a new connection. As
+// long as that times out, the check is repeated and the load balancer picks the address last.
+func (m *addrMonitor) checkUnresponsive(addr *upstreamAddr, handshake func(context.Context) error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !m.isRunning() || addr.checkingFrozen || time.Since(addr.frozenCheckedAt) < minFreezeCheckInterval {

@@ -66,7 +66,7 @@ func TestSilentInstancesDelayNoRequest(t *testing.T) {
 	three, _ := silentUpstream(t)
 	good := newUpstream(t, echo)
 	f := newFront(t, toService("shop", "/shop", "shop"))
-	f.router.ApplyLeaseChanges([]registry.Change{leased("shop", "1", "1.0.0", one), leased("shop", "2", "1.0.0", two),
+	f.router.ApplyRegistryChanges([]registry.Change{leased("shop", "1", "1.0.0", one), leased("shop", "2", "1.0.0", two),
 		leased("shop", "3", "1.0.0", three), leased("shop", "4", "1.0.0", good)})
 	require.Eventually(t, func() bool { return !f.instanceAt(good).Away }, 10*time.Second, time.Millisecond)
 	began := time.Now()

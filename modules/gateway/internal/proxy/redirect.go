@@ -60,7 +60,7 @@ func (rr redirectRewriter) rewriteURL(address string) string {
 	} else if !strings.HasPrefix(path, "/") || rr.hasPublicPrefix(path) || rr.isGatewayPath(path) {
 		return address
 	}
-	outer, inner := rr.prefixes()
+	outer, inner := rr.pathPrefixes()
 	if !hasPathPrefix(path, inner) {
 		if !absolute {
 			return address
@@ -108,7 +108,7 @@ func (rr redirectRewriter) isUpstreamHost(scheme, host string) bool {
 // hasPublicPrefix reports whether the upstream has already put the route's public prefix before path. Upstreams do that if they honor
 // X-Forwarded-Prefix or are configured with their public URL.
 func (rr redirectRewriter) hasPublicPrefix(path string) bool {
-	outer, inner := rr.prefixes()
+	outer, inner := rr.pathPrefixes()
 	for _, prefix := range [...]string{outer, rr.forwardedPrefix} {
 		if prefix == "" || !hasPathPrefix(path, prefix) || hasPathPrefix(path, inner) && len(inner) >= len(prefix) {
 			continue
@@ -123,7 +123,7 @@ func (rr redirectRewriter) hasPublicPrefix(path string) bool {
 // may redirect the browser to a page of another route. The result is false if the path is below the requested path, or if the route
 // adds a prefix on the upstream's side.
 func (rr redirectRewriter) isGatewayPath(path string) bool {
-	if _, inner := rr.prefixes(); inner != "" || strings.HasPrefix(path, rr.upstreamPath()+"/") {
+	if _, inner := rr.pathPrefixes(); inner != "" || strings.HasPrefix(path, rr.upstreamPath()+"/") {
 		return false
 	}
 	table := rr.table()
@@ -135,9 +135,9 @@ func (rr redirectRewriter) upstreamPath() string {
 	return basePath(rr.upstream) + rr.route.UpstreamPath(rr.in.URL)
 }
 
-// prefixes returns the route's path prefix as the client sees it (outer) and as the upstream sees it (inner).
-func (rr redirectRewriter) prefixes() (outer, inner string) {
-	outer, inner = rr.route.Prefixes(rr.in.URL)
+// pathPrefixes returns the route's path prefix as the client sees it (outer) and as the upstream sees it (inner).
+func (rr redirectRewriter) pathPrefixes() (outer, inner string) {
+	outer, inner = rr.route.RewrittenPrefixes(rr.in.URL)
 	return outer, basePath(rr.upstream) + inner
 }
 

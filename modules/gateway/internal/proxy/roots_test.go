@@ -54,7 +54,7 @@ func TestSecureInstanceComesLate(t *testing.T) {
 	own.AddCert(secure.Certificate())
 	f := newFrontWith(t, func(p *proxy.Params) { p.Roots = own }, toService("shop", "/shop", "shop"))
 	open := newUpstream(t, func(w http.ResponseWriter, _ *http.Request) {
-		f.router.ApplyLeaseChanges([]registry.Change{leased("shop", "2", "1.0.0", &upstream{Server: secure}, func(i *registry.Instance) {
+		f.router.ApplyRegistryChanges([]registry.Change{leased("shop", "2", "1.0.0", &upstream{Server: secure}, func(i *registry.Instance) {
 			i.Address, i.Metadata = strings.TrimPrefix(secure.URL, "https://"), map[string]string{"scheme": "https"}
 		})})
 		w.WriteHeader(http.StatusServiceUnavailable)

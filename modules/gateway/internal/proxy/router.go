@@ -36,7 +36,7 @@ type Params struct {
 	// PeerAuth authenticates connections to other nodes. If it is nil, they are not authenticated.
 	PeerAuth *trust.PeerAuth
 	// Control refuses connections to this node's own ports. If it is nil, no port is refused.
-	Control Control
+	Control DialControl
 	// Roots are the certificate authorities that are trusted for upstreams. If it is nil, the system's are used.
 	Roots *x509.CertPool
 	// Guards holds this node's canary guards, which take traffic away from a version that fails clearly more often than another. If it
@@ -55,7 +55,7 @@ type Router struct {
 	// staticPool connects to the upstreams in the configuration. leasedPool connects to the instances in the service registry.
 	// Services register those addresses themselves, so leasedPool checks them more strictly.
 	staticPool, leasedPool *connPool
-	leases                 leasedTargets
+	leases                 registeredInstances
 	healthChecks           healthChecks
 	// For each module that is an http.Handler, moduleInstances lists the other nodes that run it, and nodePools holds the connections
 	// to those nodes.
@@ -88,8 +88,8 @@ func New(p Params) *Router {
 		p.Guards = balance.NewGuards(p.Log)
 	}
 	rt := &Router{
-		params: p, pseudonym: newPseudonym(), staticPool: newUpstreamPool(p.Control.checkStatic, p.Roots, p.Log), leasedPool: newUpstreamPool(p.Control.checkLeased, p.Roots, p.Log),
-		leases: make(leasedTargets), nodePools: make(map[string]*connPool), moduleInstances: make(map[string][]routes.Target),
+		params: p, pseudonym: newPseudonym(), staticPool: newUpstreamPool(p.Control.checkConfiguredAddress, p.Roots, p.Log), leasedPool: newUpstreamPool(p.Control.checkRegisteredAddress, p.Roots, p.Log),
+		leases: make(registeredInstances), nodePools: make(map[string]*connPool), moduleInstances: make(map[string][]routes.Target),
 	}
 	rt.healthChecks = newHealthChecks(p.Control, p.Roots, rt.onHealthChange)
 	rt.state.Store(&routerState{table: &routes.Table{}})
@@ -134,8 +134,8 @@ func (rt *Router) Load(table *routes.Table) routes.Diff {
 	defer rt.mu.Unlock()
 	before := rt.state.Load()
 	next := &routerState{table: table, indexByName: make(map[string]int)}
-	rt.healthChecks.watchTable(table)
-	guards := rt.params.Guards.Routes(table.GuardedRoutes())
+	rt.healthChecks.syncWithRoutes(table)
+	guards := rt.params.Guards.Routes(table.CanaryGuardedRouteNames())
 	for _, c := range table.Routes() {
 		oldIndex, known := before.indexByName[c.Name]
 		if known && reflect.DeepEqual(before.table.Routes()[oldIndex].Route, c.Route) {
@@ -156,8 +156,8 @@ func (rt *Router) Load(table *routes.Table) routes.Diff {
 				idle, guard = nodeIdleTimeout, rt.params.Guards.Module(c.Service)
 			}
 			service.keepAlive.setRouteTimeout(idle)
-			service.setGuard(guard)
-			service.update(c, rt.targets(c))
+			service.setCanaryGuard(guard)
+			service.updateInstances(c, rt.targets(c))
 		}
 		next.add(rt.newProxyRoute(c, service), service)
 	}
@@ -183,7 +183,7 @@ func sameUpstreams(a, b *routes.Compiled) bool {
 // configured, registered, or a module on other nodes. The caller holds mu.
 func (rt *Router) newService(c *routes.Compiled) *Service {
 	switch {
-	case c.Leased():
+	case c.UsesRegistry():
 		return newService(c.Name, rt.leasedPool, rt.params.Log)
 	case !c.ToHandler:
 		return newService(c.Name, rt.staticPool, rt.params.Log)
@@ -204,7 +204,7 @@ func (rt *Router) newProxyRoute(c *routes.Compiled, s *Service) *web.ProxyRoute 
 		Token: s == nil || c.Auth != routes.AuthNone || c.ForwardToken, Module: c.ToHandler, Owner: c.Service, GRPC: c.GRPC}
 	sanitize := &sanitizer{route: c, table: rt.Table, trusted: rt.params.TrustedProxies, log: rt.params.Log}
 	if s == nil {
-		p.Handler = &moduleHandler{route: c, sanitizer: sanitize, serve: rt.params.ServeModule}
+		p.Handler = &moduleAliasHandler{route: c, sanitizer: sanitize, serve: rt.params.ServeModule}
 		return p
 	}
 	auth := &authorizer{route: c, auth: rt.params.Auth}
@@ -229,7 +229,7 @@ func corsPolicy(c *routes.Compiled) *web.CORS {
 // targets returns the instances that may serve a route. The caller holds mu.
 func (rt *Router) targets(c *routes.Compiled) []routes.Target {
 	switch {
-	case c.Leased():
+	case c.UsesRegistry():
 		return rt.leases.targets(c.Service)
 	case c.ToHandler:
 		return rt.moduleInstances[c.Service]
@@ -237,27 +237,27 @@ func (rt *Router) targets(c *routes.Compiled) []routes.Target {
 	return rt.healthChecks.staticTargets(c)
 }
 
-// refresh updates the list of instances of each route for which affected returns true. The caller holds mu.
-func (rt *Router) refresh(affected func(*routes.Compiled) bool) {
+// refreshInstances updates the list of instances of each route for which affected returns true. The caller holds mu.
+func (rt *Router) refreshInstances(affected func(*routes.Compiled) bool) {
 	current := rt.state.Load()
 	for i, c := range current.table.Routes() {
 		if affected(c) {
-			current.services[i].update(c, rt.targets(c))
+			current.services[i].updateInstances(c, rt.targets(c))
 		}
 	}
 }
 
-// ApplyLeaseChanges updates the routes' instances after instances have joined, changed or left in the service registry.
-func (rt *Router) ApplyLeaseChanges(changes []registry.Change) {
+// ApplyRegistryChanges updates the routes' instances after instances have joined, changed or left in the service registry.
+func (rt *Router) ApplyRegistryChanges(changes []registry.Change) {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
 	services := rt.leases.apply(changes)
-	rt.refresh(func(c *routes.Compiled) bool { return c.Leased() && services[c.Service] })
+	rt.refreshInstances(func(c *routes.Compiled) bool { return c.UsesRegistry() && services[c.Service] })
 }
 
-// HasLeasedRoutes reports whether any route gets its instances from leases in the registry.
-func (rt *Router) HasLeasedRoutes() bool {
-	return slices.ContainsFunc(rt.Table().Routes(), (*routes.Compiled).Leased)
+// HasRegistryRoutes reports whether any route gets its instances from leases in the registry.
+func (rt *Router) HasRegistryRoutes() bool {
+	return slices.ContainsFunc(rt.Table().Routes(), (*routes.Compiled).UsesRegistry)
 }
 
 // SetModuleInstances sets the other nodes that can serve requests for a module that is an http.Handler.
@@ -266,13 +266,13 @@ func (rt *Router) SetModuleInstances(module string, targets []routes.Target) {
 	defer rt.mu.Unlock()
 	if !reflect.DeepEqual(rt.moduleInstances[module], targets) {
 		rt.moduleInstances[module] = targets
-		rt.refresh(func(c *routes.Compiled) bool { return c.ToHandler && c.Service == module })
+		rt.refreshInstances(func(c *routes.Compiled) bool { return c.ToHandler && c.Service == module })
 	}
 }
 
 // onHealthChange records the result of a health check. If an upstream starts or stops failing, it updates the routes that use the
 // upstream.
-func (rt *Router) onHealthChange(key checkKey, _ struct{}, h check.Health) {
+func (rt *Router) onHealthChange(key healthCheckKey, _ struct{}, h check.Health) {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
 	previous, watched := rt.healthChecks.health[key]
@@ -288,7 +288,7 @@ func (rt *Router) onHealthChange(key checkKey, _ struct{}, h check.Health) {
 	default:
 		rt.params.Log.Info("upstream passes its health check again", "addr", key.host)
 	}
-	rt.refresh(func(c *routes.Compiled) bool { return slices.Contains(rt.healthChecks.routes[key], c) })
+	rt.refreshInstances(func(c *routes.Compiled) bool { return slices.Contains(rt.healthChecks.routes[key], c) })
 }
 
 // ServiceState describes a route's service for status output and metrics.
@@ -317,9 +317,9 @@ func (rt *Router) Services() []ServiceState {
 	return out
 }
 
-// Loads returns how many requests each route has sent to each other node. It covers the routes to modules that are an http.Handler.
-// Requests that were served in this process are not counted.
-func (rt *Router) Loads() map[string][]balance.Load {
+// RequestCountsByNode returns how many requests each route has sent to each other node. It covers the routes to modules that are an
+// http.Handler. Requests that were served in this process are not counted.
+func (rt *Router) RequestCountsByNode() map[string][]balance.Load {
 	out := make(map[string][]balance.Load)
 	for _, s := range rt.state.Load().services {
 		if s == nil || s.handlerModule == nil {

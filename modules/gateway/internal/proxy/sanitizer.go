@@ -77,7 +77,7 @@ func (s *sanitizer) sanitize(r *http.Request) error {
 // look-alike then counts as a ProxyHeader.
 func (s *sanitizer) classifyHeader(r *http.Request, name string) routes.HeaderKind {
 	kind := routes.ClassifyHeader(name)
-	if kind == routes.OrdinaryHeader && len(s.trusted) > 0 && r.Header[routes.ResembledHeader(name)] != nil && s.trusted.contains(parseRemoteAddr(r.RemoteAddr)) {
+	if kind == routes.OrdinaryHeader && len(s.trusted) > 0 && r.Header[routes.LookAlikeHeaderName(name)] != nil && s.trusted.contains(parseRemoteAddr(r.RemoteAddr)) {
 		return routes.ProxyHeader
 	}
 	return kind
@@ -96,7 +96,7 @@ func (s *sanitizer) filterHeader(r *http.Request, name string, kind routes.Heade
 		return s.refusedHeaderError(name, "a service may take it for the user's identity")
 	default:
 		delete(r.Header, name)
-		s.logRemoved(r.Context(), name)
+		s.logRemovedHeader(r.Context(), name)
 	}
 	return nil
 }
@@ -153,8 +153,8 @@ func (s *sanitizer) passHeaderHint(name string) string {
 	return "add " + name + " to pass_headers of route " + s.route.Name
 }
 
-// logRemoved logs the first removal of each header name.
-func (s *sanitizer) logRemoved(ctx context.Context, name string) {
+// logRemovedHeader logs the first removal of each header name.
+func (s *sanitizer) logRemovedHeader(ctx context.Context, name string) {
 	if _, logged := s.loggedHeaders.Load(name); logged || s.loggedCount.Load() >= maxLoggedHeaders {
 		return
 	}

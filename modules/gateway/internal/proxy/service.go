@@ -24,7 +24,7 @@ import (
 )
 
 // Service holds the instances that serve one route, with their load and health. It is safe for concurrent use. Requests read an
-// immutable snapshot, which update replaces.
+// immutable snapshot, which updateInstances replaces.
 type Service struct {
 	name      string
 	keepAlive *keepAlivePolicy
@@ -40,7 +40,7 @@ type Service struct {
 	// take the requests of another.
 	group balance.Group
 	mu    sync.Mutex // serializes updates, and guards nextAddrs and guard
-	// nextAddrs holds the addresses of the new instance list while Service.update builds that list.
+	// nextAddrs holds the addresses of the new instance list while updateInstances builds that list.
 	nextAddrs map[string]*upstreamAddr
 	// guard takes traffic away from a version that fails clearly more often than another. It takes effect at the next update, and may
 	// be nil.
@@ -92,26 +92,26 @@ func (s *Service) pick(repeatable bool, tried []*balance.Entry) (balance.Attempt
 	}
 }
 
-// update replaces the service's instances. Of the given candidates, it uses those whose version the route allows. An instance that
-// stays keeps its load and health state.
-func (s *Service) update(r *routes.Compiled, all []routes.Target) {
+// updateInstances replaces the service's instances. Of the given candidates, it uses those whose version the route allows. An instance
+// that stays keeps its load and health state.
+func (s *Service) updateInstances(r *routes.Compiled, candidates []routes.Target) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before, next := s.snapshot.Load(), &instanceSnapshot{urls: make(map[string]*url.URL), guard: s.guard, replaced: make(chan struct{})}
 	if s.handlerModule != nil {
 		local := routes.Target{ID: localInstanceID, Version: s.handlerModule.version}
-		withLocal, _ := r.ChooseTargets(append(slices.Clone(all), local))
+		withLocal, _ := r.ChooseTargets(append(slices.Clone(candidates), local))
 		next.includesLocal = slices.Contains(withLocal, local)
-		all = slices.DeleteFunc(withLocal, func(t routes.Target) bool { return t.ID == localInstanceID })
+		candidates = slices.DeleteFunc(withLocal, func(t routes.Target) bool { return t.ID == localInstanceID })
 	}
-	chosen, shares := r.ChooseTargets(all)
+	chosen, shares := r.ChooseTargets(candidates)
 	switch {
 	case len(chosen) > 0 || next.includesLocal:
 	case s.handlerModule != nil && r.Version != "":
 		next.emptyReason = "module " + r.Service + " runs nowhere in version " + r.Version
 	case s.handlerModule != nil:
 		next.emptyReason = "module " + r.Service + " runs nowhere"
-	case len(all) > 0:
+	case len(candidates) > 0:
 		next.emptyReason = "none of its instances is of version " + r.Version
 	}
 	next.addrs = s.acquireAddrs(chosen)
@@ -123,9 +123,9 @@ func (s *Service) update(r *routes.Compiled, all []routes.Target) {
 	}
 	s.nextAddrs = next.addrs
 	for _, share := range shares {
-		set := before.versionSet(share.Version)
+		set := before.balancerForVersion(share.Version)
 		if set == nil {
-			set = s.newSet(share.Version)
+			set = s.newBalancer(share.Version)
 		}
 		set.Update(instancesByVersion[share.Version]) // cannot fail: the strings come from Instance.String
 		next.versions = append(next.versions, balance.Share{Version: share.Version, Weight: share.Weight, Set: set})
@@ -137,7 +137,7 @@ func (s *Service) update(r *routes.Compiled, all []routes.Target) {
 		next.emptyReason = "none of its instances is of a version that has a weight"
 	}
 	for _, v := range before.versions {
-		if next.versionSet(v.Version) == nil {
+		if next.balancerForVersion(v.Version) == nil {
 			v.Set.Update(nil)
 		}
 	}
@@ -146,10 +146,10 @@ func (s *Service) update(r *routes.Compiled, all []routes.Target) {
 	close(before.replaced)
 }
 
-// newSet returns an empty load balancer for the instances of one version.
-func (s *Service) newSet(version string) *balance.Set {
+// newBalancer returns an empty load balancer for the instances of one version.
+func (s *Service) newBalancer(version string) *balance.Set {
 	versionFunc := func(balance.Instance) string { return version }
-	return balance.NewSet(balance.Params{Factory: noEndpoint, Group: &s.group, Away: s.unreachableFlag, Version: versionFunc, Ejected: func(in balance.Instance, duration time.Duration) {
+	return balance.NewSet(balance.Params{Factory: nopEndpointFactory, Group: &s.group, Away: s.unreachableFlag, Version: versionFunc, Ejected: func(in balance.Instance, duration time.Duration) {
 		s.ejections.Add(1)
 		s.log.Warn("upstream ejected, because requests to it failed", "route", s.name, "addr", in.Addr, "for", duration)
 		s.scheduleProbe(in.Addr, duration/2) // so that a probe, not a client's request, finds out if the instance is gone
@@ -157,7 +157,7 @@ func (s *Service) newSet(version string) *balance.Set {
 }
 
 // unreachableFlag returns the flag that is true while an instance does not accept connections, or nil if the instance is not
-// monitored. The load balancers call it during update, which holds mu.
+// monitored. The load balancers call it during updateInstances, which holds mu.
 func (s *Service) unreachableFlag(in balance.Instance) *atomic.Bool {
 	if addr := s.nextAddrs[in.Addr]; addr != nil {
 		return &addr.unreachable
@@ -165,13 +165,13 @@ func (s *Service) unreachableFlag(in balance.Instance) *atomic.Bool {
 	return nil
 }
 
-// noEndpoint creates nothing. balance.Set requires a factory for endpoints, but the proxy uses the set only to pick instances, and
-// opens its own connections.
-func noEndpoint(string) (endpoint.Endpoint, io.Closer, error) { return nil, nil, nil }
+// nopEndpointFactory creates nothing. balance.Set requires a factory for endpoints, but the proxy uses the set only to pick instances,
+// and opens its own connections.
+func nopEndpointFactory(string) (endpoint.Endpoint, io.Closer, error) { return nil, nil, nil }
 
-// setGuard sets the canary guard, which takes traffic away from a failing version. The change takes effect with the next update. g may
-// be nil.
-func (s *Service) setGuard(g *balance.Guard) {
+// setCanaryGuard sets the canary guard, which takes traffic away from a failing version. The change takes effect with the next update.
+// g may be nil.
+func (s *Service) setCanaryGuard(g *balance.Guard) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.guard != nil {
@@ -216,7 +216,7 @@ func (s *Service) releaseAddrs(m *instanceSnapshot) {
 // close releases a service that no route uses any more. It stops the monitoring of its addresses and the comparison of its versions.
 // Requests in flight continue.
 func (s *Service) close() {
-	s.setGuard(nil)
+	s.setCanaryGuard(nil)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.releaseAddrs(s.snapshot.Load())
@@ -229,23 +229,23 @@ func (s *Service) scheduleProbe(host string, after time.Duration) {
 	}
 }
 
-// checkFrozen starts a background check of whether the process of a gRPC instance hangs. Call it when the instance was slow to
+// checkUnresponsive starts a background check of whether the process of a gRPC instance hangs. Call it when the instance was slow to
 // respond.
-func (s *Service) checkFrozen(target *url.URL) {
+func (s *Service) checkUnresponsive(target *url.URL) {
 	if addr, p := s.snapshot.Load().addrs[target.Host], s.keepAlive.pool; addr != nil {
-		p.monitor.checkFrozen(addr, func(ctx context.Context) error { return p.http2.checkHandshake(ctx, target) })
+		p.monitor.checkUnresponsive(addr, func(ctx context.Context) error { return p.http2.checkHandshake(ctx, target) })
 	}
 }
 
 // prefersLocal reports whether a request should go to the module's http.Handler in this process. A running, healthy local handler is
 // always preferred. An unhealthy local handler is used only if no remote instance is healthy.
 func (s *Service) prefersLocal() bool {
-	live, healthy := s.localState()
+	live, healthy := s.localHandlerState()
 	return live && (healthy || !s.hasHealthyRemote())
 }
 
-// localState reports whether the handler in this process serves the route, and whether it is healthy.
-func (s *Service) localState() (live, healthy bool) {
+// localHandlerState reports whether the handler in this process serves the route, and whether it is healthy.
+func (s *Service) localHandlerState() (live, healthy bool) {
 	if s.handlerModule == nil || s.handlerModule.handlers == nil || !s.snapshot.Load().includesLocal {
 		return false, false
 	}
@@ -254,20 +254,20 @@ func (s *Service) localState() (live, healthy bool) {
 
 // servesLocally reports whether the handler in this process serves the route, healthy or not.
 func (s *Service) servesLocally() bool {
-	live, _ := s.localState()
+	live, _ := s.localHandlerState()
 	return live
 }
 
 // hasHealthyRemote reports whether an instance on another node is neither draining nor ejected.
 func (s *Service) hasHealthyRemote() bool {
-	return s.snapshot.Load().anyServing(func(st balance.State) bool { return !st.Instance.Draining && st.Until.IsZero() })
+	return s.snapshot.Load().anyServingInstance(func(st balance.State) bool { return !st.Instance.Draining && st.Until.IsZero() })
 }
 
 // Instances returns the state of each instance, for status output.
 func (s *Service) Instances() []gateway.Instance {
 	now, m := time.Now(), s.snapshot.Load()
 	var out []gateway.Instance
-	if live, healthy := s.localState(); live {
+	if live, healthy := s.localHandlerState(); live {
 		out = append(out, gateway.Instance{Address: "this node", Version: s.handlerModule.version, Here: true, Weight: 1, Last: !healthy, Breaker: gateway.Closed})
 	}
 	for _, v := range m.versions {
@@ -359,16 +359,16 @@ func (m *instanceSnapshot) address(in balance.Instance) string {
 	return in.Addr
 }
 
-// anyServing reports whether match returns true for any instance. It skips the versions that get no traffic, because their weight is 0
-// or they failed too often.
-func (m *instanceSnapshot) anyServing(match func(balance.State) bool) bool {
+// anyServingInstance reports whether match returns true for any instance. It skips the versions that get no traffic, because their
+// weight is 0 or they failed too often.
+func (m *instanceSnapshot) anyServingInstance(match func(balance.State) bool) bool {
 	return slices.ContainsFunc(m.versions, func(v balance.Share) bool {
 		return v.Weight > 0 && !m.guard.Pulled(v.Version) && slices.ContainsFunc(v.Set.States(), match)
 	})
 }
 
-// versionSet returns the load balancer for the instances of a version, or nil.
-func (m *instanceSnapshot) versionSet(name string) *balance.Set {
+// balancerForVersion returns the load balancer for the instances of a version, or nil.
+func (m *instanceSnapshot) balancerForVersion(name string) *balance.Set {
 	for _, v := range m.versions {
 		if v.Version == name {
 			return v.Set

@@ -12,14 +12,14 @@ import (
 	"holon/transport/check"
 )
 
-// leasedTargets holds the instances that have a lease in the registry, by service and then by instance ID. Router.mu guards it.
-type leasedTargets map[string]map[string]routes.Target
+// registeredInstances holds the instances that have a lease in the registry, by service and then by instance ID. Router.mu guards it.
+type registeredInstances map[string]map[string]routes.Target
 
 // apply stores changes from the registry, and returns the services that they affect.
-func (l leasedTargets) apply(changes []registry.Change) map[string]bool {
+func (l registeredInstances) apply(changes []registry.Change) map[string]bool {
 	services := make(map[string]bool)
 	for _, c := range changes {
-		t, ok := leaseTarget(c)
+		t, ok := targetFromRegistryChange(c)
 		switch {
 		case ok && l[c.Service] == nil:
 			l[c.Service] = map[string]routes.Target{c.ID: t}
@@ -36,14 +36,14 @@ func (l leasedTargets) apply(changes []registry.Change) map[string]bool {
 }
 
 // targets returns the instances of a service, sorted by ID.
-func (l leasedTargets) targets(service string) []routes.Target {
+func (l registeredInstances) targets(service string) []routes.Target {
 	return slices.SortedFunc(maps.Values(l[service]), func(a, b routes.Target) int { return strings.Compare(a.ID, b.ID) })
 }
 
-// leaseTarget converts a change in the service registry to an instance that the proxy can use. It returns false if the change
-// describes no registered instance with an address. An instance that fails its health check is kept as a last resort, because it may
-// still be better than none.
-func leaseTarget(c registry.Change) (routes.Target, bool) {
+// targetFromRegistryChange converts a change in the service registry to an instance that the proxy can use. It returns false if the
+// change describes no registered instance with an address. An instance that fails its health check is kept as a last resort, because
+// it may still be better than none.
+func targetFromRegistryChange(c registry.Change) (routes.Target, bool) {
 	i := c.Instance
 	if i == nil || i.Kind != registry.KindLease || i.Address == "" {
 		return routes.Target{}, false
@@ -57,35 +57,37 @@ func leaseTarget(c registry.Change) (routes.Target, bool) {
 	}, true
 }
 
-// checkKey identifies the health check of an upstream. Routes with the same upstream and the same check settings share one check.
-type checkKey struct {
+// healthCheckKey identifies the health check of an upstream. Routes with the same upstream and the same check settings share one check.
+type healthCheckKey struct {
 	scheme, host string
 	routes.Check
 }
 
-func newCheckKey(t routes.Target) checkKey { return checkKey{t.URL.Scheme, t.URL.Host, t.Check} }
+func newHealthCheckKey(t routes.Target) healthCheckKey {
+	return healthCheckKey{t.URL.Scheme, t.URL.Host, t.Check}
+}
 
 // healthChecks tracks the health of the configured upstreams that have a health check. Router.mu guards it.
 type healthChecks struct {
-	checker *check.Checker[checkKey, struct{}]
-	health  map[checkKey]check.Health
+	checker *check.Checker[healthCheckKey, struct{}]
+	health  map[healthCheckKey]check.Health
 	// routes lists, for each check, the routes of the current table that use it.
-	routes map[checkKey][]*routes.Compiled
+	routes map[healthCheckKey][]*routes.Compiled
 }
 
-func newHealthChecks(control Control, roots *x509.CertPool, onChange func(checkKey, struct{}, check.Health)) healthChecks {
+func newHealthChecks(control DialControl, roots *x509.CertPool, onChange func(healthCheckKey, struct{}, check.Health)) healthChecks {
 	return healthChecks{
-		checker: check.New(check.Params[checkKey, struct{}]{Control: control.checkStatic, Roots: roots, Found: onChange}),
-		health:  make(map[checkKey]check.Health),
+		checker: check.New(check.Params[healthCheckKey, struct{}]{Control: control.checkConfiguredAddress, Roots: roots, Found: onChange}),
+		health:  make(map[healthCheckKey]check.Health),
 	}
 }
 
-// watchTable starts the checks that a table needs, and stops all others.
-func (c *healthChecks) watchTable(table *routes.Table) {
-	c.routes = make(map[checkKey][]*routes.Compiled)
+// syncWithRoutes starts the checks that a table needs, and stops all others.
+func (c *healthChecks) syncWithRoutes(table *routes.Table) {
+	c.routes = make(map[healthCheckKey][]*routes.Compiled)
 	for _, r := range table.Routes() {
 		for _, t := range r.StaticTargets() {
-			key := newCheckKey(t)
+			key := newHealthCheckKey(t)
 			if key.Check == (routes.Check{}) {
 				continue
 			}
@@ -111,7 +113,7 @@ func (c *healthChecks) watchTable(table *routes.Table) {
 func (c *healthChecks) staticTargets(r *routes.Compiled) []routes.Target {
 	all := r.StaticTargets()
 	for i, t := range all {
-		all[i].LastResort = c.health[newCheckKey(t)].Status == check.Failing
+		all[i].LastResort = c.health[newHealthCheckKey(t)].Status == check.Failing
 	}
 	return all
 }

@@ -39,32 +39,33 @@ const (
 	copyBufferSize     = 32 << 10
 )
 
-// Control has the signature of net.Dialer.Control. It returns an error for an address that must not be dialed.
-type Control func(network, address string, c syscall.RawConn) error
+// DialControl has the signature of net.Dialer.Control. It returns an error for an address that must not be dialed.
+type DialControl func(network, address string, c syscall.RawConn) error
 
 // errOwnPort means that an upstream's address resolves to a port of this node.
 var errOwnPort = errors.New("its address is a port of this holon node itself")
 
-// checkStatic refuses this node's own ports. It runs at each dial, because a host name can resolve to one of them at any time.
-func (c Control) checkStatic(network, address string, raw syscall.RawConn) error {
+// checkConfiguredAddress refuses this node's own ports. It runs at each dial, because a host name can resolve to one of them at any
+// time.
+func (c DialControl) checkConfiguredAddress(network, address string, raw syscall.RawConn) error {
 	if c != nil && c(network, address, raw) != nil {
 		return errOwnPort
 	}
 	return nil
 }
 
-// checkLeased validates the address of an instance that registered itself, at each dial. It refuses this node's own ports, and the
-// addresses that the service registry forbids.
-func (c Control) checkLeased(network, address string, raw syscall.RawConn) error {
+// checkRegisteredAddress validates the address of an instance that registered itself, at each dial. It refuses this node's own ports,
+// and the addresses that the service registry forbids.
+func (c DialControl) checkRegisteredAddress(network, address string, raw syscall.RawConn) error {
 	if err := registry.Reachable(network, address, raw); err != nil {
 		return err
 	}
-	return c.checkStatic(network, address, raw)
+	return c.checkConfiguredAddress(network, address, raw)
 }
 
 // newUpstreamPool returns a pool for outside services, which dials only the addresses that control allows. control may be nil. The
 // pool ignores the proxy variables of the environment, and does not decompress responses.
-func newUpstreamPool(control Control, roots *x509.CertPool, log *slog.Logger) *connPool {
+func newUpstreamPool(control DialControl, roots *x509.CertPool, log *slog.Logger) *connPool {
 	monitor := newAddrMonitor(&net.Dialer{Timeout: dialTimeout, KeepAlive: 15 * time.Second, Control: control}, log)
 	p := newConnPool(monitor, func(idle time.Duration) *http.Transport {
 		t := newTransport(monitor.dial, idle)
@@ -128,9 +129,9 @@ func newNodePool(peerAuth *trust.PeerAuth, module string) *connPool {
 }
 
 // newTransport returns a transport with this idle timeout. With 0 it keeps no idle connections.
-func newTransport(dial dialFunc, idle time.Duration) *http.Transport {
+func newTransport(dial dialFunc, idleTimeout time.Duration) *http.Transport {
 	return &http.Transport{
-		DialContext: withDuplex(dial), MaxIdleConns: 0, MaxIdleConnsPerHost: maxIdleConnsPerHost, IdleConnTimeout: idle, DisableKeepAlives: idle <= 0,
+		DialContext: withDuplex(dial), MaxIdleConns: 0, MaxIdleConnsPerHost: maxIdleConnsPerHost, IdleConnTimeout: idleTimeout, DisableKeepAlives: idleTimeout <= 0,
 		DisableCompression: true, MaxResponseHeaderBytes: maxResponseHeaderBytes, ExpectContinueTimeout: time.Second,
 		WriteBufferSize: 8 << 10, ReadBufferSize: 8 << 10,
 	}
@@ -154,13 +155,13 @@ func newConnPool(monitor *addrMonitor, newTransport func(idle time.Duration) *ht
 }
 
 // transport returns the transport with this idle timeout, and creates it on first use.
-func (p *connPool) transport(idle time.Duration) *http.Transport {
+func (p *connPool) transport(idleTimeout time.Duration) *http.Transport {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.transports[idle] == nil {
-		p.transports[idle] = p.newTransport(idle)
+	if p.transports[idleTimeout] == nil {
+		p.transports[idleTimeout] = p.newTransport(idleTimeout)
 	}
-	return p.transports[idle]
+	return p.transports[idleTimeout]
 }
 
 // close stops the probes, and closes the idle HTTP/1.1 connections and all HTTP/2 connections.
@@ -199,11 +200,11 @@ func newKeepAlivePolicy(p *connPool) *keepAlivePolicy {
 }
 
 // setRouteTimeout sets the route's idle timeout, and switches to the transport for the resulting effective timeout.
-func (k *keepAlivePolicy) setRouteTimeout(idle time.Duration) {
+func (k *keepAlivePolicy) setRouteTimeout(idleTimeout time.Duration) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.routeTimeout = idle
-	k.transport.Store(k.pool.transport(min(idle, time.Duration(k.upstreamTimeout.Load()))))
+	k.routeTimeout = idleTimeout
+	k.transport.Store(k.pool.transport(min(idleTimeout, time.Duration(k.upstreamTimeout.Load()))))
 }
 
 // idleTimeout returns the effective idle timeout. With 0, connections are not reused.
@@ -211,8 +212,8 @@ func (k *keepAlivePolicy) idleTimeout() time.Duration {
 	return k.transport.Load().IdleConnTimeout
 }
 
-// applyHeader lowers the idle timeout to fit an upstream's Keep-Alive header, such as "timeout=5, max=100".
-func (k *keepAlivePolicy) applyHeader(keepAlive []string) {
+// applyKeepAliveHeader lowers the idle timeout to fit an upstream's Keep-Alive header, such as "timeout=5, max=100".
+func (k *keepAlivePolicy) applyKeepAliveHeader(keepAlive []string) {
 	for _, line := range keepAlive {
 		for param := range strings.SplitSeq(line, ",") {
 			name, value, _ := strings.Cut(strings.TrimSpace(param), "=")
@@ -224,14 +225,14 @@ func (k *keepAlivePolicy) applyHeader(keepAlive []string) {
 	}
 }
 
-func (k *keepAlivePolicy) lowerTimeout(idle time.Duration) {
-	if int64(idle) >= k.upstreamTimeout.Load() {
+func (k *keepAlivePolicy) lowerTimeout(idleTimeout time.Duration) {
+	if int64(idleTimeout) >= k.upstreamTimeout.Load() {
 		return
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.upstreamTimeout.Store(int64(idle)) // a race with the check above is harmless, because the next response repeats the header
-	k.transport.Store(k.pool.transport(min(idle, k.routeTimeout)))
+	k.upstreamTimeout.Store(int64(idleTimeout)) // a race with the check above is harmless, because the next response repeats the header
+	k.transport.Store(k.pool.transport(min(idleTimeout, k.routeTimeout)))
 }
 
 // safeIdleTimeout returns the idle timeout to use for an upstream that closes connections after timeout: at most half of it. The

@@ -102,7 +102,7 @@ func (u *upstreamRequest) RoundTrip(req *http.Request) (*http.Response, error) {
 		out := withUpstreamURL(req, target)
 		transport := s.keepAlive.transport.Load()
 		if s.handlerModule != nil {
-			u.addressToNode(out, attempt.Entry)
+			u.setNodeHeaders(out, attempt.Entry)
 			if attempt.Instance().Draining {
 				transport = s.handlerModule.drainingTransport
 			}
@@ -125,7 +125,7 @@ func (u *upstreamRequest) RoundTrip(req *http.Request) (*http.Response, error) {
 		}
 		if err == nil {
 			if keepAlive := resp.Header["Keep-Alive"]; keepAlive != nil && s.handlerModule == nil {
-				s.keepAlive.applyHeader(keepAlive)
+				s.keepAlive.applyKeepAliveHeader(keepAlive)
 			}
 			if retry := u.handleResponse(attempt, resp); retry {
 				u.maybeProcessedErr = errUpstreamFailed
@@ -139,11 +139,11 @@ func (u *upstreamRequest) RoundTrip(req *http.Request) (*http.Response, error) {
 		}
 		s.scheduleProbe(target.Host, 0)
 		lastErr = err
-		if !sent && isUnreached(err) && !u.body.isConsumed() { // the instance has received nothing
+		if !sent && provesRequestNotDelivered(err) && !u.body.isConsumed() { // the instance has received nothing
 			continue
 		}
 		u.maybeProcessedErr = err
-		if !u.takeRetry(req.Context()) {
+		if !u.consumeRetryBudget(req.Context()) {
 			return nil, err
 		}
 	}
@@ -159,9 +159,9 @@ func (u *upstreamRequest) waitForInstance(ctx context.Context, changed <-chan st
 	return ctx.Err() == nil && balance.Wait(ctx, deadline, retryAfter, changed, nil) == nil
 }
 
-// addressToNode adds the headers that direct a request to a handler module on another node. A streamed body waits for 100 Continue, so
+// setNodeHeaders adds the headers that direct a request to a handler module on another node. A streamed body waits for 100 Continue, so
 // that it is still unread if the node refuses the request.
-func (u *upstreamRequest) addressToNode(out *http.Request, e *balance.Entry) {
+func (u *upstreamRequest) setNodeHeaders(out *http.Request, e *balance.Entry) {
 	out.Header = out.Header.Clone()
 	adapter.SetTarget(out.Header, u.service.handlerModule.name, e.Instance().ID, u.remoteAddr, out.Host)
 	adapter.SignPrincipal(out.Header, u.service.handlerModule.peerAuth)
@@ -225,10 +225,10 @@ func (u *upstreamRequest) send(transport http.RoundTripper, out *http.Request) (
 		if addr := u.service.snapshot.Load().addrs[out.URL.Host]; addr != nil { // nil if the instance has just been removed
 			out.Close = u.service.keepAlive.idleTimeout() <= 0
 			resp, err = addr.fastTransport.RoundTrip(out)
-			return resp, hasType[http1.SentError](err), err
+			return resp, wrapsErrorType[http1.SentError](err), err
 		}
 	}
-	return u.sendGuarded(transport, out)
+	return u.sendWithoutUnsafeResend(transport, out)
 }
 
 // errWouldResend aborts an attempt in which net/http's transport is about to resend a request that is not repeatable.
@@ -237,12 +237,12 @@ var errWouldResend = errors.New("the connection broke after the request was sent
 // maxAtomicBody is the largest body, in bytes, that goes out in one write with its headers. If that write fails, nothing has arrived.
 const maxAtomicBody = 4 << 10
 
-// sendGuarded sends the request with net/http's transport, and prevents an unsafe automatic retry. The transport resends a request
-// that it considers idempotent when a reused connection turns out to be closed. sendGuarded aborts that unless u.repeatable is true.
-// sent reports whether such a request was written, and is false for all other requests.
-func (u *upstreamRequest) sendGuarded(transport http.RoundTripper, out *http.Request) (resp *http.Response, sent bool, err error) {
+// sendWithoutUnsafeResend sends the request with net/http's transport, and prevents an unsafe automatic retry. The transport resends a
+// request that it considers idempotent when a reused connection turns out to be closed. sendWithoutUnsafeResend aborts that unless
+// u.repeatable is true. sent reports whether such a request was written, and is false for all other requests.
+func (u *upstreamRequest) sendWithoutUnsafeResend(transport http.RoundTripper, out *http.Request) (resp *http.Response, sent bool, err error) {
 	if !transportMayResend(out) {
-		resp, err = u.sendStandard(transport, out)
+		resp, err = u.sendWithNetHTTP(transport, out)
 		return resp, false, err
 	}
 	ctx, cancel := context.WithCancelCause(out.Context())
@@ -260,16 +260,16 @@ func (u *upstreamRequest) sendGuarded(transport http.RoundTripper, out *http.Req
 			}
 		},
 	}
-	resp, err = u.sendStandard(transport, out.WithContext(httptrace.WithClientTrace(ctx, trace)))
+	resp, err = u.sendWithNetHTTP(transport, out.WithContext(httptrace.WithClientTrace(ctx, trace)))
 	if err != nil && errors.Is(context.Cause(ctx), errWouldResend) {
 		err = errWouldResend
 	}
 	return resp, wrote.Load(), err
 }
 
-// sendStandard sends the request with net/http's transport. A large or streamed body goes through roundTripDuplex, because the
+// sendWithNetHTTP sends the request with net/http's transport. A large or streamed body goes through roundTripDuplex, because the
 // upstream may respond before the upload ends.
-func (u *upstreamRequest) sendStandard(transport http.RoundTripper, out *http.Request) (*http.Response, error) {
+func (u *upstreamRequest) sendWithNetHTTP(transport http.RoundTripper, out *http.Request) (*http.Response, error) {
 	if u.body == nil || u.body.buffered && len(u.body.buffer) <= http1.MaxBodySize {
 		return transport.RoundTrip(out)
 	}
@@ -304,7 +304,7 @@ func (u *upstreamRequest) handleResponse(attempt balance.Attempt, resp *http.Res
 		return false
 	}
 	attempt.Done(balance.Failed)
-	if !u.takeRetry(resp.Request.Context()) {
+	if !u.consumeRetryBudget(resp.Request.Context()) {
 		return false
 	}
 	_, _ = io.CopyN(io.Discard, resp.Body, maxDiscardBytes) // so that the connection can be reused
@@ -323,12 +323,12 @@ func (u *upstreamRequest) outcome(ctx context.Context, err error, elapsed time.D
 		return u.grpcCall.outcome(codes.Unknown, err)
 	}
 	switch {
-	case elapsed < balance.HangThreshold && !isUnreached(err) && errors.Is(context.Cause(ctx), errUpstreamTimeout):
+	case elapsed < balance.HangThreshold && !provesRequestNotDelivered(err) && errors.Is(context.Cause(ctx), errUpstreamTimeout):
 		return balance.Late
-	case u.clientCtx.Err() != nil, ctx.Err() != nil && (elapsed < balance.HangThreshold || accessRevoked(ctx) != nil),
-		hasType[*http.MaxBytesError](err), hasType[*clientError](err):
+	case u.clientCtx.Err() != nil, ctx.Err() != nil && (elapsed < balance.HangThreshold || accessRevokedCause(ctx) != nil),
+		wrapsErrorType[*http.MaxBytesError](err), wrapsErrorType[*clientError](err):
 		return balance.Unknown
-	case isUnreached(err):
+	case provesRequestNotDelivered(err):
 		return balance.Unreached
 	case ctx.Err() != nil:
 		return balance.Failed
@@ -337,9 +337,9 @@ func (u *upstreamRequest) outcome(ctx context.Context, err error, elapsed time.D
 	}
 }
 
-// takeRetry reports whether the request may be retried. If so, it counts the retry and charges it to the service's budget.
-func (u *upstreamRequest) takeRetry(ctx context.Context) bool {
-	if !u.repeatable || u.repeated || ctx.Err() != nil || u.body.isConsumed() || !u.hasAlternative() || !u.service.budget.Take() {
+// consumeRetryBudget reports whether the request may be retried. If so, it counts the retry and charges it to the service's budget.
+func (u *upstreamRequest) consumeRetryBudget(ctx context.Context) bool {
+	if !u.repeatable || u.repeated || ctx.Err() != nil || u.body.isConsumed() || !u.hasUntriedInstance() || !u.service.budget.Take() {
 		return false
 	}
 	u.repeated = true
@@ -347,10 +347,10 @@ func (u *upstreamRequest) takeRetry(ctx context.Context) bool {
 	return true
 }
 
-// hasAlternative reports whether the request could be retried on an instance that it has not tried yet. Versions that get no traffic
-// do not count.
-func (u *upstreamRequest) hasAlternative() bool {
-	return u.service.snapshot.Load().anyServing(func(s balance.State) bool {
+// hasUntriedInstance reports whether the request could be retried on an instance that it has not tried yet. Versions that get no
+// traffic do not count.
+func (u *upstreamRequest) hasUntriedInstance() bool {
+	return u.service.snapshot.Load().anyServingInstance(func(s balance.State) bool {
 		return !slices.ContainsFunc(u.tried, func(e *balance.Entry) bool { return e.Instance().ID == s.Instance.ID })
 	})
 }

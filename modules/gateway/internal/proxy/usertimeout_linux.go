@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// limitUnacknowledged makes the kernel close a connection whose peer has left data unacknowledged for limit. By default, the kernel
+// setTCPUserTimeout makes the kernel close a connection whose peer has left data unacknowledged for limit. By default, the kernel
 // retransmits for about 15 minutes.
-func limitUnacknowledged(c net.Conn, limit time.Duration) {
+func setTCPUserTimeout(c net.Conn, limit time.Duration) {
 	socket, ok := c.(syscall.Conn)
 	if !ok {
 		return

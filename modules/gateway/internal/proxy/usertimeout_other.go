@@ -7,5 +7,5 @@ import (
 	"time"
 )
 
-// limitUnacknowledged does nothing on this system. TCP keep-alive and pings detect a dead connection.
-func limitUnacknowledged(net.Conn, time.Duration) {}
+// setTCPUserTimeout does nothing on this system. TCP keep-alive and pings detect a dead connection.
+func setTCPUserTimeout(net.Conn, time.Duration) {}

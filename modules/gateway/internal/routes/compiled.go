@@ -25,12 +25,12 @@ type Compiled struct {
 	pattern  pattern
 }
 
-// Leased reports whether the route leads to a service whose instances register themselves in the service registry.
-func (c *Compiled) Leased() bool { return c.Service != "" && !c.ToModule && !c.ToHandler }
+// UsesRegistry reports whether the route leads to a service whose instances register themselves in the service registry.
+func (c *Compiled) UsesRegistry() bool { return c.Service != "" && !c.ToModule && !c.ToHandler }
 
-// Scope returns the scope that an API key needs for the route: "module:NAME" or "service:NAME". The same string identifies the route's
-// concurrency limit.
-func (c *Compiled) Scope() string {
+// APIKeyScope returns the scope that an API key needs for the route: "module:NAME" or "service:NAME". The same string identifies the
+// route's concurrency limit.
+func (c *Compiled) APIKeyScope() string {
 	if c.ToHandler {
 		return "module:" + c.Service
 	}
@@ -42,10 +42,10 @@ func (c *Compiled) UpstreamPath(u *url.URL) string {
 	return c.pattern.rewritePath(RequestPath(u), c.Strip, c.Rewrite)
 }
 
-// Prefixes returns the path prefix that the route removes from a request (outer), and the prefix that it adds instead (inner). For
-// example, a rewrite of /shop/{rest...} to /v1/{rest...} gives /shop and /v1. Both are empty if the rewrite does not end with the rest
-// of the path, because it then cannot be reversed.
-func (c *Compiled) Prefixes(u *url.URL) (outer, inner string) {
+// RewrittenPrefixes returns the path prefix that the route removes from a request (outer), and the prefix that it adds instead
+// (inner). For example, a rewrite of /shop/{rest...} to /v1/{rest...} gives /shop and /v1. Both are empty if the rewrite does not end
+// with the rest of the path, because it then cannot be reversed.
+func (c *Compiled) RewrittenPrefixes(u *url.URL) (outer, inner string) {
 	last := len(c.pattern.segments) - 1
 	before, same := strings.CutSuffix(c.Rewrite, "/"+c.pattern.segments[last])
 	if !same || !strings.HasSuffix(c.Rewrite, "...}") {
@@ -56,8 +56,8 @@ func (c *Compiled) Prefixes(u *url.URL) (outer, inner string) {
 	return outer, strings.TrimSuffix(c.pattern.rewritePath(path, "", before+"/"), "/")
 }
 
-// explainAddError turns an error from tree.add into a message for the operator.
-func (c *Compiled) explainAddError(err error) error {
+// explainPatternError turns an error from tree.add into a message for the operator.
+func (c *Compiled) explainPatternError(err error) error {
 	hit, collides := errors.AsType[collisionError](err)
 	switch {
 	case !collides:
@@ -148,16 +148,16 @@ func canonicalVersion(version string) string {
 	return version
 }
 
-type viaKey struct{}
+type forwardingRouteKey struct{}
 
-// WithVia returns a context that carries the name of the configured route which forwarded the request to a module.
-func WithVia(ctx context.Context, route string) context.Context {
-	return context.WithValue(ctx, viaKey{}, route)
+// WithForwardingRoute returns a context that carries the name of the configured route which forwarded the request to a module.
+func WithForwardingRoute(ctx context.Context, route string) context.Context {
+	return context.WithValue(ctx, forwardingRouteKey{}, route)
 }
 
-// Via returns the name of the configured route that forwarded the request to a module. It is empty if the client called the module's
-// own route directly.
-func Via(ctx context.Context) string {
-	route, _ := ctx.Value(viaKey{}).(string)
+// ForwardingRoute returns the name of the configured route that forwarded the request to a module. It is empty if the client called
+// the module's own route directly.
+func ForwardingRoute(ctx context.Context) string {
+	route, _ := ctx.Value(forwardingRouteKey{}).(string)
 	return route
 }

@@ -62,7 +62,7 @@ var proxyVariablePrefixes = []string{"Ssl-", "Oidc-"}
 // ClassifyHeader returns the kind of a header, given its canonical name. CGI-style servers read X_User and X.User as X-User, so such a
 // look-alike gets the kind of the name that it resembles.
 func ClassifyHeader(name string) HeaderKind {
-	if like := ResembledHeader(name); like != "" {
+	if like := LookAlikeHeaderName(name); like != "" {
 		name = like
 		if kind, ok := lookAlikeKinds[name]; ok {
 			return kind
@@ -80,9 +80,9 @@ func ClassifyHeader(name string) HeaderKind {
 	return headerKinds[name]
 }
 
-// ResembledHeader returns the header that some servers would take name for, such as X-User for X_User. It returns "" if name has only
-// letters, digits and dashes.
-func ResembledHeader(name string) string {
+// LookAlikeHeaderName returns the header that some servers would take name for, such as X-User for X_User. It returns "" if name has
+// only letters, digits and dashes.
+func LookAlikeHeaderName(name string) string {
 	if !strings.ContainsFunc(name, isSpecialChar) {
 		return ""
 	}

@@ -64,11 +64,11 @@ var serverNormalizations = []func(string) string{
 	func(p string) string { return strings.ReplaceAll(p, "%2f", "/") },
 	func(p string) string { return strings.ReplaceAll(p, `\`, "/") },
 	func(p string) string { before, _, _ := strings.Cut(p, "\x00"); return before },
-	dropParams, mergeSlashes, decodeAgain,
+	stripPathParams, mergeSlashes, percentDecodeAgain,
 }
 
-// dropParams removes the ;parameters from each segment.
-func dropParams(path string) string {
+// stripPathParams removes the ;parameters from each segment.
+func stripPathParams(path string) string {
 	out, dropping := make([]byte, 0, len(path)), false
 	for _, c := range []byte(path) {
 		if dropping = c == ';' || dropping && c != '/'; !dropping {
@@ -85,8 +85,8 @@ func mergeSlashes(path string) string {
 	return path
 }
 
-// decodeAgain decodes a path a second time, but leaves % and / escaped.
-func decodeAgain(path string) string {
+// percentDecodeAgain decodes a path a second time, but leaves % and / escaped.
+func percentDecodeAgain(path string) string {
 	out := make([]byte, 0, len(path))
 	for i := 0; i < len(path); i++ {
 		var c [1]byte

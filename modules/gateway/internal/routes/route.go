@@ -146,7 +146,9 @@ func (r *Route) Passes(name string) bool {
 }
 
 // Warning describes a setting of the route that is valid but probably a mistake. It returns "" if there is none.
-func (r *Route) Warning() string { return cmp.Or(r.pathWarning(), r.grpcWarning(), r.guardWarning()) }
+func (r *Route) Warning() string {
+	return cmp.Or(r.pathWarning(), r.grpcWarning(), r.canaryGuardWarning())
+}
 
 // grpcWarning warns of a path that names a gRPC service but no method.
 func (r *Route) grpcWarning() string {
@@ -157,9 +159,9 @@ func (r *Route) grpcWarning() string {
 	return fmt.Sprintf("route %s: no gRPC call has the path %s, which lacks the method: write /%s/{method}", r.Name, r.Path, service)
 }
 
-// guardWarning returns a warning if the route enables guard, which compares the failure rates of versions, but fewer than two versions
-// get traffic. That is normal at the end of a rollout.
-func (r *Route) guardWarning() string {
+// canaryGuardWarning returns a warning if the route enables guard, which compares the failure rates of versions, but fewer than two
+// versions get traffic. That is normal at the end of a rollout.
+func (r *Route) canaryGuardWarning() string {
 	if !r.Guard {
 		return ""
 	}

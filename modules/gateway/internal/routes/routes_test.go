@@ -199,7 +199,7 @@ func TestChoose(t *testing.T) {
 		c := table(t, route("x", "/x", func(r *routes.Route) {
 			r.Service, r.Upstreams, r.Version, r.Weights = "shop", nil, row.version, row.weights
 		})).Routes()[0]
-		require.True(t, c.Leased(), what)
+		require.True(t, c.UsesRegistry(), what)
 		chosen, shares := c.ChooseTargets(row.all)
 		ids := ""
 		for _, target := range chosen {

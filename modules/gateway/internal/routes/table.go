@@ -25,7 +25,7 @@ type Table struct {
 	routes []*Compiled
 	// hosts maps each host pattern to its tree of paths. The key "" has the routes for any host. It also has the modules' routes, so
 	// that the more specific of two patterns wins.
-	hosts map[string]*tree
+	hosts map[string]*patternTree
 }
 
 // ProgramRoutes describes the routes that the program's modules define.
@@ -50,7 +50,7 @@ func (p *ProgramRoutes) isHandler(name string) bool {
 // in program, which may be nil. policies lists the rate limits that a route may name. The error joins one configs.Invalid for each
 // problem, with keys below "routes".
 func New(all []Route, policies []string, program *ProgramRoutes) (*Table, error) {
-	t := &Table{hosts: map[string]*tree{"": new(tree)}}
+	t := &Table{hosts: map[string]*patternTree{"": new(patternTree)}}
 	if program == nil {
 		program = new(ProgramRoutes)
 	}
@@ -93,16 +93,16 @@ func New(all []Route, policies []string, program *ProgramRoutes) (*Table, error)
 		}
 		t.routes = append(t.routes, c)
 	}
-	t.addYieldingRoutes(program.ModuleRoutes)
+	t.addOverridableModuleRoutes(program.ModuleRoutes)
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
 	return t, nil
 }
 
-// addYieldingRoutes adds the module routes that the configuration may override. It skips a module route if a configured route matches
-// its path, unless the configured route is a catch-all.
-func (t *Table) addYieldingRoutes(moduleRoutes []ModuleRoute) {
+// addOverridableModuleRoutes adds the module routes that the configuration may override. It skips a module route if a configured route
+// matches its path, unless the configured route is a catch-all.
+func (t *Table) addOverridableModuleRoutes(moduleRoutes []ModuleRoute) {
 	for _, b := range moduleRoutes {
 		if !b.Yields {
 			continue
@@ -115,7 +115,7 @@ func (t *Table) addYieldingRoutes(moduleRoutes []ModuleRoute) {
 }
 
 func (t *Table) addModuleRoute(b ModuleRoute) {
-	_ = t.hosts[""].add(&leaf{method: b.Method, path: b.Path, moduleRoute: b}) // only a yielding route can collide, and it is then left out
+	_ = t.hosts[""].add(&patternEntry{method: b.Method, path: b.Path, moduleRoute: b}) // only a yielding route can collide, and it is then left out
 }
 
 // add inserts a route's patterns into the tree of each of its hosts.
@@ -124,12 +124,12 @@ func (t *Table) add(c *Compiled) error {
 	if parent := c.pattern.parentPattern(); parent != "" {
 		paths = append(paths, parent)
 	}
-	for _, host := range orAny(c.Hosts) {
-		t.hosts[host] = cmp.Or(t.hosts[host], new(tree))
-		for _, method := range orAny(c.Methods) {
+	for _, host := range wildcardIfEmpty(c.Hosts) {
+		t.hosts[host] = cmp.Or(t.hosts[host], new(patternTree))
+		for _, method := range wildcardIfEmpty(c.Methods) {
 			for _, path := range paths {
-				if err := t.hosts[host].add(&leaf{method: method, path: path, route: c}); err != nil {
-					return c.explainAddError(err)
+				if err := t.hosts[host].add(&patternEntry{method: method, path: path, route: c}); err != nil {
+					return c.explainPatternError(err)
 				}
 			}
 		}
@@ -137,8 +137,8 @@ func (t *Table) add(c *Compiled) error {
 	return nil
 }
 
-// orAny returns list, or the single wildcard "" if list is empty.
-func orAny(list []string) []string {
+// wildcardIfEmpty returns list, or the single wildcard "" if list is empty.
+func wildcardIfEmpty(list []string) []string {
 	if len(list) == 0 {
 		return []string{""}
 	}
@@ -200,9 +200,9 @@ func normalizeHost(host string) string {
 	return strings.ToLower(strings.TrimSuffix(host, "."))
 }
 
-// GuardedRoutes returns the names of the routes with the setting guard, which takes traffic away from a version that fails clearly
-// more often than another.
-func (t *Table) GuardedRoutes() (names []string) {
+// CanaryGuardedRouteNames returns the names of the routes with the setting guard, which takes traffic away from a version that fails
+// clearly more often than another.
+func (t *Table) CanaryGuardedRouteNames() (names []string) {
 	for _, c := range t.Routes() {
 		if c.Guard {
 			names = append(names, c.Name)

@@ -203,8 +203,8 @@ func (r *Route) validateModuleService(prefix string, program *ProgramRoutes) err
 
 // VersionMatches reports whether version satisfies the constraint in text, such as "^1.2". The constraint "latest" is compared with no
 // other versions, so it matches too.
-func VersionMatches(text, version string) bool {
-	choice, err := versions.Parse(text)
+func VersionMatches(constraint, version string) bool {
+	choice, err := versions.Parse(constraint)
 	return err == nil && len(choice.Select([]string{version})) == 1
 }
 
