@@ -15,14 +15,15 @@ import (
 	"holon/transport/wake"
 )
 
-// Admin serves an operator's commands and queries for all outboxes of a node. It is holon's machinery.
+// Admin executes an operator's commands and queries, such as those of "holon events", on all outboxes of a node. Modules do not use
+// it.
 type Admin struct {
 	outboxes    []*Outbox
 	subscribers map[string]contract.Subscriber
 }
 
-// NewAdmin returns an Admin for these outboxes. They may be running, and may belong to other Admins too. subscribers are those of
-// every module of the program.
+// NewAdmin returns an Admin for the given outboxes. The outboxes may be running, and may belong to other Admins too. subscribers must
+// list the subscribers of every module of the program.
 func NewAdmin(outboxes []*Outbox, subscribers []contract.Subscriber) *Admin {
 	a := &Admin{outboxes: slices.Clone(outboxes), subscribers: make(map[string]contract.Subscriber)}
 	slices.SortFunc(a.outboxes, func(x, y *Outbox) int { return strings.Compare(x.module, y.module) })
@@ -74,7 +75,8 @@ func (a *Admin) RelayStates() []RelayState {
 	return out
 }
 
-// Traffic returns the traffic from each module of this node to each of its subscribers. It is cheap enough to call every second.
+// Traffic returns how many events have been delivered and how many are waiting, for each module of this node and each subscriber. It
+// is cheap enough to call every second.
 func (a *Admin) Traffic() []Traffic {
 	var out []Traffic
 	for _, o := range a.outboxes {
@@ -99,7 +101,8 @@ func (a *Admin) Disks() []DiskState {
 	return out
 }
 
-// ClockJump returns a jump of this node's clock that is not trusted yet, or the zero value.
+// ClockJump returns the recent jump of this node's wall clock that [Clock] has not accepted yet. It returns the zero value if there is
+// no such jump.
 func (a *Admin) ClockJump() ClockJump {
 	if len(a.outboxes) == 0 {
 		return ClockJump{}
@@ -114,8 +117,8 @@ func (a *Admin) Wake(module string) {
 	}
 }
 
-// List returns the matching entries of all logs, newest event first. It returns more than f.Limit entries only to complete the last
-// event.
+// List returns the deliveries that match the filter, from the event logs of all modules, newest event first. The deliveries of one
+// event stay together, so the result may be longer than f.Limit.
 func (a *Admin) List(ctx context.Context, f Filter) ([]Entry, error) {
 	if err := a.validateFilter(ctx, f); err != nil {
 		return nil, err
@@ -140,7 +143,8 @@ func (a *Admin) List(ctx context.Context, f Filter) ([]Entry, error) {
 	return all[:cut], nil
 }
 
-// Event returns an event with its payload and its entries. It fails with NotFound if no log of this node has the event.
+// Event returns an event with its payload, and the state of its delivery to each subscriber. It fails with NotFound if no module of
+// this node has the event.
 func (a *Admin) Event(ctx context.Context, id string) (*Event, []Entry, error) {
 	for _, o := range a.outboxes {
 		e, err := o.store.Admin.Event(ctx, id)
@@ -161,7 +165,8 @@ func (a *Admin) Event(ctx context.Context, id string) (*Event, []Entry, error) {
 		With(status.DetailHint, "holon events ls shows what there is; delivered events are kept for delivery.keep")
 }
 
-// Retry makes the matching retrying and parked deliveries due at once, and returns their number.
+// Retry sends the matching deliveries again at once, and returns their number. It applies to deliveries that wait for a retry or are
+// parked as dead letters.
 func (a *Admin) Retry(ctx context.Context, f Filter) (int, error) {
 	return a.changeEach(ctx, f, func(o *Outbox) (int, error) { return o.Retry(ctx, f) })
 }
@@ -171,8 +176,10 @@ func (a *Admin) Drop(ctx context.Context, f Filter) (int, error) {
 	return a.changeEach(ctx, f, func(o *Outbox) (int, error) { return o.Drop(ctx, f) })
 }
 
-// Replay creates a new delivery to the filter's subscriber for each matching event, and returns their number and the replay's id. It
-// fails with Invalid if the filter names no subscriber, and with Conflict "replay_forbidden" if the subscriber is not Replayable.
+// Replay sends the matching events once more to the subscriber that the filter names. It returns the number of events and the replay's
+// id.
+//
+// It fails with Invalid if the filter names no subscriber, and with Conflict "replay_forbidden" if the subscriber is not Replayable.
 func (a *Admin) Replay(ctx context.Context, f Filter) (n int, replay string, err error) {
 	s, known := a.subscribers[f.Subscriber]
 	switch {
@@ -245,7 +252,7 @@ func (a *Admin) unknownSubscriberError(name string) error {
 // MaxTimersCounted is the number at which TimerCounts stops counting, so that it stays cheap with a million timers.
 const MaxTimersCounted = 10_000
 
-// TimerCount has the number of a module's timers, and the due time of the first. Waiting is at most MaxTimersCounted.
+// TimerCount says how many timers a module has, and when the earliest is due. The count, Waiting, stops at MaxTimersCounted.
 type TimerCount struct {
 	Module  string
 	Waiting int
@@ -306,11 +313,11 @@ func (a *Admin) MoveTimer(ctx context.Context, topic, key string, due time.Time)
 		With(status.DetailHint, "holon events due lists them")
 }
 
-// Tail returns the events that were committed after a cursor, oldest first, and the cursor for the next call. With an empty cursor it
-// returns the latest event of each log. If there are no events, it waits for one until wait has passed or ctx ends.
+// Tail follows the event logs, like tail -f. It returns the events that were committed after a cursor, oldest first, and the cursor
+// for the next call. With an empty cursor it returns the latest event of each log.
 //
-// The wait also ends when an outbox stops. The cursor keeps its position in a log that is closed or missing, so it remains valid for
-// the Admin that has the module's next outbox.
+// If there are no new events, Tail waits until an event is committed, wait has passed, ctx ends or an outbox stops. The cursor stays
+// valid when a module restarts, because it keeps its position in a log that is closed or missing.
 func (a *Admin) Tail(ctx context.Context, cursor string, limit int, wait time.Duration) ([]Event, string, error) {
 	after, err := parseCursor(cursor)
 	if err != nil {
@@ -319,7 +326,7 @@ func (a *Admin) Tail(ctx context.Context, cursor string, limit int, wait time.Du
 	waiting, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	for stopped := a.countStopped(); ; {
-		// Take the signals before reading, so that no commit in between is missed.
+		// Subscribe to the change notifications before reading the logs, so that no commit in between is missed.
 		signals := []reflect.SelectCase{receiveCase(waiting.Done())}
 		for _, o := range a.outboxes {
 			signals = append(signals, receiveCase(o.logChanged.Next()))
@@ -348,7 +355,8 @@ func (a *Admin) countStopped() (n int) {
 	return n
 }
 
-// readAfter reads the events after the position in each log, and advances the positions.
+// readAfter reads the new events of each module's log. The map after has the id of the last event read from each module, and readAfter
+// updates it.
 func (a *Admin) readAfter(ctx context.Context, after map[string]string, limit int) ([]Event, error) {
 	var out []Event
 	for _, o := range a.outboxes {
@@ -368,10 +376,11 @@ func (a *Admin) readAfter(ctx context.Context, after map[string]string, limit in
 	return out, nil
 }
 
-// emptyLogCursor is the position in a log that was empty. It sorts below every id.
+// emptyLogCursor stands in a cursor for a module whose event log was empty. It sorts below every event id.
 const emptyLogCursor = "0"
 
-// parseCursor returns the position in each log. A cursor has the form "order=<event id>,user=<event id>".
+// parseCursor converts a cursor of Tail into the id of the last event read from each module. A cursor has the form "order=<event
+// id>,user=<event id>".
 func parseCursor(s string) (map[string]string, error) {
 	out := make(map[string]string)
 	if s == "" {

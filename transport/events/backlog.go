@@ -21,22 +21,25 @@ const (
 	countPauseFactor = 20
 )
 
-// backlogCounter keeps track of how many deliveries of a module are waiting, for admission and for the metrics.
+// backlogCounter keeps track of how many deliveries of a module are waiting. The outbox refuses new events when there are too many,
+// and the metrics report the number.
 type backlogCounter struct {
 	module string
 	store  model.LogPort
 	relay  *relay.Relay
 	log    *slog.Logger
-	// open is the number that admission uses: the unfinished deliveries, without replays and without those of outlets. Between two counts
-	// it is an estimate.
+	// open is the number of waiting and retrying deliveries that is compared with Settings.MaxBacklog. It excludes replays and
+	// deliveries to external systems (outlets). Between two counts of the log it is an estimate.
 	open atomic.Int64
-	// counted is the result of the last count, and nil before the first.
+	// counted is the backlog as it was last counted in the database. It is nil before the first count.
 	counted atomic.Pointer[[]Backlog]
-	// arrived counts the deliveries that this node's inlets have added, and arrivedAtCount is its value at the start of the last count.
+	// arrived counts the deliveries that this node has created for messages from external systems. arrivedAtCount is the value of
+	// arrived when the last count of the backlog began.
 	arrived, arrivedAtCount atomic.Int64
 }
 
-// run counts the backlog from time to time until ctx ends, and has the outlets trimmed after each count.
+// run counts the backlog periodically until ctx ends. After each count, the relay drops the oldest deliveries to any external system
+// (outlet) that is over its limit.
 func (c *backlogCounter) run(ctx context.Context) {
 	outage := model.NewOutage(c.log, "the backlog can be counted again")
 	for first := true; ctx.Err() == nil; first = false {
@@ -54,7 +57,7 @@ func (c *backlogCounter) run(ctx context.Context) {
 	}
 }
 
-// read returns the backlog from the log, with an empty entry for each subscriber that has none.
+// read counts the backlog in the database. A subscriber without unfinished deliveries gets an entry with zeros.
 func (c *backlogCounter) read(ctx context.Context) ([]Backlog, error) {
 	backlog, err := c.store.Backlog(ctx)
 	if err != nil {
@@ -68,7 +71,7 @@ func (c *backlogCounter) read(ctx context.Context) ([]Backlog, error) {
 	return backlog, nil
 }
 
-// recount reads the backlog, and replaces the estimate with it.
+// recount counts the backlog in the database, and replaces the estimate in c.open with the exact number.
 func (c *backlogCounter) recount(ctx context.Context) error {
 	arrived := c.arrived.Load()
 	backlog, err := c.read(ctx)
@@ -87,7 +90,7 @@ func (c *backlogCounter) recount(ctx context.Context) error {
 	return nil
 }
 
-// last returns the result of the last count, or nil before the first.
+// last returns the backlog as it was last counted, or nil before the first count.
 func (c *backlogCounter) last() []Backlog {
 	if backlog := c.counted.Load(); backlog != nil {
 		return *backlog

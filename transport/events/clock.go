@@ -6,23 +6,26 @@ import (
 	"time"
 )
 
-// A change of the wall clock counts as a jump from minClockJump on; smaller ones are ordinary corrections. After a jump, the clock
-// must stay put for jumpTrustDelay before anything expires by it. A difference to the uptime counts as a sleep of the machine from
-// minSleep on, because the uptime has a precision of one second.
+// These constants decide how Clock treats a change of the wall clock:
+//   - A change of at least minClockJump is a jump. A smaller change is an ordinary adjustment.
+//   - A jump is accepted, and can make data expire, after it has lasted for jumpTrustDelay.
+//   - The machine is assumed to have slept if its uptime is at least minSleep ahead of the monotonic clock. A smaller difference may
+//     be rounding, because the uptime has a precision of one second.
 const (
 	minClockJump   = time.Minute
 	jumpTrustDelay = time.Hour
 	minSleep       = 5 * time.Second
 )
 
-// Clock provides the time by which events and receipts expire and timers are due, and protects it against jumps of the wall clock.
+// Clock is a wall clock that is protected against sudden jumps. It decides when timers are due, and when old events and receipts (the
+// records of handled events) are deleted.
 //
-// A wall clock that is set ahead by a week would expire everything at once, and an event whose receipt is removed too early can have
-// its effect again. So Clock compares the wall clock with the monotonic clock, and ignores a forward jump for an hour, in which an
-// operator can set it back. It detects only jumps while the process runs, not those between two processes.
+// If the wall clock were set ahead by a week, everything would expire at once, and an event that has lost its receipt could be handled
+// twice. So Clock compares the wall clock with the monotonic clock, and ignores a forward jump for an hour. In that hour an operator
+// can set the clock back. Clock detects jumps only while the process runs.
 //
-// The monotonic clock stops while the machine sleeps, but the uptime does not, so their difference counts as time that has passed. A
-// virtual machine that its host has paused cannot see that in its uptime, so the correction of its clock counts as a jump.
+// A machine's sleep is not a jump. Clock recognizes it because the uptime keeps running while the monotonic clock stops. The uptime of
+// a virtual machine does not show a pause by its host, so the clock change after such a pause does count as a jump.
 type Clock struct {
 	log *slog.Logger
 	// wall reads the wall clock, and uptime the machine's uptime. Tests replace them.
@@ -37,21 +40,22 @@ type Clock struct {
 	jump                   ClockJump
 }
 
-// ClockJump is a jump of the wall clock that is not trusted yet.
+// ClockJump describes a sudden change of the wall clock. [Clock] accepts such a change only after it has lasted for an hour.
 type ClockJump struct {
 	// By is how far the clock is ahead of the expected time. It is negative if the clock is behind, and zero if it has not jumped.
 	By time.Duration `json:"by"`
-	// Since is when the jump was noticed, in the time before the jump.
+	// Since is when the jump was noticed, according to the clock as it ran before the jump.
 	Since time.Time `json:"since,omitzero"`
 }
 
-// NewClock returns a clock that trusts the current time. All outboxes and consumers of a node share one.
+// NewClock returns a Clock that assumes that the wall clock is correct now. All outboxes and consumers of a node share one Clock.
 func NewClock(log *slog.Logger) *Clock {
 	now := time.Now()
 	return &Clock{log: log, wall: time.Now, uptime: uptime, trustedWall: now.Round(0), trustedAt: now, trustedUptime: uptime()}
 }
 
-// Jump returns a jump that is not trusted yet, or the zero value.
+// Jump returns the recent jump of the wall clock that the Clock has not accepted yet. It returns the zero value if there is no such
+// jump.
 func (c *Clock) Jump() ClockJump {
 	c.now()
 	c.mu.Lock()
@@ -59,7 +63,8 @@ func (c *Clock) Jump() ClockJump {
 	return c.jump
 }
 
-// now returns the wall clock's time, or the time that it would show without an untrusted jump, whichever is earlier.
+// now returns the wall clock's time, but ignores a forward jump until the jump has lasted for jumpTrustDelay. A backward jump applies
+// at once.
 func (c *Clock) now() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -91,8 +96,8 @@ func (c *Clock) now() time.Time {
 	return expected
 }
 
-// dueTime returns the time to store for a timer. A time that has passed on the wall clock is due at once, even while that clock is not
-// trusted.
+// dueTime returns the due time to store for a timer that is requested for the time at. Normally that is at itself. If at has passed
+// only because the wall clock has just jumped ahead, dueTime returns c.now(), so that the timer still fires at once.
 func (c *Clock) dueTime(at time.Time) time.Time {
 	if now := c.now(); at.After(now) && !at.After(c.wall()) {
 		return now
@@ -100,7 +105,7 @@ func (c *Clock) dueTime(at time.Time) time.Time {
 	return at
 }
 
-// trust accepts the wall clock's current reading. The caller holds mu.
+// trust accepts the wall clock's current reading as correct, and measures later jumps against it. The caller holds mu.
 func (c *Clock) trust(wall, now time.Time, up time.Duration) {
 	c.trustedWall, c.trustedAt, c.trustedUptime, c.jump = wall, now, up, ClockJump{}
 }

@@ -12,30 +12,37 @@ import (
 	"holon/transport/events/internal/consumer"
 )
 
-// Consumer runs the handlers of one module's subscribers, so that each event has its effect once. Call Start to receive events, and Stop
-// before the store is closed. It is holon's machinery.
+// Consumer receives the events for one module's subscribers and runs their handlers. A handler's changes are committed once, even if
+// its event is delivered twice. Call Start to receive events, and Stop before the database is closed. Modules do not use a Consumer
+// directly.
 type Consumer = consumer.Consumer
 
 // ConsumerParams are the arguments of NewConsumer.
 type ConsumerParams struct {
 	Module string
-	// Declared are the module's subscribers as its contract declares them. Subscriptions must have exactly one for each.
+	// Declared lists the module's subscribers as its contract declares them. Subscriptions must have exactly one entry for each
+	// declared subscriber.
 	Declared      []contract.Subscriber
 	Subscriptions []Subscription
-	// Ports is the module's database. If it is nil, Inbox is used, which should implement the interface [Store].
+	// Ports gives access to the module's database. If Ports is nil, the field Inbox is used instead; its value should implement all of
+	// [Store].
 	Ports *Ports
 	Inbox Inbox
 	// Middleware wraps the handling of each event. The first one is the outermost.
 	Middleware []message.HandlerMiddleware
-	// Source delivers the module's messages, with the subscriber's name as the topic. Only a *Local, or a value that embeds one, also
-	// delivers a Publisher's requests. With another source, a new subscriber does not catch up, and no subscriber is reconciled after a restore.
+	// Source delivers the module's messages. The consumer subscribes with each subscriber's name as the watermill topic.
+	//
+	// Source should be a *Local or embed one, because only a Local also forwards [Publisher]'s Since and Ask requests. With another
+	// source, a new subscriber misses the events published during a rolling upgrade, and no subscriber is repaired after a restore
+	// from a backup.
 	Source   message.Subscriber
 	Settings Settings
 	Log      *slog.Logger
 	Metrics  *Metrics
-	// Clock decides when receipts expire. If it is nil, the consumer creates its own.
+	// Clock decides when the records of handled events (receipts) are old enough to delete. If it is nil, the consumer creates its own
+	// Clock.
 	Clock *Clock
-	// Release is the program's version, for the error about an event of a later release. It may be empty.
+	// Release is the program's version. It appears in the error for an event that this version is too old to handle. It may be empty.
 	Release string
 	// Tracer records a span for each handled event. It may be nil.
 	Tracer trace.TracerProvider

@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	// maxDiskStateAge is the age at which a write triggers a new check of the disk. idleDiskCheckInterval is how often an idle module checks.
+	// A write triggers a new check of the free space if the last result is older than maxDiskStateAge. A module without writes checks
+	// every idleDiskCheckInterval.
 	maxDiskStateAge       = time.Second
 	idleDiskCheckInterval = 5 * time.Second
 	// diskTimeout is how long a check may take before the disk is reported as not responding.
@@ -26,18 +27,24 @@ var errDiskTimeout = errors.New("the disk did not report its free space")
 // DiskState is the result of the last check of the disk that holds a module's store.
 type DiskState struct {
 	Module string `json:"module"`
-	// Low is true while business writes are refused. That began at Since, and ends when Need bytes are free.
+	// Low is true while the module refuses to publish events because the disk is almost full. The condition began at Since, and ends
+	// when Need bytes are free.
 	Low   bool      `json:"low"`
 	Since time.Time `json:"since,omitzero"`
-	// Free, Reusable, MinFree (data.min_free) and Need are bytes. Reusable bytes are free inside the module's own file. They count as free
-	// as long as the disk itself has half of MinFree free. Need is larger than MinFree while the disk is low.
+	// These four fields are in bytes:
+	//   - Free is the free space of the disk.
+	//   - Reusable is the unused space inside the module's database file. It counts as free as long as Free is at least half of
+	//     MinFree.
+	//   - MinFree is the setting data.min_free.
+	//   - Need is the free space that writes require. It is larger than MinFree while the disk is low.
 	Free     int64 `json:"free_bytes"`
 	Reusable int64 `json:"reusable_bytes"`
 	MinFree  int64 `json:"min_free_bytes"`
 	Need     int64 `json:"need_bytes"`
-	// Looked is the time of the last check. It is zero before the first.
+	// Looked is the time of the last check of the free space. It is zero before the first check.
 	Looked time.Time `json:"looked,omitzero"`
-	// SilentSince is the start of a check that has been hanging for seconds, and zero otherwise. Writes to such a disk are likely to hang too.
+	// SilentSince is set if the check of the free space has been hanging for seconds, and is the time when that check began. Writes to
+	// such a disk are likely to hang too.
 	SilentSince time.Time `json:"silent_since,omitzero"`
 	// Elsewhere is true if the module's data is on PostgreSQL, whose disk this node cannot see.
 	Elsewhere bool `json:"elsewhere,omitempty"`
@@ -51,10 +58,11 @@ type diskMonitor struct {
 	clock    *Clock
 	log      *slog.Logger
 	outage   *model.Outage
-	// checkWanted wakes run.
+	// checkWanted asks the background goroutine to check the free space now.
 	checkWanted chan struct{}
 	started     atomic.Bool
-	// last is never nil. Its times include the monotonic clock's reading, so a wall clock that is set back does not delay the next check.
+	// last is the result of the latest check, and is never nil. Its times include the monotonic clock's reading, so setting the wall
+	// clock back does not delay the next check.
 	last atomic.Pointer[DiskState]
 	// checkingSince is the start of the running check, or nil.
 	checkingSince atomic.Pointer[time.Time]
@@ -72,8 +80,8 @@ func newDiskMonitor(p OutboxParams, clock *Clock) *diskMonitor {
 	return m
 }
 
-// checkSpace returns a StorageFull error if the disk was low at the last check. It triggers a new check if that one is old. Only before
-// start, while run is not running, does the caller wait for the check.
+// checkSpace returns a StorageFull error if the disk was almost full at the last check. If that result is old, checkSpace requests a
+// new check in the background. Before the monitor has started, checkSpace does the check itself.
 func (m *diskMonitor) checkSpace() error {
 	if m.isStale() {
 		if !m.started.Load() {
@@ -89,7 +97,8 @@ func (m *diskMonitor) checkSpace() error {
 	return nil
 }
 
-// start checks the disk once, so that a low disk is logged at once and no write is admitted on an unchecked one.
+// start does the first check of the free space. So an almost full disk is logged at startup, and no write is accepted before the disk
+// was checked.
 func (m *diskMonitor) start() {
 	m.check()
 	m.started.Store(true)
@@ -118,7 +127,7 @@ func (m *diskMonitor) run(ctx context.Context) {
 	}
 }
 
-// check reads the free space and updates last. It does nothing if another check is running.
+// check reads the disk's free space and stores the result in m.last. It does nothing if another check is running.
 func (m *diskMonitor) check() {
 	now := time.Now()
 	if !m.checkingSince.CompareAndSwap(nil, &now) {

@@ -12,30 +12,38 @@ import (
 	"holon/transport/events/internal/model"
 )
 
-// Arrival is a message from outside the program that an inlet publishes as an event. Modules do not need it.
+// Arrival is a message that was received from an external system, such as a broker, and is to be published as an event. The component
+// that receives such messages is called an inlet. Modules do not need this type.
 type Arrival struct {
-	// Inlet, Source and ID form the message's receipt. A message without an ID has no receipt, and always counts as new.
+	// Inlet, Source and ID together identify the message, so that a duplicate can be skipped. A message without an ID always counts as
+	// new.
 	Inlet, Source, ID string
-	// Event needs its Topic, Key, Version, Trace, Cause and Data.
+	// Event is the event to publish. The caller sets its Topic, Key, Version, Trace, Cause and Data.
 	Event Event
-	// Reason is empty for a valid message. Otherwise the event's deliveries are parked with this reason.
+	// Reason says why the message is invalid, and is empty for a valid message. The deliveries of an invalid message are parked as
+	// dead letters with this reason.
 	Reason string
-	// [Outbox.Receive] sets Subscribers. The log sets New if it had no receipt for the message.
+	// Subscribers and New are outputs. [Outbox.Receive] sets Subscribers to the subscribers of the event's topic. The event log sets
+	// New if the message is not a duplicate.
 	Subscribers []string
 	New         bool
 }
 
-// ArrivalLog is the part of a module's event log that stores arrivals.
+// ArrivalLog is the part of a module's event log that stores messages from external systems.
 type ArrivalLog interface {
-	// Receive writes the receipts and the events of the new arrivals, in order and in one transaction. After the commit it calls committed
-	// for each new arrival, with the deliveries that are not parked. In a shared log these have no ID.
+	// Receive stores the messages that are not duplicates as events, in order and in one transaction. It also writes a receipt for
+	// each message, by which it recognizes later duplicates.
+	//
+	// After the commit it calls committed for each new message, with the deliveries that are not parked. On PostgreSQL these
+	// deliveries have no ID.
 	Receive(ctx context.Context, batch []*Arrival, committed func(*Arrival, []Delivery)) error
-	// ForgetReceipts removes up to limit receipts that are older than before, and returns their number.
+	// ForgetReceipts deletes old receipts, the records by which duplicate messages are recognized. It deletes up to limit receipts
+	// that are older than before, and returns their number.
 	ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error)
 }
 
-// Receive publishes the arrivals that are new to the log, in one transaction of its own. Like [Outbox.Publish], it fails while the backlog
-// is full or the disk is low.
+// Receive publishes messages from an external system as events, in one transaction of its own, and skips duplicates. Like
+// [Outbox.Publish], it fails while too many deliveries are waiting or the disk is almost full.
 func (o *Outbox) Receive(ctx context.Context, log ArrivalLog, batch []*Arrival) error {
 	if err := o.admit(); err != nil {
 		return err
@@ -60,10 +68,12 @@ func (o *Outbox) Receive(ctx context.Context, log ArrivalLog, batch []*Arrival) 
 	})
 }
 
-// InletCapacity returns how many messages an inlet may store now, if inlets are to stop at a share of Settings.MaxBacklog, such as 0.5.
-// It fails with Unavailable "event_backlog_full" instead of returning 0.
+// InletCapacity returns how many more messages from external systems the outbox can accept now. share is the fraction of
+// Settings.MaxBacklog that may be filled, such as 0.5. If there is no capacity left, InletCapacity fails with Unavailable
+// "event_backlog_full".
 func (o *Outbox) InletCapacity(ctx context.Context, share float64) (int, error) {
-	// A shared log is counted only every few seconds. Since then, each replica may have stored as much as this one.
+	// On PostgreSQL the backlog is counted only every few seconds. Assume that every replica has added as many deliveries since then
+	// as this node.
 	b, limit, replicas := o.backlog, int64(math.Ceil(share*float64(o.settings.MaxBacklog))), int64(o.relay.UncountedWriters())
 	free := func() int64 { return limit - (b.arrived.Load()-b.arrivedAtCount.Load())*replicas - b.open.Load() }
 	if free() <= 0 && b.open.Load() < limit/2 {
@@ -75,17 +85,18 @@ func (o *Outbox) InletCapacity(ctx context.Context, share float64) (int, error) 
 	return 0, backlogFullError("the inlets of module %s wait: %d or more of its deliveries are waiting (%.0f %% of delivery.max_backlog)", o.module, limit, 100*share)
 }
 
-// ReadsInlet reports whether this node reads an inlet on behalf of all nodes that have it. For some seconds after one of them has started, died
-// or was frozen, there may be no such node, or two.
+// ReadsInlet reports whether this node is the one chosen to read an inlet, an external source of messages. For some seconds after a
+// node with that inlet has started, died or was frozen, no node may be chosen, or two.
 func (o *Outbox) ReadsInlet(inlet string) bool { return o.relay.ReadsInlet(inlet) }
 
-// CleanUpArrivals removes old receipts of arrivals until ctx ends. They are kept as long as those of the inbox, and only the leader removes them.
+// CleanUpArrivals periodically deletes the old records by which [Outbox.Receive] recognizes duplicates, until ctx ends. The records
+// are kept as long as a subscriber's records of handled events. Only the module's leader node deletes them.
 func (o *Outbox) CleanUpArrivals(ctx context.Context, log ArrivalLog) {
 	o.cleanUpAsLeader(ctx, "receipts of inlets", o.settings.Keep+model.ReceiptGrace, log.ForgetReceipts)
 }
 
-// badMessageError returns a permanent error if a payload is an invalid message that an inlet has stored as text. The first line of such a
-// payload is the reason.
+// badMessageError returns a permanent error if a payload is not JSON but an invalid external message that was stored as text. The
+// first line of such a payload says why the message is invalid.
 func badMessageError(data []byte) error {
 	text, bad := bytes.CutPrefix(data, []byte("bad message: "))
 	if !bad {

@@ -19,8 +19,8 @@ var lagBuckets = []float64{1e-3, 2.5e-3, 5e-3, 10e-3, 25e-3, 100e-3, 0.5, 1, 5, 
 // handleBuckets cover the duration of a handler, in seconds.
 var handleBuckets = []float64{100e-6, 500e-6, 2.5e-3, 10e-3, 50e-3, 250e-3, 1, 5, 30}
 
-// Metrics are the metrics of all outboxes and consumers of a node. When a module restarts, its counters continue and its gauges show
-// the new run.
+// Metrics holds the Prometheus metrics of all outboxes and consumers of a node. When a module restarts, its counters continue, and its
+// gauges switch to the new outbox and consumer.
 type Metrics struct {
 	publishedTotal *prometheus.CounterVec
 	refusedTotal   *prometheus.CounterVec
@@ -33,7 +33,8 @@ type Metrics struct {
 	paused, diskLow, diskFree   *prometheus.Desc
 
 	mu sync.Mutex
-	// outboxes has the running outbox of each module, and jobSlots the job slots of each subscriber that declares limits.
+	// outboxes has the running outbox of each module. jobSlots has the concurrency semaphore of each subscriber that declares a
+	// Timeout or a Concurrency.
 	outboxes map[string]*Outbox
 	jobSlots map[string]chan struct{}
 	// delivered counts the delivered events by module and subscriber, across restarts of the module.
@@ -95,7 +96,7 @@ func (m *Metrics) forRelay(module, subscriber string) relay.Metrics {
 	}
 }
 
-// lazyHistogram returns a function that creates a subscriber's histogram on first use, so that an unused one has no series.
+// lazyHistogram returns a function that creates a subscriber's histogram on first use, so that an idle subscriber exports no series.
 func lazyHistogram(family *prometheus.HistogramVec, subscriber string) func() prometheus.Observer {
 	return sync.OnceValue(func() prometheus.Observer { return family.WithLabelValues(subscriber) })
 }
@@ -115,7 +116,7 @@ func (m *Metrics) removeOutbox(o *Outbox) {
 	}
 }
 
-// capacityUses reports how full each backlog and each subscriber's job slots are.
+// capacityUses reports the current use and the limit of each module's backlog, and of each subscriber's concurrent jobs.
 func (m *Metrics) capacityUses() (all []capacity.Use) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -130,7 +131,7 @@ func (m *Metrics) capacityUses() (all []capacity.Use) {
 	return all
 }
 
-// Describe implements prometheus.Collector.
+// Describe sends the descriptions of the gauges that Collect reports, as prometheus.Collector requires.
 func (m *Metrics) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{m.backlog, m.parked, m.backlogAge, m.paused, m.diskLow, m.diskFree} {
 		ch <- d

@@ -24,8 +24,8 @@ import (
 )
 
 // Outbox publishes a module's events. It writes them to the module's event log, and its relay delivers them to the subscribers. A
-// constructor can take an Outbox if the module has modules.Storage. A module needs only Publish, PublishAt and Cancel; the other methods
-// are holon's machinery.
+// module that has modules.Storage can take an Outbox as a constructor parameter. A module needs only Publish, PublishAt and Cancel;
+// holon itself calls the other methods.
 type Outbox struct {
 	module   string
 	store    *model.Ports
@@ -33,35 +33,38 @@ type Outbox struct {
 	log      *slog.Logger
 	metrics  *Metrics
 	clock    *Clock
-	// topics does not change after NewOutbox.
+	// topics has the module's topics by name. It does not change after NewOutbox.
 	topics map[string]*topic
-	// appendEvent is the store's Append on SQLite, and its AppendLast on PostgreSQL.
+	// appendEvent writes an event to the log. It is the store's Append method on SQLite, and AppendLast on PostgreSQL.
 	appendEvent func(ctx context.Context, e *Event, subscribers []string, committed func([]Delivery)) error
 
 	relay   *relay.Relay
 	backlog *backlogCounter
 	disk    *diskMonitor
 	timers  *timerRunner
-	// refusedTotal counts the writes that admit has refused.
+	// refusedTotal counts the writes that were refused because the backlog was full or the disk was low.
 	refusedTotal prometheus.Counter
-	// logChanged wakes the callers of Admin.Tail.
+	// logChanged is signaled when the event log changes. It wakes the callers of Admin.Tail.
 	logChanged wake.Signal
 
 	stopped atomic.Bool
-	// stop is nil before Start and after Stop.
+	// stop ends the outbox's background goroutines. It is nil before Start and after Stop.
 	stop func()
 }
 
 // OutboxParams are the arguments of NewOutbox.
 type OutboxParams struct {
 	Module string
-	// Topics are those of the module's contract. Subscribers are those of every module of the program, wherever it runs.
+	// Topics lists the topics that the module's contract declares. Subscribers lists the subscribers of all modules of the program,
+	// including modules that run on other nodes.
 	Topics      []contract.AnyTopic
 	Subscribers []contract.Subscriber
-	// Ports is the module's database. If it is nil, Store is used, which should implement the interface [Store].
+	// Ports gives access to the module's database. If Ports is nil, the field Store is used instead; its value should implement all of
+	// the interface [Store].
 	Ports *Ports
 	Store Log
-	// Publisher sends messages to a subscriber, with the subscriber's name as the topic. It should implement the interface [Publisher].
+	// Publisher sends messages to subscribers. The relay passes the subscriber's name as the watermill topic. The value should
+	// implement all of the interface [Publisher].
 	Publisher message.Publisher
 	Settings  Settings
 	// Free returns the free bytes of the disk that holds the store.
@@ -72,28 +75,29 @@ type OutboxParams struct {
 	Metrics  *Metrics
 	// Clock decides when timers are due and events expire. If it is nil, the outbox creates its own.
 	Clock *Clock
-	// Release is the program's version, which each message names. It may be empty.
+	// Release is the program's version, which is added to the metadata of each message. It may be empty.
 	Release string
-	// Boot identifies this start of the node, and contains no comma. If it is empty, the outbox creates an id. Shared logs whose nodes pass
-	// the same ids choose the same node to deliver to a subscriber.
+	// Boot is a unique id of this start of the node, and must not contain a comma. If it is empty, the outbox creates an id. Pass the
+	// same id to all outboxes of a node: modules on PostgreSQL then all choose the same node to deliver to a given subscriber.
 	Boot string
-	// Watched has a function for each watched topic. The function receives each event after its commit, and must not block.
+	// Watched maps a topic to a function that is called with each event of that topic after the commit. The function must not block.
 	Watched map[string]func(*Event)
-	// Outlets names the Subscribers that are outside the program, each with the number of deliveries beyond which its oldest are dropped.
-	// Their deliveries do not count towards Settings.MaxBacklog.
+	// Outlets marks the Subscribers that are external systems, such as brokers. It maps each name to a backlog limit, beyond which the
+	// oldest deliveries are dropped. Deliveries to outlets do not count towards Settings.MaxBacklog.
 	Outlets map[string]int
-	// Inlets are the names of the module's inlets on this node.
+	// Inlets are the names of the external message sources that are configured for the module on this node.
 	Inlets []string
 }
 
 // topic is a topic that the module may publish, with its subscribers.
 type topic struct {
 	info contract.TopicInfo
-	// subscribers is sorted.
+	// subscribers has the names of the topic's subscribers, sorted.
 	subscribers []string
-	// committed counts an event, and passes its deliveries to the relay.
+	// committed is called after the commit of each event. It counts the event in the metrics, and passes the deliveries to
+	// Relay.OnCommit.
 	committed func([]Delivery)
-	// notifyWatchers is nil for a topic without watchers.
+	// notifyWatchers passes a committed event to the functions registered with [Watch]. It is nil if nobody watches the topic.
 	notifyWatchers func(*Event)
 }
 
@@ -140,7 +144,8 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 	return o, err
 }
 
-// addTopics validates the module's topics and fills o.topics.
+// addTopics validates the module's topics and fills o.topics. It also creates each topic's after-commit callback, which passes new
+// deliveries to the relay.
 func (o *Outbox) addTopics(p OutboxParams) error {
 	var errs []error
 	for _, t := range p.Topics {
@@ -168,7 +173,8 @@ func validateTopic(module string, info contract.TopicInfo) error {
 	return contract.ValidatePlain(info.Name+" event", info.Event)
 }
 
-// addSubscribers adds the subscribers that listen to this module to its topics, and to the relay's configuration.
+// addSubscribers finds the subscribers that listen to this module. It adds each of them to the topics that it listens to, and to the
+// relay's configuration.
 func (o *Outbox) addSubscribers(subscribers []contract.Subscriber, cfg *relay.Config) error {
 	var errs []error
 	for _, s := range subscribers {
@@ -234,7 +240,8 @@ func (o *Outbox) Cancel(ctx context.Context, topic contract.AnyTopic, key string
 	return o.store.Timers.DropTimer(ctx, topic.Info().Name, key)
 }
 
-// publishTimer publishes the event of a due timer. A timer whose topic this release does not know is postponed for one that does.
+// publishTimer publishes the event of a due timer. If this release does not know the timer's topic, the timer is postponed by an hour,
+// so that a newer release can publish it.
 func (o *Outbox) publishTimer(ctx context.Context, timer Timer) error {
 	t := o.topics[timer.Topic]
 	if t == nil {
@@ -252,7 +259,7 @@ func eventTime() time.Time { return time.Now().UTC().Truncate(time.Microsecond) 
 // MaxPayload is the size of the largest payload that an event may have, in bytes.
 const MaxPayload = 256 << 10
 
-// encode checks that the module may publish a fact now, and returns its payload.
+// encode checks that the module may publish the event f now, and returns its JSON payload.
 func (o *Outbox) encode(ctx context.Context, f contract.Fact) ([]byte, error) {
 	switch {
 	case !contract.InTransaction(ctx):
@@ -277,7 +284,7 @@ func (o *Outbox) encode(ctx context.Context, f contract.Fact) ([]byte, error) {
 	return data, nil
 }
 
-// admit is checkCapacity, and counts a refusal in the metrics.
+// admit returns an error if the backlog is full or the disk is low, and counts that refusal in the metrics.
 func (o *Outbox) admit() error {
 	err := o.checkCapacity()
 	if err != nil {
@@ -294,10 +301,12 @@ func (o *Outbox) checkCapacity() error {
 	return o.disk.checkSpace()
 }
 
-// SetStateProvider lets the outbox correct subscribers that have handled events which a restore has undone. Call it before Start.
+// SetStateProvider sets the function that returns the module's current state. After a restore from a backup, the outbox sends that
+// state to subscribers that had handled events which are now lost. Call it before Start.
 func (o *Outbox) SetStateProvider(p StateProvider) { o.relay.SetStateProvider(p) }
 
-// Start begins to deliver. An outbox is started only once: a module that starts again gets a new one.
+// Start starts the relay, the timers and the other background work. An outbox is started only once: a module that restarts gets a new
+// outbox.
 func (o *Outbox) Start(ctx context.Context) error {
 	if err := o.relay.Prepare(ctx); err != nil {
 		return err
@@ -342,7 +351,8 @@ func (o *Outbox) cleanUpEvents(ctx context.Context) {
 	o.cleanUpAsLeader(ctx, "events", o.settings.Keep, o.store.Log.Forget)
 }
 
-// cleanUpAsLeader runs model.CleanUp until ctx ends, but removes rows only while this node is the leader.
+// cleanUpAsLeader periodically deletes rows that are older than keep, until ctx ends. It skips a round if this node is not the
+// module's leader.
 func (o *Outbox) cleanUpAsLeader(ctx context.Context, what string, keep time.Duration, remove model.RemoveFunc) {
 	model.CleanUp(ctx, o.clock.now, o.log, what, keep, func(ctx context.Context, before time.Time, limit int) (int, error) {
 		if !o.IsLeader() {
@@ -352,27 +362,29 @@ func (o *Outbox) cleanUpAsLeader(ctx context.Context, what string, keep time.Dur
 	})
 }
 
-// Hold stops sending, and waits for the outstanding responses or until ctx ends, so that Stop has nothing to wait for. Publish keeps
-// working. Resume undoes Hold, also after an error.
+// Hold pauses the delivery of events, and waits until the outstanding responses have arrived or ctx ends. A later Stop then has
+// nothing to wait for. Publish keeps working. Call Resume to continue, even if Hold has failed.
 func (o *Outbox) Hold(ctx context.Context) error { return o.relay.Hold(ctx) }
 
 // Resume undoes Hold, and sends the waiting deliveries at once.
 func (o *Outbox) Resume() { o.relay.Resume() }
 
-// SetDraining pauses the relay, or resumes it at once. It may be called before Start. During the pause, deliveries in flight finish, and the
-// others wait in order with no attempt counted. The other nodes of a shared log take over this node's keys and timers within two seconds.
-// Publish keeps working.
+// SetDraining(true) pauses the delivery of events from this node, and SetDraining(false) resumes it at once. It may be called before
+// Start.
+//
+// Deliveries in flight finish. The others wait in order, and no failed attempt is counted. Publish keeps working. On PostgreSQL, the
+// module's other nodes take over this node's deliveries and timers within two seconds.
 func (o *Outbox) SetDraining(on bool) { o.relay.SetDraining(on) }
 
 // Module returns the name of the module.
 func (o *Outbox) Module() string { return o.module }
 
-// IsLeader reports whether this node does the work that only one of the module's nodes should do. For some seconds after a node has died or was
-// frozen, there may be no leader, or two.
+// IsLeader reports whether this node is the module's leader, the one node that fires timers and deletes old events. For some seconds
+// after a node has died or was frozen, there may be no leader, or two.
 func (o *Outbox) IsLeader() bool { return o.relay.IsLeader() }
 
-// Backlog counts the unfinished deliveries of each subscriber, and includes the subscribers without any. It reads every open delivery, so it
-// is slow if there are many.
+// Backlog counts the unfinished deliveries of each subscriber. Subscribers without a backlog are listed too. It reads every unfinished
+// delivery, so it is slow for a large backlog.
 func (o *Outbox) Backlog(ctx context.Context) ([]Backlog, error) { return o.backlog.read(ctx) }
 
 // Disk returns the result of the last check of the disk that holds the module's store. It never blocks.
@@ -385,7 +397,8 @@ func (o *Outbox) Disk() DiskState {
 // RelayStates returns the state of the deliveries to each subscriber, sorted by subscriber.
 func (o *Outbox) RelayStates() []RelayState { return o.relay.States() }
 
-// Retry makes the matching retrying and parked deliveries due at once, resets their attempts, and returns their number.
+// Retry sends the matching deliveries again at once, resets their attempt counts, and returns their number. It applies to deliveries
+// that wait for a retry or are parked as dead letters.
 func (o *Outbox) Retry(ctx context.Context, f Filter) (int, error) {
 	deliveries, err := o.store.Admin.Retry(ctx, f)
 	o.relay.OnRetry(f.Subscriber, deliveries)
@@ -421,7 +434,8 @@ func (o *Outbox) Replay(ctx context.Context, subscriber, replay string, f Filter
 	return n, o.recountAfter(ctx, "replay", err)
 }
 
-// recountAfter counts the backlog after an operator's command, or wraps the command's error.
+// recountAfter finishes an operator's command. If the command has failed with err, recountAfter wraps that error. Otherwise it counts
+// the backlog again.
 func (o *Outbox) recountAfter(ctx context.Context, command string, err error) error {
 	if err != nil {
 		return fmt.Errorf("%s events of %s: %w", command, o.module, err)

@@ -11,63 +11,67 @@ import (
 	"holon/transport/rpc"
 )
 
-// The data types and ports that a store, a publisher or an operator's tool works with. Package internal/model defines and documents them.
+// These aliases export the types that are needed to implement a store, a publisher or an operator's tool. Package internal/model
+// defines them, and documents their fields and methods.
 type (
-	// Event is a fact in its envelope, as it is stored and sent.
+	// Event is a published event as it is stored and sent: the JSON payload with its metadata.
 	Event = model.Event
 	// Delivery is an event on its way to one subscriber.
 	Delivery = model.Delivery
-	// State is the state of a delivery.
+	// State says how far a delivery has got: waiting, retrying, parked, delivered or dropped.
 	State = model.State
-	// Settings are the settings of deliveries that an operator may change.
+	// Settings configure retries, timeouts, retention and limits of event delivery.
 	Settings = model.Settings
 
-	// Ports are the parts of a module's database that an Outbox and a Consumer work with.
+	// Ports groups the interfaces through which an Outbox and a Consumer use a module's database.
 	Ports = model.Ports
 	// Store is everything that an Outbox and a Consumer need of a module's database.
 	Store = model.Store
-	// Log is the part of a Store that every Outbox needs.
+	// Log stores a module's published events and their deliveries. It is the minimum that an Outbox needs of a [Store].
 	Log = model.Log
 	// LogAdmin is the part of a Log that serves an operator's commands.
 	LogAdmin = model.LogAdmin
-	// Inbox is the part of a Store that every Consumer needs.
+	// Inbox records which events a module has handled. It is the minimum that a Consumer needs of a [Store].
 	Inbox = model.Inbox
 	// Outcome is the result of a delivery, as the log saves it.
 	Outcome = model.Outcome
 	// Backlog counts one subscriber's unfinished deliveries in one log.
 	Backlog = model.Backlog
-	// Filter selects events and deliveries.
+	// Filter selects the events and deliveries that an operator's command applies to.
 	Filter = model.Filter
 	// Entry is an event with the state of its delivery to one subscriber.
 	Entry = model.Entry
-	// Effect is the handling of one event, which runs in one transaction with its receipt.
+	// Effect is one call of an event handler. It runs in the same transaction that records the event as handled.
 	Effect = model.Effect
-	// Receipt is the inbox's record that a subscriber has handled a delivery.
+	// Receipt records that a subscriber has handled an event, so that a duplicate delivery is skipped.
 	Receipt = model.Receipt
 	// Timer is an event that is to be published at a given time.
 	Timer = model.Timer
 	// Gap is a range of event ids in which the log has no events.
 	Gap = model.Gap
-	// Heartbeat is the state of a shared log.
+	// Heartbeat is what a node reads from an event log on PostgreSQL each time it renews its lease.
 	Heartbeat = model.Heartbeat
-	// Revision changes whenever earlier reads of a shared log may have become stale.
+	// Revision is a version of an event log on PostgreSQL. It changes after a restore or an operator's command, when deliveries in
+	// memory may be stale.
 	Revision = model.Revision
-	// Poll selects open deliveries in a shared log.
+	// Poll is a query for unfinished deliveries in an event log on PostgreSQL.
 	Poll = model.Poll
-	// Page is a part of the open deliveries in a shared log.
+	// Page is one page of the unfinished deliveries in an event log on PostgreSQL.
 	Page = model.Page
 
 	// Publisher is what the relay needs to reach subscribers.
 	Publisher = model.Publisher
-	// PartialError has the result of each message of one Publish.
+	// PartialError is the error of a Publish in which some messages failed. It has the result of each message.
 	PartialError = model.PartialError
 	// RefusedError is a subscriber's negative response to one message.
 	RefusedError = model.RefusedError
-	// ReconcileRequest is a request to a subscriber during the reconciliation after a restore.
+	// ReconcileRequest is sent by a publishing node to compare its event log with what a subscriber has handled, after a restore from
+	// a backup.
 	ReconcileRequest = model.ReconcileRequest
-	// ReconcileResponse is the response to a ReconcileRequest.
+	// ReconcileResponse is the subscriber's report of which events it has handled, in reply to a ReconcileRequest.
 	ReconcileResponse = model.ReconcileResponse
-	// StateProvider returns the current state of keys as events.
+	// StateProvider returns a module's current state for some event keys, in the form of events. It is used to repair subscribers
+	// after a restore.
 	StateProvider = model.StateProvider
 
 	// RelayState says whether a subscriber receives a module's events, and if not, why.
@@ -88,7 +92,8 @@ const (
 // States returns the states that a Filter can select.
 func States() []State { return []State{Waiting, Retrying, Parked, Delivered} }
 
-// Shards is the number of parts into which a shared log divides the keys. It cannot change, because each delivery stores its shard.
+// Shards is the number of partitions into which event keys are hashed on PostgreSQL, so that nodes can divide the deliveries. It
+// cannot change, because each stored delivery has its shard number.
 const Shards = model.Shards
 
 // ShardOf returns the shard of a key.
@@ -109,35 +114,37 @@ func DefaultSettings() Settings {
 	}
 }
 
-// Refused wraps err as a Publisher's refusal of one event. It counts as an attempt: the event is retried, and parked after the last one.
+// Refused wraps err for a Publisher to report that the receiver has rejected one event. This counts as a failed attempt: the event is
+// retried, and becomes a dead letter after the last retry.
 func Refused(err error) error { return model.NewRefusal(model.VerdictRejected, err.Error()) }
 
-// Permanent wraps err as a Publisher's refusal that no retry can change. The event is parked at once.
+// Permanent wraps err for a Publisher to report a failure that no retry can fix. The event is parked as a dead letter at once.
 func Permanent(err error) error { return model.NewRefusal(model.VerdictPermanent, err.Error()) }
 
-// RetryAfter wraps err as a Publisher's request to send nothing for a while, at most an hour. It does not count as an attempt. An outlet
-// also slows down, as for [Throttled] with one event in a request.
+// RetryAfter wraps err for a Publisher to make the relay pause, for at most an hour. This does not count as a failed attempt. If the
+// subscriber is an external system (an outlet), the relay also lowers its send rate, as for [Throttled] with one event per request.
 func RetryAfter(err error, pause time.Duration) error {
 	return model.NewRateLimited(err.Error(), model.RateLimit{Pause: pause, EventsPerRequest: 1})
 }
 
-// Throttled wraps err as the refusal of a receiver that limits the rate of requests, each of which carries up to eventsPerRequest events.
-// The outlet slows down to the rate that the receiver allows. It does not count as an attempt.
+// Throttled wraps err for a Publisher to report that an external receiver has hit its rate limit. The relay then slows down to the
+// rate that the receiver allows. eventsPerRequest is the most events that one request carries. This does not count as a failed
+// attempt.
 func Throttled(err error, eventsPerRequest int) error {
 	return model.NewRateLimited(err.Error(), model.RateLimit{EventsPerRequest: max(eventsPerRequest, 1)})
 }
 
-// The publishers of a node, and their transport. Package internal/bus defines and documents them.
+// These aliases export the types that carry messages from a relay to a subscriber. Package internal/bus defines and documents them.
 type (
 	// Local is a Publisher and a message.Subscriber within one process.
 	Local = bus.Local
 	// Direct is the Publisher of a node. It sends to this process if the subscriber runs here, and otherwise to another node.
 	Direct = bus.Direct
-	// Transport sends a batch to another node.
+	// Transport sends an encoded batch of events to a subscriber on another node.
 	Transport = bus.Transport
-	// InstanceTransport is the part of a Transport that reaches a chosen instance.
+	// InstanceTransport is an optional extension of Transport that sends to a specific instance of the subscriber's module.
 	InstanceTransport = bus.InstanceTransport
-	// FirstTransport is the part of a Transport that reaches nodes of release 0.1.
+	// FirstTransport is an optional extension of Transport that sends to nodes which still run holon's first release, 0.1.
 	FirstTransport = bus.FirstTransport
 )
 
@@ -151,8 +158,11 @@ var (
 // NewLocal returns a Local without subscriptions.
 func NewLocal() *Local { return bus.NewLocal() }
 
-// NewDirect returns a Direct that reaches other nodes through t, or only this process if t is nil. Unless t is an InstanceTransport, jobs are
-// not divided among instances. Unless it is a FirstTransport, events for a node of release 0.1 wait for that node's upgrade.
+// NewDirect returns a publisher that reaches subscribers in this process through local, and subscribers on other nodes through t. t
+// may be nil.
+//
+// If t is not an InstanceTransport, long-running handlers (jobs) are not balanced across instances. If t is not a FirstTransport,
+// events for a node of release 0.1 wait until that node is upgraded.
 func NewDirect(local *Local, t Transport) *Direct {
 	full, isFull := t.(bus.FullTransport)
 	if t != nil && !isFull {
@@ -161,7 +171,8 @@ func NewDirect(local *Local, t Transport) *Direct {
 	return bus.NewDirect(local, full)
 }
 
-// NewTransport returns the Transport of a node. remote is nil on a node without a cluster. subscribers are those of every module of the program.
+// NewTransport returns a Transport that sends events over the node's RPC connections. remote is nil on a node without a cluster.
+// subscribers must list the subscribers of every module of the program.
 func NewTransport(d *rpc.Dispatcher, remote *rpc.Remote, subscribers []contract.Subscriber) Transport {
 	return bus.NewTransport(d, remote, subscribers)
 }

@@ -15,19 +15,22 @@ import (
 // Handler is a subscriber's function for one topic. [On], [OnPrepared] and [Forget] create one.
 type Handler struct{ handler consumer.Handler }
 
-// On calls handle for every event of a topic, so that its effect happens once. ctx belongs to the transaction that also records the event
-// in the inbox, and that commits if handle returns nil. After an error the event is retried as delivery.retry says. An error with the code
-// Unavailable or StorageFull postpones the event, and does not count as an attempt.
+// On calls handle for every event of a topic. ctx belongs to a transaction that commits if handle returns nil. The same transaction
+// records the event as handled, so the handler's changes are committed exactly once.
 //
-// handle must wait for nothing but its own statements, because the module's other writes wait for it. Its context ends after
+// After an error the event is retried on the schedule of the setting delivery.retry. An error with the code Unavailable or StorageFull
+// only postpones the event, and does not count as a failed attempt.
+//
+// handle must wait for nothing but its own SQL statements, because it blocks the module's other writes. Its context ends after
 // delivery.timeout.
 func On[E any](t contract.Topic[E], handle func(ctx context.Context, e E) error) Handler {
 	return Handler{consumer.Handler{Topic: t.Info(), Handle: decoding(handle)}}
 }
 
-// OnPrepared is [On] with a step before the transaction, for calls of other modules and for long work. prepare may run again for the same
-// event, even after handle has run, so it must be idempotent. Its context ends after the subscriber's Timeout, or when the node stops. If
-// it returns nil later than that, the event still has its effect.
+// OnPrepared is like [On], but first calls prepare outside the transaction. Use prepare for calls of other modules and for long work.
+//
+// prepare must be idempotent, because it may run again for the same event, even after handle has run. Its context ends after the
+// subscriber's Timeout, or when the node stops. If prepare returns nil after its context has ended, handle still runs.
 func OnPrepared[E any](t contract.Topic[E], prepare, handle func(ctx context.Context, e E) error) Handler {
 	return Handler{consumer.Handler{Topic: t.Info(), Prepare: decoding(prepare), Handle: decoding(handle)}}
 }
@@ -71,6 +74,7 @@ func Forget(forget func(ctx context.Context, keys []string) error) Handler {
 	return Handler{consumer.Handler{Forget: forget}}
 }
 
-// Repeat is a middleware for tests. It runs an event's preparation and handler, rolls the transaction back, and runs both again, as after a
-// crash just before the commit. A correct subscriber has the same effect as without it. Other middleware sees one attempt.
+// Repeat is a middleware that tests whether a subscriber tolerates redelivery. It runs an event's prepare and handle functions, rolls
+// the transaction back, and runs both again, as after a crash just before the commit. A correct subscriber ends in the same state as
+// without Repeat. Other middleware sees only one attempt.
 func Repeat(next message.HandlerFunc) message.HandlerFunc { return consumer.Repeat(next) }

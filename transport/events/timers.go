@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// timerBatchSize limits the timers that fire in one transaction, for which the module's other writers wait.
+	// timerBatchSize limits how many timers fire in one transaction, because the transaction blocks the module's other writes.
 	timerBatchSize = 256
 	// maxTimerSleep is the longest pause between two checks for due timers. It exists because setting the clock wakes no goroutine.
 	maxTimerSleep = time.Minute
@@ -26,14 +26,14 @@ type timerRunner struct {
 	store model.TimerStore
 	clock *Clock
 	log   *slog.Logger
-	// Timers fire only while isLeader returns true and admit returns nil.
+	// Timers fire only on the module's leader node (isLeader), and only while the outbox accepts new events (admit returns nil).
 	isLeader func() bool
 	admit    func() error
 	// fire publishes the event of a timer, in the transaction that deletes the timer.
 	fire func(context.Context, Timer) error
-	// changed wakes run.
+	// changed wakes the loop in run when a timer may be due earlier than the loop expects.
 	changed chan struct{}
-	// nextCheck is when run wakes by itself, in microseconds since 1970.
+	// nextCheck is when the loop in run will next check for due timers, in Unix microseconds.
 	nextCheck atomic.Int64
 }
 
@@ -54,8 +54,8 @@ func (r *timerRunner) run(ctx context.Context) {
 	}
 }
 
-// fireDue fires all due timers, and returns the time until the next check. A clock that has jumped ahead makes no timer due until it is
-// trusted.
+// fireDue fires all due timers, and returns the time until the next check. It uses r.clock, so a sudden forward jump of the wall clock
+// does not fire timers early.
 func (r *timerRunner) fireDue(ctx context.Context) (wait time.Duration, err error) {
 	if !r.isLeader() {
 		return maxTimerSleep, nil
@@ -81,14 +81,15 @@ func (r *timerRunner) fireDue(ctx context.Context) (wait time.Duration, err erro
 	return 0, nil
 }
 
-// wakeIfEarlier wakes run if a new timer is due before its next check.
+// wakeIfEarlier wakes the timer loop if a new timer is due before the loop's next check.
 func (r *timerRunner) wakeIfEarlier(due time.Time) {
 	if due.UnixMicro() < r.nextCheck.Load() {
 		wake.Notify(r.changed)
 	}
 }
 
-// wakeIfSoon wakes run if a timer, which another node may have set, is due within two heartbeats.
+// wakeIfSoon wakes the timer loop if a timer is due within two heartbeat intervals. The relay calls it for timers that another node
+// may have set.
 func (r *timerRunner) wakeIfSoon(due time.Time) {
 	if due.Sub(r.clock.now()) < 2*relay.HeartbeatInterval {
 		wake.Notify(r.changed)

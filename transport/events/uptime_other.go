@@ -4,5 +4,6 @@ package events
 
 import "time"
 
-// uptime is unavailable on this system. So a sleep of the machine counts as a jump of its clock, and old data expires an hour later.
+// uptime returns 0, because the machine's uptime is unavailable on this system. Clock therefore takes a sleep of the machine for a
+// clock jump, and old data expires an hour late.
 func uptime() time.Duration { return 0 }

@@ -16,19 +16,19 @@ import (
 	"holon/transport/wake"
 )
 
-// Watcher is a function that every running instance of a module calls for the events of a topic. [Watch] and [Missed] make one,
-// and modules.Watches takes a list of them.
+// Watcher is a callback that every running instance of a module calls for the events of a topic. Create watchers with [Watch] and
+// [Missed], and register them with modules.Watches.
 type Watcher struct {
 	topic contract.TopicInfo
 	call  func(context.Context, *Event) error
 }
 
-// Watch calls fn for each event of a topic, on every running instance of the module, after the event's commit. Nothing is stored
-// and nothing is retried: an instance gets an event at most once, and does not catch up on earlier ones. Use it to feed streams
-// and to empty caches. Use [On] for work that must be done.
+// Watch calls fn for each event of a topic, on every running instance of the module, after the event's commit. Nothing is stored or
+// retried: an instance gets an event at most once, and never gets events from before its start. Use Watch to feed streams and to
+// invalidate caches. Use [On] for work that must be done.
 //
-// An instance calls its watchers one after the other. A slow one delays only these, and loses events when 4,096 are waiting.
-// The context has no user and no transaction, and ends when the module stops.
+// An instance calls its watchers one after the other. A slow watcher delays only the other watchers, and events are lost when 4,096
+// are waiting. The context has no user and no transaction, and ends when the module stops.
 func Watch[E any](t contract.Topic[E], fn func(ctx context.Context, e E)) Watcher {
 	return Watcher{topic: t.Info(), call: decoding(func(ctx context.Context, e E) error {
 		fn(ctx, e)
@@ -36,8 +36,9 @@ func Watch[E any](t contract.Topic[E], fn func(ctx context.Context, e E)) Watche
 	})}
 }
 
-// Missed calls fn when this instance learns that it has missed events of the topics that it watches, because it was too slow,
-// could not be reached, or a watcher failed. It does not learn of events that a node had not sent yet when it crashed.
+// Missed returns a Watcher that calls fn when this instance has missed events of the topics that it watches. That happens if the
+// instance was too slow or unreachable, or if a watcher failed. fn is not called for events that were lost because their publishing
+// node crashed before sending them.
 func Missed(fn func(ctx context.Context)) Watcher {
 	return Watcher{call: func(ctx context.Context, _ *Event) error {
 		fn(ctx)
@@ -60,15 +61,15 @@ func (w Watcher) Call(ctx context.Context, e *Event) error {
 	return w.call(model.WithTrace(ctx, e.Trace), e)
 }
 
-// Feed passes events on to any number of clients of one instance, such as open streams. A slow client delays no other: it is
-// disconnected when it is more than 1,024 events behind. All clients get the same value, so none may change it. The zero Feed is ready
-// for use.
+// Feed broadcasts events to any number of clients of one instance, such as open streams. A slow client does not delay the others, and
+// is disconnected when it is more than 1,024 events behind. All clients get the same value, so they must not modify it. The zero Feed
+// is ready for use.
 type Feed[E any] struct {
 	mu sync.Mutex
 	// recent is a ring buffer with event number n at n % maxFeedLag. sent is the number of the next event.
 	recent []E
 	sent   int
-	// generation grows with each Disconnect.
+	// generation counts the calls of Disconnect. A client that connected at an earlier count is disconnected.
 	generation int
 	changed    wake.Signal
 }
@@ -143,9 +144,11 @@ type Stream interface {
 	Wait(news <-chan struct{}, d time.Duration) error
 }
 
-// Serve writes the events from now on to a *web.Stream as server-sent events. For each one, view returns what this client gets as
-// JSON, or false if it may not see the event. Serve returns nil when the client has gone or the node stops, [ErrMissed] when the client
-// has missed events, and otherwise the error of the encoding.
+// Serve streams the feed's new events to one client as server-sent events. s is usually a *web.Stream. For each event, view returns
+// the value to send as JSON, or false if this client may not see the event.
+//
+// Serve returns nil when the client has gone or the node stops, and [ErrMissed] when the client has missed events. Any other error
+// comes from the JSON encoding.
 func (f *Feed[E]) Serve(s Stream, view func(E) (data any, ok bool)) error {
 	pos := f.currentPosition()
 	var out bytes.Buffer
@@ -180,7 +183,8 @@ func (f *Feed[E]) Serve(s Stream, view func(E) (data any, ok bool)) error {
 	}
 }
 
-// feedPosition is the number of the next event that a client reads, and the feed's generation when the client connected.
+// feedPosition is a client's read position in a Feed. next is the number of the next event to read, and generation is Feed.generation
+// at the time when the client connected.
 type feedPosition struct{ next, generation int }
 
 func (f *Feed[E]) currentPosition() feedPosition {

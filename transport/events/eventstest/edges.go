@@ -12,8 +12,8 @@ import (
 	"holon/transport/events"
 )
 
-// Edges simulates a crash at each step of an event's life. A new process continues with the files as they were at that moment. Every
-// committed sale must still have its effect, once and in order.
+// Edges tests crash recovery. It simulates a crash at each step between an event's commit and its acknowledgement, and restarts from
+// the database files as they were at that moment. Every committed event must still be handled exactly once, and in order.
 func Edges(t *testing.T, s Setup) {
 	t.Run("killed before the commit", s.beforeCommit)
 	t.Run("killed before the send", s.beforeSend)
@@ -32,8 +32,8 @@ const (
 	edgeSales    = edgeKeys * edgeVersions
 )
 
-// blockedSystem returns a running system in which one sale is done, and the others are blocked at a barrier. install puts the barrier in
-// place.
+// blockedSystem returns a running test system in which one event has been delivered, and further events are blocked at a barrier.
+// install puts the barrier into the step under test.
 func (s Setup) blockedSystem(t *testing.T, install func(sys *system, h *barrier)) (sys *system, h *barrier) {
 	t.Helper()
 	sys, h = newSystem(t, s), newBarrier()
@@ -49,8 +49,9 @@ func (s Setup) blockedSystem(t *testing.T, install func(sys *system, h *barrier)
 	return sys, h
 }
 
-// takeOver stops the crashed system. It requires its image to have the given number of postings and all deliveries still open, and then
-// runs the image to completion.
+// takeOver continues after a simulated crash; sys is the copy that crashed has left behind. It stops crashed, and checks that the copy
+// has handled the given number of events while the blocked deliveries are still unfinished. Then it runs the copy until all events are
+// handled.
 func (sys *system) takeOver(t *testing.T, crashed *system, b *barrier, postings int) {
 	t.Helper()
 	b.release()
@@ -126,7 +127,8 @@ func (s Setup) beforeSave(t *testing.T) {
 	next.takeOver(t, sys, h, 1+edgeSales)
 }
 
-// rejectingSystem returns a system in which till has rejected sales until n deliveries are in the given state.
+// rejectingSystem returns a test system whose subscriber rejects every event. It waits until the given number of deliveries are in the
+// given state.
 func (s Setup) rejectingSystem(t *testing.T, schedule []time.Duration, state events.State, n int) (sys *system, entries []events.Entry) {
 	t.Helper()
 	sys = newSystem(t, s)

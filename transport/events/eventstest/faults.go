@@ -15,7 +15,7 @@ import (
 	"holon/transport/status"
 )
 
-// fault is a fault that is injected into one delivery of a sale.
+// fault is a kind of failure, such as a lost acknowledgement, that a test injects into one delivery attempt.
 type fault string
 
 // The first three faults happen in the publisher, and the others in the handler.
@@ -33,7 +33,8 @@ func allFaults() []fault {
 	return []fault{faultUnreachable, faultAckLost, faultDuplicate, faultRejected, faultPanic, faultUnavailable}
 }
 
-// faultPlan has the faults for the next deliveries of each sale, in order. A sale without any left is delivered normally.
+// faultPlan lists, for each test event, the failures to inject into its next delivery attempts. An event with no failures left is
+// delivered normally.
 type faultPlan struct {
 	mu        sync.Mutex
 	remaining map[sale][]fault
@@ -54,7 +55,7 @@ func (f *faultPlan) removeAll() {
 	clear(f.remaining)
 }
 
-// next removes and returns a sale's next fault if it is one of the given kinds. Otherwise it returns "".
+// next removes and returns the next planned fault of a test event, if that fault is one of the given kinds. Otherwise it returns "".
 func (f *faultPlan) next(s sale, here ...fault) fault {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -66,7 +67,7 @@ func (f *faultPlan) next(s sale, here ...fault) fault {
 	return list[0]
 }
 
-// handle injects the faults that happen in the handler.
+// handle returns an error or panics if the next planned fault of the event s is a handler failure.
 func (f *faultPlan) handle(s sale) error {
 	switch f.next(s, faultRejected, faultPanic, faultUnavailable) {
 	case faultRejected:

@@ -15,9 +15,11 @@ import (
 	"holon/transport/events"
 )
 
-// Machine runs random sequences of sales, operator commands, faults and crashes, and then lets all deliveries finish. Every committed
-// sale must have had its effect once, and once more for each replay that selected it. The effects of each key must be in the order of
-// its versions. Machine can run in a bubble of testing/synctest if the backend can.
+// Machine is a randomized state machine test. It runs random sequences of publishes, operator commands, faults and crashes, and then
+// lets all deliveries finish.
+//
+// Every committed event must have been handled once, plus once for each replay that selected it. The events of each key must have been
+// handled in the order of their versions. Machine can run under testing/synctest if the backend can.
 func Machine(t *testing.T, s Setup) {
 	rapid.Check(noDeadlineT{t}, func(r *rapid.T) {
 		m := newMachine(t, s)
@@ -32,7 +34,7 @@ func Machine(t *testing.T, s Setup) {
 	})
 }
 
-// noDeadlineT hides a *testing.T from rapid, which would call its Deadline method. That is forbidden in a bubble.
+// noDeadlineT wraps a *testing.T so that package rapid does not call its Deadline method, which is forbidden under testing/synctest.
 type noDeadlineT struct{ *testing.T }
 
 // machine is the system under test, together with a model of its expected state.
@@ -40,10 +42,10 @@ type machine struct {
 	t      *testing.T
 	sys    *system
 	faults *faultPlan
-	// versions has the latest version of each key, and committed the sales that shop's log must have, in order.
+	// versions has the latest version of each key. committed has the events that the publisher's log must contain, in order.
 	versions  map[string]int64
 	committed []sale
-	// poisoned has the sales that may have been parked.
+	// poisoned has the test events that were made to fail so often that they may have become dead letters.
 	poisoned map[sale]bool
 	// replays counts the replays of each event.
 	replays  map[string]int
@@ -74,7 +76,7 @@ func (m *machine) discard(sys *system) {
 	require.NoError(m.t, os.RemoveAll(sys.dir))
 }
 
-// draw returns random sales for one transaction, and plans their faults.
+// draw generates random test events for one transaction, and plans the faults to inject into their deliveries.
 func (m *machine) draw(r *rapid.T) (facts []contract.Fact, sales []sale) {
 	versions := make(map[string]int64)
 	for range rapid.IntRange(1, 3).Draw(r, "sales") {
@@ -112,7 +114,7 @@ func (m *machine) wait(r *rapid.T) {
 	<-time.After(time.Duration(rapid.IntRange(0, 50).Draw(r, "ms")) * time.Millisecond)
 }
 
-// crash replaces the system by its crash image, in the middle of whatever it is doing.
+// crash simulates killing the process at this moment. The test continues with a copy of the database files.
 func (m *machine) crash(*rapid.T) {
 	old := m.sys
 	open := old.consumer != nil
@@ -163,7 +165,7 @@ func (m *machine) replay(r *rapid.T) {
 	require.Equal(r, selected, n)
 }
 
-// drain ends the faults, and waits until every delivery has succeeded.
+// drain stops injecting faults, and waits until every delivery has succeeded.
 func (m *machine) drain(r *rapid.T) {
 	m.faults.removeAll()
 	if m.sys.consumer == nil {

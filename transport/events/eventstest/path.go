@@ -16,7 +16,8 @@ import (
 	"holon/transport/status"
 )
 
-// Path tests the guarantees of the whole path from a commit to its effect. keys and versions set the size of the largest test.
+// Path tests the delivery guarantees end to end, from the publisher's commit to the subscriber's commit. The largest test publishes
+// the given number of versions for each of the given number of keys.
 func Path(t *testing.T, s Setup, keys, versions int) {
 	t.Run("an event has its effect once", s.singleEffect)
 	t.Run("a rolled back event is not delivered", s.rolledBack)
@@ -211,7 +212,8 @@ func (s Setup) drop(t *testing.T) {
 	sys.awaitDelivered(t, waitTimeout)
 }
 
-// unavailableSubscriber has a subscriber that is unavailable for more attempts than the retry schedule allows.
+// unavailableSubscriber tests that an Unavailable error does not use up retries. The handler fails more often than the retry schedule
+// allows, and the event must still be delivered.
 func (s Setup) unavailableSubscriber(t *testing.T) {
 	t.Parallel()
 	sys := newSystem(t, s)

@@ -14,8 +14,8 @@ type Features struct {
 	// Refuses is true if a Publish to a topic without a subscriber fails. Otherwise the backend must keep the messages until a
 	// subscriber appears.
 	Refuses bool
-	// Judges is true if Publish returns the result of each message separately. Otherwise the relay repeats the whole batch after a
-	// failure.
+	// Judges is true if the backend's Publish reports success or failure for each message separately. Otherwise the relay repeats the
+	// whole batch after a failure.
 	Judges bool
 	// KeyOrder is true if a subscriber gets the events of a key in the order of their commits.
 	KeyOrder bool
@@ -24,7 +24,7 @@ type Features struct {
 // Setup creates the backend and the stores for the tests. Both must be cleaned up when the test ends.
 type Setup struct {
 	Features
-	// Pubsub returns a new backend.
+	// Pubsub creates the watermill publisher and subscriber under test.
 	Pubsub func(t *testing.T) (message.Publisher, message.Subscriber)
 	// Store opens or creates the store of a module in a directory. It stays open until Close or the end of the test.
 	Store func(t *testing.T, dir, module string) Store

@@ -19,7 +19,7 @@ import (
 	"holon/transport/events"
 )
 
-// sale is the payload of shop's two topics, and of till's postings.
+// sale is the payload of every event in these tests.
 type sale struct {
 	Key     string `json:"key"`
 	Version int64  `json:"version"`
@@ -38,8 +38,9 @@ func topicOf(name string) contract.Topic[sale] {
 		Key: func(s sale) string { return s.Key }, Version: func(s sale) int64 { return s.Version }}
 }
 
-// system is the system under test. The module shop publishes sales, and the module till subscribes to them and posts each to its
-// ledger. A posting is an event of till, so it is written in the handler's transaction and names its cause.
+// system is the system under test. It has two modules: "shop" publishes events (sales), and "till" subscribes to them. For each sale,
+// till's handler publishes an event of its own (a posting) in the same transaction. A posting names the sale as its cause, so till's
+// log shows which sales were handled and how often.
 type system struct {
 	setup      Setup
 	settings   events.Settings
@@ -47,11 +48,12 @@ type system struct {
 	sub        message.Subscriber
 	dir        string
 	shop, till Store
-	// writeLock is held for reading by every write to a store, and exclusively by a crash.
+	// writeLock lets a simulated crash copy the database files while nothing is written. Every write holds it for reading, and the
+	// crash holds it exclusively.
 	writeLock *sync.RWMutex
-	// handlerErr returns the error of till's handler for a sale. It may be nil.
+	// handlerErr, if set, returns the error with which the subscriber's handler fails for an event.
 	handlerErr func(sale) error
-	// wrapPublisher and wrapLog wrap shop's publisher and shop's log. They may be nil.
+	// wrapPublisher and wrapLog, if set, wrap the publisher and the event log of the publishing module, to inject faults.
 	wrapPublisher func(message.Publisher) message.Publisher
 	wrapLog       func(events.Log) events.Log
 
@@ -80,14 +82,14 @@ func (sys *system) open(t *testing.T) {
 	sys.resetOutbox(t)
 }
 
-// resetOutbox replaces shop's outboxes by a new one, which has the current settings and wrappers.
+// resetOutbox replaces the publishing module's outboxes with one new outbox, which uses the current settings and wrappers.
 func (sys *system) resetOutbox(t *testing.T) {
 	t.Helper()
 	sys.outboxes = nil
 	sys.addOutbox(t)
 }
 
-// addOutbox adds an outbox on shop's log, without starting it.
+// addOutbox adds an outbox on the publishing module's event log, without starting it.
 func (sys *system) addOutbox(t *testing.T) {
 	t.Helper()
 	var store events.Log = sys.shop
@@ -119,7 +121,7 @@ func newMetrics(t *testing.T) *events.Metrics {
 	return m
 }
 
-// startConsumer starts till's consumer, which runs until stop or the end of the test.
+// startConsumer starts the subscribing module's consumer, which runs until sys.stop or the end of the test.
 func (sys *system) startConsumer(t *testing.T) {
 	t.Helper()
 	in, err := events.NewConsumer(events.ConsumerParams{
@@ -133,7 +135,8 @@ func (sys *system) startConsumer(t *testing.T) {
 	t.Cleanup(in.Stop)
 }
 
-// post is till's handler. It writes before it may fail, so that a failure needs a rollback.
+// post is the subscriber's handler. It records the event by publishing an event of its own. It writes first and may fail afterwards,
+// so that a failure requires a rollback.
 func (sys *system) post(ctx context.Context, s sale) error {
 	if err := sys.tillOutbox.Publish(ctx, posted.Fact(s)); err != nil {
 		return err
@@ -151,7 +154,7 @@ func (sys *system) run(t *testing.T) {
 	sys.startOutboxes(t)
 }
 
-// startOutboxes starts the outboxes of shop.
+// startOutboxes starts the outboxes of the publishing module.
 func (sys *system) startOutboxes(t *testing.T) {
 	t.Helper()
 	for _, o := range sys.outboxes {
@@ -171,7 +174,7 @@ func (sys *system) stop() {
 	}
 }
 
-// publish publishes facts in one transaction, which ends with the error end.
+// publish publishes events in one transaction. The transaction commits if txErr is nil, and is otherwise rolled back with that error.
 func (sys *system) publish(ctx context.Context, end error, facts ...contract.Fact) error {
 	return sys.shop.Update(ctx, func(ctx context.Context) error {
 		for _, f := range facts {
@@ -186,7 +189,7 @@ func (sys *system) publish(ctx context.Context, end error, facts ...contract.Fac
 // errRollBack makes publish roll its transaction back.
 var errRollBack = errors.New("the test rolls the transaction back")
 
-// sell publishes facts in one transaction, and commits it.
+// sell publishes events in one transaction, and commits it.
 func (sys *system) sell(t *testing.T, facts ...contract.Fact) {
 	t.Helper()
 	require.NoError(t, sys.publish(t.Context(), nil, facts...))
@@ -218,7 +221,7 @@ func (sys *system) sellMany(t *testing.T, keys, versions int) {
 
 func key(k int) string { return fmt.Sprintf("key-%04d", k) }
 
-// awaitDelivered waits until shop has no open delivery.
+// awaitDelivered waits until the publishing module has no waiting or retrying delivery.
 func (sys *system) awaitDelivered(t *testing.T, within time.Duration) {
 	t.Helper()
 	require.Eventually(t, func() bool {
@@ -235,7 +238,7 @@ type tester interface {
 	Context() context.Context
 }
 
-// postings returns till's ledger, and sales returns shop's log.
+// postings returns the subscriber's log, which has one event for each event that it has handled. sales returns the publisher's log.
 func (sys *system) postings(t tester) []events.Event { return readLog(t, sys.till) }
 func (sys *system) sales(t tester) []events.Event    { return readLog(t, sys.shop) }
 
@@ -254,7 +257,7 @@ func readLog(t tester, log events.Log) []events.Event {
 	}
 }
 
-// entries returns shop's deliveries in a state.
+// entries returns the publishing module's deliveries that are in the given state.
 func (sys *system) entries(t *testing.T, state events.State) []events.Entry {
 	t.Helper()
 	entries, err := sys.shop.List(t.Context(), events.Filter{State: state})
@@ -262,7 +265,8 @@ func (sys *system) entries(t *testing.T, state events.State) []events.Entry {
 	return entries
 }
 
-// awaitExactlyOnce waits until shop has no open delivery. It then requires exactly one posting for each sale in the log, and no others.
+// awaitExactlyOnce waits until no delivery is waiting or retrying. It then requires that each published event was handled exactly
+// once, and that nothing else was handled.
 func (sys *system) awaitExactlyOnce(t *testing.T) {
 	t.Helper()
 	sys.awaitDelivered(t, waitTimeout)
@@ -277,7 +281,7 @@ func (sys *system) awaitExactlyOnce(t *testing.T) {
 	require.Empty(t, times, "postings of sales that were never committed")
 }
 
-// requireKeyOrder requires each key's postings to be in the order of its versions.
+// requireKeyOrder requires that the events of each key were handled in the order of their versions.
 func (sys *system) requireKeyOrder(t *testing.T) {
 	t.Helper()
 	last := make(map[string]int64)
@@ -287,7 +291,7 @@ func (sys *system) requireKeyOrder(t *testing.T) {
 	}
 }
 
-// logLag logs how long the sales took to be posted. It asserts nothing, because that would fail on a busy machine.
+// logLag logs the time from publishing to handling the events. It asserts nothing, because a limit would fail on a busy machine.
 func (sys *system) logLag(t *testing.T) {
 	t.Helper()
 	sold := make(map[string]time.Time)
@@ -304,7 +308,7 @@ func (sys *system) logLag(t *testing.T) {
 	}
 }
 
-// runToCompletion runs the system after a crash, and requires every sale to have its effect.
+// runToCompletion runs the system after a crash, and requires that every published event is handled exactly once.
 func (sys *system) runToCompletion(t *testing.T) {
 	t.Helper()
 	sys.run(t)
@@ -314,7 +318,7 @@ func (sys *system) runToCompletion(t *testing.T) {
 	}
 }
 
-// backlog counts shop's open and parked deliveries to its one subscriber.
+// backlog counts the publishing module's unfinished deliveries to its only subscriber.
 func (sys *system) backlog(t tester) events.Backlog {
 	t.Helper()
 	backlog, err := sys.shop.Backlog(t.Context())
@@ -323,7 +327,7 @@ func (sys *system) backlog(t tester) events.Backlog {
 	return cmp.Or(backlog...)
 }
 
-// awaitPostings waits until till has n postings.
+// awaitPostings waits until the subscriber has handled the given number of events.
 func (sys *system) awaitPostings(t *testing.T, n int) {
 	t.Helper()
 	require.Eventually(t, func() bool { return len(sys.postings(t)) == n }, waitTimeout, time.Millisecond)
@@ -388,8 +392,8 @@ func (s lockedStore) Replay(
 	return s.Store.Replay(ctx, subscriber, replay, topics, f, committed)
 }
 
-// crash returns the system as a process that is killed now would leave it, opened but not running. The old system keeps running, but
-// the test ignores it. A backend that stores messages keeps them across the crash.
+// crash simulates killing the process now. It returns a new system on a copy of the database files, opened but not started. The old
+// system keeps running, but the test ignores it. A backend that stores messages keeps them across the crash.
 func (sys *system) crash(t *testing.T) *system {
 	t.Helper()
 	sys.writeLock.Lock()
@@ -397,7 +401,7 @@ func (sys *system) crash(t *testing.T) *system {
 	return sys.copyFiles(t)
 }
 
-// copyFiles is crash for a caller that has made sure that nothing is being written.
+// copyFiles returns a new system on a copy of the database files. The caller must ensure that nothing is being written.
 func (sys *system) copyFiles(t *testing.T) *system {
 	t.Helper()
 	next := &system{setup: sys.setup, settings: sys.settings, dir: t.TempDir(), writeLock: new(sync.RWMutex)}

@@ -12,8 +12,10 @@ import (
 )
 
 // Messages travel to another node in a batchRequest, and their results return in a batchResponse. Both are CBOR maps with integer
-// keys, so that a release can add fields which others ignore. Release 0.1 uses the legacy format, arrays, to which nothing can be
-// added. The transport reports such a node with ErrFirstRelease, and the batch is then sent again in that format.
+// keys, so a new release can add fields that older releases ignore.
+//
+// Release 0.1 uses a legacy format of CBOR arrays, which cannot be extended. If the transport returns ErrFirstRelease, the batch is
+// sent again in the legacy format.
 
 // batchFormatVersion is the version that this release writes, and the newest that it reads. An optional field needs no new version.
 const batchFormatVersion = 1
@@ -22,10 +24,11 @@ type (
 	batchRequest struct {
 		batchHeader
 		Messages []wireMessage `cbor:"2,keyasint"`
-		// Reconcile is set only in a batch without messages.
+		// Reconcile carries a request to compare the subscriber with the event log after a restore. It is set only in a batch without
+		// messages.
 		Reconcile *model.ReconcileRequest `cbor:"4,keyasint,omitempty"`
 	}
-	// batchHeader is the same in every version, so that a node can read it from a batch that it cannot decode otherwise.
+	// batchHeader is the same in every format version, so a node can read the header even if it cannot decode the rest of the batch.
 	batchHeader struct {
 		Format int `cbor:"1,keyasint"`
 		// Release is the sender's release, or empty if that is unknown.
@@ -38,19 +41,21 @@ type (
 	}
 	batchResponse struct {
 		Results []messageResult `cbor:"1,keyasint"`
-		// ListeningFor says for how many microseconds the subscriber has listened to each topic. It answers an empty batch.
+		// ListeningFor says for how many microseconds the subscriber has been subscribed to each topic. It is set in the response to
+		// an empty batch.
 		ListeningFor map[string]int64 `cbor:"2,keyasint,omitempty"`
-		// Reconcile answers batchRequest.Reconcile.
+		// Reconcile is the subscriber's response to the request in batchRequest.Reconcile.
 		Reconcile *model.ReconcileResponse `cbor:"3,keyasint,omitempty"`
 	}
 	// messageResult is the result of one message. An empty Verdict means that the message was acknowledged.
 	messageResult struct {
 		Verdict string `cbor:"1,keyasint,omitempty"`
 		Reason  string `cbor:"2,keyasint,omitempty"`
-		// JobRunning turns VerdictPostponed into VerdictJobRunning. It is a separate field, because earlier releases would count that
-		// verdict as an attempt.
+		// JobRunning means that the event is still being handled in the background. Verdict is then VerdictPostponed, because earlier
+		// releases do not know VerdictJobRunning and would count it as a failed attempt.
 		JobRunning bool `cbor:"3,keyasint,omitempty"`
-		// JobQueued turns VerdictJobRunning into VerdictJobQueued.
+		// JobQueued is set in addition to JobRunning if the handling has not started yet, because the subscriber is at its concurrency
+		// limit.
 		JobQueued bool `cbor:"4,keyasint,omitempty"`
 	}
 )
@@ -91,7 +96,7 @@ func newLegacyBatch(messages []*message.Message) []legacyMessage {
 	return batch
 }
 
-// decodeBatch decodes the messages and the reconcile request of a batch in either format. A batch of a later version fails with
+// decodeBatch decodes a batch from another node, in the current or the legacy format. A batch in a newer format fails with
 // Unavailable, so that the sender repeats it until this node is upgraded.
 func decodeBatch(raw []byte) (_ []*message.Message, _ *model.ReconcileRequest, err error) {
 	var b batchRequest
@@ -121,7 +126,7 @@ func decodeBatch(raw []byte) (_ []*message.Message, _ *model.ReconcileRequest, e
 	return messages, b.Reconcile, nil
 }
 
-// encodeResponse encodes a response in the format that its batch had.
+// encodeResponse encodes the response to a batch. legacy selects the format of release 0.1, for a batch that came in that format.
 func encodeResponse(resp batchResponse, legacy bool) ([]byte, error) {
 	if !legacy {
 		return cbor.Marshal(resp)
@@ -136,7 +141,7 @@ func encodeResponse(resp batchResponse, legacy bool) ([]byte, error) {
 	return cbor.Marshal(out)
 }
 
-// decodeResponse decodes a response in either format.
+// decodeResponse decodes the response to a batch, in the current format or in that of release 0.1.
 func decodeResponse(raw []byte) (resp batchResponse, err error) {
 	if !isLegacyFormat(raw) {
 		return resp, decodeCBOR(raw, &resp)

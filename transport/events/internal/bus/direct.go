@@ -27,15 +27,17 @@ type Transport interface {
 	Carry(ctx context.Context, subscriber string, batch []byte, onResponse func(response []byte) error) error
 }
 
-// InstanceTransport is the part of a Transport that reaches a chosen instance, so that jobs can be divided among the instances.
+// InstanceTransport is an optional extension of Transport that sends to a specific instance of the subscriber's module. The relay uses
+// it to balance long-running handlers (jobs) across the instances.
 type InstanceTransport interface {
-	// Instances returns the ids of the instances on other nodes that should get new jobs.
+	// Instances returns the ids of the instances of the subscriber's module, on other nodes, that can take new work.
 	Instances(subscriber string) []string
-	// CarryTo is like Carry, but sends to the given instance, or to another if that one is gone.
+	// CarryTo sends a batch to the given instance, or to another instance if that one is gone. It passes the response to onResponse.
 	CarryTo(ctx context.Context, instance, subscriber string, batch []byte, onResponse func(response []byte) error) error
 }
 
-// FullTransport is a Transport with both optional parts. NewTransport returns one, and package events adapts other transports.
+// FullTransport is a Transport with both optional extensions, InstanceTransport and FirstTransport. Package events wraps any other
+// Transport to fill in the missing methods.
 type FullTransport interface {
 	Transport
 	InstanceTransport
@@ -55,7 +57,7 @@ func NewDirect(local *Local, t FullTransport) *Direct { return &Direct{local: lo
 // maxBatchBytes limits the payloads in one batch. It is a quarter of the largest message that package wire accepts.
 const maxBatchBytes = 1 << 20
 
-// Publish sends messages to the subscriber that the topic names, and waits for the result of each.
+// Publish sends messages to a subscriber, in this process or on another node, and waits for the result of each message.
 func (d *Direct) Publish(topic string, messages ...*message.Message) error {
 	if len(messages) == 0 || model.InstanceOf(messages[0].Context()) == model.DefaultInstance {
 		err := d.local.Publish(topic, messages...)
@@ -81,8 +83,8 @@ func (d *Direct) Publish(topic string, messages ...*message.Message) error {
 	return partialError(errs)
 }
 
-// InstanceLister returns a function that lists the instances of a subscriber's module which accept new jobs. The list is empty unless p is
-// a *Direct or embeds one.
+// InstanceLister returns a function that lists the instances of a subscriber's module that can take new work. The list is always empty
+// unless p is a *Direct or embeds a *Direct.
 func InstanceLister(p message.Publisher) func(subscriber string) []string {
 	if d, ok := p.(interface{ instances(string) []string }); ok {
 		return d.instances
@@ -180,7 +182,8 @@ func (l *Local) Receive(ctx context.Context, subscriber string, batch []byte, re
 	return l.ReceiveFrom(ctx, subscriber, func(string) bool { return true }, batch, reply)
 }
 
-// ReceiveFrom is like Receive, but rejects the batch if it has an event of a module for which the sender may not publish.
+// ReceiveFrom passes a batch from another node to the subscriber, and writes the response to reply. It rejects the whole batch if
+// mayPublishFor returns false for the module of any event.
 func (l *Local) ReceiveFrom(ctx context.Context, subscriber string, mayPublishFor func(module string) bool, batch []byte, reply *bytes.Buffer) error {
 	messages, req, err := decodeBatch(batch)
 	if err != nil {
@@ -249,16 +252,18 @@ func resultOf(failure error) messageResult {
 // ErrFirstRelease is wrapped by a Transport's error if the subscriber's node runs the first release, 0.1.
 var ErrFirstRelease = errors.New("the subscriber's node is of the first release")
 
-// FirstTransport is the part of a Transport that reaches nodes of release 0.1, which run beside newer ones during a rolling upgrade.
+// FirstTransport is an optional extension of Transport that sends to nodes which still run holon's first release, 0.1, during a
+// rolling upgrade.
 type FirstTransport interface {
 	CarryFirst(ctx context.Context, subscriber string, batch []byte, onResponse func(response []byte) error) error
 }
 
-// legacySchema is the only schema whose events are sent to release 0.1. It would decode the known fields of a higher schema, and
-// silently use zero values for the others.
+// legacySchema is the only payload schema version that is sent to nodes of release 0.1. Such a node would misread a higher version: it
+// would decode the fields that it knows, and silently use zero values for the others.
 const legacySchema = "1"
 
-// sendLegacyBatch sends messages to a node of release 0.1. Those that the node would misread are not sent, and wait for its upgrade.
+// sendLegacyBatch sends messages to a node of release 0.1. A message with a newer payload schema is not sent, and waits until that
+// node is upgraded.
 func sendLegacyBatch(topic string, messages []*message.Message, transport FirstTransport) ([]error, error) {
 	errs := make([]error, len(messages))
 	sent, indexes := messages[:0:0], []int(nil)
@@ -283,8 +288,8 @@ func sendLegacyBatch(topic string, messages []*message.Message, transport FirstT
 	return errs, err
 }
 
-// Since returns since when a subscriber has listened to each of its topics. For a subscriber on another node it sends an empty batch.
-// The response has durations rather than times, because the nodes' clocks differ.
+// Since returns the time at which a subscriber first subscribed to each of its topics. To ask a subscriber on another node, it sends
+// an empty batch. The response has durations rather than times, because the nodes' clocks differ.
 func (d *Direct) Since(ctx context.Context, subscriber string) (map[string]time.Time, error) {
 	since, err := d.local.Since(ctx, subscriber)
 	if d.transport == nil || !errors.Is(err, ErrNobody) {
@@ -292,8 +297,8 @@ func (d *Direct) Since(ctx context.Context, subscriber string) (map[string]time.
 	}
 	resp, err := roundTrip(ctx, subscriber, newBatch(nil), d.transport.Carry)
 	if errors.Is(err, ErrFirstRelease) {
-		// Release 0.1 cannot report the times. If the node has the subscriber, every node of that release knew it too, so no delivery
-		// is missing.
+		// A node of release 0.1 cannot report the times, and none are needed. If it has the subscriber, all publishers of that release
+		// knew the subscriber too, so no delivery is missing. Only check that the subscriber is there.
 		_, err = roundTrip(ctx, subscriber, newLegacyBatch(nil), d.transport.CarryFirst)
 	}
 	since = make(map[string]time.Time, len(resp.ListeningFor))
@@ -303,8 +308,8 @@ func (d *Direct) Since(ctx context.Context, subscriber string) (map[string]time.
 	return since, err
 }
 
-// Ask sends a reconcile request to the subscriber, in a batch without messages. A node of an earlier release returns an empty
-// response.
+// Ask sends a ReconcileRequest to a subscriber, in this process or on another node, and returns the response. The response is empty if
+// the subscriber's node runs a release that does not support such requests.
 func (d *Direct) Ask(ctx context.Context, subscriber string, req model.ReconcileRequest) (model.ReconcileResponse, error) {
 	r, err := d.local.Ask(ctx, subscriber, req)
 	if d.transport == nil || !errors.Is(err, ErrNobody) {

@@ -18,17 +18,20 @@ import (
 type Local struct {
 	mu            sync.RWMutex
 	subscriptions map[string]*subscription
-	// since has the time since which each subscriber has listened to each of its topics, if it has reported that.
+	// since has the time at which each subscriber first subscribed to each of its topics. A subscriber that has not reported these
+	// times has no entry.
 	since map[string]map[string]time.Time
-	// responders execute the reconcile requests of each subscriber. They are pointers, so that a detach can recognize its own.
+	// responders has the function that answers each subscriber's ReconcileRequests. The values are pointers, so that a stopping
+	// consumer can check that it removes its own function and not its successor's.
 	responders map[string]*model.RespondFunc
 	closed     bool
 }
 
-// subscription is the one subscription of a topic.
+// subscription is the channel through which one subscriber in this process receives its messages.
 type subscription struct {
 	messages chan *message.Message
-	// closed is closed when the subscription ends. Senders hold sending for reading, so that messages is not closed during a send.
+	// closed is closed when the subscription ends. Senders hold a read lock on the mutex sending, so that the channel messages is not
+	// closed during a send.
 	closed    chan struct{}
 	closeOnce sync.Once
 	sending   sync.RWMutex
@@ -44,7 +47,7 @@ func NewLocal() *Local {
 	return &Local{subscriptions: make(map[string]*subscription), since: make(map[string]map[string]time.Time), responders: make(map[string]*model.RespondFunc)}
 }
 
-// Publish passes messages to the subscriber that the topic names. It waits until each is acked or nacked, or its context has ended.
+// Publish passes messages to a subscriber in this process. It waits until each message is acked or nacked, or its context has ended.
 func (l *Local) Publish(topic string, messages ...*message.Message) error {
 	sub := l.subscriptionOf(topic)
 	if sub == nil {
@@ -70,7 +73,7 @@ func (l *Local) Publish(topic string, messages ...*message.Message) error {
 	return partialError(errs)
 }
 
-// partialError returns the results of a Publish as its error, or nil if all messages were acknowledged.
+// partialError combines the per-message results of a Publish into one error. It returns nil if all messages were acknowledged.
 func partialError(errs []error) error {
 	if cmp.Or(errs...) == nil {
 		return nil
@@ -78,15 +81,15 @@ func partialError(errs []error) error {
 	return &model.PartialError{Errs: errs}
 }
 
-// subscriptionOf returns the subscription of a topic, or nil.
+// subscriptionOf returns the subscription of a subscriber, or nil if the subscriber does not run in this process.
 func (l *Local) subscriptionOf(topic string) *subscription {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.subscriptions[topic]
 }
 
-// awaitResult waits for the response to a message until its deadline. A response that is there counts even after the deadline, so that one
-// message without a response does not fail the others of its batch.
+// awaitResult waits until a message is acked or nacked, or its deadline has passed. An ack or nack wins over an expired deadline.
+// Otherwise one slow message would fail the later messages of its batch, which were answered long ago.
 func awaitResult(topic string, m *message.Message, deadline <-chan struct{}) error {
 	select {
 	case <-m.Acked():
@@ -124,8 +127,8 @@ func (s *subscription) send(messages []*message.Message, deadlines []<-chan stru
 	return len(messages)
 }
 
-// Subscribe returns the topic's messages until ctx ends or Close is called. A topic has only one subscription at a time, because it is
-// the name of exactly one subscriber.
+// Subscribe returns the messages for a subscriber until ctx ends or Close is called. A subscriber can have only one subscription at a
+// time.
 func (l *Local) Subscribe(ctx context.Context, topic string) (<-chan *message.Message, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -169,8 +172,9 @@ func (l *Local) Close() error {
 	return nil
 }
 
-// Since returns since when a subscriber of this process has listened to each of its topics, and ErrNobody for other subscribers. A
-// subscriber that has not reported the times gets no earlier events.
+// Since returns the time at which a subscriber in this process first subscribed to each of its topics. It returns ErrNobody if the
+// subscriber does not run here. The result is empty if the subscriber has not reported the times; the relay then sends it no earlier
+// events.
 func (l *Local) Since(_ context.Context, subscriber string) (map[string]time.Time, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -190,7 +194,8 @@ func AttachFuncOf(source message.Subscriber) model.AttachFunc {
 
 func (l *Local) local() *Local { return l }
 
-// attach is the AttachFunc of a Local. It ignores a second subscriber with the same name, which Subscribe then rejects.
+// attach registers the data with which l answers Since and Ask for a subscriber. It ignores a second subscriber with the same name,
+// which Subscribe then rejects.
 func (l *Local) attach(subscriber string, since map[string]time.Time, respond model.RespondFunc) (detach func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -207,7 +212,8 @@ func (l *Local) attach(subscriber string, since map[string]time.Time, respond mo
 	}
 }
 
-// Ask executes a reconcile request for a subscriber of this process, and returns ErrNobody for other subscribers.
+// Ask passes a ReconcileRequest to a subscriber in this process, and returns the response. It returns ErrNobody if the subscriber does
+// not run here.
 func (l *Local) Ask(ctx context.Context, subscriber string, req model.ReconcileRequest) (model.ReconcileResponse, error) {
 	l.mu.RLock()
 	respond, subscribed := l.responders[subscriber], l.subscriptions[subscriber] != nil
@@ -218,8 +224,8 @@ func (l *Local) Ask(ctx context.Context, subscriber string, req model.ReconcileR
 	return (*respond)(ctx, req)
 }
 
-// nackError returns the refusal that the consumer has written into a nacked message. A third-party handler writes none, which counts as an
-// attempt.
+// nackError builds the error of a nacked message from the verdict and the reason that the consumer has put into its metadata. A
+// third-party handler sets neither, and its nack counts as a failed attempt.
 func nackError(m *message.Message) error {
 	return model.NewRefusal(cmp.Or(model.Verdict(m.Metadata[model.AttrVerdict]), model.VerdictRejected), m.Metadata[model.AttrReason])
 }

@@ -20,13 +20,14 @@ func batchMethod(subscriber string) string { return subscriber + "#batches" }
 
 func legacyBatchMethod(subscriber string) string { return subscriber + "#events" }
 
-// rpcTransport sends batches to other nodes over the connections that calls use.
+// rpcTransport sends batches of events to other nodes over the node's RPC connections.
 type rpcTransport struct {
 	dispatcher *rpc.Dispatcher
-	// remote is nil on a node without a cluster.
+	// remote tracks the instances of modules on other nodes. It is nil on a node without a cluster.
 	remote *rpc.Remote
-	// affinity has the routing key of each subscriber whose batches must all go to one instance, because two instances would roll back
-	// each other's transactions. Subscribers with jobs have none, because the relay divides their events.
+	// affinity has a routing key for each subscriber, which sends all its batches to the same instance. Two instances would roll back
+	// each other's transactions. A subscriber that declares a Timeout or a Concurrency has no key, because the relay chooses the
+	// instance for each of its events.
 	affinity map[string]string
 }
 
@@ -34,7 +35,8 @@ func (t rpcTransport) Carry(ctx context.Context, subscriber string, batch []byte
 	return t.CarryTo(ctx, t.affinity[subscriber], subscriber, batch, onResponse)
 }
 
-// Instances leaves out the instances that are draining or have recently failed.
+// Instances returns the ids of the remote instances of the subscriber's module, except those that are draining or have recently
+// failed.
 func (t rpcTransport) Instances(subscriber string) (ids []string) {
 	if t.remote == nil {
 		return nil
@@ -60,8 +62,8 @@ func (t rpcTransport) CarryFirst(ctx context.Context, subscriber string, batch [
 	return t.dispatcher.SendRaw(ctx, contract.Node, legacyBatchMethod(subscriber), batch, onResponse)
 }
 
-// NewTransport returns the transport of a node. remote is nil on a node without a cluster. subscribers are those of every module of
-// the program.
+// NewTransport returns a transport that sends events over the node's RPC connections. remote is nil on a node without a cluster.
+// subscribers must list the subscribers of every module of the program.
 func NewTransport(d *rpc.Dispatcher, remote *rpc.Remote, subscribers []contract.Subscriber) FullTransport {
 	c := rpcTransport{dispatcher: d, remote: remote, affinity: make(map[string]string)}
 	for _, s := range subscribers {

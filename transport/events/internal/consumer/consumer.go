@@ -1,8 +1,12 @@
-// Package consumer runs the handlers of a module's subscribers, so that each event has its effect once. It is holon's machinery.
+// Package consumer runs the handlers of a module's subscribers, and commits their changes exactly once for each event. Modules do not
+// use it directly.
 //
-// A [Consumer] runs a watermill router with one subscriberHandler (handler.go) for each subscriber. That decodes a message, finds the
-// topic's handler, and passes it to the effectWriter (writer.go), which commits the effects of concurrent events together with their
-// receipts. An event with a preparation or with middleware (middleware.go) first goes through the subscriber's jobRunner (job.go).
+// A [Consumer] runs a watermill router with one subscriberHandler (handler.go) for each subscriber. The subscriberHandler decodes a
+// message, finds the topic's handler, and passes it to the effectWriter (writer.go). An effect is one call of a handler in a
+// transaction. The same transaction writes a receipt, which records the event as handled.
+//
+// An event with a prepare function (events.OnPrepared) or with middleware (middleware.go) is handled as a job: in a background
+// goroutine of the subscriber's jobRunner (job.go), which can outlive the delivery.
 package consumer
 
 import (
@@ -28,7 +32,8 @@ import (
 
 // Config is what a Consumer needs. The consumer and its parts only read it.
 type Config struct {
-	// events.ConsumerParams documents the fields from Module to Tracer. Store is its field Ports.
+	// The fields from Module to Tracer are copied from events.ConsumerParams, which documents them. Store is the module's database,
+	// called Ports there.
 	Module, Release string
 	Store           *model.Ports
 	Middleware      []message.HandlerMiddleware
@@ -36,19 +41,21 @@ type Config struct {
 	Settings        model.Settings
 	Log             *slog.Logger
 	Tracer          trace.TracerProvider
-	// Attach is nil if the source or the inbox cannot serve a publisher's requests.
+	// Attach registers a subscriber to answer the Since and Ask requests of publishing nodes. It is nil if the message source or the
+	// database does not support those requests.
 	Attach model.AttachFunc
-	// Now returns the time by which receipts expire.
+	// Now is the clock that decides when the records of handled events (receipts) are old enough to delete.
 	Now     func() time.Time
 	Metrics Metrics
 }
 
 // Metrics is the part of a node's metrics that a consumer updates.
 type Metrics interface {
-	// HandlingTime returns a subscriber's histogram, which is created on first use.
+	// HandlingTime returns a function that returns the histogram of a subscriber's handler durations. The histogram is created on
+	// first use.
 	HandlingTime(subscriber string) func() prometheus.Observer
-	// ShowJobSlots reports the use of a subscriber's job slots until HideJobSlots is called. If the slots of an earlier consumer are
-	// still reported, they are replaced only if replace is true.
+	// ShowJobSlots exports how full a subscriber's concurrency semaphore is, until HideJobSlots is called. If the semaphore of an
+	// earlier consumer is still exported, it is replaced only if replace is true.
 	ShowJobSlots(subscriber string, slots chan struct{}, replace bool)
 	HideJobSlots(subscriber string, slots chan struct{})
 }
@@ -64,7 +71,8 @@ type Handler struct {
 	Topic contract.TopicInfo
 	// Prepare runs before the transaction and may be nil. Handle runs in the transaction.
 	Prepare, Handle func(context.Context, *model.Event) error
-	// If Forget is set, the other fields are not.
+	// Forget is the function passed to events.Forget, which deletes the subscriber's data for some keys. If it is set, the other
+	// fields are empty.
 	Forget func(ctx context.Context, keys []string) error
 }
 
@@ -75,17 +83,18 @@ type Consumer struct {
 	work     *activeWork
 	// stopTimeout is how long Stop waits for handlers.
 	stopTimeout time.Duration
-	// stop is nil before Start and after Stop.
+	// stop shuts the router down and waits for the handlers. It is nil before Start and after Stop.
 	stop func()
 }
 
 // activeWork tracks the running work of a consumer, so that Stop can cancel it and wait for it.
 type activeWork struct {
-	// requests counts the messages and reconcile requests that are being handled. It is closed when the consumer stops.
+	// requests counts the messages and ReconcileRequests that are being handled. It refuses new requests once the consumer stops.
 	requests wake.InFlight
-	// jobs is never closed, because an accepted message may start a job during the stop.
+	// jobs counts the events that are being handled in background goroutines. It never refuses a new job, because an accepted message
+	// may start one while the consumer stops.
 	jobs wake.InFlight
-	// stopping ends when jobs and reconcile requests must give up. Start sets it.
+	// stopping is canceled when the consumer stops and its background work must give up. Start sets it.
 	stopping context.Context
 }
 
@@ -127,8 +136,8 @@ func SetStopTimeout(c *Consumer, d time.Duration) { c.stopTimeout = d }
 // Module returns the name of the module.
 func (c *Consumer) Module() string { return c.cfg.Module }
 
-// Start subscribes to the module's events, which may arrive before it returns. A module that starts again gets a new consumer, after the
-// old one has stopped.
+// Start subscribes to the module's events. Handlers may run before Start returns. A module that restarts gets a new consumer, after
+// the old consumer has stopped.
 func (c *Consumer) Start(ctx context.Context) error {
 	router, err := message.NewRouter(message.RouterConfig{CloseTimeout: c.stopTimeout}, routerLogger{c.cfg.Log})
 	if err != nil {
@@ -177,8 +186,8 @@ func (c *Consumer) Start(ctx context.Context) error {
 	return nil
 }
 
-// Stop accepts no more events, and waits for the running handlers. The contexts of preparations end after five seconds. Afterwards the
-// store may be closed, and neither the metrics nor the source refer to the consumer.
+// Stop refuses new events, and waits for the running handlers. Prepare functions that are still running are canceled after five
+// seconds. When Stop returns, the database may be closed, and the consumer is unregistered from the metrics and the message source.
 func (c *Consumer) Stop() {
 	if c.stop != nil {
 		c.stop()
@@ -195,7 +204,8 @@ func (c *Consumer) detach() {
 	}
 }
 
-// wait reports whether all work has ended within the timeout. It waits for the requests first, because they can start jobs.
+// wait waits for all requests and background jobs to end, and returns false if the timeout passes first. It waits for the requests
+// first, because they can start jobs.
 func (w *activeWork) wait(timeout time.Duration) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
@@ -211,7 +221,7 @@ func (unclosedSource) Close() error { return nil }
 // with more detail.
 type routerLogger struct{ log *slog.Logger }
 
-// Error receives the errors of handlers, which subscriberHandler.handle has logged already.
+// Error logs at debug level only. The router calls it with the errors of handlers, which subscriberHandler.handle has logged already.
 func (l routerLogger) Error(msg string, err error, f watermill.LogFields) {
 	l.Info(msg, f.Add(watermill.LogFields{"err": err}))
 }

@@ -24,7 +24,8 @@ import (
 	"holon/transport/status"
 )
 
-// subscriberHandler handles the messages of one subscriber. It passes each event to the effectWriter, directly or through a job.
+// subscriberHandler handles the messages of one subscriber. It passes each event to the effectWriter, which runs the handler in a
+// transaction. An event with a prepare function or with middleware goes through the jobRunner first.
 type subscriberHandler struct {
 	cfg        *Config
 	subscriber contract.Subscriber
@@ -32,14 +33,14 @@ type subscriberHandler struct {
 	writer     *effectWriter
 	jobs       *jobRunner
 	byTopic    map[string]Handler
-	// forget is nil for a subscriber without events.Forget.
+	// forget deletes the subscriber's data for some keys after a restore. It is nil if the subscriber has no events.Forget handler.
 	forget       func(context.Context, []string) error
 	handlingTime func() prometheus.Observer
 	// tracer is nil if tracing is off.
 	tracer trace.Tracer
-	// upgradeWarning limits the warnings about events of a later release.
+	// upgradeWarning rate-limits the warnings about events that this release is too old to handle.
 	upgradeWarning model.Outage
-	// detach undoes attach.
+	// detach unregisters the subscriber from the message source.
 	detach func()
 }
 
@@ -81,7 +82,8 @@ func newSubscriberHandler(jobs *jobRunner, handlers []Handler) (*subscriberHandl
 	return h, errors.Join(errs...)
 }
 
-// attach registers the subscriber with the source, which can then answer since when it has listened, and forward reconcile requests.
+// attach registers the subscriber with the message source. The source can then tell publishing nodes when the subscriber first
+// subscribed, and can forward their ReconcileRequests.
 func (h *subscriberHandler) attach(ctx context.Context) (err error) {
 	if h.cfg.Attach == nil {
 		return nil
@@ -104,7 +106,7 @@ func (h *subscriberHandler) attach(ctx context.Context) (err error) {
 	return nil
 }
 
-// respond executes a reconcile request. Like a job, the request is canceled and awaited when the consumer stops.
+// respond answers a publishing node's ReconcileRequest. A stopping consumer cancels the request and waits for it.
 func (h *subscriberHandler) respond(ctx context.Context, responder *reconcile.Responder, req model.ReconcileRequest) (model.ReconcileResponse, error) {
 	if responder == nil {
 		return model.ReconcileResponse{}, nil
@@ -119,8 +121,9 @@ func (h *subscriberHandler) respond(ctx context.Context, responder *reconcile.Re
 	return responder.Respond(ctx, req)
 }
 
-// consume is the router's handler. It counts the message as running work, because the router does not wait for a message that arrives while
-// it closes. The router only nacks after an error, so consume writes the reason into the message.
+// consume is the function that the watermill router calls for each message. It registers the message as running work, because the
+// router does not wait for a message that arrives while it closes. After an error, it writes the reason into the message's metadata,
+// because a nack carries no reason.
 func (h *subscriberHandler) consume(m *message.Message) error {
 	var err error = errStopping
 	if h.work.requests.Begin() {
@@ -181,8 +184,8 @@ func logAttrs(subscriber string, e *model.Event) []any {
 	return out
 }
 
-// dispatch runs the handler of the event's topic, in one transaction with the receipt. A panic of the handler counts as a failed
-// attempt.
+// dispatch runs the handler of the event's topic, in the transaction that also records the event as handled. A panic of the handler
+// counts as a failed attempt.
 func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay string, attrs message.Metadata) (ran bool, err error) {
 	defer recoverPanic(&err)
 	handler, err := h.handlerFor(e, attrs[model.AttrRelease])
@@ -205,15 +208,16 @@ func (h *subscriberHandler) dispatch(ctx context.Context, e *model.Event, replay
 		func(ctx context.Context) error { return handler.Handle(ctx, e) })
 }
 
-// needsUpgradeError means that an event is of a later release than the subscriber's node. The event waits until that node is upgraded.
-// If it were parked it might be forgotten, and if it were handled it would be only partly understood.
+// needsUpgradeError means that the subscriber's node is too old to know an event's topic or schema. The event waits until that node is
+// upgraded. As a dead letter the event might be forgotten, and a handler would understand it only partly.
 //
-// So a subscriber must keep the handler of each topic that may still have open deliveries, or an operator must drop them.
+// A removed handler causes the same error. So keep a topic's handler as long as deliveries may be waiting, or have an operator drop
+// them.
 type needsUpgradeError struct {
 	subscriber, topic string
 	// schema is the event's schema, and knownSchema the subscriber's. knownSchema is 0 if the subscriber does not know the topic.
 	schema, knownSchema int
-	// A release is empty if it is unknown.
+	// publisherRelease and subscriberRelease are the program versions of the two nodes. Each is empty if it is unknown.
 	publisherRelease, subscriberRelease string
 }
 
@@ -277,7 +281,7 @@ func endSpan(span trace.Span, ran bool, err error) {
 	span.End()
 }
 
-// classify returns the verdict for a handler's error.
+// classify decides from a handler's error whether the relay should retry, postpone or give up the delivery.
 func classify(err error) model.Verdict {
 	_, needsUpgrade := errors.AsType[*needsUpgradeError](err)
 	switch {
@@ -309,7 +313,8 @@ func validateLimits(s contract.Subscriber) error {
 	return nil
 }
 
-// validateForget checks that a subscriber has a Forget handler exactly if it declares one, and that it can be corrected.
+// validateForget checks that a subscriber has an events.Forget handler if, and only if, its contract declares Forgets. Such a
+// subscriber must also be Replayable, and listen to only one module.
 func validateForget(s contract.Subscriber, hasForget bool) error {
 	switch {
 	case s.Forgets && !hasForget:
@@ -329,7 +334,7 @@ func validateForget(s contract.Subscriber, hasForget bool) error {
 	return nil
 }
 
-// recoverPanic converts a panic into an error that counts as an attempt. It must be deferred directly.
+// recoverPanic converts a panic into an error, which counts as a failed delivery attempt. It must be deferred directly.
 func recoverPanic(err *error) {
 	if value := recover(); value != nil {
 		*err = status.Wrap(fmt.Errorf("panic: %v\n%s", value, debug.Stack()))

@@ -18,12 +18,13 @@ import (
 )
 
 const (
-	// A claim on a job lasts claimDuration, and is renewed every claimRenewInterval. So another node can take over the job of a dead
-	// node within claimDuration.
+	// A claim is a lease in the database that keeps other nodes from running the same job. It lasts claimDuration, and is renewed
+	// every claimRenewInterval. So another node can take over the job of a dead node within claimDuration.
 	claimDuration      = 30 * time.Second
 	claimRenewInterval = 10 * time.Second
-	// maxJobWait is how long a delivery waits for the job of a subscriber that declares limits. It is short because a stopping node
-	// waits for the delivery, and so do other keys if the delivery is a probe.
+	// maxJobWait is how long a delivery waits for its background job before it responds "still running". It applies to subscribers
+	// that declare a Timeout or a Concurrency. The wait is short because it delays a stopping node. It also delays other keys while
+	// the relay is testing, with this delivery, whether the subscriber is available.
 	maxJobWait = 3 * time.Second
 	// abandonCheckInterval is how often a queued job checks that the relay still polls it. If not, the job has moved to another
 	// instance or was dropped.
@@ -35,43 +36,46 @@ const (
 // errJobRunning means that the event's job is still running, here or on another node.
 var errJobRunning = errors.New("the subscriber is still working on the event")
 
-// errJobQueued is errJobRunning for a job that still waits for a slot.
+// errJobQueued means that the event's job has not started yet, because the subscriber is at its concurrency limit. It wraps
+// errJobRunning.
 var errJobQueued = fmt.Errorf("%w: the job waits for a free slot", errJobRunning)
 
-// errStopping is the error of work that the consumer's stop has refused or canceled. It does not count as an attempt.
+// errStopping is returned for work that was refused or canceled because the consumer is stopping. It does not count as a failed
+// delivery attempt.
 var errStopping = status.New(status.Unavailable, "", "the subscriber's node is stopping")
 
-// jobRunner runs the jobs of one subscriber in this process.
+// jobRunner handles one subscriber's slow events in background goroutines, called jobs. An event becomes a job if it has a prepare
+// function or middleware.
 //
-// An event with a preparation or with middleware is handled by a job, in a goroutine that does not depend on the delivery that started
-// it. A delivery waits for the job as long as it may, and then responds that the job is still running. The next delivery of the event
-// waits for the same job. So a job may take longer than a call between nodes, survives the publishing node, and never runs twice at
-// once.
+// A delivery waits for the job only for a limited time, and then responds that the job is still running. The relay sends the event
+// again, and that delivery waits for the same job. So a job may take longer than an RPC call, survives a crash of the publishing node,
+// and never runs twice at once.
 type jobRunner struct {
 	cfg        *Config
 	subscriber contract.Subscriber
 	work       *activeWork
 	writer     *effectWriter
-	// middleware is nil if the module has none.
+	// middleware is the module's chain of event middleware, or nil if the module has none.
 	middleware message.HandlerFunc
-	// claimHolder is the name under which this consumer claims jobs.
+	// claimHolder identifies this consumer in the database leases (claims) that keep two nodes from running the same job.
 	claimHolder string
-	// prepareTimeout is how long a preparation may take.
+	// prepareTimeout is how long the prepare function of events.OnPrepared may take.
 	prepareTimeout time.Duration
-	// slots has an element for each running job. It is nil if the subscriber declares no limits.
+	// slots is a semaphore that limits the running jobs. It is nil if the subscriber declares neither a Timeout nor a Concurrency.
 	slots chan struct{}
 
 	mu        sync.Mutex
 	byReceipt map[model.Receipt]*job
 }
 
-// job is the handling of one event.
+// job is the handling of one event in a background goroutine.
 type job struct {
-	// prepareCtx is the context of the preparation while that runs, and nil otherwise.
+	// prepareCtx is the context of the event's prepare function while that function runs, and nil otherwise.
 	prepareCtx atomic.Pointer[context.Context]
 	// waiters counts the deliveries that wait for the job.
 	waiters atomic.Int32
-	// polled is set whenever a delivery stops waiting for the job. started is set when the job has a slot.
+	// polled is set whenever a delivery stops waiting for the job, and shows that the relay still wants the result. started is set
+	// when the job has passed the concurrency limit.
 	polled, started atomic.Bool
 	// done is closed after ran and err are set.
 	done chan struct{}
@@ -90,8 +94,8 @@ func newJobRunner(cfg *Config, s contract.Subscriber, work *activeWork, writer *
 	return jr
 }
 
-// await starts the event's job unless it exists, and waits for it. ctx is the context of the delivery. With noWait, await starts no
-// job that would have to wait for a slot.
+// await waits for the background job that handles an event, and first starts that job if there is none. ctx is the context of the
+// delivery. If noWait is true and the subscriber is at its concurrency limit, await starts no new job and returns errJobQueued.
 func (jr *jobRunner) await(ctx context.Context, r model.Receipt, e *model.Event, handler Handler, noWait bool) (ran bool, err error) {
 	jr.mu.Lock()
 	j := jr.byReceipt[r]
@@ -137,7 +141,7 @@ func (jr *jobRunner) await(ctx context.Context, r model.Receipt, e *model.Event,
 	return false, errJobRunning
 }
 
-// timeoutText describes the preparation's timeout for an error message.
+// timeoutText returns the part of an error message that says which timeout the prepare function has exceeded.
 func (jr *jobRunner) timeoutText() string {
 	if jr.subscriber.Timeout > 0 {
 		return fmt.Sprintf("takes longer than the subscriber's Timeout of %s", jr.prepareTimeout)
@@ -153,7 +157,8 @@ func (jr *jobRunner) remove(r model.Receipt, j *job) {
 	}
 }
 
-// run is the goroutine of a job. It acquires a slot and a claim if the subscriber declares limits, and then processes the event.
+// run is the goroutine of a job, and processes one event. If the subscriber has a concurrency limit, run first waits for a free slot.
+// On PostgreSQL it then also claims the job, so that no other node runs it.
 func (jr *jobRunner) run(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler) {
 	defer jr.work.jobs.End()
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -185,11 +190,11 @@ func (jr *jobRunner) run(ctx context.Context, j *job, r model.Receipt, e *model.
 	j.ran, j.err = jr.process(ctx, j, r, e, handler, handled)
 }
 
-// slotsFull reports whether a new job would have to wait for a slot.
+// slotsFull reports whether the subscriber is at its concurrency limit, so that a new job would have to wait.
 func (jr *jobRunner) slotsFull() bool { return jr.slots != nil && len(jr.slots) == cap(jr.slots) }
 
-// finishedMeanwhile checks for the receipt of a job that would have to wait for a slot. A job that has finished between two polls must
-// not queue again only to report that.
+// finishedMeanwhile reports whether the event has been handled already. It checks only if the subscriber is at its concurrency limit.
+// A job may finish between two of the relay's polls, and the next poll should not wait in the queue only to learn that.
 func (jr *jobRunner) finishedMeanwhile(ctx context.Context, r model.Receipt) bool {
 	if !jr.slotsFull() {
 		return false
@@ -198,7 +203,8 @@ func (jr *jobRunner) finishedMeanwhile(ctx context.Context, r model.Receipt) boo
 	return has && err == nil // after an error, process checks again and returns it
 }
 
-// acquireSlot waits for a free slot, as long as the relay keeps polling the job.
+// acquireSlot waits until the subscriber's concurrency limit lets the job start. It gives up if the relay stops polling for the job's
+// result.
 func (jr *jobRunner) acquireSlot(ctx context.Context, j *job) error {
 	waiting, abandon := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
@@ -259,7 +265,8 @@ func (jr *jobRunner) claim(ctx context.Context, j *job, r model.Receipt, onLost 
 	}, nil
 }
 
-// process prepares the event and writes its effect, unless the inbox has its receipt.
+// process runs the event's prepare function and handler, through the middleware if there is any. It skips them if the event has been
+// handled already.
 func (jr *jobRunner) process(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler, handled bool) (ran bool, err error) {
 	if !handled {
 		if handled, err = jr.cfg.Store.Inbox.Has(ctx, r); err != nil {
@@ -272,15 +279,16 @@ func (jr *jobRunner) process(ctx context.Context, j *job, r model.Receipt, e *mo
 	return jr.attempt(ctx, j, r, e, handler, handled)
 }
 
-// attempt runs the preparation and the effect once. A middleware may call it several times.
+// attempt runs the event's prepare function, and then its handler in a transaction. A middleware may cause several attempts for one
+// event.
 func (jr *jobRunner) attempt(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler, handled bool) (ran bool, err error) {
 	if !handled && handler.Prepare != nil {
 		if err := jr.prepare(ctx, j, e, handler); err != nil {
 			return false, err
 		}
 	}
-	// A successful preparation counts even if it was late. If the store is briefly unavailable, retry only the write, so that long
-	// work is not repeated.
+	// The prepare function has succeeded, which counts even if it was late. If the database is briefly unavailable, retry only the
+	// transaction, so that long work is not repeated.
 	for until := time.Now().Add(jr.prepareTimeout); ; {
 		var handlerErr error
 		ran, err = jr.writeEffect(ctx, r, func(ctx context.Context) error {
@@ -298,14 +306,15 @@ func (jr *jobRunner) attempt(ctx context.Context, j *job, r model.Receipt, e *mo
 	}
 }
 
-// writeEffect commits an effect with its receipt. It has its own timeout, and is not canceled with the job.
+// writeEffect runs a handler in the transaction that also records the event as handled. The transaction has its own timeout, and is
+// not canceled with the job.
 func (jr *jobRunner) writeEffect(ctx context.Context, r model.Receipt, run func(context.Context) error) (bool, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), jr.cfg.Settings.Timeout)
 	defer cancel()
 	return jr.writer.runOnce(ctx, r, run)
 }
 
-// prepare runs the preparation with its timeout.
+// prepare calls the prepare function of events.OnPrepared, with its timeout.
 func (jr *jobRunner) prepare(ctx context.Context, j *job, e *model.Event, handler Handler) error {
 	limited, cancel := context.WithTimeout(ctx, jr.prepareTimeout)
 	defer cancel()
@@ -327,5 +336,6 @@ func (jr *jobRunner) prepare(ctx context.Context, j *job, e *model.Event, handle
 	return nil
 }
 
-// errReceiptLost is the error of an event whose receipt has disappeared since it was checked, as after a restore.
+// errReceiptLost means that an event was recorded as handled, but the record has disappeared since the check, for example because the
+// database was restored.
 var errReceiptLost = status.New(status.Unavailable, "", "the event was handled, and its receipt is gone")

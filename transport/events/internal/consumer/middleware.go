@@ -17,11 +17,14 @@ import (
 	"holon/transport/status"
 )
 
-// Middleware runs outside the transaction. Each call of the innermost handler is a whole attempt, with its own transaction and
-// receipt. So a middleware may wait, repeat or skip, and the event still has at most one effect. Every event of a subscriber with
-// middleware is a job, because a delivery that times out while a middleware waits must not start the middleware again.
+// Middleware runs outside the transaction. Each call of the innermost handler is a complete attempt with its own transaction. So a
+// middleware may wait, repeat or skip, and the handler's changes are still committed at most once.
+//
+// Events with middleware are always handled in a background job. Otherwise a delivery that timed out during a middleware's wait would
+// be sent again, and start the middleware a second time.
 
-// buildChain wraps the innermost handler in the middleware, of which the first is the outermost. It returns nil if there is none.
+// buildChain wraps the innermost handler in the given middleware, with the first element outermost. It returns nil if there is no
+// middleware.
 func buildChain(middleware []message.HandlerMiddleware) message.HandlerFunc {
 	if len(middleware) == 0 {
 		return nil
@@ -45,7 +48,7 @@ type middlewareCallKey struct{}
 type middlewareCall struct {
 	event   *model.Event
 	handler Handler
-	// runAttempt prepares the event and writes its effect.
+	// runAttempt runs the event's prepare function, and then its handler in a transaction.
 	runAttempt func(context.Context, *model.Event, Handler) (ran bool, err error)
 	// jobCtx is the context that the outermost middleware received.
 	jobCtx context.Context
@@ -53,16 +56,17 @@ type middlewareCall struct {
 	// mu serializes the attempts, and guards the fields below except repeat.
 	mu             sync.Mutex
 	committed, ran bool
-	// returned is true once the middleware has returned. Later attempts are refused, because they could take effect after the key's
-	// next event.
+	// returned is true once the middleware chain has returned. Later calls of the handler are refused, because they could commit after
+	// the next event of the same key.
 	returned bool
 	// lastErr is the error of the last attempt.
 	lastErr error
-	// repeat is set by Repeat, and cleared by the next attempt.
+	// repeat makes the next attempt run twice, with a rollback in between. The test middleware Repeat sets it.
 	repeat atomic.Bool
 }
 
-// runWithMiddleware passes an event without a receipt through the middleware, and decides what the result means.
+// runWithMiddleware passes an event that has not been handled yet through the middleware chain, and converts the chain's result into
+// the result of the delivery.
 func (jr *jobRunner) runWithMiddleware(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler) (ran bool, err error) {
 	call := &middlewareCall{event: e, handler: handler, jobCtx: ctx}
 	call.runAttempt = func(ctx context.Context, e *model.Event, h Handler) (bool, error) {
@@ -96,7 +100,7 @@ func (jr *jobRunner) runWithMiddleware(ctx context.Context, j *job, r model.Rece
 	case err != nil:
 		return false, err
 	}
-	// The middleware has skipped the event. Write a receipt, or the event would be handled again after the next start.
+	// The middleware has skipped the event. Record the event as handled anyway, or it would be handled after the next restart.
 	return jr.writeEffect(ctx, r, func(context.Context) error { return nil })
 }
 
@@ -107,8 +111,8 @@ func runChain(middleware message.HandlerFunc, m *message.Message) (err error) {
 	return cmp.Or(err, unsupportedUseError(m, produced))
 }
 
-// breakerErrors are the error texts of watermill's CircuitBreaker. They are compared as text, so that programs without one do not link
-// gobreaker.
+// breakerErrors are the error texts of watermill's CircuitBreaker middleware. They are compared as text, so that programs without a
+// circuit breaker do not link the gobreaker library.
 var breakerErrors = []string{"circuit breaker is open", "too many requests"}
 
 // unsupportedUseError returns an error if a middleware has produced messages or called Nack, which only watermill's own router
@@ -126,7 +130,8 @@ func unsupportedUseError(m *message.Message, produced []*message.Message) error 
 	}
 }
 
-// attempt is the innermost handler. It runs the preparation and the effect once, unless an earlier attempt has committed.
+// attempt is the innermost handler of the middleware chain. It runs the event's prepare function and handler once, unless an earlier
+// attempt has committed.
 func (c *middlewareCall) attempt(m *message.Message) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -142,8 +147,8 @@ func (c *middlewareCall) attempt(m *message.Message) error {
 	e := *c.event
 	e.Data = m.Payload
 	var handlerErr error
-	// slow is true if the event is to blame for a middleware's timeout: the context ended while the event's own code ran, and at most
-	// half of the attempt's time went to waiting for the store.
+	// slow is true if a middleware's timeout is this event's own fault, and so counts as a failed attempt. That requires two things:
+	// the context ended while the event's code was running, and at most half of the time was spent waiting for the database.
 	var slow bool
 	began := time.Now()
 	queuedAt := began
@@ -182,7 +187,8 @@ func (c *middlewareCall) attempt(m *message.Message) error {
 	return c.lastErr
 }
 
-// errStoreWait does not count as an attempt, because another event or write has used up the time.
+// errStoreWait means that a middleware's timeout passed while the event waited for the database. It does not count as a failed
+// attempt, because other writes used up the time.
 var errStoreWait = status.New(status.Unavailable, "", "a middleware's timeout passed while the event waited for the store")
 
 // runWithCancel runs a handler in its transaction, and cancels it when a middleware cancels the message's context. The transaction's
@@ -197,7 +203,8 @@ func runWithCancel(msg, tx context.Context, canceled func() bool, handle func(co
 	return handle(tx)
 }
 
-// middlewareCancelError returns an error that counts as an attempt, which context.Canceled would not.
+// middlewareCancelError returns the error for a context that a middleware has canceled or timed out. Unlike context.Canceled, this
+// error counts as a failed delivery attempt.
 func middlewareCancelError(ctx context.Context) error {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return fmt.Errorf("the time limit of a middleware has passed: %w", ctx.Err())
@@ -217,7 +224,7 @@ func (e *causedError) Unwrap() error { return e.error }
 
 func (e *causedError) Cause() error { return e.cause }
 
-// Repeat is the middleware events.Repeat.
+// Repeat is a middleware for tests that makes each event's handler run twice, with a rollback in between. Package events exports it.
 func Repeat(next message.HandlerFunc) message.HandlerFunc {
 	return func(m *message.Message) ([]*message.Message, error) {
 		if w, ok := m.Context().Value(middlewareCallKey{}).(*middlewareCall); ok {
@@ -229,8 +236,8 @@ func Repeat(next message.HandlerFunc) message.HandlerFunc {
 
 var errRolledBack = errors.New("rolled back by events.Repeat")
 
-// attemptAndRollBack runs an attempt and rolls it back, as if its commit were lost. It runs outside any batch, whose other effects
-// would be rolled back too.
+// attemptAndRollBack runs the event's prepare function and handler, and then rolls back, as if the commit were lost. It uses a
+// transaction of its own, so that no other event is rolled back.
 func (jr *jobRunner) attemptAndRollBack(ctx context.Context, j *job, r model.Receipt, e *model.Event, handler Handler) error {
 	if handler.Prepare != nil {
 		if err := jr.prepare(ctx, j, e, handler); err != nil {

@@ -15,16 +15,18 @@ import (
 	"holon/transport/status"
 )
 
-// errRunAlone means that an effect's batch was rolled back, and that the effect must run again alone.
+// errRunAlone means that a transaction with the handlers of several events was rolled back. Each handler must run again in a
+// transaction of its own.
 var errRunAlone = errors.New("the batch was rolled back")
 
-// errContended aborts a batch that PostgreSQL has rolled back repeatedly. A long transaction loses to short ones that change the same
-// rows, however often it is retried. So the batch's effects are queued again, for smaller batches.
+// errContended aborts a batch of handlers whose transaction PostgreSQL has rolled back repeatedly. A long transaction always loses to
+// short transactions that change the same rows. So the handlers are queued again, to run in smaller batches.
 var errContended = errors.New("the batch conflicts with other transactions")
 
-// effectWriter commits the effects of concurrently handled events in shared transactions. A transaction and a savepoint for each would
-// cost more than most effects do. Handlers must tolerate running again anyway, so if one effect fails, its batch is rolled back and
-// each effect runs alone.
+// effectWriter runs the handlers of concurrent events together in one transaction (group commit). Each handler call is an effect.
+//
+// A transaction or a savepoint for each effect would cost more than most handlers do. So if one effect fails, the whole batch is
+// rolled back, and each effect runs again alone. Handlers must tolerate running again anyway.
 //
 // The writer has no goroutine of its own. The goroutine of one waiting effect becomes the leader, and writes the batch.
 type effectWriter struct {
@@ -33,12 +35,13 @@ type effectWriter struct {
 
 	mu      sync.Mutex
 	waiting []*pendingEffect
-	// batchesInFlight counts the batches that have a leader. mu guards it, waiting and sizer.
+	// batchesInFlight counts the batches that are being collected or written. mu guards this field, waiting and sizer.
 	batchesInFlight int
 	sizer           batchSizer
 }
 
-// pendingEffect is an effect that waits for its result, or to become the leader of a batch.
+// pendingEffect is a handler call that is queued in the effectWriter. Its goroutine waits either for the result, or to be chosen to
+// write the next batch.
 type pendingEffect struct {
 	effect model.Effect
 	// handlerErr is the handler's own result, and timedOut is true if the handler exceeded its timeout.
@@ -47,7 +50,7 @@ type pendingEffect struct {
 	// runs counts how often the handler has run in its batch, and lastDuration is how long the last run took.
 	runs         int
 	lastDuration time.Duration
-	// inDivisibleBatch is true while the effect is in a batch that could be made smaller.
+	// inDivisibleBatch is true while the handler is part of a batch that is large enough to be split after repeated conflicts.
 	inDivisibleBatch bool
 	becomeLeader     chan struct{}
 	done             chan error
@@ -60,7 +63,8 @@ func newEffectWriter(cfg *Config) *effectWriter {
 	}
 }
 
-// runOnce runs an effect unless its receipt exists, and reports whether it ran.
+// runOnce runs a handler in a transaction that also writes the receipt r, the record that the event was handled. If the receipt exists
+// already, the handler is skipped. The result says whether the handler ran.
 func (w *effectWriter) runOnce(ctx context.Context, r model.Receipt, handle func(context.Context) error) (bool, error) {
 	p := &pendingEffect{becomeLeader: make(chan struct{}, 1), done: make(chan error, 1)}
 	p.effect = model.Effect{Receipt: r, Context: ctx, Run: func(ctx context.Context) error {
@@ -72,7 +76,8 @@ func (w *effectWriter) runOnce(ctx context.Context, r model.Receipt, handle func
 		p.runs, p.lastDuration = p.runs+1, time.Since(began)
 		return p.handlerErr
 	}}
-	// While a handler is stuck, other effects run alone instead of queuing behind it, because PostgreSQL has further connections for them.
+	// While a handler is stuck past its timeout, other handlers get transactions of their own instead of queuing behind it. On
+	// PostgreSQL they can use other connections.
 	err := errRunAlone
 	if _, stuck := w.watchdog.anyStuck(); !stuck {
 		err = w.runInBatch(ctx, p)
@@ -88,7 +93,8 @@ func (w *effectWriter) runOnce(ctx context.Context, r model.Receipt, handle func
 	return p.effect.Ran, err
 }
 
-// runInBatch queues an effect for the next batch, and waits for its result. The caller may become that batch's leader.
+// runInBatch queues a handler call for the next batch transaction, and waits for its result. The calling goroutine may be chosen to
+// write that batch.
 func (w *effectWriter) runInBatch(ctx context.Context, p *pendingEffect) error {
 	w.mu.Lock()
 	w.waiting = append(w.waiting, p)
@@ -108,7 +114,7 @@ func (w *effectWriter) runInBatch(ctx context.Context, p *pendingEffect) error {
 	}
 }
 
-// runAlone runs an effect in a transaction of its own.
+// runAlone runs one handler in a transaction of its own.
 func (w *effectWriter) runAlone(ctx context.Context, p *pendingEffect) (err error) {
 	begun := false
 	p.effect.Ran, err = w.inbox.Once(ctx, p.effect.Receipt, func(ctx context.Context) error {
@@ -121,7 +127,8 @@ func (w *effectWriter) runAlone(ctx context.Context, p *pendingEffect) (err erro
 	return err
 }
 
-// waitTimeoutError is the error of an event whose handler has not started in time. It does not count as an attempt.
+// waitTimeoutError returns the error for an event whose context ended while it waited for the database, before its handler started. It
+// does not count as a failed attempt.
 func (w *effectWriter) waitTimeoutError(ctx context.Context) error {
 	if r, stuck := w.watchdog.anyStuck(); stuck {
 		return status.New(status.Unavailable, "", "the store waits for the handler of %s on event %s", r.Subscriber, r.Event)
@@ -129,7 +136,8 @@ func (w *effectWriter) waitTimeoutError(ctx context.Context) error {
 	return status.New(status.Unavailable, "", "timed out waiting for the store").WithCause(ctx.Err())
 }
 
-// writeBatch commits the leader's effect together with waiting ones, and then appoints the next leader.
+// writeBatch runs and commits one batch of handlers in the calling goroutine. The batch consists of leader, the caller's own handler,
+// and others from the queue. Afterwards it starts the next batch.
 func (w *effectWriter) writeBatch(ctx context.Context, leader *pendingEffect) {
 	batch := w.collectBatch(leader)
 	n := len(batch)
@@ -139,14 +147,15 @@ func (w *effectWriter) writeBatch(ctx context.Context, leader *pendingEffect) {
 	}
 	err := errRunAlone
 	defer func() { w.finishBatch(batch, err) }()
-	// The leader's timeout must not cancel the other effects.
+	// The timeout of the event whose goroutine writes the batch must not cancel the other events.
 	err = w.inbox.OnceEach(context.WithoutCancel(ctx), effects)
 	if err != nil && n > 1 && !errors.Is(err, errContended) && !isStoreFailure(err, batch) {
 		err = errRunAlone
 	}
 }
 
-// finishBatch passes the result to each effect of a batch, or puts a contended batch back at the head of the queue.
+// finishBatch passes the transaction's result to each handler call of a batch. If the batch has failed with errContended, its calls
+// return to the front of the queue instead.
 func (w *effectWriter) finishBatch(batch []*pendingEffect, err error) {
 	w.mu.Lock()
 	w.batchesInFlight--
@@ -163,8 +172,8 @@ func (w *effectWriter) finishBatch(batch []*pendingEffect, err error) {
 	}
 }
 
-// collectBatch returns the leader and as many waiting effects as fit. It yields the processor as long as more effects keep arriving,
-// but never sleeps. Events are delivered many at a time, and otherwise the first of them would get a transaction to itself.
+// collectBatch builds a batch from leader and as many queued handler calls as fit. It yields the processor as long as more calls keep
+// arriving, but never sleeps. Events arrive in bursts, and without the yield the first event would get a transaction to itself.
 func (w *effectWriter) collectBatch(leader *pendingEffect) []*pendingEffect {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -180,9 +189,9 @@ func (w *effectWriter) collectBatch(leader *pendingEffect) []*pendingEffect {
 	return batch
 }
 
-// isStoreFailure reports whether a batch failed because its store is unavailable or full. Running each effect alone would then fail
-// too, and on a full disk the writer would do nothing else. If a handler has returned such an error itself, the cause may be
-// elsewhere, so the effects do run alone.
+// isStoreFailure reports whether a batch failed because the database is unavailable or full. Running each handler alone would then
+// fail too, and only keep the writer busy. The result is false if a handler has returned such an error itself, because the cause may
+// then be elsewhere.
 func isStoreFailure(err error, batch []*pendingEffect) bool {
 	return isUnavailable(err) && !slices.ContainsFunc(batch, func(p *pendingEffect) bool { return isUnavailable(p.handlerErr) })
 }
@@ -193,7 +202,7 @@ func isUnavailable(err error) bool {
 	return c == status.StorageFull || c == status.Unavailable
 }
 
-// withdraw removes an effect from the queue. It returns false if a batch has taken the effect already.
+// withdraw removes a handler call from the queue. It returns false if the call is already part of a batch.
 func (w *effectWriter) withdraw(p *pendingEffect) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -205,7 +214,8 @@ func (w *effectWriter) withdraw(p *pendingEffect) bool {
 	return true
 }
 
-// startBatches appoints leaders until the allowed number of batches is in flight. The caller holds mu.
+// startBatches starts as many batches as may run at once. For each batch, it wakes the goroutine of the first queued handler call to
+// write it. The caller holds mu.
 func (w *effectWriter) startBatches() {
 	for ; len(w.waiting) > 0 && w.batchesInFlight < w.sizer.concurrency; w.batchesInFlight++ {
 		w.waiting[0].becomeLeader <- struct{}{}
@@ -216,12 +226,13 @@ func (w *effectWriter) startBatches() {
 	}
 }
 
-// watchdog limits the time that handlers spend in their transaction, and tracks those that exceed it and have not returned. Such a
-// handler cannot be abandoned: it has the module's connection, and would continue to write in another transaction.
+// watchdog limits the time that handlers spend in their transaction. It also tracks stuck handlers, which have exceeded the limit and
+// not returned. A stuck handler cannot be abandoned, because it holds the module's database connection and would write into the next
+// transaction.
 type watchdog struct {
 	timeout time.Duration
 	log     *slog.Logger
-	// stuck has the receipts of those handlers as its keys.
+	// stuck is the set of handlers that have exceeded the timeout and not returned. Its keys are the model.Receipts of their events.
 	stuck sync.Map
 }
 
@@ -245,7 +256,7 @@ func (w *watchdog) run(ctx context.Context, r model.Receipt, handle func(context
 	return false, handle(ctx)
 }
 
-// anyStuck returns the receipt of any handler that is stuck.
+// anyStuck reports whether any handler is still running past its timeout, and identifies the event of one such handler.
 func (w *watchdog) anyStuck() (r model.Receipt, found bool) {
 	for key := range w.stuck.Range {
 		return key.(model.Receipt), true
@@ -253,7 +264,7 @@ func (w *watchdog) anyStuck() (r model.Receipt, found bool) {
 	return r, false
 }
 
-// stuckError returns an error if the handler of this event is stuck, and otherwise nil.
+// stuckError returns an error if the handler of the given event is still running past its timeout, and otherwise nil.
 func (w *watchdog) stuckError(r model.Receipt) error {
 	if _, stuck := w.stuck.Load(r); !stuck {
 		return nil
@@ -261,23 +272,26 @@ func (w *watchdog) stuckError(r model.Receipt) error {
 	return w.timeoutError(errors.New("it ignores its context, and has not returned"))
 }
 
-// timeoutError is the error of a handler that has exceeded the timeout. It counts as an attempt, whatever the code of err.
+// timeoutError returns the error for a handler that has exceeded the timeout. It always counts as a failed attempt, even if err has
+// the code Unavailable.
 func (w *watchdog) timeoutError(err error) error {
 	return fmt.Errorf("the handler takes longer than delivery.timeout (%s) in its transaction: %s", w.timeout, err.Error())
 }
 
-// batchSizer decides how an effectWriter divides effects into transactions.
+// batchSizer decides how many handlers run in one transaction (a batch), and how many batches run at once.
 //
-// SQLite has one writer, so batches run one at a time. They also do on PostgreSQL while handlers only write, because their statements
-// are pipelined. But a handler that reads waits for a round trip each time, so several small batches then run at once. PostgreSQL
-// serializes them. If it has to roll back many for that, batches run one at a time again for a while.
+// On SQLite batches run one at a time, because there is only one writer. On PostgreSQL they also run one at a time while handlers only
+// write, because writes are pipelined. A handler that reads must wait for a round trip, so several small batches then run in parallel.
+// If PostgreSQL rolls back many of these for serialization conflicts, batches run one at a time again for a while.
 type batchSizer struct {
-	// concurrency is how many batches may be written at once, and size is the maximum number of effects in each.
+	// concurrency is how many batch transactions may run at once, and size is the maximum number of handlers in each.
 	concurrency, size int
 	shared            bool
-	// sizeLimit caps the size after conflicts. It drops to half of a contended batch, and rises by one with each batch after that.
+	// sizeLimit caps the batch size after transaction conflicts. It drops to half the size of a batch that kept conflicting, and then
+	// rises by one with each batch.
 	sizeLimit int
-	// rollbackScore rises with each rollback of a parallel batch, and falls with each batch that ran only once or ran alone.
+	// rollbackScore measures how much parallel batches conflict. Each rollback of a parallel batch adds 1. Each batch that needed no
+	// retry, or did not run in parallel, subtracts 1.
 	rollbackScore int
 	// serialUntil is the time until which batches run one at a time.
 	serialUntil time.Time
@@ -286,12 +300,12 @@ type batchSizer struct {
 const (
 	// The batch sizes on SQLite, on PostgreSQL, and on PostgreSQL while handlers read, which keeps rows locked for longer.
 	sqliteBatchSize, postgresBatchSize, readingBatchSize = 128, 512, 64
-	// In parallel mode, parallelBatches batches of parallelBatchSize effects run at once. More effects in flight would make conflicts
-	// more likely.
+	// In parallel mode, up to parallelBatches transactions run at once, each with up to parallelBatchSize handlers. More handlers in
+	// flight would make conflicts more likely.
 	parallelBatches, parallelBatchSize = 8, 2
-	// minRoundTrip is the duration from which a handler is assumed to have waited for PostgreSQL.
+	// A handler that takes at least minRoundTrip is assumed to have waited for a response from PostgreSQL.
 	minRoundTrip = 150 * time.Microsecond
-	// maxBatchRuns is how often a batch may run before it is divided.
+	// maxBatchRuns is how often a batch's transaction may be tried before the batch is split into smaller batches.
 	maxBatchRuns = 4
 	// Batches run one at a time for serialPeriod after rollbackScore has reached maxRollbackScore.
 	maxRollbackScore = 24
@@ -305,10 +319,10 @@ func newBatchSizer(shared bool) batchSizer {
 	return batchSizer{concurrency: 1, size: sqliteBatchSize, sizeLimit: postgresBatchSize}
 }
 
-// nextSize returns the maximum number of effects in the next batch.
+// nextSize returns the maximum number of handlers in the next batch transaction.
 func (s *batchSizer) nextSize() int { return min(s.size, s.sizeLimit) }
 
-// observe adjusts the concurrency and the size after a batch has ended.
+// observe adjusts the size and the number of parallel batches, from the handler durations and rollbacks of a finished batch.
 func (s *batchSizer) observe(batch []*pendingEffect, now time.Time) {
 	s.sizeLimit = min(s.sizeLimit+1, postgresBatchSize)
 	ran, waited, runs := 0, 0, 0
