@@ -18,19 +18,22 @@
 //
 // # From Publish to the subscriber's commit
 //
+// A node starts the loops below when it starts a module: modules/runlist.go calls Consumer.Start and [Outbox.Start].
+//
 //  1. A module calls [Outbox.Publish] inside its transaction. The store adds the event, and one delivery for each subscriber of its topic,
-//     to that transaction.
-//  2. After the commit, the store calls Relay.OnCommit, which passes each delivery to the reader of its subscriber. On SQLite,
-//     cursorReader.onCommit puts it into a queue in memory. On PostgreSQL, pollReader.poll reads it from the table, on the one node that
-//     delivers to this subscriber.
+//     to that transaction. It also registers a callback with storage.AfterCommit.
+//  2. After the commit, that callback calls topic.committed, a closure that Outbox.addTopics has made. The closure calls Relay.OnCommit,
+//     which passes each delivery to the reader of its subscriber. On SQLite, cursorReader.onCommit puts the delivery into a queue in
+//     memory. On PostgreSQL, pollReader.poll reads it from the table, on the one node that delivers to this subscriber.
 //  3. subscriberRelay.run takes a batch from the queue, with at most one delivery of each key. sender.send turns it into watermill messages
-//     and calls Direct.Publish.
+//     and passes them to the outbox's [Publisher]. That is [Direct], or a wrapper from modules/internal/outlets. The wrapper sends
+//     messages for external systems itself, and passes all others to Direct.Publish.
 //  4. Direct.Publish calls Local.Publish if the subscriber runs in this process. Otherwise it sends the batch to Local.ReceiveFrom on another
 //     node, which calls Local.Publish there. Local.Publish passes the messages to the consumer's watermill router, and waits for the results.
-//  5. The router calls subscriberHandler.consume for each message, and subscriberHandler.dispatch finds the topic's handler. An event with a
-//     preparation or with middleware first goes through jobRunner.await.
-//  6. effectWriter.runOnce collects the events that arrive together, and calls the store's OnceEach. That runs their handlers and writes
-//     their receipts in one transaction: the subscriber's commit. An event that already has a receipt is skipped.
+//  5. The router calls subscriberHandler.consume for each message, which leads to subscriberHandler.dispatch. There, handlerFor finds the
+//     topic's handler. An event with a prepare function ([OnPrepared]) or with middleware first goes through jobRunner.await.
+//  6. effectWriter.runOnce collects the events that arrive together, and calls the store's OnceEach. That runs their handlers in one
+//     transaction, the subscriber's commit, and writes a receipt for each event. An event that already has a receipt is skipped.
 //  7. The results return the same way. The relay's recorder finishes, retries or parks each delivery, and resultWriter.flush saves that in
 //     the log. If a crash comes first, the event is sent again, and its receipt prevents a second effect.
 //

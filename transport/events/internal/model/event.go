@@ -22,7 +22,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// Event is a fact in its envelope, as it is stored and sent.
+// Event is a published event as it is stored and sent: the JSON payload with its metadata.
 type Event struct {
 	// ID is a UUIDv7. On SQLite the ids of one log ascend in the order of commits, even if the clock is set back. On PostgreSQL,
 	// concurrent transactions may commit in another order.
@@ -36,7 +36,7 @@ type Event struct {
 	Time   time.Time `json:"time"`
 	// Trace is the W3C traceparent of the request that caused the event, or empty.
 	Trace string `json:"trace,omitempty"`
-	// Cause is the id of the event whose handler published this one. It is empty if a request did.
+	// Cause is the id of the event whose handler published this event. It is empty if the event was not published by an event handler.
 	Cause string `json:"cause,omitempty"`
 	// Timer is the id of the timer that published this event, or empty. A timer that is restored from a backup publishes a second
 	// event with the same Timer.
@@ -53,31 +53,34 @@ func (e *Event) Module() string {
 
 // Delivery is an event on its way to one subscriber.
 type Delivery struct {
-	// ID ascends within a log. Only on SQLite is that also the order of commits.
+	// ID numbers the deliveries of one event log in ascending order. On SQLite that is also the order of commits, but not on
+	// PostgreSQL.
 	ID         int64
 	EventID    string
 	Key        string
 	Subscriber string
-	// Replay is the id of the replay that created the delivery. It is empty for an event's original delivery.
+	// Replay is the id of the replay, such as an operator's "holon events replay", that sends the event once more. It is empty for an
+	// event's original delivery.
 	Replay string
-	// Attempts counts the failed attempts. Due is the earliest time of the next one; zero means at once.
+	// Attempts counts the failed attempts. Due is the earliest time of the next attempt; zero means at once.
 	Attempts int
 	Due      time.Time
-	// Event is nil if the delivery was read without its event.
+	// Event is the event to deliver. It is nil if only the delivery's row was read from the log.
 	Event *Event
 }
 
-// State is the state of a delivery.
+// State says how far a delivery has got: waiting, retrying, parked, delivered or dropped.
 type State string
 
-// The states of a delivery. A delivery without a failed attempt is Waiting, also while it is in flight.
+// The states of a delivery. It is Waiting until an attempt fails, even while it is in flight. It is Retrying after a failed attempt,
+// and Parked (a dead letter) when no retry is left. Waiting and retrying deliveries are called open.
 const (
 	Waiting   State = "waiting"
 	Retrying  State = "retrying"
 	Parked    State = "parked"
 	Delivered State = "delivered"
-	// Dropped is the state of an outlet's delivery that was dropped and has not been replayed since. It appears in lists, but a Filter
-	// cannot select it.
+	// Dropped means that a delivery to an external system (an outlet) was discarded because its backlog was too large, and has not
+	// been replayed since. Lists show this state, but a Filter cannot select it.
 	Dropped State = "dropped"
 )
 
@@ -98,7 +101,8 @@ const (
 	attrTimer      = "timerid"
 	attrReplay     = "replayid"
 	AttrRelease    = "release"
-	// AttrNoWait marks a job that is queued at another instance, and must not be queued at this one too.
+	// AttrNoWait tells the subscriber to handle the event only if it can start at once. The relay sets it when the event is already
+	// queued at another instance.
 	AttrNoWait = "atonce"
 )
 
@@ -112,7 +116,8 @@ const (
 	sourcePrefix = "holon/"
 )
 
-// ToMessage converts an event into a watermill message. replay is empty for an original delivery.
+// ToMessage converts an event into a watermill message. replay is the id of the replay that sends the event again, and is empty for
+// the first delivery.
 func ToMessage(e *Event, replay string) *message.Message {
 	m := message.NewMessage(e.ID, e.Data)
 	meta := make(message.Metadata, maxAttributes)
@@ -186,5 +191,6 @@ func WithTrace(ctx context.Context, traceparent string) context.Context {
 	return propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{"traceparent": traceparent})
 }
 
-// NewID returns a UUIDv7, for a run or a replay. NewV7 fails only if crypto/rand does, and that never returns an error.
+// NewID returns a new UUIDv7, for example to identify a replay. It cannot panic, because uuid.NewV7 fails only if crypto/rand does,
+// which never returns an error.
 func NewID() string { return uuid.Must(uuid.NewV7()).String() }

@@ -14,54 +14,65 @@ import (
 	"holon/transport/contract"
 )
 
-// Publisher is what the relay needs to reach subscribers. The topic of each call is the subscriber's name.
+// Publisher sends messages from the relay to subscribers. It extends watermill's Publisher, and the relay passes the subscriber's name
+// where watermill expects a topic.
 //
 // Publish must wait for the result of every message. It returns nil if all were acknowledged, and a *PartialError if it knows the
-// result of each. After any other error all messages are sent again, and no attempt is counted.
+// result of each. After any other error the relay sends all messages again, and counts no failed attempt.
 //
 // NewOutbox also accepts a plain message.Publisher, and logs which features are then missing. A wrapper keeps all features if it
 // embeds the *Direct that it wraps.
 type Publisher interface {
 	message.Publisher
-	// Since returns since when a subscriber has listened to each of its topics. Without it, a new subscriber does not get the events that
-	// were published before the publishing node was upgraded.
+	// Since returns the time at which a subscriber first subscribed to each of its topics. After a rolling upgrade, the relay uses
+	// these times to send a new subscriber the events that were published before this node knew it.
 	Since(ctx context.Context, subscriber string) (map[string]time.Time, error)
-	// Ask sends a request to a subscriber. Without it, a subscriber is not reconciled with the log after a restore.
+	// Ask sends a ReconcileRequest to a subscriber and returns the response. The relay uses it to find and repair differences between
+	// its event log and the subscriber after a restore from a backup.
 	Ask(ctx context.Context, subscriber string, req ReconcileRequest) (ReconcileResponse, error)
 }
 
-// ReconcileRequest is a request from a publishing node to a subscriber, during the reconciliation after a restore. Every field is
-// optional. An empty request returns only the state of the inbox. The subscriber executes Forget before it answers Gaps and Events, and
-// answers neither of them in a request with Unhear.
+// ReconcileRequest is sent by a publishing node to compare its event log with what a subscriber has handled, and to repair the
+// subscriber after a restore from a backup.
+//
+// Every field is optional. The subscriber executes Forget before it answers Gaps and Events. If Unhear is set, it answers neither of
+// them. The response to an empty request only describes the state of the subscriber's inbox.
 type ReconcileRequest struct {
-	// Compared is the run with which the log was last compared. If that is still the current run, the log has every event that the
-	// subscriber has handled so far.
+	// Compared is the ReconcileResponse.Run value that the publisher saw at its last successful comparison. If the subscriber still
+	// has that value, the publisher's log contains every event that the subscriber has handled so far.
 	Compared string `cbor:"5,keyasint,omitempty"`
-	// Forget lists keys that the subscriber must forget, because it has receipts for them in Gaps.
+	// Forget lists event keys whose data the subscriber must delete, because it has handled events of these keys that the publisher's
+	// log has lost. Gaps has the id ranges of the lost events.
 	Forget []string `cbor:"1,keyasint,omitempty"`
-	// Unhear lists keys whose receipts in Gaps the subscriber must remove.
+	// Unhear lists event keys for which the subscriber must delete its records of handled events (receipts). Only the receipts of
+	// events in the id ranges of Gaps are deleted.
 	Unhear []string `cbor:"2,keyasint,omitempty"`
-	// Gaps requests the keys of the events that the subscriber has handled in these ranges.
+	// Gaps are ranges of event ids in which the publisher's log has no events. The subscriber responds with the keys of any events
+	// that it has handled in these ranges.
 	Gaps []Gap `cbor:"3,keyasint,omitempty"`
-	// Events requests which of these events the subscriber has not handled.
+	// Events lists event ids. The subscriber responds with the ids among them that it has not handled.
 	Events []string `cbor:"4,keyasint,omitempty"`
-	// HandledAfter requests the ids of the handled events that follow this id.
+	// HandledAfter, if set, makes the subscriber list the ids of the events that it has handled after this event id.
 	HandledAfter *string `cbor:"6,keyasint,omitempty"`
 }
 
-// ReconcileResponse is a subscriber's response to a ReconcileRequest.
+// ReconcileResponse is the subscriber's report of which events it has handled, in reply to a ReconcileRequest.
 type ReconcileResponse struct {
-	// Run changes whenever the inbox may have been restored or was corrected. It is empty for a subscriber that cannot be reconciled.
+	// Run is an opaque version of the subscriber's inbox. It changes whenever the inbox may have been restored from a backup or was
+	// repaired, which makes the publisher compare again. It is empty if the subscriber does not support comparisons.
 	Run string `cbor:"1,keyasint,omitempty"`
-	// Known is the id at which a comparison begins. Up to this id, the inbox agreed with the log that it was last compared with.
+	// Known is the event id at which the publisher should begin to compare. Up to this id, the subscriber's inbox matched the
+	// publisher's log at the last comparison.
 	Known string `cbor:"2,keyasint,omitempty"`
-	// Keys are keys of handled events in the requested gaps. There may be more.
+	// Keys lists the keys of events that the subscriber has handled in the id ranges of ReconcileRequest.Gaps. The list may be
+	// incomplete, so the publisher repeats the request.
 	Keys []string `cbor:"4,keyasint,omitempty"`
-	// Missed are the requested events that the subscriber has not handled.
+	// Missed lists the ids from ReconcileRequest.Events that the subscriber has not handled.
 	Missed []string `cbor:"5,keyasint,omitempty"`
-	// Shared is true if several nodes may use the inbox at once.
+	// Shared is true if the subscriber's database is on PostgreSQL, where several nodes use it at once.
 	Shared bool `cbor:"6,keyasint,omitempty"`
-	// Lists is true if the subscriber supports HandledAfter. Handled is then one page of the result, oldest first.
+	// Lists is true if the subscriber supports ReconcileRequest.HandledAfter. Handled then has the first of the requested event ids,
+	// oldest first.
 	Lists   bool     `cbor:"7,keyasint,omitempty"`
 	Handled []string `cbor:"8,keyasint,omitempty"`
 }
@@ -69,13 +80,15 @@ type ReconcileResponse struct {
 // RespondFunc executes a ReconcileRequest for one subscriber.
 type RespondFunc func(ctx context.Context, req ReconcileRequest) (ReconcileResponse, error)
 
-// AttachFunc registers a subscriber with the source of its messages, which then answers Since and Ask for it until detach is called.
+// AttachFunc registers a subscriber with the source of its messages. Until detach is called, the source answers Publisher.Since with
+// since, and Publisher.Ask by calling respond.
 type AttachFunc func(subscriber string, since map[string]time.Time, respond RespondFunc) (detach func())
 
-// StateProvider returns the current state of the keys as events, and none for a key that the module does not have. See modules.Presents.
+// StateProvider returns a module's current state for some event keys, in the form of events. It returns no event for a key that does
+// not exist. A module registers its provider with modules.ProvideState, so that subscribers can be repaired after a restore.
 type StateProvider func(ctx context.Context, keys []string) ([]contract.Fact, error)
 
-// PartialError has the result of each message of one Publish.
+// PartialError is the error of a Publish in which some messages failed. It has the result of each message.
 type PartialError struct {
 	// Errs has one element for each message, which is nil if the message was acknowledged.
 	Errs []error
@@ -87,22 +100,27 @@ func (e *PartialError) Error() string {
 	return fmt.Sprintf("%d of %d messages were not acknowledged: %v", len(failures), len(e.Errs), cmp.Or(failures...))
 }
 
-// Verdict says what a failure means for a delivery. Its values are sent between nodes, so they must not change.
+// Verdict classifies a failed delivery, and tells the relay whether to retry, postpone or give up. Its values are sent between nodes,
+// so they must not change.
 type Verdict string
 
 const (
-	// VerdictRejected counts as an attempt. The delivery is retried, and parked after the last attempt.
+	// VerdictRejected means that the handler has failed, which counts as a failed attempt. The delivery is retried, and is parked as a
+	// dead letter after the last retry.
 	VerdictRejected Verdict = "refused"
-	// VerdictPostponed means that the subscriber is unavailable for now. It does not count as an attempt.
+	// VerdictPostponed means that the subscriber is unavailable for now. The delivery is sent again later, and no failed attempt is
+	// counted.
 	VerdictPostponed Verdict = "later"
-	// VerdictNeedsUpgrade means that the event is of a later release than the subscriber's node. It does not count as an attempt, and
-	// only this delivery waits for the upgrade.
+	// VerdictNeedsUpgrade means that the subscriber's node is too old to know the event's topic or schema. Only this delivery waits
+	// for the upgrade, and no failed attempt is counted.
 	VerdictNeedsUpgrade Verdict = "upgrade"
-	// VerdictJobRunning is not a failure. The event's job is still running, and the relay sends the event again to get its result.
+	// VerdictJobRunning means that the subscriber is still handling the event in a background job. This is not a failure: the relay
+	// sends the event again to get the result.
 	VerdictJobRunning Verdict = "working"
-	// VerdictJobQueued is like VerdictJobRunning, but the job still waits for a slot, so the relay may move it to another instance.
+	// VerdictJobQueued means that the event's background job has not started, because the subscriber is at its concurrency limit. The
+	// relay asks again later, or moves the event to another instance.
 	VerdictJobQueued Verdict = "queued"
-	// VerdictPermanent parks the delivery at once.
+	// VerdictPermanent means that no retry can succeed. The delivery is parked as a dead letter at once.
 	VerdictPermanent Verdict = "hopeless"
 )
 
@@ -117,21 +135,22 @@ type RefusedError struct {
 type RateLimit struct {
 	// Pause is for how long the relay should send nothing.
 	Pause time.Duration
-	// EventsPerRequest is above 0 if the receiver limits the rate of requests, and is how many events one request carries.
+	// EventsPerRequest is how many events one request to the receiver carries. It is 0 unless the receiver limits the rate of
+	// requests.
 	EventsPerRequest int
 }
 
-// NewRefusal returns a refusal with a verdict.
+// NewRefusal returns the error with which a subscriber refuses one message. The verdict tells the relay what to do next.
 func NewRefusal(v Verdict, reason string) *RefusedError {
 	return &RefusedError{verdict: v, reason: reason}
 }
 
-// NewRateLimited returns a refusal that postpones the delivery, and requests a limit.
+// NewRateLimited returns an error that postpones a delivery, and tells the relay to pause or slow down as limit says.
 func NewRateLimited(reason string, limit RateLimit) *RefusedError {
 	return &RefusedError{verdict: VerdictPostponed, reason: reason, limit: limit}
 }
 
-// RateLimitOf returns the limit that an error requests, if any.
+// RateLimitOf returns the pause or slowdown that a delivery's error requests. It returns the zero value for other errors.
 func RateLimitOf(err error) RateLimit {
 	if r, ok := errors.AsType[*RefusedError](err); ok {
 		return r.limit
@@ -142,8 +161,8 @@ func RateLimitOf(err error) RateLimit {
 // Error returns the reason.
 func (e *RefusedError) Error() string { return e.reason }
 
-// VerdictOf returns the verdict for the error of a message. An error of the transport, such as a lost response, only postpones the
-// delivery.
+// VerdictOf classifies the error of one message, so that the relay knows whether to retry, postpone or give up. A transport error,
+// such as a lost response, only postpones the delivery.
 func VerdictOf(failure error) Verdict {
 	if r, ok := errors.AsType[*RefusedError](failure); ok {
 		return r.verdict
@@ -164,11 +183,13 @@ const (
 const MaxReasonLength = 1024
 
 var (
-	// ErrPermanent is wrapped by a handler's error that no retry can change. The event is parked at once.
+	// ErrPermanent marks a handler's error that no retry can fix. An error that wraps it makes the event a dead letter at once.
 	ErrPermanent = errors.New("trying again is of no use")
-	// ErrNoResponse is wrapped by the error of a message whose handler has not returned in time. It counts as an attempt.
+	// ErrNoResponse is wrapped by the error of a message whose handler has not returned in time. It counts as a failed delivery
+	// attempt.
 	ErrNoResponse = errors.New("the subscriber did not respond in time")
-	// ErrPublishOnly is the error of Since if the publisher can only publish.
+	// ErrPublishOnly is returned by Publisher.Since if the underlying publisher is a plain watermill Publisher, which cannot query a
+	// subscriber.
 	ErrPublishOnly = errors.New("the publisher cannot send requests to a subscriber")
 )
 
@@ -189,7 +210,8 @@ func WithInstance(ctx context.Context, instance string) context.Context {
 	return context.WithValue(ctx, instanceKey{}, instance)
 }
 
-// InstanceOf returns the instance that WithInstance has set, or DefaultInstance.
+// InstanceOf returns the id of the module instance to which messages with this context must go, as set by WithInstance. It returns
+// DefaultInstance if none was set.
 func InstanceOf(ctx context.Context) string {
 	instance, _ := ctx.Value(instanceKey{}).(string)
 	return instance

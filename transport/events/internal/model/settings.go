@@ -6,39 +6,45 @@ import (
 	"holon/transport/contract"
 )
 
-// Settings are the settings of deliveries that an operator may change.
+// Settings configure retries, timeouts, retention and limits of event delivery.
 type Settings struct {
-	// Retry has the delay after each failed attempt, with a jitter of 20 %. A delivery that fails after the last delay is parked.
+	// Retry has the delay after each failed attempt; a jitter of 20 % is applied. When all retries have failed, the delivery is parked
+	// as a dead letter.
 	Retry []time.Duration
-	// Timeout limits each step of an event: its preparation, unless the subscriber declares its own Timeout; the wait for the store;
-	// and the handler in its transaction.
+	// Timeout limits each of these steps of handling an event separately:
+	//   - the prepare function of events.OnPrepared, unless the subscriber declares its own Timeout
+	//   - the wait for the database
+	//   - the handler in its transaction
 	Timeout time.Duration
 	// Keep is how long delivered events stay in the log.
 	Keep time.Duration
-	// MaxBacklog is the number of open deliveries at which a module refuses to publish more events.
+	// MaxBacklog is the number of waiting and retrying deliveries at which a module refuses to publish more events.
 	MaxBacklog int
 	// MinFree is the free disk space, in bytes, below which a module refuses to publish events.
 	MinFree int64
-	// Park lists the ids of events that the relay parks without sending them.
+	// Park lists the ids of events that the relay turns into dead letters without sending them. An operator uses it to get past an
+	// event whose handler hangs.
 	Park []string
 }
 
 const (
-	// defaultConcurrency applies to a subscriber that declares only a Timeout.
+	// defaultConcurrency is how many events a subscriber handles at once on one instance, if it declares a Timeout but no Concurrency.
 	defaultConcurrency = 64
-	// MaxConcurrency limits a subscriber's jobs in flight, however many instances it has. Each job occupies one call, and this is a quarter
-	// of the calls that a node accepts at once.
+	// MaxConcurrency limits how many long-running events (jobs) a relay has in flight to one subscriber, across all instances. Each
+	// job occupies one RPC call, and the limit is a quarter of the calls that a node accepts at once.
 	MaxConcurrency = 1024
-	// JobPollInterval is the pause before the relay sends an event again whose job is still running.
+	// JobPollInterval is how often the relay polls for the result of an event that the subscriber is still handling in the background.
+	// It polls by sending the event again.
 	JobPollInterval = time.Second
-	// ReceiptGrace is how much longer than events their receipts are kept, so that no event outlives its receipt.
+	// ReceiptGrace is how much longer than an event its receipt, the record that it was handled, is kept. Without the receipt, a
+	// redelivered event would be handled twice.
 	ReceiptGrace = 24 * time.Hour
 	// StopTimeout is how long a stopping outbox waits for responses, and a stopping consumer for handlers.
 	StopTimeout = 10 * time.Second
 )
 
-// ConcurrencyOf returns how many jobs of a subscriber run at once on one instance. It returns 0 for a subscriber that declares no
-// limits.
+// ConcurrencyOf returns how many of a subscriber's events may be handled at once on one instance. It returns 0 if the subscriber
+// declares neither a Timeout nor a Concurrency.
 func ConcurrencyOf(s contract.Subscriber) int {
 	if s.Concurrency == 0 && s.Timeout > 0 {
 		return defaultConcurrency

@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// Ports are the parts of a module's database, as holon's machinery uses them. eventlog.Log has one type for each. Package events converts a
-// Store to Ports.
+// Ports groups the interfaces through which the outbox and the consumer use a module's database. Package eventlog implements each
+// interface with its own type. Package events converts a single Store value into Ports.
 type Ports struct {
-	// Shared is true if several nodes use the database at once, as on PostgreSQL.
+	// Shared is true if the database is on PostgreSQL, where several nodes use it at once.
 	Shared    bool
 	Log       LogPort
 	Admin     AdminPort
@@ -19,37 +19,43 @@ type Ports struct {
 	Timers    TimerStore
 }
 
-// LogPort has the events and their deliveries.
+// LogPort stores a module's published events and their deliveries.
 type LogPort interface {
 	DeliveryLog
-	// AppendLast is like Append, but assigns the event's id as late as the commit.
+	// AppendLast adds an event like Append does, but may assign the event's id only at the commit. On PostgreSQL that keeps the ids of
+	// one key's events in the order of commits.
 	AppendLast(ctx context.Context, e *Event, subscribers []string, committed func([]Delivery)) error
-	// Skip returns an id up to which the subscriber has no open delivery above after. It lets a reader jump over the backlog of others.
+	// Skip returns an id upTo such that the subscriber has no waiting or retrying delivery between after and upTo. A reader uses it to
+	// jump over the backlog of other subscribers.
 	Skip(ctx context.Context, subscriber string, after int64) (upTo int64, err error)
 }
 
-// AdminPort lists and changes deliveries.
+// AdminPort lists, retries, drops and replays deliveries, mostly for an operator's commands.
 type AdminPort interface {
 	LogAdmin
-	// DropOldest drops and returns up to limit of an outlet's oldest unfinished deliveries above an id. It leaves replays alone.
+	// DropOldest deletes and returns up to limit of a subscriber's oldest unfinished deliveries with ids above after. It limits the
+	// backlog of an external system (an outlet). Deliveries that a replay has created are kept.
 	DropOldest(ctx context.Context, subscriber string, after int64, limit int) ([]Delivery, error)
 }
 
-// ReconcilePort compares and corrects a log and an inbox.
+// ReconcilePort has the database operations that compare an event log with a subscriber's inbox after a restore from a backup, and
+// repair the differences.
 type ReconcilePort interface {
 	ReconcileStore
-	// Rewind marks the receipts of some keys in the gaps with a replay id, so that their events count as missed. It moves the checkpoint
-	// back to the last receipt before them.
+	// Rewind is called before a subscriber deletes its data for some keys. It makes the events of these keys in the given id ranges
+	// count as not handled, by tagging their receipts with the replay id. It also moves the named checkpoint, where the next
+	// comparison starts, back to the last receipt before those events.
 	Rewind(ctx context.Context, subscriber, checkpoint, replay string, gaps []Gap, keys []string) error
 }
 
-// InboxPort has the receipts of events and the claims of jobs.
+// InboxPort stores which events a module has handled, and which node is running each long-running handler.
 type InboxPort interface {
 	Inbox
 	JobStore
 }
 
-// FullStore has the methods of all Ports in one value. Those are three more than the released interface Store has, which cannot grow.
+// FullStore combines the interfaces of all fields of Ports. It has three more methods than Store, which is a released interface and so
+// cannot be extended.
 type FullStore interface {
 	Store
 	LogPort
@@ -57,13 +63,13 @@ type FullStore interface {
 	ReconcilePort
 }
 
-// PortsOf returns Ports that all lead to one store.
+// PortsOf returns Ports whose fields all refer to the same store.
 func PortsOf(s FullStore) *Ports {
 	return &Ports{Shared: s.Shared(), Log: s, Admin: s, Poller: s, CatchUp: s, Reconcile: s, Inbox: s, Timers: s}
 }
 
-// Store is everything that an outbox and a consumer need of a module's database. They also accept a plain Log or Inbox, and log a warning
-// that names the features which are then missing.
+// Store is everything that an outbox and a consumer need of a module's database. An outbox also accepts a plain Log, and a consumer a
+// plain Inbox; they then log which features are missing.
 type Store interface {
 	Log
 	Inbox
@@ -72,25 +78,29 @@ type Store interface {
 	CatchUpStore
 	ReconcileStore
 	PollStore
-	// Shared reports whether several nodes use the database at once, as on PostgreSQL.
+	// Shared reports whether the database is on PostgreSQL, where several nodes use it at once.
 	Shared() bool
 
-	// AppendLast is like Append, but assigns the event's id as late as the commit.
+	// AppendLast adds an event like Append does, but may assign the event's id only at the commit. On PostgreSQL that keeps the ids of
+	// one key's events in the order of commits.
 	AppendLast(ctx context.Context, e *Event, subscribers []string, committed func([]Delivery)) error
-	// Mine returns a page of the open deliveries to a subscriber in some shards. It is used only for a store without Poll.
+	// Mine returns the waiting and retrying deliveries that the calling node should send: those to one subscriber, in the given key
+	// shards, with ids above after. The relay calls it only if the store has no Poll method.
 	Mine(ctx context.Context, subscriber string, shards []int64, after int64, limit int) (Page, error)
 }
 
-// TimerStore has the timers of one module.
+// TimerStore stores a module's timers, which are events scheduled to be published later.
 type TimerStore interface {
 	// SetTimer writes a timer in the transaction that ctx belongs to, and replaces a timer with the same topic and key. committed is called
 	// after the commit, and must not block.
 	SetTimer(ctx context.Context, t Timer, committed func()) error
 	// DropTimer removes a timer in the transaction that ctx belongs to, and reports whether it existed.
 	DropTimer(ctx context.Context, topic, key string) (bool, error)
-	// DueTimers returns up to limit timers that are due by a time, earliest first, and the due time of the first timer after that time.
+	// DueTimers returns up to limit timers that are due at the time by, earliest first. next is the due time of the first timer after
+	// by.
 	DueTimers(ctx context.Context, by time.Time, limit int) (due []Timer, next time.Time, err error)
-	// Fire removes timers and calls fn with the current content of each, all in one transaction. It skips a timer that was moved or dropped.
+	// Fire deletes the given timers and calls fn with the stored version of each, all in one transaction. It skips a timer that was
+	// rescheduled or canceled since it was read.
 	Fire(ctx context.Context, due []Timer, fn func(context.Context, Timer) error) error
 	// Timers returns up to limit timers, earliest first. An empty topic or key matches all.
 	Timers(ctx context.Context, topic, key string, limit int) ([]Timer, error)
@@ -100,81 +110,100 @@ type TimerStore interface {
 	MoveTimer(ctx context.Context, topic, key string, due time.Time) (bool, error)
 }
 
-// JobStore ensures that a job runs only once.
+// JobStore keeps a long-running handler (a job) from running twice for the same event.
 type JobStore interface {
-	// Has reports whether the inbox has a receipt.
+	// Has reports whether the inbox has the receipt r, which means that the subscriber has handled the event.
 	Has(ctx context.Context, r Receipt) (bool, error)
-	// Claim reserves the job of a receipt for a holder, for a duration from now. It returns false while another holder has the claim. A
-	// duration of 0 releases it. Claim may be called only if the store is shared.
+	// Claim takes or renews a lease on handling the event of r, for the given duration from now. It returns false while another holder
+	// has the lease. A duration of 0 releases the lease. Claim may be called only on PostgreSQL.
 	Claim(ctx context.Context, r Receipt, holder string, during time.Duration) (bool, error)
 }
 
-// CatchUpStore creates the deliveries that a new subscriber has missed.
+// CatchUpStore creates the deliveries that a new subscriber has missed, because the publishing node did not know that subscriber yet.
 type CatchUpStore interface {
-	// Listen returns since when a subscriber has listened to a topic. The first call stores the current time in the inbox.
+	// Listen records that a subscriber listens to a topic, and returns the time at which that was first recorded.
 	Listen(ctx context.Context, subscriber, topic string) (since time.Time, err error)
-	// Lacks reports whether the log has events of the topics without a delivery for the subscriber.
+	// Lacks reports whether the subscriber has missed events: the log has events of the topics for which no delivery to the subscriber
+	// was created.
 	Lacks(ctx context.Context, subscriber string, topics []string) (bool, error)
-	// CatchUp creates deliveries for such events, from the given time of each topic on, and returns their number. It orders them by event
-	// together with the open ones. Unless the store is shared, none of the subscriber's deliveries is in flight meanwhile.
+	// CatchUp creates the deliveries that a subscriber has missed, and returns their number. since has the time from which to start,
+	// for each topic. The new deliveries are merged with the subscriber's unfinished deliveries in event order. On SQLite, the caller
+	// has no delivery to the subscriber in flight meanwhile.
 	CatchUp(ctx context.Context, subscriber string, since map[string]time.Time) (int, error)
 }
 
-// ReconcileStore serves the reconciliation after a restore.
+// ReconcileStore has the database operations that compare an event log with a subscriber's inbox after a restore from a backup, and
+// repair the differences.
 type ReconcileStore interface {
-	// In the log:
+	// These methods use the publisher's event log:
 
-	// Resume records the last event of the log. It is called at each start, before any delivery.
+	// Resume records which event is the last in the log at this start of the module. Gaps is computed from these records. Resume is
+	// called at each start, before any delivery.
 	Resume(ctx context.Context) error
-	// Gaps returns the ranges of ids between the last event before each start and the first one after it.
+	// Gaps returns the ranges of event ids in which a restore from a backup may have lost events. There is one range for each start of
+	// the module: from the last event before the start to the first event after it.
 	Gaps(ctx context.Context) ([]Gap, error)
-	// Unknown returns those of the events that the log does not have, and has not removed for their age either.
+	// Unknown returns the ids among events that the log has lost or never had. Events that were deleted because of their age are not
+	// returned.
 	Unknown(ctx context.Context, events []string) ([]string, error)
-	// Delivered returns up to limit finished deliveries to a subscriber, of events after an id and since a time, oldest first.
+	// Delivered returns up to limit finished deliveries to a subscriber, oldest first. It selects events with an id above after that
+	// were published at since or later.
 	Delivered(ctx context.Context, subscriber, after string, since time.Time, limit int) ([]Delivery, error)
-	// Again creates new deliveries of the same events, under a replay id. It calls committed as Append does.
+	// Again delivers events once more: it creates a new delivery for the event of each given delivery, tagged with the replay id. It
+	// calls committed with the new deliveries after the commit.
 	Again(ctx context.Context, subscriber, replay string, of []Delivery, committed func([]Delivery)) error
 
-	// In the inbox:
+	// These methods use the subscriber's inbox, its record of handled events:
 
-	// Store returns the identity of a shared database, so that a log is compared with it once and not with each node in turn. It is empty
-	// for the database of a single node, which may have been replaced at each start.
+	// Store returns an id of the PostgreSQL database, which is the same on all nodes that use it. So a publisher compares its log with
+	// that database once, and not with each node. On SQLite the id is empty, because the file may have been replaced before any start.
 	Store() string
 	// Latest returns the id of the newest event that a subscriber has handled, or "".
 	Latest(ctx context.Context, subscriber string) (event string, err error)
-	// Handled returns up to limit events after an id that a subscriber has handled and can forget, oldest first.
+	// Handled returns the ids of up to limit events above after that a subscriber has handled, oldest first. It lists only events
+	// whose receipt has a key, so that the subscriber can undo them.
 	Handled(ctx context.Context, subscriber, after string, limit int) ([]string, error)
-	// Missed returns those of the events that a subscriber has not handled.
+	// Missed returns the ids among events that the subscriber has not handled.
 	Missed(ctx context.Context, subscriber string, events []string) ([]string, error)
-	// Heard returns up to limit keys of the events in the gaps that a subscriber has handled.
+	// Heard finds events that a subscriber has handled although the publisher's log has lost them. It searches the id ranges gaps, and
+	// returns up to limit keys of such events.
 	Heard(ctx context.Context, subscriber string, gaps []Gap, limit int) (keys []string, err error)
-	// Unhear removes a subscriber's receipts for the events of some keys in the gaps.
+	// Unhear deletes a subscriber's receipts, its records of handled events, for the given keys in the id ranges gaps. It is the last
+	// step of repairing those keys, after which Heard no longer returns them.
 	Unhear(ctx context.Context, subscriber string, gaps []Gap, keys []string) error
 
-	// On both sides. These methods and Unknown are called only if the store is shared or has Rewind:
+	// These methods are used for both the event log and the inbox. Like Unknown, they are called only on PostgreSQL, or if the store
+	// has a Rewind method:
 
-	// Epoch returns a value that changes whenever the data may have been restored.
+	// Epoch returns an opaque value that changes whenever the database may have been restored from a backup.
 	Epoch(ctx context.Context) (string, error)
-	// Checkpoint returns an id below those of all events that were committed after the checkpoint was set. If there is no such checkpoint,
-	// the id is below those of all events.
+	// Checkpoint returns the named checkpoint, the event id at which a comparison after a restore starts. Every event that was
+	// committed after the checkpoint was set has a higher id. If there is no such checkpoint, all events have a higher id.
 	Checkpoint(ctx context.Context, name string) (after string, err error)
-	// SetCheckpoint moves a checkpoint to an event, unless the epoch has changed. With an empty epoch it only creates a missing checkpoint.
+	// SetCheckpoint sets the named checkpoint, where the next comparison starts, to an event id. epoch is an earlier result of Epoch;
+	// if the database may have been restored since, nothing is changed. If epoch is empty, the checkpoint is set only if it does not
+	// exist yet.
 	SetCheckpoint(ctx context.Context, name, event, epoch string) error
 }
 
-// PollStore serves the relays of a shared log. Each node delivers some of the shards. If two nodes claim the same shard, as after one has
-// joined or was frozen, that only costs duplicate work: each sends a key's events in order, and receipts prevent a second effect.
+// PollStore lets several nodes deliver from one event log on PostgreSQL. The event keys are hashed into shards, and each node delivers
+// some of the shards.
+//
+// Two nodes may briefly deliver the same shard, for example after a node has joined or was frozen. That only costs duplicate work:
+// both send a key's events in order, and the subscriber skips duplicates.
 type PollStore interface {
-	// Enlist renews a node's lease for a duration from now, or ends it if that is 0. It returns all nodes with a lease, sorted, and how
-	// often an operator has changed deliveries.
+	// Enlist registers a node as one that delivers from this log, by taking or renewing a lease for the given duration. A duration of
+	// 0 ends the lease. It returns the sorted names of all nodes with a lease, and the number of times an operator has changed
+	// deliveries.
 	Enlist(ctx context.Context, node string, during time.Duration) (nodes []string, changes int64, err error)
-	// Heartbeat is like Enlist, and returns everything that a relay checks each second.
+	// Heartbeat renews a node's lease like Enlist, and also returns the state of the log that the relay checks every second.
 	Heartbeat(ctx context.Context, node string, during time.Duration) (Heartbeat, error)
 	// LastID returns the highest id that was assigned to a delivery, committed or not.
 	LastID(ctx context.Context) (int64, error)
-	// Poll returns the first open deliveries that p selects, ordered by id, and the log's revision, both from one snapshot.
+	// Poll returns the first waiting and retrying deliveries that match p, ordered by id. It reads the log's Revision in the same
+	// snapshot, so that the caller can detect a restore or an operator's change.
 	Poll(ctx context.Context, p Poll) ([]Delivery, Revision, error)
-	// Next returns the first open deliveries of some keys to a subscriber.
+	// Next returns the oldest waiting and retrying deliveries to a subscriber for each of the given event keys.
 	Next(ctx context.Context, subscriber string, keys []string) (Page, error)
 }
 
@@ -191,19 +220,23 @@ type DeliveryLog interface {
 	// block.
 	Append(ctx context.Context, e *Event, subscribers []string, committed func([]Delivery)) error
 
-	// Open returns up to limit waiting or retrying deliveries with ids above after, in ascending order and without their events.
+	// Open lists the open deliveries, which are those that are waiting or retrying. It returns up to limit of them with ids above
+	// after, in ascending order and without their events.
 	Open(ctx context.Context, after int64, limit int) ([]Delivery, error)
 
-	// Load sets the Event of each delivery. It stays nil if the log no longer has the event.
+	// Load reads the event of each delivery from the log, and sets the delivery's field Event. The field stays nil if the log no
+	// longer has the event.
 	Load(ctx context.Context, deliveries []*Delivery) error
 
-	// Settle saves the outcomes of deliveries in one transaction. It skips deliveries that no longer exist.
+	// Settle saves the results of delivery attempts (delivered, retrying or parked) in one transaction. It skips deliveries that no
+	// longer exist.
 	Settle(ctx context.Context, outcomes []Outcome) error
 
 	// Backlog counts the unfinished deliveries of each subscriber.
 	Backlog(ctx context.Context) ([]Backlog, error)
 
-	// Forget removes up to limit events that are older than before and have no delivery left, and returns their number.
+	// Forget deletes old events from the log: up to limit events that are older than before and have no unfinished delivery. It
+	// returns their number.
 	Forget(ctx context.Context, before time.Time, limit int) (int, error)
 }
 
@@ -211,20 +244,21 @@ type DeliveryLog interface {
 type Outcome struct {
 	ID    int64
 	State State // Delivered, Retrying or Parked
-	// Attempts, Reason and Due are set for Retrying and Parked: the number of failed attempts, the last error, and the time of the
-	// next attempt.
+	// Attempts is the number of failed attempts, Reason the last error, and Due the time of the next attempt. They are set only for
+	// the states Retrying and Parked.
 	Attempts int
 	Reason   string
 	Due      time.Time
-	// Epoch is the epoch of a shared log at the time when the delivery was read. It is empty for other logs.
+	// Epoch is the value of Store.Epoch at the time when the delivery was read. It lets the store ignore results from before a restore
+	// of the database. It is empty on SQLite.
 	Epoch string
 }
 
 // Backlog counts one subscriber's unfinished deliveries in one log.
 type Backlog struct {
 	Subscriber string
-	// Open counts the waiting and retrying deliveries, and Replays those among them that a replay has created. Oldest is the time of
-	// the oldest event of the others, or zero.
+	// Open counts the waiting and retrying deliveries. Replays counts how many of them a replay has created. Oldest is the time of the
+	// oldest waiting or retrying event that is not a replay, or zero.
 	Open, Replays int
 	Oldest        time.Time
 	Parked        int
@@ -275,34 +309,37 @@ type Entry struct {
 	Reason     string
 }
 
-// Inbox has the receipts of the events that one module has handled.
+// Inbox records which events a module's subscribers have handled, so that duplicate deliveries are skipped. Each record is a Receipt.
 type Inbox interface {
-	// Once runs fn in one transaction with the receipt, unless the receipt exists already. It reports whether fn ran. The writes of fn
-	// are committed only if both fn and Once return nil.
+	// Once runs fn unless the receipt r shows that the event was handled already, and reports whether fn ran. It writes the receipt in
+	// the same transaction as fn's changes. The transaction commits only if both fn and Once return nil.
 	Once(ctx context.Context, r Receipt, fn func(context.Context) error) (ran bool, err error)
-	// OnceEach is like Once for several effects in one transaction, and sets Ran of each. If one effect fails, it rolls back all and
-	// returns an error. Each effect runs with the values of its own context.
+	// OnceEach runs several event handlers in one transaction, and skips those whose events were handled already. It sets Ran of each
+	// effect. If one handler fails, it rolls back all of them and returns an error. Each handler gets the values of its own
+	// Effect.Context.
 	OnceEach(ctx context.Context, effects []*Effect) error
-	// ForgetReceipts removes up to limit receipts that are older than before, and returns their number.
+	// ForgetReceipts deletes up to limit records of handled events that are older than before, and returns their number.
 	ForgetReceipts(ctx context.Context, before time.Time, limit int) (int, error)
 }
 
-// Effect is the handling of one event, which runs in one transaction with its receipt.
+// Effect is one call of an event handler. It runs in the same transaction that writes its Receipt, which records the event as handled.
 type Effect struct {
 	Receipt
 	// Context is the context of the event's handler. Run gets a context with its values and with the transaction.
 	Context context.Context
 	Run     func(context.Context) error
-	// Ran is false if the receipt existed already.
+	// Ran reports whether the handler ran. It is false if the event had been handled before.
 	Ran bool
 }
 
-// Receipt is the inbox's record that a subscriber has handled a delivery.
+// Receipt records that a subscriber has handled an event, so that a duplicate delivery is skipped.
 type Receipt struct {
 	Subscriber, Event, Replay string
-	// Key is the event's key. It is set only for a subscriber that can forget keys.
+	// Key is the event's key. It is set only for a subscriber with an events.Forget handler, which may have to undo the event after a
+	// restore.
 	Key string
-	// Timer is the id of the event's timer. It is set if a second event of the same timer must have no effect.
+	// Timer is the id of the timer that published the event. If it is set, the subscriber skips a second event of the same timer,
+	// which a restored database may publish.
 	Timer string
 }
 
@@ -323,46 +360,52 @@ type Gap struct {
 	Before string `cbor:"2,keyasint"`
 }
 
-// Page is a result of Store.Mine or Store.Next. For each key in it, it also has all earlier open deliveries that were committed.
+// Page is one page of waiting and retrying deliveries, as returned by Store.Mine or Store.Next. If it has a delivery, it also has all
+// earlier committed and unfinished deliveries of the same key.
 type Page struct {
 	Open []Delivery
 	// Last is the highest id that was scanned, and More is true if higher ones exist.
 	Last int64
 	More bool
-	// Deep lists the keys that have more open deliveries than were returned.
+	// Deep lists the event keys that have more waiting deliveries than this page includes.
 	Deep []string
 }
 
-// Shards is the number of parts into which a shared log divides the keys. It cannot change, because each delivery stores its shard.
+// Shards is the number of partitions into which event keys are hashed on PostgreSQL, so that nodes can divide the deliveries. It
+// cannot change, because each stored delivery has its shard number.
 const Shards = 64
 
-// Revision changes whenever a relay's earlier reads of a shared log may have become stale.
+// Revision is a version of an event log on PostgreSQL. It changes after a restore or an operator's command, when the deliveries that a
+// relay has in memory may be stale.
 type Revision struct {
-	// Epoch is the result of Store.Epoch, and Changes counts how often an operator has changed deliveries.
+	// Epoch changes whenever the database may have been restored from a backup. Changes counts how often an operator has changed
+	// deliveries.
 	Epoch   string
 	Changes int64
 }
 
-// Heartbeat is the state of a shared log.
+// Heartbeat is what a node reads from an event log on PostgreSQL each time it renews its lease.
 type Heartbeat struct {
 	Revision
 	// Nodes are the names of the nodes that have a lease, sorted.
 	Nodes []string
-	// LastID is the result of Store.LastID. Every delivery with an id up to Horizon is committed, or never will be in this epoch.
+	// LastID is the highest id assigned to a delivery, committed or not. Horizon is the id up to which all transactions have ended: no
+	// further delivery with an id up to Horizon can appear, unless the database is restored.
 	LastID, Horizon int64
 	// NextTimer is the due time of the first timer, or zero.
 	NextTimer time.Time
 }
 
-// Poll selects open deliveries to a subscriber.
+// Poll is a query for the waiting and retrying deliveries to one subscriber.
 type Poll struct {
 	Subscriber string
 	Shards     []int64
-	// Only deliveries with ids above After are selected. SkipIDs and SkipKeys exclude further ones.
+	// The query selects only deliveries with ids above After. It leaves out the delivery ids in SkipIDs and the event keys in
+	// SkipKeys.
 	After    int64
 	SkipIDs  []int64
 	SkipKeys []string
 	Limit    int
-	// Events requests the deliveries' events too. The store may still leave large ones to Load.
+	// Events makes the store return each delivery's event too. The store may omit large events, which the caller then reads with Load.
 	Events bool
 }

@@ -14,13 +14,14 @@ import (
 const (
 	// LogInterval is the shortest time between two log messages about the same ongoing failure.
 	LogInterval = time.Minute
-	// CleanupInterval is how often expired rows are removed, and CleanupBatchSize limits those in one transaction.
+	// CleanupInterval is how often expired rows are deleted, and CleanupBatchSize is the most rows that one transaction deletes.
 	CleanupInterval  = 10 * time.Minute
 	CleanupBatchSize = 500
 )
 
-// Outage tracks an operation that fails repeatedly. It logs the first failure, one more in each LogInterval, and the recovery. A message
-// for every try would bury all others just when an operator reads the log. The zero Outage supports only Failed.
+// Outage rate-limits the log messages about an operation that keeps failing. It logs the first failure, at most one more per
+// LogInterval, and the recovery. A message for every try would flood the log just when an operator needs it. The zero Outage supports
+// only the method Failed.
 type Outage struct {
 	log *slog.Logger
 	// recoveredMessage is logged at the end of an outage, and attrs are added to each message.
@@ -31,7 +32,8 @@ type Outage struct {
 	// since is when the outage began, and zero while the operation works. err is the last error.
 	since time.Time
 	err   error
-	// loggedAt is when a failure was last logged, possibly during an earlier outage. logged is true if one of this outage was.
+	// loggedAt is when a failure was last logged, possibly during an earlier outage. logged is true if a failure of the current outage
+	// was logged.
 	loggedAt time.Time
 	logged   bool
 }
@@ -41,7 +43,8 @@ func NewOutage(log *slog.Logger, recoveredMessage string, attrs ...any) *Outage 
 	return &Outage{log: log, recoveredMessage: recoveredMessage, attrs: slices.Clip(attrs)}
 }
 
-// Report records the result of a try, and logs a failure with the given message, or the recovery. It ignores a failure after ctx has ended.
+// Report records the result of one try. After a failure it logs failedMessage, at a limited rate. After a success it logs the
+// recovery. It ignores a failure if ctx has ended.
 func (o *Outage) Report(ctx context.Context, failedMessage string, err error) {
 	if err == nil {
 		o.Recovered(ctx)
@@ -63,7 +66,7 @@ func (o *Outage) Failed(err error) (shouldLog bool) {
 	return true
 }
 
-// Recovered ends the outage, and logs that if one of its failures was logged.
+// Recovered ends the outage. It logs the recovery only if a failure of this outage was logged.
 func (o *Outage) Recovered(ctx context.Context) {
 	if since, logged := o.Reset(); logged {
 		o.log.InfoContext(ctx, o.recoveredMessage, append(o.attrs, "after", time.Since(since).Round(time.Millisecond))...) //nolint:sloglint // likewise
@@ -89,8 +92,11 @@ func (o *Outage) LastError() (since time.Time, err error) {
 // RemoveFunc removes up to limit rows that are older than before, and returns their number.
 type RemoveFunc func(ctx context.Context, before time.Time, limit int) (int, error)
 
-// CleanUp periodically removes the rows that are older than keep, until ctx ends. It works in batches, because the module's writers wait for
-// each. The first round comes one interval after the start, so that a delivery which is repeated after a crash still finds its receipt.
+// CleanUp periodically deletes the rows that are older than keep, until ctx ends. It deletes in small batches, because each batch
+// blocks the module's other writes.
+//
+// The first round is delayed by one interval. So an event that is redelivered after a crash still finds the record that it was
+// handled.
 func CleanUp(ctx context.Context, now func() time.Time, log *slog.Logger, what string, keep time.Duration, remove RemoveFunc) {
 	wake.Every(ctx, CleanupInterval, func(ctx context.Context) {
 		for n := CleanupBatchSize; n == CleanupBatchSize; {

@@ -20,7 +20,8 @@ import (
 // requestTimeout bounds a request to the subscriber, which may have to search its whole inbox.
 const requestTimeout = time.Minute
 
-// Peer is a subscriber as the publishing node sees it, with the log from which it gets its events.
+// Peer has what a publishing node needs to compare its event log with one subscriber: the subscriber's name, the log's database, and
+// the publisher that reaches the subscriber.
 type Peer struct {
 	Subscriber string
 	Store      *model.Ports
@@ -28,10 +29,11 @@ type Peer struct {
 	Log        *slog.Logger
 }
 
-// CatchUp creates deliveries for events that were published while the subscriber was unknown.
+// CatchUp creates the deliveries that a new subscriber has missed during a rolling upgrade.
 //
-// During a rolling upgrade, a new subscriber may listen on one node before the publishing node knows it, so that node creates no deliveries
-// for it. After its own upgrade, the publishing node requests since when the subscriber has listened, and creates them from that time on.
+// The subscriber may start on an upgraded node while the publishing node still runs the old release. That node does not know the
+// subscriber, and creates no deliveries for it. After its own upgrade, the publishing node asks the subscriber when it first
+// subscribed, and creates the deliveries from that time on.
 type CatchUp struct {
 	Peer
 	// Topics are the module's topics that the subscriber gets.
@@ -40,7 +42,7 @@ type CatchUp struct {
 	OnCreated func(n int)
 }
 
-// Needed reports whether the log has events of the topics without a delivery for the subscriber.
+// Needed reports whether the log has events of the subscriber's topics for which no delivery to the subscriber was created.
 func (c *CatchUp) Needed(ctx context.Context) (bool, error) {
 	return c.Store.CatchUp.Lacks(ctx, c.Subscriber, c.Topics)
 }

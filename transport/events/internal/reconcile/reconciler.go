@@ -15,63 +15,74 @@ import (
 )
 
 const (
-	// CurrentStatePrefix begins the replay id of a message that carries the current state of a key. Its receipt names no key, because it
-	// would be found in a gap again. The inbox does not take such a receipt as proof that its event was handled.
+	// CurrentStatePrefix begins the replay id of a message that carries the current state of a key, which is sent to repair a
+	// subscriber after a restore.
+	//
+	// The subscriber's receipt for such a message is special in two ways. It has no key, or the next comparison would take the message
+	// for a lost event. And it does not prove that the logged event with the same id was handled.
 	CurrentStatePrefix = "as-is-"
-	// CorrectionPrefix begins the name of a correction checkpoint.
+	// CorrectionPrefix begins the name of the checkpoint that records when a subscriber was last repaired after a restore.
 	CorrectionPrefix = "corrected "
 	// pageSize limits the keys or events in one request or response.
 	pageSize = 500
-	// readSize is how many delivered events are read at once. It is large because each read scans all open deliveries.
+	// readSize is how many finished deliveries are read from the log at once. It is large because each read scans all unfinished
+	// deliveries.
 	readSize = 50_000
-	// sendSize limits the messages with current state in one Publish.
+	// sendSize limits the messages in one Publish when the current state of keys is sent to a subscriber.
 	sendSize = 64
 )
 
-// A subscriber's three checkpoints have different names, because they are in one database if a module subscribes to its own events. The
-// correction checkpoint is an id with the time of the subscriber's last correction.
+// These functions return the names of a subscriber's three checkpoints, which are ids stored in a database. The log and inbox
+// checkpoints say where the next comparison starts, on the publisher's and on the subscriber's side. The correction checkpoint has the
+// time of the subscriber's last repair. The names differ because all three are in one database if a module subscribes to its own
+// events.
 func logCheckpoint(subscriber string) string        { return "log " + subscriber }
 func inboxCheckpoint(subscriber string) string      { return "inbox " + subscriber }
 func correctionCheckpoint(subscriber string) string { return CorrectionPrefix + subscriber }
 
-// errCannotList occurs if the subscriber's nodes run two releases, and a request reaches the earlier one.
+// errCannotList means that a request for the list of handled events has reached a node whose release does not support it. That can
+// happen during a rolling upgrade of the subscriber's nodes.
 var errCannotList = errors.New("a node of the subscriber is of an earlier release, and does not list what it has handled")
 
-// Reconciler compares a log with a subscriber's inbox, and corrects the subscriber. It is not safe for concurrent use.
+// Reconciler repairs a subscriber after its database, or the publisher's, was restored from a backup. It compares the publisher's
+// event log with the subscriber's inbox, its record of handled events. It is not safe for concurrent use.
 //
-// The backups of two nodes are taken at different times, so after a restore either side may be ahead. The subscriber may have handled
-// events that the log has lost: it then forgets their keys, and receives the current state of each. Or the log may have events as delivered
-// that the subscriber has lost: they are delivered again.
+// Backups are taken at different times, so either side may be ahead:
+//   - The subscriber has handled events that the log has lost. It then deletes its data for their keys, and receives the current state
+//     of each key.
+//   - The log has delivered events that the subscriber has lost. They are delivered again.
 //
-// Each restore begins a branch of the log's history, and the next restore may bring another branch back. Two branches that share an event
-// share all earlier ones too. So the comparison begins at the subscriber's checkpoint, and each correction moves that checkpoint back until
-// the log has the event at the checkpoint.
+// A comparison starts at a checkpoint, the event id up to which both sides last agreed. Each restore forks the log's history, and a
+// later restore may bring back another fork. So each repair moves the checkpoint back, until the log has the event at the checkpoint.
+// Earlier events need no check, because two forks that share an event share all earlier events too.
 //
-// SQLite is restored only while its node is stopped, so it is compared after each start. PostgreSQL can be restored, or fail over, under
-// running nodes that write to it before they notice, and its ids are not in the order of commits. So it is also compared whenever its epoch
-// changes, beginning at a checkpoint that is stored with the data and was restored with it.
+// SQLite is restored only while its node is stopped, so it is compared after each start. PostgreSQL can be restored, or fail over,
+// while nodes keep writing to it. So it is also compared whenever its epoch, a value that reveals a possible restore, changes. Its ids
+// are not in the order of commits, so that comparison starts at a checkpoint that is stored in the database and was restored with it.
 type Reconciler struct {
 	Peer
 	Module string
-	// Forgets is true if the subscriber has an events.Forget handler.
+	// Forgets is true if the subscriber has an events.Forget handler, which can delete its data for some keys.
 	Forgets bool
-	// Keep is Settings.Keep.
+	// Keep is how long delivered events stay in the log. Older events are not compared.
 	Keep time.Duration
-	// State is nil if the module cannot provide the current state of its keys.
+	// State returns the publishing module's current state for some keys. It is nil if the module has no such function.
 	State model.StateProvider
 	// WaitForSends waits until the relay has no deliveries in flight to the subscriber. The relay starts none during Run.
 	WaitForSends func()
-	// Send publishes deliveries that are not in the log.
+	// Send publishes events directly to the subscriber, without storing them in the event log.
 	Send func(ctx context.Context, deliveries []model.Delivery) error
 	// Enqueue passes newly committed deliveries to the relay.
 	Enqueue func([]model.Delivery)
 
-	// comparedRun is the subscriber's run, and comparedEpoch the log's epoch, at the last successful comparison.
+	// comparedRun and comparedEpoch are the versions of the subscriber's inbox and of the log's database at the last successful
+	// comparison. A change of either indicates a possible restore, and causes a new comparison.
 	comparedRun, comparedEpoch string
 	failures                   model.Outage
 }
 
-// Run compares the two sides if either may have been restored since the last comparison. It logs a failure, and the next call tries again.
+// Run compares the event log with the subscriber's inbox and repairs the differences, if either may have been restored since the last
+// comparison. A failure is logged, and the next call tries again.
 func (r *Reconciler) Run(ctx context.Context) {
 	inbox, err := r.request(ctx, model.ReconcileRequest{Compared: r.comparedRun})
 	if err != nil || inbox.Run == "" {
@@ -94,8 +105,11 @@ func (r *Reconciler) Run(ctx context.Context) {
 	}
 }
 
-// SetCheckpoint records in a shared log that the log has every event that the subscriber has handled so far. epoch is as for
-// model.Store.SetCheckpoint.
+// SetCheckpoint records that the log, up to its newest event, has every event that the subscriber has handled. The next comparison
+// starts there. It does so only on PostgreSQL, and only for a subscriber with an events.Forget handler.
+//
+// epoch is an earlier result of model.Store.Epoch; nothing is recorded if the database may have been restored since. With an empty
+// epoch, an existing checkpoint is left unchanged.
 func (r *Reconciler) SetCheckpoint(ctx context.Context, epoch string) error {
 	if !r.Store.Shared || !r.Forgets {
 		return nil
@@ -111,7 +125,8 @@ func (r *Reconciler) SetCheckpoint(ctx context.Context, epoch string) error {
 	return r.Store.Reconcile.SetCheckpoint(ctx, logCheckpoint(r.Subscriber), event, epoch)
 }
 
-// correct undoes the effects of events that the log has lost, and then redelivers the events that the subscriber has lost.
+// correct repairs the subscriber in two steps. First it undoes the events that the subscriber has handled but the log has lost. Then
+// it redelivers the events that the subscriber has lost.
 func (r *Reconciler) correct(ctx context.Context, inbox model.ReconcileResponse) error {
 	gaps, err := r.Store.Reconcile.Gaps(ctx)
 	if err != nil {
@@ -149,8 +164,10 @@ func (r *Reconciler) correct(ctx context.Context, inbox model.ReconcileResponse)
 	return r.redeliver(ctx, from)
 }
 
-// undoUnknown undoes the events after an id that the subscriber has handled and the log does not have, and returns the number of keys. It
-// reads the log after the receipts, so an event that is committed meanwhile is never taken for a lost one.
+// undoUnknown undoes events that the subscriber has handled but the log does not have. It checks the events with ids above after, and
+// returns the number of repaired keys.
+//
+// It asks the subscriber first and reads the log second, so an event that is committed in between is never taken for a lost event.
 func (r *Reconciler) undoUnknown(ctx context.Context, after string) (keys int, err error) {
 	for {
 		resp, err := r.request(ctx, model.ReconcileRequest{HandledAfter: &after})
@@ -174,7 +191,8 @@ func (r *Reconciler) undoUnknown(ctx context.Context, after string) (keys int, e
 	}
 }
 
-// gapsOf returns a gap for each sequence of unknown events. events are sorted, and follow the id after.
+// gapsOf returns an id range for each consecutive series of events that the log does not have. events are the sorted ids above after
+// that the subscriber has handled, and unknown are the ids among them that the log lacks.
 func gapsOf(after string, events, unknown []string) (gaps []model.Gap) {
 	inGap := false
 	for _, id := range events {
@@ -190,8 +208,9 @@ func gapsOf(after string, events, unknown []string) (gaps []model.Gap) {
 	return gaps
 }
 
-// undoGaps makes the subscriber forget the keys of the events that it has handled in the gaps, sends it their current state, and removes
-// the receipts. It returns the number of keys.
+// undoGaps undoes the events that the subscriber has handled in the id ranges gaps, where the log has no events. The subscriber
+// deletes its data for the keys of those events, receives each key's current state, and then deletes its records of those events.
+// undoGaps returns the number of keys.
 func (r *Reconciler) undoGaps(ctx context.Context, gaps []model.Gap) (keys int, err error) {
 	for len(gaps) > 0 {
 		found, err := r.request(ctx, model.ReconcileRequest{Gaps: gaps})
@@ -217,8 +236,8 @@ func (r *Reconciler) undoGaps(ctx context.Context, gaps []model.Gap) (keys int, 
 	return 0, nil
 }
 
-// sendCurrentState sends the current state of keys as events. They all get the id of an event that the log has or had, so that they are
-// older than every event that follows.
+// sendCurrentState sends the subscriber the current state of some keys, in the form of events. All these events get the id eventID. It
+// is the id of a past event, so they sort before every event that follows.
 func (r *Reconciler) sendCurrentState(ctx context.Context, eventID string, keys []string) error {
 	facts, err := r.State(ctx, keys)
 	if err != nil {
@@ -244,7 +263,8 @@ func (r *Reconciler) sendCurrentState(ctx context.Context, eventID string, keys 
 	return nil
 }
 
-// redeliver delivers the events again that the subscriber had handled and has lost, if there are any after the id from.
+// redeliver sends events again that were delivered, but that the subscriber has lost in a restore. It does nothing if the subscriber
+// has all delivered events with ids above from.
 func (r *Reconciler) redeliver(ctx context.Context, from string) error {
 	missed, _, err := r.findMissed(ctx, from)
 	if err != nil || len(missed) == 0 {
@@ -269,8 +289,9 @@ func (r *Reconciler) redeliver(ctx context.Context, from string) error {
 	return nil
 }
 
-// findMissed returns finished deliveries after an event for which the subscriber has no receipt. It reads the log page by page, and stops
-// after the first page that has any. last is the last event that it checked, or empty at the end of the log.
+// findMissed finds events that the log has delivered but the subscriber has no record of, among the event ids above after. It reads
+// the log in pages, and stops at the first page with such events. last is the id of the last event checked, or empty at the end of the
+// log.
 func (r *Reconciler) findMissed(ctx context.Context, after string) (missed []model.Delivery, last string, err error) {
 	since := time.Now().Add(-r.Keep) // the receipts of older events may have been removed
 	for len(missed) == 0 {

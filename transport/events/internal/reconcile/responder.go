@@ -8,12 +8,14 @@ import (
 	"holon/transport/events/internal/model"
 )
 
-// Responder answers the requests of Reconcilers for one subscriber, from the subscriber's inbox.
+// Responder is the subscriber's side of the comparison after a restore. It answers the requests of a publishing node's Reconciler from
+// the subscriber's record of handled events.
 type Responder struct {
 	subscriber string
 	inbox      *model.Ports
 	forget     func(ctx context.Context, keys []string) error
-	// runPrefix begins ReconcileResponse.Run. It names the database on PostgreSQL, and this start of the module on SQLite.
+	// runPrefix is the first part of ReconcileResponse.Run, the version of the inbox. On PostgreSQL it identifies the database. On
+	// SQLite it is a new id at each start, because the file may have been replaced.
 	runPrefix string
 }
 
@@ -23,7 +25,7 @@ func NewResponder(ctx context.Context, subscriber string, inbox *model.Ports, fo
 	return r, r.advanceCheckpoint(ctx, "")
 }
 
-// Respond executes a request.
+// Respond executes a publishing node's request on the subscriber's inbox, and returns the response.
 func (r *Responder) Respond(ctx context.Context, req model.ReconcileRequest) (model.ReconcileResponse, error) {
 	resp, epoch, err := r.describeInbox(ctx, req.Compared)
 	if err != nil {
@@ -53,7 +55,9 @@ func (r *Responder) Respond(ctx context.Context, req model.ReconcileRequest) (mo
 	return resp, err
 }
 
-// describeInbox returns the fields that every response has. If the log has been compared with the current run, it advances the checkpoint.
+// describeInbox returns the fields that every response has, such as the version of the inbox. comparedRun is the version at the
+// publisher's last comparison. If it is still current, both sides agree, so describeInbox also moves the start of the next comparison
+// forward.
 func (r *Responder) describeInbox(ctx context.Context, comparedRun string) (resp model.ReconcileResponse, epoch string, err error) {
 	if epoch, err = r.inbox.Reconcile.Epoch(ctx); err != nil {
 		return resp, "", err
@@ -72,7 +76,8 @@ func (r *Responder) describeInbox(ctx context.Context, comparedRun string) (resp
 	return resp, epoch, err
 }
 
-// advanceCheckpoint moves the inbox's checkpoint to the newest handled event. epoch is as for model.Store.SetCheckpoint.
+// advanceCheckpoint makes the next comparison start at the newest handled event. epoch is an earlier result of model.Store.Epoch;
+// nothing changes if the database may have been restored since. With an empty epoch, an existing checkpoint is left unchanged.
 func (r *Responder) advanceCheckpoint(ctx context.Context, epoch string) error {
 	latest, err := r.inbox.Reconcile.Latest(ctx, r.subscriber)
 	if err != nil {
@@ -81,8 +86,10 @@ func (r *Responder) advanceCheckpoint(ctx context.Context, epoch string) error {
 	return r.inbox.Reconcile.SetCheckpoint(ctx, inboxCheckpoint(r.subscriber), latest, epoch)
 }
 
-// forgetKeys calls the subscriber's Forget handler. It first records the correction, because the requesting log may stop at any step, and
-// another branch of it may take its place. That also changes the run, so that a log which runs elsewhere compares again.
+// forgetKeys calls the subscriber's events.Forget handler, which deletes its data for the requested keys.
+//
+// It first records in the inbox that a repair has begun. The publisher may stop at any step, and may come back with a log from another
+// backup. The record also changes the version of the inbox, so that any other publishing node compares again.
 func (r *Responder) forgetKeys(ctx context.Context, req model.ReconcileRequest, epoch string) error {
 	id := model.NewID()
 	if err := r.inbox.Reconcile.SetCheckpoint(ctx, correctionCheckpoint(r.subscriber), id, epoch); err != nil {

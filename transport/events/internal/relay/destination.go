@@ -12,52 +12,64 @@ import (
 	"holon/transport/events/internal/model"
 )
 
-// destination adapts the delivery loop to a kind of subscriber. plainDestination is an ordinary subscriber. jobSpreader embeds it, and
-// overrides the methods in which it differs. An outlet wraps either of the two.
+// destination controls how fast, and to which instance, the relay sends one subscriber's deliveries. There are three implementations:
+//   - plainDestination, for an ordinary subscriber
+//   - jobSpreader, for a subscriber with long-running handlers (jobs); it embeds plainDestination
+//   - outlet, for an external system; it wraps one of the other two
 type destination interface {
-	// allowance returns how many first attempts and retries may be sent now. While pause is above 0, nothing may be sent. The caller holds queue.mu.
+	// allowance returns how many first attempts and how many retries may be sent now. If pause is above 0, nothing may be sent for
+	// that long. The caller holds queue.mu.
 	allowance(now time.Time) (maxNew, maxRetries int, pause time.Duration)
-	// reserve accounts for deliveries that are about to be sent, and may set their instance. The caller holds queue.mu.
+	// reserve counts deliveries that are about to be sent against the destination's limits. It may also choose the instance that gets
+	// each delivery. The caller holds queue.mu.
 	reserve(now time.Time, batch, retries []*queuedDelivery)
-	// reserveOther reserves a place for a queued job at another instance, if one has free capacity.
+	// reserveOther looks for a less busy instance for an event that is queued at the given instance. If another instance has free
+	// capacity, it reserves capacity there for the event.
 	reserveOther(instance string) (other string, ok bool)
-	// release frees a place that reserve or reserveOther has taken.
+	// release frees the capacity that was reserved at an instance for one event, by reserve or reserveOther.
 	release(instance string)
-	// sendContext returns the context of a Publish, which decides how long a stopping relay waits for the response.
+	// sendContext returns the context for one Publish call. That context decides how long a stopping relay waits for the response.
 	sendContext(relayCtx context.Context, instance string) (context.Context, context.CancelFunc)
 	// observe receives the results of each Publish, and returns what the sender does next.
 	observe(relayCtx context.Context, a attempt) nextAction
-	// resetsBackoff reports whether each accepted delivery resets the backoff to its shortest pause.
+	// resetsBackoff reports whether each successful delivery resets the queue's backoff to its shortest pause.
 	resetsBackoff() bool
-	// onPostponed reports an attempt that makes the queue back off, and onDelivered reports a success.
+	// onPostponed is called when the subscriber has postponed a whole batch and the queue backs off. onDelivered is called for each
+	// successful delivery.
 	onPostponed(a attempt)
 	onDelivered(d *queuedDelivery)
-	// needsCatchUp reports whether the loop must create missing deliveries before it sends again.
+	// needsCatchUp reports whether the relay must first create missing deliveries, for events that were published by a node which did
+	// not know this subscriber.
 	needsCatchUp() bool
-	// catchesUpOnEveryNode reports whether the periodic catch-up runs on this node even if it is not the subscriber's leader.
+	// catchesUpOnEveryNode reports whether every node should periodically create this subscriber's missing deliveries. Otherwise only
+	// one chosen node does.
 	catchesUpOnEveryNode() bool
-	// describe adds the destination's own state to s. The caller holds queue.mu.
+	// describe adds the destination's details to the state that is shown to operators. The caller holds queue.mu.
 	describe(s *RelayState)
 }
 
-// nextAction is what the sender does with the deliveries of an attempt.
+// nextAction tells the sender what to do with a batch of deliveries after a Publish call has returned.
 type nextAction int
 
 const (
 	// recordResults handles each delivery according to its result.
 	recordResults nextAction = iota
-	// leaveRunning keeps the job in flight, because the relay has stopped waiting while the job continues.
+	// leaveRunning keeps the delivery in flight. The relay is stopping and no longer waits, but the subscriber continues to handle the
+	// event.
 	leaveRunning
-	// leaveQueued keeps the job at the instance where it is queued, because the other instance has not accepted it.
+	// leaveQueued leaves the event queued at its first instance, because the attempt to move it to another instance has failed.
 	leaveQueued
-	// retryOnOtherInstance makes the job due again at once. Only its instance backs off, and the queue continues.
+	// retryOnOtherInstance sends the event again at once, to another instance. Only the failed instance backs off, not the whole
+	// queue.
 	retryOnOtherInstance
 )
 
-// plainDestination is a subscriber in the program that handles its events in batches.
+// plainDestination is the destination for an ordinary subscriber, which gets its events in batches. It adds no limits, and does not
+// choose an instance.
 type plainDestination struct{}
 
-// sendContext outlives the relay, because a result that arrives during the stop saves a repeated delivery.
+// sendContext returns a context that is not canceled when the relay stops. A response that arrives during the stop avoids a second
+// delivery.
 func (plainDestination) sendContext(relayCtx context.Context, _ string) (context.Context, context.CancelFunc) {
 	return context.WithoutCancel(relayCtx), func() {}
 }
@@ -76,8 +88,8 @@ func (plainDestination) needsCatchUp() bool                          { return fa
 func (plainDestination) catchesUpOnEveryNode() bool                  { return false }
 func (plainDestination) describe(*RelayState)                        {}
 
-// jobSpreader is the destination for a subscriber whose events are jobs. It divides them among the instances of the subscriber's module, so
-// that more instances do more work at once.
+// jobSpreader is the destination for a subscriber that declares a Timeout or a Concurrency, whose events are long-running jobs. It
+// balances the jobs across the instances of the subscriber's module.
 type jobSpreader struct {
 	plainDestination
 	// mu is queue.mu. It guards inFlight and backoffs.
@@ -87,7 +99,8 @@ type jobSpreader struct {
 	concurrency int
 	// inFlight counts the jobs at each instance.
 	inFlight map[string]int
-	// backoffs pause the instances that could not accept a job. Such an instance always has free capacity, and would attract all jobs.
+	// backoffs has a pause for each instance that could not accept a job. Without the pause, such an instance would always look idle
+	// and attract all jobs.
 	backoffs map[string]*backoff
 }
 
@@ -126,7 +139,8 @@ func (s *jobSpreader) release(instance string) {
 	}
 }
 
-// sendContext ends with the relay, because a job continues without its sender.
+// sendContext returns a context that is canceled when the relay stops. The relay need not wait, because the subscriber finishes the
+// job anyway.
 func (*jobSpreader) sendContext(relayCtx context.Context, instance string) (context.Context, context.CancelFunc) {
 	return model.WithInstance(relayCtx, instance), func() {}
 }
@@ -146,7 +160,8 @@ func (s *jobSpreader) observe(relayCtx context.Context, a attempt) nextAction {
 	}
 }
 
-// updateBackoff records whether an instance has accepted a job. If it has not, the result says whether another instance can be tried now.
+// updateBackoff ends an instance's backoff if the instance has accepted a job, and extends it otherwise. After a failure it reports
+// whether another instance can be tried now.
 func (s *jobSpreader) updateBackoff(now time.Time, instance string, accepted bool) (othersAvailable bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -161,8 +176,8 @@ func (s *jobSpreader) updateBackoff(now time.Time, instance string, accepted boo
 	return slices.ContainsFunc(s.instances(), func(other string) bool { return !s.isPaused(now, other) })
 }
 
-// leastBusy returns the candidate with the fewest jobs, and whether it has free capacity. Among equals it prefers this process, and
-// otherwise chooses at random. The caller holds mu.
+// leastBusy returns the available instance with the fewest jobs in flight, and whether it can take another job. In a tie it prefers
+// this process, and otherwise chooses at random. The caller holds mu.
 func (s *jobSpreader) leastBusy(now time.Time, exclude ...string) (instance string, hasCapacity bool) {
 	candidates := slices.DeleteFunc(s.candidates(now), func(instance string) bool { return slices.Contains(exclude, instance) })
 	if len(candidates) == 0 {
@@ -178,7 +193,8 @@ func (s *jobSpreader) leastBusy(now time.Time, exclude ...string) (instance stri
 	return instance, s.inFlight[instance] < s.concurrency
 }
 
-// candidates returns the instances that are not paused. If all are, it returns all, and the queue's own backoff sets the pace.
+// candidates returns the instances that are not backing off. If all are backing off, it returns all of them, and the queue's own
+// backoff limits the send rate.
 func (s *jobSpreader) candidates(now time.Time) []string {
 	all := s.instances()
 	maps.DeleteFunc(s.backoffs, func(instance string, _ *backoff) bool { return !slices.Contains(all, instance) })

@@ -8,50 +8,55 @@ import (
 	"holon/transport/events/internal/model"
 )
 
-// maxQueued limits one subscriber's deliveries in memory. Further ones wait in the log. So a retrying event blocks only its own key,
-// as long as no more than this many deliveries wait behind retrying ones.
+// maxQueued limits how many of one subscriber's deliveries are kept in memory. The rest wait in the log. A retrying event normally
+// blocks only its own key, but other keys wait too once blocked deliveries fill this limit.
 const maxQueued = 65536
 
-// maxLoadedEvents limits the queued deliveries that keep their event in memory. The events of the others are read again when they are
-// sent.
+// maxLoadedEvents limits how many queued deliveries keep their event in memory. For the other deliveries, the event is read from the
+// log before sending.
 const maxLoadedEvents = 16384
 
 // queuedDelivery is a delivery in memory. queue.mu guards its mutable fields.
 type queuedDelivery struct {
 	model.Delivery
-	// postponedAt is when the delivery was last requeued without a counted attempt. postponements counts how often that happened while
-	// the subscriber accepted others.
+	// postponedAt is when the delivery was last put back into the queue without counting a failed attempt. postponements counts how
+	// often that happened while the subscriber accepted other deliveries.
 	postponedAt   time.Time
 	postponements int
-	// savedReason is the reason for the postponement that the log has, and reasonSavedAt is when it was saved.
+	// savedReason is the error text that was last written to the log to explain why the delivery is postponed. reasonSavedAt is the
+	// time of that write.
 	savedReason   string
 	reasonSavedAt time.Time
 	// isProbe is true while the delivery is the first of a batch that tests whether the subscriber is available again.
 	isProbe bool
-	// loweredRate is true if a refusal of this delivery has lowered an outlet's rate.
+	// loweredRate is true if an external receiver has rate-limited this delivery, and the relay has lowered its send rate because of
+	// that.
 	loweredRate bool
 	// removed is true if the delivery was dropped while it was in flight.
 	removed bool
-	// outdated is true if the pollReader was reset while the delivery was in flight.
+	// outdated is true if the queue was discarded, to be reloaded from the log, while this delivery was in flight.
 	outdated bool
-	// epoch is the epoch of a shared log at the time when the delivery was read.
+	// epoch is the value of model.Store.Epoch when the delivery was read. It lets the store ignore the result if the database was
+	// restored since. It is empty on SQLite.
 	epoch string
-	// instance is the instance that the jobSpreader has chosen for the next send.
+	// instance is the instance of the subscriber's module that gets this delivery next. Only a jobSpreader sets it.
 	instance string
 }
 
-// keyQueues has one FIFO queue for each key of a subscriber's open deliveries. Only the head of a queue can be sent. A head is in one
-// of three states: due, scheduled for a later time, or in flight. keyQueues is not safe for concurrent use.
+// keyQueues keeps a subscriber's deliveries in order, with one FIFO queue for each event key. Only the first delivery of a key, its
+// head, can be sent. A head is either due, scheduled for a later time, or in flight. keyQueues is not safe for concurrent use.
 type keyQueues struct {
 	limit int
-	// byKey has the deliveries of each key, head first.
+	// byKey has the deliveries of each event key, oldest first.
 	byKey map[string][]*queuedDelivery
-	// firstAttempts and retries have the heads that are due, and scheduled has those that are due later.
+	// These hold the first delivery of each key, unless it is in flight. It is in firstAttempts or retries if it is due now, and in
+	// scheduled if it is due later.
 	firstAttempts, retries dueList
 	scheduled              dueHeap
 	size                   int
 	loadedEvents           int // the number of deliveries that have their event
-	// hasOutdated is true if an outdated delivery has been requeued.
+	// hasOutdated is true if a delivery from before the last reload of the queue has been put back. The queue must then be reloaded
+	// again.
 	hasOutdated bool
 }
 
@@ -83,7 +88,7 @@ func (q *keyQueues) add(delivery model.Delivery) *queuedDelivery {
 	return d
 }
 
-// placeHead schedules a new head, or makes it due if it has no due time.
+// placeHead makes a delivery that is now the first of its key eligible for sending: at its due time, or at once if it has none.
 func (q *keyQueues) placeHead(d *queuedDelivery) {
 	if !d.Due.IsZero() {
 		heap.Push(&q.scheduled, d)
@@ -92,7 +97,7 @@ func (q *keyQueues) placeHead(d *queuedDelivery) {
 	q.markDue(d)
 }
 
-// markDue adds a head to firstAttempts or to retries.
+// markDue makes the first delivery of a key ready to send, by adding it to firstAttempts or to retries.
 func (q *keyQueues) markDue(d *queuedDelivery) {
 	if d.Attempts == 0 {
 		q.firstAttempts.add(d)
@@ -101,7 +106,8 @@ func (q *keyQueues) markDue(d *queuedDelivery) {
 	q.retries.add(d)
 }
 
-// takeDue returns heads that are due, which are then in flight. It returns at most maxNew first attempts and maxRetries retries.
+// takeDue returns deliveries that are due, at most one for each key. They count as in flight from then on. It returns at most maxNew
+// first attempts and maxRetries retries.
 func (q *keyQueues) takeDue(now time.Time, maxNew, maxRetries int) (first, retries []*queuedDelivery) {
 	for len(q.scheduled) > 0 && !q.scheduled[0].Due.After(now) {
 		q.markDue(heap.Pop(&q.scheduled).(*queuedDelivery))
@@ -109,7 +115,7 @@ func (q *keyQueues) takeDue(now time.Time, maxNew, maxRetries int) (first, retri
 	return q.firstAttempts.take(maxNew), q.retries.take(maxRetries)
 }
 
-// nextDue returns the due time of the first scheduled head, or false if there is none.
+// nextDue returns the time at which the earliest scheduled delivery becomes due, or false if none is scheduled.
 func (q *keyQueues) nextDue() (time.Time, bool) {
 	if len(q.scheduled) == 0 {
 		return time.Time{}, false
@@ -117,7 +123,7 @@ func (q *keyQueues) nextDue() (time.Time, bool) {
 	return q.scheduled[0].Due, true
 }
 
-// done removes a head that was in flight, so that the next delivery of its key becomes the head.
+// done removes a finished delivery, so that the next delivery of its key can be sent.
 func (q *keyQueues) done(d *queuedDelivery) {
 	q.uncount(d)
 	queue := q.byKey[d.Key]
@@ -130,7 +136,8 @@ func (q *keyQueues) done(d *queuedDelivery) {
 	q.placeHead(queue[1])
 }
 
-// requeue schedules a head that was in flight, unless it has been removed meanwhile.
+// requeue schedules a delivery that was in flight to be sent again at the time due. If the delivery was dropped meanwhile, requeue
+// removes it instead.
 func (q *keyQueues) requeue(d *queuedDelivery, due time.Time) {
 	if d.removed {
 		q.done(d)
@@ -140,9 +147,11 @@ func (q *keyQueues) requeue(d *queuedDelivery, due time.Time) {
 	q.placeHead(d)
 }
 
-// resetAttempts resets the attempts of the retried deliveries, and returns the ids of all queued deliveries. A scheduled one becomes
-// due at once, and joins the regular list even if it was postponed, because an operator has requested it. The others keep their
-// places.
+// resetAttempts applies an operator's retry command to the deliveries whose ids are in retried. It resets their attempt counts, and
+// returns the ids of all queued deliveries.
+//
+// A retried delivery that was scheduled for later becomes due at once, with normal priority even if it had been postponed. All other
+// deliveries keep their places.
 func (q *keyQueues) resetAttempts(retried map[int64]bool) (ids map[int64]bool) {
 	ids = make(map[int64]bool, q.size)
 	for _, queue := range q.byKey {
@@ -163,7 +172,8 @@ func (q *keyQueues) resetAttempts(retried map[int64]bool) (ids map[int64]bool) {
 	return ids
 }
 
-// retryPostponed makes the scheduled heads due that have no failed attempt.
+// retryPostponed makes all postponed deliveries due at once. Deliveries that wait for a retry after a failed attempt keep their due
+// time.
 func (q *keyQueues) retryPostponed() {
 	q.scheduled = slices.DeleteFunc(q.scheduled, func(d *queuedDelivery) bool {
 		if d.Attempts == 0 {
@@ -230,7 +240,7 @@ func (q *keyQueues) clearIdle() (cleared []*queuedDelivery) {
 	return cleared
 }
 
-// idleHeads returns the heads that are not in flight.
+// idleHeads returns the first delivery of each key, except for deliveries that are in flight.
 func (q *keyQueues) idleHeads() map[*queuedDelivery]bool {
 	idle := make(map[*queuedDelivery]bool)
 	for _, d := range slices.Concat(q.firstAttempts.regular, q.firstAttempts.postponed, q.retries.regular, q.retries.postponed, q.scheduled) {
@@ -270,11 +280,13 @@ func (h *dueHeap) Pop() any {
 	return d
 }
 
-// postponedShare makes every fourth delivery that a dueList returns a postponed one, as long as it has both kinds.
+// postponedShare means that one in four deliveries taken from a dueList is a postponed delivery, as long as the list has both regular
+// and postponed deliveries.
 const postponedShare = 4
 
-// dueList has heads that are due, in the order in which they became due. It keeps postponed ones apart, because they may fail again
-// and must not block the others. They still get a share, because their problem may be over.
+// dueList has the deliveries that are ready to send, in the order in which they became due. Postponed deliveries are in a separate
+// list, because they may fail again and must not block the others. They still get a share of the sends, because their problem may be
+// over.
 type dueList struct {
 	regular, postponed []*queuedDelivery
 	taken              int

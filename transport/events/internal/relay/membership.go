@@ -15,22 +15,26 @@ import (
 )
 
 const (
-	// HeartbeatInterval is how often a node renews its lease in a shared log, and leaseDuration is for how long.
+	// HeartbeatInterval is how often a node renews its lease in an event log on PostgreSQL, and leaseDuration is how long the lease
+	// lasts.
 	HeartbeatInterval = time.Second
 	leaseDuration     = 3 * time.Second
-	// maxNodeNameLength bounds a node's name in bytes, because it is the key of an index. Subscribers that do not fit are divided by shard.
+	// maxNodeNameLength bounds the name of a node's lease, in bytes, because the name is the key of a database index. The name lists
+	// subscribers. If a subscriber does not fit, its deliveries are divided among the nodes instead of assigned to one.
 	maxNodeNameLength = 2000
-	// inletPrefix precedes an inlet in a node's name. No subscriber's name begins with it.
+	// inletPrefix marks an entry in a node's lease name as an external message source (an inlet). No subscriber's name begins with it.
 	inletPrefix = "#"
 )
 
-// coordinator decides which part of a module's work this node does. It is a singleNode or a membership.
+// coordinator decides which of a module's deliveries and background tasks this node is responsible for. It is a singleNode on SQLite,
+// and a membership on PostgreSQL.
 type coordinator interface {
-	// newReader returns the reader for a subscriber. It is called before run.
+	// newReader returns the reader that fills one subscriber's queue from the event log. It is called before run.
 	newReader(base readerBase) reader
-	// run keeps this node's part up to date until ctx ends.
+	// run keeps track of which work belongs to this node as other nodes come and go, until ctx ends.
 	run(ctx context.Context)
-	// Relay.IsLeader, Relay.ReadsInlet and Relay.UncountedWriters document these three.
+	// isLeader reports whether this node does the tasks that only one node should do. readsInlet reports whether this node is chosen
+	// to read an external message source. uncountedWriters returns how many nodes add deliveries that the backlog estimate misses.
 	isLeader() bool
 	readsInlet(inlet string) bool
 	uncountedWriters() int
@@ -49,24 +53,29 @@ func (singleNode) isLeader() bool         { return true }
 func (singleNode) readsInlet(string) bool { return true }
 func (singleNode) uncountedWriters() int  { return 0 }
 
-// membership is the coordinator for PostgreSQL. It keeps this node's lease in the shared log, and computes its shards from all leases.
+// membership divides a module's deliveries among the nodes that share its event log on PostgreSQL. Each node keeps a lease in the
+// database, and computes its own part from the list of all leases. Gossip is not involved.
 //
-// The nodes divide the shards by a hash of their names. But two nodes that deliver to one subscriber change the same rows, and roll back
-// each other's transactions. So a node's name also lists subscribers, and all nodes that list a subscriber leave its shards to one of them.
-// A node that does not list it keeps its own shards: an earlier release lists none, and no node lists a subscriber whose events are jobs.
+// Event keys are hashed into shards, and the shards are assigned to nodes by a hash of the lease names. But if two nodes deliver to
+// one subscriber, they change the same rows and roll back each other's transactions. So a lease name also lists subscribers, and the
+// nodes that list a subscriber leave all their shards of it to one chosen node.
+//
+// A node that does not list the subscriber delivers its own shards. Nodes of earlier releases list no subscribers. No node lists a
+// subscriber with long-running handlers (jobs).
 type membership struct {
 	cfg      *Config
 	draining *atomic.Bool
-	// node names this run of the relay. It consists of an id, subscribers and inlets, separated by commas.
+	// node is the name of this node's lease. It is an id of this start of the node, followed by the names of subscribers and external
+	// message sources (inlets), separated by commas.
 	node string
 	// readers and outlets are indexed by subscriber, and do not change once run has begun.
 	readers map[string]*pollReader
 	outlets map[string]*outlet
-	// revision is that of the last heartbeat, and nil before the first. Only the goroutine of run uses it.
+	// revision is the log's version at the last heartbeat, and nil before the first heartbeat. Only the goroutine of run uses it.
 	revision *model.Revision
-	// leader is true while this node owns the first shard.
+	// leader is true while this node is responsible for key shard 0, which makes it the module's leader.
 	leader atomic.Bool
-	// nodes are those that had a lease at the last heartbeat. It is nil before the first.
+	// nodes has the names of the nodes that had a lease at the last heartbeat. It is nil before the first heartbeat.
 	nodes atomic.Pointer[[]string]
 }
 
@@ -79,7 +88,8 @@ func (m *membership) newReader(base readerBase) reader {
 	return m.readers[base.subscriber]
 }
 
-// run sends heartbeats. With each of them, and once between two, it learns whether other nodes have published events.
+// run renews this node's lease every HeartbeatInterval until ctx ends. At each renewal, and once halfway between two, it checks
+// whether other nodes have published events.
 func (m *membership) run(ctx context.Context) {
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), HeartbeatInterval)
@@ -116,7 +126,8 @@ func (m *membership) run(ctx context.Context) {
 	}
 }
 
-// applyHeartbeat gives each reader its shards, and reports whether this node has any.
+// applyHeartbeat computes from the current leases which key shards this node delivers to each subscriber, and passes them to the
+// subscriber's reader. It reports whether this node has any shards.
 func (m *membership) applyHeartbeat(h model.Heartbeat) (hasShards bool) {
 	owners, revised := shardOwners(h.Nodes), m.revision == nil || *m.revision != h.Revision
 	m.revision = &h.Revision
@@ -137,7 +148,8 @@ func (m *membership) applyHeartbeat(h model.Heartbeat) (hasShards bool) {
 	return hasShards
 }
 
-// checkLastID wakes the readers if the log has new deliveries. One statement serves all subscribers, so an idle reader need not poll.
+// checkLastID wakes all subscribers' readers if the log has new deliveries. One query serves all subscribers, so idle readers need not
+// poll.
 func (m *membership) checkLastID(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, HeartbeatInterval) // the next heartbeat waits for this
 	defer cancel()
@@ -167,7 +179,8 @@ func (m *membership) uncountedWriters() int {
 	return 1
 }
 
-// nodeName returns the name of this node's lease: an id, and then the subscribers and inlets that fit.
+// nodeName returns the name of this node's lease. It is an id, followed by as many subscribers and external message sources (inlets)
+// as fit, separated by commas.
 func nodeName(cfg *Config) string {
 	var entries []string
 	for _, s := range cfg.Subscribers {
@@ -188,17 +201,17 @@ func nodeName(cfg *Config) string {
 	return name
 }
 
-// nameHasEntry reports whether a node's name lists a subscriber or an inlet.
+// nameHasEntry reports whether a node's lease name, a comma-separated list, includes the given subscriber or message source.
 func nameHasEntry(node, entry string) bool {
 	return slices.Contains(strings.Split(node, ",")[1:], entry)
 }
 
-// nodesListing returns the nodes whose names list a subscriber or an inlet.
+// nodesListing returns the nodes whose lease names include the given subscriber or message source.
 func nodesListing(nodes []string, entry string) []string {
 	return slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return !nameHasEntry(node, entry) })
 }
 
-// shardOwners returns the node that the hash assigns to each shard.
+// shardOwners assigns each key shard to one of the nodes, by rendezvous hashing.
 func shardOwners(nodes []string) (owners [model.Shards]string) {
 	for shard := range owners {
 		owners[shard] = rendezvous.Owner("shard", strconv.Itoa(shard), nodes)
@@ -206,8 +219,8 @@ func shardOwners(nodes []string) (owners [model.Shards]string) {
 	return owners
 }
 
-// shardsOf returns the shards that a node delivers to a subscriber. The choice among the nodes that list the subscriber depends only on
-// their ids, so the logs of several modules choose the same node.
+// shardsOf returns the key shards that a node delivers to a subscriber. The nodes whose lease names include the subscriber leave all
+// their shards to one chosen node. That choice depends only on the nodes' ids, so all modules choose the same node.
 func shardsOf(node, subscriber string, nodes []string, owners [model.Shards]string) (shards []int64) {
 	listing, byID := nodesListing(nodes, subscriber), make(map[string]string)
 	for _, name := range listing {

@@ -13,16 +13,19 @@ import (
 )
 
 const (
-	// outletPrefix begins the name of every outlet. It identifies the outlets that are no longer configured.
+	// outletPrefix begins the name of every subscriber that is an external system (an outlet). By this prefix the relay recognizes an
+	// outlet that is no longer configured.
 	outletPrefix = "outlet."
-	// outletStopGrace is how long a stopping relay waits for an outlet's responses.
+	// outletStopGrace is how long a stopping relay waits for the responses of an external system.
 	outletStopGrace = 2 * time.Second
 )
 
-// outlet is the destination for a subscriber outside the program, such as a broker. It may be unavailable for days, and must not stop the
-// module. So its deliveries do not count towards Settings.MaxBacklog. They have a limit of their own, beyond which the oldest are dropped.
+// outlet is the destination for a subscriber outside the program, such as a broker. Such a system may be unavailable for days, and
+// that must not stop the module from publishing. So its deliveries do not count towards Settings.MaxBacklog. Each outlet has its own
+// backlog limit, beyond which the oldest deliveries are dropped.
 type outlet struct {
-	// destination is a plainDestination, or a jobSpreader if the outlet declares a Timeout or a Concurrency.
+	// destination is the wrapped implementation: a jobSpreader if the outlet declares a Timeout or a Concurrency, and otherwise a
+	// plainDestination.
 	destination
 	cfg          *Config
 	name         string
@@ -31,15 +34,17 @@ type outlet struct {
 	reader       reader
 	recorder     *recorder
 	droppedTotal prometheus.Counter
-	// These limit the log messages about replicas without the outlet, dropped deliveries, failed drops and a lowered rate.
+	// These rate-limit four log messages, in this order: some replicas lack the outlet, deliveries were dropped, dropping has failed,
+	// and the send rate was lowered.
 	replicasLog, overflowLog, trimLog, rateLog *model.Outage
 
 	// The lock queue.mu guards the fields below.
 	throttle throttle
 	dropped  droppedRange
-	// replicaPause is active while some replicas of the module lack the outlet.
+	// replicaPause pauses sending while the outlet is not configured on all replicas of the module.
 	replicaPause backoff
-	// mustCatchUp blocks sending until the deliveries that such replicas left out have been created.
+	// mustCatchUp blocks sending until the missing deliveries have been created. Deliveries are missing for events that were published
+	// by a replica without this outlet.
 	mustCatchUp bool
 }
 
@@ -66,7 +71,8 @@ func (o *outlet) reserve(now time.Time, batch, retries []*queuedDelivery) {
 	o.destination.reserve(now, batch, retries)
 }
 
-// sendContext ends at most outletStopGrace after the relay, so that a broker which hangs cannot block a stop.
+// sendContext returns a context that ends at most outletStopGrace after the relay stops, so that a hanging broker cannot block the
+// stop.
 func (o *outlet) sendContext(relayCtx context.Context, instance string) (context.Context, context.CancelFunc) {
 	ctx, endSend := o.destination.sendContext(relayCtx, instance)
 	ctx, cancel := context.WithCancel(ctx)
@@ -81,10 +87,11 @@ func (o *outlet) observe(relayCtx context.Context, a attempt) nextAction {
 	return o.destination.observe(relayCtx, a)
 }
 
-// adjustRate updates the throttle with the results of a Publish.
+// adjustRate adapts the send rate to the results of a Publish call: rate-limit errors lower it, and successes raise it.
 //
-// Each delivery lowers the rate only once. If it is refused again while others pass, the limit may concern only that event, which then
-// backs off by itself. A receiver that accepts nothing is down rather than slow: the queue backs off, and the rate is kept for later.
+// Each delivery lowers the rate only once. If it is refused again while other deliveries pass, the limit may concern only that event,
+// which then backs off by itself. A receiver that accepts nothing is down rather than slow, so the whole queue backs off and the rate
+// stays as it is.
 func (o *outlet) adjustRate(ctx context.Context, a attempt) {
 	o.queue.mu.Lock()
 	accepted := len(a.sent)
@@ -109,18 +116,22 @@ func (o *outlet) adjustRate(ctx context.Context, a attempt) {
 	}
 }
 
-// resetsBackoff is true, because a receiver that accepts events between its refusals is up, and a growing backoff would starve it.
+// resetsBackoff returns true. An external receiver that accepts events between its refusals is working, and a growing backoff would
+// send it too little.
 func (*outlet) resetsBackoff() bool { return true }
 
-// onPostponed saves the reason of a single delivery, because it may be the only one, and be refused for a reason of its own.
+// onPostponed saves the error in the log if the postponed batch was a single delivery. That delivery may be the only one waiting, and
+// its error may be specific to its event.
 func (o *outlet) onPostponed(a attempt) {
 	if len(a.sent) == 1 {
 		o.recorder.savePostponeReason(a.sent[0], a.failures[0])
 	}
 }
 
-// onDelivered clears the dropped range when its first event is delivered by a replay that was started after its last event. Event ids and
-// replay ids are both UUIDv7s, so they can be compared. If the first event has expired, any event of the range will do.
+// onDelivered resets the record of dropped deliveries once a replay has resent them.
+//
+// That is assumed when a replay delivers the first dropped event, and was started after the last dropped event. Both kinds of ids are
+// UUIDv7s, so they can be compared. If the first dropped event has expired, any dropped event counts.
 func (o *outlet) onDelivered(d *queuedDelivery) {
 	if d.Replay == "" {
 		return
@@ -133,8 +144,8 @@ func (o *outlet) onDelivered(d *queuedDelivery) {
 	}
 }
 
-// setReplicas pauses the outlet while only some replicas have it. The others publish events without a delivery for it, and later events of
-// the same keys must not overtake those. having counts the replicas with the outlet. The result is true if the outlet is paused.
+// setReplicas pauses the outlet while it is configured on only some replicas of the module, and reports whether it is paused. The
+// other replicas publish events without a delivery for the outlet, and later events of the same keys must not overtake those events.
 func (o *outlet) setReplicas(having, all int) (waits bool) {
 	o.queue.mu.Lock()
 	if having == all {
@@ -152,8 +163,9 @@ func (o *outlet) setReplicas(having, all int) (waits bool) {
 	return true
 }
 
-// needsCatchUp is true once after each pause for replicas. It is also true once whenever this node begins to deliver, because the node may
-// not have seen a replica that lacked the outlet.
+// needsCatchUp reports whether the relay must now create the deliveries that replicas without this outlet have left out. It returns
+// true once after all replicas have got the outlet. It also returns true once whenever this node takes over the delivery, because the
+// node may never have seen such a replica.
 func (o *outlet) needsCatchUp() bool {
 	o.queue.mu.Lock()
 	defer o.queue.mu.Unlock()
@@ -163,7 +175,8 @@ func (o *outlet) needsCatchUp() bool {
 	return due
 }
 
-// catchesUpOnEveryNode is true while all replicas have the outlet, because the leader may lack one of its topics.
+// catchesUpOnEveryNode makes every node create the outlet's missing deliveries, because one node's configuration may lack a topic of
+// the outlet. It returns false while some replicas lack the outlet entirely.
 func (o *outlet) catchesUpOnEveryNode() bool {
 	o.queue.mu.Lock()
 	defer o.queue.mu.Unlock()
@@ -177,7 +190,8 @@ func (o *outlet) describe(s *RelayState) {
 	}
 }
 
-// trim drops the deliveries beyond the outlet's limit. Open replays are neither counted nor dropped, because they restore dropped deliveries.
+// trim drops the oldest deliveries if the outlet's backlog exceeds its limit. Deliveries of a replay are neither counted nor dropped,
+// because they resend what was dropped earlier.
 func (o *outlet) trim(ctx context.Context, b model.Backlog) {
 	excess := b.Open - b.Replays + b.Parked - o.maxBacklog
 	if excess <= 0 || !o.reader.isLeader() {
@@ -188,7 +202,8 @@ func (o *outlet) trim(ctx context.Context, b model.Backlog) {
 	}
 }
 
-// dropOldest drops n deliveries. Unlike an operator's drop, it makes no other subscriber's reader read the log again.
+// dropOldest drops the outlet's oldest deliveries. Unlike an operator's drop command, it does not make the relay reload the queues of
+// other subscribers.
 func (o *outlet) dropOldest(ctx context.Context, n int) error {
 	before, ids := o.droppedSoFar(), make(map[int64]bool)
 	defer func() {
@@ -220,8 +235,8 @@ func (o *outlet) droppedSoFar() droppedRange {
 	return o.dropped
 }
 
-// logDropped logs the replay command that restores the dropped deliveries. It does so once a minute, and whenever the command that it
-// logged before would miss some.
+// logDropped logs that deliveries were dropped, with the replay command that sends them again. It logs once a minute, and also
+// whenever the previously logged command would miss some events.
 func (o *outlet) logDropped(ctx context.Context, before droppedRange) {
 	dropped, keep := o.droppedSoFar(), o.cfg.Settings.Keep
 	if dropped.count == 0 || !o.overflowLog.Failed(nil) && dropped.oldest.Equal(before.oldest) {
@@ -236,10 +251,11 @@ func (o *outlet) logDropped(ctx context.Context, before droppedRange) {
 		"dropped", dropped.count, "max_backlog", o.maxBacklog, "keep", keep, "hint", hint)
 }
 
-// droppedRange describes the deliveries that an outlet has dropped and that have not been replayed since.
+// droppedRange summarizes the deliveries to an external system that were dropped because its backlog was too large, and have not been
+// replayed since.
 type droppedRange struct {
 	count int64
-	// firstID and lastID are the lowest and the highest id of their events.
+	// firstID and lastID are the lowest and the highest id of the dropped events.
 	firstID, lastID string
 	// oldest is the time of the oldest event, and droppedAt the time of the last drop.
 	oldest, droppedAt time.Time
@@ -255,5 +271,5 @@ func (r *droppedRange) add(e *model.Event, now time.Time) {
 	r.count, r.firstID, r.lastID, r.droppedAt = r.count+1, min(r.firstID, e.ID), max(r.lastID, e.ID), now
 }
 
-// expired reports whether the log may have removed the oldest event for its age.
+// expired reports whether the oldest dropped event is older than keep, so that the log may have deleted it.
 func (r *droppedRange) expired(keep time.Duration) bool { return time.Since(r.oldest) > keep }

@@ -10,13 +10,19 @@ import (
 )
 
 const (
-	// Polls are at least minPollPause apart. After a poll that found busyPollSize deliveries the pause is busyPollPause, so that the next one
-	// finds a larger batch. Each empty poll doubles the pause. From maxPollPause on, the reader polls only while ids above its floor exist.
+	// These constants set the pause between two polls of the database:
+	//   - Polls are at least minPollPause apart.
+	//   - After a poll that found at least busyPollSize deliveries, the pause is busyPollPause, so that the next poll finds a larger
+	//     batch.
+	//   - Each empty poll doubles the pause, up to maxPollPause. From then on, the reader polls only if the log has assigned ids that
+	//     it may not have read.
 	minPollPause, busyPollPause, maxPollPause = 4 * time.Millisecond, 20 * time.Millisecond, 250 * time.Millisecond
 	busyPollSize                              = 8
-	// fullScanInterval is how often the reader ignores its floor, to find rows that were changed or loaded with SQL.
+	// fullScanInterval is how often the reader scans the log from the beginning, to find rows that were changed or inserted directly
+	// with SQL.
 	fullScanInterval = 30 * time.Second
-	// maxQueuedPerKey is how many deliveries of one key a poll queues. The others stay in the log, where they delay no other key.
+	// maxQueuedPerKey limits how many deliveries of one event key a poll adds to the queue. The rest stay in the log, so that one busy
+	// key cannot fill the queue.
 	maxQueuedPerKey = 256
 )
 
@@ -26,29 +32,38 @@ type deliveryKey struct {
 	event string
 }
 
-// pollReader is the reader for PostgreSQL, where several nodes write to the log. queue.mu guards its fields.
+// pollReader fills a subscriber's queue by polling an event log on PostgreSQL, to which several nodes write. queue.mu guards its
+// fields.
 //
-// Deliveries are not committed in the order of their ids there, so the reader cannot continue after the last id that it has read. Instead
-// it has a floor, up to which it has read every open delivery. A poll returns the deliveries above the floor that are not in memory yet,
-// and the floor follows the log's horizon. The events of a key stay in order, because a snapshot with one of them has all earlier ones.
+// Deliveries are not committed in the order of their ids there, so the reader cannot simply continue after the last id that it has
+// read. Instead it keeps a floor, the id up to which it has read everything. Each poll returns the deliveries above the floor that are
+// not in memory yet. The floor advances to the log's horizon, the id up to which all transactions have ended.
+//
+// The events of a key stay in order, because a snapshot that has one of them also has all earlier events of that key.
 type pollReader struct {
 	readerBase
-	// shards are those that this node delivers to the subscriber. revision is the log's revision when the queue was filled.
+	// shards are the key shards that this node delivers to the subscriber. revision is the version of the log from which the queue was
+	// filled.
 	shards   []int64
 	revision model.Revision
-	// floor is the id up to which every open delivery has been read. lastID and horizon are the latest values of model.Heartbeat.
+	// floor is the id up to which every unfinished delivery has been read. lastID is the highest id that the log has assigned. horizon
+	// is the id up to which all transactions have ended.
 	floor, lastID, horizon int64
-	// inMemory has the queued deliveries, and the finished ones whose results are not saved yet. The value is true for a stale delivery,
-	// which was read before the last reset: its id may be another delivery's by now, and its result may be ignored. If a poll finds it again,
-	// its key waits until the result is saved, and is then read separately.
+	// inMemory has the deliveries that a poll must not queue again: those in the queue, and finished deliveries whose results are not
+	// saved yet.
+	//
+	// The value is true for a stale delivery, one that was read before the queue was last reloaded. Its id may belong to another
+	// delivery by now, and the store may ignore its result. If a poll finds a stale delivery again, its key waits until the result is
+	// saved, and is then read separately.
 	inMemory map[deliveryKey]bool
 	// savedSinceRead are the deliveries whose results were saved since the last read began.
 	savedSinceRead []deliveryKey
-	// separateKeys are left out of polls. readSeparateKeys reads their deliveries.
+	// separateKeys are event keys that normal polls skip, because the key has too many deliveries queued or must wait for a result to
+	// be saved. readSeparateKeys reads their deliveries with a query of its own.
 	separateKeys map[string]bool
-	// polledAt is when the last poll ended, and scannedAt when the last poll without a floor began.
+	// polledAt is when the last poll ended. scannedAt is when the last scan from the beginning of the log began.
 	polledAt, scannedAt time.Time
-	// The next poll is due after pause, or after minPause if hasNews says that there is something to find.
+	// The next poll is due after pause. If hasNews is true, the log probably has new deliveries, and the poll is due after minPause.
 	pause, minPause time.Duration
 	hasNews         bool
 }
@@ -138,7 +153,8 @@ func (r *pollReader) poll(ctx context.Context) bool {
 	return true
 }
 
-// readSeparateKeys reads the next deliveries of those separate keys that have none in the queue.
+// readSeparateKeys reads the next deliveries of the event keys that normal polls skip. It reads a key only when that key has no
+// delivery left in the queue.
 func (r *pollReader) readSeparateKeys(ctx context.Context) {
 	q := r.queue
 	q.mu.Lock()
@@ -174,7 +190,8 @@ func (r *pollReader) readSeparateKeys(ctx context.Context) {
 	}
 }
 
-// beginRead reports whether the reader may read now. The caller holds queue.mu, and starts the read if so.
+// beginRead prepares a read of the log, and reports whether the read may start now. The caller holds queue.mu, and must start the read
+// if the result is true.
 func (r *pollReader) beginRead(ctx context.Context) bool {
 	q := r.queue
 	if q.keys.hasOutdated {
@@ -188,7 +205,8 @@ func (r *pollReader) beginRead(ctx context.Context) bool {
 		q.readBackoff.remaining(time.Now()) == 0 && ctx.Err() == nil
 }
 
-// add queues a delivery, unless it is in memory already. It returns false if the delivery's key must wait. The caller holds queue.mu.
+// add queues a delivery, unless it is in memory already. It returns false if the copy in memory is from before the last reload of the
+// queue; later deliveries of the key must then wait. The caller holds queue.mu.
 func (r *pollReader) add(d model.Delivery) bool {
 	key := deliveryKey{d.ID, d.EventID}
 	stale, known := r.inMemory[key]
@@ -199,8 +217,9 @@ func (r *pollReader) add(d model.Delivery) bool {
 	return !stale
 }
 
-// reset makes the reader begin again at a revision of the log. Deliveries in flight are marked outdated, and are discarded if they come
-// back unfinished: by then they may be dropped, or belong to another node. The caller holds queue.mu.
+// reset empties the queue, so that it is reloaded from the given version of the log. Deliveries in flight are marked as outdated. If
+// they come back unfinished they are discarded, because they may have been dropped or may belong to another node by then. The caller
+// holds queue.mu.
 func (r *pollReader) reset(revision model.Revision) {
 	if r.revision.Epoch != revision.Epoch {
 		r.horizon = 0
@@ -215,7 +234,8 @@ func (r *pollReader) reset(revision model.Revision) {
 	}
 }
 
-// clearQueue discards the floor and all deliveries that are not in flight. The caller holds queue.mu.
+// clearQueue discards all deliveries that are not in flight, and makes the next poll read the log from the beginning. The caller holds
+// queue.mu.
 func (r *pollReader) clearQueue() {
 	for _, d := range r.queue.keys.clearIdle() {
 		delete(r.inMemory, deliveryKey{d.ID, d.EventID})
@@ -228,8 +248,11 @@ func (r *pollReader) clearQueue() {
 	r.generation++
 }
 
-// applyHeartbeat updates the reader's shards and horizon. revised is true if the revision differs from that of the previous heartbeat.
-// A comparison with r.revision alone would not do, because a poll may have seen a later revision.
+// applyHeartbeat updates the reader after a lease renewal. It reloads the queue if this node's key shards or the log's revision have
+// changed.
+//
+// revised is true if the revision differs from that of the previous heartbeat. Comparing with r.revision alone is not enough, because
+// a poll may already have seen a newer revision than h has.
 func (r *pollReader) applyHeartbeat(h model.Heartbeat, shards []int64, revised bool) {
 	r.queue.mu.Lock()
 	if revised && r.revision != h.Revision || !slices.Equal(r.shards, shards) {
@@ -251,7 +274,8 @@ func (r *pollReader) setLastID(id int64) {
 	r.queue.notify()
 }
 
-// onCommit only makes the reader poll soon, because the delivery may belong to another node's shards.
+// onCommit makes the reader poll soon. It does not queue the delivery directly, because another node may be responsible for the
+// delivery's key.
 func (r *pollReader) onCommit(model.Delivery) {
 	r.queue.mu.Lock()
 	hadNews := r.hasNews
@@ -284,7 +308,8 @@ func (r *pollReader) onRetry(map[int64]bool) {
 	r.queue.retryNow()
 }
 
-// isLeader is true on the node that delivers the subscriber's first shard.
+// isLeader reports whether this node does the subscriber's tasks that only one node should do. That is the node which delivers key
+// shard 0.
 func (r *pollReader) isLeader() bool {
 	r.queue.mu.Lock()
 	defer r.queue.mu.Unlock()

@@ -12,53 +12,57 @@ import (
 )
 
 const (
-	// minPause and maxPause bound the backoff of a subscriber that is unavailable, of a postponed delivery, and of failed reads.
+	// minPause and maxPause bound the exponential backoff for an unavailable subscriber, for a postponed delivery, and for failed
+	// reads of the log.
 	minPause, maxPause = 250 * time.Millisecond, 10 * time.Second
 	// maxRequestedPause bounds the pause that a publisher requests with events.RetryAfter.
 	maxRequestedPause = time.Hour
 	// MaxPauseReasonLength bounds the reason that is shown for a pause, in bytes.
 	MaxPauseReasonLength = 200
-	// suspectSubscriberAfter is for how long a subscriber may accept nothing before the queue suspects the subscriber, although each of the
-	// postponed deliveries is known to fail by itself. This needs several keys: retrying a single one costs no more than a probe.
+	// If a subscriber accepts nothing for suspectSubscriberAfter, the whole queue backs off, even if each postponed delivery was
+	// thought to fail for a reason of its own. This applies only if several keys are waiting, because retrying a single key is cheap.
 	suspectSubscriberAfter = time.Minute
 )
 
 var pauseBackoff = wake.Backoff{Min: minPause, Max: maxPause}
 
-// queue holds one subscriber's open deliveries in memory, and decides when they may be sent.
+// queue holds one subscriber's unfinished deliveries in memory, and decides when they may be sent.
 //
-// The queue backs off while the subscriber accepts nothing, for example because its disk is full or its module does not run. Otherwise each
-// event would fail by itself, at the cost of one rolled back transaction. During the backoff only a probe is sent from time to time. As
-// soon as the subscriber accepts any part of a probe, sending continues at full speed.
+// The queue backs off while the subscriber accepts nothing, for example because its disk is full or its module does not run. Otherwise
+// each event would fail separately, and cost a rolled back transaction. During the backoff the queue only sends a probe from time to
+// time: a few deliveries that test whether the subscriber is back. As soon as one of them is accepted, sending continues at full
+// speed.
 type queue struct {
-	// changed wakes the loop of the subscriberRelay.
+	// changed wakes the subscriber's delivery loop, subscriberRelay.run.
 	changed chan struct{}
-	// retryNowCalls lets a sender notice that retryNow was called while its batch was in flight.
+	// retryNowCalls counts the calls of retryNow. A sender compares it before and after a Publish, to notice a call that came while
+	// its batch was in flight.
 	retryNowCalls atomic.Uint32
 
 	// mu guards the fields below, the queued deliveries, and the state of the subscriber's reader and destination.
 	mu   sync.Mutex
 	keys *keyQueues
-	// behind is true while the log may have deliveries above the cursor of a cursorReader. It is always false on PostgreSQL.
+	// behind is true while the log may have deliveries that have not been read into the queue yet. It is used only on SQLite.
 	behind bool
 	// sendBackoff pauses sending. readBackoff pauses only reads of the log, so the queued deliveries are still sent.
 	sendBackoff, readBackoff backoff
 	// acceptedAt is when the subscriber last accepted a delivery.
 	acceptedAt time.Time
-	// probes counts the running Publishes that test whether the subscriber is available again.
+	// probes counts the running Publish calls that test whether an unavailable subscriber is back.
 	probes int
 }
 
 func newQueue() *queue { return &queue{changed: make(chan struct{}, 1), keys: newKeyQueues(maxQueued)} }
 
-// notify wakes the loop of the subscriberRelay.
+// notify wakes the subscriber's delivery loop, subscriberRelay.run.
 func (q *queue) notify() { wake.Notify(q.changed) }
 
-// take returns due deliveries and marks them in flight. During a backoff it returns only a probe. The caller holds mu.
+// take returns the deliveries that are due, which then count as in flight. The caller holds mu.
 //
-// The first probes are single deliveries, which may be ones that always fail. So after a long backoff a probe is a whole batch and up to
-// eight retries, different ones each time. A new event is then part of the next probe, however many wait before it, and probing costs some
-// tens of rolled back transactions every ten seconds.
+// During a backoff it returns only a probe, which tests whether the subscriber is back. The first probes are single deliveries. Those
+// might be events that always fail, so after a long backoff a probe is a whole batch plus up to eight retries, with different
+// deliveries each time. A new event is then part of the next probe, however many wait before it. Such probing costs some tens of
+// rolled back transactions every ten seconds.
 func (q *queue) take(now time.Time, maxNew, maxRetries int) (batch, retries []*queuedDelivery) {
 	switch {
 	case !q.sendBackoff.active():
@@ -79,7 +83,8 @@ func (q *queue) take(now time.Time, maxNew, maxRetries int) (batch, retries []*q
 	return batch, retries
 }
 
-// endProbe records that a batch has been sent, whatever the result.
+// endProbe is called after a batch was sent, whatever the result. If the batch was testing whether the subscriber is available again,
+// endProbe allows the next such test.
 func (q *queue) endProbe(batch []*queuedDelivery) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -89,21 +94,23 @@ func (q *queue) endProbe(batch []*queuedDelivery) {
 	}
 }
 
-// done removes a delivery that was in flight, so that the next one of its key becomes due.
+// done removes a finished delivery, so that the next delivery of its key can be sent.
 func (q *queue) done(d *queuedDelivery) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.keys.done(d)
 }
 
-// requeue returns a delivery that was in flight to the head of its key. update runs under mu, and returns when the delivery is due.
+// requeue puts a delivery that was in flight back at the front of its key's queue. It calls update with mu held; update may change the
+// delivery, and returns when it is due again.
 func (q *queue) requeue(d *queuedDelivery, update func() (due time.Time)) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.keys.requeue(d, update())
 }
 
-// requeueAndBackOff returns a batch without counting an attempt, and extends the backoff. It reports whether the backoff is long by now.
+// requeueAndBackOff puts a batch back into the queue without counting a failed attempt, and pauses the whole queue. It reports whether
+// the subscriber has been failing long enough to warn an operator.
 func (q *queue) requeueAndBackOff(batch []*queuedDelivery, reason error) (long bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -127,8 +134,8 @@ func (q *queue) pauseFor(pause time.Duration, reason error) {
 	}
 }
 
-// recordAccepted ends the backoff, because the subscriber has accepted a delivery. It reports false if a requested pause still lasts.
-// With resetDelay, the next backoff begins with the shortest pause.
+// recordAccepted ends the queue's backoff, because the subscriber has accepted a delivery. It returns false if the backoff continues
+// because the subscriber has requested a pause. If resetDelay is true, the next backoff starts with the shortest pause.
 func (q *queue) recordAccepted(resetDelay bool) (ended bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -140,8 +147,8 @@ func (q *queue) recordAccepted(resetDelay bool) (ended bool) {
 	return !q.sendBackoff.active()
 }
 
-// endBackoffIfEmpty ends a backoff for which no probe is left, as after an operator has dropped all deliveries. It reports whether it did.
-// The caller holds mu.
+// endBackoffIfEmpty ends the backoff if the queue is empty, for example after an operator has dropped all deliveries. Otherwise no
+// successful delivery would ever end it. It reports whether the backoff has ended. The caller holds mu.
 func (q *queue) endBackoffIfEmpty(now time.Time) bool {
 	if !q.sendBackoff.active() || q.keys.size > 0 || q.behind {
 		return false
@@ -150,12 +157,12 @@ func (q *queue) endBackoffIfEmpty(now time.Time) bool {
 	return !q.sendBackoff.active()
 }
 
-// blamesSubscriber decides what it means that the subscriber has postponed a whole batch. If it returns true, the subscriber is unavailable
-// and the queue should back off. Otherwise only these deliveries fail, and each should back off alone while the others continue.
+// blamesSubscriber decides why a whole batch was postponed. It returns true if the subscriber seems to be unavailable, so that the
+// whole queue should back off. It returns false if only these deliveries fail, so that each should back off alone.
 //
-// The deliveries are to blame if the subscriber has accepted others since it last postponed them. For a single delivery, once is enough.
-// Several may have met a disk with space for only a few events, so they make the queue back off once more, and are blamed the next time.
-// Stuck deliveries thus cost the others a pause or two, and a full disk is not tried with every event again and again.
+// The deliveries are at fault if the subscriber has accepted other deliveries since it last postponed them. For a single delivery, one
+// such observation is enough. Several deliveries may just have met a disk with space for only a few events, so they need a second
+// observation. Failing deliveries thus delay the others by only a pause or two, and a full disk is not retried with every event.
 func (q *queue) blamesSubscriber(sent []*queuedDelivery) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -176,13 +183,15 @@ func (q *queue) wasOvertaken(d *queuedDelivery) bool {
 	return !d.postponedAt.IsZero() && q.acceptedAt.After(d.postponedAt)
 }
 
-// retryNow ends the current pause of the queue and of its postponed deliveries, including those that are in flight and come back.
+// retryNow ends the current backoff pause, so that the queue and its postponed deliveries are sent at once. It also applies to
+// deliveries that are in flight now and come back postponed.
 func (q *queue) retryNow() {
 	q.retryNowCalls.Add(1)
 	q.skipPauses()
 }
 
-// skipPauses ends the current pause of the queue and of the postponed deliveries that are not in flight.
+// skipPauses ends the current backoff pause of the queue, and makes the postponed deliveries due at once. It does not affect
+// deliveries in flight.
 func (q *queue) skipPauses() {
 	q.mu.Lock()
 	if q.sendBackoff.active() {
@@ -225,7 +234,8 @@ type backoff struct {
 	reason string
 	// requestedUntil is the end of a pause that the subscriber has requested. A success does not shorten it; only skipPause does.
 	requestedUntil time.Time
-	// count is the number of pauses in a row, lastPause the length of the last one, and endedAt the end of the previous backoff.
+	// count is the number of consecutive pauses, and lastPause is the length of the latest pause. endedAt is when the previous backoff
+	// ended.
 	count     int
 	lastPause time.Duration
 	endedAt   time.Time
@@ -233,7 +243,7 @@ type backoff struct {
 
 func (b *backoff) active() bool { return !b.since.IsZero() }
 
-// isLong reports whether the backoff deserves an operator's attention, which a pause or two do not.
+// isLong reports whether the operation has failed more than three times in a row, which is worth a warning to the operator.
 func (b *backoff) isLong() bool { return b.count > 3 }
 
 // record extends the backoff after an error, and ends it after a success.
@@ -245,8 +255,8 @@ func (b *backoff) record(now time.Time, err error) {
 	b.extend(now, model.FirstLine(err.Error(), MaxPauseReasonLength))
 }
 
-// extend begins the next, longer pause. If the operation has worked for less time than its last pause, the pauses keep growing from where
-// they were: a disk with space for a few events is full again after them.
+// extend starts the next, longer pause after a failure. The pauses start small again only if the operation has worked for at least as
+// long as the last pause. Otherwise a disk with space for just a few events would keep resetting the backoff.
 func (b *backoff) extend(now time.Time, reason string) {
 	if b.reason = reason; now.Before(b.until) {
 		return // a concurrent try has begun this pause already
@@ -281,7 +291,7 @@ func (b *backoff) nextTry() time.Time {
 // remaining returns the time until the next try, or 0 if that is allowed now.
 func (b *backoff) remaining(now time.Time) time.Duration { return max(b.nextTry().Sub(now), 0) }
 
-// describe shows an active backoff in s.
+// describe copies the start, the reason and the next try of an active backoff into s, the state that is shown to operators.
 func (b *backoff) describe(s *RelayState) {
 	if b.active() {
 		s.Resting, s.Since, s.Reason, s.Until = true, b.since, b.reason, b.nextTry()

@@ -12,23 +12,26 @@ import (
 // ReadBatchSize is how many deliveries a reader reads from the log at once.
 const ReadBatchSize = 1024
 
-// reader keeps a subscriber's queue filled with the open deliveries of the log. It is a cursorReader or a pollReader.
+// reader fills a subscriber's in-memory queue with the waiting and retrying deliveries from the event log. It is a cursorReader on
+// SQLite, and a pollReader on PostgreSQL.
 type reader interface {
 	// onCommit reports a delivery that this node has just committed. It never blocks.
 	onCommit(d model.Delivery)
-	// read reads from the log, if there is anything to read and the queue has space. It returns when to call it again; zero means only
-	// after the loop was woken.
+	// read moves deliveries from the log into the queue, if there are any and the queue has space. It returns the time at which to
+	// call it again. Zero means that no call is needed until something wakes the delivery loop.
 	read(ctx context.Context) (next time.Time)
 	// recheck is called every RecheckInterval, so that the reader can find deliveries of which it was not notified.
 	recheck()
-	// reread reports that a catch-up may have changed the ids of queued deliveries.
+	// reread makes the reader reload its queue from the log. It is called after missing deliveries were created, which can change the
+	// ids of queued deliveries.
 	reread()
 	// onRetry and onDrop report that an operator has reset or removed deliveries in the log.
 	onRetry(ids map[int64]bool)
 	onDrop(ids map[int64]bool)
-	// onResultSaved reports that the log has the final result of a delivery.
+	// onResultSaved is called when the log has recorded that a delivery succeeded or became a dead letter.
 	onResultSaved(key deliveryKey)
-	// isLeader reports whether this node does the work for the subscriber that only one node should do.
+	// isLeader reports whether this node does the subscriber's tasks that only one node should do, such as the comparison after a
+	// restore.
 	isLeader() bool
 	// hasShards reports whether this node delivers any keys to the subscriber. The caller holds queue.mu.
 	hasShards() bool
@@ -40,7 +43,8 @@ type readerBase struct {
 	subscriber string
 	queue      *queue
 	outage     *model.Outage
-	// generation grows whenever the result of a running read becomes stale. queue.mu guards it.
+	// generation is incremented when a read in progress becomes stale, for example after an operator's command. The result of that
+	// read is then discarded. queue.mu guards it.
 	generation int
 }
 
@@ -48,7 +52,8 @@ func newReaderBase(cfg *Config, subscriber string, q *queue) readerBase {
 	return readerBase{cfg: cfg, subscriber: subscriber, queue: q, outage: model.NewOutage(cfg.Log, "deliveries can be read again", "subscriber", subscriber)}
 }
 
-// recordRead updates the backoff of reads with the result of one, and logs failures.
+// recordRead records the result of a read of the log. After a failure it logs the error and delays the next read. A success ends that
+// backoff.
 func (r *readerBase) recordRead(ctx context.Context, err error) {
 	r.queue.mu.Lock()
 	if err != nil {
@@ -60,10 +65,10 @@ func (r *readerBase) recordRead(ctx context.Context, err error) {
 	r.outage.Report(ctx, "could not read deliveries", err)
 }
 
-// enqueue adds a delivery that was read from the log. The caller holds queue.mu.
+// enqueue adds a delivery that was read from the log to the queue. The caller holds queue.mu.
 //
-// It converts the stored due time to the monotonic clock, so that setting the wall clock does not move it. The wall clock may have been
-// ahead when the time was stored, so the delay is capped at the longest possible one, including jitter.
+// It converts the stored due time to the monotonic clock, so that setting the wall clock has no effect on it. It also caps the wait at
+// the longest retry delay plus jitter, in case the wall clock was ahead when the time was stored.
 func (r *readerBase) enqueue(d model.Delivery) *queuedDelivery {
 	if !d.Due.IsZero() {
 		now, maxDelay := time.Now(), maxPause
@@ -75,18 +80,20 @@ func (r *readerBase) enqueue(d model.Delivery) *queuedDelivery {
 	return r.queue.keys.add(d)
 }
 
-// cursorReader is the reader for SQLite, where ids ascend in the order of commits and this node is the only writer. It normally receives
-// each delivery in memory. It reads the log only while it is behind: after a start, after the queue was full, and on a recheck.
-// queue.mu guards its fields.
+// cursorReader fills a subscriber's queue on SQLite, where this node is the only writer and ids ascend in the order of commits. It
+// normally gets each new delivery directly from the commit, without reading the database. It reads the log only after a start, after
+// the queue was full, and for a periodic check. queue.mu guards its fields.
 type cursorReader struct {
 	readerBase
-	// cursor is the highest id that has been queued or skipped, and latest the highest id that onCommit has reported.
+	// cursor is the highest delivery id that has been queued or skipped. latest is the highest delivery id known to be committed.
 	cursor, latest int64
-	// alreadyQueued has the ids that were in the queue when the cursor was moved back, so that they are not added twice.
+	// alreadyQueued has the delivery ids that were in the queue when an operator's retry made the reader go back in the log. It keeps
+	// them from being queued twice.
 	alreadyQueued map[int64]bool
 }
 
-// onCommit is called in the order of ids.
+// onCommit queues a delivery that has just been committed, unless the queue is full or older deliveries must be read first. The store
+// calls it in the order of ids.
 func (r *cursorReader) onCommit(d model.Delivery) {
 	q := r.queue
 	q.mu.Lock()
@@ -127,8 +134,8 @@ func (r *cursorReader) read(ctx context.Context) (next time.Time) {
 	}
 }
 
-// readPage reads open deliveries of all subscribers above an id. A full page without any for this subscriber is the start of another
-// subscriber's backlog, and skipTo is then the id at which that backlog ends.
+// readPage reads one page of the unfinished deliveries with ids above after, for all subscribers. If a full page has nothing for this
+// subscriber, the reader has run into another subscriber's backlog. skipTo is then the id at which that backlog ends.
 func (r *cursorReader) readPage(ctx context.Context, after int64) (open []model.Delivery, skipTo int64, err error) {
 	open, err = r.cfg.Store.Log.Open(ctx, after, ReadBatchSize)
 	if err == nil && len(open) == ReadBatchSize && !slices.ContainsFunc(open, func(d model.Delivery) bool { return d.Subscriber == r.subscriber }) {
@@ -137,7 +144,8 @@ func (r *cursorReader) readPage(ctx context.Context, after int64) (open []model.
 	return open, skipTo, err
 }
 
-// addPage queues the result of readPage and advances the cursor. latest is r.latest from before the read. The caller holds queue.mu.
+// addPage queues this subscriber's deliveries from a page that readPage has returned, and advances the read position. latest is the
+// value that r.latest had before the read. The caller holds queue.mu.
 func (r *cursorReader) addPage(open []model.Delivery, skipTo, latest int64) {
 	q, reachedEnd := r.queue, len(open) < ReadBatchSize
 	for _, d := range open {
@@ -167,8 +175,8 @@ func (r *cursorReader) recheck() {
 	}
 }
 
-// onRetry makes the deliveries due, and moves the cursor back to those that are not queued, such as parked ones. It also ends all pauses,
-// because the operator expects the deliveries to succeed now.
+// onRetry applies an operator's retry command. Queued deliveries become due at once. For the others, such as dead letters, the reader
+// goes back in the log to read them again. All backoff pauses end too, because the operator expects the deliveries to succeed now.
 func (r *cursorReader) onRetry(ids map[int64]bool) {
 	q := r.queue
 	q.mu.Lock()
@@ -196,7 +204,7 @@ func (r *cursorReader) onDrop(ids map[int64]bool) {
 	r.queue.notify()
 }
 
-// reread has nothing to do, because on SQLite a catch-up ends before the first read.
+// reread does nothing. On SQLite, missing deliveries are created before the first read, so the queue never needs a reload.
 func (*cursorReader) reread()                   {}
 func (*cursorReader) onResultSaved(deliveryKey) {}
 func (*cursorReader) isLeader() bool            { return true }

@@ -36,7 +36,8 @@ import (
 
 // Config is what a Relay needs. The relay and its parts only read it.
 type Config struct {
-	// events.OutboxParams documents Module, Release, Boot, Outlets and Inlets.
+	// Module, Release, Boot, Outlets and Inlets are copied from the fields of events.OutboxParams with the same names, which are
+	// documented there.
 	Module, Release, Boot string
 	Outlets               map[string]int
 	Inlets                []string
@@ -46,33 +47,36 @@ type Config struct {
 
 	Store     *model.Ports
 	Publisher model.Publisher
-	// Instances lists the instances of a subscriber's module that accept new jobs. It must not block or call the relay.
+	// Instances lists the instances of a subscriber's module that can take new work. It must not block or call the relay.
 	Instances func(subscriber string) []string
 	Settings  model.Settings
 	Log       *slog.Logger
-	// Metrics returns the metrics of a subscriber, and DroppedCounter the counter of an outlet's dropped deliveries.
+	// Metrics returns the metrics of a subscriber. DroppedCounter returns the counter of the deliveries to an external system (an
+	// outlet) that were dropped because its backlog was too large.
 	Metrics        func(subscriber string) Metrics
 	DroppedCounter func(outlet string) prometheus.Counter
 
-	// OpenDeliveries is the outbox's estimate of its backlog. On SQLite the relay adjusts it between two counts.
+	// OpenDeliveries is the outbox's estimate of how many deliveries are waiting. On SQLite the relay keeps it up to date between the
+	// periodic counts.
 	OpenDeliveries *atomic.Int64
 	// LogChanged is signaled after each commit that adds to the log.
 	LogChanged *wake.Signal
-	// OnNextTimer is called after each heartbeat with the time of the log's first timer, which another node may have set.
+	// OnNextTimer is called every second on PostgreSQL with the due time of the earliest timer, which another node may have set.
 	OnNextTimer func(due time.Time)
 }
 
 // Relay delivers the events of one module to all their subscribers.
 type Relay struct {
 	cfg *Config
-	// subscribers and outlets do not change after New. An outlet is in both maps.
+	// subscribers has the delivery loop of each subscriber. outlets has extra state for the subscribers that are external systems.
+	// Neither map changes after New.
 	subscribers map[string]*subscriberRelay
 	outlets     map[string]*outlet
 	coordinator coordinator
 	results     *resultWriter
-	// sends counts the running calls of Publish. It is closed between Hold and Resume.
+	// sends counts the running Publish calls. It refuses new calls between Hold and Resume.
 	sends wake.InFlight
-	// draining is true while this node sends nothing and leaves its shards to other nodes.
+	// draining is true while this node sends nothing and leaves its deliveries to the module's other nodes.
 	draining atomic.Bool
 }
 
@@ -90,7 +94,7 @@ func New(cfg Config) *Relay {
 	return r
 }
 
-// addSubscriber builds the parts that deliver to one subscriber, and chooses its destination.
+// addSubscriber creates the queue, the reader, the sender and the delivery loop for one subscriber.
 func (r *Relay) addSubscriber(s contract.Subscriber, lim limits) {
 	cfg, q := r.cfg, newQueue()
 	maxBacklog, isOutlet := cfg.Outlets[s.Name]
@@ -111,14 +115,16 @@ func (r *Relay) addSubscriber(s contract.Subscriber, lim limits) {
 	r.subscribers[s.Name] = newSubscriberRelay(s, lim, newSender(rec, dest, pub), r.Enqueue)
 }
 
-// SetStateProvider sets the source of current state for corrections after a restore. Call it before Run.
+// SetStateProvider sets the function that returns the module's current state, which repairs subscribers after a restore from a backup.
+// Call it before Run.
 func (r *Relay) SetStateProvider(p model.StateProvider) {
 	for _, s := range r.subscribers {
 		s.reconciler.State = p
 	}
 }
 
-// Prepare records in the log that a new run begins, which the reconciliation after a restore relies on. Call it before Run.
+// Prepare records the end of the event log at this start of the module. After a restore from a backup, that record shows where events
+// may have been lost. Call it before Run.
 func (r *Relay) Prepare(ctx context.Context) error {
 	if err := r.cfg.Store.Reconcile.Resume(ctx); err != nil {
 		return err
@@ -142,10 +148,11 @@ func (r *Relay) Run(ctx context.Context) {
 	running.Wait()
 }
 
-// Flush saves the results that Run has left unsaved.
+// Flush writes the results of finished deliveries that are still in memory to the log. Call it after Run has returned.
 func (r *Relay) Flush(ctx context.Context) { r.results.flushAll(ctx) }
 
-// OnCommit receives the deliveries of a new event after its commit. The store's writer calls it, so it never blocks.
+// OnCommit passes the deliveries of a newly committed event to the relay. It never blocks, because it may run in the database's writer
+// goroutine.
 func (r *Relay) OnCommit(deliveries []model.Delivery) {
 	for _, d := range deliveries {
 		r.subscribers[d.Subscriber].recorder.addOpen(1)
@@ -153,7 +160,8 @@ func (r *Relay) OnCommit(deliveries []model.Delivery) {
 	r.Enqueue(deliveries)
 }
 
-// Enqueue is like OnCommit, but for replays, which do not count towards the backlog.
+// Enqueue passes newly committed deliveries to their subscribers' queues, without adding them to the backlog estimate. Replays use it
+// directly.
 func (r *Relay) Enqueue(deliveries []model.Delivery) {
 	for _, d := range deliveries {
 		if s := r.subscribers[d.Subscriber]; s != nil {
@@ -175,7 +183,7 @@ func (r *Relay) Resume() {
 	r.RetryNow(func(string) bool { return true })
 }
 
-// SetDraining stops sending and gives this node's shards up, or undoes that at once.
+// SetDraining(true) stops sending, and leaves this node's deliveries to the module's other nodes. SetDraining(false) resumes at once.
 func (r *Relay) SetDraining(on bool) {
 	r.draining.Store(on)
 	if !on {
@@ -192,7 +200,8 @@ func (r *Relay) RetryNow(matches func(subscriber string) bool) {
 	}
 }
 
-// OnRetry updates the queues after an operator's retry has reset these deliveries in the log. subscriber is empty if the command named none.
+// OnRetry updates the in-memory queues after an operator's retry command has reset these deliveries in the log. subscriber is empty if
+// the command applied to all subscribers.
 func (r *Relay) OnRetry(subscriber string, deliveries []model.Delivery) {
 	for name, s := range r.subscribers {
 		if subscriber != "" && subscriber != name {
@@ -219,7 +228,7 @@ func (r *Relay) OnDrop(ids []int64) {
 	}
 }
 
-// TrimOutlets drops the oldest deliveries of each outlet that exceeds its limit.
+// TrimOutlets drops the oldest deliveries to each external system (outlet) whose backlog exceeds its limit.
 func (r *Relay) TrimOutlets(ctx context.Context, backlog []model.Backlog) {
 	for _, b := range backlog {
 		if o := r.outlets[b.Subscriber]; o != nil {
@@ -228,7 +237,8 @@ func (r *Relay) TrimOutlets(ctx context.Context, backlog []model.Backlog) {
 	}
 }
 
-// IsOutlet reports whether a subscriber is an outlet, or is named like one that is no longer configured.
+// IsOutlet reports whether a subscriber is an external system (an outlet). For a subscriber that is no longer configured, it decides
+// by the name's prefix.
 func (r *Relay) IsOutlet(subscriber string) bool {
 	if r.subscribers[subscriber] != nil {
 		return r.outlets[subscriber] != nil
@@ -239,16 +249,17 @@ func (r *Relay) IsOutlet(subscriber string) bool {
 // IsLeader reports whether this node does the work that only one node of the module should do.
 func (r *Relay) IsLeader() bool { return r.coordinator.isLeader() }
 
-// ReadsInlet reports whether this node reads an inlet on behalf of all nodes that have it.
+// ReadsInlet reports whether this node is the one chosen to read an inlet, an external source of messages.
 func (r *Relay) ReadsInlet(inlet string) bool { return r.coordinator.readsInlet(inlet) }
 
-// UncountedWriters returns how many nodes add deliveries that the backlog shows only after its next count. That is 0 on SQLite.
+// UncountedWriters returns the number of nodes whose new deliveries are missing from the backlog estimate until the next periodic
+// count. On PostgreSQL these are all nodes of the module. On SQLite the result is 0.
 func (r *Relay) UncountedWriters() int { return r.coordinator.uncountedWriters() }
 
 // Subscribers returns the names of the subscribers, sorted.
 func (r *Relay) Subscribers() []string { return slices.Sorted(maps.Keys(r.subscribers)) }
 
-// States returns for each of the Subscribers whether its deliveries are paused, and why.
+// States returns, for each subscriber, whether its deliveries are paused and why.
 func (r *Relay) States() []RelayState {
 	states := []RelayState{}
 	for _, name := range r.Subscribers() {
@@ -257,12 +268,14 @@ func (r *Relay) States() []RelayState {
 	return states
 }
 
-// Traffic returns the traffic of one of the Subscribers, given its last counted backlog.
+// Traffic returns how many events one subscriber has received and how many are waiting. counted is that subscriber's backlog from the
+// last periodic count.
 func (r *Relay) Traffic(counted model.Backlog) Traffic {
 	return r.subscribers[counted.Subscriber].traffic(counted)
 }
 
-// AddUnsavedFailures updates the attempts and reasons of entries with the failures that the relay has not saved in the log yet.
+// AddUnsavedFailures completes entries that were listed from the log. It adds the attempt counts and errors of recent failures that
+// the relay has not saved yet.
 func (r *Relay) AddUnsavedFailures(entries []model.Entry) { r.results.addUnsavedFailures(entries) }
 
 // SetQueueLimit sets how many deliveries of each subscriber are kept in memory. It is for tests, which call it before Run.

@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	// On SQLite, results are collected for FlushInterval, and at most FlushSize of them are saved in one transaction.
+	// On SQLite, the results of deliveries are collected for FlushInterval, and at most FlushSize of them are saved in one
+	// transaction.
 	FlushInterval = 20 * time.Millisecond
 	FlushSize     = 256
 	// FlushRetryDelay is the pause after results could not be saved.
@@ -28,13 +29,13 @@ var upgradeBackoff = wake.Backoff{Min: minPause, Max: time.Minute}
 
 // Metrics are the metrics of the deliveries from one module to one subscriber.
 type Metrics struct {
-	// Outcomes counts deliveries by Subscriber and outcome. Delivered is its counter for successes, and the counters of the other outcomes
+	// Outcomes counts deliveries, with the labels Subscriber and outcome. Delivered is its counter for successes; the other counters
 	// are created on first use. Lag returns the histogram of the time from an event's creation to its delivery.
 	Subscriber string
 	Outcomes   *prometheus.CounterVec
 	Delivered  prometheus.Counter
 	Lag        func() prometheus.Observer
-	// Total is like Delivered, but counts only the events of this module.
+	// Total counts the successful deliveries from this module only, whereas Delivered counts them from all modules.
 	Total *atomic.Uint64
 }
 
@@ -42,8 +43,8 @@ func (m *Metrics) count(outcome string, n int) {
 	m.Outcomes.WithLabelValues(m.Subscriber, outcome).Add(float64(n))
 }
 
-// recorder applies the result of a delivery: it finishes, retries, postpones or parks the delivery, and passes the outcome to the
-// resultWriter.
+// recorder decides what happens to a delivery after the subscriber's response: it is finished, retried, postponed, or parked as a dead
+// letter. It updates the queue, and passes the outcome to the resultWriter to be saved.
 type recorder struct {
 	cfg        *Config
 	subscriber string
@@ -51,8 +52,9 @@ type recorder struct {
 	reader     reader
 	results    *resultWriter
 	metrics    Metrics
-	// estimatesBacklog is false for an outlet, whose deliveries do not count towards the backlog. It is also false on PostgreSQL, where one
-	// node publishes what another delivers, so that only a count is meaningful.
+	// estimatesBacklog is true if each new or finished delivery adjusts the module's backlog estimate. It is false for an external
+	// system (an outlet), whose deliveries do not count. It is also false on PostgreSQL, where one node may publish what another
+	// delivers.
 	estimatesBacklog bool
 }
 
@@ -104,8 +106,9 @@ func (r *recorder) recordFailure(d *queuedDelivery, failure error) {
 	}
 }
 
-// savePostponeReason saves why a delivery is postponed, from the second time on, without counting an attempt. The text may differ each time
-// by a port or a request id, so a saved reason is replaced at most once in each model.LogInterval.
+// savePostponeReason writes to the log why a delivery is postponed, so that an operator can see it. It skips the first postponement,
+// and counts no failed attempt. The error text may differ each time, by a port or a request id, so it is replaced at most once per
+// model.LogInterval.
 func (r *recorder) savePostponeReason(d *queuedDelivery, failure error) {
 	reason := model.FirstLine(failure.Error(), model.MaxReasonLength)
 	r.queue.mu.Lock()
@@ -119,34 +122,34 @@ func (r *recorder) savePostponeReason(d *queuedDelivery, failure error) {
 	}
 }
 
-// save passes an outcome to the resultWriter.
+// save queues the outcome of a delivery to be written to the log with the next batch.
 func (r *recorder) save(d *queuedDelivery, outcome model.Outcome) {
 	outcome.ID, outcome.Epoch = d.ID, d.epoch
 	r.results.add(result{Outcome: outcome, event: d.EventID, recorder: r})
 }
 
-// onFinalResultSaved is called when the log has the result of a delivery that is done or parked.
+// onFinalResultSaved is called when the log has recorded that a delivery succeeded or became a dead letter.
 func (r *recorder) onFinalResultSaved(key deliveryKey) {
 	r.addOpen(-1)
 	r.reader.onResultSaved(key)
 }
 
-// addOpen adjusts the estimate of the module's backlog.
+// addOpen adds delta to the estimate of how many deliveries of the module are waiting.
 func (r *recorder) addOpen(n int) {
 	if r.estimatesBacklog {
 		r.cfg.OpenDeliveries.Add(int64(n))
 	}
 }
 
-// result is an outcome that waits to be saved.
+// result is the outcome of a delivery attempt that has not been written to the log yet.
 type result struct {
 	model.Outcome
 	event    string
 	recorder *recorder
 }
 
-// resultWriter collects the results of all subscribers, and saves them in the log in batches. If a crash loses a result, the event is sent
-// once more, and the subscriber's receipt prevents a second effect.
+// resultWriter collects the results of deliveries to all subscribers, and saves them in the log in batches. If a crash loses a result,
+// the event is sent again, and the subscriber skips it as a duplicate.
 type resultWriter struct {
 	store     *model.Ports
 	interval  time.Duration
@@ -172,7 +175,7 @@ func (w *resultWriter) add(r result) {
 	wake.Notify(w.added)
 }
 
-// run saves results until ctx ends. Later ones are left to flushAll.
+// run saves the results of deliveries in batches until ctx ends. The caller saves any remaining results with flushAll.
 func (w *resultWriter) run(ctx context.Context) {
 	flushCtx := context.WithoutCancel(ctx) // a batch that has begun is finished
 	for {
@@ -247,8 +250,8 @@ func (w *resultWriter) backpressure() time.Duration {
 	return w.interval
 }
 
-// addUnsavedFailures adds pending failures to entries. They can stay pending for long: a stuck handler of the module's own events holds
-// the database in which they are saved.
+// addUnsavedFailures updates entries from the log with the failed attempts that have not been saved yet. Saving can take long, because
+// a stuck handler in the same module blocks the database.
 func (w *resultWriter) addUnsavedFailures(entries []model.Entry) {
 	failures := make(map[[2]string]model.Outcome)
 	w.mu.Lock()

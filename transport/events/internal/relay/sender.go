@@ -26,7 +26,8 @@ type sender struct {
 	dest       destination
 	publisher  *guardedPublisher
 	recorder   *recorder
-	// loadOutage logs failed reads of events, and subscriberDown logs that the subscriber accepts nothing.
+	// loadOutage rate-limits the log messages about failed reads of events. subscriberDown does the same for messages about a
+	// subscriber that accepts nothing.
 	loadOutage, subscriberDown *model.Outage
 }
 
@@ -38,14 +39,15 @@ func newSender(rec *recorder, dest destination, publisher *guardedPublisher) *se
 	}
 }
 
-// attempt is one Publish with its results.
+// attempt describes one Publish call for a batch of deliveries, and holds its results.
 type attempt struct {
 	// instance is the instance of the subscriber's module that gets the batch.
 	instance string
-	// noWait is true for a job that is queued at another instance, and must not be queued at this one too.
+	// noWait tells the subscriber to handle the event only if it can start at once. It is set when the event is already queued at
+	// another instance.
 	noWait bool
 	began  time.Time
-	// sent are the published deliveries, and events has the event of each.
+	// sent has the deliveries that were published, and events has their events in the same order.
 	sent   []*queuedDelivery
 	events []*model.Event
 	// failures has the error of each delivery, and is nil if all succeeded. err is set instead if the results are unknown.
@@ -58,7 +60,8 @@ func (a attempt) allPostponed() bool {
 	return a.failures != nil && !slices.ContainsFunc(a.failures, func(err error) bool { return err == nil || model.VerdictOf(err) != model.VerdictPostponed })
 }
 
-// deliver sends a batch and records each result. A delivery whose job is still running stays in flight, and is sent again until the job ends.
+// deliver sends a batch and records each result. If the subscriber is still handling an event in a background job, deliver polls for
+// the result by sending the event again.
 func (s *sender) deliver(ctx context.Context, batch []*queuedDelivery) {
 	instance, retryNowCalls := batch[0].instance, s.queue.retryNowCalls.Load()
 	running, queued := s.send(ctx, batch, attempt{instance: instance})
@@ -81,7 +84,8 @@ func (s *sender) deliver(ctx context.Context, batch []*queuedDelivery) {
 	s.dest.release(instance)
 }
 
-// waitToPoll pauses between two polls of running jobs, and returns those that are still to be polled. It requeues the others.
+// waitToPoll waits until it is time to poll again for events that the subscriber is still handling. It returns the deliveries to poll
+// for. It gives a delivery back to the queue instead if that delivery was dropped or is outdated, or if ctx has ended.
 func (s *sender) waitToPoll(ctx context.Context, running []*queuedDelivery) []*queuedDelivery {
 	s.queue.notify() // the response may have ended a backoff, or unblocked other keys
 	_ = wake.Sleep(ctx, model.JobPollInterval)
@@ -96,8 +100,11 @@ func (s *sender) waitToPoll(ctx context.Context, running []*queuedDelivery) []*q
 	})
 }
 
-// tryOtherInstance offers a queued job to another instance, and returns the instance that has the job afterwards. The job moves only if it
-// starts there at once. Other nodes may have filled that instance too, and a job that went from queue to queue would never reach the front.
+// tryOtherInstance tries to move an event that is queued at a busy instance to another instance. It returns the instance that has the
+// event afterwards.
+//
+// The event moves only if it can start there at once. Other nodes may have filled that instance too, and an event that moved from
+// queue to queue would never reach the front.
 func (s *sender) tryOtherInstance(ctx context.Context, from string, job []*queuedDelivery) (instance string, running []*queuedDelivery) {
 	to, ok := s.dest.reserveOther(from)
 	if !ok {
@@ -111,8 +118,8 @@ func (s *sender) tryOtherInstance(ctx context.Context, from string, job []*queue
 	return to, running
 }
 
-// send publishes a batch once and records the results. It returns the deliveries whose jobs are still running, and whether the last of
-// those jobs is only queued.
+// send publishes a batch once and records the results. running has the deliveries that the subscriber is still handling in background
+// jobs. queued is true if the last of these jobs has not even started.
 func (s *sender) send(relayCtx context.Context, batch []*queuedDelivery, a attempt) (running []*queuedDelivery, queued bool) {
 	ctx, endSend := s.dest.sendContext(relayCtx, a.instance)
 	defer endSend()
@@ -159,8 +166,8 @@ func (s *sender) send(relayCtx context.Context, batch []*queuedDelivery, a attem
 	return running, queued
 }
 
-// buildMessages returns the messages of a batch, and sets a.sent and a.events. It parks deliveries that must not be sent, and requeues the
-// batch if its events cannot be read.
+// buildMessages converts a batch into watermill messages, and sets a.sent and a.events. A delivery becomes a dead letter instead if
+// its event is gone or is listed in Settings.Park. If the events cannot be read, the whole batch returns to the queue.
 func (s *sender) buildMessages(ctx context.Context, batch []*queuedDelivery, a *attempt) []*message.Message {
 	events, err := s.loadEvents(ctx, batch)
 	s.loadOutage.Report(context.Background(), "could not read events", err) //nolint:contextcheck // the end of ctx is a failure too
@@ -186,7 +193,7 @@ func (s *sender) buildMessages(ctx context.Context, batch []*queuedDelivery, a *
 	return messages
 }
 
-// loadEvents returns the events of a batch, and reads those from the log that are not in memory.
+// loadEvents returns the event of each delivery in a batch. Events that are not in memory are read from the log.
 func (s *sender) loadEvents(ctx context.Context, batch []*queuedDelivery) ([]*model.Event, error) {
 	events := make([]*model.Event, len(batch))
 	var missing []*model.Delivery
@@ -206,7 +213,8 @@ func (s *sender) loadEvents(ctx context.Context, batch []*queuedDelivery) ([]*mo
 	return events, err
 }
 
-// backOff requeues a batch without counting an attempt, and pauses the queue. outcome is the label for the metrics.
+// backOff puts a batch back into the queue without counting a failed attempt, and pauses the queue. outcome is the label value for the
+// metrics.
 func (s *sender) backOff(ctx context.Context, batch []*queuedDelivery, outcome string, reason error) {
 	s.recorder.metrics.count(outcome, len(batch))
 	if s.queue.requeueAndBackOff(batch, reason) && s.subscriberDown.Failed(reason) {
@@ -214,7 +222,8 @@ func (s *sender) backOff(ctx context.Context, batch []*queuedDelivery, outcome s
 	}
 }
 
-// honorRequestedPause pauses the queue for the longest time that an error of the attempt requests with events.RetryAfter.
+// honorRequestedPause pauses the queue if the publisher has returned an events.RetryAfter error. If there are several such errors, the
+// longest pause applies.
 func (s *sender) honorRequestedPause(ctx context.Context, a attempt) {
 	pause, reason := min(model.RateLimitOf(a.err).Pause, maxRequestedPause), a.err
 	for _, err := range a.failures {
@@ -233,20 +242,20 @@ func (s *sender) honorRequestedPause(ctx context.Context, a attempt) {
 }
 
 var (
-	// errDraining is the error of a Publish on a draining node, whose shards another node may take over at any moment.
+	// errDraining refuses a Publish on a draining node, because another node may take over its deliveries at any moment.
 	errDraining = errors.New("this node is draining and delivers no events (holon undrain)")
-	// errHeld is the error of a Publish between Relay.Hold and Relay.Resume.
+	// errHeld refuses a Publish while the relay is paused by Relay.Hold, before the module moves to another node.
 	errHeld = errors.New("the module is about to move")
 	// errFaultyPublisher is wrapped by the error of a Publish that panicked or returned the wrong number of results.
 	errFaultyPublisher = errors.New("the publisher is faulty")
 )
 
-// guardedPublisher calls Config.Publisher for one subscriber. It refuses while the relay is held or draining, and it survives a faulty
-// publisher, which may be third-party code.
+// guardedPublisher wraps Config.Publisher for one subscriber. It refuses to publish while the relay is paused or the node is draining.
+// It also converts panics and malformed results into errors, because the publisher may be third-party code.
 type guardedPublisher struct {
 	cfg        *Config
 	subscriber string
-	// sends and draining are those of the Relay.
+	// sends counts the running Publish calls, and draining is true while the node is draining. Both point to fields of the Relay.
 	sends    *wake.InFlight
 	draining *atomic.Bool
 	outage   *model.Outage
@@ -266,7 +275,8 @@ func (p *guardedPublisher) newMessage(ctx context.Context, e *model.Event, repla
 	return m
 }
 
-// publish returns the error of each message, or nil if all succeeded. It returns err instead if the results are unknown.
+// publish sends messages to the subscriber. failures has the error of each message, and is nil if all succeeded. err is set instead if
+// the results are unknown.
 func (p *guardedPublisher) publish(ctx context.Context, messages []*message.Message) (failures []error, err error) {
 	if p.draining.Load() {
 		return nil, errDraining
@@ -297,7 +307,7 @@ func (p *guardedPublisher) publish(ctx context.Context, messages []*message.Mess
 	}
 }
 
-// publishUnlogged publishes deliveries that are not in the log, and returns all their errors joined.
+// publishUnlogged sends events directly to the subscriber, without storing or retrying them. It returns all their errors joined.
 func (p *guardedPublisher) publishUnlogged(ctx context.Context, deliveries []model.Delivery) error {
 	messages := make([]*message.Message, len(deliveries))
 	for i, d := range deliveries {

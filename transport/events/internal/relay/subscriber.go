@@ -11,25 +11,30 @@ import (
 )
 
 const (
-	// BatchSize is the largest number of deliveries in one Publish on SQLite, and in a probe.
+	// BatchSize is the largest number of deliveries in one Publish call on SQLite. It also limits a batch that tests whether an
+	// unavailable subscriber is back.
 	BatchSize = 64
-	// MaxSends is how many batches of first attempts are sent to one subscriber at once.
+	// MaxSends is how many batches may be in flight to one subscriber at once. Retries are counted separately.
 	MaxSends = 8
-	// slowSendTime is when a running Publish gives up its slot. Its deliveries still count as in flight.
+	// A Publish call that takes longer than slowSendTime no longer counts towards the limit of concurrent calls. Its deliveries still
+	// count as in flight.
 	slowSendTime = 250 * time.Millisecond
-	// RecheckInterval is how often an idle relay reconciles, and checks the log for deliveries of which it was not notified.
+	// RecheckInterval is how often an idle relay checks the log for deliveries of which it was not notified. It then also checks
+	// whether the log or the subscriber was restored from a backup.
 	RecheckInterval = 5 * time.Second
 	// catchUpInterval is how often a running relay checks whether the log has events without a delivery for its subscriber.
 	catchUpInterval = time.Minute
 )
 
-// limits are the sizes that depend on the database engine, or on the kind of subscriber.
+// limits holds the batch sizes and concurrency limits of delivery. They depend on the database engine and on the kind of subscriber.
 type limits struct {
-	// batchSize limits the first attempts in one Publish, and maxInFlight those in all running ones.
+	// batchSize limits the deliveries in one Publish call, and maxInFlight the deliveries in all running calls together. Retries are
+	// not counted.
 	batchSize, maxInFlight int
-	// maxSends limits the running Publishes of first attempts, and maxRetrySends those of retries.
+	// maxSends limits the concurrent Publish calls for first attempts, and maxRetrySends the concurrent calls for retries.
 	maxSends, maxRetrySends int
-	// flushInterval is for how long results are collected before they are saved, and flushSize limits those in one transaction.
+	// flushInterval is how long the results of deliveries are collected before they are saved. flushSize is the most results that one
+	// transaction saves.
 	flushInterval time.Duration
 	flushSize     int
 }
@@ -39,15 +44,16 @@ var (
 		batchSize: BatchSize, maxInFlight: MaxSends * BatchSize, maxSends: MaxSends, maxRetrySends: MaxSends,
 		flushInterval: FlushInterval, flushSize: FlushSize,
 	}
-	// On PostgreSQL a transaction costs round trips, so the subscriber should find a large batch waiting after each commit. A batch of
-	// results is one statement there, and blocks no writer.
+	// The batches are larger on PostgreSQL. A transaction costs round trips there, so the subscriber should find many events waiting
+	// after each commit. Saving a batch of results takes only one statement, and blocks no other writer.
 	postgresLimits = limits{
 		batchSize: 256, maxInFlight: 1024, maxSends: MaxSends, maxRetrySends: MaxSends,
 		flushInterval: 50 * time.Millisecond, flushSize: 2048,
 	}
 )
 
-// jobLimits are the limits of a subscriber that runs a number of jobs at once on each instance. Jobs take long, so each is sent alone.
+// jobLimits returns the limits for a subscriber with long-running handlers (jobs), which runs up to concurrency jobs on each instance.
+// Each event is sent in a Publish call of its own, because it takes long.
 func jobLimits(concurrency int) limits {
 	return limits{batchSize: 1, maxInFlight: model.MaxConcurrency, maxSends: model.MaxConcurrency, maxRetrySends: concurrency}
 }
@@ -68,8 +74,8 @@ type subscriberRelay struct {
 	batchSize int
 	// capacity is how many more first attempts may be in flight. queue.mu guards it.
 	capacity int
-	// sendSlots has an element for each running Publish of first attempts, and retrySlots for each of a retry. A retry is sent alone, so
-	// that an event which is known to fail delays no other.
+	// sendSlots and retrySlots are semaphores that limit the concurrent Publish calls for first attempts and for retries. Each retry
+	// is sent alone, so that an event which has failed before does not delay other events.
 	sendSlots, retrySlots chan struct{}
 	// sending counts the goroutines that send.
 	sending sync.WaitGroup
@@ -170,8 +176,8 @@ func (r *subscriberRelay) takeDue(now time.Time) (batch, retries []*queuedDelive
 	return batch, retries, RecheckInterval
 }
 
-// sendFirstAttempts sends a batch, and then returns its slot and its capacity. A slow batch returns its slot early, or eight slow events
-// would stop all others.
+// sendFirstAttempts sends a batch, and then frees its place in the semaphore sendSlots and in the limit of deliveries in flight. A
+// slow batch frees the semaphore early; otherwise eight slow events would block all others.
 func (r *subscriberRelay) sendFirstAttempts(ctx context.Context, batch []*queuedDelivery) {
 	freeSlot := func() { <-r.sendSlots; r.queue.notify() }
 	slow := time.AfterFunc(slowSendTime, freeSlot)
@@ -186,8 +192,8 @@ func (r *subscriberRelay) sendFirstAttempts(ctx context.Context, batch []*queued
 	}
 }
 
-// catchUpFully creates the deliveries that the subscriber lacks, and retries until that succeeds. It returns false if ctx ends first.
-// Nothing is sent meanwhile, so that every key keeps its order.
+// catchUpFully creates the deliveries that are missing because the publishing node did not know the subscriber yet. It retries until
+// that succeeds, and returns false if ctx ends first. Nothing is sent meanwhile, so that every key keeps its order.
 func (r *subscriberRelay) catchUpFully(ctx context.Context) bool {
 	for {
 		lacks, err := r.catchUp.Needed(ctx)
@@ -206,9 +212,11 @@ func (r *subscriberRelay) catchUpFully(ctx context.Context) bool {
 	}
 }
 
-// stayCaughtUp repeats the check for missing deliveries from time to time. That advances the log's record of what is complete, so the next
-// start has less to read. On PostgreSQL it also creates missing deliveries: a node without the subscriber may have published events and
-// left, with no successor that would catch up at its start.
+// stayCaughtUp checks, at most once per catchUpInterval, for events that have no delivery to the subscriber. The store remembers how
+// far it has checked, so the next start has less to read.
+//
+// On PostgreSQL it also creates the missing deliveries. A node that did not know the subscriber may have published events and then
+// left. If no new node replaces it, no check at startup would find those events.
 func (r *subscriberRelay) stayCaughtUp(ctx context.Context) {
 	if time.Since(r.catchUpCheckedAt) < catchUpInterval {
 		return
@@ -225,7 +233,8 @@ func (r *subscriberRelay) stayCaughtUp(ctx context.Context) {
 	}
 }
 
-// reconcile compares the log with the subscriber's inbox, if that is this node's task and the subscriber is available.
+// reconcile checks whether the log or the subscriber was restored from a backup, and repairs the subscriber if so. Only one node does
+// this for each subscriber, and only while the subscriber is available.
 func (r *subscriberRelay) reconcile(ctx context.Context) {
 	if r.reader.isLeader() && !r.publisher.draining.Load() && !r.queue.isBackingOff() {
 		r.reconciler.Run(ctx)
@@ -264,9 +273,10 @@ func (r *subscriberRelay) state() RelayState {
 // Traffic counts the events that one module of this node has delivered to one subscriber, and those that wait.
 type Traffic struct {
 	Module, Subscriber string
-	// Delivered counts since the node's Metrics were created, so it continues when the module restarts.
+	// Delivered counts the events delivered since the node started. It is not reset when the module restarts.
 	Delivered uint64
-	// Open counts waiting and retrying deliveries, as far as is known without reading the log. Parked and Oldest are from the last count.
+	// Open counts the waiting and retrying deliveries, as far as is known without reading the log. Parked counts the dead letters, and
+	// Oldest is the time of the oldest waiting event; both are from the last periodic count.
 	Open, Parked int
 	Oldest       time.Time
 	// Resting is true while deliveries are paused, because the subscriber or the module's own store is unavailable.

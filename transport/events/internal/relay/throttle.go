@@ -8,25 +8,31 @@ import (
 )
 
 const (
-	// At maxPacedRate requests a second or more, an outlet is not paced. Below minPacedRate it would take too long to speed up again.
+	// minPacedRate and maxPacedRate bound the send rate, in requests per second. At maxPacedRate, throttling is off. From below
+	// minPacedRate, it would take too long to speed up again.
 	minPacedRate, maxPacedRate = 1, 10_000
-	// A refusal cuts the rate to a fraction between minCutRatio and maxCutRatio of the refused rate. The rate then levels off at twice
-	// that fraction, but at most at plateauRatio.
+	// After a rate-limit error, the send rate is multiplied by a factor between minCutRatio and maxCutRatio. It then rises again, and
+	// levels off at twice that factor times the old rate, but at most at plateauRatio times the old rate.
 	minCutRatio, maxCutRatio, plateauRatio = 0.05, 0.92, 0.97
-	// Each refusal costs a request and a pause. To keep both costs small, the rate reaches its plateau only after rampRequests requests
-	// plus those that fit into rampPauses pauses, or into maxRampTime if that is shorter.
+	// These constants set how slowly the send rate recovers after a rate-limit error. It should be slow, because each such error costs
+	// a request and a pause. The recovery takes rampRequests requests, plus the requests that fit into rampPauses times the pause or
+	// into maxRampTime, whichever is shorter.
 	rampRequests, rampPauses, maxRampTime = 20, 12, time.Minute
-	// minTimerWait is about the shortest wait that a timer can keep. Requests that would be closer than that are sent together.
+	// minTimerWait is about the shortest wait that a Go timer measures reliably. Requests that are due closer together than that are
+	// sent at the same time.
 	minTimerWait = 2 * time.Millisecond
 )
 
-// throttle spaces the requests of an outlet whose receiver limits their rate. The limit is unknown, so the rate follows the curve of
-// TCP's CUBIC: it drops at a refusal, levels off just below the refused rate, and then rises faster and faster until the next refusal.
-// Only accepted requests advance the curve. The zero value does not pace. A throttle is not safe for concurrent use.
+// throttle limits the rate of requests to an external receiver that has a rate limit. The limit is unknown, so the send rate follows
+// the curve of TCP's CUBIC. It drops at a rate-limit error, levels off just below the refused rate, and then rises faster and faster
+// until the next error. Only accepted requests advance the curve.
+//
+// The zero value does not limit anything. A throttle is not safe for concurrent use.
 type throttle struct {
-	// eventsPerRequest is 0 until the receiver has refused a request.
+	// eventsPerRequest is how many events one request to the receiver carries. It is 0 until the first rate-limit error.
 	eventsPerRequest int
-	// The rate rises from base to plateau over ramp accepted requests.
+	// After a rate-limit error, the send rate starts at base and levels off at plateau, both in requests per second. ramp is the
+	// number of accepted requests that this takes.
 	base, plateau, ramp float64
 	// accepted counts the accepted requests since cutAt, when the rate was last lowered.
 	accepted float64
@@ -44,12 +50,12 @@ func (t *throttle) rate() float64 {
 	return min(t.plateau+(t.plateau-t.base)*x*x*x, maxPacedRate)
 }
 
-// requests returns how many requests the events need.
+// requests returns how many requests to the receiver are needed for a number of events.
 func (t *throttle) requests(events int) float64 {
 	return math.Ceil(float64(events) / float64(max(t.eventsPerRequest, 1)))
 }
 
-// allowance returns how many events may be sent together, once nextAt has come.
+// allowance returns how many events may be sent together when the next request is due.
 func (t *throttle) allowance() int {
 	if t.rate() == maxPacedRate {
 		return math.MaxInt
@@ -57,15 +63,16 @@ func (t *throttle) allowance() int {
 	return t.eventsPerRequest * int(1+t.rate()*minTimerWait.Seconds())
 }
 
-// spend advances nextAt for events that are sent now.
+// spend records that events are being sent now, and delays the next request to match the current rate.
 func (t *throttle) spend(now time.Time, events int) {
 	if t.rate() < maxPacedRate {
 		t.nextAt = now.Add(time.Duration(t.requests(events) / t.rate() * float64(time.Second)))
 	}
 }
 
-// record updates the rate with the result of a Publish, and reports whether it has lowered the rate. The receiver's limit lies between
-// the refused rate and the throughput since the last cut, so the new rate is their geometric mean.
+// record updates the send rate with the result of a Publish call, and reports whether it has lowered the rate. After a rate-limit
+// error, the receiver's real limit lies between the refused rate and the throughput since the previous reduction. So the new rate is
+// the geometric mean of the two.
 func (t *throttle) record(began time.Time, acceptedEvents int, limit model.RateLimit) (lowered bool) {
 	if !began.After(t.cutAt) { // the batch was sent before the last cut, at the old rate
 		return false
