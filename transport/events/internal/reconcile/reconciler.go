@@ -218,7 +218,7 @@ func (r *Reconciler) undoGaps(ctx context.Context, gaps []model.Gap) (keys int, 
 			return keys, err
 		}
 		if r.State == nil {
-			return keys, fmt.Errorf("%s has handled events that the log of %s has lost, and that module has no state provider (modules.Presents) to correct it; the first key is %s",
+			return keys, fmt.Errorf("%s has handled events that the log of %s has lost, and that module has no state provider (modules.ProvideState) to correct it; the first key is %s",
 				r.Subscriber, r.Module, found.Keys[0])
 		}
 		r.WaitForSends()
